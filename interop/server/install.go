@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 )
@@ -18,11 +17,12 @@ type Install struct {
 
 // Located returns the locations of the peers, installed or not. It is enough for tidemark alone.
 func Located() (Install, error) {
-	_, file, _, ok := runtime.Caller(0)
-	if !ok {
-		return Install{}, fmt.Errorf("server: the place of the sources is not known")
+	// runtime.Caller gives no usable path in a build with -trimpath.
+	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/tidemark-io/tidemark").Output()
+	if err != nil {
+		return Install{}, fmt.Errorf("server: run this from inside the repository: go list: %w", err)
 	}
-	in := Install{module: filepath.Dir(filepath.Dir(file))}
+	in := Install{module: filepath.Join(strings.TrimSpace(string(dir)), "interop")}
 	if in.cache = os.Getenv("INTEROP_CACHE"); in.cache == "" {
 		in.cache = filepath.Join(in.module, ".cache")
 	}
