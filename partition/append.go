@@ -39,6 +39,9 @@ type Append struct {
 	// producer.
 	Duplicate bool
 
+	// Pending is set by a [Backend] outside this package, and completes when the records are durable and visible.
+	Pending Future
+
 	log   *Log
 	round *round // nil: visible and durable enough already
 }
@@ -46,6 +49,9 @@ type Append struct {
 // Done returns a channel that is closed when the records are durable by the topic's rule and visible to readers, or when
 // that failed; [Append.Err] then says which.
 func (a *Append) Done() <-chan struct{} {
+	if a.Pending != nil {
+		return a.Pending.Done()
+	}
 	if a.round == nil {
 		return a.log.flusher.durable
 	}
@@ -56,6 +62,9 @@ func (a *Append) Done() <-chan struct{} {
 // [ErrStorage], [ErrClosed] or [ErrDeleted]; the records may or may not be in the log after the next start. If the
 // error is a [*StorageError] that is not Final, the log remains usable, and they become visible with the next sync.
 func (a *Append) Err() error {
+	if a.Pending != nil {
+		return a.Pending.Err()
+	}
 	if a.round == nil {
 		return nil
 	}
@@ -110,23 +119,33 @@ func (l *Log) Append(ctx context.Context, records []byte, o AppendOptions) (*App
 		l.refused(records, err)
 		return nil, err
 	}
-	held, err := l.admit(ctx, int64(len(checked.Batch)), s.mode)
+	a, err := l.backend.Append(ctx, checked.Batch, o)
 	if err != nil {
-		return nil, err
-	}
-	a, err := l.write(checked.Batch, held)
-	if err != nil {
-		var failed *StorageError
-		if errors.As(err, &failed) && failed.Final {
-			l.wakeFailed()
+		if ctx.Err() == nil {
+			l.refused(records, err)
 		}
-		l.refused(records, err)
 		return nil, err
 	}
 	l.events.Appended(Appended{
 		Topic: l.topic, Partition: l.index,
 		Records: checked.Batch.Count(), Bytes: len(checked.Batch), Duplicate: a.Duplicate,
 	})
+	return a, nil
+}
+
+func (l diskBackend) Append(ctx context.Context, b batch.Batch, o AppendOptions) (*Append, error) {
+	held, err := l.admit(ctx, int64(len(b)), l.settings.Load().mode)
+	if err != nil {
+		return nil, err
+	}
+	a, err := l.write(b, held)
+	if err != nil {
+		var failed *StorageError
+		if errors.As(err, &failed) && failed.Final {
+			l.wakeFailed()
+		}
+		return nil, err
+	}
 	if a.round == nil {
 		l.moved()
 	}

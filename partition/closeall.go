@@ -26,7 +26,7 @@ func CloseAll(env *kafkalog.Env, logs []*Log, workers int) []error {
 		}
 		files, ok := l.store.(*kafkalog.Log)
 		if !ok || l.syncer.failure() != nil {
-			l.endShut(l.closeFiles())
+			l.endShut(l.backend.Close())
 			return
 		}
 		shut.Lock()

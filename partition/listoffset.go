@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -30,28 +31,42 @@ var noOffset = ListedOffset{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
 // show is not found, whatever its timestamp. It reads the disk. Errors: [ErrInvalidArgument] for a negative ts without a
 // meaning, [ErrStorage], [ErrClosed], [ErrDeleted].
 func (l *Log) ListOffset(ts int64, iso Isolation) (ListedOffset, error) {
+	return l.ListOffsetContext(context.Background(), ts, iso)
+}
+
+// ListOffsetContext is [Log.ListOffset] that waits for an object store only until ctx ends.
+func (l *Log) ListOffsetContext(ctx context.Context, ts int64, iso Isolation) (ListedOffset, error) {
 	if err := l.unreadable(); err != nil {
 		return noOffset, err
 	}
 	o := l.Offsets()
-	switch ts {
-	case Latest:
+	if ts == Latest {
 		return ListedOffset{Offset: o.bound(iso), Timestamp: -1, LeaderEpoch: o.LeaderEpoch}, nil
+	}
+	if ts < EarliestPendingUpload {
+		return noOffset, fmt.Errorf("%w: timestamp %d", ErrInvalidArgument, ts)
+	}
+	found, err := l.backend.ListOffset(ctx, ts)
+	if byTime := ts >= 0 || ts == MaxTimestamp; err != nil || byTime && found.Offset >= o.bound(iso) {
+		return noOffset, err
+	}
+	return found, nil
+}
+
+func (l diskBackend) ListOffset(ctx context.Context, ts int64) (ListedOffset, error) {
+	switch ts {
 	case Earliest:
-		return l.named(o.LogStart), nil
+		return l.named(l.store.LogStart()), nil
 	case EarliestLocal:
 		return l.named(l.store.LocalLogStart()), nil
 	case LatestTiered, EarliestPendingUpload:
 		return noOffset, nil
 	}
-	if ts < 0 && ts != MaxTimestamp {
-		return noOffset, fmt.Errorf("%w: timestamp %d", ErrInvalidArgument, ts)
-	}
 	found, ok, err := l.find(ts)
 	if err != nil {
 		return noOffset, l.readError(-1, err)
 	}
-	if !ok || found.Offset >= o.bound(iso) {
+	if !ok {
 		return noOffset, nil
 	}
 	listed := l.named(found.Offset)
@@ -91,6 +106,10 @@ func (l *Log) CheckLeaderEpoch(epoch int32) error {
 // EndOffsetForEpoch returns the largest leader epoch that is at most requested, and the offset at which it ended; -1
 // and -1 if there is no such epoch.
 func (l *Log) EndOffsetForEpoch(requested int32) (epoch int32, end int64) {
+	return l.backend.EndOffsetForEpoch(requested)
+}
+
+func (l diskBackend) EndOffsetForEpoch(requested int32) (epoch int32, end int64) {
 	return l.store.EndOffsetForEpoch(requested)
 }
 
@@ -121,8 +140,13 @@ func (l *Log) Trim(offset int64) (int64, error) {
 	if offset < 0 || offset > o.HighWatermark {
 		return -1, &OffsetError{Offset: offset, Start: 0, End: o.HighWatermark}
 	}
+	return l.backend.Trim(offset)
+}
+
+func (l diskBackend) Trim(offset int64) (int64, error) {
+	before := l.store.LogStart()
 	start, err := l.store.TrimTo(offset)
-	if err == nil || start > o.LogStart { // on a full disk it may have moved, and not so far
+	if err == nil || start > before { // on a full disk it may have moved, and not so far
 		l.scheduleUpkeep()
 		l.moved()
 	}

@@ -67,7 +67,9 @@ type Log struct {
 	id    [16]byte
 	now   func() time.Time
 
-	store      store
+	backend Backend
+
+	store      store // nil unless the log is on disk
 	flusher    *Flusher
 	syncer     syncer
 	maintainer *Maintainer
@@ -123,14 +125,13 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// newLog puts a Log over a store. It does no I/O.
-func newLog(o Options, under store, s *settings) *Log {
+// newFront returns the part of a Log that does not depend on its backend.
+func newFront(o Options, s *settings) *Log {
 	l := &Log{
 		topic:      o.Topic,
 		index:      o.Index,
 		id:         o.TopicID,
 		now:        o.Now,
-		store:      under,
 		flusher:    o.Flusher,
 		maintainer: o.Maintainer,
 		events:     o.Events.withDefaults(),
@@ -146,6 +147,13 @@ func newLog(o Options, under store, s *settings) *Log {
 	l.mu.dir = o.Dir
 	l.mu.closed = make(chan struct{})
 	l.settings.Store(s)
+	return l
+}
+
+// newLog puts a Log over a store. It does no I/O.
+func newLog(o Options, under store, s *settings) *Log {
+	l := newFront(o, s)
+	l.backend, l.store = diskBackend{l}, under
 	l.syncer.flusher = o.Flusher
 	l.syncer.budget = budget.New(o.Flusher.options.MaxUnsyncedBytesPerLog)
 	l.syncer.sync = l.syncStore
@@ -199,7 +207,9 @@ func (l *Log) Dir() string {
 }
 
 // Size is the bytes of the log's record files.
-func (l *Log) Size() int64 { return l.store.Size() }
+func (l *Log) Size() int64 { return l.backend.Size() }
+
+func (l diskBackend) Size() int64 { return l.store.Size() }
 
 // Config returns the topic's current configuration.
 func (l *Log) Config() topicconfig.Config { return l.settings.Load().config }
@@ -213,7 +223,7 @@ func (l *Log) PrepareConfig(ctx context.Context, c topicconfig.Config) error {
 	next := newSettings(c)
 	l.appending.Lock()
 	s := *l.settings.Load()
-	if s.mode != flushOS || next.mode == flushOS {
+	if !l.OnDisk() || s.mode != flushOS || next.mode == flushOS {
 		l.appending.Unlock()
 		return nil
 	}
@@ -231,6 +241,13 @@ func (l *Log) PrepareConfig(ctx context.Context, c topicconfig.Config) error {
 // the log stops following the page cache, a sync is started, but not waited for. If the configuration is persisted
 // anywhere, call [Log.PrepareConfig] before that.
 func (l *Log) SetConfig(c topicconfig.Config) {
+	if !l.OnDisk() { // a disk log swaps its settings between two appends
+		l.settings.Store(newSettings(c))
+	}
+	l.backend.SetConfig(c)
+}
+
+func (l diskBackend) SetConfig(c topicconfig.Config) {
 	s := newSettings(c)
 	l.appending.Lock()
 	l.settings.Store(s)
@@ -263,7 +280,9 @@ func (l *Log) refusal() error {
 }
 
 // Failed returns the error of the sync or write that ended the log's work, or nil. It matches [ErrStorage].
-func (l *Log) Failed() error { return l.syncer.failure() }
+func (l *Log) Failed() error { return l.backend.Failed() }
+
+func (l diskBackend) Failed() error { return l.syncer.failure() }
 
 // Fence makes the log refuse appends, since this node no longer leads the partition: they get [ErrNotLeader]. Reads
 // continue, and so does the sync of what was appended. A second call does nothing.
@@ -287,13 +306,16 @@ func (l *Log) stopAppends(err error) {
 // Close stops appends, syncs what was appended, completes the appends that waited for that, and closes the files. Reads
 // that began before may finish; later calls get [ErrClosed]. The error matches [ErrStorage] and says that the log was
 // not closed cleanly. A second call waits for the first and returns the same result.
-func (l *Log) Close() error { return l.shut(ErrClosed, l.closeFiles) }
+func (l *Log) Close() error { return l.shut(ErrClosed, l.backend.Close) }
 
 // Remove stops the log permanently: appends and reads get [ErrDeleted], appends that wait for a sync are completed, and
 // the files are closed without another sync. Then retire is called, once, to rename the directory; it returns where the
 // files are from then on. Readers that hold records may continue reading them. The caller deletes the directory at a
-// time of its choosing.
+// time of its choosing. A log that is not on disk only closes its backend.
 func (l *Log) Remove(retire func() (dir string, err error)) error {
+	if !l.OnDisk() {
+		return l.shut(ErrDeleted, l.backend.Close)
+	}
 	return l.shut(ErrDeleted, func() error { return l.discardFiles(retire) })
 }
 
@@ -316,8 +338,10 @@ func (l *Log) beginShut(reason error) bool {
 		return false
 	}
 	l.moved()
-	l.upkeep.task.Stop()
-	l.syncer.drain()
+	if l.OnDisk() {
+		l.upkeep.task.Stop()
+		l.syncer.drain()
+	}
 	return true
 }
 
@@ -333,7 +357,7 @@ func (l *Log) shutError() error {
 	return l.mu.err
 }
 
-func (l *Log) closeFiles() error {
+func (l diskBackend) Close() error {
 	var done kafkalog.Closed
 	if l.syncer.failure() == nil {
 		done.Sync = l.store.Sync()

@@ -21,6 +21,12 @@ func (l *Log) Producers() ([]Producer, error) {
 	if err := l.unreadable(); err != nil {
 		return nil, err
 	}
+	producers := l.backend.Producers()
+	slices.SortFunc(producers, func(a, b Producer) int { return cmp.Compare(a.ID, b.ID) })
+	return producers, nil
+}
+
+func (l diskBackend) Producers() []Producer {
 	active := l.store.ActiveProducers()
 	producers := make([]Producer, len(active))
 	for i, p := range active {
@@ -29,6 +35,5 @@ func (l *Log) Producers() ([]Producer, error) {
 			CoordinatorEpoch: p.CoordinatorEpoch, TxnStart: p.TxnStartOffset,
 		}
 	}
-	slices.SortFunc(producers, func(a, b Producer) int { return cmp.Compare(a.ID, b.ID) })
-	return producers, nil
+	return producers
 }

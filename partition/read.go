@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"errors"
 	"io"
 
@@ -20,11 +21,18 @@ const (
 // releases them.
 type Records struct {
 	regions *kafkalog.Regions
-	log     *Log // that they are of
+	log     *Log    // that they are of
+	memory  *[]byte // instead of regions; a pointer keeps Records comparable
 }
+
+// RecordsOf returns whole batches that are in memory as Records. Nobody may change them afterwards.
+func RecordsOf(batches []byte) Records { return Records{memory: &batches} }
 
 // Len is the number of bytes.
 func (r Records) Len() int64 {
+	if r.memory != nil {
+		return int64(len(*r.memory))
+	}
 	if r.regions == nil {
 		return 0
 	}
@@ -34,6 +42,10 @@ func (r Records) Len() int64 {
 // WriteTo writes the batches to w. When w can take them from a file, as a TCP connection can, they are not copied through
 // this process. It blocks on w and on the disk.
 func (r Records) WriteTo(w io.Writer) (int64, error) {
+	if r.memory != nil {
+		n, err := w.Write(*r.memory)
+		return int64(n), err
+	}
 	if r.regions == nil {
 		return 0, nil
 	}
@@ -43,6 +55,9 @@ func (r Records) WriteTo(w io.Writer) (int64, error) {
 
 // AppendTo appends the batches to b, as append does.
 func (r Records) AppendTo(b []byte) ([]byte, error) {
+	if r.memory != nil {
+		return append(b, *r.memory...), nil
+	}
 	if r.regions == nil {
 		return b, nil
 	}
@@ -85,6 +100,12 @@ type Read struct {
 //
 // Errors: [ErrOffsetOutOfRange] below the log start and above the log end, [ErrStorage], [ErrClosed], [ErrDeleted].
 func (l *Log) Read(fetch int64, iso Isolation, maxBytes int, minOne bool) (Read, error) {
+	return l.ReadContext(context.Background(), fetch, iso, maxBytes, minOne)
+}
+
+// ReadContext is [Log.Read] that waits for an object store only until ctx ends, and then returns the context's error.
+// Reads of the local disk ignore ctx.
+func (l *Log) ReadContext(ctx context.Context, fetch int64, iso Isolation, maxBytes int, minOne bool) (Read, error) {
 	if err := l.unreadable(); err != nil {
 		return Read{}, err
 	}
@@ -96,22 +117,30 @@ func (l *Log) Read(fetch int64, iso Isolation, maxBytes int, minOne bool) (Read,
 	if fetch >= bound || (maxBytes <= 0 && !minOne) {
 		return Read{Offsets: o}, nil
 	}
-	regions, err := l.store.ReadRegions(fetch, bound, maxBytes)
+	records, aborted, err := l.backend.Read(ctx, fetch, bound, iso, maxBytes)
 	if err != nil {
-		return Read{Offsets: o}, l.readError(fetch, err)
+		return Read{Offsets: o}, err
 	}
-	if !minOne && regions.Len() > int64(maxBytes) {
-		regions.Release()
+	if !minOne && records.Len() > int64(maxBytes) {
+		records.Release()
 		return Read{Offsets: o}, nil
 	}
-	read := Read{Records: Records{regions: regions, log: l}, Offsets: o}
+	return Read{Records: records, Offsets: o, Aborted: aborted}, nil
+}
+
+func (l diskBackend) Read(ctx context.Context, from, to int64, iso Isolation, maxBytes int) (Records, []AbortedTxn, error) {
+	regions, err := l.store.ReadRegions(from, to, maxBytes)
+	if err != nil {
+		return Records{}, nil, l.readError(from, err)
+	}
+	var aborted []AbortedTxn
 	if iso == ReadCommitted {
-		if read.Aborted, err = l.aborted(fetch, regions.LastOffset+1); err != nil {
+		if aborted, err = l.aborted(from, regions.LastOffset+1); err != nil {
 			regions.Release()
-			return Read{Offsets: o}, err
+			return Records{}, nil, err
 		}
 	}
-	return read, nil
+	return Records{regions: regions, log: l.Log}, aborted, nil
 }
 
 // aborted lists the aborted transactions among records of the given range.

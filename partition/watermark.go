@@ -11,7 +11,9 @@ type Offsets struct {
 }
 
 // Offsets returns the log's positions. It reads no file and never waits.
-func (l *Log) Offsets() Offsets {
+func (l *Log) Offsets() Offsets { return l.backend.Offsets() }
+
+func (l diskBackend) Offsets() Offsets {
 	// The order of the loads keeps the promised order of the values: each is loaded before those that bound it.
 	start := l.store.LogStart()
 	hw := max(l.hw.Load(), start)
@@ -35,8 +37,11 @@ type Checkpoint struct {
 }
 
 // Checkpoint returns what is to be written into the checkpoint files. It reads no file and never waits, even when the
-// log is closed.
+// log is closed. A log that is not on disk has none.
 func (l *Log) Checkpoint() Checkpoint {
+	if !l.OnDisk() {
+		return Checkpoint{}
+	}
 	start := l.store.LogStart()
 	c := Checkpoint{
 		RecoveryPoint: l.store.RecoveryPoint(),
