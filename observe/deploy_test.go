@@ -163,15 +163,14 @@ func TestEveryAlertNamesARealMetricAndARunbook(t *testing.T) {
 	text, err := os.ReadFile("../deploy/grafana/alerts.yaml")
 	require.NoError(t, err)
 	require.NoError(t, yaml.Unmarshal(text, &rules))
-	runbooks := headings(t, "../docs/operations.md")
 	require.Greater(t, len(rules.Groups[0].Rules), 10)
 	for _, r := range rules.Groups[0].Rules {
 		checkQuery(t, r.Alert, r.Expr)
 		require.Contains(t, []string{"page", "ticket"}, r.Labels["severity"], r.Alert)
 		require.NotEmpty(t, r.Annotations["summary"], r.Alert)
-		anchor, ok := strings.CutPrefix(r.Annotations["runbook"], "docs/operations.md#")
+		page, anchor, ok := strings.Cut(r.Annotations["runbook"], "#")
 		require.True(t, ok, r.Alert)
-		require.Contains(t, runbooks, anchor, r.Alert)
+		require.Contains(t, headings(t, "../"+page), anchor, r.Alert)
 	}
 }
 

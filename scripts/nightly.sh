@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# The full counts: more crashes, longer fuzzing, larger model tests. Takes some hours on two cores. What it printed last is
-# kept in docs/nightly.md. The size of each step can be set, and STEPS names the steps to run (all by default); the page lists
-# a step that was left out as such:
+# The full counts: more crashes, longer fuzzing, larger model tests. Takes some hours on two cores. It ends with a table of results.
+# The size of each step can be set, and STEPS names the steps to run (all by default):
 #
 #   KILL_ROUNDS=2 POWER_CUTS=6 CHECKS=200 FUZZTIME=5s STEPS="models kills" ./scripts/nightly.sh
 set -euo pipefail
@@ -18,10 +17,9 @@ LIVES=${LIVES:-12}
 RESTARTS=${RESTARTS:-10}
 STEPS=${STEPS:-tests models fuzz cuts starts ext4 kills wal streams s3 restarts interop}
 
-report=docs/nightly.md
+report=$(mktemp)
+trap 'cat "$report"; rm -f "$report"' EXIT
 {
-	echo "# The last nightly run"
-	echo
 	echo "Made by \`make nightly\` (\`scripts/nightly.sh\`) on $(date -u +%Y-%m-%d), commit $(git rev-parse --short HEAD)," \
 		"$(go version | cut -d' ' -f3), $(nproc) cores."
 	echo
@@ -86,7 +84,7 @@ restarts() {
 }
 
 ./interop/setup.sh
-step tests "all tests, race detector" "3 times" go test -race -count=3 -timeout 2h ./...
+step tests "all tests, race detector" "3 times" env CGO_ENABLED=1 go test -race -count=3 -timeout 2h ./...
 step models "model tests" "$CHECKS runs each" models
 step fuzz "fuzzing, every target" "$FUZZTIME each" make fuzz FUZZTIME="$FUZZTIME"
 step cuts "power cuts of the whole server under load" "$POWER_CUTS" cuts

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus (rule_files) about Tidemark servers that are scraped by a job whose name begins with tidemark.
-# Each says in its runbook where docs/operations.md tells what to do. "page" needs somebody now, "ticket" this week.
+# Each links to its runbook in docs/. "page" needs somebody now, "ticket" this week.
 groups:
   - name: tidemark
     rules:
@@ -9,7 +9,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          runbook: docs/operations.md#a-server-that-does-not-answer
+          runbook: docs/troubleshooting.md#the-server-does-not-answer
 
       - alert: TidemarkNotReady
         expr: tidemark_node_ready == 0
@@ -17,56 +17,56 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} runs and serves nobody; /readyz says what it waits for"
-          runbook: docs/operations.md#a-start-that-takes-long
+          runbook: docs/troubleshooting.md#start-up-is-slow
 
       - alert: TidemarkMetadataStopped
         expr: tidemark_meta_stopped == 1
         labels: {severity: page}
         annotations:
           summary: "the metadata log of {{ $labels.instance }} has stopped: the server must be started again"
-          runbook: docs/operations.md#a-server-that-does-not-answer
+          runbook: docs/troubleshooting.md#the-server-does-not-answer
 
       - alert: TidemarkPartitionsFailed
         expr: tidemark_node_partitions_failed > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} partitions on {{ $labels.instance }} accept no records; /readyz names them"
-          runbook: docs/operations.md#a-log-that-refuses-appends
+          runbook: docs/troubleshooting.md#a-partition-refuses-appends
 
       - alert: TidemarkDamagedBatches
         expr: tidemark_kafkalog_damaged_batches_total > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} found records damaged that were on disk"
-          runbook: docs/operations.md#records-that-are-damaged
+          runbook: docs/recovery.md#corrupt-records
 
       - alert: TidemarkReadsFail
         expr: increase(tidemark_partition_read_failures_total[10m]) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} cannot read records of its disk; its log names file and position"
-          runbook: docs/operations.md#a-log-that-refuses-appends
+          runbook: docs/troubleshooting.md#a-partition-refuses-appends
 
       - alert: TidemarkFilesSetAside
         expr: tidemark_node_files_set_aside_total > 0 or tidemark_kafkalog_files_set_aside_total > 0 or tidemark_kafkalog_damaged_indexes_total > 0
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} found files damaged and goes on without them: look at the disk"
-          runbook: docs/operations.md#files-that-are-damaged
+          runbook: docs/recovery.md#corrupt-files
 
       - alert: TidemarkLogsBehind
         expr: tidemark_kafkalog_logs_behind_total > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} found logs shorter than they are known to have been: files are missing"
-          runbook: docs/operations.md#restore-from-a-copy
+          runbook: docs/recovery.md#restore-from-a-copy
 
       - alert: TidemarkLowDisk
         expr: tidemark_node_low_disk == 1
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} refuses producers because its disk is nearly full"
-          runbook: docs/operations.md#the-disk-is-full
+          runbook: docs/troubleshooting.md#the-disk-is-full
 
       - alert: TidemarkDiskFillsUp
         expr: predict_linear(tidemark_disk_free_bytes[6h], 24 * 3600) < tidemark_disk_reserve_bytes and tidemark_disk_free_bytes < 0.4 * tidemark_disk_size_bytes
@@ -74,7 +74,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "at the rate of the last six hours the disk of {{ $labels.instance }} reaches its reserve within a day"
-          runbook: docs/operations.md#the-disk-is-full
+          runbook: docs/troubleshooting.md#the-disk-is-full
 
       - alert: TidemarkProduceSlow
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(tidemark_kafka_request_duration_seconds_bucket{api="Produce"}[5m]))) > 1
@@ -82,7 +82,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "one in a hundred produce requests to {{ $labels.instance }} takes more than a second"
-          runbook: docs/operations.md#producers-are-slow
+          runbook: docs/troubleshooting.md#producers-are-slow
 
       - alert: TidemarkSyncSlow
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(tidemark_partition_sync_duration_seconds_bucket[5m]))) > 0.5
@@ -90,7 +90,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "one in a hundred fsyncs on {{ $labels.instance }} takes more than half a second"
-          runbook: docs/operations.md#producers-are-slow
+          runbook: docs/troubleshooting.md#producers-are-slow
 
       - alert: TidemarkGroupBehind
         # Kept generic: a lag that is fine for one group is not for another. Copy it with your groups and numbers.
@@ -99,21 +99,21 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "group {{ $labels.group }} is {{ $value }} records behind and falls further back"
-          runbook: docs/operations.md#a-group-that-falls-behind
+          runbook: docs/troubleshooting.md#a-group-falls-behind
 
       - alert: TidemarkConnectionsRefused
         expr: increase(tidemark_kafka_connections_refused_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} refused connections because of {{ $labels.limit }}"
-          runbook: docs/operations.md#limits
+          runbook: docs/troubleshooting.md#limits
 
       - alert: TidemarkPartitionsNearLimit
         expr: tidemark_node_partitions > 0.9 * tidemark_node_partitions_limit and tidemark_node_partitions_limit > 0
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has nine tenths of the partitions that it may have"
-          runbook: docs/operations.md#limits
+          runbook: docs/troubleshooting.md#limits
 
       - alert: TidemarkDescriptorsNearLimit
         expr: process_open_fds{job=~"tidemark.*"} > 0.9 * process_max_fds{job=~"tidemark.*"}
@@ -121,28 +121,28 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has nine tenths of its descriptors open"
-          runbook: docs/operations.md#limits
+          runbook: docs/troubleshooting.md#limits
 
       - alert: TidemarkPanics
         expr: increase(tidemark_kafka_panics_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "handling a request panicked on {{ $labels.instance }}; the log has the stack"
-          runbook: docs/operations.md#report-a-fault
+          runbook: docs/troubleshooting.md#report-a-bug
 
       - alert: TidemarkUpkeepFails
         expr: increase(tidemark_partition_maintenance_failures_total[1h]) > 0 or increase(tidemark_node_checkpoint_failures_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "retention or checkpoints fail on {{ $labels.instance }}; the log says why"
-          runbook: docs/operations.md#a-log-that-refuses-appends
+          runbook: docs/troubleshooting.md#a-partition-refuses-appends
 
       - alert: TidemarkStreamsFailed
         expr: increase(tidemark_stream_engine_failures_total[10m]) > 0
         labels: {severity: page}
         annotations:
           summary: "streams on {{ $labels.instance }} stopped accepting appends ({{ $labels.reason }}); the log says why"
-          runbook: docs/operations.md#the-object-store
+          runbook: docs/object-store.md#what-to-watch
 
       - alert: TidemarkDeadLogNotTakenOver
         expr: tidemark_stream_dead_logs > 0
@@ -150,7 +150,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} cannot take over the streams of a dead node; the log says why"
-          runbook: docs/operations.md#the-object-store
+          runbook: docs/object-store.md#what-to-watch
 
       - alert: TidemarkObjectStoreFails
         expr: increase(tidemark_objstore_requests_total{result=~"throttled|transient|denied|failed"}[10m]) > 10
@@ -158,11 +158,11 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "the object store answers {{ $labels.instance }} with {{ $labels.result }} to {{ $labels.call }}"
-          runbook: docs/operations.md#the-object-store
+          runbook: docs/object-store.md#what-to-watch
 
       - alert: TidemarkTimestampsInTheFuture
         expr: increase(tidemark_partition_future_timestamps_total[1d]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "retention on {{ $labels.instance }} keeps segments of {{ $labels.topic }}-{{ $labels.partition }} because of timestamps in the future"
-          runbook: docs/operations.md#the-disk-is-full
+          runbook: docs/troubleshooting.md#the-disk-is-full
