@@ -1,0 +1,81 @@
+package auth
+
+import (
+	"context"
+	"sync"
+)
+
+type contextKey struct{}
+
+// request is the session of a call and what the call was authorized to do.
+type request struct {
+	session *Session
+
+	mu      sync.Mutex
+	granted map[grant]struct{}
+}
+
+type grant struct {
+	op       Operation
+	resource Resource
+}
+
+// NewContext returns the context of one call of a session.
+func NewContext(ctx context.Context, s *Session) context.Context {
+	if s == nil {
+		return ctx
+	}
+	return context.WithValue(ctx, contextKey{}, &request{session: s, granted: map[grant]struct{}{}})
+}
+
+// FromContext returns the session of a call. It is nil on a listener without access control.
+func FromContext(ctx context.Context) *Session {
+	if r, ok := ctx.Value(contextKey{}).(*request); ok {
+		return r.session
+	}
+	return nil
+}
+
+// Authorize is [Session.Authorize] for the session of a call. It records the grant for [Recheck].
+func Authorize(ctx context.Context, op Operation, resource Resource) error {
+	r, ok := ctx.Value(contextKey{}).(*request)
+	if !ok {
+		return nil
+	}
+	if err := r.session.Authorize(op, resource); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.granted[grant{op, resource}] = struct{}{}
+	return nil
+}
+
+// Recheck returns an error if the session of a running call has ended, or has lost a right that [Authorize] granted it.
+func Recheck(ctx context.Context) error {
+	r, ok := ctx.Value(contextKey{}).(*request)
+	if !ok {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for g := range r.granted {
+		if err := r.session.Authorize(g.op, g.resource); err != nil {
+			return err
+		}
+	}
+	return r.session.Check()
+}
+
+// Allowed is [Session.Allowed] for the session of a call.
+func Allowed(ctx context.Context, op Operation, r Resource) bool {
+	return FromContext(ctx).Allowed(op, r)
+}
+
+// AuthorizeCreate is [Session.AuthorizeCreate] for the session of a call.
+func AuthorizeCreate(ctx context.Context, name string) error {
+	return FromContext(ctx).AuthorizeCreate(name)
+}
+
+// AuthorizeProducer is [Session.AuthorizeProducer] for the session of a call.
+func AuthorizeProducer(ctx context.Context) error { return FromContext(ctx).AuthorizeProducer() }

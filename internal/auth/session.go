@@ -1,0 +1,136 @@
+package auth
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+	"time"
+)
+
+// Authorizer is the policy that sessions are checked against. Its functions are safe for concurrent use and do not block.
+type Authorizer struct {
+	// ACLs returns the ACLs in force. It is called for each decision, so changes reach live connections.
+	ACLs func() *Index
+	// IsSuper reports whether a principal is exempt from ACLs.
+	IsSuper func(principal string) bool
+	// AllowUnprotected opens resources without any ACL to everyone (allow.everyone.if.no.acl.found).
+	AllowUnprotected bool
+	// Denied is told of each refused operation.
+	Denied func(*Session, *DeniedError)
+}
+
+// Session is the identity of a client. It is immutable once in use. A nil Session is the anonymous client of a listener without
+// access control, and may do everything.
+type Session struct {
+	Principal  string
+	Host       netip.Addr
+	Node       bool        // another node of the cluster: exempt from quotas
+	Expires    time.Time   // zero: never
+	Revoked    func() bool // reports that the user was deleted; may be nil
+	Authorizer *Authorizer // nil: ACLs do not apply
+}
+
+// ErrSessionEnded is matched by the errors of [Session.Check].
+var ErrSessionEnded = errors.New("the session has ended")
+
+// Check returns an error once the client must authenticate again.
+func (s *Session) Check() error {
+	switch {
+	case s == nil:
+	case !s.Expires.IsZero() && time.Now().After(s.Expires):
+		return fmt.Errorf("%w: it expired", ErrSessionEnded)
+	case s.Revoked != nil && s.Revoked():
+		return fmt.Errorf("%w: the user was deleted", ErrSessionEnded)
+	}
+	return nil
+}
+
+// UserName returns the principal without its type.
+func (s *Session) UserName() string {
+	principal := Anonymous
+	if s != nil {
+		principal = s.Principal
+	}
+	_, name, _ := strings.Cut(principal, ":")
+	return name
+}
+
+// IsNode reports whether the client is another node of the cluster.
+func (s *Session) IsNode() bool { return s != nil && s.Node }
+
+// Unrestricted reports whether the session is exempt from ACLs.
+func (s *Session) Unrestricted() bool {
+	return s == nil || s.Authorizer == nil || s.Authorizer.IsSuper(s.Principal)
+}
+
+// Allowed reports whether the session may do something. It logs nothing, which suits the filtering of lists.
+func (s *Session) Allowed(op Operation, r Resource) bool {
+	if s.Unrestricted() {
+		return true
+	}
+	acls := s.Authorizer.ACLs()
+	return acls.decide(s.Principal, s.Host, r).permits(op) || s.Authorizer.AllowUnprotected && !acls.protects(r)
+}
+
+// Authorize returns a [*DeniedError], and reports the denial, unless the session may do something. It does not retain r.Name.
+func (s *Session) Authorize(op Operation, r Resource) error {
+	if s.Allowed(op, r) {
+		return nil
+	}
+	err := &DeniedError{s.Principal, op, Resource{r.Type, strings.Clone(r.Name)}}
+	s.Authorizer.Denied(s, err)
+	return err
+}
+
+// AuthorizeCreate authorizes the creation of a topic or table: Create on the cluster or on the name.
+func (s *Session) AuthorizeCreate(name string) error {
+	if s.Allowed(Create, Cluster()) {
+		return nil
+	}
+	return s.Authorize(Create, Topic(name))
+}
+
+// AuthorizeProducer authorizes the allocation of a producer id: Write on any topic, or IdempotentWrite on the cluster.
+func (s *Session) AuthorizeProducer() error {
+	if s.Allowed(Write, Topic(unnamed)) || s.Authorizer.ACLs().permitsAny(s.Principal, s.Host, Write, TopicResource) {
+		return nil
+	}
+	return s.Authorize(IdempotentWrite, Cluster())
+}
+
+// Operations returns Kafka's bit field of authorized operations: bit n is set if operation n is allowed.
+func (s *Session) Operations(r Resource) (bits int32) {
+	for _, op := range r.Type.Operations() {
+		if s.Allowed(op, r) {
+			bits |= 1 << op
+		}
+	}
+	return bits
+}
+
+// DeniedError says that the ACLs do not allow an operation.
+type DeniedError struct {
+	Principal string
+	Operation Operation
+	Resource  Resource
+}
+
+func (e *DeniedError) Error() string {
+	return fmt.Sprintf("%s is not authorized to %s %s", e.Principal, e.Operation, e.Resource)
+}
+
+// LocalAddr is the remote address of an in-process connection that acts for a session. Listeners do not authenticate it.
+type LocalAddr struct{ Session *Session }
+
+// Network implements net.Addr.
+func (LocalAddr) Network() string { return "local" }
+
+func (LocalAddr) String() string { return "local" }
+
+// HostOf returns the IP address of a peer as ACLs compare it, or the zero address if it has none.
+func HostOf(remote net.Addr) netip.Addr {
+	addr, _ := netip.ParseAddrPort(remote.String())
+	return addr.Addr().Unmap().WithZone("")
+}
