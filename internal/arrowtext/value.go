@@ -1,0 +1,136 @@
+package arrowtext
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/tidwall/gjson"
+)
+
+// Kind is what the source of a value says about its type.
+type Kind uint8
+
+// The kinds of a Value.
+const (
+	Null    Kind = iota // no value
+	Untyped             // a CSV field or an argument
+	String              // the content of a JSON string
+	JSON                // a valid JSON number, boolean, array or object
+)
+
+// Value is one cell of a text file. The zero Value is null.
+type Value struct {
+	Text string
+	Kind Kind
+}
+
+// ParseJSON checks the syntax, encoding and depth of a JSON text and returns its value.
+func ParseJSON(text string) (Value, error) {
+	switch {
+	case tooDeep(text):
+		return Value{}, fmt.Errorf("JSON nests more than %d deep", MaxDepth)
+	case !gjson.Valid(text) || !utf8.ValidString(text):
+		return Value{}, errors.New("invalid JSON")
+	}
+	return valueOf(gjson.Parse(strings.TrimSpace(text))), nil
+}
+
+func tooDeep(text string) bool {
+	if strings.Count(text, "{")+strings.Count(text, "[") <= MaxDepth {
+		return false
+	}
+	depth, quoted := 0, false
+	for i := 0; i < len(text) && depth <= MaxDepth; i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == '{' || c == '[':
+			depth++
+		case c == '}' || c == ']':
+			depth--
+		}
+	}
+	return depth > MaxDepth
+}
+
+func valueOf(r gjson.Result) Value {
+	switch r.Type {
+	case gjson.Null:
+		return Value{}
+	case gjson.String:
+		return Value{r.Str, String}
+	}
+	return Value{r.Raw, JSON}
+}
+
+// IsObject reports whether v is a JSON object.
+func (v Value) IsObject() bool { return v.Kind == JSON && v.Text[0] == '{' }
+
+func (v Value) isArray() bool { return v.Kind == JSON && v.Text[0] == '[' }
+
+// Members iterates over the members of an object, or over the elements of an array with empty keys.
+func (v Value) Members(yield func(string, Value) bool) {
+	gjson.Parse(v.Text).ForEach(func(key, value gjson.Result) bool { return yield(key.Str, valueOf(value)) })
+}
+
+// DateOrder says how to read 03/04/2026.
+type DateOrder uint8
+
+// The orders of day and month. The zero DateOrder is unknown.
+const (
+	DayFirst DateOrder = iota + 1
+	MonthFirst
+)
+
+// Style is how a column spells numbers and dates. Where a field is zero, values that can be read in two ways are refused.
+type Style struct {
+	Decimal   byte // '.' or ','
+	DateOrder DateOrder
+}
+
+// Errors for values that an incomplete Style leaves open.
+var (
+	ErrAmbiguousDate   = errors.New("can be day/month or month/day; set --date-order dmy or mdy")
+	ErrAmbiguousNumber = errors.New("can have decimals or a thousands separator; set --decimal point or comma")
+)
+
+func (s Style) number(text string) (number, error) {
+	if s.Decimal != 0 {
+		n, ok := scanNumber(text, s.Decimal)
+		if !ok {
+			return n, errSyntax
+		}
+		return n, nil
+	}
+	point, isPoint := scanNumber(text, '.')
+	comma, isComma := scanNumber(text, ',')
+	switch {
+	case isPoint && isComma && point != comma:
+		return point, ErrAmbiguousNumber
+	case isPoint:
+		return point, nil
+	case isComma:
+		return comma, nil
+	}
+	return point, errSyntax
+}
+
+func (s Style) moment(text string) (moment, error) {
+	m, ok := scanMoment(text)
+	switch {
+	case !ok || !m.unordered || m.day == m.month || s.DateOrder == MonthFirst:
+	case s.DateOrder == DayFirst || m.dotted || !m.valid():
+		m = m.swapped()
+	case m.swapped().valid():
+		return m, ErrAmbiguousDate
+	}
+	if !ok || !m.valid() {
+		return m, errSyntax
+	}
+	return m, nil
+}
