@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/filecache"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -86,9 +87,9 @@ func (l *Log) appendOne(item GroupItem) (Appended, error) {
 // tail is the open end of the active segment, held from the first write on until a sync covered all of them. So a log that
 // nobody writes to keeps no descriptor, and what could not be written is told to the descriptor that wrote it.
 type tail struct {
-	handle *handle          // of the active segment, pinned; nil while there is nothing to sync
-	file   vfs.File         // its file
-	vector vfs.VectorWriter // the same file, if it can
+	handle *filecache.Handle // of the active segment, pinned; nil while there is nothing to sync
+	file   vfs.File          // its file
+	vector vfs.VectorWriter  // the same file, if it can
 }
 
 // hold opens the file of a segment for writing, unless it is. A file that does not reach to the end of the log is another
@@ -98,7 +99,7 @@ func (t *tail) hold(active *segment) error {
 	if t.handle != nil {
 		return nil
 	}
-	file, err := active.file.pin()
+	file, err := active.file.Pin()
 	if err != nil {
 		return err
 	}
@@ -106,10 +107,10 @@ func (t *tail) hold(active *segment) error {
 	t.vector, _ = file.(vfs.VectorWriter)
 	info, err := active.stat()
 	if err == nil && info.Size() < active.size.Load() {
-		err = &CorruptionError{Path: active.file.path(), Position: info.Size(), Reason: "the file is shorter than the log"}
+		err = &CorruptionError{Path: active.file.Path(), Position: info.Size(), Reason: "the file is shorter than the log"}
 	}
 	if err == nil && active.unmade.Load() && info.Size() > 0 {
-		err = &CorruptionError{Path: active.file.path(), Reason: "the file was put there while the log was open"}
+		err = &CorruptionError{Path: active.file.Path(), Reason: "the file was put there while the log was open"}
 	}
 	if err != nil {
 		t.letGo()
@@ -123,7 +124,7 @@ func (t *tail) cut(active *segment) error {
 		return nil
 	}
 	if err := t.file.Truncate(active.size.Load()); err != nil {
-		return &IOError{Op: "truncate", Path: active.file.path(), Err: err}
+		return &IOError{Op: "truncate", Path: active.file.Path(), Err: err}
 	}
 	return nil
 }
@@ -131,7 +132,7 @@ func (t *tail) cut(active *segment) error {
 // seal ends the hold of a file that no sync has covered.
 func (t *tail) seal() {
 	if t.handle != nil {
-		t.handle.oweSync()
+		t.handle.OweSync()
 	}
 	t.letGo()
 }
@@ -139,7 +140,7 @@ func (t *tail) seal() {
 // letGo ends the hold, if there is one.
 func (t *tail) letGo() {
 	if t.handle != nil {
-		t.handle.unpin()
+		t.handle.Unpin()
 	}
 	*t = tail{}
 }
@@ -201,11 +202,11 @@ func (l *Log) mustRoll(c *Config, now int64, h *batch.Header) (bool, error) {
 	if size+int64(h.Size()) > c.SegmentBytes {
 		return true, nil
 	}
-	entries, err := s.index.entries()
+	entries, err := s.index.Entries()
 	if err != nil {
 		return false, err
 	}
-	stamps, err := s.times.entries()
+	stamps, err := s.times.Entries()
 	if err != nil {
 		return false, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -118,17 +119,17 @@ func TestAFirstAppendThatFailsLeavesALogThatTakesTheNext(t *testing.T) {
 func TestAFileThatSomebodyPutThereIsNotWrittenTo(t *testing.T) {
 	b := newBench(t)
 	l := b.open(Options{})
-	require.NoError(t, vfs.WriteFileAtomic(b.fs, filePath(testDir, 0, logSuffix), []byte("of somebody else")))
+	require.NoError(t, vfs.WriteFileAtomic(b.fs, logfile.Path(testDir, 0, logfile.LogSuffix), []byte("of somebody else")))
 	for range 2 {
 		_, err := l.Append(data{}.build(t), AppendOptions{LeaderEpoch: -1})
 		var corrupt *CorruptionError
 		require.ErrorAs(t, err, &corrupt)
 	}
-	found, err := vfs.ReadFile(b.fs, filePath(testDir, 0, logSuffix))
+	found, err := vfs.ReadFile(b.fs, logfile.Path(testDir, 0, logfile.LogSuffix))
 	require.NoError(t, err)
 	require.Equal(t, "of somebody else", string(found))
 	require.NoError(t, l.Close())
-	require.NoError(t, b.fs.Remove(filePath(testDir, 0, logSuffix)))
+	require.NoError(t, b.fs.Remove(logfile.Path(testDir, 0, logfile.LogSuffix)))
 	require.Zero(t, mustAppend(t, b.open(Options{}), data{}))
 }
 

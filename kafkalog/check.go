@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
 )
 
 // Finding is something that [Log.Check] found wrong.
@@ -100,7 +101,7 @@ func (c *checker) segment(i int) {
 	r, err := s.reader()
 	if err != nil {
 		if !s.gone.Load() {
-			c.find(s.file.path(), 0, err, "cannot be opened")
+			c.find(s.file.Path(), 0, err, "cannot be opened")
 		}
 		return
 	}
@@ -116,14 +117,14 @@ func (c *checker) segment(i int) {
 	c.length(i, &r)
 	c.offsetIndex(s, batches)
 	c.timeIndex(s, batches, i+1 < len(c.view.segments))
-	if err := s.txns.verify(); err != nil && !s.gone.Load() {
-		c.find(s.txns.file.path(), 0, err, "is damaged")
+	if err := s.txns.Verify(); err != nil && !s.gone.Load() {
+		c.find(s.txns.File.Path(), 0, err, "is damaged")
 	}
 }
 
 // records walks the batches and checks each.
 func (c *checker) records(i int, r *segmentReader) []checkedBatch {
-	path := r.segment.file.path()
+	path := r.segment.file.Path()
 	upper := int64(math.MaxInt64)
 	if i+1 < len(c.view.segments) {
 		upper = c.view.segments[i+1].base
@@ -173,12 +174,12 @@ func (c *checker) lostEnd(i int, r *segmentReader, batches []checkedBatch) {
 		reached = batches[n-1].last + 1
 	}
 	if err := r.lostBehind(reached, c.view.segments[i+1].base); err != nil {
-		c.find(r.segment.file.path(), r.size, err, "the offsets from %d on are lost", reached)
+		c.find(r.segment.file.Path(), r.size, err, "the offsets from %d on are lost", reached)
 	}
 }
 
 func (c *checker) length(i int, r *segmentReader) {
-	s, path := r.segment, r.segment.file.path()
+	s, path := r.segment, r.segment.file.Path()
 	if s.unmade.Load() {
 		return
 	}
@@ -195,37 +196,37 @@ func (c *checker) length(i int, r *segmentReader) {
 }
 
 func (c *checker) offsetIndex(s *segment, batches []checkedBatch) {
-	path := s.index.file.path()
+	path := s.index.File.Path()
 	next := 0
 	for from := int64(0); ; {
-		e, found, err := s.index.upperBound(from)
+		e, found, err := s.index.UpperBound(from)
 		if err != nil {
 			c.find(path, 0, err, "is damaged")
 		}
 		if err != nil || !found {
 			return
 		}
-		for next < len(batches) && batches[next].position < e.position {
+		for next < len(batches) && batches[next].position < e.Position {
 			next++
 		}
 		switch {
 		case next == len(batches):
 			return // appended since the records were read
-		case batches[next].position != e.position:
-			c.find(path, 0, nil, "offset %d leads to %d, where no batch begins", e.offset, e.position)
-		case batches[next].last > e.offset:
-			c.find(path, 0, nil, "offset %d leads to %d, behind it", e.offset, e.position)
+		case batches[next].position != e.Position:
+			c.find(path, 0, nil, "offset %d leads to %d, where no batch begins", e.Offset, e.Position)
+		case batches[next].last > e.Offset:
+			c.find(path, 0, nil, "offset %d leads to %d, behind it", e.Offset, e.Position)
 		}
-		from = e.position + 1
+		from = e.Position + 1
 	}
 }
 
 func (c *checker) timeIndex(s *segment, batches []checkedBatch, sealed bool) {
-	path := s.times.file.path()
-	last := timeEntry{timestamp: -1, offset: s.base}
+	path := s.times.File.Path()
+	last := index.TimeEntry{Timestamp: -1, Offset: s.base}
 	next := 0
 	for {
-		_, packed, _, found, err := s.times.search(func(e packedTimeEntry) bool { return e.timestamp > last.timestamp })
+		_, packed, _, found, err := s.times.Search(func(e index.PackedTimeEntry) bool { return e.Timestamp > last.Timestamp })
 		if err != nil {
 			c.find(path, 0, err, "is damaged")
 			return
@@ -233,16 +234,16 @@ func (c *checker) timeIndex(s *segment, batches []checkedBatch, sealed bool) {
 		if !found {
 			break
 		}
-		last = s.times.entry(packed, true)
-		for ; next < len(batches) && batches[next].last <= last.offset; next++ {
-			if batches[next].ownMax > last.timestamp {
+		last = s.times.Entry(packed, true)
+		for ; next < len(batches) && batches[next].last <= last.Offset; next++ {
+			if batches[next].ownMax > last.Timestamp {
 				c.find(path, 0, nil, "timestamp %d is said to be the largest up to offset %d, but offset %d has %d",
-					last.timestamp, last.offset, batches[next].last, batches[next].ownMax)
+					last.Timestamp, last.Offset, batches[next].last, batches[next].ownMax)
 			}
 		}
 	}
-	if n := len(batches); sealed && n > 0 && batches[n-1].max > last.timestamp {
-		c.find(path, 0, nil, "ends with timestamp %d, the segment's largest is %d", last.timestamp, batches[n-1].max)
+	if n := len(batches); sealed && n > 0 && batches[n-1].max > last.Timestamp {
+		c.find(path, 0, nil, "ends with timestamp %d, the segment's largest is %d", last.Timestamp, batches[n-1].max)
 	}
 }
 

@@ -7,6 +7,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/checkpoint"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logtest"
 )
 
 // parsePairs reads a checkpoint of two fields an entry.
@@ -40,9 +45,9 @@ func TestADamagedCheckpointSaysWhere(t *testing.T) {
 		"0\n-1\n":              2,
 		"0\n\n":                2,
 		"0\n1\n":               2,
-		"0\n2\n0 0\n":          4,
-		"0\n0\n0 0\n":          4,
-		"0\n1\n0 0\n\n":        8,
+		"0\n2\n0 0\n":          2,
+		"0\n0\n0 0\n":          2,
+		"0\n1\n0 0\n\n":        2,
 		"0\n1\n0\n":            4,
 		"0\n1\n0 0 0\n":        4,
 		"0\n2\n0 0\n1\n":       8,
@@ -66,51 +71,51 @@ func TestACheckpointOfAnotherVersionIsRefusedWithBothVersions(t *testing.T) {
 }
 
 func TestTheLogStartFileIsTwoLines(t *testing.T) {
-	fsys := newPartsFS(t)
-	require.NoError(t, writeLogStart(fsys, partsDir, 42))
-	require.Equal(t, formatBytes(t, "log-start-offset-checkpoint"), storedFile(t, fsys, partsDir+"/log-start-offset-checkpoint"))
+	fsys := logtest.NewFS(t)
+	require.NoError(t, writeLogStart(fsys, logtest.Dir, 42))
+	require.Equal(t, logtest.FormatBytes(t, "log-start-offset-checkpoint"), logtest.StoredFile(t, fsys, logtest.Dir+"/log-start-offset-checkpoint"))
 
-	offset, found, err := readLogStart(fsys, partsDir)
+	offset, found, err := readLogStart(fsys, logtest.Dir)
 	require.NoError(t, err)
 	require.True(t, found)
 	require.EqualValues(t, 42, offset)
 }
 
 func TestAWrittenLogStartSurvivesAPowerCutOnReturn(t *testing.T) {
-	fsys := newPartsFS(t)
+	fsys := logtest.NewFS(t)
 	require.NoError(t, fsys.SyncDir("."))
-	require.NoError(t, writeLogStart(fsys, partsDir, 42))
-	require.NoError(t, writeLogStart(fsys, partsDir, 43))
-	offset, found, err := readLogStart(fsys.CrashClean(), partsDir)
+	require.NoError(t, writeLogStart(fsys, logtest.Dir, 42))
+	require.NoError(t, writeLogStart(fsys, logtest.Dir, 43))
+	offset, found, err := readLogStart(fsys.CrashClean(), logtest.Dir)
 	require.NoError(t, err)
 	require.True(t, found)
 	require.EqualValues(t, 43, offset)
 
-	require.NoError(t, removeLogStart(fsys, partsDir))
-	_, found, err = readLogStart(fsys.CrashClean(), partsDir)
+	require.NoError(t, removeLogStart(fsys, logtest.Dir))
+	_, found, err = readLogStart(fsys.CrashClean(), logtest.Dir)
 	require.NoError(t, err)
 	require.False(t, found)
-	require.NoError(t, removeLogStart(fsys, partsDir), "removing what is not there is fine")
+	require.NoError(t, removeLogStart(fsys, logtest.Dir), "removing what is not there is fine")
 }
 
 func TestAMissingLogStartFileIsNoneAndADamagedOneAnError(t *testing.T) {
-	fsys := newPartsFS(t)
-	_, found, err := readLogStart(fsys, partsDir)
+	fsys := logtest.NewFS(t)
+	_, found, err := readLogStart(fsys, logtest.Dir)
 	require.NoError(t, err)
 	require.False(t, found)
 
 	for text, position := range map[string]int64{
 		"": 0, "\n": 0, "x\n42\n": 0, "0\n": 2, "0": 1, "0\n\n": 2, "0\nx\n": 2, "0\n-42\n": 2, "0\n9223372036854775808\n": 2,
 	} {
-		storeFile(t, fsys, partsDir+"/"+logStartFileName, []byte(text))
-		_, found, err := readLogStart(fsys, partsDir)
+		logtest.StoreFile(t, fsys, logtest.Dir+"/"+logfile.LogStartFileName, []byte(text))
+		_, found, err := readLogStart(fsys, logtest.Dir)
 		var corrupt *CorruptionError
 		require.ErrorAs(t, err, &corrupt, "%q", text)
 		require.Equal(t, position, corrupt.Position, "%q", text)
 		require.False(t, found)
 	}
-	storeFile(t, fsys, partsDir+"/"+logStartFileName, []byte("1\n42\n"))
-	_, _, err = readLogStart(fsys, partsDir)
+	logtest.StoreFile(t, fsys, logtest.Dir+"/"+logfile.LogStartFileName, []byte("1\n42\n"))
+	_, _, err = readLogStart(fsys, logtest.Dir)
 	var version *UnsupportedVersionError
 	require.ErrorAs(t, err, &version)
 }
@@ -123,18 +128,18 @@ func TestLinesAfterTheLogStartAreIgnored(t *testing.T) {
 
 func TestReplaceFileKeepsTheOldContentWhenAnyStepFails(t *testing.T) {
 	for _, op := range []string{"open", "write", "sync", "close", "rename"} {
-		fsys := &probeFS{FS: newPartsFS(t)}
-		name := partsDir + "/x"
-		require.NoError(t, replaceFile(fsys, name, []byte("old")))
-		fsys.failOnce(op)
-		err := replaceFile(fsys, name, []byte("new content"))
-		require.ErrorIs(t, err, errInjected, op)
+		fsys := &logtest.ProbeFS{FS: logtest.NewFS(t)}
+		name := logtest.Dir + "/x"
+		require.NoError(t, logfile.Replace(fsys, name, []byte("old")))
+		fsys.FailOnce(op)
+		err := logfile.Replace(fsys, name, []byte("new content"))
+		require.ErrorIs(t, err, logtest.ErrInjected, op)
 		require.ErrorIs(t, err, ErrStorage, op)
-		require.Equal(t, "old", string(storedFile(t, fsys, name)), op)
-		require.NoError(t, replaceFile(fsys, name, []byte("new")), op)
-		require.Equal(t, "new", string(storedFile(t, fsys, name)), op)
-		require.Zero(t, fsys.open.Load(), op)
-		_, err = fsys.Stat(name + tempSuffix)
+		require.Equal(t, "old", string(logtest.StoredFile(t, fsys, name)), op)
+		require.NoError(t, logfile.Replace(fsys, name, []byte("new")), op)
+		require.Equal(t, "new", string(logtest.StoredFile(t, fsys, name)), op)
+		require.Zero(t, fsys.OpenNow.Load(), op)
+		_, err = fsys.Stat(name + logfile.TempSuffix)
 		require.ErrorIs(t, err, fs.ErrNotExist)
 	}
 }
@@ -146,7 +151,7 @@ func FuzzParseLogStart(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		offset, err := parseLogStart("x", data)
 		if err != nil {
-			require.True(t, damaged(err), "%v", err)
+			require.True(t, logerr.Damaged(err), "%v", err)
 			return
 		}
 		again, err := parseLogStart("x", formatLogStart(offset))
@@ -162,10 +167,10 @@ func FuzzParseCheckpoint(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		pairs, err := parsePairs(text)
 		if err != nil {
-			require.True(t, damaged(err), "%v", err)
+			require.True(t, logerr.Damaged(err), "%v", err)
 			return
 		}
-		formatted := formatCheckpoint(len(pairs), func(dst []byte, i int) []byte {
+		formatted := checkpoint.Encode(len(pairs), func(dst []byte, i int) []byte {
 			return append(dst, strings.Join(pairs[i][:], " ")...)
 		})
 		again, err := parsePairs(string(formatted))

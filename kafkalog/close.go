@@ -1,6 +1,8 @@
 package kafkalog
 
-import "errors"
+import (
+	"errors"
+)
 
 // Fence refuses every append from now on with [ErrFenced]. An append in progress completes first. Once it returns
 // nothing writes to the directory any more, so the directory may be renamed or removed; a Sync in progress completes
@@ -51,7 +53,7 @@ func (l *Log) letGoLocked() error {
 		}
 	}
 	for _, f := range l.mu.retired {
-		f.file.close() // the file stays and the next Open removes it
+		f.file.Close() // the file stays and the next Open removes it
 	}
 	l.mu.retired = nil
 	return first
@@ -82,7 +84,7 @@ func (l *Log) writeOnClose() error {
 		return err
 	}
 	if l.isYoung() {
-		return errors.Join(active.syncDirty(), active.txns.sync(), l.syncNames())
+		return errors.Join(active.syncDirty(), active.txns.Sync(), l.syncNames())
 	}
 	if err := errors.Join(l.epochs.write(), l.flushStartLocked()); err != nil {
 		return err
@@ -101,7 +103,7 @@ func (l *Log) writeOnClose() error {
 	}
 	err = l.takeSnapshotLocked(func(offset int64, data []byte) error {
 		defer l.names.changed.Add(1)
-		return l.snapshots.publishLater(offset, data)
+		return l.snapshots.PublishLater(offset, data)
 	})
 	return errors.Join(err, l.syncNames())
 }

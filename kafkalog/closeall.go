@@ -110,7 +110,7 @@ func (l *Log) beginClose() *closeJob {
 // know whether it is.
 func (l *Log) hasUnsynced() bool {
 	active := l.view.Load().active()
-	aborted, err := active.txns.exists()
+	aborted, err := active.txns.Exists()
 	return active.dirty || aborted || err != nil || l.names.synced.Load() < l.names.changed.Load()
 }
 

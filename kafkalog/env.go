@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/filecache"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -43,7 +44,7 @@ type Env struct {
 	now     func() time.Time
 	events  Events
 	jitter  func(n int64) int64
-	files   *handleCache
+	files   *filecache.Cache
 	roll    *rollFlusher
 	volume  *syncedVolume // nil: every log is synced by itself
 	stages  sync.Pool     // of *stage, empty ones
@@ -77,11 +78,11 @@ func NewEnv(o EnvOptions) *Env {
 		now:    o.Now,
 		events: o.Events.withDefaults(),
 		jitter: o.Jitter,
-		files:  newHandleCache(o.FS, o.MaxOpenFiles),
+		files:  filecache.New(o.FS, o.MaxOpenFiles),
 		roll:   newRollFlusher(o),
 	}
 	e.volume = openVolume(o.FS, o.Volume)
-	e.fs = e.files.fileSystem() // what is opened beside the cache makes room for itself as well
+	e.fs = e.files.FileSystem() // what is opened beside the cache makes room for itself as well
 	e.stages.New = func() any { return new(stage) }
 	e.windows.New = func() any { return new(window) }
 	e.copies.New = func() any { return new(copyBuffer) }
@@ -108,7 +109,7 @@ func (e *Env) Close() error {
 		}
 	}
 	e.roll.wait()
-	e.files.close()
+	e.files.Close()
 	if e.volume != nil {
 		_ = e.volume.Close() // nothing was written through it
 		e.volume = nil

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/tidemark-io/tidemark/internal/checkpoint"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -49,7 +51,7 @@ type epochCache struct {
 
 // newEpochCache returns an empty cache for a partition directory. It writes nothing.
 func newEpochCache(fsys vfs.FS, dir string) *epochCache {
-	c := &epochCache{fs: fsys, path: path.Join(dir, epochFileName), cutAt: -1}
+	c := &epochCache{fs: fsys, path: path.Join(dir, logfile.EpochFileName), cutAt: -1}
 	c.list.Store(new([]EpochEntry))
 	return c
 }
@@ -62,7 +64,7 @@ func newEpochCache(fsys vfs.FS, dir string) *epochCache {
 // left of a file that was not synced before a power cut.
 func loadEpochCache(fsys vfs.FS, dir string) (c *epochCache, found bool, err error) {
 	c = newEpochCache(fsys, dir)
-	data, err := readFile(fsys, c.path)
+	data, err := logfile.Read(fsys, c.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, false, nil
 	}
@@ -80,14 +82,14 @@ func loadEpochCache(fsys vfs.FS, dir string) (c *epochCache, found bool, err err
 	return c, true, nil
 }
 
-// The leader epoch file is a checkpoint file (see checkpointfile.go) whose entries are in rising order:
+// The leader epoch file is a checkpoint file (see package checkpoint) whose entries are in rising order:
 //
 //	+----------------+-------+----------------------+----+
 //	| epoch, decimal | space | start offset, decimal| LF |
 //	+----------------+-------+----------------------+----+
 
 func formatEpochs(entries []EpochEntry) []byte {
-	return formatCheckpoint(len(entries), func(dst []byte, i int) []byte {
+	return checkpoint.Encode(len(entries), func(dst []byte, i int) []byte {
 		dst = strconv.AppendInt(dst, int64(entries[i].Epoch), 10)
 		dst = append(dst, ' ')
 		return strconv.AppendInt(dst, entries[i].Start, 10)
@@ -294,7 +296,7 @@ func (c *epochCache) renew(entries []EpochEntry) error {
 	if c.names == nil {
 		return c.replace(entries)
 	}
-	if err := renameOver(c.fs, c.path, formatEpochs(entries)); err != nil {
+	if err := logfile.RenameOver(c.fs, c.path, formatEpochs(entries)); err != nil {
 		return err
 	}
 	c.names.changed.Add(1)
@@ -308,7 +310,7 @@ func (c *epochCache) noteWritten() { c.unwritten, c.deferred, c.optional = false
 
 // replace writes the entries and shows them to readers once they are durable.
 func (c *epochCache) replace(entries []EpochEntry) error {
-	if err := replaceFile(c.fs, c.path, formatEpochs(entries)); err != nil {
+	if err := logfile.Replace(c.fs, c.path, formatEpochs(entries)); err != nil {
 		return err
 	}
 	c.list.Store(&entries)

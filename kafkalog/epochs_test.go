@@ -10,15 +10,18 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logtest"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
-const epochPath = partsDir + "/" + epochFileName
+const epochPath = logtest.Dir + "/" + logfile.EpochFileName
 
 // threeEpochs returns a cache with the epochs 0 from offset 0, 1 from 50 and 2 from 100.
 func threeEpochs(t testing.TB, fsys vfs.FS) *epochCache {
 	t.Helper()
-	c := newEpochCache(fsys, partsDir)
+	c := newEpochCache(fsys, logtest.Dir)
 	require.NoError(t, c.assign(0, 0))
 	require.NoError(t, c.assign(1, 50))
 	require.NoError(t, c.assign(2, 100))
@@ -27,21 +30,21 @@ func threeEpochs(t testing.TB, fsys vfs.FS) *epochCache {
 
 // requireStored holds the cache against the file that a new process would read.
 func requireStored(t require.TestingT, fsys vfs.FS, c *epochCache) {
-	loaded, found, err := loadEpochCache(fsys, partsDir)
+	loaded, found, err := loadEpochCache(fsys, logtest.Dir)
 	require.NoError(t, err)
 	require.True(t, found)
 	require.True(t, slices.Equal(c.entries(), loaded.entries()), "%v in memory, %v in the file", c.entries(), loaded.entries())
 }
 
 func TestTheEpochFileHasKafkasBytes(t *testing.T) {
-	fsys := newPartsFS(t)
+	fsys := logtest.NewFS(t)
 	c := threeEpochs(t, fsys)
-	require.Equal(t, formatBytes(t, "leader-epoch-checkpoint"), storedFile(t, fsys, epochPath))
+	require.Equal(t, logtest.FormatBytes(t, "leader-epoch-checkpoint"), logtest.StoredFile(t, fsys, epochPath))
 	requireStored(t, fsys, c)
 }
 
 func TestAMissingEpochFileIsAnEmptyCache(t *testing.T) {
-	c, found, err := loadEpochCache(newPartsFS(t), partsDir)
+	c, found, err := loadEpochCache(logtest.NewFS(t), logtest.Dir)
 	require.NoError(t, err)
 	require.False(t, found)
 	require.Empty(t, c.entries())
@@ -49,16 +52,16 @@ func TestAMissingEpochFileIsAnEmptyCache(t *testing.T) {
 
 func TestF51_AnEpochFileWithoutACountSaysNothing(t *testing.T) {
 	for text, want := range map[string]bool{"": false, "0": false, "0\n": false, "0\n0\n": true, "0\n0": true, "0\n1\n0 0\n": true} {
-		fsys := newPartsFS(t)
-		storeFile(t, fsys, epochPath, []byte(text))
-		_, found, err := loadEpochCache(fsys, partsDir)
+		fsys := logtest.NewFS(t)
+		logtest.StoreFile(t, fsys, epochPath, []byte(text))
+		_, found, err := loadEpochCache(fsys, logtest.Dir)
 		require.NoError(t, err)
 		require.Equal(t, want, found, "%q", text)
 	}
-	fsys := newPartsFS(t)
+	fsys := logtest.NewFS(t)
 	c := threeEpochs(t, fsys)
 	require.NoError(t, c.clear())
-	_, found, err := loadEpochCache(fsys, partsDir)
+	_, found, err := loadEpochCache(fsys, logtest.Dir)
 	require.NoError(t, err)
 	require.True(t, found, "no epochs, and known to be so")
 }
@@ -68,14 +71,14 @@ func TestF51_ADamagedEpochFileIsReportedAndTheCacheCanBeRebuilt(t *testing.T) {
 		"0\n2\n0 0\n", "0\n2\n1 0\n0 50\n", "0\n2\n1 0\n1 50\n", "0\n2\n0 50\n1 50\n", "0\n2\n0 50\n1 10\n", "0\n1\n-1 0\n",
 		"0\n1\n0 -5\n", "0\n1\n2147483648 0\n", "0\n1\n0 9223372036854775808\n", "1\n1\n0 0\n", "0\n1\n0 0", "\x00\x00\x00\x00",
 	} {
-		fsys := newPartsFS(t)
-		storeFile(t, fsys, epochPath, []byte(text))
-		c, found, err := loadEpochCache(fsys, partsDir)
+		fsys := logtest.NewFS(t)
+		logtest.StoreFile(t, fsys, epochPath, []byte(text))
+		c, found, err := loadEpochCache(fsys, logtest.Dir)
 		if text == "0\n1\n0 0" {
 			require.NoError(t, err, "a last line without its line end is whole")
 			continue
 		}
-		require.True(t, damaged(err), "%q: %v", text, err)
+		require.True(t, logerr.Damaged(err), "%q: %v", text, err)
 		require.True(t, found)
 		require.Empty(t, c.entries())
 
@@ -85,18 +88,18 @@ func TestF51_ADamagedEpochFileIsReportedAndTheCacheCanBeRebuilt(t *testing.T) {
 		c.replay(3, 40)
 		c.replay(2, 60)
 		require.Equal(t, []EpochEntry{{0, 0}, {3, 40}}, c.entries(), "an epoch that does not rise is no new epoch")
-		require.Equal(t, text, string(storedFile(t, fsys, epochPath)), "replay writes nothing")
+		require.Equal(t, text, string(logtest.StoredFile(t, fsys, epochPath)), "replay writes nothing")
 		require.NoError(t, c.write())
 		requireStored(t, fsys, c)
 	}
 }
 
 func TestF51_EpochZeroIsAnEpoch(t *testing.T) {
-	fsys := newPartsFS(t)
-	c := newEpochCache(fsys, partsDir)
+	fsys := logtest.NewFS(t)
+	c := newEpochCache(fsys, logtest.Dir)
 	c.replay(0, 7)
 	require.NoError(t, c.write())
-	loaded, _, err := loadEpochCache(fsys, partsDir)
+	loaded, _, err := loadEpochCache(fsys, logtest.Dir)
 	require.NoError(t, err)
 	epoch, found := loaded.epochFor(7)
 	require.True(t, found)
@@ -106,7 +109,7 @@ func TestF51_EpochZeroIsAnEpoch(t *testing.T) {
 }
 
 func TestF51_AnAssignedEpochSurvivesAPowerCut(t *testing.T) {
-	fsys := newPartsFS(t)
+	fsys := logtest.NewFS(t)
 	require.NoError(t, fsys.SyncDir("."))
 	c := threeEpochs(t, fsys)
 	requireStored(t, fsys.CrashClean(), c)
@@ -134,7 +137,7 @@ func TestAssignRemovesWhatContradictsTheNewEntry(t *testing.T) {
 		"an earlier epoch at the front removes all":       {0, 0, []EpochEntry{{0, 0}}},
 		"an epoch between two, behind both, cuts the one": {1, 60, []EpochEntry{{0, 0}, {1, 60}}},
 	} {
-		fsys := newPartsFS(t)
+		fsys := logtest.NewFS(t)
 		c := threeEpochs(t, fsys)
 		require.NoError(t, c.assign(test.epoch, test.start), name)
 		require.Equal(t, test.want, c.entries(), name)
@@ -143,7 +146,7 @@ func TestAssignRemovesWhatContradictsTheNewEntry(t *testing.T) {
 }
 
 func TestANegativeEpochOrOffsetIsNoEpoch(t *testing.T) {
-	c := threeEpochs(t, newPartsFS(t))
+	c := threeEpochs(t, logtest.NewFS(t))
 	require.ErrorIs(t, c.assign(-1, 150), ErrInvalidArgument)
 	require.ErrorIs(t, c.assign(3, -1), ErrInvalidArgument)
 	require.Len(t, c.entries(), 3)
@@ -160,7 +163,7 @@ func TestTruncateFromEndDropsTheEntriesAtOrAbove(t *testing.T) {
 		1:             {{0, 0}},
 		0:             {},
 	} {
-		fsys := newPartsFS(t)
+		fsys := logtest.NewFS(t)
 		c := threeEpochs(t, fsys)
 		require.NoError(t, c.truncateFromEnd(end))
 		require.ElementsMatch(t, want, c.entries(), "end %d", end)
@@ -178,7 +181,7 @@ func TestTruncateFromStartMovesTheEntryThatHoldsTheStart(t *testing.T) {
 		100:           {{2, 100}},
 		math.MaxInt64: {{2, math.MaxInt64}},
 	} {
-		fsys := newPartsFS(t)
+		fsys := logtest.NewFS(t)
 		c := threeEpochs(t, fsys)
 		require.NoError(t, c.truncateFromStart(start, false))
 		require.Equal(t, want, c.entries(), "start %d", start)
@@ -187,7 +190,7 @@ func TestTruncateFromStartMovesTheEntryThatHoldsTheStart(t *testing.T) {
 }
 
 func TestEpochForOffsetIsThatOfTheLastEntryAtOrBelow(t *testing.T) {
-	c := newEpochCache(newPartsFS(t), partsDir)
+	c := newEpochCache(logtest.NewFS(t), logtest.Dir)
 	require.NoError(t, c.assign(4, 10))
 	require.NoError(t, c.assign(7, 20))
 	for offset, want := range map[int64]int32{9: -1, 10: 4, 19: 4, 20: 7, math.MaxInt64: 7} {
@@ -200,12 +203,12 @@ func TestEpochForOffsetIsThatOfTheLastEntryAtOrBelow(t *testing.T) {
 }
 
 func TestF51_EndOffsetForEpoch(t *testing.T) {
-	fsys := newPartsFS(t)
-	empty := newEpochCache(fsys, partsDir)
+	fsys := logtest.NewFS(t)
+	empty := newEpochCache(fsys, logtest.Dir)
 	epoch, end := empty.endOffsetFor(0, 9)
 	require.Equal(t, []int64{-1, -1}, []int64{int64(epoch), end})
 
-	c := newEpochCache(fsys, partsDir)
+	c := newEpochCache(fsys, logtest.Dir)
 	require.NoError(t, c.assign(2, 10))
 	require.NoError(t, c.assign(5, 30))
 	require.NoError(t, c.assign(6, 40))
@@ -226,7 +229,7 @@ func TestF51_EndOffsetForEpoch(t *testing.T) {
 }
 
 func TestEntriesInRangeLeaveTheCacheAlone(t *testing.T) {
-	c := threeEpochs(t, newPartsFS(t))
+	c := threeEpochs(t, logtest.NewFS(t))
 	require.Equal(t, []EpochEntry{{0, 20}, {1, 50}}, c.inRange(20, 100))
 	require.Equal(t, []EpochEntry{{0, 0}, {1, 50}}, c.inRange(-1, 100))
 	require.Equal(t, []EpochEntry{{1, 60}, {2, 100}}, c.inRange(60, -1))
@@ -234,10 +237,10 @@ func TestEntriesInRangeLeaveTheCacheAlone(t *testing.T) {
 }
 
 func TestLatestAndEarliest(t *testing.T) {
-	fsys := newPartsFS(t)
-	_, found := newEpochCache(fsys, partsDir).latest()
+	fsys := logtest.NewFS(t)
+	_, found := newEpochCache(fsys, logtest.Dir).latest()
 	require.False(t, found)
-	_, found = newEpochCache(fsys, partsDir).earliest()
+	_, found = newEpochCache(fsys, logtest.Dir).earliest()
 	require.False(t, found)
 	c := threeEpochs(t, fsys)
 	latest, _ := c.latest()
@@ -247,7 +250,7 @@ func TestLatestAndEarliest(t *testing.T) {
 }
 
 func TestTheLogStartEpochIsKnownOnlyForAnEstablishedStart(t *testing.T) {
-	fsys := newPartsFS(t)
+	fsys := logtest.NewFS(t)
 	c := threeEpochs(t, fsys)
 	requireNone := func(start int64, why string) {
 		t.Helper()
@@ -293,10 +296,10 @@ func TestF10_AnEpochThatCannotBeWrittenIsNotAssigned(t *testing.T) {
 			"clear":             func(c *epochCache) error { return c.clear() },
 			"restore":           func(c *epochCache) error { return c.restore([]EpochEntry{{0, 0}}) },
 		} {
-			fsys := &probeFS{FS: newPartsFS(t)}
+			fsys := &logtest.ProbeFS{FS: logtest.NewFS(t)}
 			c := threeEpochs(t, fsys)
-			fsys.failOnce(op)
-			require.ErrorIs(t, change(c), errInjected, "%s, %s", name, op)
+			fsys.FailOnce(op)
+			require.ErrorIs(t, change(c), logtest.ErrInjected, "%s, %s", name, op)
 			require.Equal(t, []EpochEntry{{0, 0}, {1, 50}, {2, 100}}, c.entries(), "%s, %s", name, op)
 			requireStored(t, fsys, c)
 			_, found := c.logStartEpoch(60)
@@ -308,7 +311,7 @@ func TestF10_AnEpochThatCannotBeWrittenIsNotAssigned(t *testing.T) {
 }
 
 func TestF10_RestoreUndoesAnAssign(t *testing.T) {
-	fsys := newPartsFS(t)
+	fsys := logtest.NewFS(t)
 	c := threeEpochs(t, fsys)
 	before := c.entries()
 	require.NoError(t, c.assign(1, 10))
@@ -318,7 +321,7 @@ func TestF10_RestoreUndoesAnAssign(t *testing.T) {
 }
 
 func TestReadersOfTheEpochCacheAlwaysSeeAWholeList(t *testing.T) {
-	c := newEpochCache(newPartsFS(t), partsDir)
+	c := newEpochCache(logtest.NewFS(t), logtest.Dir)
 	done := make(chan struct{})
 	var readers sync.WaitGroup
 	for range 4 {
@@ -425,8 +428,8 @@ func (n naiveEpochs) endOffset(requested int32, logEnd int64) (int32, int64) {
 
 func TestTheEpochCacheAgreesWithANaiveList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		fsys := newPartsFS(t)
-		c := newEpochCache(fsys, partsDir)
+		fsys := logtest.NewFS(t)
+		c := newEpochCache(fsys, logtest.Dir)
 		var naive naiveEpochs
 		epochs, offsets := rapid.Int32Range(0, 12), rapid.Int64Range(0, 30)
 		require.NoError(t, c.assign(1, 1))
@@ -450,7 +453,7 @@ func TestTheEpochCacheAgreesWithANaiveList(t *testing.T) {
 			"reopen": func(t *rapid.T) {
 				var found bool
 				var err error
-				c, found, err = loadEpochCache(fsys, partsDir)
+				c, found, err = loadEpochCache(fsys, logtest.Dir)
 				require.NoError(t, err)
 				require.True(t, found)
 			},
@@ -481,7 +484,7 @@ func FuzzParseEpochs(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		entries, err := parseEpochs("x", data)
 		if err != nil {
-			require.True(t, damaged(err), "%v", err)
+			require.True(t, logerr.Damaged(err), "%v", err)
 			return
 		}
 		for i := 1; i < len(entries); i++ {

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logtest"
 )
 
 func TestEveryErrorIsOfItsClassAndOfNoOther(t *testing.T) {
@@ -57,7 +58,7 @@ func TestEveryErrorIsOfItsClassAndOfNoOther(t *testing.T) {
 }
 
 func TestErrorsUnwrapToTheirCause(t *testing.T) {
-	require.ErrorIs(t, &IOError{Op: "sync", Path: "x", Err: errInjected}, errInjected)
+	require.ErrorIs(t, &IOError{Op: "sync", Path: "x", Err: logtest.ErrInjected}, logtest.ErrInjected)
 
 	cause := &batch.ControlSizeError{Part: "key", Needed: 4, Found: 1}
 	var size *batch.ControlSizeError

@@ -7,6 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/filecache"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -82,7 +85,7 @@ func TestASealedSegmentIsSyncedBeforeItsFileIsClosedToMakeRoom(t *testing.T) {
 		fill(t, l, 2)
 		sealed := l.view.Load().active().file
 		calls := disk.Trace(func(op faultfs.Op) bool {
-			return op.Name == sealed.path() && (op.Kind == faultfs.OpClose || op.Kind == faultfs.OpSync)
+			return op.Name == sealed.Path() && (op.Kind == faultfs.OpClose || op.Kind == faultfs.OpSync)
 		})
 		if fails {
 			disk.SetInjector(dropNthSync(0))
@@ -90,11 +93,11 @@ func TestASealedSegmentIsSyncedBeforeItsFileIsClosedToMakeRoom(t *testing.T) {
 		rolled, err := l.Roll()
 		require.NoError(t, err)
 		require.True(t, rolled)
-		other := b.env.files.createLater(testDir + "/other")
-		_, err = other.acquire()
+		other := b.env.files.CreateLater(testDir + "/other")
+		_, err = other.Acquire()
 		require.NoError(t, err)
-		other.release()
-		require.NoError(t, other.close())
+		other.Release()
+		require.NoError(t, other.Close())
 		require.Regexp(t, `^sync .*\nclose .*\n$`, calls.String())
 		calls.Reset()
 		err = l.Sync()
@@ -113,13 +116,13 @@ func TestASealedSegmentIsSyncedBeforeItsFileIsClosedToMakeRoom(t *testing.T) {
 func TestATransactionIndexIsSyncedBeforeItsFileIsClosedToMakeRoom(t *testing.T) {
 	disk := faultfs.New(memfs.New(), nil)
 	require.NoError(t, disk.MkdirAll(testDir))
-	cache := newHandleCache(disk, 1)
-	x := newTxnIndex(cache.open(filePath(testDir, 0, txnIndexSuffix), vfs.ReadWrite), 0)
-	require.NoError(t, x.append(AbortedTxn{ProducerID: 1, FirstOffset: 0, LastOffset: 1, LastStableOffset: 2}))
+	cache := filecache.New(disk, 1)
+	x := index.NewTxn(cache.Open(logfile.Path(testDir, 0, logfile.TxnIndexSuffix), vfs.ReadWrite), 0)
+	require.NoError(t, x.Append(AbortedTxn{ProducerID: 1, FirstOffset: 0, LastOffset: 1, LastStableOffset: 2}))
 	disk.SetInjector(faultfs.When(func(op faultfs.Op) bool { return op.Kind == faultfs.OpSync }, faultfs.Always(faultfs.Fault{Err: syscall.EIO})))
-	require.True(t, cache.evictOldest())
+	require.True(t, cache.EvictOldest())
 	disk.SetInjector(nil)
-	require.ErrorIs(t, x.sync(), syscall.EIO, "the file that was opened again would say that all is well")
+	require.ErrorIs(t, x.Sync(), syscall.EIO, "the file that was opened again would say that all is well")
 }
 
 func TestAFileThatWasSyncedIsClosedWithoutAnotherSync(t *testing.T) {
@@ -129,7 +132,7 @@ func TestAFileThatWasSyncedIsClosedWithoutAnotherSync(t *testing.T) {
 	fill(t, l, 20)
 	require.NoError(t, l.Sync())
 	syncs := disk.Count(faultfs.OpSync)
-	for b.env.files.evictOldest() {
+	for b.env.files.EvictOldest() {
 	}
 	require.Equal(t, syncs, disk.Count(faultfs.OpSync))
 	require.NoError(t, b.env.Close())

@@ -274,7 +274,7 @@ func TestF10_AFailedBackgroundFlushStopsTheLog(t *testing.T) {
 	require.ErrorIs(t, l.Sync(), syscall.EIO)
 	_, err := l.Append(data{}.build(t), AppendOptions{})
 	require.ErrorIs(t, err, syscall.EIO)
-	require.False(t, l.snapshots.has(6), "no boundary snapshot proves what is not so")
+	require.False(t, l.snapshots.Has(6), "no boundary snapshot proves what is not so")
 	disk.SetInjector(nil)
 }
 

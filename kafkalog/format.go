@@ -5,13 +5,13 @@ package kafkalog
 //
 //	orders-0/
 //	├── 00000000000000000000.log         sealed segment: batches, one after another
-//	├── 00000000000000000000.index       where to find an offset in it            index.go
-//	├── 00000000000000000000.timeindex   up to where no record reaches a time     timeindex.go
-//	├── 00000000000000000000.txnindex    transactions aborted in it, if any       txnindex.go
+//	├── 00000000000000000000.index       where to find an offset in it            internal/index
+//	├── 00000000000000000000.timeindex   up to where no record reaches a time     internal/index
+//	├── 00000000000000000000.txnindex    transactions aborted in it, if any       internal/index
 //	├── 00000000000000004711.log         active segment: takes the appends
 //	├── 00000000000000004711.index       its index files lag behind memory until the segment is sealed or synced
 //	├── 00000000000000004711.timeindex
-//	├── 00000000000000004711.snapshot    producers below offset 4711; proves that  snapshot.go
+//	├── 00000000000000004711.snapshot    producers below offset 4711; proves that  internal/producer
 //	│                                    everything below 4711 is on disk
 //	├── 00000000000000005000.snapshot    producers at the log end, from Close
 //	├── leader-epoch-checkpoint          which leader epoch began at which offset  epochs.go

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -42,7 +43,7 @@ func newFullDisk(t testing.TB) *fullDisk {
 }
 
 func (d *fullDisk) inject(op faultfs.Op) faultfs.Fault {
-	if faultfs.Matching(faultfs.OpRemove, "*"+logSuffix+deletedSuffix)(op) {
+	if faultfs.Matching(faultfs.OpRemove, "*"+logfile.LogSuffix+logfile.DeletedSuffix)(op) {
 		if d.hollow--; d.hollow < 0 {
 			d.quota.Free(600)
 		}

@@ -6,6 +6,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/poison"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -77,9 +79,9 @@ type staged struct {
 	stamp   int64 // append time, -1 none
 	control batch.ControlRecord
 	marker  bool // control ends a transaction
-	done    completedTxn
+	done    producer.CompletedTxn
 	closed  bool // done was ended
-	undo    producerUndo
+	undo    producer.Undo
 }
 
 // header returns room for the i-th batch's header. Growing leaves what was handed out before as it is.
@@ -248,15 +250,15 @@ func (l *Log) admit(b *staged) error {
 		}
 		l.producers.Lock()
 		defer l.producers.Unlock()
-		return l.producers.state.checkMarker(h, b.control, false)
+		return l.producers.state.CheckMarker(h, b.control, false)
 	}
 	stored, duplicate, err := l.checkProducer(h, it.Options.Origin)
 	if err != nil || !duplicate {
 		return err
 	}
-	it.Result = Appended{BaseOffset: stored.firstOffset(), LastOffset: stored.lastOffset, AppendTime: -1, Duplicate: true}
+	it.Result = Appended{BaseOffset: stored.FirstOffset(), LastOffset: stored.LastOffset, AppendTime: -1, Duplicate: true}
 	if l.config.Load().LogAppendTime {
-		it.Result.AppendTime = stored.timestamp
+		it.Result.AppendTime = stored.Timestamp
 	}
 	return nil
 }
@@ -311,9 +313,9 @@ func (l *Log) enterProducer(b *staged) (err error) {
 	defer l.producers.Unlock()
 	switch {
 	case b.marker:
-		b.done, b.closed, b.undo = l.producers.state.appendMarker(&b.header, b.control)
+		b.done, b.closed, b.undo = l.producers.state.AppendMarker(&b.header, b.control)
 	case !b.header.IsControl():
-		b.undo, err = l.producers.state.append(&b.header)
+		b.undo, err = l.producers.state.Append(&b.header)
 	}
 	return err
 }
@@ -370,7 +372,7 @@ func (l *Log) commitStaged(c *Config) error {
 	l.mu.hole = never
 	active.size.Add(st.bytes)
 	l.producers.Lock()
-	l.producers.state.setEnd(st.end)
+	l.producers.state.SetEnd(st.end)
 	l.producers.Unlock()
 	l.end.Store(st.end)
 	return nil
@@ -379,7 +381,7 @@ func (l *Log) commitStaged(c *Config) error {
 // deviceFailed reports whether a write failed for another reason than a lack of room, or of descriptors, which may pass.
 func deviceFailed(err error) bool {
 	var failed *IOError
-	return errors.As(err, &failed) && failed.Op == opAppend && !vfs.IsNoSpace(err)
+	return errors.As(err, &failed) && failed.Op == logerr.OpAppend && !vfs.IsNoSpace(err)
 }
 
 // writeBuffers writes what is staged at the position.
@@ -401,7 +403,7 @@ func (l *Log) writeBuffers(position int64) (err error) {
 		}
 	}
 	if err != nil {
-		return &IOError{Op: opAppend, Path: l.view.Load().active().file.path(), Err: err}
+		return &IOError{Op: logerr.OpAppend, Path: l.view.Load().active().file.Path(), Err: err}
 	}
 	return nil
 }
@@ -412,7 +414,7 @@ func (l *Log) applyStaged(c *Config, active *segment) error {
 	position := active.size.Load()
 	for i := range st.batches {
 		b := &st.batches[i]
-		if b.closed && b.done.aborted {
+		if b.closed && b.done.Aborted {
 			if err := l.noteAborted(active, b.done.AbortedTxn); err != nil {
 				return err
 			}
@@ -435,11 +437,11 @@ func (l *Log) applyStaged(c *Config, active *segment) error {
 
 // noteAborted adds to the transaction index, whose first entry makes its file.
 func (l *Log) noteAborted(active *segment, t AbortedTxn) error {
-	there, err := active.txns.exists()
+	there, err := active.txns.Exists()
 	if err != nil {
 		return err
 	}
-	err = active.txns.append(t)
+	err = active.txns.Append(t)
 	if !there {
 		l.names.changed.Add(1)
 	}
@@ -462,9 +464,9 @@ func (l *Log) markAppend(active *segment) (appendMark, error) {
 	}
 	m := appendMark{
 		timestamp: timestamp, stampOffset: offset, unindexed: active.unindexed, firstStamp: active.firstStamp,
-		epochs: l.epochs.entries(), index: active.index.mark(), times: active.times.mark(),
+		epochs: l.epochs.entries(), index: active.index.Mark(), times: active.times.Mark(),
 	}
-	m.aborted, err = active.txns.mark()
+	m.aborted, err = active.txns.Mark()
 	return m, err
 }
 
@@ -474,14 +476,14 @@ func (l *Log) rollBack(active *segment, m appendMark, cause error) error {
 	st := l.mu.stage
 	l.producers.Lock()
 	for i := len(st.batches) - 1; i >= 0; i-- {
-		l.producers.state.undo(st.batches[i].undo)
+		l.producers.state.Undo(st.batches[i].undo)
 	}
 	l.producers.Unlock()
 
 	active.unindexed, active.firstStamp = m.unindexed, m.firstStamp
 	active.max.set(m.timestamp, m.stampOffset)
-	err := active.index.rewind(m.index)
-	err = errors.Join(err, active.times.rewind(m.times), active.txns.rewind(m.aborted), l.epochs.restore(m.epochs))
+	err := active.index.Rewind(m.index)
+	err = errors.Join(err, active.times.Rewind(m.times), active.txns.Rewind(m.aborted), l.epochs.restore(m.epochs))
 	err = errors.Join(err, l.mu.tail.cut(active))
 	if err != nil {
 		err = errors.Join(cause, err)

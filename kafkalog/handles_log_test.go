@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logtest"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
@@ -15,7 +16,7 @@ import (
 // of each that was not synced, and those of the cache.
 func TestManyLogsShareFewDescriptors(t *testing.T) {
 	const logs, cached = 60, 8
-	fsys := &probeFS{FS: memfs.New()}
+	fsys := &logtest.ProbeFS{FS: memfs.New()}
 	env := NewEnv(EnvOptions{FS: fsys, MaxOpenFiles: cached})
 	var all []*Log
 	for i := range logs {
@@ -31,7 +32,7 @@ func TestManyLogsShareFewDescriptors(t *testing.T) {
 	for _, l := range all {
 		require.NoError(t, env.roll.drain(&l.rollJobs)) // what is being flushed is held
 	}
-	require.LessOrEqual(t, fsys.open.Load(), int64(logs+cached))
+	require.LessOrEqual(t, fsys.OpenNow.Load(), int64(logs+cached))
 
 	var readers sync.WaitGroup
 	for worker := range 4 {
@@ -53,30 +54,30 @@ func TestManyLogsShareFewDescriptors(t *testing.T) {
 	}
 	readers.Wait()
 	require.NoError(t, env.roll.drain(&all[0].rollJobs))
-	require.LessOrEqual(t, fsys.open.Load(), int64(logs+cached))
+	require.LessOrEqual(t, fsys.OpenNow.Load(), int64(logs+cached))
 	for _, l := range all {
 		require.NoError(t, l.Sync())
 		segments := l.view.Load().segments
 		require.Greater(t, len(segments), 3)
 		for _, s := range segments[:len(segments)-1] {
-			require.Empty(t, s.index.view.Load().recent, "a sealed index is in its file alone")
-			require.Empty(t, s.times.view.Load().recent)
+			require.Zero(t, s.index.Buffered(), "a sealed index is in its file alone")
+			require.Zero(t, s.times.Buffered())
 		}
 	}
-	require.LessOrEqual(t, fsys.open.Load(), int64(cached))
+	require.LessOrEqual(t, fsys.OpenNow.Load(), int64(cached))
 	require.NoError(t, env.Close())
-	require.Zero(t, fsys.open.Load())
+	require.Zero(t, fsys.OpenNow.Load())
 }
 
 // TestALogGoesOnWhenDescriptorsRunOut lets every open fail that would take one descriptor more than there are.
 func TestALogGoesOnWhenDescriptorsRunOut(t *testing.T) {
 	for limit := int64(4); limit < 12; limit++ {
-		fsys := &probeFS{FS: memfs.New()}
+		fsys := &logtest.ProbeFS{FS: memfs.New()}
 		env := NewEnv(EnvOptions{FS: fsys, MaxOpenFiles: 1000})
 		l, err := Open(env, testDir, Options{Config: smallSegments()})
 		require.NoError(t, err)
-		fsys.failWith(func(op, _ string) error {
-			if op == "open" && fsys.open.Load() >= limit {
+		fsys.FailWith(func(op, _ string) error {
+			if op == "open" && fsys.OpenNow.Load() >= limit {
 				return syscall.EMFILE
 			}
 			return nil
@@ -96,6 +97,6 @@ func TestALogGoesOnWhenDescriptorsRunOut(t *testing.T) {
 		require.Equal(t, 40, batches)
 		require.Empty(t, l.Check())
 		require.NoError(t, env.Close())
-		require.Zero(t, fsys.open.Load())
+		require.Zero(t, fsys.OpenNow.Load())
 	}
 }

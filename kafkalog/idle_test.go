@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -100,7 +101,7 @@ func TestAYoungLogIsOneFile(t *testing.T) {
 		require.NoError(t, l.Sync())
 		was := logState(t, l)
 		require.NoError(t, l.Close())
-		require.Equal(t, []string{fileName(0, logSuffix)}, fileNames(t, fsys))
+		require.Equal(t, []string{logfile.Name(0, logfile.LogSuffix)}, fileNames(t, fsys))
 		l = b.open(Options{Clean: i != 1})
 		require.Equal(t, was, logState(t, l))
 	}
@@ -110,7 +111,7 @@ func TestAYoungLogIsOneFile(t *testing.T) {
 	was := logState(t, l)
 	require.NoError(t, l.Close())
 	require.Equal(t, []string{
-		fileName(0, indexSuffix), fileName(0, logSuffix), fileName(0, timeIndexSuffix), fileName(10, snapshotSuffix), epochFileName,
+		logfile.Name(0, logfile.IndexSuffix), logfile.Name(0, logfile.LogSuffix), logfile.Name(0, logfile.TimeIndexSuffix), logfile.Name(10, logfile.SnapshotSuffix), logfile.EpochFileName,
 	}, fileNames(t, fsys))
 	l = b.open(Options{Clean: true})
 	require.Equal(t, was, logState(t, l))

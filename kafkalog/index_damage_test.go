@@ -10,6 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logtest"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -101,26 +105,26 @@ type craft func(base, upper int64, size int32, batches []batch.Batch) []byte
 // offsetCrafts are the crafted last entries of the report, and lies that look like an index.
 var offsetCrafts = map[string]craft{
 	"past the log end": func(base, upper int64, size int32, _ []batch.Batch) []byte {
-		return indexBytes([2]int32{int32(upper - base + 1000), size - 1})
+		return logtest.IndexBytes([2]int32{int32(upper - base + 1000), size - 1})
 	},
 	"at the next segment's base": func(base, upper int64, size int32, _ []batch.Batch) []byte {
-		return indexBytes([2]int32{int32(upper - base), size - 1})
+		return logtest.IndexBytes([2]int32{int32(upper - base), size - 1})
 	},
 	"position past the file": func(_, _ int64, size int32, _ []batch.Batch) []byte {
-		return indexBytes([2]int32{1, size + 1000})
+		return logtest.IndexBytes([2]int32{1, size + 1000})
 	},
 	"descending": func(_, _ int64, size int32, _ []batch.Batch) []byte {
-		return indexBytes([2]int32{3, size - 10}, [2]int32{1, size - 5})
+		return logtest.IndexBytes([2]int32{3, size - 10}, [2]int32{1, size - 5})
 	},
 	"in the middle of a batch": func(_, _ int64, _ int32, b []batch.Batch) []byte {
-		return indexBytes([2]int32{1, int32(len(b[0])) + 7})
+		return logtest.IndexBytes([2]int32{1, int32(len(b[0])) + 7})
 	},
 	"a position behind the offset's batch": func(base, _ int64, _ int32, b []batch.Batch) []byte {
 		position := 0
 		for _, earlier := range b[:len(b)-1] {
 			position += len(earlier)
 		}
-		return indexBytes([2]int32{int32(b[0].LastOffset() - base), int32(position)})
+		return logtest.IndexBytes([2]int32{int32(b[0].LastOffset() - base), int32(position)})
 	},
 	"entries moved by one batch": func(base, _ int64, _ int32, b []batch.Batch) []byte {
 		var entries [][2]int32
@@ -129,7 +133,7 @@ var offsetCrafts = map[string]craft{
 			entries = append(entries, [2]int32{int32(b[i].LastOffset() - base), int32(position)})
 			position += len(b[i+1])
 		}
-		return indexBytes(entries...)
+		return logtest.IndexBytes(entries...)
 	},
 }
 
@@ -138,7 +142,7 @@ func TestF41_CraftedOffsetIndexesNeitherHideRecordsNorHoldReaders(t *testing.T) 
 	for kind, make := range offsetCrafts {
 		for i, base := range src.bases {
 			for _, clean := range []bool{true, false} {
-				src.withCraft(t, i, indexSuffix, make, clean, fmt.Sprintf("%s, segment %d, clean=%v", kind, base, clean))
+				src.withCraft(t, i, logfile.IndexSuffix, make, clean, fmt.Sprintf("%s, segment %d, clean=%v", kind, base, clean))
 			}
 		}
 	}
@@ -158,7 +162,7 @@ func (src *damageSource) withCraft(t *testing.T, i int, suffix string, make craf
 			size += len(b)
 		}
 	}
-	edit(t, fsys, filePath(testDir, base, suffix), func([]byte) []byte {
+	edit(t, fsys, logfile.Path(testDir, base, suffix), func([]byte) []byte {
 		return make(base, upper, int32(size), inside)
 	})
 	b := makeBench(t, fsys)
@@ -180,13 +184,13 @@ func (src *damageSource) withCraft(t *testing.T, i int, suffix string, make craf
 // timeCrafts are time indexes that lie.
 var timeCrafts = map[string]craft{
 	"past the log end": func(base, upper int64, _ int32, _ []batch.Batch) []byte {
-		return timeBytes([2]int64{epochMs + 900, upper - base + 1000})
+		return logtest.TimeBytes([2]int64{epochMs + 900, upper - base + 1000})
 	},
 	"at the next segment's base": func(base, upper int64, _ int32, _ []batch.Batch) []byte {
-		return timeBytes([2]int64{epochMs + 900, upper - base})
+		return logtest.TimeBytes([2]int64{epochMs + 900, upper - base})
 	},
 	"descending": func(_, _ int64, _ int32, b []batch.Batch) []byte {
-		return timeBytes([2]int64{b[0].MaxTimestamp(), 1}, [2]int64{b[0].MaxTimestamp() - 1, 2})
+		return logtest.TimeBytes([2]int64{b[0].MaxTimestamp(), 1}, [2]int64{b[0].MaxTimestamp() - 1, 2})
 	},
 }
 
@@ -195,7 +199,7 @@ func TestF41_CraftedTimeIndexesNeitherHideRecordsNorHoldReaders(t *testing.T) {
 	for kind, make := range timeCrafts {
 		for i, base := range src.bases {
 			for _, clean := range []bool{true, false} {
-				src.withCraft(t, i, timeIndexSuffix, make, clean, fmt.Sprintf("%s, segment %d, clean=%v", kind, base, clean))
+				src.withCraft(t, i, logfile.TimeIndexSuffix, make, clean, fmt.Sprintf("%s, segment %d, clean=%v", kind, base, clean))
 			}
 		}
 	}
@@ -212,8 +216,8 @@ func TestF41_TheIndexOfAnEmptyActiveSegmentIsNotBelieved(t *testing.T) {
 		end := l.LogEnd()
 		require.NoError(t, l.Sync())
 		require.NoError(t, l.Close())
-		edit(t, b.fs, filePath(testDir, end, indexSuffix), func([]byte) []byte { return indexBytes([2]int32{5, 100}) })
-		edit(t, b.fs, filePath(testDir, end, timeIndexSuffix), func([]byte) []byte { return timeBytes([2]int64{epochMs, 5}) })
+		edit(t, b.fs, logfile.Path(testDir, end, logfile.IndexSuffix), func([]byte) []byte { return logtest.IndexBytes([2]int32{5, 100}) })
+		edit(t, b.fs, logfile.Path(testDir, end, logfile.TimeIndexSuffix), func([]byte) []byte { return logtest.TimeBytes([2]int64{epochMs, 5}) })
 
 		l = b.open(Options{Config: smallSegments(), Clean: clean})
 		require.Equal(t, end, l.LogEnd())
@@ -228,7 +232,7 @@ func TestF41_TheIndexOfAnEmptyActiveSegmentIsNotBelieved(t *testing.T) {
 }
 
 func TestF71_AnEmptyActiveSegmentWithoutIndexesTakesAnAppendAfterAnIdleHour(t *testing.T) {
-	for _, gone := range [][]string{{indexSuffix}, {timeIndexSuffix}, {indexSuffix, timeIndexSuffix}} {
+	for _, gone := range [][]string{{logfile.IndexSuffix}, {logfile.TimeIndexSuffix}, {logfile.IndexSuffix, logfile.TimeIndexSuffix}} {
 		for _, clean := range []bool{true, false} {
 			b := newBench(t)
 			l := b.open(Options{Config: smallSegments()})
@@ -239,7 +243,7 @@ func TestF71_AnEmptyActiveSegmentWithoutIndexesTakesAnAppendAfterAnIdleHour(t *t
 			require.NoError(t, l.Sync())
 			require.NoError(t, l.Close())
 			for _, suffix := range gone {
-				require.NoError(t, b.fs.Remove(filePath(testDir, end, suffix)))
+				require.NoError(t, b.fs.Remove(logfile.Path(testDir, end, suffix)))
 			}
 
 			c := smallSegments()
@@ -262,8 +266,8 @@ func TestF71_AnEmptyFileWithTheNextSegmentsNameIsNoReasonToRollForEver(t *testin
 		end := l.LogEnd()
 		require.NoError(t, l.Sync())
 		require.NoError(t, l.Close())
-		for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
-			storeFile(t, b.fs, filePath(testDir, end, suffix), nil)
+		for _, suffix := range []string{logfile.LogSuffix, logfile.IndexSuffix, logfile.TimeIndexSuffix} {
+			logtest.StoreFile(t, b.fs, logfile.Path(testDir, end, suffix), nil)
 		}
 		l = b.open(Options{Config: smallSegments(), Clean: clean})
 		require.Equal(t, end, l.LogEnd())
@@ -295,7 +299,7 @@ func TestF51_AnEpochFileThatIsGoneOrDamagedComesBackFromTheBatches(t *testing.T)
 	} {
 		for _, clean := range []bool{true, false} {
 			fsys := copyDir(t, source.fs)
-			name := testDir + "/" + epochFileName
+			name := testDir + "/" + logfile.EpochFileName
 			if change == nil {
 				require.NoError(t, fsys.Remove(name))
 			} else {
@@ -326,14 +330,14 @@ func TestF16_AProducerGoesOnAfterAnyOneSnapshotIsLost(t *testing.T) {
 	}
 	require.NoError(t, l.Sync())
 	require.NoError(t, l.Close())
-	files, err := loadSnapshotFiles(source.fs, testDir)
+	files, err := producer.LoadSnapshotFiles(source.fs, testDir)
 	require.NoError(t, err)
-	offsets := files.all()
+	offsets := files.All()
 	require.Greater(t, len(offsets), 3)
 	for _, lost := range offsets {
 		for _, clean := range []bool{true, false} {
 			fsys := copyDir(t, source.fs)
-			require.NoError(t, fsys.Remove(filePath(testDir, lost, snapshotSuffix)))
+			require.NoError(t, fsys.Remove(logfile.Path(testDir, lost, logfile.SnapshotSuffix)))
 			b := makeBench(t, fsys)
 			l := b.open(Options{Config: smallSegments(), Clean: clean})
 			again, err := l.Append(data{records: 2, size: 40, producer: 7, sequence: 38}.build(t), AppendOptions{LeaderEpoch: -1})
@@ -381,10 +385,10 @@ func TestF54_AProducerThatExpiredWhileTheLogWasClosedGoesOn(t *testing.T) {
 // TestF41_EveryByteOfAnIndexMayBeWrong flips each bit of each index of a small log, one at a time.
 func TestF41_EveryByteOfAnIndexMayBeWrong(t *testing.T) {
 	src := newDamageSource(t)
-	for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
+	for _, suffix := range []string{logfile.IndexSuffix, logfile.TimeIndexSuffix} {
 		base := src.bases[1]
-		name := filePath(testDir, base, suffix)
-		length := len(storedFile(t, src.fs, name))
+		name := logfile.Path(testDir, base, suffix)
+		length := len(logtest.StoredFile(t, src.fs, name))
 		require.Positive(t, length)
 		for bit := range length * 8 {
 			fsys := copyDir(t, src.fs)
@@ -402,7 +406,7 @@ func TestF41_EveryByteOfAnIndexMayBeWrong(t *testing.T) {
 func sortedOffsets(names []string, suffix string) []int64 {
 	var offsets []int64
 	for _, name := range names {
-		if offset, ok := parseOffset(name); ok && name == fileName(offset, suffix) {
+		if offset, ok := logfile.ParseOffset(name); ok && name == logfile.Name(offset, suffix) {
 			offsets = append(offsets, offset)
 		}
 	}
@@ -413,11 +417,11 @@ func sortedOffsets(names []string, suffix string) []int64 {
 // TestSealedIndexesHaveTheirExactLengthAndEntriesLeadToBatches looks at the files after a clean close.
 func TestSealedIndexesHaveTheirExactLengthAndEntriesLeadToBatches(t *testing.T) {
 	src := newDamageSource(t)
-	for _, base := range sortedOffsets(fileNames(t, src.fs), indexSuffix) {
-		data := storedFile(t, src.fs, filePath(testDir, base, indexSuffix))
-		records := storedFile(t, src.fs, filePath(testDir, base, logSuffix))
-		require.Zero(t, len(data)%indexEntrySize)
-		for ; len(data) > 0; data = data[indexEntrySize:] {
+	for _, base := range sortedOffsets(fileNames(t, src.fs), logfile.IndexSuffix) {
+		data := logtest.StoredFile(t, src.fs, logfile.Path(testDir, base, logfile.IndexSuffix))
+		records := logtest.StoredFile(t, src.fs, logfile.Path(testDir, base, logfile.LogSuffix))
+		require.Zero(t, len(data)%index.OffsetEntrySize)
+		for ; len(data) > 0; data = data[index.OffsetEntrySize:] {
 			position := binary.BigEndian.Uint32(data[4:])
 			require.Positive(t, position)
 			one, _, err := batch.Next(records[position:])
@@ -432,7 +436,7 @@ func TestAnIndexLeftBesideNoRecordsDoesNotComeBack(t *testing.T) {
 	fsys := memfs.New()
 	require.NoError(t, vfs.EnsureDir(fsys, testDir))
 	edit(t, writable{fsys}, logPath(0), func([]byte) []byte { return nil })
-	edit(t, writable{fsys}, filePath(testDir, 0, indexSuffix), func([]byte) []byte { return indexBytes([2]int32{5, 75}) })
+	edit(t, writable{fsys}, logfile.Path(testDir, 0, logfile.IndexSuffix), func([]byte) []byte { return logtest.IndexBytes([2]int32{5, 75}) })
 	require.NoError(t, fsys.SyncDir(testDir))
 	for _, clean := range []bool{false, true} {
 		left := fsys.CrashClean()

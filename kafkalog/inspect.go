@@ -6,6 +6,9 @@ import (
 	"path"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -67,35 +70,35 @@ func ReadSegmentFile(fsys vfs.FS, name string, visit func(position int64, b batc
 // ReadOffsetIndexFile returns the entries of a `.index` file up to the first that is all zeros, which is preallocated
 // space. The segment's base offset is the file's name.
 func ReadOffsetIndexFile(fsys vfs.FS, name string) ([]OffsetIndexEntry, error) {
-	return readEntryFile(fsys, name, indexCodec{}, func(base int64, e packedIndexEntry) OffsetIndexEntry {
-		return OffsetIndexEntry{Offset: base + int64(e.relative), Position: int64(e.position)}
+	return readEntryFile(fsys, name, index.IndexCodec{}, func(base int64, e index.PackedIndexEntry) OffsetIndexEntry {
+		return OffsetIndexEntry{Offset: base + int64(e.Relative), Position: int64(e.Position)}
 	})
 }
 
 // ReadTimeIndexFile is [ReadOffsetIndexFile] for a `.timeindex` file.
 func ReadTimeIndexFile(fsys vfs.FS, name string) ([]TimeIndexEntry, error) {
-	return readEntryFile(fsys, name, timeCodec{}, func(base int64, e packedTimeEntry) TimeIndexEntry {
-		return TimeIndexEntry{Timestamp: e.timestamp, Offset: base + int64(e.relative)}
+	return readEntryFile(fsys, name, index.TimeCodec{}, func(base int64, e index.PackedTimeEntry) TimeIndexEntry {
+		return TimeIndexEntry{Timestamp: e.Timestamp, Offset: base + int64(e.Relative)}
 	})
 }
 
 // ReadTxnIndexFile returns the entries of a `.txnindex` file.
 func ReadTxnIndexFile(fsys vfs.FS, name string) ([]AbortedTxn, error) {
-	data, err := readFile(fsys, name)
+	data, err := logfile.Read(fsys, name)
 	if err != nil {
 		return nil, err
 	}
 	var entries []AbortedTxn
-	for at := 0; at+txnEntrySize <= len(data); at += txnEntrySize {
-		e, version := getAbortedTxn(data[at:])
-		if version != txnEntryVersion {
+	for at := 0; at+index.TxnEntrySize <= len(data); at += index.TxnEntrySize {
+		e, version := index.GetAbortedTxn(data[at:])
+		if version != index.TxnEntryVersion {
 			return entries, &UnsupportedVersionError{
-				Artifact: "transaction index", Path: name, Found: int64(version), Supported: txnEntryVersion,
+				Artifact: "transaction index", Path: name, Found: int64(version), Supported: index.TxnEntryVersion,
 			}
 		}
 		entries = append(entries, e)
 	}
-	if rest := len(data) % txnEntrySize; rest != 0 {
+	if rest := len(data) % index.TxnEntrySize; rest != 0 {
 		return entries, &CorruptionError{Path: name, Position: int64(len(data) - rest), Reason: "the file ends in an entry"}
 	}
 	return entries, nil
@@ -104,16 +107,16 @@ func ReadTxnIndexFile(fsys vfs.FS, name string) ([]AbortedTxn, error) {
 // ReadSnapshotFile returns the producers of a `.snapshot` file. Errors are [*CorruptionError] and, for a version that is
 // not known, [*UnsupportedVersionError].
 func ReadSnapshotFile(fsys vfs.FS, name string) ([]ProducerSnapshotEntry, error) {
-	data, err := readFile(fsys, name)
+	data, err := logfile.Read(fsys, name)
 	if err != nil {
 		return nil, err
 	}
-	return decodeSnapshot(name, data)
+	return producer.DecodeSnapshot(name, data)
 }
 
 // ReadEpochFile returns the entries of a `leader-epoch-checkpoint` file.
 func ReadEpochFile(fsys vfs.FS, name string) ([]EpochEntry, error) {
-	data, err := readFile(fsys, name)
+	data, err := logfile.Read(fsys, name)
 	if err != nil {
 		return nil, err
 	}
@@ -122,23 +125,23 @@ func ReadEpochFile(fsys vfs.FS, name string) ([]EpochEntry, error) {
 
 // readEntryFile decodes an index file whose entries are relative to the base offset that the file is named after.
 func readEntryFile[P comparable, E any](
-	fsys vfs.FS, name string, codec entryCodec[P], entry func(base int64, packed P) E,
+	fsys vfs.FS, name string, codec index.EntryCodec[P], entry func(base int64, packed P) E,
 ) ([]E, error) {
-	base, ok := parseOffset(path.Base(name))
+	base, ok := logfile.ParseOffset(path.Base(name))
 	if !ok {
 		return nil, &CorruptionError{Path: name, Reason: "the name does not begin with the segment's base offset"}
 	}
-	data, err := readFile(fsys, name)
+	data, err := logfile.Read(fsys, name)
 	if err != nil {
 		return nil, err
 	}
 	var entries []E
-	width := codec.size()
+	width := codec.Size()
 	for at := 0; at+width <= len(data); at += width {
 		if isZero(data[at : at+width]) {
 			return entries, nil
 		}
-		entries = append(entries, entry(base, codec.get(data[at:])))
+		entries = append(entries, entry(base, codec.Get(data[at:])))
 	}
 	if rest := len(data) % width; rest != 0 {
 		return entries, &CorruptionError{Path: name, Position: int64(len(data) - rest), Reason: "the file ends in an entry"}

@@ -12,6 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/filecache"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logtest"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -33,7 +38,7 @@ func eachKafkaPartition(t *testing.T, test func(t *testing.T, p *kafkaPartition)
 		require.NotEmpty(t, dirs)
 		for _, dir := range dirs {
 			t.Run(state+"/"+filepath.Base(dir), func(t *testing.T) {
-				p := &kafkaPartition{name: filepath.Base(dir), fs: newPartsFS(t), stopped: state == "stopped"}
+				p := &kafkaPartition{name: filepath.Base(dir), fs: logtest.NewFS(t), stopped: state == "stopped"}
 				p.load(t, dir)
 				test(t, p)
 			})
@@ -47,10 +52,10 @@ func (p *kafkaPartition) load(t *testing.T, dir string) {
 	for _, e := range entries {
 		content, err := os.ReadFile(filepath.Join(dir, e.Name()))
 		require.NoError(t, err)
-		storeFile(t, p.fs, partsDir+"/"+e.Name(), content)
+		logtest.StoreFile(t, p.fs, logtest.Dir+"/"+e.Name(), content)
 		p.names = append(p.names, e.Name())
-		if isLogName(e.Name()) {
-			base, err := parseLogName(e.Name())
+		if logfile.IsLogName(e.Name()) {
+			base, err := logfile.ParseLogName(e.Name())
 			require.NoError(t, err)
 			p.bases = append(p.bases, base)
 		}
@@ -59,16 +64,16 @@ func (p *kafkaPartition) load(t *testing.T, dir string) {
 }
 
 // limits returns what the indexes of the i-th segment may say.
-func (p *kafkaPartition) limits(t *testing.T, i int) indexLimits {
-	limits := indexLimits{end: math.MaxInt64, size: int64(len(p.records(t, p.bases[i])))}
+func (p *kafkaPartition) limits(t *testing.T, i int) index.Limits {
+	limits := index.Limits{End: math.MaxInt64, Size: int64(len(p.records(t, p.bases[i])))}
 	if i+1 < len(p.bases) {
-		limits.end = p.bases[i+1]
+		limits.End = p.bases[i+1]
 	}
 	return limits
 }
 
 func (p *kafkaPartition) records(t *testing.T, base int64) []byte {
-	return storedFile(t, p.fs, filePath(partsDir, base, logSuffix))
+	return logtest.StoredFile(t, p.fs, logfile.Path(logtest.Dir, base, logfile.LogSuffix))
 }
 
 // storedBatch is a batch and where it is in its segment.
@@ -95,8 +100,8 @@ func (p *kafkaPartition) batches(t *testing.T, base int64) []storedBatch {
 func (p *kafkaPartition) contentsOf(t *testing.T, suffix string) map[int64][]byte {
 	contents := make(map[int64][]byte)
 	for _, name := range p.names {
-		if offset, ok := parseOffset(name); ok && name == fileName(offset, suffix) {
-			contents[offset] = storedFile(t, p.fs, partsDir+"/"+name)
+		if offset, ok := logfile.ParseOffset(name); ok && name == logfile.Name(offset, suffix) {
+			contents[offset] = logtest.StoredFile(t, p.fs, logtest.Dir+"/"+name)
 		}
 	}
 	return contents
@@ -105,10 +110,10 @@ func (p *kafkaPartition) contentsOf(t *testing.T, suffix string) map[int64][]byt
 func TestKafkasSnapshotsAreReadAndWrittenByteForByte(t *testing.T) {
 	count := 0
 	eachKafkaPartition(t, func(t *testing.T, p *kafkaPartition) {
-		for offset, data := range p.contentsOf(t, snapshotSuffix) {
-			entries, err := decodeSnapshot("x", data)
+		for offset, data := range p.contentsOf(t, logfile.SnapshotSuffix) {
+			entries, err := producer.DecodeSnapshot("x", data)
 			require.NoError(t, err)
-			require.Equal(t, data, encodeSnapshot(entries), "snapshot %d", offset)
+			require.Equal(t, data, producer.EncodeSnapshot(entries), "snapshot %d", offset)
 			count++
 		}
 	})
@@ -117,7 +122,7 @@ func TestKafkasSnapshotsAreReadAndWrittenByteForByte(t *testing.T) {
 
 func TestKafkasEpochFilesAreReadAndWrittenByteForByte(t *testing.T) {
 	eachKafkaPartition(t, func(t *testing.T, p *kafkaPartition) {
-		data := storedFile(t, p.fs, epochPath)
+		data := logtest.StoredFile(t, p.fs, epochPath)
 		entries, err := parseEpochs("x", data)
 		require.NoError(t, err)
 		require.Equal(t, string(data), string(formatEpochs(entries)))
@@ -126,9 +131,9 @@ func TestKafkasEpochFilesAreReadAndWrittenByteForByte(t *testing.T) {
 
 func TestKafkasEpochsAreThoseOfItsBatches(t *testing.T) {
 	eachKafkaPartition(t, func(t *testing.T, p *kafkaPartition) {
-		stored, _, err := loadEpochCache(p.fs, partsDir)
+		stored, _, err := loadEpochCache(p.fs, logtest.Dir)
 		require.NoError(t, err)
-		rebuilt := newEpochCache(p.fs, partsDir)
+		rebuilt := newEpochCache(p.fs, logtest.Dir)
 		for _, base := range p.bases {
 			for _, b := range p.batches(t, base) {
 				rebuilt.replay(b.LeaderEpoch(), b.BaseOffset())
@@ -150,12 +155,12 @@ func TestKafkasEpochsAreThoseOfItsBatches(t *testing.T) {
 func TestKafkasTransactionIndexesAreReadAndWrittenByteForByte(t *testing.T) {
 	count := 0
 	eachKafkaPartition(t, func(t *testing.T, p *kafkaPartition) {
-		for base, data := range p.contentsOf(t, txnIndexSuffix) {
-			x := openTxnIndex(newHandleCache(p.fs, 4).open(filePath(partsDir, base, txnIndexSuffix), vfs.ReadWrite), base)
-			require.NoError(t, x.verify())
-			all, err := x.all()
+		for base, data := range p.contentsOf(t, logfile.TxnIndexSuffix) {
+			x := index.OpenTxn(filecache.New(p.fs, 4).Open(logfile.Path(logtest.Dir, base, logfile.TxnIndexSuffix), vfs.ReadWrite), base)
+			require.NoError(t, x.Verify())
+			all, err := x.All()
 			require.NoError(t, err)
-			require.Equal(t, data, txnBytes(all...))
+			require.Equal(t, data, index.EncodeTxns(all...))
 			count += len(all)
 		}
 	})
@@ -167,25 +172,25 @@ func TestKafkasIndexesPointAtItsBatches(t *testing.T) {
 	count := 0
 	eachKafkaPartition(t, func(t *testing.T, p *kafkaPartition) {
 		for i, base := range p.bases {
-			cache := newHandleCache(p.fs, 4)
+			cache := filecache.New(p.fs, 4)
 			limits, batches := p.limits(t, i), p.batches(t, base)
-			index := openOffsetIndex(cache.open(filePath(partsDir, base, indexSuffix), vfs.ReadWrite), base, roomyIndex, limits)
-			times := openTimeIndex(cache.open(filePath(partsDir, base, timeIndexSuffix), vfs.ReadWrite), base, roomyIndex, limits)
-			entries, err := index.entries()
+			offsets := index.OpenOffset(cache.Open(logfile.Path(logtest.Dir, base, logfile.IndexSuffix), vfs.ReadWrite), base, logtest.RoomyIndex, limits)
+			times := index.OpenTime(cache.Open(logfile.Path(logtest.Dir, base, logfile.TimeIndexSuffix), vfs.ReadWrite), base, logtest.RoomyIndex, limits)
+			entries, err := offsets.Entries()
 			require.NoError(t, err)
 			if p.stopped {
-				require.Len(t, storedFile(t, p.fs, index.file.path()), entries*indexEntrySize)
+				require.Len(t, logtest.StoredFile(t, p.fs, offsets.File.Path()), entries*index.OffsetEntrySize)
 			}
 			for at := int64(math.MaxInt64); ; {
-				e, err := index.lookup(at)
+				e, err := offsets.Lookup(at)
 				require.NoError(t, err)
-				if e.position == 0 {
+				if e.Position == 0 {
 					break
 				}
-				i := slices.IndexFunc(batches, func(b storedBatch) bool { return b.position == e.position })
-				require.GreaterOrEqual(t, i, 0, "no batch at %d", e.position)
-				require.Equal(t, batches[i].LastOffset(), e.offset)
-				at = e.offset - 1
+				i := slices.IndexFunc(batches, func(b storedBatch) bool { return b.position == e.Position })
+				require.GreaterOrEqual(t, i, 0, "no batch at %d", e.Position)
+				require.Equal(t, batches[i].LastOffset(), e.Offset)
+				at = e.Offset - 1
 				entries--
 				count++
 			}
@@ -197,7 +202,7 @@ func TestKafkasIndexesPointAtItsBatches(t *testing.T) {
 }
 
 // requireTimesOf holds every entry of a time index against the batches of its segment.
-func requireTimesOf(t *testing.T, times *timeIndex, batches []storedBatch, sealed bool) {
+func requireTimesOf(t *testing.T, times *index.Time, batches []storedBatch, sealed bool) {
 	t.Helper()
 	largestUpTo := func(offset int64) (timestamp int64) {
 		timestamp = -1
@@ -209,20 +214,20 @@ func requireTimesOf(t *testing.T, times *timeIndex, batches []storedBatch, seale
 		return timestamp
 	}
 	for at := int64(math.MaxInt64); ; {
-		e, err := times.lookup(at)
+		e, err := times.Lookup(at)
 		require.NoError(t, err)
-		if e.timestamp < 0 {
+		if e.Timestamp < 0 {
 			break
 		}
-		require.Equal(t, largestUpTo(e.offset), e.timestamp)
-		i := slices.IndexFunc(batches, func(b storedBatch) bool { return b.LastOffset() >= e.offset })
-		require.Equal(t, e.offset, batches[i].LastOffset())
-		require.Equal(t, e.timestamp, batches[i].MaxTimestamp())
-		at = e.timestamp - 1
+		require.Equal(t, largestUpTo(e.Offset), e.Timestamp)
+		i := slices.IndexFunc(batches, func(b storedBatch) bool { return b.LastOffset() >= e.Offset })
+		require.Equal(t, e.Offset, batches[i].LastOffset())
+		require.Equal(t, e.Timestamp, batches[i].MaxTimestamp())
+		at = e.Timestamp - 1
 	}
-	if last, err := times.last(); sealed {
+	if last, err := times.Last(); sealed {
 		require.NoError(t, err)
-		require.Equal(t, largestUpTo(math.MaxInt64), last.timestamp)
+		require.Equal(t, largestUpTo(math.MaxInt64), last.Timestamp)
 	}
 }
 
@@ -231,30 +236,30 @@ func requireTimesOf(t *testing.T, times *timeIndex, batches []storedBatch, seale
 func TestReplayedRecordsGiveKafkasOwnSnapshotsAndTransactionIndexes(t *testing.T) {
 	compared, aborted := 0, 0
 	eachKafkaPartition(t, func(t *testing.T, p *kafkaPartition) {
-		snapshots := p.contentsOf(t, snapshotSuffix)
-		state := newProducerState()
+		snapshots := p.contentsOf(t, logfile.SnapshotSuffix)
+		state := producer.NewState()
 		compare := func(offset int64) {
 			data, found := snapshots[offset]
 			if !found {
 				return
 			}
-			want, err := decodeSnapshot("x", data)
+			want, err := producer.DecodeSnapshot("x", data)
 			require.NoError(t, err)
 			slices.SortFunc(want, func(a, b ProducerSnapshotEntry) int { return cmp.Compare(a.ProducerID, b.ProducerID) })
-			require.Equal(t, want, state.snapshotEntries(), "at %d", offset)
+			require.Equal(t, want, state.SnapshotEntries(), "at %d", offset)
 			compared++
 		}
 		for _, base := range p.bases {
 			var ended []AbortedTxn
 			for _, b := range p.batches(t, base) {
-				done, closed, err := state.replay(b.Batch)
+				done, closed, err := state.Replay(b.Batch)
 				require.NoError(t, err)
-				if closed && done.aborted {
+				if closed && done.Aborted {
 					ended = append(ended, done.AbortedTxn)
 				}
 				compare(b.NextOffset())
 			}
-			require.Equal(t, string(p.contentsOf(t, txnIndexSuffix)[base]), string(txnBytes(ended...)), "segment %d", base)
+			require.Equal(t, string(p.contentsOf(t, logfile.TxnIndexSuffix)[base]), string(index.EncodeTxns(ended...)), "segment %d", base)
 			aborted += len(ended)
 		}
 	})
@@ -269,17 +274,17 @@ func TestF16_KafkasLogWithoutSnapshotsGivesTheSameProducers(t *testing.T) {
 			b := makeBench(t, fsys)
 			c := DefaultConfig()
 			c.ProducerExpirationMs = math.MaxInt64
-			l, err := Open(b.env, partsDir, Options{Config: c, Foreign: true})
+			l, err := Open(b.env, logtest.Dir, Options{Config: c, Foreign: true})
 			require.NoError(t, err)
 			require.Empty(t, l.Check())
 			producers := l.ProducerStateSnapshot()
 			require.NoError(t, b.env.Close())
 			return producers
 		}
-		bare := newPartsFS(t)
+		bare := logtest.NewFS(t)
 		for _, name := range p.names {
-			if _, ok := parseSnapshotName(name); !ok {
-				storeFile(t, bare, partsDir+"/"+name, storedFile(t, p.fs, partsDir+"/"+name))
+			if _, ok := logfile.ParseSnapshotName(name); !ok {
+				logtest.StoreFile(t, bare, logtest.Dir+"/"+name, logtest.StoredFile(t, p.fs, logtest.Dir+"/"+name))
 			}
 		}
 		require.Equal(t, open(p.fs), open(bare))
@@ -296,19 +301,19 @@ func TestRecoveryMakesKafkasIndexesAgain(t *testing.T) {
 			return
 		}
 		want := make(map[string]string)
-		for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
+		for _, suffix := range []string{logfile.IndexSuffix, logfile.TimeIndexSuffix} {
 			for base, data := range p.contentsOf(t, suffix) {
 				want[fmt.Sprint(base, suffix)] = string(data)
-				storeFile(t, p.fs, filePath(partsDir, base, suffix), nil)
+				logtest.StoreFile(t, p.fs, logfile.Path(logtest.Dir, base, suffix), nil)
 			}
 		}
 		b := makeBench(t, p.fs)
 		c := DefaultConfig()
 		c.IndexIntervalBytes = 512
-		_, err := Open(b.env, partsDir, Options{Config: c, Foreign: true})
+		_, err := Open(b.env, logtest.Dir, Options{Config: c, Foreign: true})
 		require.NoError(t, err)
 		require.NoError(t, b.env.Close())
-		for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
+		for _, suffix := range []string{logfile.IndexSuffix, logfile.TimeIndexSuffix} {
 			for base, data := range p.contentsOf(t, suffix) {
 				require.Equal(t, want[fmt.Sprint(base, suffix)], string(data), "%d%s", base, suffix)
 				compared++

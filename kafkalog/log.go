@@ -6,6 +6,8 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
+
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 )
 
 // Log is the log of one topic partition: a list of sealed segments and one active segment that receives the appends. It
@@ -22,11 +24,11 @@ type Log struct {
 	sticky    atomic.Pointer[stickyError]
 	fenced    atomic.Bool
 	closed    atomic.Bool
-	epochs    *epochCache    // readers need no lock; see there
-	snapshots *snapshotFiles // has its own lock
-	names     dirNames       // of the files on disk
-	rollJobs  rollQueue      // guarded by the roll flusher's own lock
-	sealed    sealedSegments // has its own lock, taken after mu and held over fsyncs
+	epochs    *epochCache             // readers need no lock; see there
+	snapshots *producer.SnapshotFiles // has its own lock
+	names     dirNames                // of the files on disk
+	rollJobs  rollQueue               // guarded by the roll flusher's own lock
+	sealed    sealedSegments          // has its own lock, taken after mu and held over fsyncs
 
 	// syncMu serialises what must not overlap an fsync that runs without mu: syncs, truncation, reset and close. It is
 	// taken before mu.
@@ -55,7 +57,7 @@ type Log struct {
 	// and transaction state do not wait for an append.
 	producers struct {
 		sync.Mutex
-		state *producerState
+		state *producer.State
 	}
 }
 

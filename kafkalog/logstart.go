@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -54,7 +55,7 @@ func (l *Log) setStartLocked(offset int64) error {
 		return &ArgumentError{Argument: "log start", Value: offset, Reason: "is above the log end"}
 	}
 	if err := writeLogStart(l.env.fs, l.dir, offset); err != nil {
-		l.mu.lowerOwed = l.mu.lowerOwed || mayHaveReplaced(err)
+		l.mu.lowerOwed = l.mu.lowerOwed || logfile.MayHaveReplaced(err)
 		return err
 	}
 	l.mu.startOwed, l.mu.lowerOwed = -1, false
@@ -65,11 +66,11 @@ func (l *Log) setStartLocked(offset int64) error {
 // epochs below it could not be removed, which is the error.
 func (l *Log) raiseStartLocked(offset int64) error {
 	l.publish(l.view.Load().segments, offset, true)
-	newest, found := l.snapshots.newest()
+	newest, found := l.snapshots.Newest()
 	l.producers.Lock()
-	taken := l.producers.state.lastSnap // perhaps by a roll whose flush has not written it yet
-	l.producers.state.raiseStart(offset, newest, found)
-	l.producers.state.lastSnap = max(l.producers.state.lastSnap, taken)
+	taken := l.producers.state.LastSnap // perhaps by a roll whose flush has not written it yet
+	l.producers.state.RaiseStart(offset, newest, found)
+	l.producers.state.LastSnap = max(l.producers.state.LastSnap, taken)
 	l.producers.Unlock()
 	return l.epochs.truncateFromStart(offset, true)
 }

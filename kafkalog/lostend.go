@@ -1,6 +1,8 @@
 package kafkalog
 
-import "fmt"
+import (
+	"fmt"
+)
 
 // A sealed segment may lose its end after it was synced, for example if its files were copied only in part: it then holds
 // whole batches, but fewer than before. A gap before the next segment is no proof of that, since a follower or compaction
@@ -25,11 +27,11 @@ func (r *segmentReader) lostBehind(reached, next int64) error {
 
 // namedLast returns the last offsets that the index files speak of, right or wrong.
 func (s *segment) namedLast() (named []int64) {
-	if e, found := s.index.lastOnDisk(); found {
-		named = append(named, s.base+int64(e.relative))
+	if e, found := s.index.LastOnDisk(); found {
+		named = append(named, s.base+int64(e.Relative))
 	}
-	if e, found := s.times.lastOnDisk(); found {
-		named = append(named, s.base+int64(e.relative))
+	if e, found := s.times.LastOnDisk(); found {
+		named = append(named, s.base+int64(e.Relative))
 	}
 	return named
 }

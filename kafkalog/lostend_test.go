@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -26,9 +27,9 @@ func closedLog(t *testing.T) (fsys *memfs.FS, bases []int64, end int64) {
 
 // removeSnapshots takes the snapshots at and above an offset away, so that an unclean open reads the segments below it.
 func removeSnapshots(t *testing.T, fsys vfs.FS, from int64) {
-	s, err := loadSnapshotFiles(fsys, testDir)
+	s, err := producer.LoadSnapshotFiles(fsys, testDir)
 	require.NoError(t, err)
-	require.NoError(t, s.removeIf(func(offset int64) bool { return offset >= from }))
+	require.NoError(t, s.RemoveIf(func(offset int64) bool { return offset >= from }))
 	require.NoError(t, fsys.SyncDir(testDir))
 }
 

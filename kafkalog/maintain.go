@@ -7,12 +7,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/filecache"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // retiredFile is a file that left the log and waits to be unlinked.
 type retiredFile struct {
-	file     *handle
+	file     *filecache.Handle
 	since    int64 // ms
 	deadline int64 // ms
 }
@@ -31,7 +33,7 @@ func (d *DueDeletions) Len() int { return len(d.files) }
 func (d *DueDeletions) Delete() error {
 	var first error
 	d.files = slices.DeleteFunc(d.files, func(f retiredFile) bool {
-		err := f.file.remove()
+		err := f.file.Remove()
 		if err != nil && first == nil {
 			first = err
 		}
@@ -180,14 +182,14 @@ func (l *Log) retired(s *segment, reason string) {
 // retireFiles gives the files of a segment, and the producer snapshot at its base, names that the next Open deletes, and
 // returns them. Readers go on using the segment; once no view shows it, queueDeletion is next. After a failure the files
 // that were renamed have their names back.
-func (l *Log) retireFiles(s *segment) ([]*handle, error) {
-	snapshot := l.env.files.open(filePath(l.dir, s.base, snapshotSuffix), vfs.ReadWrite)
+func (l *Log) retireFiles(s *segment) ([]*filecache.Handle, error) {
+	snapshot := l.env.files.Open(logfile.Path(l.dir, s.base, logfile.SnapshotSuffix), vfs.ReadWrite)
 	files := append(s.handles(), snapshot)
 	// The records last: while they have their name the segment is complete or is completed by the next Open.
 	slices.Reverse(files)
 	defer l.names.changed.Add(1) // behind the renames, or a sync that runs beside them would count as one of theirs
 	for i, h := range files {
-		err := h.rename(h.path() + deletedSuffix)
+		err := h.Rename(h.Path() + logfile.DeletedSuffix)
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -196,26 +198,28 @@ func (l *Log) retireFiles(s *segment) ([]*handle, error) {
 				err = errors.Join(err, undoErr)
 			}
 		}
-		if _, doubt := l.env.fs.Stat(s.file.path()); doubt != nil {
+		if _, doubt := l.env.fs.Stat(s.file.Path()); doubt != nil {
 			l.fail(err) // the records may be where the next Open removes them, and nothing may be added to them
 		}
 		return nil, err
 	}
 	s.gone.Store(true)
-	l.snapshots.forget(s.base)
+	l.snapshots.Forget(s.base)
 	return files, nil
 }
 
 // restoreName gives a file that retireFiles renamed its name back.
-func restoreName(h *handle) error { return h.rename(strings.TrimSuffix(h.path(), deletedSuffix)) }
+func restoreName(h *filecache.Handle) error {
+	return h.Rename(strings.TrimSuffix(h.Path(), logfile.DeletedSuffix))
+}
 
 // queueDeletion lets files be unlinked when the configured delay is over, or at once.
-func (l *Log) queueDeletion(files []*handle) {
+func (l *Log) queueDeletion(files []*filecache.Handle) {
 	delay := l.config.Load().FileDeleteDelayMs
 	since := l.env.nowMs()
 	deadline := addMs(since, delay)
 	for _, h := range files {
-		if delay == 0 && h.remove() == nil {
+		if delay == 0 && h.Remove() == nil {
 			continue
 		}
 		l.mu.retired = append(l.mu.retired, retiredFile{file: h, since: since, deadline: deadline})

@@ -62,6 +62,7 @@ type modelBatch struct {
 }
 
 func (b modelBatch) base() int64 { return b.bytes.BaseOffset() }
+
 func (b modelBatch) last() int64 { return b.bytes.LastOffset() }
 
 // model is the plain truth beside the log.
@@ -215,7 +216,7 @@ func (m *model) appendDuplicate(t *rapid.T) {
 	if len(sent) == 0 {
 		return
 	}
-	again := rapid.SampledFrom(sent[max(0, len(sent)-maxRetainedBatches):]).Draw(t, "batch")
+	again := rapid.SampledFrom(sent[max(0, len(sent)-5):]).Draw(t, "batch")
 	a, err := m.log.AppendVerbatim(again, AppendOptions{LeaderEpoch: -1})
 	require.NoError(t, err)
 	require.True(t, a.Duplicate)

@@ -6,6 +6,9 @@ import (
 	"math"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -57,7 +60,7 @@ func Open(env *Env, dir string, o Options) (*Log, error) {
 	l.mu.startOwed = -1
 	l.mu.hole = never
 	l.mu.lastFlush = env.nowMs()
-	l.producers.state = newProducerState()
+	l.producers.state = producer.NewState()
 	ld := &loader{log: l, env: env, dir: dir, options: o, config: &c}
 	err := ld.load()
 	if err == nil {
@@ -119,7 +122,7 @@ func (ld *loader) startAgain() (err error) {
 	for _, s := range ld.segments {
 		err = errors.Join(err, s.close())
 	}
-	ld.log.producers.state = newProducerState()
+	ld.log.producers.state = producer.NewState()
 	*ld = loader{log: ld.log, env: ld.env, dir: ld.dir, options: ld.options, config: ld.config}
 	return err
 }
@@ -200,10 +203,10 @@ func (s *segment) walkEnd(from, least int64) (int64, error) {
 func (ld *loader) findSegments(names []string) error {
 	var bases []int64
 	for _, name := range names {
-		if !isLogName(name) {
+		if !logfile.IsLogName(name) {
 			continue
 		}
-		base, err := parseLogName(name)
+		base, err := logfile.ParseLogName(name)
 		if err != nil {
 			return err
 		}
@@ -222,8 +225,8 @@ func (ld *loader) findSegments(names []string) error {
 		ld.segments = append(ld.segments, s)
 	}
 	for _, name := range names {
-		base, ok := parseOffset(name)
-		if !ok || !isIndexName(name) || slices.Contains(names, fileName(base, logSuffix)) {
+		base, ok := logfile.ParseOffset(name)
+		if !ok || !logfile.IsIndexName(name) || slices.Contains(names, logfile.Name(base, logfile.LogSuffix)) {
 			continue
 		}
 		if err := ld.remove(name); err != nil {
@@ -237,7 +240,7 @@ func (ld *loader) findSegments(names []string) error {
 // are made anew, which needsIndex remembers. Those of the last segment can wait until there is a reason to write them. The
 // others are made beside their names, until nameIndexes, so that a crash leaves them missing and not half empty.
 func (ld *loader) attach(s *segment, end int64, names []string) error {
-	name := filePath(ld.dir, s.base, logSuffix)
+	name := logfile.Path(ld.dir, s.base, logfile.LogSuffix)
 	info, err := ld.env.fs.Stat(name)
 	if err != nil {
 		return &IOError{Op: "stat", Path: name, Err: err}
@@ -246,31 +249,31 @@ func (ld *loader) attach(s *segment, end int64, names []string) error {
 	s.size.Store(size)
 	s.openedAt = size
 	ld.modified = info.ModTime().UnixNano()
-	limits := indexLimits{end: end, size: size}
-	s.needsIndex = !slices.Contains(names, fileName(s.base, indexSuffix)) ||
-		!slices.Contains(names, fileName(s.base, timeIndexSuffix))
-	s.file = ld.env.files.open(name, vfs.ReadWrite)
-	s.txns = openTxnIndex(ld.env.files.open(filePath(ld.dir, s.base, txnIndexSuffix), vfs.ReadWrite), s.base)
+	limits := index.Limits{End: end, Size: size}
+	s.needsIndex = !slices.Contains(names, logfile.Name(s.base, logfile.IndexSuffix)) ||
+		!slices.Contains(names, logfile.Name(s.base, logfile.TimeIndexSuffix))
+	s.file = ld.env.files.Open(name, vfs.ReadWrite)
+	s.txns = index.OpenTxn(ld.env.files.Open(logfile.Path(ld.dir, s.base, logfile.TxnIndexSuffix), vfs.ReadWrite), s.base)
 	ld.young = ld.young && size <= youngBytes
-	index, times := filePath(ld.dir, s.base, indexSuffix), filePath(ld.dir, s.base, timeIndexSuffix)
+	offsets, times := logfile.Path(ld.dir, s.base, logfile.IndexSuffix), logfile.Path(ld.dir, s.base, logfile.TimeIndexSuffix)
 	if s.needsIndex && (size == 0 || end == math.MaxInt64) {
-		for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
-			if err := ld.remove(fileName(s.base, suffix)); err != nil { // it may speak of records that are gone
+		for _, suffix := range []string{logfile.IndexSuffix, logfile.TimeIndexSuffix} {
+			if err := ld.remove(logfile.Name(s.base, suffix)); err != nil { // it may speak of records that are gone
 				return err
 			}
 		}
 		s.needsIndex, s.noIndexes = size > 0 && !ld.young, true
-		s.index = newOffsetIndex(ld.env.files.createLater(index), s.base, math.MaxInt)
-		s.times = newTimeIndex(ld.env.files.createLater(times), s.base, math.MaxInt)
+		s.index = index.NewOffset(ld.env.files.CreateLater(offsets), s.base, math.MaxInt)
+		s.times = index.NewTime(ld.env.files.CreateLater(times), s.base, math.MaxInt)
 		return nil
 	}
 	if s.needsIndex {
-		s.index = newOffsetIndex(ld.env.files.createLater(index+tempSuffix), s.base, math.MaxInt)
-		s.times = newTimeIndex(ld.env.files.createLater(times+tempSuffix), s.base, math.MaxInt)
+		s.index = index.NewOffset(ld.env.files.CreateLater(offsets+logfile.TempSuffix), s.base, math.MaxInt)
+		s.times = index.NewTime(ld.env.files.CreateLater(times+logfile.TempSuffix), s.base, math.MaxInt)
 		return nil
 	}
-	s.index = openOffsetIndex(ld.env.files.open(index, vfs.ReadWrite), s.base, math.MaxInt, limits)
-	s.times = openTimeIndex(ld.env.files.open(times, vfs.ReadWrite), s.base, math.MaxInt, limits)
+	s.index = index.OpenOffset(ld.env.files.Open(offsets, vfs.ReadWrite), s.base, math.MaxInt, limits)
+	s.times = index.OpenTime(ld.env.files.Open(times, vfs.ReadWrite), s.base, math.MaxInt, limits)
 	return nil
 }
 
@@ -305,7 +308,7 @@ func (ld *loader) readEpochs() error {
 		return err
 	}
 	if err != nil {
-		if err := ld.env.setAside(ld.dir, epochFileName, err); err != nil {
+		if err := ld.env.setAside(ld.dir, logfile.EpochFileName, err); err != nil {
 			return err
 		}
 	}
@@ -337,8 +340,8 @@ func (ld *loader) honourStart() error {
 	}
 	ld.end, ld.flushed = ld.start, ld.start
 	ld.summary = nil // it is of what was just discarded
-	ld.log.producers.state.reset(ld.start)
-	if err := ld.log.snapshots.removeAll(); err != nil {
+	ld.log.producers.state.Reset(ld.start)
+	if err := ld.log.snapshots.RemoveAll(); err != nil {
 		return err
 	}
 	return ld.epochs.clear()
@@ -346,11 +349,11 @@ func (ld *loader) honourStart() error {
 
 // discard removes the files of a segment, the records last, and its boundary snapshot.
 func (ld *loader) discard(s *segment) error {
-	if err := ld.remove(fileName(s.base, snapshotSuffix)); err != nil {
+	if err := ld.remove(logfile.Name(s.base, logfile.SnapshotSuffix)); err != nil {
 		return err
 	}
 	for _, h := range slices.Backward(s.handles()) {
-		if err := h.remove(); err != nil {
+		if err := h.Remove(); err != nil {
 			return err
 		}
 	}
@@ -397,18 +400,18 @@ func (ld *loader) syncNames() error {
 // distrust empties an index of the active segment that speaks of offsets at or above the log end, since nothing could be
 // added to it.
 func (s *segment) distrust(end int64) error {
-	if last, found, err := s.index.last(); err != nil {
+	if last, found, err := s.index.Last(); err != nil {
 		return err
-	} else if found && last.offset >= end {
-		if err := s.index.reset(); err != nil {
+	} else if found && last.Offset >= end {
+		if err := s.index.Reset(); err != nil {
 			return err
 		}
 	}
-	last, err := s.times.last()
-	if err != nil || last.timestamp < 0 || last.offset < end {
+	last, err := s.times.Last()
+	if err != nil || last.Timestamp < 0 || last.Offset < end {
 		return err
 	}
-	return s.times.reset()
+	return s.times.Reset()
 }
 
 // settleEpochs brings the epoch cache in line with where the log begins and ends.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
@@ -133,8 +134,8 @@ func TestAFreshRemoteLogReportsZeroUntilItsStartIsEstablished(t *testing.T) {
 	fill(t, l, 9)
 	require.NoError(t, l.Sync())
 	require.NoError(t, l.Close())
-	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
-		require.NoError(t, b.fs.Remove(filePath(testDir, 0, suffix)))
+	for _, suffix := range []string{logfile.LogSuffix, logfile.IndexSuffix, logfile.TimeIndexSuffix} {
+		require.NoError(t, b.fs.Remove(logfile.Path(testDir, 0, suffix)))
 	}
 	c.RemoteStorage = true
 	l = b.open(Options{Config: c, Clean: true})

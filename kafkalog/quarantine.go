@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/tidemark-io/tidemark/internal/quarantine"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 )
 
 // Before Open rebuilds a damaged file it keeps a copy, in the directory `quarantine` of the log's own, for whoever
@@ -49,7 +50,7 @@ func (s *segment) withoutIndex(err error) error {
 	switch {
 	case errors.As(err, &corrupt):
 		s.tellDamagedIndex(corrupt.Path, corrupt)
-	case errors.As(err, &unread) && errors.Is(err, syscall.EIO) && isIndexName(unread.Path):
+	case errors.As(err, &unread) && errors.Is(err, syscall.EIO) && logfile.IsIndexName(unread.Path):
 		s.tellDamagedIndex(unread.Path, unread)
 		return nil
 	}
@@ -59,10 +60,10 @@ func (s *segment) withoutIndex(err error) error {
 // tellDamagedIndex reports an index that cannot be used, once.
 func (s *segment) tellDamagedIndex(file string, damage error) {
 	told := &s.indexTold
-	if strings.HasSuffix(file, timeIndexSuffix) {
+	if strings.HasSuffix(file, logfile.TimeIndexSuffix) {
 		told = &s.timesTold
 	}
-	if isIndexName(file) && !s.gone.Load() && !told.Swap(true) {
+	if logfile.IsIndexName(file) && !s.gone.Load() && !told.Swap(true) {
 		s.env.events.DamagedIndex(DamagedIndexEvent{File: file, Err: damage})
 	}
 }

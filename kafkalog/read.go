@@ -89,7 +89,7 @@ func (r *ReadResult) split(data []byte, part *region) error {
 		var crc *batch.CRCError
 		if err := b.VerifyCRC(); errors.As(err, &crc) {
 			return &ChecksumError{
-				Path: part.reader.segment.file.path(), Position: position, Want: crc.Stored, Got: crc.Computed,
+				Path: part.reader.segment.file.Path(), Position: position, Want: crc.Stored, Got: crc.Computed,
 			}
 		}
 		r.Batches = append(r.Batches, b)

@@ -5,20 +5,26 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/tidemark-io/tidemark/kafkalog/internal/filecache"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 )
 
 // findEnd finds the log end, and recovers unless the log is known to be clean. Index files that are missing are made
 // from the records.
 func (ld *loader) findEnd() error {
-	snapshots, err := loadSnapshotFiles(ld.env.fs, ld.dir)
+	snapshots, err := producer.LoadSnapshotFiles(ld.env.fs, ld.dir)
 	if err != nil {
 		return err
 	}
 	env, dir := ld.env, ld.dir
-	snapshots.aside = func(name string, reason error) error { return env.setAside(dir, name, reason) }
+	snapshots.Aside = func(name string, reason error) error { return env.setAside(dir, name, reason) }
 	ld.log.snapshots = snapshots
 	if len(ld.segments) == 0 {
-		ld.fresh = !ld.startFound && len(snapshots.all()) == 0
+		ld.fresh = !ld.startFound && len(snapshots.All()) == 0
 		ld.end, ld.flushed = ld.start, ld.start
 		return nil
 	}
@@ -62,7 +68,7 @@ func (ld *loader) cleanEnd() (bool, error) {
 // endByIndex returns the offset after the last batch, found from the last index entry on. It is false if index and
 // records do not agree, or the records do not end with a whole batch.
 func (s *segment) endByIndex() (end int64, whole bool, err error) {
-	last, found, err := s.index.last()
+	last, found, err := s.index.Last()
 	if err != nil {
 		return 0, false, s.withoutIndex(err)
 	}
@@ -73,17 +79,17 @@ func (s *segment) endByIndex() (end int64, whole bool, err error) {
 			return 0, false, ignoreUnusable(err)
 		}
 	}
-	end, err = s.walkEnd(last.position, s.base)
+	end, err = s.walkEnd(last.Position, s.base)
 	return end, err == nil, ignoreUnusable(err)
 }
 
 // agreesWith reports whether a batch that the index entry may mean stands at its position. It closes the reader.
-func (r *segmentReader) agreesWith(e indexEntry) (bool, error) {
+func (r *segmentReader) agreesWith(e index.OffsetEntry) (bool, error) {
 	defer r.close()
-	walk := r.walk(e.position)
+	walk := r.walk(e.Position)
 	defer walk.close()
 	h, found, err := walk.next()
-	return found && h.LastOffset() <= e.offset, err
+	return found && h.LastOffset() <= e.Offset, err
 }
 
 // recover checks every segment that may hold unflushed batches, cuts the log at the first bad one, and makes what is
@@ -131,14 +137,14 @@ func (ld *loader) boundary() (int64, error) {
 		return ld.segments[ld.find(ld.options.RecoveryPoint)].base, nil
 	}
 	for _, s := range slices.Backward(ld.segments[1:]) {
-		if !ld.log.snapshots.has(s.base) {
+		if !ld.log.snapshots.Has(s.base) {
 			continue
 		}
-		_, err := ld.log.snapshots.read(s.base)
+		_, err := ld.log.snapshots.Read(s.base)
 		if err == nil {
 			return s.base, nil
 		}
-		if !damaged(err) {
+		if !logerr.Damaged(err) {
 			return 0, err
 		}
 	}
@@ -192,7 +198,7 @@ func (s *segment) reindex(interval int64) error {
 	if err := s.seal(); err != nil {
 		return err
 	}
-	if err := errors.Join(s.index.sync(), s.times.sync()); err != nil {
+	if err := errors.Join(s.index.Sync(), s.times.Sync()); err != nil {
 		return err
 	}
 	return s.nameIndexes()
@@ -204,8 +210,8 @@ func (s *segment) nameIndexes() error {
 	if !s.needsIndex {
 		return nil
 	}
-	for _, h := range []*handle{s.index.file, s.times.file} {
-		if err := h.rename(strings.TrimSuffix(h.path(), tempSuffix)); err != nil {
+	for _, h := range []*filecache.Handle{s.index.File, s.times.File} {
+		if err := h.Rename(strings.TrimSuffix(h.Path(), logfile.TempSuffix)); err != nil {
 			return err
 		}
 	}
@@ -220,7 +226,7 @@ func (s *segment) clearIndexes() error {
 	if s.noIndexes {
 		return nil
 	}
-	return errors.Join(s.index.reset(), s.times.reset())
+	return errors.Join(s.index.Reset(), s.times.Reset())
 }
 
 // discardFrom removes the segments from the n-th on, the newest first. They do not come back after a power cut.
@@ -245,24 +251,24 @@ func (ld *loader) boundarySnapshot(i int) error {
 	}
 	base := ld.segments[i+1].base
 	state := ld.log.producers.state
-	state.setEnd(base)
-	offset, data, due := state.capture()
+	state.SetEnd(base)
+	offset, data, due := state.Capture()
 	if !due {
 		return nil
 	}
 	if err := ld.log.syncDir(); err != nil {
 		return err
 	}
-	return ld.log.snapshots.publish(offset, data)
+	return ld.log.snapshots.Publish(offset, data)
 }
 
 // rebuildProducers brings the producers to an offset at the base of a segment or at the log end.
 func (ld *loader) rebuildProducers(end int64) error {
 	v := &view{segments: ld.segments}
-	return rebuildProducers(ld.log.producers.state, ld.log.snapshots, rebuildOptions{
-		end: end, logStart: ld.start, bases: v.bases(), nowMs: ld.env.nowMs(),
-		expirationMs: ld.config.ProducerExpirationMs,
-		replay: func(base, from int64) error {
+	return producer.Rebuild(ld.log.producers.state, ld.log.snapshots, producer.RebuildOptions{
+		End: end, LogStart: ld.start, Bases: v.bases(), NowMs: ld.env.nowMs(),
+		ExpirationMs: ld.config.ProducerExpirationMs,
+		Replay: func(base, from int64) error {
 			return v.segments[v.find(base)].replay(ld.log.producers.state, from, end)
 		},
 	})
@@ -270,7 +276,7 @@ func (ld *loader) rebuildProducers(end int64) error {
 
 // settleProducers brings the producers to the log end, and removes the snapshots that nothing will ask for.
 func (ld *loader) settleProducers() error {
-	if err := ld.log.snapshots.removeStray((&view{segments: ld.segments}).bases()); err != nil {
+	if err := ld.log.snapshots.RemoveStray((&view{segments: ld.segments}).bases()); err != nil {
 		return err
 	}
 	state := ld.log.producers.state
@@ -283,8 +289,8 @@ func (ld *loader) settleProducers() error {
 		}
 		return ld.rebuildProducers(ld.end)
 	}
-	state.setEnd(ld.end)
-	if err := ld.log.snapshots.removeIf(func(offset int64) bool { return offset > ld.end }); err != nil {
+	state.SetEnd(ld.end)
+	if err := ld.log.snapshots.RemoveIf(func(offset int64) bool { return offset > ld.end }); err != nil {
 		return err
 	}
 	return ld.syncNames()

@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -68,7 +70,7 @@ func (w writable) Open(name string, mode vfs.Mode) (vfs.File, error) {
 }
 
 // logPath is the record file of the segment at a base.
-func logPath(base int64) string { return filePath(testDir, base, logSuffix) }
+func logPath(base int64) string { return logfile.Path(testDir, base, logfile.LogSuffix) }
 
 // segmentBases returns the bases of the record files on disk.
 func segmentBases(t require.TestingT, fsys vfs.FS) []int64 {
@@ -76,8 +78,8 @@ func segmentBases(t require.TestingT, fsys vfs.FS) []int64 {
 	require.NoError(t, err)
 	var bases []int64
 	for _, e := range entries {
-		if isLogName(e.Name()) {
-			base, err := parseLogName(e.Name())
+		if logfile.IsLogName(e.Name()) {
+			base, err := logfile.ParseLogName(e.Name())
 			require.NoError(t, err)
 			bases = append(bases, base)
 		}
@@ -266,18 +268,18 @@ func TestF72_EveryRemainsOfACreatedSegmentOpen(t *testing.T) {
 		suffix  string
 		content []byte
 	}{
-		{"an empty record file", logSuffix, nil},
-		{"zeros, as preallocated", logSuffix, make([]byte, 4096)},
-		{"half a header", logSuffix, half},
-		{"an index without records", indexSuffix, make([]byte, 16)},
-		{"a time index without records", timeIndexSuffix, nil},
-		{"a snapshot of what is not there", snapshotSuffix, []byte("junk")},
-		{"a deleted segment", logSuffix + deletedSuffix, half},
-		{"a temporary file", snapshotSuffix + tempSuffix, half},
+		{"an empty record file", logfile.LogSuffix, nil},
+		{"zeros, as preallocated", logfile.LogSuffix, make([]byte, 4096)},
+		{"half a header", logfile.LogSuffix, half},
+		{"an index without records", logfile.IndexSuffix, make([]byte, 16)},
+		{"a time index without records", logfile.TimeIndexSuffix, nil},
+		{"a snapshot of what is not there", logfile.SnapshotSuffix, []byte("junk")},
+		{"a deleted segment", logfile.LogSuffix + logfile.DeletedSuffix, half},
+		{"a temporary file", logfile.SnapshotSuffix + logfile.TempSuffix, half},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fsys := copyDir(t, source.fs)
-			edit(t, writable{fsys}, filePath(testDir, next, c.suffix), func([]byte) []byte { return c.content })
+			edit(t, writable{fsys}, logfile.Path(testDir, next, c.suffix), func([]byte) []byte { return c.content })
 			b := newBenchOn(t, fsys)
 			l := b.open(Options{})
 			require.Equal(t, next, l.LogEnd())
@@ -310,7 +312,7 @@ func TestF71_MissingAndForeignIndexFilesDoNotMatter(t *testing.T) {
 	bases := segmentBases(t, source.fs)
 	require.NoError(t, l.Close())
 	for _, clean := range []bool{true, false} {
-		for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
+		for _, suffix := range []string{logfile.IndexSuffix, logfile.TimeIndexSuffix} {
 			for _, base := range bases {
 				for kind, change := range map[string]func([]byte) []byte{
 					"gone": nil, "empty": func([]byte) []byte { return nil },
@@ -318,12 +320,12 @@ func TestF71_MissingAndForeignIndexFilesDoNotMatter(t *testing.T) {
 					"longer":  func(b []byte) []byte { return append(b, b...) },
 					"padded":  func(b []byte) []byte { return append(b, make([]byte, 240)...) },
 				} {
-					name := fmt.Sprintf("clean=%v %s%s %s", clean, fileName(base, ""), suffix, kind)
+					name := fmt.Sprintf("clean=%v %s%s %s", clean, logfile.Name(base, ""), suffix, kind)
 					fsys := copyDir(t, source.fs)
 					if change == nil {
-						require.NoError(t, fsys.Remove(filePath(testDir, base, suffix)))
+						require.NoError(t, fsys.Remove(logfile.Path(testDir, base, suffix)))
 					} else {
-						edit(t, fsys, filePath(testDir, base, suffix), change)
+						edit(t, fsys, logfile.Path(testDir, base, suffix), change)
 					}
 					b := makeBench(t, fsys)
 					l := b.open(Options{Config: smallSegments(), Clean: clean})
@@ -355,7 +357,7 @@ func TestF37_ACheckpointBeyondTheLogIsClampedAndAStartAboveItHonoured(t *testing
 	require.NoError(t, l.Close())
 	fsys := copyDir(t, source.fs)
 	for _, suffix := range segmentFiles {
-		_ = fsys.Remove(filePath(testDir, last, suffix)) // the newest segment, by hand
+		_ = fsys.Remove(logfile.Path(testDir, last, suffix)) // the newest segment, by hand
 	}
 
 	b := newBenchOn(t, copyDir(t, fsys))
@@ -393,7 +395,7 @@ func TestF37_CrashesDuringRecoveryEndLikeOneRecovery(t *testing.T) {
 	bases := segmentBases(t, left)
 	edit(t, left, logPath(bases[len(bases)-1]), func(b []byte) []byte { return b[:len(b)-5] })
 	for _, base := range bases[1:] {
-		_ = left.Remove(filePath(testDir, base, snapshotSuffix)) // nothing proves that anything was flushed
+		_ = left.Remove(logfile.Path(testDir, base, logfile.SnapshotSuffix)) // nothing proves that anything was flushed
 	}
 	require.NoError(t, source.env.Close())
 
@@ -500,7 +502,7 @@ func TestF16_ProducersComeBackFromTheRecordsWhenSnapshotsAreGoneOrDamaged(t *tes
 				for _, e := range entries {
 					name := path.Join(testDir, e.Name())
 					switch {
-					case !strings.HasSuffix(name, snapshotSuffix):
+					case !strings.HasSuffix(name, logfile.SnapshotSuffix):
 					case change == nil:
 						require.NoError(t, fsys.Remove(name))
 					default:
@@ -550,7 +552,7 @@ func TestF51_EpochsSurviveReopensAndComeBackFromTheBatches(t *testing.T) {
 	} {
 		for _, clean := range []bool{true, false} {
 			fsys := copyDir(t, b.fs)
-			name := path.Join(testDir, epochFileName)
+			name := path.Join(testDir, logfile.EpochFileName)
 			if change == nil {
 				require.NoError(t, fsys.Remove(name))
 			} else {
@@ -586,7 +588,7 @@ func readsTheActiveSegment(t *testing.T, size int) {
 
 	var records atomic.Int64
 	counting := faultfs.New(source.fs, func(op faultfs.Op) faultfs.Fault {
-		if op.Kind == faultfs.OpReadAt && isLogName(op.Name) {
+		if op.Kind == faultfs.OpReadAt && logfile.IsLogName(op.Name) {
 			records.Add(op.Len)
 		}
 		return faultfs.Fault{}
@@ -628,23 +630,23 @@ func TestAnInterruptedSwapIsFinishedOrUndone(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
 	put := func(fsys vfs.FS, base int64, suffix string, content []byte) {
-		edit(t, writable{fsys}, filePath(testDir, base, suffix), func([]byte) []byte { return content })
+		edit(t, writable{fsys}, logfile.Path(testDir, base, suffix), func([]byte) []byte { return content })
 	}
 
 	ready := copyDir(t, source.fs)
-	put(ready, first, logSuffix+swapSuffix, replacement.Bytes)
-	put(ready, first, indexSuffix+swapSuffix, nil)
-	var stamp [timeIndexEntrySize]byte
-	timeCodec{}.put(stamp[:], packedTimeEntry{timestamp: batch.Batch(replacement.Bytes).MaxTimestamp(), relative: int32(second - 1 - first)})
-	put(ready, first, timeIndexSuffix+swapSuffix, stamp[:])
+	put(ready, first, logfile.LogSuffix+logfile.SwapSuffix, replacement.Bytes)
+	put(ready, first, logfile.IndexSuffix+logfile.SwapSuffix, nil)
+	var stamp [index.TimeEntrySize]byte
+	index.TimeCodec{}.Put(stamp[:], index.PackedTimeEntry{Timestamp: batch.Batch(replacement.Bytes).MaxTimestamp(), Relative: int32(second - 1 - first)})
+	put(ready, first, logfile.TimeIndexSuffix+logfile.SwapSuffix, stamp[:])
 	b := newBenchOn(t, ready)
 	l = b.open(Options{Config: smallSegments()})
 	got := baseOffsets(t, allBytes(t, l))
 	require.Equal(t, []int64{second - 2, second}, got[:2])
 
 	halfway := copyDir(t, source.fs)
-	put(halfway, first, logSuffix+cleanedSuffix, replacement.Bytes)
-	put(halfway, second, logSuffix+swapSuffix, replacement.Bytes)
+	put(halfway, first, logfile.LogSuffix+logfile.CleanedSuffix, replacement.Bytes)
+	put(halfway, second, logfile.LogSuffix+logfile.SwapSuffix, replacement.Bytes)
 	b = newBenchOn(t, halfway)
 	l = b.open(Options{Config: smallSegments()})
 	require.Equal(t, []int64{0, 2}, baseOffsets(t, allBytes(t, l))[:2])

@@ -8,6 +8,7 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 )
 
 // recovery checks one segment from its first byte on: framing, checksum and order of every batch. It rebuilds the
@@ -17,7 +18,7 @@ type recovery struct {
 	segment *segment
 	limit   int64 // offsets of this segment lie below it
 	proven  int64 // what lies below was flushed and is never cut
-	state   *producerState
+	state   *producer.State
 
 	contiguous   bool         // an offset that is missing above proven was lost
 	discardLater func() error // removes the segments behind this one
@@ -40,9 +41,9 @@ const scanSize = 1 << 20
 func (rec *recovery) run() (err error) {
 	s := rec.segment
 	if s.noIndexes && s.size.Load() == 0 && rec.limit == math.MaxInt64 {
-		return errors.Join(s.txns.reset(), s.syncRecords()) // an empty log stays as it is
+		return errors.Join(s.txns.Reset(), s.syncRecords()) // an empty log stays as it is
 	}
-	if err := errors.Join(s.clearIndexes(), s.txns.reset()); err != nil {
+	if err := errors.Join(s.clearIndexes(), s.txns.Reset()); err != nil {
 		return err
 	}
 	if rec.reader, err = s.reader(); err != nil {
@@ -158,8 +159,8 @@ func (rec *recovery) judge(h *batch.Header, framed bool, bad error) (keep bool, 
 	var crc *batch.CRCError
 	if framed && errors.As(bad, &crc) && h.LastOffset() < rec.proven {
 		rec.loader.env.events.DamagedBatch(DamagedBatchEvent{
-			File: rec.segment.file.path(), Position: rec.at, Offset: h.BaseOffset,
-			Err: &ChecksumError{Path: rec.segment.file.path(), Position: rec.at, Want: crc.Stored, Got: crc.Computed},
+			File: rec.segment.file.Path(), Position: rec.at, Offset: h.BaseOffset,
+			Err: &ChecksumError{Path: rec.segment.file.Path(), Position: rec.at, Want: crc.Stored, Got: crc.Computed},
 		})
 		return true, nil
 	}
@@ -189,12 +190,12 @@ func (rec *recovery) take(b batch.Batch, h *batch.Header) error {
 		return nil
 	}
 	rec.loader.epochs.replay(h.LeaderEpoch, h.BaseOffset)
-	done, closed, err := rec.state.replay(b)
+	done, closed, err := rec.state.Replay(b)
 	if err != nil {
 		return nil // records in the log are not refused any more
 	}
-	if closed && done.aborted {
-		return s.txns.append(done.AbortedTxn)
+	if closed && done.Aborted {
+		return s.txns.Append(done.AbortedTxn)
 	}
 	return nil
 }
@@ -269,17 +270,17 @@ func (rec *recovery) cutOff(cut int64, bad error) error {
 
 func (rec *recovery) cutFile(cut int64, bad error, lost intactBatches) error {
 	s := rec.segment
-	file, err := s.file.acquire()
+	file, err := s.file.Acquire()
 	if err != nil {
 		return err
 	}
-	defer s.file.release()
+	defer s.file.Release()
 	if err := file.Truncate(rec.at); err != nil {
-		return &IOError{Op: "truncate", Path: s.file.path(), Err: err}
+		return &IOError{Op: "truncate", Path: s.file.Path(), Err: err}
 	}
 	s.size.Store(rec.at)
 	rec.loader.env.events.PartialBatch(PartialBatchEvent{
-		File: s.file.path(), Position: rec.at, Cut: cut, Offset: rec.expect, Reason: bad,
+		File: s.file.Path(), Position: rec.at, Cut: cut, Offset: rec.expect, Reason: bad,
 		LostBatches: lost.batches, LostBytes: lost.bytes, LostOffsets: lost.offsets,
 	})
 	return nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/quarantine"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -135,10 +136,10 @@ func (r *Repair) loader() *loader {
 // findSegments finds the files of records. One whose name says nothing is set aside: its records have no offsets.
 func (r *Repair) findSegments(names []string) error {
 	for _, name := range names {
-		if !isLogName(name) {
+		if !logfile.IsLogName(name) {
 			continue
 		}
-		base, err := parseLogName(name)
+		base, err := logfile.ParseLogName(name)
 		if err != nil {
 			r.add(RepairStep{Action: SetAside, File: name, Reason: "the name is not that of a segment"})
 			continue
@@ -217,7 +218,7 @@ func (r *Repair) Apply() (kept []string, err error) {
 // startIsDamaged reports whether the log's own file of its start is among what is wrong.
 func (r *Repair) startIsDamaged() bool {
 	for _, step := range r.Steps {
-		if step.File == logStartFileName {
+		if step.File == logfile.LogStartFileName {
 			return true
 		}
 	}
@@ -261,11 +262,13 @@ func (r *Repair) keepOne(set *quarantine.Set, step RepairStep) error {
 // stays reports whether a file must be in its place until the new one takes it: without the one a log would start where it
 // started at first, without the others transactions would not be known to be aborted.
 func (step RepairStep) stays() bool {
-	return step.Action == MakeAgain && (step.File == logStartFileName || isTxnIndexName(step.File)) || isRemade(step)
+	return step.Action == MakeAgain && (step.File == logfile.LogStartFileName || isTxnIndexName(step.File)) || isRemade(step)
 }
 
 // isRemade reports whether a step is about an index that is taken away once it is kept.
-func isRemade(step RepairStep) bool { return step.Action == MakeAgain && isIndexName(step.File) }
+func isRemade(step RepairStep) bool {
+	return step.Action == MakeAgain && logfile.IsIndexName(step.File)
+}
 
 func (r *Repair) copyIfThere(set *quarantine.Set, step RepairStep) error {
 	if _, err := r.fs.Stat(path.Join(r.Dir, step.File)); err != nil {

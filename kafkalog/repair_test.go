@@ -17,6 +17,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/quarantine"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logtest"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -151,7 +153,7 @@ func TestU08_F04_DamageIsTakenOutAndWhatFollowsStaysAtItsOffsets(t *testing.T) {
 	size, wide := int64(len(src.batches[second])), int64(len(src.batches[last])) // of all in their segments
 	require.GreaterOrEqual(t, n-last, 3, "batches in the active segment")
 	offset := func(i int) int64 { return src.batches[i].BaseOffset() }
-	name := func(i int) string { return fileName(src.bases[i], logSuffix) }
+	name := func(i int) string { return logfile.Name(src.bases[i], logfile.LogSuffix) }
 	active := len(src.bases) - 1
 	changed := func(segment int, change func([]byte) []byte) func(t *testing.T, fsys vfs.FS) {
 		return func(t *testing.T, fsys vfs.FS) { edit(t, fsys, logPath(src.bases[segment]), change) }
@@ -275,16 +277,16 @@ func TestU08_FilesBesideTheRecordsAreMadeAgainAndKept(t *testing.T) {
 		data   []byte
 		action RepairAction
 	}{
-		{fileName(base, indexSuffix), indexBytes([2]int32{3, 10}, [2]int32{1, 5}), MakeAgain},
-		{fileName(base, indexSuffix), indexBytes([2]int32{1, 7}), MakeAgain},
-		{fileName(base, timeIndexSuffix), bytes.Repeat([]byte{0xff}, 24), MakeAgain},
-		{fileName(base, timeIndexSuffix), []byte("half"), MakeAgain},
-		{fileName(base, txnIndexSuffix), []byte("no index"), MakeAgain},
-		{fileName(base, snapshotSuffix), []byte("no snapshot"), MakeAgain},
-		{fileName(base, snapshotSuffix), []byte{0, 9, 0, 0, 0, 0, 0, 0, 0, 0}, MakeAgain}, // of a newer version
-		{epochFileName, []byte("0\nmany\n"), MakeAgain},
-		{epochFileName, []byte("7\n0\n"), MakeAgain}, // of a newer version
-		{logStartFileName, []byte("\x00\x00\x00\x00"), SetAside},
+		{logfile.Name(base, logfile.IndexSuffix), logtest.IndexBytes([2]int32{3, 10}, [2]int32{1, 5}), MakeAgain},
+		{logfile.Name(base, logfile.IndexSuffix), logtest.IndexBytes([2]int32{1, 7}), MakeAgain},
+		{logfile.Name(base, logfile.TimeIndexSuffix), bytes.Repeat([]byte{0xff}, 24), MakeAgain},
+		{logfile.Name(base, logfile.TimeIndexSuffix), []byte("half"), MakeAgain},
+		{logfile.Name(base, logfile.TxnIndexSuffix), []byte("no index"), MakeAgain},
+		{logfile.Name(base, logfile.SnapshotSuffix), []byte("no snapshot"), MakeAgain},
+		{logfile.Name(base, logfile.SnapshotSuffix), []byte{0, 9, 0, 0, 0, 0, 0, 0, 0, 0}, MakeAgain}, // of a newer version
+		{logfile.EpochFileName, []byte("0\nmany\n"), MakeAgain},
+		{logfile.EpochFileName, []byte("7\n0\n"), MakeAgain}, // of a newer version
+		{logfile.LogStartFileName, []byte("\x00\x00\x00\x00"), SetAside},
 		{"notes.log", []byte("somebody's"), SetAside},
 	} {
 		t.Run(c.name+fmt.Sprintf("%.4x", c.data), func(t *testing.T) {
@@ -303,7 +305,7 @@ func TestU08_FilesBesideTheRecordsAreMadeAgainAndKept(t *testing.T) {
 			require.Empty(t, planned(t, fsys, RepairOptions{}).Steps)
 			disk := fsys.CrashClean()
 			for _, name := range full {
-				if name != c.name || c.action == MakeAgain && !strings.HasSuffix(name, snapshotSuffix) {
+				if name != c.name || c.action == MakeAgain && !strings.HasSuffix(name, logfile.SnapshotSuffix) {
 					require.Contains(t, allNames(t, disk), name)
 				}
 			}
@@ -325,7 +327,7 @@ func allNames(t require.TestingT, fsys vfs.FS) (names []string) {
 
 func TestU08_ALogStartIsTakenFromTheCheckpointOfTheDataDirectory(t *testing.T) {
 	src := newDamageSource(t)
-	edit(t, writable{src.fs}, path.Join(testDir, logStartFileName), func([]byte) []byte { return []byte("0\n") })
+	edit(t, writable{src.fs}, path.Join(testDir, logfile.LogStartFileName), func([]byte) []byte { return []byte("0\n") })
 	plan := planned(t, src.fs, RepairOptions{LogStart: 5})
 	require.Len(t, plan.Steps, 1)
 	require.Equal(t, MakeAgain, plan.Steps[0].Action)
@@ -360,8 +362,8 @@ func spoilt(t *testing.T) (*damageSource, *memfs.FS) {
 	edit(t, fsys, logPath(src.bases[1]), flip(100))
 	edit(t, fsys, logPath(src.bases[2]), func(b []byte) []byte { return b[:len(b)-5] })
 	edit(t, fsys, logPath(src.bases[len(src.bases)-1]), func(b []byte) []byte { return append(b, "garbage"...) })
-	edit(t, fsys, path.Join(testDir, epochFileName), func([]byte) []byte { return []byte("damaged") })
-	edit(t, fsys, path.Join(testDir, fileName(src.bases[0], indexSuffix)), func([]byte) []byte { return indexBytes([2]int32{1, 7}) })
+	edit(t, fsys, path.Join(testDir, logfile.EpochFileName), func([]byte) []byte { return []byte("damaged") })
+	edit(t, fsys, path.Join(testDir, logfile.Name(src.bases[0], logfile.IndexSuffix)), func([]byte) []byte { return logtest.IndexBytes([2]int32{1, 7}) })
 	return src, fsys
 }
 
@@ -445,11 +447,11 @@ func TestU24_WhatAnOpenMakesAgainIsKeptAside(t *testing.T) {
 	src := newDamageSource(t)
 	last := src.bases[len(src.bases)-1]
 	for name, data := range map[string]string{
-		epochFileName: "damaged", fileName(src.bases[1], txnIndexSuffix): "no index", fileName(last, snapshotSuffix): "no snapshot",
+		logfile.EpochFileName: "damaged", logfile.Name(src.bases[1], logfile.TxnIndexSuffix): "no index", logfile.Name(last, logfile.SnapshotSuffix): "no snapshot",
 	} {
 		fsys := copyDir(t, src.fs)
-		if strings.HasSuffix(name, snapshotSuffix) { // it is looked at if there is none of a stop in order
-			require.NoError(t, fsys.Remove(path.Join(testDir, fileName(src.end, snapshotSuffix))))
+		if strings.HasSuffix(name, logfile.SnapshotSuffix) { // it is looked at if there is none of a stop in order
+			require.NoError(t, fsys.Remove(path.Join(testDir, logfile.Name(src.end, logfile.SnapshotSuffix))))
 		}
 		edit(t, writable{fsys}, path.Join(testDir, name), func([]byte) []byte { return []byte(data) })
 		b := makeBench(t, fsys)
@@ -469,8 +471,8 @@ func TestU24_WhatAnOpenMakesAgainIsKeptAside(t *testing.T) {
 
 func TestU24_AnIndexThatCannotBeUsedIsToldOfOnce(t *testing.T) {
 	src := newDamageSource(t)
-	index := path.Join(testDir, fileName(src.bases[1], indexSuffix))
-	edit(t, src.fs, index, func([]byte) []byte { return indexBytes([2]int32{3, 10}, [2]int32{1, 5}) })
+	index := path.Join(testDir, logfile.Name(src.bases[1], logfile.IndexSuffix))
+	edit(t, src.fs, index, func([]byte) []byte { return logtest.IndexBytes([2]int32{3, 10}, [2]int32{1, 5}) })
 	b := makeBench(t, src.fs)
 	var told []DamagedIndexEvent
 	b.env.events.DamagedIndex = func(e DamagedIndexEvent) { told = append(told, e) }

@@ -3,6 +3,8 @@ package kafkalog
 import (
 	"fmt"
 	"slices"
+
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 )
 
 // A power cut may keep a batch and take the one in front of it. The next Open cuts the log at the first one that is missing, if
@@ -27,7 +29,7 @@ func (r *Repair) cutUnproven(names []string) []string {
 // boundary is the base of a segment below which everything is on disk, as a snapshot proves, or 0.
 func (r *Repair) boundary(names []string) int64 {
 	for _, s := range slices.Backward(r.segments[min(1, len(r.segments)):]) {
-		name := fileName(s.base, snapshotSuffix)
+		name := logfile.Name(s.base, logfile.SnapshotSuffix)
 		if !slices.Contains(names, name) {
 			continue
 		}
@@ -91,15 +93,15 @@ func (r *Repair) cutBehind(n int, at hole, names []string) []string {
 
 // takeOut moves the files of a segment out of the log.
 func (r *Repair) takeOut(s *repairSegment, reason string, names []string) []string {
-	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix} {
-		name := fileName(s.base, suffix)
+	for _, suffix := range []string{logfile.LogSuffix, logfile.IndexSuffix, logfile.TimeIndexSuffix, logfile.TxnIndexSuffix} {
+		name := logfile.Name(s.base, suffix)
 		if !slices.Contains(names, name) {
 			continue
 		}
 		step := RepairStep{
 			Action: SetAside, File: name, Reason: "it is behind a hole that was not proved to be on disk, so it was not acknowledged: " + reason,
 		}
-		if suffix == logSuffix {
+		if suffix == logfile.LogSuffix {
 			step.First, step.Next, step.Records = s.base, s.end, s.end-s.base
 		}
 		r.add(step)
@@ -111,7 +113,7 @@ func (r *Repair) takeOut(s *repairSegment, reason string, names []string) []stri
 // takeOutSnapshots moves the snapshots of the producers above an offset out of the log: they know of batches that go.
 func (r *Repair) takeOutSnapshots(above int64, names []string) []string {
 	for _, name := range slices.Clone(names) {
-		if offset, numbered := parseOffset(name); numbered && name == fileName(offset, snapshotSuffix) && offset > above {
+		if offset, numbered := logfile.ParseOffset(name); numbered && name == logfile.Name(offset, logfile.SnapshotSuffix) && offset > above {
 			r.add(RepairStep{Action: SetAside, File: name, Reason: fmt.Sprintf("it knows of records above offset %d, which go", above)})
 			names = without(names, name)
 		}

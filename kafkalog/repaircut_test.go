@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
@@ -74,7 +75,7 @@ func TestU08_ARepairAfterAPowerCutKeepsNoMoreThanAStartWould(t *testing.T) {
 
 		plan := planned(t, disk, RepairOptions{Flushed: proven, Visible: proven, Proven: proven})
 		for _, step := range plan.Steps {
-			if step.Action == SetAside && isLogName(step.File) {
+			if step.Action == SetAside && logfile.IsLogName(step.File) {
 				segments++
 			}
 		}
@@ -141,7 +142,7 @@ func TestARepairThatKnowsNothingOfTheStopKeepsWhatFollowsADamage(t *testing.T) {
 	steps := plan.Steps
 	require.Len(t, steps, 2)
 	require.Equal(t, SetAside, steps[0].Action)
-	require.Equal(t, fileName(src.end, snapshotSuffix), steps[0].File)
+	require.Equal(t, logfile.Name(src.end, logfile.SnapshotSuffix), steps[0].File)
 	require.Equal(t, LeaveOut, steps[1].Action)
 	require.Equal(t, []int64{last, src.end, src.end}, []int64{steps[1].First, steps[1].Next, plan.End})
 	kept, err := plan.Apply()

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 )
 
@@ -65,8 +67,8 @@ func TestU08_NoCommitIsMadeOfAnAbortThatAPowerCutTook(t *testing.T) {
 	forgetEnd(t, fsys, marker+2)
 	all := placedBatches(t, fsys)
 	wipe(t, fsys, all[marker])
-	require.NoError(t, fsys.Remove(path.Join(testDir, fileName(all[marker].segment, txnIndexSuffix))))
-	_, err := fsys.Stat(path.Join(testDir, fileName(marker+1, snapshotSuffix)))
+	require.NoError(t, fsys.Remove(path.Join(testDir, logfile.Name(all[marker].segment, logfile.TxnIndexSuffix))))
+	_, err := fsys.Stat(path.Join(testDir, logfile.Name(marker+1, logfile.SnapshotSuffix)))
 	require.NoError(t, err)
 	require.NoError(t, fsys.SyncDir(testDir))
 
@@ -95,8 +97,8 @@ func TestU08_AnIndexThatWasNotDurableProvesNoCommit(t *testing.T) {
 	forgetEnd(t, fsys, last+1)
 	all := placedBatches(t, fsys)
 	wipe(t, fsys, all[marker])
-	require.NoError(t, fsys.Remove(path.Join(testDir, fileName(all[marker].segment, txnIndexSuffix))))
-	require.NoError(t, fsys.Remove(path.Join(testDir, fileName(marker+1, snapshotSuffix))))
+	require.NoError(t, fsys.Remove(path.Join(testDir, logfile.Name(all[marker].segment, logfile.TxnIndexSuffix))))
+	require.NoError(t, fsys.Remove(path.Join(testDir, logfile.Name(marker+1, logfile.SnapshotSuffix))))
 	require.NoError(t, fsys.SyncDir(testDir))
 
 	plan := planned(t, fsys, RepairOptions{})
@@ -164,8 +166,8 @@ func TestU08_ARepairTurnsNoTransactionIntoItsOpposite(t *testing.T) {
 			aborted, err := l.AbortedInRange(0, l.LogEnd())
 			require.NoError(t, err)
 			for offset, w := range batches {
-				if l.producers.state.producers[w.producer] != nil {
-					if first := l.producers.state.producers[w.producer].txnFirst; first >= 0 && first <= offset {
+				if l.producers.state.Producers[w.producer] != nil {
+					if first := l.producers.state.Producers[w.producer].TxnFirst; first >= 0 && first <= offset {
 						continue // nobody reads it
 					}
 				}
@@ -187,7 +189,7 @@ func TestU08_AnIndexOfAbortsThatTheDeviceDoesNotGiveIsNotMadeAgain(t *testing.T)
 		writeTxn(t, l, 7, 0)
 		endTxn(t, l, 7, false)
 	})
-	broken := faultfs.New(fsys, faultfs.FailMatching(faultfs.OpReadAt, "*"+txnIndexSuffix, syscall.EIO))
+	broken := faultfs.New(fsys, faultfs.FailMatching(faultfs.OpReadAt, "*"+logfile.TxnIndexSuffix, syscall.EIO))
 	plan, err := PlanRepair(broken, testDir, RepairOptions{})
 	require.NoError(t, err)
 	require.Empty(t, plan.Steps)
@@ -197,5 +199,5 @@ func TestU08_AnIndexOfAbortsThatTheDeviceDoesNotGiveIsNotMadeAgain(t *testing.T)
 
 func TestAReadThatFailedLeavesNothingInDoubt(t *testing.T) {
 	require.True(t, passing(&ReadError{Path: "a.log", Err: syscall.EIO}))
-	require.False(t, passing(errors.Join(&ReadError{Err: syscall.EIO}, &IOError{Op: opSync, Err: syscall.EIO})))
+	require.False(t, passing(errors.Join(&ReadError{Err: syscall.EIO}, &IOError{Op: logerr.OpSync, Err: syscall.EIO})))
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -35,14 +37,14 @@ func (s *repairSegment) mend() error {
 // cut cuts the file. Its indexes go first, since they may speak of what is cut.
 func (s *repairSegment) cut(size int64) (err error) {
 	r := s.repair
-	for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
-		if err := r.loader().remove(fileName(s.base, suffix)); err != nil {
+	for _, suffix := range []string{logfile.IndexSuffix, logfile.TimeIndexSuffix} {
+		if err := r.loader().remove(logfile.Name(s.base, suffix)); err != nil {
 			return err
 		}
 	}
 	name := path.Join(r.Dir, s.name)
 	if err := r.fs.SyncDir(r.Dir); err != nil {
-		return &IOError{Op: opSyncDir, Path: r.Dir, Err: err}
+		return &IOError{Op: logerr.OpSyncDir, Path: r.Dir, Err: err}
 	}
 	f, err := r.fs.Open(name, vfs.ReadWrite)
 	if err != nil {
@@ -53,7 +55,7 @@ func (s *repairSegment) cut(size int64) (err error) {
 		return &IOError{Op: "truncate", Path: name, Err: err}
 	}
 	if err := f.Sync(); err != nil {
-		return &IOError{Op: opSync, Path: name, Err: err}
+		return &IOError{Op: logerr.OpSync, Path: name, Err: err}
 	}
 	return nil
 }
@@ -67,32 +69,32 @@ func (s *repairSegment) writeAnew() error {
 		return &IOError{Op: "stat", Path: name, Err: err}
 	}
 	ready := []string{name}
-	txns := filePath(r.Dir, s.base, txnIndexSuffix)
-	if data, err := readFile(r.fs, txns); err == nil {
+	txns := logfile.Path(r.Dir, s.base, logfile.TxnIndexSuffix)
+	if data, err := logfile.Read(r.fs, txns); err == nil {
 		// Its entries are of offsets, and true whatever else is lost.
-		if err := writeSynced(r.fs, txns+cleanedSuffix, data); err != nil {
+		if err := logfile.WriteSynced(r.fs, txns+logfile.CleanedSuffix, data); err != nil {
 			return err
 		}
 		ready = []string{txns, name}
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := s.writeRecords(name, name+cleanedSuffix); err != nil {
+	if err := s.writeRecords(name, name+logfile.CleanedSuffix); err != nil {
 		return err
 	}
-	if err := r.fs.Chtimes(name+cleanedSuffix, info.ModTime()); err != nil {
-		return &IOError{Op: "set the time of", Path: name + cleanedSuffix, Err: err}
+	if err := r.fs.Chtimes(name+logfile.CleanedSuffix, info.ModTime()); err != nil {
+		return &IOError{Op: "set the time of", Path: name + logfile.CleanedSuffix, Err: err}
 	}
 	if err := r.fs.SyncDir(r.Dir); err != nil {
-		return &IOError{Op: opSyncDir, Path: r.Dir, Err: err}
+		return &IOError{Op: logerr.OpSyncDir, Path: r.Dir, Err: err}
 	}
 	for _, each := range ready {
-		if err := r.fs.Rename(each+cleanedSuffix, each+swapSuffix); err != nil {
-			return &IOError{Op: "rename to", Path: each + swapSuffix, Err: err}
+		if err := r.fs.Rename(each+logfile.CleanedSuffix, each+logfile.SwapSuffix); err != nil {
+			return &IOError{Op: "rename to", Path: each + logfile.SwapSuffix, Err: err}
 		}
 	}
 	if err := r.fs.SyncDir(r.Dir); err != nil {
-		return &IOError{Op: opSyncDir, Path: r.Dir, Err: err}
+		return &IOError{Op: logerr.OpSyncDir, Path: r.Dir, Err: err}
 	}
 	return nil
 }
@@ -140,7 +142,7 @@ func (s *repairSegment) writeRecords(from, to string) (err error) {
 		}
 	}
 	if err := target.Sync(); err != nil {
-		return &IOError{Op: opSync, Path: to, Err: err}
+		return &IOError{Op: logerr.OpSync, Path: to, Err: err}
 	}
 	return nil
 }
@@ -218,4 +220,4 @@ func (w *repairWriter) empty(first, next int64, epoch int32) error {
 }
 
 // isTxnIndexName reports whether the name is that of an index of aborted transactions.
-func isTxnIndexName(name string) bool { return strings.HasSuffix(name, txnIndexSuffix) }
+func isTxnIndexName(name string) bool { return strings.HasSuffix(name, logfile.TxnIndexSuffix) }

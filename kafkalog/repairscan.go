@@ -7,6 +7,7 @@ import (
 	"path"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -380,8 +381,8 @@ func (s *repairSegment) settle(last bool) {
 // lostEnd reports whether an index names a batch between the last one and the next segment, see lostend.go.
 func (s *repairSegment) lostEnd() bool {
 	r := s.repair
-	offsets, _ := ReadOffsetIndexFile(r.fs, filePath(r.Dir, s.base, indexSuffix)) // one that cannot be read is ignored
-	times, _ := ReadTimeIndexFile(r.fs, filePath(r.Dir, s.base, timeIndexSuffix))
+	offsets, _ := ReadOffsetIndexFile(r.fs, logfile.Path(r.Dir, s.base, logfile.IndexSuffix)) // one that cannot be read is ignored
+	times, _ := ReadTimeIndexFile(r.fs, logfile.Path(r.Dir, s.base, logfile.TimeIndexSuffix))
 	names := func(offset int64) bool { return offset >= s.end && offset < s.limit }
 	return len(offsets) > 0 && names(offsets[len(offsets)-1].Offset) || len(times) > 0 && names(times[len(times)-1].Offset)
 }

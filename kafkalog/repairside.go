@@ -9,6 +9,9 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -19,14 +22,14 @@ func (r *Repair) findStart(names []string) error {
 	case err == nil && found:
 		r.Start = start
 	case err == nil:
-	case !damaged(err):
+	case !logerr.Damaged(err):
 		r.Unrepairable = append(r.Unrepairable, err)
 	case r.options.LogStart > 0 && r.options.LogStart <= r.headerEnd():
 		r.Start = r.options.LogStart
-		r.add(RepairStep{Action: MakeAgain, File: logStartFileName, Reason: err.Error()})
+		r.add(RepairStep{Action: MakeAgain, File: logfile.LogStartFileName, Reason: err.Error()})
 		r.note("the log start is taken from the data directory's checkpoint, %d", r.Start)
 	default:
-		r.add(RepairStep{Action: SetAside, File: logStartFileName, Reason: err.Error()})
+		r.add(RepairStep{Action: SetAside, File: logfile.LogStartFileName, Reason: err.Error()})
 		r.note("the log start is not known any more: the log begins with its first segment, so records that were deleted may be " +
 			"read again")
 	}
@@ -45,19 +48,19 @@ func (r *Repair) headerEnd() int64 {
 func (r *Repair) findSidecars(names []string) error {
 	for i, s := range r.segments {
 		last := i+1 == len(r.segments)
-		r.findIndex(s, fileName(s.base, indexSuffix), names, last, s.checkOffsets)
-		r.findIndex(s, fileName(s.base, timeIndexSuffix), names, last, s.checkTimes)
+		r.findIndex(s, logfile.Name(s.base, logfile.IndexSuffix), names, last, s.checkOffsets)
+		r.findIndex(s, logfile.Name(s.base, logfile.TimeIndexSuffix), names, last, s.checkTimes)
 	}
 	for _, name := range names {
 		var err error
-		base, numbered := parseOffset(name)
+		base, numbered := logfile.ParseOffset(name)
 		full := path.Join(r.Dir, name)
 		switch {
-		case isTxnIndexName(name) && slices.Contains(names, fileName(base, logSuffix)):
-			err = openTxnIndex(r.env.files.open(full, vfs.ReadOnly), base).verify()
-		case numbered && name == fileName(base, snapshotSuffix):
+		case isTxnIndexName(name) && slices.Contains(names, logfile.Name(base, logfile.LogSuffix)):
+			err = index.OpenTxn(r.env.files.Open(full, vfs.ReadOnly), base).Verify()
+		case numbered && name == logfile.Name(base, logfile.SnapshotSuffix):
 			_, err = r.readSnapshot(name, base)
-		case name == epochFileName:
+		case name == logfile.EpochFileName:
 			_, err = ReadEpochFile(r.fs, full)
 		default:
 			continue

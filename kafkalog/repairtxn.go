@@ -8,6 +8,9 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -124,7 +127,7 @@ type repairSnapshot struct {
 // txnSurvey follows the transactions of a log that is going to be repaired.
 type txnSurvey struct {
 	repair    *Repair
-	state     *producerState
+	state     *producer.State
 	snapshots []repairSnapshot // not passed yet, rising
 	durable   int64            // everything below was on disk, the indexes of aborted transactions included
 	holes     []*repairHole    // passed
@@ -133,7 +136,7 @@ type txnSurvey struct {
 // settleTransactions finds the markers that can be restored, and the transactions that are open afterwards. It follows
 // the log as the next opening will.
 func (r *Repair) settleTransactions(names []string) {
-	v := &txnSurvey{repair: r, state: newProducerState()}
+	v := &txnSurvey{repair: r, state: producer.NewState()}
 	v.readSnapshots(names)
 	for i, s := range r.segments {
 		v.advance(s.base)
@@ -152,8 +155,8 @@ func (r *Repair) settleTransactions(names []string) {
 func (v *txnSurvey) readSnapshots(names []string) {
 	r := v.repair
 	for _, name := range names {
-		offset, numbered := parseOffset(name)
-		if !numbered || name != fileName(offset, snapshotSuffix) || offset <= r.Start || offset > r.End {
+		offset, numbered := logfile.ParseOffset(name)
+		if !numbered || name != logfile.Name(offset, logfile.SnapshotSuffix) || offset <= r.Start || offset > r.End {
 			continue
 		}
 		if entries, err := r.readSnapshot(name, offset); err == nil {
@@ -188,12 +191,12 @@ func (r *Repair) losesBelow(offset int64) bool {
 
 // abortedIn returns what the index of a segment says of aborted transactions, and false if it cannot be used.
 func (r *Repair) abortedIn(s *repairSegment, names []string) ([]AbortedTxn, bool) {
-	name := fileName(s.base, txnIndexSuffix)
+	name := logfile.Name(s.base, logfile.TxnIndexSuffix)
 	if !slices.Contains(names, name) {
 		return nil, true
 	}
 	full := path.Join(r.Dir, name)
-	if err := openTxnIndex(r.env.files.open(full, vfs.ReadOnly), s.base).verify(); err != nil {
+	if err := index.OpenTxn(r.env.files.Open(full, vfs.ReadOnly), s.base).Verify(); err != nil {
 		return nil, false
 	}
 	aborted, err := ReadTxnIndexFile(r.fs, full)
@@ -202,7 +205,7 @@ func (r *Repair) abortedIn(s *repairSegment, names []string) ([]AbortedTxn, bool
 
 // begin has the next opening begin with the snapshot at the base of a segment, if there is one.
 func (v *txnSurvey) begin(base int64, names []string) {
-	name := fileName(base, snapshotSuffix)
+	name := logfile.Name(base, logfile.SnapshotSuffix)
 	if !slices.Contains(names, name) {
 		return
 	}
@@ -210,9 +213,9 @@ func (v *txnSurvey) begin(base int64, names []string) {
 	if err != nil {
 		return
 	}
-	v.state.clear()
+	v.state.Clear()
 	if base > v.repair.Start {
-		v.state.load(entries, 0, never)
+		v.state.Load(entries, 0, never)
 	}
 }
 
@@ -255,13 +258,13 @@ func (v *txnSurvey) segment(s *repairSegment, aborted []AbortedTxn, known bool) 
 func (v *txnSurvey) take(s *repairSegment, t repairTxn, aborted map[int64]AbortedTxn) {
 	v.advance(t.header.BaseOffset)
 	if !t.marker {
-		_, _ = v.state.append(&t.header) // a batch that contradicts the state changes nothing, as when the log is opened
+		_, _ = v.state.Append(&t.header) // a batch that contradicts the state changes nothing, as when the log is opened
 		return
 	}
 	if a, found := aborted[t.header.BaseOffset]; found && a.ProducerID == t.header.ProducerID {
 		v.began(s, a)
 	}
-	v.state.appendMarker(&t.header, t.control)
+	v.state.AppendMarker(&t.header, t.control)
 }
 
 // began looks for the end of the transaction of a producer before the one that the index of a segment says was aborted. It is false
@@ -269,7 +272,7 @@ func (v *txnSurvey) take(s *repairSegment, t repairTxn, aborted map[int64]Aborte
 func (v *txnSurvey) began(s *repairSegment, a AbortedTxn) bool {
 	v.compare(a.LastOffset, s, ProducerSnapshotEntry{ProducerID: a.ProducerID, LastOffset: a.FirstOffset, TxnFirstOffset: a.FirstOffset},
 		fmt.Sprintf("by the index of aborted transactions, where the next one of its producer begins at offset %d", a.FirstOffset))
-	known, found := v.state.entry(a.ProducerID)
+	known, found := v.state.Entry(a.ProducerID)
 	return !found || known.TxnFirstOffset < 0 || known.TxnFirstOffset >= a.FirstOffset
 }
 
@@ -288,9 +291,9 @@ func (v *txnSurvey) advance(offset int64) {
 // said of its producer at an offset: by a snapshot, or by the index of a segment, of which it has the next transaction's marker
 // there. reason is who says so.
 func (v *txnSurvey) compare(at int64, index *repairSegment, said ProducerSnapshotEntry, reason string) {
-	known, _ := v.state.entry(said.ProducerID)
+	known, _ := v.state.Entry(said.ProducerID)
 	first := known.TxnFirstOffset
-	if v.state.producers[said.ProducerID] == nil || first < 0 || said.TxnFirstOffset == first {
+	if v.state.Producers[said.ProducerID] == nil || first < 0 || said.TxnFirstOffset == first {
 		return
 	}
 	after, before := known.LastOffset, at
@@ -312,8 +315,8 @@ func (v *txnSurvey) compare(at int64, index *repairSegment, said ProducerSnapsho
 			ProducerID: said.ProducerID, First: first, Marker: marker, Commit: true, Reason: reason,
 		})
 		if said.TxnFirstOffset >= 0 {
-			v.state.producers[said.ProducerID].txnFirst = said.TxnFirstOffset
-			v.state.begin(openTxn{first: said.TxnFirstOffset, producerID: said.ProducerID})
+			v.state.Producers[said.ProducerID].TxnFirst = said.TxnFirstOffset
+			v.state.Begin(producer.OpenTxn{First: said.TxnFirstOffset, ProducerID: said.ProducerID})
 		}
 		return
 	}
@@ -335,7 +338,7 @@ func (v *txnSurvey) saidNext(producer, offset int64) ProducerSnapshotEntry {
 func (v *txnSurvey) putBack(hole *repairHole, said ProducerSnapshotEntry, t RepairTransaction) {
 	t.End, t.Lost = PutBackEnd, true
 	timestamp := v.repair.env.nowMs()
-	if known, found := v.state.entry(t.ProducerID); found {
+	if known, found := v.state.Entry(t.ProducerID); found {
 		t.ProducerEpoch, t.CoordinatorEpoch, timestamp = known.ProducerEpoch, max(known.CoordinatorEpoch, 0), known.Timestamp
 	}
 	if said.ProducerID == t.ProducerID && said.TxnFirstOffset < 0 && said.LastOffset < t.Marker {
@@ -349,7 +352,7 @@ func (v *txnSurvey) putBack(hole *repairHole, said ProducerSnapshotEntry, t Repa
 	*hole.markers = slices.Insert(*hole.markers, i, m)
 	hole.taken[t.Marker] = true
 	h := batch.EndMarker(m).Header()
-	v.state.appendMarker(&h, batch.ControlRecord{Type: markerType(t.Commit), CoordinatorEpoch: t.CoordinatorEpoch})
+	v.state.AppendMarker(&h, batch.ControlRecord{Type: markerType(t.Commit), CoordinatorEpoch: t.CoordinatorEpoch})
 	v.repair.Transactions = append(v.repair.Transactions, t)
 }
 
@@ -362,14 +365,14 @@ func markerType(commit bool) batch.ControlType {
 
 // settleOpen says what becomes of the transactions that are open at the end.
 func (r *Repair) settleOpen(v *txnSurvey) {
-	for _, open := range v.state.ongoing {
-		known, _ := v.state.entry(open.producerID)
+	for _, open := range v.state.Ongoing {
+		known, _ := v.state.Entry(open.ProducerID)
 		t := RepairTransaction{
-			End: StaysOpen, ProducerID: open.producerID, ProducerEpoch: known.ProducerEpoch, CoordinatorEpoch: known.CoordinatorEpoch,
-			First: open.first, Marker: -1,
-			Lost: slices.ContainsFunc(v.holes, func(h *repairHole) bool { return h.first > open.first }),
+			End: StaysOpen, ProducerID: open.ProducerID, ProducerEpoch: known.ProducerEpoch, CoordinatorEpoch: known.CoordinatorEpoch,
+			First: open.First, Marker: -1,
+			Lost: slices.ContainsFunc(v.holes, func(h *repairHole) bool { return h.first > open.First }),
 		}
-		if r.options.Abort != nil && r.options.Abort(open.producerID) {
+		if r.options.Abort != nil && r.options.Abort(open.ProducerID) {
 			// The epoch that Kafka's own tool gives the marker of a producer that never had one.
 			t.End, t.CoordinatorEpoch, t.Marker = AbortAtEnd, max(t.CoordinatorEpoch, 0), r.End
 			r.End++

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -68,7 +69,7 @@ func txnLog(t *testing.T, make func(l *Log)) *memfs.FS {
 // forgetEnd removes the snapshot that a stop in order wrote, as a crash has none.
 func forgetEnd(t *testing.T, fsys *memfs.FS, end int64) {
 	t.Helper()
-	require.NoError(t, fsys.Remove(path.Join(testDir, fileName(end, snapshotSuffix))))
+	require.NoError(t, fsys.Remove(path.Join(testDir, logfile.Name(end, logfile.SnapshotSuffix))))
 	require.NoError(t, fsys.SyncDir(testDir))
 }
 
@@ -295,8 +296,8 @@ func TestU08_WhatAPlanSaysOfTransactionsIsWhatTheNextStartFinds(t *testing.T) {
 			require.Equal(t, plan.End, l.LogEnd(), "seed %d", seed)
 			require.Empty(t, l.Check(), "seed %d", seed)
 			var got []string
-			for _, open := range l.producers.state.ongoing {
-				got = append(got, fmt.Sprint(open.producerID, " from ", open.first))
+			for _, open := range l.producers.state.Ongoing {
+				got = append(got, fmt.Sprint(open.ProducerID, " from ", open.First))
 			}
 			require.Equal(t, want, got, "seed %d", seed)
 		})

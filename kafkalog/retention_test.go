@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -121,7 +122,7 @@ func TestRetiredFilesWaitAndAreReportedUntilTheyAreGone(t *testing.T) {
 	require.NoError(t, l.Tick(b.now(), l.LogEnd()))
 	deleted := func() (n int) {
 		for _, name := range fileNames(t, b.fs) {
-			if strings.HasSuffix(name, deletedSuffix) {
+			if strings.HasSuffix(name, logfile.DeletedSuffix) {
 				n++
 			}
 		}

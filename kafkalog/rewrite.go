@@ -36,7 +36,7 @@ func (rec *recovery) writeAgain() error {
 	}
 	checked := rec.buf[rec.unproven-rec.bufAt : rec.at-rec.bufAt]
 	if _, err := rec.reader.file.WriteAt(checked, rec.unproven); err != nil {
-		return &IOError{Op: "write again", Path: s.file.path(), Err: err}
+		return &IOError{Op: "write again", Path: s.file.Path(), Err: err}
 	}
 	rec.unproven = rec.at
 	return nil
@@ -48,7 +48,7 @@ func (rec *recovery) keepTime() error {
 	if rec.modified < 0 {
 		return nil
 	}
-	name := rec.segment.file.path()
+	name := rec.segment.file.Path()
 	err := rec.loader.env.fs.Chtimes(name, time.UnixMilli(rec.modified))
 	if err != nil && !errors.Is(err, fs.ErrPermission) {
 		return &IOError{Op: "set the time of", Path: name, Err: err}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/filecache"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -130,19 +131,19 @@ func TestAFileWhoseSyncFailedIsNeverSyncedAgain(t *testing.T) {
 		syncs++
 		return faultfs.Fault{Err: syscall.EIO, Drop: true}
 	}))
-	c := newHandleCache(disk, 4)
-	h := c.createLater("file")
-	file, err := h.acquire()
+	c := filecache.New(disk, 4)
+	h := c.CreateLater("file")
+	file, err := h.Acquire()
 	require.NoError(t, err)
 	_, err = file.WriteAt([]byte("bytes"), 0)
 	require.NoError(t, err)
-	h.release()
-	first := h.sync()
+	h.Release()
+	first := h.Sync()
 	require.ErrorIs(t, first, syscall.EIO)
-	require.Equal(t, first, h.sync(), "the device would say that all is well")
+	require.Equal(t, first, h.Sync(), "the device would say that all is well")
 	require.Equal(t, 1, syncs)
-	require.NoError(t, h.close())
-	c.close()
+	require.NoError(t, h.Close())
+	c.Close()
 }
 
 func TestARollDoesNotFlushAgainWhatTheBackgroundFailedToFlush(t *testing.T) {

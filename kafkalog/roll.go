@@ -79,17 +79,17 @@ func (l *Log) rollLocked(base int64) error {
 // dropEarlySnapshot removes a snapshot that stands at a new segment's base already, as after TakeProducerSnapshot or a
 // truncation at the log end: as a boundary snapshot it would prove that everything below is on disk, which is not so yet.
 func (l *Log) dropEarlySnapshot(base int64) error {
-	if known := l.snapshots.has(base); !known {
+	if known := l.snapshots.Has(base); !known {
 		// One that could not be written may be there all the same.
-		if _, err := l.env.fs.Stat(l.snapshots.path(base)); errors.Is(err, fs.ErrNotExist) {
+		if _, err := l.env.fs.Stat(l.snapshots.Path(base)); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 	}
-	if err := l.snapshots.remove(base); err != nil {
+	if err := l.snapshots.Remove(base); err != nil {
 		return err
 	}
 	l.producers.Lock()
-	l.producers.state.lastSnap = min(l.producers.state.lastSnap, base-1)
+	l.producers.state.LastSnap = min(l.producers.state.LastSnap, base-1)
 	l.producers.Unlock()
 	return l.syncDir()
 }
@@ -176,13 +176,13 @@ func (l *Log) trimActive() error {
 		return nil
 	}
 	s := l.view.Load().active()
-	file, err := s.file.acquire()
+	file, err := s.file.Acquire()
 	if err != nil {
 		return err
 	}
-	defer s.file.release()
+	defer s.file.Release()
 	if err := file.Truncate(s.size.Load()); err != nil {
-		return &IOError{Op: "truncate", Path: s.file.path(), Err: err}
+		return &IOError{Op: "truncate", Path: s.file.Path(), Err: err}
 	}
 	l.mu.trimOwed = false
 	return nil

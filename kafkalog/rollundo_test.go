@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -44,7 +45,7 @@ func requireStopped(t *testing.T, b *bench, l *Log) {
 func TestARollWhoseFileCannotBeRemovedAgainStopsTheLog(t *testing.T) {
 	b, disk, l := beforeRoll(t)
 	disk.SetInjector(func(op faultfs.Op) faultfs.Fault {
-		if faultfs.Matching(faultfs.OpWriteAt, "*"+indexSuffix)(op) || faultfs.Matching(faultfs.OpRemove, "*"+logSuffix)(op) {
+		if faultfs.Matching(faultfs.OpWriteAt, "*"+logfile.IndexSuffix)(op) || faultfs.Matching(faultfs.OpRemove, "*"+logfile.LogSuffix)(op) {
 			return faultfs.Fault{Err: syscall.EIO}
 		}
 		return faultfs.Fault{}
@@ -59,7 +60,7 @@ func TestARollInADirectoryThatIsMovedAwayMeanwhileStopsTheLog(t *testing.T) {
 	b, disk, l := beforeRoll(t)
 	moved := false
 	disk.SetInjector(func(op faultfs.Op) faultfs.Fault {
-		if moved || !faultfs.Matching(faultfs.OpCreate, "*"+indexSuffix)(op) {
+		if moved || !faultfs.Matching(faultfs.OpCreate, "*"+logfile.IndexSuffix)(op) {
 			return faultfs.Fault{}
 		}
 		moved = true
@@ -74,7 +75,7 @@ func TestARollInADirectoryThatIsMovedAwayMeanwhileStopsTheLog(t *testing.T) {
 // Nothing was made in a directory that had gone before, so the log goes on when it is back.
 func TestALogWhoseDirectoryIsAwayForAWhileGoesOn(t *testing.T) {
 	b, disk, l := beforeRoll(t)
-	for b.env.files.evictOldest() {
+	for b.env.files.EvictOldest() {
 	}
 	require.NoError(t, disk.Rename(testDir, "data/away"))
 	require.ErrorIs(t, roll(t, l), fs.ErrNotExist)
@@ -91,7 +92,7 @@ func TestAnAppendIsRefusedByAFileThatIsNotTheLogs(t *testing.T) {
 	records, err := vfs.ReadFile(disk, logPath(0))
 	require.NoError(t, err)
 	write := func(content []byte) {
-		for b.env.files.evictOldest() {
+		for b.env.files.EvictOldest() {
 		}
 		require.NoError(t, vfs.WriteFileAtomic(disk, logPath(0), content))
 	}

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
 )
 
 // sealedSegment is a segment that a roll left behind and that is not known to be durable.
@@ -104,7 +106,7 @@ func (l *Log) writeOwed() error {
 	if s == nil || l.fenced.Load() {
 		return nil
 	}
-	if err := l.snapshots.publish(s.base, s.snapshot); err != nil {
+	if err := l.snapshots.Publish(s.base, s.snapshot); err != nil {
 		return err
 	}
 	l.sealed.owed = nil
@@ -129,9 +131,9 @@ func passing(err error) bool {
 	switch e := err.(type) {
 	case *IOError:
 		switch e.Op {
-		case opSync, opClose:
+		case logerr.OpSync, logerr.OpClose:
 			return false
-		case opSyncDir:
+		case logerr.OpSyncDir:
 			return notOpened(e.Err)
 		}
 		return true
@@ -149,14 +151,6 @@ func passing(err error) bool {
 	}
 	return false
 }
-
-// Values of [IOError].Op for what must not be retried; opAppend only for another reason than a full disk.
-const (
-	opAppend  = "append"
-	opSync    = "sync"
-	opSyncDir = "sync directory"
-	opClose   = "close"
-)
 
 // notOpened reports whether the sync of a directory failed before there was anything to sync.
 func notOpened(err error) bool {

@@ -35,7 +35,7 @@ func TestF10_ASnapshotThatCannotBeWrittenIsWrittenLater(t *testing.T) {
 		end, err := l.SyncTo()
 		require.NoError(t, err, "no record waits for it")
 		require.Equal(t, int64(5), end)
-		require.False(t, l.snapshots.has(4))
+		require.False(t, l.snapshots.Has(4))
 		err = l.Sync()
 		require.ErrorIs(t, err, ErrTryAgain)
 		require.ErrorIs(t, err, ErrStorage)
@@ -45,7 +45,7 @@ func TestF10_ASnapshotThatCannotBeWrittenIsWrittenLater(t *testing.T) {
 		disk.SetInjector(nil)
 		require.Equal(t, int64(5), mustAppend(t, l, data{}), "the log goes on")
 		require.NoError(t, l.Sync())
-		require.True(t, l.snapshots.has(4))
+		require.True(t, l.snapshots.Has(4))
 		require.Equal(t, int64(6), l.RecoveryPoint())
 		require.Empty(t, eventsOf[FailedEvent](b))
 	}
@@ -57,7 +57,7 @@ func TestF10_ASealedSegmentThatCannotBeOpenedIsFlushedLater(t *testing.T) {
 	fill(t, l, 2)
 	mustRoll(t, l)
 	mustAppend(t, l, data{})
-	for b.env.files.evictOldest() {
+	for b.env.files.EvictOldest() {
 	}
 	disk.SetInjector(faultfs.FailMatching(faultfs.OpOpen, "*0.log", syscall.EMFILE))
 	for range 2 {
@@ -66,7 +66,7 @@ func TestF10_ASealedSegmentThatCannotBeOpenedIsFlushedLater(t *testing.T) {
 		require.ErrorIs(t, err, syscall.EMFILE)
 	}
 	require.Zero(t, l.RecoveryPoint(), "nothing is promised")
-	require.False(t, l.snapshots.has(4))
+	require.False(t, l.snapshots.Has(4))
 	_, err := l.Roll()
 	require.ErrorIs(t, err, syscall.EMFILE, "what waits does not become more")
 	require.Equal(t, int64(5), mustAppend(t, l, data{}))
@@ -77,8 +77,8 @@ func TestF10_ASealedSegmentThatCannotBeOpenedIsFlushedLater(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, int64(6), end)
 	require.Equal(t, int64(6), l.RecoveryPoint())
-	require.True(t, l.snapshots.has(4))
-	require.True(t, l.snapshots.has(6))
+	require.True(t, l.snapshots.Has(4))
+	require.True(t, l.snapshots.Has(6))
 	require.Empty(t, eventsOf[FailedEvent](b))
 }
 
@@ -132,7 +132,7 @@ func TestF10_ATruncationForgetsTheSnapshotThatCouldNotBeWritten(t *testing.T) {
 	disk.SetInjector(nil)
 	require.NoError(t, l.TruncateTo(2))
 	require.NoError(t, l.Sync())
-	require.False(t, l.snapshots.has(4), "it would prove what is not there")
+	require.False(t, l.snapshots.Has(4), "it would prove what is not there")
 	require.Equal(t, int64(2), mustAppend(t, l, data{}))
 }
 

@@ -8,6 +8,9 @@ import (
 	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/filecache"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -16,10 +19,10 @@ type segment struct {
 	env  *Env
 	base int64
 
-	file  *handle // the records; readers may acquire it at any time
-	index *offsetIndex
-	times *timeIndex
-	txns  *txnIndex
+	file  *filecache.Handle // the records; readers may acquire it at any time
+	index *index.Offset
+	times *index.Time
+	txns  *index.Txn
 
 	size atomic.Int64 // bytes of whole batches; for readers
 	// cutAt is where the file was cut in place after this segment was replaced in the view by a shorter one. Bytes from
@@ -76,24 +79,24 @@ func (m *maxStamp) get() (timestamp, offset int64, known bool) {
 }
 
 // segmentFiles are the suffixes of a segment's own files, the records first.
-var segmentFiles = [...]string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix}
+var segmentFiles = [...]string{logfile.LogSuffix, logfile.IndexSuffix, logfile.TimeIndexSuffix, logfile.TxnIndexSuffix}
 
 // createSegment makes an empty segment: the file for the records now, those of the indexes when there is something to write
 // or the segment is sealed. A leftover of one of the names is emptied or removed. Names are not synced. If it fails the
 // file is removed again; a [*leftoverError] says that it could not be.
 func (e *Env) createSegment(dir string, base int64, c *Config) (*segment, error) {
-	name := filePath(dir, base, logSuffix)
-	file := e.files.open(name, vfs.ReadWrite)
-	if err := file.createFile(); err != nil {
+	name := logfile.Path(dir, base, logfile.LogSuffix)
+	file := e.files.Open(name, vfs.ReadWrite)
+	if err := file.CreateFile(); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, errors.Join(err, file.close()) // there was no directory to make it in
+			return nil, errors.Join(err, file.Close()) // there was no directory to make it in
 		}
-		return nil, errors.Join(err, e.unmake(dir, []*handle{file})) // it may be there all the same
+		return nil, errors.Join(err, e.unmake(dir, []*filecache.Handle{file})) // it may be there all the same
 	}
 	for _, suffix := range segmentFiles[1:] {
-		leftover := filePath(dir, base, suffix)
+		leftover := logfile.Path(dir, base, suffix)
 		if err := e.fs.Remove(leftover); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, errors.Join(&IOError{Op: "remove", Path: leftover, Err: err}, e.unmake(dir, []*handle{file}))
+			return nil, errors.Join(&IOError{Op: "remove", Path: leftover, Err: err}, e.unmake(dir, []*filecache.Handle{file}))
 		}
 	}
 	s := e.emptySegment(dir, base, file, c)
@@ -105,18 +108,18 @@ func (e *Env) createSegment(dir string, base int64, c *Config) (*segment, error)
 // append, or before anything else of the log is written. Thousands of partitions are made that nobody writes to for a while, and
 // to make a file is what takes the time.
 func (e *Env) beginSegment(dir string, c *Config) *segment {
-	s := e.emptySegment(dir, 0, e.files.openOrCreateLater(filePath(dir, 0, logSuffix)), c)
+	s := e.emptySegment(dir, 0, e.files.OpenOrCreateLater(logfile.Path(dir, 0, logfile.LogSuffix)), c)
 	s.unmade.Store(true)
 	return s
 }
 
 // emptySegment is a segment of a file for records with nothing in it, whose index files are not there.
-func (e *Env) emptySegment(dir string, base int64, file *handle, c *Config) *segment {
+func (e *Env) emptySegment(dir string, base int64, file *filecache.Handle, c *Config) *segment {
 	s := e.newSegment(base, c)
 	s.file = file
-	s.index = newOffsetIndex(e.files.createLater(filePath(dir, base, indexSuffix)), base, math.MaxInt)
-	s.times = newTimeIndex(e.files.createLater(filePath(dir, base, timeIndexSuffix)), base, math.MaxInt)
-	s.txns = newTxnIndex(e.files.open(filePath(dir, base, txnIndexSuffix), vfs.ReadWrite), base)
+	s.index = index.NewOffset(e.files.CreateLater(logfile.Path(dir, base, logfile.IndexSuffix)), base, math.MaxInt)
+	s.times = index.NewTime(e.files.CreateLater(logfile.Path(dir, base, logfile.TimeIndexSuffix)), base, math.MaxInt)
+	s.txns = index.NewTxn(e.files.Open(logfile.Path(dir, base, logfile.TxnIndexSuffix), vfs.ReadWrite), base)
 	s.noIndexes = true
 	s.max.set(-1, -1)
 	return s
@@ -127,10 +130,10 @@ func (l *Log) makeRecords(s *segment) error {
 	if !s.unmade.Load() {
 		return nil
 	}
-	if _, err := s.file.acquire(); err != nil {
+	if _, err := s.file.Acquire(); err != nil {
 		return err
 	}
-	s.file.release()
+	s.file.Release()
 	l.noteMade(s)
 	return nil
 }
@@ -154,10 +157,10 @@ func (e *leftoverError) Unwrap() error { return e.err }
 
 // unmake removes the files of a segment that was not completed. That there are none says nothing in a directory that
 // was moved away, and may come back with them.
-func (e *Env) unmake(dir string, files []*handle) error {
+func (e *Env) unmake(dir string, files []*filecache.Handle) error {
 	var failed error
 	for _, h := range files {
-		failed = errors.Join(failed, h.remove())
+		failed = errors.Join(failed, h.Remove())
 	}
 	if _, err := e.fs.Stat(dir); err != nil {
 		failed = errors.Join(failed, &IOError{Op: "stat", Path: dir, Err: err})
@@ -208,7 +211,7 @@ func (s *segment) findMax() error {
 	}
 	timestamp, offset, from := int64(-1), int64(-1), int64(0)
 	if found {
-		timestamp, offset = last.timestamp, last.offset
+		timestamp, offset = last.Timestamp, last.Offset
 		if from, err = s.floor(math.MaxInt64); err != nil {
 			return err
 		}
@@ -235,24 +238,24 @@ func (s *segment) findMax() error {
 }
 
 // claimedMax returns the last entry of the time index, and false if there is none or it does not describe a batch.
-func (r *segmentReader) claimedMax() (timeEntry, bool, error) {
-	last, err := r.segment.times.lookup(math.MaxInt64)
+func (r *segmentReader) claimedMax() (index.TimeEntry, bool, error) {
+	last, err := r.segment.times.Lookup(math.MaxInt64)
 	if err != nil {
 		return last, false, r.segment.withoutIndex(err)
 	}
-	if last.timestamp < 0 {
+	if last.Timestamp < 0 {
 		return last, false, nil
 	}
-	walk, err := r.walkFrom(last.offset)
+	walk, err := r.walkFrom(last.Offset)
 	if err != nil {
 		return last, false, err
 	}
 	defer walk.close()
-	h, _, found, err := walk.seek(last.offset)
+	h, _, found, err := walk.seek(last.Offset)
 	if err != nil {
 		return last, false, err
 	}
-	return last, found && h.LastOffset() == last.offset && h.MaxTimestamp == last.timestamp, nil
+	return last, found && h.LastOffset() == last.Offset && h.MaxTimestamp == last.Timestamp, nil
 }
 
 // age returns what time retention and look-ups compare: the largest record timestamp, or the file's modification time
@@ -279,14 +282,14 @@ func (s *segment) modified() (int64, error) {
 
 // stat describes the record file, whatever its name is.
 func (s *segment) stat() (fs.FileInfo, error) {
-	file, err := s.file.acquire()
+	file, err := s.file.Acquire()
 	if err != nil {
 		return nil, err
 	}
-	defer s.file.release()
+	defer s.file.Release()
 	info, err := file.Stat()
 	if err != nil {
-		return nil, &IOError{Op: "stat", Path: s.file.path(), Err: err}
+		return nil, &IOError{Op: "stat", Path: s.file.Path(), Err: err}
 	}
 	return info, nil
 }
@@ -294,33 +297,33 @@ func (s *segment) stat() (fs.FileInfo, error) {
 // floor returns the position of a batch at or before the one that holds the offset. If the index cannot be read as one
 // it is the start of the segment: an index only saves time.
 func (s *segment) floor(offset int64) (int64, error) {
-	entry, err := s.index.lookup(offset)
+	entry, err := s.index.Lookup(offset)
 	if err != nil {
 		return 0, s.withoutIndex(err)
 	}
-	return entry.position, nil
+	return entry.Position, nil
 }
 
 // floorWithin returns the position of an indexed batch behind from which certainly ends within budget bytes from there,
 // and which begins below limit; or from, or less, if the index knows none.
 func (s *segment) floorWithin(from, budget, limit int64) (int64, error) {
 	below := limit - 1
-	if bound, found, err := s.index.upperBound(from + budget); err != nil {
+	if bound, found, err := s.index.UpperBound(from + budget); err != nil {
 		return from, s.withoutIndex(err)
 	} else if found {
-		below = min(below, bound.offset-1)
+		below = min(below, bound.Offset-1)
 	}
 	// The batch of the last entry that fits may end too late; the one of the entry before it ends where that one begins
 	// or earlier.
-	last, err := s.index.lookup(below)
+	last, err := s.index.Lookup(below)
 	if err != nil {
 		return from, s.withoutIndex(err)
 	}
-	before, err := s.index.lookup(last.offset - 1)
+	before, err := s.index.Lookup(last.Offset - 1)
 	if err != nil {
 		return from, s.withoutIndex(err)
 	}
-	return before.position, nil
+	return before.Position, nil
 }
 
 func unusableIndex(err error) bool {
@@ -349,11 +352,11 @@ func (s *segment) indexBatch(h *batch.Header, position, interval int64) error {
 		s.max.set(timestamp, offset)
 	}
 	if s.unindexed > interval {
-		if err := s.index.append(h.LastOffset(), position); err != nil {
+		if err := s.index.Append(h.LastOffset(), position); err != nil {
 			return err
 		}
 		if timestamp >= 0 {
-			if err := s.times.maybeAppend(timestamp, offset, false); err != nil {
+			if err := s.times.MaybeAppend(timestamp, offset, false); err != nil {
 				return err
 			}
 		}
@@ -390,24 +393,24 @@ func (s *segment) seal() error {
 		return err
 	}
 	if timestamp >= 0 {
-		if err := s.times.activate(); err != nil {
+		if err := s.times.Activate(); err != nil {
 			return err
 		}
-		if err := s.times.maybeAppend(timestamp, offset, true); err != nil {
+		if err := s.times.MaybeAppend(timestamp, offset, true); err != nil {
 			return err
 		}
 	}
-	if err := s.index.seal(); err != nil {
+	if err := s.index.Seal(); err != nil {
 		return err
 	}
-	if err := s.times.seal(); err != nil {
+	if err := s.times.Seal(); err != nil {
 		return err
 	}
-	return s.txns.seal()
+	return s.txns.Seal()
 }
 
 // syncRecords makes the records durable. It may run concurrently with the writer.
-func (s *segment) syncRecords() error { return s.unlessGone(s.file.sync()) }
+func (s *segment) syncRecords() error { return s.unlessGone(s.file.Sync()) }
 
 // syncDirty is syncRecords if there are any that no fsync covered.
 func (s *segment) syncDirty() error {
@@ -419,13 +422,13 @@ func (s *segment) syncDirty() error {
 
 // syncIndexes makes what was written to the indexes durable.
 func (s *segment) syncIndexes() error {
-	if err := s.index.sync(); err != nil {
+	if err := s.index.Sync(); err != nil {
 		return s.unlessGone(err)
 	}
-	if err := s.times.sync(); err != nil {
+	if err := s.times.Sync(); err != nil {
 		return s.unlessGone(err)
 	}
-	return s.unlessGone(s.txns.sync())
+	return s.unlessGone(s.txns.Sync())
 }
 
 // unlessGone drops the error of a segment whose files were retired and unlinked meanwhile.
@@ -437,15 +440,15 @@ func (s *segment) unlessGone(err error) error {
 }
 
 // handles returns the handles of the segment's files, the records first.
-func (s *segment) handles() []*handle {
-	return []*handle{s.file, s.index.file, s.times.file, s.txns.file}
+func (s *segment) handles() []*filecache.Handle {
+	return []*filecache.Handle{s.file, s.index.File, s.times.File, s.txns.File}
 }
 
 // close closes the handles of the segment. Readers that hold its file continue.
 func (s *segment) close() error {
 	var first error
 	for _, h := range s.handles() {
-		if err := h.close(); err != nil && first == nil {
+		if err := h.Close(); err != nil && first == nil {
 			first = err
 		}
 	}

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -163,24 +166,24 @@ func (s *segment) splitParts() ([]splitPart, error) {
 // splitTransactions gives each part the aborted transactions whose markers it holds. If the index is damaged each part
 // gets one that is damaged as well, of one byte, so that repairTransactions makes it from the records.
 func (s *segment) splitTransactions(parts []splitPart) error {
-	err := s.txns.verify()
-	if damaged(err) {
+	err := s.txns.Verify()
+	if logerr.Damaged(err) {
 		for i := range parts {
-			parts[i].txns = []byte{txnEntryVersion}
+			parts[i].txns = []byte{index.TxnEntryVersion}
 		}
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return s.txns.each(func(_ int, t AbortedTxn) error {
+	return s.txns.Each(func(_ int, t AbortedTxn) error {
 		after := slices.IndexFunc(parts, func(p splitPart) bool { return p.base > t.LastOffset })
 		if after < 0 {
 			after = len(parts)
 		}
 		p := &parts[max(after-1, 0)]
-		var entry [txnEntrySize]byte
-		putAbortedTxn(entry[:], t)
+		var entry [index.TxnEntrySize]byte
+		index.PutAbortedTxn(entry[:], t)
 		p.txns = append(p.txns, entry[:]...)
 		return nil
 	})
@@ -191,13 +194,13 @@ func (s *segment) splitTransactions(parts []splitPart) error {
 // finished, as any that are missing.
 func (ld *loader) writePart(s *segment, p splitPart, modified time.Time) (made []string, err error) {
 	if len(p.txns) > 0 {
-		name := fileName(p.base, txnIndexSuffix+cleanedSuffix)
+		name := logfile.Name(p.base, logfile.TxnIndexSuffix+logfile.CleanedSuffix)
 		made = append(made, name)
-		if err := writeSynced(ld.env.fs, path.Join(ld.dir, name), p.txns); err != nil {
+		if err := logfile.WriteSynced(ld.env.fs, path.Join(ld.dir, name), p.txns); err != nil {
 			return made, err
 		}
 	}
-	name := fileName(p.base, logSuffix+cleanedSuffix)
+	name := logfile.Name(p.base, logfile.LogSuffix+logfile.CleanedSuffix)
 	made = append(made, name)
 	full := path.Join(ld.dir, name)
 	file, err := ld.env.fs.Open(full, vfs.CreateTruncate)
@@ -212,11 +215,11 @@ func (ld *loader) writePart(s *segment, p splitPart, modified time.Time) (made [
 	}
 	if err == nil {
 		if syncErr := file.Sync(); syncErr != nil {
-			err = &IOError{Op: opSync, Path: full, Err: syncErr}
+			err = &IOError{Op: logerr.OpSync, Path: full, Err: syncErr}
 		}
 	}
 	if closeErr := file.Close(); closeErr != nil && err == nil {
-		err = &IOError{Op: opClose, Path: full, Err: closeErr}
+		err = &IOError{Op: logerr.OpClose, Path: full, Err: closeErr}
 	}
 	return made, err
 }
@@ -244,11 +247,11 @@ func (s *segment) copyTo(file vfs.File, name string, p splitPart) error {
 // readyPart renames the files of a part from `.cleaned` to `.swap`. That is durable on return.
 func (ld *loader) readyPart(base int64, made []string) error {
 	for _, name := range made {
-		if offset, _ := parseOffset(name); offset != base {
+		if offset, _ := logfile.ParseOffset(name); offset != base {
 			continue
 		}
 		full := path.Join(ld.dir, name)
-		if err := ld.env.fs.Rename(full, strings.TrimSuffix(full, cleanedSuffix)+swapSuffix); err != nil {
+		if err := ld.env.fs.Rename(full, strings.TrimSuffix(full, logfile.CleanedSuffix)+logfile.SwapSuffix); err != nil {
 			return &IOError{Op: "rename", Path: full, Err: err}
 		}
 	}

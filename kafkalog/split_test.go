@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -74,25 +75,25 @@ const markerStamp = -7
 func (o *overflowing) join(t require.TestingT) {
 	joined, aborted := []byte{}, []byte{}
 	for _, base := range o.parts {
-		for suffix, into := range map[string]*[]byte{logSuffix: &joined, txnIndexSuffix: &aborted} {
-			if content, err := vfs.ReadFile(o.fs, filePath(testDir, base, suffix)); err == nil {
+		for suffix, into := range map[string]*[]byte{logfile.LogSuffix: &joined, logfile.TxnIndexSuffix: &aborted} {
+			if content, err := vfs.ReadFile(o.fs, logfile.Path(testDir, base, suffix)); err == nil {
 				*into = append(*into, content...)
 			}
 		}
-		for _, suffix := range append(segmentFiles[:], snapshotSuffix) {
-			if base != o.base || suffix != snapshotSuffix {
-				_ = o.fs.Remove(filePath(testDir, base, suffix)) // not all of them are there
+		for _, suffix := range append(segmentFiles[:], logfile.SnapshotSuffix) {
+			if base != o.base || suffix != logfile.SnapshotSuffix {
+				_ = o.fs.Remove(logfile.Path(testDir, base, suffix)) // not all of them are there
 			}
 		}
 	}
-	for suffix, content := range map[string][]byte{logSuffix: joined, txnIndexSuffix: aborted} {
-		edit(t, writable{o.fs}, filePath(testDir, o.base, suffix), func([]byte) []byte { return content })
+	for suffix, content := range map[string][]byte{logfile.LogSuffix: joined, logfile.TxnIndexSuffix: aborted} {
+		edit(t, writable{o.fs}, logfile.Path(testDir, o.base, suffix), func([]byte) []byte { return content })
 	}
-	for suffix, junk := range map[string]string{indexSuffix: "12345678", timeIndexSuffix: "123456789012"} {
-		edit(t, writable{o.fs}, filePath(testDir, o.base, suffix), func([]byte) []byte { return []byte(junk) })
+	for suffix, junk := range map[string]string{logfile.IndexSuffix: "12345678", logfile.TimeIndexSuffix: "123456789012"} {
+		edit(t, writable{o.fs}, logfile.Path(testDir, o.base, suffix), func([]byte) []byte { return []byte(junk) })
 	}
-	require.NoError(t, o.fs.Chtimes(filePath(testDir, o.base, logSuffix), o.mtime))
-	file, err := o.fs.Open(filePath(testDir, o.base, logSuffix), vfs.ReadWrite)
+	require.NoError(t, o.fs.Chtimes(logfile.Path(testDir, o.base, logfile.LogSuffix), o.mtime))
+	file, err := o.fs.Open(logfile.Path(testDir, o.base, logfile.LogSuffix), vfs.ReadWrite)
 	require.NoError(t, err)
 	require.NoError(t, file.Sync())
 	require.NoError(t, file.Close())
@@ -251,7 +252,7 @@ func TestATornTailOfASegmentThatIsSplitIsCut(t *testing.T) {
 func TestADamagedTransactionIndexOfASegmentThatIsSplitIsMadeAgain(t *testing.T) {
 	for _, options := range []Options{{}, {Clean: true}} {
 		o := newOverflowing(t, true)
-		edit(t, o.fs, filePath(testDir, o.base, txnIndexSuffix), func(b []byte) []byte { return b[:len(b)-1] })
+		edit(t, o.fs, logfile.Path(testDir, o.base, logfile.TxnIndexSuffix), func(b []byte) []byte { return b[:len(b)-1] })
 		o.requireWhole(t, newBenchOn(t, o.fs).open(options))
 	}
 }

@@ -4,6 +4,9 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 )
 
 // Summary is what a log was when [Log.Close] had closed it. With it [Open] reads no record after a clean stop, and a young
@@ -33,13 +36,7 @@ type Summary struct {
 
 	// Of a young log. Others have files for these.
 	epochs    []EpochEntry
-	producers []summarisedProducer // by rising id
-}
-
-// summarisedProducer is a producer with everything that is remembered of it.
-type summarisedProducer struct {
-	id    int64
-	entry producerEntry
+	producers []producer.Summarised // by rising id
 }
 
 // Summary returns what [Open] needs to know to open the log again without reading a record. Call it after [Log.Close]. It
@@ -56,7 +53,7 @@ func (l *Log) Summary() (*Summary, bool) {
 	case end > l.mu.hole, end < active.base:
 		return nil, false // the next Open finds another end
 	}
-	name := filePath(l.dir, active.base, logSuffix)
+	name := logfile.Path(l.dir, active.base, logfile.LogSuffix)
 	info, err := l.env.fs.Stat(name)
 	if err != nil || info.Size() != active.size.Load() {
 		return nil, false
@@ -80,37 +77,23 @@ func (l *Log) Summary() (*Summary, bool) {
 
 // indexed returns how many entries the indexes have.
 func (s *segment) indexed() (index, times int64, err error) {
-	inIndex, err := s.index.entries()
+	inIndex, err := s.index.Entries()
 	if err != nil {
 		return 0, 0, err
 	}
-	inTimes, err := s.times.entries()
+	inTimes, err := s.times.Entries()
 	return int64(inIndex), int64(inTimes), err
 }
 
-func (l *Log) summariseProducers() []summarisedProducer {
+func (l *Log) summariseProducers() []producer.Summarised {
 	l.producers.Lock()
 	defer l.producers.Unlock()
 	state := l.producers.state
-	all := make([]summarisedProducer, 0, len(state.producers))
-	for _, id := range slices.Sorted(maps.Keys(state.producers)) {
-		all = append(all, summarisedProducer{id, *state.producers[id]})
+	all := make([]producer.Summarised, 0, len(state.Producers))
+	for _, id := range slices.Sorted(maps.Keys(state.Producers)) {
+		all = append(all, producer.Summarised{id, *state.Producers[id]})
 	}
 	return all
-}
-
-// loadSummary puts in what a summary says, except for the producers that have expired.
-func (p *producerState) loadSummary(producers []summarisedProducer, nowMs, expirationMs int64) {
-	for _, s := range producers {
-		if s.entry.txnFirst < 0 && nowMs-s.entry.lastTimestamp >= expirationMs {
-			continue
-		}
-		e := s.entry
-		p.producers[s.id] = &e
-		if e.txnFirst >= 0 {
-			p.begin(openTxn{first: e.txnFirst, producerID: s.id})
-		}
-	}
 }
 
 // takeSummary takes the log end, and all that is else in the records of the active segment, from the summary. It is false
@@ -148,15 +131,15 @@ func (ld *loader) agreesWith(s *Summary) (bool, error) {
 	if s.young {
 		return true, nil
 	}
-	index, err := active.index.verify()
+	index, err := active.index.Verify()
 	if err != nil {
 		return false, active.withoutIndex(err)
 	}
-	times, err := active.times.verify()
+	times, err := active.times.Verify()
 	if err != nil {
 		return false, active.withoutIndex(err)
 	}
-	return index.count.Load() == s.indexEntries && times.count.Load() == s.timeEntries, nil
+	return index.Count.Load() == s.indexEntries && times.Count.Load() == s.timeEntries, nil
 }
 
 // implausible says what keeps a decoded summary from being one that was written here, or is empty.
@@ -179,25 +162,11 @@ func (s *Summary) implausible() string {
 		}
 	}
 	for i, p := range s.producers {
-		if p.id < 0 || i > 0 && p.id <= s.producers[i-1].id {
+		if p.Id < 0 || i > 0 && p.Id <= s.producers[i-1].Id {
 			return "producers that do not rise"
 		}
-		if wrong := p.entry.implausible(s.end); wrong != "" {
+		if wrong := p.Entry.Implausible(s.end); wrong != "" {
 			return wrong
-		}
-	}
-	return ""
-}
-
-// implausible says what keeps the entry from being one of a log that ends there, or is empty.
-func (e *producerEntry) implausible(end int64) string {
-	if e.epoch < -1 || e.coordinatorEpoch < -1 || e.txnFirst < -1 || e.txnFirst >= end {
-		return "a producer that is none"
-	}
-	for i, b := range e.window() {
-		if b.offsetDelta < 0 || b.firstOffset() < 0 || b.lastOffset >= end || b.lastSequence < -1 ||
-			i > 0 && b.firstOffset() <= e.batches[i-1].lastOffset {
-			return "batches of a producer that are none"
 		}
 	}
 	return ""

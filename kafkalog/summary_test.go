@@ -15,6 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logtest"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -22,9 +27,9 @@ import (
 
 // goldenSummaries are the summaries of the files in testdata/format.
 func goldenSummaries() map[string]*Summary {
-	producer := producerEntry{coordinatorEpoch: 7, lastTimestamp: 1700000000020, txnFirst: 2, retained: 2}
-	producer.batches[0] = retainedBatch{lastSequence: 0, lastOffset: 1, timestamp: 1700000000010}
-	producer.batches[1] = retainedBatch{lastSequence: 1, lastOffset: 2, timestamp: 1700000000020}
+	entry := producer.Entry{CoordinatorEpoch: 7, LastTimestamp: 1700000000020, TxnFirst: 2, Retained: 2}
+	entry.Batches[0] = producer.Batch{LastSequence: 0, LastOffset: 1, Timestamp: 1700000000010}
+	entry.Batches[1] = producer.Batch{LastSequence: 1, LastOffset: 2, Timestamp: 1700000000020}
 	return map[string]*Summary{
 		"summary": {
 			base: 4711, size: 70_000, modified: 1700000000123456789, indexEntries: 16, timeEntries: 9,
@@ -34,14 +39,14 @@ func goldenSummaries() map[string]*Summary {
 			young: true, size: 210, modified: 1700000000123456789, maxTimestamp: 1700000000020, maxOffset: 2,
 			firstStamp: unknownStamp, end: 3, segments: 1, bytes: 210,
 			epochs:    []EpochEntry{{Epoch: 0, Start: 0}, {Epoch: 5, Start: 2}},
-			producers: []summarisedProducer{{1000, producer}},
+			producers: []producer.Summarised{{1000, entry}},
 		},
 	}
 }
 
 func TestASummaryHasItsBytes(t *testing.T) {
 	for name, s := range goldenSummaries() {
-		golden := formatBytes(t, name)
+		golden := logtest.FormatBytes(t, name)
 		require.Equal(t, golden, summaryBytes(t, s), name)
 		decoded := new(Summary)
 		require.NoError(t, decoded.UnmarshalBinary(golden))
@@ -56,14 +61,14 @@ func summaryBytes(t require.TestingT, s *Summary) []byte {
 }
 
 func TestEveryFlippedBitOfASummaryIsFound(t *testing.T) {
-	golden := formatBytes(t, "summary-young")
+	golden := logtest.FormatBytes(t, "summary-young")
 	for bit := range len(golden) * 8 {
 		data := bytes.Clone(golden)
 		data[bit/8] ^= 1 << (bit % 8)
-		require.True(t, damaged(new(Summary).UnmarshalBinary(data)), "bit %d", bit)
+		require.True(t, logerr.Damaged(new(Summary).UnmarshalBinary(data)), "bit %d", bit)
 	}
 	for n := range golden {
-		require.True(t, damaged(new(Summary).UnmarshalBinary(golden[:n])), "%d bytes", n)
+		require.True(t, logerr.Damaged(new(Summary).UnmarshalBinary(golden[:n])), "%d bytes", n)
 	}
 }
 
@@ -91,17 +96,17 @@ func TestASummaryThatNobodyWroteIsRefused(t *testing.T) {
 		"an epoch twice":               func(s *Summary) { s.epochs[1].Epoch = 0 },
 		"an epoch behind the end":      func(s *Summary) { s.epochs[1].Start = 4 },
 		"a producer twice":             func(s *Summary) { s.producers = append(s.producers, s.producers[0]) },
-		"a negative producer":          func(s *Summary) { s.producers[0].id = -1 },
-		"a transaction behind the end": func(s *Summary) { s.producers[0].entry.txnFirst = 3 },
-		"a batch behind the end":       func(s *Summary) { s.producers[0].entry.batches[1].lastOffset = 3 },
-		"batches that run backwards":   func(s *Summary) { s.producers[0].entry.batches[0].lastOffset = 2 },
-		"a batch below 0":              func(s *Summary) { s.producers[0].entry.batches[0].offsetDelta = 2 },
+		"a negative producer":          func(s *Summary) { s.producers[0].Id = -1 },
+		"a transaction behind the end": func(s *Summary) { s.producers[0].Entry.TxnFirst = 3 },
+		"a batch behind the end":       func(s *Summary) { s.producers[0].Entry.Batches[1].LastOffset = 3 },
+		"batches that run backwards":   func(s *Summary) { s.producers[0].Entry.Batches[0].LastOffset = 2 },
+		"a batch below 0":              func(s *Summary) { s.producers[0].Entry.Batches[0].OffsetDelta = 2 },
 	} {
 		s := goldenSummaries()["summary-young"]
 		change(s)
-		require.True(t, damaged(new(Summary).UnmarshalBinary(summaryBytes(t, s))), name)
+		require.True(t, logerr.Damaged(new(Summary).UnmarshalBinary(summaryBytes(t, s))), name)
 	}
-	golden := formatBytes(t, "summary-young")
+	golden := logtest.FormatBytes(t, "summary-young")
 	for name, change := range map[string]func(b []byte) []byte{
 		"a byte too many":      func(b []byte) []byte { return append(b, 0) },
 		"an unknown flag":      func(b []byte) []byte { b[11] |= 2; return b },
@@ -112,7 +117,7 @@ func TestASummaryThatNobodyWroteIsRefused(t *testing.T) {
 		"fewer batches":        func(b []byte) []byte { b[162] = 1; return b },
 		"half a last producer": func(b []byte) []byte { return b[:len(b)-30] },
 	} {
-		require.True(t, damaged(new(Summary).UnmarshalBinary(resealedSummary(golden, change))), name)
+		require.True(t, logerr.Damaged(new(Summary).UnmarshalBinary(resealedSummary(golden, change))), name)
 	}
 	newer := resealedSummary(golden, func(b []byte) []byte { b[5] = 1; return b })
 	require.Equal(t, &UnsupportedVersionError{Artifact: "summary", Path: "of a log", Position: 4, Found: 1},
@@ -121,7 +126,7 @@ func TestASummaryThatNobodyWroteIsRefused(t *testing.T) {
 
 func FuzzSummary(f *testing.F) {
 	for name := range goldenSummaries() {
-		f.Add(formatBytes(f, name))
+		f.Add(logtest.FormatBytes(f, name))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if len(data) > 10 {
@@ -151,7 +156,7 @@ func summarised(t require.TestingT, l *Log) *Summary {
 func countReads(fsys vfs.FS) (*faultfs.FS, *atomic.Int64) {
 	read := new(atomic.Int64)
 	return faultfs.New(fsys, func(op faultfs.Op) faultfs.Fault {
-		if op.Kind == faultfs.OpReadAt && isLogName(op.Name) {
+		if op.Kind == faultfs.OpReadAt && logfile.IsLogName(op.Name) {
 			read.Add(op.Len)
 		}
 		return faultfs.Fault{}
@@ -351,21 +356,21 @@ func TestASummaryOfOtherFilesIsNotBelieved(t *testing.T) {
 		},
 		"the index files are gone": func(t require.TestingT, fsys *memfs.FS) {
 			for _, name := range fileNames(t, fsys) {
-				if isIndexName(name) && path.Ext(name) != txnIndexSuffix {
+				if logfile.IsIndexName(name) && path.Ext(name) != logfile.TxnIndexSuffix {
 					require.NoError(t, fsys.Remove(path.Join(testDir, name)))
 				}
 			}
 		},
 		"an index has an entry less": func(t require.TestingT, fsys *memfs.FS) {
 			bases := segmentBases(t, fsys)
-			name := filePath(testDir, bases[len(bases)-1], indexSuffix)
+			name := logfile.Path(testDir, bases[len(bases)-1], logfile.IndexSuffix)
 			if info, err := fsys.Stat(name); err == nil && info.Size() > 0 {
-				edit(t, fsys, name, func(b []byte) []byte { return b[:len(b)-indexEntrySize] })
+				edit(t, fsys, name, func(b []byte) []byte { return b[:len(b)-index.OffsetEntrySize] })
 			}
 		},
 		"an index is damaged": func(t require.TestingT, fsys *memfs.FS) {
 			bases := segmentBases(t, fsys)
-			name := filePath(testDir, bases[len(bases)-1], timeIndexSuffix)
+			name := logfile.Path(testDir, bases[len(bases)-1], logfile.TimeIndexSuffix)
 			if info, err := fsys.Stat(name); err == nil && info.Size() > 0 {
 				edit(t, fsys, name, func(b []byte) []byte { return b[:len(b)-1] })
 			}

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 )
 
 // A summary, numbers in big-endian order, the checksum CRC-32C:
@@ -75,18 +77,18 @@ func (s *Summary) MarshalBinary() ([]byte, error) {
 	return data, nil
 }
 
-func appendProducer(data []byte, p summarisedProducer) []byte {
-	data = binary.BigEndian.AppendUint64(data, uint64(p.id))
-	data = binary.BigEndian.AppendUint16(data, uint16(p.entry.epoch))
-	data = binary.BigEndian.AppendUint32(data, uint32(p.entry.coordinatorEpoch))
-	data = binary.BigEndian.AppendUint64(data, uint64(p.entry.lastTimestamp))
-	data = binary.BigEndian.AppendUint64(data, uint64(p.entry.txnFirst))
-	data = append(data, byte(p.entry.retained))
-	for _, b := range p.entry.window() {
-		data = binary.BigEndian.AppendUint32(data, uint32(b.lastSequence))
-		data = binary.BigEndian.AppendUint32(data, uint32(b.offsetDelta))
-		data = binary.BigEndian.AppendUint64(data, uint64(b.lastOffset))
-		data = binary.BigEndian.AppendUint64(data, uint64(b.timestamp))
+func appendProducer(data []byte, p producer.Summarised) []byte {
+	data = binary.BigEndian.AppendUint64(data, uint64(p.Id))
+	data = binary.BigEndian.AppendUint16(data, uint16(p.Entry.Epoch))
+	data = binary.BigEndian.AppendUint32(data, uint32(p.Entry.CoordinatorEpoch))
+	data = binary.BigEndian.AppendUint64(data, uint64(p.Entry.LastTimestamp))
+	data = binary.BigEndian.AppendUint64(data, uint64(p.Entry.TxnFirst))
+	data = append(data, byte(p.Entry.Retained))
+	for _, b := range p.Entry.Window() {
+		data = binary.BigEndian.AppendUint32(data, uint32(b.LastSequence))
+		data = binary.BigEndian.AppendUint32(data, uint32(b.OffsetDelta))
+		data = binary.BigEndian.AppendUint64(data, uint64(b.LastOffset))
+		data = binary.BigEndian.AppendUint64(data, uint64(b.Timestamp))
 	}
 	return data
 }
@@ -158,7 +160,9 @@ func (r *summaryReader) take(n int) []byte {
 }
 
 func (r *summaryReader) uint16() uint16 { return binary.BigEndian.Uint16(r.take(2)) }
+
 func (r *summaryReader) uint32() uint32 { return binary.BigEndian.Uint32(r.take(4)) }
+
 func (r *summaryReader) uint64() uint64 { return binary.BigEndian.Uint64(r.take(8)) }
 
 // count reads how many things of at least that size follow, and returns 0 if there is no room for them.
@@ -171,19 +175,19 @@ func (r *summaryReader) count(least int) int {
 	return int(n)
 }
 
-func (r *summaryReader) producer() summarisedProducer {
-	p := summarisedProducer{id: int64(r.uint64()), entry: producerEntry{
-		epoch: int16(r.uint16()), coordinatorEpoch: int32(r.uint32()), lastTimestamp: int64(r.uint64()), txnFirst: int64(r.uint64()),
+func (r *summaryReader) producer() producer.Summarised {
+	p := producer.Summarised{Id: int64(r.uint64()), Entry: producer.Entry{
+		Epoch: int16(r.uint16()), CoordinatorEpoch: int32(r.uint32()), LastTimestamp: int64(r.uint64()), TxnFirst: int64(r.uint64()),
 	}}
 	batches := r.take(1)[0]
-	if batches > maxRetainedBatches {
+	if batches > producer.MaxRetainedBatches {
 		r.short = true
 		return p
 	}
-	p.entry.retained = int8(batches)
+	p.Entry.Retained = int8(batches)
 	for i := range batches {
-		p.entry.batches[i] = retainedBatch{
-			lastSequence: int32(r.uint32()), offsetDelta: int32(r.uint32()), lastOffset: int64(r.uint64()), timestamp: int64(r.uint64()),
+		p.Entry.Batches[i] = producer.Batch{
+			LastSequence: int32(r.uint32()), OffsetDelta: int32(r.uint32()), LastOffset: int64(r.uint64()), Timestamp: int64(r.uint64()),
 		}
 	}
 	return p

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -27,14 +28,14 @@ func (ld *loader) clean() ([]string, error) {
 	for _, name := range names {
 		switch {
 		case ld.noteRetiredTxns(names, name):
-		case strings.HasSuffix(name, deletedSuffix), strings.HasSuffix(name, tempSuffix):
+		case strings.HasSuffix(name, logfile.DeletedSuffix), strings.HasSuffix(name, logfile.TempSuffix):
 			err = ld.remove(name)
 			changed = true
-		case strings.HasSuffix(name, cleanedSuffix):
-			if offset, ok := parseOffset(name); ok {
+		case strings.HasSuffix(name, logfile.CleanedSuffix):
+			if offset, ok := logfile.ParseOffset(name); ok {
 				leastCleaned = min(leastCleaned, offset)
 			}
-		case strings.HasSuffix(name, swapSuffix):
+		case strings.HasSuffix(name, logfile.SwapSuffix):
 			swaps = append(swaps, name)
 		}
 		if err != nil {
@@ -86,12 +87,12 @@ func (ld *loader) remove(name string) error {
 func (ld *loader) undoSwap(names, swaps []string, leastCleaned int64) ([]string, error) {
 	var ready, unfinished []string
 	for _, name := range swaps {
-		if offset, ok := parseOffset(name); ok && offset >= leastCleaned {
+		if offset, ok := logfile.ParseOffset(name); ok && offset >= leastCleaned {
 			ready = append(ready, name)
 		}
 	}
 	for _, name := range names {
-		if strings.HasSuffix(name, cleanedSuffix) {
+		if strings.HasSuffix(name, logfile.CleanedSuffix) {
 			unfinished = append(unfinished, name)
 		}
 	}
@@ -129,8 +130,8 @@ func (ld *loader) finishSwap(names, swaps []string) error {
 	from, to := int64(math.MaxInt64), int64(-1)
 	var records, sidecars []string
 	for _, name := range swaps {
-		base, ok := parseOffset(name)
-		if !ok || !strings.HasSuffix(name, logSuffix+swapSuffix) {
+		base, ok := logfile.ParseOffset(name)
+		if !ok || !strings.HasSuffix(name, logfile.LogSuffix+logfile.SwapSuffix) {
 			sidecars = append(sidecars, name)
 			continue
 		}
@@ -143,12 +144,12 @@ func (ld *loader) finishSwap(names, swaps []string) error {
 	}
 	var replaced []string
 	for _, name := range names {
-		offset, ok := parseOffset(name)
+		offset, ok := logfile.ParseOffset(name)
 		if !ok || offset < from || offset >= to {
 			continue
 		}
-		keptSnapshot := strings.HasSuffix(name, snapshotSuffix) && slices.Contains(records, fileName(offset, logSuffix+swapSuffix))
-		if isLogName(name) || isIndexName(name) || strings.HasSuffix(name, snapshotSuffix) && !keptSnapshot {
+		keptSnapshot := strings.HasSuffix(name, logfile.SnapshotSuffix) && slices.Contains(records, logfile.Name(offset, logfile.LogSuffix+logfile.SwapSuffix))
+		if logfile.IsLogName(name) || logfile.IsIndexName(name) || strings.HasSuffix(name, logfile.SnapshotSuffix) && !keptSnapshot {
 			replaced = append(replaced, name)
 		}
 	}
@@ -170,7 +171,7 @@ func (ld *loader) giveSwapNames(swaps []string) error {
 	}
 	for _, name := range swaps {
 		full := path.Join(ld.dir, name)
-		if err := ld.env.fs.Rename(full, strings.TrimSuffix(full, swapSuffix)); err != nil {
+		if err := ld.env.fs.Rename(full, strings.TrimSuffix(full, logfile.SwapSuffix)); err != nil {
 			return &IOError{Op: "rename", Path: full, Err: err}
 		}
 	}
@@ -186,9 +187,9 @@ func (ld *loader) endOfSwap(name string, base int64) (int64, error) {
 		return 0, &IOError{Op: "stat", Path: full, Err: err}
 	}
 	s := ld.env.newSegment(base, ld.config)
-	s.file = ld.env.files.open(full, vfs.ReadOnly)
+	s.file = ld.env.files.Open(full, vfs.ReadOnly)
 	s.size.Store(info.Size())
-	defer s.file.close()
+	defer s.file.Close()
 	end, err := s.walkEnd(0, base)
 	return end, ignoreUnusable(err)
 }

@@ -3,6 +3,8 @@ package kafkalog
 import (
 	"errors"
 	"sync/atomic"
+
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
 )
 
 // Sync makes everything that was appended before the call durable: records, indexes, leader epochs, the producer snapshots of
@@ -162,7 +164,7 @@ func (l *Log) syncNames() error {
 func (l *Log) syncDir() error {
 	changed := l.names.changed.Load()
 	if err := l.env.fs.SyncDir(l.dir); err != nil {
-		return &IOError{Op: opSyncDir, Path: l.dir, Err: err}
+		return &IOError{Op: logerr.OpSyncDir, Path: l.dir, Err: err}
 	}
 	for synced := l.names.synced.Load(); synced < changed; synced = l.names.synced.Load() {
 		l.names.synced.CompareAndSwap(synced, changed)
@@ -180,8 +182,8 @@ func (l *Log) noteIndexNames(s *segment) {
 
 // writeIndexes writes the index entries that are in memory alone.
 func (s *segment) writeIndexes() error {
-	if err := s.index.write(); err != nil {
+	if err := s.index.Write(); err != nil {
 		return err
 	}
-	return s.times.write()
+	return s.times.Write()
 }

@@ -1,6 +1,10 @@
 package kafkalog
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+)
 
 // Tail describes the records of a log that no sync has covered yet, all of them in the file of its active segment. A
 // caller that keeps a durable copy of these bytes elsewhere, and restores them to that file after a power cut, before
@@ -30,7 +34,7 @@ func (l *Log) UnsyncedTail() (Tail, bool) {
 }
 
 // RecordFile returns the path of the file with the records of the segment with that base offset, in a log's directory.
-func RecordFile(dir string, base int64) string { return filePath(dir, base, logSuffix) }
+func RecordFile(dir string, base int64) string { return logfile.Path(dir, base, logfile.LogSuffix) }
 
 // From returns the part of the tail at or after a position of the file, which must be the end of a batch.
 func (t Tail) From(position int64) Tail {
@@ -62,7 +66,7 @@ func (t Tail) AppendTo(dst []byte) ([]byte, error) {
 // guarantees nothing, and does nothing if the file system does not support it. If the device fails it, every later sync of
 // the file fails too: the system may have reported to this call what no sync reports again.
 func (t Tail) WriteBack() error {
-	return t.segment.unlessGone(t.segment.file.writeBack(t.Position, t.Size))
+	return t.segment.unlessGone(t.segment.file.WriteBack(t.Position, t.Size))
 }
 
 // syncedSize is how many bytes of the file survive a power cut.

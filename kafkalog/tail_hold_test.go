@@ -7,16 +7,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logtest"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
 // probedLogs opens logs over a file system that counts descriptors, with a cache that keeps one.
-func probedLogs(t *testing.T, fsys *probeFS, n int) []*Log {
+func probedLogs(t *testing.T, fsys *logtest.ProbeFS, n int) []*Log {
 	env := NewEnv(EnvOptions{FS: fsys, MaxOpenFiles: 1})
 	t.Cleanup(func() {
 		require.NoError(t, env.Close())
-		require.Zero(t, fsys.open.Load())
+		require.Zero(t, fsys.OpenNow.Load())
 	})
 	logs := make([]*Log, n)
 	for i := range logs {
@@ -32,9 +33,9 @@ func TestOnlyALogWithUnsyncedRecordsHoldsADescriptor(t *testing.T) {
 	const n = 20
 	base := memfs.New()
 	for _, life := range []string{"created", "opened after a crash"} {
-		fsys := &probeFS{FS: base}
+		fsys := &logtest.ProbeFS{FS: base}
 		logs := probedLogs(t, fsys, n)
-		idle := func(what string) { require.LessOrEqual(t, fsys.open.Load(), int64(1), "%s, %s", life, what) }
+		idle := func(what string) { require.LessOrEqual(t, fsys.OpenNow.Load(), int64(1), "%s, %s", life, what) }
 		each := func(do func(l *Log) error) {
 			for _, l := range logs {
 				require.NoError(t, do(l))
@@ -45,7 +46,7 @@ func TestOnlyALogWithUnsyncedRecordsHoldsADescriptor(t *testing.T) {
 		idle("synced without a record")
 		for _, sync := range []func(l *Log) error{(*Log).Sync, func(l *Log) error { _, err := l.SyncTo(); return err }} {
 			each(func(l *Log) error { fill(t, l, 2); return nil })
-			require.GreaterOrEqual(t, fsys.open.Load(), int64(n), "written to")
+			require.GreaterOrEqual(t, fsys.OpenNow.Load(), int64(n), "written to")
 			each(sync)
 			idle("written and synced")
 		}
@@ -61,7 +62,7 @@ func TestOnlyALogWithUnsyncedRecordsHoldsADescriptor(t *testing.T) {
 
 // Whoever makes topics may have fewer descriptors than partitions.
 func TestALogWithoutRecordsOpensNoFileForLong(t *testing.T) {
-	fsys := &probeFS{FS: memfs.New()}
+	fsys := &logtest.ProbeFS{FS: memfs.New()}
 	for _, life := range []string{"created", "opened again"} {
 		env := NewEnv(EnvOptions{FS: fsys, MaxOpenFiles: 1000})
 		for i := range 20 {
@@ -71,23 +72,23 @@ func TestALogWithoutRecordsOpensNoFileForLong(t *testing.T) {
 			require.NoError(t, err)
 			require.Empty(t, read.Bytes)
 		}
-		require.Zero(t, fsys.open.Load(), life)
+		require.Zero(t, fsys.OpenNow.Load(), life)
 		require.NoError(t, env.Close())
 	}
 }
 
 func TestAnAppendThatFindsNoDescriptorChangesNothing(t *testing.T) {
-	fsys := &probeFS{FS: memfs.New()}
+	fsys := &logtest.ProbeFS{FS: memfs.New()}
 	b := newBenchOn(t, fsys)
 	l := b.open(Options{})
 	for end := int64(0); end < 3; end++ {
-		fsys.failWith(func(op, _ string) error {
+		fsys.FailWith(func(op, _ string) error {
 			if op == "open" {
 				return syscall.EMFILE
 			}
 			return nil
 		})
-		for b.env.files.evictOldest() {
+		for b.env.files.EvictOldest() {
 		}
 		_, err := l.Append(data{}.build(t), AppendOptions{LeaderEpoch: -1})
 		require.ErrorIs(t, err, syscall.EMFILE)
@@ -95,7 +96,7 @@ func TestAnAppendThatFindsNoDescriptorChangesNothing(t *testing.T) {
 		require.Equal(t, end, l.LogEnd())
 		require.NoError(t, l.failure())
 
-		fsys.failWith(nil)
+		fsys.FailWith(nil)
 		require.Equal(t, end, mustAppend(t, l, data{}))
 		_, err = l.SyncTo()
 		require.NoError(t, err)
@@ -104,9 +105,9 @@ func TestAnAppendThatFindsNoDescriptorChangesNothing(t *testing.T) {
 
 // A write that the disk has no room for leaves nothing to sync.
 func TestAnAppendThatFailsHoldsNoDescriptor(t *testing.T) {
-	fsys := &probeFS{FS: memfs.New()}
+	fsys := &logtest.ProbeFS{FS: memfs.New()}
 	l := probedLogs(t, fsys, 1)[0]
-	fsys.failWith(func(op, _ string) error {
+	fsys.FailWith(func(op, _ string) error {
 		if op == "write" {
 			return syscall.ENOSPC
 		}
@@ -115,7 +116,7 @@ func TestAnAppendThatFailsHoldsNoDescriptor(t *testing.T) {
 	_, err := l.Append(data{}.build(t), AppendOptions{LeaderEpoch: -1})
 	require.ErrorIs(t, err, syscall.ENOSPC)
 	require.Nil(t, l.mu.tail.handle)
-	fsys.failWith(nil)
+	fsys.FailWith(nil)
 	require.Equal(t, int64(0), mustAppend(t, l, data{}))
 	require.NotNil(t, l.mu.tail.handle)
 }

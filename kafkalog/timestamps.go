@@ -131,20 +131,20 @@ func (q *timeSearch) from(r *segmentReader) (int64, error) {
 	if q.target == math.MinInt64 {
 		return q.minimum, nil // nothing is before it
 	}
-	entry, err := r.segment.times.lookup(q.target - 1)
-	if err != nil || entry.timestamp < 0 {
+	entry, err := r.segment.times.Lookup(q.target - 1)
+	if err != nil || entry.Timestamp < 0 {
 		return q.minimum, r.segment.withoutIndex(err)
 	}
-	walk, err := r.walkFrom(entry.offset)
+	walk, err := r.walkFrom(entry.Offset)
 	if err != nil {
 		return q.minimum, err
 	}
 	defer walk.close()
-	h, _, found, err := walk.seek(entry.offset)
-	if err != nil || !found || h.LastOffset() != entry.offset || h.MaxTimestamp != entry.timestamp {
+	h, _, found, err := walk.seek(entry.Offset)
+	if err != nil || !found || h.LastOffset() != entry.Offset || h.MaxTimestamp != entry.Timestamp {
 		return q.minimum, err
 	}
-	return max(q.minimum, entry.offset), nil
+	return max(q.minimum, entry.Offset), nil
 }
 
 // firstRecord decodes the batch at the position up to the first record that matches.
@@ -158,7 +158,7 @@ func (r *segmentReader) firstRecord(h *batch.Header, at int64, limits batch.Limi
 	}
 	var crc *batch.CRCError
 	if err := b.VerifyCRC(); errors.As(err, &crc) {
-		return TimestampOffset{}, false, &ChecksumError{Path: r.segment.file.path(), Position: at, Want: crc.Stored, Got: crc.Computed}
+		return TimestampOffset{}, false, &ChecksumError{Path: r.segment.file.Path(), Position: at, Want: crc.Stored, Got: crc.Computed}
 	}
 	records := b.Records(limits)
 	defer records.Close()
@@ -175,7 +175,7 @@ func (r *segmentReader) firstRecord(h *batch.Header, at int64, limits batch.Limi
 
 // locate adds the file and the position to an error of decoding.
 func locate(err error, r *segmentReader, at int64) error {
-	return &StoredBatchError{Path: r.segment.file.path(), Position: at, Err: err}
+	return &StoredBatchError{Path: r.segment.file.Path(), Position: at, Err: err}
 }
 
 // MaxTimestampOffset returns the record with the largest timestamp in the log, the earliest if there are several, and

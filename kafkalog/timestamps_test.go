@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 )
 
 // byTime asks every time look-up and requires that they agree.
@@ -112,7 +113,7 @@ func TestLegacyOffsetsAreSegmentBoundaries(t *testing.T) {
 	fill(t, l, 9) // segments at 0, 6 and 12
 	require.NoError(t, l.SetLogStart(2))
 	for i, base := range []int64{0, 6, 12} {
-		require.NoError(t, b.fs.Chtimes(path.Join(testDir, fileName(base, logSuffix)), time.UnixMilli(int64(100*(i+1)))))
+		require.NoError(t, b.fs.Chtimes(path.Join(testDir, logfile.Name(base, logfile.LogSuffix)), time.UnixMilli(int64(100*(i+1)))))
 	}
 	for _, c := range []struct {
 		ts   int64

@@ -3,6 +3,8 @@ package kafkalog
 import (
 	"errors"
 	"slices"
+
+	"github.com/tidemark-io/tidemark/kafkalog/internal/filecache"
 )
 
 // TruncateTo removes every record at or above the offset, and the batch that holds it. The log end is then the offset,
@@ -102,13 +104,13 @@ func (l *Log) dropActive() error {
 
 // reactivate lets the indexes of a sealed segment take entries again.
 func (s *segment) reactivate() error {
-	err := s.index.activate()
+	err := s.index.Activate()
 	if unusableIndex(err) {
-		err = s.index.reset()
+		err = s.index.Reset()
 	}
-	timesErr := s.times.activate()
+	timesErr := s.times.Activate()
 	if unusableIndex(timesErr) {
-		timesErr = s.times.reset()
+		timesErr = s.times.Reset()
 	}
 	return errors.Join(err, timesErr)
 }
@@ -187,15 +189,15 @@ func (s *segment) cutPosition(offset int64) (position, kept int64, err error) {
 // cutIndexes drops what the indexes say of the offset and what follows. An index that cannot be read is emptied: it is
 // only there to save time.
 func (s *segment) cutIndexes(offset int64) error {
-	err := s.index.truncateTo(offset)
+	err := s.index.TruncateTo(offset)
 	if unusableIndex(err) {
-		err = s.index.reset()
+		err = s.index.Reset()
 	}
-	timesErr := s.times.truncateTo(offset)
+	timesErr := s.times.TruncateTo(offset)
 	if unusableIndex(timesErr) {
-		timesErr = s.times.reset()
+		timesErr = s.times.Reset()
 	}
-	return errors.Join(err, timesErr, s.txns.truncateTo(offset))
+	return errors.Join(err, timesErr, s.txns.TruncateTo(offset))
 }
 
 // persistLoweredStart makes a log start that truncation moved down durable.
@@ -235,7 +237,7 @@ func (l *Log) ResetTo(offset int64) error {
 func (l *Log) resetLocked(offset int64) error {
 	v := l.view.Load()
 	// Newest first, and each for good: a crash in between leaves a log that is shorter, never one with a hole that nobody made.
-	var retired []*handle
+	var retired []*filecache.Handle
 	for i := len(v.segments) - 1; i >= 0; i-- {
 		files, err := l.retireFiles(v.segments[i])
 		if err == nil && i > 0 {
@@ -260,7 +262,7 @@ func (l *Log) resetLocked(offset int64) error {
 	l.end.Store(offset)
 	l.flushed.Store(min(l.flushed.Load(), offset))
 	l.producers.Lock()
-	l.producers.state.reset(offset)
+	l.producers.state.Reset(offset)
 	l.producers.Unlock()
 	l.mu.rebuildOwed, l.mu.lowerOwed = false, false
 	if err := removeLogStart(l.env.fs, l.dir); err != nil {
@@ -268,7 +270,7 @@ func (l *Log) resetLocked(offset int64) error {
 		return err
 	}
 	l.epochs.forgetCut()
-	err = errors.Join(l.snapshots.removeAll(), l.cutEpochs(0))
+	err = errors.Join(l.snapshots.RemoveAll(), l.cutEpochs(0))
 	return errors.Join(err, l.syncDir())
 }
 

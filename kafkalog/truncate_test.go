@@ -190,7 +190,7 @@ func TestResetEmptiesTheLogAtAnyOffset(t *testing.T) {
 			require.Empty(t, l.Epochs())
 			require.Empty(t, l.ActiveProducers())
 			require.Equal(t, to, l.FirstUnstable())
-			require.Empty(t, l.snapshots.all())
+			require.Empty(t, l.snapshots.All())
 			require.Equal(t, to, mustAppend(t, l, data{}))
 			l = b.reopen(l, Options{Config: smallSegments()})
 			require.Equal(t, to, l.LogStart())

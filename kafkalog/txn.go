@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 )
 
 // LastStable returns the offset below which a reader of committed records may read, given the high watermark: no
@@ -13,7 +14,7 @@ func (l *Log) LastStable(highWatermark int64) int64 {
 	highWatermark = min(highWatermark, l.end.Load())
 	l.producers.Lock()
 	defer l.producers.Unlock()
-	return l.producers.state.lastStable(highWatermark, l.LogStart())
+	return l.producers.state.LastStable(highWatermark, l.LogStart())
 }
 
 // FirstUnstable returns the first offset of the earliest transaction that is open or whose marker no high watermark has
@@ -21,7 +22,7 @@ func (l *Log) LastStable(highWatermark int64) int64 {
 func (l *Log) FirstUnstable() int64 {
 	l.producers.Lock()
 	defer l.producers.Unlock()
-	if first, found := l.producers.state.firstUnstable(l.LogStart()); found {
+	if first, found := l.producers.state.FirstUnstable(l.LogStart()); found {
 		return first
 	}
 	return l.end.Load()
@@ -47,7 +48,7 @@ func (v *view) aborted(start, end int64) ([]AbortedTxn, error) {
 	for _, s := range v.segments[v.find(start):] {
 		var done bool
 		var err error
-		if all, done, err = s.txns.collect(all, start, end); err != nil || done {
+		if all, done, err = s.txns.Collect(all, start, end); err != nil || done {
 			return all, err
 		}
 	}
@@ -59,7 +60,7 @@ func (v *view) aborted(start, end int64) ([]AbortedTxn, error) {
 func (l *Log) ActiveProducers() []ActiveProducer {
 	l.producers.Lock()
 	defer l.producers.Unlock()
-	return l.producers.state.active()
+	return l.producers.state.Active()
 }
 
 // RemoveExpiredProducers forgets the producers without an open transaction whose last batch or marker is at least
@@ -67,14 +68,14 @@ func (l *Log) ActiveProducers() []ActiveProducer {
 func (l *Log) RemoveExpiredProducers(now time.Time, expiration time.Duration) {
 	l.producers.Lock()
 	defer l.producers.Unlock()
-	l.producers.state.expire(now.UnixMilli(), expiration.Milliseconds())
+	l.producers.state.Expire(now.UnixMilli(), expiration.Milliseconds())
 }
 
 // ProducerStateEntry returns the state of one producer, as a snapshot would contain it. It waits for no I/O.
 func (l *Log) ProducerStateEntry(producerID int64) (ProducerSnapshotEntry, bool) {
 	l.producers.Lock()
 	defer l.producers.Unlock()
-	return l.producers.state.entry(producerID)
+	return l.producers.state.Entry(producerID)
 }
 
 // ProducerStateSnapshot returns what a snapshot taken now would contain, in ascending order of producer id. It
@@ -82,7 +83,7 @@ func (l *Log) ProducerStateEntry(producerID int64) (ProducerSnapshotEntry, bool)
 func (l *Log) ProducerStateSnapshot() []ProducerSnapshotEntry {
 	l.producers.Lock()
 	defer l.producers.Unlock()
-	return l.producers.state.snapshotEntries()
+	return l.producers.state.SnapshotEntries()
 }
 
 // RecoveredProducers returns the state of every producer, with the batches whose retries the log recognises, in
@@ -91,7 +92,7 @@ func (l *Log) ProducerStateSnapshot() []ProducerSnapshotEntry {
 func (l *Log) RecoveredProducers() []RecoveredProducer {
 	l.producers.Lock()
 	defer l.producers.Unlock()
-	return l.producers.state.recovered()
+	return l.producers.state.Recovered()
 }
 
 // TakeProducerSnapshot writes the producers' state at the log end, durably, so that a later open replays nothing up to
@@ -103,7 +104,7 @@ func (l *Log) TakeProducerSnapshot() error {
 	if err := l.changeable(); err != nil {
 		return err
 	}
-	return l.takeSnapshotLocked(l.snapshots.publish)
+	return l.takeSnapshotLocked(l.snapshots.Publish)
 }
 
 // takeSnapshotLocked lets publish write a snapshot of the producers at the log end, if there is something new to say.
@@ -115,16 +116,16 @@ func (l *Log) takeSnapshotLocked(publish func(offset int64, data []byte) error) 
 		return nil // a boundary snapshot, which only the background flush may write
 	}
 	l.producers.Lock()
-	l.producers.state.setEnd(l.end.Load())
-	last := l.producers.state.lastSnap
-	offset, data, due := l.producers.state.capture()
+	l.producers.state.SetEnd(l.end.Load())
+	last := l.producers.state.LastSnap
+	offset, data, due := l.producers.state.Capture()
 	l.producers.Unlock()
 	if !due {
 		return nil
 	}
 	if err := publish(offset, data); err != nil {
 		l.producers.Lock()
-		l.producers.state.lastSnap = last
+		l.producers.state.LastSnap = last
 		l.producers.Unlock()
 		return err
 	}
@@ -136,8 +137,8 @@ func (l *Log) takeSnapshotLocked(publish func(offset int64, data []byte) error) 
 func (l *Log) captureSnapshot(base int64) []byte {
 	l.producers.Lock()
 	defer l.producers.Unlock()
-	l.producers.state.setEnd(base)
-	_, data, due := l.producers.state.capture()
+	l.producers.state.SetEnd(base)
+	_, data, due := l.producers.state.Capture()
 	if !due {
 		return nil
 	}
@@ -148,7 +149,7 @@ func (l *Log) captureSnapshot(base int64) []byte {
 func (l *Log) snapshotSize() int64 {
 	l.producers.Lock()
 	defer l.producers.Unlock()
-	return snapshotHeaderSize + snapshotEntrySize*int64(len(l.producers.state.producers))
+	return producer.SnapshotHeaderSize + producer.SnapshotEntrySize*int64(len(l.producers.state.Producers))
 }
 
 // rebuildProducers makes the producers what the records below the log end make them. If that fails they stay as they
@@ -156,11 +157,11 @@ func (l *Log) snapshotSize() int64 {
 func (l *Log) rebuildProducers() error {
 	l.mu.rebuildOwed = true
 	v, end := l.view.Load(), l.end.Load()
-	state := newProducerState()
-	err := rebuildProducers(state, l.snapshots, rebuildOptions{
-		end: end, logStart: v.start, bases: v.bases(), nowMs: l.env.nowMs(),
-		expirationMs: l.config.Load().ProducerExpirationMs,
-		replay:       func(base, from int64) error { return v.segments[v.find(base)].replay(state, from, end) },
+	state := producer.NewState()
+	err := producer.Rebuild(state, l.snapshots, producer.RebuildOptions{
+		End: end, LogStart: v.start, Bases: v.bases(), NowMs: l.env.nowMs(),
+		ExpirationMs: l.config.Load().ProducerExpirationMs,
+		Replay:       func(base, from int64) error { return v.segments[v.find(base)].replay(state, from, end) },
 	})
 	if err != nil {
 		return err
@@ -182,7 +183,7 @@ func (v *view) bases() []int64 {
 
 // replay lets the state take in the batches of the segment from the one that holds or follows from, up to end. Only
 // headers are read, and control batches.
-func (s *segment) replay(state *producerState, from, end int64) error {
+func (s *segment) replay(state *producer.State, from, end int64) error {
 	r, err := s.reader()
 	if err != nil {
 		return err
@@ -210,9 +211,9 @@ func (s *segment) replay(state *producerState, from, end int64) error {
 
 // replayBatch takes in one batch. What the log holds is not refused any more: a batch that contradicts the state, or a
 // control record that does not decode, changes nothing.
-func (r *segmentReader) replayBatch(state *producerState, h *batch.Header, at int64) error {
+func (r *segmentReader) replayBatch(state *producer.State, h *batch.Header, at int64) error {
 	if !h.HasProducer() {
-		state.setEnd(h.NextOffset())
+		state.SetEnd(h.NextOffset())
 		return nil
 	}
 	size := batch.HeaderSize // all that replay looks at in a data batch
@@ -223,8 +224,8 @@ func (r *segmentReader) replayBatch(state *producerState, h *batch.Header, at in
 	if err := r.readAt(b, at); err != nil {
 		return err
 	}
-	if _, _, err := state.replay(b); err != nil {
-		state.setEnd(h.NextOffset())
+	if _, _, err := state.Replay(b); err != nil {
+		state.SetEnd(h.NextOffset())
 	}
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 )
 
 func TestF24_ADamagedTransactionIndexIsMadeAgainFromTheRecords(t *testing.T) {
@@ -22,7 +24,7 @@ func TestF24_ADamagedTransactionIndexIsMadeAgainFromTheRecords(t *testing.T) {
 
 	damaged := 0
 	for _, base := range segmentBases(t, source.fs) {
-		name := filePath(testDir, base, txnIndexSuffix)
+		name := logfile.Path(testDir, base, logfile.TxnIndexSuffix)
 		if _, err := source.fs.Stat(name); err != nil {
 			continue
 		}

@@ -5,6 +5,9 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
 )
 
 // repairTransactions makes the transaction indexes that cannot be right again from the records. names are the files in
@@ -20,17 +23,17 @@ func (ld *loader) repairTransactions(names []string) error {
 			broken[s], last = true, i
 			continue
 		}
-		if !slices.Contains(names, fileName(s.base, txnIndexSuffix)) {
+		if !slices.Contains(names, logfile.Name(s.base, logfile.TxnIndexSuffix)) {
 			continue
 		}
-		err := s.txns.verify()
+		err := s.txns.Verify()
 		if err == nil {
 			continue
 		}
-		if !damaged(err) {
+		if !logerr.Damaged(err) {
 			return err
 		}
-		if err := ld.env.setAside(ld.dir, fileName(s.base, txnIndexSuffix), err); err != nil {
+		if err := ld.env.setAside(ld.dir, logfile.Name(s.base, logfile.TxnIndexSuffix), err); err != nil {
 			return err
 		}
 		broken[s] = true
@@ -62,9 +65,9 @@ func (ld *loader) repairTransactions(names []string) error {
 // their name back after a power cut. It may also be that of an earlier segment with the same base, so it is not given back: the
 // index is made from the records, and the file stays until that is done.
 func (ld *loader) noteRetiredTxns(names []string, name string) bool {
-	base, ok := parseOffset(name)
-	if !ok || name != fileName(base, txnIndexSuffix+deletedSuffix) ||
-		!slices.Contains(names, fileName(base, logSuffix)) || slices.Contains(names, fileName(base, txnIndexSuffix)) {
+	base, ok := logfile.ParseOffset(name)
+	if !ok || name != logfile.Name(base, logfile.TxnIndexSuffix+logfile.DeletedSuffix) ||
+		!slices.Contains(names, logfile.Name(base, logfile.LogSuffix)) || slices.Contains(names, logfile.Name(base, logfile.TxnIndexSuffix)) {
 		return false
 	}
 	ld.retiredTxns = append(ld.retiredTxns, base)
@@ -80,7 +83,7 @@ func (ld *loader) forgetRetiredTxns() error {
 		return err
 	}
 	for _, base := range ld.retiredTxns {
-		if err := ld.remove(fileName(base, txnIndexSuffix+deletedSuffix)); err != nil {
+		if err := ld.remove(logfile.Name(base, logfile.TxnIndexSuffix+logfile.DeletedSuffix)); err != nil {
 			return err
 		}
 	}
@@ -88,26 +91,26 @@ func (ld *loader) forgetRetiredTxns() error {
 }
 
 // oldestProducers returns the producers at the base of the first segment, as far as anyone knows.
-func (ld *loader) oldestProducers() (*producerState, error) {
-	state := newProducerState()
+func (ld *loader) oldestProducers() (*producer.State, error) {
+	state := producer.NewState()
 	base := ld.segments[0].base
-	if !ld.log.snapshots.has(base) {
+	if !ld.log.snapshots.Has(base) {
 		return state, nil
 	}
-	entries, err := ld.log.snapshots.read(base)
+	entries, err := ld.log.snapshots.Read(base)
 	if err != nil {
-		if damaged(err) {
+		if logerr.Damaged(err) {
 			return state, nil
 		}
 		return nil, err
 	}
-	state.load(entries, 0, never)
+	state.Load(entries, 0, never)
 	return state, nil
 }
 
 // abortedSince lets the state take in the segment and returns the transactions that it aborts. Damage that readers will
 // meet ends the walk.
-func (s *segment) abortedSince(state *producerState) (aborted []AbortedTxn, err error) {
+func (s *segment) abortedSince(state *producer.State) (aborted []AbortedTxn, err error) {
 	r, err := s.reader()
 	if err != nil {
 		return nil, err
@@ -128,8 +131,8 @@ func (s *segment) abortedSince(state *producerState) (aborted []AbortedTxn, err 
 		if err := r.readAt(b, at); err != nil {
 			return nil, err
 		}
-		done, closed, err := state.replay(b)
-		if err == nil && closed && done.aborted {
+		done, closed, err := state.Replay(b)
+		if err == nil && closed && done.Aborted {
 			aborted = append(aborted, done.AbortedTxn)
 		}
 	}
@@ -137,13 +140,13 @@ func (s *segment) abortedSince(state *producerState) (aborted []AbortedTxn, err 
 
 // remakeTransactions replaces the transaction index. It is durable on return.
 func (s *segment) remakeTransactions(aborted []AbortedTxn) error {
-	if err := s.txns.reset(); err != nil {
+	if err := s.txns.Reset(); err != nil {
 		return err
 	}
 	for _, t := range aborted {
-		if err := s.txns.append(t); err != nil {
-			return errors.Join(err, s.txns.reset())
+		if err := s.txns.Append(t); err != nil {
+			return errors.Join(err, s.txns.Reset())
 		}
 	}
-	return s.txns.sync()
+	return s.txns.Sync()
 }

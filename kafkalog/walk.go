@@ -32,7 +32,7 @@ func (s *segment) reader() (segmentReader, error) {
 	if size == 0 {
 		return segmentReader{segment: s}, nil
 	}
-	file, err := s.file.acquire()
+	file, err := s.file.Acquire()
 	if err != nil {
 		return segmentReader{}, err
 	}
@@ -42,7 +42,7 @@ func (s *segment) reader() (segmentReader, error) {
 // close releases the file.
 func (r *segmentReader) close() {
 	if r.file != nil {
-		r.segment.file.release()
+		r.segment.file.Release()
 	}
 }
 
@@ -65,11 +65,11 @@ func (r *segmentReader) readAt(p []byte, position int64) error {
 }
 
 func (r *segmentReader) failed(position int64, err error) error {
-	return &ReadError{Path: r.segment.file.path(), Position: position, Err: err}
+	return &ReadError{Path: r.segment.file.Path(), Position: position, Err: err}
 }
 
 func (r *segmentReader) corrupt(position int64, reason, want, got string) error {
-	return &CorruptionError{Path: r.segment.file.path(), Position: position, Reason: reason, Want: want, Got: got}
+	return &CorruptionError{Path: r.segment.file.Path(), Position: position, Reason: reason, Want: want, Got: got}
 }
 
 // walker goes over the headers of a segment. It reads nothing else.

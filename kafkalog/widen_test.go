@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logtest"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
@@ -37,7 +38,7 @@ func stopAndStart(b *bench, l *Log, how string) *Log {
 
 func TestF16_BatchesUnderWayWhenTheServerStoppedAreKnownWhenTheyAreSentAgain(t *testing.T) {
 	for _, how := range []string{"clean", "unclean", "power cut"} {
-		for _, first := range []int32{0, 100, maxSequence - 9} {
+		for _, first := range []int32{0, 100, logtest.MaxSequence - 9} {
 			for size := 20; size <= 260; size += 60 { // the roll comes before each of the batches in turn
 				b := makeBench(t, memfs.New())
 				l := b.open(Options{Config: smallSegments()})
@@ -74,7 +75,7 @@ func TestF16_BatchesUnderWayWhenTheServerStoppedAreKnownWhenTheyAreSentAgain(t *
 }
 
 func TestTheLogIsSearchedForForgottenBatchesOnceAfterAStart(t *testing.T) {
-	fsys := &probeFS{FS: memfs.New()}
+	fsys := &logtest.ProbeFS{FS: memfs.New()}
 	b := newBenchOn(t, fsys)
 	l := b.open(Options{})
 	mustAppend(t, l, data{size: youngBytes})
@@ -89,7 +90,7 @@ func TestTheLogIsSearchedForForgottenBatchesOnceAfterAStart(t *testing.T) {
 	l = b.reopen(l, Options{})
 	mustAppend(t, l, data{}) // the first append asks how old the segment is
 	reads := 0
-	fsys.failWith(func(op, name string) error {
+	fsys.FailWith(func(op, name string) error {
 		if op == "read" {
 			reads++
 		}
@@ -115,7 +116,7 @@ func TestTheLogIsSearchedForForgottenBatchesOnceAfterAStart(t *testing.T) {
 }
 
 func TestASearchThatFailsIsNoAnswer(t *testing.T) {
-	fsys := &probeFS{FS: memfs.New()}
+	fsys := &logtest.ProbeFS{FS: memfs.New()}
 	b := newBenchOn(t, fsys)
 	l := b.open(Options{})
 	mustAppend(t, l, data{size: youngBytes})
@@ -126,62 +127,11 @@ func TestASearchThatFailsIsNoAnswer(t *testing.T) {
 	}
 	l = b.reopen(l, Options{})
 	mustAppend(t, l, data{})
-	fsys.failOnce("read")
+	fsys.FailOnce("read")
 	_, err := client.send(l, 0)
-	require.ErrorIs(t, err, errInjected)
+	require.ErrorIs(t, err, logtest.ErrInjected)
 	require.NotErrorIs(t, err, ErrOutOfOrderSequence)
 	again, err := client.send(l, 0)
 	require.NoError(t, err)
 	require.True(t, again.Duplicate)
-}
-
-func TestWindowsAreWidenedOnlyByBatchesThatLeadUpToThem(t *testing.T) {
-	window := func(p *producerState) (sequences []int32) {
-		for _, b := range p.producers[7].window() {
-			sequences = append(sequences, b.lastSequence)
-		}
-		return sequences
-	}
-	for name, test := range map[string]struct {
-		log  []*batch.Header // before the remembered batch, which is sequence 10 to 19 of epoch 2 at offset 100
-		want []int32
-	}{
-		"nothing":          {nil, []int32{19}},
-		"the one before":   {[]*batch.Header{dataHeader(7, 2, 0, 50, 10)}, []int32{9, 19}},
-		"a gap":            {[]*batch.Header{dataHeader(7, 2, 0, 50, 9)}, []int32{19}},
-		"another epoch":    {[]*batch.Header{dataHeader(7, 1, 0, 50, 10)}, []int32{19}},
-		"another producer": {[]*batch.Header{dataHeader(8, 2, 0, 50, 10)}, []int32{19}},
-		"no sequences":     {[]*batch.Header{dataHeader(7, 2, -1, 50, 10)}, []int32{19}},
-		"the batch itself": {[]*batch.Header{dataHeader(7, 2, 10, 100, 10)}, []int32{19}},
-		"behind a gap":     {[]*batch.Header{dataHeader(7, 2, 0, 40, 2), dataHeader(7, 2, 5, 50, 5)}, []int32{9, 19}},
-		"more than fit": {[]*batch.Header{
-			dataHeader(7, 2, 0, 10, 2), dataHeader(7, 2, 2, 20, 2), dataHeader(7, 2, 4, 30, 2), dataHeader(7, 2, 6, 40, 2),
-			dataHeader(7, 2, 8, 50, 1), dataHeader(7, 2, 9, 60, 1),
-		}, []int32{5, 7, 8, 9, 19}},
-	} {
-		p := newProducerState()
-		p.load([]ProducerSnapshotEntry{{
-			ProducerID: 7, ProducerEpoch: 2, LastSequence: 19, LastOffset: 109, OffsetDelta: 9, TxnFirstOffset: -1,
-		}}, 0, never)
-		before := p.snapshotEntries()
-		narrow := p.narrowWindows()
-		for _, h := range test.log {
-			if w := narrow[h.ProducerID]; w != nil {
-				w.add(h)
-			}
-		}
-		p.widen(narrow)
-		require.Equal(t, test.want, window(p), name)
-		require.Equal(t, before, p.snapshotEntries(), "%s: what the producer did last stays", name)
-		require.True(t, p.widened)
-	}
-}
-
-func TestF10_AnUndoneAppendLetsTheLogBeSearchedAgain(t *testing.T) {
-	p := newProducerState()
-	undo := mustTake(t, p, dataHeader(7, 0, 10, 100, 10))
-	p.widen(p.narrowWindows())
-	require.True(t, p.widened)
-	p.undo(undo)
-	require.False(t, p.widened)
 }

@@ -3,6 +3,8 @@ package kafkalog
 import (
 	"path"
 	"slices"
+
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 )
 
 // A log that was just made is one file of records until it has more than a few: it has no index, and the leader epochs and
@@ -20,7 +22,7 @@ func (l *Log) isYoung() bool {
 	v := l.view.Load()
 	s := v.active()
 	return len(v.segments) == 1 && s.base == 0 && s.noIndexes && s.size.Load() <= youngBytes &&
-		v.start == 0 && !v.established && l.mu.startOwed < 0 && l.epochs.optional && len(l.snapshots.all()) == 0
+		v.start == 0 && !v.established && l.mu.startOwed < 0 && l.epochs.optional && len(l.snapshots.All()) == 0
 }
 
 // onlyRecords reports whether the files of a log are those of a young one, but for its size: the records from offset 0 on,
@@ -28,12 +30,12 @@ func (l *Log) isYoung() bool {
 func onlyRecords(names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool {
 		switch name {
-		case fileName(0, logSuffix), fileName(0, txnIndexSuffix):
+		case logfile.Name(0, logfile.LogSuffix), logfile.Name(0, logfile.TxnIndexSuffix):
 			return false
-		case epochFileName, logStartFileName:
+		case logfile.EpochFileName, logfile.LogStartFileName:
 			return true
 		}
-		return isLogName(name) || isIndexName(name) || path.Ext(name) == snapshotSuffix
+		return logfile.IsLogName(name) || logfile.IsIndexName(name) || path.Ext(name) == logfile.SnapshotSuffix
 	})
 }
 
@@ -41,10 +43,10 @@ func onlyRecords(names []string) bool {
 func (ld *loader) replayYoung() (err error) {
 	state := ld.log.producers.state
 	if ld.summary != nil {
-		state.loadSummary(ld.summary.producers, ld.env.nowMs(), ld.config.ProducerExpirationMs)
+		state.LoadSummary(ld.summary.producers, ld.env.nowMs(), ld.config.ProducerExpirationMs)
 	} else {
 		err = ld.segments[0].replay(state, 0, ld.end)
 	}
-	state.setEnd(ld.end)
+	state.SetEnd(ld.end)
 	return err
 }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/tidemark-io/tidemark/internal/checkpoint"
 )
 
 // A checkpoint file is text in UTF-8. Every line ends with LF.
@@ -19,24 +21,17 @@ import (
 //
 // An empty file, and one with the version only, has no entries.
 
-// checkpointVersion is the only version there is.
-const checkpointVersion = 0
-
 // encodeOffsets returns a checkpoint file.
 func encodeOffsets(offsets map[Partition]int64) []byte {
-	b := strconv.AppendInt(nil, checkpointVersion, 10)
-	b = append(b, '\n')
-	b = strconv.AppendInt(b, int64(len(offsets)), 10)
-	b = append(b, '\n')
-	for _, p := range slices.SortedFunc(maps.Keys(offsets), comparePartitions) {
+	sorted := slices.SortedFunc(maps.Keys(offsets), comparePartitions)
+	return checkpoint.Encode(len(sorted), func(b []byte, i int) []byte {
+		p := sorted[i]
 		b = append(b, p.Topic...)
 		b = append(b, ' ')
 		b = strconv.AppendInt(b, int64(p.Index), 10)
 		b = append(b, ' ')
-		b = strconv.AppendInt(b, offsets[p], 10)
-		b = append(b, '\n')
-	}
-	return b
+		return strconv.AppendInt(b, offsets[p], 10)
+	})
 }
 
 func comparePartitions(a, b Partition) int {
@@ -56,33 +51,18 @@ func decodeOffsets(data []byte) (map[Partition]int64, error) {
 	if !utf8.Valid(data) {
 		return nil, formatError(0, "not UTF-8 text")
 	}
-	lines := splitLines(data)
-	version, err := strconv.ParseInt(lines[0], 10, 64)
-	if err != nil {
-		return nil, formatError(1, "want a version, found %q", lines[0])
-	}
-	if version != checkpointVersion {
-		return nil, &VersionError{Found: version, Newest: checkpointVersion}
-	}
-	if len(lines) == 1 {
-		return offsets, nil
-	}
-	count, err := strconv.ParseInt(lines[1], 10, 32)
-	if err != nil || count < 0 {
-		return nil, formatError(2, "want a number of entries, found %q", lines[1])
-	}
-	entries := lines[2:]
-	if int64(len(entries)) != count {
-		return nil, formatError(2, "%d entries are announced and %d there", count, len(entries))
-	}
-	for i, line := range entries {
+	err := checkpoint.Decode(data, func(line string) error {
 		p, offset, err := decodeEntry(line)
-		if err != nil {
-			return nil, formatError(i+3, "%v", err)
-		}
 		offsets[p] = offset
+		return err
+	})
+	switch e := err.(type) {
+	case *checkpoint.SyntaxError:
+		return nil, formatError(e.Number, "%s", e.Reason)
+	case *checkpoint.VersionError:
+		return nil, &VersionError{Found: e.Found, Newest: checkpoint.Version}
 	}
-	return offsets, nil
+	return offsets, err
 }
 
 // splitLines returns the lines without their ends.
