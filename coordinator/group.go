@@ -73,7 +73,7 @@ type member struct {
 // stored is a committed offset and where in the log it is.
 type stored struct {
 	Offset
-	at int64 // offset of its record in the partition; -1 if appended since the start
+	at int64 // position of its record, see Shard.position
 }
 
 func newGroup(s *Shard, id string) *group {
@@ -201,7 +201,7 @@ func (g *group) check(id, instance string) (*member, error) {
 
 // touch starts a new session for a member now.
 func (g *group) touch(m *member) {
-	g.shard.timers.set(&m.session, g.shard.now+int64(m.sessionMs))
+	g.shard.timers.Set(&m.session, g.shard.now+int64(m.sessionMs))
 }
 
 // sessionEnded runs when a member has been silent for its session timeout. One that waits for a reply is alive, unless it
@@ -219,7 +219,7 @@ func (g *group) add(m *member) {
 	s := g.shard
 	s.members++
 	m.order = s.members
-	m.session.fire = func(int64) { g.sessionEnded(m) }
+	m.session.Fire = func(int64) { g.sessionEnded(m) }
 	g.members[m.id] = m
 	if m.instance != "" {
 		g.static[m.instance] = m.id
@@ -232,7 +232,7 @@ func (g *group) add(m *member) {
 // evict removes a member, and answers its parked requests.
 func (g *group) evict(m *member, err error) {
 	g.shard.dropParked(m, err)
-	g.shard.timers.stop(&m.session)
+	g.shard.timers.Stop(&m.session)
 	delete(g.members, m.id)
 	if g.static[m.instance] == m.id {
 		delete(g.static, m.instance)
@@ -257,7 +257,7 @@ func (s *Shard) dropParked(m *member, err error) {
 func (g *group) forgetPending(id string) bool {
 	t, ok := g.pending[id]
 	if ok {
-		g.shard.timers.stop(t)
+		g.shard.timers.Stop(t)
 		delete(g.pending, id)
 	}
 	return ok

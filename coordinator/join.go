@@ -88,7 +88,7 @@ func (g *group) joinNew(t Ticket, r *Join) error {
 // handOut assigns an id and remembers it for one session.
 func (g *group) handOut(id string, sessionMs int32) {
 	t := &timer{}
-	t.fire = func(int64) {
+	t.Fire = func(int64) {
 		delete(g.pending, id)
 		if g.state == PreparingRebalance && g.allJoined() && (!g.initial || len(g.members) == 0) {
 			g.completeJoin()
@@ -96,7 +96,7 @@ func (g *group) handOut(id string, sessionMs int32) {
 		g.shard.forget(g)
 	}
 	g.pending[id] = t
-	g.shard.timers.set(t, g.shard.now+int64(sessionMs))
+	g.shard.timers.Set(t, g.shard.now+int64(sessionMs))
 }
 
 // joinKnown handles a member that has an id.
@@ -166,7 +166,7 @@ func (g *group) admit(t Ticket, r *Join, id string) {
 	}
 	g.newcomers = true
 	g.add(m)
-	s.timers.set(&m.session, s.now+int64(s.config.NewMemberJoinMs))
+	s.timers.Set(&m.session, s.now+int64(s.config.NewMemberJoinMs))
 	g.rebalance()
 }
 
@@ -178,7 +178,7 @@ func (g *group) replaceStatic(t Ticket, r *Join, old *member, id string) {
 		sessionMs: r.SessionMs, rebalanceMs: r.RebalanceMs, protocols: r.Protocols,
 		assignment: old.assignment, order: old.order,
 	}
-	m.session.fire = func(int64) { g.sessionEnded(m) }
+	m.session.Fire = func(int64) { g.sessionEnded(m) }
 	s.dropParked(old, ErrFencedInstance)
 	oldLeader := g.leader
 	g.swap(old, m)
@@ -202,7 +202,7 @@ func (g *group) replaceStatic(t Ticket, r *Join, old *member, id string) {
 
 // swap replaces one member with another.
 func (g *group) swap(from, to *member) {
-	g.shard.timers.stop(&from.session)
+	g.shard.timers.Stop(&from.session)
 	delete(g.members, from.id)
 	g.members[to.id] = to
 	g.static[to.instance] = to.id
@@ -262,18 +262,18 @@ func (g *group) rebalance() {
 	}
 	g.initial = g.state == Empty
 	g.enter(PreparingRebalance)
-	g.phase.fire = func(int64) { g.joinPhaseOver() }
+	g.phase.Fire = func(int64) { g.joinPhaseOver() }
 	if g.initial {
 		delay := s.config.InitialDelayMs
 		g.newcomers, g.leftMs = false, max(g.rebalanceMs()-delay, 0)
-		s.timers.set(&g.phase, s.now+int64(delay))
+		s.timers.Set(&g.phase, s.now+int64(delay))
 		return
 	}
 	if g.allJoined() {
 		g.completeJoin()
 		return
 	}
-	s.timers.set(&g.phase, s.now+int64(g.rebalanceMs()))
+	s.timers.Set(&g.phase, s.now+int64(g.rebalanceMs()))
 }
 
 // joinPhaseOver runs when the join phase has reached its time limit. The first one after Empty is extended with each
@@ -283,7 +283,7 @@ func (g *group) joinPhaseOver() {
 	if g.initial && g.newcomers && g.leftMs > 0 && s.config.InitialDelayMs > 0 {
 		more := min(s.config.InitialDelayMs, g.leftMs)
 		g.newcomers, g.leftMs = false, g.leftMs-more
-		s.timers.set(&g.phase, s.now+int64(more))
+		s.timers.Set(&g.phase, s.now+int64(more))
 		return
 	}
 	g.completeJoin()
@@ -292,7 +292,7 @@ func (g *group) joinPhaseOver() {
 // completeJoin ends the join phase: members that did not join are removed, and the others get their generation.
 func (g *group) completeJoin() {
 	s := g.shard
-	s.timers.stop(&g.phase)
+	s.timers.Stop(&g.phase)
 	for _, m := range g.ordered() {
 		if !m.isJoined() && m.instance == "" {
 			g.evict(m, ErrUnknownMember)
@@ -301,7 +301,7 @@ func (g *group) completeJoin() {
 	if len(g.members) > 0 && !g.electLeader() {
 		// Only static members, none of whom has joined: their sessions end, or their next incarnations join.
 		g.initial = false
-		s.timers.set(&g.phase, s.now+int64(g.rebalanceMs()))
+		s.timers.Set(&g.phase, s.now+int64(g.rebalanceMs()))
 		return
 	}
 	g.initial = false
@@ -318,8 +318,8 @@ func (g *group) completeJoin() {
 		m.joining, m.isNew, m.unsynced, m.assignment = 0, false, true, nil
 		g.touch(m)
 	}
-	g.phase.fire = func(int64) { g.syncPhaseOver() }
-	s.timers.set(&g.phase, s.now+int64(g.rebalanceMs()))
+	g.phase.Fire = func(int64) { g.syncPhaseOver() }
+	s.timers.Set(&g.phase, s.now+int64(g.rebalanceMs()))
 }
 
 // electLeader makes sure that the leader is among those who have joined. It reports whether there is one.

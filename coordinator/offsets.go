@@ -15,6 +15,17 @@ func (s *Shard) commit(t Ticket, r *Commit) {
 	if m != nil {
 		g.hear(m)
 	}
+	a, records := s.offsetRecords(r)
+	if len(records) == 0 {
+		s.reply(t, a)
+		return
+	}
+	s.appendOffsets(records)
+	s.replySettled(t, a, func(err error) Answer { return &CommitAnswer{Err: err} })
+}
+
+// offsetRecords returns the records of a commit, and its answer if they are appended.
+func (s *Shard) offsetRecords(r *Commit) (*CommitAnswer, []OffsetRecord) {
 	a := &CommitAnswer{Offsets: make([]error, len(r.Offsets))}
 	var records []OffsetRecord
 	for i, o := range r.Offsets {
@@ -26,12 +37,7 @@ func (s *Shard) commit(t Ticket, r *Commit) {
 			Group: r.Group, Topic: o.Topic, Partition: o.Partition, Offset: s.offsetOf(r, o),
 		})
 	}
-	if len(records) == 0 {
-		s.reply(t, a)
-		return
-	}
-	s.appendOffsets(records)
-	s.replySettled(t, a, func(err error) Answer { return &CommitAnswer{Err: err} })
+	return a, records
 }
 
 // offsetOf returns what is stored of a commit.
@@ -83,7 +89,8 @@ func (s *Shard) appendOffsets(records []OffsetRecord) {
 			return
 		}
 		for _, r := range records {
-			s.store(r, -1)
+			s.position++
+			s.store(r, s.position)
 		}
 	})
 }
@@ -94,6 +101,7 @@ func (s *Shard) store(r OffsetRecord, at int64) {
 		s.group(r.Group).put(r, at)
 		return
 	}
+	s.dropUnstable(r)
 	g := s.groups[r.Group]
 	if g == nil {
 		return
@@ -194,7 +202,7 @@ func (s *Shard) deleteOffsets(t Ticket, r *DeleteOffsets) {
 		switch {
 		case subscribed(o.Topic):
 			a.Offsets[i] = ErrSubscribed
-		case g.offsets[o.Topic][o.Partition] != nil:
+		case g.offsets[o.Topic][o.Partition] != nil || s.unstable(g.id, o.Topic, o.Partition):
 			records = append(records, OffsetRecord{Group: r.Group, Topic: o.Topic, Partition: o.Partition})
 		}
 	}
@@ -232,17 +240,23 @@ func (g *group) tombstones() []Record {
 			records = append(records, OffsetRecord{Group: g.id, Topic: topic, Partition: p})
 		}
 	}
+	for _, r := range g.shard.unstableOffsets(g.id) {
+		records = append(records, r)
+	}
 	return append(records, GroupRecord{Group: g.id})
 }
 
 // drop removes a group from memory, with the ids assigned for it.
 func (s *Shard) drop(g *group) {
+	for _, r := range s.unstableOffsets(g.id) {
+		s.dropUnstable(r)
+	}
 	for id := range g.pending {
 		g.forgetPending(id)
 	}
 	for _, m := range g.members {
-		s.timers.stop(&m.session)
+		s.timers.Stop(&m.session)
 	}
-	s.timers.stop(&g.phase)
+	s.timers.Stop(&g.phase)
 	delete(s.groups, g.id)
 }

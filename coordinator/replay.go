@@ -30,6 +30,7 @@ type groupPartition struct {
 
 // Replay applies a record of the partition. It is called before [Shard.Loaded], in the order of offsets.
 func (s *Shard) Replay(e Entry) {
+	s.position = max(s.position, e.At)
 	switch r := e.Record.(type) {
 	case OffsetRecord:
 		if e.ProducerID < 0 || r.Offset == nil {
@@ -48,7 +49,7 @@ func (s *Shard) Replay(e Entry) {
 }
 
 // ReplayMarker applies the end of a producer's transaction. Offsets of a transaction do not replace ones committed
-// outside of it later.
+// outside of it later. After [Shard.Loaded] it is called for each marker that is appended.
 func (s *Shard) ReplayMarker(producerID int64, committed bool) {
 	open := s.pending[producerID]
 	delete(s.pending, producerID)
@@ -135,18 +136,6 @@ func (s *Shard) unstable(group, topic string, partition int32) bool {
 	for _, open := range s.pending {
 		if _, ok := open[groupPartition{group, topic, partition}]; ok {
 			return true
-		}
-	}
-	return false
-}
-
-// hasUnstable reports whether an open transaction has stored any offset of the group.
-func (s *Shard) hasUnstable(group string) bool {
-	for _, open := range s.pending {
-		for key := range open {
-			if key.group == group {
-				return true
-			}
 		}
 	}
 	return false

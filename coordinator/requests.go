@@ -310,7 +310,7 @@ func Refuse(r Request, err error) Answer {
 		return &SyncAnswer{Err: err}
 	case *Leave:
 		return &LeaveAnswer{Err: err}
-	case *Commit:
+	case *Commit, *TransactionalCommit:
 		return &CommitAnswer{Err: err}
 	case *Fetch:
 		return &FetchAnswer{Err: err}

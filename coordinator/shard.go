@@ -3,7 +3,11 @@ package coordinator
 import (
 	"slices"
 	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/timerheap"
 )
+
+type timer = timerheap.Timer
 
 // Ticket identifies a waiting request for the caller. 0 is none.
 type Ticket uint64
@@ -20,11 +24,13 @@ type Reply struct {
 type Shard struct {
 	config  Config
 	groups  map[string]*group
-	timers  timers
+	timers  timerheap.Heap
 	pending map[int64]transaction // offsets of open transactions, by producer id
 
 	sweep   timer
 	toSweep []string // groups that the current sweep has not visited yet
+
+	position int64 // orders offset records: the log offset while replaying, counted on from there
 
 	now     int64
 	skew    int64  // of the wall clock against now
@@ -36,6 +42,10 @@ type Shard struct {
 type Output struct {
 	// Records are to be appended to the shard's partition, all or none, in order.
 	Records []Record
+
+	// Applied says that the shard's state reflects the records already, as it does for groups of the consumer protocol. If
+	// they cannot be appended, the replies must not be sent and the shard must be loaded again from its partition.
+	Applied bool
 
 	replies []Reply
 	settle  []func(err error)
@@ -62,7 +72,7 @@ func (o *Output) Settle(err error) []Reply {
 // NewShard returns a shard without groups.
 func NewShard(c Config) *Shard {
 	s := &Shard{config: c.withDefaults(), groups: map[string]*group{}, pending: map[int64]transaction{}}
-	s.sweep.fire = func(int64) { s.sweepNext() }
+	s.sweep.Fire = func(int64) { s.sweepNext() }
 	return s
 }
 
@@ -80,6 +90,8 @@ func (s *Shard) Handle(now int64, t Ticket, r Request) *Output {
 		s.leave(t, r)
 	case *Commit:
 		s.commit(t, r)
+	case *TransactionalCommit:
+		s.commitInTransaction(t, r)
 	case *Fetch:
 		s.reply(t, s.fetch(r))
 	case *DeleteOffsets:
@@ -105,16 +117,16 @@ func (s *Shard) SetSkew(ms int64) { s.skew = ms }
 func (s *Shard) wall() int64 { return s.now + s.skew }
 
 // Next returns when [Shard.Tick] has something to do.
-func (s *Shard) Next() (at int64, ok bool) { return s.timers.next() }
+func (s *Shard) Next() (at int64, ok bool) { return s.timers.Next() }
 
 // Tick does one thing that is due. It returns nil when nothing is.
 func (s *Shard) Tick(now int64) *Output {
-	t := s.timers.take(now)
+	t := s.timers.Take(now)
 	if t == nil {
 		return nil
 	}
 	s.begin(now)
-	t.fire(now)
+	t.Fire(now)
 	return s.end()
 }
 
@@ -187,7 +199,7 @@ func (s *Shard) forget(g *group) {
 	if len(g.members) > 0 || len(g.pending) > 0 || len(g.offsets) > 0 || g.recorded != nil || s.groups[g.id] != g {
 		return
 	}
-	s.timers.stop(&g.phase)
+	s.timers.Stop(&g.phase)
 	delete(s.groups, g.id)
 }
 

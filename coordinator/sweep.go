@@ -11,15 +11,15 @@ import (
 // sweepAtOnce is how many offsets one step removes at most.
 const sweepAtOnce = 1000
 
-func (s *Shard) sweeping() bool { return s.sweep.index > 0 || len(s.toSweep) > 0 }
+func (s *Shard) sweeping() bool { return s.sweep.IsSet() || len(s.toSweep) > 0 }
 
 // sweepLater sets the time of the next sweep. A shard without groups needs none.
-func (s *Shard) sweepLater() { s.timers.set(&s.sweep, s.now+s.config.SweepMs) }
+func (s *Shard) sweepLater() { s.timers.Set(&s.sweep, s.now+s.config.SweepMs) }
 
 // sweepSoon begins a sweep, or restarts the current one.
 func (s *Shard) sweepSoon() {
 	s.toSweep = nil
-	s.timers.set(&s.sweep, s.now)
+	s.timers.Set(&s.sweep, s.now)
 }
 
 // sweepNext sweeps one group.
@@ -41,7 +41,7 @@ func (s *Shard) sweepNext() {
 		s.toSweep = s.toSweep[1:]
 	}
 	if len(s.toSweep) > 0 {
-		s.timers.set(&s.sweep, s.now)
+		s.timers.Set(&s.sweep, s.now)
 		return
 	}
 	s.toSweep = nil
@@ -69,7 +69,7 @@ func (s *Shard) sweepGroup(g *group) (more bool) {
 			}
 		}
 	}
-	if left == 0 && g.state == Empty && len(g.pending) == 0 && !s.hasUnstable(g.id) {
+	if left == 0 && g.state == Empty && len(g.pending) == 0 && len(s.unstableOffsets(g.id)) == 0 {
 		s.append(g.tombstones()...)
 		s.settled(func(err error) {
 			if err == nil {

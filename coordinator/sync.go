@@ -52,7 +52,7 @@ func (g *group) syncMember(t Ticket, r *Sync, m *member) error {
 	}
 	s.reply(m.syncing, &SyncAnswer{Err: ErrRebalancing}) // its client has repeated it
 	m.syncing, m.unsynced = t, false
-	s.timers.stop(&m.session) // a waiting member is alive
+	s.timers.Stop(&m.session) // a waiting member is alive
 	if m.id != g.leader {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (g *group) watchSyncs() {
 			return
 		}
 	}
-	g.shard.timers.stop(&g.phase)
+	g.shard.timers.Stop(&g.phase)
 }
 
 // syncPhaseOver runs when members have had the rebalance timeout to sync. Those who have not are removed.

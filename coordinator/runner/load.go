@@ -10,10 +10,10 @@ import (
 )
 
 // load reads the partition and accepts requests. It reports false when the shard is to end.
-func (s *shard) load() bool {
-	began := s.runner.options.Now()
+func (s *Shard) load() bool {
+	began := s.pool.options.Now()
 	if s.isReady() { // nothing to read
-		s.groups.Loaded(s.nowMs())
+		s.machine.Loaded(s.nowMs())
 		return true
 	}
 	loaded := Loaded{Partition: s.partition}
@@ -22,19 +22,19 @@ func (s *shard) load() bool {
 		s.loadFailed(at, err)
 		return false
 	}
-	s.groups.Loaded(s.nowMs())
+	s.machine.Loaded(s.nowMs())
 	s.appended = loaded.Bytes
-	loaded.Groups, loaded.Took = s.groups.Len(), s.runner.options.Now().Sub(began)
+	loaded.Groups, loaded.Took = s.machine.Len(), s.pool.options.Now().Sub(began)
 	s.mu.Lock()
 	if s.mu.state == loading {
 		s.mu.state = ready
 	}
 	s.mu.Unlock()
-	s.runner.options.Events.Loaded(loaded)
+	s.pool.options.Events.Loaded(loaded)
 	return true
 }
 
-func (s *shard) isReady() bool {
+func (s *Shard) isReady() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.state == ready
@@ -43,16 +43,16 @@ func (s *shard) isReady() bool {
 var errStopped = errors.New("the shard stops")
 
 // replay waits for its turn and reads the partition. at is the offset of the record that it could not read, or -1.
-func (s *shard) replay(loaded *Loaded) (at int64, err error) {
+func (s *Shard) replay(loaded *Loaded) (at int64, err error) {
 	select {
-	case s.runner.loading <- struct{}{}:
-		defer func() { <-s.runner.loading }()
+	case s.pool.loading <- struct{}{}:
+		defer func() { <-s.pool.loading }()
 	case <-s.news:
 		return -1, errStopped
 	}
 	skipped := Skipped{Partition: s.partition}
 	at = -1
-	err = s.log.Replay(s.life, func(e Entry) error {
+	err = s.log.Replay(s.serving, func(e Entry) error {
 		select {
 		case <-s.news:
 			return errStopped
@@ -63,50 +63,37 @@ func (s *shard) replay(loaded *Loaded) (at int64, err error) {
 		}
 		loaded.Records++
 		loaded.Bytes += int64(len(e.Key) + len(e.Value) + recordOverhead)
-		err := s.replayOne(e)
+		err := s.machine.Replay(e)
 		if errors.Is(err, records.ErrUnknownType) {
 			if skipped.Records == 0 {
 				skipped.First = e.Offset
 			}
 			skipped.Records++
-			s.unknown.note(e)
 			return nil
 		}
 		if err != nil {
 			at = e.Offset
+			return fmt.Errorf("offset %d: %w", e.Offset, err)
 		}
-		return err
+		return nil
 	})
 	if err == nil && skipped.Records > 0 {
-		s.runner.options.Events.Skipped(skipped)
+		s.pool.options.Events.Skipped(skipped)
 	}
 	return at, err
 }
 
-func (s *shard) replayOne(e Entry) error {
-	if e.Marker != NoMarker {
-		s.groups.ReplayMarker(e.ProducerID, e.Marker == CommitMarker)
-		return nil
-	}
-	r, err := records.Decode(e.Key, e.Value)
-	if err != nil {
-		return fmt.Errorf("offset %d: %w", e.Offset, err)
-	}
-	s.groups.Replay(coordinator.Entry{At: e.Offset, Record: r, ProducerID: e.ProducerID})
-	return nil
-}
-
 // loadFailed ends a shard that could not read its partition. Requests are refused for a while, so that retrying clients
 // do not cause it to be read again and again.
-func (s *shard) loadFailed(at int64, err error) {
-	stopped := errors.Is(err, errStopped)
+func (s *Shard) loadFailed(at int64, err error) {
+	stopped := s.serving.Err() != nil
 	if !stopped {
-		s.runner.options.Events.LoadFailed(LoadFailed{Partition: s.partition, Offset: at, Err: err})
+		s.pool.options.Events.LoadFailed(LoadFailed{Partition: s.partition, Offset: at, Err: err})
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.state, s.mu.why = over, coordinator.ErrNotAvailable
-	s.mu.until = s.runner.options.Now().Add(s.runner.options.RetryLoad)
+	s.mu.until = s.pool.options.Now().Add(s.pool.options.RetryLoad)
 	if stopped {
 		s.mu.until = time.Time{}
 	}

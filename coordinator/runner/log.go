@@ -33,6 +33,40 @@ type Log interface {
 	Trim(offset int64) error
 }
 
+// PartitionLog is a [Log] with leadership and transactions. It stands for one leader epoch of its partition.
+type PartitionLog interface {
+	Log
+
+	// LeaderEpoch is the epoch in which the log was opened.
+	LeaderEpoch() int32
+
+	// Leading reports whether that epoch is still current. Afterwards appends fail with [ErrEnded]. It is safe for
+	// concurrent use and does not block.
+	Leading() bool
+
+	// AppendAtomic is Append without the limit of MaxBatchBytes. The batch belongs to t, unless that is nil.
+	AppendAtomic(ctx context.Context, ms int64, records []KeyValue, t *Transaction) (Pending, error)
+
+	// AppendMarker ends a transaction.
+	AppendMarker(ctx context.Context, m EndMarker) (Pending, error)
+}
+
+// Transaction identifies the transaction that a batch belongs to.
+type Transaction struct {
+	ProducerID    int64
+	ProducerEpoch int16
+	Guard         uint64 // the log's verification guard, taken before the transaction coordinator was asked
+}
+
+// EndMarker is the decision on a transaction.
+type EndMarker struct {
+	ProducerID       int64
+	ProducerEpoch    int16
+	CoordinatorEpoch int32
+	Commit           bool
+	EpochBumped      bool // ProducerEpoch is above that of the transaction's records (transaction version 2)
+}
+
 // ErrEnded says that a log accepts no more records: it was closed, deleted or given away, or its disk has failed. Its
 // shard ends; a new one starts with the next request.
 var ErrEnded = errors.New("the log has ended")

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/coordinator"
@@ -31,6 +30,9 @@ type Options struct {
 	// CheckpointBytes is roughly how many bytes of records, as keys and values, a start may read; twice the shard's state
 	// if that is more. The default is 32 MiB.
 	CheckpointBytes int64
+
+	// Compacted says that a log cleaner compacts the partitions, so the runner writes no checkpoints.
+	Compacted bool
 
 	// RetryLoad is how long a shard whose load failed is not retried. The default is 10 s.
 	RetryLoad time.Duration
@@ -78,30 +80,19 @@ func newUUID() string {
 
 // Runner is a group coordinator: the shards of all partitions of the offsets topic that are led here. All methods are safe
 // for concurrent use. The logs must work until [Runner.Close] returns.
-type Runner struct {
-	options Options
-	began   time.Time
-	loading chan struct{} // holds a token for each shard that is reading its partition
-
-	mu struct {
-		sync.Mutex
-		shards map[int32]*shard
-		closed bool
-	}
-}
+type Runner struct{ pool *Pool }
 
 // New returns a runner without shards. Nothing runs yet.
 func New(o Options) *Runner {
-	r := &Runner{options: o.withDefaults()}
-	r.began = r.options.Now()
-	r.loading = make(chan struct{}, r.options.Loaders)
-	r.mu.shards = map[int32]*shard{}
-	return r
+	o = o.withDefaults()
+	return &Runner{NewPool(o, func(s *Shard) Machine {
+		return &groupMachine{shard: s, groups: coordinator.NewShard(o.Groups), options: &o}
+	})}
 }
 
 // Call is a submitted request.
 type Call struct {
-	request coordinator.Request
+	request Request
 	done    chan struct{}
 	answer  coordinator.Answer
 }
@@ -111,6 +102,20 @@ func (c *Call) Done() <-chan struct{} { return c.done }
 
 // Answer returns the answer to the request, once Done is closed.
 func (c *Call) Answer() coordinator.Answer { return c.answer }
+
+// Wait waits for the answer. If ctx ends first the answer is coordinator.ErrNotAvailable, and the request may still take
+// effect.
+func (c *Call) Wait(ctx context.Context) coordinator.Answer {
+	if c.request == nil { // refused at once
+		return c.answer
+	}
+	select {
+	case <-c.done:
+		return c.answer
+	case <-ctx.Done():
+		return c.request.Refuse(coordinator.ErrNotAvailable)
+	}
+}
 
 func answered(a coordinator.Answer) *Call {
 	c := &Call{done: make(chan struct{}), answer: a}
@@ -123,81 +128,40 @@ func answered(a coordinator.Answer) *Call {
 // while the shard reads its partition, with ErrNotAvailable when there is no offsets topic or the runner closes, with
 // ErrNotCoordinator when the partition is not led here or its log ended.
 func (r *Runner) Submit(req coordinator.Request) *Call {
-	s, err := r.shardOf(req.GroupID())
-	if err != nil {
-		return answered(coordinator.Refuse(req, err))
+	if _, ok := req.(*coordinator.TransactionalCommit); ok {
+		return answered(coordinator.Refuse(req, errors.New("a transactional commit needs CommitInTransaction")))
 	}
-	return s.submit(req)
+	return r.pool.Submit(req.GroupID(), groupRequest{request: req})
+}
+
+// CommitInTransaction is [Runner.Submit] for offsets that take effect when a transaction commits. The logs must be
+// [PartitionLog]s.
+func (r *Runner) CommitInTransaction(commit *coordinator.Commit, t Transaction) *Call {
+	return r.pool.Submit(commit.Group, groupRequest{&coordinator.TransactionalCommit{Commit: *commit, ProducerID: t.ProducerID}, &t})
+}
+
+// EndTransaction appends a marker to a partition and applies or drops the transaction's offsets. The answer is a
+// *coordinator.Done, once the marker is durable.
+func (r *Runner) EndTransaction(partition int32, m EndMarker) *Call {
+	return r.pool.SubmitTo(partition, markerRequest(m))
 }
 
 // Start makes sure that the shard of a group is running or starting, so that later requests find it loaded. It does not
 // wait. Errors are those of [Runner.Submit], except ErrLoading.
 func (r *Runner) Start(group string) error {
-	_, err := r.shardOf(group)
+	_, err := r.pool.shardOf(group)
 	return err
 }
 
 // StartAll starts the shards of all partitions that hold anything: sessions and the retention of offsets continue even
 // without requests. Other shards start when they are needed.
-func (r *Runner) StartAll() {
-	for p := range r.options.Partitions() {
-		log, err := r.options.Open(p)
-		if err == nil && !log.Empty() {
-			_, _ = r.shard(p) // a request for the partition gets the error
-		}
-	}
-}
-
-func (r *Runner) shardOf(group string) (*shard, error) {
-	n := r.options.Partitions()
-	if n <= 0 {
-		return nil, coordinator.ErrNotAvailable
-	}
-	return r.shard(coordinator.PartitionFor(group, n))
-}
-
-// shard returns the shard of a partition, and starts it if there is none.
-func (r *Runner) shard(partition int32) (*shard, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.mu.closed {
-		return nil, coordinator.ErrNotAvailable
-	}
-	if old := r.mu.shards[partition]; old != nil {
-		if !old.finished() {
-			return old, nil
-		}
-		<-old.ended // it is ending
-	}
-	log, err := r.options.Open(partition)
-	if err != nil {
-		return nil, err
-	}
-	s := newShard(r, partition, log)
-	r.mu.shards[partition] = s
-	go s.run()
-	return s, nil
-}
-
-// running returns the existing shards, in the order of partitions.
-func (r *Runner) running() []*shard {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	shards := make([]*shard, 0, len(r.mu.shards))
-	for _, s := range r.mu.shards {
-		shards = append(shards, s)
-	}
-	slices.SortFunc(shards, func(a, b *shard) int { return int(a.partition - b.partition) })
-	return shards
-}
+// Call it again when leadership changes; see [Pool.Reconcile].
+func (r *Runner) StartAll() { r.pool.Reconcile() }
 
 // List asks every shard for its groups. The call's answer is a *coordinator.Listing, sorted by group; its error is
 // coordinator.ErrLoading when a shard is still reading its partition.
 func (r *Runner) List(ctx context.Context) *coordinator.Listing {
-	var calls []*Call
-	for _, s := range r.running() {
-		calls = append(calls, s.submit(&coordinator.List{}))
-	}
+	calls := r.pool.Broadcast(groupRequest{request: &coordinator.List{}})
 	all := &coordinator.Listing{}
 	for _, c := range calls {
 		select {
@@ -221,29 +185,8 @@ func (r *Runner) List(ctx context.Context) *coordinator.Listing {
 }
 
 // TopicsDeleted makes every shard remove the offsets of deleted topics. It does not wait.
-func (r *Runner) TopicsDeleted() {
-	for _, s := range r.running() {
-		s.submit(&coordinator.TopicGone{})
-	}
-}
+func (r *Runner) TopicsDeleted() { r.pool.Broadcast(groupRequest{request: &coordinator.TopicGone{}}) }
 
 // Close ends all shards. Parked requests are answered with coordinator.ErrNotAvailable; appended records are waited for
 // until ctx ends. When it returns no goroutine of the runner is left.
-func (r *Runner) Close(ctx context.Context) error {
-	r.mu.Lock()
-	r.mu.closed = true
-	r.mu.Unlock()
-	shards := r.running()
-	for _, s := range shards {
-		s.stop(coordinator.ErrNotAvailable)
-	}
-	for _, s := range shards {
-		select {
-		case <-s.ended:
-		case <-ctx.Done():
-			s.giveUp()
-			<-s.ended
-		}
-	}
-	return context.Cause(ctx)
-}
+func (r *Runner) Close(ctx context.Context) error { return r.pool.Close(ctx) }

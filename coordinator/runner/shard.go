@@ -13,9 +13,9 @@ import (
 	"github.com/tidemark-io/tidemark/coordinator/records"
 )
 
-// shard is one partition and the goroutine that serves it.
-type shard struct {
-	runner    *Runner
+// Shard is one partition and the goroutine that runs its [Machine].
+type Shard struct {
+	pool      *Pool
 	partition int32
 	log       Log
 
@@ -23,6 +23,10 @@ type shard struct {
 	giveUp context.CancelFunc
 	news   chan struct{} // signals that something was queued or that the shard stops
 	ended  chan struct{} // closed when the goroutine has ended
+
+	serving     context.Context // ends when the shard stops taking requests
+	stopServing context.CancelFunc
+	tasks       sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
@@ -33,16 +37,16 @@ type shard struct {
 	}
 
 	// Owned by the goroutine.
-	groups  *coordinator.Shard
+	machine Machine
 	waiting map[coordinator.Ticket]*Call
 	ticket  coordinator.Ticket
 	flying  []flight // appended and not yet durable, in order
 	timer   *time.Timer
-	unknown unknownRecords
+	skew    int64
+	failed  error
 
 	start    int64 // the first offset that a start reads, or a lower one
 	appended int64 // bytes since the last checkpoint
-	held     int64 // bytes of the last checkpoint
 }
 
 type state int8
@@ -58,16 +62,18 @@ const (
 type flight struct {
 	pending Pending
 	replies []coordinator.Reply
-	then    func() // called once they are durable; may be nil
+	then    []func() // called once they are durable
 }
 
-func newShard(r *Runner, partition int32, log Log) *shard {
-	s := &shard{
-		runner: r, partition: partition, log: log,
+func newShard(p *Pool, partition int32, log Log) *Shard {
+	s := &Shard{
+		pool: p, partition: partition, log: log,
 		news: make(chan struct{}, 1), ended: make(chan struct{}),
-		groups: coordinator.NewShard(r.options.Groups), waiting: map[coordinator.Ticket]*Call{},
+		waiting: map[coordinator.Ticket]*Call{},
 	}
 	s.life, s.giveUp = context.WithCancel(context.Background())
+	s.serving, s.stopServing = context.WithCancel(s.life)
+	s.machine = p.newMachine(s)
 	s.mu.why = coordinator.ErrLoading
 	if log.Empty() {
 		s.mu.state = ready
@@ -75,12 +81,12 @@ func newShard(r *Runner, partition int32, log Log) *shard {
 	return s
 }
 
-// submit queues a request, or answers it at once when the shard accepts none.
-func (s *shard) submit(req coordinator.Request) *Call {
+// Submit queues a request, or answers it at once when the shard accepts none. It is safe for concurrent use.
+func (s *Shard) Submit(req Request) *Call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.state != ready {
-		return answered(coordinator.Refuse(req, s.mu.why))
+		return answered(req.Refuse(s.mu.why))
 	}
 	c := &Call{request: req, done: make(chan struct{})}
 	s.mu.queue = append(s.mu.queue, c)
@@ -88,7 +94,7 @@ func (s *shard) submit(req coordinator.Request) *Call {
 	return c
 }
 
-func (s *shard) wake() {
+func (s *Shard) wake() {
 	select {
 	case s.news <- struct{}{}:
 	default:
@@ -96,24 +102,31 @@ func (s *shard) wake() {
 }
 
 // stop makes the shard refuse requests with the given error and end.
-func (s *shard) stop(why error) {
+func (s *Shard) stop(why error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.state < stopping {
 		s.mu.state, s.mu.why = stopping, why
 	}
+	s.stopServing()
 	s.wake()
 }
 
+// deposed reports whether the leadership under which the shard loaded has ended.
+func (s *Shard) deposed() bool {
+	log, ok := s.log.(PartitionLog)
+	return ok && !log.Leading()
+}
+
 // finished reports whether another shard may replace this one.
-func (s *shard) finished() bool {
+func (s *Shard) finished() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mu.state == over && !s.runner.options.Now().Before(s.mu.until)
+	return s.mu.state == over && !s.pool.options.Now().Before(s.mu.until)
 }
 
 // take empties the queue. It reports whether the shard is to stop.
-func (s *shard) take() (calls []*Call, stop bool) {
+func (s *Shard) take() (calls []*Call, stop bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	calls, s.mu.queue = s.mu.queue, nil
@@ -121,8 +134,9 @@ func (s *shard) take() (calls []*Call, stop bool) {
 }
 
 // run is the shard's goroutine.
-func (s *shard) run() {
+func (s *Shard) run() {
 	defer close(s.ended)
+	defer s.tasks.Wait()
 	defer s.giveUp()
 	s.timer = time.NewTimer(0)
 	defer s.timer.Stop()
@@ -132,13 +146,13 @@ func (s *shard) run() {
 	err := s.guarded()
 	if err != nil {
 		s.stop(coordinator.ErrNotCoordinator)
-		s.runner.options.Events.Ended(Ended{Partition: s.partition, Err: err})
+		s.pool.options.Events.Ended(Ended{Partition: s.partition, Err: err})
 	}
 	s.finish(err)
 }
 
-// guarded runs serve. A panic in the groups' logic ends the shard and not the server; the next shard starts from the log.
-func (s *shard) guarded() (err error) {
+// guarded runs serve. A panic in the machine ends the shard and not the server; the next shard starts from the log.
+func (s *Shard) guarded() (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("panic: %v\n%s", v, debug.Stack())
@@ -148,16 +162,16 @@ func (s *shard) guarded() (err error) {
 }
 
 // nowMs returns the time for the state machine: the wall clock when the runner was made, continued monotonically. It also
-// tells the machine how far the wall clock has moved away.
-func (s *shard) nowMs() int64 {
-	wall := s.runner.options.Now()
-	even := s.runner.began.UnixMilli() + wall.Sub(s.runner.began).Milliseconds()
-	s.groups.SetSkew(wall.UnixMilli() - even)
+// notes how far the wall clock has moved away.
+func (s *Shard) nowMs() int64 {
+	wall := s.pool.options.Now()
+	even := s.pool.began.UnixMilli() + wall.Sub(s.pool.began).Milliseconds()
+	s.skew = wall.UnixMilli() - even
 	return even
 }
 
 // serve handles requests and timers until the shard stops, or its log ends, which is the error.
-func (s *shard) serve() error {
+func (s *Shard) serve() error {
 	for {
 		s.arm()
 		select {
@@ -178,31 +192,29 @@ func (s *shard) serve() error {
 		if err := s.tick(); err != nil {
 			return err
 		}
-		if err := s.checkpointIfDue(); err != nil {
-			return err
-		}
 	}
 }
 
-// handle passes requests to the groups, in order. All of them count as waiting from the start, so that finish answers
+// handle passes requests to the machine, in order. All of them count as waiting from the start, so that finish answers
 // those that were not reached, whatever ended the shard before.
-func (s *shard) handle(calls []*Call) error {
+func (s *Shard) handle(calls []*Call) error {
 	first := s.ticket + 1
 	for _, c := range calls {
 		s.ticket++
 		s.waiting[s.ticket] = c
 	}
 	for i, c := range calls {
-		if err := s.advance(s.groups.Handle(s.nowMs(), first+coordinator.Ticket(i), c.request)); err != nil {
-			return err
+		s.machine.Handle(s.nowMs(), first+coordinator.Ticket(i), c.request)
+		if s.failed != nil {
+			return s.failed
 		}
 	}
 	return nil
 }
 
-// arm sets the timer to the groups' next deadline, if there is one.
-func (s *shard) arm() {
-	at, ok := s.groups.Next()
+// arm sets the timer to the machine's next deadline, if there is one.
+func (s *Shard) arm() {
+	at, ok := s.machine.Next()
 	if !ok {
 		s.timer.Stop()
 		return
@@ -211,36 +223,13 @@ func (s *shard) arm() {
 }
 
 // tick does everything that is due.
-func (s *shard) tick() error {
-	for {
-		out := s.groups.Tick(s.nowMs())
-		if out == nil {
-			return nil
-		}
-		if err := s.advance(out); err != nil {
-			return err
+func (s *Shard) tick() error {
+	for s.failed == nil {
+		if !s.machine.Tick(s.nowMs()) {
+			break
 		}
 	}
-}
-
-// advance appends the records of an output and releases its replies, now or when they may be sent. The error is that the
-// log has ended; then finish answers, once the shard has made way.
-func (s *shard) advance(out *coordinator.Output) error {
-	if len(out.Records) == 0 {
-		s.release(out.Settle(nil))
-		return nil
-	}
-	pending, err := s.append(out.Records)
-	replies := out.Settle(clientError(err))
-	switch {
-	case errors.Is(err, ErrEnded):
-		return err
-	case pending != nil:
-		s.flying = append(s.flying, flight{pending: pending, replies: replies})
-	default:
-		s.release(replies)
-	}
-	return nil
+	return s.failed
 }
 
 // clientError returns the part of an error that clients may see.
@@ -252,7 +241,7 @@ func clientError(err error) error {
 }
 
 // release sends replies when everything appended before them is durable.
-func (s *shard) release(replies []coordinator.Reply) {
+func (s *Shard) release(replies []coordinator.Reply) {
 	if n := len(s.flying); n > 0 {
 		s.flying[n-1].replies = append(s.flying[n-1].replies, replies...)
 		return
@@ -260,7 +249,7 @@ func (s *shard) release(replies []coordinator.Reply) {
 	s.give(replies)
 }
 
-func (s *shard) give(replies []coordinator.Reply) {
+func (s *Shard) give(replies []coordinator.Reply) {
 	for _, r := range replies {
 		if c := s.waiting[r.To]; c != nil {
 			delete(s.waiting, r.To)
@@ -271,7 +260,7 @@ func (s *shard) give(replies []coordinator.Reply) {
 }
 
 // landing is closed when the oldest records in flight are durable; nil when there are none.
-func (s *shard) landing() <-chan struct{} {
+func (s *Shard) landing() <-chan struct{} {
 	if len(s.flying) == 0 {
 		return nil
 	}
@@ -280,7 +269,7 @@ func (s *shard) landing() <-chan struct{} {
 
 // land releases the replies that depended on the oldest records in flight. An error says that they are not durable, and
 // then the content of the log is unknown.
-func (s *shard) land() error {
+func (s *Shard) land() error {
 	f := s.flying[0]
 	if err := f.pending.Err(); err != nil {
 		return err
@@ -288,8 +277,8 @@ func (s *shard) land() error {
 	s.flying[0] = flight{}
 	s.flying = s.flying[1:]
 	s.give(f.replies)
-	if f.then != nil {
-		f.then()
+	for _, then := range f.then {
+		then()
 	}
 	return nil
 }
@@ -301,7 +290,7 @@ const (
 )
 
 // append appends records, see appendPairs.
-func (s *shard) append(rs []coordinator.Record) (Pending, error) {
+func (s *Shard) append(rs []coordinator.Record) (Pending, error) {
 	return s.appendPairs(encoded(rs), func(ctx context.Context, ms int64, record KeyValue) (Pending, error) {
 		return s.log.Append(ctx, ms, []KeyValue{record})
 	})
@@ -322,13 +311,13 @@ func encoded(rs []coordinator.Record) iter.Seq2[KeyValue, error] {
 // appendPairs appends keys and values, in as many batches as necessary, up to an error that comes with one. A record larger
 // than a batch may be goes to large, which returns neither a pending nor an error if it left it out. The pending is that of
 // the last batch. After an error some may be in the log, if they did not fit one batch.
-func (s *shard) appendPairs(pairs iter.Seq2[KeyValue, error], large func(context.Context, int64, KeyValue) (Pending, error)) (Pending, error) {
-	ctx, cancel := context.WithTimeout(s.life, s.runner.options.AppendTimeout)
+func (s *Shard) appendPairs(pairs iter.Seq2[KeyValue, error], large func(context.Context, int64, KeyValue) (Pending, error)) (Pending, error) {
+	ctx, cancel := context.WithTimeout(s.life, s.pool.options.AppendTimeout)
 	defer cancel()
 	var last Pending
 	var batch []KeyValue
 	size := batchOverhead
-	now := func() int64 { return s.runner.options.Now().UnixMilli() }
+	now := func() int64 { return s.pool.options.Now().UnixMilli() }
 	note := func(p Pending, err error, bytes int) error {
 		if err == nil && p != nil {
 			s.appended += int64(bytes)
@@ -378,13 +367,12 @@ func refuseAll(calls []*Call, err error) {
 }
 
 // finish answers everything that waits and ends the shard. Records in flight are waited for, unless the log failed.
-func (s *shard) finish(failed error) {
+func (s *Shard) finish(failed error) {
 	why := coordinator.ErrNotAvailable
 	if failed != nil {
 		why = coordinator.ErrNotCoordinator
 		refuseAll(s.leave(), why) // before anything is answered: a client that retries because of the answer finds the next shard
 	}
-	s.release(s.groups.Abandon(why))
 	for failed == nil && len(s.flying) > 0 {
 		select {
 		case <-s.landing():
@@ -393,15 +381,18 @@ func (s *shard) finish(failed error) {
 			failed = context.Cause(s.life)
 		}
 	}
-	for _, c := range s.waiting { // their answers depend on records that may be lost
-		c.refuse(coordinator.ErrNotCoordinator)
+	if failed != nil || s.deposed() {
+		why = coordinator.ErrNotCoordinator
+	}
+	for _, c := range s.waiting { // parked, or their answers depend on records that may be lost
+		c.refuse(why)
 	}
 	refuseAll(s.leave(), why)
 }
 
 // leave makes way for another shard, which waits until this one's goroutine has ended. It returns the requests that were
 // not handled.
-func (s *shard) leave() []*Call {
+func (s *Shard) leave() []*Call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	calls := s.mu.queue
@@ -410,6 +401,6 @@ func (s *shard) leave() []*Call {
 }
 
 func (c *Call) refuse(err error) {
-	c.answer = coordinator.Refuse(c.request, err)
+	c.answer = c.request.Refuse(err)
 	close(c.done)
 }
