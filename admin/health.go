@@ -12,9 +12,13 @@ type healthAnswer struct {
 }
 
 func health(status Status) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := status.Health(); err != nil {
-			answer(w, http.StatusServiceUnavailable, healthAnswer{Error: err.Error()})
+			var body healthAnswer
+			if seesDetails(r) {
+				body.Error = err.Error()
+			}
+			answer(w, http.StatusServiceUnavailable, body)
 			return
 		}
 		answer(w, http.StatusOK, healthAnswer{Healthy: true})
@@ -22,8 +26,11 @@ func health(status Status) http.Handler {
 }
 
 func ready(status Status) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		readiness := status.Readiness()
+		if !seesDetails(r) {
+			readiness.Opening, readiness.Failed, readiness.Warnings = nil, nil, nil
+		}
 		code := http.StatusOK
 		if !readiness.Ready {
 			code = http.StatusServiceUnavailable

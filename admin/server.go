@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"time"
 )
 
@@ -55,6 +54,9 @@ type Options struct {
 
 	// Log gets a line for each change of LogLevel and GroupMetrics; nil logs none.
 	Log *slog.Logger
+
+	// Authenticator identifies callers; nil admits everyone to everything.
+	Authenticator Authenticator
 }
 
 // Limits of the server. A scrape of a node with many partitions is some megabytes; a CPU profile takes thirty seconds, or
@@ -102,31 +104,6 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		return errors.Join(err, s.http.Close())
 	}
 	return nil
-}
-
-func handler(o Options) http.Handler {
-	mux := http.NewServeMux()
-	mux.Handle("GET /healthz", soon(health(o.Status)))
-	mux.Handle("GET /readyz", soon(ready(o.Status)))
-	mux.Handle("GET /status", soon(overview(o.Status)))
-	mux.Handle("GET /{$}", soon(page()))
-	if o.LogLevel != nil {
-		mux.Handle("GET /loglevel", soon(getLevel(o.LogLevel)))
-		mux.Handle("PUT /loglevel", soon(localOnly(putLevel(o.LogLevel, o.Log))))
-	}
-	if o.GroupMetrics != nil {
-		mux.Handle("GET /groupmetrics", soon(getSwitch(o.GroupMetrics)))
-		mux.Handle("PUT /groupmetrics", soon(localOnly(putSwitch(o.GroupMetrics, "group metrics", o.Log))))
-	}
-	if o.Metrics != nil {
-		mux.Handle("GET /metrics", soon(o.Metrics))
-	}
-	mux.Handle("GET /debug/pprof/", localOnly(http.HandlerFunc(pprof.Index)))
-	mux.Handle("GET /debug/pprof/cmdline", localOnly(http.HandlerFunc(pprof.Cmdline)))
-	mux.Handle("GET /debug/pprof/profile", localOnly(http.HandlerFunc(pprof.Profile)))
-	mux.Handle("GET /debug/pprof/symbol", localOnly(http.HandlerFunc(pprof.Symbol)))
-	mux.Handle("GET /debug/pprof/trace", localOnly(http.HandlerFunc(pprof.Trace)))
-	return mux
 }
 
 // soon bounds how long writing an answer may take, so that a stalled reader costs little.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -51,6 +52,7 @@ func produceAPI() api {
 			list(producedTopicSize+64, text().until(12), fixed(16).since(13),
 				list(producedPartitionSize+40, fixed(4), blob())),
 		},
+		access: access{topics: auth.Write, inHandler: true},
 		handle: (*call).produce,
 	}
 }
@@ -79,7 +81,7 @@ func (c *call) produce() (answer, error) {
 		req:      req,
 		topics:   c.server.backend.Topics(),
 		deadline: c.arrived.Add(timeout),
-		unlawful: req.TransactionID == nil && anyTransactional(req),
+		unlawful: c.transactionDenied(req),
 	}
 	a, failed := p.appendAll()
 	if req.Acks == 0 {
@@ -97,7 +99,7 @@ type producing struct {
 	req      *kmsg.ProduceRequest
 	topics   Topics
 	deadline time.Time // the end of the request's timeout
-	unlawful bool      // a transactional batch has no transactional id
+	unlawful bool      // a transactional batch has no transactional id that the client may use
 	found    []foundTopic
 }
 
@@ -157,7 +159,7 @@ func (p *producing) prepare() *produceAnswer {
 	for i := range p.req.Topics {
 		rt := &p.req.Topics[i]
 		ref := topicRef{id: rt.TopicID, name: rt.Topic, byID: p.version >= 13}
-		t, unknown := ref.find(p.topics)
+		t, unknown := p.findTopic(p.topics, ref)
 		p.found[i] = foundTopic{t, unknown}
 		out := &a.resp.Topics[i]
 		out.TopicID = rt.TopicID
@@ -285,7 +287,7 @@ func (p *producing) logOf(t *Topic, req *kmsg.ProduceRequestTopicPartition, err 
 
 // fail fills in the answer for a partition whose batch was refused.
 func (p *producing) fail(out *kmsg.ProduceResponseTopicPartition, t *Topic, err error) {
-	out.ErrorCode = codeByTopic(err, p.version >= 13)
+	out.ErrorCode = produceCode(err, p.version)
 	out.ErrorMessage = message(err)
 	var invalid *batch.ValidationError
 	if errors.As(err, &invalid) {
@@ -324,6 +326,11 @@ func checkRecords(records []byte, version int16) error {
 func isTransactional(records []byte) bool {
 	h, err := batch.ParseHeader(records)
 	return err == nil && h.IsTransactional()
+}
+
+// transactionDenied reports whether a transactional batch comes without a transactional id that the client may write with.
+func (c *call) transactionDenied(req *kmsg.ProduceRequest) bool {
+	return anyTransactional(req) && (req.TransactionID == nil || c.authorize(auth.Write, auth.TransactionalID(*req.TransactionID)) != nil)
 }
 
 func anyTransactional(req *kmsg.ProduceRequest) bool {

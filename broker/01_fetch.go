@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -49,6 +50,7 @@ func fetchAPI() api {
 			list(64, text().until(12), fixed(16).since(13), listOf(4, fixed(4))).since(7), // forgotten
 			text().since(11), // rack
 		},
+		access: access{topics: auth.Read, inHandler: true},
 		handle: decodingAliased(kmsg.NewPtrFetchRequest, (*call).fetch),
 	}
 }
@@ -82,6 +84,8 @@ func (c *call) fetch(req *kmsg.FetchRequest) (answer, error) {
 		f.incremental = req.SessionEpoch > initialSessionEpoch
 	}
 	f.resolve(c.server)
+	f.client, f.follower = c.session, req.ReplicaID >= 0 || req.ReplicaState.ID >= 0
+	f.authorize()
 	return f, nil
 }
 
@@ -106,6 +110,29 @@ func (f *fetchAnswer) resolve(s *Server) {
 		if it.index >= 0 && int(it.index) < len(last.Partitions) {
 			p := last.Partitions[it.index]
 			it.leader, it.leaderEpoch = p.Leader, p.LeaderEpoch
+		}
+	}
+}
+
+// authorize fails the partitions that the client may not read. A follower needs ClusterAction instead of Read.
+func (f *fetchAnswer) authorize() {
+	if f.client.Unrestricted() {
+		return
+	}
+	var denied error
+	if f.follower {
+		denied = f.client.Authorize(auth.ClusterAction, auth.Cluster())
+	}
+	for i := range f.items {
+		it := &f.items[i]
+		if f.byID() && it.topic == "" {
+			continue // an unknown id
+		}
+		if !f.follower && (i == 0 || it.topic != f.items[i-1].topic) {
+			denied = f.client.Authorize(auth.Read, auth.Topic(it.topic))
+		}
+		if denied != nil {
+			it.log, it.err = nil, errTopicDenied
 		}
 	}
 }
@@ -162,6 +189,11 @@ type fetchAnswer struct {
 	deadline    time.Time
 	mayWait     bool
 
+	client         *auth.Session
+	follower       bool // the request has a replica id
+	overQuota      bool // no records are returned
+	throttleMillis int32
+
 	code        int16 // of the whole response
 	sessionID   int32
 	session     *fetchSession // nil: none
@@ -179,10 +211,13 @@ func (f *fetchAnswer) weight() int { return len(f.items) * fetchItemSize }
 
 func (f *fetchAnswer) write(w *answerWriter) error {
 	defer f.release()
+	budget, ok := w.throttle.fetchBudget(f.maxBytes)
+	f.maxBytes, f.minBytes, f.overQuota = budget, min(f.minBytes, budget), !ok
 	ready := f.readAll()
 	if !ready && f.mayWait && f.code == codeNone {
 		f.park(w)
 		f.release()
+		f.authorize() // ACLs may have changed during the wait
 		f.readAll()
 	}
 	if w.ctx.Err() != nil {
@@ -194,6 +229,12 @@ func (f *fetchAnswer) write(w *answerWriter) error {
 	if f.session != nil {
 		f.session.finish(f)
 	}
+	var size int64
+	for i := range f.items {
+		size += f.items[i].found.size
+	}
+	w.throttle.fetched(size)
+	f.throttleMillis = w.throttle.millis()
 	return f.send(w)
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -46,6 +47,7 @@ func listOffsetsAPI() api {
 			list(80, text(), list(250, fixed(4), fixed(4).since(4), fixed(8), fixed(4).until(0))), // index, leader epoch, timestamp, count
 			fixed(4).since(10), // timeout
 		},
+		access: access{topics: auth.Describe},
 		handle: decoding(kmsg.NewPtrListOffsetsRequest, (*call).listOffsets),
 	}
 }
@@ -67,7 +69,7 @@ func (c *call) listOffsets(req *kmsg.ListOffsetsRequest) (answer, error) {
 		out := &resp.Topics[i]
 		out.Topic = rt.Topic
 		out.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, len(rt.Partitions))
-		t, lookup := topicRef{name: rt.Topic}.find(topics)
+		t, lookup := c.findTopic(topics, topicRef{name: rt.Topic})
 		for j, rp := range rt.Partitions {
 			key := topicPartition{rt.Topic, rp.Partition}
 			err := lookup

@@ -1,12 +1,15 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # Metadata (3): versions 0-13
@@ -39,16 +42,13 @@ func metadataAPI() api {
 			list(200, fixed(16).since(10), text()),
 			fixed(1).since(4), fixed(1).since(8).until(10), fixed(1).since(8), // create, include operations
 		},
+		access: access{topics: auth.Describe, inHandler: true},
 		handle: decoding(kmsg.NewPtrMetadataRequest, (*call).metadata),
 	}
 }
 
-// Without authorization every operation that exists for a resource is allowed; bit n stands for operation n.
-const (
-	operationsNotAsked   int32 = -1 << 31
-	allTopicOperations   int32 = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
-	allClusterOperations int32 = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
-)
+// operationsNotAsked stands for a bit field of authorized operations that was not requested.
+const operationsNotAsked int32 = -1 << 31
 
 // autoCreateTimeout bounds how long a Metadata request waits for topics to be created.
 const autoCreateTimeout = 10 * time.Second
@@ -67,7 +67,7 @@ func (c *call) metadata(req *kmsg.MetadataRequest) (answer, error) {
 	resp.ControllerID = b.NodeID()
 	resp.AuthorizedOperations = operationsNotAsked
 	if req.IncludeClusterAuthorizedOperations {
-		resp.AuthorizedOperations = allClusterOperations
+		resp.AuthorizedOperations = c.operations(auth.Cluster())
 	}
 
 	switch {
@@ -80,7 +80,9 @@ func (c *call) metadata(req *kmsg.MetadataRequest) (answer, error) {
 		defer release()
 		resp.Topics = make([]kmsg.MetadataResponseTopic, 0, topics.Len())
 		for t := range topics.All() {
-			resp.Topics = append(resp.Topics, c.describeTopic(t, req))
+			if c.allowed(auth.Describe, auth.Topic(t.Name)) {
+				resp.Topics = append(resp.Topics, c.describeTopic(t, req))
+			}
 		}
 	case c.version < 12 && !allByName(req.Topics):
 		for _, asked := range req.Topics {
@@ -160,19 +162,24 @@ func (c *call) describeAsked(req *kmsg.MetadataRequest, resp *kmsg.MetadataRespo
 		if !byID && asked.Topic != nil {
 			ref.name = *asked.Topic
 		}
-		t, err := ref.find(topics)
+		t, err := c.findTopic(topics, ref)
+		if errors.Is(err, ErrUnknownTopic) && c.autoCreates(req) {
+			err = cmp.Or(c.session.AuthorizeCreate(ref.name), err)
+		}
 		switch {
 		case err == nil:
 			resp.Topics = append(resp.Topics, c.describeTopic(t, req))
 		case byID:
 			asked.Topic = nil
 			resp.Topics = append(resp.Topics, unknownTopic(asked, codeOf(err)))
+		case deniedCode(err) != codeNone:
+			resp.Topics = append(resp.Topics, unknownTopic(asked, codeOf(err)))
 		case !validTopicName(ref.name):
 			resp.Topics = append(resp.Topics, unknownTopic(asked, codeInvalidTopicException))
 		default:
 			unknown := unknownTopic(asked, codeOf(err))
 			if req.IncludeTopicAuthorizedOperations && asked.Topic != nil {
-				unknown.AuthorizedOperations = allTopicOperations // what may be done to a topic of that name
+				unknown.AuthorizedOperations = c.operations(auth.Topic(ref.name)) // what may be done to a topic of that name
 			}
 			resp.Topics = append(resp.Topics, unknown)
 		}
@@ -188,7 +195,7 @@ func (c *call) describeTopic(t *Topic, req *kmsg.MetadataRequest) kmsg.MetadataR
 		Partitions:           make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions)),
 	}
 	if req.IncludeTopicAuthorizedOperations {
-		d.AuthorizedOperations = allTopicOperations
+		d.AuthorizedOperations = c.operations(auth.Topic(t.Name))
 	}
 	for i, p := range t.Partitions {
 		d.Partitions[i] = kmsg.MetadataResponseTopicPartition{
@@ -215,7 +222,7 @@ func unknownTopic(asked kmsg.MetadataRequestTopic, code int16) kmsg.MetadataResp
 // autoCreate creates the topics that are requested by name and do not exist, if the client and the options allow it.
 func (c *call) autoCreate(req *kmsg.MetadataRequest) {
 	o := &c.server.options
-	if o.DisableAutoCreateTopics || c.version >= 4 && !req.AllowAutoTopicCreation || anyByID(req.Topics) {
+	if !c.autoCreates(req) || anyByID(req.Topics) {
 		return
 	}
 	missing := c.missingTopics(req)
@@ -227,6 +234,10 @@ func (c *call) autoCreate(req *kmsg.MetadataRequest) {
 	// Whether it worked shows in the topics, which are read next. A topic that another client has created meanwhile is as
 	// good.
 	_ = errors.Join(c.server.backend.CreateTopics(ctx, missing)...)
+}
+
+func (c *call) autoCreates(req *kmsg.MetadataRequest) bool {
+	return !c.server.options.DisableAutoCreateTopics && (c.version < 4 || req.AllowAutoTopicCreation)
 }
 
 // missingTopics lists the topics to create, each once.
@@ -241,6 +252,9 @@ func (c *call) missingTopics(req *kmsg.MetadataRequest) []CreateTopic {
 		}
 		name := *asked.Topic
 		if _, exists := topics.ByCollision(name); exists || taken[collisionKey(name)] {
+			continue
+		}
+		if !c.allowed(auth.Describe, auth.Topic(name)) || !c.session.MayCreate(name) {
 			continue
 		}
 		taken[collisionKey(name)] = true

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # OffsetCommit (8): versions 1-10
@@ -39,6 +40,7 @@ func offsetCommitAPI() api {
 			list(250, text().until(9), fixed(16).since(10), list(500,
 				fixed(4+8), fixed(8).until(1), fixed(4).since(6), text())), // index, offset, time, leader epoch, metadata
 		},
+		access: access{group: auth.Read, topics: auth.Read},
 		handle: decoding(kmsg.NewPtrOffsetCommitRequest, (*call).offsetCommit),
 	}
 }
@@ -58,7 +60,7 @@ func (c *call) offsetCommit(req *kmsg.OffsetCommitRequest) (answer, error) {
 		out := &resp.Topics[i]
 		out.Topic, out.TopicID = rt.Topic, rt.TopicID
 		out.Partitions = make([]kmsg.OffsetCommitResponseTopicPartition, len(rt.Partitions))
-		t, unknown := topicRef{id: rt.TopicID, name: rt.Topic, byID: c.version >= 10}.find(topics)
+		t, unknown := c.findTopic(topics, topicRef{id: rt.TopicID, name: rt.Topic, byID: c.version >= 10})
 		for j, rp := range rt.Partitions {
 			code := &out.Partitions[j].ErrorCode
 			out.Partitions[j].Partition = rp.Partition

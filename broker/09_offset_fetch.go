@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # OffsetFetch (9): versions 1-10
@@ -33,6 +34,7 @@ func offsetFetchAPI() api {
 				list(300, text().until(9), fixed(16).since(10), listOf(200, fixed(4)))).since(8),
 			fixed(1).since(7),
 		},
+		access: access{eachGroup: auth.Describe, topics: auth.Describe},
 		handle: decoding(kmsg.NewPtrOffsetFetchRequest, (*call).offsetFetch),
 	}
 }
@@ -41,7 +43,8 @@ func offsetFetchAPI() api {
 type groupFetch struct {
 	req    kmsg.OffsetFetchRequestGroup
 	fetch  *coordinator.Fetch
-	places []int // index of each of the fetch's topics among those of the request
+	places []int   // index of each of the fetch's topics among those of the request
+	codes  []int16 // of the lookup of each topic of the request
 }
 
 func (c *call) offsetFetch(req *kmsg.OffsetFetchRequest) (answer, error) {
@@ -62,7 +65,7 @@ func (c *call) offsetFetch(req *kmsg.OffsetFetchRequest) (answer, error) {
 	calls := make([]asked, len(groups))
 	for i, g := range groups {
 		fetches[i] = c.planFetch(g, req.RequireStable, topics)
-		calls[i] = c.ask(fetches[i].fetch)
+		calls[i] = c.askFor(g.Group, fetches[i].fetch)
 	}
 	return c.later(calls, func(answers []coordinator.Answer) kmsg.Response {
 		resp := kmsg.NewPtrOffsetFetchResponse()
@@ -95,12 +98,13 @@ func (c *call) planFetch(g kmsg.OffsetFetchRequestGroup, stable bool, topics Top
 	f := groupFetch{req: g, fetch: &coordinator.Fetch{Group: g.Group, RequireStable: stable && c.version >= 7}}
 	f.fetch.All = g.Topics == nil && c.version >= 2
 	for i, rt := range g.Topics {
-		t, err := topicRef{id: rt.TopicID, name: rt.Topic, byID: c.version >= 10}.find(topics)
+		t, err := c.findTopic(topics, topicRef{id: rt.TopicID, name: rt.Topic, byID: c.version >= 10})
+		f.codes = append(f.codes, codeOf(err))
 		asked := coordinator.FetchTopic{Topic: rt.Topic, Partitions: rt.Partitions}
 		switch {
 		case err == nil:
 			asked.Topic, asked.TopicID = t.Name, t.ID
-		case c.version >= 10:
+		case c.version >= 10 || deniedCode(err) != codeNone:
 			continue
 		}
 		f.fetch.Topics = append(f.fetch.Topics, asked)
@@ -124,13 +128,15 @@ func (f *groupFetch) response(c *call, a *coordinator.FetchAnswer) kmsg.OffsetFe
 			if err != nil || found.TopicID != (TopicID{}) && found.TopicID != t.ID {
 				continue // of a deleted topic
 			}
-			out.Topics = append(out.Topics, fetchedTopic(found.Topic, t.ID, found.Partitions))
+			if c.allowed(auth.Describe, auth.Topic(t.Name)) {
+				out.Topics = append(out.Topics, fetchedTopic(found.Topic, t.ID, found.Partitions))
+			}
 		}
 		return out
 	}
 	out.Topics = make([]kmsg.OffsetFetchResponseGroupTopic, len(f.req.Topics))
 	for i, rt := range f.req.Topics {
-		out.Topics[i] = unknownOffsets(rt)
+		out.Topics[i] = unknownOffsets(rt, f.codes[i])
 	}
 	for i, found := range a.Topics {
 		rt := f.req.Topics[f.places[i]]
@@ -151,11 +157,11 @@ func fetchedTopic(name string, id TopicID, offsets []coordinator.FetchedOffset) 
 	return out
 }
 
-func unknownOffsets(rt kmsg.OffsetFetchRequestGroupTopic) kmsg.OffsetFetchResponseGroupTopic {
+func unknownOffsets(rt kmsg.OffsetFetchRequestGroupTopic, code int16) kmsg.OffsetFetchResponseGroupTopic {
 	out := kmsg.OffsetFetchResponseGroupTopic{Topic: rt.Topic, TopicID: rt.TopicID}
 	for _, p := range rt.Partitions {
 		out.Partitions = append(out.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{
-			Partition: p, Offset: -1, LeaderEpoch: -1, Metadata: kmsg.StringPtr(""), ErrorCode: codeUnknownTopicID,
+			Partition: p, Offset: -1, LeaderEpoch: -1, Metadata: kmsg.StringPtr(""), ErrorCode: code,
 		})
 	}
 	return out

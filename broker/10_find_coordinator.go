@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # FindCoordinator (10): versions 0-6
@@ -27,6 +28,7 @@ func findCoordinatorAPI() api {
 			text().until(3), fixed(1).since(1), // key, type
 			listOf(350, text()).since(4),
 		},
+		access: access{inHandler: true},
 		handle: decoding(kmsg.NewPtrFindCoordinatorRequest, (*call).findCoordinator),
 	}
 }
@@ -41,7 +43,13 @@ const (
 func (c *call) findCoordinator(req *kmsg.FindCoordinatorRequest) (answer, error) {
 	ctx, cancel := context.WithTimeout(c.conn.ctx, autoCreateTimeout)
 	defer cancel()
-	find := c.coordinators(ctx, req.CoordinatorType)
+	lookUp := c.coordinators(ctx, req.CoordinatorType)
+	find := func(key string) kmsg.FindCoordinatorResponseCoordinator {
+		if err := c.authorizeCoordinator(req.CoordinatorType, key); err != nil {
+			return kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1, ErrorCode: codeOf(err), ErrorMessage: message(err)}
+		}
+		return lookUp(key)
+	}
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	if c.version < 4 {
 		f := find(req.CoordinatorKey)
@@ -88,3 +96,13 @@ func (c *call) coordinators(ctx context.Context, kind int8) func(key string) kms
 
 // noMessage is the error message of a success, as Kafka sends it.
 func noMessage() *string { return kmsg.StringPtr("") }
+
+func (c *call) authorizeCoordinator(kind int8, key string) error {
+	switch kind {
+	case groupCoordinator:
+		return c.authorize(auth.Describe, auth.Group(key))
+	case transactionCoordinator:
+		return c.authorize(auth.Describe, auth.TransactionalID(key))
+	}
+	return c.authorize(auth.ClusterAction, auth.Cluster())
+}

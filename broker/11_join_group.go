@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # JoinGroup (11): versions 0-9
@@ -36,6 +37,7 @@ func joinGroupAPI() api {
 			text(), fixed(4), fixed(4).since(1), text(), text().since(5), text(), // group, timeouts, member, instance, type
 			list(200, text(), blob()), text().since(8), // protocols, reason
 		},
+		access: access{group: auth.Read},
 		handle: decoding(kmsg.NewPtrJoinGroupRequest, (*call).joinGroup),
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # Heartbeat (12): versions 0-4
@@ -23,6 +24,7 @@ func heartbeatAPI() api {
 	return api{
 		key: 12, name: "Heartbeat", min: 0, max: 4, served: 0, flexible: 4,
 		shape:  shape{text(), fixed(4), text(), text().since(3)}, // group, generation, member, instance
+		access: access{group: auth.Read},
 		handle: decoding(kmsg.NewPtrHeartbeatRequest, (*call).heartbeat),
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # LeaveGroup (13): versions 0-5
@@ -26,6 +27,7 @@ func leaveGroupAPI() api {
 			text(), text().until(2), // group, member
 			list(350, text(), text(), text().since(5)).since(3), // member, instance, reason
 		},
+		access: access{group: auth.Read},
 		handle: decoding(kmsg.NewPtrLeaveGroupRequest, (*call).leaveGroup),
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # SyncGroup (14): versions 0-5
@@ -30,6 +31,7 @@ func syncGroupAPI() api {
 			text().since(5), text().since(5), // protocol type, protocol
 			list(300, text(), blob()), // member, assignment
 		},
+		access: access{group: auth.Read},
 		handle: decoding(kmsg.NewPtrSyncGroupRequest, (*call).syncGroup),
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # DescribeGroups (15): versions 0-6
@@ -24,18 +25,16 @@ func describeGroupsAPI() api {
 	return api{
 		key: 15, name: "DescribeGroups", min: 0, max: 6, served: 0, flexible: 5,
 		shape:  shape{listOf(700, text()), fixed(1).since(3)}, // groups, include operations
+		access: access{eachGroup: auth.Describe},
 		handle: decoding(kmsg.NewPtrDescribeGroupsRequest, (*call).describeGroups),
 	}
 }
-
-// allGroupOperations is READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS.
-const allGroupOperations int32 = 1<<3 | 1<<6 | 1<<8 | 1<<10 | 1<<11
 
 func (c *call) describeGroups(req *kmsg.DescribeGroupsRequest) (answer, error) {
 	req.Groups = unique(req.Groups, func(g string) string { return g }) // an answer may be long
 	calls := make([]asked, len(req.Groups))
 	for i, g := range req.Groups {
-		calls[i] = c.ask(&coordinator.Describe{Group: g})
+		calls[i] = c.askFor(g, &coordinator.Describe{Group: g})
 	}
 	return c.later(calls, func(answers []coordinator.Answer) kmsg.Response {
 		resp := kmsg.NewPtrDescribeGroupsResponse()
@@ -44,7 +43,7 @@ func (c *call) describeGroups(req *kmsg.DescribeGroupsRequest) (answer, error) {
 			d, _ := a.(*coordinator.Description)
 			resp.Groups[i] = c.describedGroup(req.Groups[i], d)
 			if req.IncludeAuthorizedOperations && resp.Groups[i].ErrorCode == codeNone {
-				resp.Groups[i].AuthorizedOperations = allGroupOperations
+				resp.Groups[i].AuthorizedOperations = c.operations(auth.Group(req.Groups[i]))
 			}
 		}
 		return resp

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # ListGroups (16): versions 0-5
@@ -26,6 +27,7 @@ func listGroupsAPI() api {
 	return api{
 		key: 16, name: "ListGroups", min: 0, max: 5, served: 0, flexible: 3,
 		shape:  shape{listOf(64, text()).since(4), listOf(64, text()).since(5)}, // states, types
+		access: access{inHandler: true},
 		handle: decoding(kmsg.NewPtrListGroupsRequest, (*call).listGroups),
 	}
 }
@@ -37,7 +39,7 @@ func (c *call) listGroups(req *kmsg.ListGroupsRequest) (answer, error) {
 	return &listAnswer{
 		correlation: c.correlation, tagged: c.api.taggedResponseHeader(c.version), version: c.version,
 		server: c.server, states: req.StatesFilter, types: req.TypesFilter, deadline: c.arrived.Add(groupTimeout),
-		details: c.details,
+		details: c.details, session: c.session,
 	}, nil
 }
 
@@ -50,6 +52,7 @@ type listAnswer struct {
 	states, types []string
 	deadline      time.Time
 	details       *details
+	session       *auth.Session
 }
 
 func (a *listAnswer) weight() int { return 256 }
@@ -60,8 +63,9 @@ func (a *listAnswer) write(w *answerWriter) error {
 	l := a.server.groups.List(ctx)
 	resp := kmsg.NewPtrListGroupsResponse()
 	resp.ErrorCode = codeOf(l.Err)
+	seesAll := a.session.Allowed(auth.Describe, auth.Cluster())
 	for _, g := range l.Groups {
-		if a.shows(g) {
+		if a.shows(g) && (seesAll || a.session.Allowed(auth.Describe, auth.Group(g.Group))) {
 			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{
 				Group: g.Group, ProtocolType: g.ProtocolType, GroupState: string(g.State), GroupType: classicGroup,
 			})

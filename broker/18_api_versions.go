@@ -30,6 +30,7 @@ func apiVersionsAPI() api {
 		shape: shape{
 			text().since(3), text().since(3), text().since(5), fixed(4).since(5), // software, cluster id, node id
 		},
+		access: access{beforeLogin: true},
 		handle: (*call).apiVersions,
 	}
 }

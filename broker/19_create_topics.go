@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -43,6 +44,7 @@ func createTopicsAPI() api {
 				list(250, text(), text())),               // settings: name, value
 			fixed(4), fixed(1).since(1), // timeout, validate only
 		},
+		access: access{inHandler: true},
 		handle: decoding(kmsg.NewPtrCreateTopicsRequest, (*call).createTopics),
 	}
 }
@@ -78,6 +80,9 @@ func (c *call) createTopics(req *kmsg.CreateTopicsRequest) (answer, error) {
 	nodes := len(c.server.backend.Nodes(c.conn.info.Via))
 	for i, t := range asked {
 		resp.Topics[i] = t.response(definitions, nodes)
+		if r := &resp.Topics[i]; t.err == nil && !c.allowed(auth.DescribeConfigs, auth.Topic(r.Topic)) {
+			r.ConfigErrorCode, r.Configs, r.NumPartitions, r.ReplicationFactor = codeTopicAuthorizationFailed, nil, -1, -1
+		}
 	}
 	return c.reply(resp), nil
 }
@@ -98,7 +103,9 @@ func (c *call) planTopics(req *kmsg.CreateTopicsRequest) []*newTopic {
 		}
 		occurs[t.Topic] = 0
 		plan := &newTopic{create: CreateTopic{Name: t.Topic, ID: newTopicID()}}
-		plan.err = checkNewName(t.Topic, n, topics, taken)
+		if plan.err = c.session.AuthorizeCreate(t.Topic); plan.err == nil {
+			plan.err = checkNewName(t.Topic, n, topics, taken)
+		}
 		if plan.err == nil {
 			plan.err = c.planTopic(plan, t)
 		}

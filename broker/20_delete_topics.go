@@ -2,6 +2,8 @@ package broker
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # DeleteTopics (20): versions 0-6
@@ -27,6 +29,7 @@ func deleteTopicsAPI() api {
 			listOf(400, text()).until(5),
 			fixed(4), // timeout
 		},
+		access: access{inHandler: true},
 		handle: decoding(kmsg.NewPtrDeleteTopicsRequest, (*call).deleteTopics),
 	}
 }
@@ -65,7 +68,7 @@ func (c *call) findOldTopics(req *kmsg.DeleteTopicsRequest) []*oldTopic {
 	var found []*oldTopic
 	seen := make(map[any]*oldTopic) // by id when the topic exists, otherwise by the name or id given
 	for _, n := range named {
-		t := findOldTopic(n, topics)
+		t := c.findOldTopic(n, topics)
 		key := t.key()
 		if first, twice := seen[key]; twice && key != nil {
 			first.err = &codedError{codeInvalidRequest, "The topic was named more than once."}
@@ -88,7 +91,7 @@ func (t *oldTopic) key() any {
 	return nil
 }
 
-func findOldTopic(n kmsg.DeleteTopicsRequestTopic, topics Topics) *oldTopic {
+func (c *call) findOldTopic(n kmsg.DeleteTopicsRequestTopic, topics Topics) *oldTopic {
 	t := &oldTopic{name: n.Topic, id: n.TopicID}
 	byID := n.TopicID != (TopicID{})
 	if byID == (n.Topic != nil) {
@@ -99,12 +102,14 @@ func findOldTopic(n kmsg.DeleteTopicsRequestTopic, topics Topics) *oldTopic {
 	if !byID {
 		ref.name = *n.Topic
 	}
-	found, err := ref.find(topics)
+	session := c.sessionUnless(auth.Delete)
+	found, err := ref.findFor(session, auth.Describe, topics)
 	if err != nil {
 		t.err = err
 		return t
 	}
 	t.name, t.id = &found.Name, found.ID
+	t.err = session.Authorize(auth.Delete, auth.Topic(found.Name))
 	return t
 }
 

@@ -2,6 +2,8 @@ package broker
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # DeleteRecords (21): versions 0-2
@@ -22,6 +24,7 @@ func deleteRecordsAPI() api {
 			list(120, text(), list(120, fixed(4), fixed(8))), // partition, offset
 			fixed(4), // timeout
 		},
+		access: access{topics: auth.Delete},
 		handle: decoding(kmsg.NewPtrDeleteRecordsRequest, (*call).deleteRecords),
 	}
 }
@@ -31,7 +34,7 @@ func (c *call) deleteRecords(req *kmsg.DeleteRecordsRequest) (answer, error) {
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	resp.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(req.Topics))
 	for i, rt := range req.Topics {
-		t, err := topicRef{name: rt.Topic}.find(topics)
+		t, err := c.findTopic(topics, topicRef{name: rt.Topic})
 		if err == nil && t.Internal {
 			err = errInternalTopic
 		}

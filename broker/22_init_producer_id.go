@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # InitProducerId (22): versions 0-5
@@ -23,6 +25,7 @@ func initProducerIDAPI() api {
 	return api{
 		key: 22, name: "InitProducerId", min: 0, max: 5, served: 0, flexible: 2,
 		shape:  shape{text(), fixed(4), fixed(8 + 2).since(3)},
+		access: access{transactionalID: auth.Write, inHandler: true},
 		handle: decoding(kmsg.NewPtrInitProducerIDRequest, (*call).initProducerID),
 	}
 }
@@ -34,6 +37,8 @@ func (c *call) initProducerID(req *kmsg.InitProducerIDRequest) (answer, error) {
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
 	switch {
+	case req.TransactionalID == nil && c.session.AuthorizeProducer() != nil:
+		resp.ErrorCode = codeClusterAuthorizationFailed
 	case req.TransactionalID != nil && *req.TransactionalID == "",
 		c.version >= 3 && (req.ProducerID == -1) != (req.ProducerEpoch == -1):
 		resp.ErrorCode = codeInvalidRequest

@@ -2,6 +2,8 @@ package broker
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # OffsetForLeaderEpoch (23): versions 2-4
@@ -23,6 +25,7 @@ func offsetForLeaderEpochAPI() api {
 			fixed(4).since(3), // replica id
 			list(120, text(), list(140, fixed(4), fixed(4), fixed(4))), // partition, current epoch, asked epoch
 		},
+		access: access{topics: auth.Describe, inHandler: true},
 		handle: decoding(kmsg.NewPtrOffsetForLeaderEpochRequest, (*call).offsetForLeaderEpoch),
 	}
 }
@@ -32,7 +35,7 @@ func (c *call) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest) (answ
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	resp.Topics = make([]kmsg.OffsetForLeaderEpochResponseTopic, len(req.Topics))
 	for i, rt := range req.Topics {
-		t, lookup := topicRef{name: rt.Topic}.find(topics)
+		t, lookup := topicRef{name: rt.Topic}.findFor(c.sessionUnless(auth.ClusterAction), auth.Describe, topics)
 		out := &resp.Topics[i]
 		out.Topic = rt.Topic
 		out.Partitions = make([]kmsg.OffsetForLeaderEpochResponseTopicPartition, len(rt.Partitions))

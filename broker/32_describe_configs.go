@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # DescribeConfigs (32): versions 1-4
@@ -33,6 +35,7 @@ func describeConfigsAPI() api {
 			list(6<<10, fixed(1), text(), listOf(textCost, text())), // type, name, settings
 			fixed(1), fixed(1).since(3), // synonyms, documentation
 		},
+		access: access{inHandler: true},
 		handle: decoding(kmsg.NewPtrDescribeConfigsRequest, (*call).describeConfigs),
 	}
 }
@@ -62,6 +65,9 @@ func (c *call) describeConfigs(req *kmsg.DescribeConfigsRequest) (answer, error)
 // describeResource returns the settings of one resource.
 func (c *call) describeResource(topics Topics, asked kmsg.DescribeConfigsRequestResource) ([]configEntry, error) {
 	name := asked.ResourceName
+	if err := c.authorizeConfigs(auth.DescribeConfigs, int8(asked.ResourceType), name); err != nil {
+		return nil, err
+	}
 	switch int8(asked.ResourceType) {
 	case resourceTopic:
 		if err := checkTopicName(name); err != nil {

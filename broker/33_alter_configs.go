@@ -19,6 +19,7 @@ func alterConfigsAPI() api {
 			list(500, fixed(1), text(), list(250, text(), text())), // type, name, settings: name, value
 			fixed(1), // validate only
 		},
+		access: access{inHandler: true},
 		handle: decoding(kmsg.NewPtrAlterConfigsRequest, (*call).replaceConfigs),
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -25,6 +26,7 @@ func describeLogDirsAPI() api {
 	return api{
 		key: 35, name: "DescribeLogDirs", min: 1, max: 5, served: 1, flexible: 2,
 		shape:  shape{list(160, text(), listOf(40, fixed(4)))},
+		access: access{cluster: auth.Describe},
 		handle: decoding(kmsg.NewPtrDescribeLogDirsRequest, (*call).describeLogDirs),
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # CreatePartitions (37): versions 0-3
@@ -26,6 +28,7 @@ func createPartitionsAPI() api {
 			list(400, text(), fixed(4), list(100, listOf(4, fixed(4)))), // name, total, replicas of each new one
 			fixed(4 + 1), // timeout, validate only
 		},
+		access: access{topics: auth.Alter},
 		handle: decoding(kmsg.NewPtrCreatePartitionsRequest, (*call).createPartitions),
 	}
 }
@@ -85,7 +88,7 @@ func (c *call) planGrowth(asked []*growth) {
 		if !errors.Is(g.err, errNotPlanned) && !errors.Is(g.err, ErrPartitionsChanged) {
 			continue
 		}
-		t, err := topicRef{name: g.asked.Topic}.find(topics)
+		t, err := c.findTopic(topics, topicRef{name: g.asked.Topic})
 		if err == nil {
 			g.create = CreatePartitions{Topic: t.ID, Expected: int32(len(t.Partitions)), Total: g.asked.Count}
 			err = c.checkGrowth(g)

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # DeleteGroups (42): versions 0-3
@@ -19,6 +20,7 @@ func deleteGroupsAPI() api {
 	return api{
 		key: 42, name: "DeleteGroups", min: 0, max: 3, served: 0, flexible: 2,
 		shape:  shape{listOf(500, text())},
+		access: access{eachGroup: auth.Delete},
 		handle: decoding(kmsg.NewPtrDeleteGroupsRequest, (*call).deleteGroups),
 	}
 }
@@ -35,7 +37,7 @@ func (c *call) deleteGroups(req *kmsg.DeleteGroupsRequest) (answer, error) {
 	req.Groups = unique(req.Groups, func(g string) string { return g }) // as Kafka does
 	calls := make([]asked, len(req.Groups))
 	for i, g := range req.Groups {
-		calls[i] = c.ask(&coordinator.DeleteGroup{Group: g})
+		calls[i] = c.askFor(g, &coordinator.DeleteGroup{Group: g})
 	}
 	return c.later(calls, func(answers []coordinator.Answer) kmsg.Response {
 		resp := kmsg.NewPtrDeleteGroupsResponse()

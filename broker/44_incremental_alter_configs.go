@@ -36,6 +36,7 @@ func incrementalAlterConfigsAPI() api {
 			list(500, fixed(1), text(), list(250, text(), fixed(1), text())), // type, name, settings: name, op, value
 			fixed(1), // validate only
 		},
+		access: access{inHandler: true},
 		handle: decoding(kmsg.NewPtrIncrementalAlterConfigsRequest, (*call).incrementalAlterConfigs),
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # OffsetDelete (47): version 0
@@ -18,6 +19,7 @@ func offsetDeleteAPI() api {
 	return api{
 		key: 47, name: "OffsetDelete", min: 0, max: 0, served: 0, flexible: neverFlexible,
 		shape:  shape{text(), list(200, text(), list(250, fixed(4)))},
+		access: access{group: auth.Delete, topics: auth.Read},
 		handle: decoding(kmsg.NewPtrOffsetDeleteRequest, (*call).offsetDelete),
 	}
 }
@@ -35,7 +37,7 @@ func (c *call) offsetDelete(req *kmsg.OffsetDeleteRequest) (answer, error) {
 		out := &resp.Topics[i]
 		out.Topic = rt.Topic
 		out.Partitions = make([]kmsg.OffsetDeleteResponseTopicPartition, len(rt.Partitions))
-		t, unknown := topicRef{name: rt.Topic}.find(topics)
+		t, unknown := c.findTopic(topics, topicRef{name: rt.Topic})
 		for j, rp := range rt.Partitions {
 			code := &out.Partitions[j].ErrorCode
 			out.Partitions[j].Partition = rp.Partition

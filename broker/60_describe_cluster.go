@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # DescribeCluster (60): versions 0-2
@@ -19,6 +21,7 @@ func describeClusterAPI() api {
 	return api{
 		key: 60, name: "DescribeCluster", min: 0, max: 2, served: 0, flexible: 0,
 		shape:  shape{fixed(1), fixed(1).since(1), fixed(1).since(2)}, // operations, endpoint type, fenced ones
+		access: access{anyPrincipal: true},
 		handle: decoding(kmsg.NewPtrDescribeClusterRequest, (*call).describeCluster),
 	}
 }
@@ -48,7 +51,7 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 		resp.Brokers = append(resp.Brokers, node)
 	}
 	if req.IncludeClusterAuthorizedOperations {
-		resp.ClusterAuthorizedOperations = allClusterOperations
+		resp.ClusterAuthorizedOperations = c.operations(auth.Cluster())
 	}
 	return c.reply(resp), nil
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -17,6 +18,7 @@ func describeProducersAPI() api {
 	return api{
 		key: 61, name: "DescribeProducers", min: 0, max: 0, served: 0, flexible: 0,
 		shape:  shape{list(160, text(), listOf(120, fixed(4)))},
+		access: access{topics: auth.Read},
 		handle: decoding(kmsg.NewPtrDescribeProducersRequest, (*call).describeProducers),
 	}
 }
@@ -33,7 +35,7 @@ func (c *call) describeProducers(req *kmsg.DescribeProducersRequest) (answer, er
 	resp := kmsg.NewPtrDescribeProducersResponse()
 	resp.Topics = make([]kmsg.DescribeProducersResponseTopic, len(req.Topics))
 	for i, rt := range req.Topics {
-		t, lookup := topicRef{name: rt.Topic}.find(topics)
+		t, lookup := c.findTopic(topics, topicRef{name: rt.Topic})
 		if err := checkTopicName(rt.Topic); err != nil {
 			lookup = err
 		}

@@ -5,6 +5,8 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # ListConfigResources (74): versions 0-1
@@ -19,6 +21,7 @@ func listConfigResourcesAPI() api {
 	return api{
 		key: 74, name: "ListConfigResources", min: 0, max: 1, served: 0, flexible: 0,
 		shape:  shape{listOf(1, fixed(1)).since(1)},
+		access: access{cluster: auth.DescribeConfigs},
 		handle: decoding(kmsg.NewPtrListConfigResourcesRequest, (*call).listConfigResources),
 	}
 }

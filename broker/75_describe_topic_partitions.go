@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // # DescribeTopicPartitions (75): version 0
@@ -19,6 +21,7 @@ func describeTopicPartitionsAPI() api {
 	return api{
 		key: 75, name: "DescribeTopicPartitions", min: 0, max: 0, served: 0, flexible: 0,
 		shape:  shape{list(250, text()), fixed(4), maybe(text(), fixed(4))}, // topics, limit, cursor
+		access: access{topics: auth.Describe},
 		handle: decoding(kmsg.NewPtrDescribeTopicPartitionsRequest, (*call).describeTopicPartitions),
 	}
 }
@@ -34,7 +37,7 @@ func (c *call) describeTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest)
 		}
 		return c.reply(resp), nil
 	}
-	page := &topicPage{resp: resp, room: min(max(int(req.ResponsePartitionLimit), 1), maxDescribedPartitions)}
+	page := &topicPage{call: c, resp: resp, room: min(max(int(req.ResponsePartitionLimit), 1), maxDescribedPartitions)}
 	topics := c.server.backend.Topics()
 	if len(req.Topics) == 0 {
 		page.addAll(topics, req.Cursor)
@@ -55,6 +58,7 @@ func cursorIsRight(req *kmsg.DescribeTopicPartitionsRequest) bool {
 
 // topicPage is an answer that is being filled.
 type topicPage struct {
+	call *call
 	resp *kmsg.DescribeTopicPartitionsResponse
 	room int // for partitions
 }
@@ -73,7 +77,7 @@ func from(cursor *kmsg.DescribeTopicPartitionsRequestCursor, topic string) (firs
 
 func (p *topicPage) addAll(topics Topics, cursor *kmsg.DescribeTopicPartitionsRequestCursor) {
 	for t := range topics.All() {
-		if first, ok := from(cursor, t.Name); ok && !p.add(t, first) {
+		if first, ok := from(cursor, t.Name); ok && p.call.allowed(auth.Describe, auth.Topic(t.Name)) && !p.add(t, first) {
 			return
 		}
 	}
@@ -89,9 +93,11 @@ func (p *topicPage) addNamed(topics Topics, req *kmsg.DescribeTopicPartitionsReq
 		if !ok {
 			continue
 		}
-		t, known := topics.ByName(name)
+		t, err := p.call.findTopic(topics, topicRef{name: name})
 		switch {
-		case known:
+		case deniedCode(err) != codeNone:
+			p.resp.Topics = append(p.resp.Topics, undescribed(name, codeOf(err)))
+		case err == nil:
 			if !p.add(t, first) {
 				return
 			}
@@ -113,7 +119,7 @@ func (p *topicPage) add(t *Topic, first int) bool {
 		return false
 	}
 	d := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	d.Topic, d.TopicID, d.IsInternal, d.AuthorizedOperations = &t.Name, t.ID, t.Internal, allTopicOperations
+	d.Topic, d.TopicID, d.IsInternal, d.AuthorizedOperations = &t.Name, t.ID, t.Internal, p.call.operations(auth.Topic(t.Name))
 	end := min(len(t.Partitions), first+p.room)
 	for i := first; i < end; i++ {
 		d.Partitions = append(d.Partitions, describedPartition(int32(i), t.Partitions[i]))

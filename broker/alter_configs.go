@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -57,6 +58,9 @@ const alterTimeout = 30 * time.Second
 func (ch *configChange) key() [2]string { return [2]string{string(rune(ch.resource)), ch.name} }
 
 func (c *call) alterResource(ctx context.Context, ch *configChange, validateOnly bool) error {
+	if err := c.authorizeConfigs(auth.AlterConfigs, ch.resource, ch.name); err != nil {
+		return err
+	}
 	if ch.checked != nil {
 		return ch.checked
 	}

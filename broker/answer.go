@@ -30,6 +30,7 @@ type frameAnswer struct {
 // reply encodes a response that is complete.
 func (c *call) reply(resp kmsg.Response) answer {
 	resp.SetVersion(c.version)
+	c.throttle.stamp(resp)
 	c.details.answers(resp)
 	frame := frameStart(c.server.buffers.take(0), c.correlation, c.api.taggedResponseHeader(c.version))
 	return &frameAnswer{frameEnd(resp.AppendTo(frame), 0)}
@@ -55,6 +56,8 @@ type answerWriter struct {
 	waker  *partition.Waker
 	buf    []byte // for frames that are encoded here
 	sent   int64  // bytes of the current answer
+
+	throttle *throttle // of the current answer
 }
 
 // sendChunk is how much is written under one deadline.

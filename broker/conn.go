@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // conn is one client connection. Two goroutines serve it:
@@ -37,6 +39,9 @@ type conn struct {
 	clientID string        // the reader's: from the last header
 	requests int64         // the reader's
 
+	session    *auth.Session // the reader's
+	mutedUntil atomic.Int64  // end of a pause for quotas, ns since opened; 0 if there is none
+
 	queue   chan *outgoing // closed by the reader
 	written chan struct{}  // has a value after the writer has finished an answer
 	weight  atomic.Int64   // bytes of answers in the queue
@@ -61,6 +66,8 @@ type outgoing struct {
 	done    RequestDone // complete except for what the writer adds
 	arrived time.Time
 	details *details
+
+	throttle *throttle
 }
 
 // readBuffer is what an idle connection keeps for reading. It holds a small request whole; the body of a larger one
@@ -76,6 +83,9 @@ func newConn(s *Server, nc net.Conn, listener net.Addr, id uint64) *conn {
 		in:      bufio.NewReaderSize(nc, readBuffer),
 		queue:   make(chan *outgoing, s.options.QueuedMaxRequests),
 		written: make(chan struct{}, 1),
+	}
+	if local, ok := nc.RemoteAddr().(auth.LocalAddr); ok {
+		c.session = local.Session
 	}
 	c.ctx, c.giveUp = context.WithCancel(context.Background())
 	c.reading, c.endReading = context.WithCancel(c.ctx)
@@ -172,7 +182,7 @@ func (c *conn) writeAnswers() {
 
 // writeAnswer completes and writes one answer, or drops it when the connection was abandoned.
 func (c *conn) writeAnswer(w *answerWriter, out *outgoing) {
-	w.sent = 0
+	w.sent, w.throttle = 0, out.throttle
 	err := c.ctx.Err()
 	if err == nil {
 		err = c.guard(&out.done, func() error { return out.answer.write(w) })

@@ -17,6 +17,7 @@ func (c *conn) readRequests() {
 		if err := c.awaitRequest(); err != nil {
 			return
 		}
+		c.awaitUnmuted()
 		size, head, err := c.readHead()
 		if err != nil {
 			return
@@ -197,7 +198,7 @@ func (c *conn) newCall(a *api, frame []byte) (*call, error) {
 		c.clientID = strings.Clone(h.clientID)
 	}
 	h.clientID = c.clientID
-	return &call{requestHeader: h, api: a, server: c.server, conn: c, body: body}, err
+	return &call{requestHeader: h, api: a, server: c.server, conn: c, body: body, session: c.session}, err
 }
 
 // execute runs the handler of a request once there is memory for it.
@@ -213,7 +214,9 @@ func (c *conn) execute(call *call, size int, decoded *budget.Budget) (*outgoing,
 	if c.server.options.Details {
 		call.details = &details{}
 	}
-	out := &outgoing{arrived: call.arrived, details: call.details, done: RequestDone{
+	call.throttle = call.newThrottle(size)
+	defer call.throttle.executed()
+	out := &outgoing{arrived: call.arrived, throttle: call.throttle, details: call.details, done: RequestDone{
 		ConnectionID: c.info.ID, API: call.api.name, Key: call.key, Version: call.version, ClientID: call.clientID, BytesIn: size,
 	}}
 	err = c.guard(&out.done, func() (err error) {

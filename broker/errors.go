@@ -35,7 +35,12 @@ const (
 	codeUnknownMemberID              int16 = 25
 	codeInvalidSessionTimeout        int16 = 26
 	codeRebalanceInProgress          int16 = 27
+	codeTopicAuthorizationFailed     int16 = 29
+	codeGroupAuthorizationFailed     int16 = 30
+	codeClusterAuthorizationFailed   int16 = 31
 	codeInvalidTimestamp             int16 = 32
+	codeUnsupportedSASLMechanism     int16 = 33
+	codeIllegalSASLState             int16 = 34
 	codeUnsupportedVersion           int16 = 35
 	codeTopicAlreadyExists           int16 = 36
 	codeInvalidPartitions            int16 = 37
@@ -48,7 +53,9 @@ const (
 	codeInvalidProducerEpoch         int16 = 47
 	codeInvalidTxnState              int16 = 48
 	codeTransactionalIDAuthorization int16 = 53
+	codeSecurityDisabled             int16 = 54
 	codeKafkaStorageError            int16 = 56
+	codeSASLAuthenticationFailed     int16 = 58
 	codeNonEmptyGroup                int16 = 68
 	codeGroupIDNotFound              int16 = 69
 	codeFetchSessionIDNotFound       int16 = 70
@@ -63,6 +70,9 @@ const (
 	codeGroupSubscribedToTopic       int16 = 86
 	codeInvalidRecord                int16 = 87
 	codeUnstableOffsetCommit         int16 = 88
+	codeResourceNotFound             int16 = 91
+	codeDuplicateResource            int16 = 92
+	codeUnacceptableCredential       int16 = 93
 	codeUnknownTopicID               int16 = 100
 	codeFetchSessionTopicIDError     int16 = 106
 	codeMismatchedEndpointType       int16 = 114
@@ -78,7 +88,7 @@ var (
 	errNoRecords          = errors.New("a produce request must have exactly one record batch for each partition")
 	errOldRecords         = errors.New("record batches must be of format version 2")
 	errZstdTooEarly       = errors.New("zstd needs version 7 of the Produce request")
-	errNoTransactionalID  = errors.New("a transactional batch has no transactional id")
+	errNoTransactionalID  = errors.New("a transactional batch has no transactional id, or one that the client is not authorized to use")
 	errNoTransaction      = errors.New("the producer has no transaction open")
 	errFlushTimedOut      = errors.New("the records did not become durable in time; they may be in the log")
 	errUnsupportedTime    = errors.New("the special timestamp needs a later version of the request")
@@ -171,6 +181,9 @@ func codeOf(err error) int16 {
 	if errors.As(err, &coded) {
 		return coded.code
 	}
+	if code := deniedCode(err); code != codeNone {
+		return code
+	}
 	var invalid *batch.ValidationError
 	if errors.As(err, &invalid) {
 		if code, ok := validationCodes[invalid.Kind]; ok {
@@ -197,6 +210,23 @@ func codeByTopic(err error, byID bool) int16 {
 	}
 	if !byID && code == codeUnknownTopicID {
 		return codeUnknownTopicOrPartition
+	}
+	return code
+}
+
+// produceCode and fetchCode are [codeByTopic] for a version of Produce and of Fetch.
+func produceCode(err error, version int16) int16 {
+	return retriable(codeByTopic(err, version >= 13), version <= 3)
+}
+
+func fetchCode(err error, version int16) int16 {
+	return retriable(codeByTopic(err, version >= 13), version <= 5)
+}
+
+// retriable replaces KAFKA_STORAGE_ERROR for clients older than that code, which would treat it as fatal.
+func retriable(code int16, oldClient bool) int16 {
+	if oldClient && code == codeKafkaStorageError {
+		return codeNotLeaderOrFollower
 	}
 	return code
 }

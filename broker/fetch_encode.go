@@ -105,7 +105,7 @@ func (e *fetchFrame) writeTo(w *answerWriter) error {
 
 // encode appends the body of the response.
 func (f *fetchAnswer) encode(e *fetchFrame, s *Server) {
-	e.int32(0) // throttle
+	e.int32(f.throttleMillis)
 	if f.version >= 7 {
 		e.int16(f.code)
 		e.int32(f.sessionID)

@@ -212,7 +212,11 @@ func TestADiskThatFailsWhileAResponseIsEncodedCostsOnePartition(t *testing.T) {
 		resp.Version = version
 		require.NoError(t, resp.ReadFrom(responseBody(t, frame[sizeBytes:], 1, version >= 12)))
 		got := resp.Topics[0].Partitions
-		require.Equal(t, []int16{codeNone, codeKafkaStorageError, codeNone}, []int16{got[0].ErrorCode, got[1].ErrorCode, got[2].ErrorCode})
+		want := codeKafkaStorageError
+		if version <= 5 {
+			want = codeNotLeaderOrFollower
+		}
+		require.Equal(t, []int16{codeNone, want, codeNone}, []int16{got[0].ErrorCode, got[1].ErrorCode, got[2].ErrorCode})
 		require.Equal(t, []int{int(good.Len()), 0, int(good.Len())}, []int{len(got[0].RecordBatches), len(got[1].RecordBatches), len(got[2].RecordBatches)})
 		require.Equal(t, int64(-1), got[1].HighWatermark)
 	}

@@ -12,7 +12,7 @@ func (f *fetchAnswer) readAll() (ready bool) {
 	for i := range f.items {
 		it := &f.items[i]
 		limit := max(min(int64(it.maxBytes), left), 0)
-		it.found = f.read(it, int(limit), total == 0)
+		it.found = f.read(it, int(limit), total == 0 && !f.overQuota)
 		total += it.found.size
 		left -= it.found.size
 		ready = ready || it.found.isNews()
@@ -59,7 +59,7 @@ func (f *fetchAnswer) read(it *fetchItem, maxBytes int, minOne bool) fetched {
 }
 
 func (f *fetchAnswer) failed(err error) fetched {
-	code := codeByTopic(err, f.byID())
+	code := fetchCode(err, f.version)
 	return fetched{
 		code: code, highWatermark: -1, lastStable: -1, logStart: -1, diverging: epochEnd{noEpoch, -1},
 		namesLeader: code == codeNotLeaderOrFollower || code == codeFencedLeaderEpoch,

@@ -166,6 +166,7 @@ const smallResponse = 512
 // sendResponse encodes and sends a response.
 func (w *answerWriter) sendResponse(resp kmsg.Response, version int16, correlation int32, tagged bool) error {
 	resp.SetVersion(version)
+	w.throttle.stamp(resp)
 	buf := frameEnd(resp.AppendTo(frameStart(w.encoder(smallResponse), correlation, tagged)), 0)
 	err := w.send(buf)
 	w.keep(buf)

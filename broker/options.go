@@ -3,6 +3,8 @@ package broker
 import (
 	"fmt"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/quota"
 )
 
 // Options are the settings of a [Server]. Zero values take the defaults; where a default is Kafka's, the field names
@@ -13,6 +15,9 @@ type Options struct {
 
 	// Groups is the group coordinator. If it is nil, groups have no coordinator.
 	Groups Groups
+
+	// Quotas throttles clients. If it is nil, none is throttled.
+	Quotas *quota.Limiter
 
 	// Events receives what happens; unset functions are not called.
 	Events Events

@@ -47,6 +47,7 @@ func (a *produceAnswer) write(w *answerWriter) error {
 		}
 	}
 	a.addEndpoints(w.server)
+	a.resp.ThrottleMillis = w.throttle.millis()
 	a.details.answers(&a.resp)
 	buf := frameStart(w.encoder(a.weight()), a.correlation, a.resp.IsFlexible())
 	buf = frameEnd(a.resp.AppendTo(buf), 0)
@@ -58,7 +59,7 @@ func (a *produceAnswer) write(w *answerWriter) error {
 // failAfterAppend turns the answer for a partition into a failure.
 func failAfterAppend(out *kmsg.ProduceResponseTopicPartition, err error, version int16) {
 	out.BaseOffset, out.LogAppendTime = -1, -1
-	out.ErrorCode = codeByTopic(err, version >= 13)
+	out.ErrorCode = produceCode(err, version)
 	out.ErrorMessage = message(err)
 }
 

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
 )
 
 // api is one row of the table of APIs.
@@ -15,6 +17,7 @@ type api struct {
 	served   int16  // the lowest version that is executed: min, except for Produce
 	flexible int16  // the first version with compact strings and tagged fields
 	shape    shape  // of the request
+	access   access // who may send it
 
 	// handle executes a request. It owns the request's bytes until it returns. It may block on the backend and on a log
 	// that is full, but must not wait for what only other clients can bring about (a flush, new records): the answer it
@@ -80,6 +83,9 @@ type call struct {
 	arrived time.Time // when the last byte was read
 	body    []byte    // the handler's until it returns
 	details *details  // nil if no details are wanted
+
+	session  *auth.Session // nil on a listener without access control
+	throttle *throttle     // nil if no quota applies
 }
 
 // decoding wraps a handler of decoded requests. Strings of the request are copies; byte slices alias the body.
@@ -91,6 +97,9 @@ func decoding[R kmsg.Request](fresh func() R, handle func(*call, R) (answer, err
 			return nil, unparsable(err)
 		}
 		c.details.names(req)
+		if err := c.authorizeRequest(req); err != nil {
+			return c.reply(errorResponse(req, err)), nil
+		}
 		return handle(c, req)
 	}
 }
@@ -108,6 +117,9 @@ func decodingAliased[R interface {
 			return nil, unparsable(err)
 		}
 		c.details.names(req)
+		if err := c.authorizeRequest(req); err != nil {
+			return c.reply(errorResponse(req, err)), nil
+		}
 		return handle(c, req)
 	}
 }

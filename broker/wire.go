@@ -67,10 +67,16 @@ func (w *wireWalker) length(width int) int {
 	return n
 }
 
+var errNegativeCount = errors.New("an array has a negative number of elements")
+
 // arrayLen reads the declared number of elements of an array. It is never more than the number of bytes left, since every
 // element takes at least one.
 func (w *wireWalker) arrayLen() int {
 	n := w.length(4)
+	if n < -1 {
+		w.b, w.err = nil, errNegativeCount
+		return 0
+	}
 	if n > len(w.b) {
 		w.fail()
 		return 0

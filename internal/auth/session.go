@@ -32,6 +32,18 @@ type Session struct {
 	Authorizer *Authorizer // nil: ACLs do not apply
 }
 
+// Nobody returns a session without any right.
+func Nobody() *Session { return nobody }
+
+var nobody = &Session{Principal: Anonymous, Authorizer: &Authorizer{
+	ACLs:    func() *Index { return &Index{} },
+	IsSuper: func(string) bool { return false },
+	Denied:  func(*Session, *DeniedError) {},
+}}
+
+// ErrUnavailable says that credentials could not be checked, and that the client should try again.
+var ErrUnavailable = errors.New("credentials cannot be checked at the moment")
+
 // ErrSessionEnded is matched by the errors of [Session.Check].
 var ErrSessionEnded = errors.New("the session has ended")
 
@@ -84,9 +96,14 @@ func (s *Session) Authorize(op Operation, r Resource) error {
 	return err
 }
 
-// AuthorizeCreate authorizes the creation of a topic or table: Create on the cluster or on the name.
+// MayCreate reports whether the session may create a topic or table: it has Create on the cluster or on the name.
+func (s *Session) MayCreate(name string) bool {
+	return s.Allowed(Create, Cluster()) || s.Allowed(Create, Topic(name))
+}
+
+// AuthorizeCreate is [Session.Authorize] for [Session.MayCreate].
 func (s *Session) AuthorizeCreate(name string) error {
-	if s.Allowed(Create, Cluster()) {
+	if s.MayCreate(name) {
 		return nil
 	}
 	return s.Authorize(Create, Topic(name))

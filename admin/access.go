@@ -1,0 +1,58 @@
+package admin
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
+)
+
+// Authenticator identifies the callers of a listener with access control.
+type Authenticator interface {
+	// AuthenticateHTTP returns the session of a request. The text of an error is shown to the caller.
+	AuthenticateHTTP(*http.Request) (*auth.Session, error)
+}
+
+// access declares who may call a route. Handlers find the caller with auth.FromContext.
+type access struct {
+	public  bool
+	cluster auth.Operation // needed on the cluster, unless zero
+}
+
+var (
+	public   = access{public: true} // anyone; a caller without valid credentials gets a session without rights
+	signedIn = access{}             // any authenticated caller; the handler authorizes what it shows
+)
+
+func onCluster(op auth.Operation) access { return access{cluster: op} }
+
+func (a access) guard(authenticator Authenticator, next http.Handler) http.Handler {
+	if authenticator == nil {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		session, err := authenticator.AuthenticateHTTP(r)
+		switch {
+		case err != nil && a.public:
+			session = auth.Nobody()
+		case errors.Is(err, auth.ErrUnavailable):
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		case err != nil:
+			w.Header().Set("WWW-Authenticate", `Basic realm="Tidemark", charset="UTF-8"`)
+			http.Error(w, err.Error(), http.StatusUnauthorized)
+			return
+		case a.cluster != 0:
+			if err := session.Authorize(a.cluster, auth.Cluster()); err != nil {
+				http.Error(w, err.Error(), http.StatusForbidden)
+				return
+			}
+		}
+		next.ServeHTTP(w, r.WithContext(auth.NewContext(r.Context(), session)))
+	})
+}
+
+// seesDetails reports whether a probe may name partitions, files and errors to its caller.
+func seesDetails(r *http.Request) bool {
+	return auth.Allowed(r.Context(), auth.Describe, auth.Cluster())
+}
