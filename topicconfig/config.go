@@ -127,7 +127,8 @@ type Config struct {
 	RemoteLogDeleteOnDisable bool
 	RemoteStorageEnable      bool
 
-	Flush FlushMode // tidemark.flush
+	Flush   FlushMode // tidemark.flush
+	Storage Storage   // tidemark.storage
 
 	overrides map[string]string // never written after the Config was returned
 }
