@@ -28,6 +28,12 @@ type AppendOptions struct {
 	// Origin decides which producer checks apply to the batch. [Client], the zero value, refuses stale epochs
 	// and out-of-order sequences and recognises duplicates.
 	Origin Origin
+	// Verify refuses a batch that would open a transaction unless Guard is its producer's current one; see
+	// [Log.MaybeStartTransactionVerification].
+	Verify bool
+	Guard  VerificationGuard
+	// EpochBumped says that a marker is of transaction version 2: its epoch must be above that of the open transaction.
+	EpochBumped bool
 }
 
 // Append assigns the next offset to the batch and writes it, all or nothing. It stamps offset, leader epoch and, on a

@@ -1,6 +1,7 @@
 package kafkalog
 
 import (
+	"cmp"
 	"errors"
 	"math"
 
@@ -250,9 +251,12 @@ func (l *Log) admit(b *staged) error {
 		}
 		l.producers.Lock()
 		defer l.producers.Unlock()
-		return l.producers.state.CheckMarker(h, b.control, false)
+		return l.producers.state.CheckMarker(h, b.control, it.Options.EpochBumped)
 	}
 	stored, duplicate, err := l.checkProducer(h, it.Options.Origin)
+	if it.Options.Verify && !duplicate {
+		err = cmp.Or(l.CheckTransactionalAppend(*h, it.Options.Guard), err)
+	}
 	if err != nil || !duplicate {
 		return err
 	}

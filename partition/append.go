@@ -21,6 +21,17 @@ type AppendOptions struct {
 	// AnySize accepts a batch larger than max.message.bytes, as long as a segment holds it: for records that are in the log
 	// already and are moved to its end.
 	AnySize bool
+
+	// Verify refuses a batch that would open a transaction unless Guard is still valid; see [Log.StartVerification].
+	Verify bool
+	Guard  Guard
+
+	// Coordinator says that the batch comes from a coordinator that loaded its state in LeaderEpoch. Its sequence is not
+	// checked, and it fails with [ErrNotLeader] in any other epoch.
+	Coordinator bool
+	LeaderEpoch int32
+
+	epochBumped bool // of a marker
 }
 
 // Append is the handle of records that are in the log but perhaps not yet durable. It does not change after
@@ -138,7 +149,7 @@ func (l diskBackend) Append(ctx context.Context, b batch.Batch, o AppendOptions)
 	if err != nil {
 		return nil, err
 	}
-	a, err := l.write(b, held)
+	a, err := l.write(b, held, o)
 	if err != nil {
 		var failed *StorageError
 		if errors.As(err, &failed) && failed.Final {
@@ -193,16 +204,17 @@ func (s *syncer) release(h shares) {
 
 // write appends one batch and joins it to the sync that will cover it. The shares are held on until that sync, or given
 // back.
-func (l *Log) write(b batch.Batch, held shares) (*Append, error) {
+func (l *Log) write(b batch.Batch, held shares, o AppendOptions) (*Append, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 
-	if err := l.refusal(); err != nil {
+	options, err := l.storeOptions(o)
+	if err != nil {
 		l.syncer.release(held)
 		return nil, err
 	}
 	size := int64(len(b))
-	done, err := l.store.Append(b, kafkalog.AppendOptions{LeaderEpoch: l.epoch.Load(), Origin: kafkalog.Client})
+	done, err := l.store.Append(b, options)
 	if err != nil {
 		l.syncer.release(held)
 		return nil, l.appendError(err)
@@ -238,6 +250,7 @@ func (l *Log) appendError(err error) error {
 	switch {
 	case errors.Is(err, kafkalog.ErrOutOfOrderSequence),
 		errors.Is(err, kafkalog.ErrInvalidProducerEpoch),
+		errors.Is(err, kafkalog.ErrCoordinatorFenced),
 		errors.Is(err, kafkalog.ErrInvalidTransactionState):
 		return err
 	case errors.Is(err, kafkalog.ErrFenced):

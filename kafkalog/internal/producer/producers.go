@@ -51,6 +51,9 @@ type State struct {
 	Ongoing   []OpenTxn // by rising first offset
 	held      []heldTxn // by rising first offset
 
+	verifications      map[int64]verification // by producer id
+	oldestVerification int64                  // ms; none was last used before
+
 	mapEnd   int64 // the state is complete for the offsets below it
 	LastSnap int64 // offset of the newest snapshot that was captured or loaded
 
@@ -134,6 +137,7 @@ func (p *State) Append(h *batch.Header) (Undo, error) {
 	e, undo := p.edit(h.ProducerID)
 	e.enter(h.ProducerEpoch)
 	e.remember(retained(h))
+	p.endVerification(h)
 	e.LastTimestamp = h.MaxTimestamp
 	if h.IsTransactional() && e.TxnFirst < 0 {
 		e.TxnFirst = h.BaseOffset
@@ -151,6 +155,7 @@ func (p *State) AppendMarker(h *batch.Header, c batch.ControlRecord) (done Compl
 	}
 	e, undo := p.edit(h.ProducerID)
 	e.enter(h.ProducerEpoch)
+	p.endVerification(h)
 	e.CoordinatorEpoch = c.CoordinatorEpoch
 	e.LastTimestamp = h.MaxTimestamp
 	if e.TxnFirst < 0 {
@@ -311,6 +316,7 @@ func (p *State) Reset(offset int64) {
 // Clear forgets all producers and transactions.
 func (p *State) Clear() {
 	clear(p.Producers)
+	clear(p.verifications)
 	p.Ongoing, p.held = nil, nil
 	p.Widened = false
 }

@@ -1,0 +1,67 @@
+package partition
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog"
+)
+
+// ErrCoordinatorFenced says that a newer transaction coordinator has written a marker for the producer.
+var ErrCoordinatorFenced = kafkalog.ErrCoordinatorFenced
+
+// Guard ties the first append of a transaction to a check with its coordinator. Zero is none.
+type Guard = kafkalog.VerificationGuard
+
+// guardExpiration outlasts the retries of a batch under the default delivery.timeout.ms of clients.
+const guardExpiration = 15 * time.Minute
+
+// StartVerification returns the guard for [AppendOptions.Guard], or zero if the coordinator need not be asked about the
+// batch. epochBump says that the producer uses transaction version 2. It never waits. Errors: [ErrInvalidProducerEpoch].
+func (l *Log) StartVerification(h batch.Header, epochBump bool) (Guard, error) {
+	files, ok := l.store.(*kafkalog.Log)
+	if !ok {
+		return 0, nil // other backends refuse transactional batches
+	}
+	return files.MaybeStartTransactionVerification(h, epochBump, l.now(), guardExpiration)
+}
+
+// Marker is the decision on a transaction.
+type Marker struct {
+	ProducerID       int64
+	ProducerEpoch    int16
+	CoordinatorEpoch int32
+	Commit           bool
+	EpochBumped      bool // ProducerEpoch is above that of the transaction's records (transaction version 2)
+}
+
+// AppendMarker ends a transaction in a log on disk, while this node leads it in leaderEpoch. It is accepted when the disk
+// is low, because consumers wait for it. Otherwise it is like [Log.Append], and may also fail with [ErrCoordinatorFenced].
+func (l *Log) AppendMarker(ctx context.Context, m Marker, leaderEpoch int32) (*Append, error) {
+	if !l.OnDisk() {
+		return nil, fmt.Errorf("%w: %s does not support transactions", ErrInvalidArgument, l)
+	}
+	l.store.LastStable(l.hw.Load()) // releases completed transactions even if nobody reads
+	b := batch.EndMarker(batch.EndMarkerOptions{
+		ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Commit: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,
+		Timestamp: l.now().UnixMilli(),
+	})
+	return l.backend.Append(ctx, b, AppendOptions{Acks: -1, Coordinator: true, LeaderEpoch: leaderEpoch, epochBumped: m.EpochBumped})
+}
+
+// LeadsIn reports whether the log is open and this node leads it in the given epoch. It never waits.
+func (l *Log) LeadsIn(epoch int32) bool { return l.ended() == nil && l.epoch.Load() == epoch }
+
+// storeOptions translates the options of an append. The appending lock is held.
+func (l *Log) storeOptions(o AppendOptions) (kafkalog.AppendOptions, error) {
+	options := kafkalog.AppendOptions{LeaderEpoch: l.epoch.Load(), Verify: o.Verify, Guard: o.Guard, EpochBumped: o.epochBumped}
+	if o.Coordinator {
+		options.Origin = kafkalog.Coordinator
+		if o.LeaderEpoch != options.LeaderEpoch {
+			return options, ErrNotLeader
+		}
+	}
+	return options, l.refusal()
+}
