@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
 )
 
 func TestARunningServerIsBackedUp(t *testing.T) {
@@ -15,7 +17,7 @@ func TestARunningServerIsBackedUp(t *testing.T) {
 	done(t, "", "topic", "create", "orders", "--server", server)
 	require.Contains(t, done(t, "", "backup", file, "--data-dir", dir), "1 topic, 0 streams, ")
 	done(t, "", "topic", "create", "payments", "--server", server)
-	var taken takenBackup
+	var taken metacmd.TakenBackup
 	require.NoError(t, json.Unmarshal([]byte(done(t, "", "backup", file, "--data-dir", dir, "-o", "json")), &taken))
 	require.True(t, taken.Online)
 	require.Equal(t, metadataFile(dir), taken.Log)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
 )
 
 func newCompletion() *cobra.Command {
@@ -13,7 +15,7 @@ func newCompletion() *cobra.Command {
 		Short: "Print a completion script for bash, zsh, fish or powershell",
 		Example: `  source <(tidemark completion bash)     for this shell
   tidemark completion zsh > "${fpath[1]}/_tidemark"`,
-		Args:      exactly("SHELL"),
+		Args:      cli.Exactly("SHELL"),
 		ValidArgs: shells,
 		RunE: func(c *cobra.Command, args []string) error {
 			out := c.OutOrStdout()
@@ -27,7 +29,7 @@ func newCompletion() *cobra.Command {
 			case "powershell":
 				return c.Root().GenPowerShellCompletionWithDesc(out)
 			}
-			return usagef(c, "no completion for %q: it is one of %s", args[0], fmt.Sprint(shells))
+			return cli.Usagef(c, "no completion for %q: it is one of %s", args[0], fmt.Sprint(shells))
 		},
 	}
 }

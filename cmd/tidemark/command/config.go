@@ -4,6 +4,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 )
 
 func newConfig() *cobra.Command {
@@ -15,17 +17,17 @@ value and its source. Secrets are hidden. With --changed, only values that diffe
 		Example: `  tidemark config
   tidemark config --changed
   TIDEMARK_NUM_PARTITIONS=6 tidemark config --config /etc/tidemark.yaml --output json`,
-		Args: noArguments,
+		Args: cli.NoArguments,
 	}
-	settings := addServerFlags(c)
+	settings := serverconf.AddFlags(c)
 	changed := c.Flags().Bool("changed", false, "print only what differs from the defaults")
-	output := addOutputFlag(c)
+	output := cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		asJSON, err := output.json(c)
+		asJSON, err := output.JSON(c)
 		if err != nil {
 			return err
 		}
-		loaded, err := settings.load(c)
+		loaded, err := settings.Load(c)
 		if err != nil {
 			return err
 		}

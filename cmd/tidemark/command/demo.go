@@ -15,6 +15,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/benchcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
 )
 
 // The demo's topic and load.
@@ -34,13 +38,13 @@ func newDemo() *cobra.Command {
 every acknowledgement, read them all back, verify every byte, and clean up.`,
 		Example: `  tidemark demo
   tidemark demo --records 1000000`,
-		Args: noArguments,
+		Args: cli.NoArguments,
 	}
 	c.Flags().Int64VarP(&records, "records", "n", demoRecords, "how many records")
-	nameValue(c.Flags(), "records", "N")
+	cli.NameValue(c.Flags(), "records", "N")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if records < 1 {
-			return usagef(c, "--records is at least 1, not %d", records)
+			return cli.Usagef(c, "--records is at least 1, not %d", records)
 		}
 		return runDemo(c.Context(), c.OutOrStdout(), records)
 	}
@@ -81,12 +85,8 @@ func demoIn(ctx context.Context, out io.Writer, dir string, records int64) (err 
 	if err := demoConsume(ctx, out, server.address, records); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s came back exactly once, in order and unchanged\n", plural(records, "record"))
+	fmt.Fprintf(out, "%s came back exactly once, in order and unchanged\n", render.Plural(records, "record"))
 	return nil
-}
-
-func micros(us int64) string {
-	return (time.Duration(us) * time.Microsecond).String()
 }
 
 func createDemoTopic(ctx context.Context, address string) error {
@@ -156,27 +156,17 @@ func demoProduce(ctx context.Context, out io.Writer, address string, records int
 	if alone == records {
 		return nil
 	}
-	full, err := demoProduceAtOnce(ctx, client, alone, records, newProgress(out, "produced", records-alone))
+	full, err := demoProduceAtOnce(ctx, client, alone, records, render.NewProgress(out, "produced", records-alone))
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "at full speed, up to %s in flight: acknowledged in %s\n", count(demoUnderWay), percentiles(full))
+	fmt.Fprintf(out, "at full speed, up to %s in flight: acknowledged in %s\n", render.Count(demoUnderWay), percentiles(full))
 	return nil
 }
 
 // percentiles writes a histogram of microseconds.
 func percentiles(h *hdrhistogram.Histogram) string {
-	return fmt.Sprintf("p50 %s, p99 %s, max %s", micros(h.ValueAtQuantile(50)), micros(h.ValueAtQuantile(99)), micros(h.Max()))
-}
-
-// newLatencies returns a histogram of microseconds up to a minute.
-func newLatencies() *hdrhistogram.Histogram {
-	return hdrhistogram.New(1, int64(time.Minute/time.Microsecond), 3)
-}
-
-// latencyOf returns the time since began in the unit and range of newLatencies.
-func latencyOf(began time.Time) int64 {
-	return max(min(time.Since(began), time.Minute).Microseconds(), 1)
+	return fmt.Sprintf("p50 %s, p99 %s, max %s", benchcmd.Micros(h.ValueAtQuantile(50)), benchcmd.Micros(h.ValueAtQuantile(99)), benchcmd.Micros(h.Max()))
 }
 
 func demoRecord(number int64) *kgo.Record {
@@ -185,25 +175,25 @@ func demoRecord(number int64) *kgo.Record {
 
 // demoProduceAlone writes the records from one number up to another, each after the one before it.
 func demoProduceAlone(ctx context.Context, client *kgo.Client, from, to int64) (*hdrhistogram.Histogram, error) {
-	latency := newLatencies()
+	latency := benchcmd.NewLatencies()
 	for number := from; number < to; number++ {
 		record := demoRecord(number)
 		began := time.Now()
 		if err := client.ProduceSync(ctx, record).FirstErr(); err != nil {
 			return nil, err
 		}
-		_ = latency.RecordValue(latencyOf(began)) // in range by latencyOf
+		_ = latency.RecordValue(benchcmd.LatencyOf(began)) // in range by latencyOf
 	}
 	return latency, nil
 }
 
 // demoProduceAtOnce writes the records from one number up to another as fast as the server accepts them.
 func demoProduceAtOnce(
-	ctx context.Context, client *kgo.Client, from, to int64, bar *progress,
+	ctx context.Context, client *kgo.Client, from, to int64, bar *render.Progress,
 ) (*hdrhistogram.Histogram, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	latency := newLatencies()
+	latency := benchcmd.NewLatencies()
 	var mu sync.Mutex
 	var done int64
 	for number := from; number < to && ctx.Err() == nil; number++ {
@@ -215,15 +205,15 @@ func demoProduceAtOnce(
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			_ = latency.RecordValue(latencyOf(began)) // in range by latencyOf
+			_ = latency.RecordValue(benchcmd.LatencyOf(began)) // in range by latencyOf
 			done++
-			bar.set(done)
+			bar.Set(done)
 		})
 	}
 	if err := client.Flush(ctx); err != nil {
 		return nil, context.Cause(ctx)
 	}
-	bar.finish(done)
+	bar.Finish(done)
 	return latency, context.Cause(ctx)
 }
 
@@ -239,7 +229,7 @@ func demoConsume(ctx context.Context, out io.Writer, address string, records int
 	}
 	defer client.Close()
 
-	bar := newProgress(out, "verified", records)
+	bar := render.NewProgress(out, "verified", records)
 	var next [demoPartitions]int64
 	for p := range next {
 		next[p] = int64(p)
@@ -254,9 +244,9 @@ func demoConsume(ctx context.Context, out io.Writer, address string, records int
 				return err
 			}
 		}
-		bar.set(done)
+		bar.Set(done)
 	}
-	bar.finish(records)
+	bar.Finish(records)
 	return nil
 }
 

@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/logcmd"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/partition/journal"
@@ -56,16 +58,16 @@ func TestU08_ACheckTellsWhatTheJournalHoldsAndThatItIsDamaged(t *testing.T) {
 		require.Regexp(t, `  note: the logs lack \d+ B of it, in 1 segment; a start restores that`, out)
 		require.Contains(t, out, "t-0  ok  offsets 0 to 3", "with the journal replayed")
 	}
-	var checked checkOutput
+	var checked logcmd.CheckOutput
 	require.NoError(t, json.Unmarshal([]byte(done(t, "", "log", "check", dataDir, "-o", "json")), &checked))
 	require.Equal(t, file, checked.Checked[0].Dir)
 	require.Equal(t, int64(3), checked.Checked[0].Journal[0].Next)
 	require.Equal(t, "t-0", checked.Checked[0].Journal[0].Dir)
 	checked.Summary.Bytes = 0
-	require.Equal(t, checkSummary{Partitions: 1, Segments: 1, Batches: 3, Records: 3, Notes: 1}, checked.Summary)
+	require.Equal(t, logcmd.CheckSummary{Partitions: 1, Segments: 1, Batches: 3, Records: 3, Notes: 1}, checked.Summary)
 	found, _ := diagnosed(t, "--data-dir", dataDir)
 	require.Contains(t, found["journal"][0].Detail, "the next start restores")
-	require.Equal(t, statusOK, found["journal"][0].Status)
+	require.Equal(t, doctorcmd.StatusOK, found["journal"][0].Status)
 	require.Equal(t, before, onTree(t, dataDir))
 
 	require.NoError(t, os.WriteFile(file+".left-1", nil, 0o600))
@@ -79,8 +81,8 @@ func TestU08_ACheckTellsWhatTheJournalHoldsAndThatItIsDamaged(t *testing.T) {
 	require.Contains(t, got.Out, "the log ends at offset 2, but the checkpoints say that records below 3 were on disk", "the journal had it")
 	found, got = diagnosed(t, "--data-dir", dataDir)
 	require.Equal(t, ExitFailed, got.Code)
-	require.Equal(t, statusFail, found["journal"][0].Status)
-	require.Equal(t, statusWarn, found["journal"][1].Status)
+	require.Equal(t, doctorcmd.StatusFail, found["journal"][0].Status)
+	require.Equal(t, doctorcmd.StatusWarn, found["journal"][1].Status)
 
 	require.NoError(t, os.Rename(file, file+".waiting-1"))
 	flipAt(t, file+".waiting-1", 512+30)
@@ -98,7 +100,7 @@ func TestACheckOfADirectoryInUseSaysSo(t *testing.T) {
 	require.Contains(t, got.Out, "t-0  ok  offsets 0 to 1")
 	require.Contains(t, got.Err, dataDir+": a server is using it")
 	found, _ := diagnosed(t, "--data-dir", dataDir)
-	require.Equal(t, []finding{okay("journal", "in use by a server")}, found["journal"])
+	require.Equal(t, []doctorcmd.Finding{doctorcmd.Okay("journal", "in use by a server")}, found["journal"])
 	for _, command := range []string{"recover", "restore"} {
 		args := []string{command, "--data-dir", dataDir}
 		if command == "restore" {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/logcmd"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -87,10 +89,10 @@ func TestU08_ARepairIsToldFirstAndThrowsNothingAway(t *testing.T) {
 	}
 
 	out := done(t, "", "log", "repair", dataDir, "--apply", "-o", "json")
-	var repaired []repairedLog
+	var repaired []logcmd.RepairedLog
 	require.NoError(t, json.Unmarshal([]byte(out), &repaired))
 	require.Len(t, repaired, 1)
-	require.Equal(t, repairDone, repaired[0].State)
+	require.Equal(t, logcmd.RepairDone, repaired[0].State)
 	require.Equal(t, int64(4), repaired[0].End)
 	require.Len(t, repaired[0].Kept, 2)
 	garbage, err := os.ReadFile(repaired[0].Kept[1])
@@ -160,7 +162,7 @@ func TestU08_TheDirectoryOfAStoppedKafkaIsRepaired(t *testing.T) {
 func TestU24_TheDoctorFailsWhileAnythingIsKeptAsideOrOffline(t *testing.T) {
 	dataDir := storedLines(t, "zero")
 	found, _ := diagnosed(t, "--data-dir", dataDir)
-	require.Equal(t, []finding{okay("quarantine", "empty")}, found["quarantine"])
+	require.Equal(t, []doctorcmd.Finding{doctorcmd.Okay("quarantine", "empty")}, found["quarantine"])
 	checkpoint := filepath.Join(dataDir, "recovery-point-offset-checkpoint")
 	require.NoError(t, os.WriteFile(checkpoint, []byte("many"), 0o600))
 	metadata := filepath.Join(dataDir, "t-0", "partition.metadata")
@@ -176,9 +178,9 @@ func TestU24_TheDoctorFailsWhileAnythingIsKeptAsideOrOffline(t *testing.T) {
 	require.Equal(t, "zero\n", done(t, "", "consume", "t", "--until-end", "--server", kafka))
 	found, got = diagnosed(t, "--data-dir", dataDir, "--kafka-listen", kafka, "--http-listen", http)
 	require.Equal(t, ExitFailed, got.Code)
-	require.Equal(t, statusFail, found["quarantine"][0].Status)
+	require.Equal(t, doctorcmd.StatusFail, found["quarantine"][0].Status)
 	require.Contains(t, found["quarantine"][0].Detail, "2 files")
-	require.Equal(t, statusWarn, found["http listener"][0].Status)
+	require.Equal(t, doctorcmd.StatusWarn, found["http listener"][0].Status)
 	require.Contains(t, found["http listener"][0].Detail, "recovery-point-offset-checkpoint, t-0/partition.metadata")
 	require.Equal(t, ExitOK, stop())
 	require.Contains(t, done(t, "", "log", "verify", dataDir), "  1 file in the quarantine, not part of the log\n")
@@ -187,7 +189,7 @@ func TestU24_TheDoctorFailsWhileAnythingIsKeptAsideOrOffline(t *testing.T) {
 	out, _, stop = background(t, "serve", "--data-dir", dataDir, "--kafka-listen", kafka, "--http-listen", http)
 	out.waitFor(t, "ready\n")
 	found, _ = diagnosed(t, "--data-dir", dataDir, "--kafka-listen", kafka, "--http-listen", http)
-	require.Equal(t, statusFail, found["http listener"][0].Status)
+	require.Equal(t, doctorcmd.StatusFail, found["http listener"][0].Status)
 	require.Contains(t, found["http listener"][0].Detail, "1 partition offline or taking no records: t-0. ")
 	require.Contains(t, found["http listener"][0].Detail, "run 'tidemark log repair'")
 	require.Equal(t, ExitOK, stop())

@@ -6,11 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/cli/logcmd"
 )
 
 // stoppedKafka is a copy of the data directory of a stopped Kafka.
@@ -85,31 +85,15 @@ func TestU08_AnOpenTransactionIsToldAndAbortedByItsProducer(t *testing.T) {
 	require.Contains(t, got.Out, "transactional-0  would change; offsets 0 to 37 afterwards\n  abort: the transaction of producer 7, "+
 		"epoch 2, that begins at offset 18, with a marker at offset 36\n")
 	require.Contains(t, got.Err, "producer 9 has no open transaction\n")
-	var repaired []repairedLog
+	var repaired []logcmd.RepairedLog
 	require.NoError(t, json.Unmarshal([]byte(done(t, "", "log", "repair", log, "--abort", "all", "--apply", "-o", "json")), &repaired))
-	require.Equal(t, []repairTransaction{{End: "abort", ProducerID: 7, ProducerEpoch: 2, First: 18, Marker: 36}}, repaired[0].Transactions)
+	require.Equal(t, []logcmd.RepairTransaction{{End: "abort", ProducerID: 7, ProducerEpoch: 2, First: 18, Marker: 36}}, repaired[0].Transactions)
 	require.Regexp(t, `  36\.\.36  position \d+  78 B  1 records?  epoch 2  none  CreateTime \d+  producer 7/2 sequence -1  transactional  control\n$`,
 		done(t, "", "log", "dump", log))
 	require.Contains(t, done(t, "", "log", "check", dir), "transactional-0  ok  offsets 0 to 37")
 	require.Equal(t, ExitUsage, tidemark(t, "", "log", "repair", log, "--abort", "some").Code)
 }
 
-func TestARepairShowsOnATerminalHowFarItIs(t *testing.T) {
+func TestARepairDrawsNoProgressIntoAPipe(t *testing.T) {
 	require.Empty(t, tidemark(t, "", "log", "repair", stoppedKafka(t)).Err, "and nothing elsewhere")
-	var terminal strings.Builder
-	now := time.Unix(0, 0)
-	bar := &bytesBar{w: &terminal}
-	bar.more(5) // before anything is expected
-	bar.add(1024)
-	bar.bar.terminal, bar.bar.now, bar.bar.start = true, func() time.Time { return now }, now
-	now = now.Add(time.Second)
-	bar.more(507)
-	bar.add(1024)
-	now = now.Add(time.Second)
-	bar.more(4096)
-	bar.end()
-	bar.end()
-	require.Equal(t, "\rreading    "+strings.Repeat("█", 15)+strings.Repeat("░", 15)+" 512 B / 1.0 KiB  512 B/s"+
-		"\rreading    "+strings.Repeat("█", 30)+" 2.0 KiB / 2.0 KiB  1.0 KiB/s"+
-		"\rreading    "+strings.Repeat("█", 30)+" 2.0 KiB / 2.0 KiB  1.0 KiB/s\n", terminal.String())
 }

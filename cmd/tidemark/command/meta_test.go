@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
 	"github.com/tidemark-io/tidemark/node"
 )
 
@@ -39,9 +40,9 @@ func TestMetaDumpPrintsTables(t *testing.T) {
 	require.NotContains(t, done(t, "", "meta", "dump", "topics", "--data-dir", dir), "nodes:")
 
 	var dump struct {
-		Index   uint64           `json:"index"`
-		Topics  []topicRow       `json:"topics"`
-		Streams []map[string]any `json:"streams"`
+		Index   uint64             `json:"index"`
+		Topics  []metacmd.TopicRow `json:"topics"`
+		Streams []map[string]any   `json:"streams"`
 	}
 	require.NoError(t, json.Unmarshal([]byte(done(t, "", "meta", "dump", "--data-dir", dir, "--output", "json")), &dump))
 	require.Equal(t, []int32{0, 0, 0}, dump.Topics[0].LeaderEpochs)
@@ -56,7 +57,7 @@ func TestMetaDumpPrintsTables(t *testing.T) {
 func TestMetaCheckFindsDamage(t *testing.T) {
 	dir := usedDir(t)
 	require.Regexp(t, `metadata.db  ok  cluster \S+  head \d+`, done(t, "", "meta", "check", "--data-dir", dir))
-	var checked checkedMeta
+	var checked metacmd.CheckedMeta
 	require.NoError(t, json.Unmarshal([]byte(done(t, "", "meta", "check", "--data-dir", dir, "--output", "json")), &checked))
 	require.Equal(t, []string{}, checked.Problems)
 	require.EqualValues(t, checked.Head, checked.Entries)
@@ -104,7 +105,7 @@ func TestBackupAndRestoreGoRound(t *testing.T) {
 	require.Contains(t, done(t, "", "restore", file, "--data-dir", dir, "--skip-producer-ids", "0", "--execute"), "restored "+metadataFile(dir))
 	require.Equal(t, before, done(t, "", "meta", "dump", "--data-dir", dir, "--output", "json"), "the same state")
 
-	var plan restoreReport
+	var plan metacmd.RestoreReport
 	elsewhere := t.TempDir()
 	out := done(t, "", "restore", file, "--data-dir", elsewhere, "--execute", "--output", "json")
 	require.NoError(t, json.Unmarshal([]byte(out), &plan))
@@ -131,7 +132,7 @@ func TestRecoverMakesMetadataAgain(t *testing.T) {
 	require.Contains(t, out, "nothing was changed")
 	require.NoFileExists(t, metadataFile(dir))
 
-	var plan recoverReport
+	var plan metacmd.RecoverReport
 	require.NoError(t, json.Unmarshal([]byte(done(t, "", "recover", "--data-dir", dir, "--execute", "--output", "json")), &plan))
 	require.True(t, plan.Executed)
 	require.Contains(t, done(t, "", "meta", "dump", "topics", "--data-dir", dir), "retention.bytes=-1 retention.ms=-1")

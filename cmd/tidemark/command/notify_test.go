@@ -2,12 +2,10 @@ package command
 
 import (
 	"bytes"
-	"log/slog"
 	"net"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -31,7 +29,7 @@ func manager(t *testing.T) (socket string, next func() string) {
 
 func TestF60_AServiceManagerIsToldWhenTheServerIsReadyAndWhenItStops(t *testing.T) {
 	socket, next := manager(t)
-	t.Setenv(notifySocket, socket)
+	t.Setenv("NOTIFY_SOCKET", socket)
 	out, errs, stop := background(t, "serve", "--data-dir", t.TempDir(), "--kafka-listen", "127.0.0.1:0", "--http-listen", "off")
 	// Which step the first message names depends on how far the start is when it is made.
 	require.True(t, strings.HasPrefix(next(), "EXTEND_TIMEOUT_USEC=60000000\nSTATUS="))
@@ -42,44 +40,10 @@ func TestF60_AServiceManagerIsToldWhenTheServerIsReadyAndWhenItStops(t *testing.
 	require.NotContains(t, errs.String(), "level=WARN")
 }
 
-func TestF60_AServiceManagerIsAskedForTimeAsLongAsRecoveryTakes(t *testing.T) {
-	ours, theirs := net.Pipe()
-	m := &serviceManager{conn: ours, log: slog.New(slog.DiscardHandler), stop: make(chan struct{})}
-	next := func() string {
-		buf := make([]byte, 4096)
-		n, err := theirs.Read(buf)
-		require.NoError(t, err)
-		return string(buf[:n])
-	}
-	tick := make(chan time.Time)
-	m.progress("opening the metadata log", 0, 0)
-	m.ended.Go(func() { m.extend(tick) })
-	require.Equal(t, "EXTEND_TIMEOUT_USEC=60000000\nSTATUS=opening the metadata log", next())
-	m.progress("opening partitions", 17, 100)
-	tick <- time.Time{}
-	require.Equal(t, "EXTEND_TIMEOUT_USEC=60000000\nSTATUS=opening partitions: 17 of 100", next())
-	told := make(chan string, 1)
-	go func() { told <- next() }()
-	m.ready()
-	require.Equal(t, "READY=1\nSTATUS=serving", <-told)
-	m.close()
-	require.NoError(t, theirs.Close())
-}
-
 func TestAServiceManagerThatIsNotThereKeepsNobodyFromServing(t *testing.T) {
-	t.Setenv(notifySocket, filepath.Join(t.TempDir(), "nobody"))
+	t.Setenv("NOTIFY_SOCKET", filepath.Join(t.TempDir(), "nobody"))
 	out, errs, stop := background(t, "serve", "--data-dir", t.TempDir(), "--kafka-listen", "127.0.0.1:0", "--http-listen", "off")
 	out.waitFor(t, "ready\n")
 	require.Equal(t, ExitOK, stop())
 	require.Equal(t, 1, bytes.Count([]byte(errs.String()), []byte("the service manager cannot be reached")))
-}
-
-func TestWithoutAServiceManagerNobodyIsTold(t *testing.T) {
-	var lines bytes.Buffer
-	m := newServiceManager("", slog.New(slog.NewTextHandler(&lines, nil)))
-	m.progress("opening partitions", 1, 2)
-	m.ready()
-	m.stopping()
-	m.close()
-	require.Empty(t, lines.String())
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
 	"github.com/tidemark-io/tidemark/stream"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 )
@@ -48,7 +49,7 @@ STREAM  START  OBJECTS-END  END   EPOCH
 would rebuild `+dir+`/metadata.db: cluster tm-1, node 5, 0 topics, 0 partitions; topics keep every record until their settings are set again
 nothing was changed; add --execute to do it
 `, done(t, "", "recover", "--data-dir", dir, "--node.id", "5", "--store", "file://"+bucket))
-	var plan recoverReport
+	var plan metacmd.RecoverReport
 	require.NoError(t, json.Unmarshal([]byte(done(t, "", "recover", "--data-dir", dir, "--node.id", "5", "--store", "file://"+bucket,
 		"--execute", "-o", "json")), &plan))
 	require.Equal(t, []catalog.StreamID{9, 11}, []catalog.StreamID{plan.Streams.Streams[0].ID, plan.Streams.Streams[1].ID})

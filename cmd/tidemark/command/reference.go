@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
 )
 
 func newReference() *cobra.Command {
@@ -14,7 +16,7 @@ func newReference() *cobra.Command {
 		Use:    "reference",
 		Short:  "Print the page docs/cli.md",
 		Long:   "Print the reference of all commands as Markdown. It is the page docs/cli.md.",
-		Args:   noArguments,
+		Args:   cli.NoArguments,
 		Hidden: true,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return writeReference(c.OutOrStdout(), c.Root())

@@ -11,6 +11,18 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/benchcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/clustercmd"
+	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/groupcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/importcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/kclient"
+	"github.com/tidemark-io/tidemark/internal/cli/logcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
+	"github.com/tidemark-io/tidemark/internal/cli/objectcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/recordcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/topiccmd"
 	"github.com/tidemark-io/tidemark/internal/nearest"
 )
 
@@ -20,17 +32,9 @@ const (
 	ExitFailed = 1 // the command was understood and failed
 	ExitUsage  = 2 // unknown command or flag, missing or malformed argument
 
-	ExitWouldChange  = 3 // log repair found something that --apply would repair
-	ExitUnrepairable = 4 // log repair found something that it cannot repair
+	ExitWouldChange  = logcmd.ExitWouldChange  // log repair found something that --apply would repair
+	ExitUnrepairable = logcmd.ExitUnrepairable // log repair found something that it cannot repair
 )
-
-// exitError is an error with an exit code of its own.
-type exitError struct {
-	code int
-	text string
-}
-
-func (e *exitError) Error() string { return e.text }
 
 // Streams are the standard streams of one run.
 type Streams struct {
@@ -51,17 +55,17 @@ func Main(ctx context.Context, args []string, s Streams) int {
 	case errors.Is(err, context.Canceled) && ctx.Err() != nil:
 		return ExitFailed
 	}
-	text := plainError(err)
+	text := kclient.PlainError(err)
 	if !strings.HasPrefix(text, "tidemark ") { // the name of a command
 		text = "tidemark: " + text
 	}
 	fmt.Fprintln(s.Err, text)
-	var own *exitError
+	var own *cli.ExitError
 	switch {
-	case isUsage(err):
+	case cli.IsUsage(err):
 		return ExitUsage
 	case errors.As(err, &own):
-		return own.code
+		return own.Code
 	}
 	return ExitFailed
 }
@@ -79,7 +83,7 @@ func newRoot(s Streams) *cobra.Command {
   tidemark consume orders --until-end    read them all`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Args:          noArguments,
+		Args:          cli.NoArguments,
 		RunE:          func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	root.SetIn(s.In)
@@ -99,6 +103,9 @@ func newRoot(s Streams) *cobra.Command {
 	return root
 }
 
+// DefaultServer is where `tidemark serve` listens for Kafka clients by default.
+const DefaultServer = kclient.DefaultServer
+
 // helpWidth is the width of help texts in columns.
 const helpWidth = 120
 
@@ -114,34 +121,15 @@ type commandGroup struct {
 // commandGroups lists every command.
 func commandGroups() []commandGroup {
 	return []commandGroup{
-		{"A server:", []*cobra.Command{newServe(), newDemo(), newConfig(), newDoctor()}},
+		{"A server:", []*cobra.Command{newServe(), newDemo(), newConfig(), doctorcmd.New()}},
 		{"Topics, records and groups of a running server:", []*cobra.Command{
-			newTopic(), newProduce(), newConsume(), newGroup(), newCluster(), newBench(),
+			topiccmd.New(), recordcmd.NewProduce(), recordcmd.NewConsume(), groupcmd.New(), clustercmd.New(), benchcmd.New(),
 		}},
 		{"Files, objects and metadata, offline:", []*cobra.Command{
-			newLog(), newObject(), newWAL(), newCheck(), newImport(), newMeta(), newBackup(), newRestore(), newRecover(),
+			logcmd.New(), objectcmd.New(), objectcmd.NewWAL(), objectcmd.NewCheck(), importcmd.New(), metacmd.New(), metacmd.NewBackup(version), metacmd.NewRestore(), metacmd.NewRecover(),
 		}},
 		{helpGroup, []*cobra.Command{newVersion(), newCompletion(), newReference()}},
 	}
-}
-
-// usageError is a mistake in how a command was called.
-type usageError struct {
-	path string // the command, as typed
-	text string
-}
-
-func (e *usageError) Error() string {
-	return fmt.Sprintf("%s\nRun '%s --help' for usage.", e.text, e.path)
-}
-
-func usagef(c *cobra.Command, format string, args ...any) error {
-	return &usageError{path: c.CommandPath(), text: fmt.Sprintf(format, args...)}
-}
-
-func isUsage(err error) bool {
-	var u *usageError
-	return errors.As(err, &u)
 }
 
 // kafkaFlags are flags of Apache Kafka's tools, by our flag for the same.
@@ -157,64 +145,21 @@ func flagError(c *cobra.Command, err error) error {
 	switch {
 	case errors.As(err, &unknown):
 	case !errors.As(err, &invalid) || !errors.As(err, &number):
-		return usagef(c, "%v", err)
+		return cli.Usagef(c, "%v", err)
 	case errors.Is(number, strconv.ErrRange):
-		return usagef(c, "--%s cannot be %s: it is out of range", invalid.GetFlag().Name, invalid.GetValue())
+		return cli.Usagef(c, "--%s cannot be %s: it is out of range", invalid.GetFlag().Name, invalid.GetValue())
 	case invalid.GetFlag().Value.Type() == "bool":
-		return usagef(c, "--%s is true or false, not %q", invalid.GetFlag().Name, invalid.GetValue())
+		return cli.Usagef(c, "--%s is true or false, not %q", invalid.GetFlag().Name, invalid.GetValue())
 	default:
-		return usagef(c, "--%s is a number, not %q", invalid.GetFlag().Name, invalid.GetValue())
+		return cli.Usagef(c, "--%s is a number, not %q", invalid.GetFlag().Name, invalid.GetValue())
 	}
 	if ours := kafkaFlags[unknown.GetSpecifiedName()]; c.Flags().Lookup(ours) != nil {
-		return usagef(c, "%v; it is --%s here", err, ours)
+		return cli.Usagef(c, "%v; it is --%s here", err, ours)
 	}
 	var names []string
 	c.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	if near := nearest.Name(unknown.GetSpecifiedName(), names); near != "" {
-		return usagef(c, "%v; did you mean --%s?", err, near)
+		return cli.Usagef(c, "%v; did you mean --%s?", err, near)
 	}
-	return usagef(c, "%v", err)
-}
-
-// noArguments refuses arguments. On a command with subcommands the first one counts as an unknown subcommand, and the
-// nearest name is suggested.
-func noArguments(c *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
-	}
-	if !c.HasSubCommands() {
-		return usagef(c, "%s takes no argument, got %q", c.CommandPath(), args[0])
-	}
-	text := fmt.Sprintf("unknown command %q for %q", args[0], c.CommandPath())
-	if c.SuggestionsMinimumDistance <= 0 {
-		c.SuggestionsMinimumDistance = 2 // edits; cobra sets its default only in its own message
-	}
-	if near := c.SuggestionsFor(args[0]); len(near) > 0 {
-		text += fmt.Sprintf("; did you mean %q?", near[0])
-	}
-	return usagef(c, "%s", text)
-}
-
-// exactly requires one argument for each name.
-func exactly(names ...string) cobra.PositionalArgs {
-	return func(c *cobra.Command, args []string) error {
-		if len(args) == len(names) {
-			return nil
-		}
-		want := strings.Join(names, " ")
-		if len(args) < len(names) {
-			return usagef(c, "%s needs %s", c.CommandPath(), want)
-		}
-		return usagef(c, "%s takes only %s, got %q as well", c.CommandPath(), want, args[len(names)])
-	}
-}
-
-// atLeastOne requires one or more arguments of the named kind.
-func atLeastOne(name string) cobra.PositionalArgs {
-	return func(c *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return usagef(c, "%s needs at least one %s", c.CommandPath(), name)
-		}
-		return nil
-	}
+	return cli.Usagef(c, "%v", err)
 }

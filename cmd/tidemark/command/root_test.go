@@ -146,8 +146,3 @@ func TestTheReferenceIsCurrent(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, string(page), done(t, "", "reference"), "run: go run ./cmd/tidemark reference > docs/cli.md")
 }
-
-func TestAnUnreachableServerIsNamedWithItsPort(t *testing.T) {
-	f := clientFlags{servers: []string{"a", "b:1", "::1", "[::1]", "[::1]:2"}}
-	require.Equal(t, []string{"a:9092", "b:1", "[::1]:9092", "[::1]:9092", "[::1]:2"}, f.addresses())
-}

@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
+	"github.com/tidemark-io/tidemark/internal/sdnotify"
 	"github.com/tidemark-io/tidemark/node"
 )
 
@@ -31,11 +32,11 @@ Settings come from flags, then TIDEMARK_* environment variables, then the --conf
 		Example: `  tidemark serve
   tidemark serve --data-dir /var/lib/tidemark --kafka-listen 0.0.0.0:9092 --kafka-advertise broker1:9092 --insecure-listen
   tidemark serve --topic-default retention.ms=86400000`,
-		Args: noArguments,
+		Args: cli.NoArguments,
 	}
-	settings := addServerFlags(c)
+	settings := serverconf.AddFlags(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		loaded, err := settings.load(c)
+		loaded, err := settings.Load(c)
 		if err != nil {
 			return err
 		}
@@ -47,34 +48,35 @@ Settings come from flags, then TIDEMARK_* environment variables, then the --conf
 // serve runs a server until ctx is done or it fails.
 func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) error {
 	server := loaded.Server
-	logger, level, err := newLogger(errOut, server)
+	logger, level, err := serverconf.NewLogger(errOut, server)
 	if err != nil {
 		return err
 	}
 	if idle := unservedKeys(loaded); len(idle) > 0 {
 		logger.Warn("these settings have no effect: this version does not serve Arrow Flight", "settings", idle)
 	}
-	allowed := machineLimits(server)
-	allowed.apply(server, logger)
-	manager := newServiceManager(os.Getenv(notifySocket), logger)
-	defer manager.close()
-	settings := nodeSettings(server, allowed)
-	settings.Log, settings.LogLevel, settings.Progress = logger, level, manager.progress
+	allowed := serverconf.MachineLimits(server)
+	allowed.Apply(server, logger)
+	manager := sdnotify.Start(logger)
+	defer manager.Close()
+	settings := serverconf.NodeSettings(server, allowed)
+	settings.Log, settings.LogLevel, settings.Progress = logger, level, manager.Progress
+	settings.Version = version
 	n, err := node.Open(ctx, settings)
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil // stopped while starting
 		}
-		return explainStart(server, err)
+		return serverconf.ExplainStart(server, err)
 	}
 	announce(out, server, n)
-	manager.ready()
+	manager.Ready()
 	select {
 	case <-ctx.Done():
 		logger.Info("stopping")
 	case <-n.Done():
 	}
-	manager.stopping()
+	manager.Stopping()
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	return errors.Join(n.Err(), n.Close(closing))
@@ -105,17 +107,4 @@ func announce(out io.Writer, server config.Server, n *node.Node) {
 		fmt.Fprintf(out, "  http   http://%s  (/ /healthz /readyz /metrics)\n", addrs.HTTP)
 	}
 	fmt.Fprintln(out, "ready")
-}
-
-// newLogger creates the server's logger, and the level that can be changed while the server runs.
-func newLogger(w io.Writer, server config.Server) (*slog.Logger, *slog.LevelVar, error) {
-	level := new(slog.LevelVar)
-	if err := level.UnmarshalText([]byte(server.LogLevel)); err != nil {
-		return nil, nil, fmt.Errorf("log-level: %w", err)
-	}
-	options := &slog.HandlerOptions{Level: level}
-	if server.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(w, options)), level, nil
-	}
-	return slog.New(slog.NewTextHandler(w, options)), level, nil
 }

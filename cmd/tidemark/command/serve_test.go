@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 )
 
 // listening finds the address of a listener in what a server prints.
@@ -219,18 +220,18 @@ func TestWhatTheSystemRefusesIsSaidInWordsWithWhatToDoNext(t *testing.T) {
 		{&net.OpError{Op: "listen", Net: "tcp", Err: &net.DNSError{Err: "no such host", Name: "nowhere.invalid", IsNotFound: true}},
 			"the name nowhere.invalid does not resolve here; listen on an address of this machine"},
 	} {
-		got := explainStart(server, fmt.Errorf("node: %w", test.err))
+		got := serverconf.ExplainStart(server, fmt.Errorf("node: %w", test.err))
 		require.ErrorContains(t, got, test.want)
 		require.ErrorIs(t, got, test.err, "and what the system said")
 	}
 	for _, err := range []error{atFile(errors.New("what nobody knows")), atFile(syscall.EBADF), atPort(80, syscall.EBADF), errors.New("else")} {
-		require.Equal(t, err, explainStart(server, err), "nothing is made up")
+		require.Equal(t, err, serverconf.ExplainStart(server, err), "nothing is made up")
 	}
 }
 
 func TestADirectoryThatMayNotBeReadIsSaidInWords(t *testing.T) {
 	denied := &fs.PathError{Op: "open", Path: "/var/lib/tidemark/.lock", Err: syscall.EACCES}
-	err := explainStart(config.Server{DataDir: "/var/lib/tidemark"}, fmt.Errorf("node: opening the data directory: %w", denied))
+	err := serverconf.ExplainStart(config.Server{DataDir: "/var/lib/tidemark"}, fmt.Errorf("node: opening the data directory: %w", denied))
 	require.EqualError(t, err, "no permission in the data directory /var/lib/tidemark; fix its owner or mode, "+
 		"or name another with --data-dir: node: opening the data directory: open /var/lib/tidemark/.lock: permission denied")
 	require.ErrorIs(t, err, fs.ErrPermission)

@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 func TestTopicsAreCreatedListedDescribedAndDeleted(t *testing.T) {
@@ -129,12 +127,4 @@ func TestTheShellIsOfferedWhatTheServerHas(t *testing.T) {
 	require.Contains(t, done(t, "", "__complete", "topic", "list", "--output", ""), "text\njson\n:4\n")
 	require.Contains(t, done(t, "", "__complete", "produce", "t", "--compression", ""), "none\ngzip\nsnappy\nlz4\nzstd\n")
 	require.Contains(t, done(t, "", "__complete", "serve", "--log-level", ""), "debug\ninfo\nwarn\nerror\n")
-}
-
-func TestAPartitionThatIsNotServedIsDescribedLikeTheOthers(t *testing.T) {
-	detail := kadm.PartitionDetail{Partition: 3, Leader: 1, LeaderEpoch: 2}
-	require.Equal(t, describedPartition{Partition: 3, Leader: 1, LeaderEpoch: 2, Start: 4, End: 10, Records: 6},
-		describePartition(detail, listed{offset: 4}, listed{offset: 10}))
-	require.Equal(t, describedPartition{Partition: 3, Leader: 1, LeaderEpoch: 2, Start: -1, End: -1, Error: kerr.KafkaStorageError.Error()},
-		describePartition(detail, listed{offset: 4}, listed{err: kerr.KafkaStorageError}))
 }

@@ -6,6 +6,9 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
 )
 
 // version is the release, set by the linker (-X) when one is built.
@@ -42,17 +45,17 @@ func newVersion() *cobra.Command {
 		Short: "Print the version of this binary",
 		Example: `  tidemark version
   tidemark version --output json`,
-		Args: noArguments,
+		Args: cli.NoArguments,
 	}
-	output := addOutputFlag(c)
+	output := cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		asJSON, err := output.json(c)
+		asJSON, err := output.JSON(c)
 		if err != nil {
 			return err
 		}
 		info := readBuildInfo()
 		if asJSON {
-			return writeJSON(c.OutOrStdout(), info)
+			return render.WriteJSON(c.OutOrStdout(), info)
 		}
 		_, err = fmt.Fprintf(c.OutOrStdout(), "tidemark %s (commit %s, %s, %s)\n", info.Version, info.Commit, info.Go,
 			info.Platform)

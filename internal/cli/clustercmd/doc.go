@@ -1,0 +1,2 @@
+// Package clustercmd is `tidemark cluster`.
+package clustercmd

@@ -1,0 +1,116 @@
+package doctorcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
+)
+
+// Finding is the result of one check of the doctor.
+type Finding struct {
+	Check  string `json:"check"`
+	Status string `json:"status"` // statusOK, statusWarn or statusFail
+	Detail string `json:"detail"`
+}
+
+// The outcomes of a check.
+const (
+	StatusOK   = "ok"
+	StatusWarn = "warn"
+	StatusFail = "FAIL"
+)
+
+// Okay returns the finding of a check that passed.
+func Okay(check, format string, args ...any) Finding {
+	return Finding{check, StatusOK, fmt.Sprintf(format, args...)}
+}
+
+func warn(check, format string, args ...any) Finding {
+	return Finding{check, StatusWarn, fmt.Sprintf(format, args...)}
+}
+
+func fail(check, format string, args ...any) Finding {
+	return Finding{check, StatusFail, fmt.Sprintf(format, args...)}
+}
+
+// New returns the command `tidemark doctor`.
+func New() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check the machine, the data directory and the addresses of a server",
+		Long: `Check what commonly goes wrong with a server that has the same flags, environment and file, whether it runs or not: that
+advertised addresses lead to this server; that the data directory can be written, that its journal is sound and nothing is
+in quarantine, on which file system it is and how fast that syncs; free space, descriptors, memory and the clock. Nothing is
+changed; a small file is written and removed again.
+
+The exit code is 1 if a check fails; warnings do not change it.`,
+		Example: `  tidemark doctor
+  tidemark doctor --config /etc/tidemark.yaml
+  tidemark doctor --kafka-listen 0.0.0.0:9092 --kafka-advertise broker1:9092 --output json`,
+		Args: cli.NoArguments,
+	}
+	settings := serverconf.AddFlags(c)
+	output := cli.AddOutputFlag(c)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		asJSON, err := output.JSON(c)
+		if err != nil {
+			return err
+		}
+		loaded, err := settings.Load(c)
+		if err != nil {
+			return err
+		}
+		findings := examine(c.Context(), loaded.Server)
+		if asJSON {
+			err = render.WriteJSON(c.OutOrStdout(), findings)
+		} else {
+			err = printFindings(c, findings)
+		}
+		return errors.Join(err, judge(findings))
+	}
+	return c
+}
+
+// examine runs every check.
+func examine(ctx context.Context, s config.Server) []Finding {
+	var all []Finding
+	all = append(all, examineData(s.DataDir)...)
+	all = append(all, examineJournal(ctx, s.DataDir)...)
+	all = append(all, examineDescriptors(serverconf.DescriptorLimit()), examineMemory(serverconf.MachineLimits(s)))
+	all = append(all, examineClock(s.DataDir, time.Now())...)
+	all = append(all, examineKafka(ctx, s)...)
+	if s.HTTPListen != "" {
+		all = append(all, examineHTTP(ctx, s))
+	}
+	return all
+}
+
+func printFindings(c *cobra.Command, findings []Finding) error {
+	t := render.NewTable(c.OutOrStdout(), "CHECK", "", "")
+	for _, f := range findings {
+		t.Row(f.Check, f.Status, f.Detail)
+	}
+	return t.Flush()
+}
+
+// judge returns an error if any check failed.
+func judge(findings []Finding) error {
+	failed := 0
+	for _, f := range findings {
+		if f.Status == StatusFail {
+			failed++
+		}
+	}
+	if failed == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s of %d failed", render.Plural(failed, "check"), len(findings))
+}

@@ -1,0 +1,2 @@
+// Package groupcmd is `tidemark group`.
+package groupcmd

@@ -1,0 +1,2 @@
+// Package importcmd is `tidemark import`.
+package importcmd

@@ -1,0 +1,117 @@
+package kclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+)
+
+// DefaultServer is where `tidemark serve` listens for Kafka clients by default.
+const DefaultServer = "127.0.0.1:9092"
+
+// RequestTimeout bounds how long a command waits for an answer from the server.
+const RequestTimeout = 15 * time.Second
+
+// Flags say which server a command talks to.
+type Flags struct {
+	Servers []string
+}
+
+// AddFlags adds the connection flags to c and its subcommands.
+func AddFlags(c *cobra.Command) *Flags {
+	f := &Flags{}
+	c.PersistentFlags().StringSliceVarP(&f.Servers, "server", "s", []string{DefaultServer},
+		"the server to connect to; for a cluster several, separated by commas")
+	cli.NameValue(c.PersistentFlags(), "server", "HOST:PORT")
+	return f
+}
+
+// Connect creates a client and checks that a server answers, so that a wrong address is reported at once and in plain
+// words. The caller closes the client.
+func (f *Flags) Connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+	opts = append([]kgo.Opt{
+		kgo.SeedBrokers(f.Servers...),
+		kgo.ClientID("tidemark-cli"),
+		kgo.RetryTimeout(RequestTimeout),
+		kgo.DialTimeout(5 * time.Second),
+	}, opts...)
+	client, err := kgo.NewClient(opts...)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	if err := client.Ping(ctx); err != nil {
+		client.Close()
+		return nil, f.unreachable(err)
+	}
+	return client, nil
+}
+
+// Admin is connect for commands that only administer.
+func (f *Flags) Admin(ctx context.Context) (*kadm.Client, error) {
+	client, err := f.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	admin := kadm.NewClient(client)
+	admin.SetTimeoutMillis(int32(RequestTimeout.Milliseconds()))
+	return admin, nil
+}
+
+// Administers returns the RunE of a command that needs only an administrator's connection and its arguments.
+func (f *Flags) Administers(
+	output *cli.OutputFlag, do func(c *cobra.Command, admin *kadm.Client, args []string, asJSON bool) error,
+) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error {
+		asJSON, err := output.JSON(c)
+		if err != nil {
+			return err
+		}
+		admin, err := f.Admin(c.Context())
+		if err != nil {
+			return err
+		}
+		defer admin.Close()
+		return do(c, admin, args, asJSON)
+	}
+}
+
+// addresses are the servers, with the port that is used where none was given.
+func (f *Flags) addresses() []string {
+	addresses := slices.Clone(f.Servers)
+	for i, a := range addresses {
+		if _, _, err := net.SplitHostPort(a); err != nil {
+			addresses[i] = net.JoinHostPort(strings.Trim(a, "[]"), "9092")
+		}
+	}
+	return addresses
+}
+
+// unreachable explains a failure to reach any server.
+func (f *Flags) unreachable(err error) error {
+	var dns *net.DNSError
+	servers := strings.Join(f.addresses(), ", ")
+	switch {
+	case errors.Is(err, context.Canceled):
+		return err
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return fmt.Errorf("nothing listens at %s; start a server with 'tidemark serve', or name another with --server: %w", servers, err)
+	case errors.As(err, &dns):
+		return fmt.Errorf("the name %q does not resolve; check --server: %w", dns.Name, err)
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("no answer from %s within %v; is it a Kafka listener?: %w", servers, RequestTimeout, err)
+	}
+	return fmt.Errorf("cannot talk to %s: %w", servers, err)
+}

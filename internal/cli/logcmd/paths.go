@@ -1,0 +1,100 @@
+package logcmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/logdir"
+	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/vfs"
+)
+
+// isDeleted reports whether a directory is that of a partition that is being deleted.
+func isDeleted(dir string) bool {
+	name, err := logdir.ParseDirName(filepath.Base(dir))
+	return err == nil && name.Role == logdir.Delete
+}
+
+// dataDirOf resolves a path, and returns its data directory: the path itself, or the parent of a partition; empty if
+// there is none. The lock is in the real directory, whatever name led there: "." has no parent by its name, and a link
+// has another one.
+func dataDirOf(path string) (real, dataDir string, err error) {
+	named, err := filepath.Abs(path)
+	if err != nil {
+		return "", "", err
+	}
+	real, err = filepath.EvalSymlinks(named)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", "", noPartition(path)
+	}
+	if err != nil {
+		return "", "", err
+	}
+	for _, dir := range []string{real, filepath.Dir(real), filepath.Dir(named)} {
+		if node.IsDataDir(dir) {
+			return real, dir, nil
+		}
+	}
+	return real, "", nil
+}
+
+// partitionDirs returns the path itself if it is a partition's directory, or the partitions' directories in it, in the
+// order of topics and partitions. Only a data directory may have none.
+func partitionDirs(path string) ([]string, error) {
+	entries, err := vfs.OS().List(path)
+	if info, bad := vfs.OS().Stat(path); err != nil && bad == nil && !info.IsDir() {
+		return nil, fmt.Errorf("%s is a file; name the directory of its partition, %s", path, filepath.Dir(path))
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, noPartition(path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var dirs []string
+	for _, e := range entries {
+		if isOfPartition(e) {
+			return []string{path}, nil
+		}
+		if !e.IsDir() {
+			continue
+		}
+		below, err := vfs.OS().List(filepath.Join(path, e.Name()))
+		if err != nil {
+			if _, bad := logdir.ParseDirName(e.Name()); bad != nil && errors.Is(err, fs.ErrPermission) {
+				continue // such as lost+found
+			}
+			return nil, err
+		}
+		for _, f := range below {
+			if isOfPartition(f) {
+				dirs = append(dirs, filepath.Join(path, e.Name()))
+				break
+			}
+		}
+	}
+	if len(dirs) == 0 && !node.IsDataDir(path) {
+		return nil, fmt.Errorf("%s is neither the directory of a partition nor one that holds partitions", path)
+	}
+	slices.SortStableFunc(dirs, func(a, b string) int {
+		x, _ := logdir.ParseDirName(filepath.Base(a))
+		y, _ := logdir.ParseDirName(filepath.Base(b))
+		return cmp.Or(cmp.Compare(x.Partition.Topic, y.Partition.Topic), cmp.Compare(x.Partition.Index, y.Partition.Index))
+	})
+	return dirs, nil
+}
+
+// noPartition is the error for a path that does not exist.
+func noPartition(path string) error {
+	return fmt.Errorf("%s does not exist; name the directory of a partition, or one that holds partitions", path)
+}
+
+// isOfPartition reports whether an entry marks a partition's directory. Before the first record there is no .log file.
+func isOfPartition(e fs.DirEntry) bool {
+	return !e.IsDir() && (strings.HasSuffix(e.Name(), ".log") || e.Name() == "partition.metadata")
+}

@@ -1,0 +1,2 @@
+// Package metacmd holds the commands on the metadata log: `tidemark meta`, `backup`, `restore` and `recover`.
+package metacmd

@@ -1,0 +1,2 @@
+// Package objectcmd holds the commands on an object store: `tidemark object`, `wal` and `check`.
+package objectcmd

@@ -1,0 +1,166 @@
+package recordcmd
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/kclient"
+)
+
+// consumeFlags are the flags of `tidemark consume`.
+type consumeFlags struct {
+	from       string
+	until      string
+	untilEnd   bool
+	partitions []int32
+	max        int64
+	keys       bool
+	headers    bool
+	format     string
+	null       string
+	committed  bool
+}
+
+// NewConsume returns the command `tidemark consume`.
+func NewConsume() *cobra.Command {
+	var f consumeFlags
+	c := &cobra.Command{
+		Use:   "consume TOPIC",
+		Short: "Read records to standard output, one a line",
+		Long: `Read records to standard output, one a line, from the start, and wait for new ones. With --until or --until-end it stops
+once everything before that PLACE has been read. The end is where it was when the command began.
+
+` + kclient.PlaceHelp + `
+
+--format prints records as kcat's -f does:
+` + formatHelp,
+		Example: `  tidemark consume orders --until-end
+  tidemark consume orders --from -1h --until now --output json
+  tidemark consume orders --partition 3 --from 4711 --max 1 --keys
+  tidemark consume orders -e -f '%p/%o at %T: %k=%s\n'`,
+		Args: cli.Exactly("TOPIC"),
+	}
+	client := kclient.AddFlags(c)
+	c.ValidArgsFunction = kclient.OnlyFirst(client.CompleteTopics)
+	c.Flags().StringVar(&f.from, "from", "start", "where to start")
+	cli.NameValue(c.Flags(), "from", "PLACE")
+	c.Flags().StringVar(&f.until, "until", "", "stop before this `PLACE` (default wait for new records)")
+	c.Flags().BoolVarP(&f.untilEnd, "until-end", "e", false, "the same as --until end")
+	c.Flags().Int32SliceVarP(&f.partitions, "partition", "p", nil, "partitions to read (default all)")
+	cli.NameValue(c.Flags(), "partition", "N,...")
+	c.Flags().Int64VarP(&f.max, "max", "n", 0, "stop after `N` records; 0 is no limit")
+	c.Flags().BoolVarP(&f.keys, "keys", "k", false, "print the key and a tab before each value")
+	c.Flags().BoolVar(&f.headers, "headers", false, "print the headers and a tab before each value")
+	c.Flags().StringVarP(&f.format, "format", "f", "", "how to print a record, see above")
+	cli.NameValue(c.Flags(), "format", "FORMAT")
+	c.Flags().StringVarP(&f.null, "null", "Z", "", "print `TEXT` for null")
+	c.Flags().BoolVar(&f.committed, "read-committed", false, "read only records of committed transactions")
+	output := cli.AddOutputFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		asJSON, err := output.JSON(c)
+		if err != nil {
+			return err
+		}
+		span, err := f.span(c, time.Now())
+		if err != nil {
+			return err
+		}
+		format, err := f.recordFormat(c)
+		if err != nil {
+			return err
+		}
+		return f.run(c, client, args[0], span, format, asJSON)
+	}
+	return c
+}
+
+func (f *consumeFlags) span(c *cobra.Command, now time.Time) (kclient.Span, error) {
+	s := kclient.Span{Partitions: f.partitions, Max: f.max, Committed: f.committed}
+	var err error
+	if s.From, err = kclient.ParsePlace(c, "from", f.from, now); err != nil {
+		return s, err
+	}
+	until := f.until
+	if f.untilEnd {
+		if until != "" {
+			return s, cli.Usagef(c, "--until and --until-end exclude each other")
+		}
+		until = "end"
+	}
+	if until == "" {
+		return s, nil
+	}
+	s.Bounded = true
+	s.Until, err = kclient.ParsePlace(c, "until", until, now)
+	return s, err
+}
+
+// recordFormat returns the format of text output: that of --format, or the one that the simpler flags make.
+func (f *consumeFlags) recordFormat(c *cobra.Command) (recordFormat, error) {
+	text := f.format
+	if text == "" {
+		if f.headers {
+			text += `%h\t`
+		}
+		if f.keys {
+			text += `%k\t`
+		}
+		text += `%s\n`
+	} else if f.keys || f.headers {
+		return nil, cli.Usagef(c, "--format says everything: leave out --keys and --headers")
+	}
+	format, err := parseFormat(text, f.null)
+	if err != nil {
+		return nil, cli.Usagef(c, "--format cannot be %q: %v\n%s", f.format, err, formatHelp)
+	}
+	return format, nil
+}
+
+func (f *consumeFlags) run(c *cobra.Command, client *kclient.Flags, topic string, s kclient.Span, format recordFormat, asJSON bool) error {
+	ctx := c.Context()
+	isolation := kgo.ReadUncommitted()
+	if f.committed {
+		isolation = kgo.ReadCommitted()
+	}
+	// Control records are requested so that the end of a partition that ends in one is noticed; they are not printed.
+	kc, err := client.Connect(ctx,
+		kgo.FetchIsolationLevel(isolation), kgo.FetchMaxWait(500*time.Millisecond), kgo.KeepControlRecords())
+	if err != nil {
+		return err
+	}
+	defer kc.Close()
+	r, err := kclient.NewReader(ctx, kc, topic, s)
+	if err != nil {
+		return err
+	}
+	out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
+	r.Print = printer(out, format, asJSON)
+	err = r.Run(ctx, out)
+	if errors.Is(err, context.Canceled) {
+		err = nil // the user ended it
+	}
+	return errors.Join(kclient.Explain("topic", topic, err), out.Flush())
+}
+
+// printer returns the function that writes one record.
+func printer(w io.Writer, format recordFormat, asJSON bool) func(*kgo.Record) error {
+	if asJSON {
+		enc := json.NewEncoder(w)
+		enc.SetEscapeHTML(false)
+		return func(r *kgo.Record) error { return enc.Encode(newJSONRecord(r)) }
+	}
+	var line []byte
+	return func(r *kgo.Record) error {
+		line = format.append(line[:0], r)
+		_, err := w.Write(line)
+		return err
+	}
+}

@@ -1,0 +1,2 @@
+// Package recordcmd is `tidemark produce` and `tidemark consume`, with their input and output formats.
+package recordcmd

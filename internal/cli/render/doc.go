@@ -1,0 +1,2 @@
+// Package render formats output: tables, JSON, numbers and progress bars.
+package render

@@ -1,0 +1,130 @@
+package topiccmd
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/kclient"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+)
+
+// trimmedPartition is a row of `topic delete-records`.
+type trimmedPartition struct {
+	Partition int32 `json:"partition"`
+	Start     int64 `json:"start_offset"`     // before
+	Before    int64 `json:"new_start_offset"` // first offset that is kept
+	Records   int64 `json:"records"`          // offsets that are deleted
+}
+
+func newTopicDeleteRecords(client *kclient.Flags) *cobra.Command {
+	var before string
+	var partitions []int32
+	var execute bool
+	c := &cobra.Command{
+		Use:   "delete-records TOPIC",
+		Short: "Delete the records of a topic before an offset or a time",
+		Long: `Delete the records of a topic before a PLACE. Without --execute nothing changes: the command shows what would be deleted.
+Deleting cannot be undone.
+
+` + kclient.PlaceHelp,
+		Example: `  tidemark topic delete-records orders --before -7d
+  tidemark topic delete-records orders --before 4711 --partition 3 --execute
+  tidemark topic delete-records orders --before end --execute`,
+		Args:              cli.Exactly("TOPIC"),
+		ValidArgsFunction: kclient.OnlyFirst(client.CompleteTopics),
+	}
+	c.Flags().StringVar(&before, "before", "", "`PLACE` of the first record to keep")
+	c.Flags().Int32SliceVarP(&partitions, "partition", "p", nil, "partitions to delete from (default all)")
+	cli.NameValue(c.Flags(), "partition", "N,...")
+	c.Flags().BoolVar(&execute, "execute", false, cli.ExecuteHelp)
+	output := cli.AddOutputFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		asJSON, err := output.JSON(c)
+		if err != nil {
+			return err
+		}
+		if before == "" {
+			return cli.Usagef(c, "%s needs --before", c.CommandPath())
+		}
+		to, err := kclient.ParsePlace(c, "before", before, time.Now())
+		if err != nil {
+			return err
+		}
+		rows, err := deleteRecords(c, client, args[0], partitions, to, execute)
+		if err != nil {
+			return err
+		}
+		if asJSON {
+			return render.WriteJSON(c.OutOrStdout(), rows)
+		}
+		t := render.NewTable(c.OutOrStdout(), "PARTITION", "START", "NEW START", "RECORDS")
+		for _, r := range rows {
+			t.Row(r.Partition, r.Start, r.Before, r.Records)
+		}
+		if err := t.Flush(); err != nil {
+			return err
+		}
+		return cli.DryRunNote(c, execute, "deleted")
+	}
+	return c
+}
+
+func deleteRecords(
+	c *cobra.Command, client *kclient.Flags, topic string, partitions []int32, to kclient.Place, execute bool,
+) ([]trimmedPartition, error) {
+	ctx := c.Context()
+	kc, err := client.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer kc.Close()
+	admin := kadm.NewClient(kc)
+	about, err := kclient.TopicDetail(ctx, admin, topic)
+	if err != nil {
+		return nil, err
+	}
+	partitions, err = kclient.Chosen(about, partitions)
+	if err != nil {
+		return nil, err
+	}
+	readable, err := kclient.Extents(ctx, kc, topic, partitions, false)
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := to.Resolve(ctx, kc, topic, readable)
+	if err != nil {
+		return nil, err
+	}
+	if err := kclient.CheckOffset(topic, to, readable); err != nil {
+		return nil, err
+	}
+	rows := []trimmedPartition{}
+	remove := kadm.Offsets{}
+	for _, p := range slices.Sorted(maps.Keys(readable)) {
+		e := readable[p]
+		first := min(max(offsets[p], e.Start), e.End)
+		rows = append(rows, trimmedPartition{Partition: p, Start: e.Start, Before: first, Records: first - e.Start})
+		remove.AddOffset(topic, p, first, -1)
+	}
+	if !execute {
+		return rows, nil
+	}
+	answers, err := admin.DeleteRecords(ctx, remove)
+	if err != nil {
+		return nil, err
+	}
+	var failures []error
+	answers.Each(func(r kadm.DeleteRecordsResponse) {
+		if r.Err != nil {
+			failures = append(failures, kclient.Explain("topic", topic, fmt.Errorf("partition %d: %w", r.Partition, r.Err)))
+		}
+	})
+	return rows, errors.Join(failures...)
+}

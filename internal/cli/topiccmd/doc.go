@@ -1,0 +1,2 @@
+// Package topiccmd is `tidemark topic`.
+package topiccmd
