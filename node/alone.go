@@ -31,7 +31,7 @@ func (e *RecordsElsewhereError) Error() string {
 // checkRecordsAreHere refuses a data directory that is not the cluster's, in which every topic would start empty.
 func (n *Node) checkRecordsAreHere(metadata string) error {
 	topics := n.meta.View().TopicCount()
-	if topics == 0 || n.data.used() {
+	if topics == 0 || n.data.Used() {
 		return nil
 	}
 	return &RecordsElsewhereError{Metadata: metadata, DataDir: n.config.DataDir, Topics: topics}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 )
 
@@ -25,13 +26,13 @@ func (n *Node) Close(ctx context.Context) error {
 
 func (n *Node) close(ctx context.Context) error {
 	began := n.config.Now()
-	n.status.enter("closing", len(n.closers))
-	n.metrics.Ready.Set(0)
-	var step atomicText
+	n.status.Enter("closing", len(n.closers))
+	n.env.Metrics.Ready.Set(0)
+	var step atomic.Value
 	closed := make(chan error, 1)
 	go func() { closed <- n.closeAll(ctx, &step) }()
-	err := waitFor(ctx, closed, &step, n.late)
-	n.end(ErrClosed)
+	err := waitFor(ctx, closed, &step)
+	n.env.Cancel()
 	n.fail(ErrClosed)
 	if err != nil {
 		n.log.Error("not closed cleanly", "error", err)
@@ -42,14 +43,14 @@ func (n *Node) close(ctx context.Context) error {
 }
 
 // closeAll undoes the steps of start-up in reverse order.
-func (n *Node) closeAll(ctx context.Context, step *atomicText) error {
+func (n *Node) closeAll(ctx context.Context, step *atomic.Value) error {
 	var errs []error
 	for _, c := range slices.Backward(n.closers) {
-		step.set(c.name)
+		step.Store(c.name)
 		if err := c.close(ctx); err != nil {
 			errs = append(errs, fmt.Errorf("node: closing %s: %w", c.name, err))
 		}
-		n.status.step()
+		n.status.Step()
 	}
 	return errors.Join(errs...)
 }
@@ -58,7 +59,7 @@ func (n *Node) closeAll(ctx context.Context, step *atomicText) error {
 const lateTime = 500 * time.Millisecond
 
 // waitFor waits for a close, until a little after the end of ctx.
-func waitFor(ctx context.Context, closed <-chan error, step *atomicText, lateTime time.Duration) error {
+func waitFor(ctx context.Context, closed <-chan error, step *atomic.Value) error {
 	select {
 	case err := <-closed:
 		return err
@@ -70,6 +71,6 @@ func waitFor(ctx context.Context, closed <-chan error, step *atomicText, lateTim
 	case err := <-closed:
 		return err
 	case <-late.C:
-		return fmt.Errorf("node: closing %s takes too long: %w", step.get(), context.Cause(ctx))
+		return fmt.Errorf("node: closing %s takes too long: %w", step.Load(), context.Cause(ctx))
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/metastore"
+	"github.com/tidemark-io/tidemark/internal/streamhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -78,7 +80,7 @@ type Config struct {
 	DiskReserve int64
 
 	// How the log engine works; 0 is the default.
-	RecoveryThreads  int           // [num.recovery.threads.per.data.dir] logs opened at the same time; 8
+	RecoveryThreads  int           // [num.recovery.threads.per.data.Root] logs opened at the same time; 8
 	SyncWorkers      int           // logs synced at the same time; 16
 	MaxUnsyncedBytes int64         // of all logs; 256 MiB, at most an eighth of MemoryLimit
 	MaxOpenFiles     int           // descriptors kept for files that are not being written; 1024
@@ -152,12 +154,6 @@ type Listener struct {
 	Advertise string // HOST:PORT; empty: the address that the client has connected to. Port 0: the bound one
 }
 
-// TopicPattern is settings for the topics whose names match a pattern.
-type TopicPattern struct {
-	Pattern  string // as for path.Match: * any text, ? one character, [abc] one of these
-	Settings map[string]string
-}
-
 // Defaults of [Config].
 const (
 	DefaultKafkaListen     = "127.0.0.1:9092"
@@ -183,7 +179,7 @@ func (c Config) withDefaults() Config {
 	if c.TraceSampleRatio == 0 {
 		c.TraceSampleRatio = DefaultTraceSampleRatio
 	}
-	c.MaxUnsyncedBytes = c.memoryBudgets().unsynced
+	c.MaxUnsyncedBytes = c.streams().UnsyncedBudget()
 	if c.FS == nil {
 		c.FS = vfs.OS()
 	}
@@ -227,7 +223,7 @@ func (c Config) validate() error {
 	if !slices.Contains(observe.GroupDetails(), observe.GroupDetail(c.GroupMetrics)) {
 		wrong = append(wrong, fmt.Errorf("GroupMetrics: %q is not off, group or partition", c.GroupMetrics))
 	}
-	if err := c.MetaStore.check(); err != nil {
+	if err := metastore.Check(c.MetaStore); err != nil {
 		wrong = append(wrong, err)
 	}
 	if err := c.CheckStreams(); err != nil {
@@ -289,4 +285,19 @@ func checkListener(setting, address string, insecure bool) error {
 		return nil
 	}
 	return &ExposedError{Setting: setting, Address: address}
+}
+
+// DefaultMaxPartitions is how many partitions a node holds by default. Each costs some KiB of memory, and a descriptor while it
+// is written to.
+const DefaultMaxPartitions = 10_000
+
+// CheckStreams reports everything that is wrong with the settings of streams, by their names: invalid values, and caches
+// that do not fit into MemoryLimit beside everything else.
+func (c Config) CheckStreams() error { return c.streams().CheckStreams() }
+
+func (c Config) streams() streamhost.Config {
+	return streamhost.Config{
+		FS: c.FS, DataDir: c.DataDir, Store: c.Store, Streams: c.Streams,
+		MemoryLimit: c.MemoryLimit, QueuedMaxRequestBytes: c.QueuedMaxRequestBytes, MaxUnsyncedBytes: c.MaxUnsyncedBytes,
+	}
 }

@@ -30,7 +30,7 @@ func (n *Node) openAdmin(ctx context.Context) error {
 	n.httpAddr = l.Addr()
 	n.admin = admin.New(admin.Options{
 		Status:  n.status,
-		Metrics: promhttp.HandlerFor(n.reg, promhttp.HandlerOpts{}), LogLevel: n.config.LogLevel, Log: n.log,
+		Metrics: promhttp.HandlerFor(n.env.Reg, promhttp.HandlerOpts{}), LogLevel: n.config.LogLevel, Log: n.log,
 		GroupMetrics: n.groupMetricsSwitch(),
 	})
 	n.serve("the HTTP listener", func() error { return n.admin.Serve(l) }, n.admin.Shutdown)
@@ -52,10 +52,10 @@ func (n *Node) openBroker(ctx context.Context) error {
 		n.kafka = append(n.kafka, KafkaListener{Addr: l.Addr(), Advertised: advertisedBy(c.Kafka[i], l.Addr())})
 	}
 	server, err := broker.New(broker.Options{
-		Backend:                     backend{n},
-		Groups:                      coordinatorOf{n},
-		Events:                      n.kafka.warnOfLoopback(n.traces.Broker(observe.Broker(n.reg, n.log)), n.log),
-		Details:                     n.traces != nil,
+		Backend:                     backend{n, n.topics},
+		Groups:                      n.groups,
+		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(observe.Broker(n.env.Reg, n.log)), n.log),
+		Details:                     n.env.Traces != nil,
 		SocketRequestMaxBytes:       c.SocketRequestMaxBytes,
 		QueuedMaxRequestBytes:       c.QueuedMaxRequestBytes,
 		ConnectionsMaxIdle:          c.ConnectionsMaxIdle,
@@ -72,7 +72,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		closeAll(open)
 		return err
 	}
-	observe.Queue(n.reg, server.Queue)
+	observe.Queue(n.env.Reg, server.Queue)
 	for i, l := range open {
 		n.show(func(s *shown) {
 			s.listeners = append(s.listeners, admin.Listener{

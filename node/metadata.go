@@ -6,61 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"strings"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/metastore"
+	"github.com/tidemark-io/tidemark/internal/reconcile"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/embedded"
 	"github.com/tidemark-io/tidemark/observe"
 )
-
-// metaFile is the embedded metadata log in the data directory.
-const metaFile = "metadata.db"
-
-// MetadataLostError says that the data directory has been used but that the metadata log is missing or empty. A start
-// would treat every partition as a directory that does not belong here.
-type MetadataLostError struct {
-	Metadata    string   // where the metadata log is, or should be
-	DataDir     string   // where the partitions are
-	Directories []string // some of them
-	Total       int      // how many there are
-	Topics      []string // their topics, by the directories' names
-	Empty       bool     // the file exists and is empty
-	Err         error    // the error of opening the metadata log, or nil when it exists and is empty
-}
-
-func (e *MetadataLostError) Error() string {
-	found := strings.Join(e.Directories, ", ")
-	if e.Total > len(e.Directories) {
-		found += ", …"
-	}
-	state := "is empty"
-	if e.Err != nil && !e.Empty {
-		state = "is missing"
-	}
-	if e.Total == 0 {
-		return fmt.Sprintf("the metadata log %s %s, but %s says that a server used it: restore the metadata log from a copy, "+
-			"or start with an empty data directory", e.Metadata, state, path.Join(e.DataDir, "meta.properties"))
-	}
-	return fmt.Sprintf("the metadata log %s %s, but %s holds %d partitions (%s) of %d topics: restore the metadata log with "+
-		"'tidemark restore'; without a backup, 'tidemark recover --data-dir %s' rebuilds what it can from the partitions; "+
-		"or move the partitions elsewhere to start anew", e.Metadata, state, e.DataDir, e.Total, found, len(e.Topics), e.DataDir)
-}
-
-// Unwrap returns the error of opening the metadata log.
-func (e *MetadataLostError) Unwrap() error { return e.Err }
-
-// IdentityError says that the data directory belongs to another node or cluster.
-type IdentityError struct {
-	File     string
-	What     string // "cluster id" or "node id"
-	Got      string // in the file
-	Expected string // by the configuration or the metadata log
-}
-
-func (e *IdentityError) Error() string {
-	return fmt.Sprintf("%s: the %s is %s, not %s", e.File, e.What, e.Got, e.Expected)
-}
 
 // openMeta opens the metadata log, makes sure that it belongs to this data directory, registers the node in it, and
 // offers copies of it.
@@ -69,8 +22,8 @@ func (n *Node) openMeta(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if n.meta.View().Index() == 0 && len(n.data.found.partitions) > 0 {
-		return n.data.metadataLost(backend.String(), nil)
+	if n.meta.View().Index() == 0 && len(n.data.Found.Partitions) > 0 {
+		return n.data.MetadataLost(backend.String(), nil)
 	}
 	if source, unfinished := n.meta.View().Get(importKey); unfinished {
 		return &UnfinishedImportError{Source: string(source.Value)}
@@ -80,10 +33,10 @@ func (n *Node) openMeta(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := n.data.settleIdentity(n.meta.ClusterID()); err != nil {
+	if err := n.data.SettleIdentity(n.meta.ClusterID()); err != nil {
 		return err
 	}
-	if err := n.loadNodeSettings(); err != nil {
+	if err := n.catalog.LoadNodeSettings(n.meta.View(), n.log); err != nil {
 		return err
 	}
 	n.clusterID = n.meta.ClusterID()
@@ -91,7 +44,15 @@ func (n *Node) openMeta(ctx context.Context) error {
 	if err := n.register(ctx); err != nil {
 		return err
 	}
-	return n.openBackups(ctx)
+	n.reconciler = reconcile.New(n.env, n.meta)
+	stop := metastore.ServeBackups(ctx, n.data.MetaFile, n.config.DataDir, n.log)
+	n.undo("the backup socket", func(ctx context.Context) error {
+		grace, cancel := context.WithTimeout(ctx, graceTime)
+		defer cancel()
+		stop(grace)
+		return nil
+	})
+	return nil
 }
 
 // openMetaLog opens the metadata log and returns its backend.
@@ -118,20 +79,20 @@ func (n *Node) openMetaBackend(ctx context.Context) (meta.Backend, error) {
 	case n.config.MetaStore.URL != "":
 		return n.openMetaCluster(ctx)
 	}
-	file := path.Join(n.config.DataDir, metaFile)
-	there, err := n.data.exists(file)
+	file := path.Join(n.config.DataDir, metastore.File)
+	there, err := n.data.Exists(file)
 	if err != nil {
 		return nil, err
 	}
-	clusterID := cmp.Or(n.data.identity.ClusterID, n.config.ClusterID) // a restored directory has its own
+	clusterID := cmp.Or(n.data.Identity.ClusterID, n.config.ClusterID) // a restored directory has its own
 	if !there {
-		clusterID = n.data.clusterID(n.config.ClusterID)
+		clusterID = n.data.ClusterID(n.config.ClusterID)
 	}
-	b, err := embedded.Open(file, embedded.Options{ClusterID: clusterID, MustExist: n.data.used()})
+	b, err := embedded.Open(file, embedded.Options{ClusterID: clusterID, MustExist: n.data.Used()})
 	if err != nil {
-		return nil, n.data.explain(file, err)
+		return nil, n.data.Explain(file, err)
 	}
-	n.metaFile = b
+	n.data.MetaFile = b
 	n.undo("the metadata file", func(context.Context) error { return b.Close() })
 	return b, nil
 }
@@ -139,15 +100,15 @@ func (n *Node) openMetaBackend(ctx context.Context) (meta.Backend, error) {
 // openMetaCluster opens the log in etcd. A data directory with a metadata log of its own is refused: its topics are in
 // there.
 func (n *Node) openMetaCluster(ctx context.Context) (meta.Backend, error) {
-	file := path.Join(n.config.DataDir, metaFile)
-	if there, err := n.data.exists(file); err != nil {
+	file := path.Join(n.config.DataDir, metastore.File)
+	if there, err := n.data.Exists(file); err != nil {
 		return nil, err
 	} else if there {
 		return nil, &TwoMetadataLogsError{File: file, URL: n.config.MetaStore.URL}
 	}
-	b, err := n.config.MetaStore.openCluster(ctx, cmp.Or(n.data.identity.ClusterID, n.config.ClusterID), n.data.used())
+	b, err := metastore.OpenCluster(ctx, n.config.MetaStore, cmp.Or(n.data.Identity.ClusterID, n.config.ClusterID), n.data.Used())
 	if err != nil {
-		return nil, n.data.explain(n.config.MetaStore.URL, err)
+		return nil, n.data.Explain(n.config.MetaStore.URL, err)
 	}
 	n.undo("the connection to etcd", func(context.Context) error { return b.Close() })
 	return b, nil
@@ -155,7 +116,7 @@ func (n *Node) openMetaCluster(ctx context.Context) (meta.Backend, error) {
 
 // metaEvents reports to the observer, and ends the node's work when the metadata log stops.
 func (n *Node) metaEvents() meta.Events {
-	e := observe.Meta(n.reg, n.log)
+	e := observe.Meta(n.env.Reg, n.log)
 	stopped := e.Stopped
 	e.Stopped = func(err error) {
 		stopped(err)
@@ -196,6 +157,6 @@ func (n *Node) register(ctx context.Context) error {
 		m.Close()
 		return nil
 	})
-	n.producerIDs = newProducerIDs(n.meta, m)
+	n.producerIDs = metastore.NewProducerIDs(n.meta, m)
 	return n.checkAlone(ctx)
 }

@@ -10,63 +10,44 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/tidemark-io/tidemark/admin"
-	"github.com/tidemark-io/tidemark/coordinator/runner"
-	"github.com/tidemark-io/tidemark/kafkalog"
+	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/grouphost"
+	"github.com/tidemark-io/tidemark/internal/hosting"
+	"github.com/tidemark-io/tidemark/internal/metastore"
+	"github.com/tidemark-io/tidemark/internal/reconcile"
+	"github.com/tidemark-io/tidemark/internal/service"
+	"github.com/tidemark-io/tidemark/internal/streamhost"
+	"github.com/tidemark-io/tidemark/internal/topicadmin"
+	"github.com/tidemark-io/tidemark/internal/topicview"
 	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/observe"
-	"github.com/tidemark-io/tidemark/partition"
 )
 
 // Node is a running server. Make one with [Open] and end it with [Node.Close]. All methods are safe for concurrent use.
 type Node struct {
-	config  Config
-	log     *slog.Logger
-	metrics observe.Node
-	reg     *prometheus.Registry
-	status  *status
-	began   time.Time
-
-	life       context.Context // ends when clients are gone and the logs are about to be closed
-	end        context.CancelCauseFunc
-	background background
-	names      nameLocks
-	defaults   sync.RWMutex    // held by keepDefaults
-	traces     *observe.Traces // may be nil
+	config Config
+	log    *slog.Logger
+	env    *service.Env
+	status *status
+	began  time.Time
 
 	// In the order in which they are opened; each is closed before those above it.
-	data        *dataDir
+	data        *datadir.Dir
 	admin       *admin.Server
 	clusterID   string
 	meta        *meta.Log
-	metaFile    checkedFile // nil when the metadata log is not in the data directory
-	catalog     *catalog
-	producerIDs *producerIDs
+	catalog     *topicview.Catalog
+	producerIDs *metastore.ProducerIDs
 	member      *meta.Member
-	streams     *streams
-	env         *kafkalog.Env
-	flusher     *partition.Flusher
-	maintainer  *partition.Maintainer
-	partitions  *partitions
-	waits       journalWaits
-	checkpoints *checkpoints
-	groups      *runner.Runner
-	space       *space
-	room        partitionRoom
-	topics      *observe.Topics
+	reconciler  *reconcile.Reconciler
+	streams     *streamhost.Host
+	partitions  *hosting.Set
+	topics      *topicadmin.Admin
+	groups      *grouphost.Host
+
 	shown       shown
 	groupDetail observe.DetailVar // of the metrics
-	logEvents   partition.Events
-	aside       setAside
-	storeEvents sync.Once
-	storeCalled objstore.Events // from storeEvents on
-	// storeProblem is why the object store could not be reached so far; empty: it was, or there is none.
-	storeProblem atomicText
-
-	opened bool // every log was opened, or is known not to open
 
 	kafka    kafkaListeners
 	httpAddr net.Addr
@@ -84,7 +65,6 @@ type Node struct {
 		done chan struct{}
 		err  error
 	}
-	late time.Duration // lateTime, but in tests
 }
 
 // closer undoes one step of start-up.
@@ -94,7 +74,7 @@ type closer struct {
 }
 
 // ErrClosed is returned by [Node.Err] after [Node.Close], and is the cause of contexts that the close cancelled.
-var ErrClosed = errors.New("node: closed")
+var ErrClosed = service.ErrClosed
 
 // Open starts a node and returns when clients are served. It takes as long as recovery takes; the HTTP listener answers
 // meanwhile. When ctx ends first, everything that was opened is closed again and the error is ctx's.
@@ -120,17 +100,15 @@ const abortTime = 10 * time.Second
 
 func newNode(c Config) *Node {
 	n := &Node{
-		config: c, log: c.Log, reg: prometheus.NewRegistry(), status: &status{node: c.NodeID, progress: c.Progress},
-		catalog: newCatalog(c), partitions: newPartitions(),
+		config: c, log: c.Log, env: service.NewEnv(c.NodeID, c.Log, c.Version), status: &status{node: c.NodeID, progress: c.Progress},
+		catalog: topicview.New(c.NodeID, c.TopicDefaults, c.TopicPatterns),
 	}
 	n.began, n.status.overview = c.Now(), n.overview
 	n.groupDetail.Set(observe.GroupDetail(c.GroupMetrics))
-	n.metrics = observe.NewNode(n.reg, c.Version)
-	n.metrics.PartitionsLimit.Set(float64(max(c.MaxPartitions, 0)))
-	n.life, n.end = context.WithCancelCause(context.Background())
+	n.env.Now, n.env.Fail = c.Now, n.fail
+	n.env.Metrics.PartitionsLimit.Set(float64(max(c.MaxPartitions, 0)))
 	n.failure.done = make(chan struct{})
 	n.closing.done = make(chan struct{})
-	n.late = lateTime
 	return n
 }
 
@@ -139,14 +117,14 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openTraces(); err != nil {
 		return fmt.Errorf("node: %w", err)
 	}
-	ctx, started := n.traces.Work(ctx, "start", "node", n.config.NodeID)
+	ctx, started := n.env.Traces.Work(ctx, "start", "node", n.config.NodeID)
 	err := n.openAll(ctx)
 	started(err)
 	if err != nil {
 		return err
 	}
 	n.status.serve()
-	n.metrics.Ready.Set(1)
+	n.env.Metrics.Ready.Set(1)
 	n.log.Info("ready", "took", n.config.Now().Sub(n.began), "kafka", n.kafka, "http", n.httpAddr,
 		"cluster", n.clusterID, "node", n.config.NodeID)
 	return nil
@@ -169,8 +147,8 @@ func (n *Node) openAll(ctx context.Context) error {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)
 		}
-		n.status.enter(step.name, 0)
-		under, done := n.traces.Work(ctx, step.name)
+		n.status.Enter(step.name, 0)
+		under, done := n.env.Traces.Work(ctx, step.name)
 		err := step.run(under)
 		done(err)
 		if err != nil {

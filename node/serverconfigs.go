@@ -9,15 +9,18 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/hosting"
+	"github.com/tidemark-io/tidemark/internal/streamhost"
+	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/topicconfig"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // logDir describes the data directory to administrators.
 func (n *Node) logDir() broker.LogDir {
-	d := broker.LogDir{Path: n.absoluteDir(), Holds: n.data.path, Total: -1, Usable: -1}
+	d := broker.LogDir{Path: n.absoluteDir(), Holds: n.data.Path, Total: -1, Usable: -1}
 	if space, ok := n.config.FS.(vfs.SpaceReporter); ok {
-		if free, total, err := space.Space(n.data.path); err == nil {
+		if free, total, err := space.Space(n.data.Path); err == nil {
 			d.Total, d.Usable = total, free
 		}
 	}
@@ -58,10 +61,10 @@ func millis(name string, value, byDefault time.Duration, doc string) broker.Serv
 
 // settings lists the settings of the node, by Kafka's names, with the values in force.
 func (n *Node) settings() []broker.ServerConfig {
-	return slices.Concat(n.config.settings(n), n.config.Groups.withDefaults().settings(), n.config.streamSettings())
+	return slices.Concat(n.config.settings(n), groupSettings(n.config.Groups), n.config.streamSettings())
 }
 
-func (c GroupConfig) settings() []broker.ServerConfig {
+func groupSettings(c GroupConfig) []broker.ServerConfig {
 	delay := millis("group.initial.rebalance.delay.ms", max(c.InitialRebalanceDelay, 0), DefaultInitialRebalanceDelay,
 		"How long an empty group waits for more members after its first one joins.")
 	if c.InitialRebalanceDelay < 0 {
@@ -69,7 +72,7 @@ func (c GroupConfig) settings() []broker.ServerConfig {
 	}
 	return []broker.ServerConfig{
 		delay,
-		number("offsets.topic.num.partitions", int64(c.OffsetsPartitions), DefaultOffsetsPartitions,
+		number("offsets.topic.num.partitions", int64(max(c.OffsetsPartitions, 0)), DefaultOffsetsPartitions,
 			"How many partitions the topic with the state of groups is created with."),
 		number("offsets.topic.replication.factor", 1, 1, "How many replicas the topic with the state of groups has."),
 		millis("group.min.session.timeout.ms", c.MinSessionTimeout, 6*time.Second, "The shortest session timeout that a member may ask for."),
@@ -102,16 +105,55 @@ func (c *Config) settings(n *Node) []broker.ServerConfig {
 				"it connected to."),
 		given("log.dirs", n.absoluteDir(), "Where the partitions are."),
 		given("log.dir", n.absoluteDir(), "Where the partitions are."),
-		number("num.recovery.threads.per.data.dir", int64(c.RecoveryThreads), kafkaRecoveryThreads,
+		number("num.recovery.threads.per.data.Root", int64(c.RecoveryThreads), kafkaRecoveryThreads,
 			"How many partitions are opened at the same time."),
 		millis("log.retention.check.interval.ms", c.RetentionCheck, 5*time.Minute,
 			"How often to look for segments to delete."),
 		expiry,
-		millis("log.flush.offset.checkpoint.interval.ms", c.RecoveryPointCheckpoint, recoveryPointInterval,
+		millis("log.flush.offset.checkpoint.interval.ms", c.RecoveryPointCheckpoint, hosting.RecoveryPointInterval,
 			"How often to checkpoint how far each log is known to be on disk."),
-		millis("log.flush.start.offset.checkpoint.interval.ms", c.LogStartCheckpoint, logStartInterval,
+		millis("log.flush.start.offset.checkpoint.interval.ms", c.LogStartCheckpoint, hosting.LogStartInterval,
 			"How often to checkpoint where each log starts."),
-		millis("replica.high.watermark.checkpoint.interval.ms", c.HighWatermarkCheckpoint, watermarkInterval,
+		millis("replica.high.watermark.checkpoint.interval.ms", c.HighWatermarkCheckpoint, hosting.WatermarkInterval,
 			"How often to checkpoint high watermarks."),
+	}
+}
+
+// streamSettings lists the settings of streams, with the values in force.
+func (c Config) streamSettings() []broker.ServerConfig {
+	made, _ := c.streams().EngineConfig() // checked when the node was opened
+	unset := c.streams()
+	unset.Streams = StreamConfig{}
+	byDefault, _ := unset.EngineConfig()
+	size := func(name string, value, byDefault int64, doc string) broker.ServerConfig {
+		s := number(name, value, byDefault, doc)
+		s.Value, s.Type = strconv.FormatInt(value, 10), topicconfig.Long
+		return s
+	}
+	wait := func(name string, value, byDefault time.Duration, doc string) broker.ServerConfig {
+		return size(name, value.Milliseconds(), byDefault.Milliseconds(), doc+" In milliseconds.")
+	}
+	net := cmp.Or(c.Streams.NetBandwidth, streamhost.DefaultNetBandwidth)
+	return []broker.ServerConfig{
+		number("store.inflight", int64(c.Streams.StoreInflight), int64(objstore.DefaultCalls()),
+			"How many calls of the object store may be in flight, beside the puts of the log."),
+		size("wal.batch_bytes", int64(made.WALBatchBytes), int64(byDefault.WALBatchBytes), "How long one object of the streams' log may be."),
+		wait("wal.batch_interval", made.WALBatchInterval, byDefault.WALBatchInterval, "The shortest time between two of them that are not full."),
+		size("wal.max_unflushed", made.WALMaxUnflushed, byDefault.WALMaxUnflushed, "How much may wait to be acknowledged."),
+		number("wal.inflight", int64(made.WALInflight), int64(byDefault.WALInflight), "How many objects of the log may be in flight at once."),
+		size("wal.readahead", made.WALReadahead, byDefault.WALReadahead, "How much of a dead node's log is read ahead."),
+		size("cache.wal_size", made.CacheWALSize, byDefault.CacheWALSize, "The cache of records that are not uploaded yet, or were recently."),
+		size("cache.block_size", made.CacheBlockSize, byDefault.CacheBlockSize, "The cache of what was read from the object store."),
+		size("cache.index_size", made.CacheIndexSize, byDefault.CacheIndexSize, "The cache of the objects' indexes."),
+		size("upload.threshold", made.UploadThreshold, byDefault.UploadThreshold, "How much of the log is uploaded at once, up to a third of its cache."),
+		wait("upload.interval", made.UploadInterval, byDefault.UploadInterval, "How old a record may get before it is uploaded."),
+		wait("compact.interval", made.CompactInterval, byDefault.CompactInterval, "The pause between two rounds over objects of several streams."),
+		wait("compact.minor_interval", made.CompactMinorInterval, byDefault.CompactMinorInterval, "The pause between two passes over a stream's small objects."),
+		wait("compact.major_interval", made.CompactMajorInterval, byDefault.CompactMajorInterval, "The pause between two passes over all of a stream's objects."),
+		size("compact.cache", made.CompactCache, byDefault.CompactCache, "How much memory compaction may use."),
+		size("compact.bandwidth", made.CompactBandwidth, byDefault.CompactBandwidth, "How many bytes a second compaction reads and writes; 0 is no bound."),
+		size("net.bandwidth", net, streamhost.DefaultNetBandwidth, "How many bytes a second this machine can send to the object store."),
+		wait("gc.interval", made.GCInterval, byDefault.GCInterval, "The pause between two looks at objects that nothing uses."),
+		wait("gc.grace", made.GCGrace, byDefault.GCGrace, "How long an object that nothing uses stays."),
 	}
 }

@@ -23,7 +23,7 @@ type status struct {
 	failed func() []string // partitions; nil before there are any
 	opens  map[string]int  // when the opening of each partition began
 	begun  int
-	warns  func() []string // nil before there can be any
+	warns  []func() []string
 
 	overview func() admin.Overview
 }
@@ -45,8 +45,8 @@ func (s *status) Readiness() admin.Readiness {
 	if failed != nil {
 		r.Failed = failed()
 	}
-	if warns != nil {
-		r.Warnings = warns()
+	for _, warn := range warns {
+		r.Warnings = append(r.Warnings, warn()...)
 	}
 	return r
 }
@@ -64,8 +64,8 @@ func (s *status) longest() []string {
 	return names[:min(namedOpening, len(names))]
 }
 
-// opening records that a partition is being opened, until the returned func is called.
-func (s *status) opening(name string) (opened func()) {
+// Opening records that a partition is being opened, until the returned func is called.
+func (s *status) Opening(name string) (opened func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.begun++
@@ -80,15 +80,15 @@ func (s *status) opening(name string) (opened func()) {
 	}
 }
 
-// warn sets the source of warnings about what clients are refused.
+// warn adds a source of warnings about what clients are refused.
 func (s *status) warn(warnings func() []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.warns = warnings
+	s.warns = append(s.warns, warnings)
 }
 
-// enter begins a phase with a number of steps.
-func (s *status) enter(phase string, total int) {
+// Enter begins a phase with a number of steps.
+func (s *status) Enter(phase string, total int) {
 	s.mu.Lock()
 	s.phase, s.done, s.total, s.ready = phase, 0, total, false
 	s.mu.Unlock()
@@ -102,8 +102,8 @@ func (s *status) watch(failed func() []string) {
 	s.failed = failed
 }
 
-// step counts one step of the phase, and returns how many are done.
-func (s *status) step() int {
+// Step counts one step of the phase, and returns how many are done.
+func (s *status) Step() int {
 	s.mu.Lock()
 	s.done++
 	phase, done, total := s.phase, s.done, s.total
@@ -114,7 +114,7 @@ func (s *status) step() int {
 
 // serve records that clients are served.
 func (s *status) serve() {
-	s.enter("serving", 0)
+	s.Enter("serving", 0)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ready = true

@@ -43,35 +43,25 @@ func OpenStore(ctx context.Context, c Config) (*Store, error) {
 
 func (s *Store) open(ctx context.Context) error {
 	n := s.n
-	c := n.config
-	dir, err := logdir.Open(c.FS, c.DataDir)
-	if err != nil {
-		return err
-	}
-	n.data = &dataDir{dir: dir, fs: c.FS, path: c.DataDir, log: c.Log, node: c.NodeID, now: c.Now}
-	n.undo("the data directory", func(context.Context) error { return dir.Close() })
-	if err := n.data.readIdentity(c); err != nil {
-		return err
-	}
-	if err := n.data.scan(ctx, c.RecoveryThreads); err != nil {
+	if err := n.lockData(ctx); err != nil {
 		return err
 	}
 	if _, err := n.openMetaLog(ctx); err != nil {
 		return err
 	}
-	s.fresh = n.meta.View().Index() == 0 && len(n.data.found.partitions) == 0
+	s.fresh = n.meta.View().Index() == 0 && len(n.data.Found.Partitions) == 0
 	return nil
 }
 
 // Dir returns the data directory. It belongs to the store.
-func (s *Store) Dir() *logdir.Dir { return s.n.data.dir }
+func (s *Store) Dir() *logdir.Dir { return s.n.data.Root }
 
 // View returns the current state of the metadata log.
 func (s *Store) View() *meta.State { return s.n.meta.View() }
 
 // CheckSettings reports whether a topic of this name may have these settings on a server with the store's defaults.
 func (s *Store) CheckSettings(name string, overrides map[string]string) error {
-	_, err := s.n.catalog.resolve(name, overrides)
+	_, err := s.n.catalog.Resolve(name, overrides)
 	return err
 }
 
@@ -88,7 +78,7 @@ func (s *Store) Begin() error {
 		return nil
 	}
 	s.begun = true
-	if err := s.n.data.settleIdentity(s.n.meta.ClusterID()); err != nil {
+	if err := s.n.data.SettleIdentity(s.n.meta.ClusterID()); err != nil {
 		return err
 	}
 	_, err := s.Dir().TakeCleanShutdown()
@@ -105,12 +95,12 @@ func (s *Store) BeginImport(ctx context.Context, source string, nextProducerID i
 // place is moved aside. Repeating it when from is gone is no error.
 func (s *Store) Place(from, topic string, index int32, id logdir.UUID) error {
 	d := s.n.data
-	to := d.partitionPath(topic, index)
-	there, err := d.exists(from)
+	to := d.PartitionPath(topic, index)
+	there, err := d.Exists(from)
 	if err != nil {
 		return err
 	}
-	missing, err := d.checkPartition(topic, index, meta.TopicID(id))
+	missing, err := d.CheckPartition(topic, index, meta.TopicID(id))
 	var wrong *WrongDirectoryError
 	switch {
 	case !there && err != nil:
@@ -118,18 +108,18 @@ func (s *Store) Place(from, topic string, index int32, id logdir.UUID) error {
 	case !there && missing:
 		return &WrongDirectoryError{Dir: to, Reason: "it is not there, and neither is " + from}
 	case !there:
-		return d.fs.SyncDir(d.path)
+		return d.FS.SyncDir(d.Path)
 	case errors.As(err, &wrong), err == nil && !missing:
-		if _, err := d.dir.Retire(logdir.DirName{Partition: logdir.Partition{Topic: topic, Index: index}}, logdir.Stray); err != nil {
+		if _, err := d.Root.Retire(logdir.DirName{Partition: logdir.Partition{Topic: topic, Index: index}}, logdir.Stray); err != nil {
 			return err
 		}
 	case err != nil:
 		return err
 	}
-	if err := d.fs.Rename(from, to); err != nil {
+	if err := d.FS.Rename(from, to); err != nil {
 		return err
 	}
-	return errors.Join(d.fs.SyncDir(path.Dir(from)), d.fs.SyncDir(d.path))
+	return errors.Join(d.FS.SyncDir(path.Dir(from)), d.FS.SyncDir(d.Path))
 }
 
 // Adopt adds topics whose directories are in place. Those that exist already stay as they are.
@@ -185,6 +175,6 @@ func (s *Store) Close() error {
 			errs = append(errs, fmt.Errorf("close %s: %w", c.name, err))
 		}
 	}
-	s.n.end(ErrClosed)
+	s.n.env.Cancel()
 	return errors.Join(errs...)
 }

@@ -1,0 +1,2 @@
+// Package grouphost runs the group coordinator on the partitions of the offsets topic.
+package grouphost

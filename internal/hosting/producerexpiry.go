@@ -1,0 +1,20 @@
+package hosting
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tidemark-io/tidemark/broker"
+)
+
+// followProducerExpiry applies the current expiry of producers. A value that cannot be parsed, which another version of
+// the server may have accepted, is ignored in favour of the node's configuration.
+func (s *Set) followProducerExpiry() {
+	value, _ := s.catalog.NodeConfigs().Value(broker.ProducerIDExpiration)
+	ms, err := strconv.ParseInt(strings.TrimSpace(value), 10, 32)
+	if err != nil || ms < 1 {
+		ms = 0
+	}
+	s.maintainer.SetProducerExpiry(time.Duration(ms) * time.Millisecond)
+}

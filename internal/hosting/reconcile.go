@@ -1,0 +1,103 @@
+package hosting
+
+import (
+	"context"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/topicconfig"
+)
+
+// Reconcile makes the set agree with the metadata log. It is a reconcile.Func, and never waits for the object store.
+func (s *Set) Reconcile(_ context.Context, view *meta.State) (err error) {
+	if s.catalog.Outdated(view) {
+		unlock := s.LockAll()
+		err = s.applyDefaults()
+		unlock()
+	}
+	apply := func(id meta.TopicID, name string) {
+		defer s.Lock(name)()
+		s.Apply(id)
+	}
+	// Deletions come first: a new topic of the same name needs the directories.
+	current := s.partitions.snapshot()
+	for id, h := range current {
+		if _, ok := view.TopicByID(id); !ok && h.applied != nil {
+			apply(id, h.name)
+		}
+	}
+	for t := range view.Topics() {
+		if h := current[t.ID]; h == nil || h.applied != s.catalog.Topic(view, t) {
+			apply(t.ID, t.Name)
+		}
+	}
+	return err
+}
+
+// applyDefaults puts the stored settings of nodes in force. The caller holds LockAll.
+func (s *Set) applyDefaults() error {
+	if err := s.catalog.LoadNodeSettings(s.meta.View(), s.env.Log); err != nil {
+		return err
+	}
+	for id := range s.partitions.snapshot() {
+		s.Apply(id)
+	}
+	s.followProducerExpiry()
+	return nil
+}
+
+// Apply reconciles one topic with the newest metadata. The caller holds [Set.Lock].
+func (s *Set) Apply(id meta.TopicID) {
+	view := s.meta.View()
+	t, exists := view.TopicByID(id)
+	h, ok := s.partitions.get(id)
+	if !exists {
+		if ok && h.applied != nil {
+			s.drop(id)
+		}
+		return
+	}
+	want := s.catalog.Topic(view, t)
+	if !ok {
+		h = &hosted{name: t.Name}
+	}
+	if h.applied == want {
+		return
+	}
+	count := len(want.Partitions)
+	if onObjectStore(want.Config) {
+		count = 0
+	}
+	h = h.resized(count)
+	for _, l := range h.logs {
+		if l != nil && h.applied != nil {
+			l.SetConfig(want.Config)
+		}
+	}
+	h.applied = want
+	s.partitions.add(id, h)
+}
+
+// drop closes the logs of a deleted topic and schedules the removal of their directories.
+func (s *Set) drop(id meta.TopicID) {
+	h := s.partitions.take(id)
+	dirs, err := s.retireLogs(h)
+	s.mu.Lock()
+	notify := s.onDelete
+	s.mu.Unlock()
+	for _, f := range notify {
+		f()
+	}
+	if err != nil {
+		// The topic is gone, as requested; the next start resumes with its directories.
+		s.env.Log.Error("directories of a deleted topic could not be moved aside", "topic", h.name, "error", err)
+		return
+	}
+	s.removeLater(dirs, []string{datadir.DeletingKey(id)}, time.Duration(h.applied.Config.FileDeleteDelayMs)*time.Millisecond)
+}
+
+// onObjectStore reports whether a topic's records are in tablets. The set holds no logs or directories for it.
+func onObjectStore(config topicconfig.Config) bool {
+	return !config.Storage.OnDisk()
+}

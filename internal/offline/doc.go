@@ -1,0 +1,2 @@
+// Package offline holds the tools that work while the server is stopped: inspect, restore and recover.
+package offline

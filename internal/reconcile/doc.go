@@ -1,0 +1,2 @@
+// Package reconcile makes a node's local state follow the metadata log.
+package reconcile

@@ -1,0 +1,63 @@
+package topicadmin
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// createTopic creates a topic. Its order makes sure that a crash at any moment leaves the whole topic or none of it:
+// first every directory, durable and with the topic's id in it, then the one entry in the metadata log. When it returns
+// nil, the topic is durable and its partitions can be written to.
+func (a *Admin) createTopic(t broker.CreateTopic) error {
+	defer a.partitions.Lock(t.Name)()
+	if err := creatable(a.meta.View(), t.Name); err != nil {
+		return err
+	}
+	config, err := a.catalog.Resolve(t.Name, t.Overrides)
+	if err != nil {
+		return err
+	}
+	done, err := a.admitPartitions(t.Name, t.Partitions)
+	if err != nil {
+		return err
+	}
+	defer done()
+	return a.partitions.Create(t.ID, t.Name, 0, t.Partitions, config, func() error {
+		_, err := a.meta.Do(a.env.Life, meta.CreateTopic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: t.Overrides})
+		if errors.Is(err, meta.Redundant) {
+			return nil
+		}
+		return rejected(err)
+	})
+}
+
+// creatable returns why no topic of this name can be created now, or nil.
+func creatable(s *meta.State, name string) error {
+	if _, ok := s.Topic(name); ok {
+		return fmt.Errorf("%w: %s", broker.ErrTopicExists, name)
+	}
+	if other, ok := s.CollidingTopic(name); ok {
+		return fmt.Errorf("%w: %s and %s", broker.ErrTopicCollides, name, other)
+	}
+	return nil
+}
+
+// rejected translates a refusal of the metadata log into the broker's error.
+func rejected(err error) error {
+	switch {
+	case errors.Is(err, meta.TopicExists):
+		return fmt.Errorf("%w: %w", broker.ErrTopicExists, err)
+	case errors.Is(err, meta.TopicNameCollides):
+		return fmt.Errorf("%w: %w", broker.ErrTopicCollides, err)
+	case errors.Is(err, meta.ConfigConflict):
+		return fmt.Errorf("%w: %w", broker.ErrConfigChanged, err)
+	case errors.Is(err, meta.PartitionCountConflict):
+		return fmt.Errorf("%w: %w", broker.ErrPartitionsChanged, err)
+	case errors.Is(err, meta.TopicNotExist):
+		return fmt.Errorf("%w: %w", broker.ErrUnknownTopicID, err)
+	}
+	return err
+}

@@ -1,0 +1,2 @@
+// Package topicadmin creates, grows, configures and deletes topics.
+package topicadmin

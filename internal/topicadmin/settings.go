@@ -1,0 +1,45 @@
+package topicadmin
+
+import (
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// setTopicConfigs replaces a topic's own settings. When it returns nil, the settings are durable and every open log of
+// the topic has them. After a crash in between, the logs are opened with what the metadata log says.
+func (a *Admin) setTopicConfigs(c broker.SetTopicConfigs) error {
+	t, ok := a.meta.View().TopicByID(c.Topic)
+	if !ok {
+		return broker.ErrUnknownTopicID
+	}
+	defer a.partitions.Lock(t.Name)()
+	config, err := a.catalog.Resolve(t.Name, c.Overrides)
+	if err != nil {
+		return err
+	}
+	return a.partitions.Reconfigure(t, config, func() error {
+		_, err := a.meta.Do(a.env.Life, meta.SetTopicConfigs{ID: c.Topic, ExpectedVersion: c.Version, Configs: c.Overrides})
+		return rejected(err)
+	})
+}
+
+// setNodeConfigs replaces the settings of this node, or those of all. When it returns nil, the settings are durable and
+// every open log has them. After a crash in between, the logs are opened with what the metadata log says.
+func (a *Admin) setNodeConfigs(c broker.SetNodeConfigs) (err error) {
+	defer a.partitions.LockAll()()
+	next, store, err := a.catalog.PlanNodeConfigs(a.meta.View(), c)
+	if err != nil || c.ValidateOnly {
+		return err
+	}
+	return a.partitions.ReconfigureAll(next, func() error {
+		stored, err := a.meta.Do(a.env.Life, store)
+		if err != nil {
+			return err
+		}
+		if !stored.Swapped {
+			return broker.ErrConfigChanged
+		}
+		a.env.Log.Info("settings were changed while the server runs", "key", store.Key, "settings", c.Settings)
+		return nil
+	})
+}

@@ -1,0 +1,79 @@
+package node
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/grouphost"
+	"github.com/tidemark-io/tidemark/internal/hosting"
+	"github.com/tidemark-io/tidemark/internal/streamhost"
+	"github.com/tidemark-io/tidemark/internal/topicadmin"
+	"github.com/tidemark-io/tidemark/observe"
+)
+
+// lockData locks the data directory and reads its identity and the names of its partitions.
+func (n *Node) lockData(ctx context.Context) (err error) {
+	c := n.config
+	n.data, err = datadir.Lock(datadir.Options{
+		FS: c.FS, Path: c.DataDir, NodeID: c.NodeID, Log: c.Log, Now: c.Now, Quarantined: n.env.Metrics.FilesSetAside.Inc,
+	})
+	if err != nil {
+		return err
+	}
+	n.undo("the data directory", func(context.Context) error { return n.data.Close() })
+	if err := n.data.ReadIdentity(c.ClusterID, c.MetaStore.URL == ""); err != nil {
+		return err
+	}
+	return n.data.Scan(ctx, c.RecoveryThreads)
+}
+
+func (n *Node) openData(ctx context.Context) error {
+	if err := n.lockData(ctx); err != nil {
+		return err
+	}
+	return n.data.LoadCheckpoints()
+}
+
+func (n *Node) openStreams(ctx context.Context) (err error) {
+	if n.streams, err = streamhost.Open(ctx, n.env, n.meta, n.member, n.config.streams()); err != nil {
+		return err
+	}
+	n.undo("streams", n.streams.Close)
+	n.status.warn(n.streams.Warnings)
+	return nil
+}
+
+func (n *Node) openPartitions(ctx context.Context) error {
+	c := n.config
+	n.partitions = hosting.New(hosting.Options{
+		Env: n.env, Data: n.data, Meta: n.meta, Member: n.member, Catalog: n.catalog, Progress: n.status,
+		RecoveryThreads: c.RecoveryThreads, SyncWorkers: c.SyncWorkers, MaxOpenFiles: c.MaxOpenFiles,
+		MaxUnsyncedBytes: c.MaxUnsyncedBytes, DiskReserve: c.DiskReserve, InitialTaskDelay: c.InitialTaskDelay,
+		RetentionCheck: c.RetentionCheck, ProducerCheck: c.ProducerCheck, ProducerExpiry: c.ProducerExpiry,
+		RecoveryPointCheckpoint: c.RecoveryPointCheckpoint, LogStartCheckpoint: c.LogStartCheckpoint,
+		HighWatermarkCheckpoint: c.HighWatermarkCheckpoint,
+	})
+	n.undo("partitions", n.partitions.Close)
+	n.undo("work in the background", n.env.Stop)
+	n.show(func(s *shown) { s.partitions = n.partitions })
+	n.status.warn(n.partitions.Warnings)
+	n.status.watch(n.partitions.Failed)
+	if err := n.partitions.Open(ctx); err != nil {
+		return err
+	}
+	n.reconciler.Add("partitions", n.partitions.Reconcile)
+	n.topics = topicadmin.New(topicadmin.Options{
+		Env: n.env, Meta: n.meta, Catalog: n.catalog, Partitions: n.partitions, MaxPartitions: c.MaxPartitions,
+	})
+	return nil
+}
+
+func (n *Node) openGroups(context.Context) error {
+	n.groups = grouphost.Open(grouphost.Options{
+		Env: n.env, Meta: n.meta, Partitions: n.partitions, Topics: n.topics, Groups: n.config.Groups,
+	})
+	n.undo("the group coordinator", n.groups.Close)
+	observe.Groups(n.env.Reg, &n.groupDetail, n.groups.States)
+	n.show(func(s *shown) { s.groups = n.groups.States })
+	return nil
+}
