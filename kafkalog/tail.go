@@ -44,6 +44,14 @@ func (t Tail) From(position int64) Tail {
 	return t
 }
 
+// After returns the part of the tail that follows an earlier one: all of it if the log was rolled or truncated since.
+func (t Tail) After(earlier Tail) Tail {
+	if t.segment != earlier.segment {
+		return t
+	}
+	return t.From(earlier.Position + earlier.Size)
+}
+
 // AppendTo appends the bytes to dst. They come from the page cache, mostly. The error is of class [ErrStorage].
 func (t Tail) AppendTo(dst []byte) ([]byte, error) {
 	if t.Size <= 0 {

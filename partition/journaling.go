@@ -288,9 +288,7 @@ func (f *Flusher) gather() (riders []rider, err error) {
 func (r *rider) prepare() (size int64, ok bool) {
 	s := r.syncer
 	tail, ok := s.tail()
-	if tail.Base == s.kept.Base {
-		tail = tail.From(s.kept.Position + s.kept.Size)
-	}
+	tail = tail.After(s.kept)
 	r.tail = tail
 	return journal.EntrySize(tail.Size), ok && r.round.appends > 0 && tail.Size <= journalLogBytes
 }
@@ -441,14 +439,6 @@ func (f *Flusher) setAside(side int, failed []unsettled) error {
 		j.options.SetAside(JournalSetAside{File: done.Name, Bytes: done.Bytes, Logs: len(failed), Err: failed[0].err})
 	}
 	return nil
-}
-
-// unsyncedTail is what a sync would make durable, unless the log's segments may be rewritten instead of being added to.
-func (l *Log) unsyncedTail() (kafkalog.Tail, bool) {
-	if l.settings.Load().config.CleanupPolicy.Compacts() {
-		return kafkalog.Tail{}, false
-	}
-	return l.store.UnsyncedTail()
 }
 
 // settle makes the log durable in its own files. For a log that was closed cleanly that has been done, and of one that

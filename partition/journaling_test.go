@@ -184,7 +184,7 @@ func TestF01_RoundsOfSeveralAppendsSurvivePowerCuts(t *testing.T) {
 
 // copiesOf returns what a round of a log hands to the journal for a tail, and what is in the file.
 func copiesOf(t *testing.T, r *round, l *Log) (handed, stored []byte) {
-	tail, ok := l.unsyncedTail()
+	tail, ok := l.store.UnsyncedTail()
 	require.True(t, ok)
 	handed, err := r.appendTail(tail)(nil)
 	require.NoError(t, err)
@@ -527,7 +527,7 @@ func TestWhatDoesNotFitIntoARoundGoesIntoTheNext(t *testing.T) {
 	require.NoError(t, d.stop())
 }
 
-func TestLargeAppendsAndCompactedTopicsGoPastTheJournal(t *testing.T) {
+func TestLargeAppendsGoPastTheJournal(t *testing.T) {
 	for name, settings := range map[string]map[string]string{
 		"large": nil, "compacted": {"cleanup.policy": "compact"},
 	} {

@@ -87,6 +87,7 @@ type Log struct {
 	woken atomic.Bool // likewise those that wait for its records
 
 	appending sync.Mutex // one batch at a time
+	barrier   sync.Mutex // held while the journal barrier is written
 
 	mu struct {
 		sync.Mutex
@@ -160,7 +161,7 @@ func newLog(o Options, under store, s *settings) *Log {
 	l.syncer.advance = l.synced
 	l.syncer.failing = l.reportFailed
 	l.syncer.report = l.reportSync
-	l.syncer.tail = l.unsyncedTail
+	l.syncer.tail = under.UnsyncedTail
 	l.syncer.settle = l.settle
 	l.syncer.key = journal.Key{Topic: o.TopicID, Partition: o.Index}
 	l.upkeep.task = o.Maintainer.newTask(l.maintain)
@@ -177,6 +178,11 @@ func (l *Log) start(epoch int32, clean bool) error {
 	if !clean {
 		var err error
 		if end, err = l.syncStore(); err != nil {
+			return err
+		}
+	}
+	if l.store.Size() == 0 { // the journal may hold records of a removed replica of this partition
+		if err := l.voidJournal(); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,8 @@
 // been synced themselves.
 //
 // A round holds bytes and their location: so many bytes of a segment file of a partition, from a given position on.
-// Restoring them is idempotent, so it may be repeated any number of times.
+// Restoring them is idempotent, so it may be repeated any number of times. Before a log is truncated or compacted, a
+// [Barrier] voids its entries.
 //
 // The file has two sides. Rounds are added to one until it is full, then to the other, which is free if everything in
 // it has meanwhile been synced in the logs' own files ([Writer.Free]). What it holds of a log that cannot be synced any

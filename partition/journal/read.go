@@ -26,6 +26,7 @@ type located struct {
 	Entry
 	at     int64
 	length int64
+	point  Barrier // just after it
 }
 
 // entries calls each for every entry that a crash left behind, in the order in which they were added.
@@ -85,6 +86,7 @@ type side struct {
 // than the other one.
 func (r *reader) side(s, other side, each func(located) error) error {
 	at := s.begin
+	points := map[Key]Barrier{}
 	for sequence := uint32(0); at < s.end; sequence++ {
 		round, ok, err := r.round(at, s.generation, sequence)
 		if err != nil {
@@ -108,7 +110,8 @@ func (r *reader) side(s, other side, each func(located) error) error {
 			}
 			length := int64(len(e.Records))
 			e.Records = nil
-			if err := each(located{Entry: e, at: entryAt + entryHeaderSize, length: length}); err != nil {
+			points[e.Key] = points[e.Key].next(s.generation)
+			if err := each(located{Entry: e, at: entryAt + entryHeaderSize, length: length, point: points[e.Key]}); err != nil {
 				return err
 			}
 			entryAt += EntrySize(length)

@@ -381,6 +381,9 @@ func (r *replay) putBack(lacking map[string]error) error {
 
 // restore brings one file to what the journal says and syncs it.
 func (r *replay) restore(t *target) (err error) {
+	if err := t.dropVoid(r.FS); err != nil || len(t.pieces) == 0 {
+		return err
+	}
 	file, err := r.FS.Open(t.file, vfs.ReadWrite)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -48,6 +48,7 @@ type Writer struct {
 	round      []byte   // room for the header, then entries
 	used       [2]atomic.Bool
 	holds      [2]sideRounds
+	last       lastEntries
 	failed     error
 }
 
@@ -68,7 +69,7 @@ func NewWriter(o Options) *Writer {
 	}
 	return &Writer{
 		fs: o.FS, name: path.Join(o.Dir, FileName), sideSize: sectors(max(o.Bytes, 64<<10) / 2), side: 1,
-		generation: o.Generation - 1,
+		generation: o.Generation - 1, last: lastEntries{first: o.Generation, of: map[Key]Barrier{}},
 	}
 }
 
@@ -135,6 +136,7 @@ func (w *Writer) turn() error {
 		return w.fail(err)
 	}
 	w.begun, w.side, w.end, w.sequence = true, 1-w.side, 0, 0
+	w.last.forgetBelow(w.generation)
 	w.generation++
 	w.holds[w.side] = sideRounds{generation: w.generation}
 	w.used[w.side].Store(true)
@@ -187,6 +189,7 @@ func (w *Writer) Commit() error {
 	if w.Size() == 0 {
 		return nil
 	}
+	w.last.add(w.round[roundHeaderSize:], w.generation)
 	round := sealRound(w.round, w.generation, w.sequence)
 	if _, err := w.file.WriteAt(round, sectorSize+int64(w.side)*w.sideSize+w.end); err != nil {
 		return w.fail(err)
