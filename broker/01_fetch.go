@@ -168,6 +168,7 @@ type fetched struct {
 	records       partition.Records
 	size          int64    // of records
 	diverging     epochEnd // epoch -1: not diverging
+	loading       bool     // records are on their way from an object store
 	namesLeader   bool     // include the leader, because the client has the wrong one
 }
 

@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"context"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -34,11 +36,11 @@ import (
 //	v2   isolation level; throttle time
 //	v4   leader epochs
 //	v6   flexible
-//	v10  a timeout, for reads of a remote tier; there is none
+//	v10  a timeout, for reads of a remote tier
 //
 // Errors of a partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH,
 // UNSUPPORTED_VERSION for a named offset that the version does not have, INVALID_REQUEST for a partition named twice,
-// KAFKA_STORAGE_ERROR.
+// KAFKA_STORAGE_ERROR, REQUEST_TIMED_OUT while an object store does not answer.
 func listOffsetsAPI() api {
 	return api{
 		key: 2, name: "ListOffsets", min: 0, max: 11, served: 0, flexible: 6,
@@ -62,6 +64,12 @@ func (c *call) listOffsets(req *kmsg.ListOffsetsRequest) (answer, error) {
 		index int32
 	}
 	topics := c.server.backend.Topics()
+	timeout := remoteLookupTimeout
+	if c.version >= 10 && req.TimeoutMillis > 0 {
+		timeout = time.Duration(req.TimeoutMillis) * time.Millisecond
+	}
+	ctx, cancel := context.WithTimeout(c.conn.reading, timeout)
+	defer cancel()
 	seen := make(map[topicPartition]bool)
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(req.Topics))
@@ -77,21 +85,21 @@ func (c *call) listOffsets(req *kmsg.ListOffsetsRequest) (answer, error) {
 				err = errDuplicatePartition
 			}
 			seen[key] = true
-			out.Partitions[j] = c.listOffset(t, rp, iso, err)
+			out.Partitions[j] = c.listOffset(ctx, t, rp, iso, err)
 		}
 	}
 	return c.reply(resp), nil
 }
 
 // listOffset answers one partition, or fails it with err if that is set.
-func (c *call) listOffset(t *Topic, req kmsg.ListOffsetsRequestTopicPartition, iso partition.Isolation, err error,
+func (c *call) listOffset(ctx context.Context, t *Topic, req kmsg.ListOffsetsRequestTopicPartition, iso partition.Isolation, err error,
 ) kmsg.ListOffsetsResponseTopicPartition {
 	out := kmsg.NewListOffsetsResponseTopicPartition()
 	out.Partition = req.Partition
 	out.Offset, out.Timestamp, out.LeaderEpoch = -1, -1, -1
 	if err == nil {
 		var found partition.ListedOffset
-		if found, err = c.findOffset(t, req, iso); err == nil {
+		if found, err = c.findOffset(ctx, t, req, iso); err == nil {
 			out.Offset, out.Timestamp, out.LeaderEpoch = found.Offset, found.Timestamp, found.LeaderEpoch
 			if c.version == 0 && req.MaxNumOffsets > 0 {
 				out.OldStyleOffsets = []int64{found.Offset}
@@ -102,7 +110,7 @@ func (c *call) listOffset(t *Topic, req kmsg.ListOffsetsRequestTopicPartition, i
 	return out
 }
 
-func (c *call) findOffset(t *Topic, req kmsg.ListOffsetsRequestTopicPartition, iso partition.Isolation,
+func (c *call) findOffset(ctx context.Context, t *Topic, req kmsg.ListOffsetsRequestTopicPartition, iso partition.Isolation,
 ) (partition.ListedOffset, error) {
 	if !timestampIsKnown(req.Timestamp, c.version) {
 		return partition.ListedOffset{}, errUnsupportedTime
@@ -116,7 +124,7 @@ func (c *call) findOffset(t *Topic, req kmsg.ListOffsetsRequestTopicPartition, i
 			return partition.ListedOffset{}, err
 		}
 	}
-	found, err := log.ListOffset(req.Timestamp, iso)
+	found, err := log.ListOffsetContext(ctx, req.Timestamp, iso)
 	if c.version == 0 && err == nil && found.Offset < 0 {
 		return log.ListOffset(partition.Latest, iso) // everything before the end is older
 	}

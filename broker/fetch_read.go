@@ -1,21 +1,24 @@
 package broker
 
 import (
+	"context"
+	"errors"
+
 	"github.com/tidemark-io/tidemark/partition"
 )
 
-// readAll reads every partition, in order, within the limits of the request. It reports whether the answer may be sent
+// readEach reads every partition, in order, within the limits of the request. It reports whether the answer may be sent
 // now: enough was found, or something that the client must know at once.
-func (f *fetchAnswer) readAll() (ready bool) {
+func (f *fetchAnswer) readEach(ctx context.Context) (ready bool) {
 	left := f.maxBytes
 	var total int64
 	for i := range f.items {
 		it := &f.items[i]
 		limit := max(min(int64(it.maxBytes), left), 0)
-		it.found = f.read(it, int(limit), total == 0 && !f.overQuota)
+		it.found = f.read(ctx, it, int(limit), total == 0 && !f.overQuota)
 		total += it.found.size
 		left -= it.found.size
-		ready = ready || it.found.isNews()
+		ready = ready || it.found.isNews() || it.found.records.Partial()
 	}
 	return ready || total >= f.minBytes || len(f.items) == 0
 }
@@ -24,7 +27,7 @@ func (f *fetchAnswer) readAll() (ready bool) {
 func (r *fetched) isNews() bool { return r.code != codeNone || r.diverging.epoch >= 0 }
 
 // read reads one partition. minOne returns the first batch even if it is larger than maxBytes.
-func (f *fetchAnswer) read(it *fetchItem, maxBytes int, minOne bool) fetched {
+func (f *fetchAnswer) read(ctx context.Context, it *fetchItem, maxBytes int, minOne bool) fetched {
 	if it.err != nil {
 		return f.failed(it.err)
 	}
@@ -35,11 +38,12 @@ func (f *fetchAnswer) read(it *fetchItem, maxBytes int, minOne bool) fetched {
 	if diverging.epoch >= 0 {
 		maxBytes, minOne = 0, false
 	}
-	r, err := it.log.Read(it.offset, f.isolation, maxBytes, minOne)
+	r, err := it.log.ReadContext(ctx, it.offset, f.isolation, maxBytes, minOne)
 	if diverging.epoch >= 0 && codeOf(err) == codeOffsetOutOfRange {
 		err = nil // the client truncates to where it diverged
 	}
-	if err != nil {
+	loading := err != nil && errors.Is(err, ctx.Err())
+	if err != nil && !loading {
 		return f.failed(err)
 	}
 	size := r.Records.Len()
@@ -53,6 +57,7 @@ func (f *fetchAnswer) read(it *fetchItem, maxBytes int, minOne bool) fetched {
 		logStart:      r.Offsets.LogStart,
 		aborted:       r.Aborted,
 		records:       r.Records,
+		loading:       loading,
 		size:          size,
 		diverging:     diverging,
 	}
@@ -142,20 +147,20 @@ func (f *fetchAnswer) enough() bool {
 	var total int64
 	for i := range f.items {
 		it := &f.items[i]
-		probe := f.read(it, 0, false) // reads no records
+		probe := f.read(noWait, it, 0, false) // reads no records
 		if probe.isNews() {
 			return true
 		}
-		if f.bound(&probe) != f.bound(&it.found) && f.bound(&probe) > it.offset {
-			if f.minBytes <= 1 {
+		if it.found.loading || f.bound(&probe) != f.bound(&it.found) && f.bound(&probe) > it.offset {
+			if f.minBytes <= 1 && !it.found.loading && it.log.OnDisk() {
 				return true
 			}
 			it.found.records.Release()
-			it.found = f.read(it, int(it.maxBytes), true)
+			it.found = f.read(noWait, it, int(it.maxBytes), true)
 			it.found.size = min(it.found.size, int64(it.maxBytes)) // a larger first batch counts as Kafka counts it
 		}
 		total += it.found.size
-		if total >= f.minBytes {
+		if total >= f.minBytes || it.found.isNews() || it.found.records.Partial() {
 			return true
 		}
 	}

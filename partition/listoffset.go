@@ -13,8 +13,8 @@ const (
 	Earliest              int64 = -2 // log start
 	MaxTimestamp          int64 = -3 // the record with the largest timestamp
 	EarliestLocal         int64 = -4 // first offset on local disk
-	LatestTiered          int64 = -5 // last offset in the object store: none here
-	EarliestPendingUpload int64 = -6 // first offset still to be copied to the object store: none here
+	LatestTiered          int64 = -5 // last offset in the object store
+	EarliestPendingUpload int64 = -6 // first offset still to be copied to the object store
 )
 
 // ListedOffset is the result of [Log.ListOffset]. Values that are unknown or do not exist are -1.
@@ -60,14 +60,11 @@ func (l diskBackend) ListOffset(ctx context.Context, ts int64) (ListedOffset, er
 	case EarliestLocal:
 		return l.named(l.store.LocalLogStart()), nil
 	case LatestTiered, EarliestPendingUpload:
-		return noOffset, nil
+		return l.tierOffset(ts), nil
 	}
-	found, ok, err := l.find(ts)
-	if err != nil {
-		return noOffset, l.readError(-1, err)
-	}
-	if !ok {
-		return noOffset, nil
+	found, ok, err := l.findAnywhere(ctx, ts)
+	if err != nil || !ok {
+		return noOffset, err
 	}
 	listed := l.named(found.Offset)
 	listed.Timestamp = found.Timestamp

@@ -56,6 +56,9 @@ type Options struct {
 	// [ErrLowDisk]. It must be quick and must not call the log. If nil, there is always room.
 	Room func(bytes int) error
 
+	// Tier serves what tiered storage has removed from the disk. It may be nil if nothing is.
+	Tier Tier
+
 	Events Events
 }
 
@@ -68,6 +71,7 @@ type Log struct {
 	now   func() time.Time
 
 	backend Backend
+	tier    Tier
 
 	store      store // nil unless the log is on disk
 	flusher    *Flusher
@@ -154,7 +158,7 @@ func newFront(o Options, s *settings) *Log {
 // newLog puts a Log over a store. It does no I/O.
 func newLog(o Options, under store, s *settings) *Log {
 	l := newFront(o, s)
-	l.backend, l.store = diskBackend{l}, under
+	l.backend, l.store, l.tier = diskBackend{l}, under, o.Tier
 	l.syncer.flusher = o.Flusher
 	l.syncer.budget = budget.New(o.Flusher.options.MaxUnsyncedBytesPerLog)
 	l.syncer.sync = l.syncStore

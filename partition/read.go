@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
@@ -23,10 +24,33 @@ type Records struct {
 	regions *kafkalog.Regions
 	log     *Log    // that they are of
 	memory  *[]byte // instead of regions; a pointer keeps Records comparable
+	partial bool
 }
 
-// RecordsOf returns whole batches that are in memory as Records. Nobody may change them afterwards.
-func RecordsOf(batches []byte) Records { return Records{memory: &batches} }
+// SliceRecords selects from batches in memory what [Backend].Read returns, and gives the offset that follows. It does not
+// copy, so nobody may change the batches afterwards.
+func SliceRecords(batches []byte, from, to int64, maxBytes int) (_ Records, next int64, _ error) {
+	size, rest := 0, batches
+	for next = from; len(rest) > 0; {
+		b, after, err := batch.Next(rest)
+		if err != nil {
+			return Records{}, from, err
+		}
+		if b.NextOffset() > to || size > 0 && size+len(b) > maxBytes {
+			break
+		}
+		if rest = after; b.NextOffset() <= from {
+			batches = rest
+		} else {
+			size, next = size+len(b), b.NextOffset()
+		}
+	}
+	batches = batches[:size]
+	return Records{memory: &batches, partial: len(rest) == 0 && next < to}, next, nil
+}
+
+// Partial reports that the read ended at a storage boundary with more records behind it, so waiting for appends gains nothing.
+func (r Records) Partial() bool { return r.partial }
 
 // Len is the number of bytes.
 func (r Records) Len() int64 {
@@ -104,7 +128,8 @@ func (l *Log) Read(fetch int64, iso Isolation, maxBytes int, minOne bool) (Read,
 }
 
 // ReadContext is [Log.Read] that waits for an object store only until ctx ends, and then returns the context's error.
-// Reads of the local disk ignore ctx.
+// The read goes on in the background and fires the log's wakers. Records that are on disk or in memory are returned even
+// if ctx has ended.
 func (l *Log) ReadContext(ctx context.Context, fetch int64, iso Isolation, maxBytes int, minOne bool) (Read, error) {
 	if err := l.unreadable(); err != nil {
 		return Read{}, err
@@ -130,6 +155,9 @@ func (l *Log) ReadContext(ctx context.Context, fetch int64, iso Isolation, maxBy
 
 func (l diskBackend) Read(ctx context.Context, from, to int64, iso Isolation, maxBytes int) (Records, []AbortedTxn, error) {
 	regions, err := l.store.ReadRegions(from, to, maxBytes)
+	if err != nil && l.tiered(from) {
+		return l.readTier(ctx, from, to, iso, maxBytes)
+	}
 	if err != nil {
 		return Records{}, nil, l.readError(from, err)
 	}
@@ -138,6 +166,10 @@ func (l diskBackend) Read(ctx context.Context, from, to int64, iso Isolation, ma
 		if aborted, err = l.aborted(from, regions.LastOffset+1); err != nil {
 			regions.Release()
 			return Records{}, nil, err
+		}
+		if l.tiered(from) { // the segment left the disk in between, and took its aborted transactions along
+			regions.Release()
+			return l.readTier(ctx, from, to, iso, maxBytes)
 		}
 	}
 	return Records{regions: regions, log: l.Log}, aborted, nil

@@ -1,0 +1,218 @@
+// Package readcache runs reads of remote storage in the background and keeps their results, within a memory bound.
+//
+// A load outlives the caller that asked for it. A fetch can therefore start the reads of all its partitions, answer with
+// what is at hand, and find the rest in the cache next time.
+package readcache
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+)
+
+const (
+	loadTimeout = 30 * time.Second
+
+	// A result that nobody has collected is safe from eviction for this long. Without that, the loads of a fetch of many
+	// partitions would evict each other before the fetch comes back for them.
+	demandHold   = time.Second
+	prefetchHold = 10 * time.Second
+
+	entryOverhead = 512 // bytes
+)
+
+// ErrClosed is the error of loads that [Cache.Close] ended or refused.
+var ErrClosed = errors.New("the read cache is closed")
+
+// Request describes a value and how to load it.
+type Request[V any] struct {
+	// Key identifies the value. It is comparable, and equal keys have the same V.
+	Key any
+	// Size is the memory to reserve during the load, in bytes.
+	Size int64
+	// Load returns the value, which is shared and never changed, and its size in bytes. Its context has a deadline.
+	Load func(ctx context.Context) (V, int64, error)
+	// Done, if not nil, is called when the outcome is available. It must not block.
+	Done func()
+}
+
+// Cache is safe for concurrent use. A quarter of its capacity is for loads that a caller waits for, a quarter for
+// prefetching, and half for values that were used.
+type Cache struct {
+	capacity         int64
+	demand, prefetch *semaphore.Weighted
+	life             context.Context
+	stop             context.CancelFunc
+	loads            sync.WaitGroup
+
+	mu       sync.Mutex
+	entries  map[any]*entry
+	lru      list.List // of *entry, most recently used first
+	lruBytes int64
+}
+
+type entry struct {
+	key   any
+	done  chan struct{} // closed when value, size and err are set
+	value any
+	size  int64
+	err   error
+
+	budget   *semaphore.Weighted // nil once the entry was collected
+	reserved int64
+	hold     *time.Timer
+	element  *list.Element
+}
+
+// New returns a cache of about capacity bytes. A single larger value is still loaded.
+func New(capacity int64) *Cache {
+	c := &Cache{
+		capacity: capacity, entries: map[any]*entry{},
+		demand: semaphore.NewWeighted(capacity / 4), prefetch: semaphore.NewWeighted(capacity / 4),
+	}
+	c.life, c.stop = context.WithCancel(context.Background())
+	return c
+}
+
+// Get returns a value, and starts its load if necessary. A value that is at hand is returned even if ctx has ended;
+// otherwise the end of ctx returns its error while the load goes on. A failure is remembered for a second.
+func Get[V any](ctx context.Context, c *Cache, r Request[V]) (value V, err error) {
+	e := start(c, r, c.demand)
+	if e == nil {
+		return value, ErrClosed
+	}
+	select {
+	case <-e.done:
+	default:
+		select {
+		case <-e.done:
+		case <-ctx.Done():
+			return value, ctx.Err()
+		}
+	}
+	if e.err != nil {
+		return value, e.err
+	}
+	c.collect(e)
+	return e.value.(V), nil
+}
+
+// Prefetch starts a load if there is memory to spare, and returns the value if it is at hand. It never waits.
+func Prefetch[V any](c *Cache, r Request[V]) (value V, ok bool) {
+	if e := start(c, r, c.prefetch); e != nil {
+		select {
+		case <-e.done:
+			return e.value.(V), e.err == nil
+		default:
+		}
+	}
+	return value, false
+}
+
+// Has reports whether a key is cached or being loaded.
+func (c *Cache) Has(key any) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.entries[key] != nil
+}
+
+// start returns the request's entry, or nil if the cache is closed or a prefetch does not fit.
+func start[V any](c *Cache, r Request[V], budget *semaphore.Weighted) *entry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.entries[r.Key]; e != nil || c.life.Err() != nil {
+		return e
+	}
+	reserve := min(r.Size, c.capacity/4)
+	if budget == c.prefetch && !budget.TryAcquire(reserve) {
+		return nil
+	}
+	e := &entry{key: r.Key, done: make(chan struct{}), budget: budget, reserved: reserve, value: *new(V)}
+	c.entries[r.Key] = e
+	c.loads.Go(func() {
+		c.load(e, func(ctx context.Context) (any, int64, error) { return r.Load(ctx) })
+		if r.Done != nil {
+			r.Done()
+		}
+	})
+	return e
+}
+
+func (c *Cache) load(e *entry, load func(context.Context) (any, int64, error)) {
+	ctx, cancel := context.WithTimeout(c.life, loadTimeout)
+	defer cancel()
+	hold := prefetchHold
+	if e.budget == c.demand {
+		hold = demandHold
+		if e.err = e.budget.Acquire(ctx, e.reserved); e.err != nil {
+			e.reserved = 0
+		}
+	}
+	if e.err == nil {
+		e.value, e.size, e.err = load(ctx)
+	}
+	if e.err != nil {
+		e.size, hold = 0, demandHold
+		// Callers take a context's error to mean that the load is still running.
+		if c.life.Err() != nil {
+			e.err = ErrClosed
+		} else if errors.Is(e.err, context.DeadlineExceeded) || errors.Is(e.err, context.Canceled) {
+			e.err = fmt.Errorf("the read timed out: %v", e.err)
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e.size < e.reserved {
+		e.budget.Release(e.reserved - e.size)
+		e.reserved = e.size
+	}
+	e.hold = time.AfterFunc(hold, func() { c.collect(e) })
+	close(e.done)
+}
+
+// collect makes a loaded entry the most recently used one, or forgets it if it failed.
+func (c *Cache) collect(e *entry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e.budget == nil {
+		if e.element != nil {
+			c.lru.MoveToFront(e.element)
+		}
+		return
+	}
+	e.hold.Stop()
+	e.budget.Release(e.reserved)
+	e.budget = nil
+	if e.err != nil {
+		delete(c.entries, e.key)
+		return
+	}
+	e.element = c.lru.PushFront(e)
+	c.lruBytes += e.size + entryOverhead
+	// Two entries stay whatever their size: a read may need an index and the oversized block that it points to.
+	for c.lruBytes > c.capacity/2 && c.lru.Len() > 2 {
+		oldest := c.lru.Remove(c.lru.Back()).(*entry)
+		oldest.element = nil
+		c.lruBytes -= oldest.size + entryOverhead
+		delete(c.entries, oldest.key)
+	}
+}
+
+// Close cancels the running loads and waits for them.
+func (c *Cache) Close() {
+	c.mu.Lock()
+	c.stop()
+	c.mu.Unlock()
+	c.loads.Wait()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, e := range c.entries {
+		e.hold.Stop()
+	}
+	clear(c.entries)
+}

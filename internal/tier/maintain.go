@@ -1,0 +1,280 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/kafkalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+// copyQuantum is how many bytes a partition copies before the others get their turn.
+const copyQuantum = 1 << 30
+
+// pass is one round of maintenance of one replica.
+type pass struct {
+	*replica
+	policy
+	files  *kafkalog.Log
+	nowMs  int64
+	sealed []kafkalog.SegmentExport // that consumers can read to their end
+	more   bool                     // segments are left to copy
+}
+
+// maintain rolls, expires, copies and deletes what is due, and reports whether it left work for another round.
+func (r *replica) maintain(ctx context.Context) (more bool, err error) {
+	c := r.log.Config()
+	if !c.RemoteStorageEnable {
+		return false, r.disable(ctx)
+	}
+	p := &pass{replica: r, policy: policyOf(c), files: r.log.Segments(), nowMs: r.o.Now().UnixMilli()}
+	if err := p.survey(); err != nil {
+		return false, err
+	}
+	if r.o.Leads(r.log) {
+		err = p.lead(ctx, !c.RemoteLogCopyDisable)
+		p.measureLag()
+		if r.manifest.Load() == nil {
+			return false, err // asking the store again would fail again
+		}
+	} else {
+		r.lagBytes.Store(0)
+	}
+	return p.more, errors.Join(err, p.deleteLocal(ctx))
+}
+
+// survey seals an active segment that has outlived local retention, and finds the segments that may be copied.
+func (p *pass) survey() error {
+	active, err := p.files.ActiveSegmentExport()
+	if err != nil {
+		return err
+	}
+	last := span{1, active.Size, localTimestamp(active.MaxTimestamp, active.LastModified, p.nowMs)}
+	if p.local.exceeded([]span{last}, active.Size, p.nowMs) > 0 {
+		if _, err := p.files.Roll(); err != nil { // on a full disk, deleting older segments still helps
+			p.report(p.log.String(), err)
+		}
+	}
+	visible, err := p.log.ListOffset(partition.Latest, partition.ReadCommitted)
+	if err != nil {
+		return err
+	}
+	p.sealed, err = p.files.TierableSegments()
+	p.sealed = slices.DeleteFunc(p.sealed, func(s kafkalog.SegmentExport) bool { return s.LastOffset >= visible.Offset })
+	return err
+}
+
+func (p *pass) measureLag() {
+	var lag int64
+	end := p.End(p.log)
+	for _, s := range p.sealed {
+		if s.LastOffset >= end {
+			lag += s.Size
+		}
+	}
+	p.lagBytes.Store(lag)
+}
+
+func (p *pass) lead(ctx context.Context, copies bool) error {
+	saved, version, err := p.checkpoint(p.key)
+	if err != nil {
+		return err
+	}
+	if version == 0 { // before the first object, so that deleting the topic finds it
+		if _, err := p.save(ctx, checkpoint{start: p.files.LogStart()}); err != nil {
+			return err
+		}
+	}
+	// The previous leader may have expired objects before this replica heard of it. Local records are never dropped for
+	// that: after an unclean election their offsets may be new.
+	if err := p.trim(min(saved.start, p.files.LocalLogStart())); err != nil {
+		return err
+	}
+	f, err := p.current(ctx)
+	if err != nil {
+		return err
+	}
+	if err := p.trim(p.expired(f)); err != nil {
+		return err
+	}
+	if f, err = p.record(ctx, f); err != nil {
+		return err
+	}
+	f, err = p.deleteExpired(ctx, f)
+	if copies {
+		err = errors.Join(err, p.copy(ctx, f))
+	}
+	return err
+}
+
+func (r *replica) trim(start int64) (err error) {
+	if start > r.log.Segments().LogStart() {
+		_, err = r.log.Trim(start)
+	}
+	return err
+}
+
+// expired returns the log start that total retention asks for. Records that are in both places count once.
+func (p *pass) expired(f *manifest) int64 {
+	var spans []span
+	size, local, covered := p.files.Size(), p.files.FirstSegmentBase(), int64(0)
+	for _, s := range f.from(p.files.LogStart()) {
+		if s.base >= local {
+			break
+		}
+		if s.base < covered || s.end > local { // an overlap: counting too little never deletes too early
+			s.bytes = 0
+		}
+		spans, size, covered = append(spans, span{min(s.end, local), s.bytes, s.maxTimestamp}), size+s.bytes, s.end
+	}
+	for _, s := range p.sealed {
+		spans = append(spans, span{s.LastOffset + 1, s.Size, s.MaxTimestamp})
+	}
+	return p.total.exceeded(spans, size, p.nowMs)
+}
+
+// record brings the checkpoint up to date with the log and the manifest.
+func (p *pass) record(ctx context.Context, f *manifest) (*manifest, error) {
+	want := checkpoint{start: p.files.LogStart(), end: f.reach(p.files.LocalLogStart())}
+	if saved, version, err := p.checkpoint(p.key); err != nil || version != 0 && saved == want {
+		return f, err
+	}
+	version, err := p.save(ctx, want)
+	if err != nil {
+		return f, err
+	}
+	f = p.newManifest(version, f.objects)
+	p.manifest.Store(f)
+	return f, nil
+}
+
+func (r *replica) save(ctx context.Context, c checkpoint) (version uint64, err error) {
+	result, err := r.propose(ctx, meta.PutKv{Key: r.key, Value: c.encode()})
+	return result.Version, err
+}
+
+func (m *Manager) propose(ctx context.Context, c meta.Command) (meta.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return m.o.Meta.Do(ctx, c)
+}
+
+// deleteExpired deletes the objects below the recorded log start.
+func (p *pass) deleteExpired(ctx context.Context, f *manifest) (*manifest, error) {
+	saved, _, err := p.checkpoint(p.key)
+	start := min(saved.start, p.files.LogStart())
+	if err != nil || len(f.objects) == 0 || f.objects[0].base >= start {
+		return f, err
+	}
+	var expired, kept []segment
+	for _, s := range f.objects {
+		if s.end <= start {
+			expired = append(expired, s)
+		} else {
+			kept = append(kept, s)
+		}
+	}
+	if err := p.deleteObjects(ctx, expired); err != nil {
+		return f, err
+	}
+	f = p.newManifest(f.version, kept)
+	p.manifest.Store(f)
+	return f, nil
+}
+
+func (m *Manager) deleteObjects(ctx context.Context, objects []segment) error {
+	for part := range slices.Chunk(objects, objstore.MaxPage) {
+		keys := make([]string, len(part))
+		for i, s := range part {
+			keys[i] = s.key
+		}
+		if err := m.call(ctx, func(ctx context.Context, s objstore.Store) error { return s.Delete(ctx, keys...) }); err != nil {
+			return err
+		}
+		m.o.Events.Deleted(len(keys))
+	}
+	return nil
+}
+
+// due returns the end of the local segments that exceed the limits.
+func (p *pass) due(l limits) int64 {
+	first := p.files.FirstSegmentBase()
+	p.sealed = slices.DeleteFunc(p.sealed, func(s kafkalog.SegmentExport) bool { return s.BaseOffset < first })
+	return l.exceeded(localSpans(p.sealed, p.nowMs), p.files.Size(), p.nowMs)
+}
+
+// copy uploads the segments that are due, oldest first, and records each before the next.
+func (p *pass) copy(ctx context.Context, f *manifest) error {
+	due, budget := p.due(p.copyLag), int64(copyQuantum)
+	for _, local := range p.sealed {
+		from := f.reach(p.files.LocalLogStart())
+		if local.LastOffset < from {
+			continue
+		}
+		if local.LastOffset >= due || !p.o.Leads(p.log) {
+			break
+		}
+		if p.more = budget <= 0; p.more {
+			break
+		}
+		s, err := p.upload(ctx, local, from)
+		if err != nil {
+			p.manifest.Store(p.newManifest(0, f.objects)) // the object may exist all the same: list again
+			return err
+		}
+		p.o.Events.Copied(s.bytes)
+		budget -= s.bytes
+		objects := append(slices.Clone(f.objects), s)
+		slices.SortFunc(objects, func(a, b segment) int { return cmp.Compare(a.key, b.key) })
+		if f, err = p.record(ctx, p.newManifest(f.version, objects)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteLocal applies local retention to the segments whose copy is both recorded and seen in the store.
+func (p *pass) deleteLocal(ctx context.Context) error {
+	target := min(p.due(p.local), p.End(p.log))
+	if len(p.sealed) == 0 || target <= p.sealed[0].LastOffset {
+		return nil
+	}
+	f, err := p.current(ctx)
+	if err != nil {
+		return err
+	}
+	return p.log.DeleteLocal(min(target, f.reach(p.files.LocalLogStart())))
+}
+
+// disable ends the tiering of a partition. Without remote.log.delete.on.disable its objects stay until the topic goes.
+func (r *replica) disable(ctx context.Context) error {
+	if !r.log.Config().RemoteLogDeleteOnDisable {
+		return nil
+	}
+	if err := r.log.Segments().AbandonTier(); err != nil || !r.o.Leads(r.log) {
+		return err
+	}
+	return r.purge(ctx, r.key)
+}
+
+// purge deletes a partition's objects and then its checkpoint. An upload that ends later writes the checkpoint again,
+// which brings another purge.
+func (m *Manager) purge(ctx context.Context, key string) error {
+	kv, ok := m.o.Meta.View().Get(key)
+	if !ok {
+		return nil
+	}
+	objects, err := m.list(ctx, key)
+	if err != nil {
+		return err
+	}
+	if err := m.deleteObjects(ctx, objects); err != nil {
+		return err
+	}
+	_, err = m.propose(ctx, meta.DeleteKvIfMatches{Key: key, Value: kv.Value})
+	return err
+}

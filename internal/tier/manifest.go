@@ -1,0 +1,131 @@
+package tier
+
+import (
+	"context"
+	"fmt"
+	"sort"
+	"strings"
+	"sync/atomic"
+
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+// replica is the tiering state of one open log.
+type replica struct {
+	*Manager
+	log      *partition.Log
+	key      string                   // of its checkpoint
+	manifest atomic.Pointer[manifest] // nil until the first listing
+	lagBytes atomic.Int64             // in sealed segments that the leader has yet to copy
+}
+
+// manifest is an immutable listing of a partition's objects.
+type manifest struct {
+	version uint64    // of the checkpoint before the listing
+	objects []segment // by base offset
+	chain   []segment // the objects that belong to the log's history and extend it; ends rise
+}
+
+func checkpointKey(l *partition.Log) string {
+	return fmt.Sprintf("%s%x/%d", keyPrefix, l.TopicID(), l.Index())
+}
+
+// objectPrefix is where the objects of the partition with this checkpoint key are.
+func (m *Manager) objectPrefix(key string) string {
+	return keyPrefix + m.o.Meta.ClusterID() + "/" + strings.TrimPrefix(key, keyPrefix) + "/"
+}
+
+// checkpoint returns version 0 if the partition has none.
+func (m *Manager) checkpoint(key string) (c checkpoint, version uint64, err error) {
+	kv, ok := m.o.Meta.View().Get(key)
+	if ok {
+		c, err = decodeCheckpoint(kv.Value)
+	}
+	return c, kv.Version, err
+}
+
+// current returns the manifest, and lists the store again if another node has changed the checkpoint.
+func (r *replica) current(ctx context.Context) (*manifest, error) {
+	kv, _ := r.o.Meta.View().Get(r.key)
+	f := r.manifest.Load()
+	if f == nil || f.version != kv.Version {
+		var err error
+		if f, err = r.load(ctx); err != nil {
+			return nil, err
+		}
+	} else if len(f.chain) < len(f.objects) { // a follower may have caught up with more of them
+		f = r.newManifest(f.version, f.objects)
+	}
+	r.manifest.Store(f)
+	return f, nil
+}
+
+func (r *replica) load(ctx context.Context) (*manifest, error) {
+	kv, _ := r.o.Meta.View().Get(r.key)
+	objects, err := r.list(ctx, r.key)
+	if err != nil {
+		return nil, err
+	}
+	return r.newManifest(kv.Version, objects), nil
+}
+
+func (r *replica) newManifest(version uint64, objects []segment) *manifest {
+	files := r.log.Segments()
+	f := &manifest{version: version, objects: objects}
+	covered, logEnd := files.LogStart(), files.LogEnd()
+	for _, s := range objects {
+		// Two logs with the same epoch at an offset are equal up to that offset.
+		epoch, known := files.EpochForOffset(s.end - 1)
+		if s.end > covered && s.end <= logEnd && (!known || s.epoch < 0 || s.epoch == epoch) {
+			f.chain, covered = append(f.chain, s), s.end
+		}
+	}
+	return f
+}
+
+// from returns the segments that end after the offset.
+func (f *manifest) from(offset int64) []segment {
+	return f.chain[sort.Search(len(f.chain), func(i int) bool { return f.chain[i].end > offset }):]
+}
+
+// reach returns the first offset, at or after the given one, that has no copy.
+func (f *manifest) reach(offset int64) int64 {
+	for _, s := range f.from(offset) {
+		if s.base > offset {
+			break
+		}
+		offset = s.end
+	}
+	return offset
+}
+
+// call runs one request to the store under a deadline.
+func (m *Manager) call(ctx context.Context, request func(context.Context, objstore.Store) error) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	store, err := m.o.Store(ctx)
+	if err != nil {
+		return err
+	}
+	return request(ctx, store)
+}
+
+func (m *Manager) list(ctx context.Context, key string) ([]segment, error) {
+	var objects []segment
+	for request := (objstore.ListRequest{Prefix: m.objectPrefix(key)}); ; {
+		err := m.call(ctx, func(ctx context.Context, store objstore.Store) error {
+			page, err := store.List(ctx, request)
+			for _, o := range page.Objects {
+				if s, ok := parseSegment(o); ok {
+					objects = append(objects, s)
+				}
+			}
+			request.Token = page.Next
+			return err
+		})
+		if err != nil || request.Token == "" {
+			return objects, err
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package partition
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tidemark-io/tidemark/kafkalog"
+)
+
+// Tier serves the offsets of a disk log between its log start and its local log start. A call that ctx ends returns the
+// context's error; the work goes on, and calls [Log.Wake] when it is worth asking again.
+type Tier interface {
+	// Read is [Backend].Read. It lists the aborted transactions that overlap the records.
+	Read(ctx context.Context, l *Log, from, to int64, maxBytes int) (Records, []AbortedTxn, error)
+
+	// Find returns the first record that is no longer on local disk and has at least the timestamp ts, or the largest one
+	// for [MaxTimestamp]. It may also find a record that is still on disk.
+	Find(ctx context.Context, l *Log, ts int64) (kafkalog.TimestampOffset, bool, error)
+
+	// End returns the offset after the last copied record, or 0. It does not wait.
+	End(l *Log) int64
+}
+
+// Segments returns the files of a disk log, or nil, so that tiered storage can export and roll them. Every other change
+// goes through the Log.
+func (l *Log) Segments() *kafkalog.Log {
+	files, _ := l.store.(*kafkalog.Log)
+	return files
+}
+
+// DeleteLocal removes the sealed segments of a disk log that end at or before offset, which the caller has seen in the
+// tier. The log start stays. Errors match [ErrStorage].
+func (l *Log) DeleteLocal(offset int64) error {
+	n, err := l.Segments().DeleteLocalSegmentsThrough(offset)
+	if n > 0 {
+		l.scheduleUpkeep()
+		l.changed()
+	}
+	if err != nil {
+		return l.storageError("delete tiered segments", err, false)
+	}
+	return nil
+}
+
+// tiered reports whether only the tier has the offset.
+func (l *Log) tiered(offset int64) bool {
+	return l.tier != nil && offset < l.store.LocalLogStart() && offset >= l.store.LogStart()
+}
+
+func (l *Log) readTier(ctx context.Context, from, to int64, iso Isolation, maxBytes int) (Records, []AbortedTxn, error) {
+	records, aborted, err := l.tier.Read(ctx, l, from, to, maxBytes)
+	if err != nil {
+		return Records{}, nil, l.tierError(ctx, from, err)
+	}
+	if iso != ReadCommitted {
+		aborted = nil
+	}
+	return records, aborted, nil
+}
+
+// findAnywhere searches the disk before the tier, so that a segment that leaves the disk in between is not missed.
+func (l *Log) findAnywhere(ctx context.Context, ts int64) (kafkalog.TimestampOffset, bool, error) {
+	local, isLocal, err := l.find(ts)
+	if err != nil {
+		return local, false, l.readError(-1, err)
+	}
+	if l.tier == nil || l.store.LogStart() >= l.store.FirstSegmentBase() {
+		return local, isLocal, nil
+	}
+	remote, isRemote, err := l.tier.Find(ctx, l, ts)
+	if err != nil {
+		return remote, false, l.tierError(ctx, -1, err)
+	}
+	if !isRemote || ts == MaxTimestamp && isLocal && local.Timestamp > remote.Timestamp {
+		return local, isLocal, nil
+	}
+	return remote, true, nil
+}
+
+// tierOffset resolves [LatestTiered] and [EarliestPendingUpload].
+func (l *Log) tierOffset(name int64) ListedOffset {
+	if l.tier == nil || !l.settings.Load().config.RemoteStorageEnable {
+		return noOffset
+	}
+	end, start := l.tier.End(l), l.store.LogStart()
+	switch {
+	case name == EarliestPendingUpload:
+		return l.named(max(end, start))
+	case end <= start:
+		return noOffset
+	}
+	return l.named(end - 1)
+}
+
+func (l *Log) tierError(ctx context.Context, offset int64, err error) error {
+	switch {
+	case errors.Is(err, ctx.Err()):
+		return err
+	case offset >= 0 && offset < l.store.LogStart(): // retention overtook the read
+		err = kafkalog.ErrOffsetOutOfRange
+	}
+	return l.readError(offset, err)
+}
