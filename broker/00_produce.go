@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"runtime"
 	"runtime/debug"
@@ -41,7 +42,7 @@ import (
 // Errors, in the order of the checks: TRANSACTIONAL_ID_AUTHORIZATION_FAILED for every partition when a transactional batch
 // came without a transactional id; UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION; INVALID_RECORD for no batch, more than
 // one, or an old format; UNSUPPORTED_COMPRESSION_TYPE; INVALID_REQUIRED_ACKS; INVALID_TOPIC_EXCEPTION for an internal topic;
-// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR; INVALID_TXN_STATE for a transactional batch (no transaction can be open);
+// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR; what the transaction coordinator finds (produce_verify.go);
 // and what the log's checks find: INVALID_RECORD, MESSAGE_TOO_LARGE, CORRUPT_MESSAGE, INVALID_TIMESTAMP,
 // RECORD_LIST_TOO_LARGE, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH; REQUEST_TIMED_OUT.
 func produceAPI() api {
@@ -101,6 +102,7 @@ type producing struct {
 	deadline time.Time // the end of the request's timeout
 	unlawful bool      // a transactional batch has no transactional id that the client may use
 	found    []foundTopic
+	verified map[*kmsg.ProduceRequestTopicPartition]verification // of transactional batches
 }
 
 // foundTopic is what the metadata says of a topic of the request.
@@ -113,6 +115,7 @@ type foundTopic struct {
 // side if there are many. The error is one of a partition that failed.
 func (p *producing) appendAll() (*produceAnswer, error) {
 	a := p.prepare()
+	p.verifyTransaction()
 	all := make([]appender, appenders(len(a.partitions)))
 	for i := range all {
 		all[i] = appender{producing: p, ctx: lateContext{parent: p.conn.ctx, deadline: p.deadline}, this: i, of: len(all)}
@@ -237,8 +240,11 @@ func (p *appender) appendOne(t *Topic, req *kmsg.ProduceRequestTopicPartition, e
 	out.BaseOffset, out.LogAppendTime, out.LogStartOffset = -1, -1, -1
 	var log *partition.Log
 	var done *partition.Append
-	if log, err = p.logOf(t, req, err); err == nil {
-		done, err = log.Append(&p.ctx, req.Records, partition.AppendOptions{Acks: p.req.Acks, ProduceVersion: p.version})
+	v, transactional := p.verified[req]
+	if log, err = p.logOf(t, req, cmp.Or(err, v.err)); err == nil {
+		done, err = log.Append(&p.ctx, req.Records, partition.AppendOptions{
+			Acks: p.req.Acks, ProduceVersion: p.version, Verify: transactional, Guard: v.guard,
+		})
 	}
 	if err == nil {
 		out.BaseOffset, out.LogAppendTime, out.LogStartOffset = done.BaseOffset, done.AppendTime, done.LogStart
@@ -272,7 +278,7 @@ func (p *producing) logOf(t *Topic, req *kmsg.ProduceRequestTopicPartition, err 
 		err = errInternalTopic
 	default:
 		log, err = p.server.lead(t, req.Partition)
-		if err == nil && isTransactional(req.Records) {
+		if err == nil && p.server.options.Transactions == nil && isTransactional(req.Records) {
 			err = errNoTransaction
 		}
 	}

@@ -12,8 +12,8 @@ import (
 // # FindCoordinator (10): versions 0-6
 //
 // Returns the node that coordinates a group: the one that leads the group's partition of __consumer_offsets, a topic that
-// is created if necessary. The address is that of the listener that the request came in on. Transactions and share groups
-// have no coordinators yet: COORDINATOR_NOT_AVAILABLE, node -1, which clients retry until they give up.
+// is created if necessary. The address is that of the listener that the request came in on. Transactional ids
+// are found in the same way, in __transaction_state.
 //
 //	v1  key type: 0 group, 1 transactional id (before, groups); error message; throttle time
 //	v3  flexible
@@ -71,11 +71,14 @@ func (c *call) coordinators(ctx context.Context, kind int8) func(key string) kms
 			return kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1, ErrorCode: code, ErrorMessage: text}
 		}
 	}
+	find := c.server.groups.Find
 	switch {
+	case kind == transactionCoordinator && c.server.options.Transactions != nil:
+		find = c.server.options.Transactions.Find
 	case kind == shareCoordinator && c.version < 6:
 		return none(&codedError{codeInvalidRequest, "share coordinators need version 6 of the request"})
 	case kind == transactionCoordinator || kind == shareCoordinator:
-		return none(&codedError{codeCoordinatorNotAvailable, "this server coordinates groups only"})
+		return none(&codedError{codeCoordinatorNotAvailable, "this server has no coordinator of that type"})
 	case kind != groupCoordinator:
 		return none(&codedError{codeInvalidRequest, "unknown coordinator type"})
 	}
@@ -85,7 +88,7 @@ func (c *call) coordinators(ctx context.Context, kind int8) func(key string) kms
 	}
 	unavailable := none(coordinator.ErrNotAvailable)
 	return func(key string) kmsg.FindCoordinatorResponseCoordinator {
-		id, err := c.server.groups.Find(ctx, key)
+		id, err := find(ctx, key)
 		n, there := nodes[id]
 		if err != nil || !there {
 			return unavailable(key)

@@ -67,8 +67,17 @@ func (c *call) apiVersions() (answer, error) {
 		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
 			{Name: "metadata.version", MinVersionLevel: newestMetadataVersion, MaxVersionLevel: newestMetadataVersion},
 		}
+		if c.server.options.Transactions != nil {
+			finalizeFeature(resp, "transaction.version", 2)
+		}
 	}
 	return c.reply(resp), nil
+}
+
+// finalizeFeature announces a feature at a level that cannot be changed.
+func finalizeFeature(resp *kmsg.ApiVersionsResponse, name string, level int16) {
+	resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: level, MaxVersion: level})
+	resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
 }
 
 // unsupportedAPIVersions answers in version 0, which every client reads.

@@ -5,8 +5,12 @@ import (
 	"errors"
 	"syscall"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/fullmatch"
+	"github.com/tidemark-io/tidemark/internal/txn"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -52,8 +56,13 @@ const (
 	codeOutOfOrderSequenceNumber     int16 = 45
 	codeInvalidProducerEpoch         int16 = 47
 	codeInvalidTxnState              int16 = 48
+	codeInvalidProducerIDMapping     int16 = 49
+	codeInvalidTransactionTimeout    int16 = 50
+	codeConcurrentTransactions       int16 = 51
+	codeTxnCoordinatorFenced         int16 = 52
 	codeTransactionalIDAuthorization int16 = 53
 	codeSecurityDisabled             int16 = 54
+	codeOperationNotAttempted        int16 = 55
 	codeKafkaStorageError            int16 = 56
 	codeSASLAuthenticationFailed     int16 = 58
 	codeNonEmptyGroup                int16 = 68
@@ -70,13 +79,18 @@ const (
 	codeGroupSubscribedToTopic       int16 = 86
 	codeInvalidRecord                int16 = 87
 	codeUnstableOffsetCommit         int16 = 88
+	codeProducerFenced               int16 = 90
 	codeResourceNotFound             int16 = 91
 	codeDuplicateResource            int16 = 92
 	codeUnacceptableCredential       int16 = 93
 	codeUnknownTopicID               int16 = 100
+	codeTransactionalIDNotFound      int16 = 105
 	codeFetchSessionTopicIDError     int16 = 106
+	codeStaleMemberEpoch             int16 = 113
 	codeMismatchedEndpointType       int16 = 114
 	codeUnsupportedEndpointType      int16 = 115
+	codeTransactionAbortable         int16 = 120
+	codeInvalidRegularExpression     int16 = 128
 	codeRebootstrapRequired          int16 = 129
 )
 
@@ -144,6 +158,17 @@ var errorCodes = []struct {
 	{coordinator.ErrUnstableOffset, codeUnstableOffsetCommit},
 	{coordinator.ErrRecordTooLarge, codeUnknownServerError},
 
+	{txn.ErrInvalidID, codeInvalidRequest},
+	{txn.ErrInvalidTimeout, codeInvalidTransactionTimeout},
+	{txn.ErrFenced, codeProducerFenced},
+	{txn.ErrProducerMapping, codeInvalidProducerIDMapping},
+	{txn.ErrConcurrent, codeConcurrentTransactions},
+	{txn.ErrInvalidState, codeInvalidTxnState},
+	{txn.ErrNotInTransaction, codeTransactionAbortable},
+	{txn.ErrNotFound, codeTransactionalIDNotFound},
+	{partition.ErrCoordinatorFenced, codeTxnCoordinatorFenced},
+	{fullmatch.ErrInvalid, codeInvalidRegularExpression},
+
 	{errInvalidTopic, codeInvalidTopicException},
 	{errInternalTopic, codeInvalidTopicException},
 	{errInvalidAcks, codeInvalidRequiredAcks},
@@ -198,6 +223,9 @@ func codeOf(err error) int16 {
 		if errors.Is(err, row.err) {
 			return row.code
 		}
+	}
+	if relayed, ok := errors.AsType[*kerr.Error](err); ok { // from another node
+		return relayed.Code
 	}
 	return codeUnknownServerError
 }

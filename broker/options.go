@@ -16,6 +16,9 @@ type Options struct {
 	// Groups is the group coordinator. If it is nil, groups have no coordinator.
 	Groups Groups
 
+	// Transactions is the transaction coordinator. If it is nil, transactions have no coordinator.
+	Transactions Transactions
+
 	// Quotas throttles clients. If it is nil, none is throttled.
 	Quotas *quota.Limiter
 

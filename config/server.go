@@ -55,6 +55,10 @@ type Server struct {
 	GroupMaxSession         time.Duration // group.max.session.timeout.ms
 	GroupMaxSize            int32         // group.max.size; math.MaxInt32: no limit
 
+	TransactionPartitions     int32         // transaction.state.log.num.partitions
+	TransactionMaxTimeout     time.Duration // transaction.max.timeout.ms
+	TransactionalIDExpiration time.Duration // transactional.id.expiration.ms
+
 	RetentionCheckInterval          time.Duration // log.retention.check.interval.ms
 	InitialTaskDelay                time.Duration // log.initial.task.delay.ms
 	RecoveryPointCheckpointInterval time.Duration // log.flush.offset.checkpoint.interval.ms

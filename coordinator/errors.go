@@ -58,7 +58,7 @@ var (
 	ErrNotAvailable = errors.New("the coordinator is not available")
 
 	// ErrNotCoordinator says that the group's coordinator is not here, or no longer: look it up again.
-	ErrNotCoordinator = errors.New("this is not the coordinator of the group")
+	ErrNotCoordinator = errors.New("this node is not the coordinator")
 
 	// ErrRecordTooLarge says that a record of the group would be larger than the partition accepts.
 	ErrRecordTooLarge = errors.New("the group's record is larger than the offsets topic takes")

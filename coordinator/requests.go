@@ -304,6 +304,8 @@ func (a *Listing) Error() error { return a.Err }
 // Refuse returns the answer to a request that failed as a whole.
 func Refuse(r Request, err error) Answer {
 	switch r := r.(type) {
+	case interface{ Refuse(error) Answer }:
+		return r.Refuse(err)
 	case *Join:
 		return refuseJoin(r.MemberID, err)
 	case *Sync:

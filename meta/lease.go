@@ -151,10 +151,7 @@ func (l *Log) ConfirmLead(ctx context.Context) error {
 	if !l.Leads() {
 		return ErrNotLeading
 	}
-	head, err := l.backend.Head(ctx)
-	if err == nil {
-		_, err = l.WaitApplied(ctx, head)
-	}
+	err := l.CatchUp(ctx)
 	if err == nil && !l.Leads() {
 		err = ErrNotLeading
 	}

@@ -97,6 +97,9 @@ type Config struct {
 	// Groups is how groups are coordinated.
 	Groups GroupConfig
 
+	// Transactions is how transactions are coordinated.
+	Transactions TransactionConfig
+
 	// GroupMetrics is how detailed /metrics is about consumer groups: "off", "group" (a few series a group, the default) or
 	// "partition" (one more for each partition that a group has an offset for).
 	GroupMetrics string

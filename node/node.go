@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/streamhost"
 	"github.com/tidemark-io/tidemark/internal/topicadmin"
 	"github.com/tidemark-io/tidemark/internal/topicview"
+	"github.com/tidemark-io/tidemark/internal/txnhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 )
@@ -45,6 +46,7 @@ type Node struct {
 	partitions  *hosting.Set
 	topics      *topicadmin.Admin
 	groups      *grouphost.Host
+	txns        *txnhost.Host
 
 	shown       shown
 	groupDetail observe.DetailVar // of the metrics
@@ -142,6 +144,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"opening the object store", n.openStreams},
 		{"opening partitions", n.openPartitions},
 		{"starting the group coordinator", n.openGroups},
+		{"starting the transaction coordinator", n.openTransactions},
 		{"opening the Kafka listeners", n.openBroker},
 	} {
 		if err := ctx.Err(); err != nil {

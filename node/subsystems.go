@@ -4,11 +4,9 @@ import (
 	"context"
 
 	"github.com/tidemark-io/tidemark/internal/datadir"
-	"github.com/tidemark-io/tidemark/internal/grouphost"
 	"github.com/tidemark-io/tidemark/internal/hosting"
 	"github.com/tidemark-io/tidemark/internal/streamhost"
 	"github.com/tidemark-io/tidemark/internal/topicadmin"
-	"github.com/tidemark-io/tidemark/observe"
 )
 
 // lockData locks the data directory and reads its identity and the names of its partitions.
@@ -65,15 +63,5 @@ func (n *Node) openPartitions(ctx context.Context) error {
 	n.topics = topicadmin.New(topicadmin.Options{
 		Env: n.env, Meta: n.meta, Catalog: n.catalog, Partitions: n.partitions, MaxPartitions: c.MaxPartitions,
 	})
-	return nil
-}
-
-func (n *Node) openGroups(context.Context) error {
-	n.groups = grouphost.Open(grouphost.Options{
-		Env: n.env, Meta: n.meta, Partitions: n.partitions, Topics: n.topics, Groups: n.config.Groups,
-	})
-	n.undo("the group coordinator", n.groups.Close)
-	observe.Groups(n.env.Reg, &n.groupDetail, n.groups.States)
-	n.show(func(s *shown) { s.groups = n.groups.States })
 	return nil
 }

@@ -54,6 +54,7 @@ func Reference() []Metric {
 	Partitions(l, quiet, topics)
 	Hosting(l, func() HostingState { return HostingState{} })
 	Groups(l, new(DetailVar), func() []GroupState { return nil })
+	Transactions(l, func() TransactionSummary { return TransactionSummary{} })
 	Flusher(l, func() partition.FlusherStats { return partition.FlusherStats{} })
 	Broker(l, quiet)
 	Queue(l, func() broker.Queue { return broker.Queue{} })

@@ -22,6 +22,9 @@ type AppendOptions struct {
 	// already and are moved to its end.
 	AnySize bool
 
+	// UseReserve accepts the batch when the disk is low: for small state changes that consumers depend on.
+	UseReserve bool
+
 	// Verify refuses a batch that would open a transaction unless Guard is still valid; see [Log.StartVerification].
 	Verify bool
 	Guard  Guard
@@ -115,7 +118,7 @@ func (l *Log) Append(ctx context.Context, records []byte, o AppendOptions) (*App
 	if err := l.refusal(); err != nil {
 		return nil, err
 	}
-	if err := l.room(len(records)); err != nil {
+	if err := l.room(len(records)); err != nil && !o.UseReserve {
 		err = l.storageError("append", fmt.Errorf("%w: %w", ErrLowDisk, err), false)
 		l.refused(records, err)
 		return nil, err

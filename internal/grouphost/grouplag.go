@@ -18,7 +18,7 @@ const groupsTime = 2 * time.Second
 // States returns the groups that the metrics and the status page show: those of shards that are loaded.
 func (h *Host) States() []observe.GroupState {
 	groups := h.groups
-	ctx, cancel := context.WithTimeout(h.env.Life, groupsTime)
+	ctx, cancel := context.WithTimeout(h.config.Env.Life, groupsTime)
 	defer cancel()
 	listing := groups.List(ctx)
 	asked := make([]askedGroup, 0, len(listing.Groups))
@@ -63,14 +63,14 @@ func answerOf(ctx context.Context, c *runner.Call) coordinator.Answer {
 // lags compares committed offsets with the logs on this node.
 func (h *Host) lags(topics []coordinator.FetchedTopic) []observe.PartitionLag {
 	var lags []observe.PartitionLag
-	view := h.meta.View()
+	view := h.config.Topics()
 	for _, t := range topics {
-		known, ok := view.Topic(t.Topic)
+		known, ok := view.ByName(t.Topic)
 		if !ok {
 			continue
 		}
 		for _, p := range t.Partitions {
-			l, err := h.partitions.Find(known.ID, p.Partition)
+			l, err := h.config.Partition(known.ID, p.Partition)
 			if err != nil || p.Err != nil || p.Offset < 0 {
 				continue
 			}

@@ -2,16 +2,12 @@ package grouphost
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
-	"github.com/tidemark-io/tidemark/internal/hosting"
-	"github.com/tidemark-io/tidemark/internal/service"
-	"github.com/tidemark-io/tidemark/internal/topicadmin"
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/statetopic"
 )
 
 // OffsetsTopic is where the group coordinator keeps its state, under Kafka's name.
@@ -47,45 +43,38 @@ func (c GroupConfig) withDefaults() GroupConfig {
 
 // Options are the dependencies of a [Host].
 type Options struct {
-	Env        *service.Env
-	Meta       *meta.Log
-	Partitions *hosting.Set
-	Topics     *topicadmin.Admin
-	Groups     GroupConfig
+	statetopic.Cluster
+	Groups GroupConfig
 }
 
 // Host is the node's group coordinator. It is safe for concurrent use.
 type Host struct {
-	config     Options
-	env        *service.Env
-	meta       *meta.Log
-	partitions *hosting.Set
-	groups     *runner.Runner
+	config Options
+	topic  *statetopic.Topic
+	groups *runner.Runner
 }
 
 var _ broker.Groups = (*Host)(nil)
 
 // Open starts the group coordinator. Shards that hold anything begin to load in the background. The caller closes it.
 func Open(o Options) *Host {
-	h := &Host{config: o, env: o.Env, meta: o.Meta, partitions: o.Partitions}
 	c := o.Groups.withDefaults()
-	h.groups = runner.New(runner.Options{
-		Partitions: h.offsetsPartitions,
-		Open:       h.openOffsets,
-		Groups: coordinator.Config{
-			TopicExists:      h.topicExists,
-			InitialDelayMs:   int32(max(c.InitialRebalanceDelay, 0).Milliseconds()),
-			MinSessionMs:     int32(c.MinSessionTimeout.Milliseconds()),
-			MaxSessionMs:     int32(c.MaxSessionTimeout.Milliseconds()),
-			MaxSize:          c.MaxSize,
-			RetentionMs:      c.OffsetsRetention.Milliseconds(),
-			SweepMs:          c.OffsetsRetentionCheck.Milliseconds(),
-			MetadataMaxBytes: c.OffsetMetadataMax,
-		},
-		Now:    h.env.Now,
-		Events: h.groupEvents(),
-	})
-	o.Partitions.OnDelete(h.groups.TopicsDeleted)
+	h := &Host{config: o, topic: &statetopic.Topic{
+		Cluster: o.Cluster, Name: OffsetsTopic, Coordinator: "group coordinator",
+		InitialPartitions: c.OffsetsPartitions, Settings: OffsetsSettings(),
+	}}
+	options := h.topic.RunnerOptions()
+	options.Groups = coordinator.Config{
+		TopicExists:      h.topicExists,
+		InitialDelayMs:   int32(max(c.InitialRebalanceDelay, 0).Milliseconds()),
+		MinSessionMs:     int32(c.MinSessionTimeout.Milliseconds()),
+		MaxSessionMs:     int32(c.MaxSessionTimeout.Milliseconds()),
+		MaxSize:          c.MaxSize,
+		RetentionMs:      c.OffsetsRetention.Milliseconds(),
+		SweepMs:          c.OffsetsRetentionCheck.Milliseconds(),
+		MetadataMaxBytes: c.OffsetMetadataMax,
+	}
+	h.groups = runner.New(options)
 	h.groups.StartAll()
 	return h
 }
@@ -93,68 +82,28 @@ func Open(o Options) *Host {
 // Close stops every shard.
 func (h *Host) Close(ctx context.Context) error { return h.groups.Close(ctx) }
 
-// groupEvents logs what operators should know.
-func (h *Host) groupEvents() runner.Events {
-	return runner.Events{
-		Loaded: func(e runner.Loaded) {
-			h.env.Log.Info("group coordinator loaded", "partition", e.Partition, "groups", e.Groups, "records", e.Records,
-				"bytes", e.Bytes, "took", e.Took)
-		},
-		LoadFailed: func(e runner.LoadFailed) {
-			h.env.Log.Error("groups are not served: their partition of "+OffsetsTopic+" cannot be read",
-				"partition", e.Partition, "offset", e.Offset, "error", e.Err)
-		},
-		Skipped: func(e runner.Skipped) {
-			h.env.Log.Warn("records of "+OffsetsTopic+" are of types that this version does not know; they are kept",
-				"partition", e.Partition, "records", e.Records, "first", e.First)
-		},
-		Ended: func(e runner.Ended) {
-			h.env.Log.Warn("group coordinator stopped", "partition", e.Partition, "error", e.Err)
-		},
-		Checkpointed: func(e runner.Checkpointed) {
-			h.env.Log.Info("group coordinator checkpoint", "partition", e.Partition, "records", e.Records, "from", e.From, "error", e.Err)
-		},
-	}
-}
+// Reconcile loads and unloads shards after a change of leadership.
+func (h *Host) Reconcile() { h.groups.StartAll() }
 
-// offsetsPartitions returns how many partitions the offsets topic has, 0 if there is none.
-func (h *Host) offsetsPartitions() int32 {
-	t, ok := h.meta.View().Topic(OffsetsTopic)
-	if !ok {
-		return 0
-	}
-	return t.Partitions()
-}
+// Runner returns the shards.
+func (h *Host) Runner() *runner.Runner { return h.groups }
 
-// openOffsets finds the log of a partition of the offsets topic.
-func (h *Host) openOffsets(partition int32) (runner.Log, error) {
-	t, ok := h.meta.View().Topic(OffsetsTopic)
-	if !ok {
-		return nil, coordinator.ErrNotAvailable
-	}
-	log, err := h.partitions.Find(t.ID, partition)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", coordinator.ErrNotAvailable, err)
-	}
-	return Log{log}, nil
-}
+// Topic returns the offsets topic.
+func (h *Host) Topic() *statetopic.Topic { return h.topic }
 
 // topicExists reports whether the topic of a committed offset exists.
 func (h *Host) topicExists(name string, id [16]byte) bool {
-	t, ok := h.meta.View().Topic(name)
+	t, ok := h.config.Topics().ByName(name)
 	return ok && (id == [16]byte{} || id == t.ID)
 }
 
-// Find creates the offsets topic if there is none. There is one node, so it coordinates every group.
+// Find creates the offsets topic if there is none, and returns the leader of the group's partition.
 func (h *Host) Find(ctx context.Context, group string) (int32, error) {
-	if err := h.config.Topics.Ensure(ctx, OffsetsTopic, h.config.Groups.withDefaults().OffsetsPartitions, OffsetsSettings()); err != nil {
-		h.env.Log.Error("the topic of the group coordinator could not be created", "topic", OffsetsTopic, "error", err)
-		return -1, fmt.Errorf("%w: %w", coordinator.ErrNotAvailable, err)
+	node, err := h.topic.Find(ctx, group)
+	if err == nil && node == h.config.Env.NodeID {
+		err = h.groups.Start(group)
 	}
-	if err := h.groups.Start(group); err != nil {
-		return -1, err
-	}
-	return h.env.NodeID, nil
+	return node, err
 }
 
 // OffsetsSettings are the settings that the offsets topic is created with.
@@ -168,4 +117,7 @@ func (h *Host) Submit(req coordinator.Request) broker.GroupCall {
 }
 
 // List asks every shard.
-func (h *Host) List(ctx context.Context) *coordinator.Listing { return h.groups.List(ctx) }
+func (h *Host) List(ctx context.Context) *coordinator.Listing {
+	h.groups.StartAll() // leadership may just have come here
+	return h.groups.List(ctx)
+}

@@ -14,6 +14,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/grouphost"
 	"github.com/tidemark-io/tidemark/internal/parallel"
+	"github.com/tidemark-io/tidemark/internal/txn"
+	"github.com/tidemark-io/tidemark/internal/txnhost"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
@@ -244,8 +246,11 @@ func newRecoveredTopic(name string, id meta.TopicID, indexes []int32) RecoveredT
 
 // safeSettings keep every record that the topic's lost settings might have kept.
 func safeSettings(topic string) map[string]string {
-	if topic == grouphost.OffsetsTopic {
+	switch topic {
+	case grouphost.OffsetsTopic:
 		return grouphost.OffsetsSettings()
+	case txn.Topic:
+		return txnhost.TopicSettings()
 	}
 	return map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}
 }

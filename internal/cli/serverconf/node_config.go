@@ -47,6 +47,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		LogStartCheckpoint:       s.LogStartCheckpointInterval,
 		HighWatermarkCheckpoint:  s.HighWatermarkCheckpointInterval,
 		Groups:                   groupSettings(s),
+		Transactions:             transactionSettings(s),
 		GroupMetrics:             s.GroupMetrics,
 		TraceEndpoint:            s.TraceEndpoint,
 		TraceSampleRatio:         traceRatio(s.TraceRatio),
@@ -87,6 +88,10 @@ func groupSettings(s config.Server) node.GroupConfig {
 		OffsetsRetentionCheck: s.OffsetsRetentionCheck,
 		OffsetMetadataMax:     int(s.OffsetMetadataMax),
 	}
+}
+
+func transactionSettings(s config.Server) node.TransactionConfig {
+	return node.TransactionConfig{Partitions: s.TransactionPartitions, MaxTimeout: s.TransactionMaxTimeout, IDExpiration: s.TransactionalIDExpiration}
 }
 
 // streamSettings converts the keys of streams.

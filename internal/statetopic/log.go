@@ -1,4 +1,4 @@
-package grouphost
+package statetopic
 
 import (
 	"context"
@@ -11,17 +11,23 @@ import (
 	"github.com/tidemark-io/tidemark/partition"
 )
 
-// Log is a partition of the offsets topic as the group coordinator needs it.
-type Log struct{ log *partition.Log }
+// Log is a partition of an internal topic during one leader epoch.
+type Log struct {
+	log   *partition.Log
+	epoch int32
+}
 
-var _ runner.Log = Log{}
+var _ runner.PartitionLog = Log{}
 
 // replayAtOnce is how many bytes are read at a time.
 const replayAtOnce = 1 << 20
 
-// Replay reads the log from its start to its high watermark.
+// Replay reads the whole log.
 func (l Log) Replay(ctx context.Context, visit func(runner.Entry) error) error {
-	o := l.log.Offsets()
+	o, err := l.awaitHighWatermark(ctx)
+	if err != nil {
+		return err
+	}
 	var buf []byte
 	for next := o.LogStart; next < o.HighWatermark; {
 		if err := ctx.Err(); err != nil {
@@ -46,6 +52,30 @@ func (l Log) Replay(ctx context.Context, visit func(runner.Entry) error) error {
 		next = after
 	}
 	return nil
+}
+
+// awaitHighWatermark waits until the high watermark reaches the log end. A new leader's is behind records that its
+// predecessor has acknowledged.
+func (l Log) awaitHighWatermark(ctx context.Context) (partition.Offsets, error) {
+	w := partition.NewWaker()
+	l.log.Watch(w)
+	defer l.log.Unwatch(w)
+	for {
+		o := l.log.Offsets()
+		switch {
+		case o.HighWatermark == o.LogEnd:
+			return o, nil
+		case !l.Leading():
+			return o, partition.ErrNotLeader
+		case l.log.Failed() != nil:
+			return o, l.log.Failed()
+		}
+		select {
+		case <-w.C():
+		case <-ctx.Done():
+			return o, context.Cause(ctx)
+		}
+	}
 }
 
 // replayBatches visits the records of batches from an offset on, and returns the next offset.
@@ -98,16 +128,49 @@ func replayBatch(b batch.Batch, from int64, visit func(runner.Entry) error) erro
 
 // Append writes one batch.
 func (l Log) Append(ctx context.Context, ms int64, records []runner.KeyValue) (runner.Pending, error) {
-	return l.append(ctx, ms, records, partition.AppendOptions{Acks: -1, ProduceVersion: -1})
+	return l.append(ctx, ms, records, batch.BuilderOptions{}, partition.AppendOptions{})
 }
 
 // Carry writes a batch of one record, which may be larger than max.message.bytes now allows.
 func (l Log) Carry(ctx context.Context, ms int64, record runner.KeyValue) (runner.Pending, error) {
-	return l.append(ctx, ms, []runner.KeyValue{record}, partition.AppendOptions{Acks: -1, ProduceVersion: -1, AnySize: true})
+	return l.append(ctx, ms, []runner.KeyValue{record}, batch.BuilderOptions{}, partition.AppendOptions{AnySize: true})
 }
 
-func (l Log) append(ctx context.Context, ms int64, records []runner.KeyValue, o partition.AppendOptions) (runner.Pending, error) {
-	b := batch.NewBuilder(batch.BuilderOptions{})
+// AppendAtomic writes one batch of any size. Outside a transaction it is accepted when the disk is low, so that
+// transactions still end and consumers still rebalance.
+func (l Log) AppendAtomic(ctx context.Context, ms int64, records []runner.KeyValue, t *runner.Transaction) (runner.Pending, error) {
+	if t == nil {
+		return l.append(ctx, ms, records, batch.BuilderOptions{}, partition.AppendOptions{AnySize: true, UseReserve: true})
+	}
+	header := batch.BuilderOptions{HasProducer: true, ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, Transactional: true}
+	return l.append(ctx, ms, records, header, partition.AppendOptions{AnySize: true, Verify: true, Guard: partition.Guard(t.Guard)})
+}
+
+// StartVerification returns the guard for a transaction's batch, or 0 if the transaction is open in this log.
+func (l Log) StartVerification(t runner.Transaction, epochBump bool) (uint64, error) {
+	guard, err := l.log.StartVerification(batch.Header{ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch}, epochBump)
+	return uint64(guard), err
+}
+
+// AppendMarker ends a transaction.
+func (l Log) AppendMarker(ctx context.Context, m runner.EndMarker) (runner.Pending, error) {
+	a, err := l.log.AppendMarker(ctx, partition.Marker(m), l.epoch)
+	if err != nil {
+		return nil, coordinatorError(err)
+	}
+	return a, nil
+}
+
+// LeaderEpoch is the epoch in which the log was opened.
+func (l Log) LeaderEpoch() int32 { return l.epoch }
+
+// Leading reports whether this node still leads in that epoch.
+func (l Log) Leading() bool { return l.log.LeadsIn(l.epoch) }
+
+func (l Log) append(ctx context.Context, ms int64, records []runner.KeyValue, header batch.BuilderOptions, o partition.AppendOptions,
+) (runner.Pending, error) {
+	o.Acks, o.ProduceVersion, o.Coordinator, o.LeaderEpoch = -1, -1, true, l.epoch
+	b := batch.NewBuilder(header)
 	for _, r := range records {
 		b.Add(ms, r.Key, r.Value)
 	}
@@ -127,6 +190,9 @@ func coordinatorError(err error) error {
 	var invalid *batch.ValidationError
 	var storage *partition.StorageError
 	switch {
+	case errors.Is(err, partition.ErrInvalidProducerEpoch), errors.Is(err, partition.ErrInvalidTxnState),
+		errors.Is(err, partition.ErrOutOfOrderSequence), errors.Is(err, partition.ErrCoordinatorFenced):
+		return err
 	case errors.As(err, &invalid) && (invalid.Kind == batch.TooLarge || invalid.Kind == batch.ListTooLarge):
 		return fmt.Errorf("%w: %w", coordinator.ErrRecordTooLarge, err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
@@ -154,6 +220,3 @@ func (l Log) Trim(offset int64) error {
 	_, err := l.log.Trim(offset)
 	return err
 }
-
-// NewLog adapts a partition of an internal topic.
-func NewLog(l *partition.Log) Log { return Log{l} }

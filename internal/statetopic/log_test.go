@@ -1,4 +1,4 @@
-package grouphost
+package statetopic
 
 import (
 	"bytes"
@@ -28,7 +28,7 @@ func openOffsetsLog(t *testing.T) Log {
 	config, err := topicconfig.Parse(map[string]string{"cleanup.policy": "compact", "max.message.bytes": "10000"})
 	require.NoError(t, err)
 	l, err := partition.Open(partition.Options{
-		Env: env, Flusher: flusher, Maintainer: maintainer, Dir: "/log", Topic: OffsetsTopic, Config: config,
+		Env: env, Flusher: flusher, Maintainer: maintainer, Dir: "/log", Topic: "__consumer_offsets", Config: config,
 		RecoveryPoint: -1, HighWatermark: -1, LogStart: -1,
 	})
 	require.NoError(t, err)
@@ -38,7 +38,7 @@ func openOffsetsLog(t *testing.T) Log {
 		maintainer.Close()
 		require.NoError(t, env.Close())
 	})
-	return Log{l}
+	return Log{log: l}
 }
 
 // appendAll appends one batch and waits until it is durable.

@@ -1,0 +1,77 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/grouphost"
+	"github.com/tidemark-io/tidemark/internal/statetopic"
+	"github.com/tidemark-io/tidemark/internal/txnhost"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/observe"
+)
+
+// TransactionConfig configures the transaction coordinator. Zero values are Kafka's defaults.
+type TransactionConfig = txnhost.Config
+
+func (n *Node) coordinatorCluster() statetopic.Cluster {
+	b := backend{n, n.topics}
+	return statetopic.Cluster{Env: n.env, Topics: b.Topics, Partition: b.Partition, Ensure: n.topics.Ensure}
+}
+
+func (n *Node) openGroups(context.Context) error {
+	n.groups = grouphost.Open(grouphost.Options{Cluster: n.coordinatorCluster(), Groups: n.config.Groups})
+	n.undo("the group coordinator", n.groups.Close)
+	n.partitions.OnDelete(n.groups.Runner().TopicsDeleted)
+	n.followLeadership("group shards", n.groups.Reconcile)
+	observe.Groups(n.env.Reg, &n.groupDetail, n.groups.States)
+	n.show(func(s *shown) { s.groups = n.groups.States })
+	return nil
+}
+
+func (n *Node) openTransactions(context.Context) error {
+	n.txns = txnhost.Open(txnhost.Options{
+		Config: n.config.Transactions, Cluster: n.coordinatorCluster(), Groups: n.groups.Runner(), Offsets: n.groups.Topic(),
+		NewProducerID: n.producerIDs.Take, SyncMetadata: n.meta.CatchUp,
+		Request: func(_ context.Context, node int32, _ kmsg.Request) (kmsg.Response, error) {
+			return nil, fmt.Errorf("no connection to node %d", node)
+		},
+	})
+	n.undo("the transaction coordinator", n.txns.Close)
+	n.followLeadership("transaction shards", n.txns.Reconcile)
+	return nil
+}
+
+// shardCheck is how soon a shard is loaded, without a request, after its partition came online or the shard failed.
+const shardCheck = 2 * time.Second
+
+// followLeadership calls reconcile after every change of the metadata, and periodically.
+func (n *Node) followLeadership(name string, reconcile func()) {
+	loop := n.reconciler.Add(name, func(context.Context, *meta.State) error {
+		reconcile()
+		return nil
+	})
+	n.undo(name, loop.Stop)
+	n.env.Go(func() {
+		for tick := time.Tick(shardCheck); ; loop.Wake() {
+			select {
+			case <-tick:
+			case <-n.env.Life.Done():
+				return
+			}
+		}
+	})
+}
+
+func transactionSettings(c TransactionConfig) []broker.ServerConfig {
+	return []broker.ServerConfig{
+		number("transaction.state.log.num.partitions", int64(c.Partitions), txnhost.DefaultPartitions,
+			"How many partitions __transaction_state is created with."),
+		millis("transaction.max.timeout.ms", c.MaxTimeout, txnhost.DefaultMaxTimeout, "The longest transaction timeout that a producer may ask for."),
+		millis("transactional.id.expiration.ms", c.IDExpiration, txnhost.DefaultIDExpiration, "How long an unused transactional id is kept."),
+	}
+}
