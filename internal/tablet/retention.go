@@ -1,0 +1,133 @@
+package tablet
+
+import (
+	"context"
+	"time"
+)
+
+// Retention bounds a log. A field that is zero or less is no bound.
+type Retention struct {
+	// Age is measured from a batch's commit time.
+	Age time.Duration
+	// Bytes is how much of the newest data is kept at least.
+	Bytes int64
+}
+
+// Trim moves the log start up to offset, durably. An offset above the high watermark is an [ErrOffsetOutOfRange].
+func (t *Tablet) Trim(ctx context.Context, offset int64) error {
+	start, hw := t.LogStart(), t.HighWatermark()
+	if offset <= start {
+		return t.Err()
+	}
+	if offset > hw {
+		return OutOfRange(offset, start, hw)
+	}
+	t.mu.Lock()
+	covered := t.saved.Offset >= offset
+	t.mu.Unlock()
+	if !covered { // the next open could not replay the trimmed batches
+		if err := t.Snapshot(ctx); err != nil {
+			return err
+		}
+	}
+	if err := t.stream.Trim(ctx, offset); err != nil {
+		return translate(err)
+	}
+	t.o.Counters.TrimmedRows.Add(offset - start)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sizes.trim(offset)
+	return nil
+}
+
+// Retain trims what the retention no longer keeps.
+func (t *Tablet) Retain(ctx context.Context, r Retention) error {
+	offset, err := t.RetentionOffset(ctx, r)
+	if err != nil {
+		return err
+	}
+	return t.Trim(ctx, offset)
+}
+
+// RetentionOffset returns the first offset that the retention keeps.
+func (t *Tablet) RetentionOffset(ctx context.Context, r Retention) (int64, error) {
+	keep, hw := t.LogStart(), t.HighWatermark()
+	t.mu.Lock()
+	if r.Bytes > 0 {
+		keep = max(keep, min(hw, t.sizes.keeping(r.Bytes)))
+	}
+	oldest := t.oldest
+	t.mu.Unlock()
+	if r.Age <= 0 || keep == hw {
+		return keep, nil
+	}
+	if oldest.offset != keep { // remembered, so that a log with nothing to expire costs no reads
+		h, err := t.probe(ctx, keep)
+		if err != nil {
+			return 0, err
+		}
+		oldest.offset, oldest.timestamp = keep, h.Timestamp
+		t.mu.Lock()
+		t.oldest = oldest
+		t.mu.Unlock()
+	}
+	if cutoff := t.o.Now().Add(-r.Age).UnixMilli(); oldest.timestamp < cutoff {
+		return t.OffsetForTimestamp(ctx, cutoff)
+	}
+	return keep, nil
+}
+
+// Size returns the bytes of the retained batches. After a trim it is an estimate.
+func (t *Tablet) Size() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.sizes.end().Bytes - t.sizes[0].Bytes
+}
+
+// mark says how many bytes were appended before an offset.
+type mark struct {
+	Offset int64 `json:"o"`
+	Bytes  int64 `json:"b"`
+}
+
+// sizes samples the log from its start to its end, about evenly by bytes.
+type sizes []mark
+
+const maxMarks = 128
+
+func (s sizes) end() mark { return s[len(s)-1] }
+
+func (s *sizes) add(end int64, size int) {
+	next := mark{end, s.end().Bytes + int64(size)}
+	if len(*s) >= maxMarks {
+		kept := (*s)[:1]
+		step := (next.Bytes - kept[0].Bytes) / (maxMarks / 2)
+		for _, m := range (*s)[1:] {
+			if m.Bytes-kept.end().Bytes > step {
+				kept = append(kept, m)
+			}
+		}
+		*s = kept
+	}
+	*s = append(*s, next)
+}
+
+func (s *sizes) trim(start int64) {
+	for len(*s) > 1 && (*s)[1].Offset <= start {
+		*s = (*s)[1:]
+	}
+	if m := *s; len(m) > 1 && m[0].Offset < start {
+		share := float64(start-m[0].Offset) / float64(m[1].Offset-m[0].Offset)
+		m[0] = mark{start, m[0].Bytes + int64(share*float64(m[1].Bytes-m[0].Bytes))}
+	}
+}
+
+// keeping returns the highest sampled offset that has at least the given bytes after it.
+func (s sizes) keeping(bytes int64) (offset int64) {
+	for _, m := range s {
+		if s.end().Bytes-m.Bytes >= bytes {
+			offset = m.Offset
+		}
+	}
+	return offset
+}

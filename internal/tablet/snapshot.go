@@ -1,0 +1,231 @@
+package tablet
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+// Store is the part of the metadata key-value store that holds writer snapshots. Reads see this process's writes.
+type Store interface {
+	// Get returns a value and its version, which is 0 for an absent key.
+	Get(key string) (value []byte, version uint64)
+	// Keys returns the keys that start with prefix.
+	Keys(prefix string) []string
+	// Swap sets a key that is at the expected version and returns the new version, or 0 if it is at another.
+	Swap(ctx context.Context, key string, expected uint64, value []byte) (version uint64, err error)
+	Delete(ctx context.Context, key string) error
+}
+
+const (
+	snapshotVersion = 1
+	compressAbove   = 64 << 10
+	pieceBytes      = 512 << 10
+)
+
+// snapshot is stored as JSON, in a zstd frame above compressAbove. Above pieceBytes it is cut into pieces under
+// KEY/EPOCH-OFFSET/N, which are written first, and KEY holds a snapshot that only counts them.
+type snapshot struct {
+	Version      int           `json:"v"`
+	Offset       int64         `json:"offset"`
+	MaxTimestamp int64         `json:"max_timestamp"`
+	LeaderEpoch  int32         `json:"leader_epoch"`
+	Writers      []savedWriter `json:"writers,omitempty"`
+	Sizes        sizes         `json:"sizes,omitempty"`
+	Pieces       int           `json:"pieces,omitempty"`
+}
+
+type savedWriter struct {
+	ID   int64 `json:"writer_id"`
+	Rows bool  `json:"rows,omitempty"`
+	// Batches has sequence, base offset, offset delta and timestamp, oldest first.
+	Batches [][4]int64 `json:"batches"`
+}
+
+// piecePrefix sorts by epoch and offset.
+func (s snapshot) piecePrefix(key string) string {
+	return fmt.Sprintf("%s/%010d-%019d/", key, s.LeaderEpoch, s.Offset)
+}
+
+func (s snapshot) encode() ([]byte, error) {
+	text, err := json.Marshal(s)
+	if err != nil || len(text) <= compressAbove {
+		return text, err
+	}
+	return zstd.EncodeTo(nil, text), nil
+}
+
+func decodeSnapshot(b []byte) (s snapshot, err error) {
+	if !bytes.HasPrefix(b, []byte("{")) {
+		if b, err = zstd.DecodeTo(nil, b); err != nil {
+			return s, err
+		}
+	}
+	if err = json.Unmarshal(b, &s); err == nil && s.Version != snapshotVersion {
+		err = fmt.Errorf("version %d, this build reads %d", s.Version, snapshotVersion)
+	}
+	return s, err
+}
+
+func (t *Tablet) loadSnapshot() error {
+	value, version := t.o.Store.Get(t.o.SnapshotKey)
+	if version == 0 {
+		return nil
+	}
+	s, err := decodeSnapshot(value)
+	if err == nil && s.Pieces > 0 {
+		var whole []byte
+		for n := range s.Pieces {
+			piece, version := t.o.Store.Get(fmt.Sprint(s.piecePrefix(t.o.SnapshotKey), n))
+			if version == 0 {
+				return fmt.Errorf("piece %d is missing", n)
+			}
+			whole = append(whole, piece...)
+		}
+		s, err = decodeSnapshot(whole)
+	}
+	if err != nil {
+		return err
+	}
+	if s.Offset > t.LogEnd() {
+		return fmt.Errorf("taken at offset %d, but the log ends at %d", s.Offset, t.LogEnd())
+	}
+	for _, saved := range s.Writers {
+		w := window{id: saved.ID, rowSequenced: saved.Rows}
+		for _, b := range saved.Batches {
+			w.batches = append(w.batches, entry{sequence: int32(b[0]), base: b[1], delta: int32(b[2]), timestamp: b[3]})
+		}
+		t.writers[producerOf(w.id)] = w
+	}
+	if len(s.Sizes) > 0 {
+		t.sizes = s.Sizes
+		t.sizes.trim(t.LogStart())
+	}
+	t.version, t.maxTimestamp, t.saved = version, s.MaxTimestamp, mark{s.Offset, t.sizes.end().Bytes}
+	return nil
+}
+
+// ReplayBytes returns how much was appended since the last snapshot, which an open after a crash would read.
+func (t *Tablet) ReplayBytes() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.sizes.end().Bytes - t.saved.Bytes
+}
+
+// Snapshot stores the writer window once the batches in it are durable, unless nothing was appended since the last
+// one. Appends continue meanwhile, also if it fails.
+func (t *Tablet) Snapshot(ctx context.Context) error {
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	if err := t.Err(); err != nil || t.ReplayBytes() == 0 {
+		return err
+	}
+	s, durable := t.capture()
+	if err := durable.Wait(ctx); err != nil {
+		return err
+	}
+	if err := t.store(ctx, s); err != nil {
+		return fmt.Errorf("storing the writer snapshot %s: %w", t.o.SnapshotKey, err)
+	}
+	t.mu.Lock()
+	t.saved = s.Sizes.end()
+	t.mu.Unlock()
+	for _, key := range t.o.Store.Keys(t.o.SnapshotKey + "/") {
+		if key < s.piecePrefix(t.o.SnapshotKey) {
+			if err := t.o.Store.Delete(ctx, key); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// capture copies the state at the log end and forgets expired writers.
+func (t *Tablet) capture() (snapshot, *Pending) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := snapshot{
+		Version: snapshotVersion, Offset: t.LogEnd(), MaxTimestamp: t.maxTimestamp, LeaderEpoch: t.o.LeaderEpoch, Sizes: slices.Clone(t.sizes),
+	}
+	for id, w := range t.writers {
+		if t.expired(w, t.maxTimestamp) {
+			delete(t.writers, id)
+			continue
+		}
+		saved := savedWriter{ID: w.id, Rows: w.rowSequenced}
+		for _, e := range w.batches {
+			saved.Batches = append(saved.Batches, [4]int64{int64(e.sequence), e.base, int64(e.delta), e.timestamp})
+		}
+		s.Writers = append(s.Writers, saved)
+	}
+	slices.SortFunc(s.Writers, func(a, b savedWriter) int { return cmp.Compare(a.ID, b.ID) })
+	return s, t.pending(s.Offset)
+}
+
+func (t *Tablet) store(ctx context.Context, s snapshot) error {
+	var root []byte
+	for {
+		current, version := t.o.Store.Get(t.o.SnapshotKey)
+		if version != t.version { // another leader's, or our own whose reply was lost
+			other, err := decodeSnapshot(current)
+			if version == 0 || err != nil || other.LeaderEpoch > s.LeaderEpoch {
+				return fmt.Errorf("%w: fenced by a newer leader", ErrFailed)
+			}
+			if t.version = version; other.Offset == s.Offset {
+				return nil
+			}
+		}
+		var err error
+		if root == nil {
+			if root, err = t.storePieces(ctx, s); err != nil {
+				return err
+			}
+		}
+		if version, err = t.o.Store.Swap(ctx, t.o.SnapshotKey, version, root); err != nil {
+			return err
+		}
+		if version != 0 {
+			t.version = version
+			return nil
+		}
+	}
+}
+
+// storePieces returns the value of the root key, after storing the pieces if the snapshot needs any.
+func (t *Tablet) storePieces(ctx context.Context, s snapshot) ([]byte, error) {
+	whole, err := s.encode()
+	if err != nil || len(whole) <= pieceBytes {
+		return whole, err
+	}
+	for piece := range slices.Chunk(whole, pieceBytes) {
+		key := fmt.Sprint(s.piecePrefix(t.o.SnapshotKey), s.Pieces)
+		for stored := uint64(0); stored == 0; {
+			_, version := t.o.Store.Get(key)
+			if stored, err = t.o.Store.Swap(ctx, key, version, piece); err != nil {
+				return nil, err
+			}
+		}
+		s.Pieces++
+	}
+	s.Writers, s.Sizes = nil, nil
+	return s.encode()
+}
+
+// DeleteSnapshot removes a writer snapshot and its pieces, if they exist.
+func DeleteSnapshot(ctx context.Context, store Store, key string) error {
+	keys := store.Keys(key + "/")
+	if _, version := store.Get(key); version != 0 {
+		keys = append(keys, key)
+	}
+	for _, key := range keys {
+		if err := store.Delete(ctx, key); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+// Package tablet implements the log of one bucket on a stream of the object store. A tablet assigns offsets,
+// deduplicates idempotent writers, serves range reads up to the high watermark, and resolves timestamps to offsets.
+package tablet
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+	"weak"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/stream"
+	"github.com/tidemark-io/tidemark/stream/catalog"
+)
+
+// DefaultWriterTTL is how long an idle writer is remembered.
+const DefaultWriterTTL = 7 * 24 * time.Hour
+
+const replayBytes = 8 << 20
+
+// Options configure [Open].
+type Options struct {
+	Engine *stream.Engine
+	Stream catalog.StreamID
+	// LeaderEpoch is above every epoch in which the stream was open before.
+	LeaderEpoch int32
+	// Store holds the writer snapshot under SnapshotKey.
+	Store       Store
+	SnapshotKey string
+	// Schema returns a version of the table's schema, or nil if there is none with that id.
+	Schema func(id int16) *arrow.Schema
+	// Changelog makes the tablet take batches with a change vector instead of append-only ones.
+	Changelog bool
+	// WriterTTL defaults to [DefaultWriterTTL], Now to the system clock.
+	WriterTTL time.Duration
+	Now       func() time.Time
+	// Counters may be nil, or shared between tablets.
+	Counters *Counters
+}
+
+// Counters accumulate what tablets have done.
+type Counters struct {
+	AppendedRows, AppendedBytes, Duplicates, ReadBytes, ReplayedBytes, Probes, TrimmedRows atomic.Int64
+}
+
+// Tablet is an open log. It is safe for concurrent use and has no goroutine of its own: its owner calls
+// [Tablet.Snapshot] and [Tablet.Retain] periodically.
+type Tablet struct {
+	o      Options
+	stream *stream.Stream
+
+	mu           sync.Mutex
+	closed       bool
+	writers      map[int64]window // by producer id, batches in flight included
+	maxTimestamp int64
+	sizes        sizes
+	last         weak.Pointer[stream.Ack] // of the newest batch, which it must not keep in memory
+	saved        mark                     // where the stored snapshot was taken
+	oldest       struct{ offset, timestamp int64 }
+
+	saving  sync.Mutex
+	version uint64 // of the stored snapshot; guarded by saving
+}
+
+// Open opens the stream, loads the writer snapshot and replays the log after it, so that the writer window is exact
+// from the first request. A corrupt snapshot or batch is an [ErrDataLoss].
+func Open(ctx context.Context, o Options) (*Tablet, error) {
+	o.WriterTTL, o.Counters = cmp.Or(o.WriterTTL, DefaultWriterTTL), cmp.Or(o.Counters, &Counters{})
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	s, err := o.Engine.OpenStream(ctx, o.Stream, int64(o.LeaderEpoch))
+	if err != nil {
+		return nil, err
+	}
+	t := &Tablet{o: o, stream: s, writers: map[int64]window{}, sizes: sizes{{s.Start(), 0}}}
+	t.oldest.offset = -1
+	if err := t.recover(ctx); err != nil {
+		return nil, errors.Join(err, s.Close(ctx))
+	}
+	return t, nil
+}
+
+func (t *Tablet) recover(ctx context.Context) error {
+	if err := t.loadSnapshot(); err != nil {
+		return fmt.Errorf("%w: writer snapshot %s: %w", ErrDataLoss, t.o.SnapshotKey, err)
+	}
+	for at, end := max(t.saved.Offset, t.LogStart()), t.LogEnd(); at < end; {
+		read, err := t.Read(ctx, ReadRequest{From: at, To: end, MaxBytes: replayBytes})
+		if err != nil {
+			return err
+		}
+		for _, b := range read.Batches {
+			t.record(b.Header(), len(b))
+			t.o.Counters.ReplayedBytes.Add(int64(len(b)))
+		}
+		at = read.Next
+	}
+	for id, w := range t.writers {
+		w.replayed = true
+		t.writers[id] = w
+	}
+	return nil
+}
+
+// LogStart returns the oldest retained offset.
+func (t *Tablet) LogStart() int64 { return t.stream.Start() }
+
+// HighWatermark returns the offset after the last durable row.
+func (t *Tablet) HighWatermark() int64 { return t.stream.Confirm() }
+
+// LogEnd returns the next offset to assign.
+func (t *Tablet) LogEnd() int64 { return t.stream.Next() }
+
+// LeaderEpoch returns the epoch in which the tablet is open.
+func (t *Tablet) LeaderEpoch() int32 { return t.o.LeaderEpoch }
+
+// Err returns nil while the tablet is open, then an [ErrClosed] or [ErrFailed].
+func (t *Tablet) Err() error { return translate(t.stream.Err()) }
+
+// Watch calls wake whenever the high watermark moves and when the tablet closes or fails, until unwatch is called.
+// wake must not block.
+func (t *Tablet) Watch(wake func()) (unwatch func()) { return t.stream.Watch(wake) }
+
+// Close refuses new appends, waits for those submitted, snapshots the writers and closes the stream, after which any
+// node can open it. It may be repeated.
+func (t *Tablet) Close(ctx context.Context) error {
+	t.refuseAppends()
+	var err error
+	if t.Err() == nil {
+		err = t.Snapshot(ctx)
+	}
+	return errors.Join(err, translate(t.stream.Close(ctx)))
+}
+
+// Destroy closes the tablet and deletes its stream and its writer snapshot. It may be repeated.
+func (t *Tablet) Destroy(ctx context.Context) error {
+	t.refuseAppends()
+	if err := t.stream.Destroy(ctx); err != nil {
+		return translate(err)
+	}
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	return DeleteSnapshot(ctx, t.o.Store, t.o.SnapshotKey)
+}
+
+func (t *Tablet) refuseAppends() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.closed = true
+}

@@ -1,0 +1,169 @@
+// Package protocol defines the JSON documents that Tidemark exchanges over Arrow Flight: descriptors, tickets, actions
+// and their results. docs/flight.md describes the calls that carry them.
+package protocol
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrowbatch"
+)
+
+// Databases that always exist.
+const (
+	// DefaultDatabase holds the tables whose name has no database part.
+	DefaultDatabase = "default"
+	// KafkaDatabase shows every Kafka topic as a read-only table.
+	KafkaDatabase = "kafka"
+)
+
+// ChangeColumn is the string column that a changelog read adds after the table's columns: +I, -U, +U or -D.
+const ChangeColumn = "_change"
+
+// SplitName splits "database.table" at its first dot. A name without a dot is in [DefaultDatabase].
+func SplitName(name string) (database, table string) {
+	if database, table, ok := strings.Cut(name, "."); ok {
+		return database, table
+	}
+	return DefaultDatabase, name
+}
+
+// FullName returns a table's name with its database.
+func FullName(name string) string {
+	database, table := SplitName(name)
+	return database + "." + table
+}
+
+// Merge rules of primary-key tables.
+const (
+	MergeLast      = "last"      // the newest row replaces the stored one
+	MergeFirst     = "first"     // the stored row stays
+	MergeVersion   = "version"   // the row with the highest VersionColumn wins, the newer one in a tie
+	MergeAggregate = "aggregate" // columns named in Aggregates are combined, the others replaced
+)
+
+// Options are a table's settings. The zero value is a log table with one bucket that keeps its rows forever.
+type Options struct {
+	// Buckets is the number of logs of the table, or of each of its partitions.
+	Buckets int32 `json:"buckets,omitempty"`
+	// BucketKey names the columns whose hash picks a row's bucket. Without it, batches go to the buckets in turn.
+	BucketKey []string `json:"bucket_key,omitempty"`
+	// PartitionBy names the columns whose values pick a row's partition.
+	PartitionBy []string `json:"partition_by,omitempty"`
+	// RetentionMs and RetentionBytes bound the age and the size of each bucket's log. Zero or less is no bound.
+	RetentionMs    int64 `json:"retention_ms,omitempty"`
+	RetentionBytes int64 `json:"retention_bytes,omitempty"`
+	// Compression is "none", "lz4" or "zstd". If empty, a batch is stored with the codec that it was sent with.
+	Compression string `json:"compression,omitempty"`
+
+	// PrimaryKey makes the table keep one row per key. It includes BucketKey and PartitionBy.
+	PrimaryKey []string `json:"primary_key,omitempty"`
+	// Merge is the merge rule. If empty, it follows from VersionColumn and Aggregates, or is [MergeLast].
+	Merge         string `json:"merge,omitempty"`
+	VersionColumn string `json:"version_column,omitempty"`
+	// Aggregates maps column names to "sum", "min" or "max".
+	Aggregates map[string]string `json:"aggregates,omitempty"`
+}
+
+// Schema is an Arrow schema. In JSON it is the base64 of its IPC message.
+type Schema struct{ *arrow.Schema }
+
+// MarshalJSON implements [json.Marshaler].
+func (s Schema) MarshalJSON() ([]byte, error) {
+	if s.Schema == nil {
+		return []byte("null"), nil
+	}
+	return json.Marshal(arrowbatch.EncodeSchema(s.Schema))
+}
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (s *Schema) UnmarshalJSON(text []byte) (err error) {
+	var message []byte
+	if err := json.Unmarshal(text, &message); err != nil || message == nil {
+		return err
+	}
+	s.Schema, err = arrowbatch.DecodeSchema(message)
+	return err
+}
+
+// Table describes a table or a topic.
+type Table struct {
+	// Name is "database.table".
+	Name string `json:"name"`
+	// ID is never reused. It is 0 for a topic.
+	ID        uint64  `json:"id"`
+	CreatedMs int64   `json:"created_ms,omitempty"`
+	Options   Options `json:"options"`
+	// Schemas holds every version of the schema, indexed by schema id.
+	Schemas []Schema `json:"schemas"`
+	// Buckets is ordered by partition and bucket number.
+	Buckets []Placement `json:"buckets"`
+}
+
+// Schema returns the newest version of the schema.
+func (t *Table) Schema() *arrow.Schema { return t.Schemas[len(t.Schemas)-1].Schema }
+
+// Bucket identifies one log: a bucket of a table, or a partition of a topic.
+type Bucket struct {
+	Table uint64 `json:"table,omitempty"`
+	// Partition is nil in a table without partitions.
+	Partition *int64 `json:"partition"`
+	Bucket    int32  `json:"bucket"`
+	// Topic replaces Table for a Kafka topic, whose partition number is then in Bucket.
+	Topic string `json:"topic,omitempty"`
+}
+
+// String returns a text that is unique to the bucket.
+func (b Bucket) String() string {
+	switch {
+	case b.Topic != "":
+		return fmt.Sprintf("%s-%d", b.Topic, b.Bucket)
+	case b.Partition == nil:
+		return fmt.Sprintf("%d/-/%d", b.Table, b.Bucket)
+	}
+	return fmt.Sprintf("%d/%d/%d", b.Table, *b.Partition, b.Bucket)
+}
+
+// Placement is a bucket and its leader.
+type Placement struct {
+	Bucket Bucket `json:"bucket"`
+	// PartitionKey is "column=value", joined by slashes; empty in a table without partitions.
+	PartitionKey string `json:"partition_key,omitempty"`
+	Leader       Node   `json:"leader"`
+}
+
+// Node is a server.
+type Node struct {
+	// ID is -1 if there is no such node.
+	ID int32 `json:"node_id"`
+	// Address is the HOST:PORT of its Flight listener; empty for the server that answers.
+	Address string `json:"address,omitempty"`
+}
+
+// BucketState is the result of the describe_bucket and trim actions.
+type BucketState struct {
+	LogStart      int64 `json:"log_start"`
+	HighWatermark int64 `json:"high_watermark"`
+	LeaderEpoch   int32 `json:"leader_epoch"`
+	// Bytes estimates the stored size.
+	Bytes int64 `json:"bytes"`
+}
+
+// Alteration changes a table. Its column changes make one schema version, in the order drop, rename, widen, add.
+type Alteration struct {
+	Drop []string `json:"drop,omitempty"`
+	// Rename maps old names to new ones.
+	Rename map[string]string `json:"rename,omitempty"`
+	// Widen has existing columns with their new types.
+	Widen Schema `json:"widen,omitzero"`
+	// Add has new columns, which are nullable.
+	Add Schema `json:"add,omitzero"`
+	// Buckets raises the number of buckets of a table that has no bucket key.
+	Buckets        int32   `json:"buckets,omitempty"`
+	RetentionMs    *int64  `json:"retention_ms,omitempty"`
+	RetentionBytes *int64  `json:"retention_bytes,omitempty"`
+	Compression    *string `json:"compression,omitempty"`
+}
