@@ -1,0 +1,67 @@
+package rowcodec
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+)
+
+func isBytes(id arrow.Type) bool { return arrow.IsBaseBinary(id) || id == arrow.FIXED_SIZE_BINARY }
+
+// isSigned reports whether values are little-endian two's complement integers.
+func isSigned(id arrow.Type) bool {
+	switch id {
+	case arrow.DATE32, arrow.DATE64, arrow.TIME32, arrow.TIME64, arrow.TIMESTAMP, arrow.DURATION:
+		return true
+	}
+	return arrow.IsSignedInteger(id) || arrow.IsDecimal(id)
+}
+
+// IsKeyType reports whether a column can be part of a key.
+func IsKeyType(t arrow.DataType) bool {
+	id := t.ID()
+	return isBytes(id) || isSigned(id) || arrow.IsUnsignedInteger(id) || id == arrow.BOOL
+}
+
+// Keys encodes the keys of a record batch.
+type Keys []keyColumn
+
+type keyColumn struct {
+	value         func(int) []byte
+	bytes, signed bool
+}
+
+// NewKeys returns the encoder for the named columns, which exist and have key types.
+func NewKeys(rows arrow.RecordBatch, names []string) Keys {
+	keys := make(Keys, len(names))
+	for i, name := range names {
+		column := rows.Column(rows.Schema().FieldIndices(name)[0])
+		id := column.DataType().ID()
+		keys[i] = keyColumn{Values(column), isBytes(id), isSigned(id)}
+	}
+	return keys
+}
+
+// Append appends the key of a row. A null adds nothing.
+func (k Keys) Append(key []byte, row int) []byte {
+	for _, c := range k {
+		switch value := c.value(row); {
+		case value == nil:
+		case c.bytes:
+			for _, b := range value {
+				if key = append(key, b); b == 0 {
+					key = append(key, 0xFF)
+				}
+			}
+			key = append(key, 0, 1)
+		default:
+			start := len(key)
+			key = append(key, value...)
+			slices.Reverse(key[start:])
+			if c.signed {
+				key[start] ^= 0x80
+			}
+		}
+	}
+	return key
+}

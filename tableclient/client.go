@@ -1,0 +1,157 @@
+// Package tableclient is the Go client for Tidemark's tables. It speaks Arrow Flight, follows the leaders of buckets,
+// and writes each row exactly once across retries.
+//
+// Tables are named "table" or "database.table"; "kafka.TOPIC" reads a topic. Errors from the server carry a gRPC code,
+// which [status.Code] returns. Record batches that the client returns live on the Go heap, so releasing them is optional.
+package tableclient
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/flightrpc"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// DefaultRetryTimeout is how long an operation on a bucket is retried while its leader is unavailable.
+const DefaultRetryTimeout = time.Minute
+
+// Client is a connection to a server or cluster. It is safe for concurrent use.
+type Client struct {
+	pool *flightrpc.Pool
+
+	mu      sync.Mutex
+	nodes   []string          // known addresses, the last one that answered first
+	leaders map[string]string // address by bucket
+}
+
+// Dial returns a client for a HOST:PORT, or several separated by commas. It connects on the first call, in plaintext
+// unless the options have transport credentials.
+func Dial(address string, options ...grpc.DialOption) (*Client, error) {
+	c := &Client{
+		pool:  flightrpc.NewPool(func(protocol.Node) []grpc.DialOption { return options }),
+		nodes: strings.Split(address, ","), leaders: map[string]string{},
+	}
+	if _, err := c.conn(c.nodes[0]); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// Close ends all calls, also those of readers and writers.
+func (c *Client) Close() error { return c.pool.Close() }
+
+func (c *Client) conn(address string) (*flightrpc.Conn, error) {
+	return c.pool.Conn(protocol.Node{Address: address})
+}
+
+// anyNode tries the known nodes until one is available, and returns its address.
+func (c *Client) anyNode(call func(*flightrpc.Conn) error) (address string, err error) {
+	c.mu.Lock()
+	nodes := slices.Clone(c.nodes)
+	c.mu.Unlock()
+	for _, address = range nodes {
+		var conn *flightrpc.Conn
+		if conn, err = c.conn(address); err == nil {
+			err = call(conn)
+		}
+		if status.Code(err) != codes.Unavailable {
+			c.mu.Lock()
+			at := slices.Index(c.nodes, address)
+			c.nodes[0], c.nodes[at] = address, c.nodes[0]
+			c.mu.Unlock()
+			break
+		}
+	}
+	return address, plain(err)
+}
+
+func (c *Client) action(ctx context.Context, name string, body, result any) (address string, err error) {
+	return c.anyNode(func(conn *flightrpc.Conn) error { return conn.Action(ctx, name, body, result) })
+}
+
+// learn records a leader as the node at the address reported it.
+func (c *Client) learn(bucket protocol.Bucket, leader protocol.Node, address string) string {
+	if leader.Address != "" {
+		address = leader.Address
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.leaders[bucket.String()] = address; !slices.Contains(c.nodes, address) {
+		c.nodes = append(c.nodes, address)
+	}
+	return address
+}
+
+// onLeader makes one attempt at a bucket's leader, which is looked up again after a failure.
+func (c *Client) onLeader(ctx context.Context, bucket protocol.Bucket, call func(*flightrpc.Conn) error) error {
+	c.mu.Lock()
+	address, known := c.leaders[bucket.String()]
+	c.mu.Unlock()
+	if !known {
+		var leader protocol.Node
+		from, err := c.action(ctx, protocol.ActionFindLeader, protocol.OnBucket{Bucket: bucket}, &leader)
+		if err != nil {
+			return err
+		}
+		address = c.learn(bucket, leader, from)
+	}
+	conn, err := c.conn(address)
+	if err == nil {
+		err = call(conn)
+	}
+	if flightrpc.Retriable(err) {
+		c.forget(bucket)
+	}
+	return err
+}
+
+func (c *Client) forget(bucket protocol.Bucket) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.leaders, bucket.String())
+}
+
+// retry repeats attempt with backoff until it succeeds, fails for good, or has failed for the timeout.
+func retry(ctx context.Context, timeout time.Duration, attempt func() error) error {
+	var deadline time.Time
+	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
+		err := attempt()
+		if err == nil {
+			return nil
+		}
+		if deadline.IsZero() {
+			deadline = time.Now().Add(timeout)
+		}
+		if ctx.Err() == nil && (!flightrpc.Retriable(err) || time.Now().After(deadline)) {
+			return plain(err)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// statusError prints as the server's message alone.
+type statusError struct{ status *status.Status }
+
+func (e statusError) Error() string              { return e.status.Message() }
+func (e statusError) GRPCStatus() *status.Status { return e.status }
+
+func plain(err error) error {
+	if s, ok := status.FromError(err); ok && err != nil {
+		return statusError{s}
+	}
+	return err
+}
+
+func invalid(message string) error { return statusError{status.New(codes.InvalidArgument, message)} }

@@ -1,0 +1,210 @@
+package protocol
+
+// The ops of descriptors and tickets.
+const (
+	OpAppend      = "append"       // DoPut to one bucket
+	OpAppendTable = "append_table" // DoPut to a table
+	OpRead        = "read"         // GetFlightInfo
+	OpScan        = "scan"         // DoGet of a range
+	OpTail        = "tail"         // DoExchange or DoGet without an end
+	OpLookup      = "lookup"       // DoExchange of keys for rows
+)
+
+// The actions.
+const (
+	ActionInitWriter      = "init_writer"
+	ActionListOffsets     = "list_offsets"
+	ActionDescribeBucket  = "describe_bucket"
+	ActionFindLeader      = "find_leader"
+	ActionTrim            = "trim"
+	ActionCreateDatabase  = "create_database"
+	ActionListDatabases   = "list_databases"
+	ActionDropDatabase    = "drop_database"
+	ActionCreateTable     = "create_table"
+	ActionListTables      = "list_tables"
+	ActionDescribeTable   = "describe_table"
+	ActionAlterTable      = "alter_table"
+	ActionDropTable       = "drop_table"
+	ActionCreatePartition = "create_partition"
+	ActionDropPartition   = "drop_partition"
+)
+
+// Headers by which a client reads its own metadata changes on any node.
+const (
+	AppliedIndexHeader    = "tidemark-applied-index"
+	MinAppliedIndexHeader = "tidemark-min-applied-index"
+)
+
+// MaxMessageBytes is the size of the largest Flight message.
+const MaxMessageBytes = 256 << 20
+
+// Put is the command of a DoPut.
+type Put struct {
+	Op string `json:"op"`
+	// Bucket goes with [OpAppend], Path with [OpAppendTable].
+	Bucket *Bucket  `json:"bucket,omitempty"`
+	Path   []string `json:"path,omitempty"`
+	// SchemaID is the version that the columns match exactly. Without it they are matched to the newest by name.
+	SchemaID *int16 `json:"schema_id,omitempty"`
+	WriterID *int64 `json:"writer_id,omitempty"`
+	// Delete removes the rows' keys from a primary-key table.
+	Delete bool `json:"delete,omitempty"`
+}
+
+// PutBatch is the application metadata of a batch in a DoPut to one bucket.
+type PutBatch struct {
+	Sequence *int32 `json:"batch_sequence,omitempty"`
+	// Changes has one change type per row.
+	Changes []byte `json:"changes,omitempty"`
+}
+
+// Appended acknowledges a batch of [OpAppend]. LastOffset is below FirstOffset if nothing changed.
+type Appended struct {
+	FirstOffset int64 `json:"first_offset"`
+	LastOffset  int64 `json:"last_offset"`
+	Duplicated  bool  `json:"duplicated"`
+}
+
+// Routed acknowledges a batch that was written to a table. A bucket appears once for each batch of its log.
+type Routed struct {
+	Buckets []RoutedRows `json:"buckets"`
+}
+
+// RoutedRows is a part of [Routed].
+type RoutedRows struct {
+	Bucket      Bucket `json:"bucket"`
+	Rows        int64  `json:"rows"`
+	FirstOffset int64  `json:"first_offset"`
+	LastOffset  int64  `json:"last_offset"`
+}
+
+// Selection picks rows and columns of a bucket. The zero value is all of them.
+type Selection struct {
+	// Offset or Timestamp, in ms since 1970, is the start. To or ToTimestamp is the exclusive end.
+	Offset      *int64   `json:"offset,omitempty"`
+	Timestamp   *int64   `json:"timestamp,omitempty"`
+	To          *int64   `json:"to,omitempty"`
+	ToTimestamp *int64   `json:"to_timestamp,omitempty"`
+	Columns     []string `json:"columns,omitempty"`
+	Limit       *int64   `json:"limit,omitempty"`
+	// Changes adds [ChangeColumn].
+	Changes bool `json:"changes,omitempty"`
+}
+
+// HasRange reports whether a start or an end is set.
+func (s Selection) HasRange() bool {
+	return s.Offset != nil || s.Timestamp != nil || s.To != nil || s.ToTimestamp != nil
+}
+
+// Read is the command of a GetFlightInfo.
+type Read struct {
+	Op   string   `json:"op"`
+	Path []string `json:"path"`
+	Selection
+}
+
+// Scan is a ticket, or the command of a tail.
+type Scan struct {
+	Op     string `json:"op"`
+	Bucket Bucket `json:"bucket"`
+	Selection
+	// SchemaID is the version to convert rows to. Without it that is the newest, and a schema change ends a tail.
+	SchemaID *int16 `json:"schema_id,omitempty"`
+	// Snapshot reads the current rows of a primary-key table. A tail continues with the changes after them.
+	Snapshot bool `json:"snapshot,omitempty"`
+	// MaxBytes ends a scan early. It defaults to 16 MiB for a scan with no end and no limit; -1 is no bound.
+	MaxBytes int64 `json:"max_bytes,omitempty"`
+	// A tail sends once MinBytes have arrived, and at least every MaxWaitMs.
+	MaxWaitMs int32 `json:"max_wait_ms,omitempty"`
+	MinBytes  int32 `json:"min_bytes,omitempty"`
+	// Forward makes a node that does not lead the bucket relay the rows instead of redirecting.
+	Forward bool `json:"forward,omitempty"`
+}
+
+// Batch is the application metadata of a batch that was read. A read resumes at LastOffset + 1.
+type Batch struct {
+	BaseOffset int64 `json:"base_offset"`
+	LastOffset int64 `json:"last_offset"`
+	// CommitTimestamp is in ms since 1970; -1 for an empty batch, current rows and topics.
+	CommitTimestamp int64  `json:"commit_timestamp"`
+	SchemaID        int16  `json:"schema_id"`
+	Changes         []byte `json:"changes,omitempty"`
+	HighWatermark   int64  `json:"high_watermark"`
+	// Snapshot marks current rows, which reflect the changelog below BaseOffset.
+	Snapshot bool `json:"snapshot,omitempty"`
+}
+
+// Lookup is the command of a lookup, in a table or in one bucket.
+type Lookup struct {
+	Op     string   `json:"op"`
+	Path   []string `json:"path,omitempty"`
+	Bucket *Bucket  `json:"bucket,omitempty"`
+}
+
+// Named is the body of the actions on a database or table that need only its name.
+type Named struct {
+	Name string `json:"name"`
+}
+
+// ListTables is the body of list_tables. Without a database it lists all but [KafkaDatabase].
+type ListTables struct {
+	Database string `json:"database,omitempty"`
+}
+
+// Names is the result of list_tables and list_databases.
+type Names struct {
+	Names []string `json:"names"`
+}
+
+// CreateTable is the body of create_table.
+type CreateTable struct {
+	Named
+	Schema  Schema  `json:"schema"`
+	Options Options `json:"options"`
+}
+
+// AlterTable is the body of alter_table.
+type AlterTable struct {
+	Named
+	Alteration
+}
+
+// NamedPartition is the body of create_partition, which returns the partition's first [Bucket], and of drop_partition.
+type NamedPartition struct {
+	Named
+	Key string `json:"key"`
+}
+
+// OnBucket is the body of describe_bucket and find_leader.
+type OnBucket struct {
+	Bucket Bucket `json:"bucket"`
+}
+
+// ListOffsets is the body of list_offsets.
+type ListOffsets struct {
+	OnBucket
+	Spec OffsetSpec `json:"spec"`
+}
+
+// OffsetSpec says which offset to list.
+type OffsetSpec struct {
+	// Kind is "earliest", "latest" or "timestamp".
+	Kind      string `json:"kind"`
+	Timestamp *int64 `json:"timestamp,omitempty"`
+}
+
+// Offset is the result of list_offsets.
+type Offset struct {
+	Offset int64 `json:"offset"`
+}
+
+// Trim is the body of trim.
+type Trim struct {
+	OnBucket
+	Offset int64 `json:"offset"`
+}
+
+// Writer is the result of init_writer.
+type Writer struct {
+	ID int64 `json:"writer_id"`
+}

@@ -1,0 +1,158 @@
+package tableclient
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Position is a place in each bucket's log. The zero value is the start for From and the end for Until.
+type Position struct {
+	kind  positionKind
+	value int64
+}
+
+type positionKind uint8
+
+const (
+	atOffset positionKind = iota + 1
+	atTime
+	atLatest
+)
+
+// AtOffset is the row with an offset.
+func AtOffset(offset int64) Position { return Position{atOffset, offset} }
+
+// AtTime is the first row committed at or after a time.
+func AtTime(t time.Time) Position { return Position{atTime, t.UnixMilli()} }
+
+// Latest is the high watermark when Read is called.
+func Latest() Position { return Position{kind: atLatest} }
+
+func (p Position) fields() (offset, timestamp *int64) {
+	switch p.kind {
+	case atOffset:
+		return &p.value, nil
+	case atTime:
+		return nil, &p.value
+	}
+	return nil, nil
+}
+
+// ReadOptions configure [Client.Read]. The zero value reads all rows of a log table or topic, and the current rows of a
+// primary-key table.
+type ReadOptions struct {
+	// Buckets defaults to all.
+	Buckets []protocol.Bucket
+	// From is inclusive and Until exclusive. On a primary-key table they need Changes.
+	From, Until Position
+	// Columns defaults to all.
+	Columns []string
+	// Limit, if positive, is the most rows to return.
+	Limit int64
+	// Follow waits for new rows, also in new buckets. On a primary-key table without Changes it returns the current rows
+	// as inserts and then every later change, with [protocol.ChangeColumn].
+	Follow bool
+	// Changes reads a primary-key table's changelog, with [protocol.ChangeColumn].
+	Changes bool
+}
+
+// Reader is an array.RecordReader over the buckets of a table: one after the other, or interleaved with Follow. It
+// keeps the schema that it started with, and resumes after a leader change without missing or repeating a row.
+type Reader struct {
+	schema  *arrow.Schema
+	chunks  <-chan chunk
+	cancel  context.CancelFunc
+	refs    atomic.Int64
+	left    int64 // rows
+	current chunk
+	failure error // set before chunks is closed
+	err     error
+}
+
+type chunk struct {
+	rows   arrow.RecordBatch
+	bucket protocol.Bucket
+	batch  protocol.Batch
+}
+
+// Read starts reading a table or topic. ctx bounds the reader's whole life. The caller must close the reader.
+func (c *Client) Read(ctx context.Context, name string, options ReadOptions) (*Reader, error) {
+	table, err := c.DescribeTable(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	s, err := newScanner(ctx, c, table, options)
+	if err != nil {
+		return nil, err
+	}
+	r := &Reader{schema: s.schema, chunks: s.chunks, left: s.limit}
+	r.refs.Store(1)
+	ctx, r.cancel = context.WithCancel(ctx)
+	go func() {
+		defer close(s.chunks)
+		r.failure = s.run(ctx)
+	}()
+	return r, nil
+}
+
+// Schema returns the schema of every batch.
+func (r *Reader) Schema() *arrow.Schema { return r.schema }
+
+// Next waits for the next batch, which has at least one row. When it returns false, check Err.
+func (r *Reader) Next() bool {
+	if r.left == 0 {
+		r.cancel()
+		return false
+	}
+	var ok bool
+	if r.current, ok = <-r.chunks; !ok {
+		r.err = r.failure
+		return false
+	}
+	if extra := r.current.rows.NumRows() - r.left; extra > 0 {
+		r.current.rows = r.current.rows.NewSlice(0, r.left)
+		if b := &r.current.batch; !b.Snapshot {
+			b.LastOffset, b.Changes = b.BaseOffset+r.left-1, b.Changes[:min(int64(len(b.Changes)), r.left)]
+		}
+	}
+	r.left -= r.current.rows.NumRows()
+	return true
+}
+
+// RecordBatch returns the current batch, which stays valid.
+func (r *Reader) RecordBatch() arrow.RecordBatch { return r.current.rows }
+
+// Record is the older name of RecordBatch in array.RecordReader.
+func (r *Reader) Record() arrow.RecordBatch { return r.current.rows }
+
+// Bucket returns the bucket of the current batch.
+func (r *Reader) Bucket() protocol.Bucket { return r.current.bucket }
+
+// Batch returns the offsets and commit time of the current batch.
+func (r *Reader) Batch() protocol.Batch { return r.current.batch }
+
+// Err returns the error that ended the read, if any.
+func (r *Reader) Err() error { return r.err }
+
+// Close stops the reader and waits for its goroutines. It returns nil and may be repeated.
+func (r *Reader) Close() error {
+	r.cancel()
+	for range r.chunks {
+	}
+	return nil
+}
+
+// Retain adds a reference.
+func (r *Reader) Retain() { r.refs.Add(1) }
+
+// Release drops a reference, and closes the reader with the last one.
+func (r *Reader) Release() {
+	if r.refs.Add(-1) == 0 {
+		_ = r.Close()
+	}
+}

@@ -1,0 +1,297 @@
+package tableclient
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/routing"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	maxInFlight      = 5 // batches per bucket: as many as the server recognises in a retry
+	maxInFlightBytes = 64 << 20
+	maxStreams       = 512
+)
+
+var errWriterClosed = errors.New("the writer is closed")
+
+// WriterOptions configure [Client.NewWriter].
+type WriterOptions struct {
+	// Compression is "none", "lz4" or "zstd". It defaults to the table's.
+	Compression string
+	// Delete removes the written keys from a primary-key table.
+	Delete bool
+	// RetryTimeout defaults to [DefaultRetryTimeout].
+	RetryTimeout time.Duration
+	// OnAck, if set, is called from Write, Flush or Close for each durable batch, in order within a bucket.
+	OnAck func(protocol.RoutedRows)
+}
+
+// Writer appends rows to a log table, or upserts them into a primary-key table. Each row is stored once, in order
+// within its bucket, also across restarts and leader changes. Only Acknowledged is safe for concurrent use.
+type Writer struct {
+	client  *Client
+	ctx     context.Context
+	options WriterOptions
+	table   *protocol.Table
+	id      int64
+	codec   arrowbatch.Codec
+	router  *routing.Router
+
+	input     *arrow.Schema
+	converter *arrowcast.Converter
+	buckets   map[routing.Target]*bucketWriter
+	streams   int
+	bytes     int // in flight
+	rows      atomic.Int64
+	err       error
+}
+
+// bucketWriter keeps a bucket's batches until they are acknowledged.
+type bucketWriter struct {
+	bucket   protocol.Bucket
+	stream   *flightrpc.PutStream // if not nil, it has been sent all of inFlight
+	sequence int32
+	inFlight []sentBatch
+}
+
+type sentBatch struct {
+	frame *flightrpc.Frame
+	rows  int64
+}
+
+// NewWriter returns a writer for an existing table, in its current schema. ctx bounds the writer's whole life.
+func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptions) (*Writer, error) {
+	table, err := c.DescribeTable(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	codec, err := arrowbatch.ParseCodec(cmp.Or(options.Compression, table.Options.Compression))
+	switch {
+	case err != nil:
+		return nil, invalid(err.Error())
+	case table.ID == 0:
+		return nil, invalid(table.Name + " is a topic: write to it with a Kafka producer")
+	case options.Delete && len(table.Options.PrimaryKey) == 0:
+		return nil, invalid("table " + table.Name + " has no primary key")
+	}
+	var writer protocol.Writer
+	if _, err := c.action(ctx, protocol.ActionInitWriter, struct{}{}, &writer); err != nil {
+		return nil, err
+	}
+	options.RetryTimeout = cmp.Or(options.RetryTimeout, DefaultRetryTimeout)
+	w := &Writer{
+		client: c, ctx: ctx, options: options, table: table, id: writer.ID, codec: codec,
+		router: routing.New(table.Options), buckets: map[routing.Target]*bucketWriter{},
+	}
+	for _, p := range table.Buckets {
+		w.buckets[routing.Target{Partition: p.PartitionKey, Bucket: p.Bucket.Bucket}] = &bucketWriter{bucket: p.Bucket}
+	}
+	return w, nil
+}
+
+// Write sends a copy of rows, which are durable after the next Flush or Close. Columns are matched by name. Missing ones
+// are null in a log table and keep their value in a primary-key table. Any error is final for the writer.
+func (w *Writer) Write(rows arrow.RecordBatch) error {
+	if w.err != nil {
+		return w.err
+	}
+	err := w.adopt(rows.Schema())
+	if err == nil {
+		err = w.converter.Each(rows, w.route)
+	}
+	if errors.Is(err, arrowcast.ErrMismatch) || errors.Is(err, arrowbatch.ErrTooLarge) {
+		err = invalid(err.Error())
+	}
+	w.err = err
+	return err
+}
+
+// adopt prepares for input of a schema. A stream has one schema, so a change ends the open ones.
+func (w *Writer) adopt(input *arrow.Schema) error {
+	if w.input != nil && w.input.Equal(input) {
+		return nil
+	}
+	converter, err := arrowcast.ByName(input, routing.WriteSchema(w.table.Options, w.table.Schema(), input))
+	if err == nil {
+		err = w.finishStreams()
+	}
+	if err == nil {
+		w.input, w.converter = input, converter
+	}
+	return err
+}
+
+func (w *Writer) route(rows arrow.RecordBatch) error {
+	groups, err := w.router.Route(rows)
+	if err != nil {
+		return err
+	}
+	for _, group := range groups {
+		b, err := w.bucket(group.Target)
+		if err != nil {
+			return err
+		}
+		messages, err := w.router.Split(group.Rows)
+		if err != nil {
+			return err
+		}
+		for _, m := range messages {
+			if err := w.send(b, m); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// bucket returns the writer of a bucket, and creates its partition if needed.
+func (w *Writer) bucket(target routing.Target) (*bucketWriter, error) {
+	if b := w.buckets[target]; b != nil {
+		return b, nil
+	}
+	b := &bucketWriter{}
+	err := retry(w.ctx, w.options.RetryTimeout, func() error {
+		body := protocol.NamedPartition{Named: protocol.Named{Name: w.table.Name}, Key: target.Partition}
+		_, err := w.client.action(w.ctx, protocol.ActionCreatePartition, body, &b.bucket)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if b.bucket.Table != w.table.ID {
+		return nil, plain(status.Errorf(codes.NotFound, "table %s was dropped and created again", w.table.Name))
+	}
+	b.bucket.Bucket, w.buckets[target] = target.Bucket, b
+	return b, nil
+}
+
+func (w *Writer) send(b *bucketWriter, m arrowbatch.Message) error {
+	m, err := m.Recompress(w.codec)
+	switch {
+	case err != nil:
+	case b.stream == nil && w.streams >= maxStreams:
+		err = w.finishStreams()
+	case w.bytes > maxInFlightBytes:
+		err = w.Flush()
+	}
+	if err != nil {
+		return err
+	}
+	frame := flightrpc.BatchFrame(m, flightrpc.JSON(protocol.PutBatch{Sequence: &b.sequence}))
+	if w.codec == arrowbatch.None { // still the caller's buffers
+		frame.Body = [][]byte{bytes.Join(frame.Body, nil)}
+	}
+	if err := w.await(b, maxInFlight-1); err != nil {
+		return err
+	}
+	b.sequence = (b.sequence + 1) & math.MaxInt32
+	b.inFlight = append(b.inFlight, sentBatch{frame, m.Rows})
+	w.bytes += frame.Size()
+	b.stream.Send(frame)
+	return nil
+}
+
+// await returns once the bucket has a stream and at most n batches in flight. After an error it has neither.
+func (w *Writer) await(b *bucketWriter, n int) error {
+	timeout := w.options.RetryTimeout
+	if flightrpc.Retriable(w.err) { // another bucket has used it up
+		timeout = 0
+	}
+	err := retry(w.ctx, timeout, func() error {
+		if err := w.connect(b); err != nil {
+			return err
+		}
+		for len(b.inFlight) > n {
+			ack, err := b.stream.Ack()
+			if err != nil {
+				b.stream.Close()
+				b.stream = nil
+				w.streams--
+				w.client.forget(b.bucket)
+				return err
+			}
+			sent := b.inFlight[0]
+			b.inFlight[0], b.inFlight = sentBatch{}, b.inFlight[1:]
+			w.bytes -= sent.frame.Size()
+			w.rows.Add(sent.rows)
+			if w.options.OnAck != nil {
+				w.options.OnAck(protocol.RoutedRows{Bucket: b.bucket, Rows: sent.rows, FirstOffset: ack.FirstOffset, LastOffset: ack.LastOffset})
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		b.inFlight = nil
+	}
+	return err
+}
+
+func (w *Writer) connect(b *bucketWriter) error {
+	if b.stream != nil {
+		return nil
+	}
+	return w.client.onLeader(w.ctx, b.bucket, func(conn *flightrpc.Conn) (err error) {
+		b.stream, err = conn.Put(w.ctx, protocol.Put{
+			Op: protocol.OpAppend, Bucket: &b.bucket, SchemaID: new(int16(len(w.table.Schemas) - 1)), WriterID: &w.id, Delete: w.options.Delete,
+		}, w.converter.Schema())
+		if err != nil {
+			return err
+		}
+		w.streams++
+		for _, sent := range b.inFlight {
+			b.stream.Send(sent.frame)
+		}
+		return nil
+	})
+}
+
+// Flush waits until everything written is durable. After an error it still collects the other buckets'
+// acknowledgements. If the server stayed unavailable, rows that were not acknowledged may or may not be stored.
+func (w *Writer) Flush() error {
+	for _, b := range w.buckets {
+		if len(b.inFlight) > 0 {
+			if err := w.await(b, 0); w.err == nil {
+				w.err = err
+			}
+		}
+	}
+	return w.err
+}
+
+func (w *Writer) finishStreams() error {
+	err := w.Flush()
+	for _, b := range w.buckets {
+		if b.stream != nil {
+			b.stream.Finish()
+			b.stream = nil
+		}
+	}
+	w.streams = 0
+	return err
+}
+
+// Close flushes and releases the writer. It may be repeated.
+func (w *Writer) Close() error {
+	if err := w.finishStreams(); err != nil && !errors.Is(err, errWriterClosed) {
+		return err
+	}
+	w.err = errWriterClosed
+	return nil
+}
+
+// Acknowledged returns how many rows are known to be durable. It advances during Write, Flush and Close.
+func (w *Writer) Acknowledged() int64 { return w.rows.Load() }
