@@ -119,34 +119,52 @@ func (b *Builder) Add(timestamp int64, key, value []byte, headers ...RecordHeade
 // AddAt is [Builder.Add] with a given offset, which must be above that of the record before and within 2147483647 of the
 // base offset.
 func (b *Builder) AddAt(offset, timestamp int64, key, value []byte, headers ...RecordHeader) {
+	if b.beginRecord(offset, timestamp, fieldsSize(key, value, headers)) {
+		out := b.output()
+		*out = appendFields(*out, key, value, headers)
+		b.flushIfEnough()
+	}
+}
+
+// beginRecord writes a record up to its key, and reports whether the caller is to write its other fields, of the given size.
+func (b *Builder) beginRecord(offset, timestamp, fields int64) bool {
 	delta := offset - b.options.BaseOffset
 	switch {
 	case b.err != nil:
-		return
+		return false
 	case offset <= b.last:
 		b.err = fmt.Errorf("batch: record at offset %d added after offset %d", offset, b.last)
-		return
+		return false
 	case delta < 0 || delta > math.MaxInt32:
 		b.err = fmt.Errorf("batch: offset %d is too far from base offset %d", offset, b.options.BaseOffset)
-		return
+		return false
 	}
 	if b.count == 0 && !b.options.HasDeleteHorizon {
 		b.baseTS = timestamp
 	}
-	size := bodySize(timestamp-b.baseTS, int32(delta), key, value, headers)
+	size := prefixSize(timestamp-b.baseTS, int32(delta)) + fields
 	if int64(b.Size())+size+maxVarint32-lengthOverhead > math.MaxInt32 {
 		b.err = fmt.Errorf("batch: a record of %d bytes does not fit into a batch of %d", size, b.Size())
-		return
+		return false
 	}
 	b.count++
 	b.last = offset
 	b.maxTS = max(b.maxTS, timestamp)
+	out := b.output()
+	*out = appendPrefix(*out, int32(size), timestamp-b.baseTS, int32(delta))
+	return true
+}
+
+// output returns the buffer that encoded records go to.
+func (b *Builder) output() *[]byte {
 	if b.enc == nil {
-		b.buf = appendRecord(b.buf, int32(size), timestamp-b.baseTS, int32(delta), key, value, headers)
-		return
+		return &b.buf
 	}
-	b.pending = appendRecord(b.pending, int32(size), timestamp-b.baseTS, int32(delta), key, value, headers)
-	if len(b.pending) >= b.enc.enough() {
+	return &b.pending
+}
+
+func (b *Builder) flushIfEnough() {
+	if b.enc != nil && len(b.pending) >= b.enc.enough() {
 		b.flush()
 	}
 }

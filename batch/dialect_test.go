@@ -132,7 +132,7 @@ func TestSnappyAgreesWithTheLibraryOnRealBlocks(t *testing.T) {
 			raw[i] = byte(rng.IntN(n%5*10 + 2))
 		}
 		for _, block := range [][]byte{s2.EncodeSnappy(nil, raw), s2.EncodeSnappyBetter(nil, raw), s2.EncodeSnappyBest(nil, raw)} {
-			got, err := decodeSnappyBlock(nil, block, 1<<40)
+			got, err := new(snappyDecoder).decodeBlock(nil, block, 1<<40)
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(raw, got))
 		}

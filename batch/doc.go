@@ -24,6 +24,8 @@
 //
 // # Memory
 //
+// [Validate], [Batch.Scan] and [Builder.CopyRecords] stream past values; a [RecordReader] holds one whole record.
+//
 // Keys, values and header values that a [RecordReader] hands out point into the batch or into the reader's
 // decompression buffer. They are valid until the reader's next call. Decompression buffers and codecs are pooled inside
 // the package; no pooled byte is ever reachable after the call that released it, and in builds with the race detector

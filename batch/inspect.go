@@ -14,14 +14,15 @@ type inspection struct {
 	recordFault []RecordError
 }
 
-// inspect reads every record and applies the rules for records. It holds one compression block and one record at a time.
+// inspect reads every record and applies the rules for records. It holds one compression block at a time.
 func inspect(b Batch, rules *Rules) (inspection, error) {
 	found := inspection{maxTimestamp: noTimestamp}
 	var s recordScanner
-	s.reset(b, rules.limits())
+	s.resetStreaming(b, rules.limits())
+	s.skipKeys = true
 	defer s.close()
 	base := b.BaseTimestamp()
-	for s.next() {
+	for s.skim() {
 		index := s.index - 1
 		ts := base + s.raw.timestampDelta
 		found.maxTimestamp = max(found.maxTimestamp, ts)

@@ -12,13 +12,15 @@ type Limits struct {
 	MaxRecordBytes int64
 
 	// MaxDecompressedBytes is how many bytes the records of one batch may decompress to in all. Without it a batch can
-	// never take much memory, but it can take much time.
+	// take much time.
 	MaxDecompressedBytes int64
 }
 
 // RecordReader reads the records of a batch in order. It decompresses as it goes: reading the first record of a large
 // batch costs one compression block, and memory holds one block and one record, never the batch. The zero value reads
 // nothing; [Batch.Records] makes one and [RecordReader.Reset] aims one at another batch without an allocation.
+//
+// A record can be a thousand times larger than its batch: set [Limits.MaxRecordBytes], or use [Batch.Scan].
 //
 // A reader is for one goroutine. It must be closed, or its codec is not reused.
 type RecordReader struct {
@@ -87,6 +89,12 @@ type recordScanner struct {
 	limits Limits
 	done   bool
 	err    error
+
+	size      int   // of the current record, after its length
+	left      int   // unread bytes of a record that is streamed
+	fault     error // of a record that is streamed
+	valueSize int   // of a skimmed record; -1 for null
+	skipKeys  bool  // of a large record's key, skim keeps only whether it is null
 }
 
 func (s *recordScanner) reset(b Batch, l Limits) {
@@ -115,7 +123,10 @@ func (s *recordScanner) close() {
 }
 
 // next parses the next record into s.raw.
-func (s *recordScanner) next() bool {
+func (s *recordScanner) next() bool { return s.begin() && s.end(s.parseWhole()) }
+
+// begin reads the length of the next record, if there is one. The caller consumes the record and calls end.
+func (s *recordScanner) begin() bool {
 	if s.done {
 		return false
 	}
@@ -123,10 +134,27 @@ func (s *recordScanner) next() bool {
 		s.finish()
 		return false
 	}
-	body, err := s.cut()
-	if err == nil {
-		err = s.raw.parse(body)
+	size, n := varint32(s.win)
+	for n == 0 {
+		if err := s.more(errRecordMissing); err != nil {
+			return s.end(err)
+		}
+		size, n = varint32(s.win)
 	}
+	switch {
+	case n < 0:
+		return s.end(errVarint)
+	case size < 0:
+		return s.end(errRecordLength)
+	case s.src != nil && s.limits.MaxRecordBytes > 0 && int64(size) > s.limits.MaxRecordBytes:
+		return s.end(&RecordTooLargeError{Size: int64(size), Limit: s.limits.MaxRecordBytes})
+	}
+	s.win, s.size = s.win[n:], int(size)
+	return true
+}
+
+// end counts the record, or fails with its error.
+func (s *recordScanner) end(err error) bool {
 	if err != nil {
 		s.fail(err)
 		return false
@@ -135,32 +163,16 @@ func (s *recordScanner) next() bool {
 	return true
 }
 
-// cut takes the next record's bytes, without its length, from the window.
-func (s *recordScanner) cut() ([]byte, error) {
-	size, n := varint32(s.win)
-	for n == 0 {
-		if err := s.more(errRecordMissing); err != nil {
-			return nil, err
-		}
-		size, n = varint32(s.win)
-	}
-	switch {
-	case n < 0:
-		return nil, errVarint
-	case size < 0:
-		return nil, errRecordLength
-	case s.src != nil && s.limits.MaxRecordBytes > 0 && int64(size) > s.limits.MaxRecordBytes:
-		return nil, &RecordTooLargeError{Size: int64(size), Limit: s.limits.MaxRecordBytes}
-	}
-	end := n + int(size)
-	for len(s.win) < end {
+// parseWhole brings all of the record into the window and parses it.
+func (s *recordScanner) parseWhole() error {
+	for len(s.win) < s.size {
 		if err := s.more(errRecordLength); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	body := s.win[n:end:end]
-	s.win = s.win[end:]
-	return body, nil
+	body := s.win[:s.size:s.size]
+	s.win = s.win[s.size:]
+	return s.raw.parse(body)
 }
 
 // more decodes further bytes into the window. At the end of the input it returns atEnd.

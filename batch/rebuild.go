@@ -1,6 +1,9 @@
 package batch
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 // rebuildBatch re-encodes the records with offsets 0, 1, 2 ... and the target codec, and checks the result against the
 // size limits. The batch was inspected: its records are known to decode within the limits. The builder compresses as it
@@ -12,19 +15,13 @@ func rebuildBatch(b Batch, h *Header, rules *Rules) (Result, error) {
 		o.Codec, o.Level = rules.TargetCodec, rules.TargetLevel
 	}
 	builder := NewBuilder(o)
-	r := b.Records(rules.limits())
-	defer r.Close()
-	for r.Next() {
-		record := r.Record()
-		builder.Add(record.Timestamp, record.Key, record.Value, record.Headers...)
-		if rules.MaxMessageBytes > 0 && len(builder.buf) > rules.MaxMessageBytes {
-			return Result{}, refuse(TooLarge, sizeError(len(builder.buf), int64(rules.MaxMessageBytes)))
-		}
-	}
-	if err := r.Err(); err != nil {
-		return Result{}, refuse(InvalidRecord, err)
-	}
+	builder.copyRecords(b, rules.limits(), rules.MaxMessageBytes, func(index, _ int32) (int64, bool) {
+		return o.BaseOffset + int64(index), true
+	})
 	rebuilt, err := builder.Build()
+	if refused, ok := errors.AsType[*ValidationError](err); ok {
+		return Result{}, refused
+	}
 	if err != nil {
 		return Result{}, refuse(InvalidRecord, fmt.Errorf("the batch cannot be rebuilt: %w", err))
 	}

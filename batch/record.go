@@ -148,8 +148,17 @@ func (r *rawRecord) appendHeaders(dst, before []RecordHeader) []RecordHeader {
 
 // bodySize returns the length of a record's body, or more than [math.MaxInt32] when that cannot be encoded.
 func bodySize(timestampDelta int64, offsetDelta int32, key, value []byte, headers []RecordHeader) int64 {
-	size := int64(1 + sizeVarint64(timestampDelta) + sizeVarint32(offsetDelta))
-	size += fieldSize(key) + fieldSize(value) + int64(sizeVarint32(int32(len(headers))))
+	return prefixSize(timestampDelta, offsetDelta) + fieldsSize(key, value, headers)
+}
+
+// prefixSize returns the length of a record's body before its key.
+func prefixSize(timestampDelta int64, offsetDelta int32) int64 {
+	return int64(1 + sizeVarint64(timestampDelta) + sizeVarint32(offsetDelta))
+}
+
+// fieldsSize returns the length of a record's body from its key on.
+func fieldsSize(key, value []byte, headers []RecordHeader) int64 {
+	size := fieldSize(key) + fieldSize(value) + int64(sizeVarint32(int32(len(headers))))
 	for i := range headers {
 		size += fieldSizeOf(len(headers[i].Key)) + fieldSize(headers[i].Value)
 	}
@@ -174,10 +183,17 @@ func fieldSizeOf(n int) int64 {
 func appendRecord(
 	dst []byte, size int32, timestampDelta int64, offsetDelta int32, key, value []byte, headers []RecordHeader,
 ) []byte {
+	return appendFields(appendPrefix(dst, size, timestampDelta, offsetDelta), key, value, headers)
+}
+
+func appendPrefix(dst []byte, size int32, timestampDelta int64, offsetDelta int32) []byte {
 	dst = appendVarint32(dst, size)
 	dst = append(dst, 0)
 	dst = appendVarint64(dst, timestampDelta)
-	dst = appendVarint32(dst, offsetDelta)
+	return appendVarint32(dst, offsetDelta)
+}
+
+func appendFields(dst, key, value []byte, headers []RecordHeader) []byte {
 	dst = appendField(dst, key)
 	dst = appendField(dst, value)
 	dst = appendVarint32(dst, int32(len(headers)))

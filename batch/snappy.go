@@ -39,6 +39,7 @@ var (
 type snappyDecoder struct {
 	in     []byte
 	framed bool
+	large  snappyStream // the block being read, if it is too large to decode at once
 }
 
 func (d *snappyDecoder) reset(payload []byte) error {
@@ -63,13 +64,16 @@ func (d *snappyDecoder) header() error {
 }
 
 func (d *snappyDecoder) decode(dst []byte, budget int64) ([]byte, error) {
+	if len(d.large.elements) > 0 {
+		return d.large.decode(dst), nil
+	}
 	for len(d.in) > 0 {
 		block, err := d.block()
 		if err != nil {
 			return nil, err
 		}
 		n := len(dst)
-		if dst, err = decodeSnappyBlock(dst, block, budget); err != nil {
+		if dst, err = d.decodeBlock(dst, block, budget); err != nil {
 			return nil, err
 		}
 		if len(dst) > n {
@@ -107,13 +111,13 @@ func (d *snappyDecoder) block() ([]byte, error) {
 }
 
 func (d *snappyDecoder) release() bool {
-	d.in = nil
+	*d = snappyDecoder{}
 	return true
 }
 
-// decodeSnappyBlock appends a raw block's content to dst. The size it claims is believed only as far as its bytes and
-// the budget allow.
-func decodeSnappyBlock(dst, block []byte, budget int64) ([]byte, error) {
+// decodeBlock appends a raw block's content to dst, of a large one the beginning.
+// The size it claims is believed only as far as its bytes and the budget allow.
+func (d *snappyDecoder) decodeBlock(dst, block []byte, budget int64) ([]byte, error) {
 	size, n := binary.Uvarint(block)
 	switch {
 	case n <= 0 || size > 1<<32-1:
@@ -123,8 +127,13 @@ func decodeSnappyBlock(dst, block []byte, budget int64) ([]byte, error) {
 	case int64(size) > budget:
 		return nil, errBudget
 	}
-	if err := checkSnappyElements(block[n:], int64(size)); err != nil {
+	reach, err := checkSnappyElements(block[n:], int64(size))
+	if err != nil {
 		return nil, err
+	}
+	if size > snappyWhole && int64(size) > 8*reach {
+		d.large = snappyStream{elements: block[n:], reach: int(reach)}
+		return d.large.decode(dst), nil
 	}
 	dst = room(dst, int(size))
 	out, err := s2.Decode(dst[len(dst):len(dst)+int(size)], block)
@@ -135,44 +144,83 @@ func decodeSnappyBlock(dst, block []byte, budget int64) ([]byte, error) {
 }
 
 // checkSnappyElements walks the elements of a raw block. The library that decompresses it also knows S2, which gives
-// copies with offset 0 a meaning that snappy does not: such a block no other client could read.
-func checkSnappyElements(p []byte, size int64) error {
+// copies with offset 0 a meaning that snappy does not: such a block no other client could read. It returns how
+// far back a copy reaches at most.
+func checkSnappyElements(p []byte, size int64) (reach int64, err error) {
 	var done int64
 	for len(p) > 0 {
 		tag := p[0]
-		var length, offset, taken int64
-		switch tag & 3 {
-		case 0:
-			length, taken = snappyLiteral(p)
-		case 1:
-			if len(p) < 2 {
-				return errSnappyBlock
-			}
-			length, taken = int64(tag>>2&7)+4, 2
-			offset = int64(tag>>5)<<8 | int64(p[1])
-		case 2:
-			if len(p) < 3 {
-				return errSnappyBlock
-			}
-			length, taken = int64(tag>>2)+1, 3
-			offset = int64(binary.LittleEndian.Uint16(p[1:]))
-		default:
-			if len(p) < 5 {
-				return errSnappyBlock
-			}
-			length, taken = int64(tag>>2)+1, 5
-			offset = int64(binary.LittleEndian.Uint32(p[1:]))
-		}
+		length, offset, taken := snappyElement(p)
 		if taken == 0 || taken > int64(len(p)) || tag&3 != 0 && (offset == 0 || offset > done) {
-			return errSnappyBlock
+			return 0, errSnappyBlock
 		}
 		p = p[taken:]
-		done += length
+		done, reach = done+length, max(reach, offset)
 	}
 	if done != size {
-		return errSnappyBlock
+		return 0, errSnappyBlock
 	}
-	return nil
+	return reach, nil
+}
+
+// snappyElement decodes the element at the start of p. A literal has offset 0; an element that is cut off takes 0 bytes.
+func snappyElement(p []byte) (length, offset, taken int64) {
+	tag := p[0]
+	switch tag & 3 {
+	case 0:
+		length, taken = snappyLiteral(p)
+	case 1:
+		if len(p) < 2 {
+			return 0, 0, 0
+		}
+		length, taken = int64(tag>>2&7)+4, 2
+		offset = int64(tag>>5)<<8 | int64(p[1])
+	case 2:
+		if len(p) < 3 {
+			return 0, 0, 0
+		}
+		length, taken = int64(tag>>2)+1, 3
+		offset = int64(binary.LittleEndian.Uint16(p[1:]))
+	default:
+		if len(p) < 5 {
+			return 0, 0, 0
+		}
+		length, taken = int64(tag>>2)+1, 5
+		offset = int64(binary.LittleEndian.Uint32(p[1:]))
+	}
+	return length, offset, taken
+}
+
+// snappyWhole is the most content of a block that is always decoded at once.
+const snappyWhole = 4 << 20
+
+// snappyStream decodes a raw block piece by piece, which the library cannot. Its elements have been checked.
+type snappyStream struct {
+	elements []byte
+	reach    int
+	history  []byte // the latest content: all of it, or at least reach bytes
+}
+
+func (s *snappyStream) decode(dst []byte) []byte {
+	h := s.history
+	if len(h) > 2*s.reach {
+		h = h[:copy(h, h[len(h)-s.reach:])]
+	}
+	start := len(h)
+	for len(s.elements) > 0 && len(h)-start < readChunk {
+		length, offset, taken := snappyElement(s.elements)
+		if offset == 0 {
+			h = append(h, s.elements[taken-length:taken]...)
+		} else {
+			// A copy may overlap its own output.
+			for from, end := len(h)-int(offset), len(h)+int(length); len(h) < end; {
+				h = append(h, h[from:min(len(h), from+end-len(h))]...)
+			}
+		}
+		s.elements = s.elements[taken:]
+	}
+	s.history = h
+	return append(dst, h[start:]...)
 }
 
 // snappyLiteral returns how many bytes a literal yields and takes; it takes 0 when its length is cut off.

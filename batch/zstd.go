@@ -1,9 +1,11 @@
 package batch
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
+	"sync"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -25,6 +27,9 @@ import (
 // few KiB. The declaration costs the writer nothing, so it is believed only as far as the blocks can fill it: no block
 // yields more than 128 KiB. A smaller window is passed on to the library in its place. That is safe because no match can
 // reach further back than the content goes.
+//
+// Even a frame that fills its window seldom refers back that far. It is first read with a window of at most 8 MiB, and read
+// again with its own only if the library then fails.
 const (
 	zstdMagic         = 0xfd2fb528
 	zstdSkippable     = 0x184d2a50 // and the next fifteen
@@ -46,7 +51,14 @@ var (
 type zstdDecoder struct {
 	z  *zstd.Decoder
 	in zstdFrames
+
+	payload    []byte
+	decoded    int64 // bytes handed out
+	takesTurns bool  // it holds largeWindow while in.fullWindow is set
 }
+
+// largeWindow is held by a decoder with a window above zstdPooledWindow, so that their memory does not add up.
+var largeWindow sync.Mutex
 
 func newZstdDecoder() (*zstdDecoder, error) {
 	// Concurrency 1 decodes in the caller's goroutine. Buffers "below 0" turns off decoding a payload whole.
@@ -59,21 +71,43 @@ func newZstdDecoder() (*zstdDecoder, error) {
 }
 
 func (d *zstdDecoder) reset(payload []byte) error {
-	d.in = zstdFrames{in: payload}
+	*d = zstdDecoder{z: d.z, in: zstdFrames{in: payload}, payload: payload}
 	return d.z.Reset(&d.in)
 }
 
 func (d *zstdDecoder) decode(dst []byte, _ int64) ([]byte, error) {
-	dst, err := readMore(d.z, dst)
-	if err != nil && d.in.err != nil {
-		return nil, d.in.err
+	out, err := readMore(d.z, dst)
+	if err != nil && err != io.EOF && d.in.err == nil && d.in.narrowed {
+		if err = d.widen(); err == nil {
+			out, err = readMore(d.z, dst)
+		}
 	}
-	return dst, err
+	if err != nil {
+		return nil, cmp.Or(d.in.err, err)
+	}
+	d.decoded += int64(len(out) - len(dst))
+	return out, nil
+}
+
+// widen starts over with the frames' own windows and skips what was handed out.
+func (d *zstdDecoder) widen() error {
+	if d.takesTurns {
+		largeWindow.Lock()
+	}
+	d.in = zstdFrames{in: d.payload, fullWindow: true}
+	if err := d.z.Reset(&d.in); err != nil {
+		return err
+	}
+	_, err := io.CopyN(io.Discard, d.z, d.decoded)
+	return endIsTruncation(err)
 }
 
 func (d *zstdDecoder) release() bool {
 	keep := d.in.window <= zstdPooledWindow
-	d.in = zstdFrames{}
+	if d.takesTurns && d.in.fullWindow {
+		largeWindow.Unlock()
+	}
+	*d = zstdDecoder{z: d.z}
 	return d.z.Reset(nil) == nil && keep
 }
 
@@ -87,6 +121,9 @@ type zstdFrames struct {
 	left   int    // bytes of in that belong to the current frame
 	window uint64 // the largest so far
 	err    error
+
+	fullWindow bool // windows are not cut to zstdPooledWindow
+	narrowed   bool // one was
 }
 
 func (f *zstdFrames) Read(p []byte) (int, error) {
@@ -139,6 +176,14 @@ func (f *zstdFrames) next() error {
 	}
 	if window > zstdMaxWindow {
 		return errZstdWindow
+	}
+	if window > zstdPooledWindow && !f.fullWindow {
+		if h.singleSegment { // insert the window descriptor that such a header lacks
+			f.head[4] &^= zstdSingleSegment
+			f.headN = 6 + copy(f.head[6:], f.in[5:h.size])
+		}
+		f.head[5], window = zstdWindowDescriptor(zstdPooledWindow)
+		f.narrowed = true
 	}
 	f.window = max(f.window, window)
 	f.in, f.left = f.in[h.size:], size

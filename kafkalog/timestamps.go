@@ -116,7 +116,7 @@ func (q *timeSearch) segment(s *segment) (TimestampOffset, bool, error) {
 		if h.MaxTimestamp < q.target || h.LastOffset() < q.minimum {
 			continue
 		}
-		hit, ok, err := r.firstRecord(&h, at, q.limits, func(rec *batch.Record) bool {
+		hit, ok, err := r.firstRecord(&h, at, q.limits, func(rec batch.RecordInfo) bool {
 			return rec.Timestamp >= q.target && rec.Offset >= q.minimum
 		})
 		if ok || err != nil {
@@ -148,7 +148,7 @@ func (q *timeSearch) from(r *segmentReader) (int64, error) {
 }
 
 // firstRecord decodes the batch at the position up to the first record that matches.
-func (r *segmentReader) firstRecord(h *batch.Header, at int64, limits batch.Limits, matches func(*batch.Record) bool) (TimestampOffset, bool, error) {
+func (r *segmentReader) firstRecord(h *batch.Header, at int64, limits batch.Limits, matches func(batch.RecordInfo) bool) (TimestampOffset, bool, error) {
 	if h.Magic != batch.Magic {
 		return TimestampOffset{}, false, &BatchError{Offset: h.BaseOffset, Err: &batch.MagicError{Magic: h.Magic}}
 	}
@@ -160,17 +160,18 @@ func (r *segmentReader) firstRecord(h *batch.Header, at int64, limits batch.Limi
 	if err := b.VerifyCRC(); errors.As(err, &crc) {
 		return TimestampOffset{}, false, &ChecksumError{Path: r.segment.file.Path(), Position: at, Want: crc.Stored, Got: crc.Computed}
 	}
-	records := b.Records(limits)
-	defer records.Close()
-	for records.Next() {
-		if rec := records.Record(); matches(rec) {
-			return TimestampOffset{Offset: rec.Offset, Timestamp: rec.Timestamp}, true, nil
+	var first TimestampOffset
+	found := false
+	err := b.Scan(limits, func(rec batch.RecordInfo) bool {
+		if found = matches(rec); found {
+			first = TimestampOffset{Offset: rec.Offset, Timestamp: rec.Timestamp}
 		}
-	}
-	if err := records.Err(); err != nil {
+		return !found
+	})
+	if err != nil {
 		return TimestampOffset{}, false, &BatchError{Offset: h.BaseOffset, Err: locate(err, r, at)}
 	}
-	return TimestampOffset{}, false, nil
+	return first, found, nil
 }
 
 // locate adds the file and the position to an error of decoding.
@@ -228,7 +229,7 @@ func (l *Log) maxTimestampOf(v *view) (TimestampOffset, bool, error) {
 			return TimestampOffset{}, false, err
 		}
 		if h.MaxTimestamp == best {
-			return r.firstRecord(&h, at, limits, func(rec *batch.Record) bool { return rec.Timestamp == best })
+			return r.firstRecord(&h, at, limits, func(rec batch.RecordInfo) bool { return rec.Timestamp == best })
 		}
 	}
 }

@@ -1,0 +1,152 @@
+package batch
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"testing"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/klauspost/compress/zstd"
+	"github.com/stretchr/testify/require"
+)
+
+func scanned(t *testing.T, b Batch) (all []RecordInfo) {
+	t.Helper()
+	require.NoError(t, b.Scan(Limits{}, func(r RecordInfo) bool {
+		r.Key = bytes.Clone(r.Key)
+		all = append(all, r)
+		return true
+	}))
+	return all
+}
+
+func oneRecord(t *testing.T, codec Codec, key, value []byte, headers ...RecordHeader) Batch {
+	t.Helper()
+	builder := NewBuilder(BuilderOptions{Codec: codec})
+	builder.Add(7, key, value, headers...)
+	b, err := builder.Build()
+	require.NoError(t, err)
+	return b
+}
+
+// recompressed is an uncompressed batch with a payload from another writer.
+func recompressed(plain Batch, codec Codec, payload []byte) Batch {
+	h := plain.Header()
+	h.Attributes = Attributes(codec)
+	return withPayload(h, payload)
+}
+
+// wideZstd declares a window of 64 MiB, or a single segment, for matches that reach no further than given.
+func wideZstd(t *testing.T, plain Batch, reach int, singleSegment bool) Batch {
+	t.Helper()
+	z, err := zstd.NewWriter(nil, zstd.WithWindowSize(reach), zstd.WithSingleSegment(singleSegment), zstd.WithEncoderConcurrency(1))
+	require.NoError(t, err)
+	frame := z.EncodeAll(plain.Payload(), nil)
+	if !singleSegment {
+		frame[5], _ = zstdWindowDescriptor(64 << 20)
+	}
+	return recompressed(plain, Zstd, frame)
+}
+
+func TestMemoryDoesNotGrowWithTheSizeOfARecord(t *testing.T) {
+	field := make([]byte, 16<<20)
+	plain := oneRecord(t, None, field, field, RecordHeader{Key: "h", Value: field})
+	rawSnappy := binary.AppendUvarint(nil, uint64(len(plain.Payload())))
+	for fragment := range slices.Chunk(plain.Payload(), 64<<10) { // as the reference encoder does
+		block := s2.EncodeSnappy(nil, fragment)
+		_, n := binary.Uvarint(block)
+		rawSnappy = append(rawSnappy, block[n:]...)
+	}
+	batches := map[string]Batch{
+		"raw snappy": recompressed(plain, Snappy, rawSnappy),
+		"wide zstd":  wideZstd(t, plain, 1<<20, false), "single-segment zstd": wideZstd(t, plain, 1<<20, true),
+	}
+	for _, codec := range []Codec{Gzip, Snappy, LZ4, Zstd} {
+		batches[codec.String()] = oneRecord(t, codec, field, field, RecordHeader{Key: "h", Value: field})
+	}
+	want := scanned(t, plain)
+	for name, b := range batches {
+		bounded := func(read func()) {
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			read()
+			runtime.ReadMemStats(&after)
+			require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(len(plain)*3/4), name)
+		}
+		bounded(func() { require.Equal(t, want, scanned(t, b), name) })
+		bounded(func() {
+			_, err := Validate(b, Rules{NowMs: 7, ProduceVersion: 7, Recompress: true, TargetCodec: LZ4})
+			require.NoError(t, err, name)
+		})
+	}
+}
+
+func TestDistantAndOverlappingMatchesOfLargePayloadsAreDecoded(t *testing.T) {
+	noise := make([]byte, 4096)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	far := oneRecord(t, None, nil, slices.Concat(noise, make([]byte, 12<<20), noise))
+	wide := wideZstd(t, far, 16<<20, false)
+	require.Less(t, len(wide), 2*len(noise), "the second copy refers to the first")
+	near := oneRecord(t, None, nil, bytes.Repeat(slices.Concat(noise, bytes.Repeat([]byte("abc"), 100)), 1200))
+	for _, test := range [][2]Batch{{far, wide}, {near, recompressed(near, Snappy, s2.EncodeSnappy(nil, near.Payload()))}} {
+		got, err := Validate(test[1], Rules{NowMs: 7, ProduceVersion: 7, Recompress: true})
+		require.NoError(t, err)
+		require.True(t, bytes.Equal(test[0], got.Batch))
+	}
+}
+
+func TestLongKeysStayDistinctInAScan(t *testing.T) {
+	key := func(codec Codec, last byte) []byte {
+		return scanned(t, oneRecord(t, codec, append(make([]byte, 2*MaxScannedKey), last), nil))[0].Key
+	}
+	require.Equal(t, key(None, 1), key(Gzip, 1))
+	require.NotEqual(t, key(Gzip, 1), key(Gzip, 2))
+}
+
+func TestScanAndRecordsAgreeOnCorruptLargeRecords(t *testing.T) {
+	b := oneRecord(t, None, []byte("k"), make([]byte, MaxScannedKey), RecordHeader{Key: "a"}, RecordHeader{Key: "b", Value: []byte("c")})
+	for i := range 12 {
+		for _, at := range []int{HeaderSize + i, len(b) - 1 - i} {
+			for range 256 {
+				b[at]++
+				r := b.Records(Limits{})
+				var want, got []int64
+				for r.Next() {
+					want = append(want, r.Record().Offset, r.Record().Timestamp, int64(len(r.Record().Value)))
+				}
+				err := b.Scan(Limits{}, func(r RecordInfo) bool {
+					got = append(got, r.Offset, r.Timestamp, int64(max(r.ValueSize, 0)))
+					return true
+				})
+				require.Equal(t, want, got)
+				require.Equal(t, r.Err() == nil, err == nil, "byte %d is %d", at, b[at])
+				r.Close()
+			}
+		}
+	}
+}
+
+func TestCopiedRecordsKeepOffsetsTimestampsAndContent(t *testing.T) {
+	for codec := None; codec <= Zstd; codec++ {
+		o := BuilderOptions{BaseOffset: 10, HasDeleteHorizon: true, DeleteHorizon: 1 << 40}
+		all, want, got := NewBuilder(BuilderOptions{Codec: codec, BaseOffset: 10}), NewBuilder(o), NewBuilder(o)
+		for i := range int64(6) {
+			value := bytes.Repeat([]byte{byte(i)}, int(i)*30_000)
+			all.AddAt(10+2*i, 100-i, nil, value, RecordHeader{Key: "h"})
+			if i%2 == 1 {
+				want.AddAt(10+2*i, 100-i, nil, value, RecordHeader{Key: "h"})
+			}
+		}
+		from, err := all.Build()
+		require.NoError(t, err)
+		got.CopyRecords(from, Limits{}, func(index int) bool { return index%2 == 1 })
+		wanted, err := want.Build()
+		require.NoError(t, err)
+		copied, err := got.Build()
+		require.NoError(t, err)
+		require.Equal(t, wanted, copied)
+	}
+}
