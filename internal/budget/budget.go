@@ -4,25 +4,23 @@ package budget
 
 import (
 	"context"
-	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/semaphore"
 )
 
 // Budget is a number of units that holders share. It is safe for concurrent use. Make one with [New].
 type Budget struct {
 	capacity int64
+	units    *semaphore.Weighted
 
-	mu      sync.Mutex
-	held    int64
-	waiting []*waiter // in order of arrival
-}
-
-type waiter struct {
-	n       int64
-	granted chan struct{} // closed when the share is granted
+	held, waiting atomic.Int64 // for metrics; the semaphore does not expose them
 }
 
 // New returns a budget of the given number of units, all free.
-func New(capacity int64) *Budget { return &Budget{capacity: capacity} }
+func New(capacity int64) *Budget {
+	return &Budget{capacity: capacity, units: semaphore.NewWeighted(capacity)}
+}
 
 // Capacity returns the total number of units. It never changes.
 func (b *Budget) Capacity() int64 { return b.capacity }
@@ -33,64 +31,24 @@ func (b *Budget) Share(n int64) int64 { return min(n, b.capacity) }
 // Acquire takes n units, n being no more than the capacity, and waits until they are free or ctx ends; in the latter case
 // it takes nothing and returns the context's cause.
 func (b *Budget) Acquire(ctx context.Context, n int64) error {
-	b.mu.Lock()
-	if len(b.waiting) == 0 && b.held+n <= b.capacity {
-		b.held += n
-		b.mu.Unlock()
-		return nil
-	}
-	w := &waiter{n: n, granted: make(chan struct{})}
-	b.waiting = append(b.waiting, w)
-	b.mu.Unlock()
-
-	select {
-	case <-w.granted:
-		return nil
-	case <-ctx.Done():
-		b.abandon(w)
-		return context.Cause(ctx)
-	}
-}
-
-// abandon removes a waiter from the queue, or returns its share if it was granted at the same moment.
-func (b *Budget) abandon(w *waiter) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for i, other := range b.waiting {
-		if other == w {
-			b.waiting = append(b.waiting[:i], b.waiting[i+1:]...)
-			b.grantLocked()
-			return
+	if !b.units.TryAcquire(n) {
+		b.waiting.Add(1)
+		defer b.waiting.Add(-1)
+		if b.units.Acquire(ctx, n) != nil {
+			return context.Cause(ctx)
 		}
 	}
-	b.held -= w.n
-	b.grantLocked()
+	b.held.Add(n)
+	return nil
 }
 
 // Release returns n acquired units. It may be called from any goroutine.
 func (b *Budget) Release(n int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.held -= n
-	b.grantLocked()
-}
-
-func (b *Budget) grantLocked() {
-	for len(b.waiting) > 0 {
-		w := b.waiting[0]
-		if b.held+w.n > b.capacity {
-			return
-		}
-		b.held += w.n
-		b.waiting[0] = nil
-		b.waiting = b.waiting[1:]
-		close(w.granted)
-	}
+	b.held.Add(-n)
+	b.units.Release(n)
 }
 
 // Used returns the units held and the number of callers that wait.
 func (b *Budget) Used() (held int64, waiting int) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.held, len(b.waiting)
+	return b.held.Load(), int(b.waiting.Load())
 }

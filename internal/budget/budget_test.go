@@ -43,16 +43,3 @@ func TestBudgetServesInOrderAndForgetsWhoLeaves(t *testing.T) {
 		require.Equal(t, []int64{0, 0}, []int64{held, int64(waiting)})
 	})
 }
-
-func TestBudgetTakesBackAShareThatWasGrantedTooLate(t *testing.T) {
-	b := New(10)
-	w := &waiter{n: 7, granted: make(chan struct{})}
-	b.waiting = append(b.waiting, w)
-	b.held = 10
-	b.Release(10) // grants the seven
-	held, _ := b.Used()
-	require.Equal(t, int64(7), held)
-	b.abandon(w)
-	held, _ = b.Used()
-	require.Zero(t, held)
-}
