@@ -2,7 +2,6 @@
 
 package vfs
 
-import "syscall"
-
-// setRecordLock takes the POSIX lock, which belongs to the process.
-const setRecordLock = syscall.F_SETLK
+// lockRecord does nothing: these systems keep flocks and record locks in one list, so the flock already excludes a JVM, and would
+// refuse a record lock of our own.
+func lockRecord(int) error { return nil }

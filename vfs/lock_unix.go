@@ -9,7 +9,7 @@ import (
 	"syscall"
 )
 
-// Lock takes a flock and a record lock over the whole file. The first belongs to the open file, so that a second Lock in
+// Lock takes a flock and, on Linux, a record lock over the whole file. The first belongs to the open file, so that a second Lock in
 // the same process is refused as well; the second is what a JVM takes, so that Apache Kafka and this process keep each
 // other out of a directory. The kernel drops both when the process ends.
 func (osFS) Lock(name string) (io.Closer, error) {
@@ -25,10 +25,7 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	l := &osFile{f: f, raw: raw}
 	err = l.control("flock", func(fd int) error { return syscall.Flock(fd, syscall.LOCK_EX|syscall.LOCK_NB) })
 	if err == nil {
-		err = l.control("fcntl", func(fd int) error {
-			whole := syscall.Flock_t{Type: syscall.F_WRLCK, Whence: io.SeekStart}
-			return syscall.FcntlFlock(uintptr(fd), setRecordLock, &whole)
-		})
+		err = l.control("fcntl", lockRecord)
 	}
 	if err == nil {
 		return f, nil

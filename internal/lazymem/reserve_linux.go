@@ -1,9 +1,11 @@
 package lazymem
 
 import (
+	"io/fs"
 	"math"
 	"os"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -13,13 +15,20 @@ import (
 const mostSpace = 4 << 40
 
 // reservable returns how many bytes of address space a pool may have. A process with a limit (RLIMIT_AS) gets none,
-// because the Go runtime dies when its share is taken. Nor does a 32-bit one.
+// because the Go runtime dies when its share is taken. Nor does a 32-bit one, or one under strict overcommit.
 func reservable() int64 {
 	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_AS, &limit); err != nil {
+	if err := unix.Getrlimit(unix.RLIMIT_AS, &limit); err != nil || strictOvercommit(os.DirFS("/")) {
 		return 0
 	}
 	return spaceWithin(limit.Cur, strconv.IntSize)
+}
+
+// strictOvercommit reports whether the kernel ignores MAP_NORESERVE and charges every mapping in full. A peer could then use up the
+// machine's commit limit by declaring sizes alone.
+func strictOvercommit(root fs.FS) bool {
+	mode, _ := fs.ReadFile(root, "proc/sys/vm/overcommit_memory") // unreadable counts as the default
+	return strings.TrimSpace(string(mode)) == "2"
 }
 
 func spaceWithin(limit uint64, bits int) int64 {

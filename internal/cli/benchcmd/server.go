@@ -14,7 +14,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 )
 
@@ -97,15 +96,6 @@ func (w *serverWatch) stop() *serverUse {
 		return nil
 	}
 	return &serverUse{Process: w.process, CPU: last.cpu - w.first.cpu, PeakMemory: max(w.peak, last.memory)}
-}
-
-// ownCPU returns the CPU seconds of this process so far.
-func ownCPU() float64 {
-	var r syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
-		return 0
-	}
-	return time.Duration(r.Utime.Nano() + r.Stime.Nano()).Seconds()
 }
 
 // listenerAt finds the process that listens at an address of this machine, or returns 0 if none is visible. The root of

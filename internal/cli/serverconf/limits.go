@@ -11,8 +11,6 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tidemark-io/tidemark/config"
 )
 
@@ -88,16 +86,6 @@ func goMemoryLimit() int64 {
 		return limit
 	}
 	return 0
-}
-
-// DescriptorLimit returns how many descriptors the process may have, 0 if unknown. Go has raised the soft limit to the
-// hard one.
-func DescriptorLimit() int64 {
-	var r unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil {
-		return 0
-	}
-	return int64(min(r.Cur, math.MaxInt32))
 }
 
 // containerMemory returns the smallest memory limit of the control groups of this process, 0 when there is no limit. The
