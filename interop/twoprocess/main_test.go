@@ -3,14 +3,10 @@ package twoprocess
 import (
 	"context"
 	"fmt"
-	"net"
-	"net/url"
 	"os"
 	"testing"
 
-	"go.etcd.io/etcd/server/v3/embed"
-	"go.uber.org/zap"
-
+	"github.com/tidemark-io/tidemark/interop/etcdserver"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -40,11 +36,12 @@ func run(m *testing.M) (code int, err error) {
 		return 0, err
 	}
 	defer os.RemoveAll(dir)
-	metadata, err := startEtcd(dir)
+	metadata, err := etcdserver.Start(dir + "/etcd")
 	if err != nil {
 		return 0, err
 	}
 	defer metadata.Close()
+	shared.etcd = metadata.Addr()
 	s3, err := server.NewSeaweed(in, dir)
 	if err != nil {
 		return 0, err
@@ -60,31 +57,4 @@ func run(m *testing.M) (code int, err error) {
 		return code, err
 	}
 	return code, s3.Kill() // it takes ten seconds to stop, and has nothing to lose
-}
-
-func startEtcd(dir string) (*embed.Etcd, error) {
-	config := embed.NewConfig()
-	config.Name, config.Dir = "m0", dir+"/etcd"
-	config.TickMs, config.ElectionMs = 10, 100
-	config.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
-	config.UnsafeNoFsync = true // machines do not lose power here
-	for _, urls := range []*[]url.URL{&config.ListenClientUrls, &config.ListenPeerUrls} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		*urls = []url.URL{{Scheme: "http", Host: l.Addr().String()}}
-		if err := l.Close(); err != nil {
-			return nil, err
-		}
-	}
-	config.AdvertiseClientUrls, config.AdvertisePeerUrls = config.ListenClientUrls, config.ListenPeerUrls
-	config.InitialCluster = config.Name + "=" + config.ListenPeerUrls[0].String()
-	e, err := embed.StartEtcd(config)
-	if err != nil {
-		return nil, err
-	}
-	<-e.Server.ReadyNotify()
-	shared.etcd = config.ListenClientUrls[0].Host
-	return e, nil
 }

@@ -1,0 +1,102 @@
+package compat
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// requireKept fails for each name that list finds in the release and not in the current version.
+func requireKept(t *testing.T, atLeast int, list func(version) []string) {
+	t.Helper()
+	before, now := list(released), list(current)
+	require.GreaterOrEqual(t, len(before), atLeast)
+	require.Empty(t, slices.DeleteFunc(before, func(name string) bool { return slices.Contains(now, name) }), "removed")
+}
+
+func TestCommandsAndFlagsAreKept(t *testing.T) {
+	flag := regexp.MustCompile("^\\| `(-\\w, )?(--[\\w.-]+)")
+	requireKept(t, 200, func(v version) (names []string) {
+		var command string
+		for line := range strings.Lines(v.run(t, v.binary, "reference")) {
+			if heading, ok := strings.CutPrefix(strings.TrimSpace(line), "## tidemark"); ok {
+				command = heading
+				names = append(names, command)
+			} else if m := flag.FindStringSubmatch(line); m != nil {
+				names = append(names, command+" "+m[2], command+" "+m[1]+m[2])
+			}
+		}
+		return names
+	})
+}
+
+func TestSettingsAreKept(t *testing.T) {
+	requireKept(t, 40, func(v version) (names []string) {
+		var settings []struct{ Key string }
+		require.NoError(t, json.Unmarshal([]byte(v.run(t, v.binary, "config", "--output", "json")), &settings))
+		for _, s := range settings {
+			names = append(names, s.Key)
+		}
+		return names
+	})
+}
+
+// The reference also has the metrics that an idle server does not export; a test of package observe keeps it current.
+func TestMetricsKeepTheirKindAndLabels(t *testing.T) {
+	requireKept(t, 100, func(v version) []string {
+		page, err := os.ReadFile(filepath.Join(v.tree, "docs", "metrics.md"))
+		require.NoError(t, err)
+		return regexp.MustCompile("(?m)^\\| `tidemark_[^|]+\\|[^|]+\\|[^|]+").FindAllString(string(page), -1)
+	})
+}
+
+func TestHTTPRoutesAreKept(t *testing.T) {
+	names := map[string]*regexp.Regexp{
+		"/metrics": regexp.MustCompile(`# TYPE tidemark_.*`),
+		"/status":  regexp.MustCompile(`"\w+":`),
+		"/readyz":  regexp.MustCompile(`"\w+":`),
+	}
+	requireKept(t, 50, func(v version) (found []string) {
+		s := v.serve(t, t.TempDir())
+		call := func(method, path, body string) (int, string, string) {
+			request, err := http.NewRequestWithContext(deadline(t), method, "http://"+s.HTTPAddr()+path, strings.NewReader(body))
+			require.NoError(t, err)
+			response, err := http.DefaultClient.Do(request)
+			require.NoError(t, err)
+			text, err := io.ReadAll(response.Body)
+			require.NoError(t, err)
+			require.NoError(t, response.Body.Close())
+			return response.StatusCode, response.Header.Get("Content-Type"), string(text)
+		}
+		// Kafka clients are served a moment before the server reports that it is ready.
+		for status, ctx := 0, deadline(t); status != http.StatusOK; {
+			require.NoError(t, ctx.Err())
+			status, _, _ = call("GET", "/readyz", "")
+		}
+		for _, r := range [][3]string{
+			{"GET", "/"}, {"GET", "/healthz"}, {"GET", "/readyz"}, {"GET", "/status"}, {"GET", "/metrics"},
+			{"GET", "/loglevel"}, {"PUT", "/loglevel", "debug"}, {"GET", "/groupmetrics"}, {"PUT", "/groupmetrics", "group"},
+			{"GET", "/debug/pprof/"}, {"GET", "/debug/pprof/cmdline"}, {"GET", "/debug/pprof/symbol"},
+			{"GET", "/debug/pprof/profile?seconds=1"}, {"GET", "/debug/pprof/trace?seconds=0.01"},
+		} {
+			status, contentType, text := call(r[0], r[1], r[2])
+			assert.Equal(t, http.StatusOK, status, r)
+			found = append(found, r[0]+" "+r[1]+" "+contentType)
+			if pattern := names[r[1]]; pattern != nil {
+				for _, name := range pattern.FindAllString(text, -1) {
+					found = append(found, r[1]+" "+name)
+				}
+			}
+		}
+		return found
+	})
+}
