@@ -7,36 +7,56 @@ FUZZTIME ?= 60s
 CUTS    ?= 100
 CUTS_SEED ?= $(shell date +%s)
 
-.PHONY: build release test cuts starts lint interop bench bench-kafka bench-flusher nightly fuzz clean
+# All targets build alike, so they share compiled packages. The tag drops the GCS client's unused gRPC extras; lint runs vet.
+export CGO_ENABLED := 0
+export GOFLAGS += -trimpath -vet=off -tags=disable_grpc_modules
+
+.PHONY: build demo release cross test race compat cuts ext4 starts lint interop bench bench-kafka bench-flusher nightly fuzz clean
 
 build: ## bin/tidemark, static
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/tidemark ./cmd/tidemark
+	$(GO) build -ldflags '$(LDFLAGS)' -o bin/tidemark ./cmd/tidemark
 
-release: ## dist/: static binaries for linux amd64 and arm64, checksums, unit file, board; VERSION=v1.2.3
+demo: build ## writes and reads a topic and a table on a temporary server
+	./bin/tidemark demo
+
+cross: ## checks that the other platforms compile; unoptimised, which is faster
+	GOOS=darwin GOARCH=arm64 $(GO) build -gcflags='all=-N -l -dwarf=false' ./cmd/tidemark/command
+	GOOS=windows GOARCH=amd64 $(GO) build -gcflags='all=-N -l -dwarf=false' ./cmd/tidemark/command
+	GOOS=linux GOARCH=arm64 $(GO) build -gcflags='all=-N -l -dwarf=false' ./broker ./vfs/...
+
+release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit file, dashboard; VERSION=v1.2.3
 	GO='$(GO)' ./scripts/release.sh '$(if $(filter dev,$(VERSION)),$(shell git describe --tags --always --dirty 2>/dev/null || echo dev),$(VERSION))'
 
-test: ## unit, property, fault and crash tests with the race detector; under ten minutes on two cores
-	$(GO) test -race -timeout 20m ./...
-	$(GO) test -count=1 -run F62_TinyRecords ./stream/
+test: ## unit, property, fault and crash tests
+	$(GO) test -timeout 20m ./...
+
+race: ## the same with the race detector, which needs a C compiler
+	CGO_ENABLED=1 $(GO) test -race -timeout 40m ./...
+
+compat: ## the last release's API, commands, routes, metrics and stored data still work
+	cd interop && $(GO) test -count=1 -timeout 20m ./compat/
 
 cuts: ## 100 power cuts of the whole server under load, others each time; CUTS=10000 is the full count, CUTS_SEED=n repeats a run
 	NODE_POWER_CUTS=$(CUTS) NODE_POWER_CUTS_SEED=$(CUTS_SEED) $(GO) test -count=1 -timeout 3h -run PowerCutsUnderLoad ./node/
 
+ext4: ## power cuts of a real ext4; needs root and a loop device
+	./scripts/ext4.sh --must
+
 starts: ## a start after kill -9 with 128 GiB of records, of which it reads the active segments; takes 2 GiB of a disk
 	./scripts/starts.sh
 
-lint: ## formatting, vet, and the rules of the house
+lint: ## formatting and vet; linters and type checkers on files newer than 58bf6dd
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
-	$(GO) vet -tags ext4 ./node/
+	$(GO) vet -tags disable_grpc_modules,ext4 ./node/
 	cd interop && $(GO) vet ./...
-	cd interop/older && $(GO) vet ./...
-	$(GO) test ./internal/house/
+	cd interop/older && CGO_ENABLED=1 $(GO) vet ./...
+	./scripts/lint.sh
 
 interop: ## real clients, a real Apache Kafka, kill -9, and faults of the machine; installs the peers first
 	./interop/setup.sh
-	cd interop && $(GO) test -p 1 -count=1 -timeout 40m $$($(GO) list ./... | grep -v '/faults$$')
+	cd interop && $(GO) test -p 1 -count=1 -timeout 40m $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
 	cd interop && $(GO) test -count=1 -timeout 10m -v ./faults/
 
 bench: ## benchmarks of the parts; compare two runs with benchstat
@@ -57,7 +77,7 @@ fuzz: ## every fuzz target for FUZZTIME each
 		done; \
 	done
 
-nightly: ## the full counts; the result is kept in docs/nightly.md
+nightly: ## the full counts; takes hours
 	./scripts/nightly.sh
 
 clean:

@@ -21,4 +21,4 @@ if ! mounts; then
 	[[ ${1:-} != --must ]] || exit 75
 	exit 0
 fi
-go test -count=1 -tags ext4 -run Ext4 ./node/
+go test -count=1 -tags disable_grpc_modules,ext4 -run Ext4 ./node/

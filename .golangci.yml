@@ -1,0 +1,14 @@
+# scripts/lint.sh appends the files to skip to the last list.
+version: "2"
+run:
+  relative-path-mode: gitroot
+  build-tags: [disable_grpc_modules]
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
+linters:
+  default: standard
+  exclusions:
+    presets: [std-error-handling]
+    paths:
+      - /testdata/
