@@ -112,11 +112,18 @@ func (c *call) tryAlterTopic(ctx context.Context, ch *configChange, validateOnly
 	if err != nil {
 		return err
 	}
-	if _, err := b.ResolveConfig(ch.name, overrides); err != nil {
+	if storage, fixed := had[topicconfig.StorageName]; fixed && overrides[topicconfig.StorageName] == "" {
+		overrides[topicconfig.StorageName] = storage // AlterConfigs replaces all settings, and tools do not know this one
+	}
+	next, err := b.ResolveConfig(ch.name, overrides)
+	if err != nil {
 		return err
 	}
 	if lookup != nil {
 		return &codedError{codeUnknownTopicOrPartition, "The topic '" + ch.name + "' does not exist."}
+	}
+	if err := topicconfig.CheckChange(config, next); err != nil {
+		return err
 	}
 	if validateOnly || maps.Equal(had, overrides) {
 		return nil

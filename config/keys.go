@@ -171,6 +171,10 @@ func logKeys() []key {
 	return []key{
 		durationKey("log.retention.check.interval.ms", func(s *Server) *time.Duration { return &s.RetentionCheckInterval },
 			5*time.Minute, time.Millisecond, "How often to look for segments to delete."),
+		durationKey("remote.log.manager.task.interval.ms", func(s *Server) *time.Duration { return &s.TierInterval },
+			5*time.Second, time.Millisecond, "How often tiered topics are checked for segments to copy and to delete."),
+		sizeKey("remote.log.manager.copy.max.bytes.per.second", func(s *Server) *int64 { return &s.TierCopyRate },
+			0, 0, math.MaxInt64, "How fast segments may be copied to the object store; 0 is no limit."),
 		durationKey("log.initial.task.delay.ms", func(s *Server) *time.Duration { return &s.InitialTaskDelay },
 			30*time.Second, 0, "How long after the start retention and the expiry of producers first run."),
 		durationKey("log.flush.offset.checkpoint.interval.ms",

@@ -59,6 +59,8 @@ type Server struct {
 	TransactionMaxTimeout     time.Duration // transaction.max.timeout.ms
 	TransactionalIDExpiration time.Duration // transactional.id.expiration.ms
 
+	TierInterval                    time.Duration // remote.log.manager.task.interval.ms
+	TierCopyRate                    int64         // remote.log.manager.copy.max.bytes.per.second
 	RetentionCheckInterval          time.Duration // log.retention.check.interval.ms
 	InitialTaskDelay                time.Duration // log.initial.task.delay.ms
 	RecoveryPointCheckpointInterval time.Duration // log.flush.offset.checkpoint.interval.ms

@@ -132,6 +132,9 @@ type Config struct {
 	// Streams are the settings of streams.
 	Streams StreamConfig
 
+	TierInterval time.Duration // [remote.log.manager.task.interval.ms] 5 s
+	TierCopyRate int64         // [remote.log.manager.copy.max.bytes.per.second] no limit
+
 	// MemoryLimit is how many bytes of memory the process should stay within; unsynced records and the caches of streams are
 	// sized by it. 0 is no limit. The node does not set the Go runtime's limit.
 	MemoryLimit int64

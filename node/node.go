@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/reconcile"
 	"github.com/tidemark-io/tidemark/internal/service"
 	"github.com/tidemark-io/tidemark/internal/streamhost"
+	"github.com/tidemark-io/tidemark/internal/tier"
 	"github.com/tidemark-io/tidemark/internal/topicadmin"
 	"github.com/tidemark-io/tidemark/internal/topicview"
 	"github.com/tidemark-io/tidemark/internal/txnhost"
@@ -44,6 +45,7 @@ type Node struct {
 	reconciler  *reconcile.Reconciler
 	streams     *streamhost.Host
 	partitions  *hosting.Set
+	tier        *tier.Manager
 	topics      *topicadmin.Admin
 	groups      *grouphost.Host
 	txns        *txnhost.Host
@@ -142,7 +144,9 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"opening the HTTP listener", n.openAdmin},
 		{"opening the metadata log", n.openMeta},
 		{"opening the object store", n.openStreams},
+		{"opening tiered storage", n.openTier},
 		{"opening partitions", n.openPartitions},
+		{"starting tiered storage", n.startTier},
 		{"starting the group coordinator", n.openGroups},
 		{"starting the transaction coordinator", n.openTransactions},
 		{"opening the Kafka listeners", n.openBroker},

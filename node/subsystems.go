@@ -44,7 +44,7 @@ func (n *Node) openStreams(ctx context.Context) (err error) {
 func (n *Node) openPartitions(ctx context.Context) error {
 	c := n.config
 	n.partitions = hosting.New(hosting.Options{
-		Env: n.env, Data: n.data, Meta: n.meta, Member: n.member, Catalog: n.catalog, Progress: n.status,
+		Env: n.env, Data: n.data, Meta: n.meta, Member: n.member, Catalog: n.catalog, Progress: n.status, Tier: n.tier,
 		RecoveryThreads: c.RecoveryThreads, SyncWorkers: c.SyncWorkers, MaxOpenFiles: c.MaxOpenFiles,
 		MaxUnsyncedBytes: c.MaxUnsyncedBytes, DiskReserve: c.DiskReserve, InitialTaskDelay: c.InitialTaskDelay,
 		RetentionCheck: c.RetentionCheck, ProducerCheck: c.ProducerCheck, ProducerExpiry: c.ProducerExpiry,

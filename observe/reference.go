@@ -63,6 +63,8 @@ func Reference() []Metric {
 	Streams(l, quiet)
 	StreamsHeld(l, func() StreamState { return StreamState{} })
 	ObjectStore(l, quiet)
+	Tier(l, quiet)
+	TierUsage(l, nil)
 	slices.SortFunc(l.metrics, func(a, b Metric) int { return cmp.Compare(a.Name, b.Name) })
 	return l.metrics
 }

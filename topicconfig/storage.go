@@ -1,5 +1,8 @@
 package topicconfig
 
+// StorageName is the name of the setting that holds a [Storage].
+const StorageName = "tidemark.storage"
+
 // Storage is the value of tidemark.storage: where a topic's records are.
 type Storage string
 
@@ -14,3 +17,21 @@ const (
 
 // OnDisk reports whether the topic's partitions have directories and replicas. Otherwise they are buckets of a table.
 func (s Storage) OnDisk() bool { return s != StorageObject && s != StorageChangelog }
+
+// CheckChange returns a [*InvalidError] if an existing topic cannot go from one valid configuration to another.
+func CheckChange(from, to Config) error {
+	var conflict *ConflictError
+	switch {
+	case from.Storage != to.Storage:
+		conflict = &ConflictError{Names: []string{StorageName}, Reason: StorageName + " is fixed when the topic is created"}
+	case from.RemoteStorageEnable && !to.RemoteStorageEnable && !to.RemoteLogDeleteOnDisable:
+		conflict = &ConflictError{
+			Names: []string{"remote.storage.enable", "remote.log.delete.on.disable"},
+			Reason: "turning remote.storage.enable off loses the tiered records: confirm with remote.log.delete.on.disable=true, " +
+				"or keep them readable with remote.log.copy.disable=true",
+		}
+	default:
+		return nil
+	}
+	return &InvalidError{Violations: []error{conflict}}
+}

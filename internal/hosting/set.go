@@ -26,6 +26,7 @@ type Options struct {
 	Member   *meta.Member
 	Catalog  *topicview.Catalog
 	Progress Progress
+	Tier     partition.Tier
 
 	RecoveryThreads, SyncWorkers, MaxOpenFiles int
 	MaxUnsyncedBytes, DiskReserve              int64

@@ -69,6 +69,15 @@ type entry struct {
 	element  *list.Element
 }
 
+// Capacity is the size of a cache in a process with the given memory limit, which is 0 if there is none.
+func Capacity(memoryLimit int64) int64 {
+	const largest = 128 << 20
+	if memoryLimit <= 0 {
+		return largest
+	}
+	return min(memoryLimit/16, largest)
+}
+
 // New returns a cache of about capacity bytes. A single larger value is still loaded.
 func New(capacity int64) *Cache {
 	c := &Cache{

@@ -47,7 +47,9 @@ type Options struct {
 	// Logs yields the open disk logs, and Leads reports whether this node leads one.
 	Logs  iter.Seq[*partition.Log]
 	Leads func(*partition.Log) bool
-	Now   func() time.Time
+	// Enabled reports whether a topic has remote.storage.enable.
+	Enabled func(*meta.State, *meta.Topic) bool
+	Now     func() time.Time
 
 	Interval           time.Duration // between rounds of maintenance; 0 is 5 s
 	CacheBytes         int64         // for reads; 0 is 128 MiB
@@ -70,6 +72,7 @@ type Manager struct {
 	cache    *readcache.Cache
 	copyRate *rate.Limiter
 	wake     chan struct{}
+	inUse    atomic.Bool
 
 	mu       sync.Mutex
 	replicas map[*partition.Log]*replica
@@ -80,7 +83,7 @@ func New(o Options) *Manager {
 	o.Interval = cmp.Or(o.Interval, 5*time.Second)
 	return &Manager{
 		o:        o,
-		cache:    readcache.New(cmp.Or(o.CacheBytes, 128<<20)),
+		cache:    readcache.New(cmp.Or(o.CacheBytes, readcache.Capacity(0))),
 		copyRate: rate.NewLimiter(cmp.Or(rate.Limit(o.CopyBytesPerSecond), rate.Inf), chunkBytes),
 		wake:     make(chan struct{}, 1),
 		replicas: map[*partition.Log]*replica{},
@@ -90,41 +93,56 @@ func New(o Options) *Manager {
 // Close ends the running reads.
 func (m *Manager) Close() { m.cache.Close() }
 
-// Wake tells an idle manager that a log was opened or reconfigured. It never blocks.
-func (m *Manager) Wake() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
+// Reconcile starts and stops maintenance with the first and the last tiered topic. It never blocks.
+func (m *Manager) Reconcile(_ context.Context, view *meta.State) error {
+	inUse := m.needed(view)
+	if m.inUse.Swap(inUse) != inUse {
+		select {
+		case m.wake <- struct{}{}:
+		default:
+		}
 	}
+	return nil
 }
 
-// Run maintains the tiered partitions until ctx ends. While there are none it sleeps until [Manager.Wake].
+func (m *Manager) needed(view *meta.State) bool {
+	for range view.List(keyPrefix) {
+		return true
+	}
+	for t := range view.Topics() {
+		if m.o.Enabled(view, t) {
+			return true
+		}
+	}
+	return false
+}
+
+// Run maintains the tiered partitions until ctx ends.
 func (m *Manager) Run(ctx context.Context) {
-	for ctx.Err() == nil {
-		inUse, more := m.Maintain(ctx)
-		if more {
+	for wasInUse := false; ctx.Err() == nil; {
+		if m.Maintain(ctx) {
 			continue
 		}
-		wake, tick := m.wake, (<-chan time.Time)(nil)
-		if inUse {
-			wake, tick = nil, time.After(m.o.Interval)
+		var tick <-chan time.Time
+		inUse := m.inUse.Load()
+		if inUse || wasInUse { // one more round: a log gets its new settings a moment after the metadata
+			tick = time.After(m.o.Interval)
 		}
+		wasInUse = inUse
 		select {
-		case <-wake:
+		case <-m.wake:
 		case <-tick:
 		case <-ctx.Done():
 		}
 	}
 }
 
-// Maintain runs one round. It reports whether anything is tiered, and whether segments are left that could be copied at
-// once. Rounds must not overlap.
-func (m *Manager) Maintain(ctx context.Context) (inUse, more bool) {
+// Maintain runs one round, and reports whether segments are left that could be copied at once. Rounds must not overlap.
+func (m *Manager) Maintain(ctx context.Context) (more bool) {
 	var group errgroup.Group
 	var unfinished atomic.Bool
 	group.SetLimit(workers)
 	for _, r := range m.tiered() {
-		inUse = true
 		group.Go(func() error {
 			more, err := r.maintain(ctx)
 			unfinished.CompareAndSwap(false, more)
@@ -137,7 +155,6 @@ func (m *Manager) Maintain(ctx context.Context) (inUse, more bool) {
 	_ = group.Wait() // failures were reported
 	view, purges := m.o.Meta.View(), m.o.Meta.Leads()
 	for key := range view.List(keyPrefix) {
-		inUse = true
 		if !purges || !topicDeleted(view, key) {
 			continue
 		}
@@ -146,7 +163,7 @@ func (m *Manager) Maintain(ctx context.Context) (inUse, more bool) {
 			break
 		}
 	}
-	return inUse, unfinished.Load()
+	return unfinished.Load()
 }
 
 func topicDeleted(view *meta.State, key string) bool {

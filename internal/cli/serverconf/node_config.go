@@ -40,6 +40,8 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		RecoveryThreads:          int(s.NumRecoveryThreads),
 		MaxOpenFiles:             l.openFiles,
 		InitialTaskDelay:         s.InitialTaskDelay,
+		TierInterval:             s.TierInterval,
+		TierCopyRate:             s.TierCopyRate,
 		RetentionCheck:           s.RetentionCheckInterval,
 		ProducerCheck:            s.ProducerIDExpirationCheck,
 		ProducerExpiry:           s.ProducerIDExpiration,

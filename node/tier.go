@@ -1,0 +1,36 @@
+package node
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/internal/readcache"
+	"github.com/tidemark-io/tidemark/internal/tier"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/observe"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+// openTier comes before the partitions, which read through it.
+func (n *Node) openTier(context.Context) error {
+	c := n.config
+	n.tier = tier.New(tier.Options{
+		Meta: n.meta, Store: n.streams.MarkedBucket(), FS: c.FS, Now: n.env.Now,
+		Logs: func(yield func(*partition.Log) bool) { n.partitions.All()(yield) },
+		Leads: func(l *partition.Log) bool {
+			led, _ := n.partitions.Find(l.TopicID(), l.Index())
+			return led == l
+		},
+		Enabled:  func(s *meta.State, t *meta.Topic) bool { return n.catalog.Topic(s, t).Config.RemoteStorageEnable },
+		Interval: c.TierInterval, CopyBytesPerSecond: c.TierCopyRate, CacheBytes: readcache.Capacity(c.MemoryLimit),
+		Events: observe.Tier(n.env.Reg, n.env.Log),
+	})
+	observe.TierUsage(n.env.Reg, n.tier.Usage)
+	n.undo("tiered storage", func(context.Context) error { n.tier.Close(); return nil })
+	return nil
+}
+
+func (n *Node) startTier(context.Context) error {
+	n.reconciler.Add("tiered storage", n.tier.Reconcile)
+	n.env.Go(func() { n.tier.Run(n.env.Life) })
+	return nil
+}
