@@ -26,14 +26,14 @@ func Convert(a arrow.Array, to arrow.Field) (arrow.Array, error) {
 			v = Value{string(text), Untyped}
 		}
 		if err := parse(v); err != nil {
-			return Finish(b, i), err
+			return finish(b, i), err
 		}
 	}
 	return b.NewArray(), nil
 }
 
-// Finish returns the first rows of b and resets it. The caller releases the result.
-func Finish(b array.Builder, rows int) arrow.Array {
+// finish returns the first rows of b and resets it. The caller releases the result.
+func finish(b array.Builder, rows int) arrow.Array {
 	all := b.NewArray()
 	defer all.Release()
 	return array.NewSlice(all, 0, int64(rows))

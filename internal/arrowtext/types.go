@@ -289,3 +289,19 @@ func Quote(text string) string {
 	}
 	return strconv.Quote(text)
 }
+
+// Column describes a column to people and scripts.
+type Column struct {
+	Name     string `json:"name"`
+	Type     string `json:"type"`
+	Nullable bool   `json:"nullable"`
+}
+
+// Columns describes the columns of a schema.
+func Columns(schema *arrow.Schema) []Column {
+	columns := make([]Column, schema.NumFields())
+	for i, f := range schema.Fields() {
+		columns[i] = Column{f.Name, FormatType(f.Type), f.Nullable}
+	}
+	return columns
+}

@@ -1,0 +1,108 @@
+package arrowtext
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/stretchr/testify/require"
+)
+
+// reprint parses a text as a type and prints the result.
+func reprint(t *testing.T, dataType arrow.DataType, style Style, v Value) (string, error) {
+	b := NewBuilder(arrow.NewSchema([]arrow.Field{{Name: "c", Type: dataType, Nullable: true}}, nil), style)
+	err := b.Append([]Value{v})
+	batch := b.Finish()
+	if err != nil {
+		require.Zero(t, batch.NumRows())
+		return "", err
+	}
+	require.NoError(t, array.ValidateRecordFull(batch))
+	return string(AppendText(nil, batch.Column(0), 0)), nil
+}
+
+var parseCases = [][3]string{ // type, text, and the result or "!" and a part of the error
+	{"int64", "-9223372036854775808", "-9223372036854775808"}, {"int64", "9223372036854775808", "!out of range"},
+	{"uint64", "18446744073709551615", "18446744073709551615"}, {"uint64", "-1", "!out of range"}, {"int8", "128", "!out of range"},
+	{"int32", " 12.0 ", "12"}, {"int32", "1.2e3", "1200"}, {"int32", "12.5", "!lose digits"}, {"int32", "1,234,567", "1234567"},
+	{"int32", "007", "7"}, {"int32", "NA", ""}, {"int32", "0x10", "!not a valid int32"}, {"string", " NA", " NA"},
+	{"float64", "(1.234,5)", "-1234.5"}, {"float64", "−0,25", "-0.25"}, {"float64", "1,234", "!--decimal"}, {"float64", "-inf", "-Infinity"},
+	{"float64", "1234567890123456789", "!lose digits"}, {"float64", "1e999", "!out of range"}, {"float32", "0.1", "0.1"}, {"float16", "1e6", "!out of range"},
+	{"decimal(38, 2)", "123456789012345678901234567890123456.7", "123456789012345678901234567890123456.70"},
+	{"decimal(4, 2)", "-.05", "-0.05"}, {"decimal(4, 2)", "100", "!out of range"}, {"decimal(4, 2)", "0.001", "!lose digits"},
+	{"bool", "Yes", "true"}, {"binary", `é\xFF\`, `é\xFF\x5C`}, {"binary(2)", "abc", "!not a valid"},
+	{"date", "March 4th, 2026", "2026-03-04"}, {"date", "4-Mar-68", "2068-03-04"}, {"date", "12/31/69", "1969-12-31"}, {"date", "04.03.2026", "2026-03-04"},
+	{"date", "20260304", "2026-03-04"}, {"date", "03/04/2026", "!--date-order"}, {"date", "2026-02-29", "!not a valid"}, {"date", "2026-03-04 10:00", "!lose digits"},
+	{"timestamp(s, UTC)", "Wed, 04 Mar 2026 10:00:00 +0130", "2026-03-04T08:30:00Z"}, {"timestamp(ms)", "3/14/2026 12:05 AM", "2026-03-14T00:05:00"},
+	{"timestamp(us, +02:00)", "2026-03-04 10:00", "2026-03-04T08:00:00Z"}, {"timestamp(us)", "0001-01-01T00:00:00.5", "0001-01-01T00:00:00.5"},
+	{"timestamp(ns)", "9999-12-31", "!out of range"}, {"timestamp(s)", "2026-03-04 10:00:00.5", "!lose digits"},
+	{"time(ms)", "1:02:03.5 pm", "13:02:03.500"}, {"duration(ms)", "1m30s", "90000ms"},
+	{"list<struct<a int8, b list<string>>>", `[{"b":["x"]},null]`, `[{"a":null,"b":["x"]},null]`},
+	{"struct<a int8, b int8>", `{"a":300}`, `!field "a"`}, {"struct<a int8>", `{"z":1}`, `!unknown field "z"`},
+	{"map<int8, float64>", `{"1":"NaN"}`, `{"1":"NaN"}`}, {"map<int8, bool>", `{"x":true}`, "!not a valid int8"}, {"list<int8, 2>", "[1]", "!not a valid"},
+}
+
+func TestValuesAreParsedExactlyOrRefused(t *testing.T) {
+	for _, c := range parseCases {
+		dataType, err := ParseType(c[0])
+		require.NoError(t, err)
+		require.Equal(t, c[0], FormatType(dataType))
+		got, err := reprint(t, dataType, Style{}, Value{c[1], Untyped})
+		if want, refused := strings.CutPrefix(c[2], "!"); refused {
+			require.ErrorContains(t, err, want, c)
+		} else {
+			require.NoError(t, err, c)
+			require.Equal(t, want, got, c)
+		}
+	}
+}
+
+var inferCases = map[string]string{
+	"1|NA|-2": "int64", "1|2.5": "float64", "1|007": "string", "+4930123456": "string", "NA|NA": "string", "1|NaN": "float64",
+	"9223372036854775807": "int64", "9999999999999999999": "uint64", "9999999999999999999|-1": "decimal(38, 0)",
+	"1234567890123456789|0.5": "decimal(38, 1)", "0.30000000000000004": "float64", "1e-05": "float64", "12E345": "string", "1.5|2,5": "string",
+	"192.168.100.200": "string", "1.2.26": "string", "TRUE|false": "bool", "T|F": "string", "3:45": "string", "03:45:00": "time(us)",
+	"2026-01-02|2026-01-02 10:00": "timestamp(us)", "2026-01-02T10:00:00.123456789Z": "timestamp(ns, UTC)",
+	"2026-01-02 10:00Z|2026-01-02 10:00": "string", "13/01/2026|01/13/2026": "string", "01/02/2026|13/01/2026": "date", "May|June": "string",
+}
+
+func TestInferredTypes(t *testing.T) {
+	for values, want := range inferCases {
+		var p Profile
+		for text := range strings.SplitSeq(values, "|") {
+			p.Add(Value{text, Untyped}, 1)
+		}
+		require.Equal(t, want, FormatType(Concrete(p.Type(p.Style()))), values)
+	}
+}
+
+func TestSchemaErrorsNameTheMistake(t *testing.T) {
+	for text, want := range map[string]string{
+		"a strng": "did you mean string", "a": "type is missing", "a int, a int": "named twice", "a list<int": `expected ">"`,
+		"a timestamp(ms, Mars)": "time zone", "a " + strings.Repeat("list<", 100): "nest",
+	} {
+		_, err := ParseSchema(text)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+func FuzzPrintedValuesParseBack(f *testing.F) {
+	for _, c := range parseCases {
+		f.Add(c[0], c[1])
+	}
+	f.Fuzz(func(t *testing.T, name, text string) {
+		dataType, err := ParseType(name)
+		if err != nil {
+			return
+		}
+		style := Style{Decimal: '.'}
+		printed, err := reprint(t, dataType, style, Value{strings.ToValidUTF8(text, ""), Untyped})
+		if err != nil || strings.Contains(printed, "-0001-") || strings.Contains(printed, "10000-") { // an offset left the four-digit years
+			return
+		}
+		again, err := reprint(t, dataType, style, Value{printed, Untyped})
+		require.NoError(t, err)
+		require.Equal(t, printed, again)
+	})
+}

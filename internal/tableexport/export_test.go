@@ -1,0 +1,40 @@
+package tableexport
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/arrowtext"
+)
+
+func export(t *testing.T, columns, rows, format string, opts Options) string {
+	schema, err := arrowtext.ParseSchema(columns)
+	require.NoError(t, err)
+	batch, _, err := array.RecordFromJSON(memory.DefaultAllocator, schema, strings.NewReader(rows))
+	require.NoError(t, err)
+	var out strings.Builder
+	w, err := New(&out, format, schema, opts)
+	require.NoError(t, err)
+	require.NoError(t, w.Write(batch))
+	require.NoError(t, w.Close())
+	return out.String()
+}
+
+func TestFormulasAreEscapedOnlyOnRequest(t *testing.T) {
+	const columns, rows = `@s string, n int8`, `[{"@s":"=1+1","n":-1},{"@s":"\t-2"},{"@s":"a;=b"}]`
+	require.Equal(t, "@s,n\n=1+1,-1\n\"\t-2\",\n\"a;=b\",\n", export(t, columns, rows, "csv", Options{}))
+	require.Equal(t, "\"'@s\",n\n\"'=1+1\",-1\n\"'\t-2\",\n\"a;=b\",\n", export(t, columns, rows, "csv", Options{EscapeFormulas: true}))
+}
+
+func TestTextThatEqualsTheNullTextIsQuoted(t *testing.T) {
+	require.Equal(t, "s\n\"NA\"\nNA\n\"\"\n", export(t, "s string", `[{"s":"NA"},{},{"s":""}]`, "csv", Options{Null: "NA"}))
+}
+
+func TestTableAlignsWideCharactersAndEscapesControls(t *testing.T) {
+	require.Equal(t, "s           n\n東京        7\n\\x1b[2J  NULL\n",
+		export(t, "s string, n int8", `[{"s":"東京","n":7},{"s":"\u001b[2J"}]`, "table", Options{}))
+}
