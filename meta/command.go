@@ -9,6 +9,7 @@ package meta
 //     [PlaceStream]
 //   - tables: [CreateTable], [DropTable], [AddSchema], [CreatePartition], [DropPartition], [AddBuckets], [LeadBucket],
 //     [RegisterCoordinator]
+//   - clusters: [RegisterBroker], [SetBrokerState], [UnregisterBroker], [PlacePartitions], [ChangePartitions]
 //   - ids and pairs: [AllocateProducerIDs], [RaiseProducerIDs], [PutKv], [PutKvIfAbsent], [DeleteKv], [DeleteKvIfMatches],
 //     [CasKv]
 //
@@ -109,7 +110,7 @@ func decodeCommand(r *reader) Command {
 	case numRaiseProducerIDs:
 		return RaiseProducerIDs{Next: r.u64()}
 	default:
-		return decodeStreamCommand(r, number)
+		return decodeClusterCommand(r, number)
 	}
 }
 

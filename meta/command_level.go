@@ -57,8 +57,8 @@ func decodeRaiseLevel(r *reader) Command {
 // level reads the level of a log. One that this build does not know is refused: what follows cannot be read.
 func (r *reader) level() Level {
 	l := Level(r.u32())
-	if r.err == nil && l > NewestLevel {
-		r.err = &VersionError{What: "level of the metadata", Got: uint64(l), Known: uint64(NewestLevel)}
+	if r.err == nil && l > supportedLevel {
+		r.err = &VersionError{What: "level of the metadata", Got: uint64(l), Known: uint64(supportedLevel)}
 	}
 	return l
 }

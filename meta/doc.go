@@ -59,7 +59,8 @@
 //	 80 -  89   users and their credentials
 //	 90 -  99   ACLs
 //	100 - 109   quotas
-//	110 - 119   cluster features and in-sync sets: AnnounceLevel 110, RaiseLevel 111
+//	110 - 119   cluster features and in-sync sets: AnnounceLevel 110, RaiseLevel 111, RegisterBroker 112,
+//	            SetBrokerState 113, UnregisterBroker 114, PlacePartitions 115, ChangePartitions 116
 //	120         RaiseProducerIDs
 //	121 - 255   free
 package meta

@@ -16,7 +16,7 @@ const (
 	codecVersion = 1
 
 	snapshotMagic   = "TMMS"
-	snapshotVersion = 3 // the newest; see EncodeSnapshot
+	snapshotVersion = 4 // the newest; see EncodeSnapshot
 
 	entryHeaderSize = 38
 	crcSize         = 4

@@ -202,3 +202,9 @@ func (l *Log) Resign(pause time.Duration) { l.lease.leave(pause) }
 
 // Candidate ends what is left of a pause after [Log.Resign]: the lease may be requested again.
 func (l *Log) Candidate() { l.lease.stand() }
+
+// taken reports whether somebody holds the key. That costs the backend one read, and a refused claim three writes.
+func (l *lease) taken(ctx context.Context) bool {
+	claims, err := l.backend.Claims(ctx, LeaseKey)
+	return err == nil && len(claims) > 0
+}

@@ -22,7 +22,13 @@ const (
 	// log of LevelStreams to this level when every live node understands it, see [Member].
 	LevelTables Level = 2
 
-	// NewestLevel is the highest that this build understands. A log that is above it is refused.
+	// LevelCluster adds brokers and the placement of partitions on them.
+	LevelCluster Level = 3
+
+	// supportedLevel is the highest that this build understands. A log that is above it is refused.
+	supportedLevel = LevelCluster
+
+	// NewestLevel is the highest that a node outside a cluster uses.
 	NewestLevel = LevelTables
 )
 
@@ -71,6 +77,8 @@ func levelOf(c Command) Level {
 	case numCreateTable, numDropTable, numAddSchema, numCreatePartition, numDropPartition, numAddBuckets, numLeadBucket,
 		numRegisterCoordinator:
 		return LevelTables
+	case numRegisterBroker, numSetBrokerState, numUnregisterBroker, numPlacePartitions, numChangePartitions:
+		return LevelCluster
 	}
 	return LevelTopics
 }

@@ -144,7 +144,7 @@ func (m *Member) register(ctx context.Context, incarnation [16]byte, expected in
 
 func (m *Member) announce(ctx context.Context) error {
 	_, err := m.log.Do(ctx, AnnounceLevel{
-		Node: m.o.Node, Incarnation: m.Incarnation(), Level: NewestLevel, Build: m.o.Build[:min(len(m.o.Build), MaxBuildBytes)],
+		Node: m.o.Node, Incarnation: m.Incarnation(), Level: supportedLevel, Build: m.o.Build[:min(len(m.o.Build), MaxBuildBytes)],
 	})
 	return err
 }
@@ -367,7 +367,7 @@ func (m *Member) keep(life context.Context) error {
 // again at the next tick.
 func (m *Member) tend(life context.Context) {
 	had := m.log.lease.held()
-	if !had && m.log.Lead(life) != nil {
+	if !had && (m.log.lease.taken(life) || m.log.Lead(life) != nil) {
 		return
 	}
 	if _ = m.coordinate(life); !had {

@@ -40,7 +40,7 @@ package meta
 //
 // A section whose rows are to come has none yet. A snapshot with rows there was written by a newer version and is
 // refused as such. Version 1 is written as long as nobody has announced a level, so that an older build can continue
-// from it, and version 2 as long as there were no tables.
+// from it, and version 2 as long as there were no tables. Version 4 is described in wire_cluster.go.
 
 // section is one part of a snapshot after the counters.
 type section struct {
@@ -103,11 +103,17 @@ func (s *State) EncodeSnapshot() []byte {
 	if version > 2 {
 		s.writeTableCounters(&w)
 	}
+	if version > 3 {
+		s.writeCluster(&w)
+	}
 	return sealed(w.b)
 }
 
 // snapshotVersion is the lowest that can hold the state.
 func (s *State) snapshotVersion() uint8 {
+	if s.Clustered() {
+		return 4
+	}
 	if s.hasTables() {
 		return 3
 	}
@@ -147,6 +153,9 @@ func DecodeSnapshot(b []byte) (*State, error) {
 	}
 	if version > 2 {
 		s.readTableCounters(r)
+	}
+	if version > 3 {
+		s.readCluster(r)
 	}
 	if r.err == nil && version != s.snapshotVersion() {
 		r.fail("version %d was not needed", version)

@@ -46,6 +46,9 @@ type State struct {
 
 	level  Level
 	levels tree[int32, NodeLevel] // what each node announced last
+
+	brokers      tree[int32, Broker]
+	brokersIndex uint64
 }
 
 // firstProducerID is where the allocator starts: ids are positive.
@@ -65,6 +68,7 @@ type Topic struct {
 
 	configs      []setConfig // in the order of their names
 	leaderEpochs []int32     // one per partition
+	assignments  tree[int32, *Assignment]
 }
 
 // Node is one node as of one state.

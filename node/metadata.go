@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/metastore"
+	"github.com/tidemark-io/tidemark/internal/peer"
 	"github.com/tidemark-io/tidemark/internal/reconcile"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/embedded"
@@ -44,6 +45,9 @@ func (n *Node) openMeta(ctx context.Context) error {
 	if err := n.register(ctx); err != nil {
 		return err
 	}
+	n.clustered = n.meta.View().Clustered()
+	n.peers = peer.New(n.config.NodeID, n.meta.View)
+	n.undo("connections to other nodes", n.peers.Close)
 	n.reconciler = reconcile.New(n.env, n.meta)
 	stop := metastore.ServeBackups(ctx, n.data.MetaFile, n.config.DataDir, n.log)
 	n.undo("the backup socket", func(ctx context.Context) error {

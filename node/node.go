@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/grouphost"
 	"github.com/tidemark-io/tidemark/internal/hosting"
 	"github.com/tidemark-io/tidemark/internal/metastore"
+	"github.com/tidemark-io/tidemark/internal/peer"
 	"github.com/tidemark-io/tidemark/internal/reconcile"
 	"github.com/tidemark-io/tidemark/internal/service"
 	"github.com/tidemark-io/tidemark/internal/streamhost"
@@ -43,6 +44,8 @@ type Node struct {
 	producerIDs *metastore.ProducerIDs
 	member      *meta.Member
 	reconciler  *reconcile.Reconciler
+	clustered   bool // partitions and buckets are placed by the controller
+	peers       *peer.Client
 	streams     *streamhost.Host
 	partitions  *hosting.Set
 	tier        *tier.Manager
