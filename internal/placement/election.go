@@ -1,0 +1,149 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// Electable reports whether a node is running with every committed record of a partition.
+func Electable(view *meta.State, a meta.Assignment, node int32) bool {
+	b, ok := view.Broker(node)
+	return ok && b.State == meta.BrokerActive && b.Epoch <= a.Verified && slices.Contains(a.InSync, node)
+}
+
+// Successor returns the first electable replica that is not excluded, or -1.
+func Successor(view *meta.State, a meta.Assignment, excluded ...int32) int32 {
+	for _, node := range a.Replicas {
+		if Electable(view, a, node) && !slices.Contains(excluded, node) {
+			return node
+		}
+	}
+	return -1
+}
+
+// WithLeader returns the assignment led by an electable node, or by -1.
+func WithLeader(a meta.Assignment, node int32) meta.Assignment {
+	a.Leader, a.LogEnds = node, nil
+	return a
+}
+
+func elect(view *meta.State, t *meta.Topic, a meta.Assignment, p Policy) (next meta.Assignment, changed bool) {
+	healthy := Electable(view, a, a.Leader)
+	if healthy && !p.PreferLeaders && !slices.Contains(p.Drained, a.Leader) {
+		return a, false
+	}
+	node := Successor(view, a, p.Drained...)
+	if node < 0 && !healthy {
+		node = Successor(view, a)
+	}
+	if node >= 0 {
+		return WithLeader(a, node), node != a.Leader
+	}
+	if b, ok := view.Broker(view.Leader(a)); ok && b.Alive() {
+		return a, false // drained or stopping, but there is nobody to take over
+	}
+	if next, ok := electRestarted(view, a, p.AwaitReplicas); ok {
+		return next, true
+	}
+	if !p.AwaitReplicas && p.Unclean != nil && p.Unclean(t) {
+		if next, ok := ElectUnclean(view, a); ok {
+			return next, true
+		}
+	}
+	return WithLeader(a, -1), a.Leader >= 0
+}
+
+// electRestarted elects the longest log among in-sync replicas that have all restarted. That log has every committed
+// record if any of those compared has.
+func electRestarted(view *meta.State, a meta.Assignment, await bool) (meta.Assignment, bool) {
+	if len(a.InSync) == 1 && active(view, a.InSync[0]) {
+		return WithLeader(WithInSync(view, a, a.InSync), a.InSync[0]), true
+	}
+	ends := logEnds(view, a, a.InSync)
+	intact := slices.ContainsFunc(ends, func(e meta.LogEnd) bool { return !slices.Contains(a.Suspect, e.Node) })
+	if len(ends) < len(a.InSync) && (await || !intact) {
+		return a, false
+	}
+	return electLongest(view, a, ends)
+}
+
+// ElectUnclean elects the running replica with the longest log, which may lack committed records. It reports false if
+// no replica has reported its log.
+func ElectUnclean(view *meta.State, a meta.Assignment) (meta.Assignment, bool) {
+	return electLongest(view, a, logEnds(view, a, a.Replicas))
+}
+
+// logEnds returns what the running processes of some replicas reported, in order of preference.
+func logEnds(view *meta.State, a meta.Assignment, among []int32) (ends []meta.LogEnd) {
+	for _, node := range a.Replicas {
+		b, _ := view.Broker(node)
+		for _, e := range a.LogEnds {
+			if e.Node == node && e.BrokerEpoch == b.Epoch && active(view, node) && slices.Contains(among, node) {
+				ends = append(ends, e)
+			}
+		}
+	}
+	return ends
+}
+
+func electLongest(view *meta.State, a meta.Assignment, ends []meta.LogEnd) (meta.Assignment, bool) {
+	if len(ends) == 0 {
+		return a, false
+	}
+	longest := slices.MaxFunc(ends, func(x, y meta.LogEnd) int {
+		if x.LeaderEpoch < 0 || y.LeaderEpoch < 0 { // a log whose records have all expired
+			return cmp.Compare(x.Offset, y.Offset)
+		}
+		return cmp.Or(cmp.Compare(x.LeaderEpoch, y.LeaderEpoch), cmp.Compare(x.Offset, y.Offset))
+	})
+	var inSync []int32
+	for _, e := range ends {
+		if e.LeaderEpoch == longest.LeaderEpoch && e.Offset == longest.Offset {
+			inSync = append(inSync, e.Node)
+		}
+	}
+	return WithLeader(WithInSync(view, a, inSync), longest.Node), true
+}
+
+// WithInSync returns the assignment with an in-sync set that holds for the processes registered in view.
+func WithInSync(view *meta.State, a meta.Assignment, inSync []int32) meta.Assignment {
+	a.InSync, a.Verified, a.Suspect = inSync, view.Index(), nil
+	return a
+}
+
+// WithLogEnd adds a replica's report to a partition without a leader.
+func WithLogEnd(a meta.Assignment, end meta.LogEnd) (next meta.Assignment, changed bool) {
+	if a.Leader >= 0 || slices.Contains(a.LogEnds, end) {
+		return a, false
+	}
+	a.LogEnds = append(slices.DeleteFunc(slices.Clone(a.LogEnds), func(e meta.LogEnd) bool { return e.Node == end.Node }), end)
+	return a, true
+}
+
+// Loss is what a replica knows about records missing from its log.
+type Loss int
+
+// The degrees of loss.
+const (
+	NoLoss       Loss = iota
+	PossibleLoss      // it leads only after its log was compared with the others
+	CertainLoss       // it leaves the in-sync set
+)
+
+// WithLoss records a replica's loss. A starting node does so before it registers.
+func WithLoss(a meta.Assignment, node int32, loss Loss) (next meta.Assignment, changed bool) {
+	switch {
+	case loss == NoLoss || !slices.Contains(a.InSync, node):
+		return a, false
+	case loss == PossibleLoss:
+		changed = len(a.InSync) > 1 && !slices.Contains(a.Suspect, node)
+		a.Suspect = append(without(a.Suspect, node), node)
+		return a, changed
+	case a.Leader == node:
+		a = WithLeader(a, -1)
+	}
+	a.InSync = without(a.InSync, node)
+	return a, true
+}
