@@ -139,6 +139,9 @@ type progressConn struct {
 
 // newSink wraps a connection. Only a plain TCP connection exposes its socket: a wrapper such as TLS changes the bytes.
 func newSink(nc net.Conn, timeout time.Duration) io.Writer {
+	if plain, ok := nc.(interface{ Socket() net.Conn }); ok {
+		nc = plain.Socket()
+	}
 	w := progressWriter{nc, timeout}
 	tcp, ok := nc.(*net.TCPConn)
 	if !ok {

@@ -122,7 +122,7 @@ func (b *bodyReader) grow(n int) {
 func (b *bodyReader) fill() error {
 	until := int(b.share.held)
 	return b.await(func() (bool, error) {
-		from := io.Reader(b.conn.nc)
+		from := io.Reader(b.conn.stream)
 		if b.conn.in.Buffered() > 0 {
 			from = b.conn.in
 		}

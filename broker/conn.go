@@ -28,7 +28,8 @@ import (
 // the queue, as far as the client still reads; the socket is closed.
 type conn struct {
 	server *Server
-	nc     net.Conn
+	nc     net.Conn // the socket: for deadlines, addresses and closing
+	stream net.Conn // for reading and writing: nc, or TLS over it
 	info   Connection
 	opened time.Time
 
@@ -39,6 +40,7 @@ type conn struct {
 	clientID string        // the reader's: from the last header
 	requests int64         // the reader's
 
+	login      loginState    // the reader's
 	session    *auth.Session // the reader's
 	mutedUntil atomic.Int64  // end of a pause for quotas, ns since opened; 0 if there is none
 
@@ -78,6 +80,7 @@ func newConn(s *Server, nc net.Conn, listener net.Addr, id uint64) *conn {
 	c := &conn{
 		server:  s,
 		nc:      nc,
+		stream:  nc,
 		info:    Connection{ID: id, Via: Via{Listener: listener, Local: nc.LocalAddr()}, Remote: nc.RemoteAddr()},
 		opened:  time.Now(),
 		in:      bufio.NewReaderSize(nc, readBuffer),
@@ -97,9 +100,11 @@ func newConn(s *Server, nc net.Conn, listener net.Addr, id uint64) *conn {
 func (c *conn) serve() ConnectionClosed {
 	c.server.events.ConnectionOpened(c.info)
 	var writer sync.WaitGroup
-	writer.Go(c.writeAnswers)
-
-	c.readRequests()
+	if c.secure() {
+		writer.Go(c.writeAnswers)
+		c.readRequests()
+	}
+	c.login.stopTimeout()
 	c.stopReading()
 	close(c.queue)
 	writer.Wait()
@@ -165,7 +170,7 @@ func (c *conn) writeAnswers() {
 		ctx:    c.ctx,
 		hurry:  c.reading.Done(),
 		nc:     c.nc,
-		sink:   newSink(c.nc, c.server.options.ResponseWriteTimeout),
+		sink:   newSink(c.stream, c.server.options.ResponseWriteTimeout),
 	}
 	defer w.stopTimer()
 	for out := range c.queue {

@@ -23,11 +23,17 @@ func (c *conn) readRequests() {
 			return
 		}
 		a, err := c.admit(head)
+		if err == nil {
+			err = c.checkLogin(a, size)
+		}
 		if err != nil {
 			_ = c.refuse(head, a, size, err) // the connection ends in any case
 			return
 		}
 		if err := c.serveRequest(a, size); err != nil {
+			return
+		}
+		if err := c.continueLogin(); err != nil {
 			return
 		}
 	}
@@ -176,6 +182,9 @@ func (c *conn) serveRequest(a *api, size int) error {
 // readAndExecute reads a frame into a borrowed buffer and runs its handler. The buffer is returned before it returns.
 func (c *conn) readAndExecute(a *api, size int) (*outgoing, error) {
 	bytes, decoded := c.server.budgetsOf(a, size)
+	if !c.loggedIn() {
+		bytes, decoded = c.server.login.bytes, c.server.login.decoded
+	}
 	body := bodyReader{conn: c, share: share{intake: bytes}, size: size}
 	defer body.close()
 	if err := body.read(); err != nil {

@@ -64,6 +64,8 @@ const (
 	ClosedReadError     CloseReason = "read error"
 	ClosedWriteError    CloseReason = "write error"
 	ClosedShutdown      CloseReason = "shutdown"
+
+	ClosedUnauthenticated CloseReason = "authentication failed"
 )
 
 // ConnectionRefused is a connection above a limit.

@@ -19,6 +19,12 @@ type Options struct {
 	// Transactions is the transaction coordinator. If it is nil, transactions have no coordinator.
 	Transactions Transactions
 
+	// Policy stores users, ACLs and quotas. If it is nil, there are none.
+	Policy Policy
+
+	// EnforcesACLs says that some listener of the node does. Otherwise the ACL APIs answer SECURITY_DISABLED.
+	EnforcesACLs bool
+
 	// Quotas throttles clients. If it is nil, none is throttled.
 	Quotas *quota.Limiter
 
@@ -108,6 +114,9 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.MaxIncrementalFetchSessions, 1000)
 	if o.Groups == nil {
 		o.Groups = noGroups{}
+	}
+	if o.Policy == nil {
+		o.Policy = noPolicy{}
 	}
 	o.Events = o.Events.withDefaults()
 	return o

@@ -27,6 +27,7 @@ type Server struct {
 	large    *intake        // bytes of requests above largeRequest
 	produce  budgets        // of Produce requests
 	control  budgets        // of all others
+	login    budgets        // of clients that have not authenticated
 	answers  *budget.Budget // bytes of answers under construction that may be much larger than their requests
 
 	produceRequests sync.Pool // of *kmsg.ProduceRequest
@@ -64,6 +65,7 @@ func New(o Options) (*Server, error) {
 		large:    newIntake(o.QueuedMaxRequestBytes / 2),
 		produce:  budgets{newIntake(o.QueuedMaxRequestBytes / 8), budget.New(o.QueuedMaxRequestBytes / 8)},
 		control:  budgets{newIntake(o.QueuedMaxRequestBytes / 8), budget.New(o.QueuedMaxRequestBytes / 8)},
+		login:    budgets{newIntake(loginBudget), budget.New(loginBudget)},
 		answers:  budget.New(o.QueuedMaxRequestBytes / 8),
 		stopping: make(chan struct{}),
 	}
@@ -102,7 +104,10 @@ func (s *Server) budgetsOf(a *api, size int) (bytes *intake, decoded *budget.Bud
 // Serve accepts connections on l and serves each on goroutines of its own. It returns nil after [Server.Shutdown], and an
 // error when the listener fails for good; open connections then stay open. Temporary failures to accept, such as too many
 // open files, are reported and retried. Serve closes l when it returns. Several listeners may be served at the same time.
-func (s *Server) Serve(l net.Listener) error {
+func (s *Server) Serve(l net.Listener) error { return s.ServeGated(l, nil) }
+
+// ServeGated is [Server.Serve] for a listener whose clients pass a gate. A nil gate admits everyone to everything.
+func (s *Server) ServeGated(l net.Listener, gate Gate) error {
 	if !s.addListener(l) {
 		_ = l.Close() // it never accepted anyone
 		return nil
@@ -114,7 +119,7 @@ func (s *Server) Serve(l net.Listener) error {
 		nc, err := l.Accept()
 		if err == nil {
 			pause = 0
-			s.accept(nc, l.Addr())
+			s.accept(nc, l.Addr(), gate)
 			continue
 		}
 		if s.isStopped() {
@@ -157,7 +162,7 @@ func (s *Server) isStopped() bool {
 }
 
 // accept starts serving a connection, or closes it when it is above a limit.
-func (s *Server) accept(nc net.Conn, listener net.Addr) {
+func (s *Server) accept(nc net.Conn, listener net.Addr, gate Gate) {
 	c, refused := s.addConn(nc, listener)
 	if c == nil {
 		if refused.Limit == "" {
@@ -169,6 +174,7 @@ func (s *Server) accept(nc net.Conn, listener net.Addr) {
 		}
 		return
 	}
+	c.login.gate = gate
 	unpace(nc)
 	go func() {
 		defer s.conns.Done()

@@ -166,7 +166,7 @@ func TestF63_WhatIsNotServedClosesTheConnectionWithOneEvent(t *testing.T) {
 		{"init producer id 6", 22, 6, "InitProducerId"},
 		{"offset commit 0", 8, 0, "OffsetCommit"},
 		{"join group 10", 11, 10, "JoinGroup"},
-		{"a key without handler", 17, 1, ""},
+		{"a key without handler", 38, 1, ""},
 		{"a control key of old", 4, 0, ""},
 		{"a key of nobody", 999, 0, ""},
 		{"a negative key", -1, 0, ""},

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -59,6 +60,7 @@ func Reference() []Metric {
 	Broker(l, quiet)
 	Queue(l, func() broker.Queue { return broker.Queue{} })
 	_, _ = NewTraces(l, quiet, TraceOptions{}) // without an endpoint nothing fails
+	Security(l, quiet, time.Now)
 	Meta(l, quiet)
 	Streams(l, quiet)
 	StreamsHeld(l, func() StreamState { return StreamState{} })

@@ -79,3 +79,6 @@ func AuthorizeCreate(ctx context.Context, name string) error {
 
 // AuthorizeProducer is [Session.AuthorizeProducer] for the session of a call.
 func AuthorizeProducer(ctx context.Context) error { return FromContext(ctx).AuthorizeProducer() }
+
+// Login is one SASL exchange. It is called with each message of the client, until it returns a session or an error.
+type Login func(ctx context.Context, message []byte) (reply []byte, session *Session, err error)

@@ -3,10 +3,12 @@ package quota
 
 import (
 	"fmt"
+	"iter"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 // Kind is what a quota limits.
@@ -92,12 +94,27 @@ func (e *Entity) Set(entityType string, name *string) error {
 		return fmt.Errorf("entity type %s is given twice", entityType)
 	case name == nil:
 		part.Default = true
-	case *name == "":
-		return fmt.Errorf("the name of the %s is empty", entityType)
+	case *name == "" || len(*name) > math.MaxInt16 || !utf8.ValidString(*name):
+		return fmt.Errorf("the name of a %s is UTF-8 of 1 to %d bytes", entityType, math.MaxInt16)
 	default:
 		part.Value = *name
 	}
 	return nil
+}
+
+// Parts yields the parts in the form that [Entity.Set] takes.
+func (e Entity) Parts() iter.Seq2[string, *string] {
+	return func(yield func(string, *string) bool) {
+		part := func(entityType string, n Name) bool {
+			if n.Default {
+				return yield(entityType, nil)
+			}
+			return n.IsZero() || yield(entityType, &n.Value)
+		}
+		if part(UserType, e.User) {
+			part(ClientIDType, e.ClientID)
+		}
+	}
 }
 
 // Limits are the limits of one entity, indexed by [Kind]. Zero is no limit.

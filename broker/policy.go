@@ -1,0 +1,57 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/internal/quota"
+)
+
+// Policy stores users, ACLs and quotas. All methods are safe for concurrent use, and what they return is read-only.
+type Policy interface {
+	ACLs() *auth.Index
+	Credentials() auth.Credentials
+	Quotas() quota.Table
+
+	// Apply stores a valid change made by a principal. When it returns nil, the change is durable and in force on this node.
+	Apply(ctx context.Context, by string, change auth.Change) error
+}
+
+var errSecurityDisabled = &codedError{codeSecurityDisabled, "No Authorizer is configured: no listener of this server enforces ACLs."}
+
+// noPolicy stands in for a missing [Policy].
+type noPolicy struct{}
+
+// ACLs returns none.
+func (noPolicy) ACLs() *auth.Index { return auth.NewIndex(nil) }
+
+// Credentials returns none.
+func (noPolicy) Credentials() auth.Credentials { return nil }
+
+// Quotas returns none.
+func (noPolicy) Quotas() quota.Table { return nil }
+
+// Apply refuses.
+func (noPolicy) Apply(context.Context, string, auth.Change) error { return errSecurityDisabled }
+
+func (c *call) changePolicy(change auth.Change) error {
+	ctx, cancel := context.WithTimeout(c.conn.ctx, alterTimeout)
+	defer cancel()
+	return c.server.options.Policy.Apply(ctx, auth.User(c.session.UserName()), change)
+}
+
+// mayChangeACLs returns the error for every item of a request that creates or deletes ACLs, or nil.
+func (c *call) mayChangeACLs() error {
+	if !c.server.options.EnforcesACLs {
+		return errSecurityDisabled
+	}
+	return c.authorize(auth.Alter, auth.Cluster())
+}
+
+// withCode gives an error, unless it is nil, the code to answer it with.
+func withCode(code int16, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &codedError{code, err.Error()}
+}

@@ -1,0 +1,12 @@
+package auth
+
+import "github.com/tidemark-io/tidemark/internal/quota"
+
+// Change is a set of changes to users, ACLs and quotas. Applying one twice has the effect of applying it once.
+type Change struct {
+	CreateACLs, DeleteACLs []ACL
+	SetCredentials         []Credential
+	DeleteCredentials      []CredentialID
+	SuperUsers             []string // user names that become exempt from ACLs until their last credential is deleted
+	Quotas                 []quota.Change
+}

@@ -1,0 +1,155 @@
+package security
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/internal/auth/sasl"
+)
+
+// Gate admits the clients of one listener. It is safe for concurrent use. The texts of its errors are fit for clients.
+type Gate struct {
+	service  *Service
+	options  *Options
+	kind     Kind
+	protocol auth.Protocol
+}
+
+// Gate returns the gate of a listener whose protocol is in [Options.Listeners].
+func (s *Service) Gate(kind Kind, p auth.Protocol) *Gate { return &Gate{s, &s.options, kind, p} }
+
+// Protocol returns the protocol of the listener.
+func (g *Gate) Protocol() auth.Protocol { return g.protocol }
+
+// Secured reports whether the listener has TLS or SASL.
+func (g *Gate) Secured() bool { return g.protocol != auth.Plaintext }
+
+// String says who may enter.
+func (g *Gate) String() string { return g.options.Describe(g.kind, g.protocol) }
+
+func (g *Gate) session(user string, host netip.Addr, expires time.Time) *auth.Session {
+	s := &auth.Session{Principal: auth.User(user), Host: host, Expires: expires}
+	if g.options.enforces(g.protocol) {
+		s.Authorizer = g.service.authorizer
+	}
+	return s
+}
+
+// userSession is the session of a stored user, which ends when the user is deleted.
+func (g *Gate) userSession(user string, host netip.Addr, expires time.Time) *auth.Session {
+	s := g.session(user, host, expires)
+	s.Revoked = func() bool { return !g.service.Policy().Credentials().HasUser(user) }
+	return s
+}
+
+// unidentified is the session of a client that has shown no credentials.
+func (g *Gate) unidentified(host netip.Addr) *auth.Session {
+	switch {
+	case g.options.Authenticates(g.protocol):
+		return auth.Nobody()
+	case g.options.enforces(g.protocol):
+		return &auth.Session{Principal: auth.Anonymous, Host: host, Authorizer: g.service.authorizer}
+	}
+	return nil
+}
+
+// failed reports a failed login and returns err.
+func (g *Gate) failed(method, user string, host netip.Addr, err error) error {
+	if user != "" && !g.service.Policy().Credentials().HasUser(user) {
+		user = "" // it may be a password typed into the wrong field
+	}
+	g.options.Events.LoginFailed(g.kind, method, user, host, err)
+	return err
+}
+
+// Mechanisms returns the SASL mechanisms that the listener offers.
+func (g *Gate) Mechanisms() []string { return g.options.mechanisms(g.protocol) }
+
+// Login starts a SASL exchange with one of [Gate.Mechanisms].
+func (g *Gate) Login(mechanism string, remote net.Addr) auth.Login {
+	exchange, host := sasl.New(mechanism, g.service.verifier), auth.HostOf(remote)
+	var reported error
+	return func(ctx context.Context, message []byte) ([]byte, *auth.Session, error) {
+		r, err := exchange.Step(ctx, message)
+		if cause := cmp.Or(err, r.Rejected); cause != nil && reported == nil {
+			reported = g.failed(mechanism, r.User, host, cause)
+		}
+		if err != nil || !r.Done {
+			return r.Reply, nil, err
+		}
+		if limit := time.Now().Add(g.options.MaxReauth); g.options.MaxReauth > 0 && (r.Expires.IsZero() || limit.Before(r.Expires)) {
+			r.Expires = limit
+		}
+		if mechanism == sasl.OAuthBearer {
+			return r.Reply, g.session(r.User, host, r.Expires), nil
+		}
+		return r.Reply, g.userSession(r.User, host, r.Expires), nil
+	}
+}
+
+// Authenticate returns the session of a Flight call or an HTTP request, given that of its connection and the value of its
+// Authorization header. On a SASL listener the header takes precedence over a client certificate.
+func (g *Gate) Authenticate(ctx context.Context, conn *auth.Session, remote net.Addr, authorization string) (*auth.Session, error) {
+	if conn != nil && g.service.Policy() == nil {
+		return nil, auth.ErrUnavailable
+	}
+	if authorization == "" || !g.protocol.SASL() || conn.IsNode() {
+		if conn == auth.Nobody() {
+			return nil, errors.New("authentication required (" + g.String() + ")")
+		}
+		return conn, nil
+	}
+	host := auth.HostOf(remote)
+	scheme, value, _ := strings.Cut(authorization, " ")
+	switch value = strings.TrimSpace(value); {
+	case strings.EqualFold(scheme, "Basic") && g.options.acceptsPasswords():
+		return g.basic(ctx, host, value)
+	case strings.EqualFold(scheme, "Bearer"):
+		return g.bearer(ctx, host, value)
+	}
+	return nil, g.failed("other", "", host, errors.New("unsupported authorization scheme ("+g.String()+")"))
+}
+
+func (g *Gate) basic(ctx context.Context, host netip.Addr, encoded string) (*auth.Session, error) {
+	pair, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "=")) // Arrow's Go client sends no padding
+	user, password, found := strings.Cut(string(pair), ":")
+	if err != nil || !found {
+		return nil, g.failed("Basic", "", host, errors.New("malformed Basic credentials"))
+	}
+	user = strings.Clone(user) // the session must not keep the password alive
+	if err := g.service.verifier.VerifyPassword(ctx, user, password); err != nil {
+		return nil, g.failed("Basic", user, host, err)
+	}
+	return g.userSession(user, host, time.Time{}), nil
+}
+
+func (g *Gate) bearer(ctx context.Context, host netip.Addr, token string) (*auth.Session, error) {
+	verify, session := g.service.verifier.VerifyToken, g.session
+	if strings.HasPrefix(token, tokenPrefix) && g.options.acceptsPasswords() {
+		verify, session = g.service.verifySessionToken, g.userSession
+	}
+	user, expires, err := verify(ctx, token)
+	if err != nil {
+		return nil, g.failed("Bearer", "", host, err)
+	}
+	return session(user, host, expires), nil
+}
+
+// AuthenticateHTTP returns the session of a request that came through [Gate.ListenHTTP].
+func (g *Gate) AuthenticateHTTP(r *http.Request) (*auth.Session, error) {
+	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
+	remote := net.TCPAddrFromAddrPort(peer)
+	conn, err := g.connectionSession(r.TLS, auth.HostOf(remote))
+	if err != nil {
+		return nil, g.failed("TLS", "", auth.HostOf(remote), err)
+	}
+	return g.Authenticate(r.Context(), conn, remote, r.Header.Get("Authorization"))
+}

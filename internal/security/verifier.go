@@ -1,0 +1,96 @@
+package security
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base32"
+	"errors"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/internal/auth/oauth"
+	"github.com/tidemark-io/tidemark/internal/auth/sasl"
+)
+
+// verifier implements [sasl.Verifier]. Unknown users take the same path as known ones.
+type verifier struct {
+	credentials func() auth.Credentials
+	oauth       *oauth.Validator // may be nil
+	secret      []byte           // of this process
+	hashing     chan struct{}    // leaves half of the cores to clients that have logged in
+
+	// verified maps a user to a MAC of the last correct password and the credentials that it matched. HTTP and Flight clients
+	// may send the password with every request.
+	verified sync.Map
+}
+
+func newVerifier(credentials func() auth.Credentials) *verifier {
+	return &verifier{credentials: credentials, secret: []byte(rand.Text()), hashing: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
+}
+
+func (v *verifier) mac(text string) []byte {
+	mac := hmac.New(sha256.New, v.secret)
+	mac.Write([]byte(text))
+	return mac.Sum(nil)
+}
+
+var saltEncoding = base32.StdEncoding.WithPadding(base32.NoPadding) // as rand.Text, which makes real salts
+
+// Credential implements [sasl.Verifier].
+func (v *verifier) Credential(id auth.CredentialID) auth.Credential {
+	if c, ok := v.credentials()[id]; ok {
+		return c
+	}
+	salt := saltEncoding.AppendEncode(nil, v.mac(id.Mechanism.String()+id.User))[:26]
+	return auth.Credential{CredentialID: id, Iterations: auth.MinIterations, Salt: salt}.WithSaltedPassword([]byte(rand.Text()))
+}
+
+// fingerprint changes with the password of a user. It covers only the salts, so a token that carries it reveals nothing.
+func (v *verifier) fingerprint(user string) string {
+	h, all := sha256.New(), v.credentials()
+	for _, m := range auth.SCRAMs() {
+		h.Write(all[auth.CredentialID{User: user, Mechanism: m}].Salt)
+		h.Write([]byte{0})
+	}
+	return saltEncoding.EncodeToString(h.Sum(nil)[:10])
+}
+
+// VerifyPassword implements [sasl.Verifier].
+func (v *verifier) VerifyPassword(ctx context.Context, user, password string) error {
+	var credentials []auth.Credential
+	var keys []byte
+	for _, m := range auth.SCRAMs() {
+		id := auth.CredentialID{User: user, Mechanism: m}
+		keys = append(append(keys, v.credentials()[id].StoredKey...), 0)
+		credentials = append(credentials, v.Credential(id))
+	}
+	proof := v.mac(string(v.mac(string(keys))) + password)
+	if last, ok := v.verified.Load(user); ok && hmac.Equal(last.([]byte), proof) {
+		return nil
+	}
+	select {
+	case v.hashing <- struct{}{}:
+		defer func() { <-v.hashing }()
+	case <-ctx.Done():
+		return auth.ErrUnavailable
+	}
+	for _, c := range credentials {
+		if c.Matches(password) {
+			v.verified.Store(user, proof)
+			return nil
+		}
+	}
+	return sasl.ErrInvalidCredentials
+}
+
+// VerifyToken implements [sasl.Verifier].
+func (v *verifier) VerifyToken(ctx context.Context, token string) (string, time.Time, error) {
+	if v.oauth == nil {
+		return "", time.Time{}, errors.New("the token was not issued by this cluster")
+	}
+	return v.oauth.Verify(ctx, token)
+}
