@@ -233,7 +233,7 @@ func (l *Log) write(b batch.Batch, held shares, o AppendOptions) (*Append, error
 	}
 	if l.coveredLocked(done.LastOffset, l.settings.Load()) {
 		l.syncer.release(held)
-		return a, nil
+		return l.replica.replicate(a, o.Acks), nil
 	}
 	if done.Duplicate {
 		b = nil // nothing was written
@@ -243,7 +243,7 @@ func (l *Log) write(b batch.Batch, held shares, o AppendOptions) (*Append, error
 		l.syncer.release(held)
 		return nil, err
 	}
-	return a, nil
+	return l.replica.replicate(a, o.Acks), nil
 }
 
 // appendError converts an error of the underlying log into one of this package. If the underlying log accepts no more

@@ -39,6 +39,9 @@ func (l *Log) ListOffsetContext(ctx context.Context, ts int64, iso Isolation) (L
 	if err := l.unreadable(); err != nil {
 		return noOffset, err
 	}
+	if (ts >= Latest || ts == MaxTimestamp) && l.replica != nil && l.replica.catchingUp() {
+		return noOffset, ErrOffsetNotAvailable
+	}
 	o := l.Offsets()
 	if ts == Latest {
 		return ListedOffset{Offset: o.bound(iso), Timestamp: -1, LeaderEpoch: o.LeaderEpoch}, nil

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,6 +60,9 @@ type Options struct {
 	// Tier serves what tiered storage has removed from the disk. It may be nil if nothing is.
 	Tier Tier
 
+	// Replica is nil for the only copy of a partition outside a cluster.
+	Replica *ReplicaOptions
+
 	Events Events
 }
 
@@ -71,6 +75,7 @@ type Log struct {
 	now   func() time.Time
 
 	backend Backend
+	replica *Replica // nil outside a cluster
 	tier    Tier
 
 	store      store // nil unless the log is on disk
@@ -159,6 +164,9 @@ func newFront(o Options, s *settings) *Log {
 func newLog(o Options, under store, s *settings) *Log {
 	l := newFront(o, s)
 	l.backend, l.store, l.tier = diskBackend{l}, under, o.Tier
+	if o.Replica != nil {
+		l.replica = &Replica{log: l, options: o.Replica, leaderHW: max(o.HighWatermark, under.LogStart())}
+	}
 	l.syncer.flusher = o.Flusher
 	l.syncer.budget = budget.New(o.Flusher.options.MaxUnsyncedBytesPerLog)
 	l.syncer.sync = l.syncStore
@@ -175,8 +183,10 @@ func newLog(o Options, under store, s *settings) *Log {
 // start assumes leadership and makes what is in the log visible.
 func (l *Log) start(epoch int32, clean bool) error {
 	l.epoch.Store(epoch)
-	if err := l.store.AssignEpoch(epoch, l.store.LogEnd()); err != nil {
-		return l.storageError("write the leader epoch", err, true)
+	if l.replica == nil {
+		if err := l.store.AssignEpoch(epoch, l.store.LogEnd()); err != nil {
+			return l.storageError("write the leader epoch", err, true)
+		}
 	}
 	end := l.store.LogEnd()
 	if !clean {
@@ -191,7 +201,7 @@ func (l *Log) start(epoch int32, clean bool) error {
 		}
 	}
 	l.syncer.durable.Store(end)
-	l.hw.Store(end)
+	l.stored(end)
 	l.upkeep.producers.Store(len(l.store.ActiveProducers()) > 0)
 	l.scheduleUpkeep()
 	return nil
@@ -239,7 +249,7 @@ func (l *Log) PrepareConfig(ctx context.Context, c topicconfig.Config) error {
 	}
 	s.mode = next.mode
 	l.settings.Store(&s)
-	behind := l.syncer.durable.Load() < l.hw.Load()
+	behind := l.syncer.durable.Load() < l.hw.Load() || l.replica != nil
 	l.appending.Unlock()
 	if !behind {
 		return nil
@@ -351,6 +361,7 @@ func (l *Log) beginShut(reason error) bool {
 	if l.OnDisk() {
 		l.upkeep.task.Stop()
 		l.syncer.drain()
+		l.replica.abort(reason)
 	}
 	return true
 }
@@ -438,6 +449,7 @@ func (l *Log) reportFailed(err error) {
 // wakeFailed has those that wait for records look, once, at a log that accepts no more appends.
 func (l *Log) wakeFailed() {
 	if !l.woken.Swap(true) {
+		l.replica.abort(cmp.Or(l.syncer.failure(), ErrStorage))
 		l.moved()
 	}
 }

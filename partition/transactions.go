@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -52,7 +53,7 @@ func (l *Log) AppendMarker(ctx context.Context, m Marker, leaderEpoch int32) (*A
 }
 
 // LeadsIn reports whether the log is open and this node leads it in the given epoch. It never waits.
-func (l *Log) LeadsIn(epoch int32) bool { return l.ended() == nil && l.epoch.Load() == epoch }
+func (l *Log) LeadsIn(epoch int32) bool { return l.Leads() && l.epoch.Load() == epoch }
 
 // storeOptions translates the options of an append. The appending lock is held.
 func (l *Log) storeOptions(o AppendOptions) (kafkalog.AppendOptions, error) {
@@ -63,5 +64,5 @@ func (l *Log) storeOptions(o AppendOptions) (kafkalog.AppendOptions, error) {
 			return options, ErrNotLeader
 		}
 	}
-	return options, l.refusal()
+	return options, cmp.Or(l.refusal(), l.replica.admit(o.Acks))
 }

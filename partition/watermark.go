@@ -1,7 +1,7 @@
 package partition
 
 // Offsets are the positions of one log at one moment: LogStart <= LastStable <= HighWatermark <= LogEnd. None of them
-// ever decreases while the log is open.
+// decreases while the log is open, unless a follower truncates it.
 type Offsets struct {
 	LogStart      int64 // first offset that may be read
 	LastStable    int64 // read_committed readers stop here: no open transaction below it
@@ -68,10 +68,10 @@ func (l *Log) coveredLocked(last int64, s *settings) bool {
 	if end-l.syncer.durable.Load() >= s.flushMessages {
 		return false
 	}
-	raise(&l.hw, end)
+	l.stored(end)
 	l.armFlush(s)
 	return true
 }
 
 // synced moves the watermark to what a sync made durable. The syncer calls it before it releases the appends of the round.
-func (l *Log) synced(end int64) { raise(&l.hw, end) }
+func (l *Log) synced(end int64) { l.stored(end) }

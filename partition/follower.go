@@ -1,0 +1,173 @@
+package partition
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog"
+)
+
+// Position is where a follower's durable log ends.
+type Position struct {
+	LeaderEpoch      int32 // that the replica knows
+	LastEpoch        int32 // of its last record, or -1
+	LogStart, LogEnd int64
+}
+
+// Position waits until the whole log is durable by the topic's rule, and returns its end. A leader counts the offset of a
+// fetch as an acknowledgement, so a follower must fetch from nowhere else.
+func (r *Replica) Position(ctx context.Context) (Position, error) {
+	l := r.log
+	for {
+		l.appending.Lock()
+		p := Position{LeaderEpoch: l.epoch.Load(), LastEpoch: -1, LogStart: l.store.LogStart(), LogEnd: l.store.LogEnd()}
+		if epoch, ok := l.store.EpochForOffset(p.LogEnd - 1); ok {
+			p.LastEpoch = epoch
+		}
+		r.mu.Lock()
+		durable, pending := r.local >= p.LogEnd, r.lastRound
+		r.lastRound = nil
+		r.mu.Unlock()
+		err := r.following(p.LeaderEpoch)
+		l.appending.Unlock()
+		if err != nil || durable {
+			return p, err
+		}
+		if pending == nil {
+			pending = l.syncer.kick()
+		}
+		if err := pending.wait(ctx); err != nil {
+			return p, err
+		}
+	}
+}
+
+// following returns an error unless the replica follows the leader of this epoch. The caller holds the appending lock.
+func (r *Replica) following(epoch int32) error {
+	if r.leads.Load() || r.log.epoch.Load() != epoch {
+		return ErrFenced
+	}
+	return r.log.refusal()
+}
+
+// change runs f under the appending lock, if the replica is still where it was when it fetched.
+func (r *Replica) change(at Position, f func() error) error {
+	l := r.log
+	defer l.moved()
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if l.store.LogEnd() != at.LogEnd {
+		return ErrFenced
+	}
+	if err := r.following(at.LeaderEpoch); err != nil {
+		return err
+	}
+	return f()
+}
+
+// Append applies the leader's response to a fetch from at: its batches, high watermark and log start. It keeps no reference
+// to records and does not wait for the sync. The error is [ErrFenced] if the replica has moved on since the fetch.
+func (r *Replica) Append(at Position, records []byte, highWatermark, logStart int64) error {
+	l := r.log
+	if err := l.room(len(records)); err != nil && len(records) > 0 {
+		return l.storageError("append", fmt.Errorf("%w: %w", ErrLowDisk, err), false)
+	}
+	var items []kafkalog.GroupItem
+	for len(records) > 0 {
+		b, rest, err := batch.Next(records)
+		if err == nil {
+			err = b.VerifyCRC()
+		}
+		if err != nil {
+			return fmt.Errorf("%s: the leader sent a corrupt batch: %w", l, err)
+		}
+		items = append(items, kafkalog.GroupItem{Batch: b, At: b.BaseOffset(), Options: kafkalog.AppendOptions{Origin: kafkalog.Replication}})
+		records = rest
+	}
+	return r.change(at, func() error {
+		if len(items) > 0 {
+			if err := r.appendLocked(items); err != nil {
+				return err
+			}
+		}
+		r.mu.Lock()
+		r.leaderHW = highWatermark
+		r.advanceLocked()
+		r.mu.Unlock()
+		l.store.LastStable(l.hw.Load()) // releases completed transactions
+		if logStart < 0 || !l.files().DiffersFromLeaderLogStart(logStart) {
+			return nil
+		}
+		_, err := l.files().FollowLeaderLogStart(logStart)
+		l.scheduleUpkeep()
+		return err
+	})
+}
+
+func (r *Replica) appendLocked(items []kafkalog.GroupItem) (err error) {
+	l := r.log
+	if base := items[0].At; base < l.store.LogEnd() { // the log was reset or truncated to an offset inside this batch
+		if err := r.cutLocked(func(files *kafkalog.Log) error { return files.TruncateTo(base) }); err != nil {
+			return err
+		}
+	}
+	l.files().AppendGroup(items)
+	var last *round
+	for _, item := range items {
+		if item.Err != nil {
+			return l.appendError(item.Err)
+		}
+		l.noteAppend(item.Batch)
+		if l.coveredLocked(item.Result.LastOffset, l.settings.Load()) {
+			continue
+		}
+		if last, err = l.syncer.join(item.Batch, int64(len(item.Batch)), shares{}); err != nil {
+			return err
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lastRound = last
+	return nil
+}
+
+// Truncate durably removes the records that diverge from the leader's log, in which epoch ended at end. It returns the new
+// log end. Errors are those of [Replica.Append].
+func (r *Replica) Truncate(at Position, epoch int32, end int64) (int64, error) {
+	err := r.change(at, func() error {
+		if _, own := r.log.store.EndOffsetForEpoch(epoch); own >= 0 {
+			end = min(end, own)
+		}
+		return r.cutLocked(func(files *kafkalog.Log) error { return files.TruncateTo(end) })
+	})
+	return end, err
+}
+
+// Reset durably empties the log and restarts it at offset. Errors are those of [Replica.Append].
+func (r *Replica) Reset(at Position, offset int64) error {
+	return r.change(at, func() error {
+		return r.cutLocked(func(files *kafkalog.Log) error { return files.ResetTo(offset) })
+	})
+}
+
+func (r *Replica) cutLocked(cut func(*kafkalog.Log) error) error {
+	l := r.log
+	r.mu.Lock()
+	r.leaderHW = 0 // no sync may raise the watermark meanwhile
+	r.mu.Unlock()
+	if err := l.cutLocked(cut); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	r.local = l.store.LogEnd()
+	r.mu.Unlock()
+	if err := r.options.Truncated(); err != nil {
+		// With a recovery point above the log end, the next start would take a torn write for corruption.
+		err = l.storageError("checkpoint a truncation", err, true)
+		l.reportFailed(err)
+		l.syncer.fail(err)
+		return err
+	}
+	return nil
+}

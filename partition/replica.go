@@ -1,0 +1,293 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tidemark-io/tidemark/internal/isr"
+)
+
+// Errors of replicated logs; match them with errors.Is. Clients retry all of them.
+var (
+	// ErrNotEnoughReplicas says that fewer replicas are in sync than min.insync.replicas. Nothing was appended, unless the
+	// error also matches [ErrNotEnoughReplicasAfterAppend].
+	ErrNotEnoughReplicas = errors.New("fewer replicas are in sync than min.insync.replicas")
+	// ErrNotEnoughReplicasAfterAppend says that the in-sync set shrank while the records were being replicated.
+	ErrNotEnoughReplicasAfterAppend = fmt.Errorf("the records were appended, but %w", ErrNotEnoughReplicas)
+	// ErrOffsetNotAvailable says that a new leader's high watermark may still be below the previous leader's.
+	ErrOffsetNotAvailable = errors.New("the new leader's high watermark has not caught up yet")
+)
+
+// ReplicaOptions make a log one replica of a partition. It opens as a follower.
+type ReplicaOptions struct {
+	Node int32
+	// CaughtUp is called when a follower may join the in-sync set. It must not block.
+	CaughtUp func()
+	// Truncated is called after a truncation and before the next append, to lower the checkpoints durably.
+	Truncated func() error
+}
+
+// Role is what the metadata says about a partition. The log keeps the slices.
+type Role struct {
+	Leader, LeaderEpoch int32
+	Version             uint32 // of the assignment
+	Replicas, InSync    []int32
+}
+
+// Replica is the replication side of a [Log]. It is safe for concurrent use.
+type Replica struct {
+	log     *Log
+	options *ReplicaOptions
+	leads   atomic.Bool // changes under the log's appending lock
+
+	mu        sync.Mutex   // taken after the log's appending lock
+	local     int64        // offsets below it are durable here, by the topic's rule
+	tracker   *isr.Tracker // nil unless it leads
+	commits   []*commit
+	leaderHW  int64  // as last fetched
+	lastRound *round // of the last fetched records
+}
+
+// commit is an append that waits for the high watermark.
+type commit struct {
+	end  int64
+	done chan struct{}
+	err  error
+}
+
+func (c *commit) Done() <-chan struct{} { return c.done }
+
+func (c *commit) Err() error {
+	select {
+	case <-c.done:
+		return c.err
+	default:
+		return nil
+	}
+}
+
+func (c *commit) finish(err error) {
+	c.err = err
+	close(c.done)
+}
+
+// Replica returns nil unless the log was opened with [Options.Replica].
+func (l *Log) Replica() *Replica { return l.replica }
+
+// Leads reports whether the log is open and this node leads it. It never waits.
+func (l *Log) Leads() bool { return l.ended() == nil && !l.follows() }
+
+func (l *Log) follows() bool { return l.replica != nil && !l.replica.leads.Load() }
+
+// SetRole makes the replica a leader or a follower. When a leader epoch ends, appends that wait for other replicas fail with
+// [ErrNotLeader]; the next leader may still commit them. Errors match [ErrStorage].
+func (r *Replica) SetRole(role Role) error {
+	l := r.log
+	defer l.moved()
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	leads := role.Leader == r.options.Node
+	if !leads || role.LeaderEpoch != l.epoch.Load() {
+		r.leads.Store(false)
+		r.tracker, r.leaderHW = nil, 0
+		r.abortLocked(ErrNotLeader)
+		l.epoch.Store(role.LeaderEpoch)
+	}
+	if !leads {
+		return nil
+	}
+	if r.tracker == nil {
+		end := l.store.LogEnd()
+		if err := l.store.AssignEpoch(role.LeaderEpoch, end); err != nil {
+			return l.storageError("write the leader epoch", err, true)
+		}
+		r.tracker = isr.New(role.Leader, end, monotonic())
+	}
+	r.tracker.Update(role.Version, role.Replicas, role.InSync)
+	r.advanceLocked()
+	r.leads.Store(true)
+	return nil
+}
+
+// stored records that offsets below end are durable on this node, by the topic's rule.
+func (l *Log) stored(end int64) {
+	r := l.replica
+	if r == nil {
+		raise(&l.hw, end)
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.local = max(r.local, end)
+	r.advanceLocked()
+}
+
+// advanceLocked raises the high watermark as far as the replicas allow, and completes the appends below it.
+func (r *Replica) advanceLocked() (raised bool) {
+	if r.tracker == nil {
+		return raise(&r.log.hw, min(r.local, r.leaderHW))
+	}
+	if !raise(&r.log.hw, r.tracker.Committed(r.local)) {
+		return false
+	}
+	var err error
+	if !r.enoughLocked() {
+		err = ErrNotEnoughReplicasAfterAppend
+	}
+	hw := r.log.hw.Load()
+	r.commits = slices.DeleteFunc(r.commits, func(c *commit) bool {
+		if c.end <= hw {
+			c.finish(err)
+		}
+		return c.end <= hw
+	})
+	return true
+}
+
+func (r *Replica) enoughLocked() bool {
+	return r.tracker.Enough(int(r.log.settings.Load().config.MinInsyncReplicas))
+}
+
+// abort fails the appends that wait for other replicas. r may be nil, as in the two methods that follow.
+func (r *Replica) abort(err error) {
+	if r != nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.abortLocked(err)
+	}
+}
+
+// admit returns why a client's append is refused, or nil.
+func (r *Replica) admit(acks int16) error {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case r.tracker == nil:
+		return ErrNotLeader
+	case acks == -1 && !r.enoughLocked():
+		return ErrNotEnoughReplicas
+	}
+	return nil
+}
+
+// replicate wakes the followers' fetches, so that they sync while the leader does, and makes an append with acks=all wait
+// for them. The caller holds the appending lock.
+func (r *Replica) replicate(a *Append, acks int16) *Append {
+	if r == nil {
+		return a
+	}
+	r.log.watchers.wakeAll()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if acks == -1 && a.LastOffset >= r.log.hw.Load() {
+		c := &commit{end: a.LastOffset + 1, done: make(chan struct{})}
+		r.commits, a.Pending = append(r.commits, c), c
+		if err := r.log.syncer.failure(); err != nil {
+			r.abortLocked(err)
+		}
+	}
+	return a
+}
+
+func (r *Replica) abortLocked(err error) {
+	for _, c := range r.commits {
+		c.finish(err)
+	}
+	r.commits = nil
+}
+
+// catchingUp reports whether a new leader has yet to commit what it inherited.
+func (r *Replica) catchingUp() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.tracker != nil && r.log.hw.Load() < r.tracker.EpochStart()
+}
+
+// Fetched records a follower's progress in a leader epoch. The caller has checked that its log does not diverge. The error
+// is [ErrNotLeader].
+func (r *Replica) Fetched(leaderEpoch int32, f isr.Fetch) error {
+	l := r.log
+	r.mu.Lock()
+	if r.tracker == nil || leaderEpoch != l.epoch.Load() {
+		r.mu.Unlock()
+		return ErrNotLeader
+	}
+	start := r.tracker.LogStart(math.MaxInt64)
+	known := r.tracker.Fetched(f, l.store.LogEnd(), monotonic())
+	moved := r.advanceLocked() || start != r.tracker.LogStart(math.MaxInt64)
+	joins := r.tracker.CanJoin(f, l.hw.Load())
+	r.mu.Unlock()
+	if !known {
+		return ErrNotLeader
+	}
+	if moved {
+		l.moved()
+	}
+	if joins {
+		r.options.CaughtUp()
+	}
+	return nil
+}
+
+// ProposeInSync returns the in-sync set that the leader must store in the metadata, or nil if there is nothing to change.
+func (r *Replica) ProposeInSync(review isr.Review) []int32 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.tracker == nil {
+		return nil
+	}
+	return r.tracker.Propose(review, r.log.hw.Load(), r.log.store.LogEnd())
+}
+
+// Read is [Log.ReadContext] for a follower: it reads up to the log end.
+func (r *Replica) Read(ctx context.Context, fetch int64, maxBytes int, minOne bool) (Read, error) {
+	l := r.log
+	if !l.Leads() {
+		return Read{}, ErrNotLeader
+	}
+	o := l.Offsets()
+	if fetch < o.LogStart || fetch > o.LogEnd {
+		return Read{Offsets: o}, &OffsetError{Offset: fetch, Start: o.LogStart, End: o.LogEnd}
+	}
+	if fetch == o.LogEnd || maxBytes <= 0 && !minOne {
+		return Read{Offsets: o}, nil
+	}
+	records, _, err := l.backend.Read(ctx, fetch, o.LogEnd, ReadUncommitted, maxBytes)
+	if err != nil || !minOne && records.Len() > int64(maxBytes) {
+		records.Release()
+		return Read{Offsets: o}, err
+	}
+	return Read{Records: records, Offsets: o}, nil
+}
+
+// AwaitLogStart waits until every in-sync replica has deleted the records below offset, so that no election brings them
+// back. The error is [ErrNotLeader] or the context's.
+func (r *Replica) AwaitLogStart(ctx context.Context, offset int64) error {
+	w := NewWaker()
+	r.log.Watch(w)
+	defer r.log.Unwatch(w)
+	for r.log.Leads() {
+		r.mu.Lock()
+		done := r.tracker != nil && r.tracker.LogStart(offset) == offset
+		r.mu.Unlock()
+		if done {
+			return nil
+		}
+		select {
+		case <-w.C():
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return ErrNotLeader
+}
