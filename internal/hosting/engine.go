@@ -46,7 +46,7 @@ func (s *Set) Open(ctx context.Context) error {
 // openEngine creates what all logs share. It opens nothing on disk.
 func (s *Set) openEngine() {
 	c := s.config
-	s.topics = observe.NewTopics(s.env.Reg, s.partitions.all)
+	s.topics = observe.NewTopics(s.env.Reg, s.observed)
 	s.logEnv = kafkalog.NewEnv(kafkalog.EnvOptions{
 		FS: s.data.FS, Now: s.env.Now, Events: s.env.Traces.KafkaLogs(s.keepsAside(observe.KafkaLogs(s.env.Reg, s.env.Log, s.topics))),
 		MaxOpenFiles: c.MaxOpenFiles, Volume: s.data.Path,

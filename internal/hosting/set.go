@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/admin"
@@ -53,6 +54,7 @@ type Set struct {
 	defaults   sync.RWMutex // taken before names
 	names      nameLocks
 	partitions *partitions
+	external   atomic.Pointer[External]
 
 	logEnv      *kafkalog.Env
 	logEvents   partition.Events
@@ -82,7 +84,11 @@ func (s *Set) Close(context.Context) error {
 
 // Find returns the log of a partition that this node leads. The errors are those of [broker.Backend].
 func (s *Set) Find(id meta.TopicID, index int32) (*partition.Log, error) {
-	return s.partitions.find(id, index)
+	l, err := s.partitions.find(id, index)
+	if err != nil {
+		return s.findExternal(id, index, err)
+	}
+	return l, nil
 }
 
 // All returns the logs that are open now.
@@ -99,6 +105,7 @@ func (s *Set) CheckSpace() error { return s.space.room(0) }
 // Overview describes the disk and the topics for the status page.
 func (s *Set) Overview() (admin.Disk, []admin.Topic) {
 	d, topics := s.space.state(), s.partitions.overview()
+	s.countExternal(topics)
 	for i := range topics {
 		t := &topics[i]
 		t.WrittenRecords, t.WrittenBytes = s.topics.Appended(t.Name)

@@ -35,9 +35,10 @@ func InternalTopic(name string) bool {
 
 // translated is a topic and what it was translated from.
 type translated struct {
-	from  *meta.Topic
-	under *broker.NodeConfigs
-	to    *broker.Topic
+	from    *meta.Topic
+	under   *broker.NodeConfigs
+	buckets bucketSource
+	to      *broker.Topic
 }
 
 // New returns the catalog of a node with the given, validated, topic defaults.
@@ -58,6 +59,19 @@ func (c *Catalog) Resolve(name string, overrides map[string]string) (topicconfig
 
 // ResolveUnder is resolve under other settings of nodes. The server's defaults for topics of this name override them.
 func (c *Catalog) ResolveUnder(nodes broker.NodeConfigs, name string, overrides map[string]string) (topicconfig.Config, error) {
+	config, err := c.defaults(nodes, name)
+	if err != nil {
+		return config, err
+	}
+	config.Storage = topicconfig.StorageDisk // its default applies at creation only, see PinStorage
+	if InternalTopic(name) {
+		config.RemoteStorageEnable = false
+	}
+	return config.With(overrides)
+}
+
+// defaults returns the settings of a topic of this name without its own.
+func (c *Catalog) defaults(nodes broker.NodeConfigs, name string) (topicconfig.Config, error) {
 	config := nodes.InForce
 	for _, p := range c.patterns {
 		if matched, err := path.Match(p.Pattern, name); err != nil || !matched {
@@ -68,7 +82,7 @@ func (c *Catalog) ResolveUnder(nodes broker.NodeConfigs, name string, overrides 
 			return topicconfig.Config{}, err
 		}
 	}
-	return config.With(overrides)
+	return config, nil
 }
 
 // Fits returns an error naming a topic whose settings conflict with other settings of nodes, or nil.
@@ -91,13 +105,16 @@ func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *broker.Topic {
 	c.mu.RLock()
 	known := c.known[t.ID]
 	c.mu.RUnlock()
-	if known.from == t && known.under == under {
+	if known.from == t && known.under == under && known.buckets == bucketSourceOf(s, known.to) {
 		return known.to
 	}
 	to := c.translate(t)
+	if !to.Config.Storage.OnDisk() {
+		leadByBuckets(s, to)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.known[t.ID] = translated{from: t, under: under, to: to}
+	c.known[t.ID] = translated{from: t, under: under, buckets: bucketSourceOf(s, to), to: to}
 	if len(c.known) > 2*s.TopicCount()+minKnown {
 		maps.DeleteFunc(c.known, func(id meta.TopicID, _ translated) bool {
 			_, there := s.TopicByID(id)

@@ -1,0 +1,104 @@
+package topicview
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"maps"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/topicconfig"
+)
+
+// TablePrefix and the topic's id in hexadecimal name the table that holds an object topic.
+const TablePrefix = "kafka."
+
+// TableName is the name of an object topic's table.
+func TableName(id meta.TopicID) string { return TablePrefix + hex.EncodeToString(id[:]) }
+
+// ChangelogID is the id of the topic that shows a table's changelog. It ends with the table's id, so every node proposes
+// the same topic, and a later table of the same name gets another.
+func ChangelogID(cluster string, table meta.TableID) (id meta.TopicID) {
+	sum := sha256.Sum256([]byte(cluster))
+	copy(id[:8], sum[:])
+	id[0] &= 0x7f // Kafka's ids never begin with a dash in base64
+	binary.BigEndian.PutUint64(id[8:], uint64(table))
+	return id
+}
+
+// TableOf returns the table whose buckets are the topic's partitions, or nil.
+func TableOf(s *meta.State, t *broker.Topic) (table *meta.Table) {
+	switch t.Config.Storage {
+	case topicconfig.StorageObject:
+		table, _ = s.Table(TableName(t.ID))
+	case topicconfig.StorageChangelog:
+		table, _ = s.TableByID(meta.TableID(binary.BigEndian.Uint64(t.ID[8:])))
+	}
+	return table
+}
+
+// BucketOf returns the bucket that is a topic's partition. Those of a partitioned table are numbered in order of creation.
+func BucketOf(table *meta.Table, index int32) meta.BucketID {
+	if table.Partitioned {
+		return meta.BucketID{Table: table.ID, Partition: meta.PartitionID(index / table.Buckets), Bucket: index % table.Buckets}
+	}
+	return meta.BucketID{Table: table.ID, Partition: meta.NoPartition, Bucket: index}
+}
+
+// bucketSource is what the leaders of a topic on tablets follow from. It is zero for a disk topic.
+type bucketSource struct {
+	table       *meta.Table
+	coordinator meta.Coordinator
+}
+
+func bucketSourceOf(s *meta.State, t *broker.Topic) bucketSource {
+	if t.Config.Storage.OnDisk() {
+		return bucketSource{}
+	}
+	return bucketSource{TableOf(s, t), s.Coordinator()}
+}
+
+// vacantEpoch is added to the leader epoch of a dropped bucket, since clients ignore an epoch that went back.
+const vacantEpoch = 1 << 30
+
+// leadByBuckets makes the leader of each bucket the only replica of its partition. Kafka cannot remove a partition, so the
+// coordinator serves an empty one where a table has dropped its own.
+func leadByBuckets(s *meta.State, t *broker.Topic) {
+	table := TableOf(s, t)
+	for i := range t.Partitions {
+		p := broker.Partition{Leader: -1}
+		if table != nil {
+			if b, ok := s.Bucket(BucketOf(table, int32(i))); ok {
+				p.Leader, p.LeaderEpoch = b.Node, int32(max(b.LeaderEpoch, 0))
+			} else if c := s.Coordinator(); table.Partitioned && c.Epoch > 0 {
+				p.Leader, p.LeaderEpoch = c.Node, vacantEpoch+int32(c.Epoch)
+			}
+		}
+		if p.Leader >= 0 {
+			p.Replicas = []int32{p.Leader}
+			p.InSync = p.Replicas
+		}
+		t.Partitions[i] = p
+	}
+}
+
+// PinStorage returns the overrides with which to create a topic. A default of tidemark.storage becomes the topic's own
+// setting, because it cannot change later. Topics that object storage cannot serve, such as compacted ones, stay on disk.
+func (c *Catalog) PinStorage(name string, overrides map[string]string) map[string]string {
+	config, err := c.defaults(c.NodeConfigs(), name)
+	if _, own := overrides[topicconfig.StorageName]; own {
+		config, err = c.Resolve(name, overrides) // for the value without surrounding spaces
+	} else if err == nil {
+		if config, err = config.With(overrides); config.Storage.OnDisk() || InternalTopic(name) {
+			return overrides
+		}
+	}
+	if err != nil {
+		return overrides
+	}
+	pinned := map[string]string{}
+	maps.Copy(pinned, overrides)
+	pinned[topicconfig.StorageName] = string(config.Storage)
+	return pinned
+}
