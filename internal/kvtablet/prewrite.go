@@ -1,0 +1,171 @@
+package kvtablet
+
+import (
+	"context"
+	"sync"
+	"time"
+	"unsafe"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// entry is the stored value of a key, nil if it has no row.
+type entry struct{ key, value []byte }
+
+// entryOverhead estimates the memory of an entry beside its bytes.
+const entryOverhead = 100
+
+// update is the effect of one changelog batch.
+type update struct {
+	entries []entry
+	end     int64 // offset after the batch
+	bytes   int   // of keys and values
+	held    int64 // of the prewrite budget
+	done    chan struct{}
+}
+
+func newUpdate(entries []entry) *update {
+	u := &update{entries: entries, done: make(chan struct{})}
+	for _, e := range entries {
+		u.bytes += len(e.key) + len(e.value)
+	}
+	return u
+}
+
+// prewrite holds the updates that are in the changelog but not yet in Pebble.
+type prewrite struct {
+	wake chan struct{}
+
+	mu     sync.Mutex
+	queue  []*update
+	newest map[string]*entry
+}
+
+func (p *prewrite) push(u *update) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.newest == nil {
+		p.newest = make(map[string]*entry, len(u.entries))
+	}
+	for i, e := range u.entries {
+		p.newest[unsafe.String(&e.key[0], len(e.key))] = &u.entries[i] // keys never change
+	}
+	p.queue = append(p.queue, u)
+	select {
+	case p.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (p *prewrite) oldest() *update {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.queue) == 0 {
+		return nil
+	}
+	return p.queue[0]
+}
+
+// drained returns a channel that is closed when the current updates have left, or nil if there are none.
+func (p *prewrite) drained() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.queue) == 0 {
+		return nil
+	}
+	return p.queue[len(p.queue)-1].done
+}
+
+func (p *prewrite) pop() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	u := p.queue[0]
+	if p.queue[0], p.queue = nil, p.queue[1:]; len(p.queue) == 0 {
+		p.newest = nil
+		return
+	}
+	for i, e := range u.entries {
+		if p.newest[string(e.key)] == &u.entries[i] {
+			delete(p.newest, string(e.key))
+		}
+	}
+}
+
+// resolve fills in the values that the buffer has, and returns the indices of the other entries.
+func (p *prewrite) resolve(entries []entry) (missing []int32) {
+	missing = make([]int32, 0, len(entries))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, e := range entries {
+		if found := p.newest[string(e.key)]; found != nil {
+			entries[i].value = found.value
+		} else {
+			missing = append(missing, int32(i))
+		}
+	}
+	return missing
+}
+
+// applyDurable moves updates to Pebble as the high watermark passes them.
+func (t *Tablet) applyDurable() {
+	for t.life.Err() == nil {
+		u := t.prewrite.oldest()
+		if u == nil {
+			select {
+			case <-t.prewrite.wake:
+			case <-t.life.Done():
+			}
+			continue
+		}
+		hw, err := t.o.Log.WaitPast(t.life, u.end-1, time.Hour)
+		if err != nil {
+			t.stop(err)
+		} else if hw >= u.end && t.apply(u) == nil {
+			t.finish(u)
+		}
+	}
+}
+
+func (t *Tablet) finish(u *update) {
+	t.prewrite.pop()
+	t.o.Env.prewrite.Release(u.held)
+	close(u.done)
+}
+
+func (t *Tablet) apply(u *update) error {
+	batch := t.db.NewBatchWithSize(u.bytes + 12*len(u.entries) + 64)
+	defer func() { _ = batch.Close() }()
+	for _, e := range u.entries {
+		var err error
+		if e.value == nil {
+			err = batch.Delete(e.key, nil)
+		} else {
+			err = batch.Set(e.key, e.value, nil)
+		}
+		if err != nil {
+			return t.fail(err)
+		}
+	}
+	t.applying.Lock()
+	defer t.applying.Unlock()
+	if err := batch.Commit(pebble.NoSync); err != nil {
+		return t.fail(err)
+	}
+	t.applied = u.end
+	t.unsaved.Add(int64(u.bytes))
+	return nil
+}
+
+// await waits for a channel from [prewrite.drained], or until the tablet stops serving reads.
+func (t *Tablet) await(ctx context.Context, drained <-chan struct{}) error {
+	if drained == nil {
+		return nil
+	}
+	select {
+	case <-drained:
+	case <-t.life.Done():
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return nil
+}
