@@ -169,7 +169,9 @@ func (m *mixed) open(o Options) {
 	m.faults = faultfs.New(m.disk, m.fault)
 	m.bench = makeBench(m.t, m.faults)
 	m.bench.env.roll.manual = true
+	m.bench.env.direct = alignedFS{m.faults}
 	o.Config = smallSegments()
+	o.Config.DirectIO, o.Config.TailCacheBytes = m.seed%2 == 1, 0
 	l, err := Open(m.bench.env, testDir, o)
 	require.NoError(m.t, err)
 	m.log = l

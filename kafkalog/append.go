@@ -96,6 +96,7 @@ type tail struct {
 	handle *filecache.Handle // of the active segment, pinned; nil while there is nothing to sync
 	file   vfs.File          // its file
 	vector vfs.VectorWriter  // the same file, if it can
+	direct vfs.File          // the same file opened for direct I/O, or nil
 }
 
 // hold opens the file of a segment for writing, unless it is. A file that does not reach to the end of the log is another
@@ -129,6 +130,8 @@ func (t *tail) cut(active *segment) error {
 	if t.handle == nil {
 		return nil
 	}
+	active.cache.Store(nil)
+	active.space.reserved = false
 	if err := t.file.Truncate(active.size.Load()); err != nil {
 		return &IOError{Op: "truncate", Path: active.file.Path(), Err: err}
 	}
@@ -147,6 +150,9 @@ func (t *tail) seal() {
 func (t *tail) letGo() {
 	if t.handle != nil {
 		t.handle.Unpin()
+	}
+	if t.direct != nil {
+		_ = t.direct.Close() // nothing is buffered behind it
 	}
 	*t = tail{}
 }
@@ -237,11 +243,11 @@ func (s *segment) tooOld(c *Config, now, timestamp int64) (bool, error) {
 }
 
 // AppendMayBlock reports whether an append of the given number of bytes, whose newest record has the given timestamp,
-// may have to wait for the device: because a flush policy is set, or because it would start a new segment. It errs on
-// the side of true, and concurrent appends may make a false result stale.
+// may have to wait for the device: because it would start a new segment, or because of a flush policy, preallocation,
+// direct I/O or stamps. It errs on the side of true, and concurrent appends may make a false result stale.
 func (l *Log) AppendMayBlock(bytes int, maxTimestamp int64) bool {
 	c := l.config.Load()
-	if c.flushesOnAppend() {
+	if c.flushesOnAppend() || c.Preallocate || c.DirectIO || c.monotonic() {
 		return true
 	}
 	l.mu.Lock()
@@ -250,7 +256,7 @@ func (l *Log) AppendMayBlock(bytes int, maxTimestamp int64) bool {
 	defer l.endStage()
 	h := batch.Header{Length: int32(bytes - 12), MaxTimestamp: maxTimestamp, BaseOffset: l.end.Load()}
 	roll, err := l.mustRoll(c, l.env.nowMs(), &h)
-	return roll || err != nil
+	return roll || err != nil || l.mu.stamps.source != nil || l.mu.frontier > h.BaseOffset
 }
 
 // VerbatimAppendMayBlock is [Log.AppendMayBlock] for one batch with its options. It is also true when the batch starts a

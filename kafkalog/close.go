@@ -12,6 +12,7 @@ func (l *Log) Fence() {
 	defer l.syncMu.Unlock()
 	l.mu.Lock()
 	l.fenced.Store(true)
+	_ = l.stopCompaction() // the log has reported it
 	l.mu.Unlock()
 	l.env.roll.end(&l.rollJobs)
 	l.forgetSealed() // and waits for upkeep that is at it
@@ -32,6 +33,7 @@ func (l *Log) Close() error {
 	if l.closed.Load() {
 		return nil
 	}
+	_ = l.stopCompaction() // the log's own failure, found next
 	err := l.writeOnClose()
 	l.mu.whole = err == nil && !l.fenced.Load()
 	if err != nil {
@@ -80,7 +82,7 @@ func (l *Log) writeOnClose() error {
 		return err
 	}
 	active := l.view.Load().active()
-	if err := l.makeRecords(active); err != nil {
+	if err := errors.Join(l.makeRecords(active), l.releaseSpace(active)); err != nil {
 		return err
 	}
 	if l.isYoung() {

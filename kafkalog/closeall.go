@@ -99,7 +99,7 @@ func (l *Log) beginClose() *closeJob {
 	if unwritten, err := l.retrySealed(); err != nil || unwritten != nil || l.neverHeldRecords() || l.settle() != nil {
 		return job
 	}
-	if l.isYoung() && l.hasUnsynced() {
+	if l.isYoung() && l.releaseSpace(l.view.Load().active()) == nil && l.hasUnsynced() {
 		holds, err := l.env.volume.Holds(l.dir)
 		job.together = err == nil && holds
 	}

@@ -46,6 +46,27 @@ type Config struct {
 	// MaxCompactionLagMs [max.compaction.lag.ms] bounds SegmentMs on a compacted log, since only sealed segments are
 	// compacted.
 	MaxCompactionLagMs int64
+	// MinCompactionLagMs [min.compaction.lag.ms] is the age below which a record is not compacted.
+	MinCompactionLagMs int64
+	// MinCleanableRatio [min.cleanable.dirty.ratio] is the dirty share of the log above which compaction is due.
+	MinCleanableRatio float64
+	// DeleteRetentionMs [delete.retention.ms] is how long tombstones and markers stay after compaction removed their records.
+	DeleteRetentionMs int64
+
+	// ScheduledDelivery makes a batch's largest timestamp the time of its delivery; see [Log.AdvanceDeliveryWatermark].
+	// Retention and compaction leave undelivered records alone.
+	ScheduledDelivery bool
+	// MonotonicSchedule, with ScheduledDelivery, refuses a batch that is due before a stored record.
+	MonotonicSchedule bool
+	// ClockUncertaintyMs is added to each delivery time, so that a fast clock delivers nothing early.
+	ClockUncertaintyMs int64
+
+	// Preallocate [preallocate] reserves disk blocks for the whole active segment. The file's length is not changed.
+	Preallocate bool
+	// DirectIO writes the active segment past the page cache. Each append then waits for the device, and still needs a sync.
+	DirectIO bool
+	// TailCacheBytes is how much of the log's end stays in memory for readers under DirectIO. It takes twice that.
+	TailCacheBytes int64
 
 	// FlushMessages [flush.messages] is how many offsets may be unflushed before an append flushes. With Kafka's
 	// default, never.
@@ -82,6 +103,10 @@ func DefaultConfig() Config {
 		RetentionBytes:       -1,
 		FileDeleteDelayMs:    60_000,
 		MaxCompactionLagMs:   math.MaxInt64,
+		MinCleanableRatio:    0.5,
+		DeleteRetentionMs:    24 * 3600 * 1000,
+		ClockUncertaintyMs:   250,
+		TailCacheBytes:       1 << 20,
 		FlushMessages:        math.MaxInt64,
 		FlushMs:              math.MaxInt64,
 		StartCheckpointMs:    60_000,

@@ -14,6 +14,9 @@
 // to a socket without a copy. [Log.Sync] makes everything appended so far durable; nothing is guaranteed to be
 // durable before that, unless the [Config] says so.
 //
+// [Log.Tick] applies retention and [Log.Compact] compaction; the log runs neither by itself. docs/embedding.md describes these,
+// scheduled delivery, commit stamps and direct I/O.
+//
 // # What is promised
 //
 //   - An append is all or nothing: if it fails, the log, its indexes and its producer state are unchanged.

@@ -41,6 +41,7 @@ const closeWorkers = 16
 // background flush of sealed segments. It is safe for concurrent use.
 type Env struct {
 	fs      vfs.FS
+	direct  vfs.DirectOpener // nil if the file system has no direct I/O
 	now     func() time.Time
 	events  Events
 	jitter  func(n int64) int64
@@ -81,6 +82,7 @@ func NewEnv(o EnvOptions) *Env {
 		files:  filecache.New(o.FS, o.MaxOpenFiles),
 		roll:   newRollFlusher(o),
 	}
+	e.direct, _ = o.FS.(vfs.DirectOpener)
 	e.volume = openVolume(o.FS, o.Volume)
 	e.fs = e.files.FileSystem() // what is opened beside the cache makes room for itself as well
 	e.stages.New = func() any { return new(stage) }

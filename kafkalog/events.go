@@ -17,6 +17,10 @@ type Events struct {
 	// DamagedIndex reports, once for each index file of an opened log, that it cannot be used: reads work without it,
 	// more slowly.
 	DamagedIndex func(DamagedIndexEvent)
+	// IndexTrimmed reports that zero padding, as Kafka leaves after a crash, was found in a sealed segment's index and cut off.
+	IndexTrimmed func(IndexTrimmedEvent)
+	// Fallback reports, once for each segment, that the file system refused preallocation or direct I/O.
+	Fallback func(FallbackEvent)
 	// LogEndBehind reports that a log ends below the recovery point or the high watermark it was opened with, as when
 	// its files were removed.
 	LogEndBehind func(LogEndBehindEvent)
@@ -79,6 +83,20 @@ type DamagedIndexEvent struct {
 	Err  error
 }
 
+// IndexTrimmedEvent describes the padding of an index file.
+type IndexTrimmedEvent struct {
+	File  string
+	Bytes int64
+	Err   error // why it is still there; the index works either way
+}
+
+// FallbackEvent describes an optional feature that a segment does without.
+type FallbackEvent struct {
+	File    string
+	Feature string
+	Err     error
+}
+
 // LogEndBehindEvent describes a log that ends below the offset reported as flushed, or as visible.
 type LogEndBehindEvent struct {
 	Dir           string
@@ -131,6 +149,12 @@ func (e Events) withDefaults() Events {
 	}
 	if e.DamagedBatch == nil {
 		e.DamagedBatch = func(DamagedBatchEvent) {}
+	}
+	if e.IndexTrimmed == nil {
+		e.IndexTrimmed = func(IndexTrimmedEvent) {}
+	}
+	if e.Fallback == nil {
+		e.Fallback = func(FallbackEvent) {}
 	}
 	if e.Split == nil {
 		e.Split = func(SplitEvent) {}

@@ -16,6 +16,8 @@ package kafkalog
 //	├── 00000000000000005000.snapshot    producers at the log end, from Close
 //	├── leader-epoch-checkpoint          which leader epoch began at which offset  epochs.go
 //	├── log-start-offset-checkpoint      the log start, once somebody moved it     checkpointfile.go
+//	├── tidemark.cleaner-state           offset gaps and compaction progress       cleanerstate.go
+//	├── *.stampindex                     commit stamps, if they are used           internal/stamps
 //	├── partition.metadata               topic id; belongs to the caller
 //	├── *.deleted                        left the log, unlinked after a delay
 //	├── *.cleaned, *.swap                replacements under way, see loader.clean and split.go

@@ -27,6 +27,8 @@ type GroupItem struct {
 	// Result and Err are set by the call. They are what a single append would have returned.
 	Result Appended
 	Err    error
+
+	commitStamp *uint64
 }
 
 // AppendGroup appends batches in order, under the log's lock as a whole, and writes adjacent batches with one call.
@@ -161,7 +163,7 @@ func (l *Log) stageItem(c *Config, now int64, it *GroupItem) {
 	if it.At == NextOffset {
 		h.LeaderEpoch = it.Options.LeaderEpoch
 	}
-	alone := h.IsControl() || l.startsEpoch(h.LeaderEpoch)
+	alone := h.IsControl() || l.startsEpoch(h.LeaderEpoch) || l.mu.stamps.source != nil || c.monotonic()
 	if alone || len(st.batches) == stageBatches || st.bytes+int64(h.Size()) > stageBytes {
 		l.writeStaged(c)
 	}
@@ -209,10 +211,10 @@ func (l *Log) place(c *Config, now int64, b *staged) error {
 		if len(st.batches) > 0 {
 			end = st.end
 		}
-		h.BaseOffset = end
+		h.BaseOffset = max(end, l.mu.frontier)
 		if it.At != NextOffset {
-			if it.At < end {
-				return &OffsetMismatchError{Expected: end, Actual: it.At}
+			if it.At < h.BaseOffset {
+				return &OffsetMismatchError{Expected: h.BaseOffset, Actual: it.At}
 			}
 			if st.missing != nil {
 				return st.missing
@@ -221,6 +223,11 @@ func (l *Log) place(c *Config, now int64, b *staged) error {
 		}
 		if h.BaseOffset >= math.MaxInt64-int64(h.LastOffsetDelta) {
 			return &ArgumentError{Argument: "base offset", Value: h.BaseOffset, Reason: "leaves no room for the batch"}
+		}
+		if l.contiguous && h.BaseOffset > end {
+			if err := l.allowGaps(h.BaseOffset, gapHeadroom); err != nil {
+				return err
+			}
 		}
 		roll, err := l.mustRoll(c, now, h)
 		if err != nil || !roll {
@@ -238,9 +245,20 @@ func (l *Log) place(c *Config, now int64, b *staged) error {
 	}
 }
 
-// admit checks the producer of a batch, or the coordinator of a marker. A duplicate gets the first copy's offsets as its
-// result.
+// admit decides whether a batch may be appended.
 func (l *Log) admit(b *staged) error {
+	if err := l.checkCommitStamp(b); err != nil {
+		return err
+	}
+	if err := l.admitProducer(b); err != nil || b.item.Result.Duplicate {
+		return err
+	}
+	return l.checkSchedule(b)
+}
+
+// admitProducer checks the producer of a batch, or the coordinator of a marker. A duplicate gets the first copy's offsets as its
+// result.
+func (l *Log) admitProducer(b *staged) error {
 	h, it := &b.header, b.item
 	if !h.HasProducer() {
 		return nil
@@ -355,7 +373,10 @@ func (l *Log) commitStaged(c *Config) error {
 	written := false
 	if err == nil {
 		l.noteMade(active)
-		err = l.writeBuffers(active.size.Load())
+		err = l.prepareWrite(c, active)
+	}
+	if err == nil {
+		err = l.writeBuffers(active)
 		written = err == nil
 	}
 	if written {
@@ -388,10 +409,12 @@ func deviceFailed(err error) bool {
 	return errors.As(err, &failed) && failed.Op == logerr.OpAppend && !vfs.IsNoSpace(err)
 }
 
-// writeBuffers writes what is staged at the position.
-func (l *Log) writeBuffers(position int64) (err error) {
-	st, t := l.mu.stage, &l.mu.tail
-	switch {
+// writeBuffers writes what is staged at the end of the active segment.
+func (l *Log) writeBuffers(active *segment) (err error) {
+	st, t, position := l.mu.stage, &l.mu.tail, active.size.Load()
+	switch cache := active.cache.Load(); {
+	case cache != nil:
+		err = cache.Append(t.direct, st.buffers, int(st.bytes))
 	case len(st.buffers) == 1:
 		_, err = t.file.WriteAt(st.buffers[0], position)
 	case t.vector != nil:
@@ -436,6 +459,9 @@ func (l *Log) applyStaged(c *Config, active *segment) error {
 		}
 		position += int64(b.header.Size())
 	}
+	if l.mu.stamps.source != nil {
+		return l.stampBatch(&st.batches[0], active) // the only one
+	}
 	return nil
 }
 
@@ -477,13 +503,7 @@ func (l *Log) markAppend(active *segment) (appendMark, error) {
 // rollBack undoes everything that the staged batches changed and returns cause. If that fails the log accepts no
 // more appends, since what is on disk is not known.
 func (l *Log) rollBack(active *segment, m appendMark, cause error) error {
-	st := l.mu.stage
-	l.producers.Lock()
-	for i := len(st.batches) - 1; i >= 0; i-- {
-		l.producers.state.Undo(st.batches[i].undo)
-	}
-	l.producers.Unlock()
-
+	l.undoProducers()
 	active.unindexed, active.firstStamp = m.unindexed, m.firstStamp
 	active.max.set(m.timestamp, m.stampOffset)
 	err := active.index.Rewind(m.index)
@@ -495,4 +515,14 @@ func (l *Log) rollBack(active *segment, m appendMark, cause error) error {
 		return err
 	}
 	return cause
+}
+
+// undoProducers takes the staged batches out of the producer state.
+func (l *Log) undoProducers() {
+	st := l.mu.stage
+	l.producers.Lock()
+	for i := len(st.batches) - 1; i >= 0; i-- {
+		l.producers.state.Undo(st.batches[i].undo)
+	}
+	l.producers.Unlock()
 }

@@ -30,6 +30,17 @@ type Log struct {
 	rollJobs  rollQueue               // guarded by the roll flusher's own lock
 	sealed    sealedSegments          // has its own lock, taken after mu and held over fsyncs
 
+	contiguous bool // see Options
+	delivery   delivery
+	compaction atomic.Pointer[CompactionJob] // set under mu
+	swaps      atomic.Int64                  // cleaned segments so far
+	swapFailed atomic.Bool
+	cleaner    struct {
+		sync.Mutex // a leaf lock, held while the state is written
+		state      cleanerState
+		unsure     bool // the file may differ
+	}
+
 	// syncMu serialises what must not overlap an fsync that runs without mu: syncs, truncation, reset and close. It is
 	// taken before mu.
 	syncMu sync.Mutex
@@ -37,11 +48,13 @@ type Log struct {
 	// mu is the writer's lock. It guards what follows, and every change of the log.
 	mu struct {
 		sync.Mutex
-		tail    tail
-		stage   *stage // nil while nobody appends
-		fresh   bool   // there was no record when the log was opened, and none was appended
-		whole   bool   // it was closed, and all of it is on disk
-		retired []retiredFile
+		tail     tail
+		stage    *stage // nil while nobody appends
+		fresh    bool   // there was no record when the log was opened, and none was appended
+		whole    bool   // it was closed, and all of it is on disk
+		retired  []retiredFile
+		stamps   stampState
+		frontier int64 // see ReconcileNextOffset
 		// What a failed truncation left undone, and settle does before the next append.
 		trimOwed    bool // the active file is longer than the log says
 		indexesOwed bool // the indexes of the active segment name what was cut off

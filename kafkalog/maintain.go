@@ -172,6 +172,9 @@ func (l *Log) dropFirst(n int, reason string) error {
 		l.queueDeletion(files)
 		l.retired(s, reason)
 	}
+	if n > 0 {
+		_ = l.pruneStamps() // stamps that stay are out of reach, and go with the next segment
+	}
 	return nil
 }
 
@@ -183,6 +186,9 @@ func (l *Log) retired(s *segment, reason string) {
 // returns them. Readers go on using the segment; once no view shows it, queueDeletion is next. After a failure the files
 // that were renamed have their names back.
 func (l *Log) retireFiles(s *segment) ([]*filecache.Handle, error) {
+	if err := l.stopCompaction(); err != nil {
+		return nil, err
+	}
 	snapshot := l.env.files.Open(logfile.Path(l.dir, s.base, logfile.SnapshotSuffix), vfs.ReadWrite)
 	files := append(s.handles(), snapshot)
 	// The records last: while they have their name the segment is complete or is completed by the next Open.

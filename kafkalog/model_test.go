@@ -2,6 +2,7 @@ package kafkalog
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
@@ -50,6 +52,9 @@ func TestTheLogAgreesWithAPlainModel(t *testing.T) {
 			"takeSnapshot": m.takeSnapshot,
 			"transact":     m.transact,
 			"endTxn":       m.endTransaction,
+			"compact":      m.compact,
+			"deliver":      m.deliver,
+			"frontier":     m.frontier,
 			"flushRolled":  m.flushRolled,
 		})
 	})
@@ -75,6 +80,7 @@ type model struct {
 
 	contiguous bool // the log has no holes and is opened as one that has none
 
+	cleaned  bool // compaction has removed aborted records
 	batches  []modelBatch
 	start    int64
 	end      int64
@@ -258,7 +264,7 @@ func (m *model) endTransaction(t *rapid.T) {
 
 // checkTransactions replays the batches, if none of them is gone.
 func (m *model) checkTransactions(t *rapid.T) {
-	if m.start > 0 || m.log.FirstSegmentBase() > 0 {
+	if m.cleaned || m.start > 0 || m.log.FirstSegmentBase() > 0 {
 		return
 	}
 	open := map[int64]int64{}
@@ -443,6 +449,66 @@ func (m *model) tick(t *rapid.T) {
 	m.cut = true
 }
 
+// compact merges segments. No key repeats here, so only aborted records and markers change.
+func (m *model) compact(t *rapid.T) {
+	c := m.conf
+	c.Policy, c.SegmentBytes = PolicyCompact, 2000
+	m.log.SetConfig(c)
+	defer m.log.SetConfig(m.conf)
+	_, err := m.log.Compact(context.Background(), CompactionOptions{LastStable: m.end})
+	require.NoError(t, err)
+	stored := map[int64]batch.Batch{}
+	for _, s := range m.log.view.Load().segments { // also below the log start, which a truncation may lower
+		rest, _ := vfs.ReadFile(m.fs, s.file.Path()) // an empty log has no file
+		for rest = rest[:s.size.Load()]; len(rest) > 0; {
+			var b batch.Batch
+			b, rest, err = batch.Next(rest)
+			require.NoError(t, err)
+			stored[b.BaseOffset()] = b
+		}
+	}
+	var left []modelBatch
+	for _, b := range m.batches {
+		if now := stored[b.base()]; !bytes.Equal(now, b.bytes) {
+			require.True(t, b.bytes.Attributes().Transactional(), "offset %d changed", b.base())
+			if m.cleaned = true; now == nil {
+				continue
+			}
+			b = modelBatch{bytes: now, ts: b.ts[:now.Count()]}
+			m.written[b.base()] = append(m.written[b.base()], b)
+		}
+		left = append(left, b)
+	}
+	m.batches = left
+}
+
+func (m *model) deliver(t *rapid.T) {
+	c := m.conf
+	c.ScheduledDelivery, c.ClockUncertaintyMs = true, 0
+	m.log.SetConfig(c)
+	defer m.log.SetConfig(m.conf)
+	now, from, want := epochMs+rapid.Int64Range(-20, int64(m.seed)+20).Draw(t, "now"), m.log.DeliveryWatermark(), m.end
+	if i := slices.IndexFunc(m.batches, func(b modelBatch) bool { return b.last() >= from && b.bytes.MaxTimestamp() > now }); i >= 0 {
+		want = max(from, m.batches[i].base())
+	}
+	got, err := m.log.AdvanceDeliveryWatermark(time.UnixMilli(now))
+	require.NoError(t, err)
+	require.Equal(t, want, got.Watermark)
+}
+
+func (m *model) frontier(t *rapid.T) {
+	if m.contiguous {
+		return
+	}
+	at := m.end + rapid.Int64Range(-2, 5).Draw(t, "ahead")
+	m.log.ReconcileNextOffset(at)
+	defer m.log.ClearReconciledNextOffset()
+	m.end = max(m.end, at)
+	_, err := m.log.AppendAt(data{}.build(t), m.end-1)
+	require.Equal(t, &OffsetMismatchError{Expected: m.end, Actual: m.end - 1}, err)
+	m.appendOne(t)
+}
+
 func (m *model) maintain(t *rapid.T) {
 	now := m.bench.advance(time.Duration(rapid.IntRange(0, 70).Draw(t, "seconds")) * time.Second)
 	require.NoError(t, m.log.Maintain(now))
@@ -457,6 +523,7 @@ func (m *model) setConfig(t *rapid.T) {
 	m.conf.SegmentBytes = rapid.Int64Range(100, 2000).Draw(t, "segment")
 	m.conf.IndexIntervalBytes = rapid.Int64Range(0, 300).Draw(t, "interval")
 	m.conf.SegmentIndexBytes = rapid.SampledFrom([]int64{24, 48, 10 << 20}).Draw(t, "index")
+	m.conf.DirectIO, m.conf.TailCacheBytes = rapid.Bool().Draw(t, "direct"), 0
 	m.conf.FileDeleteDelayMs = rapid.SampledFrom([]int64{0, 1000}).Draw(t, "delay")
 	m.log.SetConfig(m.conf)
 }
@@ -549,6 +616,7 @@ func (m *model) openOn(t *rapid.T, fsys *memfs.FS, o Options) {
 		now = m.bench.ms.Load()
 	}
 	m.bench = makeBench(t, fsys)
+	m.bench.env.direct = alignedFS{fsys}
 	m.bench.ms.Store(now)
 	m.bench.env.roll.manual = true
 	o.Config, o.Contiguous = m.conf, m.contiguous
@@ -577,7 +645,7 @@ func (m *model) adopt(t *rapid.T, everything bool) {
 			require.Equal(t, b.bytes, stored[b.base()], "offset %d was synced", b.base())
 		}
 	}
-	if m.contiguous && len(left) > 0 {
+	if m.contiguous && !m.cleaned && len(left) > 0 {
 		for i, b := range left[1:] {
 			require.Equal(t, left[i].last()+1, b.base(), "a hole")
 		}

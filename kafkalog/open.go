@@ -5,10 +5,12 @@ import (
 	"io/fs"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/stamps"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -34,10 +36,10 @@ type Options struct {
 	// Foreign says that the last writer may have been a Kafka broker, whose snapshots prove nothing. Then everything from
 	// the segment that holds RecoveryPoint on is read.
 	Foreign bool
-	// Contiguous says that the offsets of the log have no holes: it assigned all of them itself, was never truncated inside
-	// a batch and was not compacted. Then offsets missing above what is known to be flushed are records that a crash
-	// lost, and recovery keeps nothing behind them, neither in the same file nor in later segments. Otherwise a hole is
-	// legal, as in the log of a follower, and is kept.
+	// Contiguous says that the log has no offset gaps but those it has recorded: it does so for compaction and, while it is opened
+	// with Contiguous, for appends above the log end and truncation inside a batch. Other offsets missing above what is known
+	// to be flushed are records that a crash lost, and recovery keeps nothing behind them, neither in the same file nor in
+	// later segments. Without Contiguous every gap is kept, and so it is in a log with PolicyCompact that has recorded nothing.
 	Contiguous bool
 	// LogStart is a log start that was published elsewhere, such as in Kafka's file for a whole data directory. The log
 	// start is raised to it. 0 or less is unknown.
@@ -55,7 +57,7 @@ type Options struct {
 func Open(env *Env, dir string, o Options) (*Log, error) {
 	c := o.Config.normalised()
 	o.Config = c
-	l := &Log{env: env, dir: dir}
+	l := &Log{env: env, dir: dir, contiguous: o.Contiguous}
 	l.config.Store(&c)
 	l.mu.startOwed = -1
 	l.mu.hole = never
@@ -88,6 +90,7 @@ type loader struct {
 	flushed     int64 // everything below is on disk
 	epochs      *epochCache
 	noEpochs    bool     // the epoch file is missing or unreadable
+	unknownGaps bool     // offsets may be missing anywhere
 	young       bool     // see youngBytes
 	modified    int64    // when the last segment's records were modified last, ns
 	retiredTxns []int64  // bases of segments whose records survived a power cut and whose transaction index did not
@@ -135,6 +138,10 @@ func (ld *loader) loadSegments() error {
 	if err := ld.findSegments(names); err != nil {
 		return err
 	}
+	ld.log.mu.stamps.present = slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, stamps.Suffix) })
+	if err := ld.readCleanerState(names); err != nil {
+		return err
+	}
 	if err := ld.readStart(); err != nil {
 		return err
 	}
@@ -157,6 +164,9 @@ func (ld *loader) loadSegments() error {
 		return err
 	}
 	if err := ld.settleProducers(); err != nil {
+		return err
+	}
+	if err := ld.settleCleanerState(); err != nil {
 		return err
 	}
 	return ld.install()
@@ -274,7 +284,15 @@ func (ld *loader) attach(s *segment, end int64, names []string) error {
 	}
 	s.index = index.OpenOffset(ld.env.files.Open(offsets, vfs.ReadWrite), s.base, math.MaxInt, limits)
 	s.times = index.OpenTime(ld.env.files.Open(times, vfs.ReadWrite), s.base, math.MaxInt, limits)
+	if end < math.MaxInt64 {
+		s.index.TrimPadding(ld.env.indexTrimmed)
+		s.times.TrimPadding(ld.env.indexTrimmed)
+	}
 	return nil
+}
+
+func (e *Env) indexTrimmed(file string, bytes int64, err error) {
+	e.events.IndexTrimmed(IndexTrimmedEvent{File: file, Bytes: bytes, Err: err})
 }
 
 // readStart finds the checkpointed log start: the larger of the directory's own and the one given.

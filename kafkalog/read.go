@@ -162,5 +162,8 @@ func (l *Log) ReadMayBlock(offset int64) bool {
 		return true
 	}
 	floor, err := s.floor(offset)
+	if cache := s.cache.Load(); cache != nil {
+		return err != nil || !cache.Covers(floor)
+	}
 	return err != nil || floor < s.openedAt
 }

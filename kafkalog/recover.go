@@ -113,7 +113,7 @@ func (ld *loader) recover() error {
 		scan := &recovery{
 			loader: ld, segment: s, limit: math.MaxInt64, proven: ld.flushed, state: state, expect: s.base,
 			unproven: -1, modified: -1,
-			contiguous: ld.options.Contiguous, discardLater: func() error { return ld.discardFrom(i + 1) }, later: ld.segments[i+1:],
+			contiguous: ld.options.Contiguous && !ld.unknownGaps, discardLater: func() error { return ld.discardFrom(i + 1) }, later: ld.segments[i+1:],
 		}
 		if i+1 < len(ld.segments) {
 			scan.limit = ld.segments[i+1].base

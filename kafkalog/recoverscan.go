@@ -106,7 +106,7 @@ func (rec *recovery) next() (b batch.Batch, h batch.Header, bad, err error) {
 // lost reports whether the offsets from the expected one up to the given one were written and are missing. Below the log
 // start, some of the segments that were deleted may be back after a power cut.
 func (rec *recovery) lost(up int64) bool {
-	return rec.contiguous && rec.expect >= rec.proven && up > rec.expect && up > rec.loader.start
+	return rec.contiguous && rec.expect >= rec.proven && up > rec.expect && up > max(rec.loader.start, rec.loader.log.cleaner.state.gapsBelow)
 }
 
 // verify checks the checksum of a batch of any version.

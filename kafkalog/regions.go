@@ -117,7 +117,7 @@ func (r *Regions) Release() {
 
 func (p *region) writeTo(w io.Writer, conn syscall.RawConn) (int64, error) {
 	var sent int64
-	if sender, ok := p.reader.file.(vfs.SocketSender); ok && conn != nil {
+	if sender, ok := p.reader.file.(vfs.SocketSender); ok && conn != nil && !p.reader.segment.cache.Load().Covers(p.from) {
 		if p.reader.cut(p.from + p.length) {
 			return 0, ErrTruncated
 		}

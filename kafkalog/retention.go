@@ -33,6 +33,8 @@ func (l *Log) tick(now time.Time, highWatermark int64) error {
 	}
 	c := l.config.Load()
 	failed := l.retain(highWatermark, "start", l.belowStart)
+	due, err := l.AdvanceDeliveryWatermark(now)
+	failed, highWatermark = errors.Join(failed, err), min(highWatermark, due.Watermark)
 	if !c.Policy.Has(PolicyDelete) || c.RemoteStorage {
 		return failed
 	}

@@ -37,7 +37,7 @@ func (l *Log) rollLocked(base int64) error {
 	if base <= old.base {
 		return &ArgumentError{Argument: "segment base", Value: base, Reason: "is not above that of the active segment"}
 	}
-	if err := errors.Join(l.settle(), l.epochs.write(), l.makeRecords(old)); err != nil {
+	if err := errors.Join(l.settle(), l.epochs.write(), l.makeRecords(old), l.releaseSpace(old)); err != nil {
 		return err
 	}
 	if err := l.dropEarlySnapshot(base); err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/direct"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/filecache"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/index"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
@@ -44,6 +45,9 @@ type segment struct {
 	dirty      bool  // something was written that no fsync covered
 	needsIndex bool  // the index file was missing when the log was opened
 	noIndexes  bool  // the index files may not have been made yet, so their names are not durable either
+
+	space segmentSpace
+	cache atomic.Pointer[direct.Tail] // for readers; nil unless it is being written with direct I/O
 
 	older *segment // what stood for these files before the last cut in place
 }

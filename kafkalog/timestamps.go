@@ -42,6 +42,7 @@ type timeSearch struct {
 	minimum int64
 	checked bool // Kafka's rule: the first candidate segment decides, and records are limited
 	limits  batch.Limits
+	emptied bool // a batch promised a record that compaction has removed, so its segment does not decide
 }
 
 // searchAgain runs the search until the log is not cut under it.
@@ -72,7 +73,7 @@ func (l *Log) searchView(v *view, q timeSearch) (TimestampOffset, bool, error) {
 			continue
 		}
 		found, ok, err := q.segment(s)
-		if ok || err != nil || q.checked {
+		if ok || err != nil || q.checked && !q.emptied {
 			return found, ok, err
 		}
 	}
@@ -116,6 +117,7 @@ func (q *timeSearch) segment(s *segment) (TimestampOffset, bool, error) {
 		if h.MaxTimestamp < q.target || h.LastOffset() < q.minimum {
 			continue
 		}
+		q.emptied = q.emptied || h.Count == 0
 		hit, ok, err := r.firstRecord(&h, at, q.limits, func(rec batch.RecordInfo) bool {
 			return rec.Timestamp >= q.target && rec.Offset >= q.minimum
 		})
@@ -228,10 +230,33 @@ func (l *Log) maxTimestampOf(v *view) (TimestampOffset, bool, error) {
 		if err != nil || !found {
 			return TimestampOffset{}, false, err
 		}
+		if h.MaxTimestamp == best && h.Count == 0 {
+			return l.maxTimestampOfRecords(v)
+		}
 		if h.MaxTimestamp == best {
 			return r.firstRecord(&h, at, limits, func(rec batch.RecordInfo) bool { return rec.Timestamp == best })
 		}
 	}
+}
+
+// maxTimestampOfRecords reads every header, for a log whose largest timestamp is that of a batch that compaction emptied.
+func (l *Log) maxTimestampOfRecords(v *view) (TimestampOffset, bool, error) {
+	best := int64(-1)
+	for _, s := range v.segments {
+		err := s.headers(v.start, func(h *batch.Header) bool {
+			if h.Count > 0 {
+				best = max(best, h.MaxTimestamp)
+			}
+			return true
+		})
+		if err != nil {
+			return TimestampOffset{}, false, err
+		}
+	}
+	if best < 0 {
+		return TimestampOffset{}, false, nil
+	}
+	return l.searchView(v, timeSearch{target: best, checked: true})
 }
 
 // Special times of [Log.LegacyOffsetsBefore].

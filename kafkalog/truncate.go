@@ -37,11 +37,37 @@ func (l *Log) TruncateTo(offset int64) error {
 	if err := l.settleStart(); err != nil {
 		return err
 	}
+	if err := l.beforeCut(offset); err != nil {
+		return err
+	}
 	l.forgetSealed() // a snapshot may speak of what is truncated
 	if offset < l.view.Load().segments[0].base {
-		return l.resetLocked(offset)
+		return errors.Join(l.resetLocked(offset), l.afterCut())
 	}
-	return l.truncateLocked(offset)
+	return errors.Join(l.truncateLocked(offset), l.afterCut())
+}
+
+// beforeCut stops compaction, whose results do not hold for the records that will follow the offset.
+func (l *Log) beforeCut(offset int64) error {
+	if err := l.stopCompaction(); err != nil {
+		return err
+	}
+	v := l.view.Load()
+	return l.markDirty(min(offset, v.segments[v.find(offset)].base))
+}
+
+// afterCut brings the delivery watermark, the stamps and the record of gaps in line with the new log end. No append may follow
+// if that fails.
+func (l *Log) afterCut() error {
+	l.rewindDelivery()
+	err := l.pruneStamps()
+	if end := l.end.Load(); l.contiguous && l.mu.hole < end {
+		err = errors.Join(err, l.allowGaps(end, 0))
+	}
+	if err != nil {
+		l.fail(err)
+	}
+	return err
 }
 
 func (l *Log) truncateLocked(offset int64) error {
@@ -230,8 +256,11 @@ func (l *Log) ResetTo(offset int64) error {
 	if err := l.env.roll.drain(&l.rollJobs); err != nil {
 		return err
 	}
+	if err := l.beforeCut(offset); err != nil {
+		return err
+	}
 	l.forgetSealed()
-	return l.resetLocked(offset)
+	return errors.Join(l.resetLocked(offset), l.afterCut())
 }
 
 func (l *Log) resetLocked(offset int64) error {

@@ -51,7 +51,10 @@ func (r *segmentReader) cut(to int64) bool { return r.segment.cutAt.Load() < to 
 
 // readAt fills p from the position. It fails with ErrTruncated if the bytes may have been replaced since.
 func (r *segmentReader) readAt(p []byte, position int64) error {
-	n, err := r.file.ReadAt(p, position)
+	n, err := len(p), error(nil)
+	if !r.segment.cache.Load().Read(p, position) {
+		n, err = r.file.ReadAt(p, position)
+	}
 	if r.cut(position + int64(len(p))) {
 		return ErrTruncated
 	}
@@ -151,6 +154,25 @@ func (r *segmentReader) walkFrom(offset int64) (walker, error) {
 		walk.position = 0
 	}
 	return walk, nil
+}
+
+// headers calls visit with the header of each batch from the one that holds or follows the offset, until it returns false.
+func (s *segment) headers(from int64, visit func(*batch.Header) bool) error {
+	r, err := s.reader()
+	if err != nil {
+		return err
+	}
+	defer r.close()
+	walk, err := r.walkFrom(from)
+	if err != nil {
+		return err
+	}
+	defer walk.close()
+	h, _, found, err := walk.seek(from)
+	for found && visit(&h) {
+		h, found, err = walk.next()
+	}
+	return err
 }
 
 // beginsAtOrBelow reports whether there is a batch at the position and begins at or below the offset.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"sort"
+	"sync"
 	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/kafkalog/internal/filecache"
@@ -51,6 +52,10 @@ type entryList[E comparable, C EntryCodec[E]] struct {
 	unsynced atomic.Bool
 	// damage is what verify found, so that not every reader looks for it again. It means nothing beside a verified view.
 	damage atomic.Pointer[logerr.CorruptionError]
+
+	// trimming guards trimmed, which is nil unless the list is sealed and its padding is to be cut off.
+	trimming sync.Mutex
+	trimmed  func(path string, bytes int64, err error)
 
 	// What follows belongs to the writer.
 
@@ -102,6 +107,7 @@ func (l *entryList[E, C]) loaded() (*entryView[E], error) {
 	}
 	view, err := l.peek()
 	if err == nil && l.view.CompareAndSwap(nil, view) {
+		l.trim(view)
 		return view, nil
 	}
 	if newer := l.view.Load(); newer != nil {
@@ -123,6 +129,7 @@ func (l *entryList[E, C]) Verify() (*entryView[E], error) {
 		}
 		verified, err := l.scan()
 		if err == nil && l.view.CompareAndSwap(view, verified) {
+			l.trim(verified)
 			return verified, nil
 		}
 		if err != nil && l.view.Load() == view {
@@ -137,6 +144,7 @@ func (l *entryList[E, C]) Verify() (*entryView[E], error) {
 
 // Activate lets a list of an existing file take appends. It inspects every entry and fails as verify does.
 func (l *entryList[E, C]) Activate() error {
+	l.TrimPadding(nil)
 	view, err := l.Verify()
 	if err != nil || l.active {
 		return err
@@ -351,6 +359,7 @@ func (l *entryList[E, C]) truncate(count int) error {
 
 // Reset drops all entries, readable or not, and makes the list active.
 func (l *entryList[E, C]) Reset() error {
+	l.TrimPadding(nil)
 	if err := l.truncateFile(0); err != nil {
 		return err
 	}

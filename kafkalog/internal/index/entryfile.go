@@ -257,3 +257,25 @@ func (l *entryList[E, C]) readEntries(file vfs.File, buf []byte, first, count in
 func (l *entryList[E, C]) corrupt(i int, reason string) error {
 	return &logerr.CorruptionError{Path: l.File.Path(), Position: int64(i) * int64(l.codec.Size()), Reason: reason}
 }
+
+// TrimPadding makes the first reader of a sealed index cut off the zeros that it ends in, and call report. Nil turns that off.
+func (l *entryList[E, C]) TrimPadding(report func(path string, bytes int64, err error)) {
+	l.trimming.Lock()
+	defer l.trimming.Unlock()
+	l.trimmed = report
+}
+
+func (l *entryList[E, C]) trim(view *entryView[E]) {
+	l.trimming.Lock()
+	defer l.trimming.Unlock()
+	if l.trimmed == nil || view.slots <= view.filed {
+		return
+	}
+	size := int64(l.codec.Size())
+	file, err := l.File.Acquire()
+	if err == nil {
+		err = file.Truncate(int64(view.filed) * size) // needs no sync: padding that comes back is cut again
+		l.File.Release()
+	}
+	l.trimmed(l.File.Path(), int64(view.slots-view.filed)*size, err)
+}
