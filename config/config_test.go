@@ -69,6 +69,7 @@ func defaults() config.Server {
 		OffsetsPartitions:         50, OffsetsRetentionMinutes: 10080, OffsetsRetentionCheck: 10 * time.Minute, OffsetMetadataMax: 4096,
 		GroupInitialDelay: 3 * time.Second, GroupMinSession: 6 * time.Second, GroupMaxSession: 30 * time.Minute,
 		GroupMaxSize:  2147483647,
+		CleanerEnable: true, CleanerThreads: 1, CleanerBackoff: 15 * time.Second,
 		WALBatchBytes: -1, WALBatchInterval: -1, WALMaxUnflushed: -1, WALInflight: 50, WALReadahead: -1,
 		CacheWALSize: -1, CacheBlockSize: -1, CacheIndexSize: -1, UploadThreshold: 100 << 20, UploadInterval: time.Minute,
 		CompactInterval: 20 * time.Minute, CompactMinorInterval: 10 * time.Minute, CompactMajorInterval: time.Hour,

@@ -69,6 +69,12 @@ type Server struct {
 	ProducerIDExpiration            time.Duration // producer.id.expiration.ms
 	ProducerIDExpirationCheck       time.Duration // producer.id.expiration.check.interval.ms
 
+	CleanerEnable         bool          // log.cleaner.enable
+	CleanerThreads        int32         // log.cleaner.threads
+	CleanerBackoff        time.Duration // log.cleaner.backoff.ms
+	CleanerDedupeBuffer   int64         // log.cleaner.dedupe.buffer.size; 0: by the memory limit
+	CleanerBytesPerSecond int64         // log.cleaner.io.max.bytes.per.second; 0: no limit
+
 	StoreInflight        int32         // store.inflight; 0: by the number of cores
 	WALBatchBytes        int64         // wal.batch_bytes; -1: by cache.wal_size
 	WALBatchInterval     time.Duration // wal.batch_interval; -1: by the kind of the store

@@ -80,7 +80,7 @@ type Config struct {
 	DiskReserve int64
 
 	// How the log engine works; 0 is the default.
-	RecoveryThreads  int           // [num.recovery.threads.per.data.Root] logs opened at the same time; 8
+	RecoveryThreads  int           // [num.recovery.threads.per.data.dir] logs opened at the same time; 8
 	SyncWorkers      int           // logs synced at the same time; 16
 	MaxUnsyncedBytes int64         // of all logs; 256 MiB, at most an eighth of MemoryLimit
 	MaxOpenFiles     int           // descriptors kept for files that are not being written; 1024
@@ -93,6 +93,9 @@ type Config struct {
 	RecoveryPointCheckpoint time.Duration // [log.flush.offset.checkpoint.interval.ms] 1 min
 	LogStartCheckpoint      time.Duration // [log.flush.start.offset.checkpoint.interval.ms] 1 min
 	HighWatermarkCheckpoint time.Duration // [replica.high.watermark.checkpoint.interval.ms] 5 s
+
+	// Cleaner is how topics are compacted.
+	Cleaner CleanerConfig
 
 	// Groups is how groups are coordinated.
 	Groups GroupConfig

@@ -150,6 +150,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"opening tiered storage", n.openTier},
 		{"opening partitions", n.openPartitions},
 		{"starting tiered storage", n.startTier},
+		{"starting the log cleaner", n.startCleaner},
 		{"starting the group coordinator", n.openGroups},
 		{"starting the transaction coordinator", n.openTransactions},
 		{"opening the Kafka listeners", n.openBroker},

@@ -61,7 +61,8 @@ func millis(name string, value, byDefault time.Duration, doc string) broker.Serv
 
 // settings lists the settings of the node, by Kafka's names, with the values in force.
 func (n *Node) settings() []broker.ServerConfig {
-	return slices.Concat(n.config.settings(n), groupSettings(n.config.Groups), transactionSettings(n.config.Transactions), n.config.streamSettings())
+	return slices.Concat(n.config.settings(n), groupSettings(n.config.Groups), transactionSettings(n.config.Transactions), n.config.streamSettings(),
+		n.config.cleanerSettings())
 }
 
 func groupSettings(c GroupConfig) []broker.ServerConfig {
@@ -105,7 +106,7 @@ func (c *Config) settings(n *Node) []broker.ServerConfig {
 				"it connected to."),
 		given("log.dirs", n.absoluteDir(), "Where the partitions are."),
 		given("log.dir", n.absoluteDir(), "Where the partitions are."),
-		number("num.recovery.threads.per.data.Root", int64(c.RecoveryThreads), kafkaRecoveryThreads,
+		number("num.recovery.threads.per.data.dir", int64(c.RecoveryThreads), kafkaRecoveryThreads,
 			"How many partitions are opened at the same time."),
 		millis("log.retention.check.interval.ms", c.RetentionCheck, 5*time.Minute,
 			"How often to look for segments to delete."),

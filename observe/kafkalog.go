@@ -60,6 +60,16 @@ func KafkaLogs(registry prometheus.Registerer, log *slog.Logger, topics *Topics)
 			log.Error("an index file is damaged: reads continue without it, more slowly; 'tidemark log repair' rebuilds it",
 				"file", e.File, "error", e.Err)
 		},
+		IndexTrimmed: func(e kafkalog.IndexTrimmedEvent) {
+			if e.Err != nil {
+				log.Warn("zero padding of an index could not be removed; the index still works", "file", e.File, "error", e.Err)
+				return
+			}
+			log.Warn("zero padding was removed from the index of a sealed segment", "file", e.File, "bytes", e.Bytes)
+		},
+		Fallback: func(e kafkalog.FallbackEvent) {
+			log.Warn("the file system refused a feature; the segment is written without it", "feature", e.Feature, "file", e.File, "error", e.Err)
+		},
 		LogEndBehind: func(e kafkalog.LogEndBehindEvent) {
 			m.behind.Inc()
 			log.Error("a log is shorter than what was flushed or visible", "dir", e.Dir, "log_end", e.LogEnd,

@@ -57,6 +57,7 @@ func Reference() []Metric {
 	Groups(l, new(DetailVar), func() []GroupState { return nil })
 	Transactions(l, func() TransactionSummary { return TransactionSummary{} })
 	Flusher(l, func() partition.FlusherStats { return partition.FlusherStats{} })
+	Cleaner(l)
 	Broker(l, quiet)
 	Queue(l, func() broker.Queue { return broker.Queue{} })
 	_, _ = NewTraces(l, quiet, TraceOptions{}) // without an endpoint nothing fails

@@ -256,6 +256,8 @@ func (l *Log) appendError(err error) error {
 		errors.Is(err, kafkalog.ErrCoordinatorFenced),
 		errors.Is(err, kafkalog.ErrInvalidTransactionState):
 		return err
+	case errors.Is(err, kafkalog.ErrScheduleRunsBackwards):
+		return &batch.ValidationError{Kind: batch.InvalidTimestamp, Err: err}
 	case errors.Is(err, kafkalog.ErrFenced):
 		return ErrNotLeader
 	case errors.Is(err, kafkalog.ErrClosed):

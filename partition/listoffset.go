@@ -44,7 +44,8 @@ func (l *Log) ListOffsetContext(ctx context.Context, ts int64, iso Isolation) (L
 	}
 	o := l.Offsets()
 	if ts == Latest {
-		return ListedOffset{Offset: o.bound(iso), Timestamp: -1, LeaderEpoch: o.LeaderEpoch}, nil
+		end, err := l.delivered(o.bound(iso))
+		return ListedOffset{Offset: end, Timestamp: -1, LeaderEpoch: o.LeaderEpoch}, err
 	}
 	if ts < EarliestPendingUpload {
 		return noOffset, fmt.Errorf("%w: timestamp %d", ErrInvalidArgument, ts)
@@ -139,6 +140,10 @@ func (l *Log) Trim(offset int64) (int64, error) {
 	}
 	if offset < 0 || offset > o.HighWatermark {
 		return -1, &OffsetError{Offset: offset, Start: 0, End: o.HighWatermark}
+	}
+	offset, err := l.delivered(offset)
+	if err != nil {
+		return -1, err
 	}
 	return l.backend.Trim(offset)
 }

@@ -95,8 +95,10 @@ type Log struct {
 	told  atomic.Bool // reported that its disk failed and it accepts no more appends
 	woken atomic.Bool // likewise those that wait for its records
 
-	appending sync.Mutex // one batch at a time
-	barrier   sync.Mutex // held while the journal barrier is written
+	appending  sync.Mutex // one batch at a time
+	barrier    sync.Mutex // held while the journal barrier is written
+	compacting sync.Mutex // held over a pass, which retention would abort
+	delivery   deliveryTimer
 
 	mu struct {
 		sync.Mutex
@@ -123,7 +125,7 @@ func Open(o Options) (*Log, error) {
 		RecoveryPoint: s.proven(o),
 		HighWatermark: o.HighWatermark,
 		LogStart:      o.LogStart,
-		Contiguous:    !o.Config.CleanupPolicy.Compacts(), // a compacted log, maybe of another server, has holes
+		Contiguous:    true,
 	})
 	if err != nil {
 		return nil, &StorageError{Topic: o.Topic, Partition: o.Index, Doing: "open", Final: true, Err: err}
@@ -413,7 +415,9 @@ func (l *Log) Summary() (*kafkalog.Summary, bool) {
 }
 
 func (l *Log) discardFiles(retire func() (string, error)) error {
+	l.barrier.Lock() // no barrier is written into the directory from here on
 	l.store.Fence()
+	l.barrier.Unlock()
 	closed := l.store.Close()
 	dir, err := retire()
 	if err != nil {

@@ -138,9 +138,9 @@ func (l *Log) ReadContext(ctx context.Context, fetch int64, iso Isolation, maxBy
 	if fetch < o.LogStart || fetch > o.LogEnd {
 		return Read{Offsets: o}, &OffsetError{Offset: fetch, Start: o.LogStart, End: o.LogEnd}
 	}
-	bound := o.bound(iso)
+	bound, err := l.delivered(o.bound(iso))
 	if fetch >= bound || (maxBytes <= 0 && !minOne) {
-		return Read{Offsets: o}, nil
+		return Read{Offsets: o}, err
 	}
 	records, aborted, err := l.backend.Read(ctx, fetch, bound, iso, maxBytes)
 	if err != nil {

@@ -53,6 +53,11 @@ func checks(c topicconfig.Config) batch.Rules {
 	if c.MessageTimestampType == topicconfig.LogAppendTime {
 		r.TimestampType = batch.LogAppendTime
 	}
+	if c.DeliveryMode == topicconfig.DeliveryScheduled {
+		if r.AfterMaxMs = c.DeliveryMaxDelayMs; r.AfterMaxMs < 0 {
+			r.AfterMaxMs = math.MaxInt64
+		}
+	}
 	r.Recompress = true
 	switch c.CompressionType {
 	case topicconfig.CompressionUncompressed:
@@ -127,6 +132,14 @@ func (s *settings) logConfig(producerExpiry time.Duration) kafkalog.Config {
 	k.RetentionBytes = c.RetentionBytes
 	k.FileDeleteDelayMs = c.FileDeleteDelayMs
 	k.MaxCompactionLagMs = c.MaxCompactionLagMs
+	k.MinCompactionLagMs = c.MinCompactionLagMs
+	k.MinCleanableRatio = c.MinCleanableDirtyRatio
+	k.DeleteRetentionMs = c.DeleteRetentionMs
+	k.ScheduledDelivery = c.DeliveryMode == topicconfig.DeliveryScheduled
+	k.MonotonicSchedule = c.DeliveryScheduleMonotonic
+	k.ClockUncertaintyMs = c.DeliveryClockUncertaintyMs
+	k.Preallocate = c.Preallocate
+	k.DirectIO = c.DirectIO
 	k.FlushMessages = math.MaxInt64
 	k.FlushMs = math.MaxInt64
 	k.LogAppendTime = c.MessageTimestampType == topicconfig.LogAppendTime

@@ -37,7 +37,7 @@ func otherValue(t *testing.T, d topicconfig.Definition) map[string]string {
 	switch d.Name {
 	case "cleanup.policy":
 		overrides[d.Name] = "compact"
-	case "compression.type":
+	case "delivery.mode": "scheduled", "compression.type":
 		overrides[d.Name] = "zstd"
 	case "compression.gzip.level", "compression.lz4.level", "compression.zstd.level":
 		overrides["compression.type"] = map[string]string{

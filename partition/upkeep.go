@@ -128,8 +128,9 @@ func (l *Log) maintain(now time.Time) (next time.Time) {
 	if l.take(&l.upkeep.settle, at) {
 		l.settleIdle(at)
 	}
-	if l.take(&l.upkeep.retention, at) {
+	if l.take(&l.upkeep.retention, at) && l.compacting.TryLock() {
 		l.retain(now)
+		l.compacting.Unlock()
 	}
 	if l.take(&l.upkeep.expiry, at) {
 		l.upkeep.producers.Store(false) // first: an append that the look misses sets it again

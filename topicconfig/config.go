@@ -130,6 +130,13 @@ type Config struct {
 	Flush   FlushMode // tidemark.flush
 	Storage Storage   // tidemark.storage
 
+	DirectIO bool // tidemark.direct.io
+
+	DeliveryMode               DeliveryMode
+	DeliveryClockUncertaintyMs int64
+	DeliveryMaxDelayMs         int64 // -1: no limit
+	DeliveryScheduleMonotonic  bool
+
 	overrides map[string]string // never written after the Config was returned
 }
 

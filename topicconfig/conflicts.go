@@ -6,6 +6,7 @@ import "fmt"
 // what a topic with remote storage may combine.
 func conflicts(c *Config) []error {
 	var out []error
+	out = append(out, deliveryConflicts(c)...)
 	if c.MinCompactionLagMs > c.MaxCompactionLagMs {
 		out = append(out, &ConflictError{
 			Names: []string{"min.compaction.lag.ms", "max.compaction.lag.ms"},

@@ -104,7 +104,7 @@ var table = sortedTable()
 
 func sortedTable() []setting {
 	rows := slices.Concat(retentionSettings(), segmentSettings(), messageSettings(), compactionSettings(),
-		replicationSettings(), remoteSettings(), tidemarkSettings())
+		replicationSettings(), remoteSettings(), deliverySettings(), tidemarkSettings())
 	slices.SortFunc(rows, func(a, b setting) int { return strings.Compare(a.Name, b.Name) })
 	return rows
 }

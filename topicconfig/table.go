@@ -186,6 +186,9 @@ func tidemarkSettings() []setting {
 			"When an append is durable and answered: group syncs once for all that wait, every syncs each append alone, os "+
 				"leaves it to the operating system as Kafka does, and a power cut may then lose acknowledged records.").
 			under("tidemark.flush"),
+		boolSetting("tidemark.direct.io", func(c *Config) *bool { return &c.DirectIO }, false,
+			"Whether appends bypass the page cache (Linux). Each partition then keeps its newest records in 2 MiB of memory, and "+
+				"older ones are read from the disk."),
 	}
 }
 

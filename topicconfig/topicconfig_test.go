@@ -25,7 +25,7 @@ func TestTheTableIsKafkas(t *testing.T) {
 		}
 	}
 	for _, d := range topicconfig.Definitions() {
-		if strings.HasPrefix(d.Name, "tidemark.") {
+		if strings.HasPrefix(d.Name, "tidemark.") || strings.HasPrefix(d.Name, "delivery.") {
 			continue
 		}
 		var synonyms []string
@@ -64,7 +64,7 @@ func other(d topicconfig.Definition) string {
 		}
 		return "0:1,1:2"
 	case topicconfig.String:
-		return map[string]string{"compression.type": "zstd", "message.timestamp.type": "LogAppendTime", "tidemark.flush": "os"}[d.Name]
+		return map[string]string{"delivery.mode": "scheduled", "compression.type": "zstd", "message.timestamp.type": "LogAppendTime", "tidemark.flush": "os"}[d.Name]
 	}
 	if d.Name == "segment.bytes" {
 		return "1048576"

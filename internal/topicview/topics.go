@@ -66,6 +66,7 @@ func (c *Catalog) ResolveUnder(nodes broker.NodeConfigs, name string, overrides 
 	config.Storage = topicconfig.StorageDisk // its default applies at creation only, see PinStorage
 	if InternalTopic(name) {
 		config.RemoteStorageEnable = false
+		config.DeliveryMode = topicconfig.DeliveryImmediate
 	}
 	return config.With(overrides)
 }

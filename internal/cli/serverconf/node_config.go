@@ -48,6 +48,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		RecoveryPointCheckpoint:  s.RecoveryPointCheckpointInterval,
 		LogStartCheckpoint:       s.LogStartCheckpointInterval,
 		HighWatermarkCheckpoint:  s.HighWatermarkCheckpointInterval,
+		Cleaner:                  cleanerSettings(s),
 		Groups:                   groupSettings(s),
 		Transactions:             transactionSettings(s),
 		GroupMetrics:             s.GroupMetrics,
@@ -94,6 +95,13 @@ func groupSettings(s config.Server) node.GroupConfig {
 
 func transactionSettings(s config.Server) node.TransactionConfig {
 	return node.TransactionConfig{Partitions: s.TransactionPartitions, MaxTimeout: s.TransactionMaxTimeout, IDExpiration: s.TransactionalIDExpiration}
+}
+
+func cleanerSettings(s config.Server) node.CleanerConfig {
+	return node.CleanerConfig{
+		Disabled: !s.CleanerEnable, Threads: int(s.CleanerThreads), Backoff: s.CleanerBackoff,
+		DedupeBufferBytes: s.CleanerDedupeBuffer, MaxBytesPerSecond: s.CleanerBytesPerSecond,
+	}
 }
 
 // streamSettings converts the keys of streams.

@@ -1,0 +1,63 @@
+package partition
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/kafkalog"
+)
+
+// Cleanable returns what [Log.Compact] would work on. It is zero unless the topic is compacted and the log is on disk and
+// healthy. Errors match [ErrStorage].
+func (l *Log) Cleanable() (kafkalog.Cleanable, error) {
+	if !l.compactable() {
+		return kafkalog.Cleanable{}, nil
+	}
+	c, err := l.files().Cleanable(l.now(), l.Offsets().LastStable)
+	return c, l.compactionError(err)
+}
+
+// Compact runs one compaction pass below the last stable offset, on a leader or a follower. It sets the options' Now and
+// LastStable. Appends and reads continue; retention waits for the pass. Closing the log makes the pass stale. Errors match
+// [ErrStorage] and their cause, such as the context's error.
+func (l *Log) Compact(ctx context.Context, o kafkalog.CompactionOptions) (kafkalog.CompactionResult, error) {
+	if !l.compactable() {
+		return kafkalog.CompactionResult{}, nil
+	}
+	l.compacting.Lock()
+	defer l.compacting.Unlock()
+	defer l.scheduleUpkeep() // the replaced files wait for deletion
+
+	l.retain(l.now()) // or one pass after another would keep retention out
+	o.Now, o.LastStable = l.now(), l.Offsets().LastStable
+	job, err := l.files().PrepareCompaction(o)
+	if job == nil {
+		return kafkalog.CompactionResult{}, l.compactionError(err)
+	}
+	defer job.Abort()
+	if job.Build(ctx) == nil {
+		// After one more round, none is under way that holds bytes of the sealed segments.
+		if err = l.syncer.kick().wait(ctx); err == nil {
+			err = l.voidJournal()
+		}
+		if err != nil {
+			return kafkalog.CompactionResult{}, l.compactionError(err)
+		}
+	}
+	done, err := l.files().FinishCompaction(job)
+	if l.store.Failed() != nil {
+		l.syncer.kick() // its round reports the failure
+	}
+	return done, l.compactionError(err)
+}
+
+func (l *Log) compactable() bool {
+	return l.settings.Load().config.CleanupPolicy.Compacts() && l.files() != nil && l.unreadable() == nil && l.Failed() == nil
+}
+
+// compactionError drops the error of a log that was closed meanwhile.
+func (l *Log) compactionError(err error) error {
+	if err == nil || l.unreadable() != nil {
+		return nil
+	}
+	return l.storageError("compact", err, l.store.Failed() != nil)
+}
