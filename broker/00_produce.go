@@ -20,11 +20,11 @@ import (
 //
 // Appends one record batch to each partition, each independently of the others. The batches alias the connection's read
 // buffer; the log checks them, patches offset, epoch and append time in place, and writes them from there. The answer
-// waits until all of them are durable and visible; meanwhile the next request of the connection is appended. acks 1 and
-// -1 are the same: there is one replica, and neither is answered before its flush. A duplicate is answered with the
+// waits until all of them are durable and visible; meanwhile the next request of the connection is appended. acks 1
+// waits for the leader's flush, and -1 for that of every in-sync replica. A duplicate is answered with the
 // offsets of the first copy, once that one is durable. acks 0 has no answer, and its failures close the connection.
 //
-// min.insync.replicas is ignored, because replica counts have no meaning yet.
+// min.insync.replicas applies to acks -1, and is capped at the number of replicas.
 //
 // TimeoutMs bounds the wait for the flush, and for a log that cannot accept more at the moment. It counts as at least a
 // second, because clients that ask for less only mean other replicas. After REQUEST_TIMED_OUT the records may be in the

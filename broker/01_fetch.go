@@ -22,7 +22,8 @@ import (
 // stops reading requests. Max wait counts from the arrival of the request and is never longer than
 // Options.ConnectionsMaxIdle.
 //
-// A request of a replica is answered like a consumer's: there are no replicas. No preferred replica is ever named.
+// A follower (v15 and later) reads up to the log end, and its offset acknowledges what lies below. A consumer that names its
+// rack is sent to an in-sync replica there.
 //
 //	v5   log start offset
 //	v7   fetch sessions; error of the whole response
@@ -86,6 +87,7 @@ func (c *call) fetch(req *kmsg.FetchRequest) (answer, error) {
 	f.resolve(c.server)
 	f.client, f.follower = c.session, req.ReplicaID >= 0 || req.ReplicaState.ID >= 0
 	f.authorize()
+	f.routeReplicas(c.server, req)
 	return f, nil
 }
 
@@ -148,6 +150,9 @@ type fetchItem struct {
 	currentEpoch int32 // leader epoch that the client knows, or -1
 	lastEpoch    int32 // leader epoch of the last record that the client has, or -1
 
+	followerStart int64  // log start of a follower
+	preferred     *int32 // the replica that the consumer should read from instead
+
 	cached *sessionPartition // nil without a session
 
 	log         *partition.Log
@@ -164,6 +169,8 @@ type fetched struct {
 	highWatermark int64
 	lastStable    int64
 	logStart      int64
+	logEnd        int64
+	preferred     *int32
 	aborted       []partition.AbortedTxn
 	records       partition.Records
 	size          int64    // of records
@@ -192,6 +199,7 @@ type fetchAnswer struct {
 
 	client         *auth.Session
 	follower       bool // the request has a replica id
+	replica        bool // it is from another node of the cluster, and reads up to the log end
 	overQuota      bool // no records are returned
 	throttleMillis int32
 

@@ -107,6 +107,9 @@ func (c *call) listOffset(ctx context.Context, t *Topic, req kmsg.ListOffsetsReq
 		}
 	}
 	out.ErrorCode = codeByTopic(err, false)
+	if out.ErrorCode == codeOffsetNotAvailable && c.version < 5 {
+		out.ErrorCode = codeLeaderNotAvailable
+	}
 	return out
 }
 

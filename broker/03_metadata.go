@@ -16,7 +16,7 @@ import (
 //
 // Describes nodes, topics, partitions and leaders, and creates topics that do not exist if the client allows it and
 // Options.DisableAutoCreateTopics is not set. A topic is created before the answer is sent, so the first answer names its
-// leader. Addresses are those of the listener that the request came in on. The controller is this node: any node takes admin
+// leader. Addresses are those of the listener that the request came in on. Any node takes admin
 // requests.
 //
 //	v0   an empty list of topics asks for all
@@ -64,7 +64,7 @@ func (c *call) metadata(req *kmsg.MetadataRequest) (answer, error) {
 		resp.Brokers = append(resp.Brokers, node)
 	}
 	resp.ClusterID = kmsg.StringPtr(b.ClusterID())
-	resp.ControllerID = b.NodeID()
+	resp.ControllerID = c.server.cluster().ControllerID()
 	resp.AuthorizedOperations = operationsNotAsked
 	if req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = c.operations(auth.Cluster())
@@ -199,7 +199,7 @@ func (c *call) describeTopic(t *Topic, req *kmsg.MetadataRequest) kmsg.MetadataR
 	}
 	for i, p := range t.Partitions {
 		d.Partitions[i] = kmsg.MetadataResponseTopicPartition{
-			Partition: int32(i), Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.InSync,
+			Partition: int32(i), Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.InSync, OfflineReplicas: p.Offline,
 		}
 		if p.Leader < 0 {
 			d.Partitions[i].ErrorCode = codeLeaderNotAvailable

@@ -18,8 +18,8 @@ import (
 // and gives the same answer without creating anything. A partition or replica count of -1 takes the server's default. Unknown
 // and invalid settings are refused; the answer has all settings in force.
 //
-// There is no replication yet. A replica count of 1 or more is accepted, even above the number of nodes, because Connect and
-// Streams ask for 3 by default, but does not determine how many copies there are. The answer and Metadata report the replicas
+// A replica count of 1 or more is accepted, even above the number of nodes, because Connect and
+// Streams ask for 3 by default, and a cluster adds the missing replicas as nodes join. The answer and Metadata report the replicas
 // that really exist.
 //
 // Kafka 4 starts at version 2; kafka-go's connections send version 0.
@@ -159,6 +159,12 @@ func (c *call) planTopic(plan *newTopic, t kmsg.CreateTopicsRequestTopic) (err e
 	plan.create.Overrides = overrides
 	if len(t.ReplicaAssignment) > 0 {
 		plan.create.Partitions, plan.create.Replicas, err = c.assignedCounts(t)
+		if err == nil {
+			plan.create.Assignment = make([][]int32, plan.create.Partitions)
+			for _, a := range t.ReplicaAssignment {
+				plan.create.Assignment[a.Partition] = a.Replicas
+			}
+		}
 		return err
 	}
 	plan.create.Partitions, plan.create.Replicas, err = c.counts(t)

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"context"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/auth"
@@ -16,7 +18,7 @@ import (
 //
 // Errors of a partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE below -1 and above the
 // high watermark, POLICY_VIOLATION when cleanup.policy is compact alone, INVALID_TOPIC_EXCEPTION for an internal topic,
-// KAFKA_STORAGE_ERROR. The timeout of the request is for other replicas, of which there are none.
+// KAFKA_STORAGE_ERROR. The timeout of the request bounds the wait for the in-sync followers.
 func deleteRecordsAPI() api {
 	return api{
 		key: 21, name: "DeleteRecords", min: 0, max: 2, served: 0, flexible: 2,
@@ -30,6 +32,8 @@ func deleteRecordsAPI() api {
 }
 
 func (c *call) deleteRecords(req *kmsg.DeleteRecordsRequest) (answer, error) {
+	ctx, cancel := c.adminContext(req.TimeoutMillis)
+	defer cancel()
 	topics := c.server.backend.Topics()
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	resp.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(req.Topics))
@@ -44,7 +48,7 @@ func (c *call) deleteRecords(req *kmsg.DeleteRecordsRequest) (answer, error) {
 			p := kmsg.DeleteRecordsResponseTopicPartition{Partition: rp.Partition, LowWatermark: -1}
 			failed := err
 			if failed == nil {
-				p.LowWatermark, failed = c.deleteBelow(t, rp)
+				p.LowWatermark, failed = c.deleteBelow(ctx, t, rp)
 			}
 			p.ErrorCode = codeByTopic(failed, false)
 			out.Partitions = append(out.Partitions, p)
@@ -69,10 +73,14 @@ func lastOfEach(asked []kmsg.DeleteRecordsRequestTopicPartition) []kmsg.DeleteRe
 }
 
 // deleteBelow deletes the records of one partition and returns its new start, or -1 with an error.
-func (c *call) deleteBelow(t *Topic, rp kmsg.DeleteRecordsRequestTopicPartition) (int64, error) {
+func (c *call) deleteBelow(ctx context.Context, t *Topic, rp kmsg.DeleteRecordsRequestTopicPartition) (int64, error) {
 	log, err := c.server.lead(t, rp.Partition)
 	if err != nil {
 		return -1, err
 	}
-	return log.DeleteRecords(rp.Offset)
+	start, err := log.DeleteRecords(rp.Offset)
+	if err == nil && log.Replica() != nil {
+		err = log.Replica().AwaitLogStart(ctx, start)
+	}
+	return start, err
 }

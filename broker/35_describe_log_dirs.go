@@ -56,7 +56,7 @@ func (c *call) logsAsked(req *kmsg.DescribeLogDirsRequest) iter.Seq[*partition.L
 		if req.Topics == nil {
 			for t := range topics.All() {
 				for index := range t.Partitions {
-					if log, err := c.server.lead(t, int32(index)); err == nil && !yield(log) {
+					if log, err := c.server.cluster().Replica(t.ID, int32(index)); err == nil && !yield(log) {
 						return
 					}
 				}
@@ -69,7 +69,7 @@ func (c *call) logsAsked(req *kmsg.DescribeLogDirsRequest) iter.Seq[*partition.L
 				continue
 			}
 			for _, index := range unique(asked.Partitions, func(index int32) int32 { return index }) {
-				if log, err := c.server.lead(t, index); err == nil && !yield(log) {
+				if log, err := c.server.cluster().Replica(t.ID, index); err == nil && !yield(log) {
 					return
 				}
 			}

@@ -135,7 +135,10 @@ func (c *call) checkNewReplicas(g *growth) error {
 	for _, n := range c.server.backend.Nodes(c.conn.info.Via) {
 		nodes[n.ID] = true
 	}
+	lists := make([][]int32, len(g.asked.Assignment))
+	g.create.Assignment = &lists
 	for i, a := range g.asked.Assignment {
+		lists[i] = a.Replicas
 		replicas := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: g.create.Expected + int32(i), Replicas: a.Replicas}
 		if err := checkReplicas(replicas, len(g.asked.Assignment[0].Replicas), nodes); err != nil {
 			return err

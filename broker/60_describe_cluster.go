@@ -10,8 +10,8 @@ import (
 
 // # DescribeCluster (60): versions 0-2
 //
-// Returns the cluster's id and its nodes, with the addresses of the listener that the request came in on. The controller
-// is this node: any node accepts admin requests.
+// Returns the cluster's id and its nodes, with the addresses of the listener that the request came in on. Any
+// node accepts admin requests.
 //
 //	v1  endpoint type: 1 brokers, 2 controllers; here are brokers
 //	v2  fenced brokers, if asked; none is
@@ -42,7 +42,14 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 		return c.reply(resp), nil
 	}
 	b := c.server.backend
-	resp.ClusterID, resp.ControllerID = b.ClusterID(), b.NodeID()
+	resp.ClusterID, resp.ControllerID = b.ClusterID(), c.server.cluster().ControllerID()
+	if req.UnknownTags.Len() > 0 && c.allowed(auth.Describe, auth.Cluster()) {
+		req.UnknownTags.Each(func(tag uint32, value []byte) {
+			if answer := c.server.cluster().Extend(c.conn.ctx, tag, value); answer != nil {
+				resp.UnknownTags.Set(tag, answer)
+			}
+		})
+	}
 	for _, n := range b.Nodes(c.conn.info.Via) {
 		node := kmsg.DescribeClusterResponseBroker{NodeID: n.ID, Host: n.Host, Port: n.Port}
 		if n.Rack != "" {

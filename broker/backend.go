@@ -107,6 +107,9 @@ type Partition struct {
 	LeaderEpoch int32 // term of the leader; never decreases under one topic id
 	Replicas    []int32
 	InSync      []int32
+	Offline     []int32 // replicas on nodes that are not running
+	// Adding and Removing are the replicas that a running reassignment adds and removes.
+	Adding, Removing []int32
 }
 
 // CreateTopic asks for one topic.
@@ -118,6 +121,8 @@ type CreateTopic struct {
 	// many copies there are.
 	Replicas  int16
 	Overrides map[string]string // settings that differ from the defaults; valid
+	// Assignment lists the replicas of each partition; nil leaves the choice to the backend.
+	Assignment [][]int32
 }
 
 // Errors that a Backend returns, possibly wrapped; match them with errors.Is.

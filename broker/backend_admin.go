@@ -76,6 +76,8 @@ type CreatePartitions struct {
 	Topic    TopicID
 	Expected int32 // current number; otherwise ErrPartitionsChanged
 	Total    int32 // new number, more than Expected
+	// Assignment lists the replicas of each new partition; nil leaves the choice to the backend.
+	Assignment *[][]int32
 }
 
 // SetTopicConfigs requests a change to the settings of a topic.

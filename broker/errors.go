@@ -128,6 +128,17 @@ var errorCodes = []struct {
 	{partition.ErrStorage, codeKafkaStorageError},
 	{partition.ErrInvalidArgument, codeInvalidRequest},
 
+	{partition.ErrNotEnoughReplicasAfterAppend, codeNotEnoughReplicasAfterAppend},
+	{partition.ErrNotEnoughReplicas, codeNotEnoughReplicas},
+	{partition.ErrOffsetNotAvailable, codeOffsetNotAvailable},
+	{ErrElectionNotNeeded, codeElectionNotNeeded},
+	{ErrPreferredUnavailable, codePreferredLeaderNotAvailable},
+	{ErrNoEligibleLeader, codeEligibleLeadersNotAvailable},
+	{ErrNoReassignment, codeNoReassignmentInProgress},
+	{ErrInvalidAssignment, codeInvalidReplicaAssignment},
+	{ErrUnknownNode, codeBrokerIDNotRegistered},
+	{ErrNodeRunning, codeInvalidRequest},
+
 	{ErrTopicExists, codeTopicAlreadyExists},
 	{ErrTopicCollides, codeInvalidTopicException},
 	{ErrTooManyPartitions, codePolicyViolation},

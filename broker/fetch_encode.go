@@ -189,7 +189,9 @@ func (f *fetchAnswer) encodePositions(e *fetchFrame, it *fetchItem) {
 	} else {
 		e.nullArray()
 	}
-	if f.version >= 11 {
+	if r.preferred != nil {
+		e.int32(*r.preferred)
+	} else if f.version >= 11 {
 		e.int32(-1) // preferred read replica
 	}
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -24,7 +25,9 @@ func (f *fetchAnswer) readEach(ctx context.Context) (ready bool) {
 }
 
 // isNews reports whether the client must not wait for more.
-func (r *fetched) isNews() bool { return r.code != codeNone || r.diverging.epoch >= 0 }
+func (r *fetched) isNews() bool {
+	return r.code != codeNone || r.diverging.epoch >= 0 || r.preferred != nil
+}
 
 // read reads one partition. minOne returns the first batch even if it is larger than maxBytes.
 func (f *fetchAnswer) read(ctx context.Context, it *fetchItem, maxBytes int, minOne bool) fetched {
@@ -38,13 +41,17 @@ func (f *fetchAnswer) read(ctx context.Context, it *fetchItem, maxBytes int, min
 	if diverging.epoch >= 0 {
 		maxBytes, minOne = 0, false
 	}
-	r, err := it.log.ReadContext(ctx, it.offset, f.isolation, maxBytes, minOne)
+	r, err := f.readLog(ctx, it, maxBytes, minOne)
 	if diverging.epoch >= 0 && codeOf(err) == codeOffsetOutOfRange {
 		err = nil // the client truncates to where it diverged
 	}
 	loading := err != nil && errors.Is(err, ctx.Err())
 	if err != nil && !loading {
-		return f.failed(err)
+		failed := f.failed(err)
+		if f.replica { // where a follower that is out of range starts again
+			failed.logStart = r.Offsets.LogStart
+		}
+		return failed
 	}
 	size := r.Records.Len()
 	if size == 0 {
@@ -55,6 +62,8 @@ func (f *fetchAnswer) read(ctx context.Context, it *fetchItem, maxBytes int, min
 		highWatermark: r.Offsets.HighWatermark,
 		lastStable:    r.Offsets.LastStable,
 		logStart:      r.Offsets.LogStart,
+		logEnd:        r.Offsets.LogEnd,
+		preferred:     it.preferred,
 		aborted:       r.Aborted,
 		records:       r.Records,
 		loading:       loading,
@@ -117,7 +126,10 @@ func (f *fetchAnswer) park(w *answerWriter) {
 	}()
 	expired := w.startTimer(f.deadline)
 	defer w.stopTimer()
-	for !f.enough() {
+	for stale := false; !f.enough(); {
+		if !stale && f.followerIsStale() {
+			stale, expired = true, w.startTimer(time.Now().Add(watermarkDelay))
+		}
 		select {
 		case <-waker.C():
 		case <-expired:
@@ -168,6 +180,9 @@ func (f *fetchAnswer) enough() bool {
 }
 
 func (f *fetchAnswer) bound(r *fetched) int64 {
+	if f.replica {
+		return r.logEnd
+	}
 	if f.isolation == partition.ReadCommitted {
 		return r.lastStable
 	}

@@ -61,10 +61,11 @@ type sessionKey struct {
 // sessionPartition is a partition of a session: the latest request and the latest answer.
 type sessionPartition struct {
 	sessionKey
-	offset       int64
-	maxBytes     int32
-	currentEpoch int32
-	lastEpoch    int32
+	offset        int64
+	maxBytes      int32
+	currentEpoch  int32
+	lastEpoch     int32
+	followerStart int64
 
 	highWatermark int64 // as last sent; -1 before the first answer and after an error
 	logStart      int64
@@ -229,7 +230,7 @@ func fullItems(req *kmsg.FetchRequest) []fetchItem {
 			p := &t.Partitions[j]
 			items = append(items, fetchItem{
 				topic: t.Topic, id: t.TopicID, index: p.Partition,
-				offset: p.FetchOffset, maxBytes: p.PartitionMaxBytes,
+				offset: p.FetchOffset, maxBytes: p.PartitionMaxBytes, followerStart: p.LogStartOffset,
 				currentEpoch: p.CurrentLeaderEpoch, lastEpoch: p.LastFetchedEpoch,
 				leader: -1, leaderEpoch: noEpoch,
 			})
@@ -259,6 +260,7 @@ func (s *fetchSession) putLocked(it *fetchItem) *sessionPartition {
 		s.order = append(s.order, p)
 	}
 	p.offset, p.maxBytes, p.currentEpoch, p.lastEpoch = it.offset, it.maxBytes, it.currentEpoch, it.lastEpoch
+	p.followerStart = it.followerStart
 	return p
 }
 
@@ -286,7 +288,7 @@ func (s *fetchSession) advance(req *kmsg.FetchRequest) ([]fetchItem, int16) {
 		items[i] = fetchItem{
 			topic: p.topic, id: p.id, index: p.index,
 			offset: p.offset, maxBytes: p.maxBytes, currentEpoch: p.currentEpoch, lastEpoch: p.lastEpoch,
-			cached: p, leader: -1, leaderEpoch: noEpoch,
+			followerStart: p.followerStart, cached: p, leader: -1, leaderEpoch: noEpoch,
 		}
 	}
 	return items, codeNone

@@ -53,6 +53,9 @@ func nodeConfigOf(name string) (nodeConfig, bool) {
 	case ProducerIDExpiration:
 		return nodeConfig{topicconfig.Int, "How long a partition remembers a producer that writes nothing.", checkNumber(name)}, true
 	}
+	if c, ok := clusterConfigOf(name); ok {
+		return c, true
+	}
 	d, ok := topicconfig.OfBroker(name)
 	return nodeConfig{d.Type, d.Doc, checkDefault(name, d.Name)}, ok
 }
@@ -111,6 +114,9 @@ func (c *call) tryAlterNode(ctx context.Context, ch *configChange, validateOnly 
 	}
 	if err := checkNodeConfigs(had.Settings, settings); err != nil {
 		return err
+	}
+	if _, set := settings[DrainedNodes]; set && (!all || c.server.options.Cluster == nil) {
+		return &codedError{codeInvalidRequest, DrainedNodes + " can be set only in a cluster, as a default of all nodes"}
 	}
 	if maps.Equal(had.Settings, settings) {
 		return nil

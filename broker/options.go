@@ -77,6 +77,9 @@ type Options struct {
 	// NumPartitions is the partition count of topics that are created without one (num.partitions). The default is 1.
 	NumPartitions int32
 
+	// Cluster is nil on a node without peers.
+	Cluster Cluster
+
 	// DefaultReplicationFactor is the replica count of topics that are created without one (default.replication.factor). The
 	// default is 1.
 	DefaultReplicationFactor int16

@@ -46,6 +46,7 @@ func (a *produceAnswer) write(w *answerWriter) error {
 			failAfterAppend(&a.partitions[i], err, a.resp.Version)
 		}
 	}
+	a.nameNewLeaders(w.server)
 	a.addEndpoints(w.server)
 	a.resp.ThrottleMillis = w.throttle.millis()
 	a.details.answers(&a.resp)
@@ -146,4 +147,19 @@ func optional(s string) *string {
 		return nil
 	}
 	return &s
+}
+
+// nameNewLeaders tells the client where partitions went while their appends waited, which saves it a metadata request.
+func (a *produceAnswer) nameNewLeaders(s *Server) {
+	for _, t := range a.resp.Topics {
+		for i := range t.Partitions {
+			out := &t.Partitions[i]
+			if out.ErrorCode != codeNotLeaderOrFollower {
+				continue
+			}
+			if _, p, err := findPartition(s.backend.Topics(), t.Topic, out.Partition); err == nil && p.Leader != s.backend.NodeID() {
+				out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = p.Leader, p.LeaderEpoch
+			}
+		}
+	}
 }

@@ -1,0 +1,111 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/isr"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+// watermarkDelay is how long a follower's fetch waits for records once its high watermark is stale. Answering at once would
+// double the round trips of a busy partition.
+const watermarkDelay = 10 * time.Millisecond
+
+// routeReplicas adapts an authorized fetch to replicated partitions.
+func (f *fetchAnswer) routeReplicas(s *Server, req *kmsg.FetchRequest) {
+	switch {
+	case s.options.Cluster == nil:
+	case req.ReplicaState.ID >= 0:
+		f.replica = true
+		f.acknowledge(req.ReplicaState.ID, uint64(req.ReplicaState.Epoch))
+	case req.Rack != "":
+		f.preferRack(s, req.Rack)
+	}
+}
+
+// acknowledge tells each log how far the follower has stored it.
+func (f *fetchAnswer) acknowledge(node int32, brokerEpoch uint64) {
+	for i := range f.items {
+		it := &f.items[i]
+		if it.err == nil && it.log.Replica() == nil {
+			it.err = ErrNotLeader
+		}
+		if it.err != nil {
+			continue
+		}
+		if diverging, err := checkEpochs(it); err == nil && diverging.epoch < 0 && it.offset <= it.log.Offsets().LogEnd {
+			it.err = it.log.Replica().Fetched(it.currentEpoch, isr.Fetch{
+				Node: node, BrokerEpoch: brokerEpoch, Offset: it.offset, LogStart: it.followerStart,
+			})
+		}
+	}
+}
+
+// preferRack lets a consumer read from an in-sync follower in its rack: the leader names one, and the follower serves it.
+func (f *fetchAnswer) preferRack(s *Server, rack string) {
+	var near []int32
+	for _, n := range s.backend.Nodes(f.via) {
+		if n.Rack == rack {
+			near = append(near, n.ID)
+		}
+	}
+	topics, self := s.backend.Topics(), s.backend.NodeID()
+	for i := range f.items {
+		it := &f.items[i]
+		id, p, err := findPartition(topics, it.topic, it.index)
+		if err != nil || slices.Contains(near, p.Leader) {
+			continue
+		}
+		nearest := slices.IndexFunc(p.InSync, func(node int32) bool { return slices.Contains(near, node) })
+		switch {
+		case nearest < 0:
+		case it.err == nil && holdsOffset(it, it.log):
+			it.preferred = &p.InSync[nearest]
+		case errors.Is(it.err, ErrNotLeader) && p.InSync[nearest] == self:
+			if log, err := s.cluster().Replica(id.Topic, id.Index); err == nil && holdsOffset(it, log) {
+				it.log, it.err = log, nil
+			}
+		}
+	}
+}
+
+// holdsOffset reports whether a log can serve a fetch without an error. Only the leader may tell a consumer to reset its offset.
+func holdsOffset(it *fetchItem, log *partition.Log) bool {
+	probe, o := *it, log.Offsets()
+	probe.log = log
+	diverging, err := checkEpochs(&probe)
+	return err == nil && diverging.epoch < 0 && it.offset >= o.LogStart && it.offset <= o.LogEnd
+}
+
+// readLog reads as far as the client may.
+func (f *fetchAnswer) readLog(ctx context.Context, it *fetchItem, maxBytes int, minOne bool) (partition.Read, error) {
+	if f.replica {
+		return it.log.Replica().Read(ctx, it.offset, maxBytes, minOne)
+	}
+	if it.preferred != nil {
+		maxBytes, minOne = 0, false
+	}
+	return it.log.ReadContext(ctx, it.offset, f.isolation, maxBytes, minOne)
+}
+
+// followerIsStale reports whether a follower has yet to learn a high watermark or log start.
+func (f *fetchAnswer) followerIsStale() bool {
+	if !f.replica || f.session == nil {
+		return false
+	}
+	f.session.mu.Lock()
+	defer f.session.mu.Unlock()
+	for i := range f.items {
+		if it := &f.items[i]; it.log != nil {
+			if o := it.log.Offsets(); o.HighWatermark != it.cached.highWatermark || o.LogStart != it.cached.logStart {
+				return true
+			}
+		}
+	}
+	return false
+}
