@@ -15,18 +15,15 @@ import (
 // unread are the settings that a log does not read, with the reason.
 func unread() map[string]string {
 	const (
-		compaction  = "there is no compaction yet"
 		replication = "there is one replica"
 		remote      = "segments are not copied to an object store yet"
 	)
 	return map[string]string{
-		"delete.retention.ms": compaction, "min.cleanable.dirty.ratio": compaction, "min.compaction.lag.ms": compaction,
 		"follower.replication.throttled.replicas": replication, "leader.replication.throttled.replicas": replication,
 		"min.insync.replicas": replication, "unclean.leader.election.enable": replication,
 		"local.retention.bytes": remote, "local.retention.ms": remote, "remote.copy.lag.bytes": remote,
 		"remote.copy.lag.ms": remote, "remote.log.copy.disable": remote, "remote.log.delete.on.disable": remote,
 		"errors.deadletterqueue.group.enable": "there are no share groups yet",
-		"preallocate":                         "segments grow as they are written",
 	}
 }
 
@@ -37,7 +34,11 @@ func otherValue(t *testing.T, d topicconfig.Definition) map[string]string {
 	switch d.Name {
 	case "cleanup.policy":
 		overrides[d.Name] = "compact"
-	case "delivery.mode": "scheduled", "compression.type":
+	case "delivery.mode":
+		overrides[d.Name] = "scheduled"
+	case "delivery.max.delay.ms":
+		overrides["delivery.mode"], overrides[d.Name] = "scheduled", "7"
+	case "compression.type":
 		overrides[d.Name] = "zstd"
 	case "compression.gzip.level", "compression.lz4.level", "compression.zstd.level":
 		overrides["compression.type"] = map[string]string{
