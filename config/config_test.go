@@ -67,6 +67,7 @@ func defaults() config.Server {
 		HighWatermarkCheckpointInterval: 5 * time.Second, ProducerIDExpiration: 24 * time.Hour,
 		ProducerIDExpirationCheck: 10 * time.Minute,
 		OffsetsPartitions:         50, OffsetsRetentionMinutes: 10080, OffsetsRetentionCheck: 10 * time.Minute, OffsetMetadataMax: 4096,
+		TransactionPartitions: 50, TransactionMaxTimeout: 15 * time.Minute, TransactionalIDExpiration: 7 * 24 * time.Hour,
 		GroupInitialDelay: 3 * time.Second, GroupMinSession: 6 * time.Second, GroupMaxSession: 30 * time.Minute,
 		GroupMaxSize:  2147483647,
 		CleanerEnable: true, CleanerThreads: 1, CleanerBackoff: 15 * time.Second,

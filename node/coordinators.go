@@ -2,10 +2,7 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/grouphost"
@@ -37,9 +34,7 @@ func (n *Node) openTransactions(context.Context) error {
 	n.txns = txnhost.Open(txnhost.Options{
 		Config: n.config.Transactions, Cluster: n.coordinatorCluster(), Groups: n.groups.Runner(), Offsets: n.groups.Topic(),
 		NewProducerID: n.producerIDs.Take, SyncMetadata: n.meta.CatchUp,
-		Request: func(_ context.Context, node int32, _ kmsg.Request) (kmsg.Response, error) {
-			return nil, fmt.Errorf("no connection to node %d", node)
-		},
+		Request: n.peers.Request,
 	})
 	n.undo("the transaction coordinator", n.txns.Close)
 	n.followLeadership("transaction shards", n.txns.Reconcile)

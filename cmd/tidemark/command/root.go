@@ -23,6 +23,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/objectcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/recordcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/topiccmd"
+	"github.com/tidemark-io/tidemark/internal/cli/txncmd"
 	"github.com/tidemark-io/tidemark/internal/nearest"
 )
 
@@ -123,7 +124,7 @@ func commandGroups() []commandGroup {
 	return []commandGroup{
 		{"A server:", []*cobra.Command{newServe(), newDemo(), newConfig(), doctorcmd.New()}},
 		{"Topics, records and groups of a running server:", []*cobra.Command{
-			topiccmd.New(), recordcmd.NewProduce(), recordcmd.NewConsume(), groupcmd.New(), clustercmd.New(), benchcmd.New(),
+			topiccmd.New(), recordcmd.NewProduce(), recordcmd.NewConsume(), groupcmd.New(), txncmd.New(), clustercmd.New(), benchcmd.New(),
 		}},
 		{"Files, objects and metadata, offline:", []*cobra.Command{
 			logcmd.New(), objectcmd.New(), objectcmd.NewWAL(), objectcmd.NewCheck(), importcmd.New(), metacmd.New(), metacmd.NewBackup(version), metacmd.NewRestore(), metacmd.NewRecover(),

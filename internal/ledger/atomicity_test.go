@@ -1,0 +1,31 @@
+package ledger
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func TestEveryBreachOfAtomicityIsReported(t *testing.T) {
+	load := &Transactions{options: TxnOptions{Partitions: 2}, outcomes: map[ID]outcome{{Seq: 0}: committed, {Seq: 1}: inDoubt}}
+	judge := func(offset int64, partitions ...[]int64) string {
+		var records []*kgo.Record
+		for p, numbers := range partitions {
+			for _, n := range numbers {
+				r := load.record(ID{Seq: n})
+				r.Partition = int32(p)
+				records = append(records, r)
+			}
+		}
+		return fmt.Sprint(load.judge(records, []int64{offset}))
+	}
+	require.Equal(t, "[]", judge(0, []int64{0}, []int64{0}))
+	require.Equal(t, "[]", judge(1, []int64{0, 1}, []int64{0, 1}))
+	require.Contains(t, judge(-1), "w0-0 is visible in 0 of 2")
+	require.Contains(t, judge(1, []int64{0, 1}, []int64{0}), "w0-1 is visible in 1 of 2")
+	require.Contains(t, judge(0, []int64{0, 2}, []int64{0, 2}), "never committed")
+	require.Contains(t, judge(0, []int64{0, 0}, []int64{0}), "duplicated")
+	require.Contains(t, judge(1, []int64{0}, []int64{0}), "offset is 1")
+}
