@@ -39,10 +39,12 @@ type Request[V any] struct {
 	Load func(ctx context.Context) (V, int64, error)
 	// Done, if not nil, is called when the outcome is available. It must not block.
 	Done func()
+	// Keep says that the caller will come back for the value, which stays safe from eviction as if it were not collected.
+	Keep bool
 }
 
-// Cache is safe for concurrent use. A quarter of its capacity is for loads that a caller waits for, a quarter for
-// prefetching, and half for values that were used.
+// Cache is safe for concurrent use. A quarter of its capacity is for loads that a caller waits for, half for
+// prefetching, and a quarter for values that were used.
 type Cache struct {
 	capacity         int64
 	demand, prefetch *semaphore.Weighted
@@ -82,7 +84,7 @@ func Capacity(memoryLimit int64) int64 {
 func New(capacity int64) *Cache {
 	c := &Cache{
 		capacity: capacity, entries: map[any]*entry{},
-		demand: semaphore.NewWeighted(capacity / 4), prefetch: semaphore.NewWeighted(capacity / 4),
+		demand: semaphore.NewWeighted(capacity / 4), prefetch: semaphore.NewWeighted(capacity / 2),
 	}
 	c.life, c.stop = context.WithCancel(context.Background())
 	return c
@@ -107,7 +109,9 @@ func Get[V any](ctx context.Context, c *Cache, r Request[V]) (value V, err error
 	if e.err != nil {
 		return value, e.err
 	}
-	c.collect(e)
+	if !r.Keep {
+		c.collect(e)
+	}
 	return e.value.(V), nil
 }
 
@@ -135,10 +139,13 @@ func start[V any](c *Cache, r Request[V], budget *semaphore.Weighted) *entry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.entries[r.Key]; e != nil || c.life.Err() != nil {
+		if e != nil && e.hold != nil && e.err == nil && e.budget == c.prefetch {
+			e.hold.Reset(prefetchHold) // its reader is still there
+		}
 		return e
 	}
 	reserve := min(r.Size, c.capacity/4)
-	if budget == c.prefetch && !budget.TryAcquire(reserve) {
+	if budget == c.prefetch && (reserve < r.Size || !budget.TryAcquire(reserve)) {
 		return nil
 	}
 	e := &entry{key: r.Key, done: make(chan struct{}), budget: budget, reserved: reserve, value: *new(V)}
@@ -204,7 +211,7 @@ func (c *Cache) collect(e *entry) {
 	e.element = c.lru.PushFront(e)
 	c.lruBytes += e.size + entryOverhead
 	// Two entries stay whatever their size: a read may need an index and the oversized block that it points to.
-	for c.lruBytes > c.capacity/2 && c.lru.Len() > 2 {
+	for c.lruBytes > c.capacity/4 && c.lru.Len() > 2 {
 		oldest := c.lru.Remove(c.lru.Back()).(*entry)
 		oldest.element = nil
 		c.lruBytes -= oldest.size + entryOverhead

@@ -2,6 +2,7 @@ package tier
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"sort"
@@ -13,13 +14,28 @@ import (
 	"github.com/tidemark-io/tidemark/partition"
 )
 
-// readAhead is how many chunks are loaded ahead of a sequential reader.
-const readAhead = 16
+// A sequential reader is served by runs of chunks, because a store delivers a large range at about half the cost for each
+// byte. Other readers, and all of them when the cache is full, load single chunks.
+const (
+	runChunks = 8
+	runsAhead = 5
+)
 
-// rangeKey names a chunk or an index in the cache.
+// rangeKey names an index, a chunk or a run in the cache.
 type rangeKey struct {
-	object   string
-	position int64
+	object         string
+	position, size int64
+}
+
+func keyOf(s segment, chunks ...chunk) rangeKey {
+	first, last := chunks[0], chunks[len(chunks)-1]
+	return rangeKey{s.key, first.Position, last.Position + int64(last.Bytes) - first.Position}
+}
+
+// run returns the run that chunk i belongs to.
+func (x *index) run(i int) []chunk {
+	i -= i % runChunks
+	return x.chunks[i:min(i+runChunks, len(x.chunks))]
 }
 
 // Read implements [partition.Tier]. It returns batches of one chunk.
@@ -41,12 +57,7 @@ func (m *Manager) Read(ctx context.Context, l *partition.Log, from, to int64, ma
 			from = s.end
 			continue
 		}
-		if i == 0 || m.cache.Has(rangeKey{s.key, x.chunks[i-1].Position}) {
-			r.prefetch(segments, i)
-		} else {
-			readcache.Prefetch(m.cache, r.chunkRequest(s, x.chunks[min(i+1, len(x.chunks)-1)]))
-		}
-		data, err := readcache.Get(ctx, m.cache, r.chunkRequest(s, x.chunks[i]))
+		data, err := r.chunkAt(ctx, segments, x, i)
 		if err != nil {
 			return partition.Records{}, nil, err
 		}
@@ -103,40 +114,66 @@ func (r *replica) listCovering(ctx context.Context, from, to int64) (*manifest, 
 	return f, int64(len(f.objects)) * 256, nil
 }
 
-// prefetch starts the loads from chunk i of the first segment on, into the segments that follow.
+// chunkAt returns chunk i of the first segment, and reads ahead if the reader is sequential.
+func (r *replica) chunkAt(ctx context.Context, segments []segment, x *index, i int) ([]byte, error) {
+	s, c, run := segments[0], x.chunks[i], x.run(i)
+	if r.cache.Has(keyOf(s, run...)) || i > 0 && (r.cache.Has(keyOf(s, x.chunks[i-1])) || r.cache.Has(keyOf(s, x.run(i-1)...))) {
+		r.prefetch(segments, i)
+	}
+	if r.cache.Has(keyOf(s, run...)) && !r.cache.Has(keyOf(s, c)) {
+		request := r.chunkRequest(s, run...)
+		request.Keep = c != run[len(run)-1]
+		data, err := readcache.Get(ctx, r.cache, request)
+		if err == nil {
+			return data[c.Position-run[0].Position:][:c.Bytes], nil
+		}
+		if errors.Is(err, ctx.Err()) { // after a failure the chunk alone may still be good
+			return nil, err
+		}
+	}
+	return readcache.Get(ctx, r.cache, r.chunkRequest(s, c))
+}
+
+// prefetch starts the loads of the runs from chunk i of the first segment on, into the segments that follow.
 func (r *replica) prefetch(segments []segment, i int) {
-	left, local := 1+readAhead, r.log.Segments().LocalLogStart()
+	left, local := runsAhead, r.log.Segments().LocalLogStart()
+	i = (i + runChunks/2) / runChunks * runChunks // not a run that is mostly behind the reader
 	for _, s := range segments {
 		if left <= 0 || s.base >= local {
 			return
 		}
 		x, ok := readcache.Prefetch(r.cache, r.indexRequest(s))
 		if !ok {
-			left -= int(s.bytes/chunkBytes) + 1
+			left -= int(s.bytes/(runChunks*chunkBytes)) + 1
 		}
-		for ; ok && i < len(x.chunks) && left > 0; i, left = i+1, left-1 {
-			readcache.Prefetch(r.cache, r.chunkRequest(s, x.chunks[i]))
+		for ; ok && i < len(x.chunks) && left > 0; i, left = i+runChunks, left-1 {
+			readcache.Prefetch(r.cache, r.chunkRequest(s, x.run(i)...))
 		}
 		i = 0
 	}
 }
 
 func (r *replica) indexRequest(s segment) readcache.Request[*index] {
-	return rangeRequest(r, rangeKey{s.key, s.bytes}, s.indexBytes, func(b []byte) (*index, error) {
+	return rangeRequest(r, rangeKey{s.key, s.bytes, s.indexBytes}, func(b []byte) (*index, error) {
 		return decodeIndex(b, s.bytes)
 	})
 }
 
-func (r *replica) chunkRequest(s segment, c chunk) readcache.Request[[]byte] {
-	return rangeRequest(r, rangeKey{s.key, c.Position}, int64(c.Bytes), func(b []byte) ([]byte, error) {
-		if sum := crc32.Checksum(b, castagnoli); sum != c.CRC {
-			return nil, fmt.Errorf("corrupt chunk: checksum %08x instead of %08x", sum, c.CRC)
+// chunkRequest loads consecutive chunks with one GET.
+func (r *replica) chunkRequest(s segment, chunks ...chunk) readcache.Request[[]byte] {
+	key := keyOf(s, chunks...)
+	return rangeRequest(r, key, func(b []byte) ([]byte, error) {
+		for _, c := range chunks {
+			if sum := crc32.Checksum(b[c.Position-key.position:][:c.Bytes], castagnoli); sum != c.CRC {
+				return nil, fmt.Errorf("corrupt chunk: checksum %08x instead of %08x", sum, c.CRC)
+			}
 		}
 		return b, nil
 	})
 }
 
-func rangeRequest[V any](r *replica, key rangeKey, size int64, parse func([]byte) (V, error)) readcache.Request[V] {
+func rangeRequest[V any](r *replica, key rangeKey, parse func([]byte) (V, error)) readcache.Request[V] {
+	size := key.size
 	load := func(ctx context.Context) (value V, _ int64, err error) {
 		b := make([]byte, size)
 		err = r.call(ctx, func(ctx context.Context, store objstore.Store) error {

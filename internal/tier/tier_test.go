@@ -273,6 +273,23 @@ func TestNamedOffsetsDescribeTheTier(t *testing.T) {
 	})
 }
 
+func TestASequentialReaderIsServedByLargeRanges(t *testing.T) {
+	run(t, func(t *testing.T, h *host) {
+		var want strings.Builder
+		for i := range 40 {
+			value := strings.Repeat(string(rune('A'+i)), 600<<10) // one chunk
+			want.WriteString(value)
+			if h.append(1, value); i%20 == 19 {
+				h.write("|")
+			}
+		}
+		h.write("z")
+		h.maintain()
+		require.True(t, want.String()+"z" == h.text())
+		require.LessOrEqual(t, h.store.Count(objstore.OpReadRange), 2*(1+1+3), "an index, a first chunk and three runs for each segment")
+	})
+}
+
 func TestAFailedUploadKeepsItsSegmentAndTheCopiesBeforeIt(t *testing.T) {
 	run(t, func(t *testing.T, h *host) {
 		h.write("a|b|c|d|e")
