@@ -24,6 +24,7 @@ const (
 	Choice   Kind = "choice"
 	Bool     Kind = "bool"
 	Number   Kind = "number"
+	Text     Kind = "text"
 	Size     Kind = "size"
 	Duration Kind = "duration"
 	Ratio    Kind = "ratio"
@@ -71,7 +72,7 @@ type key struct {
 }
 
 // table is every key. It is never changed.
-var table = slices.Concat(serverKeys(), metaKeys(), brokerKeys(), networkKeys(), groupKeys(), transactionKeys(), logKeys(), cleanerKeys(), streamKeys())
+var table = slices.Concat(serverKeys(), metaKeys(), clusterKeys(), brokerKeys(), networkKeys(), groupKeys(), transactionKeys(), logKeys(), cleanerKeys(), streamKeys())
 
 func serverKeys() []key {
 	return []key{
@@ -350,7 +351,7 @@ func numberKey(name string, field func(*Server) *int32, def, least int32, doc st
 }
 
 func replicationKey() key {
-	return newKey("default.replication.factor", Number, "The replication factor that a new topic gets by default.",
+	return newKey("default.replication.factor", Number, "The replication factor that a new topic gets by default; 3 with meta-url.",
 		func(s *Server, text string) error {
 			v, err := strconv.ParseInt(text, 10, 16)
 			if err != nil {

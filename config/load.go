@@ -76,6 +76,7 @@ func Load(src Sources) (*Loaded, error) {
 		inFile = l.file(path)
 	}
 	loaded := l.merge(inFile, env, flags)
+	loaded.clusterDefaults()
 	loaded.Server.TopicPatterns = l.patterns
 	for _, p := range l.patterns {
 		loaded.Values = append(loaded.Values, p.values(fileSource(path))...)

@@ -5,26 +5,34 @@ import "time"
 // Server is the configuration of one server as plain values. Sizes are bytes. Every field is the key that its comment
 // names.
 type Server struct {
-	DataDir         string            // data-dir
-	KafkaListen     []string          // kafka-listen, HOST:PORT each; at least one
-	KafkaAdvertise  []string          // kafka-advertise, HOST:PORT for each of KafkaListen; "" or not there: what a client connected to
-	FlightListen    string            // flight-listen, HOST:PORT; "": none
-	FlightAdvertise string            // flight-advertise, HOST:PORT; "": what is listened on
-	HTTPListen      string            // http-listen, HOST:PORT; "": none
-	MetaURL         string            // meta-url; "": a file in the data directory
-	MetaCACert      string            // meta-cacert, a file
-	MetaCert        string            // meta-cert, a file
-	MetaKey         string            // meta-key, a file
-	MetaUser        string            // meta-user, NAME or NAME:PASSWORD: a secret
-	Store           string            // store, a URL; "": a directory under DataDir. It may hold secrets
-	TopicDefaults   map[string]string // topic-default, name to value, not checked here
-	TopicPatterns   []TopicPattern    // topic-patterns, in the order of the file, not checked here
-	InsecureListen  bool              // insecure-listen
-	LogLevel        string            // log-level: debug, info, warn, error
-	LogFormat       string            // log-format: text, json
-	GroupMetrics    string            // group-metrics: off, group, partition
-	TraceEndpoint   string            // trace-endpoint, a URL; "": no traces. It may hold secrets
-	TraceRatio      float64           // trace-sample-ratio, 0 to 1
+	DataDir         string   // data-dir
+	KafkaListen     []string // kafka-listen, HOST:PORT each; at least one
+	KafkaAdvertise  []string // kafka-advertise, HOST:PORT for each of KafkaListen; "" or not there: what a client connected to
+	FlightListen    string   // flight-listen, HOST:PORT; "": none
+	FlightAdvertise string   // flight-advertise, HOST:PORT; "": what is listened on
+	HTTPListen      string   // http-listen, HOST:PORT; "": none
+	MetaURL         string   // meta-url; "": a file in the data directory
+	MetaCACert      string   // meta-cacert, a file
+	MetaCert        string   // meta-cert, a file
+	MetaKey         string   // meta-key, a file
+	MetaUser        string   // meta-user, NAME or NAME:PASSWORD: a secret
+
+	Rack                        string        // broker.rack
+	BrokerSessionTimeout        time.Duration // broker.session.timeout.ms
+	ReplicaLagMax               time.Duration // replica.lag.time.max.ms
+	AutoLeaderRebalance         bool          // auto.leader.rebalance.enable
+	LeaderImbalanceCheckSeconds int32         // leader.imbalance.check.interval.seconds
+	StoreShared                 bool          // store.shared
+
+	Store          string            // store, a URL; "": a directory under DataDir. It may hold secrets
+	TopicDefaults  map[string]string // topic-default, name to value, not checked here
+	TopicPatterns  []TopicPattern    // topic-patterns, in the order of the file, not checked here
+	InsecureListen bool              // insecure-listen
+	LogLevel       string            // log-level: debug, info, warn, error
+	LogFormat      string            // log-format: text, json
+	GroupMetrics   string            // group-metrics: off, group, partition
+	TraceEndpoint  string            // trace-endpoint, a URL; "": no traces. It may hold secrets
+	TraceRatio     float64           // trace-sample-ratio, 0 to 1
 
 	NodeID             int32 // node.id
 	MemoryLimit        int64 // memory-limit; 0: GOMEMLIMIT, or most of what the container allows

@@ -3,35 +3,37 @@ package node
 import (
 	"context"
 	"fmt"
+
+	"github.com/tidemark-io/tidemark/internal/cluster"
 )
 
-// NotAloneError says that the cluster has another live node. A topic's records are on one node's disk, and this version
-// does not record which: two nodes would both serve the topic.
+// NotAloneError says that the cluster has another live node, and that one of the two cannot share it: it runs an older
+// version, or is not configured as part of a cluster.
 type NotAloneError struct {
 	Node, Other int32
 	Address     string // of the other node, if known
 }
 
 func (e *NotAloneError) Error() string {
-	return fmt.Sprintf("node %d is running in this cluster, and this version serves a cluster from one node: stop it "+
+	return fmt.Sprintf("node %d is running in this cluster, and one of the two nodes can only run alone: upgrade or stop it "+
 		"before you start node %d", e.Other, e.Node)
 }
 
-// RecordsElsewhereError says that the metadata log has topics but the data directory is new.
+// RecordsElsewhereError says that the metadata log has topics whose only copy is in another data directory.
 type RecordsElsewhereError struct {
 	Metadata, DataDir string
 	Topics            int
 }
 
 func (e *RecordsElsewhereError) Error() string {
-	return fmt.Sprintf("%s is new, and the metadata log %s has %d topics, whose records are in another data directory: start the "+
+	return fmt.Sprintf("%s holds no partition, but the metadata log %s has %d topics, whose records are in another data directory: start the "+
 		"node with that one", e.DataDir, e.Metadata, e.Topics)
 }
 
 // checkRecordsAreHere refuses a data directory that is not the cluster's, in which every topic would start empty.
 func (n *Node) checkRecordsAreHere(metadata string) error {
 	topics := n.meta.View().TopicCount()
-	if topics == 0 || n.data.Used() {
+	if !cluster.RecordsElsewhere(n.meta.View(), n.config.NodeID, n.data) {
 		return nil
 	}
 	return &RecordsElsewhereError{Metadata: metadata, DataDir: n.config.DataDir, Topics: topics}

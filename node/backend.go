@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/topicadmin"
@@ -23,10 +24,15 @@ func (b backend) ClusterID() string { return b.n.clusterID }
 // NodeID is this node's id.
 func (b backend) NodeID() int32 { return b.n.config.NodeID }
 
-// Nodes returns this node, under the address that the client should use.
+// Nodes returns the live nodes, under the addresses that the client should use.
 func (b backend) Nodes(via broker.Via) []broker.Node {
 	host, port := b.n.kafka.advertised(via)
-	return []broker.Node{{ID: b.n.config.NodeID, Host: host, Port: port, Rack: b.n.config.Rack}}
+	self := broker.Node{ID: b.n.config.NodeID, Host: host, Port: port, Rack: b.n.config.Rack}
+	if b.n.cluster == nil {
+		return []broker.Node{self}
+	}
+	listener := slices.IndexFunc(b.n.kafka, func(l KafkaListener) bool { return l.Addr.String() == via.Listener.String() })
+	return b.n.cluster.Nodes(self, max(listener, 0))
 }
 
 // Topics is the newest state of the metadata log.

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/cluster"
 	"github.com/tidemark-io/tidemark/internal/metastore"
 	"github.com/tidemark-io/tidemark/internal/streamhost"
 	"github.com/tidemark-io/tidemark/meta"
@@ -52,7 +53,7 @@ type Config struct {
 	TopicDefaults map[string]string
 	TopicPatterns []TopicPattern
 
-	// NumPartitions [num.partitions, 1] and DefaultReplicationFactor [default.replication.factor, 1] apply to topics that are
+	// NumPartitions [num.partitions, 1] and DefaultReplicationFactor [default.replication.factor, 1; 3 in a cluster] apply to topics that are
 	// created without them.
 	NumPartitions            int32
 	DefaultReplicationFactor int16
@@ -127,6 +128,9 @@ type Config struct {
 	// MetaStore is where the metadata log is when Meta is nil. Its zero value is a file in DataDir.
 	MetaStore MetaStore
 
+	// Cluster is how the node works with others that share its metadata log.
+	Cluster ClusterConfig
+
 	// Store is the object store of streams: a bucket, as in package objstore/cloud, or a directory, as a path or file:// URL.
 	// It is opened and probed when the node starts, which fails if the store lacks something. Empty is a directory in DataDir,
 	// which is created with the first stream.
@@ -178,6 +182,10 @@ func (c Config) withDefaults() Config {
 	c.Kafka = slices.Clone(c.Kafka)
 	for i := range c.Kafka {
 		c.Kafka[i].Listen = cmp.Or(c.Kafka[i].Listen, DefaultKafkaListen)
+	}
+	c.Cluster.Enabled = c.Cluster.Enabled || c.MetaStore.URL != ""
+	if c.Cluster.Enabled && c.DefaultReplicationFactor == 0 {
+		c.DefaultReplicationFactor = cluster.DefaultReplicationFactor
 	}
 	if c.MaxPartitions == 0 {
 		c.MaxPartitions = DefaultMaxPartitions

@@ -54,6 +54,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 	server, err := broker.New(broker.Options{
 		Backend:                     backend{n, n.topics},
 		Groups:                      n.groups,
+		Cluster:                     n.brokerCluster(),
 		Transactions:                n.txns,
 		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(observe.Broker(n.env.Reg, n.log)), n.log),
 		Details:                     n.env.Traces != nil,

@@ -8,6 +8,8 @@ import (
 	"path"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/cluster"
+	"github.com/tidemark-io/tidemark/internal/controller"
 	"github.com/tidemark-io/tidemark/internal/metastore"
 	"github.com/tidemark-io/tidemark/internal/peer"
 	"github.com/tidemark-io/tidemark/internal/reconcile"
@@ -29,7 +31,8 @@ func (n *Node) openMeta(ctx context.Context) error {
 	if source, unfinished := n.meta.View().Get(importKey); unfinished {
 		return &UnfinishedImportError{Source: string(source.Value)}
 	}
-	if n.config.MetaStore.URL != "" {
+	n.clustered = n.config.Cluster.Enabled || n.meta.View().Clustered()
+	if n.clustered {
 		if err := n.checkRecordsAreHere(backend.String()); err != nil {
 			return err
 		}
@@ -45,9 +48,11 @@ func (n *Node) openMeta(ctx context.Context) error {
 	if err := n.register(ctx); err != nil {
 		return err
 	}
-	n.clustered = n.meta.View().Clustered()
 	n.peers = peer.New(n.config.NodeID, n.meta.View)
 	n.undo("connections to other nodes", n.peers.Close)
+	if err := n.prepareCluster(ctx); err != nil {
+		return err
+	}
 	n.reconciler = reconcile.New(n.env, n.meta)
 	stop := metastore.ServeBackups(ctx, n.data.MetaFile, n.config.DataDir, n.log)
 	n.undo("the backup socket", func(ctx context.Context) error {
@@ -110,7 +115,8 @@ func (n *Node) openMetaCluster(ctx context.Context) (meta.Backend, error) {
 	} else if there {
 		return nil, &TwoMetadataLogsError{File: file, URL: n.config.MetaStore.URL}
 	}
-	b, err := metastore.OpenCluster(ctx, n.config.MetaStore, cmp.Or(n.data.Identity.ClusterID, n.config.ClusterID), n.data.Used())
+	b, err := metastore.OpenCluster(ctx, n.config.MetaStore, cmp.Or(n.data.Identity.ClusterID, n.config.ClusterID), n.data.Used(),
+		cmp.Or(n.config.Cluster.SessionTimeout, cluster.DefaultSessionTimeout))
 	if err != nil {
 		return nil, n.data.Explain(n.config.MetaStore.URL, err)
 	}
@@ -134,10 +140,14 @@ const joinTime = 30 * time.Second
 
 // register takes the node's place in the metadata log: the liveness key, and an epoch that no earlier process had.
 func (n *Node) register(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, joinTime)
+	ctx, cancel := context.WithTimeout(ctx, joinTime+n.config.Cluster.SessionTimeout)
 	defer cancel()
+	var tick time.Duration
+	if n.clustered {
+		tick = controller.Tick
+	}
 	m, err := meta.Join(ctx, n.meta, meta.MemberOptions{
-		Node: n.config.NodeID, Slots: 1, Build: n.config.Version, Announce: n.config.MetaStore.URL != "",
+		Node: n.config.NodeID, Slots: 1, Build: n.config.Version, Announce: n.clustered, Tick: tick,
 	})
 	if err != nil {
 		return err
@@ -162,5 +172,5 @@ func (n *Node) register(ctx context.Context) error {
 		return nil
 	})
 	n.producerIDs = metastore.NewProducerIDs(n.meta, m)
-	return n.checkAlone(ctx)
+	return nil
 }

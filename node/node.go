@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/cluster"
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/grouphost"
 	"github.com/tidemark-io/tidemark/internal/hosting"
@@ -46,6 +47,7 @@ type Node struct {
 	reconciler  *reconcile.Reconciler
 	clustered   bool // partitions and buckets are placed by the controller
 	peers       *peer.Client
+	cluster     *cluster.Member // nil unless clustered
 	streams     *streamhost.Host
 	partitions  *hosting.Set
 	tier        *tier.Manager
@@ -154,6 +156,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"starting the group coordinator", n.openGroups},
 		{"starting the transaction coordinator", n.openTransactions},
 		{"opening the Kafka listeners", n.openBroker},
+		{"joining the cluster", n.joinCluster},
 	} {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)

@@ -75,7 +75,6 @@ func groupSettings(c GroupConfig) []broker.ServerConfig {
 		delay,
 		number("offsets.topic.num.partitions", int64(max(c.OffsetsPartitions, 0)), DefaultOffsetsPartitions,
 			"How many partitions the topic with the state of groups is created with."),
-		number("offsets.topic.replication.factor", 1, 1, "How many replicas the topic with the state of groups has."),
 		millis("group.min.session.timeout.ms", c.MinSessionTimeout, 6*time.Second, "The shortest session timeout that a member may ask for."),
 		millis("group.max.session.timeout.ms", c.MaxSessionTimeout, 30*time.Minute, "The longest session timeout that a member may ask for."),
 		number("group.max.size", int64(c.MaxSize), math.MaxInt32, "How many members a group may have."),
@@ -99,6 +98,8 @@ func (c *Config) settings(n *Node) []broker.ServerConfig {
 	expiry.Type = topicconfig.Int
 	return []broker.ServerConfig{
 		id, brokerID, rack,
+		number("offsets.topic.replication.factor", int64(min(n.meta.View().BrokerCount(), 3)), 1,
+			"How many replicas the topic with the state of groups has."),
 		given("process.roles", "broker,controller", "What this node does: it serves clients and keeps the metadata."),
 		given("listeners", n.kafka.named(func(l KafkaListener) string { return l.Addr.String() }), "Where Kafka clients connect."),
 		given("advertised.listeners", n.kafka.named(KafkaListener.advertisedText),

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/tidemark-io/tidemark/internal/controller"
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/hosting"
 	"github.com/tidemark-io/tidemark/internal/streamhost"
@@ -33,7 +34,11 @@ func (n *Node) openData(ctx context.Context) error {
 }
 
 func (n *Node) openStreams(ctx context.Context) (err error) {
-	if n.streams, err = streamhost.Open(ctx, n.env, n.meta, n.member, n.config.streams()); err != nil {
+	c := n.config.streams()
+	if n.cluster != nil {
+		c.CheckStore, c.FailoverCheck = n.cluster.CheckStore, controller.Tick
+	}
+	if n.streams, err = streamhost.Open(ctx, n.env, n.meta, n.member, c); err != nil {
 		return err
 	}
 	n.undo("streams", n.streams.Close)
@@ -59,9 +64,14 @@ func (n *Node) openPartitions(ctx context.Context) error {
 	if err := n.partitions.Open(ctx); err != nil {
 		return err
 	}
-	n.reconciler.Add("partitions", n.partitions.Reconcile)
+	loop := n.reconciler.Add("partitions", n.partitions.Reconcile)
+	var propagate func(context.Context)
+	if n.cluster != nil {
+		n.cluster.Host(n.partitions, loop)
+		propagate = n.cluster.Propagate
+	}
 	n.topics = topicadmin.New(topicadmin.Options{
-		Env: n.env, Meta: n.meta, Catalog: n.catalog, Partitions: n.partitions, MaxPartitions: c.MaxPartitions,
+		Env: n.env, Meta: n.meta, Catalog: n.catalog, Partitions: n.partitions, MaxPartitions: c.MaxPartitions, Propagate: propagate,
 	})
 	return nil
 }

@@ -53,6 +53,7 @@ func Reference() []Metric {
 	topics := NewTopics(l, noLogs)
 	KafkaLogs(l, quiet, topics)
 	Partitions(l, quiet, topics)
+	NewCluster(l, func() ClusterState { return ClusterState{} })
 	Hosting(l, func() HostingState { return HostingState{} })
 	Groups(l, new(DetailVar), func() []GroupState { return nil })
 	Transactions(l, func() TransactionSummary { return TransactionSummary{} })

@@ -7,12 +7,17 @@ import (
 // ForgetFrom durably removes the partitions from first to end-1 from the checkpoint files, so that a new topic of the same
 // name never inherits a deleted topic's offsets.
 func (d *Dir) ForgetFrom(topic string, first, end int32) error {
-	d.Checkpointing.Lock()
-	defer d.Checkpointing.Unlock()
 	var gone []logdir.Partition
 	for i := first; i < end; i++ {
 		gone = append(gone, logdir.Partition{Topic: topic, Index: i})
 	}
+	return d.Forget(gone)
+}
+
+// Forget durably removes partitions from the checkpoint files.
+func (d *Dir) Forget(gone []logdir.Partition) error {
+	d.Checkpointing.Lock()
+	defer d.Checkpointing.Unlock()
 	for _, offsets := range []*logdir.Offsets{d.Root.RecoveryPoints(), d.Root.HighWatermarks(), d.Root.LogStarts(), d.Root.PageCached()} {
 		if err := offsets.Update(nil, gone...); err != nil {
 			return err

@@ -96,7 +96,7 @@ func (s *Set) newCheckpoint(interval time.Duration, write func() error) *checkpo
 	c := &checkpoint{interval: interval, now: s.env.Now, write: write}
 	c.task = s.maintainer.NewTask(func(now time.Time) time.Time {
 		c.due.Store(false)
-		if s.CheckStillThere() != nil {
+		if s.CheckStillThere() != nil || s.unverified.Load() {
 			return time.Time{}
 		}
 		if err := write(); err != nil {

@@ -3,6 +3,7 @@ package hosting
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/parallel"
@@ -20,11 +21,13 @@ func (s *Set) retireLogs(h *hosted) (dirs []logdir.DirName, err error) {
 			dirs[i], errs[i] = s.data.RetireLog(h.logs[i])
 			return
 		}
-		dirs[i], errs[i] = s.data.Retire(h.name, int32(i))
+		if !h.absent(i) {
+			dirs[i], errs[i] = s.data.Retire(h.name, int32(i))
+		}
 	}); err != nil {
 		return nil, err
 	}
-	return dirs, errors.Join(errs...)
+	return slices.DeleteFunc(dirs, func(d logdir.DirName) bool { return d == logdir.DirName{} }), errors.Join(errs...)
 }
 
 // removeLater removes the directories of deleted topics after the delay, and then the metadata log's record of the
@@ -50,6 +53,9 @@ func (s *Set) removeDirs(dirs []logdir.DirName, keys []string) {
 			return
 		}
 		s.env.Log.Info("deleted partition removed", "dir", dir)
+	}
+	if !allBrokersActive(s.meta.View()) {
+		return
 	}
 	forget := make([]meta.Command, len(keys))
 	for i, key := range keys {

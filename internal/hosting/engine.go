@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/parallel"
@@ -19,7 +20,8 @@ import (
 
 // Open recovers and opens the logs of all topics.
 func (s *Set) Open(ctx context.Context) error {
-	if err := s.data.Settle(s.meta.View(), s.strayed); err != nil {
+	settled := s.meta.View()
+	if err := s.data.Settle(settled, s.strayed); err != nil {
 		return err
 	}
 	if err := s.dropStaleJournal(); err != nil {
@@ -31,11 +33,14 @@ func (s *Set) Open(ctx context.Context) error {
 	if err := s.settleJournal(ctx); err != nil {
 		return err
 	}
-	if err := s.raiseLeaderEpochs(ctx); err != nil {
-		return err
-	}
 	view := s.meta.View()
-	if err := s.openLogs(ctx, s.planLogs(view)); err != nil {
+	var err error
+	if view.Clustered() {
+		err = s.openReplicas(ctx, settled)
+	} else if err = s.raiseLeaderEpochs(ctx); err == nil {
+		err = s.openLogs(ctx, s.planLogs(s.meta.View()))
+	}
+	if err != nil {
 		return err
 	}
 	s.opened = true
@@ -150,7 +155,7 @@ func (s *Set) planLogs(view *meta.State) []logPlan {
 		}
 		count := t.Partitions()
 		h := &hosted{name: t.Name, logs: make([]*partition.Log, count), errs: make([]error, count)}
-		h.applied = s.catalog.Topic(view, t)
+		h.applied, h.stale = s.catalog.Topic(view, t), view.Clustered()
 		config := h.applied.Config
 		for i := range count {
 			p := logPlan{
@@ -253,7 +258,7 @@ func (s *Set) logOptions(p logPlan) partition.Options {
 		Env: s.logEnv, Flusher: s.flusher, Maintainer: s.maintainer, Now: s.env.Now,
 		Dir: p.dir, Topic: p.topic, Index: p.index, TopicID: p.id, Config: p.config, LeaderEpoch: p.epoch,
 		Clean: p.clean, Summary: p.summary, RecoveryPoint: p.recovered, HighWatermark: p.watermark, LogStart: p.start,
-		PageCached: p.cached, Tier: s.config.Tier,
+		PageCached: p.cached, Replica: s.replicaOptions(), Tier: s.config.Tier,
 		Changed: s.checkpoints.moved, Room: s.roomFor(p.topic), Events: s.logEvents,
 	}
 }
@@ -263,6 +268,10 @@ func (s *Set) resumeDeletions(view *meta.State) {
 	var keys []string
 	for key := range view.List(datadir.DeletingPrefix) {
 		keys = append(keys, key)
+	}
+	if view.Clustered() { // once this node is active again
+		s.removeLater(nil, keys, time.Minute)
+		keys = nil
 	}
 	s.removeLater(s.data.Found.Deleted, keys, 0)
 }
@@ -301,7 +310,7 @@ func (s *Set) finishPartitions() error {
 	if err := errors.Join(append(errs, s.data.StillThere())...); err != nil {
 		return err
 	}
-	if !s.data.Taken {
+	if !s.data.Taken || s.unverified.Load() {
 		return nil
 	}
 	for _, file := range s.checkpoints.all {

@@ -32,6 +32,7 @@ type hosted struct {
 	errs []error // errs[i] is why logs[i] is nil
 
 	applied *broker.Topic // the metadata that the logs reflect; nil while the topic is being created
+	stale   bool          // logs were opened since, and have no role yet
 }
 
 func newPartitions() *partitions { return &partitions{topics: map[meta.TopicID]*hosted{}} }
@@ -56,7 +57,7 @@ func (h *hosted) fails(index int) bool {
 	if l := h.logs[index]; l != nil {
 		return errors.Is(l.Failed(), partition.ErrStorage)
 	}
-	return h.errs[index] != nil
+	return h.errs[index] != nil && !h.absent(index)
 }
 
 // get returns the logs of a topic.
@@ -148,7 +149,7 @@ func (p *partitions) unopened() map[logdir.Partition]bool {
 	var names map[logdir.Partition]bool
 	for _, h := range p.topics {
 		for i, l := range h.logs {
-			if l != nil {
+			if l != nil || h.absent(i) {
 				continue
 			}
 			if names == nil {
@@ -189,8 +190,10 @@ func (p *partitions) hosting() (h observe.HostingState) {
 	defer p.mu.RUnlock()
 	h.Topics = len(p.topics)
 	for _, t := range p.topics {
-		h.Partitions += len(t.logs)
 		for i := range t.logs {
+			if !t.absent(i) {
+				h.Partitions++
+			}
 			if t.fails(i) {
 				h.Failed++
 			}

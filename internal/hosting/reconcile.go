@@ -28,7 +28,7 @@ func (s *Set) Reconcile(_ context.Context, view *meta.State) (err error) {
 		}
 	}
 	for t := range view.Topics() {
-		if h := current[t.ID]; h == nil || h.applied != s.catalog.Topic(view, t) {
+		if h := current[t.ID]; h == nil || h.stale || h.applied != s.catalog.Topic(view, t) {
 			apply(t.ID, t.Name)
 		}
 	}
@@ -60,9 +60,12 @@ func (s *Set) Apply(id meta.TopicID) {
 	}
 	want := s.catalog.Topic(view, t)
 	if !ok {
+		if view.Clustered() {
+			s.dropNamesake(t.Name)
+		}
 		h = &hosted{name: t.Name}
 	}
-	if h.applied == want {
+	if h.applied == want && !h.stale {
 		return
 	}
 	count := len(want.Partitions)
@@ -70,12 +73,18 @@ func (s *Set) Apply(id meta.TopicID) {
 		count = 0
 	}
 	h = h.resized(count)
+	changed := h.applied != nil && (h.applied.ConfigVersion != want.ConfigVersion || !h.applied.Config.Equal(want.Config))
 	for _, l := range h.logs {
-		if l != nil && h.applied != nil {
+		if l != nil && changed {
+			_ = l.PrepareConfig(s.env.Life, want.Config) // for a change made on another node; the log reports a failed sync
 			l.SetConfig(want.Config)
 		}
 	}
-	h.applied = want
+	if view.Clustered() {
+		s.applyReplicas(h, t, want)
+		defer s.notifyReplication()
+	}
+	h.applied, h.stale = want, false
 	s.partitions.add(id, h)
 }
 

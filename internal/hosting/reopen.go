@@ -50,7 +50,7 @@ func (s *Set) reopenLog(p logPlan) (again bool) {
 	if !ok {
 		return false // deleted meanwhile
 	}
-	if p.host, ok = s.partitions.get(p.id); !ok {
+	if p.host, ok = s.partitions.get(p.id); !ok || p.host.absent(int(p.index)) || p.host.logs[p.index] != nil {
 		return false
 	}
 	config := s.catalog.Topic(s.meta.View(), t).Config
@@ -64,6 +64,10 @@ func (s *Set) reopenLog(p logPlan) (again bool) {
 	}
 	s.partitions.opened(p.host, p.index, l, s.unserved(p, err))
 	if err == nil {
+		h := p.host.resized(0)
+		h.stale = true
+		s.partitions.add(p.id, h)
+		s.Apply(p.id)
 		s.env.Log.Info("a partition is served again", "topic", p.topic, "partition", p.index)
 	}
 	return false

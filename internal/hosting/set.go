@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/service"
 	"github.com/tidemark-io/tidemark/internal/topicview"
@@ -56,15 +57,17 @@ type Set struct {
 	partitions *partitions
 	external   atomic.Pointer[External]
 
-	logEnv      *kafkalog.Env
-	logEvents   partition.Events
-	flusher     *partition.Flusher
-	maintainer  *partition.Maintainer
-	waits       journalWaits
-	checkpoints *checkpoints
-	space       *space
-	topics      *observe.Topics
-	opened      bool // every log was opened, or is known not to open
+	logEnv          *kafkalog.Env
+	logEvents       partition.Events
+	flusher         *partition.Flusher
+	maintainer      *partition.Maintainer
+	waits           journalWaits
+	checkpoints     *checkpoints
+	space           *space
+	topics          *observe.Topics
+	opened          bool        // every log was opened, or is known not to open
+	unverified      atomic.Bool // replicas are open whose losses the metadata does not know yet
+	replicasChanged chan struct{}
 
 	mu       sync.Mutex
 	onDelete []func()
@@ -73,6 +76,7 @@ type Set struct {
 // New returns a set without open logs. The caller calls [Set.Open], and [Set.Close] even if that fails.
 func New(o Options) *Set {
 	s := &Set{config: o, env: o.Env, data: o.Data, meta: o.Meta, catalog: o.Catalog, partitions: newPartitions()}
+	s.replicasChanged = make(chan struct{}, 1)
 	s.openEngine()
 	return s
 }
@@ -85,6 +89,9 @@ func (s *Set) Close(context.Context) error {
 // Find returns the log of a partition that this node leads. The errors are those of [broker.Backend].
 func (s *Set) Find(id meta.TopicID, index int32) (*partition.Log, error) {
 	l, err := s.partitions.find(id, index)
+	if err == nil && l.Replica() != nil && !l.Leads() || errors.Is(err, broker.ErrUnknownTopicID) && s.pending(id) {
+		return nil, broker.ErrNotLeader
+	}
 	if err != nil {
 		return s.findExternal(id, index, err)
 	}

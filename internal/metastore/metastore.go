@@ -46,12 +46,13 @@ func EtcdConfig(s MetaStore) (etcd.Config, error) {
 const openTime = 30 * time.Second
 
 // OpenCluster opens the log in etcd, which must have the wanted cluster id if one is given. A missing log is created,
-// unless it must exist.
-func OpenCluster(ctx context.Context, s MetaStore, wanted string, mustExist bool) (meta.Backend, error) {
+// unless it must exist. ttl is that of liveness keys; 0 is the default.
+func OpenCluster(ctx context.Context, s MetaStore, wanted string, mustExist bool, ttl time.Duration) (meta.Backend, error) {
 	c, err := EtcdConfig(s)
 	if err != nil {
 		return nil, err
 	}
+	c.TTL = ttl
 	c.ClusterID, c.NewClusterID, c.MustExist = wanted, logdir.NewUUID().String(), mustExist
 	ctx, cancel := context.WithTimeout(ctx, openTime)
 	defer cancel()

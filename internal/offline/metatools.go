@@ -32,7 +32,7 @@ func (s MetaSource) file() string { return path.Join(s.DataDir, metastore.File) 
 // open opens the log for reading.
 func (s MetaSource) open(ctx context.Context) (meta.Backend, error) {
 	if s.URL != "" {
-		return metastore.OpenCluster(ctx, s.MetaStore, "", true)
+		return metastore.OpenCluster(ctx, s.MetaStore, "", true, 0)
 	}
 	return embedded.OpenToRead(s.file())
 }

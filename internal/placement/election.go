@@ -3,7 +3,9 @@ package placement
 import (
 	"cmp"
 	"slices"
+	"time"
 
+	"github.com/tidemark-io/tidemark/internal/isr"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -146,4 +148,12 @@ func WithLoss(a meta.Assignment, node int32, loss Loss) (next meta.Assignment, c
 	}
 	a.InSync = without(a.InSync, node)
 	return a, true
+}
+
+// Review returns what a leader checks its in-sync set against.
+func Review(view *meta.State, a meta.Assignment, now time.Time, maxLag time.Duration) isr.Review {
+	return isr.Review{Version: a.Version, Verified: a.Verified, Now: now, MaxLag: maxLag, Broker: func(node int32) (uint64, bool) {
+		b, ok := view.Broker(node)
+		return b.Epoch, ok && b.State == meta.BrokerActive
+	}}
 }

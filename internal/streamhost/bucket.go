@@ -66,6 +66,9 @@ func (s *Host) checkMark(ctx context.Context, store objstore.Store) error {
 // Streams that have neither hold no record, so any store will do.
 func (s *Host) markBucket(ctx context.Context) error {
 	if _, known := s.log.View().Get(bucketKey); !known {
+		if err := s.CheckStore(); err != nil {
+			return err
+		}
 		if err := s.checkUnmarked(ctx); err != nil {
 			return err
 		}
@@ -137,4 +140,21 @@ func anyObject(view *meta.State) (id streamcatalog.ObjectID, size int64, known b
 		}
 	}
 	return 0, 0, false
+}
+
+// StoreInUse reports whether the cluster has begun to keep data in its object store.
+func StoreInUse(view *meta.State) bool {
+	_, marked := view.Get(bucketKey)
+	return marked
+}
+
+// IsLocalStore reports whether a store's URL names a directory or memory.
+func IsLocalStore(url string) bool { return kindOfStore(url) == localStore }
+
+// CheckStore returns why the cluster may not use its object store, or nil. It does no I/O.
+func (s *Host) CheckStore() error {
+	if s.check == nil {
+		return nil
+	}
+	return s.check()
 }

@@ -112,6 +112,10 @@ type Config struct {
 	Streams        StreamConfig
 
 	MemoryLimit, QueuedMaxRequestBytes, MaxUnsyncedBytes int64
+
+	// In a cluster: what may refuse the first use of the store, and how often dead nodes are looked for.
+	CheckStore    func() error
+	FailoverCheck time.Duration
 }
 
 // UnsyncedBudget is how many bytes of the memory limit are for records that no sync covers yet.

@@ -109,6 +109,9 @@ func (s *Host) deadLogs() (dead []streamcatalog.NodeID) {
 // isDead reports whether a node is dead and has a log that was not closed.
 func (s *Host) isDead(id streamcatalog.NodeID) bool {
 	node, known := s.log.View().Node(int32(id))
+	if b, ok := s.log.View().Broker(int32(id)); ok && b.Alive() {
+		return false // the controller decides first: it allows for an outage of the metadata store
+	}
 	return known && node.WALEpoch >= 0 && s.member.Buried(int32(id))
 }
 

@@ -58,7 +58,7 @@ func Open(ctx context.Context, env *service.Env, log *meta.Log, member *meta.Mem
 	}
 	o := &opener{config: c, env: env}
 	o.streams = newStreams(log, member, streamOptions{
-		open: o.openBucket, config: settings, storeCalls: c.Streams.StoreInflight,
+		open: o.openBucket, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
 		observe: func(state func() observe.StreamState) observe.StreamEvents {
 			observe.StreamsHeld(env.Reg, state)
 			return observe.Streams(env.Reg, env.Log)

@@ -49,6 +49,8 @@ type Host struct {
 type streamOptions struct {
 	// open opens the bucket. The engine's log and its data are in the same one.
 	open func(ctx context.Context) (objstore.Store, error)
+	// check may refuse the first use of the bucket. It may be nil.
+	check func() error
 	// config has the settings; the zero value is [stream.DefaultConfig].
 	config stream.Config
 	// storeCalls is how many calls of the bucket may be in flight, beside the puts of the log, which config bounds; 0 is

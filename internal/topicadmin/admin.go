@@ -21,6 +21,8 @@ type Options struct {
 	Catalog       *topicview.Catalog
 	Partitions    *hosting.Set
 	MaxPartitions int // negative is no limit
+	// Propagate waits until other nodes have applied a change. It may be nil.
+	Propagate func(context.Context)
 }
 
 // Admin changes topics and settings. It is safe for concurrent use.
@@ -31,6 +33,7 @@ type Admin struct {
 	catalog    *topicview.Catalog
 	partitions *hosting.Set
 	room       partitionRoom
+	placing    sync.Mutex
 }
 
 // New returns an Admin. Its work ends with the life of o.Env.
@@ -44,7 +47,7 @@ func (a *Admin) Ensure(ctx context.Context, name string, partitions int32, setti
 		return nil
 	}
 	err := a.CreateTopics(ctx, []broker.CreateTopic{{
-		Name: name, ID: logdir.NewUUID(), Partitions: partitions, Replicas: 1, Overrides: settings,
+		Name: name, ID: logdir.NewUUID(), Partitions: partitions, Replicas: internalReplicas, Overrides: settings,
 	}})[0]
 	if errors.Is(err, broker.ErrTopicExists) {
 		return nil
@@ -108,6 +111,9 @@ func (a *Admin) change(ctx context.Context, count int, f func(i int) error) []er
 	})
 	select {
 	case <-done:
+		if a.config.Propagate != nil {
+			a.config.Propagate(ctx)
+		}
 	case <-ctx.Done():
 	}
 	mu.Lock()

@@ -25,6 +25,9 @@ func (a *Admin) createTopic(t broker.CreateTopic) error {
 		return err
 	}
 	defer done()
+	if a.meta.View().Clustered() && config.Storage.OnDisk() {
+		return a.place(meta.PlacePartitions{ID: t.ID, Name: t.Name, Configs: t.Overrides}, t.Partitions, t.Replicas, t.Assignment)
+	}
 	return a.partitions.Create(t.ID, t.Name, 0, t.Partitions, config, func() error {
 		_, err := a.meta.Do(a.env.Life, meta.CreateTopic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: t.Overrides})
 		if errors.Is(err, meta.Redundant) {

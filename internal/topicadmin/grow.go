@@ -27,6 +27,13 @@ func (a *Admin) createPartitions(c broker.CreatePartitions) error {
 		return err
 	}
 	defer done()
+	if first := t.Assignment(0); len(first.Replicas) > 0 {
+		var replicas [][]int32
+		if c.Assignment != nil {
+			replicas = *c.Assignment
+		}
+		return a.place(meta.PlacePartitions{ID: t.ID, Name: t.Name, Existing: c.Expected}, c.Total-c.Expected, first.Wanted, replicas)
+	}
 	return a.partitions.Create(t.ID, t.Name, c.Expected, c.Total, a.catalog.Topic(a.meta.View(), t).Config, func() error {
 		_, err := a.meta.Do(a.env.Life, meta.CreatePartitions{ID: t.ID, Expected: c.Expected, Total: c.Total})
 		return rejected(err)

@@ -27,7 +27,7 @@ func (a *Admin) admitPartitions(topic string, count int32) (done func(), err err
 			Topic: topic, Doing: "create", Err: fmt.Errorf("%w: %w", partition.ErrLowDisk, err),
 		}
 	}
-	limit := a.config.MaxPartitions
+	limit := clusterLimit(a.meta.View(), a.config.MaxPartitions)
 	if limit < 0 {
 		return func() {}, nil
 	}

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -41,10 +42,11 @@ type Machine struct {
 	// Config is what the node is started with. FS, Meta, DataDir, HTTP and the first Kafka listener are set by the machine.
 	Config node.Config
 
-	t    testing.TB
-	addr string
-	http string
-	node *node.Node
+	t       testing.TB
+	addr    string
+	http    string
+	node    *node.Node
+	session meta.Backend
 }
 
 // New returns a machine that is switched off. The test's end switches it off again.
@@ -83,7 +85,7 @@ func (m *Machine) TryStart(ctx context.Context) (*node.Node, error) {
 	if m.node != nil {
 		return nil, fmt.Errorf("the node runs")
 	}
-	backend, err := m.Meta.Open()
+	backend, err := m.openMeta()
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +100,7 @@ func (m *Machine) TryStart(ctx context.Context) (*node.Node, error) {
 		_ = backend.Close() // the node's error says more
 		return nil, err
 	}
-	m.node = n
+	m.node, m.session = n, backend
 	m.addr, m.http = n.Addrs().Kafka.String(), n.Addrs().HTTP.String()
 	return n, nil
 }
@@ -128,7 +130,7 @@ func (m *Machine) TryStop(ctx context.Context) error {
 	n := m.node
 	m.node = nil
 	err := n.Close(ctx)
-	m.Meta.Crash() // its session: there is nothing left to write
+	m.endSession() // its session: there is nothing left to write
 	return err
 }
 
@@ -145,7 +147,7 @@ type Cut struct {
 func (m *Machine) CutPower(c Cut) {
 	m.t.Helper()
 	m.FS.Kill()
-	m.Meta.Crash()
+	m.endSession()
 	if m.node != nil {
 		over, cancel := context.WithTimeout(context.Background(), stopTime)
 		_ = m.node.Close(over) // only ends its goroutines: disk and metadata are gone

@@ -19,6 +19,8 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		HTTP:                     s.HTTPListen,
 		InsecureListen:           s.InsecureListen,
 		MetaStore:                MetaStore(s),
+		Cluster:                  clusterSettings(s),
+		Rack:                     s.Rack,
 		Store:                    s.Store,
 		Streams:                  streamSettings(s),
 		MemoryLimit:              l.Memory,

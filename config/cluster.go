@@ -1,0 +1,31 @@
+package config
+
+import (
+	"time"
+)
+
+func clusterKeys() []key {
+	return []key{
+		textKey("broker.rack", Text, func(s *Server) *string { return &s.Rack }, "",
+			"The rack or zone of this node. A cluster spreads replicas over racks, and consumers with client.rack read in their own."),
+		durationKey("broker.session.timeout.ms", func(s *Server) *time.Duration { return &s.BrokerSessionTimeout }, 3*time.Second, time.Second,
+			"How long a node may be out of touch with etcd before the others take over from it."),
+		durationKey("replica.lag.time.max.ms", func(s *Server) *time.Duration { return &s.ReplicaLagMax }, 10*time.Second, 100*time.Millisecond,
+			"How long a follower may be behind before it leaves the in-sync set."),
+		boolKey("auto.leader.rebalance.enable", func(s *Server) *bool { return &s.AutoLeaderRebalance }, true,
+			"Whether leadership returns to the preferred replica of each partition."),
+		numberKey("leader.imbalance.check.interval.seconds", func(s *Server) *int32 { return &s.LeaderImbalanceCheckSeconds }, 30, 1,
+			"How often leadership returns to the preferred replicas."),
+		boolKey("store.shared", func(s *Server) *bool { return &s.StoreShared }, false,
+			"Allows a directory as the store of a cluster, because it is the same directory for every node."),
+	}
+}
+
+// clusterDefaults gives the topics of a cluster three replicas, unless a source says otherwise.
+func (l *Loaded) clusterDefaults() {
+	for i, v := range l.Values {
+		if v.Key == "default.replication.factor" && v.Source == DefaultSource && l.Server.MetaURL != "" {
+			l.Values[i].Value, l.Server.DefaultReplication = "3", 3
+		}
+	}
+}

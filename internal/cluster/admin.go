@@ -1,0 +1,117 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+// edit returns the next assignment of the i-th partition of a request.
+type edit func(view *meta.State, i int, a meta.Assignment) (meta.Assignment, error)
+
+// change edits partitions, again if the controller or a leader changes them meanwhile.
+func (m *Member) change(ctx context.Context, ids []broker.PartitionID, f edit) []error {
+	defer m.Propagate(ctx)
+	errs, done := make([]error, len(ids)), make([]bool, len(ids))
+	for {
+		view := m.o.Meta.View()
+		var commands []meta.Command
+		var proposed []int
+		seen := map[broker.PartitionID]bool{}
+		for i, id := range ids {
+			if done[i] {
+				continue
+			}
+			var next meta.Assignment
+			if t, ok := view.TopicByID(id.Topic); !ok {
+				errs[i] = broker.ErrUnknownTopicID
+			} else if seen[id] {
+				errs[i] = fmt.Errorf("%w: the partition is named twice", partition.ErrInvalidArgument)
+			} else {
+				next, errs[i] = f(view, i, t.Assignment(id.Index))
+			}
+			if done[i], seen[id] = errs[i] != nil, true; !done[i] {
+				proposed = append(proposed, i)
+				commands = append(commands, meta.ChangePartitions{ID: id.Topic, Changes: []meta.PartitionChange{{Partition: id.Index, Assignment: next}}})
+			}
+		}
+		if commands == nil {
+			return errs
+		}
+		results, err := m.o.Meta.Propose(ctx, commands...)
+		for j, i := range proposed {
+			if errs[i] = err; err == nil {
+				errs[i] = results[j].Err()
+			}
+			done[i] = errs[i] != nil || results[j].Count == 1
+		}
+	}
+}
+
+// ElectLeaders implements [broker.Cluster].
+func (m *Member) ElectLeaders(ctx context.Context, ids []broker.PartitionID, unclean bool) []error {
+	return m.change(ctx, ids, func(view *meta.State, i int, a meta.Assignment) (meta.Assignment, error) {
+		leader := view.Leader(a)
+		switch {
+		case len(a.Replicas) == 0, leader == a.Replicas[0], unclean && (leader >= 0 || placement.Successor(view, a) >= 0):
+			return a, broker.ErrElectionNotNeeded
+		case unclean:
+			next, ok := placement.ElectUnclean(view, a)
+			if !ok {
+				return a, broker.ErrNoEligibleLeader
+			}
+			t, _ := view.TopicByID(ids[i].Topic)
+			m.o.Env.Log.Warn("unclean leader election: committed records may be lost", "topic", t.Name, "partition", ids[i].Index, "leader", next.Leader)
+			return next, nil
+		case !placement.Electable(view, a, a.Replicas[0]):
+			return a, broker.ErrPreferredUnavailable
+		}
+		return placement.WithLeader(a, a.Replicas[0]), nil
+	})
+}
+
+// Reassign implements [broker.Cluster].
+func (m *Member) Reassign(ctx context.Context, moves []broker.Reassignment) []error {
+	ids := make([]broker.PartitionID, len(moves))
+	for i, move := range moves {
+		ids[i] = move.PartitionID
+	}
+	return m.change(ctx, ids, func(view *meta.State, i int, a meta.Assignment) (meta.Assignment, error) {
+		target := moves[i].Replicas
+		switch {
+		case target == nil && len(a.Target) == 0:
+			return a, broker.ErrNoReassignment
+		case target == nil:
+			return placement.Reassign(a, placement.Original(a)), nil
+		case len(a.Replicas) == 0:
+			return a, fmt.Errorf("%w: a topic on the object store has no replicas", broker.ErrInvalidAssignment)
+		case len(target) == 0:
+			return a, fmt.Errorf("%w: the list of replicas is empty", broker.ErrInvalidAssignment)
+		}
+		for j, node := range target {
+			if _, ok := view.Broker(node); !ok || slices.Contains(target[:j], node) {
+				return a, fmt.Errorf("%w: node %d is not registered, or is named twice", broker.ErrInvalidAssignment, node)
+			}
+		}
+		return placement.Reassign(a, target), nil
+	})
+}
+
+// Unregister implements [broker.Cluster].
+func (m *Member) Unregister(ctx context.Context, node int32) error {
+	defer m.Propagate(ctx)
+	_, err := m.o.Meta.Do(ctx, meta.UnregisterBroker{Node: node})
+	switch {
+	case errors.Is(err, meta.NodeEpochMismatch):
+		return broker.ErrUnknownNode
+	case errors.Is(err, meta.InvalidArgument):
+		return broker.ErrNodeRunning
+	}
+	return err
+}

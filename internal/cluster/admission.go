@@ -1,0 +1,139 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/reconcile"
+	"github.com/tidemark-io/tidemark/internal/streamhost"
+	"github.com/tidemark-io/tidemark/internal/topicview"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// RecordsElsewhere reports whether topics have their only copy in another data directory than the node's, and no other
+// node of the cluster accounts for them.
+func RecordsElsewhere(view *meta.State, node int32, data *datadir.Dir) bool {
+	if topics := unplaced(view); len(topics) > 0 {
+		return !slices.ContainsFunc(slices.Concat(data.Found.Partitions, data.Found.Strays), func(d datadir.FoundDir) bool {
+			return topics[d.Topic] != nil
+		})
+	}
+	b, known := view.Broker(node)
+	if !known || view.BrokerCount() > 1 || b.Directory == data.Identity.DirectoryID {
+		return false
+	}
+	for t := range view.Topics() {
+		if slices.Contains(t.Assignment(0).InSync, node) {
+			return true
+		}
+	}
+	return false
+}
+
+// unplaced returns the disk topics that were created or imported outside a cluster.
+func unplaced(view *meta.State) map[meta.TopicID]*meta.Topic {
+	topics := map[meta.TopicID]*meta.Topic{}
+	for t := range view.Topics() {
+		storage, set := t.Config("tidemark.storage")
+		if (!set || storage == "disk") && len(t.Assignment(t.Partitions()-1).Replicas) == 0 {
+			topics[t.ID] = t
+		}
+	}
+	return topics
+}
+
+// Prepare updates the metadata before the node opens its partitions: the previous process no longer leads, a replaced data
+// directory is no longer in sync, and topics from before the cluster belong to this node. The caller has checked
+// [RecordsElsewhere]. The error is a [*meta.LevelError] while a node of an older version runs.
+func Prepare(ctx context.Context, o Options) (*Member, error) {
+	self := o.Env.NodeID
+	if err := checkStores(o.Meta.View(), self, o.Store); err != nil {
+		return nil, err
+	}
+	if err := o.Member.RaiseLevel(ctx, meta.LevelCluster); err != nil {
+		return nil, err
+	}
+	previous, known := o.Meta.View().Broker(self)
+	if known {
+		if _, err := o.Meta.Do(ctx, meta.SetBrokerState{Node: self, Epoch: previous.Epoch, State: meta.BrokerStopped}); err != nil {
+			return nil, err
+		}
+	}
+	replaced := known && previous.Directory != o.Data.Identity.DirectoryID
+	if replaced {
+		o.Env.Log.Warn("the node has a new data directory: its replicas are copied from the other nodes")
+	}
+	return &Member{o: o}, reconcile.Settle(ctx, o.Meta, func(view *meta.State) []meta.Command {
+		var changes placement.Changes
+		for t := range view.Topics() {
+			for i, a := range t.Assignments() {
+				// Without a registration, only the directories show whether this is the node that the assignment means.
+				lost := replaced || !known && len(o.Data.Found.Partitions) == 0
+				if next, changed := placement.WithLoss(a, self, placement.CertainLoss); lost && changed {
+					changes.Add(t.ID, i, next)
+				}
+			}
+		}
+		for _, t := range unplaced(view) {
+			a := meta.Assignment{Leader: -1, Replicas: []int32{self}, InSync: []int32{self}, Wanted: 1}
+			if topicview.InternalTopic(t.Name) {
+				a.Wanted = DefaultReplicationFactor
+			}
+			for i := range t.Partitions() {
+				changes.Add(t.ID, i, a)
+			}
+		}
+		return changes.Commands()
+	})
+}
+
+func storeError(node int32, kind meta.StoreKind) error {
+	problem := "has no --store"
+	if kind == meta.StoreLocal {
+		problem = "uses a local directory as its --store"
+	}
+	return fmt.Errorf("node %d %s: a node takes over another's tables, object topics and tiered segments by reading them from the "+
+		"object store, so every node of a cluster needs the same bucket, such as s3://BUCKET", node, problem)
+}
+
+// checkStores refuses a cluster of several nodes in which some could not read the others' objects.
+func checkStores(view *meta.State, self int32, own meta.StoreKind) error {
+	usable := func(kind meta.StoreKind) bool {
+		return kind == meta.StoreShared || kind == meta.StoreNone && !streamhost.StoreInUse(view)
+	}
+	for b := range view.Brokers() {
+		switch {
+		case b.ID == self:
+		case !usable(own):
+			return storeError(self, own)
+		case !usable(b.Store) && view.BrokerCount() == 1:
+			return storeError(b.ID, b.Store)
+		}
+	}
+	return nil
+}
+
+// CheckStore returns why the cluster cannot begin to use its object store, or nil.
+func (m *Member) CheckStore() error {
+	view := m.o.Meta.View()
+	for b := range view.Brokers() {
+		if b.Store != meta.StoreShared && view.BrokerCount() > 1 && !streamhost.StoreInUse(view) {
+			return storeError(b.ID, b.Store)
+		}
+	}
+	return nil
+}
+
+// checkAddress catches nodes on different machines that all advertise the default loopback address.
+func checkAddress(view *meta.State, self int32, address string) error {
+	for b := range view.Brokers() {
+		if b.ID != self && b.Alive() && b.Kafka[0] == address {
+			return fmt.Errorf("node %d advertises %s too: give each node a --kafka-listen or --kafka-advertise address that the "+
+				"other nodes can reach", b.ID, address)
+		}
+	}
+	return nil
+}

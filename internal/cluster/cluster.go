@@ -1,0 +1,243 @@
+// Package cluster makes a node a member of a cluster: it checks that the node may join, registers it, runs the controller
+// and replication, hands over leadership at shutdown, and carries out administrators' requests.
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/controller"
+	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/hosting"
+	"github.com/tidemark-io/tidemark/internal/peer"
+	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/reconcile"
+	"github.com/tidemark-io/tidemark/internal/replication"
+	"github.com/tidemark-io/tidemark/internal/service"
+	"github.com/tidemark-io/tidemark/internal/topicview"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/observe"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+// Config configures a node of a cluster. Zero values are the defaults.
+type Config struct {
+	// Enabled makes a cluster of nodes that share a metadata backend given by the program. A node whose metadata is in etcd
+	// is always part of a cluster.
+	Enabled bool
+	// SharedStore [store.shared] says that a directory store is the same directory on every node.
+	SharedStore bool
+
+	SessionTimeout time.Duration // [broker.session.timeout.ms] 3 s
+	ReplicaLagMax  time.Duration // [replica.lag.time.max.ms] 10 s
+	LeaderBalance  time.Duration // [leader.imbalance.check.interval.seconds] 30 s; negative is never
+}
+
+// Defaults of [Config], and the replication factor of a cluster's topics.
+const (
+	DefaultSessionTimeout    = 3 * time.Second
+	DefaultReplicaLagMax     = 10 * time.Second
+	DefaultLeaderBalance     = 30 * time.Second
+	DefaultReplicationFactor = 3
+)
+
+const (
+	handoverTimeout = 5 * time.Second
+	// lingerTime keeps the listeners open after a handover, so that busy clients are told the new leaders.
+	lingerTime = 200 * time.Millisecond
+	// syncTimeout bounds the wait for a peer to apply an administrator's change.
+	syncTimeout = 700 * time.Millisecond
+)
+
+// Options are the dependencies of a [Member].
+type Options struct {
+	Config
+	Env     *service.Env
+	Meta    *meta.Log
+	Member  *meta.Member
+	Data    *datadir.Dir
+	Catalog *topicview.Catalog
+	Peers   *peer.Client
+	Store   meta.StoreKind
+	Rack    string
+}
+
+// Member is a node's part in a cluster. Once [Member.Host] was called it is safe for concurrent use.
+type Member struct {
+	o          Options
+	partitions *hosting.Set
+	reconciled *reconcile.Loop
+	epoch      uint64
+}
+
+var _ broker.Cluster = (*Member)(nil)
+
+// Host gives the member the node's partitions and the loop that reconciles them.
+func (m *Member) Host(partitions *hosting.Set, loop *reconcile.Loop) {
+	m.partitions, m.reconciled = partitions, loop
+}
+
+// Join registers the node under its advertised addresses, and starts the controller and replication. When it returns, the
+// node leads the partitions of which it is the only in-sync replica.
+func (m *Member) Join(ctx context.Context, kafka []string, flight string) error {
+	o := m.o
+	if err := checkAddress(o.Meta.View(), o.Env.NodeID, kafka[0]); err != nil {
+		return err
+	}
+	for m.epoch == 0 {
+		nodeEpoch := o.Member.Epoch()
+		registered, err := o.Meta.Do(ctx, meta.RegisterBroker{NodeEpoch: nodeEpoch, Broker: meta.Broker{
+			ID: o.Env.NodeID, Directory: o.Data.Identity.DirectoryID, Store: o.Store, Rack: o.Rack, Kafka: kafka, Flight: flight,
+		}})
+		if err != nil && nodeEpoch == o.Member.Epoch() { // a restart of the stream engine renews the epoch
+			return err
+		}
+		m.epoch = registered.ID
+	}
+	view := o.Meta.View()
+	if _, err := o.Meta.Propose(ctx, placement.Plan(view, placement.Policy{Drained: topicview.Drained(view), AwaitReplicas: true})...); err != nil {
+		return err
+	}
+	metrics := observe.NewCluster(o.Env.Reg, m.metrics)
+	o.Env.Go(func() {
+		controller.Run(controller.Options{
+			Env: o.Env, Meta: o.Meta, Member: o.Member, Catalog: o.Catalog,
+			SessionTimeout: cmp.Or(o.SessionTimeout, DefaultSessionTimeout), BalanceInterval: cmp.Or(o.LeaderBalance, DefaultLeaderBalance),
+		})
+	})
+	o.Env.Go(func() {
+		replication.Run(replication.Options{
+			Env: o.Env, Meta: o.Meta, Catalog: o.Catalog, Partitions: m.partitions, Peers: o.Peers, Metrics: metrics,
+			BrokerEpoch: m.epoch, MaxLag: cmp.Or(o.ReplicaLagMax, DefaultReplicaLagMax),
+		})
+	})
+	return m.reconciled.Sync(ctx)
+}
+
+// Leave hands over what other nodes can take. If that fails they take it when the liveness key is gone, so it is no error.
+func (m *Member) Leave(ctx context.Context) error {
+	if m.o.Member.Err() != nil || len(m.peers(m.o.Meta.View())) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
+	defer cancel()
+	_, err := m.o.Meta.Do(ctx, meta.SetBrokerState{Node: m.o.Env.NodeID, Epoch: m.epoch, State: meta.BrokerStopping})
+	for view := m.o.Meta.View(); err == nil && m.needed(view); {
+		view, err = m.o.Meta.WaitApplied(ctx, view.Index()+1)
+	}
+	if err != nil {
+		m.o.Env.Log.Warn("stopping before all leadership was handed over", "error", err)
+		return nil
+	}
+	m.o.Meta.Resign(time.Hour)
+	select {
+	case <-time.After(lingerTime):
+	case <-ctx.Done():
+	}
+	return nil
+}
+
+// needed reports whether stopping now would make clients wait although other nodes could take over.
+func (m *Member) needed(view *meta.State) bool {
+	self := m.o.Env.NodeID
+	for t := range view.Topics() {
+		for _, a := range t.Assignments() {
+			if slices.Contains(a.InSync, self) && placement.Successor(view, a) >= 0 {
+				return true
+			}
+		}
+	}
+	for _, b := range placement.AllBuckets(view) {
+		if s, _ := view.Stream(b.Stream); b.Node == self || s.Opened && int32(s.Node) == self {
+			return len(m.peers(view)) > 0
+		}
+	}
+	return false
+}
+
+// peers returns the other active nodes.
+func (m *Member) peers(view *meta.State) (nodes []int32) {
+	for b := range view.Brokers() {
+		if b.ID != m.o.Env.NodeID && b.State == meta.BrokerActive {
+			nodes = append(nodes, b.ID)
+		}
+	}
+	return nodes
+}
+
+// Nodes returns self and the other live nodes, these under the address of their listener at the same position.
+func (m *Member) Nodes(self broker.Node, listener int) []broker.Node {
+	nodes := []broker.Node{self}
+	for b := range m.o.Meta.View().Brokers() {
+		if b.ID == self.ID || !b.Alive() {
+			continue
+		}
+		host, text, _ := net.SplitHostPort(b.Kafka[min(listener, len(b.Kafka)-1)])
+		port, _ := strconv.ParseUint(text, 10, 16)
+		nodes = append(nodes, broker.Node{ID: b.ID, Host: host, Port: int32(port), Rack: b.Rack})
+	}
+	slices.SortFunc(nodes, func(a, b broker.Node) int { return cmp.Compare(a.ID, b.ID) })
+	return nodes
+}
+
+// ControllerID implements [broker.Cluster].
+func (m *Member) ControllerID() int32 {
+	view := m.o.Meta.View()
+	if b, ok := view.Broker(view.Coordinator().Node); ok && b.State == meta.BrokerActive {
+		return b.ID
+	}
+	return m.o.Env.NodeID
+}
+
+// Replica implements [broker.Cluster].
+func (m *Member) Replica(topic broker.TopicID, index int32) (*partition.Log, error) {
+	return m.partitions.Replica(topic, index)
+}
+
+// syncTag is a tagged field of DescribeCluster with a metadata index, a big-endian u64. The node answers once its partitions
+// reflect that index.
+const syncTag = clusterstatus.Tag + 1
+
+// Propagate waits briefly until the other nodes have applied what this one has, so that a client sees its change on
+// whichever node it asks next.
+func (m *Member) Propagate(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	defer cancel()
+	view := m.o.Meta.View()
+	var all sync.WaitGroup
+	for _, node := range m.peers(view) {
+		all.Go(func() {
+			req := kmsg.NewPtrDescribeClusterRequest()
+			req.UnknownTags.Set(syncTag, binary.BigEndian.AppendUint64(nil, view.Index()))
+			_, _ = m.o.Peers.Request(ctx, node, req) // the change is durable either way
+		})
+	}
+	all.Wait()
+}
+
+// Extend implements [broker.Cluster].
+func (m *Member) Extend(ctx context.Context, tag uint32, value []byte) []byte {
+	switch {
+	case tag == clusterstatus.Tag:
+		encoded, _ := json.Marshal(m.Status()) // plain data
+		return encoded
+	case tag == syncTag && len(value) == 8:
+		ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+		defer cancel()
+		if _, err := m.o.Meta.WaitApplied(ctx, binary.BigEndian.Uint64(value)); err == nil {
+			_ = m.reconciled.Sync(ctx) // the loop logs its errors
+		}
+	}
+	return nil
+}

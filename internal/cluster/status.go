@@ -1,0 +1,70 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/topicview"
+	"github.com/tidemark-io/tidemark/observe"
+)
+
+// Status summarizes the metadata.
+func (m *Member) Status() clusterstatus.Status {
+	view := m.o.Meta.View()
+	s := clusterstatus.Status{Controller: m.ControllerID()}
+	leaders, replicas, buckets := map[int32]int{}, map[int32]int{}, map[int32]int{}
+	count := func(n *int, is bool) {
+		if is {
+			*n++
+		}
+	}
+	for t := range view.Topics() {
+		minInSync := int(m.o.Catalog.Topic(view, t).Config.MinInsyncReplicas)
+		for _, a := range t.Assignments() {
+			inSync := 0
+			for _, node := range a.Replicas {
+				replicas[node]++
+				count(&inSync, placement.Electable(view, a, node))
+			}
+			leaders[view.Leader(a)]++
+			s.Partitions++
+			count(&s.UnderReplicated, inSync < len(a.Replicas)-len(a.Adding))
+			count(&s.UnderMinInSync, inSync < min(minInSync, len(a.Replicas)))
+			count(&s.Reassigning, len(a.Target) > 0)
+		}
+	}
+	s.Offline = leaders[-1]
+	for _, b := range placement.AllBuckets(view) {
+		owner, known := view.Broker(b.Node)
+		stream, _ := view.Stream(b.Stream)
+		buckets[b.Node]++
+		s.Buckets++
+		count(&s.OfflineBuckets, !known || !owner.Alive() || !stream.Opened || int32(stream.Node) != b.Node)
+	}
+	drained := topicview.Drained(view)
+	for b := range view.Brokers() {
+		s.Nodes = append(s.Nodes, clusterstatus.Node{
+			ID: b.ID, State: b.State.String(), Drained: slices.Contains(drained, b.ID), Rack: b.Rack, Kafka: b.Kafka[0], Flight: b.Flight,
+			Leaders: leaders[b.ID], Replicas: replicas[b.ID], Buckets: buckets[b.ID],
+		})
+	}
+	return s
+}
+
+func (m *Member) metrics() observe.ClusterState {
+	s := m.Status()
+	state := observe.ClusterState{
+		Controller: m.o.Meta.Leads(), Nodes: len(s.Nodes), Offline: s.Offline, UnderReplicated: s.UnderReplicated,
+		UnderMinInSync: s.UnderMinInSync, Reassigning: s.Reassigning, OfflineBuckets: s.OfflineBuckets,
+	}
+	for _, n := range s.Nodes {
+		if n.Active() {
+			state.ActiveNodes++
+		}
+		if n.ID == m.o.Env.NodeID {
+			state.Leaders = n.Leaders
+		}
+	}
+	return state
+}

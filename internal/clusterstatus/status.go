@@ -1,0 +1,63 @@
+// Package clusterstatus is the health report of a cluster, as servers send it and clients read it.
+package clusterstatus
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Tag is the tagged field of DescribeCluster that asks for a [Status], and that holds it as JSON in the response. It is far
+// above those of Apache Kafka, which ignores it.
+const Tag = 0x544d00
+
+// Status is the state of a cluster as one node knows it. Partitions are those of disk topics.
+type Status struct {
+	Controller      int32  `json:"controller"`
+	Nodes           []Node `json:"nodes"`
+	Partitions      int    `json:"partitions"`
+	Offline         int    `json:"offline_partitions"`
+	UnderReplicated int    `json:"under_replicated_partitions"`
+	UnderMinInSync  int    `json:"under_min_isr_partitions"`
+	Reassigning     int    `json:"reassigning_partitions"`
+	Buckets         int    `json:"buckets"`
+	OfflineBuckets  int    `json:"offline_buckets"`
+}
+
+// Node is a registered node and what it holds.
+type Node struct {
+	ID       int32  `json:"id"`
+	State    string `json:"state"` // active, fenced, stopping or stopped
+	Drained  bool   `json:"drained"`
+	Rack     string `json:"rack"`
+	Kafka    string `json:"kafka"`
+	Flight   string `json:"flight"`
+	Leaders  int    `json:"leaders"`
+	Replicas int    `json:"replicas"`
+	Buckets  int    `json:"buckets"`
+}
+
+// Active reports whether the node may lead.
+func (n Node) Active() bool { return n.State == "active" }
+
+// Healthy reports whether everything has a leader and all its replicas in sync.
+func (s *Status) Healthy() bool { return s.Offline+s.UnderReplicated+s.OfflineBuckets == 0 }
+
+// Fetch asks a server. The status is nil if the server is not part of a Tidemark cluster, or the client may not describe it.
+func Fetch(ctx context.Context, server kmsg.Requestor) (status *Status, err error) {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.UnknownTags.Set(Tag, nil)
+	resp, err := req.RequestWith(ctx, server)
+	if err != nil {
+		return nil, err
+	}
+	err = kerr.ErrorForCode(resp.ErrorCode)
+	resp.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag == Tag {
+			err = json.Unmarshal(value, &status)
+		}
+	})
+	return status, err
+}

@@ -1,0 +1,216 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+const (
+	fetchVersion = 15 // the first with the follower's broker epoch
+	fetchWait    = 500 * time.Millisecond
+	// A follower syncs once per response, so large responses keep a slow disk busy.
+	fetchBytes, partitionBytes = 16 << 20, 8 << 20
+	minBackoff, maxBackoff     = 5 * time.Millisecond, time.Second
+)
+
+// term is a log and the leader epoch in which it is followed.
+type term struct {
+	log   *partition.Log
+	epoch int32
+}
+
+// assignment is the partitions of one fetcher. It is not changed once the fetcher has it.
+type assignment map[broker.PartitionID]term
+
+// fetcher copies partitions from one leader over one connection.
+type fetcher struct {
+	*manager
+	source
+	stop context.CancelFunc
+
+	mu        sync.Mutex
+	assigned  assignment
+	interrupt context.CancelFunc // ends the current session
+
+	sessionID int32
+	backoff   backoff
+}
+
+// cursor is a partition's state in a fetch session.
+type cursor struct {
+	term
+	at        partition.Position
+	inSession bool
+	backoff   backoff
+	retry     time.Time
+}
+
+type backoff time.Duration
+
+// next doubles the delay. persistent is true once, when failures have lasted longer than a change of leaders takes.
+func (b *backoff) next() (delay time.Duration, persistent bool) {
+	previous := time.Duration(*b)
+	delay = min(max(2*previous, minBackoff), maxBackoff)
+	*b = backoff(delay)
+	return delay, delay == maxBackoff && previous < maxBackoff
+}
+
+func (f *fetcher) assign(partitions assignment) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !maps.Equal(f.assigned, partitions) {
+		f.assigned = partitions
+		f.interrupt()
+	}
+}
+
+func (f *fetcher) run(life context.Context) {
+	for life.Err() == nil {
+		ctx, cancel := context.WithCancel(life)
+		f.mu.Lock()
+		partitions := f.assigned
+		f.interrupt = cancel
+		f.mu.Unlock()
+		if err := f.session(ctx, partitions); ctx.Err() == nil {
+			f.Metrics.FetchErrors.Inc()
+			delay, persistent := f.backoff.next()
+			if persistent {
+				f.Env.Log.Warn("cannot fetch from the leader; retrying", "leader", f.leader, "error", err)
+			}
+			sleep(ctx, delay)
+		}
+		cancel()
+	}
+}
+
+// session fetches until an error. After the first request, each names only the partitions that have moved.
+func (f *fetcher) session(ctx context.Context, partitions assignment) error {
+	conn, err := f.Peers.Connect(ctx, f.leader)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	cursors, moved := map[broker.PartitionID]*cursor{}, map[broker.PartitionID]*cursor{}
+	for id, t := range partitions {
+		cursors[id] = &cursor{term: t}
+	}
+	for epoch := int32(0); ; {
+		if epoch == 0 {
+			maps.Copy(moved, cursors)
+		}
+		req := f.request(ctx, epoch, moved)
+		answer, err := conn.Request(ctx, req)
+		if err != nil {
+			return err
+		}
+		resp := answer.(*kmsg.FetchResponse)
+		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+			return err
+		}
+		f.sessionID, f.backoff, epoch = resp.SessionID, 0, epoch%math.MaxInt32+1
+		if resp.SessionID == 0 {
+			epoch = 0
+		}
+		bytes := 0
+		for _, t := range resp.Topics {
+			for i := range t.Partitions {
+				p := &t.Partitions[i]
+				id := broker.PartitionID{Topic: t.TopicID, Index: p.Partition}
+				if c := cursors[id]; c != nil {
+					bytes += len(p.RecordBatches)
+					f.outcome(c, f.apply(c, p))
+					moved[id] = c
+				}
+			}
+		}
+		f.Metrics.FetchedBytes.Add(float64(bytes))
+		f.throttle.pay(ctx, bytes, f.source.rate)
+		if resp.SessionID == 0 && len(resp.Topics) == 0 { // every partition is backing off
+			sleep(ctx, time.Duration(req.MaxWaitMillis)*time.Millisecond)
+		}
+	}
+}
+
+// request waits until the moved partitions are durable, and takes them out of moved. Those that are backing off stay in it,
+// and leave the session meanwhile.
+func (f *fetcher) request(ctx context.Context, epoch int32, moved map[broker.PartitionID]*cursor) *kmsg.FetchRequest {
+	req := kmsg.NewPtrFetchRequest()
+	req.Version, req.SessionID, req.SessionEpoch = fetchVersion, f.sessionID, epoch
+	req.ReplicaState.ID, req.ReplicaState.Epoch = f.Env.NodeID, int64(f.BrokerEpoch)
+	req.MinBytes, req.MaxBytes = 1, fetchBytes
+	if f.source.rate > 0 {
+		req.MaxBytes = int32(min(f.source.rate/4+1, fetchBytes))
+	}
+	wait, now := min(fetchWait, f.MaxLag/4), time.Now()
+	topics := map[broker.TopicID][]kmsg.FetchRequestTopicPartition{}
+	for id, c := range moved {
+		if !c.retry.After(now) {
+			var err error
+			if c.at, err = c.log.Replica().Position(ctx); err != nil || c.at.LeaderEpoch != c.epoch {
+				f.outcome(c, cmp.Or(err, partition.ErrFenced))
+			}
+		}
+		if c.retry.After(now) {
+			if c.inSession {
+				req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{TopicID: id.Topic, Partitions: []int32{id.Index}})
+			}
+			c.inSession, wait = false, min(wait, c.retry.Sub(now))
+			continue
+		}
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.PartitionMaxBytes, p.CurrentLeaderEpoch = id.Index, partitionBytes, c.epoch
+		p.FetchOffset, p.LastFetchedEpoch, p.LogStartOffset = c.at.LogEnd, c.at.LastEpoch, c.at.LogStart
+		topics[id.Topic], c.inSession = append(topics[id.Topic], p), true
+		delete(moved, id)
+	}
+	for id, partitions := range topics {
+		req.Topics = append(req.Topics, kmsg.FetchRequestTopic{TopicID: id, Partitions: partitions})
+	}
+	req.MaxWaitMillis = int32(wait.Milliseconds()) + 1
+	return req
+}
+
+// apply applies the leader's answer for one partition.
+func (f *fetcher) apply(c *cursor, p *kmsg.FetchResponseTopicPartition) error {
+	replica := c.log.Replica()
+	switch {
+	case p.ErrorCode == kerr.OffsetOutOfRange.Code && p.LogStartOffset >= 0:
+		f.Env.Log.Info("a replica is outside the leader's log and restarts at its beginning",
+			"partition", c.log.String(), "log_end", c.at.LogEnd, "leader_log_start", p.LogStartOffset)
+		return replica.Reset(c.at, p.LogStartOffset)
+	case p.ErrorCode != 0:
+		return kerr.ErrorForCode(p.ErrorCode)
+	case p.DivergingEpoch.Epoch >= 0:
+		end, err := replica.Truncate(c.at, p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset)
+		if err == nil {
+			f.Metrics.Truncations.Inc()
+			f.Env.Log.Info("truncated records that the leader does not have", "partition", c.log.String(), "from", c.at.LogEnd, "to", end)
+		}
+		return err
+	}
+	return replica.Append(c.at, p.RecordBatches, p.HighWatermark, p.LogStartOffset)
+}
+
+// outcome makes a partition back off after an error.
+func (f *fetcher) outcome(c *cursor, err error) {
+	if err == nil {
+		c.backoff = 0
+		return
+	}
+	delay, persistent := c.backoff.next()
+	c.retry = time.Now().Add(delay)
+	if persistent {
+		f.Metrics.FetchErrors.Inc()
+		f.Env.Log.Warn("a partition cannot be replicated; retrying", "partition", c.log.String(), "leader", f.leader, "error", err)
+	}
+}

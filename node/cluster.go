@@ -1,0 +1,79 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/cluster"
+	"github.com/tidemark-io/tidemark/internal/streamhost"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// ClusterConfig configures a node of a cluster. Zero values are the defaults.
+type ClusterConfig = cluster.Config
+
+func (c Config) storeKind() meta.StoreKind {
+	switch {
+	case c.Store == "":
+		return meta.StoreNone
+	case streamhost.IsLocalStore(c.Store) && !c.Cluster.SharedStore:
+		return meta.StoreLocal
+	}
+	return meta.StoreShared
+}
+
+// prepareCluster comes before the partitions are opened.
+func (n *Node) prepareCluster(ctx context.Context) (err error) {
+	if !n.clustered {
+		return n.checkAlone(ctx)
+	}
+	c := n.config
+	n.cluster, err = cluster.Prepare(ctx, cluster.Options{
+		Config: c.Cluster, Env: n.env, Meta: n.meta, Member: n.member, Data: n.data, Catalog: n.catalog, Peers: n.peers,
+		Store: c.storeKind(), Rack: c.Rack,
+	})
+	if old, ok := errors.AsType[*meta.LevelError](err); ok && len(old.Behind) > 0 {
+		return &NotAloneError{Node: c.NodeID, Other: old.Behind[0].Node}
+	}
+	return err
+}
+
+// joinCluster is the last step of a start, so the handover is the first of a stop.
+func (n *Node) joinCluster(ctx context.Context) error {
+	if n.cluster == nil {
+		return nil
+	}
+	var kafka []string
+	for _, l := range n.kafka {
+		kafka = append(kafka, peerAddress(l.Advertised, l.Addr))
+	}
+	if err := n.cluster.Join(ctx, kafka, ""); err != nil {
+		return err
+	}
+	n.undo("the handover of leadership", n.cluster.Leave)
+	return nil
+}
+
+// peerAddress is the address that other nodes use and pass on. Like Kafka, a listener on every interface that advertises
+// nothing is known by the host's name.
+func peerAddress(advertised string, bound net.Addr) string {
+	if advertised != "" || bound == nil {
+		return advertised
+	}
+	host, port, _ := net.SplitHostPort(bound.String())
+	if name, err := os.Hostname(); err == nil && isUnspecified(host) {
+		host = name
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// brokerCluster avoids an interface that holds a nil pointer.
+func (n *Node) brokerCluster() broker.Cluster {
+	if n.cluster == nil {
+		return nil
+	}
+	return n.cluster
+}
