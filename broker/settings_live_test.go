@@ -119,9 +119,12 @@ func TestEverySettingCanBeAlteredAndIsInForceInTheOpenLog(t *testing.T) {
 	}
 	named := map[string]string{
 		"cleanup.policy": "compact", "compression.type": "lz4", "message.timestamp.type": "LogAppendTime", "tidemark.flush": "os",
-		"segment.bytes": "2000000", "remote.log.copy.disable": "true",
+		"segment.bytes": "2000000", "remote.log.copy.disable": "true", "delivery.mode": "scheduled",
 	}
 	for _, d := range topicconfig.Definitions() {
+		if d.Name == topicconfig.StorageName || d.Name == "remote.storage.enable" {
+			continue // these cannot simply be changed back
+		}
 		value, ok := named[d.Name]
 		if !ok {
 			value = others[d.Type]
