@@ -86,6 +86,9 @@ func New(o Options) *Server {
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 	}
+	if o.Log != nil {
+		s.http.ErrorLog = slog.NewLogLogger(o.Log.Handler(), slog.LevelWarn) // failed TLS handshakes
+	}
 	return s
 }
 

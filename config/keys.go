@@ -72,14 +72,14 @@ type key struct {
 }
 
 // table is every key. It is never changed.
-var table = slices.Concat(serverKeys(), metaKeys(), clusterKeys(), brokerKeys(), networkKeys(), groupKeys(), transactionKeys(), logKeys(), cleanerKeys(), streamKeys())
+var table = slices.Concat(serverKeys(), metaKeys(), securityKeys(), clusterKeys(), brokerKeys(), networkKeys(), groupKeys(), transactionKeys(), logKeys(), cleanerKeys(), streamKeys())
 
 func serverKeys() []key {
 	return []key{
 		textKey("data-dir", Dir, func(s *Server) *string { return &s.DataDir }, "tidemark-data",
 			"The directory for logs and metadata."),
 		addressesKey("kafka-listen", func(s *Server) *[]string { return &s.KafkaListen }, "127.0.0.1:9092", false,
-			"Where Kafka clients connect; port 0 picks a free one and prints it."),
+			"Where Kafka clients connect, with SASL_SSL://, SSL:// or SASL_PLAINTEXT:// in front to secure it; port 0 picks a free one and prints it."),
 		addressesKey("kafka-advertise", func(s *Server) *[]string { return &s.KafkaAdvertise }, "", true,
 			"The addresses to advertise to Kafka clients, one for each of kafka-listen, in the same order; without one, a client is "+
 				"given the address that it connected to."),
@@ -277,7 +277,7 @@ func addressKey(name string, field func(*Server) *string, def string, optional b
 			return nil
 		}
 		*field(s) = text
-		return checkAddress(text)
+		return checkListener(text)
 	}, func(s *Server) string { return *field(s) }, def)
 }
 
@@ -294,7 +294,7 @@ func addressesKey(name string, field func(*Server) *[]string, def string, option
 				*field(s) = append(*field(s), "")
 				continue
 			}
-			if err := checkAddress(item); err != nil {
+			if err := checkListener(item); err != nil {
 				return err
 			}
 			*field(s) = append(*field(s), item)

@@ -34,6 +34,8 @@ type Server struct {
 	TraceEndpoint  string            // trace-endpoint, a URL; "": no traces. It may hold secrets
 	TraceRatio     float64           // trace-sample-ratio, 0 to 1
 
+	Security Security
+
 	NodeID             int32 // node.id
 	MemoryLimit        int64 // memory-limit; 0: GOMEMLIMIT, or most of what the container allows
 	MaxOpenFiles       int32 // max-open-files; 0: half of what the process may open

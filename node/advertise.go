@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -28,7 +29,7 @@ func (ls kafkaListeners) String() string {
 func (ls kafkaListeners) named(of func(KafkaListener) string) string {
 	var text []string
 	for i, l := range ls {
-		name := "PLAINTEXT"
+		name := cmp.Or(l.Protocol, "PLAINTEXT")
 		if i > 0 {
 			name += strconv.Itoa(i + 1)
 		}

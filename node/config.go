@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/internal/cluster"
 	"github.com/tidemark-io/tidemark/internal/metastore"
 	"github.com/tidemark-io/tidemark/internal/streamhost"
@@ -47,6 +48,9 @@ type Config struct {
 
 	// InsecureListen allows listeners that other machines can reach although clients are not authenticated.
 	InsecureListen bool
+
+	// Security applies to the listeners whose address starts with a protocol, as in SASL_SSL://0.0.0.0:9093.
+	Security SecurityConfig
 
 	// TopicDefaults are settings that every topic has unless it sets them itself, by Kafka's names. TopicPatterns are the
 	// same for topics whose names match; a later one wins over an earlier one.
@@ -225,7 +229,7 @@ func (c Config) validate() error {
 		wrong = append(wrong, fmt.Errorf("NodeID %d is negative", c.NodeID))
 	}
 	for _, l := range c.Kafka {
-		if err := checkListener("Kafka.Listen", l.Listen, c.InsecureListen); err != nil {
+		if err := c.checkListener("Kafka.Listen", l.Listen); err != nil {
 			wrong = append(wrong, err)
 		}
 		if err := checkAdvertise(l); err != nil {
@@ -233,7 +237,7 @@ func (c Config) validate() error {
 		}
 	}
 	if c.HTTP != "" {
-		if err := checkListener("HTTP", c.HTTP, c.InsecureListen); err != nil {
+		if err := c.checkListener("HTTP", c.HTTP); err != nil {
 			wrong = append(wrong, err)
 		}
 	}
@@ -241,6 +245,9 @@ func (c Config) validate() error {
 		wrong = append(wrong, fmt.Errorf("GroupMetrics: %q is not off, group or partition", c.GroupMetrics))
 	}
 	if err := metastore.Check(c.MetaStore); err != nil {
+		wrong = append(wrong, err)
+	}
+	if err := c.CheckSecurity(); err != nil {
 		wrong = append(wrong, err)
 	}
 	if err := c.CheckStreams(); err != nil {
@@ -292,13 +299,17 @@ func (e *ExposedError) Error() string {
 		"listen on a loopback address, or allow it with InsecureListen", e.Setting, e.Address)
 }
 
-// checkListener refuses an address that does not parse, or that is not loopback unless that is allowed.
-func checkListener(setting, address string, insecure bool) error {
+// checkListener refuses an address that does not parse, or that is not loopback unless it authenticates or that is allowed.
+func (c Config) checkListener(setting, listener string) error {
+	protocol, address, err := auth.SplitListener(listener)
+	if err != nil {
+		return fmt.Errorf("%s: %w", setting, err)
+	}
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return fmt.Errorf("%s: %w", setting, err)
 	}
-	if insecure || isLoopback(host) {
+	if c.InsecureListen || c.Security.Authenticates(protocol) || isLoopback(host) {
 		return nil
 	}
 	return &ExposedError{Setting: setting, Address: address}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
@@ -28,12 +30,14 @@ func (n *Node) openAdmin(ctx context.Context) error {
 		return err
 	}
 	n.httpAddr = l.Addr()
+	gate := n.gate(security.HTTP, n.config.HTTP, l.Addr())
 	n.admin = admin.New(admin.Options{
-		Status:  n.status,
-		Metrics: promhttp.HandlerFor(n.env.Reg, promhttp.HandlerOpts{}), LogLevel: n.config.LogLevel, Log: n.log,
+		Authenticator: gate,
+		Status:        n.status,
+		Metrics:       promhttp.HandlerFor(n.env.Reg, promhttp.HandlerOpts{}), LogLevel: n.config.LogLevel, Log: n.log,
 		GroupMetrics: n.groupMetricsSwitch(),
 	})
-	n.serve("the HTTP listener", func() error { return n.admin.Serve(l) }, n.admin.Shutdown)
+	n.serve("the HTTP listener", func() error { return n.admin.Serve(gate.ListenHTTP(l)) }, n.admin.Shutdown)
 	n.show(func(s *shown) {
 		s.listeners = append(s.listeners, admin.Listener{Name: "http", Address: l.Addr().String()})
 	})
@@ -50,12 +54,18 @@ func (n *Node) openBroker(ctx context.Context) error {
 	}
 	for i, l := range open {
 		n.kafka = append(n.kafka, KafkaListener{Addr: l.Addr(), Advertised: advertisedBy(c.Kafka[i], l.Addr())})
+		if p := auth.ProtocolOf(c.Kafka[i].Listen); p != auth.Plaintext {
+			n.kafka[i].Protocol = string(p)
+		}
 	}
 	server, err := broker.New(broker.Options{
 		Backend:                     backend{n, n.topics},
 		Groups:                      n.groups,
 		Cluster:                     n.brokerCluster(),
 		Transactions:                n.txns,
+		Policy:                      n.security.Policy(),
+		EnforcesACLs:                n.security.EnforcesACLs(),
+		Quotas:                      n.security.Quotas(),
 		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(observe.Broker(n.env.Reg, n.log)), n.log),
 		Details:                     n.env.Traces != nil,
 		SocketRequestMaxBytes:       c.SocketRequestMaxBytes,
@@ -81,7 +91,8 @@ func (n *Node) openBroker(ctx context.Context) error {
 				Name: "kafka", Address: l.Addr().String(), Advertised: cmp.Or(n.kafka[i].Advertised, "what they have connected to"),
 			})
 		})
-		n.serve("the Kafka listener "+l.Addr().String(), func() error { return server.Serve(l) }, server.Shutdown)
+		gate := n.gate(security.Kafka, c.Kafka[i].Listen, l.Addr())
+		n.serve("the Kafka listener "+l.Addr().String(), func() error { return server.ServeGated(l, gate) }, server.Shutdown)
 		n.log.Info("Kafka listener", "address", l.Addr(), "advertised", n.kafka[i].Advertised)
 	}
 	return nil
@@ -131,5 +142,5 @@ func (n *Node) serve(name string, run func() error, shutdown func(ctx context.Co
 
 func listen(ctx context.Context, address string) (net.Listener, error) {
 	var c net.ListenConfig
-	return c.Listen(ctx, "tcp", address)
+	return c.Listen(ctx, "tcp", auth.Address(address))
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/metastore"
 	"github.com/tidemark-io/tidemark/internal/peer"
 	"github.com/tidemark-io/tidemark/internal/reconcile"
+	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/service"
 	"github.com/tidemark-io/tidemark/internal/streamhost"
 	"github.com/tidemark-io/tidemark/internal/tier"
@@ -38,6 +39,7 @@ type Node struct {
 
 	// In the order in which they are opened; each is closed before those above it.
 	data        *datadir.Dir
+	security    *security.Service
 	admin       *admin.Server
 	clusterID   string
 	meta        *meta.Log
@@ -145,9 +147,11 @@ func (n *Node) openAll(ctx context.Context) error {
 		name string
 		run  func(ctx context.Context) error
 	}{
+		{"reading certificates", n.openSecurity},
 		{"opening the data directory", n.openData},
 		{"opening the HTTP listener", n.openAdmin},
 		{"opening the metadata log", n.openMeta},
+		{"loading users and ACLs", n.startSecurity},
 		{"opening the object store", n.openStreams},
 		{"opening tiered storage", n.openTier},
 		{"opening partitions", n.openPartitions},
@@ -196,6 +200,9 @@ type KafkaListener struct {
 
 	// Advertised is the HOST:PORT given to clients, or empty where they are given the address that they connected to.
 	Advertised string
+
+	// Protocol is SSL, SASL_PLAINTEXT or SASL_SSL, or empty for plaintext.
+	Protocol string
 }
 
 // Addrs returns where the node listens.

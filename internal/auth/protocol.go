@@ -22,6 +22,22 @@ func (p Protocol) TLS() bool { return p == SSL || p == SASLSSL }
 // SASL reports whether clients log in with a password or a token.
 func (p Protocol) SASL() bool { return p == SASLPlaintext || p == SASLSSL }
 
+// HTTPScheme returns the URL scheme of an HTTP listener.
+func (p Protocol) HTTPScheme() string {
+	if p.TLS() {
+		return "https"
+	}
+	return "http"
+}
+
+// FlightScheme returns the URL scheme of a Flight listener.
+func (p Protocol) FlightScheme() string {
+	if p.TLS() {
+		return "grpc+tls"
+	}
+	return "grpc"
+}
+
 // ParseProtocol parses the name of a protocol, ignoring case.
 func ParseProtocol(name string) (Protocol, error) {
 	p := Protocol(strings.ToUpper(name))
@@ -45,4 +61,10 @@ func SplitListener(listener string) (p Protocol, address string, err error) {
 func Address(listener string) string {
 	_, address, _ := SplitListener(listener)
 	return address
+}
+
+// ProtocolOf returns the protocol of a listener, or "" if it names an unknown one.
+func ProtocolOf(listener string) Protocol {
+	p, _, _ := SplitListener(listener)
+	return p
 }

@@ -32,12 +32,15 @@ func (g *Gate) Protocol() auth.Protocol { return g.protocol }
 // Secured reports whether the listener has TLS or SASL.
 func (g *Gate) Secured() bool { return g.protocol != auth.Plaintext }
 
+// EnforcesACLs reports whether ACLs apply to the clients of the listener.
+func (g *Gate) EnforcesACLs() bool { return g.options.enforces(g.protocol) }
+
 // String says who may enter.
 func (g *Gate) String() string { return g.options.Describe(g.kind, g.protocol) }
 
 func (g *Gate) session(user string, host netip.Addr, expires time.Time) *auth.Session {
 	s := &auth.Session{Principal: auth.User(user), Host: host, Expires: expires}
-	if g.options.enforces(g.protocol) {
+	if g.EnforcesACLs() {
 		s.Authorizer = g.service.authorizer
 	}
 	return s
@@ -55,7 +58,7 @@ func (g *Gate) unidentified(host netip.Addr) *auth.Session {
 	switch {
 	case g.options.Authenticates(g.protocol):
 		return auth.Nobody()
-	case g.options.enforces(g.protocol):
+	case g.EnforcesACLs():
 		return &auth.Session{Principal: auth.Anonymous, Host: host, Authorizer: g.service.authorizer}
 	}
 	return nil

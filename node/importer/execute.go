@@ -139,7 +139,7 @@ func (im *Import) Execute(ctx context.Context) error {
 }
 
 func (im *Import) execute(ctx context.Context) error {
-	if len(im.plan.Taken()) == 0 && !im.committing {
+	if len(im.plan.Taken()) == 0 && im.plan.Security.Empty() && !im.committing {
 		return im.tidy()
 	}
 	if !im.committing {
@@ -155,6 +155,9 @@ func (im *Import) execute(ctx context.Context) error {
 			return err
 		}
 		if err := im.stage(ctx); err != nil {
+			return err
+		}
+		if err := im.takeSecurity(ctx); err != nil {
 			return err
 		}
 	} else if err := im.store.Begin(); err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/tidemark-io/tidemark/logdir"
 )
 
-// The records of Kafka's metadata log that concern topics, by their api keys; all others are skipped. The layouts are
+// The records of Kafka's metadata log that concern topics, by their api keys; see also security.go. The layouts are
 // those of Apache Kafka 3.3 to 4.4. Higher versions may add fields behind the known ones or change their meaning, so they
 // are refused.
 const (
@@ -28,6 +28,7 @@ const (
 var newestVersion = map[uint32]uint32{
 	keyTopic: 0, keyPartition: 2, keyConfig: 0, keyPartitionChange: 2, keyRemoveTopic: 0, keyProducerIDs: 0,
 	keyBeginTxn: 0, keyEndTxn: 0, keyAbortTxn: 0, keyClearEligible: 0,
+	keyCredential: 0, keyQuota: 0, keyACL: 0, keyRemoveACL: 0, keyRemoveCredential: 0,
 }
 
 // Kinds of resources that a ConfigRecord applies to.
@@ -96,13 +97,14 @@ type image struct {
 	topics         map[logdir.UUID]*kraftTopic
 	configs        map[resource]map[string]string
 	nextProducerID int64
+	security       securityImage
 
 	held   [][]byte // records of a transaction that has not ended
 	inside bool     // of a transaction
 }
 
 func newImage() *image {
-	return &image{topics: map[logdir.UUID]*kraftTopic{}, configs: map[resource]map[string]string{}}
+	return &image{topics: map[logdir.UUID]*kraftTopic{}, configs: map[resource]map[string]string{}, security: newSecurityImage()}
 }
 
 // apply applies the value of one record.
@@ -172,6 +174,8 @@ func (m *image) applyRecord(key, version uint32, r *wireReader) {
 		if r.err == nil {
 			m.clearEligible(name)
 		}
+	default:
+		m.security.apply(key, r)
 	}
 }
 

@@ -46,6 +46,9 @@ type Plan struct {
 	// server. They are not imported; configure the server with them.
 	TopicDefaults map[string]string `json:"topic_defaults"`
 
+	// Security is the users, ACLs and quotas.
+	Security Security `json:"security,omitzero"`
+
 	// NextProducerID is above every id that Kafka has assigned.
 	NextProducerID int64 `json:"next_producer_id"`
 }

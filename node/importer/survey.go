@@ -37,6 +37,10 @@ func (im *Import) survey(ctx context.Context) (*Plan, error) {
 		p.Topics = append(p.Topics, im.surveyTopic(t))
 	}
 	p.Left = im.leftovers()
+	var err error
+	if _, p.Security, err = im.planSecurity(); err != nil {
+		return nil, err
+	}
 	return p, im.surveyLogs(ctx, p)
 }
 

@@ -11,9 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/sdnotify"
+	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/node"
 )
 
@@ -100,11 +102,16 @@ func unservedKeys(loaded *config.Loaded) []string {
 func announce(out io.Writer, server config.Server, n *node.Node) {
 	addrs := n.Addrs()
 	fmt.Fprintf(out, "tidemark %s, data in %s\n", version, server.DataDir)
-	for _, l := range addrs.KafkaListeners {
+	access := func(kind security.Kind, listener string) {
+		fmt.Fprintf(out, "         %s\n", serverconf.Security(server).Describe(kind, auth.ProtocolOf(listener)))
+	}
+	for i, l := range addrs.KafkaListeners {
 		fmt.Fprintf(out, "  kafka  %s  (advertised: %s)\n", l.Addr, cmp.Or(l.Advertised, "the address that a client connects to"))
+		access(security.Kafka, server.KafkaListen[i])
 	}
 	if addrs.HTTP != nil {
-		fmt.Fprintf(out, "  http   http://%s  (/ /healthz /readyz /metrics)\n", addrs.HTTP)
+		fmt.Fprintf(out, "  http   %s://%s  (/ /healthz /readyz /metrics)\n", auth.ProtocolOf(server.HTTPListen).HTTPScheme(), addrs.HTTP)
+		access(security.HTTP, server.HTTPListen)
 	}
 	fmt.Fprintln(out, "ready")
 }

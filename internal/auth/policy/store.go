@@ -107,13 +107,6 @@ func tabulateQuotas(records []quotaRecord) quota.Table {
 	return table
 }
 
-// Commands returns the metadata commands of a change, or an error if a part of it is invalid.
-func Commands(c auth.Change) ([]meta.Command, error) {
-	var b batch
-	b.add(c)
-	return b.commands, b.err
-}
-
 // add orders commands so that a change that is cut short grants no more than the state before or after it.
 func (b *batch) add(c auth.Change) {
 	each := func(acls []auth.ACL, p auth.Permission, do func(record)) {

@@ -48,8 +48,8 @@ func New() *cobra.Command {
 		Short: "Check the machine, the data directory and the addresses of a server",
 		Long: `Check what commonly goes wrong with a server that has the same flags, environment and file, whether it runs or not: that
 advertised addresses lead to this server; that the data directory can be written, that its journal is sound and nothing is
-in quarantine, on which file system it is and how fast that syncs; free space, descriptors, memory and the clock. Nothing is
-changed; a small file is written and removed again.
+in quarantine, on which file system it is and how fast that syncs; free space, descriptors, memory and the clock; that TLS
+certificates are valid and name the advertised hosts. Nothing is changed; a small file is written and removed again.
 
 The exit code is 1 if a check fails; warnings do not change it.`,
 		Example: `  tidemark doctor
@@ -86,6 +86,7 @@ func examine(ctx context.Context, s config.Server) []Finding {
 	all = append(all, examineJournal(ctx, s.DataDir)...)
 	all = append(all, examineDescriptors(serverconf.DescriptorLimit()), examineMemory(serverconf.MachineLimits(s)))
 	all = append(all, examineClock(s.DataDir, time.Now())...)
+	all = append(all, examineCertificates(ctx, s, time.Now())...)
 	all = append(all, examineKafka(ctx, s)...)
 	if s.HTTPListen != "" {
 		all = append(all, examineHTTP(ctx, s))

@@ -2,6 +2,7 @@ package doctorcmd
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/node"
@@ -55,6 +57,9 @@ func examineListener(ctx context.Context, l node.Listener) ([]Finding, *kadm.Met
 		}
 		return findings, nil
 	}
+	if auth.ProtocolOf(l.Listen) != auth.Plaintext {
+		return append(findings, examineSecuredListener(ctx, l)...), nil
+	}
 	asked, err := askCluster(ctx, local)
 	if err != nil {
 		return append(findings, fail("kafka listener", "something that does not speak Kafka listens at %s: %v", local, err)), nil
@@ -69,7 +74,7 @@ func examineListener(ctx context.Context, l node.Listener) ([]Finding, *kadm.Met
 
 // localAddress returns the address at which this machine reaches a listener: loopback if it listens on all addresses.
 func localAddress(listen string) string {
-	host, port, _ := net.SplitHostPort(listen) // the configuration was checked
+	host, port, _ := net.SplitHostPort(auth.Address(listen)) // the configuration was checked
 	if wildcard(host) {
 		host = "127.0.0.1"
 	}
@@ -90,7 +95,7 @@ func answers(ctx context.Context, address string) bool {
 // canListen checks that an address is free while no server is running.
 func canListen(ctx context.Context, check, address string) Finding {
 	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", address)
+	l, err := lc.Listen(ctx, "tcp", auth.Address(address))
 	if err != nil {
 		return fail(check, "nothing answers at %s, and a server could not listen there: %v", address, err)
 	}
@@ -130,7 +135,7 @@ func examineAdvertised(ctx context.Context, told string, node int32, asked kadm.
 // adviseAdvertised checks the configuration alone for common mistakes.
 func adviseAdvertised(l node.Listener) []Finding {
 	const check = "advertised address"
-	listen, _, _ := net.SplitHostPort(l.Listen) // the configuration was checked
+	listen, _, _ := net.SplitHostPort(auth.Address(l.Listen)) // the configuration was checked
 	told, _, _ := net.SplitHostPort(l.Advertise)
 	switch {
 	case l.Advertise == "" && wildcard(listen):
@@ -169,7 +174,7 @@ func examineHTTP(ctx context.Context, s config.Server) Finding {
 	if !answers(ctx, local) {
 		return canListen(ctx, check, s.HTTPListen)
 	}
-	status, text, err := get(ctx, "http://"+local+"/readyz")
+	status, text, err := get(ctx, auth.ProtocolOf(s.HTTPListen).HTTPScheme()+"://"+local+"/readyz")
 	switch {
 	case err != nil:
 		return fail(check, "%s: %v", local, err)
@@ -204,7 +209,8 @@ func get(ctx context.Context, url string) (status int, text string, err error) {
 	if err != nil {
 		return 0, "", err
 	}
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	// The request carries no secret, and the certificate has a check of its own.
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	resp, err := client.Do(req)
 	if err != nil {
 		return 0, "", err

@@ -134,6 +134,10 @@ func (r importReport) print(w io.Writer) error {
 	if err := r.printTopics(w); err != nil {
 		return err
 	}
+	if s := r.Security; !s.Empty() {
+		fmt.Fprintf(w, "\nWith %s, %s and %s. Listeners and super.users are settings of the server and are not imported.\n",
+			render.Plural(len(s.Users), "user"), render.Plural(s.ACLs, "ACL"), render.Plural(s.Quotas, "quota"))
+	}
 	r.printLeft(w)
 	r.printDefaults(w)
 	return r.printEnd(w)
@@ -182,6 +186,10 @@ func (r importReport) printLeft(w io.Writer) {
 			heading()
 			fmt.Fprintf(w, "  topic %s: %s\n", t.Name, t.Refused)
 		}
+	}
+	for _, skipped := range r.Security.Skipped {
+		heading()
+		fmt.Fprintf(w, "  %s\n", render.Text(skipped))
 	}
 	for _, l := range r.Left {
 		heading()

@@ -4,17 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
 )
 
 // DefaultServer is where `tidemark serve` listens for Kafka clients by default.
@@ -26,27 +30,42 @@ const RequestTimeout = 15 * time.Second
 // Flags say which server a command talks to.
 type Flags struct {
 	Servers []string
+
+	auth       *clientauth.Flags
+	serverFlag *pflag.Flag
 }
 
 // AddFlags adds the connection flags to c and its subcommands.
 func AddFlags(c *cobra.Command) *Flags {
-	f := &Flags{}
+	f := &Flags{auth: clientauth.AddFlags(c)}
 	c.PersistentFlags().StringSliceVarP(&f.Servers, "server", "s", []string{DefaultServer},
 		"the server to connect to; for a cluster several, separated by commas")
 	cli.NameValue(c.PersistentFlags(), "server", "HOST:PORT")
+	f.serverFlag = c.PersistentFlags().Lookup("server")
 	return f
+}
+
+// newClient creates a client with the servers, TLS and login of the flags.
+func (f *Flags) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
+	settings, err := f.auth.Settings()
+	if err != nil {
+		return nil, err
+	}
+	if len(settings.Servers) > 0 && !f.serverFlag.Changed && os.Getenv("TIDEMARK_SERVER") == "" {
+		f.Servers = settings.Servers
+	}
+	return kgo.NewClient(append(append(settings.Kafka(), kgo.SeedBrokers(f.Servers...)), opts...)...)
 }
 
 // Connect creates a client and checks that a server answers, so that a wrong address is reported at once and in plain
 // words. The caller closes the client.
 func (f *Flags) Connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	opts = append([]kgo.Opt{
-		kgo.SeedBrokers(f.Servers...),
 		kgo.ClientID("tidemark-cli"),
 		kgo.RetryTimeout(RequestTimeout),
 		kgo.DialTimeout(5 * time.Second),
 	}, opts...)
-	client, err := kgo.NewClient(opts...)
+	client, err := f.newClient(opts...)
 	if err != nil {
 		return nil, err
 	}
@@ -108,6 +127,9 @@ func (f *Flags) unreachable(err error) error {
 		return err
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Errorf("nothing listens at %s; start a server with 'tidemark serve', or name another with --server: %w", servers, err)
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), strings.Contains(err.Error(), "tls alert"), strings.Contains(err.Error(), "remote error: tls"):
+		settings, _ := f.auth.Settings() // read before connecting
+		return fmt.Errorf("%s closed the connection; %s: %w", servers, settings.Hint(), err)
 	case errors.As(err, &dns):
 		return fmt.Errorf("the name %q does not resolve; check --server: %w", dns.Name, err)
 	case errors.Is(err, context.DeadlineExceeded):

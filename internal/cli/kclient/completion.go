@@ -39,7 +39,7 @@ func (f *Flags) complete(
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(c.Context(), completionTime)
 	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(f.Servers...), kgo.DialTimeout(completionTime))
+	client, err := f.newClient(kgo.DialTimeout(completionTime))
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

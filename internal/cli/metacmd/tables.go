@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/tidemark-io/tidemark/internal/auth/policy"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/stream/catalog"
@@ -158,6 +159,9 @@ func shortValue(value []byte) string {
 func keyRows(s *meta.State) []metaRow {
 	rows := []metaRow{}
 	for key, v := range s.List("") {
+		if policy.IsSecret(key) {
+			v.Value = []byte("(hidden)")
+		}
 		rows = append(rows, keyRow{key, v.Version, v.Value})
 	}
 	return rows

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -29,7 +30,7 @@ func ExplainStart(server config.Server, err error) error {
 			server.DataDir, err)
 	case errors.As(err, &exposed):
 		return fmt.Errorf("%s can be reached from other machines, and whoever reaches it can read and write everything; "+
-			"listen on loopback, or confirm with --insecure-listen", exposed.Address)
+			"require a login with SASL_SSL://, listen on loopback, or confirm with --insecure-listen", exposed.Address)
 	case errors.As(err, &store): // before the addresses: it may be the bucket that cannot be reached
 		return fmt.Errorf("%w; fix it, name another with --store (file:///DIR is a directory), or leave --store out", err)
 	case errors.As(err, &wrong):
@@ -112,7 +113,7 @@ func explainListen(server config.Server, failed *net.OpError, err error) error {
 
 // listenFlag returns the flag that set an address, as far as that can be determined.
 func listenFlag(server config.Server, address string) string {
-	if address == server.HTTPListen && !slices.Contains(server.KafkaListen, address) {
+	if address == auth.Address(server.HTTPListen) && !slices.Contains(server.KafkaListen, address) {
 		return "--http-listen"
 	}
 	return "--kafka-listen"

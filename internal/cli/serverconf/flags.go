@@ -134,6 +134,7 @@ func (f *Flags) Load(c *cobra.Command) (*config.Loaded, error) {
 	}
 	loaded, err := config.Load(config.Sources{Flags: given, Environ: os.Environ()})
 	if err == nil {
+		inheritProtocol(loaded)
 		err = checkTogether(loaded.Server)
 	}
 	if err != nil {
@@ -144,7 +145,7 @@ func (f *Flags) Load(c *cobra.Command) (*config.Loaded, error) {
 
 // checkTogether checks keys that depend on each other, and the settings of topics.
 func checkTogether(s config.Server) error {
-	var wrong []error
+	wrong := checkAdvertisedProtocols(s)
 	if s.QueuedMaxRequestBytes >= 0 && s.QueuedMaxRequestBytes < 2*s.SocketRequestMaxBytes {
 		wrong = append(wrong, fmt.Errorf("queued.max.request.bytes is %d: expected at least twice socket.request.max.bytes, which is %d",
 			s.QueuedMaxRequestBytes, s.SocketRequestMaxBytes))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/node"
 )
 
@@ -18,6 +19,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		Kafka:                    KafkaListeners(s),
 		HTTP:                     s.HTTPListen,
 		InsecureListen:           s.InsecureListen,
+		Security:                 Security(s),
 		MetaStore:                MetaStore(s),
 		Cluster:                  clusterSettings(s),
 		Rack:                     s.Rack,
@@ -70,7 +72,7 @@ func KafkaListeners(s config.Server) []node.Listener {
 	for i, listen := range s.KafkaListen {
 		l := node.Listener{Listen: listen}
 		if i < len(s.KafkaAdvertise) {
-			l.Advertise = s.KafkaAdvertise[i]
+			l.Advertise = auth.Address(s.KafkaAdvertise[i])
 		}
 		all = append(all, l)
 	}

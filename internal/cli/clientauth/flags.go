@@ -1,0 +1,147 @@
+// Package clientauth gives client commands their TLS and login options, from flags, then TIDEMARK_CLIENT_* variables, then a
+// Kafka client.properties file.
+package clientauth
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/tidemark-io/tidemark/internal/auth/certs"
+	"github.com/tidemark-io/tidemark/internal/cli"
+)
+
+// Flags are the options of one command.
+type Flags struct {
+	command *cobra.Command
+	load    func() (*Settings, error)
+}
+
+const envPrefix = "TIDEMARK_CLIENT_"
+
+// AddFlags adds the options to c and its subcommands.
+func AddFlags(c *cobra.Command) *Flags {
+	f := &Flags{command: c}
+	f.load = sync.OnceValues(f.resolve)
+	flags := c.PersistentFlags()
+	flags.Bool("tls", false, "connect with TLS; implied by --tls-ca and --client-cert")
+	for _, o := range [][3]string{
+		{"tls-ca", "FILE", "verify the server against these PEM certificates instead of the system's"},
+		{"client-cert", "FILE", "authenticate with this PEM certificate"},
+		{"client-key", "FILE", "the private key of --client-cert, unless it is in the same file"},
+		{"user", "NAME[:PASSWORD]", "log in as this user; the password may come from $" + envPrefix + "PASSWORD or a prompt"},
+		{"sasl-mechanism", "NAME", "SCRAM-SHA-512 (the default), SCRAM-SHA-256, PLAIN or OAUTHBEARER"},
+		{"token-file", "FILE", "log in with the OAuth access token in this file"},
+		{"command-config", "FILE", "read TLS and SASL settings from a Kafka client.properties file"},
+	} {
+		flags.String(o[0], "", o[2])
+		cli.NameValue(flags, o[0], o[1])
+	}
+	return f
+}
+
+// Settings reads the options once. Nil Flags have none.
+func (f *Flags) Settings() (*Settings, error) {
+	if f == nil {
+		return &Settings{}, nil
+	}
+	return f.load()
+}
+
+// value returns a flag if it was given, and otherwise a variable.
+func (f *Flags) value(flag, variable string) string {
+	if given := f.command.PersistentFlags().Lookup(flag); given.Changed {
+		return given.Value.String()
+	}
+	return os.Getenv(envPrefix + variable)
+}
+
+func (f *Flags) resolve() (*Settings, error) {
+	s := &Settings{}
+	if file := f.value("command-config", "CONFIG"); file != "" {
+		unused, err := s.readProperties(file)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", file, err)
+		}
+		if len(unused) > 0 {
+			f.command.PrintErrf("%s: not used by this command: %s\n", file, strings.Join(unused, ", "))
+		}
+	}
+	if err := f.applyTLS(s); err != nil {
+		return nil, err
+	}
+	if err := f.applyLogin(s); err != nil {
+		return nil, err
+	}
+	return s, s.validate()
+}
+
+func (f *Flags) applyTLS(s *Settings) (err error) {
+	if file := f.value("tls-ca", "CA"); file != "" {
+		if s.cas, err = certs.LoadCAs(file); err != nil {
+			return err
+		}
+		s.TLS = true
+	}
+	if cert, key := f.value("client-cert", "CERT"), f.value("client-key", "KEY"); cert != "" {
+		pair, err := certs.LoadKeyPair(cert, cmp.Or(key, cert))
+		if err != nil {
+			return err
+		}
+		s.certificate, s.TLS = &pair, true
+	} else if key != "" {
+		return errors.New("--client-key needs --client-cert")
+	}
+	if text := f.value("tls", "TLS"); text != "" {
+		if s.TLS, err = strconv.ParseBool(text); err != nil {
+			return fmt.Errorf("%sTLS is true or false, not %q", envPrefix, text)
+		}
+	}
+	return nil
+}
+
+func (f *Flags) applyLogin(s *Settings) (err error) {
+	flags := f.command.PersistentFlags()
+	user, password, _ := strings.Cut(f.value("user", "USER"), ":")
+	tokenFile, token := f.value("token-file", "TOKEN_FILE"), os.Getenv(envPrefix+"TOKEN")
+	hasToken := tokenFile != "" || token != ""
+	switch {
+	case user != "" && hasToken && flags.Changed("user") == flags.Changed("token-file"):
+		return errors.New("both a user and a token are given")
+	case hasToken && !flags.Changed("user"):
+		s.user, s.mechanism, s.token = "", "", tokenFrom(tokenFile, token)
+	case user != "" && user != s.user:
+		s.user, s.password, s.token = user, "", nil
+	}
+	s.mechanism = strings.ToUpper(cmp.Or(f.value("sasl-mechanism", "MECHANISM"), s.mechanism))
+	s.password = cmp.Or(password, os.Getenv(envPrefix+"PASSWORD"), s.password)
+	if s.user == "" || s.password != "" {
+		return nil
+	}
+	if s.password, err = Prompt(f.command, "Password for "+s.user+": "); errors.Is(err, ErrNoTerminal) {
+		return fmt.Errorf("user %q has no password: set %sPASSWORD", s.user, envPrefix)
+	}
+	return err
+}
+
+// ErrNoTerminal says that there is nobody to ask for a password.
+var ErrNoTerminal = errors.New("standard input is not a terminal")
+
+// Prompt reads a password from the terminal without echo.
+func Prompt(c *cobra.Command, prompt string) (string, error) {
+	in, ok := c.InOrStdin().(*os.File)
+	if !ok || !term.IsTerminal(int(in.Fd())) || !term.IsTerminal(int(os.Stderr.Fd())) { // shell completion discards stderr
+		return "", ErrNoTerminal
+	}
+	c.PrintErr(prompt)
+	defer c.PrintErrln()
+	password, err := term.ReadPassword(int(in.Fd()))
+	return string(password), err
+}

@@ -1,0 +1,62 @@
+package serverconf
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/node"
+)
+
+// Security converts the keys of TLS, authentication and ACLs.
+func Security(server config.Server) node.SecurityConfig {
+	s := server.Security
+	return node.SecurityConfig{
+		TLSCert: s.TLSCert, TLSKey: s.TLSKey, TLSClientCA: s.TLSClientCA, PrincipalMapping: s.PrincipalMapping,
+		Mechanisms: splitList(strings.ToUpper(s.Mechanisms), ","), MaxReauth: s.MaxReauth,
+		OAuth:         node.OAuthConfig{JWKSURL: s.JWKSURL, Issuer: s.Issuer, Audiences: splitList(s.Audiences, ","), UserClaim: s.UserClaim},
+		BootstrapUser: strings.TrimRight(s.BootstrapUser, "\r\n"), // a secret made from a file often ends in a line break
+		SuperUsers:    splitList(s.SuperUsers, ";"), EnforceACLs: s.EnforceACLs, AllowUnprotected: s.AllowUnprotected,
+	}
+}
+
+func splitList(text, separator string) (items []string) {
+	for item := range strings.SplitSeq(text, separator) {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
+		}
+	}
+	return items
+}
+
+// inheritProtocol gives Flight and HTTP listeners that were not configured the protocol of the first Kafka listener, if every Kafka
+// listener authenticates. Otherwise securing Kafka would leave the same records open on two ports that nobody asked for.
+func inheritProtocol(l *config.Loaded) {
+	security := Security(l.Server)
+	if slices.ContainsFunc(l.Server.KafkaListen, func(listener string) bool { return !security.Authenticates(auth.ProtocolOf(listener)) }) {
+		return
+	}
+	listeners := map[string]*string{"flight-listen": &l.Server.FlightListen, "http-listen": &l.Server.HTTPListen}
+	for i, v := range l.Values {
+		if listener := listeners[v.Key]; listener != nil && v.Source == config.DefaultSource {
+			*listener = fmt.Sprintf("%s://%s", auth.ProtocolOf(l.Server.KafkaListen[0]), *listener)
+			l.Values[i].Value = *listener
+		}
+	}
+}
+
+// checkAdvertisedProtocols refuses an advertised address that names another protocol than its listener has.
+func checkAdvertisedProtocols(s config.Server) (wrong []error) {
+	check := func(listen, advertise string) {
+		if strings.Contains(advertise, "://") && auth.ProtocolOf(advertise) != auth.ProtocolOf(listen) {
+			wrong = append(wrong, fmt.Errorf("%s is advertised for the listener %s, whose protocol is %s", advertise, listen, auth.ProtocolOf(listen)))
+		}
+	}
+	for i := range min(len(s.KafkaListen), len(s.KafkaAdvertise)) {
+		check(s.KafkaListen[i], s.KafkaAdvertise[i])
+	}
+	check(s.FlightListen, s.FlightAdvertise)
+	return wrong
+}

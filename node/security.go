@@ -1,0 +1,83 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/internal/auth/oauth"
+	"github.com/tidemark-io/tidemark/internal/auth/policy"
+	"github.com/tidemark-io/tidemark/internal/security"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/observe"
+)
+
+// SecurityConfig holds the settings of TLS, authentication and ACLs. They apply to listeners whose address starts with SSL://,
+// SASL_PLAINTEXT:// or SASL_SSL://.
+type SecurityConfig = security.Config
+
+// OAuthConfig says which OAuth access tokens are accepted.
+type OAuthConfig = oauth.Config
+
+// protocols returns the protocol of every listener.
+func (c Config) protocols() (all []auth.Protocol) {
+	for _, l := range c.Kafka {
+		all = append(all, auth.ProtocolOf(l.Listen))
+	}
+	for _, listener := range []string{c.HTTP} {
+		if listener != "" {
+			all = append(all, auth.ProtocolOf(listener))
+		}
+	}
+	return all
+}
+
+// CheckSecurity reports security settings that are wrong, or that no listener uses. It reads no file.
+func (c Config) CheckSecurity() error { return c.Security.Validate(c.protocols()) }
+
+// openSecurity reads the certificates, which the first listener needs.
+func (n *Node) openSecurity(context.Context) (err error) {
+	c := n.config
+	n.security, err = security.New(security.Options{
+		Config: c.Security, Listeners: c.protocols(), NodeID: c.NodeID, Log: n.log,
+		Events:         observe.Security(n.env.Reg, n.log, func() time.Time { return n.security.CertificateExpiry() }),
+		PlaintextPeers: auth.ProtocolOf(c.Kafka[0].Listen) == auth.Plaintext,
+	})
+	if err != nil {
+		return fmt.Errorf("%v", err) // not wrapped: callers take a file error for one of the data directory
+	}
+	return nil
+}
+
+// startSecurity loads users, ACLs and quotas, and keeps them current.
+func (n *Node) startSecurity(ctx context.Context) error {
+	if err := n.security.Start(ctx, n.meta); err != nil {
+		return err
+	}
+	n.peers.Dial = n.security.Dial
+	loop := n.reconciler.Add("security", func(context.Context, *meta.State) error {
+		if err := n.security.Policy().Refresh(); err != nil {
+			n.fail(fmt.Errorf("node: reading users and ACLs: %w", err))
+		}
+		return nil
+	})
+	n.undo("security", loop.Stop)
+	return nil
+}
+
+// gate returns the gate of a listener, and logs who may enter it.
+func (n *Node) gate(kind security.Kind, listener string, bound net.Addr) *security.Gate {
+	gate := n.security.Gate(kind, auth.ProtocolOf(listener))
+	level, text := slog.LevelInfo, "listener access"
+	if n.security.EnforcesACLs() && !gate.EnforcesACLs() {
+		level, text = slog.LevelWarn, "a listener bypasses the ACLs of the others"
+	}
+	n.log.Log(n.env.Life, level, text, "listener", kind, "address", bound, "access", gate.String())
+	return gate
+}
+
+// Policy reads the users, ACLs and quotas of the data directory.
+func (s *Store) Policy() (*policy.Store, error) { return policy.Open(s.n.meta, s.n.log) }
