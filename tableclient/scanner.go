@@ -35,7 +35,7 @@ type scanner struct {
 
 func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOptions) (*scanner, error) {
 	keyed := len(table.Options.PrimaryKey) > 0
-	version, err := arrowcast.Version{Schema: table.Schema(), Fields: make([]int32, table.Schema().NumFields())}.Select(o.Columns)
+	version, err := arrowcast.Positional(table.Schema()).Select(o.Columns)
 	switch {
 	case err != nil:
 		return nil, invalid(err.Error())

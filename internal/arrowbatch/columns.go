@@ -2,11 +2,14 @@ package arrowbatch
 
 import (
 	"fmt"
+	"slices"
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/tidemark-io/tidemark/internal/rowcodec"
 )
 
 // position is an index into the nodes and the buffers of a message.
@@ -16,7 +19,8 @@ type position struct{ node, buffer int }
 // cannot hold.
 func bufferCount(t arrow.DataType) int {
 	switch t.ID() {
-	case arrow.DICTIONARY, arrow.EXTENSION, arrow.RUN_END_ENCODED, arrow.STRING_VIEW, arrow.BINARY_VIEW, arrow.LIST_VIEW, arrow.LARGE_LIST_VIEW:
+	case arrow.DICTIONARY, arrow.EXTENSION, arrow.RUN_END_ENCODED, arrow.STRING_VIEW, arrow.BINARY_VIEW, arrow.LIST_VIEW, arrow.LARGE_LIST_VIEW,
+		arrow.DENSE_UNION:
 		return -1
 	case arrow.NULL:
 		return 0
@@ -33,6 +37,22 @@ func children(t arrow.DataType) []arrow.Field {
 		return nested.Fields()
 	}
 	return nil
+}
+
+func hasUnion(f arrow.Field) bool {
+	return f.Type.ID() == arrow.SPARSE_UNION || slices.ContainsFunc(children(f.Type), hasUnion)
+}
+
+// copyUnions copies the columns that have unions, because arrow-go's IPC writer reads past the end of a sliced one.
+func copyUnions(rows arrow.RecordBatch) arrow.RecordBatch {
+	for i, column := range rows.Columns() {
+		if hasUnion(rows.Schema().Field(i)) {
+			columns := slices.Clone(rows.Columns())
+			columns[i] = rowcodec.Concatenate(column)
+			rows = array.NewRecordBatch(rows.Schema(), columns, rows.NumRows())
+		}
+	}
+	return rows
 }
 
 // skip moves past an array and reports whether a batch can hold its type.

@@ -36,10 +36,10 @@ func (m Message) plain() bool {
 	return m.version == metadataV5 && m.dictionary == nil && len(m.variadic) == 0
 }
 
-// NewMessage encodes rows that have no dictionary columns. Without compression the message aliases their buffers.
+// NewMessage encodes rows of plain types. Without compression the message aliases their buffers.
 func NewMessage(rows arrow.RecordBatch, codec Codec) (m Message, err error) {
 	defer recoverCorrupt(&err)
-	payload, err := ipc.GetRecordBatchPayload(rows)
+	payload, err := ipc.GetRecordBatchPayload(copyUnions(rows))
 	if err != nil {
 		return Message{}, err
 	}
@@ -254,4 +254,12 @@ func Split(rows arrow.RecordBatch, maxBytes int, maxRows int64) ([]Message, erro
 		messages = append(messages, more...)
 	}
 	return messages, nil
+}
+
+// DecodedSize returns the length of the buffers after decompression.
+func (m Message) DecodedSize() (n int64) {
+	for _, b := range m.buffers {
+		n += m.Codec.decodedSize(b)
+	}
+	return n
 }

@@ -252,7 +252,7 @@ func (g *gatherer) fixedList(source array.ListLike, to *arrow.FixedSizeListType,
 }
 
 func (g *gatherer) union(source array.Union, to arrow.UnionType, indices []int32) arrow.ArrayData {
-	codes, offsets, inner := g.bytes(len(indices)), g.indices(len(indices)), make([][]int32, to.NumFields())
+	codes, inner := g.bytes(len(indices)), make([][]int32, to.NumFields())
 	for c := range inner {
 		inner[c] = g.indices(len(indices))[:0]
 	}
@@ -264,19 +264,16 @@ func (g *gatherer) union(source array.Union, to arrow.UnionType, indices []int32
 				at = dense.ValueOffset(int(at))
 			}
 		}
-		codes[i], offsets[i] = byte(to.TypeCodes()[child]), int32(len(inner[child]))
+		codes[i] = byte(to.TypeCodes()[child])
 		for c := range inner {
 			if c == child {
 				inner[c] = append(inner[c], at)
-			} else if to.Mode() == arrow.SparseMode {
+			} else {
 				inner[c] = append(inner[c], hidden)
 			}
 		}
 	}
 	buffers := []*memory.Buffer{nil, memory.NewBufferBytes(codes)}
-	if to.Mode() == arrow.DenseMode {
-		buffers = append(buffers, memory.NewBufferBytes(arrow.GetBytes(offsets)))
-	}
 	var children []arrow.ArrayData
 	for c, f := range to.Fields() {
 		children = append(children, g.gather(source.Field(c), f.Type, inner[c]))

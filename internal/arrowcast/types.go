@@ -63,8 +63,8 @@ func plainType(t arrow.DataType) arrow.DataType {
 		return arrow.ListOfField(plainField(t.ElemField()))
 	case *arrow.StructType:
 		return arrow.StructOf(plainFields(t.Fields())...)
-	case arrow.UnionType:
-		return arrow.UnionOf(t.Mode(), plainFields(t.Fields()), t.TypeCodes())
+	case arrow.UnionType: // the rows of a dense union can share a value, as those of a dictionary do
+		return arrow.SparseUnionOf(plainFields(t.Fields()), t.TypeCodes())
 	}
 	return t
 }
@@ -85,9 +85,7 @@ func compatible(from, to arrow.DataType, casts bool) bool {
 		return true
 	case both(arrow.LIST, arrow.LARGE_LIST, arrow.FIXED_SIZE_LIST), both(arrow.MAP):
 		return children(false)
-	case both(arrow.STRUCT):
-		return children(true)
-	case both(arrow.SPARSE_UNION, arrow.DENSE_UNION):
+	case both(arrow.STRUCT), both(arrow.SPARSE_UNION):
 		return children(true)
 	case !casts || !compute.CanCast(from, to):
 		return false

@@ -67,3 +67,8 @@ func Names(schema *arrow.Schema) []string {
 	}
 	return names
 }
+
+// Positional returns a version whose field ids are the columns' positions.
+func Positional(schema *arrow.Schema) Version {
+	return Version{Schema: schema, Fields: appendRange(nil, 0, int64(schema.NumFields()))}
+}

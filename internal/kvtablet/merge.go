@@ -81,7 +81,7 @@ func (m *merger) emit(change byte, value []byte) error {
 	m.add(value)
 	m.changes = append(m.changes, change)
 	if m.logBytes += max(len(value), m.nullBytes); m.logBytes > MaxResultBytes {
-		return errResultTooLarge
+		return ErrResultTooLarge
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (t *Tablet) get(entries []entry, indices []int32) error {
 				return err
 			}
 			if memory.size > MaxResultBytes {
-				return errResultTooLarge
+				return ErrResultTooLarge
 			}
 		}
 		return nil
@@ -82,7 +82,7 @@ func (t *Tablet) lookupKeys(keys arrow.RecordBatch) (*rowSet, error) {
 		if value := entries[at].value; value != nil {
 			found.add(found.upgrade(value))
 			if found.size += len(value); found.bytes() > MaxResultBytes {
-				return nil, errResultTooLarge
+				return nil, ErrResultTooLarge
 			}
 		}
 	}
@@ -97,7 +97,7 @@ func (t *Tablet) lookupPrefixes(keys arrow.RecordBatch) (found *rowSet, err erro
 			prefix := encoder.Append(nil, row)
 			for ok := it.SeekGE(prefix); ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {
 				if found.addCopy(it.Value()); found.bytes() > MaxResultBytes {
-					return errResultTooLarge
+					return ErrResultTooLarge
 				}
 			}
 		}

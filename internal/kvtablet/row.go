@@ -17,7 +17,8 @@ const schemaIDSize = 2
 // MaxResultBytes bounds the rows that one lookup returns, or one write replaces.
 const MaxResultBytes = 128 << 20
 
-var errResultTooLarge = fmt.Errorf("%w: its keys match more than %d bytes of rows; send fewer at once", arrowbatch.ErrTooLarge, MaxResultBytes)
+// ErrResultTooLarge is an [arrowbatch.ErrTooLarge] for more than [MaxResultBytes].
+var ErrResultTooLarge = fmt.Errorf("%w: its keys match more than %d bytes of rows; send fewer at once", arrowbatch.ErrTooLarge, MaxResultBytes)
 
 func startValue(b []byte, schemaID int16) []byte {
 	return binary.LittleEndian.AppendUint16(b, uint16(schemaID))

@@ -27,6 +27,20 @@ func Decode(schema *arrow.Schema, rows [][]byte) arrow.RecordBatch {
 	return array.NewRecordBatch(schema, columns, int64(len(rows)))
 }
 
+// Concatenate copies plain arrays of one type into a new one. Unlike arrow-go's, it takes unions.
+func Concatenate(parts ...arrow.Array) arrow.Array {
+	b := newBuilder(parts[0].DataType(), parts[0].Len())
+	var cell []byte
+	for _, part := range parts {
+		value := Values(part)
+		for i := range part.Len() {
+			cell = AppendCell(cell[:0], value(i))
+			b.appendCell(cell)
+		}
+	}
+	return array.MakeFromData(b.finish())
+}
+
 // builder turns values back into the buffers of an array.
 type builder struct {
 	t               arrow.DataType
@@ -102,16 +116,15 @@ func (b *builder) appendOther(value []byte) {
 		}
 	case arrow.STRUCT:
 		appendCells(b.children, value)
-	case arrow.SPARSE_UNION, arrow.DENSE_UNION:
+	case arrow.SPARSE_UNION:
 		if value == nil { // a union has no nulls of its own
 			value, b.nulls = []byte{0, 0}, nil
 		}
 		b.values = append(b.values, byte(b.t.(arrow.UnionType).TypeCodes()[value[0]]))
-		b.appendOffset(b.children[value[0]].length)
 		for c := range b.children {
 			if c == int(value[0]) {
 				b.children[c].appendCell(value[1:])
-			} else if b.id == arrow.SPARSE_UNION {
+			} else {
 				b.children[c].appendCell(nil)
 			}
 		}
@@ -145,9 +158,6 @@ func (b *builder) finish() arrow.ArrayData {
 	}
 	if _, nested := b.t.(arrow.NestedType); !nested || arrow.IsUnion(b.id) {
 		buffers = append(buffers, memory.NewBufferBytes(b.values))
-	}
-	if b.id == arrow.DENSE_UNION {
-		buffers = append(buffers, memory.NewBufferBytes(b.offsets))
 	}
 	var children []arrow.ArrayData
 	for c := range b.children {

@@ -94,13 +94,10 @@ func validValues(column arrow.Array) func(int) []byte {
 			}
 			return scratch
 		}
-	case array.Union:
+	case *array.SparseUnion:
 		fields := fieldValues(a.NumFields(), a.Field)
 		return func(i int) []byte {
 			child := a.ChildID(i)
-			if dense, ok := a.(*array.DenseUnion); ok {
-				i = int(dense.ValueOffset(i))
-			}
 			scratch = AppendCell(append(scratch[:0], byte(child)), fields[child](i))
 			return scratch
 		}

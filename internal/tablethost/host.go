@@ -56,10 +56,8 @@ type Options struct {
 
 // Host is safe for concurrent use.
 type Host struct {
-	// Counters and KVCounters cover all tablets since the start.
-	Counters   tablet.Counters
-	KVCounters kvtablet.Counters
-
+	counters         tablet.Counters
+	kvCounters       kvtablet.Counters
 	o                Options
 	life             context.Context // ends when Close gives up
 	abort            context.CancelFunc
@@ -192,31 +190,6 @@ func (h *Host) Tablet(ctx context.Context, id meta.BucketID) (*tablet.Tablet, er
 		return nil, err
 	}
 	return b.Log, nil
-}
-
-// Stats describes the buckets that this node leads.
-type Stats struct {
-	// Failed counts those whose last attempt to open failed.
-	Open, Opening, Failed int
-	Bytes                 int64
-}
-
-// Stats returns the current numbers.
-func (h *Host) Stats() (stats Stats) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, s := range h.slots {
-		switch {
-		case s.open != nil:
-			stats.Open++
-			stats.Bytes += s.open.Log.Size()
-		case s.err != nil:
-			stats.Failed++
-		default:
-			stats.Opening++
-		}
-	}
-	return stats
 }
 
 // Close closes all tablets. If ctx ends first it abandons their snapshots, and the next open replays more.

@@ -35,7 +35,7 @@ func (h *Host) open(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 		b.Log, err = tablet.Open(h.life, tablet.Options{
 			Engine: engine, Stream: placed.Stream, LeaderEpoch: int32(placed.LeaderEpoch),
 			Store: store{h.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
-			WriterTTL: h.o.WriterTTL, Now: h.o.Now, Counters: &h.Counters,
+			WriterTTL: h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters,
 			Schema: func(id int16) *arrow.Schema {
 				if all := versions(); int(id) < len(all) {
 					return all[id].Schema
@@ -126,7 +126,7 @@ func (h *Host) openKV(ctx context.Context, o kvtablet.Options) (_ *kvtablet.Tabl
 		}
 	}
 	if h.kv == nil {
-		h.kv, err = kvtablet.NewEnv(h.o.KVDir, h.o.KVMemory, &h.KVCounters, h.o.Log)
+		h.kv, err = kvtablet.NewEnv(h.o.KVDir, h.o.KVMemory, &h.kvCounters, h.o.Log)
 	}
 	o.Env = h.kv
 	h.mu.Unlock()

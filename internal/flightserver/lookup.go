@@ -1,0 +1,230 @@
+package flightserver
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/flight"
+
+	"github.com/tidemark-io/tidemark/internal/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/routing"
+	"github.com/tidemark-io/tidemark/internal/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// DoExchange is a tail or a lookup. A path descriptor is a lookup.
+func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error {
+	ctx, cancel := s.untilShutdown(stream.Context())
+	defer cancel()
+	in, first, err := s.receive(ctx, stream)
+	if err != nil {
+		return err
+	}
+	l := &lookup{service: s, command: protocol.Lookup{Op: protocol.OpLookup, Path: first.FlightDescriptor.GetPath()}}
+	if first.FlightDescriptor.GetType() != flight.DescriptorPATH {
+		text := first.FlightDescriptor.GetCmd()
+		if len(text) == 0 {
+			text = first.AppMetadata
+		}
+		var tagged struct{ Op string }
+		if json.Unmarshal(text, &tagged) != nil || tagged.Op != protocol.OpLookup {
+			return s.scan(stream, text)
+		}
+		if l.command, err = parse[protocol.Lookup](text); err != nil {
+			return err
+		}
+	}
+	if err := l.findTable(ctx); err != nil {
+		return err
+	}
+	if err := stream.SendMsg(flightrpc.SchemaFrame(l.table.Newest().Schema)); err != nil {
+		return err
+	}
+	keys, err := in.schema(ctx, first)
+	if err != nil {
+		return err
+	}
+	if err := l.matchKeys(keys); err != nil {
+		return err
+	}
+	return in.each(ctx, func(batch input) error {
+		rows, err := l.find(ctx, batch.rows)
+		if err != nil {
+			return err
+		}
+		m, err := arrowbatch.NewMessage(rows, arrowbatch.None)
+		if err != nil {
+			return err
+		}
+		return stream.SendMsg(flightrpc.BatchFrame(m, nil))
+	})
+}
+
+// lookup answers each batch of keys with one batch of rows.
+type lookup struct {
+	*service
+	command   protocol.Lookup
+	table     *tablecatalog.Table
+	converter *arrowcast.Converter
+	router    *routing.Router
+	// A key prefix may not determine the partition or the bucket.
+	allPartitions, allBuckets bool
+}
+
+func (l *lookup) findTable(ctx context.Context) error {
+	name, err := nameOf(l.command.Path)
+	switch {
+	case l.command.Bucket != nil && l.command.Path != nil:
+		err = invalid("a lookup takes a path or a bucket, not both")
+	case l.command.Bucket != nil:
+		l.table, err = l.tableOf(ctx, protocol.OpLookup, *l.command.Bucket)
+	case err == nil:
+		l.table, err = l.service.table(ctx, protocol.OpLookup, name)
+	}
+	if err == nil && !l.table.Keyed() {
+		err = invalid("table %q has no primary key", l.table.Name)
+	}
+	return err
+}
+
+func (l *lookup) matchKeys(input *arrow.Schema) error {
+	options := l.table.Options
+	lacks := func(names []string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return !input.HasField(name) })
+	}
+	n := input.NumFields()
+	if n == 0 || n > len(options.PrimaryKey) || lacks(options.PrimaryKey[:n]) {
+		return invalid("a lookup takes the primary key %q or its first columns, not %q", options.PrimaryKey, arrowcast.Names(input))
+	}
+	if l.allPartitions = lacks(options.PartitionBy); l.allPartitions {
+		options.PartitionBy = nil
+	}
+	if l.allBuckets = lacks(options.BucketKey); l.allBuckets {
+		options.BucketKey = nil
+	}
+	l.router = routing.New(options)
+	prefix, err := l.table.Newest().Select(options.PrimaryKey[:n])
+	if err == nil {
+		l.converter, err = arrowcast.ByName(input, prefix.Schema)
+	}
+	return err
+}
+
+func (l *lookup) find(ctx context.Context, keys arrow.RecordBatch) (arrow.RecordBatch, error) {
+	keys, err := l.converter.Convert(keys)
+	if err != nil {
+		return nil, err
+	}
+	if l.command.Bucket != nil {
+		return l.findIn(ctx, nil, *l.command.Bucket, keys)
+	}
+	groups, err := l.router.Route(keys)
+	if err != nil {
+		return nil, err
+	}
+	table, err := l.currentTable(ctx, groups)
+	if err != nil {
+		return nil, err
+	}
+	var parts []arrow.RecordBatch
+	size := uint64(0)
+	for _, group := range groups {
+		for _, bucket := range l.buckets(table, group.Target) {
+			var rows arrow.RecordBatch
+			err := l.atLeader(ctx, bucket, func(peer *flightrpc.Conn) (err error) {
+				rows, err = l.findIn(ctx, peer, bucket, group.Rows)
+				return err
+			})
+			if err != nil {
+				return nil, err
+			}
+			for _, column := range rows.Columns() {
+				size += column.Data().SizeInBytes()
+			}
+			if size > kvtablet.MaxResultBytes {
+				return nil, kvtablet.ErrResultTooLarge
+			}
+			if rows.NumRows() > 0 {
+				parts = append(parts, rows)
+			}
+		}
+	}
+	return concatenate(table.Newest().Schema, parts), nil
+}
+
+// currentTable returns the table with every partition that an acknowledged write of the keys can have created.
+func (l *lookup) currentTable(ctx context.Context, groups []routing.Group) (*tablecatalog.Table, error) {
+	table, err := l.Catalog.ByID(l.table.ID)
+	if err == nil && slices.ContainsFunc(groups, func(g routing.Group) bool { _, known := table.FindPartition(g.Partition); return !known }) {
+		l.catchUp(ctx)
+		table, err = l.Catalog.ByID(l.table.ID)
+	}
+	if err == nil && table.Newest().ID != l.table.Newest().ID {
+		err = flightrpc.ErrSchemaChanged
+	}
+	return table, err
+}
+
+func (l *lookup) buckets(table *tablecatalog.Table, target routing.Target) (buckets []protocol.Bucket) {
+	add := func(partition meta.PartitionID) {
+		from, to := target.Bucket, target.Bucket+1
+		if l.allBuckets {
+			from, to = 0, table.Buckets
+		}
+		for n := from; n < to; n++ {
+			buckets = append(buckets, wireBucket(meta.BucketID{Table: table.ID, Partition: partition, Bucket: n}))
+		}
+	}
+	if l.allPartitions {
+		for p := range table.Partitions() {
+			add(p.ID)
+		}
+	} else if partition, ok := table.FindPartition(target.Partition); ok {
+		add(partition)
+	}
+	return buckets
+}
+
+func (l *lookup) findIn(ctx context.Context, peer *flightrpc.Conn, bucket protocol.Bucket, keys arrow.RecordBatch) (arrow.RecordBatch, error) {
+	if peer != nil {
+		rows, err := peer.Lookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Bucket: &bucket}, keys)
+		if err == nil && !rows.Schema().Equal(l.table.Newest().Schema) {
+			err = flightrpc.ErrSchemaChanged
+		}
+		return rows, err
+	}
+	open, err := l.openBucket(ctx, bucket)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := open.KV.Lookup(keys)
+	if err == nil && rows.Version.ID != l.table.Newest().ID {
+		err = flightrpc.ErrSchemaChanged
+	}
+	return rows.RecordBatch, l.redirect(bucket, err)
+}
+
+func concatenate(schema *arrow.Schema, parts []arrow.RecordBatch) arrow.RecordBatch {
+	switch len(parts) {
+	case 0:
+		return arrowbatch.Empty(schema)
+	case 1:
+		return parts[0]
+	}
+	columns, pieces := make([]arrow.Array, schema.NumFields()), make([]arrow.Array, len(parts))
+	for c := range columns {
+		for i, part := range parts {
+			pieces[i] = part.Column(c)
+		}
+		columns[c] = rowcodec.Concatenate(pieces...)
+	}
+	return array.NewRecordBatch(schema, columns, int64(columns[0].Len()))
+}

@@ -1,0 +1,40 @@
+package tablethost
+
+import (
+	"fmt"
+
+	"github.com/tidemark-io/tidemark/observe"
+)
+
+// State returns the values of the metrics.
+func (h *Host) State() observe.TableState {
+	log, kv := &h.counters, &h.kvCounters
+	state := observe.TableState{
+		AppendedRows: log.AppendedRows.Load(), AppendedBytes: log.AppendedBytes.Load(), Duplicates: log.Duplicates.Load(),
+		ReadBytes: log.ReadBytes.Load(), ReplayedBytes: log.ReplayedBytes.Load(), Probes: log.Probes.Load(), TrimmedRows: log.TrimmedRows.Load(),
+		MergedRows: kv.WrittenRows.Load(), LookedUpKeys: kv.LookedUpKeys.Load(), Snapshots: kv.Snapshots.Load(),
+		UploadedBytes: kv.UploadedBytes.Load(), RestoredBytes: kv.RestoredBytes.Load(), ReplayedChanges: kv.ReplayedRows.Load(),
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, s := range h.slots {
+		switch {
+		case s.open != nil:
+			state.OpenBuckets++
+			state.Bytes += s.open.Log.Size()
+		case s.err != nil:
+			state.OfflineBuckets++
+		default:
+			state.OpeningBuckets++
+		}
+	}
+	return state
+}
+
+// Warnings returns what readiness should report.
+func (h *Host) Warnings() []string {
+	if n := h.State().OfflineBuckets; n > 0 {
+		return []string{fmt.Sprintf("offline buckets of tables or object topics: %d; the server's log has the cause", n)}
+	}
+	return nil
+}

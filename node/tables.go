@@ -1,0 +1,117 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"time"
+
+	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/flightserver"
+	"github.com/tidemark-io/tidemark/internal/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/tablethost"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/observe"
+	"github.com/tidemark-io/tidemark/vfs"
+)
+
+// TableConfig configures tables and their Arrow Flight listener.
+type TableConfig struct {
+	// Flight is where Flight clients connect. An empty Listen means no listener.
+	Flight Listener
+	// FlightOptional turns a failure to listen into a warning.
+	FlightOptional bool
+	// DisableAutoCreate is the opposite of [auto.create.tables.enable, true].
+	DisableAutoCreate bool
+	// WriterTTL [writer.ttl, 7 days] is how long a bucket remembers an idle idempotent writer.
+	WriterTTL time.Duration
+}
+
+// Shares of the memory limit, which is taken as unlimitedMemory if there is none.
+const (
+	kvShare, decodeShare = 8, 16
+	unlimitedMemory      = 4 << 30
+)
+
+func (c Config) checkFlight() error {
+	l := c.Tables.Flight
+	if l.Listen == "" {
+		return nil
+	}
+	err := c.checkListener("Flight.Listen", l.Listen)
+	if wrong := checkAdvertise(l); wrong != nil {
+		err = errors.Join(err, fmt.Errorf("Flight.Advertise: %w", errors.Unwrap(wrong)))
+	}
+	return err
+}
+
+// openTables starts following the buckets in the metadata log. They open in the background.
+func (n *Node) openTables(context.Context) error {
+	c := n.config
+	n.tables = tablecatalog.New(n.meta, func(ctx context.Context) error {
+		if err := n.streams.CheckStore(); err != nil {
+			return fmt.Errorf("%w: %w", tablecatalog.ErrInvalid, err)
+		}
+		if _, err := n.streams.Engine(ctx); err != nil { // no table is created that could not be written
+			return fmt.Errorf("%w: %w", tablethost.ErrUnavailable, err)
+		}
+		return n.member.RaiseLevel(ctx, meta.LevelTables)
+	})
+	options := tablethost.Options{
+		NodeID: c.NodeID, NodeEpoch: n.member.Epoch, Meta: n.meta, Catalog: n.tables, Streams: n.streams, Standalone: !n.clustered,
+		KVMemory: cmp.Or(c.MemoryLimit, unlimitedMemory) / kvShare, WriterTTL: c.Tables.WriterTTL, Now: c.Now, Log: n.log,
+	}
+	if c.FS == vfs.OS() {
+		options.KVDir = filepath.Join(c.DataDir, datadir.KVDir)
+	}
+	n.tablets = tablethost.New(options)
+	n.undo("tablets", n.tablets.Close)
+	n.undo("the reconciler of buckets", n.reconciler.Add("buckets", n.tablets.Reconcile).Stop)
+	n.undo("the reconciler of dropped buckets", n.reconciler.Add("dropped buckets", n.tablets.DestroyDropped).Stop)
+	n.status.warn(n.tablets.Warnings)
+	observe.Tables(n.env.Reg, n.tablets.State)
+	return nil
+}
+
+// openFlight starts the Flight server, which also serves callers in this process if it has no listener.
+func (n *Node) openFlight(ctx context.Context) (err error) {
+	c := n.config
+	var l net.Listener
+	if address := c.Tables.Flight.Listen; address != "" {
+		switch l, err = listen(ctx, address); {
+		case err == nil:
+			n.flightAddr, n.flightAdvertised = l.Addr(), advertisedBy(c.Tables.Flight, l.Addr())
+		case c.Tables.FlightOptional:
+			n.log.Warn("tables are not served: the default Flight address is taken; set flight-listen", "address", address, "error", err)
+		default:
+			return err
+		}
+	}
+	n.flight = flightserver.New(flightserver.Options{
+		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, NewWriterID: n.producerIDs.Take,
+		Advertised: n.flightAdvertised, Address: n.flightAddressOf, Dial: n.peers.Dial,
+		DisableAutoCreate: c.Tables.DisableAutoCreate, DecodeBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare,
+		Finished: observe.Flight(n.env.Reg), Now: c.Now, Log: n.log,
+	})
+	if l == nil {
+		n.serve("the Flight server", func() error { return nil }, n.flight.Shutdown)
+		return nil
+	}
+	n.serve("the Flight listener", func() error { return n.flight.Serve(l) }, n.flight.Shutdown)
+	n.show(func(s *shown) {
+		s.listeners = append(s.listeners, admin.Listener{Name: "flight", Address: l.Addr().String(), Advertised: n.flightAdvertised})
+	})
+	n.log.Info("Flight listener", "address", l.Addr(), "advertised", n.flightAdvertised)
+	return nil
+}
+
+func (n *Node) flightAddressOf(node int32) string {
+	if b, ok := n.meta.View().Broker(node); ok && b.Alive() {
+		return b.Flight
+	}
+	return ""
+}
