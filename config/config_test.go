@@ -56,6 +56,7 @@ func value(t *testing.T, l *config.Loaded, key string) config.Value {
 func defaults() config.Server {
 	return config.Server{
 		DataDir: "tidemark-data", KafkaListen: []string{"127.0.0.1:9092"}, FlightListen: "127.0.0.1:9123", HTTPListen: "127.0.0.1:9180",
+		AutoCreateTables: true, WriterTTL: 7 * 24 * time.Hour,
 		TopicDefaults: map[string]string{}, LogLevel: "info", LogFormat: "text",
 		NodeID: 1, GroupMetrics: "group", TraceRatio: 0.01, MaxPartitions: 10_000, DiskReserve: -1,
 		NumRecoveryThreads: 2, AutoCreateTopics: true, DeleteTopic: true, NumPartitions: 1, DefaultReplication: 1,

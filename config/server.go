@@ -85,6 +85,9 @@ type Server struct {
 	CleanerDedupeBuffer   int64         // log.cleaner.dedupe.buffer.size; 0: by the memory limit
 	CleanerBytesPerSecond int64         // log.cleaner.io.max.bytes.per.second; 0: no limit
 
+	AutoCreateTables bool          // auto.create.tables.enable
+	WriterTTL        time.Duration // writer.ttl
+
 	StoreInflight        int32         // store.inflight; 0: by the number of cores
 	WALBatchBytes        int64         // wal.batch_bytes; -1: by cache.wal_size
 	WALBatchInterval     time.Duration // wal.batch_interval; -1: by the kind of the store

@@ -50,7 +50,7 @@ func (n *Node) joinCluster(ctx context.Context) error {
 	for _, l := range n.kafka {
 		kafka = append(kafka, peerAddress(l.Advertised, l.Addr))
 	}
-	if err := n.cluster.Join(ctx, kafka, ""); err != nil {
+	if err := n.cluster.Join(ctx, kafka, peerAddress(n.flightAdvertised, n.flightAddr)); err != nil {
 		return err
 	}
 	n.undo("the handover of leadership", n.cluster.Leave)

@@ -143,6 +143,9 @@ type Config struct {
 	// Streams are the settings of streams.
 	Streams StreamConfig
 
+	// Tables are the settings of tables.
+	Tables TableConfig
+
 	TierInterval time.Duration // [remote.log.manager.task.interval.ms] 5 s
 	TierCopyRate int64         // [remote.log.manager.copy.max.bytes.per.second] no limit
 
@@ -244,6 +247,7 @@ func (c Config) validate() error {
 	if !slices.Contains(observe.GroupDetails(), observe.GroupDetail(c.GroupMetrics)) {
 		wrong = append(wrong, fmt.Errorf("GroupMetrics: %q is not off, group or partition", c.GroupMetrics))
 	}
+	wrong = append(wrong, c.checkFlight())
 	if err := metastore.Check(c.MetaStore); err != nil {
 		wrong = append(wrong, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/internal/cluster"
 	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/flightserver"
 	"github.com/tidemark-io/tidemark/internal/grouphost"
 	"github.com/tidemark-io/tidemark/internal/hosting"
 	"github.com/tidemark-io/tidemark/internal/metastore"
@@ -21,6 +22,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/service"
 	"github.com/tidemark-io/tidemark/internal/streamhost"
+	"github.com/tidemark-io/tidemark/internal/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/tablethost"
 	"github.com/tidemark-io/tidemark/internal/tier"
 	"github.com/tidemark-io/tidemark/internal/topicadmin"
 	"github.com/tidemark-io/tidemark/internal/topicview"
@@ -51,6 +54,8 @@ type Node struct {
 	peers       *peer.Client
 	cluster     *cluster.Member // nil unless clustered
 	streams     *streamhost.Host
+	tables      *tablecatalog.Catalog
+	tablets     *tablethost.Host
 	partitions  *hosting.Set
 	tier        *tier.Manager
 	topics      *topicadmin.Admin
@@ -62,6 +67,10 @@ type Node struct {
 
 	kafka    kafkaListeners
 	httpAddr net.Addr
+
+	flight           *flightserver.Server
+	flightAddr       net.Addr
+	flightAdvertised string
 
 	closers []closer // in the order of opening
 
@@ -153,6 +162,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"opening the metadata log", n.openMeta},
 		{"loading users and ACLs", n.startSecurity},
 		{"opening the object store", n.openStreams},
+		{"opening tables", n.openTables},
 		{"opening tiered storage", n.openTier},
 		{"opening partitions", n.openPartitions},
 		{"starting tiered storage", n.startTier},
@@ -160,6 +170,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"starting the group coordinator", n.openGroups},
 		{"starting the transaction coordinator", n.openTransactions},
 		{"opening the Kafka listeners", n.openBroker},
+		{"opening the Flight listener", n.openFlight},
 		{"joining the cluster", n.joinCluster},
 	} {
 		if err := ctx.Err(); err != nil {
@@ -192,6 +203,10 @@ type Addrs struct {
 
 	// KafkaListeners are all Kafka listeners, in the order of [Config.Kafka].
 	KafkaListeners []KafkaListener
+
+	// Flight is nil without a Flight listener. FlightAdvertised is like KafkaAdvertised.
+	Flight           net.Addr
+	FlightAdvertised string
 }
 
 // KafkaListener is an open Kafka listener.
@@ -207,7 +222,7 @@ type KafkaListener struct {
 
 // Addrs returns where the node listens.
 func (n *Node) Addrs() Addrs {
-	a := Addrs{HTTP: n.httpAddr, KafkaListeners: slices.Clone(n.kafka)}
+	a := Addrs{HTTP: n.httpAddr, Flight: n.flightAddr, FlightAdvertised: n.flightAdvertised, KafkaListeners: slices.Clone(n.kafka)}
 	if len(n.kafka) > 0 {
 		a.Kafka, a.KafkaAdvertised = n.kafka[0].Addr, n.kafka[0].Advertised
 	}

@@ -67,6 +67,8 @@ func Reference() []Metric {
 	Streams(l, quiet)
 	StreamsHeld(l, func() StreamState { return StreamState{} })
 	ObjectStore(l, quiet)
+	Tables(l, func() TableState { return TableState{} })
+	Flight(l)
 	Tier(l, quiet)
 	TierUsage(l, nil)
 	slices.SortFunc(l.metrics, func(a, b Metric) int { return cmp.Compare(a.Name, b.Name) })

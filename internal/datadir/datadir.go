@@ -194,7 +194,7 @@ func (d *Dir) Scan(ctx context.Context, workers int) error {
 	}
 	for _, e := range entries {
 		switch {
-		case e.Kind == logdir.UnknownDir && e.Name == ObjectsDir: // of streams
+		case e.Kind == logdir.UnknownDir && (e.Name == ObjectsDir || e.Name == KVDir):
 		case e.Kind == logdir.UnknownDir:
 			d.log.Warn("a directory that is not a partition's is left alone", "dir", e.Name, "error", e.Err)
 		case e.Kind != logdir.PartitionEntry:
@@ -401,6 +401,9 @@ func (d *Dir) isEmpty(name string) (bool, error) {
 
 // ObjectsDir is the object store of a node whose configuration names none, in the data directory.
 const ObjectsDir = "tidemark-objects"
+
+// KVDir caches the current rows of primary-key tables while the node runs.
+const KVDir = "tidemark-kv"
 
 // DeletingPrefix begins the keys of topics that are deleted but whose directories still exist. They let a start tell the
 // remains of a deletion from an unknown directory.

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -99,6 +100,10 @@ func (m *Machine) TryStart(ctx context.Context) (*node.Node, error) {
 	if err != nil {
 		_ = backend.Close() // the node's error says more
 		return nil, err
+	}
+	if flight := n.Addrs().Flight; flight != nil { // keep its protocol and its port
+		listen := &m.Config.Tables.Flight.Listen
+		*listen = (*listen)[:strings.LastIndex(*listen, "/")+1] + flight.String()
 	}
 	m.node, m.session = n, backend
 	m.addr, m.http = n.Addrs().Kafka.String(), n.Addrs().HTTP.String()

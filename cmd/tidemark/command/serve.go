@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -54,9 +55,6 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 	if err != nil {
 		return err
 	}
-	if idle := unservedKeys(loaded); len(idle) > 0 {
-		logger.Warn("these settings have no effect: this version does not serve Arrow Flight", "settings", idle)
-	}
 	allowed := serverconf.MachineLimits(server)
 	allowed.Apply(server, logger)
 	manager := sdnotify.Start(logger)
@@ -64,6 +62,7 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 	settings := serverconf.NodeSettings(server, allowed)
 	settings.Log, settings.LogLevel, settings.Progress = logger, level, manager.Progress
 	settings.Version = version
+	settings.Tables.FlightOptional = isDefault(loaded, "flight-listen")
 	n, err := node.Open(ctx, settings)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -84,18 +83,9 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 	return errors.Join(n.Err(), n.Close(closing))
 }
 
-// unservedKeys lists keys that were set but belong to a part that this version does not have.
-func unservedKeys(loaded *config.Loaded) []string {
-	var keys []string
-	for _, v := range loaded.Values {
-		switch v.Key {
-		case "flight-listen", "flight-advertise":
-			if v.Source != config.DefaultSource && v.Value != "" {
-				keys = append(keys, v.Key)
-			}
-		}
-	}
-	return keys
+// isDefault reports whether no source has set a key.
+func isDefault(loaded *config.Loaded, key string) bool {
+	return slices.ContainsFunc(loaded.Values, func(v config.Value) bool { return v.Key == key && v.Source == config.DefaultSource })
 }
 
 // announce prints the addresses to connect to.
@@ -108,6 +98,9 @@ func announce(out io.Writer, server config.Server, n *node.Node) {
 	for i, l := range addrs.KafkaListeners {
 		fmt.Fprintf(out, "  kafka  %s  (advertised: %s)\n", l.Addr, cmp.Or(l.Advertised, "the address that a client connects to"))
 		access(security.Kafka, server.KafkaListen[i])
+	}
+	if addrs.Flight != nil {
+		fmt.Fprintf(out, "  flight %s  (advertised: %s)\n", addrs.Flight, cmp.Or(addrs.FlightAdvertised, "the address that a client connects to"))
 	}
 	if addrs.HTTP != nil {
 		fmt.Fprintf(out, "  http   %s://%s  (/ /healthz /readyz /metrics)\n", auth.ProtocolOf(server.HTTPListen).HTTPScheme(), addrs.HTTP)

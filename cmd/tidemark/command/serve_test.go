@@ -125,21 +125,6 @@ func TestAStoreThatCannotBeUsedKeepsTheServerFromStarting(t *testing.T) {
 	}
 }
 
-func TestSettingsOfPartsThatAreNotThereAreToldOnce(t *testing.T) {
-	out, errs, stop := background(t, "serve", "--data-dir", t.TempDir(), "--kafka-listen", "127.0.0.1:0", "--http-listen", "off",
-		"--flight-listen", "127.0.0.1:0", "--store", "file://"+t.TempDir(), "--log-format", "json")
-	out.waitFor(t, "ready\n")
-	require.Equal(t, ExitOK, stop())
-	var warnings []string
-	for line := range strings.Lines(errs.String()) {
-		if strings.Contains(line, `"WARN"`) {
-			warnings = append(warnings, line)
-		}
-	}
-	require.Len(t, warnings, 1)
-	require.Contains(t, warnings[0], `"settings":["flight-listen"]`)
-}
-
 func TestTopicDefaultsGoByTheNameOfTheTopic(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "t.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(`

@@ -116,6 +116,9 @@ func listenFlag(server config.Server, address string) string {
 	if address == auth.Address(server.HTTPListen) && !slices.Contains(server.KafkaListen, address) {
 		return "--http-listen"
 	}
+	if address == auth.Address(server.FlightListen) && !slices.Contains(server.KafkaListen, address) {
+		return "--flight-listen"
+	}
 	return "--kafka-listen"
 }
 

@@ -71,9 +71,8 @@ func TestLimitsComeFromTheConfigurationOrTheMachine(t *testing.T) {
 }
 
 func TestEveryKeyChangesWhatTheServerDoes(t *testing.T) {
-	// What the log and the parts that are not served yet take; TestSettingsOfPartsThatAreNotThereAreToldOnce and
-	// TestServeSaysWhereToConnectAndStopsWhenInterrupted look at those.
-	elsewhere := []string{"LogLevel", "LogFormat", "FlightListen", "FlightAdvertise", "Store"}
+	// TestServeSaysWhereToConnectAndStopsWhenInterrupted covers these.
+	elsewhere := []string{"LogLevel", "LogFormat", "Store"}
 	settle := func(s config.Server) any {
 		l := decideLimits(s, 0, 0, 0)
 		return []any{NodeSettings(s, l), l.Memory}

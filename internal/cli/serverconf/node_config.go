@@ -25,6 +25,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		Rack:                     s.Rack,
 		Store:                    s.Store,
 		Streams:                  streamSettings(s),
+		Tables:                   tableSettings(s),
 		MemoryLimit:              l.Memory,
 		TopicDefaults:            topicDefaults(s),
 		TopicPatterns:            topicPatterns(s),
@@ -105,6 +106,12 @@ func cleanerSettings(s config.Server) node.CleanerConfig {
 	return node.CleanerConfig{
 		Disabled: !s.CleanerEnable, Threads: int(s.CleanerThreads), Backoff: s.CleanerBackoff,
 		DedupeBufferBytes: s.CleanerDedupeBuffer, MaxBytesPerSecond: s.CleanerBytesPerSecond,
+	}
+}
+
+func tableSettings(s config.Server) node.TableConfig {
+	return node.TableConfig{
+		Flight: node.Listener{Listen: s.FlightListen, Advertise: s.FlightAdvertise}, DisableAutoCreate: !s.AutoCreateTables, WriterTTL: s.WriterTTL,
 	}
 }
 
