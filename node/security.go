@@ -27,7 +27,7 @@ func (c Config) protocols() (all []auth.Protocol) {
 	for _, l := range c.Kafka {
 		all = append(all, auth.ProtocolOf(l.Listen))
 	}
-	for _, listener := range []string{c.HTTP} {
+	for _, listener := range []string{c.HTTP, c.Tables.Flight.Listen} {
 		if listener != "" {
 			all = append(all, auth.ProtocolOf(listener))
 		}

@@ -10,8 +10,11 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/flightserver"
+	"github.com/tidemark-io/tidemark/internal/security"
+	"github.com/tidemark-io/tidemark/internal/security/grpcauth"
 	"github.com/tidemark-io/tidemark/internal/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
@@ -91,10 +94,15 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	gate := n.security.Gate(security.Flight, auth.SASLPlaintext) // callers in this process bring their session
+	if l != nil {
+		gate = n.gate(security.Flight, c.Tables.Flight.Listen, l.Addr())
+	}
 	n.flight = flightserver.New(flightserver.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, NewWriterID: n.producerIDs.Take,
 		Advertised: n.flightAdvertised, Address: n.flightAddressOf, Dial: n.peers.Dial,
 		DisableAutoCreate: c.Tables.DisableAutoCreate, DecodeBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare,
+		ServerOptions: grpcauth.ServerOptions(gate, n.security.Quotas()), TLS: auth.ProtocolOf(c.Tables.Flight.Listen).TLS(),
 		Finished: observe.Flight(n.env.Reg), Now: c.Now, Log: n.log,
 	})
 	if l == nil {

@@ -156,6 +156,9 @@ func (m *Message) take(t arrow.DataType) arrow.ArrayData {
 }
 
 func aligned(b []byte) []byte {
+	if len(b) == 0 {
+		return []byte{} // so that an empty binary value is not nil
+	}
 	if uintptr(unsafe.Pointer(unsafe.SliceData(b)))%8 == 0 {
 		return b
 	}

@@ -77,7 +77,7 @@ func FuzzStream(f *testing.F) {
 	for typ, values := range map[arrow.DataType]string{
 		&arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int8, ValueType: text}: `["a"] [null] ["b"] ["a"]`,
 		arrow.RunEndEncodedOf(arrow.PrimitiveTypes.Int16, text):                      `["a"] ["a"] [null]`,
-		arrow.ListOf(arrow.BinaryTypes.StringView):                               `[["more than twelve bytes","a"]] [null] [[null]]`,
+		arrow.ListOf(arrow.BinaryTypes.StringView):                                   `[["more than twelve bytes","a"]] [null] [[null]]`,
 		arrow.MapOf(text, arrow.FixedWidthTypes.Boolean):                             `[[{"key":"a","value":true}]] [null]`,
 	} {
 		rows := arrowtest.Rows(f, arrow.NewSchema([]arrow.Field{{Name: "v", Type: typ, Nullable: true}}, nil), values)

@@ -29,12 +29,16 @@ func Schema(text string) *arrow.Schema {
 func Rows(t testing.TB, schema *arrow.Schema, text string) arrow.RecordBatch {
 	t.Helper()
 	b := array.NewRecordBuilder(memory.DefaultAllocator, schema)
+	columns := make([][]string, schema.NumFields())
 	for decoder := json.NewDecoder(strings.NewReader(text)); decoder.More(); {
 		var row []json.RawMessage
 		require.NoError(t, decoder.Decode(&row))
 		for i, value := range row {
-			require.NoError(t, b.Field(i).UnmarshalJSON(fmt.Appendf(nil, "[%s]", value)))
+			columns[i] = append(columns[i], string(value))
 		}
+	}
+	for i, values := range columns {
+		require.NoError(t, b.Field(i).UnmarshalJSON([]byte("["+strings.Join(values, ",")+"]")))
 	}
 	return b.NewRecordBatch()
 }
@@ -131,10 +135,10 @@ func appendRandom(r *rand.Rand, b array.Builder) {
 		}
 	case array.UnionBuilder:
 		codes := b.Type().(arrow.UnionType).TypeCodes()
-b.Append(codes[r.IntN(len(codes))])
-for i := range codes {
-appendRandom(r, b.Child(i))
-}
+		b.Append(codes[r.IntN(len(codes))])
+		for i := range codes {
+			appendRandom(r, b.Child(i))
+		}
 	case *array.BooleanBuilder:
 		b.Append(r.IntN(2) == 0)
 	case interface{ AppendString(string) }:
