@@ -98,3 +98,17 @@ func Rebalance(racks map[int32]string, current [][]int32) [][]int32 {
 	}
 	return next
 }
+
+// Extend returns replicas with nodes added until there are count of them, from other racks first.
+func Extend(racks map[int32]string, replicas []int32, count int) []int32 {
+	replicas = slices.Clone(replicas)
+	free := without(slices.Sorted(maps.Keys(racks)), replicas...)
+	for len(replicas) < count && len(free) > 0 {
+		i := max(0, slices.IndexFunc(free, func(to int32) bool {
+			return !slices.ContainsFunc(replicas, func(n int32) bool { return racks[n] == racks[to] })
+		}))
+		replicas = append(replicas, free[i])
+		free = slices.Delete(free, i, i+1)
+	}
+	return replicas
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/clusterstatus"
 )
 
 // clusterInfo is what `cluster` prints.
@@ -21,6 +22,9 @@ type clusterInfo struct {
 	Topics     int           `json:"topics"` // including internal ones, as for partitions
 	Partitions int           `json:"partitions"`
 	Leaderless int           `json:"leaderless_partitions"`
+
+	Health   *clusterstatus.Status `json:"health,omitempty"`
+	Degraded []degraded            `json:"degraded_partitions,omitempty"`
 
 	Config []clusterSetting `json:"config,omitempty"`
 }
@@ -37,7 +41,7 @@ func New() *cobra.Command {
 	var settings string
 	c := &cobra.Command{
 		Use:   "cluster",
-		Short: "Show the cluster, its nodes and their advertised addresses",
+		Short: "Show the cluster, its health, its nodes and their advertised addresses",
 		Example: `  tidemark cluster
   tidemark cluster --server broker1:9092 --output json
   tidemark cluster --config        the settings that were changed while the nodes ran
@@ -46,7 +50,7 @@ func New() *cobra.Command {
 		Args: cli.NoArguments,
 	}
 	client := kclient.AddFlags(c)
-	c.AddCommand(newClusterAlter(client))
+	c.AddCommand(newClusterAlter(client), newDrain(client), newRebalance(client), newElect(client), newRemove(client))
 	kclient.AddShowSettingsFlag(c, &settings)
 	output := cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -57,16 +61,19 @@ func New() *cobra.Command {
 		if err := kclient.CheckShowSettings(c, settings); err != nil {
 			return err
 		}
-		admin, err := client.Admin(c.Context())
+		kc, err := client.Connect(c.Context())
 		if err != nil {
 			return err
 		}
+		admin := kadm.NewClient(kc)
 		defer admin.Close()
 		m, err := admin.Metadata(c.Context())
 		if err != nil {
 			return fmt.Errorf("asking about the cluster: %w", err)
 		}
 		info := clusterOf(m)
+		status, _ := clusterstatus.Fetch(c.Context(), kc) // other servers may not know the request
+		info.addHealth(status, m)
 		if settings != "" {
 			if info.Config, err = clusterSettings(c.Context(), admin, info.Nodes, settings == "all"); err != nil {
 				return err
@@ -108,6 +115,9 @@ func clusterOf(m kadm.Metadata) clusterInfo {
 func (i clusterInfo) print(c *cobra.Command) error {
 	out := c.OutOrStdout()
 	fmt.Fprintf(out, "cluster %s  %s  %s\n", i.ID, render.Plural(i.Topics, "topic"), render.Plural(i.Partitions, "partition"))
+	if i.Health != nil {
+		return i.printHealth(out)
+	}
 	if i.Leaderless > 0 {
 		fmt.Fprintf(out, "%s without a leader\n", render.Plural(i.Leaderless, "partition"))
 	}

@@ -1,0 +1,116 @@
+package clustercmd
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/kclient"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/clusterstatus"
+)
+
+func newDrain(flags *kclient.Flags) *cobra.Command {
+	var undo bool
+	c := &cobra.Command{
+		Use:   "drain NODE",
+		Short: "Move leaders, replicas and buckets off a node",
+		Long: `Move leaders, replicas and buckets off a node, and wait until that is done. A replica stays if every other node has one
+of the same partition already. The node gets nothing new until the drain is undone, even after a restart. A plain restart needs no drain.`,
+		Example: "  tidemark cluster drain 3\n  tidemark cluster drain 3 --undo",
+		Args:    cli.Exactly("NODE"),
+	}
+	c.Flags().BoolVar(&undo, "undo", false, "let the node hold partitions and buckets again")
+	c.RunE = inCluster(flags, func(s *session, args []string) error {
+		n, err := s.node(args[0])
+		if err != nil {
+			return err
+		}
+		if !undo {
+			return s.drain(n)
+		}
+		if err := s.setDrained(n.ID, kadm.SubtractConfig); err != nil {
+			return err
+		}
+		return s.report("node %d is no longer drained; 'tidemark cluster rebalance' moves replicas to it", n.ID)
+	})
+	return c
+}
+
+func (s *session) setDrained(node int32, op kadm.IncrementalOp) error {
+	a := kclient.Alteration{Admin: s.admin}
+	return a.NodeSettings(s.Context(), []kadm.AlterConfig{{Op: op, Name: "tidemark.drained.nodes", Value: new(nodeList(node))}}, "all nodes", nil)
+}
+
+func (s *session) drain(n clusterstatus.Node) error {
+	others := s.usableRacks()
+	if delete(others, n.ID); len(others) == 0 {
+		return fmt.Errorf("no other node can take over from node %d", n.ID)
+	}
+	partitions, err := s.diskPartitions()
+	if err != nil {
+		return err
+	}
+	staying := 0
+	for _, p := range partitions {
+		free := maps.Clone(others)
+		maps.DeleteFunc(free, func(id int32, _ string) bool { return slices.Contains(p.Replicas, id) })
+		if len(free) == 0 && slices.Contains(p.Replicas, n.ID) {
+			staying++
+		}
+	}
+	if err := s.setDrained(n.ID, kadm.AppendConfig); err != nil {
+		return err
+	}
+	id := nodeList(n.ID)
+	if err := s.watch(func() string {
+		n, _ = s.node(id)
+		if n.Leaders+n.Buckets+s.status.Reassigning == 0 && n.Replicas <= staying {
+			return ""
+		}
+		return fmt.Sprintf("node %s has %s, %s and %s left; %s", id, render.Plural(n.Leaders, "leader"),
+			render.Plural(n.Replicas, "replica"), render.Plural(n.Buckets, "bucket"), verdict(s.status))
+	}); err != nil {
+		return err
+	}
+	if n.Replicas > 0 {
+		return s.report("node %s leads nothing; it keeps %s until another node joins", id, render.Plural(n.Replicas, "replica"))
+	}
+	return s.report("node %s is empty", id)
+}
+
+func newRemove(flags *kclient.Flags) *cobra.Command {
+	return &cobra.Command{
+		Use:     "remove NODE",
+		Short:   "Forget a node that has stopped for good",
+		Long:    "Forget a node that has stopped for good. Its replicas are rebuilt on other nodes from the remaining copies.",
+		Example: "  tidemark cluster remove 3",
+		Args:    cli.Exactly("NODE"),
+		RunE: inCluster(flags, func(s *session, args []string) error {
+			n, err := s.node(args[0])
+			if err != nil {
+				return err
+			}
+			resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: n.ID}).RequestWith(s.Context(), s.client)
+			if err != nil {
+				return err
+			}
+			if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+				return kclient.ExplainWith("node", args[0], err, *cmp.Or(resp.ErrorMessage, new("")))
+			}
+			if n.Drained {
+				if err := s.setDrained(n.ID, kadm.SubtractConfig); err != nil {
+					return err
+				}
+			}
+			return s.report("node %d is removed", n.ID)
+		}),
+	}
+}

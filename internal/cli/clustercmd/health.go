@@ -1,0 +1,95 @@
+package clustercmd
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/clusterstatus"
+)
+
+// addHealth adds what only a Tidemark cluster reports, including the nodes that are not running.
+func (i *clusterInfo) addHealth(status *clusterstatus.Status, m kadm.Metadata) {
+	i.Health = status
+	if status == nil {
+		return
+	}
+	for _, t := range m.Topics.Sorted() {
+		for _, p := range t.Partitions.Sorted() {
+			if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
+				i.Degraded = append(i.Degraded, degraded{t.Topic, p.Partition, p.Leader, p.Replicas, p.ISR})
+			}
+		}
+	}
+}
+
+// degraded is a partition without a leader, or with a replica out of sync.
+type degraded struct {
+	Topic     string  `json:"topic"`
+	Partition int32   `json:"partition"`
+	Leader    int32   `json:"leader"`
+	Replicas  []int32 `json:"replicas"`
+	InSync    []int32 `json:"in_sync"`
+}
+
+func verdict(s *clusterstatus.Status) string {
+	var parts []string
+	if s.Healthy() {
+		parts = []string{"healthy"}
+	}
+	add := func(n int, noun, state string) {
+		if n > 0 {
+			parts = append(parts, render.Plural(n, noun)+" "+state)
+		}
+	}
+	add(s.Offline, "partition", "offline")
+	add(s.OfflineBuckets, "bucket", "offline")
+	add(s.UnderReplicated, "partition", "under-replicated")
+	add(s.UnderMinInSync, "partition", "below min.insync.replicas")
+	add(s.Reassigning, "partition", "moving")
+	return strings.Join(parts, ", ")
+}
+
+func (i clusterInfo) printHealth(out io.Writer) error {
+	const shown = 20
+	_, _ = fmt.Fprintln(out, verdict(i.Health))
+	t := render.NewTable(out, "NODE", "ADDRESS", "RACK", "LEADS", "REPLICAS", "BUCKETS", "STATE")
+	for _, n := range i.Health.Nodes {
+		if n.Drained {
+			n.State += ", drained"
+		}
+		if n.ID == i.Health.Controller {
+			n.State += ", controller"
+		}
+		t.Row(n.ID, n.Kafka, render.Dash(n.Rack), n.Leaders, n.Replicas, n.Buckets, n.State)
+	}
+	if err := t.Flush(); err != nil || len(i.Degraded) == 0 {
+		return err
+	}
+	_, _ = fmt.Fprintln(out)
+	t = render.NewTable(out, "TOPIC", "PARTITION", "LEADER", "REPLICAS", "IN SYNC")
+	offlineFirst := slices.SortedStableFunc(slices.Values(i.Degraded), func(a, b degraded) int { return int(min(a.Leader, 0) - min(b.Leader, 0)) })
+	for _, p := range offlineFirst[:min(shown, len(offlineFirst))] {
+		t.Row(p.Topic, p.Partition, nodeList(p.Leader), nodeList(p.Replicas...), nodeList(p.InSync...))
+	}
+	err := t.Flush()
+	if more := len(i.Degraded) - shown; more > 0 && err == nil {
+		_, err = fmt.Fprintf(out, "and %d more; --output json lists all\n", more)
+	}
+	return err
+}
+
+func nodeList(nodes ...int32) string {
+	var ids []string
+	for _, n := range nodes {
+		if n >= 0 {
+			ids = append(ids, strconv.Itoa(int(n)))
+		}
+	}
+	return render.Dash(strings.Join(ids, ","))
+}
