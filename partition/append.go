@@ -263,6 +263,9 @@ func (l *Log) appendError(err error) error {
 	case errors.Is(err, kafkalog.ErrClosed):
 		return ErrClosed
 	}
+	if l.replica != nil {
+		l.replica.writeFailed.Store(true)
+	}
 	final := l.store.Failed() != nil
 	err = l.storageError("append", err, final)
 	if final {

@@ -41,9 +41,10 @@ type Role struct {
 
 // Replica is the replication side of a [Log]. It is safe for concurrent use.
 type Replica struct {
-	log     *Log
-	options *ReplicaOptions
-	leads   atomic.Bool // changes under the log's appending lock
+	log         *Log
+	options     *ReplicaOptions
+	leads       atomic.Bool // changes under the log's appending lock
+	writeFailed atomic.Bool
 
 	mu        sync.Mutex   // taken after the log's appending lock
 	local     int64        // offsets below it are durable here, by the topic's rule
@@ -291,3 +292,6 @@ func (r *Replica) AwaitLogStart(ctx context.Context, offset int64) error {
 	}
 	return ErrNotLeader
 }
+
+// WriteFailed reports whether the disk has refused a write since the last call, even if the log remains usable.
+func (r *Replica) WriteFailed() bool { return r.writeFailed.Swap(false) }

@@ -17,6 +17,12 @@ func (a *Admin) place(command meta.PlacePartitions, count int32, wanted int16, r
 	a.placing.Lock() // concurrent requests would all pick the same least loaded node
 	defer a.placing.Unlock()
 	view := a.meta.View()
+	// The listeners open a moment before the node registers.
+	for b, ok := view.Broker(a.env.NodeID); !ok || b.State == meta.BrokerStopped; b, ok = view.Broker(a.env.NodeID) {
+		if view, err = a.meta.WaitApplied(a.env.Life, view.Index()+1); err != nil {
+			return err
+		}
+	}
 	if replicas == nil {
 		if replicas, err = placement.Place(view, topicview.Drained(view), count, wanted); err != nil {
 			return fmt.Errorf("%w: %w", broker.ErrInvalidAssignment, err)

@@ -47,12 +47,12 @@ func TestAServerKeepsItsMetadataInEtcd(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("one")}).FirstErr())
 
-	_, err = node.Open(t.Context(), nodeConfig(c, t.TempDir(), 2))
+	cluster := first.ClusterID()
+	require.NoError(t, first.Close(t.Context()))
+	_, err = node.Open(t.Context(), nodeConfig(c, t.TempDir(), 1))
 	var elsewhere *node.RecordsElsewhereError
 	require.ErrorAs(t, err, &elsewhere, "its data directory has none of the records")
 	require.Equal(t, 1, elsewhere.Topics)
-	cluster := first.ClusterID()
-	require.NoError(t, first.Close(t.Context()))
 
 	c.stop(c.leader())
 	again := startNode(t, nodeConfig(c, dir, 1))
@@ -63,17 +63,13 @@ func TestAServerKeepsItsMetadataInEtcd(t *testing.T) {
 	require.NoError(t, again.Close(t.Context()))
 }
 
-func TestASecondNodeOfAClusterIsRefused(t *testing.T) {
+func TestASecondProcessWithTheSameNodeIDIsRefused(t *testing.T) {
 	c := startCluster(t, 1, nil)
 	startNode(t, nodeConfig(c, t.TempDir(), 1))
-	_, err := node.Open(t.Context(), nodeConfig(c, t.TempDir(), 2))
-	var alone *node.NotAloneError
-	require.ErrorAs(t, err, &alone)
-	require.Equal(t, []int32{2, 1}, []int32{alone.Node, alone.Other})
 
 	short, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	_, err = node.Open(short, nodeConfig(c, t.TempDir(), 1))
+	_, err := node.Open(short, nodeConfig(c, t.TempDir(), 1))
 	var taken *meta.TakenError
 	require.ErrorAs(t, err, &taken, "two processes under one id")
 }
