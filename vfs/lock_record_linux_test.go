@@ -1,6 +1,7 @@
 package vfs_test
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -32,4 +33,14 @@ func TestLockAndTheLockOfAJVMKeepEachOtherOut(t *testing.T) {
 	require.ErrorIs(t, record(syscall.F_WRLCK), syscall.EAGAIN)
 	require.NoError(t, held.Close())
 	require.NoError(t, record(syscall.F_WRLCK))
+}
+
+func TestLockNamesItsHolder(t *testing.T) {
+	name := filepath.Join(t.TempDir(), ".lock")
+	held, err := vfs.OS().Lock(name)
+	require.NoError(t, err)
+	_, err = vfs.OS().Lock(name)
+	require.ErrorIs(t, err, vfs.ErrLocked)
+	require.ErrorContains(t, err, fmt.Sprintf("(pid %d)", os.Getpid()))
+	require.NoError(t, held.Close())
 }

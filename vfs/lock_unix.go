@@ -3,9 +3,11 @@
 package vfs
 
 import (
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 	"syscall"
 )
 
@@ -33,7 +35,27 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	f.Close()
 	switch err.(*fs.PathError).Err {
 	case syscall.EWOULDBLOCK, syscall.EACCES:
-		return nil, &fs.PathError{Op: "lock", Path: name, Err: ErrLocked}
+		return nil, &fs.PathError{Op: "lock", Path: name, Err: lockedError(name)}
 	}
 	return nil, err
+}
+
+// lockedError is ErrLocked with the holder's process id, where the kernel lists it. A holder in another container is not listed.
+func lockedError(name string) error {
+	var stat syscall.Stat_t
+	locks, err := os.ReadFile("/proc/locks")
+	if err != nil || syscall.Stat(name, &stat) != nil {
+		return ErrLocked
+	}
+	var holders []string
+	for line := range strings.Lines(string(locks)) {
+		// 1: FLOCK ADVISORY WRITE PID MAJOR:MINOR:INODE 0 EOF. The device is not that of stat on every file system.
+		if f := strings.Fields(line); len(f) > 5 && strings.HasSuffix(f[5], fmt.Sprint(":", stat.Ino)) && f[4] != "-1" && f[4] != "0" {
+			holders = append(holders, f[4])
+		}
+	}
+	if len(holders) != 1 {
+		return ErrLocked
+	}
+	return fmt.Errorf("%w (pid %s)", ErrLocked, holders[0])
 }

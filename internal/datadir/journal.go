@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/partition"
 )
 
 // JournaledDirs returns a function that finds the directory of a partition. The journal is deleted once it was replayed,
@@ -49,4 +50,23 @@ func (d *Dir) IsStillOf(dir string, topic meta.TopicID) bool {
 		return err == nil
 	}
 	return err != nil || meta.TopicID(m.TopicID) == topic
+}
+
+// renumberKeptJournal frees the name of a partition if a kept journal has it, by giving that a number no partition can have.
+func (d *Dir) renumberKeptJournal(p logdir.Partition) error {
+	if p.Topic != partition.JournalFile+".left" {
+		return nil
+	}
+	from := d.Root.PartitionPath(p)
+	if info, err := d.FS.Stat(from); err != nil || info.IsDir() {
+		return nil
+	}
+	for {
+		p.Index += meta.MaxPartitions
+		if taken, err := d.Exists(d.Root.PartitionPath(p)); err != nil {
+			return err
+		} else if !taken {
+			return d.FS.Rename(from, d.Root.PartitionPath(p))
+		}
+	}
 }

@@ -70,6 +70,9 @@ func (d *Dir) MakePartition(topic string, index int32, id meta.TopicID) (dir str
 // created when no other has its name, so that directory belongs to none.
 func (d *Dir) PreparePartition(c *logdir.Creation, topic string, index int32, id meta.TopicID) (string, error) {
 	p := logdir.Partition{Topic: topic, Index: index}
+	if err := d.renumberKeptJournal(p); err != nil {
+		return "", err
+	}
 	_, err := d.CheckPartition(topic, index, id)
 	var wrong *WrongDirectoryError
 	switch {

@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"github.com/tidemark-io/tidemark/logdir"
 )
 
 // backupSocket is the unix socket in the data directory at which a running server offers a copy of its metadata. It speaks
@@ -165,6 +167,11 @@ func listenInDir(ctx context.Context, dir, name string) (l net.Listener, remove 
 func removeLeft(dir, pattern string) {
 	left, _ := filepath.Glob(filepath.Join(globEscape(dir), pattern))
 	for _, old := range left {
+		if _, err := logdir.ParseDirName(filepath.Base(old)); err == nil {
+			if info, err := os.Lstat(old); err != nil || !info.Mode().IsRegular() {
+				continue // a partition of a topic with a similar name
+			}
+		}
 		_ = os.RemoveAll(old)
 	}
 }

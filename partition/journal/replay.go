@@ -229,7 +229,8 @@ func Left(fsys vfs.FS, dir string) ([]string, error) {
 	return names, err
 }
 
-// numbered returns the names that are a prefix and a number, by rising numbers, and the last number.
+// numbered returns the files named by a prefix and a number, by rising numbers, and the last number in use. A directory of
+// such a name is a partition of a topic.
 func numbered(fsys vfs.FS, dir, prefix string) (names []string, last int, err error) {
 	entries, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -239,12 +240,14 @@ func numbered(fsys vfs.FS, dir, prefix string) (names []string, last int, err er
 	for _, e := range entries {
 		digits, ok := strings.CutPrefix(e.Name(), prefix)
 		if n, err := strconv.Atoi(digits); ok && err == nil {
-			numbers = append(numbers, n)
+			if last = max(last, n); !e.IsDir() {
+				numbers = append(numbers, n)
+			}
 		}
 	}
 	slices.Sort(numbers)
 	for _, n := range numbers {
-		names, last = append(names, prefix+strconv.Itoa(n)), n
+		names = append(names, prefix+strconv.Itoa(n))
 	}
 	return names, last, err
 }
