@@ -30,6 +30,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/txnhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
+	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // Node is a running server. Make one with [Open] and end it with [Node.Close]. All methods are safe for concurrent use.
@@ -102,11 +103,19 @@ var ErrClosed = service.ErrClosed
 // Errors to match: [*ExposedError], [*MetadataLostError], [*IdentityError], vfs.ErrLocked when another process is using
 // the data directory, and the errors of package meta about its files.
 func Open(ctx context.Context, c Config) (*Node, error) {
+	paced := vfs.NewPacedOS()
+	if c.FS == nil {
+		c.FS = paced
+	}
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
 	}
 	n := newNode(c)
+	n.undo("paced deletions", func(context.Context) error {
+		paced.Close()
+		return nil
+	})
 	if err := n.open(ctx); err != nil {
 		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
 		defer cancel()
