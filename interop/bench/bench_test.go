@@ -155,7 +155,7 @@ func TestThePageCacheIsFilledUntilSoMuchMemoryIsFree(t *testing.T) {
 
 func TestBareSyncsAreTimedAndLeaveNothing(t *testing.T) {
 	dir := t.TempDir()
-	l, err := bareSyncs(t.Context(), filepath.Join(dir, "bare"), 20*time.Millisecond)
+	l, err := bareSyncs(t.Context(), filepath.Join(dir, "bare"), 1000, 20*time.Millisecond)
 	require.NoError(t, err)
 	require.Positive(t, l.p50)
 	left, err := os.ReadDir(dir)

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,190 +18,193 @@ import (
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
-// pace is a steady load whose records are timed from sending to receipt.
-type pace struct {
-	rate       int // records each second
-	partitions int
-}
+const (
+	latencyPartitions = 12
+	recordBytes       = 1024
+	tick              = time.Millisecond // records are due in groups, this far apart
+)
 
-var paces = []pace{{rate: 20_000, partitions: 12}, {rate: 1_000, partitions: 1}}
-
-func (p pace) String() string {
-	return fmt.Sprintf("%s/s, %d partitions", thousands(float64(p.rate)), p.partitions)
-}
-
-// fits reports whether a server can keep up with the pace at all: with a sync for each batch of each partition Kafka
-// cannot keep up with the first.
-func (p pace) fits(v *variant) bool {
-	return v.stores() && (v.name != "kafka-flush" || p.rate <= 1_000)
-}
-
-// timed is one server under one pace, over all rounds.
+// timed is one server in one scenario, over all rounds. Without a variant it is the bare disk.
 type timed struct {
-	variant *variant
-	pace    pace
-	rounds  []latencies
+	variant  *variant
+	scenario string
+	rounds   []latencies
+	costs    []phase
 }
 
-// endToEnd measures each pace on each server that can keep up with it, and what a sync takes on the disk under dir, round after
-// round, and returns the table.
-func endToEnd(ctx context.Context, variants []*variant, rounds int, d time.Duration, dir string) (string, error) {
-	var all []*timed
-	for _, p := range paces {
+func (t *timed) title() string {
+	if t.variant == nil {
+		return "bare disk (`write`, `fdatasync`)"
+	}
+	return t.variant.title
+}
+
+// endToEnd measures latency under an open-loop load: each record is timed from when it was due, so a stall counts for every
+// record that it delays.
+func endToEnd(ctx context.Context, o options, variants []*variant, dir string) (string, error) {
+	all := []*timed{{scenario: "quiet"}}
+	for scenario := range strings.SplitSeq(o.scenarios, ",") {
 		for _, v := range variants {
-			if p.fits(v) {
-				all = append(all, &timed{variant: v, pace: p})
+			if v.stores() {
+				all = append(all, &timed{variant: v, scenario: scenario})
 			}
 		}
 	}
-	var bare []latencies
-	for round := range rounds {
-		l, err := bareSyncs(ctx, filepath.Join(dir, fmt.Sprintf("bare-%d", round)), d/4)
-		if err != nil {
-			return "", err
-		}
-		bare = append(bare, l)
-		for i := range all {
-			one := all[i]
-			if round%2 == 1 {
-				one = all[len(all)-1-i]
+	order := slices.Clone(all)
+	for round := range o.rounds {
+		for i, one := range order {
+			if err := one.measure(ctx, o, dir, fmt.Sprintf("e2e-%d-%d", round, i)); err != nil {
+				return "", fmt.Errorf("bench: %s, %s: %w", one.title(), one.scenario, err)
 			}
-			topic := fmt.Sprintf("bench-e2e-%s-%d-%d", one.variant.name, one.pace.rate, round)
-			l, err := one.measure(ctx, topic, d)
-			if err != nil {
-				return "", fmt.Errorf("bench: %s: %s: %w", one.variant.name, one.pace, err)
-			}
-			fmt.Printf("round %d  %-12s %-28s %s\n", round+1, one.variant.name, one.pace, l)
-			one.rounds = append(one.rounds, l)
+			l := one.rounds[round]
+			fmt.Printf("round %d  %-40s %-28s %s  p99.9 %8.3f ms\n", round+1, one.title(), one.scenario, l, milliseconds(l.p999))
 		}
+		slices.Reverse(order)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "End to end: records of 1 KiB sent at a steady pace for %v, each timed from its sending to its receipt by a consumer; "+
-		"acks=all, no linger.\n\n| pace | server | p50, ms | p99, ms |\n|---|---|---:|---:|\n", d)
-	row := func(pace, title string, rounds []latencies) {
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", pace, title,
-			spreadOf(rounds, func(l latencies) float64 { return milliseconds(l.p50) }).format("%.2f"),
-			spreadOf(rounds, func(l latencies) float64 { return milliseconds(l.p99) }).format("%.2f"))
-	}
+	fmt.Fprintf(&b, "End to end, open loop: %s records of 1 KiB a second over %d partitions for %v, acks=all, linger 1 ms, each timed "+
+		"from when it was due until a consumer has it. Background work: retention deletes %d MiB, compaction cleans %d MiB, a cold "+
+		"reader reads %d MiB/s.\n\n| background | server | p50, ms | p99, ms | p99.9, ms | peak memory, MiB |\n|---|---|---:|---:|---:|---:|\n",
+		thousands(float64(o.rate)), latencyPartitions, o.sustain, 2*o.backlog, o.backlog, coldReadRate>>20)
+	c := chart{title: fmt.Sprintf("End-to-end p99 at %s records/s, ms (lower is better)", thousands(float64(o.rate)))}
 	for _, one := range all {
-		row(one.pace.String(), one.variant.title, one.rounds)
-	}
-	row("about 1,000/s", "no server: 1 KiB added to a file and `fdatasync`", bare)
-	return b.String(), nil
-}
-
-// bareSyncs repeatedly appends 1 KiB to a new file and syncs it, for d with a millisecond in between, and returns the
-// latencies: what any server that syncs before it answers must add to its own time.
-func bareSyncs(ctx context.Context, name string, d time.Duration) (latencies, error) {
-	file, err := vfs.OS().Open(name, vfs.CreateNew)
-	if err != nil {
-		return latencies{}, fmt.Errorf("bench: %w", err)
-	}
-	defer os.Remove(name)
-	defer file.Close()
-	var took []time.Duration
-	record := make([]byte, 1024)
-	for end, at := time.Now().Add(d), int64(0); time.Now().Before(end); at += int64(len(record)) {
-		if err := pause(ctx, time.Millisecond); err != nil {
-			return latencies{}, err
+		p99, peak := spreadOf(one.rounds, func(l latencies) float64 { return milliseconds(l.p99) }), ""
+		if one.variant != nil {
+			peak = spreadOf(one.costs, phase.peakMiB).format("%.0f")
 		}
-		began := time.Now()
-		if _, err := file.WriteAt(record, at); err != nil {
-			return latencies{}, fmt.Errorf("bench: %w", err)
-		}
-		if err := file.Sync(); err != nil {
-			return latencies{}, fmt.Errorf("bench: %w", err)
-		}
-		took = append(took, time.Since(began))
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", one.scenario, one.title(),
+			spreadOf(one.rounds, func(l latencies) float64 { return milliseconds(l.p50) }).format("%.1f"), p99.format("%.1f"),
+			spreadOf(one.rounds, func(l latencies) float64 { return milliseconds(l.p999) }).format("%.1f"), peak)
+		c.bars = append(c.bars, bar{one.scenario, one.title(), p99.median})
 	}
-	return latenciesOf(took), nil
+	return b.String(), c.write(o.charts, "latency")
 }
 
-// measure runs a producer and a consumer for d, of which the first tenth does not count.
-func (t *timed) measure(ctx context.Context, topic string, d time.Duration) (latencies, error) {
-	if err := createTopic(ctx, t.variant, topic, t.pace.partitions); err != nil {
-		return latencies{}, err
-	}
-	producer, err := kgo.NewClient(kgo.SeedBrokers(t.variant.addr), kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(1_000_000))
-	if err != nil {
-		return latencies{}, err
-	}
-	defer producer.Close()
-	consumer, err := kgo.NewClient(kgo.SeedBrokers(t.variant.addr), kgo.ConsumeTopics(topic),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	if err != nil {
-		return latencies{}, err
-	}
-	defer consumer.Close()
-	if err := t.meet(ctx, producer, consumer); err != nil {
-		return latencies{}, err
-	}
-
-	count := int(float64(t.pace.rate) * d.Seconds())
-	began := time.Now()
-	received := make(chan result, 1)
-	go func() {
-		took, err := receive(ctx, consumer, count, began)
-		received <- result{took, err}
-	}()
-	if err := t.send(ctx, producer, count, began); err != nil {
-		return latencies{}, err
-	}
-	r := <-received
-	if r.err != nil {
-		return latencies{}, r.err
-	}
-	return latenciesOf(r.took[count/10:]), deleteTopic(ctx, t.variant, topic)
-}
-
-type result struct {
-	took []time.Duration
-	err  error
-}
-
-// meet waits until the consumer has seen a record of every partition, so that connections and leaders are established.
-func (t *timed) meet(ctx context.Context, producer, consumer *kgo.Client) error {
-	for range t.pace.partitions {
-		if err := producer.ProduceSync(ctx, &kgo.Record{Value: make([]byte, 1024)}).FirstErr(); err != nil {
+// measure adds one round.
+func (t *timed) measure(ctx context.Context, o options, dir, topic string) error {
+	if t.variant == nil {
+		if err := quiesce(ctx, dir); err != nil {
 			return err
 		}
-	}
-	_, err := receive(ctx, consumer, t.pace.partitions, time.Now())
-	return err
-}
-
-// send sends count records, each when its time has come.
-func (t *timed) send(ctx context.Context, producer *kgo.Client, count int, began time.Time) error {
-	var failed atomic.Pointer[error]
-	answered := func(_ *kgo.Record, err error) {
-		if err != nil {
-			failed.CompareAndSwap(nil, &err)
-		}
-	}
-	value := workloads[0].values()[0]
-	for sent := 0; sent < count; {
-		due := min(int(time.Since(began).Seconds()*float64(t.pace.rate)), count)
-		for ; sent < due; sent++ {
-			stamped := append([]byte(nil), value...)
-			binary.BigEndian.PutUint64(stamped, uint64(time.Since(began)))
-			producer.Produce(ctx, &kgo.Record{Value: stamped}, answered)
-		}
-		if err := pause(ctx, time.Millisecond); err != nil {
-			return err
-		}
-	}
-	if err := producer.Flush(ctx); err != nil {
+		l, err := bareSyncs(ctx, filepath.Join(dir, topic), o.rate, o.sustain)
+		t.rounds = append(t.rounds, l)
 		return err
 	}
-	if err := failed.Load(); err != nil {
-		return *err
+	work, err := prepareBackground(ctx, t.variant, t.scenario, topic, o.backlog<<20)
+	if err != nil {
+		return err
+	}
+	cost, err := clocked(t.variant, func() (int64, error) {
+		took, err := sustain(ctx, t.variant, topic, o.rate, o.sustain, work)
+		if err == nil {
+			t.rounds = append(t.rounds, latenciesOf(took))
+		}
+		return int64(len(took)), err
+	})
+	t.costs = append(t.costs, cost)
+	return errors.Join(err, deleteTopic(ctx, t.variant, topic))
+}
+
+// dueAt returns when the i-th record is due, counted from the start.
+func dueAt(i, rate int) time.Duration {
+	return (time.Duration(i) * time.Second / time.Duration(rate)).Truncate(tick)
+}
+
+// openLoop calls send with the records [from, to) that are due, until count are sent.
+func openLoop(ctx context.Context, began time.Time, rate, count int, send func(from, to int) error) error {
+	for sent := 0; sent < count; {
+		if err := pause(ctx, dueAt(sent, rate)-time.Since(began)); err != nil {
+			return err
+		}
+		from := sent
+		for now := time.Since(began); sent < count && dueAt(sent, rate) <= now; {
+			sent++
+		}
+		if err := send(from, sent); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-// receive polls until it has seen count records and returns each one's latency, by the time in its first bytes, which
-// counts from began.
+// bareSyncs is the control: the same records on the same schedule, appended to one file and synced.
+func bareSyncs(ctx context.Context, name string, rate int, d time.Duration) (latencies, error) {
+	file, err := vfs.OS().Open(name, vfs.CreateNew)
+	if err != nil {
+		return latencies{}, err
+	}
+	count, value := int(float64(rate)*d.Seconds()), workloads[0].values()[0]
+	took, began := make([]time.Duration, 0, count), time.Now()
+	err = openLoop(ctx, began, rate, count, func(from, to int) error {
+		_, err := file.WriteAt(bytes.Repeat(value, to-from), int64(from)*recordBytes)
+		err = errors.Join(err, file.Sync())
+		for now := time.Since(began); from < to; from++ {
+			took = append(took, now-dueAt(from, rate))
+		}
+		return err
+	})
+	if err := errors.Join(err, file.Close(), os.Remove(name)); err != nil {
+		return latencies{}, err
+	}
+	return latenciesOf(took), nil
+}
+
+// sustain produces to a new topic and consumes it, and returns the latencies of d after a warm-up of a tenth of that. The
+// background work starts when the warm-up ends.
+func sustain(ctx context.Context, v *variant, topic string, rate int, d time.Duration, work []background) ([]time.Duration, error) {
+	if err := createTopic(ctx, v, topic, latencyPartitions); err != nil {
+		return nil, err
+	}
+	c, err := kgo.NewClient(kgo.SeedBrokers(v.addr), kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(time.Millisecond),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(1_000_000), kgo.ConsumeTopics(topic),
+		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	value := workloads[0].values()[0]
+	for range latencyPartitions { // establishes connections and leaders
+		if err := c.ProduceSync(ctx, &kgo.Record{Key: make([]byte, 8), Value: value}).FirstErr(); err != nil {
+			return nil, err
+		}
+	}
+	_, err = receive(ctx, c, latencyPartitions, time.Now())
+	if err := errors.Join(err, quiesce(ctx, v.server.DataDir())); err != nil {
+		return nil, err
+	}
+
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	check := func(_ *kgo.Record, err error) {
+		if err != nil {
+			fail(err)
+		}
+	}
+	counted, began := int(float64(rate)*d.Seconds()), time.Now()
+	total := counted + counted/10
+	var running sync.WaitGroup
+	for _, run := range work {
+		running.Go(func() { check(nil, errors.Join(pause(ctx, d/10), run(ctx))) })
+	}
+	running.Go(func() {
+		check(nil, openLoop(ctx, began, rate, total, func(from, to int) error {
+			for ; from < to; from++ {
+				c.Produce(ctx, &kgo.Record{Key: binary.BigEndian.AppendUint64(nil, uint64(dueAt(from, rate))), Value: value}, check)
+			}
+			return nil
+		}))
+	})
+	took, err := receive(ctx, c, total, began)
+	check(nil, err)
+	running.Wait()
+	check(nil, c.Flush(ctx))
+	if err := context.Cause(ctx); err != nil {
+		return nil, err
+	}
+	return took[total-counted:], nil
+}
+
+// receive polls until it has seen count records and returns each one's latency. A key is when its record was due, after began.
 func receive(ctx context.Context, consumer *kgo.Client, count int, began time.Time) ([]time.Duration, error) {
 	took := make([]time.Duration, 0, count)
 	for len(took) < count {
@@ -208,7 +214,7 @@ func receive(ctx context.Context, consumer *kgo.Client, count int, began time.Ti
 		}
 		now := time.Since(began)
 		fetches.EachRecord(func(r *kgo.Record) {
-			took = append(took, now-time.Duration(binary.BigEndian.Uint64(r.Value)))
+			took = append(took, now-time.Duration(binary.BigEndian.Uint64(r.Key)))
 		})
 	}
 	return took, nil

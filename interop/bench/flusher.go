@@ -241,12 +241,12 @@ func refusal(r *kmsg.ProduceResponse, partitions int) error {
 }
 
 // latencies are the percentiles of one measurement.
-type latencies struct{ p50, p99 time.Duration }
+type latencies struct{ p50, p99, p999 time.Duration }
 
 func latenciesOf(took []time.Duration) latencies {
 	sorted := slices.Sorted(slices.Values(took))
 	at := func(percent int) time.Duration { return sorted[min(len(sorted)*percent/100, len(sorted)-1)] }
-	return latencies{p50: at(50), p99: at(99)}
+	return latencies{p50: at(50), p99: at(99), p999: sorted[len(sorted)*999/1000]}
 }
 
 func (l latencies) String() string {

@@ -14,19 +14,24 @@ import (
 
 // options are the flags.
 type options struct {
-	servers string        // comma-separated variants
-	parts   string        // comma-separated parts
-	rounds  int           // measured rounds
-	phase   time.Duration // how long each producing phase lasts
-	warm    time.Duration // load on Kafka before the first round
-	dir     string        // where servers put their data
-	output  string        // the file whose table is replaced; empty prints it only
-	fill    bool          // fill the page cache before each producing phase
-	command string        // how this run was started, for the table's caption
+	servers   string        // comma-separated variants
+	parts     string        // comma-separated parts
+	rounds    int           // measured rounds
+	phase     time.Duration // how long each producing phase lasts
+	warm      time.Duration // load on Kafka before the first round
+	dir       string        // where servers put their data
+	output    string        // the file whose table is replaced; empty prints it only
+	charts    string        // directory for SVG charts; empty draws none
+	scenarios string        // of the latency phases
+	sustain   time.Duration // how long each lasts
+	rate      int           // its records a second
+	backlog   int64         // MiB for background work and the cleaner
+	fill      bool          // fill the page cache before each producing phase
+	command   string        // how this run was started, for the table's caption
 }
 
 // allParts are what a run may measure.
-const allParts = "throughput,endtoend,cold,starts"
+const allParts = "throughput,endtoend,cleaner,cold,starts"
 
 // has reports whether a part is to be measured.
 func (o options) has(part string) bool { return slices.Contains(strings.Split(o.parts, ","), part) }
@@ -53,17 +58,24 @@ func main() {
 	var o options
 	flag.StringVar(&o.servers, "servers", "tidemark,tidemark-os,kafka,kafka-flush,floor,null", "what to measure: "+strings.Join(variantNames(), ", "))
 	flag.StringVar(&o.parts, "parts", allParts, "which measurements to make")
-	flag.IntVar(&o.rounds, "rounds", 5, "measured rounds")
-	flag.DurationVar(&o.phase, "phase", 2*time.Second, "how long each producing phase lasts")
+	flag.IntVar(&o.rounds, "rounds", 3, "measured rounds")
+	flag.DurationVar(&o.phase, "phase", 10*time.Second, "how long each producing phase lasts")
 	flag.DurationVar(&o.warm, "warm", 100*time.Second, "load on Kafka before the first round; tidemark gets a tenth")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where the servers put their data")
 	flag.StringVar(&o.output, "output", "", "Markdown file whose tables between the markers of the measured parts, such as bench:throughput, are replaced")
 	flag.BoolVar(&o.fill, "fill", false, "fill the page cache before each producing phase, which takes as long as the machine has free memory")
+	flag.StringVar(&o.charts, "charts", "", "directory for SVG charts")
+	flag.StringVar(&o.scenarios, "scenarios", "quiet,retention+compaction+cold", "background work of the latency phases")
+	flag.DurationVar(&o.sustain, "sustain", 30*time.Second, "how long each latency phase lasts")
+	flag.IntVar(&o.rate, "rate", 20_000, "records a second in the latency phases")
+	flag.Int64Var(&o.backlog, "backlog", 512, "MiB to compact and to read cold; retention deletes twice that")
 	flag.Parse()
-	o.command = fmt.Sprintf("bench/kafka.sh -servers %s -parts %s -rounds %d -phase %v -warm %v", o.servers, o.parts, o.rounds, o.phase, o.warm)
-	if o.fill {
-		o.command += " -fill"
-	}
+	o.command = "bench/kafka.sh"
+	flag.Visit(func(f *flag.Flag) {
+		if f.Name != "output" && f.Name != "charts" && f.Name != "dir" {
+			o.command += fmt.Sprintf(" -%s=%s", f.Name, f.Value)
+		}
+	})
 	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "bench: unexpected argument %q\n", flag.Arg(0))
 		os.Exit(2)
@@ -86,7 +98,7 @@ func run(ctx context.Context, o options) error {
 		return fmt.Errorf("bench: %w", err)
 	}
 	defer os.RemoveAll(dir)
-	if o.has("throughput") || o.has("endtoend") || o.has("cold") {
+	if o.has("throughput") || o.has("endtoend") || o.has("cleaner") || o.has("cold") {
 		if err := underLoad(ctx, o, dir); err != nil {
 			return err
 		}
@@ -130,7 +142,7 @@ func underLoad(ctx context.Context, o options, dir string) error {
 		return err
 	}
 	for _, v := range variants {
-		if err := warm(ctx, v, v.warmth(o.warm)); err != nil {
+		if err := warmFor(ctx, o, v); err != nil {
 			return err
 		}
 	}
@@ -139,7 +151,8 @@ func underLoad(ctx context.Context, o options, dir string) error {
 		run  func() (string, error)
 	}{
 		{"throughput", func() (string, error) { return throughput(ctx, o, variants, dir) }},
-		{"endtoend", func() (string, error) { return endToEnd(ctx, variants, o.rounds, 2*o.phase, dir) }},
+		{"endtoend", func() (string, error) { return endToEnd(ctx, o, variants, dir) }},
+		{"cleaner", func() (string, error) { return cleanerRates(ctx, o, variants) }},
 		{"cold", func() (string, error) { return cold(ctx, variants, o.rounds, o.phase) }},
 	} {
 		if !o.has(part.name) {
@@ -154,6 +167,21 @@ func underLoad(ctx context.Context, o options, dir string) error {
 		}
 	}
 	return nil
+}
+
+// warmFor shares a server's warm-up between the small requests of the latency phases and the large ones of the other parts.
+func warmFor(ctx context.Context, o options, v *variant) error {
+	bulk := v.warmth(o.warm)
+	if small := bulk; o.has("endtoend") && v.stores() && bulk > 0 {
+		if o.has("throughput") || o.has("cold") {
+			small /= 2
+		}
+		bulk -= small
+		if _, err := sustain(ctx, v, "warm-"+v.name, o.rate, small, nil); err != nil {
+			return err
+		}
+	}
+	return warm(ctx, v, bulk)
 }
 
 // throughput measures producing and consuming.
@@ -187,5 +215,11 @@ func throughput(ctx context.Context, o options, variants []*variant, dir string)
 			}
 		}
 	}
-	return results.table(), nil
+	c := chart{title: "Produce, records/s (higher is better)"}
+	for _, row := range results.rows {
+		if row.phase == "produce" {
+			c.bars = append(c.bars, bar{row.workload, row.server, spreadOf(row.phases, phase.perSecond).median})
+		}
+	}
+	return results.table(), c.write(o.charts, "throughput")
 }

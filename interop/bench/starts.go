@@ -98,7 +98,7 @@ func startTable(kinds []startsOf) string {
 
 // measureStart takes one server through its life.
 func measureStart(ctx context.Context, kind, binary, dir string) (r start, err error) {
-	s, err := newServer(kind, binary, filepath.Join(dir, "data"))
+	s, err := newServer(kind, binary, filepath.Join(dir, "data"), nil)
 	if err != nil {
 		return r, err
 	}

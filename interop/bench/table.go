@@ -48,7 +48,10 @@ func (r *results) addPhase(v *variant, workload, name string, p phase) {
 }
 
 // spread is a median with the least and the largest value.
-type spread struct{ median, least, most float64 }
+type spread struct {
+	median, least, most float64
+	rounds              int
+}
 
 func spreadOf[T any](rounds []T, of func(T) float64) spread {
 	values := make([]float64, len(rounds))
@@ -60,10 +63,13 @@ func spreadOf[T any](rounds []T, of func(T) float64) spread {
 	if len(values)%2 == 0 {
 		middle = (middle + values[len(values)/2-1]) / 2
 	}
-	return spread{median: middle, least: values[0], most: values[len(values)-1]}
+	return spread{median: middle, least: values[0], most: values[len(values)-1], rounds: len(values)}
 }
 
 func (s spread) format(f string) string {
+	if s.rounds == 1 {
+		return fmt.Sprintf(f, s.median)
+	}
 	return fmt.Sprintf(f+" ("+f+" – "+f+")", s.median, s.least, s.most)
 }
 
@@ -77,6 +83,9 @@ func thousands(n float64) string {
 }
 
 func (s spread) counts() string {
+	if s.rounds == 1 {
+		return thousands(s.median)
+	}
 	return fmt.Sprintf("%s (%s – %s)", thousands(s.median), thousands(s.least), thousands(s.most))
 }
 

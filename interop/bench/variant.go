@@ -3,12 +3,15 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidemark-io/tidemark/interop/server"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // variant is a running server, or one way to use it.
@@ -17,6 +20,7 @@ type variant struct {
 	title        string // for the table
 	addr         string
 	pid          int
+	binary       string // of another build of Tidemark
 	topicConfigs map[string]string
 	process      string         // variants of one process share its name
 	server       *server.Server // nil for a sink in this program
@@ -27,7 +31,7 @@ const kafkaHeap = "1g"
 
 // variantNames lists the variants that can be measured.
 func variantNames() []string {
-	return []string{"tidemark", "tidemark-os", "kafka", "kafka-flush", "floor", "null"}
+	return []string{"tidemark", "tidemark-os", "tidemark-direct", "tidemark@BINARY", "kafka", "kafka-flush", "floor", "null"}
 }
 
 // serves reports whether records can be read back from the variant.
@@ -75,21 +79,28 @@ func startVariants(ctx context.Context, names []string, dir string) (variants []
 }
 
 func describe(name string) (*variant, error) {
+	if binary, ok := strings.CutPrefix(name, "tidemark@"); ok {
+		name = "build-" + filepath.Base(binary)
+		return &variant{name: name, process: name, binary: binary, title: "Tidemark (" + filepath.Base(binary) + ")"}, nil
+	}
 	switch name {
+	case "tidemark-direct":
+		return &variant{name: name, process: "tidemark", title: "Tidemark (fsync, direct I/O)",
+			topicConfigs: map[string]string{"tidemark.direct.io": "true", "preallocate": "true"}}, nil
 	case "tidemark":
 		return &variant{name: name, process: "tidemark", title: "Tidemark (fsync before the answer)"}, nil
 	case "tidemark-os":
 		return &variant{name: name, process: "tidemark", title: "Tidemark (`tidemark.flush=os`)",
 			topicConfigs: map[string]string{"tidemark.flush": "os"}}, nil
 	case "kafka":
-		return &variant{name: name, process: "kafka", title: "Apache Kafka 4.4.0"}, nil
+		return &variant{name: name, process: "kafka", title: "Apache Kafka 4.4.0 (no fsync)"}, nil
 	case "kafka-flush":
 		return &variant{name: name, process: "kafka", title: "Apache Kafka 4.4.0 (`flush.messages=1`)",
 			topicConfigs: map[string]string{"flush.messages": "1"}}, nil
 	case "floor":
-		return &variant{name: name, process: "floor", title: "the least that stores: `write`, nothing else"}, nil
+		return &variant{name: name, process: "floor", title: "write-only baseline"}, nil
 	case "null":
-		return &variant{name: name, process: "null", title: "nothing but answers"}, nil
+		return &variant{name: name, process: "null", title: "no-op baseline"}, nil
 	default:
 		return nil, fmt.Errorf("bench: no server is called %q; there are %v", name, variantNames())
 	}
@@ -109,11 +120,12 @@ func (v *variant) start(ctx context.Context, dir string) (stop func(), err error
 		v.addr, v.pid, stop, err = startFloor(ctx, dir)
 		return stop, err
 	}
-	binary, err := tidemarkBinary(dir)
-	if err != nil {
-		return nil, err
+	if v.binary == "" && v.process != "kafka" {
+		if v.binary, err = tidemarkBinary(dir); err != nil {
+			return nil, err
+		}
 	}
-	s, err := newServer(v.process, binary, filepath.Join(dir, v.process+"-data"))
+	s, err := newServer(v.process, v.binary, filepath.Join(dir, v.process+"-data"), promptUpkeep)
 	if err != nil {
 		return nil, err
 	}
@@ -121,6 +133,12 @@ func (v *variant) start(ctx context.Context, dir string) (stop func(), err error
 		return nil, err
 	}
 	v.addr, v.pid, v.server = s.Addr(), s.PID(), s
+	if v.process == "kafka" {
+		if err := useReno(v.pid); err != nil {
+			fmt.Fprintln(os.Stderr, "bench: Kafka keeps the system's congestion control:", err)
+			v.title += ", system congestion control"
+		}
+	}
 	return func() {
 		if err := s.Kill(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -145,8 +163,14 @@ func tidemarkBinary(dir string) (string, error) {
 // for a second must not be taken for dead.
 var kafkaSettings = map[string]string{"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000"}
 
+// promptUpkeep makes both servers begin retention and compaction, and delete files, within the phase that asks for it.
+var promptUpkeep = map[string]string{
+	"log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "2000", "log.cleaner.backoff.ms": "100",
+	"log.segment.delete.delay.ms": "100",
+}
+
 // newServer prepares a server of a kind, kafka or tidemark, with its data in a new directory.
-func newServer(kind, binary, data string) (*server.Server, error) {
+func newServer(kind, binary, data string, settings map[string]string) (*server.Server, error) {
 	in, err := server.Installed()
 	if err != nil {
 		return nil, err
@@ -155,7 +179,16 @@ func newServer(kind, binary, data string) (*server.Server, error) {
 		return nil, fmt.Errorf("bench: %w", err)
 	}
 	if kind == "kafka" {
-		return server.NewKafka(in, server.KafkaOptions{Dir: data, Heap: kafkaHeap, Settings: kafkaSettings})
+		all := maps.Clone(kafkaSettings)
+		maps.Copy(all, settings)
+		return server.NewKafka(in, server.KafkaOptions{Dir: data, Heap: kafkaHeap, Settings: all})
 	}
-	return server.NewTidemark(server.TidemarkOptions{Dir: data, Binary: binary})
+	var args []string
+	for name, value := range settings {
+		if topic, ok := topicconfig.OfBroker(name); ok {
+			name, value = "topic-default", topic.Name+"="+value
+		}
+		args = append(args, "--"+name, value)
+	}
+	return server.NewTidemark(server.TidemarkOptions{Dir: data, Binary: binary, Args: args})
 }

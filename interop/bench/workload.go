@@ -89,6 +89,11 @@ func measure(ctx context.Context, v *variant, cache *pageCache, w workload, part
 		return phase{}, phase{}, err
 	}
 	syscall.Sync()
+	if v.server != nil {
+		if err := quiesce(ctx, v.server.DataDir()); err != nil {
+			return phase{}, phase{}, err
+		}
+	}
 	if cache != nil {
 		if err := cache.fill(ctx); err != nil {
 			return phase{}, phase{}, err
