@@ -35,6 +35,9 @@ func (noPolicy) Quotas() quota.Table { return nil }
 func (noPolicy) Apply(context.Context, string, auth.Change) error { return errSecurityDisabled }
 
 func (c *call) changePolicy(change auth.Change) error {
+	if change.Empty() {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(c.conn.ctx, alterTimeout)
 	defer cancel()
 	return c.server.options.Policy.Apply(ctx, auth.User(c.session.UserName()), change)

@@ -63,7 +63,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		Groups:                      n.groups,
 		Cluster:                     n.brokerCluster(),
 		Transactions:                n.txns,
-		Policy:                      n.security.Policy(),
+		Policy:                      clusterPolicy{n.security.Policy(), n},
 		EnforcesACLs:                n.security.EnforcesACLs(),
 		Quotas:                      n.security.Quotas(),
 		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(observe.Broker(n.env.Reg, n.log)), n.log),

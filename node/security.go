@@ -81,3 +81,18 @@ func (n *Node) gate(kind security.Kind, listener string, bound net.Addr) *securi
 
 // Policy reads the users, ACLs and quotas of the data directory.
 func (s *Store) Policy() (*policy.Store, error) { return policy.Open(s.n.meta, s.n.log) }
+
+// clusterPolicy waits until a change is in force on every live node, so that a new user can log in anywhere at once.
+type clusterPolicy struct {
+	*policy.Store
+	n *Node
+}
+
+// Apply implements broker.Policy.
+func (p clusterPolicy) Apply(ctx context.Context, by string, change auth.Change) error {
+	err := p.Store.Apply(ctx, by, change)
+	if err == nil && p.n.cluster != nil {
+		p.n.cluster.Propagate(ctx)
+	}
+	return err
+}

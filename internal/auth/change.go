@@ -10,3 +10,8 @@ type Change struct {
 	SuperUsers             []string // user names that become exempt from ACLs until their last credential is deleted
 	Quotas                 []quota.Change
 }
+
+// Empty reports whether nothing changes.
+func (c Change) Empty() bool {
+	return len(c.CreateACLs)+len(c.DeleteACLs)+len(c.SetCredentials)+len(c.DeleteCredentials)+len(c.SuperUsers)+len(c.Quotas) == 0
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/aclcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/benchcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/clustercmd"
 	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
@@ -21,9 +22,11 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/logcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
 	"github.com/tidemark-io/tidemark/internal/cli/objectcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/quotacmd"
 	"github.com/tidemark-io/tidemark/internal/cli/recordcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/topiccmd"
 	"github.com/tidemark-io/tidemark/internal/cli/txncmd"
+	"github.com/tidemark-io/tidemark/internal/cli/usercmd"
 	"github.com/tidemark-io/tidemark/internal/nearest"
 )
 
@@ -126,6 +129,7 @@ func commandGroups() []commandGroup {
 		{"Topics, records and groups of a running server:", []*cobra.Command{
 			topiccmd.New(), recordcmd.NewProduce(), recordcmd.NewConsume(), groupcmd.New(), txncmd.New(), clustercmd.New(), benchcmd.New(),
 		}},
+		{"Security of a running server:", []*cobra.Command{usercmd.New(), aclcmd.New(), quotacmd.New()}},
 		{"Files, objects and metadata, offline:", []*cobra.Command{
 			logcmd.New(), objectcmd.New(), objectcmd.NewWAL(), objectcmd.NewCheck(), importcmd.New(), metacmd.New(), metacmd.NewBackup(version), metacmd.NewRestore(), metacmd.NewRecover(),
 		}},

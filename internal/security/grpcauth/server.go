@@ -27,12 +27,16 @@ const (
 	flightService    = "/arrow.flight.protocol.FlightService/"
 	handshakeTimeout = 10 * time.Second
 	maxHeaderBytes   = 64 << 10
+
+	healthCheck  = "/grpc.health.v1.Health/Check"
+	maxProbes    = 4
+	probeTimeout = 2 * time.Second
 )
 
 // ServerOptions returns the options with which a gRPC server authenticates every call, answers Flight's Handshake, throttles
 // streams and ends those that lose their rights. Handlers find the session with auth.FromContext.
 func ServerOptions(gate *security.Gate, quotas *quota.Limiter) []grpc.ServerOption {
-	s := &server{insecure.NewCredentials(), gate, quotas}
+	s := &server{insecure.NewCredentials(), gate, quotas, make(chan struct{}, maxProbes)}
 	return []grpc.ServerOption{
 		grpc.Creds(s),
 		grpc.ConnectionTimeout(handshakeTimeout),
@@ -48,6 +52,7 @@ type server struct {
 
 	gate   *security.Gate
 	quotas *quota.Limiter
+	probes chan struct{}
 }
 
 // connectionInfo carries the session of a connection to its calls.
@@ -74,6 +79,9 @@ func (s *server) authenticate(ctx context.Context, call *tap.Info) (context.Cont
 	if !ok {
 		return ctx, status.Error(codes.Internal, "the connection did not pass the gate")
 	}
+	if call.FullMethodName == healthCheck && conn.session == auth.Nobody() {
+		return s.admitProbe(ctx)
+	}
 	session, err := s.gate.Authenticate(ctx, conn.session, p.Addr, last(call.Header["authorization"]))
 	if err == nil {
 		err = session.Check()
@@ -82,6 +90,21 @@ func (s *server) authenticate(ctx context.Context, call *tap.Info) (context.Cont
 		return ctx, statusOf(err)
 	}
 	return auth.NewContext(ctx, session), nil
+}
+
+// admitProbe lets a health check in without a login. Its message may be as large as any, so few run at a time, and briefly.
+func (s *server) admitProbe(ctx context.Context) (context.Context, error) {
+	select {
+	case s.probes <- struct{}{}:
+	default:
+		return ctx, status.Error(codes.ResourceExhausted, "too many health checks at once")
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	context.AfterFunc(ctx, func() {
+		cancel()
+		<-s.probes
+	})
+	return auth.NewContext(ctx, auth.Nobody()), nil
 }
 
 func statusOf(err error) error {
