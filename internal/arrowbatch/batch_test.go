@@ -123,7 +123,7 @@ func TestProjectionEqualsDecodingAndDroppingColumns(t *testing.T) {
 		reference, err := ipc.NewReader(bytes.NewReader(append(EncodeSchema(want.Schema()), projected[HeaderSize+rows.NumRows():]...)))
 		require.NoError(t, err)
 		require.True(t, reference.Next(), reference.Err())
-		require.Equal(t, arrowtest.Text(want), arrowtest.Text(reference.RecordBatch()))
+		require.True(t, array.RecordEqual(got, reference.RecordBatch()))
 	}
 }
 
