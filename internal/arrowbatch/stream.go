@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
@@ -71,7 +72,23 @@ func (d *StreamDecoder) Decode(m Message) (rows arrow.RecordBatch, err error) {
 	}
 	rows = d.reader.RecordBatch()
 	rows.Retain()
+	for _, column := range rows.Columns() {
+		addNullSlots(column.Data().(*array.Data))
+	}
 	return rows, validate(rows)
+}
+
+// addNullSlots gives null arrays the empty buffer slot that arrow-go's validation wants and its reader leaves out.
+func addNullSlots(data *array.Data) {
+	if data.DataType().ID() == arrow.NULL {
+		data.Reset(arrow.Null, data.Len(), []*memory.Buffer{nil}, nil, data.Len(), 0)
+	}
+	if dictionary, _ := data.Dictionary().(*array.Data); dictionary != nil {
+		addNullSlots(dictionary)
+	}
+	for _, child := range data.Children() {
+		addNullSlots(child.(*array.Data))
+	}
 }
 
 // messageQueue is an [ipc.MessageReader].

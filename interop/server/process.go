@@ -26,6 +26,7 @@ type Server struct {
 	name    string
 	addr    string
 	http    string
+	flight  string
 	dataDir string
 	command func() *exec.Cmd
 	// ask is a request that the server answers once it serves.
@@ -42,6 +43,9 @@ func (s *Server) Addr() string { return s.addr }
 
 // HTTPAddr returns the HOST:PORT at which tidemark answers administrators. Kafka has none.
 func (s *Server) HTTPAddr() string { return s.http }
+
+// FlightAddr returns the HOST:PORT of tidemark's Arrow Flight listener.
+func (s *Server) FlightAddr() string { return s.flight }
 
 // DataDir returns the directory that holds all data, at any depth.
 func (s *Server) DataDir() string { return s.dataDir }

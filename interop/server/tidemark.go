@@ -42,10 +42,14 @@ func NewTidemark(o TidemarkOptions) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("tidemark: %w", err)
 	}
+	flight, err := freeAddr()
+	if err != nil {
+		return nil, fmt.Errorf("tidemark: %w", err)
+	}
 	// The ports are chosen here, not by the server, so that a restart uses the same addresses.
-	args := append([]string{"serve", "--data-dir", o.Dir, "--kafka-listen", addr, "--http-listen", web}, o.Args...)
+	args := append([]string{"serve", "--data-dir", o.Dir, "--kafka-listen", addr, "--http-listen", web, "--flight-listen", flight}, o.Args...)
 	return &Server{
-		name: "tidemark", addr: addr, http: web, dataDir: o.Dir, ask: namesItself(addr),
+		name: "tidemark", addr: addr, http: web, flight: flight, dataDir: o.Dir, ask: namesItself(addr),
 		command: func() *exec.Cmd {
 			command := exec.Command(o.Binary, args...)
 			if o.OpenFiles > 0 {
