@@ -86,6 +86,7 @@ const (
 	codeUnknownTopicID               int16 = 100
 	codeTransactionalIDNotFound      int16 = 105
 	codeFetchSessionTopicIDError     int16 = 106
+	codeOffsetMovedToTiered          int16 = 109
 	codeStaleMemberEpoch             int16 = 113
 	codeMismatchedEndpointType       int16 = 114
 	codeUnsupportedEndpointType      int16 = 115
@@ -117,6 +118,7 @@ var errorCodes = []struct {
 	code int16
 }{
 	{partition.ErrOffsetOutOfRange, codeOffsetOutOfRange},
+	{partition.ErrOffsetMoved, codeOffsetMovedToTiered},
 	{partition.ErrFenced, codeFencedLeaderEpoch},
 	{partition.ErrUnknownLeaderEpoch, codeUnknownLeaderEpoch},
 	{partition.ErrNotLeader, codeNotLeaderOrFollower},

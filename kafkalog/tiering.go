@@ -143,3 +143,63 @@ func (l *Log) AbandonTier() error {
 	l.mu.startOwed = l.env.nowMs()
 	return errors.Join(l.raiseStartLocked(l.view.Load().localStart()), l.flushStartLocked())
 }
+
+// TierState is what a log knows at the end of a tiered segment.
+type TierState struct {
+	End      int64        // the offset after the segment
+	Epochs   []EpochEntry // that began below End
+	Snapshot []byte       // the producer snapshot file at End; empty if there is none
+}
+
+// ResetToTier is [Log.ResetTo] for a follower whose leader has moved records to the tier: the log continues at state.End
+// as if it had held, and then deleted locally, the records from start on. A crash never leaves the log at End without
+// that state. A start that is negative or not below End is an [*ArgumentError].
+func (l *Log) ResetToTier(start int64, state TierState) error {
+	if start >= state.End {
+		return &ArgumentError{Argument: "log start", Value: start, Reason: "is not below the end of the tier"}
+	}
+	if err := l.ResetTo(start); err != nil {
+		return err
+	}
+	l.syncMu.Lock()
+	defer l.syncMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.changeable(); err != nil {
+		return err
+	}
+	err := l.adoptTier(start, state)
+	if err != nil {
+		l.fail(err)
+	}
+	return err
+}
+
+// adoptTier writes the state first and the segment last. Until that exists, Open discards the state as beyond the log end.
+func (l *Log) adoptTier(start int64, state TierState) error {
+	for _, e := range state.Epochs {
+		if err := l.epochs.assignLater(e.Epoch, e.Start); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(l.epochs.write(), writeLogStart(l.env.fs, l.dir, start)); err != nil {
+		return err
+	}
+	if len(state.Snapshot) > 0 {
+		if err := l.snapshots.Publish(state.End, state.Snapshot); err != nil {
+			return err
+		}
+	}
+	retired, err := l.retireFiles(l.view.Load().active())
+	if err == nil {
+		err = l.startOver(state.End)
+	}
+	if err != nil {
+		return err
+	}
+	l.queueDeletion(retired)
+	l.end.Store(state.End)
+	l.flushed.Store(state.End)
+	l.publish(l.view.Load().segments, start, true)
+	return l.rebuildProducers()
+}

@@ -260,6 +260,9 @@ func (r *Replica) Read(ctx context.Context, fetch int64, maxBytes int, minOne bo
 	if fetch < o.LogStart || fetch > o.LogEnd {
 		return Read{Offsets: o}, &OffsetError{Offset: fetch, Start: o.LogStart, End: o.LogEnd}
 	}
+	if l.tiered(fetch) {
+		return Read{Offsets: o}, ErrOffsetMoved
+	}
 	if fetch == o.LogEnd || maxBytes <= 0 && !minOne {
 		return Read{Offsets: o}, nil
 	}

@@ -19,6 +19,9 @@ type Tier interface {
 
 	// End returns the offset after the last copied record, or 0. It does not wait.
 	End(l *Log) int64
+
+	// State returns the state at the end of the tier, which is after the follower's position.
+	State(ctx context.Context, l *Log, at Position) (kafkalog.TierState, error)
 }
 
 // Segments returns the files of a disk log, or nil, so that tiered storage can export and roll them. Every other change
@@ -100,4 +103,25 @@ func (l *Log) tierError(ctx context.Context, offset int64, err error) error {
 		err = kafkalog.ErrOffsetOutOfRange
 	}
 	return l.readError(offset, err)
+}
+
+// ErrOffsetMoved tells a follower that the offset is only in the tier: it calls [Replica.SkipTiered] instead of copying it.
+var ErrOffsetMoved = errors.New("the offset has moved to tiered storage")
+
+// SkipTiered durably empties a follower's log and restarts it at the end of the tier, with the leader's log start. If ctx
+// ends first, the store is read in the background and a later call finds the result. Errors are those of [Replica.Append].
+func (r *Replica) SkipTiered(ctx context.Context, at Position, logStart int64) error {
+	if !r.log.Config().RemoteStorageEnable { // the leader has newer settings
+		return ErrOffsetMoved
+	}
+	state, err := r.log.tier.State(ctx, r.log, at)
+	if err != nil {
+		return err
+	}
+	if state.End <= logStart {
+		return r.Reset(at, logStart)
+	}
+	return r.change(at, func() error {
+		return r.cutLocked(func(files *kafkalog.Log) error { return files.ResetToTier(logStart, state) })
+	})
 }

@@ -188,6 +188,10 @@ func (f *fetcher) apply(c *cursor, p *kmsg.FetchResponseTopicPartition) error {
 		f.Env.Log.Info("a replica is outside the leader's log and restarts at its beginning",
 			"partition", c.log.String(), "log_end", c.at.LogEnd, "leader_log_start", p.LogStartOffset)
 		return replica.Reset(c.at, p.LogStartOffset)
+	case p.ErrorCode == kerr.OffsetMovedToTieredStorage.Code && p.LogStartOffset >= 0:
+		ctx, cancel := context.WithTimeout(f.Env.Life, minBackoff) // the other partitions do not wait for the store
+		defer cancel()
+		return replica.SkipTiered(ctx, c.at, p.LogStartOffset)
 	case p.ErrorCode != 0:
 		return kerr.ErrorForCode(p.ErrorCode)
 	case p.DivergingEpoch.Epoch >= 0:
