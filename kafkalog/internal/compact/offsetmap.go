@@ -14,7 +14,8 @@ type offsetMap struct {
 	slots []slot // open addressing
 	limit int    // slots at most
 	used  int
-	base  int64 // the first offset put
+	base  int64  // the first offset put
+	sink  uint32 // keeps the loads of prefetch
 }
 
 type slot struct {
@@ -56,9 +57,17 @@ func (m *offsetMap) hash(key []byte) slot {
 	return slot{high: maphash.Bytes(m.seeds[0], key), low: uint32(maphash.Bytes(m.seeds[1], key))}
 }
 
+func (m *offsetMap) home(h slot) int { return int(h.high >> 32 * uint64(len(m.slots)) >> 32) }
+
+// prefetch loads the slot of a hash. No branch depends on it, so the cache misses of many calls overlap.
+func (m *offsetMap) prefetch(h slot) { m.sink += m.slots[m.home(h)].low }
+
+// span is the most offsets that a bitmap may cover: it then takes an eighth of the map's memory limit.
+func (m *offsetMap) span() int64 { return int64(m.limit) * slotBytes }
+
 // find returns the slot with the hash of h, or the free one where it belongs.
 func (m *offsetMap) find(h slot) *slot {
-	for i := int(h.high >> 32 * uint64(len(m.slots)) >> 32); ; {
+	for i := m.home(h); ; {
 		if s := &m.slots[i]; s.offset == 0 || s.high == h.high && s.low == h.low {
 			return s
 		}
@@ -99,17 +108,15 @@ func (m *offsetMap) latest(key []byte) int64 {
 	return -1
 }
 
-// offsets returns the map's offsets, which lie in [from, to), as bits counted from the first. It is nil if the bits would take
-// more than an eighth of the map's memory limit.
+// offsets returns the map's offsets, which lie in [from, to), as bits counted from the first. It is nil beyond the span.
 func (m *offsetMap) offsets(from, to int64) bitmap {
-	if to-from > int64(m.limit)*slotBytes {
+	if to-from > m.span() {
 		return nil
 	}
 	bits := make(bitmap, (to-from)/64+1)
 	for _, s := range m.slots {
 		if s.offset != 0 {
-			i := m.base + int64(s.offset) - 1 - from
-			bits[i/64] |= 1 << (i % 64)
+			bits.set(m.base + int64(s.offset) - 1 - from)
 		}
 	}
 	return bits
@@ -119,12 +126,4 @@ type bitmap []uint64
 
 func (b bitmap) has(i int64) bool { return b[i/64]>>(i%64)&1 != 0 }
 
-// none reports whether no bit of [from, to) is set.
-func (b bitmap) none(from, to int64) bool {
-	for ; from < to; from++ {
-		if b.has(from) {
-			return false
-		}
-	}
-	return true
-}
+func (b bitmap) set(i int64) { b[i/64] |= 1 << (i % 64) }

@@ -31,6 +31,7 @@ type Pass struct {
 	o         Options
 	keys      *offsetMap
 	survivors bitmap // of [From, End); nil if the range is too wide
+	deletes   bitmap // one bit for 64 offsets from From on: a batch that begins there has a tombstone
 	aborted   map[int64][]index.AbortedTxn
 	producers map[int64]producer.ProducerSnapshotEntry
 	hasData   map[int64]bool // producers whose current transaction has a batch in the input
@@ -52,6 +53,7 @@ func NewPass(o Options) *Pass {
 		End: o.To, o: o, keys: newOffsetMap(o.MapBytes), aborted: map[int64][]index.AbortedTxn{},
 		producers: map[int64]producer.ProducerSnapshotEntry{}, hasData: map[int64]bool{}, pending: make([]pendingKey, 0, 256),
 	}
+	p.deletes = make(bitmap, min(o.To-o.From, p.keys.span())/64/64+1)
 	for _, t := range o.Aborted {
 		p.aborted[t.ProducerID] = append(p.aborted[t.ProducerID], t)
 	}
@@ -87,6 +89,9 @@ func (p *Pass) Index(b batch.Batch, h *batch.Header) (bool, error) {
 			return false
 		}
 		least = r.Offset + 1
+		if at := h.BaseOffset - p.o.From; r.ValueSize < 0 && at >= 0 && at < p.keys.span() {
+			p.deletes.set(at / 64)
+		}
 		if r.Key != nil && r.Offset >= p.o.From {
 			p.pending = append(p.pending, pendingKey{p.keys.hash(r.Key), r.Offset})
 			room = len(p.pending) < cap(p.pending) || p.putPending()
@@ -96,8 +101,10 @@ func (p *Pass) Index(b batch.Batch, h *batch.Header) (bool, error) {
 	return room && p.putPending(), errors.Join(err, disorder)
 }
 
-// putPending inserts many keys in a tight loop, where their cache misses overlap.
 func (p *Pass) putPending() bool {
+	for _, k := range p.pending {
+		p.keys.prefetch(k.hash)
+	}
 	for _, k := range p.pending {
 		if !p.keys.put(k.hash, k.offset) {
 			p.End = k.offset
@@ -166,19 +173,10 @@ func (p *Pass) filterData(b batch.Batch, h *batch.Header) (Filtered, error) {
 	if h.IsTransactional() {
 		p.hasData[h.ProducerID] = true
 	}
-	if p.abortOf(h) != nil || p.superseded(h) {
+	if p.abortOf(h) != nil {
 		return Filtered{}, nil
 	}
-	kept, tombstones := int32(0), false
-	p.kept = p.kept[:0]
-	err := b.Scan(p.o.Limits, func(r batch.RecordInfo) bool {
-		keep := p.keeps(h, &r)
-		if p.kept = append(p.kept, keep); keep {
-			kept++
-			tombstones = tombstones || r.ValueSize < 0
-		}
-		return true
-	})
+	kept, tombstones, err := p.choose(b, h)
 	if err != nil || kept == 0 {
 		return Filtered{}, err
 	}
@@ -190,10 +188,29 @@ func (p *Pass) filterData(b batch.Batch, h *batch.Header) (Filtered, error) {
 	return p.rebuild(b, h, stamp)
 }
 
-// superseded reports, without decoding the batch, that it is known to have no survivor.
-func (p *Pass) superseded(h *batch.Header) bool {
-	return p.survivors != nil && h.BaseOffset >= p.o.From && h.LastOffset() < p.End &&
-		p.survivors.none(h.BaseOffset-p.o.From, h.NextOffset()-p.o.From)
+// choose fills p.kept, and returns how many records survive and whether a tombstone does. A dirty batch without gaps and
+// tombstones is not decoded again.
+func (p *Pass) choose(b batch.Batch, h *batch.Header) (kept int32, tombstones bool, err error) {
+	p.kept = p.kept[:0]
+	note := func(keep bool) {
+		if p.kept = append(p.kept, keep); keep {
+			kept++
+		}
+	}
+	at := h.BaseOffset - p.o.From
+	if p.survivors != nil && at >= 0 && h.LastOffset() < p.End && h.Count-1 == h.LastOffsetDelta && !p.deletes.has(at/64) {
+		for i := range int64(h.Count) {
+			note(p.survivors.has(at + i))
+		}
+		return kept, false, nil
+	}
+	err = b.Scan(p.o.Limits, func(r batch.RecordInfo) bool {
+		keep := p.keeps(h, &r)
+		note(keep)
+		tombstones = tombstones || keep && r.ValueSize < 0
+		return true
+	})
+	return kept, tombstones, err
 }
 
 func (p *Pass) keeps(h *batch.Header, r *batch.RecordInfo) bool {
