@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -166,7 +167,7 @@ func (p *typeParser) fields(depth int) []arrow.Field {
 	var fields []arrow.Field
 	for more := true; more; more = p.accept(",") {
 		name := p.word()
-		if name == "" {
+		if name == "" || !utf8.ValidString(name) {
 			p.fail("expected a column name before %s", Quote(p.rest))
 		}
 		if slices.ContainsFunc(fields, func(f arrow.Field) bool { return f.Name == name }) {
