@@ -153,6 +153,13 @@ func TestRefusalsNameTheCause(t *testing.T) {
 	}
 }
 
+func TestRowsThatMayNotBeDataAreReported(t *testing.T) {
+	var notes []string
+	_, _, err := convert(t, "Cargo list\n\nitem,weight\n,kg\nrope,1\n,\nTotal,1\n", "", "csv", Options{Note: func(s string) { notes = append(notes, s) }})
+	require.NoError(t, err)
+	require.Regexp(t, `header is on line 3.*line 7 looks like a row of totals.*line 4, column "weight": "kg".*skipped: 1`, strings.Join(notes, " "))
+}
+
 func TestLateValuesDecideTheTypeOrEndTheRowsExactly(t *testing.T) {
 	good := "a,b\n" + strings.Repeat("1,2\n", 100_000)
 	_, schema, err := convert(t, good+"1.5,x\n", "", "arrow", Options{})

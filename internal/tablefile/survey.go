@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -26,6 +27,9 @@ type column struct {
 	arrow.Field
 	profile arrowtext.Profile
 	style   arrowtext.Style
+	// The first row's value and the profile of the next few, to notice a row of units.
+	first   arrowtext.Example
+	below   arrowtext.Profile
 	skipped bool // its values tell nothing that is needed
 	filler  bool // it has no name and no values
 }
@@ -88,13 +92,16 @@ func (f *textFile) survey() error {
 		return err
 	}
 	f.addColumns(rows.columns())
+	var last arrowtext.Example
 	for count := int64(0); ; count++ {
 		values, line, err := rows.next()
 		switch {
 		case errors.Is(err, errSampleEnd):
 			return nil
 		case errors.Is(err, io.EOF):
-			f.in.rows = count
+			if f.in.rows = count; totalsLabel.MatchString(last.Text) {
+				f.opts.Note(fmt.Sprintf("line %d looks like a row of totals, and is read as data", last.Line))
+			}
 			return nil
 		case err != nil:
 			return err
@@ -102,11 +109,32 @@ func (f *textFile) survey() error {
 			f.addColumns(rows.columns())
 		}
 		for i, v := range values {
-			if c := f.columns[i]; !c.skipped {
-				c.profile.Add(v, line)
+			if f.columns[i].add(v, line, count); i == 0 {
+				last = arrowtext.Example{Text: v.Text, Line: line}
 			}
 		}
 	}
+}
+
+var totalsLabel = regexp.MustCompile(`(?i)^\s*((grand )?totals?|sum|summe|gesamt):?\s*$`)
+
+func (c *column) add(v arrowtext.Value, line, row int64) {
+	if c.skipped {
+		return
+	}
+	if c.profile.Add(v, line); row == 0 {
+		c.first = arrowtext.Example{Text: strings.Clone(v.Text), Line: line}
+	} else if row < sampleRecords {
+		c.below.Add(v, line)
+	}
+}
+
+// oddValue returns a value that made text of a column with another type, if there is one.
+func (c *column) oddValue() arrowtext.Example {
+	if c.profile.FirstText.Text == "" && !arrowtext.IsText(arrowtext.Concrete(c.below.Type(c.style))) {
+		return c.first
+	}
+	return c.profile.FirstText
 }
 
 // commonStyle returns the style that some column proves and none contradicts.
@@ -160,8 +188,8 @@ func (f *textFile) settle() error {
 		}
 		switch {
 		case arrowtext.IsText(c.Type):
-			if p.FirstText.Text != "" {
-				f.opts.Note(describe(p.FirstText) + " is unlike the values above it, so the column is text (see --null and --schema)")
+			if odd := c.oddValue(); odd.Text != "" {
+				f.opts.Note(describe(odd) + " is unlike the other values, so the column is text (see --null and --schema)")
 			}
 		case p.AmbiguousNumber.Text != "" && c.style.Decimal == 0:
 			return fmt.Errorf("%s %w", describe(p.AmbiguousNumber), arrowtext.ErrAmbiguousNumber)
