@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/benchcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/demo"
 )
 
 // The demo's topic and load.
@@ -35,12 +36,12 @@ func newDemo() *cobra.Command {
 		Use:   "demo",
 		Short: "Start a throw-away server, fill it, read everything back and verify it",
 		Long: `Start a server in a temporary directory on a free port, write records to it with a real Kafka client that waits for
-every acknowledgement, read them all back, verify every byte, and clean up.`,
+every acknowledgement, read them all back, verify every byte, do the same with a table over Arrow Flight, and clean up.`,
 		Example: `  tidemark demo
   tidemark demo --records 1000000`,
 		Args: cli.NoArguments,
 	}
-	c.Flags().Int64VarP(&records, "records", "n", demoRecords, "how many records")
+	c.Flags().Int64VarP(&records, "records", "n", demoRecords, "how many records and rows")
 	cli.NameValue(c.Flags(), "records", "N")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if records < 1 {
@@ -86,7 +87,7 @@ func demoIn(ctx context.Context, out io.Writer, dir string, records int64) (err 
 		return err
 	}
 	fmt.Fprintf(out, "%s came back exactly once, in order and unchanged\n", render.Plural(records, "record"))
-	return nil
+	return demo.Table(ctx, out, server.node.Addrs().Flight.String(), records)
 }
 
 func createDemoTopic(ctx context.Context, address string) error {

@@ -24,6 +24,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/objectcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/quotacmd"
 	"github.com/tidemark-io/tidemark/internal/cli/recordcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/rowcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/tablecmd"
 	"github.com/tidemark-io/tidemark/internal/cli/topiccmd"
 	"github.com/tidemark-io/tidemark/internal/cli/txncmd"
 	"github.com/tidemark-io/tidemark/internal/cli/usercmd"
@@ -84,7 +86,9 @@ func newRoot(s Streams) *cobra.Command {
   tidemark serve                         run a server on this machine
   tidemark topic create orders -p 12     create a topic
   echo hello | tidemark produce orders   write a record
-  tidemark consume orders --until-end    read them all`,
+  tidemark consume orders --until-end    read them all
+  tidemark write trips a.csv --create    make a table of a file
+  tidemark read trips --limit 10         print its first rows`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          cli.NoArguments,
@@ -128,6 +132,9 @@ func commandGroups() []commandGroup {
 		{"A server:", []*cobra.Command{newServe(), newDemo(), newConfig(), doctorcmd.New()}},
 		{"Topics, records and groups of a running server:", []*cobra.Command{
 			topiccmd.New(), recordcmd.NewProduce(), recordcmd.NewConsume(), groupcmd.New(), txncmd.New(), clustercmd.New(), benchcmd.New(),
+		}},
+		{"Tables of a running server:", []*cobra.Command{
+			tablecmd.New(), rowcmd.NewWrite(), rowcmd.NewRead(), rowcmd.NewGet(), rowcmd.NewDelete(),
 		}},
 		{"Security of a running server:", []*cobra.Command{usercmd.New(), aclcmd.New(), quotacmd.New()}},
 		{"Files, objects and metadata, offline:", []*cobra.Command{

@@ -30,11 +30,12 @@ of the server if its process can be seen, which takes the same machine or --metr
   tidemark bench produce --rate 5000 --output json
   tidemark bench consume --records 1000000
   tidemark bench e2e --rate 1000 --records 10000
+  tidemark bench write --rows 10000000
   tidemark bench null --listen 127.0.0.1:9999`,
 		Args: cli.NoArguments,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(newBenchProduce(), newBenchConsume(), newBenchE2E(), newBenchNull())
+	c.AddCommand(newBenchProduce(), newBenchConsume(), newBenchE2E(), newBenchNull(), newBenchWrite(), newBenchRead())
 	return c
 }
 

@@ -1,0 +1,124 @@
+// Package fclient connects the table commands to a server's Arrow Flight listener.
+package fclient
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	defaultPort    = "9123"
+	connectTimeout = 15 * time.Second
+)
+
+// Flags say which server a command talks to.
+type Flags struct {
+	address string
+	login   *clientauth.Flags
+}
+
+// AddFlags adds the connection flags to c and its subcommands.
+func AddFlags(c *cobra.Command) *Flags {
+	f := &Flags{login: clientauth.AddFlags(c)}
+	c.PersistentFlags().StringVar(&f.address, "flight", "", "the server's Flight listener, or several with commas (default $TIDEMARK_FLIGHT, or 127.0.0.1:"+defaultPort+")")
+	cli.NameValue(c.PersistentFlags(), "flight", "HOST:PORT")
+	return f
+}
+
+func (f *Flags) addresses() string {
+	all := strings.Split(cmp.Or(f.address, os.Getenv("TIDEMARK_FLIGHT"), "127.0.0.1"), ",")
+	for i, address := range all {
+		all[i] = strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(address), "grpc://"), "grpc+tcp://")
+		if _, _, err := net.SplitHostPort(all[i]); err != nil {
+			all[i] = net.JoinHostPort(strings.Trim(all[i], "[]"), defaultPort)
+		}
+	}
+	return strings.Join(all, ",")
+}
+
+// connect checks that a server answers, so that a wrong address is reported before any file is read.
+func (f *Flags) connect(ctx context.Context) (*tableclient.Client, error) {
+	address := f.addresses()
+	settings, err := f.login.Settings()
+	if err != nil {
+		return nil, err
+	}
+	client, err := tableclient.Dial(address, settings.Flight()...)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	if _, err = client.ListDatabases(ctx); err == nil || status.Code(err) == codes.PermissionDenied {
+		return client, nil
+	}
+	_ = client.Close()
+	switch {
+	case status.Code(err) == codes.Unauthenticated:
+		return nil, err
+	case strings.Contains(err.Error(), "refused"): // gRPC keeps only the text of a dial error
+		return nil, fmt.Errorf("nothing listens at %s; start a server with 'tidemark serve', or name another with --flight", address)
+	}
+	return nil, fmt.Errorf("cannot talk to %s; --flight takes the address that the server prints for Flight, and %s: %w", address, settings.Hint(), err)
+}
+
+// With runs do with a connected client.
+func (f *Flags) With(c *cobra.Command, do func(context.Context, *tableclient.Client) error) error {
+	client, err := f.connect(c.Context())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = client.Close() }()
+	return do(c.Context(), client)
+}
+
+// WithTable is With for a command on an existing table.
+func (f *Flags) WithTable(c *cobra.Command, name string, do func(context.Context, *tableclient.Client, *protocol.Table) error) error {
+	return f.With(c, func(ctx context.Context, client *tableclient.Client) error {
+		table, err := client.DescribeTable(ctx, name)
+		if err != nil {
+			return err
+		}
+		return do(ctx, client, table)
+	})
+}
+
+// CompleteTable offers table names for a command's first argument.
+func (f *Flags) CompleteTable(c *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveDefault
+	}
+	ctx, cancel := context.WithTimeout(c.Context(), 2*time.Second)
+	defer cancel()
+	c.SetContext(ctx)
+	_ = f.With(c, func(ctx context.Context, client *tableclient.Client) (err error) { // no server, no names
+		names, err = client.ListTables(ctx, "")
+		return err
+	})
+	for i, name := range names {
+		names[i] = ShortName(name)
+	}
+	return names, cobra.ShellCompDirectiveNoFileComp
+}
+
+// ShortName leaves out the default database.
+func ShortName(name string) string {
+	if database, table := protocol.SplitName(name); database == protocol.DefaultDatabase && !strings.Contains(table, ".") {
+		return table
+	}
+	return name
+}

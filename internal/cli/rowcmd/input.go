@@ -1,0 +1,121 @@
+package rowcmd
+
+import (
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tidemark-io/tidemark/internal/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/tablefile"
+)
+
+// inputFlags say how to read files.
+type inputFlags struct {
+	tablefile.Options
+	delimiter, decimal, dateOrder string
+}
+
+func addInputFlags(c *cobra.Command) *inputFlags {
+	f, flags := &inputFlags{}, c.Flags()
+	flags.StringVar(&f.Format, "format", "", "one of "+strings.Join(tablefile.Formats, ", ")+" (default by content)")
+	flags.StringArrayVar(&f.Nulls, "null", nil, "this text is null in every column, text columns too; may be repeated")
+	flags.StringVar(&f.Encoding, "encoding", "", "the encoding of text that is neither UTF-8 nor UTF-16, such as windows-1252")
+	flags.StringVarP(&f.delimiter, "delimiter", "d", "", "what separates fields (default comma, semicolon, tab or bar, as detected)")
+	flags.StringVar(&f.decimal, "decimal", "", "the decimal mark, where the file leaves it open")
+	flags.StringVar(&f.dateOrder, "date-order", "", "how to read 03/04/2026, where the file leaves it open")
+	flags.Int64Var(&f.HeaderLine, "header-line", 0, "the column names are on line `N`; lines above it are skipped (default detected)")
+	flags.BoolVar(&f.NoHeader, "no-header", false, "there are no column names; fields are in the table's order")
+	flags.BoolVar(&f.NoQuotes, "no-quotes", false, "quotation marks are ordinary characters")
+	flags.BoolVar(&f.KeepBlankRows, "keep-blank-rows", false, "store rows without any value as nulls")
+	flags.BoolVar(&f.IgnoreExtra, "ignore-extra", false, "leave out columns that the table lacks")
+	for flag, value := range map[string]string{
+		"format": "FORMAT", "null": "TEXT", "encoding": "NAME", "delimiter": "CHARACTER", "decimal": "point|comma", "date-order": "dmy|mdy",
+	} {
+		cli.NameValue(flags, flag, value)
+	}
+	cli.CompleteWords(c, "format", tablefile.Formats...)
+	return f
+}
+
+// formatName returns our name for a format or a file extension.
+func formatName(word string) string {
+	switch word = strings.ToLower(word); word {
+	case "json", "ndjson":
+		return "jsonl"
+	case "ipc", "arrows", "feather":
+		return "arrow"
+	}
+	return word
+}
+
+func (f *inputFlags) options(c *cobra.Command) (tablefile.Options, error) {
+	o := f.Options
+	o.Format = formatName(o.Format)
+	o.Note = func(text string) { c.PrintErrln(render.Text(text)) }
+	o.Style.Decimal = map[string]byte{"point": '.', ".": '.', "comma": ',', ",": ','}[f.decimal]
+	o.Style.DateOrder = map[string]arrowtext.DateOrder{"dmy": arrowtext.DayFirst, "mdy": arrowtext.MonthFirst}[strings.ToLower(f.dateOrder)]
+	if f.delimiter == `\t` || f.delimiter == "tab" {
+		o.Delimiter = '\t'
+	} else if len(f.delimiter) == 1 && !strings.ContainsAny(f.delimiter, "\"\r\n") {
+		o.Delimiter = f.delimiter[0]
+	}
+	switch {
+	case o.Format != "" && !slices.Contains(tablefile.Formats, o.Format):
+		return o, cli.Usagef(c, "--format is one of %s, not %q", strings.Join(tablefile.Formats, ", "), f.Format)
+	case f.decimal != "" && o.Style.Decimal == 0:
+		return o, cli.Usagef(c, "--decimal is point or comma, not %q", f.decimal)
+	case f.dateOrder != "" && o.Style.DateOrder == 0:
+		return o, cli.Usagef(c, "--date-order is dmy or mdy, not %q", f.dateOrder)
+	case f.delimiter != "" && o.Delimiter == 0:
+		return o, cli.Usagef(c, "--delimiter is one ASCII character or tab, not %q", f.delimiter)
+	case c.Flags().Changed("header-line") && o.HeaderLine < 1:
+		return o, cli.Usagef(c, "--header-line counts from 1")
+	}
+	return o, nil
+}
+
+// inputs are examined files.
+type inputs struct {
+	files   []*tablefile.File
+	closers []io.Closer
+}
+
+// open examines every file before any is written, so that most mistakes store nothing. No path, or "-", is standard input.
+func (in *inputs) open(c *cobra.Command, paths []string, opts tablefile.Options) error {
+	if len(paths) == 0 {
+		paths = []string{"-"}
+	}
+	for i, path := range paths {
+		name, r := "standard input", c.InOrStdin()
+		switch stdin, _ := r.(io.Writer); {
+		case path != "-":
+			f, err := os.Open(path)
+			if err != nil {
+				return err
+			}
+			name, r, in.closers = path, f, append(in.closers, f)
+		case slices.Index(paths, "-") < i:
+			return errors.New("standard input can be read only once")
+		case render.IsTerminal(stdin):
+			c.PrintErrln("reading rows from the terminal; end with Ctrl-D")
+		}
+		file, err := tablefile.Open(c.Context(), name, r, opts)
+		if err != nil {
+			return err
+		}
+		in.files, in.closers = append(in.files, file), append(in.closers, file)
+	}
+	return nil
+}
+
+func (in *inputs) close() {
+	for _, c := range in.closers {
+		_ = c.Close() // they were only read
+	}
+}

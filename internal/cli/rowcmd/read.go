@@ -1,0 +1,213 @@
+package rowcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/spf13/cobra"
+
+	"github.com/tidemark-io/tidemark/internal/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+	"github.com/tidemark-io/tidemark/internal/cli/kclient"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/jsoncolumns"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// reading is one run of read.
+type reading struct {
+	*cobra.Command
+	selection
+	output  *outputFlags
+	limit   int64
+	json    bool
+	decoder jsoncolumns.Decoder
+}
+
+// NewRead returns the command `tidemark read`.
+func NewRead() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "read TABLE",
+		Short: "Print or export the rows of a table or topic",
+		Long: `Print the rows of a table, bucket by bucket, or export them. A table with a primary key gives its current rows, and with
+--changes its changelog, whose column _change is +I, -U, +U or -D.
+
+kafka.TOPIC reads a topic. With --json, the keys of its JSON values become columns with inferred types, and --columns can add
+_key, _timestamp, _partition, _offset and _headers.
+
+` + kclient.PlaceHelp + "\nOffsets count within each bucket, and the time of a table's row is when it was stored.",
+		Example: `  tidemark read flights --limit 10
+  tidemark read flights --columns carrier,dep_delay --format parquet > out.parquet
+  tidemark read events --from -1h --follow --format jsonl
+  tidemark read users --changes --follow
+  tidemark read kafka.orders --json --format csv`,
+		Args: cli.Exactly("TABLE"),
+	}
+	server, flags := fclient.AddFlags(c), c.Flags()
+	r := &reading{Command: c, output: addOutputFlags(c), selection: selection{buckets: fclient.AddBucketFlags(c)}}
+	from := flags.String("from", "start", "begin at this `PLACE`")
+	until := flags.String("until", "end", "stop before this `PLACE`")
+	flags.StringSliceVarP(&r.options.Columns, "columns", "c", nil, "only these columns, in this order")
+	flags.Int64VarP(&r.limit, "limit", "n", 0, "stop after `N` rows")
+	flags.BoolVarP(&r.options.Follow, "follow", "f", false, "wait for new rows until interrupted")
+	flags.BoolVar(&r.options.Changes, "changes", false, "read the changelog of a table with a primary key")
+	flags.BoolVar(&r.json, "json", false, "turn a topic's JSON values into typed columns")
+	schema := flags.String("schema", "", "with --json, use these columns' types instead of inferring them")
+	flags.BoolVar(&r.decoder.SkipInvalid, "skip-invalid", false, "with --json, skip and count records that do not fit")
+	cli.NameValue(flags, "columns", "COLUMN,...")
+	cli.NameValue(flags, "schema", "COLUMNS")
+	c.ValidArgsFunction = server.CompleteTable
+	c.RunE = func(c *cobra.Command, args []string) error {
+		var fromErr, untilErr error
+		r.from, fromErr = kclient.ParsePlace(c, "from", *from, time.Now())
+		r.until, untilErr = kclient.ParsePlace(c, "until", *until, time.Now())
+		if err := cmp.Or(fromErr, untilErr, r.output.check(c), r.check(args[0], *schema)); err != nil {
+			return err
+		}
+		err := server.WithTable(c, args[0], r.run)
+		if r.options.Follow && errors.Is(err, context.Canceled) {
+			return nil
+		}
+		return err
+	}
+	return c
+}
+
+func (r *reading) check(name, schema string) error {
+	switch database, _ := protocol.SplitName(name); {
+	case r.limit < 0:
+		return cli.Usagef(r.Command, "--limit cannot be negative; --from %d gives the last rows of each bucket", r.limit)
+	case r.options.Follow && r.Flags().Changed("until"):
+		return cli.Usagef(r.Command, "--follow and --until exclude each other")
+	case r.json && database != protocol.KafkaDatabase:
+		return cli.Usagef(r.Command, "--json decodes the values of kafka.TOPIC; for output as JSON, use --format jsonl")
+	case !r.json && (schema != "" || r.decoder.SkipInvalid):
+		return cli.Usagef(r.Command, "--schema and --skip-invalid need --json")
+	case schema != "":
+		declared, err := arrowtext.ParseSchema(schema)
+		if err != nil {
+			return cli.Usagef(r.Command, "--schema: %v", err)
+		}
+		r.decoder.Declared = declared.Fields()
+	}
+	return nil
+}
+
+func (r *reading) run(ctx context.Context, client *tableclient.Client, table *protocol.Table) error {
+	r.client, r.table, r.output.Live = client, table, r.options.Follow
+	if len(table.Options.PrimaryKey) > 0 && !r.options.Changes && (r.Flags().Changed("from") || r.Flags().Changed("until")) {
+		return cli.Usagef(r.Command, "%s has a primary key, so --from and --until need --changes", table.Name)
+	}
+	if r.json {
+		return r.runJSON(ctx)
+	}
+	r.options.Limit = r.limit
+	ranges, err := r.ranges(ctx, false)
+	if err != nil {
+		return err
+	}
+	rows, err := r.open(ctx, ranges)
+	if err != nil {
+		return err
+	}
+	defer rows.close()
+	return r.print(rows.schema(), rows.each)
+}
+
+// errEnough stops a scan early.
+var errEnough = errors.New("enough rows were read")
+
+type emitFunc = func(arrow.RecordBatch) error
+
+func (r *reading) print(schema *arrow.Schema, each func(emitFunc) error) error {
+	w, err := r.output.writer(r.Command, schema)
+	if err != nil {
+		return err
+	}
+	m := newMeter(r.ErrOrStderr())
+	m.visible = m.visible && isFile(r.OutOrStdout()) // a pipe may end on the same terminal
+	limited := r.Flags().Changed("limit")
+	err = each(func(rows arrow.RecordBatch) error {
+		if limited && rows.NumRows() >= r.limit-m.rows {
+			rows, m.rows = rows.NewSlice(0, r.limit-m.rows), r.limit
+			return cmp.Or(w.Write(rows), errEnough)
+		}
+		m.add(rows.NumRows())
+		return w.Write(rows)
+	})
+	m.erase()
+	if errors.Is(err, errEnough) || r.options.Follow && r.Context().Err() != nil {
+		err = nil
+	}
+	if err != nil && r.output.format == "parquet" { // without its footer, nobody takes the file for complete
+		return err
+	}
+	if err = cmp.Or(err, w.Close()); err == nil && m.visible {
+		r.PrintErrln("read", m)
+	}
+	return err
+}
+
+// recentRecords of each partition tell the types when only new records are followed.
+const recentRecords = "-1000"
+
+// runJSON reads the range twice: for the types, then for the rows.
+func (r *reading) runJSON(ctx context.Context) error {
+	d := &r.decoder
+	d.Columns, r.options.Columns = r.options.Columns, nil
+	ranges, err := r.ranges(ctx, true)
+	if err != nil {
+		return err
+	}
+	past := r.selection
+	past.options.Follow = false
+	if err := r.observe(ctx, past, ranges, r.limit); err != nil {
+		return err
+	}
+	if d.Objects == 0 {
+		past.from, _ = kclient.ParsePlace(r.Command, "from", recentRecords, time.Now())
+		past.until = kclient.Place{Kind: kclient.AtEnd}
+		recent, err := past.ranges(ctx, true)
+		if err != nil {
+			return err
+		}
+		if err := r.observe(ctx, past, recent, 0); err != nil {
+			return err
+		}
+	}
+	if d.Objects == 0 && d.Declared == nil && r.options.Follow {
+		if err := r.observe(ctx, r.selection, ranges, 1); err != nil {
+			return err
+		}
+	}
+	schema, err := d.Schema(r.table.Schema())
+	if err != nil {
+		return err
+	}
+	err = r.print(schema, func(emit emitFunc) error {
+		return r.scan(ctx, ranges, func(records arrow.RecordBatch) error { return d.Convert(records, emit) })
+	})
+	if d.Tombstones+d.Invalid > 0 {
+		r.PrintErrf("skipped %s and %s\n", render.Plural(d.Tombstones, "tombstone"), render.Plural(d.Invalid, "invalid record"))
+	}
+	return err
+}
+
+// observe shows the decoder the ranges, or at least so many objects of them if enough is positive.
+func (r *reading) observe(ctx context.Context, s selection, ranges []bucketRange, enough int64) error {
+	err := s.scan(ctx, ranges, func(records arrow.RecordBatch) error {
+		if err := r.decoder.Observe(records); err != nil || enough == 0 || r.decoder.Objects < enough {
+			return err
+		}
+		return errEnough
+	})
+	if errors.Is(err, errEnough) {
+		return nil
+	}
+	return err
+}

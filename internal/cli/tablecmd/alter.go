@@ -1,0 +1,71 @@
+package tablecmd
+
+import (
+	"context"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func newAlter(server *fclient.Flags) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "alter TABLE",
+		Short: "Add, drop, rename or widen columns, or change settings",
+		Long: `Change a table. No row is rewritten: older rows are converted when they are read, with null in added columns. Column changes
+apply in the order drop, rename, widen, add.
+
+` + SchemaHelp,
+		Example: `  tidemark table alter trips --add 'tip float64' --rename city=town
+  tidemark table alter trips --widen 'riders int64' --retention 90d`,
+		Args: cli.Exactly("TABLE"),
+	}
+	var change protocol.Alteration
+	var age time.Duration
+	var bytes int64
+	var compression string
+	flags := c.Flags()
+	add := flags.StringArray("add", nil, "add columns")
+	widen := flags.StringArray("widen", nil, "give columns wider types")
+	flags.StringSliceVar(&change.Drop, "drop", nil, "drop columns and their values")
+	flags.StringToStringVar(&change.Rename, "rename", nil, "rename a column")
+	flags.Lookup("rename").DefValue = ""
+	flags.Int32Var(&change.Buckets, "buckets", 0, "raise the number of buckets to `N`, if the table has no bucket key")
+	addStorageFlags(flags, &age, &bytes, &compression)
+	for flag, value := range map[string]string{"add": "COLUMNS", "widen": "COLUMNS", "drop": "COLUMN,...", "rename": "OLD=NEW"} {
+		cli.NameValue(flags, flag, value)
+	}
+	c.PreRunE = func(c *cobra.Command, _ []string) (err error) {
+		if change.Add.Schema, err = parseColumns(c, "add", strings.Join(*add, ",")); err != nil {
+			return err
+		}
+		if change.Widen.Schema, err = parseColumns(c, "widen", strings.Join(*widen, ",")); err != nil {
+			return err
+		}
+		if flags.Changed("retention") {
+			change.RetentionMs = new(age.Milliseconds())
+		}
+		if flags.Changed("retention-bytes") {
+			change.RetentionBytes = &bytes
+		}
+		if flags.Changed("compression") {
+			change.Compression = &compression
+		}
+		if reflect.ValueOf(change).IsZero() {
+			return cli.Usagef(c, "nothing to change; give --add, --drop, --rename, --widen or a setting")
+		}
+		return nil
+	}
+	return connected(c, server, func(ctx context.Context, c call) error {
+		table, err := c.client.AlterTable(ctx, c.args[0], change)
+		if err != nil {
+			return err
+		}
+		return c.printTable(table)
+	})
+}

@@ -1,0 +1,101 @@
+package tablecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/spf13/cobra"
+
+	"github.com/tidemark-io/tidemark/internal/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/units"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+type description struct {
+	Name     string             `json:"name"`
+	SchemaID int                `json:"schema_id"`
+	Schema   string             `json:"schema"` // as --schema takes it
+	Columns  []arrowtext.Column `json:"columns"`
+	Buckets  int                `json:"buckets"` // of all partitions
+	Options  protocol.Options   `json:"options"`
+}
+
+func describe(t *protocol.Table) description {
+	return description{t.Name, len(t.Schemas) - 1, arrowtext.FormatFields(t.Schema().Fields()), arrowtext.Columns(t.Schema()), len(t.Buckets), t.Options}
+}
+
+// setting is an option as its flag takes it; the value is empty if it is not set.
+type setting struct{ flag, value string }
+
+func settings(o protocol.Options) []setting {
+	var age, size, merge string
+	if o.RetentionMs > 0 {
+		age = units.FormatDuration(time.Duration(o.RetentionMs) * time.Millisecond)
+	}
+	if o.RetentionBytes > 0 {
+		size = units.FormatSize(o.RetentionBytes)
+	}
+	if len(o.PrimaryKey) > 0 && o.VersionColumn == "" && len(o.Aggregates) == 0 {
+		merge = protocol.MergeLast
+	}
+	var aggregates []string
+	for column, function := range o.Aggregates {
+		aggregates = append(aggregates, column+"="+function)
+	}
+	slices.Sort(aggregates)
+	return []setting{
+		{"buckets", fmt.Sprint(o.Buckets)}, {"bucket-key", strings.Join(o.BucketKey, ",")}, {"partition-by", strings.Join(o.PartitionBy, ",")},
+		{"primary-key", strings.Join(o.PrimaryKey, ",")}, {"merge", cmp.Or(o.Merge, merge)}, {"version-column", o.VersionColumn},
+		{"aggregate", strings.Join(aggregates, ",")}, {"retention", age}, {"retention-bytes", size}, {"compression", o.Compression},
+	}
+}
+
+// PrintSchema prints a line for each column.
+func PrintSchema(w io.Writer, schema *arrow.Schema) error {
+	out := render.NewTable(w, "COLUMN", "TYPE")
+	for _, c := range arrowtext.Columns(schema) {
+		if !c.Nullable {
+			c.Type += " not null"
+		}
+		out.Row(c.Name, c.Type)
+	}
+	return out.Flush()
+}
+
+func (c call) printTable(table *protocol.Table) error {
+	if c.asJSON {
+		return render.WriteJSON(c.OutOrStdout(), describe(table))
+	}
+	out := render.NewTable(c.OutOrStdout(), "table", fclient.ShortName(table.Name))
+	out.Row("schema version", len(table.Schemas)-1)
+	for _, s := range settings(table.Options) {
+		if s.value != "" {
+			out.Row(s.flag, s.value)
+		}
+	}
+	out.Row()
+	return cmp.Or(out.Flush(), PrintSchema(c.OutOrStdout(), table.Schema()))
+}
+
+func newDescribe(server *fclient.Flags) *cobra.Command {
+	c := &cobra.Command{
+		Use: "describe TABLE", Short: "Show a table's columns and settings", Args: cli.Exactly("TABLE"),
+		Example: "  tidemark table describe trips\n  tidemark table describe trips --output json",
+	}
+	return connected(c, server, func(ctx context.Context, c call) error {
+		table, err := c.client.DescribeTable(ctx, c.args[0])
+		if err != nil {
+			return err
+		}
+		return c.printTable(table)
+	})
+}

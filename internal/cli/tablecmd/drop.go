@@ -1,0 +1,41 @@
+package tablecmd
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+)
+
+func newDrop(server *fclient.Flags) *cobra.Command {
+	c := &cobra.Command{
+		Use: "drop TABLE...", Aliases: []string{"delete"}, Short: "Delete tables, or one partition, with all rows", Args: cli.AtLeastOne("TABLE"),
+		Example: "  tidemark table drop trips\n  tidemark table drop events --partition day=2026-01-31",
+	}
+	partition := c.Flags().String("partition", "", "drop only this partition, as 'table offsets' names it")
+	cli.NameValue(c.Flags(), "partition", "COLUMN=VALUE")
+	ifExists := c.Flags().Bool("if-exists", false, "succeed if there is nothing to drop")
+	return connected(c, server, func(ctx context.Context, c call) (failed error) {
+		var done []cli.Action
+		for _, name := range c.args {
+			var err error
+			if c.Flags().Changed("partition") { // an empty variable in a script must not drop the table
+				err = c.client.DropPartition(ctx, name, *partition)
+				name += "/" + *partition
+			} else {
+				err = c.client.DropTable(ctx, name)
+			}
+			if err == nil {
+				done = append(done, action("dropped", name))
+			} else if !*ifExists || status.Code(err) != codes.NotFound {
+				failed = errors.Join(failed, err)
+			}
+		}
+		return errors.Join(failed, cli.ReportActions(c.Command, done, c.asJSON))
+	})
+}

@@ -1,0 +1,63 @@
+package tablecmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+type bucketRow struct {
+	id        protocol.Bucket
+	Partition string `json:"partition,omitempty"`
+	Bucket    int32  `json:"bucket"`
+	Leader    int32  `json:"leader"`
+	protocol.BucketState
+}
+
+func (c call) buckets(ctx context.Context, choice *fclient.BucketFlags) ([]bucketRow, error) {
+	table, err := c.client.DescribeTable(ctx, c.args[0])
+	if err != nil {
+		return nil, err
+	}
+	chosen, err := choice.Choose(table)
+	if err != nil {
+		return nil, err
+	}
+	rows := make([]bucketRow, len(chosen))
+	for i, p := range chosen {
+		state, err := c.client.DescribeBucket(ctx, p.Bucket)
+		if err != nil {
+			return nil, err
+		}
+		rows[i] = bucketRow{p.Bucket, p.PartitionKey, p.Bucket.Bucket, p.Leader.ID, state}
+	}
+	return rows, nil
+}
+
+func newOffsets(server *fclient.Flags) *cobra.Command {
+	c := &cobra.Command{
+		Use: "offsets TABLE", Short: "Show the offsets and size of each bucket", Args: cli.Exactly("TABLE"),
+		Long:    "Show the offsets and size of each bucket's log. For a table with a primary key, that is its changelog.",
+		Example: "  tidemark table offsets trips",
+	}
+	choice := fclient.AddBucketFlags(c)
+	return connected(c, server, func(ctx context.Context, c call) error {
+		rows, err := c.buckets(ctx, choice)
+		if err != nil {
+			return err
+		}
+		if c.asJSON {
+			return render.WriteJSON(c.OutOrStdout(), rows)
+		}
+		out := render.NewTable(c.OutOrStdout(), "PARTITION", "BUCKET", "LEADER", "START", "END", "ROWS", "SIZE")
+		for _, r := range rows {
+			out.Row(render.Dash(r.Partition), r.Bucket, r.Leader, r.LogStart, r.HighWatermark, render.Count(r.HighWatermark-r.LogStart), render.Size(r.Bytes))
+		}
+		return out.Flush()
+	})
+}
