@@ -16,7 +16,7 @@ import (
 // Of the tests in franz-go's own suite 39 talk to a broker; all others pass whatever a broker does, so only these are
 // worth counting, and by their names.
 var (
-	// suiteMustPass is what a broker with classic groups but without transactions and SASL has to pass.
+	// suiteMustPass is what a broker without SASL has to pass.
 	suiteMustPass = []string{
 		"TestAddRemovePartitions",
 		"TestClient_Produce",
@@ -45,6 +45,7 @@ var (
 		"TestPauseIssueOct2023",
 		"TestPing",
 		"TestPooling",
+		"TestTxnEtl",
 		"TestUnknownGroupOffsetFetchPinned",
 	}
 	// suiteMaySkip is what skips itself: it looks for an API that is not there, or for credentials that nobody gave it.
@@ -60,14 +61,12 @@ var (
 		"TestShareGroupETL",
 		"TestShareGroupOffsetsAdmin",
 	}
-	// suiteNotYet needs transactions and is not run.
-	suiteNotYet = []string{"TestTxnEtl"}
 )
 
 var suiteOutcome = regexp.MustCompile(`(?m)^--- (PASS|SKIP|FAIL): (\w+)`)
 
-func TestFranzGosOwnSuitePassesWithoutTransactions(t *testing.T) {
-	require.Len(t, append(append(suiteMustPass, suiteMaySkip...), suiteNotYet...), 39)
+func TestFranzGosOwnSuitePasses(t *testing.T) {
+	require.Len(t, append(suiteMustPass, suiteMaySkip...), 39)
 	binary := filepath.Join(t.TempDir(), "kgo.test")
 	build := exec.Command("go", "test", "-c", "-o", binary, "github.com/twmb/franz-go/pkg/kgo")
 	out, err := build.CombinedOutput()
@@ -82,7 +81,7 @@ func TestFranzGosOwnSuitePassesWithoutTransactions(t *testing.T) {
 	require.NoError(t, s.Start(ctx))
 
 	command := exec.CommandContext(ctx, binary, "-test.v", "-test.count=1", "-test.parallel=16",
-		"-test.timeout=5m", "-test.skip", "^("+strings.Join(suiteNotYet, "|")+")$")
+		"-test.timeout=5m")
 	command.Dir = strings.TrimSpace(string(where)) // one of its tests reads the sources
 	command.Env = append(os.Environ(), "KGO_SEEDS="+s.Addr(), "KGO_TEST_RF=1", "KGO_LOG_LEVEL=none",
 		"KGO_TEST_RECORDS=50000")

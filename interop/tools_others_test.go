@@ -62,7 +62,6 @@ func TestKafkasToolsForWhatIsNotServedSaySo(t *testing.T) {
 	for _, r := range runTools(t, []toolRun{
 		{main: electionTool, args: []string{"--election-type", "preferred", "--all-topic-partitions"}},
 		{main: reassignmentTool, args: []string{"--list"}},
-		{main: transactionsTool, args: []string{"list"}},
 		{main: aclTool, args: []string{"--list"}},
 		{main: quorumTool, args: []string{"describe", "--status"}},
 		{main: configsTool, args: []string{"--describe", "--entity-type", "users"}},
