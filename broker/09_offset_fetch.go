@@ -11,7 +11,7 @@ import (
 //
 // Returns what groups have committed. Where nothing is committed the offset is -1, without an error, even for a group
 // that does not exist; an offset committed for an earlier topic of the same name does not count. Member ids and epochs
-// belong to the newer group protocol and are ignored.
+// are checked in groups of the consumer protocol: UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH.
 //
 //	v2   null topics: everything the group has; error of the whole response
 //	v3   throttle time
@@ -96,6 +96,7 @@ func wholeGroup() func(kmsg.OffsetFetchRequestGroup) any {
 // planFetch finds the topics of a request. The coordinator is not asked about those whose id is unknown.
 func (c *call) planFetch(g kmsg.OffsetFetchRequestGroup, stable bool, topics Topics) groupFetch {
 	f := groupFetch{req: g, fetch: &coordinator.Fetch{Group: g.Group, RequireStable: stable && c.version >= 7}}
+	f.fetch.MemberID, f.fetch.MemberEpoch = known(g.MemberID), g.MemberEpoch
 	f.fetch.All = g.Topics == nil && c.version >= 2
 	for i, rt := range g.Topics {
 		t, err := c.findTopic(topics, topicRef{id: rt.TopicID, name: rt.Topic, byID: c.version >= 10})

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -20,7 +21,7 @@ import (
 //	v1  throttle time
 //	v3  flexible
 //	v4  state; filter of states
-//	v5  type, which is "classic"; filter of types
+//	v5  type; filter of types
 //
 // Errors: COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE.
 func listGroupsAPI() api {
@@ -32,7 +33,7 @@ func listGroupsAPI() api {
 	}
 }
 
-// classicGroup is the type of all groups here.
+// classicGroup is the type of a group that the coordinator lists without one.
 const classicGroup = "classic"
 
 func (c *call) listGroups(req *kmsg.ListGroupsRequest) (answer, error) {
@@ -67,7 +68,7 @@ func (a *listAnswer) write(w *answerWriter) error {
 	for _, g := range l.Groups {
 		if a.shows(g) && (seesAll || a.session.Allowed(auth.Describe, auth.Group(g.Group))) {
 			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{
-				Group: g.Group, ProtocolType: g.ProtocolType, GroupState: string(g.State), GroupType: classicGroup,
+				Group: g.Group, ProtocolType: g.ProtocolType, GroupState: string(g.State), GroupType: cmp.Or(g.Type, classicGroup),
 			})
 		}
 	}
@@ -76,7 +77,7 @@ func (a *listAnswer) write(w *answerWriter) error {
 }
 
 func (a *listAnswer) shows(g coordinator.ListedGroup) bool {
-	return passes(a.states, string(g.State)) && passes(a.types, classicGroup)
+	return passes(a.states, string(g.State)) && passes(a.types, cmp.Or(g.Type, classicGroup))
 }
 
 // passes reports whether a filter lets a value through. An empty filter lets everything through.

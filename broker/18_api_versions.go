@@ -67,6 +67,9 @@ func (c *call) apiVersions() (answer, error) {
 		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
 			{Name: "metadata.version", MinVersionLevel: newestMetadataVersion, MaxVersionLevel: newestMetadataVersion},
 		}
+		if c.server.options.GroupConfigs != nil {
+			finalizeFeature(resp, "group.version", 1)
+		}
 		if c.server.options.Transactions != nil {
 			finalizeFeature(resp, "transaction.version", 2)
 		}

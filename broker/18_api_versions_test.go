@@ -62,6 +62,8 @@ func TestApiVersionsListsEveryKey(t *testing.T) {
 		{ApiKey: 64, MinVersion: 0, MaxVersion: 0},
 		{ApiKey: 65, MinVersion: 0, MaxVersion: 0},
 		{ApiKey: 66, MinVersion: 0, MaxVersion: 2},
+		{ApiKey: 68, MinVersion: 0, MaxVersion: 1},
+		{ApiKey: 69, MinVersion: 0, MaxVersion: 1},
 		{ApiKey: 74, MinVersion: 0, MaxVersion: 1},
 		{ApiKey: 75, MinVersion: 0, MaxVersion: 0},
 	}

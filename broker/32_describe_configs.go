@@ -12,8 +12,8 @@ import (
 //
 // Returns settings of topics and of this node, all or the named ones: the value, its source, and its other possible
 // sources. A name that does not exist is left out. A value that is Kafka's default counts as not set, so tools do not
-// print it. A node's settings are read-only if they cannot be changed while it runs. Loggers, client metrics
-// subscriptions and groups have no settings here.
+// print it. A node's settings are read-only if they cannot be changed while it runs. Loggers and client metrics
+// subscriptions have no settings here.
 //
 //	type  resource        name
 //	   2  topic           its name
@@ -91,6 +91,9 @@ func (c *call) describeResource(topics Topics, asked kmsg.DescribeConfigsRequest
 	case resourceClientMetrics, resourceGroup:
 		if name == "" {
 			return nil, &codedError{codeInvalidRequest, "The name must not be empty."}
+		}
+		if int8(asked.ResourceType) == resourceGroup && c.server.options.GroupConfigs != nil {
+			return c.groupEntries(name)
 		}
 		return nil, nil
 	}

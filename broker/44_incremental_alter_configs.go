@@ -10,10 +10,10 @@ import (
 
 // # IncrementalAlterConfigs (44): versions 0-1
 //
-// Changes single settings of topics and nodes: for each resource all of them or none. Concurrent changes of other
+// Changes single settings of topics, groups and nodes: for each resource all of them or none. Concurrent changes of other
 // settings by other clients are kept. The answer is sent when the new settings are durable and in force in every affected
 // log; no restart is needed. validate_only makes the same checks. For nodes, this one by its id or all of them by the
-// empty name, node_configs.go lists what can be changed. Loggers, groups and client metrics have no settings.
+// empty name, node_configs.go lists what can be changed. Loggers and client metrics have no settings.
 //
 //	op
 //	 0  SET       the value; a null one is refused

@@ -127,7 +127,7 @@ func TestIncrementalAlterConfigsErrorsChangeNothing(t *testing.T) {
 		{resourceBroker, "x", nil, codeInvalidRequest, "must be an integer"},
 		{resourceBroker, "7", nil, codeNone, ""},
 		{resourceBrokerLogger, "7", []alteration{{"root", opSet, "INFO"}}, codeInvalidConfig, "Logger root does not exist!"},
-		{resourceGroup, "g", []alteration{{"consumer.session.timeout.ms", opSet, "1"}}, codeInvalidConfig, "no settings of groups"},
+		{resourceGroup, "g", []alteration{{"consumer.session.timeout.ms", opSet, "1"}}, codeInvalidConfig, "no settings for this type"},
 		{resourceClientMetrics, "", []alteration{{"metrics", opSet, "*"}}, codeInvalidRequest, "empty"},
 		{77, "t", []alteration{{"retention.ms", opSet, "1"}}, codeInvalidRequest, "Unknown resource type 77"},
 	}

@@ -11,8 +11,8 @@ import (
 
 // # ListConfigResources (74): versions 0-1
 //
-// Lists the resources that have settings: topics, nodes and their loggers. Version 0 asks for client metrics
-// subscriptions; there are none, and no settings of groups either.
+// Lists the resources that have settings: topics, groups, nodes and their loggers. Version 0 asks for client metrics
+// subscriptions; there are none.
 //
 //	v1  the types to list; none asks for all
 //
@@ -49,6 +49,11 @@ func (c *call) listConfigResources(req *kmsg.ListConfigResourcesRequest) (answer
 			for _, n := range c.server.backend.Nodes(c.conn.info.Via) {
 				add(strconv.Itoa(int(n.ID)), resource)
 			}
+		}
+	}
+	if slices.Contains(types, resourceGroup) && c.server.options.GroupConfigs != nil {
+		for _, group := range c.server.options.GroupConfigs.Groups() {
+			add(group, resourceGroup)
 		}
 	}
 	if slices.Contains(types, resourceTopic) {

@@ -75,7 +75,10 @@ func (c *call) alterResource(ctx context.Context, ch *configChange, validateOnly
 		if ch.name == "" {
 			return &codedError{codeInvalidRequest, "The name must not be empty."}
 		}
-		return &codedError{codeInvalidConfig, "This server has no settings of groups and of client metrics."}
+		if ch.resource == resourceGroup && c.server.options.GroupConfigs != nil {
+			return c.alterGroup(ctx, ch, validateOnly)
+		}
+		return &codedError{codeInvalidConfig, "This server has no settings for this type of resource."}
 	}
 	return &codedError{codeInvalidRequest, fmt.Sprintf("Unknown resource type %d", ch.resource)}
 }

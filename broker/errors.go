@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/consumergroup"
 	"github.com/tidemark-io/tidemark/internal/fullmatch"
 	"github.com/tidemark-io/tidemark/internal/txn"
 	"github.com/tidemark-io/tidemark/partition"
@@ -87,6 +88,9 @@ const (
 	codeTransactionalIDNotFound      int16 = 105
 	codeFetchSessionTopicIDError     int16 = 106
 	codeOffsetMovedToTiered          int16 = 109
+	codeFencedMemberEpoch            int16 = 110
+	codeUnreleasedInstanceID         int16 = 111
+	codeUnsupportedAssignor          int16 = 112
 	codeStaleMemberEpoch             int16 = 113
 	codeMismatchedEndpointType       int16 = 114
 	codeUnsupportedEndpointType      int16 = 115
@@ -170,6 +174,12 @@ var errorCodes = []struct {
 	{coordinator.ErrMetadataTooLarge, codeOffsetMetadataTooLarge},
 	{coordinator.ErrUnstableOffset, codeUnstableOffsetCommit},
 	{coordinator.ErrRecordTooLarge, codeUnknownServerError},
+	{consumergroup.ErrInvalidRequest, codeInvalidRequest},
+	{consumergroup.ErrFencedEpoch, codeFencedMemberEpoch},
+	{consumergroup.ErrStaleEpoch, codeStaleMemberEpoch},
+	{consumergroup.ErrUnreleasedInstance, codeUnreleasedInstanceID},
+	{consumergroup.ErrUnsupportedAssignor, codeUnsupportedAssignor},
+	{ErrInvalidGroupConfig, codeInvalidConfig},
 
 	{txn.ErrInvalidID, codeInvalidRequest},
 	{txn.ErrInvalidTimeout, codeInvalidTransactionTimeout},

@@ -16,6 +16,9 @@ type Options struct {
 	// Groups is the group coordinator. If it is nil, groups have no coordinator.
 	Groups Groups
 
+	// GroupConfigs holds the settings of single groups. If it is nil, groups have none.
+	GroupConfigs GroupConfigs
+
 	// Transactions is the transaction coordinator. If it is nil, transactions have no coordinator.
 	Transactions Transactions
 

@@ -77,6 +77,8 @@ func apiTable() []api {
 		unregisterBrokerAPI(),
 		describeTransactionsAPI(),
 		listTransactionsAPI(),
+		consumerGroupHeartbeatAPI(),
+		consumerGroupDescribeAPI(),
 		listConfigResourcesAPI(),
 		describeTopicPartitionsAPI(),
 	}

@@ -65,6 +65,10 @@ type Server struct {
 	GroupMaxSession         time.Duration // group.max.session.timeout.ms
 	GroupMaxSize            int32         // group.max.size; math.MaxInt32: no limit
 
+	ConsumerSession   time.Duration // group.consumer.session.timeout.ms
+	ConsumerHeartbeat time.Duration // group.consumer.heartbeat.interval.ms
+	ConsumerMaxSize   int32         // group.consumer.max.size
+
 	TransactionPartitions     int32         // transaction.state.log.num.partitions
 	TransactionMaxTimeout     time.Duration // transaction.max.timeout.ms
 	TransactionalIDExpiration time.Duration // transactional.id.expiration.ms

@@ -6,6 +6,9 @@ func (s *Shard) describe(r *Describe) *Description {
 	if g == nil {
 		return &Description{Err: ErrGroupNotFound, State: Dead}
 	}
+	if g.consumer != nil {
+		return g.describeAsClassic()
+	}
 	d := &Description{State: g.state, ProtocolType: g.protocolType, Rebalances: g.rebalances}
 	if g.state == Stable {
 		d.Protocol = g.protocol
@@ -27,7 +30,11 @@ func (s *Shard) describe(r *Describe) *Description {
 func (s *Shard) list() *Listing {
 	l := &Listing{}
 	for _, g := range s.sortedGroups() {
-		l.Groups = append(l.Groups, ListedGroup{Group: g.id, ProtocolType: g.protocolType, State: g.state})
+		listed := ListedGroup{Group: g.id, ProtocolType: g.protocolType, State: g.state}
+		if g.consumer != nil {
+			listed.Type, listed.State = consumerProtocol, State(g.consumer.State())
+		}
+		l.Groups = append(l.Groups, listed)
 	}
 	return l
 }

@@ -1,5 +1,9 @@
 package coordinator
 
+import (
+	"github.com/tidemark-io/tidemark/internal/consumergroup"
+)
+
 // Config holds the settings of a [Shard], in Kafka's units. Where a comment names a default, zero means that default.
 type Config struct {
 	// NewID returns a text that was never returned before, for member ids (Kafka: a random UUID). It must be set.
@@ -27,11 +31,23 @@ type Config struct {
 	SweepMs     int64 // offsets.retention.check.interval.ms, 600000
 
 	MetadataMaxBytes int // offset.metadata.max.bytes, 4096
+
+	// Topics is what groups of the consumer protocol are assigned from. If it is nil, only classic groups can be created.
+	Topics consumergroup.Catalog
+
+	// ConsumerSettings returns the settings of such a group. If it is nil they are Kafka's defaults.
+	ConsumerSettings func(group string) consumergroup.Settings
 }
 
 func (c Config) withDefaults() Config {
 	if c.TopicExists == nil {
 		c.TopicExists = func(string, [16]byte) bool { return true }
+	}
+	if c.Topics == nil {
+		c.Topics = noTopics{}
+	}
+	if c.ConsumerSettings == nil {
+		c.ConsumerSettings = func(string) consumergroup.Settings { return consumergroup.DefaultSettings() }
 	}
 	fill(&c.MinSessionMs, 6000)
 	fill(&c.MaxSessionMs, 1800000)

@@ -23,5 +23,6 @@
 //
 // The protocol is Kafka's classic one (JoinGroup, SyncGroup), with static members (KIP-345), member ids that must be
 // known (KIP-394) and cooperative rebalancing, which is up to the clients: subscriptions and assignments are opaque bytes
-// here.
+// here. Groups of the consumer protocol (KIP-848) live in the same shards and migrate from and to the classic one; for
+// them see [Output.Applied].
 package coordinator

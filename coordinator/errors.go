@@ -1,6 +1,10 @@
 package coordinator
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/tidemark-io/tidemark/internal/consumergroup"
+)
 
 // Errors that requests are answered with; match them with errors.Is. Each corresponds to one error code of the Kafka
 // protocol.
@@ -12,25 +16,25 @@ var (
 	ErrInvalidSession = errors.New("the session timeout is outside the allowed range")
 
 	// ErrUnknownMember says that the group has no such member: it never had, or the member's session has ended.
-	ErrUnknownMember = errors.New("the group has no such member")
+	ErrUnknownMember = consumergroup.ErrUnknownMember
 
 	// ErrMemberIDRequired says that a member must join again with the id that comes with this error.
 	ErrMemberIDRequired = errors.New("the member must join again with the id that it was given")
 
 	// ErrFencedInstance says that the instance id belongs to another member, which came later.
-	ErrFencedInstance = errors.New("the instance id now belongs to another member")
+	ErrFencedInstance = consumergroup.ErrFencedInstance
 
 	// ErrGroupFull says that the group is full.
-	ErrGroupFull = errors.New("the group is full")
+	ErrGroupFull = consumergroup.ErrGroupFull
 
 	// ErrInconsistentProtocol says that the member has no protocol in common with the group.
-	ErrInconsistentProtocol = errors.New("the member's protocols do not fit the group's")
+	ErrInconsistentProtocol = consumergroup.ErrInconsistentProtocol
 
 	// ErrIllegalGeneration says that the request belongs to another generation of the group.
-	ErrIllegalGeneration = errors.New("the request belongs to another generation of the group")
+	ErrIllegalGeneration = consumergroup.ErrIllegalGeneration
 
 	// ErrRebalancing says that the group is between two generations: join it again.
-	ErrRebalancing = errors.New("the group is rebalancing")
+	ErrRebalancing = consumergroup.ErrRebalancing
 
 	// ErrGroupNotFound says that there is no such group.
 	ErrGroupNotFound = errors.New("there is no such group")

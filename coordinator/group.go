@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"maps"
 	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/consumergroup"
 )
 
 // State is the state of a group. The text is Kafka's.
@@ -27,6 +29,9 @@ const consumerProtocol = "consumer"
 type group struct {
 	id    string
 	shard *Shard
+
+	// consumer holds the members while the group has the consumer protocol. The classic state is Empty then.
+	consumer *consumergroup.Group
 
 	state        State
 	sinceMs      int64  // when it entered the state, or -1

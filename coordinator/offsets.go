@@ -63,8 +63,10 @@ func (s *Shard) checkCommit(r *Commit) (*group, *member, error) {
 		return nil, nil, nil
 	case g == nil:
 		return nil, nil, ErrGroupNotFound
-	case r.Generation < 0 && g.state == Empty:
+	case r.Generation < 0 && g.isEmpty():
 		return g, nil, nil
+	case g.consumer != nil:
+		return g, nil, g.checkConsumerCommit(r)
 	case r.Generation < 0 || r.MemberID == "":
 		return nil, nil, ErrUnknownMember
 	}
@@ -125,6 +127,11 @@ func (s *Shard) fetch(r *Fetch) *FetchAnswer {
 	g := s.groups[r.Group]
 	if g == nil {
 		g = newGroup(s, r.Group)
+	}
+	if g.consumer != nil && r.MemberID != "" {
+		if err := g.consumer.CheckFetch(r.MemberID, r.MemberEpoch); err != nil {
+			return &FetchAnswer{Err: err}
+		}
 	}
 	if r.All {
 		return s.fetchAll(g, r)
@@ -219,7 +226,7 @@ func (s *Shard) deleteGroup(t Ticket, r *DeleteGroup) {
 	case g == nil: // or the group without a name
 		s.reply(t, &Done{Err: ErrGroupNotFound})
 		return
-	case g.state != Empty:
+	case !g.isEmpty():
 		s.reply(t, &Done{Err: ErrNonEmptyGroup})
 		return
 	}
@@ -242,6 +249,9 @@ func (g *group) tombstones() []Record {
 	}
 	for _, r := range g.shard.unstableOffsets(g.id) {
 		records = append(records, r)
+	}
+	if g.consumer != nil {
+		return append(records, g.wrap(g.consumer.Tombstones())...)
 	}
 	return append(records, GroupRecord{Group: g.id})
 }

@@ -1,6 +1,6 @@
 package coordinator
 
-// Record is a record that a shard appends to its partition: an [OffsetRecord] or a [GroupRecord]. Package
+// Record is a record that a shard appends to its partition: an [OffsetRecord], [GroupRecord] or [ConsumerRecord]. Package
 // coordinator/records encodes them. A later record of the same key replaces an earlier one.
 type Record interface{ isRecord() }
 

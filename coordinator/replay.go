@@ -45,6 +45,8 @@ func (s *Shard) Replay(e Entry) {
 		open[groupPartition{r.Group, r.Topic, r.Partition}] = offsetEntry{r, e.At}
 	case GroupRecord:
 		s.restore(r)
+	case ConsumerRecord:
+		s.replayConsumer(r)
 	}
 }
 
@@ -72,7 +74,7 @@ func (s *Shard) restore(r GroupRecord) {
 	old := s.groups[r.Group]
 	if r.State == nil {
 		if old != nil {
-			old.recorded = nil
+			old.recorded, old.consumer = nil, nil
 			old.clearMembers()
 			old.protocolType, old.generation, old.sinceMs = "", 0, -1
 			s.forget(old)
@@ -81,7 +83,7 @@ func (s *Shard) restore(r GroupRecord) {
 	}
 	g := s.group(r.Group)
 	g.clearMembers()
-	g.recorded = r.State
+	g.recorded, g.consumer = r.State, nil
 	g.protocolType, g.generation, g.sinceMs = r.State.ProtocolType, r.State.Generation, r.State.SinceMs
 	if len(r.State.Members) == 0 {
 		return
@@ -124,6 +126,9 @@ func (s *Shard) Loaded(now int64) {
 		for _, m := range g.ordered() {
 			g.touch(m)
 		}
+		if g.consumer != nil {
+			g.consumer.Loaded()
+		}
 	}
 	s.toSweep = nil
 	if len(s.groups) > 0 {
@@ -150,6 +155,9 @@ func (s *Shard) Records() [][]Record {
 	var all [][]Record
 	for _, g := range s.sortedGroups() {
 		var records []Record
+		if g.consumer != nil {
+			records = g.wrap(g.consumer.Records())
+		}
 		if g.recorded != nil {
 			records = append(records, GroupRecord{Group: g.id, State: g.recorded})
 		}

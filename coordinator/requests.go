@@ -139,6 +139,10 @@ type Fetch struct {
 	All           bool // every partition with an offset
 	Topics        []FetchTopic
 	RequireStable bool // fail where an open transaction may change the offset
+
+	// MemberID, unless it is empty, and MemberEpoch are checked in a group of the consumer protocol.
+	MemberID    string
+	MemberEpoch int32
 }
 
 // FetchTopic names partitions of a topic.
@@ -230,6 +234,7 @@ type ListedGroup struct {
 	Group        string
 	ProtocolType string
 	State        State
+	Type         string // as ListGroups names it, such as "consumer"; empty for a classic group
 }
 
 // TopicGone announces that topics were deleted: their offsets are removed soon. It is answered with a [Done].

@@ -41,6 +41,9 @@ func subscribedTopics(b []byte) ([]string, bool) {
 // subscribed returns a function that reports whether a member of the group reads a topic. A member whose subscription
 // cannot be read counts as reading everything.
 func (g *group) subscribed() func(topic string) bool {
+	if g.consumer != nil {
+		return g.consumer.Subscribed
+	}
 	topics := map[string]bool{}
 	for _, m := range g.members {
 		metadata := m.metadata(g.protocol)

@@ -69,7 +69,7 @@ func (s *Shard) sweepGroup(g *group) (more bool) {
 			}
 		}
 	}
-	if left == 0 && g.state == Empty && len(g.pending) == 0 && len(s.unstableOffsets(g.id)) == 0 {
+	if left == 0 && g.isEmpty() && len(g.pending) == 0 && len(s.unstableOffsets(g.id)) == 0 {
 		s.append(g.tombstones()...)
 		s.settled(func(err error) {
 			if err == nil {
@@ -104,6 +104,10 @@ func (g *group) expired() func(topic string, o *stored) bool {
 		return now-since >= retention
 	}
 	switch {
+	case g.consumer != nil:
+		return func(topic string, o *stored) bool {
+			return !g.consumer.Subscribed(topic) && over(o, max(o.CommitMs, g.consumer.EmptySince()))
+		}
 	case g.state == Empty:
 		return func(_ string, o *stored) bool { return over(o, max(o.CommitMs, g.emptySince())) }
 	case g.state == Stable && g.protocolType == consumerProtocol:

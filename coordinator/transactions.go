@@ -34,10 +34,12 @@ func (s *Shard) checkTransactionalCommit(r *Commit) error {
 	switch {
 	case r.Group == "":
 		return ErrInvalidGroup
-	case r.Generation < 0 && (g == nil || g.state == Empty || r.MemberID == "" && r.InstanceID == ""):
+	case r.Generation < 0 && (g == nil || g.isEmpty() || r.MemberID == "" && r.InstanceID == ""):
 		return nil
 	case g == nil:
 		return ErrGroupNotFound
+	case g.consumer != nil:
+		return g.checkConsumerCommit(r)
 	}
 	_, _, err := s.memberOf(r.Group, r.MemberID, r.InstanceID, r.Generation)
 	return err

@@ -17,11 +17,14 @@ type TransactionConfig = txnhost.Config
 
 func (n *Node) coordinatorCluster() statetopic.Cluster {
 	b := backend{n, n.topics}
-	return statetopic.Cluster{Env: n.env, Topics: b.Topics, Partition: b.Partition, Ensure: n.topics.Ensure}
+	return statetopic.Cluster{Env: n.env, Topics: b.Topics, Partition: b.Partition, Ensure: n.topics.Ensure, Request: n.peers.Request}
 }
 
 func (n *Node) openGroups(context.Context) error {
-	n.groups = grouphost.Open(grouphost.Options{Cluster: n.coordinatorCluster(), Groups: n.config.Groups})
+	if err := n.config.Groups.Validate(); err != nil {
+		return err
+	}
+	n.groups = grouphost.Open(grouphost.Options{Cluster: n.coordinatorCluster(), Meta: n.meta, Groups: n.config.Groups})
 	n.undo("the group coordinator", n.groups.Close)
 	n.partitions.OnDelete(n.groups.Runner().TopicsDeleted)
 	n.followLeadership("group shards", n.groups.Reconcile)
@@ -34,7 +37,6 @@ func (n *Node) openTransactions(context.Context) error {
 	n.txns = txnhost.Open(txnhost.Options{
 		Config: n.config.Transactions, Cluster: n.coordinatorCluster(), Groups: n.groups.Runner(), Offsets: n.groups.Topic(),
 		NewProducerID: n.producerIDs.Take, SyncMetadata: n.meta.CatchUp,
-		Request: n.peers.Request,
 	})
 	n.undo("the transaction coordinator", n.txns.Close)
 	n.followLeadership("transaction shards", n.txns.Reconcile)

@@ -61,6 +61,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 	server, err := broker.New(broker.Options{
 		Backend:                     backend{n, n.topics},
 		Groups:                      n.groups,
+		GroupConfigs:                n.groups.Settings(),
 		Cluster:                     n.brokerCluster(),
 		Transactions:                n.txns,
 		Policy:                      clusterPolicy{n.security.Policy(), n},

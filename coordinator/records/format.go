@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/consumergroup"
 )
 
 // Key types. The key of a classic group's records is its type and the fields in the picture, none of them flexible.
@@ -14,7 +15,7 @@ import (
 //	OffsetCommit   │ 0 or 1 │ group string │ topic string │ partition int32 │
 //	GroupMetadata  │ 2      │ group string │
 //
-// Kafka has more: 3 to 8 and 16 of the newer consumer groups, 10 to 15 of share groups, 17 and 19 to 23 of streams groups.
+// Types 3 to 8 and 16 are in consumer.go. Kafka has more: 10 to 15 of share groups, 17 and 19 to 23 of streams groups.
 const (
 	typeOffsetCommitV0 int16 = 0 // like 1; read, never written
 	typeOffsetCommit   int16 = 1
@@ -70,6 +71,8 @@ func Encode(r coordinator.Record) (key, value []byte, err error) {
 		if r.State != nil {
 			value = appendGroup(nil, r.State)
 		}
+	case coordinator.ConsumerRecord:
+		key, value = encodeConsumer(r)
 	}
 	return key, value, nil
 }
@@ -81,6 +84,8 @@ func fits(r coordinator.Record) bool {
 		return short(r.Group, r.Topic) && (r.Offset == nil || short(r.Offset.Metadata))
 	case coordinator.GroupRecord:
 		return short(r.Group) && (r.State == nil || groupFits(r.State))
+	case coordinator.ConsumerRecord:
+		return short(r.Group, r.Key)
 	}
 	return true
 }
@@ -126,6 +131,8 @@ func Decode(key, value []byte) (coordinator.Record, error) {
 		state, err := decodeGroup(value)
 		r.State = state
 		return r, err
+	case isConsumerKind(consumergroup.Kind(kind)):
+		return decodeConsumer(consumergroup.Kind(kind), k, value)
 	default:
 		return nil, fmt.Errorf("%w: %d", ErrUnknownType, kind)
 	}

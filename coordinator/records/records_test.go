@@ -179,7 +179,7 @@ func TestATextThatIsTooLongIsRefusedAndNotCut(t *testing.T) {
 }
 
 func TestAnUnknownKeyTypeIsToldFromDamage(t *testing.T) {
-	for _, kind := range []byte{3, 8, 10, 16, 23, 99} {
+	for _, kind := range []byte{9, 17, 23, 99} {
 		_, err := records.Decode([]byte{0, kind, 0, 1, 'g'}, nil)
 		require.ErrorIs(t, err, records.ErrUnknownType)
 	}

@@ -128,7 +128,8 @@ func (p *Pool) running() []*Shard {
 	return slices.Collect(maps.Values(p.mu.shards))
 }
 
-// Close ends all shards, as [Runner.Close] does.
+// Close ends all shards, as [Runner.Close] does. Appends to a [PartitionLog] are not waited for, because followers no
+// longer fetch from a node that is stopping; their requests get coordinator.ErrNotCoordinator.
 func (p *Pool) Close(ctx context.Context) error {
 	p.mu.Lock()
 	p.mu.closed = true
@@ -136,6 +137,9 @@ func (p *Pool) Close(ctx context.Context) error {
 	shards := p.running()
 	for _, s := range shards {
 		s.stop(coordinator.ErrNotAvailable)
+		if _, replicated := s.log.(PartitionLog); replicated {
+			s.giveUp()
+		}
 	}
 	for _, s := range shards {
 		select {

@@ -140,7 +140,7 @@ func TestRecordsOfUnknownTypesArePassedOverAndUnknownVersionsAreNot(t *testing.T
 		require.NoError(t, first.commit("g", 0, 1))
 		first.close()
 		odd := l.crash()
-		odd.entries = append(odd.entries, runner.Entry{Offset: 1, Key: []byte{0, 3, 0, 1, 'g'}, Value: []byte{0, 9}, ProducerID: -1})
+		odd.entries = append(odd.entries, runner.Entry{Offset: 1, Key: []byte{0, 23, 0, 1, 'g'}, Value: []byte{0, 9}, ProducerID: -1})
 		odd.durable++
 		r := newRig(t, []*memLog{odd})
 		r.runner.StartAll()
@@ -278,7 +278,7 @@ func TestRecordsOfUnknownTypesOutliveCheckpoints(t *testing.T) {
 	l := newMemLog()
 	l.max = 300
 	odd := func(key string, value []byte) {
-		l.entries = append(l.entries, runner.Entry{Offset: l.endLocked(), Key: append([]byte{0, 3}, key...), Value: value, ProducerID: -1})
+		l.entries = append(l.entries, runner.Entry{Offset: l.endLocked(), Key: append([]byte{0, 23}, key...), Value: value, ProducerID: -1})
 		l.durable++
 	}
 	for i := range byte(20) {
@@ -299,7 +299,7 @@ func TestRecordsOfUnknownTypesOutliveCheckpoints(t *testing.T) {
 		require.Greater(t, l.start, int64(60))
 		left := map[string][]byte{}
 		for _, e := range l.entries {
-			if e.Key[1] == 3 {
+			if e.Key[1] == 23 {
 				left[string(e.Key[2:])] = e.Value
 			}
 		}
@@ -324,7 +324,7 @@ func TestALargeRecordOfAnUnknownTypeDoesNotEndCheckpoints(t *testing.T) {
 			l := newMemLog()
 			l.max, l.maxCarry = 300, row.maxCarry
 			odd := func(key string, value []byte) {
-				l.entries = append(l.entries, runner.Entry{Offset: l.endLocked(), Key: []byte("\x00\x03" + key), Value: value, ProducerID: -1})
+				l.entries = append(l.entries, runner.Entry{Offset: l.endLocked(), Key: []byte("\x00\x17" + key), Value: value, ProducerID: -1})
 				l.durable++
 			}
 			for range row.before {
@@ -352,7 +352,7 @@ func TestALargeRecordOfAnUnknownTypeDoesNotEndCheckpoints(t *testing.T) {
 				}
 				last := map[string][]byte{}
 				for _, e := range l.entries {
-					if e.Key[1] == 3 {
+					if e.Key[1] == 23 {
 						last[string(e.Key[2:])] = e.Value
 					}
 				}
@@ -373,7 +373,7 @@ func TestACheckpointThatFailsIsNotWrittenAgainAtOnce(t *testing.T) {
 	l := newMemLog()
 	l.max, l.maxCarry = 300, 500
 	odd := func(key string, value []byte) {
-		l.entries = append(l.entries, runner.Entry{Offset: l.endLocked(), Key: []byte("\x00\x03" + key), Value: value, ProducerID: -1})
+		l.entries = append(l.entries, runner.Entry{Offset: l.endLocked(), Key: []byte("\x00\x17" + key), Value: value, ProducerID: -1})
 		l.durable++
 	}
 	odd("large", bytes.Repeat([]byte("v"), 1000))

@@ -2,6 +2,7 @@ package grouphost
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
@@ -30,16 +31,23 @@ func (h *Host) States() []observe.GroupState {
 		})
 	}
 	states := make([]observe.GroupState, 0, len(asked))
+	var commits []*commit
 	for _, a := range asked {
 		described, _ := answerOf(ctx, a.members).(*coordinator.Description)
 		fetched, _ := answerOf(ctx, a.offsets).(*coordinator.FetchAnswer)
 		if described == nil || described.Err != nil || fetched == nil || fetched.Err != nil {
 			continue // it has just gone, or time ran out
 		}
+		commits = appendCommits(commits, len(states), fetched.Topics)
 		states = append(states, observe.GroupState{
 			Name: a.name, State: a.state, Members: len(described.Members), Rebalances: described.Rebalances,
-			Lags: h.lags(fetched.Topics),
 		})
+	}
+	h.measure(ctx, commits)
+	for _, c := range commits {
+		if c.lag >= 0 {
+			states[c.group].Lags = append(states[c.group].Lags, observe.PartitionLag{Topic: c.Topic, Partition: c.Partition, Records: c.lag})
+		}
 	}
 	return states
 }
@@ -60,24 +68,40 @@ func answerOf(ctx context.Context, c *runner.Call) coordinator.Answer {
 	}
 }
 
-// lags compares committed offsets with the logs on this node.
-func (h *Host) lags(topics []coordinator.FetchedTopic) []observe.PartitionLag {
-	var lags []observe.PartitionLag
-	view := h.config.Topics()
+// commit is a group's offset in a partition.
+type commit struct {
+	coordinator.TopicPartition
+	group  int // index among the states
+	offset int64
+	lag    int64 // -1 if unknown
+}
+
+func appendCommits(commits []*commit, group int, topics []coordinator.FetchedTopic) []*commit {
 	for _, t := range topics {
-		known, ok := view.ByName(t.Topic)
-		if !ok {
-			continue
-		}
 		for _, p := range t.Partitions {
-			l, err := h.config.Partition(known.ID, p.Partition)
-			if err != nil || p.Err != nil || p.Offset < 0 {
-				continue
+			if p.Err == nil && p.Offset >= 0 {
+				commits = append(commits, &commit{coordinator.TopicPartition{Topic: t.Topic, Partition: p.Partition}, group, p.Offset, -1})
 			}
-			lags = append(lags, observe.PartitionLag{Topic: t.Topic, Partition: p.Partition, Records: behind(l, p.Offset)})
 		}
 	}
-	return lags
+	return commits
+}
+
+// measure compares commits with their logs, on whichever node leads them.
+func (h *Host) measure(ctx context.Context, commits []*commit) {
+	remote := map[int32][]*commit{}
+	for _, c := range commits {
+		if l, _, err := h.config.Lead(c.Topic, c.Partition); err == nil {
+			c.lag = behind(l, c.offset)
+		} else if _, p, _ := h.config.Locate(c.Topic, c.Partition); p.Leader >= 0 && p.Leader != h.config.Env.NodeID {
+			remote[p.Leader] = append(remote[p.Leader], c)
+		}
+	}
+	var asking sync.WaitGroup
+	for leader, commits := range remote {
+		asking.Go(func() { h.remoteLags(ctx, leader, commits) })
+	}
+	asking.Wait()
 }
 
 // A consumer that has read everything may have committed an offset just before the markers that end transactions, and
@@ -91,7 +115,7 @@ const (
 func behind(l *partition.Log, committed int64) int64 {
 	end := l.Offsets().HighWatermark
 	n := max(end-committed, 0)
-	if n > 0 && n <= fewOffsets && onlyMarkers(l, committed, end) {
+	if n > 0 && n <= fewOffsets && l.OnDisk() && onlyMarkers(l, committed, end) {
 		return 0
 	}
 	return n
@@ -104,13 +128,19 @@ func onlyMarkers(l *partition.Log, from, to int64) bool {
 		return false
 	}
 	defer read.Records.Release()
-	rest, err := read.Records.AppendTo(nil)
-	for err == nil && len(rest) > 0 {
-		var b batch.Batch
-		if b, rest, err = batch.Next(rest); err != nil || !b.Attributes().Control() {
+	batches, err := read.Records.AppendTo(nil)
+	return err == nil && markersReach(batches, to)
+}
+
+// markersReach reports whether batches hold only markers up to an offset.
+func markersReach(batches []byte, end int64) bool {
+	for {
+		b, rest, err := batch.Next(batches)
+		if err != nil || !b.Attributes().Control() {
 			return false
 		}
-		from = b.NextOffset()
+		if batches = rest; b.NextOffset() >= end {
+			return true
+		}
 	}
-	return err == nil && from >= to
 }

@@ -7,7 +7,9 @@ import (
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
+	"github.com/tidemark-io/tidemark/internal/groupconfig"
 	"github.com/tidemark-io/tidemark/internal/statetopic"
+	"github.com/tidemark-io/tidemark/meta"
 )
 
 // OffsetsTopic is where the group coordinator keeps its state, under Kafka's name.
@@ -29,6 +31,11 @@ type GroupConfig struct {
 	OffsetsRetention      time.Duration // [offsets.retention.minutes, 7 days]
 	OffsetsRetentionCheck time.Duration // [offsets.retention.check.interval.ms, 10 min]
 	OffsetMetadataMax     int           // [offset.metadata.max.bytes, 4096]
+
+	// For groups of the consumer protocol.
+	ConsumerSessionTimeout    time.Duration // [group.consumer.session.timeout.ms, 45 s]
+	ConsumerHeartbeatInterval time.Duration // [group.consumer.heartbeat.interval.ms, 5 s]
+	ConsumerMaxSize           int           // [group.consumer.max.size, no limit]
 }
 
 func (c GroupConfig) withDefaults() GroupConfig {
@@ -44,14 +51,16 @@ func (c GroupConfig) withDefaults() GroupConfig {
 // Options are the dependencies of a [Host].
 type Options struct {
 	statetopic.Cluster
+	Meta   *meta.Log
 	Groups GroupConfig
 }
 
 // Host is the node's group coordinator. It is safe for concurrent use.
 type Host struct {
-	config Options
-	topic  *statetopic.Topic
-	groups *runner.Runner
+	config   Options
+	topic    *statetopic.Topic
+	groups   *runner.Runner
+	settings *groupconfig.Store
 }
 
 var _ broker.Groups = (*Host)(nil)
@@ -63,9 +72,12 @@ func Open(o Options) *Host {
 		Cluster: o.Cluster, Name: OffsetsTopic, Coordinator: "group coordinator",
 		InitialPartitions: c.OffsetsPartitions, Settings: OffsetsSettings(),
 	}}
+	h.settings = &groupconfig.Store{Meta: o.Meta, Definitions: Definitions(c)}
 	options := h.topic.RunnerOptions()
 	options.Groups = coordinator.Config{
 		TopicExists:      h.topicExists,
+		Topics:           &catalog{o.Topics},
+		ConsumerSettings: h.consumerSettings,
 		InitialDelayMs:   int32(max(c.InitialRebalanceDelay, 0).Milliseconds()),
 		MinSessionMs:     int32(c.MinSessionTimeout.Milliseconds()),
 		MaxSessionMs:     int32(c.MaxSessionTimeout.Milliseconds()),

@@ -193,6 +193,8 @@ func coordinatorError(err error) error {
 	case errors.Is(err, partition.ErrInvalidProducerEpoch), errors.Is(err, partition.ErrInvalidTxnState),
 		errors.Is(err, partition.ErrOutOfOrderSequence), errors.Is(err, partition.ErrCoordinatorFenced):
 		return err
+	case errors.Is(err, partition.ErrNotEnoughReplicas): // not wrapped: its code is for producers
+		return fmt.Errorf("%w: %s", coordinator.ErrNotAvailable, err.Error())
 	case errors.As(err, &invalid) && (invalid.Kind == batch.TooLarge || invalid.Kind == batch.ListTooLarge):
 		return fmt.Errorf("%w: %w", coordinator.ErrRecordTooLarge, err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):

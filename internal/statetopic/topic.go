@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
@@ -20,6 +22,9 @@ type Cluster struct {
 	// Topics and Partition are those of broker.Backend.
 	Topics    func() broker.Topics
 	Partition func(topic broker.TopicID, index int32) (*partition.Log, error)
+
+	// Request sends a request to another node. A slow request must not hold up others.
+	Request func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error)
 
 	// Ensure creates an internal topic unless it exists.
 	Ensure func(ctx context.Context, name string, partitions int32, settings map[string]string) error

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
@@ -44,9 +42,6 @@ type Options struct {
 
 	// NewProducerID returns an id that was never used before.
 	NewProducerID func(context.Context) (int64, error)
-
-	// Request sends a request to another node. A slow request must not hold up others.
-	Request func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error)
 
 	// SyncMetadata returns when Topics reflects every change that was committed before the call.
 	SyncMetadata func(context.Context) error

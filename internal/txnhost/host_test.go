@@ -45,7 +45,7 @@ func newRig(t *testing.T) *rig {
 }
 
 func (r *rig) client(opts ...kgo.Opt) *kgo.Client {
-	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(r.Addr()))...)
+	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(r.Addr()), kgo.MetadataMinAge(10*time.Millisecond))...)
 	require.NoError(r.t, err)
 	r.t.Cleanup(c.Close)
 	return c

@@ -53,7 +53,7 @@ func newGroupList(client *kclient.Flags) *cobra.Command {
   tidemark group list --state Empty`,
 		Args: cli.NoArguments,
 	}
-	c.Flags().StringSliceVar(&states, "state", nil, "only groups in `STATE`: Stable, Empty, PreparingRebalance, CompletingRebalance or Dead")
+	c.Flags().StringSliceVar(&states, "state", nil, "only groups in `STATE`: Stable, Empty, PreparingRebalance, CompletingRebalance, Assigning, Reconciling or Dead")
 	output := cli.AddOutputFlag(c)
 	c.RunE = client.Administers(output, func(c *cobra.Command, admin *kadm.Client, _ []string, asJSON bool) error {
 		groups, err := admin.ListGroups(c.Context(), states...)

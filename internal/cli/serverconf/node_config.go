@@ -95,6 +95,10 @@ func groupSettings(s config.Server) node.GroupConfig {
 		OffsetsRetention:      time.Duration(s.OffsetsRetentionMinutes) * time.Minute,
 		OffsetsRetentionCheck: s.OffsetsRetentionCheck,
 		OffsetMetadataMax:     int(s.OffsetMetadataMax),
+
+		ConsumerSessionTimeout:    s.ConsumerSession,
+		ConsumerHeartbeatInterval: s.ConsumerHeartbeat,
+		ConsumerMaxSize:           unlimited(s.ConsumerMaxSize),
 	}
 }
 
