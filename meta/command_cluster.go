@@ -44,7 +44,8 @@ type PlacePartitions struct {
 }
 
 // ChangePartitions replaces assignments. Each change applies only if its Version is the current one, so that a stale
-// controller or leader changes nothing. Result: how many applied in Count; rejected as [TopicNotExist] or [InvalidArgument].
+// controller or leader changes nothing, and a new in-sync set only if no member has stopped since it was verified.
+// Result: how many applied in Count; rejected as [TopicNotExist] or [InvalidArgument].
 type ChangePartitions struct {
 	ID      TopicID
 	Changes []PartitionChange
@@ -147,7 +148,7 @@ func (c ChangePartitions) apply(t *transition) Result {
 			return reject(InvalidArgument, "partition %d of topic %q cannot have the assignment %v", i, topic.Name, a)
 		}
 		old := next.Assignment(i)
-		if old.Version != a.Version {
+		if old.Version != a.Version || a.Verified > old.Verified && !t.stillRunning(a) {
 			continue
 		}
 		if change.NewEpoch || a.Leader != old.Leader {
@@ -173,4 +174,13 @@ func distinctSubset(nodes, of []int32) bool {
 		}
 	}
 	return true
+}
+
+// stillRunning reports whether the in-sync replicas are the processes that were verified. Otherwise a late proposal could
+// admit a node that has come back with an empty disk.
+func (t *transition) stillRunning(a Assignment) bool {
+	return !slices.ContainsFunc(a.InSync, func(node int32) bool {
+		b, ok := t.next.brokers.get(node)
+		return !ok || b.State == BrokerStopped || b.Epoch > a.Verified
+	})
 }

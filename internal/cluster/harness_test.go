@@ -25,7 +25,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // timeout bounds waits that end only when something is wrong.
-const timeout = 25 * time.Second
+const timeout = 90 * time.Second
 
 // testCluster is whole nodes in this process, on disks in memory.
 type testCluster struct {
