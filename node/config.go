@@ -166,6 +166,8 @@ type Config struct {
 
 	// Version says what is running, for metrics and the log.
 	Version string
+
+	journalFrom int // see partition.JournalOptions.From; for tests
 }
 
 // Listener is an address to listen on, and the address that it advertises.

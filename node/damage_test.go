@@ -272,7 +272,7 @@ func requireRepairable(t *testing.T, m *nodetest.Machine, outcome string) {
 }
 
 func TestU24_ADamagedJournalIsKeptAndTheServerStarts(t *testing.T) {
-	m := machine(t)
+	m := journalMachine(t)
 	m.Start()
 	c := client(t, m, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	createTopic(t, c, 20, nil, "orders")

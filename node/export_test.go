@@ -11,3 +11,10 @@ import (
 func TakeStoppedOn(ctx context.Context, fs vfs.FS, name string, change bool, leftAlone func(file, reason string)) (*StoppedDir, error) {
 	return offline.TakeStoppedOn(ctx, fs, name, change, leftAlone)
 }
+
+// WithJournal returns a configuration that uses the shared journal even for one dirty log. By default it takes two at the
+// same moment, which depends on scheduling.
+func WithJournal(c Config) Config {
+	c.journalFrom = 1
+	return c
+}

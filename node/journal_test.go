@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
@@ -45,7 +46,7 @@ func spread(t *testing.T, c *kgo.Client, topic string, n int, value string) map[
 
 func TestF01_RecordsOfManyPartitionsSurviveAPowerCutInTheJournalAlone(t *testing.T) {
 	for seed := range uint64(5) {
-		m := machine(t)
+		m := journalMachine(t)
 		m.Start()
 		c := client(t, m, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 		const partitions = 100
@@ -69,7 +70,7 @@ func TestF01_RecordsOfManyPartitionsSurviveAPowerCutInTheJournalAlone(t *testing
 }
 
 func TestAJournalBesideLogsThatWereClosedInOrderIsOlderThanTheyAre(t *testing.T) {
-	m := machine(t)
+	m := journalMachine(t)
 	m.Start()
 	c := client(t, m, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	createTopic(t, c, 10, nil, "orders")
@@ -132,7 +133,7 @@ func TestARecordOfADirectoryThatIsNotServedGoesBackIntoItFromTheJournal(t *testi
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			m := machine(t)
+			m := journalMachine(t)
 			m.Start()
 			cl := client(t, m, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 			createTopic(t, cl, 20, nil, "orders")
@@ -161,7 +162,7 @@ const (
 // TestF10_APartitionWhoseFileTheDiskFailsKeepsNoOtherFromItsJournal has the disk fail the file of one partition, while the server
 // runs and at the next start.
 func TestF10_APartitionWhoseFileTheDiskFailsKeepsNoOtherFromItsJournal(t *testing.T) {
-	m := machine(t)
+	m := journalMachine(t)
 	var fails atomic.Bool
 	m.Wrap = func(base vfs.FS) vfs.FS {
 		return faultfs.New(base, faultfs.When(func(op faultfs.Op) bool {
@@ -200,7 +201,7 @@ func TestF10_APartitionWhoseFileTheDiskFailsKeepsNoOtherFromItsJournal(t *testin
 // TestF10_APartitionWhoseRecordsOnlyTheJournalHasWaitsForSpace has the power go on a disk that is full then: the journal's
 // records do not fit into the files of two partitions, at two starts.
 func TestF10_APartitionWhoseRecordsOnlyTheJournalHasWaitsForSpace(t *testing.T) {
-	m := machine(t)
+	m := journalMachine(t)
 	m.Start()
 	c := client(t, m, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	const partitions = 20
@@ -241,4 +242,17 @@ func TestF10_APartitionWhoseRecordsOnlyTheJournalHasWaitsForSpace(t *testing.T) 
 	m.Stop()
 	require.Empty(t, under(tree(t, m.FS, nodetest.DataDir), "tidemark.journal"))
 	require.True(t, exists(m.FS, nodetest.DataDir+"/.kafka_cleanshutdown"))
+}
+
+func journalMachine(t *testing.T) *nodetest.Machine {
+	m := machine(t)
+	m.Config = node.WithJournal(m.Config)
+	return m
+}
+
+func onDiskWithJournal(t *testing.T, dir string) (*node.Node, error) {
+	t.Helper()
+	return node.Open(t.Context(), node.WithJournal(node.Config{
+		DataDir: dir, NodeID: 1, Kafka: []node.Listener{{Listen: "127.0.0.1:0"}},
+	}))
 }

@@ -212,7 +212,7 @@ func useOtherMetadata(t *testing.T, m *nodetest.Machine) {
 // TestF13_DirectoriesThatComeBackAreAsTheyWereAfterThePowerCutBeforeTheyWereMoved has a server stop in order which did not
 // know them: that says nothing of them.
 func TestF13_DirectoriesThatComeBackAreAsTheyWereAfterThePowerCutBeforeTheyWereMoved(t *testing.T) {
-	m := machine(t)
+	m := journalMachine(t)
 	m.Start()
 	c := client(t, m, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	createTopic(t, c, 10, nil, "orders")

@@ -162,12 +162,12 @@ func TestF13_WhatOnlyTheJournalHasCountsWhenMetadataIsMadeAgain(t *testing.T) {
 	dir := filled(t)
 	for range 2 { // two terms of which no record tells
 		require.NoError(t, os.Remove(filepath.Join(dir, ".kafka_cleanshutdown")))
-		n, err := onDisk(t, dir)
+		n, err := onDiskWithJournal(t, dir)
 		require.NoError(t, err)
 		require.NoError(t, n.Close(t.Context()))
 	}
 	require.NoError(t, os.Remove(filepath.Join(dir, ".kafka_cleanshutdown")))
-	n, err := onDisk(t, dir)
+	n, err := onDiskWithJournal(t, dir)
 	require.NoError(t, err)
 	c := clientOf(t, n)
 	var last sync.WaitGroup

@@ -44,7 +44,7 @@ func copyFiles(t *testing.T, from, to string) {
 func killedWithJournal(t *testing.T) (killed, dir string, p int32, whole []byte) {
 	t.Helper()
 	dir = t.TempDir()
-	n, err := onDisk(t, dir)
+	n, err := onDiskWithJournal(t, dir)
 	require.NoError(t, err)
 	c := clientOf(t, n)
 	createTopic(t, c, 20, nil, "orders")

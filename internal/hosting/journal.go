@@ -10,7 +10,7 @@ import (
 // journalOptions puts the shared journal of the logs into the data directory.
 func (s *Set) journalOptions() partition.JournalOptions {
 	return partition.JournalOptions{
-		FS: s.data.FS, Dir: s.data.Path,
+		FS: s.data.FS, Dir: s.data.Path, From: s.config.JournalFrom,
 		Failed: func(err error) {
 			s.env.Log.Warn("the shared journal is no longer used: every log is synced on its own until the next start", "error", err)
 		},

@@ -30,8 +30,8 @@ type Options struct {
 	Progress Progress
 	Tier     partition.Tier
 
-	RecoveryThreads, SyncWorkers, MaxOpenFiles int
-	MaxUnsyncedBytes, DiskReserve              int64
+	RecoveryThreads, SyncWorkers, MaxOpenFiles, JournalFrom int
+	MaxUnsyncedBytes, DiskReserve                           int64
 
 	InitialTaskDelay, RetentionCheck, ProducerCheck, ProducerExpiry      time.Duration
 	RecoveryPointCheckpoint, LogStartCheckpoint, HighWatermarkCheckpoint time.Duration
