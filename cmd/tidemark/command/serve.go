@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/sdnotify"
 	"github.com/tidemark-io/tidemark/internal/security"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/node"
 )
 
@@ -63,24 +64,35 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 	settings.Log, settings.LogLevel, settings.Progress = logger, level, manager.Progress
 	settings.Version = version
 	settings.Tables.FlightOptional = isDefault(loaded, "flight-listen")
-	n, err := node.Open(ctx, settings)
-	if err != nil {
-		if ctx.Err() != nil {
-			return nil // stopped while starting
+	for {
+		n, err := node.Open(ctx, settings)
+		if err != nil {
+			if ctx.Err() != nil {
+				return nil // stopped while starting
+			}
+			return serverconf.ExplainStart(server, err)
 		}
-		return serverconf.ExplainStart(server, err)
+		announce(out, server, n)
+		manager.Ready()
+		select {
+		case <-ctx.Done():
+			logger.Info("stopping")
+		case <-n.Done():
+		}
+		_, fenced := errors.AsType[*meta.FencedError](n.Err())
+		rejoin := fenced && ctx.Err() == nil
+		if !rejoin {
+			manager.Stopping()
+		}
+		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
+		err = errors.Join(n.Err(), n.Close(closing))
+		cancel()
+		if !rejoin {
+			return err
+		}
+		// If another process really has this node's id, the next start says so.
+		logger.Warn("the cluster took over from this node while it was out of touch; rejoining", "error", err)
 	}
-	announce(out, server, n)
-	manager.Ready()
-	select {
-	case <-ctx.Done():
-		logger.Info("stopping")
-	case <-n.Done():
-	}
-	manager.Stopping()
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
-	defer cancel()
-	return errors.Join(n.Err(), n.Close(closing))
 }
 
 // isDefault reports whether no source has set a key.
