@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -93,9 +94,16 @@ func (c *call) topicEntries(t *Topic) ([]configEntry, error) {
 		synonyms := sources.synonyms(t.Config, d)
 		entries[i] = configEntry{
 			name: d.Name, value: &value, source: strongest(synonyms).source, kind: d.Type, doc: d.Doc, synonyms: synonyms,
+			readOnly: unknownToKafka(d.Name),
 		}
 	}
 	return entries, nil
+}
+
+// unknownToKafka reports whether a topic setting is ours alone. Such settings are described as read-only, although they can be
+// altered: MirrorMaker 2 copies all others, and Kafka refuses a whole set for one name that it does not know.
+func unknownToKafka(name string) bool {
+	return strings.HasPrefix(name, "tidemark.") || strings.HasPrefix(name, "delivery.")
 }
 
 // overridden lists the values of a setting made while nodes ran, strongest first.

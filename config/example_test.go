@@ -17,9 +17,9 @@ func ExampleLoad() {
 	}
 	fmt.Println(loaded.Server.NumPartitions, loaded.Server.FetchMaxBytes, loaded.Server.TopicDefaults)
 
-	_, err = config.Load(config.Sources{Environ: []string{"TIDEMARK_NUM_PARTITION=6"}})
-	fmt.Println(err)
+	loaded, _ = config.Load(config.Sources{Environ: []string{"TIDEMARK_NUM_PARTITION=6"}})
+	fmt.Println(loaded.Warnings[0])
 	// Output:
 	// 6 33554432 map[retention.ms:3600000]
-	// environment: unknown key TIDEMARK_NUM_PARTITION (did you mean TIDEMARK_NUM_PARTITIONS?)
+	// environment: unknown key TIDEMARK_NUM_PARTITION (did you mean TIDEMARK_NUM_PARTITIONS?); it is ignored
 }

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/units"
 )
 
 // Kind is the kind of a key's value.
@@ -374,27 +376,27 @@ func replicationKey() key {
 
 func sizeKey(name string, field func(*Server) *int64, def, least, most int64, doc string) key {
 	return newKey(name, Size, doc, func(s *Server, text string) error {
-		v, err := parseSize(text)
+		v, err := units.ParseSize(text)
 		if err != nil {
 			return err
 		}
 		*field(s) = v
 		if v > most {
-			return fmt.Errorf("expected at most %s", renderSize(most))
+			return fmt.Errorf("expected at most %s", units.FormatSize(most))
 		}
-		return atLeast(v, least, renderSize(least))
-	}, func(s *Server) string { return renderSize(*field(s)) }, strconv.FormatInt(def, 10))
+		return atLeast(v, least, units.FormatSize(least))
+	}, func(s *Server) string { return units.FormatSize(*field(s)) }, strconv.FormatInt(def, 10))
 }
 
 func durationKey(name string, field func(*Server) *time.Duration, def, least time.Duration, doc string) key {
 	return newKey(name, Duration, doc, func(s *Server, text string) error {
-		v, err := parseDuration(text)
+		v, err := units.ParseDuration(text)
 		if err != nil {
 			return err
 		}
 		*field(s) = v
-		return atLeast(int64(v), int64(least), renderDuration(least))
-	}, func(s *Server) string { return renderDuration(*field(s)) }, def.String())
+		return atLeast(int64(v), int64(least), units.FormatDuration(least))
+	}, func(s *Server) string { return units.FormatDuration(*field(s)) }, def.String())
 }
 
 func atLeast(v, least int64, text string) error {

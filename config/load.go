@@ -5,14 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/knadh/koanf/parsers/yaml"
-	"github.com/knadh/koanf/providers/confmap"
-	"github.com/knadh/koanf/providers/file"
-	"github.com/knadh/koanf/v2"
-
 	"github.com/tidemark-io/tidemark/internal/nearest"
+	"github.com/tidemark-io/tidemark/internal/units"
 )
 
 // FileKey is the flag, and with TIDEMARK_CONFIG the variable, that names the file.
@@ -54,6 +51,8 @@ type Loaded struct {
 	// Values holds every key in the order of [Definitions], then the topic defaults in the order of their names, then the
 	// topic patterns in theirs.
 	Values []Value
+	// Warnings are about variables that were ignored and values that are legal but implausible. Callers should show them.
+	Warnings []string
 }
 
 // given is a value in one source.
@@ -68,9 +67,12 @@ type layer map[string]given
 // Load reads all sources. The error joins an [*UnknownKeyError] or a [*ValueError] for every problem, in the order file,
 // environment, flags, or says why the file cannot be read.
 func Load(src Sources) (*Loaded, error) {
-	var l loader
+	l := loader{environ: src.Environ}
 	flags, env := l.flags(src.Flags), l.environment(src.Environ)
-	path := l.path(src)
+	path, err := expandHome(l.path(src), src.Environ)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", fileSource(l.path(src)), err)
+	}
 	var inFile layer
 	if path != "" {
 		inFile = l.file(path)
@@ -84,11 +86,14 @@ func Load(src Sources) (*Loaded, error) {
 	if problems := slices.Concat(l.fileProblems, l.envProblems, l.flagProblems, l.valueProblems); len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
+	loaded.Warnings = l.warnings
 	return loaded, nil
 }
 
 // loader collects problems by source, and what only the file can set.
 type loader struct {
+	environ  []string
+	warnings []string
 	patterns []TopicPattern
 
 	fileProblems, envProblems, flagProblems, valueProblems []error
@@ -99,12 +104,7 @@ func (l *loader) path(src Sources) string {
 	if given := src.Flags[FileKey]; len(given) > 0 {
 		return given[len(given)-1]
 	}
-	for _, kv := range src.Environ {
-		if path, ok := strings.CutPrefix(kv, envName(FileKey)+"="); ok {
-			return path
-		}
-	}
-	return ""
+	return getenv(src.Environ, envName(FileKey))
 }
 
 func (l *loader) flags(flags map[string][]string) layer {
@@ -127,83 +127,6 @@ func (l *loader) flags(flags map[string][]string) layer {
 	return out
 }
 
-func (l *loader) environment(environ []string) layer {
-	byEnv := map[string]string{envName(TopicDefault): TopicDefault, envName(FileKey): FileKey}
-	for i := range table {
-		byEnv[table[i].Env] = table[i].Key
-	}
-	out := openTelemetry(environ)
-	for _, kv := range slices.Sorted(slices.Values(environ)) {
-		env, text, _ := strings.Cut(kv, "=")
-		if !strings.HasPrefix(env, envPrefix) || text == "" {
-			continue
-		}
-		source := envSource(env)
-		switch name, known := byEnv[env]; {
-		case !known:
-			near := nearest.Name(env, slices.Collect(maps.Keys(byEnv)))
-			l.envProblems = append(l.envProblems, &UnknownKeyError{Key: env, Nearest: near, Source: "environment"})
-		case name == FileKey:
-		case name == TopicDefault:
-			pairs := strings.FieldsFunc(text, func(r rune) bool { return r == ';' || r == '\n' })
-			l.envProblems = append(l.envProblems, out.addPairs(pairs, source)...)
-		default:
-			out[name] = given{text, source}
-		}
-	}
-	return out
-}
-
-// openTelemetry reads OpenTelemetry's standard variables. Our own overrides them, and the one for traces alone overrides the
-// one for all signals.
-func openTelemetry(environ []string) layer {
-	out := layer{}
-	for _, name := range []string{"OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"} {
-		for _, kv := range environ {
-			if text, ok := strings.CutPrefix(kv, name+"="); ok && text != "" {
-				if name == "OTEL_EXPORTER_OTLP_ENDPOINT" {
-					text = strings.TrimSuffix(text, "/") + "/v1/traces"
-				}
-				out["trace-endpoint"] = given{text, envSource(name)}
-			}
-		}
-	}
-	return out
-}
-
-// file reads the YAML file. A dotted key is the same key whether it is written flat or nested.
-func (l *loader) file(path string) layer {
-	k := koanf.New(".")
-	if err := k.Load(file.Provider(path), yaml.Parser()); err != nil {
-		l.fileProblems = append(l.fileProblems, fmt.Errorf("%s: %w", fileSource(path), err))
-		return nil
-	}
-	source, out := fileSource(path), layer{}
-	flat := k.All()
-	for _, name := range slices.Sorted(maps.Keys(flat)) {
-		_, isDefault := strings.CutPrefix(name, TopicDefault+".")
-		switch {
-		case name == TopicDefault:
-			l.fileProblems = append(l.fileProblems, out.addList(flat[name], source)...)
-		case name == TopicPatterns:
-			patterns, problems := patternsFrom(flat[name], source)
-			l.patterns, l.fileProblems = patterns, append(l.fileProblems, problems...)
-		case isDefault || find(name) != nil:
-			text, err := textOf(name, flat[name])
-			if err != nil {
-				l.fileProblems = append(l.fileProblems, &ValueError{Key: name, Value: fmt.Sprint(flat[name]), Source: source,
-					Reason: err.Error()})
-				continue
-			}
-			out[name] = given{text, source}
-		default:
-			near := nearest.Name(name, append(keyNames(), TopicDefault, TopicPatterns))
-			l.fileProblems = append(l.fileProblems, &UnknownKeyError{Key: name, Nearest: near, Source: source})
-		}
-	}
-	return out
-}
-
 // addPairs adds topic defaults written as NAME=VALUE.
 func (l layer) addPairs(pairs []string, source Source) (problems []error) {
 	for _, pair := range pairs {
@@ -217,89 +140,81 @@ func (l layer) addPairs(pairs []string, source Source) (problems []error) {
 	return problems
 }
 
-// addList adds topic defaults that the file gives as a list.
-func (l layer) addList(v any, source Source) (problems []error) {
-	items, ok := v.([]any)
-	if !ok {
-		return []error{&ValueError{Key: TopicDefault, Value: fmt.Sprint(v), Source: source,
-			Reason: "expected a map, or a list of NAME=VALUE"}}
-	}
-	pairs := make([]string, len(items))
-	for i, item := range items {
-		pairs[i] = fmt.Sprint(item)
-	}
-	return l.addPairs(pairs, source)
-}
-
-// textOf converts a value of the file to the text of a flag.
-func textOf(name string, v any) (string, error) {
-	items, isList := v.([]any)
-	if row := find(name); row == nil || row.Kind != List || !isList {
-		return scalar(v)
-	}
-	texts := make([]string, len(items))
-	for i, item := range items {
-		text, err := scalar(item)
-		if err != nil && item != nil { // an empty item keeps its position
-			return "", err
-		}
-		texts[i] = text
-	}
-	return strings.Join(texts, ","), nil
-}
-
-// scalar converts a YAML value to text that means the same.
-func scalar(v any) (string, error) {
-	switch v := v.(type) {
-	case string:
-		return v, nil
-	case bool, int, int64, uint64, float64:
-		return fmt.Sprint(v), nil
-	case nil:
-		return "", errors.New("expected a value")
-	}
-	return "", errors.New("expected one value, not a list or a map")
-}
-
 // merge lays stronger sources over weaker ones and parses the values in force.
 func (l *loader) merge(layers ...layer) *Loaded {
-	k, sources := koanf.New("\x00"), map[string]Source{} // a delimiter that no key has: keys stay flat
+	all := layer{}
 	for _, from := range layers {
-		texts := map[string]any{}
-		for name, g := range from {
-			texts[name], sources[name] = g.text, g.source
-		}
-		_ = k.Load(confmap.Provider(texts, ""), nil) // a map in memory does not fail
+		maps.Copy(all, from)
 	}
 	out := &Loaded{Server: Server{TopicDefaults: map[string]string{}}}
 	for i := range table {
-		out.Values = append(out.Values, l.read(&table[i], &out.Server, k, sources))
+		out.Values = append(out.Values, l.read(&table[i], &out.Server, all))
 	}
-	for _, name := range slices.Sorted(maps.Keys(k.All())) {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if setting, ok := strings.CutPrefix(name, TopicDefault+"."); ok {
-			out.Server.TopicDefaults[setting] = k.String(name)
-			out.Values = append(out.Values, Value{Key: name, Value: k.String(name), Source: sources[name]})
+			g := all[name]
+			text, err := l.expand(setting, g.text)
+			if err != nil {
+				l.valueProblems = append(l.valueProblems, &ValueError{Key: name, Value: g.text, Source: g.source, Reason: err.Error()})
+			}
+			out.Server.TopicDefaults[setting] = text
+			out.Values = append(out.Values, Value{Key: name, Value: text, Source: g.source})
 		}
+	}
+	if limit := out.Server.MemoryLimit; limit > 0 && limit < leastMemory {
+		l.warnings = append(l.warnings, fmt.Sprintf("memory-limit is %d bytes; a server needs at least %s", limit, units.FormatSize(leastMemory)))
 	}
 	return out
 }
 
+// leastMemory is about what an idle server takes. Below it the garbage collector never rests.
+const leastMemory = 32 << 20
+
+// expand converts the units in the value of a setting that is a plain number, and questions an implausible one.
+func (l *loader) expand(name, text string) (string, error) {
+	if doubt := units.QuestionSetting(name, text); doubt != "" {
+		l.warnings = append(l.warnings, doubt)
+	}
+	return units.ExpandSetting(name, text)
+}
+
 // read sets one key of the table.
-func (l *loader) read(row *key, s *Server, k *koanf.Koanf, sources map[string]Source) Value {
-	source, has := sources[row.Key]
+func (l *loader) read(row *key, s *Server, all layer) Value {
+	g, has := all[row.Key]
 	if !has {
 		_ = row.set(s, row.defaultText) // as above the table: a default parses
 		return Value{Key: row.Key, Value: row.show(s), Source: DefaultSource}
 	}
-	err := row.set(s, strings.TrimSpace(k.String(row.Key)))
-	if err != nil {
-		shown := k.String(row.Key)
-		if row.secret {
-			shown = hideInURL(shown)
-		}
-		l.valueProblems = append(l.valueProblems, &ValueError{Key: row.Key, Value: shown, Source: source, Reason: err.Error()})
+	text, err := l.prepare(row, strings.TrimSpace(g.text))
+	if err == nil {
+		err = row.set(s, text)
 	}
-	return Value{Key: row.Key, Value: row.show(s), Source: source}
+	if err != nil {
+		if row.Kind == User {
+			g.text = hidden
+		} else if row.secret {
+			g.text = hideInURL(g.text)
+		}
+		l.valueProblems = append(l.valueProblems, &ValueError{Key: row.Key, Value: g.text, Source: g.source, Reason: err.Error()})
+	}
+	return Value{Key: row.Key, Value: row.show(s), Source: g.source}
+}
+
+// prepare does for a value what all keys of its kind share.
+func (l *loader) prepare(row *key, text string) (string, error) {
+	switch row.Kind {
+	case Dir, File:
+		return expandHome(text, l.environ)
+	case Number:
+		return l.expand(row.Key, text)
+	case Duration:
+		usual, _ := units.ParseDuration(row.Default)
+		if ms, err := strconv.ParseInt(text, 10, 32); err == nil && ms > 0 && ms*500 <= usual.Milliseconds() {
+			l.warnings = append(l.warnings, fmt.Sprintf("%s is %d milliseconds, far below the default of %s; write %dms or %ds",
+				row.Key, ms, row.Default, ms, ms))
+		}
+	}
+	return text, nil
 }
 
 func find(name string) *key {

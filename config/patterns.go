@@ -16,16 +16,16 @@ const TopicPatterns = "topic-patterns"
 const patternKey = "pattern"
 
 // patternsFrom reads the list.
-func patternsFrom(v any, source Source) (patterns []TopicPattern, problems []error) {
+func (l *loader) patternsFrom(v any, source Source) (patterns []TopicPattern, problems []error) {
 	items, ok := v.([]any)
 	if !ok {
-		return nil, []error{&ValueError{Key: TopicPatterns, Value: fmt.Sprint(v), Source: source,
+		return nil, []error{&ValueError{Key: TopicPatterns, Value: shown(v), Source: source,
 			Reason: "expected a list of maps with pattern and settings"}}
 	}
 	for i, item := range items {
-		p, err := patternFrom(item)
+		p, err := l.patternFrom(item)
 		if err != nil {
-			problems = append(problems, &ValueError{Key: fmt.Sprintf("%s[%d]", TopicPatterns, i), Value: fmt.Sprint(item),
+			problems = append(problems, &ValueError{Key: fmt.Sprintf("%s[%d]", TopicPatterns, i), Value: shown(item),
 				Source: source, Reason: err.Error()})
 			continue
 		}
@@ -35,14 +35,23 @@ func patternsFrom(v any, source Source) (patterns []TopicPattern, problems []err
 }
 
 // patternFrom reads one item of the list.
-func patternFrom(item any) (TopicPattern, error) {
+func (l *loader) patternFrom(item any) (TopicPattern, error) {
 	fields, ok := item.(map[string]any)
 	if !ok {
 		return TopicPattern{}, errors.New("expected a map with pattern and settings")
 	}
-	settings := map[string]string{}
-	if err := flatten(settings, "", fields); err != nil {
+	flat, settings := map[string]any{}, map[string]string{}
+	if err := flatten(flat, "", fields); err != nil {
 		return TopicPattern{}, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(flat)) {
+		text, err := scalar(flat[name])
+		if err == nil {
+			settings[name], err = l.expand(name, text)
+		}
+		if err != nil {
+			return TopicPattern{}, fmt.Errorf("%s: %w", name, err)
+		}
 	}
 	pattern := settings[patternKey]
 	delete(settings, patternKey)
@@ -53,24 +62,6 @@ func patternFrom(item any) (TopicPattern, error) {
 		return TopicPattern{}, errors.New("expected at least one setting beside the pattern")
 	}
 	return TopicPattern{Pattern: pattern, Settings: settings}, nil
-}
-
-// flatten writes nested maps with dotted names.
-func flatten(out map[string]string, prefix string, fields map[string]any) error {
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		if nested, ok := fields[name].(map[string]any); ok {
-			if err := flatten(out, prefix+name+".", nested); err != nil {
-				return err
-			}
-			continue
-		}
-		text, err := scalar(fields[name])
-		if err != nil {
-			return fmt.Errorf("%s%s: %w", prefix, name, err)
-		}
-		out[prefix+name] = text
-	}
-	return nil
 }
 
 // values are the lines that [Loaded.Print] shows of a pattern.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/units"
 )
 
 // streamKeys configure the streams on the object store. Several of them are -1 by default: the effective value then
@@ -56,16 +58,16 @@ func streamKeys() []key {
 // autoSizeKey is a size of at least so many bytes, or -1, the default, which leaves it to the server.
 func autoSizeKey(name string, field func(*Server) *int64, least int64, doc string) key {
 	return newKey(name, Size, doc, func(s *Server, text string) error {
-		v, err := parseSize(text)
+		v, err := units.ParseSize(text)
 		if err != nil {
 			return err
 		}
 		*field(s) = v
 		if v < least && v != -1 {
-			return fmt.Errorf("expected at least %s, or -1", renderSize(least))
+			return fmt.Errorf("expected at least %s, or -1", units.FormatSize(least))
 		}
 		return nil
-	}, func(s *Server) string { return renderSize(*field(s)) }, "-1")
+	}, func(s *Server) string { return units.FormatSize(*field(s)) }, "-1")
 }
 
 // autoDurationKey is a duration, or -1, the default, which leaves it to the server.
@@ -74,7 +76,7 @@ func autoDurationKey(name string, field func(*Server) *time.Duration, doc string
 		v := time.Duration(-1)
 		if text != "-1" {
 			var err error
-			if v, err = parseDuration(text); err != nil {
+			if v, err = units.ParseDuration(text); err != nil {
 				return err
 			}
 			if v < 0 {
@@ -87,6 +89,6 @@ func autoDurationKey(name string, field func(*Server) *time.Duration, doc string
 		if *field(s) == -1 {
 			return "-1"
 		}
-		return renderDuration(*field(s))
+		return units.FormatDuration(*field(s))
 	}, "-1")
 }

@@ -6,23 +6,32 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/tidemark-io/tidemark/cmd/tidemark/command"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, endAtOnce)
-	code := command.Main(ctx, os.Args[1:], command.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr})
-	stop()
-	os.Exit(code)
+	ctx, stop := context.WithCancel(context.Background())
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	go watch(signals, stop)
+	os.Exit(command.Main(ctx, os.Args[1:], command.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
 }
 
-// endAtOnce ends the process at the second signal, whatever the first one still waits for. What was acknowledged is on
-// disk.
-func endAtOnce() {
-	again := make(chan os.Signal, 1)
-	signal.Notify(again, os.Interrupt, syscall.SIGTERM)
-	<-again
-	os.Exit(command.ExitFailed)
+// sameRequest is how long after the first signal another one only repeats it. timeout(1), shells and init systems signal both a
+// process and its group; SIGTERM gets longer than a clean stop may take.
+var sameRequest = map[os.Signal]time.Duration{os.Interrupt: time.Second / 2, syscall.SIGTERM: 30 * time.Second}
+
+// watch calls stop at the first signal, and ends the process at a later one, whatever it still waits for. What was acknowledged is
+// on disk.
+func watch(signals <-chan os.Signal, stop func()) {
+	<-signals
+	first := time.Now()
+	stop()
+	for s := range signals {
+		if time.Since(first) > sameRequest[s] {
+			os.Exit(command.ExitFailed)
+		}
+	}
 }

@@ -28,6 +28,9 @@ func (f *OutputFlag) JSON(c *cobra.Command) (bool, error) {
 	case "json":
 		return true, nil
 	}
+	if c.Flags().Lookup("from") != nil { // -o is the offset in kcat and rpk
+		return false, Usagef(c, "--output is text or json, not %q; where to start is --from", f.format)
+	}
 	return false, Usagef(c, "--output is text or json, not %q", f.format)
 }
 
@@ -62,7 +65,7 @@ func ReportActions(c *cobra.Command, actions []Action, asJSON bool) error {
 		return render.WriteJSON(c.OutOrStdout(), actions)
 	}
 	for _, a := range actions {
-		if _, err := fmt.Fprintln(c.OutOrStdout(), a.Text); err != nil {
+		if _, err := fmt.Fprintln(c.OutOrStdout(), render.Text(a.Text)); err != nil {
 			return err
 		}
 	}
@@ -72,4 +75,9 @@ func ReportActions(c *cobra.Command, actions []Action, asJSON bool) error {
 // Deletion is the action of a deletion.
 func Deletion(name string) Action {
 	return Action{Name: name, Done: "deleted", Text: "deleted " + name}
+}
+
+// Warnf prints a warning on standard error.
+func Warnf(c *cobra.Command, format string, args ...any) {
+	_, _ = fmt.Fprintln(c.ErrOrStderr(), "warning:", render.Text(fmt.Sprintf(format, args...)))
 }

@@ -71,3 +71,13 @@ func AtLeastOne(name string) cobra.PositionalArgs {
 		return nil
 	}
 }
+
+// Exclusive returns a usage error if the flag was given together with one of the others, which would have no effect.
+func Exclusive(c *cobra.Command, flag string, others ...string) error {
+	for _, other := range others {
+		if c.Flags().Changed(flag) && c.Flags().Changed(other) {
+			return Usagef(c, "--%s and --%s exclude each other", flag, other)
+		}
+	}
+	return nil
+}

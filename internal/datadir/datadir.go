@@ -195,6 +195,7 @@ func (d *Dir) Scan(ctx context.Context, workers int) error {
 	for _, e := range entries {
 		switch {
 		case e.Kind == logdir.UnknownDir && (e.Name == ObjectsDir || e.Name == KVDir):
+		case e.Name == "lost+found": // at the root of a volume
 		case e.Kind == logdir.UnknownDir:
 			d.log.Warn("a directory that is not a partition's is left alone", "dir", e.Name, "error", e.Err)
 		case e.Kind != logdir.PartitionEntry:

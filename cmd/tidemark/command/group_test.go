@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -148,7 +149,11 @@ func movesOffsets(t *testing.T, server string) {
 		{[]string{"--to", "1", "--topic", "orders:1"}, table("orders  1          -        1    -")},
 		{[]string{"--by", "1", "--topic", "orders"}, table("orders  0          5        6    +1")},
 	} {
-		require.Equal(t, output{ExitOK, test.want, dry}, reset(test.args...), "%v", test.args)
+		says := dry
+		if slices.Contains(test.args, "99") {
+			says = "warning: topic \"orders\": offset 99 is beyond the end, which is 10; the end is used instead\n" + dry
+		}
+		require.Equal(t, output{ExitOK, test.want, says}, reset(test.args...), "%v", test.args)
 	}
 	golden(t, "group-reset.json", reset("--to", "end", "-o", "json").Out)
 	require.Equal(t, output{Code: ExitOK, Out: table("orders  0          5        2    -3")}, reset("--by", "-3", "--execute"))

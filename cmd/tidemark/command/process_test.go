@@ -33,6 +33,7 @@ func TestTheRealProcessClosesOnSIGTERMWithClientsConnected(t *testing.T) {
 	out.waitFor(t, "ready\n")
 	address := listening(t, out.String(), "kafka")
 
+	require.NoError(t, server.Process.Signal(syscall.SIGHUP))
 	done(t, "kept\n", "produce", "t", "--server", address)
 	reader := connectTo(t, address, kgo.ConsumeTopics("t"), kgo.FetchMaxWait(time.Minute))
 	require.Equal(t, 1, reader.PollFetches(within(t)).NumRecords())
@@ -43,6 +44,8 @@ func TestTheRealProcessClosesOnSIGTERMWithClientsConnected(t *testing.T) {
 	require.NoError(t, err)
 
 	require.NoError(t, server.Process.Signal(syscall.SIGTERM))
+	errs.waitFor(t, "msg=stopping")
+	_ = server.Process.Signal(syscall.SIGTERM) // as timeout(1) does; it may have ended by now
 	deadline := time.AfterFunc(closeDeadline, kill)
 	err = server.Wait()
 	require.True(t, deadline.Stop(), "the server was killed: it did not close in time")

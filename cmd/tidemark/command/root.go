@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/aclcmd"
@@ -24,12 +22,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/objectcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/quotacmd"
 	"github.com/tidemark-io/tidemark/internal/cli/recordcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/rowcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/tablecmd"
 	"github.com/tidemark-io/tidemark/internal/cli/topiccmd"
 	"github.com/tidemark-io/tidemark/internal/cli/txncmd"
 	"github.com/tidemark-io/tidemark/internal/cli/usercmd"
-	"github.com/tidemark-io/tidemark/internal/nearest"
 )
 
 // Exit codes of the tidemark command. They are stable: scripts rely on them.
@@ -65,7 +63,7 @@ func Main(ctx context.Context, args []string, s Streams) int {
 	if !strings.HasPrefix(text, "tidemark ") { // the name of a command
 		text = "tidemark: " + text
 	}
-	fmt.Fprintln(s.Err, text)
+	fmt.Fprintln(s.Err, render.Lines(text))
 	var own *cli.ExitError
 	switch {
 	case cli.IsUsage(err):
@@ -142,36 +140,4 @@ func commandGroups() []commandGroup {
 		}},
 		{helpGroup, []*cobra.Command{newVersion(), newCompletion(), newReference()}},
 	}
-}
-
-// kafkaFlags are flags of Apache Kafka's tools, by our flag for the same.
-var kafkaFlags = map[string]string{
-	"bootstrap-server": "server", "broker-list": "server", "max-messages": "max", "add-config": "config", "delete-config": "unset",
-}
-
-// flagError explains a flag error, and suggests a name for an unknown flag.
-func flagError(c *cobra.Command, err error) error {
-	var unknown *pflag.NotExistError
-	var invalid *pflag.InvalidValueError
-	var number *strconv.NumError
-	switch {
-	case errors.As(err, &unknown):
-	case !errors.As(err, &invalid) || !errors.As(err, &number):
-		return cli.Usagef(c, "%v", err)
-	case errors.Is(number, strconv.ErrRange):
-		return cli.Usagef(c, "--%s cannot be %s: it is out of range", invalid.GetFlag().Name, invalid.GetValue())
-	case invalid.GetFlag().Value.Type() == "bool":
-		return cli.Usagef(c, "--%s is true or false, not %q", invalid.GetFlag().Name, invalid.GetValue())
-	default:
-		return cli.Usagef(c, "--%s is a number, not %q", invalid.GetFlag().Name, invalid.GetValue())
-	}
-	if ours := kafkaFlags[unknown.GetSpecifiedName()]; c.Flags().Lookup(ours) != nil {
-		return cli.Usagef(c, "%v; it is --%s here", err, ours)
-	}
-	var names []string
-	c.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	if near := nearest.Name(unknown.GetSpecifiedName(), names); near != "" {
-		return cli.Usagef(c, "%v; did you mean --%s?", err, near)
-	}
-	return cli.Usagef(c, "%v", err)
 }

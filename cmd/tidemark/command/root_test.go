@@ -94,15 +94,15 @@ func TestAnUnknownKeyNamesTheNearestOne(t *testing.T) {
 
 	t.Setenv("TIDEMARK_NODE_IDD", "4")
 	got = tidemark(t, "", "config")
-	require.Equal(t, ExitUsage, got.Code)
+	require.Equal(t, ExitOK, got.Code)
 	require.Contains(t, got.Err, "unknown key TIDEMARK_NODE_IDD (did you mean TIDEMARK_NODE_ID?)")
 }
 
 func TestPatternsOfTopicNamesAreChecked(t *testing.T) {
 	for text, want := range map[string]string{
-		"topic-patterns:\n  - {pattern: '[', retention.ms: 1}\n":  `topic-patterns: pattern "["`,
-		"topic-patterns:\n  - {pattern: 'a*', retention.m: 1}\n":  `topic-patterns: pattern "a*"`,
-		"topic-patterns:\n  - {pattern: 'a*', retention.ms: x}\n": `topic-patterns: pattern "a*"`,
+		"topic-patterns:\n  - {pattern: '[', retention.ms: 1}\n":   `topic-patterns: pattern "["`,
+		"topic-patterns:\n  - {pattern: 'a*', retention.m: 1}\n":   `topic-patterns: pattern "a*"`,
+		"topic-patterns:\n  - {pattern: 'a*', retention.ms: -5}\n": `topic-patterns: pattern "a*"`,
 	} {
 		file := filepath.Join(t.TempDir(), "t.yaml")
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))

@@ -6,7 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"os/signal"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -56,6 +59,13 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 	if err != nil {
 		return err
 	}
+	for _, warning := range loaded.Warnings {
+		logger.Warn(warning)
+	}
+	// Log rotation and closing terminals send SIGHUP, which by default ends a process uncleanly.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	allowed := serverconf.MachineLimits(server)
 	allowed.Apply(server, logger)
 	manager := sdnotify.Start(logger)

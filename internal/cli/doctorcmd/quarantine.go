@@ -20,7 +20,7 @@ func examineQuarantine(dataDir string) Finding {
 	}
 	places := []quarantine.Place{quarantine.Beside(vfs.OS(), dataDir)}
 	for _, e := range entries {
-		if e.IsDir() {
+		if e.IsDir() && e.Name() != "lost+found" {
 			places = append(places, quarantine.In(vfs.OS(), filepath.Join(dataDir, e.Name())))
 		}
 	}

@@ -134,7 +134,7 @@ func refuseLive(what string, g kadm.DescribedGroup) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "cannot %s while group %q has %s; stop:", what, g.Group, render.Plural(len(g.Members), "live member"))
 	for _, m := range membersOf(g) {
-		fmt.Fprintf(&b, "\n  %s at %s (member %s)", m.Client, m.Host, m.ID)
+		fmt.Fprintf(&b, "\n  %s at %s (member %s)", render.Text(m.Client), render.Text(m.Host), render.Text(m.ID))
 	}
 	return errors.New(b.String())
 }

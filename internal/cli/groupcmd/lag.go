@@ -256,7 +256,7 @@ func printLagSummary(c *cobra.Command, lags []groupLag) error {
 }
 
 func (g groupLag) print(c *cobra.Command) error {
-	fmt.Fprintf(c.OutOrStdout(), "%s  %s  %s  lag %s\n", g.Group, g.State, render.Plural(g.Members, "member"), render.Count(g.Total))
+	fmt.Fprintf(c.OutOrStdout(), "%s  %s  %s  lag %s\n", render.Text(g.Group), g.State, render.Plural(g.Members, "member"), render.Count(g.Total))
 	if len(g.Partitions) == 0 {
 		return nil
 	}

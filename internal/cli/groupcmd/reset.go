@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -109,6 +110,7 @@ type offsetMove struct {
 	to       kclient.Place
 	by       int64
 	relative bool
+	warn     func(beyondEnd error)
 }
 
 func (f *resetFlags) move(c *cobra.Command, now time.Time) (offsetMove, error) {
@@ -117,7 +119,7 @@ func (f *resetFlags) move(c *cobra.Command, now time.Time) (offsetMove, error) {
 		return offsetMove{}, cli.Usagef(c, "%s needs either --to or --by", c.CommandPath())
 	case f.to != "":
 		to, err := kclient.ParsePlace(c, "to", f.to, now)
-		return offsetMove{to: to}, err
+		return offsetMove{to: to, warn: func(err error) { cli.Warnf(c, "%v; the end is used instead", err) }}, err
 	}
 	by, err := strconv.ParseInt(f.by, 10, 64)
 	if err != nil {
@@ -213,6 +215,9 @@ func moveInTopic(
 	}
 	var targets map[int32]int64
 	if !move.relative {
+		if err := kclient.CheckOffset(topic, move.to, readable); err != nil {
+			move.warn(err)
+		}
 		if targets, err = move.to.Resolve(ctx, kc, topic, readable); err != nil {
 			return nil, err
 		}
@@ -228,7 +233,7 @@ func moveInTopic(
 			if !has {
 				continue
 			}
-			target = current + move.by
+			target = current + min(move.by, math.MaxInt64-max(current, 0))
 		}
 		e := readable[p]
 		rows = append(rows, movedOffset{Topic: topic, Partition: p, Current: current, New: min(max(target, e.Start), e.End)})

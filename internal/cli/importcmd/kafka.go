@@ -163,7 +163,7 @@ func (r importReport) printTopics(w io.Writer) error {
 			fmt.Fprintf(w, "  %s: %s\n", t.Name, note)
 		}
 		for _, s := range t.Dropped {
-			fmt.Fprintf(w, "  %s: setting %s=%s is not taken: %s\n", t.Name, s.Name, s.Value, s.Reason)
+			fmt.Fprintf(w, "  %s: setting %s=%s is not taken: %s\n", t.Name, render.Text(s.Name), render.Text(s.Value), render.Text(s.Reason))
 		}
 	}
 	return nil
@@ -193,11 +193,11 @@ func (r importReport) printLeft(w io.Writer) {
 	}
 	for _, l := range r.Left {
 		heading()
-		fmt.Fprintf(w, "  %s: %s\n", l.Dir, l.Reason)
+		fmt.Fprintf(w, "  %s: %s\n", render.Text(l.Dir), l.Reason)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.BrokerConfigs)) {
 		heading()
-		fmt.Fprintf(w, "  broker setting %s=%s: a Tidemark server has settings of its own\n", name, r.BrokerConfigs[name])
+		fmt.Fprintf(w, "  broker setting %s=%s: a Tidemark server has settings of its own\n", render.Text(name), render.Text(r.BrokerConfigs[name]))
 	}
 }
 

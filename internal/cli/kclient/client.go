@@ -39,9 +39,12 @@ type Flags struct {
 func AddFlags(c *cobra.Command) *Flags {
 	f := &Flags{auth: clientauth.AddFlags(c)}
 	c.PersistentFlags().StringSliceVarP(&f.Servers, "server", "s", []string{DefaultServer},
-		"the server to connect to; for a cluster several, separated by commas")
+		"the server to connect to; for a cluster several, separated by commas; or set TIDEMARK_SERVER")
 	cli.NameValue(c.PersistentFlags(), "server", "HOST:PORT")
 	f.serverFlag = c.PersistentFlags().Lookup("server")
+	if servers := os.Getenv("TIDEMARK_SERVER"); servers != "" {
+		f.Servers = strings.Fields(strings.ReplaceAll(servers, ",", " "))
+	}
 	return f
 }
 

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/internal/cli/render"
 )
 
 // completionTime is how long a shell waits for names from the server.
@@ -54,7 +56,7 @@ func (f *Flags) complete(
 	}
 	var offered []cobra.Completion
 	for _, name := range all {
-		if strings.HasPrefix(name, typed) && !taken[name] {
+		if strings.HasPrefix(name, typed) && !taken[name] && render.Text(name) == name {
 			offered = append(offered, name)
 		}
 	}

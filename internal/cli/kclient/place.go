@@ -2,6 +2,7 @@ package kclient
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/units"
 )
 
 // Place is where a reader begins or ends, or where a group is set to. All commands accept the same words.
@@ -36,7 +38,7 @@ const PlaceHelp = `A PLACE is ` + placeWords
 
 // placeWords are the ways to write a place.
 const placeWords = `start or earliest, end or latest, an offset (4711), a number of records before the end (-10), an age
-(-1h, -7d), now, a time (2026-01-31, 2026-01-31T08:00, 2026-01-31T08:00:00Z; local unless it names a zone) or milliseconds
+(-1h, -7d), now, a time (2026-01-31, 08:00Z, 2026-01-31T08:00:00+0100; local unless it names a zone) or milliseconds
 since 1970 (@1769846400000). A time stands for the first record that is not older.`
 
 // ParsePlace reads the value of a flag that takes a place.
@@ -53,48 +55,12 @@ func ParsePlace(c *cobra.Command, flag, word string, now time.Time) (Place, erro
 		}
 		return Place{Kind: atOffset, n: n}, nil
 	}
-	if ms, ok := parseTime(word, now); ok {
-		return Place{Kind: atTime, n: ms}, nil
+	if t, err := units.ParseTime(word, now); err == nil {
+		return Place{Kind: atTime, n: max(t.UnixMilli(), 0)}, nil // negative times are special in the protocol
+	} else if !errors.Is(err, units.ErrNotATime) {
+		return Place{}, cli.Usagef(c, "--%s: %v", flag, err)
 	}
 	return Place{}, cli.Usagef(c, "--%s cannot be %q: it is %s", flag, word, strings.ReplaceAll(placeWords, "\n", " "))
-}
-
-// timeLayouts are the ways to write a time, tried in this order.
-var timeLayouts = []string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02 15:04:05",
-	"2006-01-02 15:04", time.DateOnly}
-
-// parseTime parses now, an age, a time, or @ and milliseconds; the result is in milliseconds since 1970.
-func parseTime(word string, now time.Time) (ms int64, ok bool) {
-	if word == "now" {
-		return now.UnixMilli(), true
-	}
-	if digits, found := strings.CutPrefix(word, "@"); found {
-		n, err := strconv.ParseInt(digits, 10, 64)
-		return n, err == nil && n >= 0
-	}
-	if age, ok := parseAge(word); ok {
-		return now.Add(-age).UnixMilli(), true
-	}
-	for _, layout := range timeLayouts {
-		if t, err := time.ParseInLocation(layout, word, now.Location()); err == nil {
-			return t.UnixMilli(), true
-		}
-	}
-	return 0, false
-}
-
-// parseAge parses -1h30m, with d for days added.
-func parseAge(word string) (time.Duration, bool) {
-	text, ok := strings.CutPrefix(word, "-")
-	if !ok {
-		return 0, false
-	}
-	if number, ok := strings.CutSuffix(text, "d"); ok {
-		days, err := strconv.ParseUint(number, 10, 16)
-		return time.Duration(days) * 24 * time.Hour, err == nil
-	}
-	age, err := time.ParseDuration(text)
-	return age, err == nil && age >= 0
 }
 
 // Resolve turns a place into an offset in each partition. An explicit offset is used as it is, even outside of the
@@ -137,6 +103,9 @@ func CheckOffset(topic string, p Place, readable map[int32]extent) error {
 	var furthest int64
 	for _, e := range readable {
 		furthest = max(furthest, e.End)
+	}
+	if p.n > furthest && p.n >= 1e9 {
+		return fmt.Errorf("topic %q: offset %d is beyond the end, which is %d; a time is written as @MILLISECONDS", topic, p.n, furthest)
 	}
 	if p.n > furthest {
 		return fmt.Errorf("topic %q: offset %d is beyond the end, which is %d", topic, p.n, furthest)

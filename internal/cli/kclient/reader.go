@@ -12,14 +12,17 @@ import (
 
 // Reader polls until it has read the requested range.
 type Reader struct {
-	kc    *kgo.Client
-	topic string
-	next  map[int32]int64 // next offset of each partition; nothing before it is printed
-	ends  map[int32]int64 // partitions still to reach their end; nil reads forever
-	max   int64
-	seen  int64
-	probe *prober
-	Print func(*kgo.Record) error
+	kc       *kgo.Client
+	topic    string
+	next     map[int32]int64 // next offset of each partition; nothing before it is printed
+	ends     map[int32]int64 // partitions still to reach their end; nil reads forever
+	readable map[int32]extent
+	until    map[int32]int64
+	max      int64
+	seen     int64
+	probe    *prober
+	group    *membership // nil outside a group
+	Print    func(*kgo.Record) error
 }
 
 // quietTime is how long a poll may bring nothing before the reader checks whether anything is left.
@@ -27,11 +30,11 @@ const quietTime = 200 * time.Millisecond
 
 // begin starts fetching every requested partition. Fetching starts within the readable range, even if an offset outside
 // was requested.
-func (r *Reader) begin(readable map[int32]extent) {
+func (r *Reader) begin() {
 	offsets := map[int32]kgo.Offset{}
 	for p, from := range r.next {
 		if _, open := r.ends[p]; open || r.ends == nil {
-			offsets[p] = kgo.NewOffset().At(min(max(from, readable[p].Start), readable[p].End))
+			offsets[p] = kgo.NewOffset().At(min(max(from, r.readable[p].Start), r.readable[p].End))
 		}
 	}
 	r.kc.AddConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: offsets})
@@ -40,16 +43,22 @@ func (r *Reader) begin(readable map[int32]extent) {
 // Run reads, prints and returns when every end is reached, max records were printed, or ctx is done. Output is flushed
 // before each wait, so that a follower sees records as they come.
 func (r *Reader) Run(ctx context.Context, out *bufio.Writer) error {
+	if r.group == nil {
+		r.begin()
+	}
 	for r.ends == nil || len(r.ends) > 0 {
 		fetches, err := r.poll(ctx)
 		if err != nil {
 			return err
 		}
 		done, err := r.printAll(fetches)
-		if err != nil || done {
+		if err != nil {
 			return err
 		}
 		if err := out.Flush(); err != nil {
+			return err
+		}
+		if err := r.commit(ctx); err != nil || done {
 			return err
 		}
 		if r.ends != nil && fetches.Empty() {
@@ -107,7 +116,13 @@ func FirstError(fetches kgo.Fetches) error {
 func (r *Reader) printAll(fetches kgo.Fetches) (done bool, err error) {
 	for iter := fetches.RecordIter(); !iter.Done(); {
 		record := iter.Next()
-		if !r.wants(record) || record.Attrs.IsControl() {
+		if !r.wants(record) {
+			continue
+		}
+		if r.group != nil {
+			r.group.last[record.Partition] = record
+		}
+		if record.Attrs.IsControl() {
 			continue
 		}
 		if err := r.Print(record); err != nil {
@@ -166,15 +181,14 @@ func NewReader(ctx context.Context, kc *kgo.Client, topic string, s Span) (*Read
 	if err := CheckOffset(topic, s.From, readable); err != nil {
 		return nil, err
 	}
-	r := &Reader{kc: kc, topic: topic, next: from, max: s.Max, probe: NewProber(kc, about, s.Committed)}
+	r := &Reader{kc: kc, topic: topic, next: from, readable: readable, max: s.Max, probe: NewProber(kc, about, s.Committed)}
 	if s.Bounded {
 		until, err := s.Until.Resolve(ctx, kc, topic, readable)
 		if err != nil {
 			return nil, err
 		}
-		r.ends = ends(from, until, readable)
+		r.until, r.ends = until, ends(from, until, readable)
 	}
-	r.begin(readable)
 	return r, nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/units"
 )
 
 // NodeSettings changes the settings of a node, or of all nodes.
@@ -32,7 +33,7 @@ func (a *Alteration) NodeSettings(ctx context.Context, changes []kadm.AlterConfi
 	return nil
 }
 
-// AddChangeFlags adds the flags that set and unset settings, for [settingChanges] to read.
+// AddChangeFlags adds the flags that set and unset settings, for [SettingChanges] to read.
 func AddChangeFlags(c *cobra.Command, set, unset *[]string) {
 	c.Flags().StringArrayVarP(set, "config", "c", nil, "change a setting; may be repeated")
 	cli.NameValue(c.Flags(), "config", "NAME=VALUE")
@@ -137,7 +138,7 @@ func (a *Alteration) Partitions(ctx context.Context, partitions int, names []str
 }
 
 // AddShowSettingsFlag adds the flag that shows settings: --config for those of the topic or node itself, --config=all for
-// all of them. The caller checks the word with [checkShowSettings].
+// all of them. The caller checks the word with [CheckShowSettings].
 func AddShowSettingsFlag(c *cobra.Command, settings *string) {
 	c.Flags().StringVarP(settings, "config", "c", "", "show settings too")
 	cli.NameValue(c.Flags(), "config", "own|all")
@@ -159,6 +160,12 @@ func ParseSettings(c *cobra.Command, words []string) (map[string]*string, error)
 		name, value, ok := strings.Cut(word, "=")
 		if !ok || name == "" {
 			return nil, cli.Usagef(c, "--config wants NAME=VALUE, got %q", word)
+		}
+		if doubt := units.QuestionSetting(name, value); doubt != "" {
+			cli.Warnf(c, "%s", doubt)
+		}
+		if plain, err := units.ExpandSetting(name, value); err == nil { // otherwise the server says what it expects
+			value = plain
 		}
 		settings[name] = &value
 	}

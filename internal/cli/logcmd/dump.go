@@ -40,8 +40,7 @@ is safe on the files of a running server.`,
 			return err
 		}
 		out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
-		d := &dumper{fs: vfs.OS(), out: out, json: json.NewEncoder(out), asJSON: asJSON, records: records}
-		d.json.SetEscapeHTML(false)
+		d := &dumper{fs: vfs.OS(), out: out, json: render.NewJSONEncoder(out), asJSON: asJSON, records: records}
 		err = d.dump(args[0])
 		if flushErr := out.Flush(); err == nil {
 			err = flushErr

@@ -2,8 +2,8 @@ package recordcmd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"time"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
 )
 
 // consumeFlags are the flags of `tidemark consume`.
@@ -27,6 +28,7 @@ type consumeFlags struct {
 	format     string
 	null       string
 	committed  bool
+	group      string
 }
 
 // NewConsume returns the command `tidemark consume`.
@@ -37,6 +39,9 @@ func NewConsume() *cobra.Command {
 		Short: "Read records to standard output, one a line",
 		Long: `Read records to standard output, one a line, from the start, and wait for new ones. With --until or --until-end it stops
 once everything before that PLACE has been read. The end is where it was when the command began.
+
+With --group it reads as a member of a consumer group and commits what it has printed. --from then applies to partitions
+without a committed offset.
 
 ` + kclient.PlaceHelp + `
 
@@ -63,10 +68,14 @@ once everything before that PLACE has been read. The end is where it was when th
 	cli.NameValue(c.Flags(), "format", "FORMAT")
 	c.Flags().StringVarP(&f.null, "null", "Z", "", "print `TEXT` for null")
 	c.Flags().BoolVar(&f.committed, "read-committed", false, "read only records of committed transactions")
+	c.Flags().StringVarP(&f.group, "group", "g", "", "read as a member of this consumer `GROUP`")
 	output := cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		asJSON, err := output.JSON(c)
 		if err != nil {
+			return err
+		}
+		if err := f.check(c, asJSON); err != nil {
 			return err
 		}
 		span, err := f.span(c, time.Now())
@@ -131,8 +140,8 @@ func (f *consumeFlags) run(c *cobra.Command, client *kclient.Flags, topic string
 		isolation = kgo.ReadCommitted()
 	}
 	// Control records are requested so that the end of a partition that ends in one is noticed; they are not printed.
-	kc, err := client.Connect(ctx,
-		kgo.FetchIsolationLevel(isolation), kgo.FetchMaxWait(500*time.Millisecond), kgo.KeepControlRecords())
+	opts := []kgo.Opt{kgo.FetchIsolationLevel(isolation), kgo.FetchMaxWait(500 * time.Millisecond), kgo.KeepControlRecords()}
+	kc, err := client.Connect(ctx, opts...)
 	if err != nil {
 		return err
 	}
@@ -141,7 +150,17 @@ func (f *consumeFlags) run(c *cobra.Command, client *kclient.Flags, topic string
 	if err != nil {
 		return err
 	}
+	if f.group != "" {
+		leave, err := r.Join(ctx, client, f.group, opts...)
+		if err != nil {
+			return err
+		}
+		defer leave()
+	}
 	out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
+	if render.IsTerminal(c.OutOrStdout()) {
+		format = format.escaped()
+	}
 	r.Print = printer(out, format, asJSON)
 	err = r.Run(ctx, out)
 	if errors.Is(err, context.Canceled) {
@@ -153,8 +172,7 @@ func (f *consumeFlags) run(c *cobra.Command, client *kclient.Flags, topic string
 // printer returns the function that writes one record.
 func printer(w io.Writer, format recordFormat, asJSON bool) func(*kgo.Record) error {
 	if asJSON {
-		enc := json.NewEncoder(w)
-		enc.SetEscapeHTML(false)
+		enc := render.NewJSONEncoder(w)
 		return func(r *kgo.Record) error { return enc.Encode(newJSONRecord(r)) }
 	}
 	var line []byte
@@ -163,4 +181,15 @@ func printer(w io.Writer, format recordFormat, asJSON bool) func(*kgo.Record) er
 		_, err := w.Write(line)
 		return err
 	}
+}
+
+// check refuses flags that would have no effect.
+func (f *consumeFlags) check(c *cobra.Command, asJSON bool) error {
+	switch {
+	case f.max < 0:
+		return cli.Usagef(c, "--max is 0 or more, not %d; the last records are --from %[1]d", f.max)
+	case asJSON && f.format != "":
+		return cli.Usagef(c, "--format and --output json exclude each other")
+	}
+	return cmp.Or(cli.Exclusive(c, "group", "partition"), checkNull(c, f.null))
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/internal/cli/render"
 )
 
 // formatHelp lists the directives of a format string. They are kcat's.
@@ -22,6 +24,17 @@ type recordFormat []formatPart
 
 // formatPart appends its piece of a record.
 type formatPart func(dst []byte, r *kgo.Record) []byte
+
+// escaped returns the format for a terminal: control characters in the output, except line breaks and tabs, are shown as escapes.
+func (f recordFormat) escaped() recordFormat {
+	return recordFormat{func(dst []byte, r *kgo.Record) []byte {
+		cells := strings.Split(string(f.append(nil, r)), "\t")
+		for i, cell := range cells {
+			cells[i] = render.Lines(cell)
+		}
+		return append(dst, strings.Join(cells, "\t")...)
+	}}
+}
 
 // append writes one record.
 func (f recordFormat) append(dst []byte, r *kgo.Record) []byte {

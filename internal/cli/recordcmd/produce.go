@@ -1,11 +1,8 @@
 package recordcmd
 
 import (
-	"context"
 	"fmt"
-	"iter"
 	"strings"
-	"sync/atomic"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -40,8 +37,12 @@ func NewProduce() *cobra.Command {
 		Long: `Write records from standard input, one a line, and wait until the server has acknowledged them all. If files are named,
 each becomes one record. With --acks all, the default, an acknowledged record is on disk.
 
---input json takes one JSON object a line with the fields that 'tidemark consume --output json' writes: key, value
-(null, text, or JSON taken as it is), key_base64, value_base64, headers, timestamp, partition.`,
+--input json takes JSON objects with the fields that 'tidemark consume --output json' writes: key, value
+(null, text, or JSON taken as it is), key_base64, value_base64, headers, timestamp, partition. The output of
+'kcat -J' and 'rpk topic consume' works too. Any other field is an error.
+
+At a line that cannot be used the command names it and stops; all lines before it are written. Unless --delimiter is given,
+the input is text: a byte order mark is dropped, and UTF-16 with one is converted to UTF-8.`,
 		Example: `  echo hello | tidemark produce greetings
   printf 'k1:v1\nk2:v2\n' | tidemark produce pairs --key-delimiter :
   tidemark produce logs --compression zstd < app.log
@@ -60,7 +61,7 @@ each becomes one record. With --acks all, the default, an acknowledged record is
 	c.Flags().StringVarP(&f.delimiter, "delimiter", "D", `\n`, "what ends a record, with escapes such as \\0")
 	cli.NameValue(c.Flags(), "delimiter", "TEXT")
 	c.Flags().StringVarP(&f.key, "key", "k", "", "give every record this `KEY` (default none)")
-	c.Flags().StringVarP(&f.keyDelimiter, "key-delimiter", "K", "", "each line is a key, this `TEXT` and a value (default only a value)")
+	c.Flags().StringVarP(&f.keyDelimiter, "key-delimiter", "K", "", "each line is a key, this `TEXT` and a value (default only a value); escapes as in --delimiter")
 	c.Flags().StringVarP(&f.nullValue, "null", "Z", "", "take a value of this `TEXT` for null, a tombstone")
 	c.Flags().BoolVar(&f.tombstone, "tombstone", false, "write one record with the --key and a null value, and read nothing")
 	c.Flags().StringArrayVarP(&f.headers, "header", "H", nil, "give every record this header; may be repeated")
@@ -68,8 +69,7 @@ each becomes one record. With --acks all, the default, an acknowledged record is
 	c.Flags().Int32VarP(&f.partition, "partition", "p", -1, "write to partition `N`; -1 lets the key decide")
 	c.Flags().BoolVar(&f.keepPartitions, "keep-partitions", false, "write to the partitions that JSON records name")
 	kclient.AddProducerFlags(c, &f.acks, &f.compression)
-	c.Flags().Int32Var(&f.maxBytes, "max-bytes", kclient.MaxBatchBytes, "the largest batch; a larger record is refused")
-	cli.NameValue(c.Flags(), "max-bytes", "BYTES")
+	cli.SizeVar(c.Flags(), &f.maxBytes, "max-bytes", kclient.MaxBatchBytes, "the largest batch; a larger record is refused")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		opts, err := kclient.ProducerOptions(c, args[0], f.acks, f.compression, f.maxBytes)
 		if err != nil {
@@ -82,14 +82,15 @@ each becomes one record. With --acks all, the default, an acknowledged record is
 		if err != nil {
 			return err
 		}
-		kc, err := client.Connect(c.Context(), opts...)
+		kc, err := client.Connect(c.Context(), append(opts, kgo.MaxBufferedBytes(max(64<<20, 2*int(f.maxBytes))))...)
 		if err != nil {
 			return err
 		}
 		defer kc.Close()
-		written, err := produceAll(c.Context(), kc, records)
+		s := &sender{kc: kc, maxBytes: int(f.maxBytes)}
+		err = s.sendAll(c.Context(), records)
 		if render.IsTerminal(c.ErrOrStderr()) || err != nil {
-			fmt.Fprintf(c.ErrOrStderr(), "%s acknowledged\n", render.Plural(written, "record"))
+			fmt.Fprintln(c.ErrOrStderr(), s.summary())
 		}
 		return kclient.Explain("topic", args[0], err)
 	}
@@ -106,31 +107,4 @@ func parseHeaders(c *cobra.Command, words []string) ([]kgo.RecordHeader, error) 
 		headers = append(headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 	}
 	return headers, nil
-}
-
-// produceAll writes records until there are no more and returns how many were acknowledged. It stops at the first failure
-// and returns it.
-func produceAll(ctx context.Context, kc *kgo.Client, records iter.Seq2[*kgo.Record, error]) (int64, error) {
-	var acknowledged atomic.Int64
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	for r, err := range records {
-		if err != nil {
-			cancel(err)
-		}
-		if ctx.Err() != nil {
-			break
-		}
-		kc.Produce(ctx, r, func(_ *kgo.Record, err error) {
-			if err != nil {
-				cancel(err)
-				return
-			}
-			acknowledged.Add(1)
-		})
-	}
-	if err := kc.Flush(ctx); err != nil {
-		cancel(err)
-	}
-	return acknowledged.Load(), context.Cause(ctx)
 }

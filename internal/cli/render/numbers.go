@@ -17,8 +17,8 @@ func Plural[N ~int | ~int32 | ~int64](n N, noun string) string {
 	return Count(n) + " " + noun + "s"
 }
 
-// Dash stands for an empty cell.
-func Dash(text string) string { return cmp.Or(text, "-") }
+// Dash is [Text], with a dash for the empty text.
+func Dash(text string) string { return cmp.Or(Text(text), "-") }
 
 // OffsetText formats an offset, or a dash for a negative one.
 func OffsetText(offset int64) string {

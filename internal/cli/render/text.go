@@ -1,6 +1,10 @@
 package render
 
 import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
 	"strconv"
 	"strings"
 	"unicode"
@@ -37,4 +41,34 @@ func Lines(s string) string {
 
 func isControl(r rune) bool {
 	return unicode.IsControl(r) || r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+}
+
+// NewJSONEncoder returns an encoder that leaves HTML alone and escapes all control characters, also those that JSON allows raw.
+func NewJSONEncoder(w io.Writer) *json.Encoder {
+	enc := json.NewEncoder(jsonEscaper{w})
+	enc.SetEscapeHTML(false)
+	return enc
+}
+
+// jsonEscaper relies on getting whole documents, in which such characters occur only inside strings.
+type jsonEscaper struct{ w io.Writer }
+
+// Write implements [io.Writer].
+func (e jsonEscaper) Write(p []byte) (int, error) {
+	raw := func(r rune) bool { return r >= 0x7f && isControl(r) }
+	out := p
+	if bytes.ContainsFunc(p, raw) {
+		out = nil
+		for _, r := range string(p) {
+			if raw(r) {
+				out = fmt.Appendf(out, `\u%04x`, r)
+			} else {
+				out = utf8.AppendRune(out, r)
+			}
+		}
+	}
+	if _, err := e.w.Write(out); err != nil {
+		return 0, err
+	}
+	return len(p), nil
 }

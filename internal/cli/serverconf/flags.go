@@ -140,6 +140,11 @@ func (f *Flags) Load(c *cobra.Command) (*config.Loaded, error) {
 	if err != nil {
 		return nil, cli.Usagef(c, "the configuration is wrong:\n  %s", strings.ReplaceAll(err.Error(), "\n", "\n  "))
 	}
+	if c.Name() != "serve" { // which logs them
+		for _, warning := range loaded.Warnings {
+			cli.Warnf(c, "%s", warning)
+		}
+	}
 	return loaded, nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
@@ -20,7 +21,8 @@ import (
 func newTopicCreate(client *kclient.Flags) *cobra.Command {
 	var partitions int32
 	var configs []string
-	var dryRun bool
+	var replicas int16
+	var dryRun, ifNotExists bool
 	c := &cobra.Command{
 		Use:   "create TOPIC...",
 		Short: "Create topics",
@@ -32,6 +34,8 @@ func newTopicCreate(client *kclient.Flags) *cobra.Command {
 	}
 	c.Flags().Int32VarP(&partitions, "partitions", "p", -1, "how many partitions each topic gets; -1 is the server's default")
 	cli.NameValue(c.Flags(), "partitions", "N")
+	c.Flags().Int16VarP(&replicas, "replicas", "r", -1, "keep `N` replicas of each partition; -1 is the server's default")
+	c.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "leave a topic that exists as it is, without an error")
 	c.Flags().StringArrayVarP(&configs, "config", "c", nil, "a setting of the topics; may be repeated")
 	cli.NameValue(c.Flags(), "config", "NAME=VALUE")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check everything, create nothing")
@@ -54,9 +58,18 @@ func newTopicCreate(client *kclient.Flags) *cobra.Command {
 		if dryRun {
 			create = admin.ValidateCreateTopics
 		}
-		created, err := create(c.Context(), partitions, -1, settings, names...)
+		created, err := create(c.Context(), partitions, replicas, settings, names...)
 		if err != nil {
 			return err
+		}
+		for _, name := range names {
+			if t := created[name]; t.Err == nil && t.ReplicationFactor > 0 && t.ReplicationFactor < replicas {
+				cli.Warnf(c, "%s gets %s, not %d", name, render.Plural(int(t.ReplicationFactor), "replica"), replicas)
+			}
+			if ifNotExists && errors.Is(created[name].Err, kerr.TopicAlreadyExists) {
+				fmt.Fprintf(c.ErrOrStderr(), "%s exists already and is left as it is\n", name)
+				delete(created, name)
+			}
 		}
 		return reportCreated(c, created, asJSON, dryRun)
 	}

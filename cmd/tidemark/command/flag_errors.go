@@ -1,0 +1,59 @@
+package command
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/nearest"
+)
+
+// foreignFlags maps flags of Apache Kafka's tools, kcat and rpk to ours. The first that a command has is suggested.
+var foreignFlags = map[string][]string{
+	"b": {"server"}, "brokers": {"server"}, "bootstrap-server": {"server"}, "bootstrap-servers": {"server"}, "broker-list": {"server"},
+	"c": {"max"}, "num": {"max"}, "max-messages": {"max"}, "G": {"group"}, "J": {"input json", "output json"},
+	"from-beginning": {"from start"}, "offset": {"from", "before"}, "isolation-level": {"read-committed"},
+	"add-config": {"config"}, "topic-config": {"config"}, "set": {"config"}, "delete-config": {"unset"}, "replication-factor": {"replicas"},
+	"to-earliest": {"to start"}, "to-latest": {"to end"}, "to-offset": {"to"}, "to-datetime": {"to"}, "shift-by": {"by"},
+}
+
+// foreignArguments maps their flags to our arguments.
+var foreignArguments = map[string]string{"t": "TOPIC", "topic": "TOPIC", "g": "GROUP", "group": "GROUP"}
+
+// flagError explains a flag error, and suggests a name for an unknown flag.
+func flagError(c *cobra.Command, err error) error {
+	var unknown *pflag.NotExistError
+	var invalid *pflag.InvalidValueError
+	var number *strconv.NumError
+	switch {
+	case errors.As(err, &unknown):
+	case !errors.As(err, &invalid) || !errors.As(err, &number):
+		return cli.Usagef(c, "%v", err)
+	case errors.Is(number, strconv.ErrRange):
+		return cli.Usagef(c, "--%s cannot be %s: it is out of range", invalid.GetFlag().Name, invalid.GetValue())
+	case invalid.GetFlag().Value.Type() == "bool":
+		return cli.Usagef(c, "--%s is true or false, not %q", invalid.GetFlag().Name, invalid.GetValue())
+	default:
+		return cli.Usagef(c, "--%s is a number, not %q", invalid.GetFlag().Name, invalid.GetValue())
+	}
+	name := unknown.GetSpecifiedName()
+	for _, ours := range append(foreignFlags[name], config.FromKafka(name)) {
+		if flag, _, _ := strings.Cut(ours, " "); c.Flags().Lookup(flag) != nil {
+			return cli.Usagef(c, "%v; it is --%s here", err, ours)
+		}
+	}
+	if argument := foreignArguments[name]; argument != "" && strings.Contains(c.Use, argument) {
+		return cli.Usagef(c, "%v; %s is an argument here: %s", err, argument, c.UseLine())
+	}
+	var names []string
+	c.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+	if near := nearest.Name(unknown.GetSpecifiedName(), names); near != "" {
+		return cli.Usagef(c, "%v; did you mean --%s?", err, near)
+	}
+	return cli.Usagef(c, "%v", err)
+}

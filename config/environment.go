@@ -1,0 +1,83 @@
+package config
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/nearest"
+)
+
+func (l *loader) environment(environ []string) layer {
+	byEnv := map[string]string{envName(TopicDefault): TopicDefault, envName(FileKey): FileKey}
+	for i := range table {
+		byEnv[table[i].Env] = table[i].Key
+	}
+	out := openTelemetry(environ)
+	for _, kv := range slices.Sorted(slices.Values(environ)) {
+		env, text, _ := strings.Cut(kv, "=")
+		if !strings.HasPrefix(env, envPrefix) || text == "" {
+			continue
+		}
+		source := envSource(env)
+		switch name, known := byEnv[env]; {
+		case !known:
+			l.unknownVariable(env, slices.Sorted(maps.Keys(byEnv)))
+		case name == FileKey:
+		case name == TopicDefault:
+			pairs := strings.FieldsFunc(text, func(r rune) bool { return r == ';' || r == '\n' })
+			l.envProblems = append(l.envProblems, out.addPairs(pairs, source)...)
+		default:
+			out[name] = given{text, source}
+		}
+	}
+	return out
+}
+
+// openTelemetry reads OpenTelemetry's standard variables. Our own overrides them, and the one for traces alone overrides the
+// one for all signals.
+func openTelemetry(environ []string) layer {
+	out := layer{}
+	for _, name := range []string{"OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"} {
+		for _, kv := range environ {
+			if text, ok := strings.CutPrefix(kv, name+"="); ok && text != "" {
+				if name == "OTEL_EXPORTER_OTLP_ENDPOINT" {
+					text = strings.TrimSuffix(text, "/") + "/v1/traces"
+				}
+				out["trace-endpoint"] = given{text, envSource(name)}
+			}
+		}
+	}
+	return out
+}
+
+// foreignVariable matches what Kubernetes and Docker set for a service whose name begins with "tidemark", and the variables of the
+// client commands.
+var foreignVariable = regexp.MustCompile(
+	`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)\w*)?)$|^TIDEMARK_(NAME|ENV_\w+|SERVER|CLIENT_\w+)$`)
+
+// unknownVariable handles a TIDEMARK_ variable that is no key. Other programs share the environment, so it is an error only if it
+// is one of ours with misplaced underscores.
+func (l *loader) unknownVariable(env string, known []string) {
+	unknown := &UnknownKeyError{Key: env, Nearest: nearest.Name(env, known), Source: "environment"}
+	if ours := FromKafka(strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(env, envPrefix), "_", "."))); ours != "" {
+		key, setting, _ := strings.Cut(ours, " ")
+		unknown.Nearest = strings.TrimSuffix(envName(key)+"="+setting, "=")
+	}
+	switch {
+	case strings.ReplaceAll(env, "_", "") == strings.ReplaceAll(unknown.Nearest, "_", ""):
+		l.envProblems = append(l.envProblems, unknown)
+	case !foreignVariable.MatchString(env):
+		l.warnings = append(l.warnings, unknown.Error()+"; it is ignored")
+	}
+}
+
+func getenv(environ []string, name string) string {
+	for _, kv := range environ {
+		if value, ok := strings.CutPrefix(kv, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
