@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -44,20 +45,20 @@ func (e *ProbeError) Unwrap() error { return e.Err }
 // ProbePrefix is where [Probe] puts its objects.
 const ProbePrefix = "tidemark-probe/"
 
-// Probe tests everything that Tidemark needs of a store, with two small objects under [ProbePrefix] that it removes
+// Probe tests everything that Tidemark needs of a store, with three small objects under [ProbePrefix] that it removes
 // again. The error is a [*ProbeError]; whether a retry may help is [Retriable]'s to say. It costs about twenty calls.
 // Any number of processes may probe the same store concurrently.
 //
 // A probe that succeeds also removes what was left under [ProbePrefix] more than a day ago, by processes or stores that
 // died in the middle of something. It looks at one page of a listing, and does not fail if that fails.
 func Probe(ctx context.Context, s Store) error {
-	p := &probe{ctx: ctx, store: s, key: ProbePrefix + rand.Text()}
+	p := &probe{ctx: ctx, store: s, key: ProbePrefix + rand.Text() + "/object"}
 	err := p.run()
 	if err != nil {
 		// What was put may be there; the first error is the one that matters. A store that does not answer is not waited for.
 		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), tidyTime)
 		defer cancel()
-		_ = s.Delete(late, p.key, p.key+"-upload")
+		_ = s.Delete(late, p.key, p.key+"-absent", p.key+"-upload")
 		return err
 	}
 	p.removeLeft()
@@ -113,11 +114,28 @@ func (p *probe) run() error {
 		{FeatureUploadIfAbsent, p.uploadIfAbsent},
 		{FeatureDelete, p.remove},
 	} {
-		if err := step.ask(); err != nil {
+		if err := p.try(step.ask); err != nil {
 			return &ProbeError{Store: p.store.String(), Feature: step.feature, Err: err}
 		}
 	}
 	return nil
+}
+
+// try makes a step, and once more after a pause if it was throttled. Testing a condition takes a second write to a key, which R2 and
+// GCS refuse within a second of the first; a new probe would fare no better.
+func (p *probe) try(step func() error) error {
+	err := step()
+	if !errors.Is(err, ErrThrottled) {
+		return err
+	}
+	select {
+	case <-time.After(time.Second):
+		if again := step(); !errors.Is(again, ErrExists) { // otherwise it met the object of the first attempt
+			return again
+		}
+	case <-p.ctx.Done():
+	}
+	return err
 }
 
 func (p *probe) holds(key, want string) error {
@@ -154,17 +172,14 @@ func (p *probe) putIfAbsent() error {
 	if err := p.holds(p.key, "tidemark-first"); err != nil {
 		return err
 	}
-	if err := p.store.Delete(p.ctx, p.key); err != nil {
+	if err := p.store.PutIfAbsent(p.ctx, p.key+"-absent", []byte("tidemark-third")); err != nil {
 		return err
 	}
-	if err := p.store.PutIfAbsent(p.ctx, p.key, []byte("tidemark-third")); err != nil {
-		return err
-	}
-	return p.holds(p.key, "tidemark-third")
+	return p.holds(p.key+"-absent", "tidemark-third")
 }
 
 func (p *probe) listed(key string, want bool) error {
-	page, err := p.store.List(p.ctx, ListRequest{Prefix: key})
+	page, err := p.store.List(p.ctx, ListRequest{Prefix: key[:strings.LastIndexByte(key, '/')+1]})
 	if err != nil {
 		return err
 	}
@@ -215,7 +230,7 @@ func (p *probe) uploadIfAbsent() error {
 }
 
 func (p *probe) remove() error {
-	if err := p.store.Delete(p.ctx, p.key, p.key+"-upload"); err != nil {
+	if err := p.store.Delete(p.ctx, p.key, p.key+"-absent", p.key+"-upload"); err != nil {
 		return err
 	}
 	if err := p.listed(p.key, false); err != nil {

@@ -71,6 +71,9 @@ func answer(err error) (status int, code string) {
 
 // byCode knows the words that say more than the status.
 func byCode(code string) (class error, known bool) {
+	if isExpired(code) {
+		return objstore.ErrTransient, true
+	}
 	switch code {
 	case "NoSuchBucket", "ContainerNotFound", "AccountIsDisabled": // 404, but waiting does not help
 		return objstore.ErrDenied, true
@@ -107,4 +110,9 @@ func byStatus(status int) error {
 		return objstore.ErrTransient
 	}
 	return nil
+}
+
+// isExpired reports whether S3 or STS refused temporary credentials that fresh ones would replace.
+func isExpired(code string) bool {
+	return code == "ExpiredToken" || code == "ExpiredTokenException" || code == "TokenRefreshRequired"
 }

@@ -712,7 +712,7 @@ func TestADeleteOfManyThatIsRefusedForNowIsNotRemembered(t *testing.T) {
 		class error // nil: the keys are deleted one by one
 		again int   // the requests that delete many, of two calls
 	}{
-		"OperationAborted": {objstore.ErrTransient, 2}, "ExpiredToken": {nil, 2}, "MalformedXML": {nil, 1}, "InvalidRequest": {nil, 1},
+		"OperationAborted": {objstore.ErrTransient, 2}, "BadDigest": {nil, 2}, "MalformedXML": {nil, 1}, "InvalidRequest": {nil, 1},
 	} {
 		f := newFakeS3(t)
 		s := open(t, f.url())

@@ -96,7 +96,9 @@ func (d *deletion) deleteOne(i int) {
 		d.failed[i] = err.(*objstore.Error)
 		return
 	}
-	err := d.store.sendDelete(d.ctx, key)
+	call := d.store.timeout.attempt(d.ctx, 0)
+	defer call.end()
+	err := d.store.sendDelete(call, key)
 	if err == nil || classOf(err) == objstore.ErrNotFound {
 		return
 	}
@@ -185,7 +187,9 @@ func (d *deletion) sendBatch(keys []string) ([]types.Error, error) {
 		objects[i].Key = b.name(key)
 	}
 	quiet := true
-	out, err := b.client.DeleteObjects(d.ctx, &s3.DeleteObjectsInput{
+	call := (4 * b.timeout).attempt(d.ctx, 0) // some stores delete a thousand keys one by one before they answer
+	defer call.end()
+	out, err := b.client.DeleteObjects(call, &s3.DeleteObjectsInput{
 		Bucket: &b.bucket, Delete: &types.Delete{Objects: objects, Quiet: &quiet},
 	}, b.options...)
 	if err == nil {
@@ -200,7 +204,7 @@ func (d *deletion) sendBatch(keys []string) ([]types.Error, error) {
 	case isUnknownRequest(status, code):
 		b.unknown.Store(true)
 		return nil, errNoBatch
-	case status == http.StatusBadRequest: // an expired token, a digest that does not fit: the next request may pass
+	case status == http.StatusBadRequest: // a digest that does not fit: the next request may pass
 		return nil, errNoBatch
 	}
 	return nil, err

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"gocloud.dev/blob"
@@ -29,9 +30,15 @@ type Options struct {
 	// as described in the package documentation. It is called by the first call of [Store.Create], and must not block.
 	// May be nil.
 	Replaces func()
+	// Timeout is how long the store may take to answer a request that was sent. A call may take twice as long in all, and a second
+	// more for every 64 KiB; then it fails with [objstore.ErrTransient]. The default is [DefaultTimeout].
+	Timeout time.Duration
 }
 
 func (o Options) withDefaults() (Options, error) {
+	if o.Timeout <= 0 {
+		o.Timeout = DefaultTimeout
+	}
 	if o.PartBytes == 0 {
 		o.PartBytes = DefaultPartBytes
 	}
@@ -61,6 +68,10 @@ func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
 	if u.User != nil {
 		return nil, fmt.Errorf("open object store %s: credentials do not belong into the URL", name)
 	}
+	if u.Scheme == "s3" && strings.HasSuffix(u.Host, "--x-s3") {
+		return nil, fmt.Errorf("open object store %s: S3 Express directory buckets are not supported, because their listings are "+
+			"unordered; use a general purpose bucket", name)
+	}
 	prefix, err := pathPrefix(u)
 	if err != nil {
 		return nil, fmt.Errorf("open object store %s: %w", name, err)
@@ -84,7 +95,9 @@ func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
 	query := provider.Query()
 	s.checksums = u.Scheme == "s3" && query.Get("request_checksum_calculation") != "when_required"
 	if isS3 {
+		configure(client, query)
 		s.s3 = newS3Bucket(client, u.Host, prefix, query, s.part, s.checksums)
+		s.s3.timeout = s.timeout
 		s.batch = &batchDeleter{s3Bucket: s.s3}
 		if !s.checksums {
 			s.batch.options = append(s.batch.options, withContentMD5)

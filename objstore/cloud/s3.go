@@ -5,9 +5,11 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"net/http"
 	"net/url"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
@@ -20,6 +22,7 @@ import (
 type s3Bucket struct {
 	client         *s3.Client
 	bucket, prefix string
+	timeout        timeout
 	// encryption is what the URL asks for, or empty to leave it to the bucket; encryptionKey is the key that the URL
 	// names, if any.
 	encryption    types.ServerSideEncryption
@@ -77,7 +80,9 @@ func (b *s3Bucket) put(ctx context.Context, key string, data []byte, absent bool
 		condition := ifAbsent
 		in.IfNoneMatch = &condition
 	}
-	_, err := b.client.PutObject(ctx, in)
+	call := b.timeout.attempt(ctx, len(data))
+	defer call.end()
+	_, err := b.client.PutObject(call, in)
 	return err
 }
 
@@ -97,7 +102,9 @@ func (b *s3Bucket) finishesIfAbsent(ctx context.Context) (yes, first bool, err e
 	if known := b.conditional.Load(); known != nil {
 		return *known, false, nil
 	}
-	if yes, err = b.tryToReplace(ctx); err != nil {
+	call := b.timeout.attempt(ctx, 0)
+	defer call.end()
+	if yes, err = b.tryToReplace(call); err != nil {
 		return false, false, err
 	}
 	b.conditional.Store(&yes)
@@ -117,7 +124,7 @@ func (b *s3Bucket) tryToReplace(ctx context.Context) (kept bool, err error) {
 		after, cancel := tidying(ctx)
 		defer cancel()
 		_, left := b.client.DeleteObject(after, &s3.DeleteObjectInput{Bucket: &b.bucket, Key: name})
-		if err == nil && left != nil {
+		if err == nil && left != nil && classOf(left) != objstore.ErrThrottled { // a later probe removes it
 			err = left
 		}
 	}()
@@ -129,6 +136,13 @@ func (b *s3Bucket) tryToReplace(ctx context.Context) (kept bool, err error) {
 		return false, err
 	}
 	err = b.finishIfAbsent(ctx, name, begun.UploadId, []byte("tidemark-second"))
+	if status, _ := answer(err); status == http.StatusTooManyRequests { // R2 allows one write a second to a key
+		select {
+		case <-time.After(time.Second):
+			err = b.finishIfAbsent(ctx, name, begun.UploadId, []byte("tidemark-second"))
+		case <-ctx.Done():
+		}
+	}
 	if err == nil {
 		return false, nil
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // get reads a whole object.
-func (b *s3Bucket) get(ctx context.Context, key string) ([]byte, error) {
+func (b *s3Bucket) get(ctx *attempt, key string) ([]byte, error) {
 	out, err := b.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.bucket, Key: b.name(key)})
 	if err != nil {
 		return nil, err
@@ -21,6 +21,7 @@ func (b *s3Bucket) get(ctx context.Context, key string) ([]byte, error) {
 	if out.ContentLength == nil {
 		return nil, errors.New("the store does not say how long the object is")
 	}
+	ctx.receive(b.timeout, *out.ContentLength)
 	data := make([]byte, *out.ContentLength)
 	return data, readToEnd(out.Body, data)
 }

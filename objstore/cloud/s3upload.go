@@ -69,7 +69,9 @@ func (w *partWriter) Write(p []byte) (int, error) {
 // send puts the part on its way, the first one once the store has begun an upload.
 func (w *partWriter) send() error {
 	if w.upload == nil {
-		out, err := w.bucket.client.CreateMultipartUpload(w.ctx, &s3.CreateMultipartUploadInput{
+		call := w.bucket.timeout.attempt(w.ctx, 0)
+		defer call.end()
+		out, err := w.bucket.client.CreateMultipartUpload(call, &s3.CreateMultipartUploadInput{
 			Bucket: &w.bucket.bucket, Key: w.bucket.name(w.key), ContentType: aws.String(contentType),
 			ServerSideEncryption: w.bucket.encryption, SSEKMSKeyId: w.bucket.encryptionKey, ChecksumAlgorithm: w.bucket.checksum,
 		})
@@ -96,7 +98,9 @@ func (w *partWriter) send() error {
 }
 
 func (w *partWriter) sendPart(part []byte, done *types.CompletedPart) error {
-	out, err := w.bucket.client.UploadPart(w.ctx, &s3.UploadPartInput{
+	call := w.bucket.timeout.attempt(w.ctx, len(part))
+	defer call.end()
+	out, err := w.bucket.client.UploadPart(call, &s3.UploadPartInput{
 		Bucket: &w.bucket.bucket, Key: w.bucket.name(w.key), UploadId: w.upload, PartNumber: done.PartNumber,
 		Body: bytes.NewReader(part), ChecksumAlgorithm: w.bucket.checksum,
 	})

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"sync"
 
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"gocloud.dev/blob"
 
 	"github.com/tidemark-io/tidemark/objstore"
@@ -17,9 +18,10 @@ import (
 
 // Store is a bucket at a provider: an [objstore.Store].
 type Store struct {
-	bucket *blob.Bucket
-	name   string
-	part   int
+	bucket  *blob.Bucket
+	name    string
+	part    int
+	timeout timeout
 	// checksums is true if S3's checksum headers are sent, which many stores that are not AWS refuse.
 	checksums bool
 	// s3 makes requests of S3 that the library does not make as they are needed; nil for other providers.
@@ -44,7 +46,7 @@ func New(bucket *blob.Bucket, name string, o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Store{bucket: bucket, name: name, part: o.PartBytes, replaces: o.Replaces}, nil
+	return &Store{bucket: bucket, name: name, part: o.PartBytes, timeout: timeout(o.Timeout), replaces: o.Replaces}, nil
 }
 
 func checkPath(path string) error { return objstore.CheckKey(path) }
@@ -81,6 +83,14 @@ func (s *Store) fail(ctx context.Context, op objstore.Op, key string, err error)
 		return e
 	}
 	e.Class = classOf(err)
+	switch status, code := answer(err); {
+	case errors.Is(err, context.Canceled): // by a deadline of ours, which must not look like the end of the caller's context
+		e.Err = errors.New("no answer in time")
+	case s.s3 != nil && (isExpired(code) || status == http.StatusBadRequest && code == "BadRequest"): // the answer to HEAD has no code
+		e.Class = objstore.ErrTransient
+		s.s3.refreshCredentials()
+		return e
+	}
 	if status, _ := answer(err); s.checksums && (status == http.StatusBadRequest || status == http.StatusNotImplemented) {
 		e.Err = fmt.Errorf("%w (if the store does not know S3's checksum headers: request_checksum_calculation=when_required)", err)
 	}
@@ -110,9 +120,14 @@ func (s *Store) put(ctx context.Context, op objstore.Op, key string, data []byte
 		}
 		return nil
 	}
-	o := s.writerOptions(max(s.part, len(data)))
+	o := s.writerOptions(len(data) + 1) // Google's and Azure's libraries allocate this much, and send a full buffer as a part
+	if s.bucket.As(new(*s3.Client)) {
+		o.BufferSize = max(o.BufferSize, s.part)
+	}
 	o.IfNotExist = ifAbsent
-	if err := s.bucket.Upload(ctx, key, bytes.NewReader(data), o); err != nil {
+	call := s.timeout.attempt(ctx, len(data))
+	defer call.end()
+	if err := s.bucket.Upload(call, key, bytes.NewReader(data), o); err != nil {
 		return s.fail(ctx, op, key, err)
 	}
 	return nil
@@ -132,14 +147,16 @@ func (s *Store) Get(ctx context.Context, key string) ([]byte, error) {
 	if err := s.begin(ctx, objstore.OpGet, key); err != nil {
 		return nil, err
 	}
-	data, err := s.get(ctx, key)
+	call := s.timeout.attempt(ctx, 0)
+	defer call.end()
+	data, err := s.get(call, key)
 	if err != nil {
 		return nil, s.fail(ctx, objstore.OpGet, key, err)
 	}
 	return data, nil
 }
 
-func (s *Store) get(ctx context.Context, key string) ([]byte, error) {
+func (s *Store) get(ctx *attempt, key string) ([]byte, error) {
 	if s.s3.takes(key) {
 		return s.s3.get(ctx, key)
 	}
@@ -148,6 +165,7 @@ func (s *Store) get(ctx context.Context, key string) ([]byte, error) {
 		return nil, err
 	}
 	defer r.Close()
+	ctx.receive(s.timeout, r.Size())
 	data := make([]byte, r.Size())
 	return data, readToEnd(r, data)
 }
@@ -178,7 +196,9 @@ func (s *Store) ReadRange(ctx context.Context, key string, p []byte, off int64) 
 	if err := s.begin(ctx, objstore.OpReadRange, key); err != nil {
 		return err
 	}
-	err := s.readRange(ctx, key, p, off)
+	call := s.timeout.attempt(ctx, len(p))
+	defer call.end()
+	err := s.readRange(call, key, p, off)
 	switch {
 	case errors.Is(err, objstore.ErrInvalid):
 		return invalid(err)
@@ -208,7 +228,9 @@ func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 	if err := s.begin(ctx, objstore.OpHead, key); err != nil {
 		return objstore.Info{}, err
 	}
-	a, err := s.bucket.Attributes(ctx, key)
+	call := s.timeout.attempt(ctx, 0)
+	defer call.end()
+	a, err := s.bucket.Attributes(call, key)
 	if err != nil {
 		return objstore.Info{}, s.fail(ctx, objstore.OpHead, key, err)
 	}
@@ -230,7 +252,9 @@ func (s *Store) List(ctx context.Context, request objstore.ListRequest) (objstor
 	if request.Token != "" {
 		token = []byte(request.Token)
 	}
-	objects, next, err := s.bucket.ListPage(ctx, token, limit, &blob.ListOptions{Prefix: request.Prefix})
+	call := s.timeout.attempt(ctx, 0)
+	defer call.end()
+	objects, next, err := s.bucket.ListPage(call, token, limit, &blob.ListOptions{Prefix: request.Prefix})
 	if err != nil {
 		return objstore.Page{}, s.fail(ctx, objstore.OpList, request.Prefix, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -67,6 +68,7 @@ func (u *upload) Write(p []byte) (int, error) {
 	if err := u.usable(objstore.OpWrite); err != nil {
 		return 0, err
 	}
+	defer u.deadline(len(p)).Stop()
 	n, err := u.w.Write(p)
 	if err != nil {
 		u.failed = u.store.fail(u.ctx, objstore.OpWrite, u.key, err)
@@ -87,10 +89,17 @@ func (u *upload) Finish() error {
 	}
 	u.ended = true
 	defer u.cancel()
+	defer u.deadline(0).Stop()
 	if err := u.w.Close(); err != nil {
 		return u.store.fail(u.ctx, objstore.OpFinish, u.key, err)
 	}
 	return nil
+}
+
+// deadline ends the upload if a call that adds so many bytes takes too long. It may have to wait for a part in flight and send
+// another, and stores take minutes to assemble a large object.
+func (u *upload) deadline(bytes int) *time.Timer {
+	return time.AfterFunc(u.store.timeout.allowing(int64(bytes+2*u.store.part)), u.cancel)
 }
 
 // look fails if the key is taken and the store would not report that.
@@ -98,7 +107,9 @@ func (u *upload) look() error {
 	if !u.looks {
 		return nil
 	}
-	_, err := u.store.bucket.Attributes(u.ctx, u.key)
+	call := u.store.timeout.attempt(u.ctx, 0)
+	defer call.end()
+	_, err := u.store.bucket.Attributes(call, u.key)
 	switch {
 	case err == nil:
 		return &objstore.Error{Op: objstore.OpFinish, Store: u.store.name, Key: u.key, Class: objstore.ErrExists}

@@ -142,7 +142,7 @@ func (l *lister) walk(top string) error {
 		return err
 	}
 	entries, err := l.store.fs.List(l.store.file(top))
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || top == "lost+found/" && errors.Is(err, fs.ErrPermission) {
 		return nil
 	}
 	if err != nil {

@@ -1,0 +1,54 @@
+package cloud
+
+import (
+	"context"
+	"net/http/httptrace"
+	"time"
+)
+
+// DefaultTimeout is the default of [Options.Timeout].
+const DefaultTimeout = 15 * time.Second
+
+// slowestRate is the rate, in bytes a second, that a transfer must reach. It is low because up to 64 WAL objects share a link.
+const slowestRate = 64 << 10
+
+// timeout is how long a store may take to answer. The providers' libraries wait forever by default.
+type timeout time.Duration
+
+// allowing returns the time for a call that transfers so many bytes.
+func (t timeout) allowing(bytes int64) time.Duration {
+	return 2*time.Duration(t) + time.Duration(bytes/slowestRate)*time.Second
+}
+
+// attempt is the context of one call. It ends when a request that was sent whole gets no answer within the timeout, or when the
+// call, with the library's own retries, takes longer than its size allows.
+type attempt struct {
+	context.Context
+	cancel        context.CancelFunc
+	whole, answer *time.Timer
+}
+
+// attempt begins a call that transfers so many bytes. The caller calls end.
+func (t timeout) attempt(ctx context.Context, bytes int) *attempt {
+	ctx, cancel := context.WithCancel(ctx)
+	allowed := t.allowing(int64(bytes))
+	a := &attempt{cancel: cancel, whole: time.AfterFunc(allowed, cancel), answer: time.AfterFunc(allowed, cancel)}
+	a.Context = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn:              func(string) { a.answer.Stop() },
+		WroteRequest:         func(httptrace.WroteRequestInfo) { a.answer.Reset(time.Duration(t)) },
+		GotFirstResponseByte: func() { a.answer.Stop() },
+	})
+	return a
+}
+
+// receive gives the call the time for a body whose size was not known before.
+func (a *attempt) receive(t timeout, bytes int64) {
+	a.answer.Stop()
+	a.whole.Reset(t.allowing(bytes))
+}
+
+func (a *attempt) end() {
+	a.whole.Stop()
+	a.answer.Stop()
+	a.cancel()
+}
