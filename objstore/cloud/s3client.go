@@ -3,6 +3,7 @@ package cloud
 import (
 	"net/http"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 
@@ -23,6 +24,9 @@ func configure(client *s3.Client, query url.Values) {
 			o.HTTPClient = buildable.WithTransportOptions(func(t *http.Transport) {
 				t.MaxIdleConns, t.MaxIdleConnsPerHost = idleConnections, idleConnections
 			})
+		}
+		if n, _ := strconv.Atoi(os.Getenv("AWS_MAX_ATTEMPTS")); n > 0 { // ignored by gocloud.dev's retryer
+			o.RetryMaxAttempts = n
 		}
 		if on, _ := strconv.ParseBool(query.Get("fips")); on {
 			o.EndpointOptions.UseFIPSEndpoint = aws.FIPSEndpointStateEnabled
