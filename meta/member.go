@@ -102,7 +102,7 @@ func Join(ctx context.Context, log *Log, o MemberOptions) (*Member, error) {
 	}
 	m := &Member{log: log, o: o, done: make(chan struct{}), lost: make(chan struct{})}
 	_, _ = rand.Read(m.incarnation[:]) // never fails
-	claim, err := m.takeKey(ctx, func() error { return nil })
+	claim, err := m.takeKey(ctx, func(error) error { return nil })
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +150,7 @@ func (m *Member) announce(ctx context.Context) error {
 }
 
 // takeKey takes the liveness key, and waits for it while another process has it, as long as useless returns nil.
-func (m *Member) takeKey(ctx context.Context, useless func() error) (Claim, error) {
+func (m *Member) takeKey(ctx context.Context, useless func(why error) error) (Claim, error) {
 	key := liveKey(m.o.Node)
 	incarnation := m.Incarnation()
 	value, err := json.Marshal(Live{
@@ -165,10 +165,10 @@ func (m *Member) takeKey(ctx context.Context, useless func() error) (Claim, erro
 		switch {
 		case err == nil:
 			return claim, nil
-		case ctx.Err() == nil && !errors.Is(err, ErrClaimed) && !transient(err):
+		case ctx.Err() == nil && !errors.Is(err, ErrClaimed) && !errors.Is(err, ErrNoSpace) && !transient(err):
 			return nil, err
 		}
-		if err := useless(); err != nil {
+		if err := useless(err); err != nil {
 			return nil, err
 		}
 		if wait(ctx, m.o.Tick/10) == nil {
@@ -433,7 +433,12 @@ func (m *Member) regain(life context.Context) error {
 	m.mu.Lock()
 	m.proved, m.claim = m.claim.Proved(), nil
 	m.mu.Unlock()
-	claim, err := m.takeKey(life, m.gone) // whoever took the node over holds the key, maybe forever
+	claim, err := m.takeKey(life, func(why error) error {
+		if life.Err() == nil {
+			m.reportLiveness(why)
+		}
+		return m.gone() // whoever took the node over holds the key, maybe forever
+	})
 	if err != nil {
 		return err
 	}
@@ -447,7 +452,14 @@ func (m *Member) regain(life context.Context) error {
 	m.mu.Lock()
 	m.claim = claim
 	m.mu.Unlock()
+	m.reportLiveness(nil)
 	return nil
+}
+
+func (m *Member) reportLiveness(err error) {
+	if report := m.log.o.Events.Liveness; report != nil {
+		report(err)
+	}
 }
 
 // catchUp waits until all that is in the log now is applied here.

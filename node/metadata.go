@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"path"
 	"time"
@@ -127,6 +126,13 @@ func (n *Node) openMetaCluster(ctx context.Context) (meta.Backend, error) {
 // metaEvents reports to the observer, and ends the node's work when the metadata log stops.
 func (n *Node) metaEvents() meta.Events {
 	e := observe.Meta(n.env.Reg, n.log)
+	e.Liveness = func(err error) {
+		if before := n.status.setLease(err); err == nil {
+			n.log.Info("the node has retaken its lease in etcd")
+		} else if before == nil {
+			n.log.Warn("the node has lost its lease in etcd and keeps trying to retake it", "error", err)
+		}
+	}
 	stopped := e.Stopped
 	e.Stopped = func(err error) {
 		stopped(err)
@@ -158,9 +164,8 @@ func (n *Node) register(ctx context.Context) error {
 		defer close(watched)
 		select {
 		case <-m.Lost():
-			var fenced *meta.FencedError
-			if errors.As(m.Err(), &fenced) { // a stop of the log is reported by the log itself
-				n.fail(fmt.Errorf("node: the node lost its place in the cluster: %w", fenced))
+			if n.meta.Err() == nil { // a stop of the log is reported by the log itself
+				n.fail(fmt.Errorf("node: the node lost its place in the cluster: %w", m.Err()))
 			}
 		case <-ended:
 		}

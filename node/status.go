@@ -2,11 +2,13 @@ package node
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
 
 	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/meta"
 )
 
 // status is what health checks and the status page show, from before the data directory is read until after it is closed.
@@ -20,6 +22,7 @@ type status struct {
 	total  int
 	ready  bool
 	health error
+	lease  error           // why the lease in etcd cannot be retaken
 	failed func() []string // partitions; nil before there are any
 	opens  map[string]int  // when the opening of each partition began
 	begun  int
@@ -41,6 +44,13 @@ func (s *status) Readiness() admin.Readiness {
 	r := admin.Readiness{Ready: s.ready, Phase: s.phase, Done: s.done, Total: s.total, Node: s.node}
 	failed, warns := s.failed, s.warns
 	r.Opening = s.longest()
+	if s.lease != nil {
+		r.Warnings = append(r.Warnings, "the lease in etcd is lost: "+s.lease.Error())
+		// An etcd that is merely away must not take every node out of its load balancer.
+		if r.Ready && !errors.Is(s.lease, meta.ErrUnavailable) && !errors.Is(s.lease, meta.ErrOutcomeUnknown) {
+			r.Ready, r.Phase = false, "retaking the lease in etcd"
+		}
+	}
 	s.mu.Unlock()
 	if failed != nil {
 		r.Failed = failed()
@@ -127,4 +137,12 @@ func (s *status) fail(err error) {
 	if s.health == nil {
 		s.health = err
 	}
+}
+
+// setLease records why the lease cannot be retaken, nil when it is held, and returns the previous reason.
+func (s *status) setLease(err error) (before error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before, s.lease = s.lease, err
+	return before
 }

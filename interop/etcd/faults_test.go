@@ -21,7 +21,9 @@ func TestF44_ANodeWhoseWatchFellBehindEtcdsHistoryCatchesUp(t *testing.T) {
 	config := c.config("history")
 	config.DialOptions = network.options()
 	behind := openLog(t, config, meta.Options{Node: 1, SnapshotEvery: 1 << 60})
-	writer := openLog(t, c.config("history"), meta.Options{Node: 2, SnapshotEvery: 5})
+	compacting := c.config("history")
+	compacting.CompactHistory = true
+	writer := openLog(t, compacting, meta.Options{Node: 2, SnapshotEvery: 5})
 	network.cut()
 	for i := range 40 { // snapshots, truncations and compactions of etcd's history go with it
 		_, err := writer.Do(t.Context(), meta.PutKv{Key: fmt.Sprint("key-", i%7), Value: fmt.Append(nil, i)})

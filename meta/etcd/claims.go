@@ -114,8 +114,10 @@ func (cs *claims) wait() { cs.refresh.Wait() }
 
 // keep refreshes the lease until life ends or the key is lost.
 func (c *claim) keep(life context.Context) {
+	defer c.end()
+	alive := &keepAlive{client: c.b.client, lease: c.lease}
 	for pause(life, c.ttl/4) == nil {
-		if !c.refresh(life) {
+		if !c.refresh(life, alive) {
 			c.b.claims.drop(c)
 			return
 		}
@@ -124,15 +126,13 @@ func (c *claim) keep(life context.Context) {
 
 // refresh asks etcd to keep the lease. It reports false if the key is lost: etcd says so, or has not answered for the
 // time to live since the last successful refresh was requested.
-func (c *claim) refresh(life context.Context) bool {
+func (c *claim) refresh(life context.Context, alive *keepAlive) bool {
 	asked := time.Now()
 	left := c.ttl - asked.Sub(c.Proved())
 	if left <= 0 {
 		return false
 	}
-	under, cancel := context.WithTimeout(life, min(left, c.b.config.Timeout))
-	defer cancel()
-	_, err := c.b.client.KeepAliveOnce(under, c.lease)
+	err := alive.renew(life, min(left, c.b.config.Timeout))
 	switch {
 	case err == nil:
 		c.mu.Lock()

@@ -40,8 +40,10 @@ type Config struct {
 	TTL time.Duration
 	// Timeout is how long one request may take. The default is 5 s.
 	Timeout time.Duration
-	// KeepHistory leaves it to others to compact the history of etcd's keys. By default it is compacted after the log
-	// has been truncated.
+	// CompactHistory compacts etcd's history after the log has been truncated. That affects the keys and watches of every
+	// application in that etcd, so by default it is left to etcd's own auto-compaction.
+	CompactHistory bool
+	// KeepHistory overrides CompactHistory.
 	KeepHistory bool
 	// DialOptions are added to those of every connection.
 	DialOptions []grpc.DialOption
@@ -64,10 +66,12 @@ func (e *URLError) Error() string { return fmt.Sprintf("meta: %s: %s", e.URL, e.
 var legalName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,100}$`)
 
 // ParseURL returns the config that a URL stands for: etcd://HOST:PORT,HOST:PORT/NAME, or etcds:// for TLS. The port may be
-// left out and is 2379 then. TLS is also used when the credentials have a file.
+// left out and is 2379 then. TLS is also used when the credentials have a file. ?compact=true sets
+// [Config.CompactHistory].
 func ParseURL(text string, c Credentials) (Config, error) {
 	scheme, rest, _ := strings.Cut(text, "://")
 	hosts, name, _ := strings.Cut(rest, "/")
+	name, query, _ := strings.Cut(name, "?")
 	fault := func(format string, args ...any) (Config, error) {
 		return Config{}, &URLError{URL: redact(text), Reason: fmt.Sprintf(format, args...)}
 	}
@@ -76,10 +80,12 @@ func ParseURL(text string, c Credentials) (Config, error) {
 		return fault("it begins with neither etcd:// nor etcds://")
 	case strings.Contains(hosts, "@"):
 		return fault("a user goes into a setting of its own and not into the URL")
+	case query != "" && query != "compact=true" && query != "compact=false":
+		return fault("the only option is ?compact=true")
 	case !legalName.MatchString(name):
 		return fault("after the hosts comes /NAME, of 1 to 100 letters, digits, '.', '_' and '-'")
 	}
-	config := Config{Name: name}
+	config := Config{Name: name, CompactHistory: query == "compact=true"}
 	for host := range strings.SplitSeq(hosts, ",") {
 		if u, err := url.Parse("//" + host); err != nil || u.Hostname() == "" {
 			return fault("%q is no HOST:PORT", host)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -33,10 +34,21 @@ func (b *Backend) failed(ctx context.Context, err, otherwise error) error {
 	case errors.Is(err, rpctypes.ErrNoSpace), errors.Is(err, rpctypes.ErrGRPCNoSpace):
 		return fmt.Errorf("%w: %s: %w: raise etcd's quota or compact and defragment it, then disarm the alarm",
 			meta.ErrNoSpace, b, err)
+	case b.opened && isRefusedLogin(err):
+		_ = pause(ctx, loginPause) // callers retry at once
+		return fmt.Errorf("%w: %s: %w: restore the user in etcd, or restart with the new credentials", meta.ErrUnavailable, b, err)
 	case isFinal(err):
 		return fmt.Errorf("meta: %s: %w", b, err)
 	}
 	return fmt.Errorf("%w: %s: %w", otherwise, b, err)
+}
+
+// loginPause spaces failing logins, each of which costs etcd a bcrypt hash.
+const loginPause = time.Second
+
+// isRefusedLogin reports whether etcd refused the credentials, and so did nothing.
+func isRefusedLogin(err error) bool {
+	return errors.Is(err, rpctypes.ErrAuthFailed) || errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrAuthOldRevision)
 }
 
 // isFinal reports whether a retry would get the same answer: a matter of permissions, or of the request itself.

@@ -22,6 +22,7 @@ type Backend struct {
 	notify    chan struct{}
 	watched   chan struct{} // closed when the watch has ended
 	claims    claims
+	opened    bool // Open has succeeded, so the credentials were right once
 
 	life context.Context // ends when Close is called
 	end  context.CancelFunc
@@ -34,7 +35,7 @@ var _ meta.Backend = (*Backend)(nil)
 // Errors to match: [*meta.MissingError] under MustExist, [*meta.ClusterIDError], [*meta.VersionError] for a log that a newer
 // version made, [meta.ErrUnavailable] when ctx ended before etcd answered.
 func Open(ctx context.Context, c Config) (*Backend, error) {
-	b, err := dial(c)
+	b, err := dial(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -44,23 +45,41 @@ func Open(ctx context.Context, c Config) (*Backend, error) {
 		_ = b.client.Close() // nothing was done over it
 		return nil, err
 	}
+	b.opened = true
 	go b.watch(revision)
 	return b, nil
 }
 
-// dial returns a backend that has found nothing yet. It does not wait for etcd, except to show who the user is.
-func dial(c Config) (*Backend, error) {
+// dial returns a backend that has found nothing yet. It does not wait for etcd, except to authenticate, for as long
+// as ctx allows.
+func dial(ctx context.Context, c Config) (*Backend, error) {
+	for {
+		b, err := dialOnce(ctx, c)
+		if !errors.Is(err, meta.ErrUnavailable) || c.Username == "" || pause(ctx, retryAfter) != nil {
+			return b, err
+		}
+	}
+}
+
+func dialOnce(ctx context.Context, c Config) (*Backend, error) {
 	c = c.withDefaults()
 	b := &Backend{
 		config: c, keys: keys{"/tidemark/" + c.Name + "/"}, notify: make(chan struct{}, 1), watched: make(chan struct{}),
 	}
 	b.life, b.end = context.WithCancel(context.Background())
+	stop := context.AfterFunc(ctx, b.end)
 	var err error
 	b.client, err = clientv3.New(clientv3.Config{
 		Endpoints: c.Endpoints, Username: c.Username, Password: c.Password, TLS: c.TLS, DialTimeout: c.Timeout,
 		DialKeepAliveTime: c.TTL / 2, DialKeepAliveTimeout: c.TTL / 2, DialOptions: c.DialOptions,
 		Logger: zap.NewNop(), Context: b.life,
 	})
+	if !stop() {
+		if err == nil {
+			_ = b.client.Close()
+		}
+		return nil, fmt.Errorf("%w: no etcd has answered: %s: %w", meta.ErrUnavailable, b, ctx.Err())
+	}
 	if err != nil {
 		err = b.readFailed(context.Background(), err)
 		b.end()

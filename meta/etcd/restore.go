@@ -13,7 +13,7 @@ import (
 // entries. When it returns nil the log exists for every node; before, it does not. An existing log is left unchanged,
 // and the error matches [fs.ErrExist].
 func Restore(ctx context.Context, c Config, index uint64, data []byte) error {
-	b, err := dial(c)
+	b, err := dialOnce(ctx, c)
 	if err != nil {
 		return err
 	}

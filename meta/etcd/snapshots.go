@@ -199,7 +199,7 @@ func (b *Backend) truncate(ctx context.Context, l listing, through uint64) (revi
 
 // compactHistory lets etcd forget what keys were before a revision.
 func (b *Backend) compactHistory(ctx context.Context, revision int64) error {
-	if b.config.KeepHistory {
+	if b.config.KeepHistory || !b.config.CompactHistory {
 		return nil
 	}
 	under, cancel := b.limit(ctx)

@@ -18,18 +18,22 @@ func (b *Backend) wake() {
 func (b *Backend) watch(revision int64) {
 	defer close(b.watched)
 	for b.life.Err() == nil {
+		wait := retryAfter
 		options := []clientv3.OpOption{clientv3.WithKeysOnly()}
 		if revision > 0 {
 			options = append(options, clientv3.WithRev(revision+1))
 		}
 		for event := range b.client.Watch(clientv3.WithRequireLeader(b.life), b.keys.head(), options...) {
 			if event.Err() != nil {
+				if isRefusedLogin(event.Err()) {
+					wait = loginPause
+				}
 				break
 			}
 			b.wake()
 		}
 		revision = 0
 		b.wake()
-		_ = pause(b.life, retryAfter)
+		_ = pause(b.life, wait)
 	}
 }
