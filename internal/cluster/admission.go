@@ -1,10 +1,14 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/tidemark-io/tidemark/internal/controller"
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/reconcile"
@@ -22,7 +26,7 @@ func RecordsElsewhere(view *meta.State, node int32, data *datadir.Dir) bool {
 		})
 	}
 	b, known := view.Broker(node)
-	if !known || view.BrokerCount() > 1 || b.Directory == data.Identity.DirectoryID {
+	if !known || view.BrokerCount() > 1 || b.Directory == data.Identity.DirectoryID || len(data.Found.Partitions) > 0 {
 		return false
 	}
 	for t := range view.Topics() {
@@ -53,7 +57,7 @@ func Prepare(ctx context.Context, o Options) (*Member, error) {
 	if err := checkStores(o.Meta.View(), self, o.Store); err != nil {
 		return nil, err
 	}
-	if err := o.Member.RaiseLevel(ctx, meta.LevelCluster); err != nil {
+	if err := raiseLevel(ctx, o); err != nil {
 		return nil, err
 	}
 	previous, known := o.Meta.View().Broker(self)
@@ -136,4 +140,20 @@ func checkAddress(view *meta.State, self int32, address string) error {
 		}
 	}
 	return nil
+}
+
+// raiseLevel retries for a while, because a node that is starting at the same moment is live before it announces its level.
+func raiseLevel(ctx context.Context, o Options) error {
+	deadline := time.Now().Add(3 * cmp.Or(o.SessionTimeout, DefaultSessionTimeout))
+	for {
+		err := o.Member.RaiseLevel(ctx, meta.LevelCluster)
+		if _, behind := errors.AsType[*meta.LevelError](err); !behind || time.Now().After(deadline) {
+			return err
+		}
+		select {
+		case <-time.After(controller.Tick):
+		case <-ctx.Done():
+			return err
+		}
+	}
 }

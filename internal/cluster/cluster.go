@@ -122,12 +122,13 @@ func (m *Member) Join(ctx context.Context, kafka []string, flight string) error 
 			BrokerEpoch: m.epoch, MaxLag: cmp.Or(o.ReplicaLagMax, DefaultReplicaLagMax),
 		})
 	})
+	o.Env.Go(m.watchIsolation)
 	return m.reconciled.Sync(ctx)
 }
 
 // Leave hands over what other nodes can take. If that fails they take it when the liveness key is gone, so it is no error.
 func (m *Member) Leave(ctx context.Context) error {
-	if m.o.Member.Err() != nil || len(m.peers(m.o.Meta.View())) == 0 {
+	if m.o.Member.Err() != nil || m.disconnected() || len(m.peers(m.o.Meta.View())) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)

@@ -74,8 +74,8 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 	settings.Log, settings.LogLevel, settings.Progress = logger, level, manager.Progress
 	settings.Version = version
 	settings.Tables.FlightOptional = isDefault(loaded, "flight-listen")
-	for {
-		n, err := node.Open(ctx, settings)
+	for open := node.Open; ; open = reopen {
+		n, err := open(ctx, settings)
 		if err != nil {
 			if ctx.Err() != nil {
 				return nil // stopped while starting
@@ -100,7 +100,6 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 		if !rejoin {
 			return err
 		}
-		// If another process really has this node's id, the next start says so.
 		logger.Warn("the cluster took over from this node while it was out of touch; rejoining", "error", err)
 	}
 }
@@ -129,4 +128,20 @@ func announce(out io.Writer, server config.Server, n *node.Node) {
 		access(security.HTTP, server.HTTPListen)
 	}
 	fmt.Fprintln(out, "ready")
+}
+
+// reopen retries the start of a node that was fenced, because what cut it off may last. It gives up if another process has
+// the node's id.
+func reopen(ctx context.Context, settings node.Config) (*node.Node, error) {
+	for {
+		n, err := node.Open(ctx, settings)
+		if _, taken := errors.AsType[*meta.TakenError](err); err == nil || taken || ctx.Err() != nil {
+			return n, err
+		}
+		settings.Log.Error("cannot rejoin the cluster; retrying", "error", err)
+		select {
+		case <-time.After(2 * time.Second):
+		case <-ctx.Done():
+		}
+	}
 }
