@@ -17,6 +17,7 @@ COPY . .
 RUN GOOS=$TARGETOS GOARCH=$TARGETARCH make build VERSION=$VERSION && mkdir -p /empty
 
 FROM scratch
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /src/bin/tidemark /tidemark
 COPY --from=build --chown=65532:65532 /empty /data
 USER 65532:65532

@@ -11,13 +11,17 @@ CUTS_SEED ?= $(shell date +%s)
 export CGO_ENABLED := 0
 export GOFLAGS += -trimpath -vet=off -tags=disable_grpc_modules
 
-.PHONY: build demo release cross test race compat cuts ext4 starts lint interop bench bench-kafka bench-flusher nightly fuzz clean
+.PHONY: build demo cluster release cross test race compat cuts ext4 starts lint interop bench bench-kafka bench-flusher nightly fuzz clean
 
 build: ## bin/tidemark, static
 	$(GO) build -ldflags '$(LDFLAGS)' -o bin/tidemark ./cmd/tidemark
 
 demo: build ## writes and reads a topic and a table on a temporary server
 	./bin/tidemark demo
+
+cluster: build ## etcd, SeaweedFS and three nodes on loopback, until Ctrl-C
+	./interop/setup.sh seaweedfs
+	cd interop && $(GO) run ./cluster/local
 
 cross: ## checks that the other platforms compile; unoptimised, which is faster
 	GOOS=darwin GOARCH=arm64 $(GO) build -gcflags='all=-N -l -dwarf=false' ./cmd/tidemark/command

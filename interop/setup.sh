@@ -132,6 +132,11 @@ install_debian() {
 	fi
 }
 
+if [ "${1:-}" = seaweedfs ]; then # all that `make cluster` needs
+	install_seaweedfs
+	exit
+fi
+
 for tool in go cc java mvn python3 node npm; do
 	command -v "$tool" >/dev/null || { echo "interop setup: $tool is not installed" >&2; exit 1; }
 done

@@ -166,3 +166,35 @@ groups:
         annotations:
           summary: "retention on {{ $labels.instance }} keeps segments of {{ $labels.topic }}-{{ $labels.partition }} because of timestamps in the future"
           runbook: docs/troubleshooting.md#the-disk-is-full
+
+      - alert: TidemarkPartitionsWithoutLeader
+        expr: max by (job) (tidemark_cluster_partitions_offline + tidemark_cluster_buckets_offline) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} partitions or buckets have no leader"
+          runbook: docs/cluster.md#offline-partitions
+
+      - alert: TidemarkUnderMinInSync
+        expr: max by (job) (tidemark_cluster_partitions_under_min_isr) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} partitions refuse acks=all"
+          runbook: docs/cluster.md#replicas
+
+      - alert: TidemarkUnderReplicated
+        expr: max by (job) (tidemark_cluster_partitions_under_replicated) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} partitions have a replica out of sync"
+          runbook: docs/cluster.md#when-something-fails
+
+      - alert: TidemarkNoController
+        expr: sum by (job) (tidemark_cluster_controller) == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "the cluster has no controller, so nothing fails over; check etcd"
+          runbook: docs/cluster.md#when-something-fails

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -18,6 +19,8 @@ type KafkaOptions struct {
 	Heap string
 	// Settings are broker settings, above those that a single node needs.
 	Settings map[string]string
+
+	voter string // the controller's address in a static quorum; empty for a single node
 }
 
 // clusterID is the id of every cluster that is formatted here; nothing depends on its value.
@@ -36,6 +39,7 @@ func NewKafka(in Install, o KafkaOptions) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
+	controller = cmp.Or(o.voter, controller)
 	data := filepath.Join(o.Dir, "data")
 	settings := map[string]string{
 		"process.roles":                                    "broker,controller",
@@ -56,6 +60,12 @@ func NewKafka(in Install, o KafkaOptions) (*Server, error) {
 		"broker.heartbeat.interval.ms": "200",
 	}
 	maps.Copy(settings, o.Settings)
+	formatArgs := []string{"format", "-t", clusterID}
+	if o.voter == "" {
+		formatArgs = append(formatArgs, "--standalone")
+	} else {
+		delete(settings, "controller.quorum.bootstrap.servers")
+	}
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		fmt.Fprintf(&text, "%s=%s\n", name, settings[name])
@@ -64,7 +74,7 @@ func NewKafka(in Install, o KafkaOptions) (*Server, error) {
 	if err := os.WriteFile(config, []byte(text.String()), 0o644); err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
-	format := in.Java("kafka.tools.StorageTool", "format", "--standalone", "-t", clusterID, "-c", config)
+	format := in.Java("kafka.tools.StorageTool", append(formatArgs, "-c", config)...)
 	if out, err := format.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("kafka: format: %w\n%s", err, out)
 	}

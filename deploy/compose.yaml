@@ -1,0 +1,60 @@
+# Three nodes, etcd and SeaweedFS on one machine, for trying things out: docker compose -f deploy/compose.yaml up
+# Kafka clients on the host use localhost:19092; containers use node1:9092 and, for Flight, node1:9123. See docs/cluster.md.
+name: tidemark
+
+x-node: &node
+  build: ..
+  restart: unless-stopped
+  stop_grace_period: 1m
+  depends_on:
+    etcd: {condition: service_started}
+    bucket: {condition: service_completed_successfully}
+  environment:
+    TIDEMARK_META_URL: etcd://etcd:2379/local
+    TIDEMARK_STORE: s3://tidemark?endpoint=http://seaweedfs:8333
+    TIDEMARK_KAFKA_LISTEN: 0.0.0.0:9092,0.0.0.0:9093
+    TIDEMARK_FLIGHT_LISTEN: 0.0.0.0:9123
+    AWS_REGION: us-east-1
+    AWS_ACCESS_KEY_ID: example
+    AWS_SECRET_ACCESS_KEY: example-secret
+
+services:
+  etcd:
+    image: ${ETCD_IMAGE:?set ETCD_IMAGE to an image of etcd 3.5 or later}
+    command: >-
+      etcd --data-dir /data --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://etcd:2379
+      --auto-compaction-retention 1h
+    volumes: ["etcd:/data"]
+  seaweedfs:
+    image: chrislusf/seaweedfs
+    command: server -s3 -dir=/data -master.volumeSizeLimitMB=256 -volume.max=100
+    environment: {AWS_ACCESS_KEY_ID: example, AWS_SECRET_ACCESS_KEY: example-secret}
+    volumes: ["objects:/data"]
+  bucket:
+    image: chrislusf/seaweedfs
+    depends_on: [seaweedfs]
+    entrypoint:
+      - sh
+      - -c
+      - |
+        until echo s3.bucket.list | weed shell -master seaweedfs:9333 | grep -q tidemark; do
+          sleep 2
+          echo s3.bucket.create -name tidemark | weed shell -master seaweedfs:9333
+        done
+  node1:
+    <<: *node
+    command: serve --node.id 1 --kafka-advertise node1:9092,localhost:19092 --flight-advertise node1:9123
+    ports: ["127.0.0.1:19092:9093", "127.0.0.1:19180:9180"]
+    volumes: ["node1:/data"]
+  node2:
+    <<: *node
+    command: serve --node.id 2 --kafka-advertise node2:9092,localhost:29092 --flight-advertise node2:9123
+    ports: ["127.0.0.1:29092:9093", "127.0.0.1:29180:9180"]
+    volumes: ["node2:/data"]
+  node3:
+    <<: *node
+    command: serve --node.id 3 --kafka-advertise node3:9092,localhost:39092 --flight-advertise node3:9123
+    ports: ["127.0.0.1:39092:9093", "127.0.0.1:39180:9180"]
+    volumes: ["node3:/data"]
+
+volumes: {etcd: {}, objects: {}, node1: {}, node2: {}, node3: {}}

@@ -1,0 +1,169 @@
+// Package cluster runs three Tidemark processes on loopback with a real etcd and SeaweedFS, for tests, benchmarks and
+// `make cluster`.
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/internal/clusterstatus"
+	"github.com/tidemark-io/tidemark/interop/etcdserver"
+	"github.com/tidemark-io/tidemark/interop/server"
+)
+
+// Options configure a [Cluster].
+type Options struct {
+	Install server.Install
+	Binary  string // see server.BuildTidemark
+	Dir     string // holds all data; it must exist
+	// Store adds SeaweedFS. Its keys are put into this process's environment, which the nodes inherit.
+	Store bool
+	// Proxied puts a [Proxy] before each node's Kafka listener, and between each node and etcd.
+	Proxied bool
+	Args    []string // further flags of every node
+}
+
+// Node is one process of a cluster.
+type Node struct {
+	*server.Server
+	ID int32
+	// Listener and Etcd are nil unless the cluster is proxied.
+	Listener, Etcd *Proxy
+}
+
+// Cluster is three nodes and the services that they need. Its methods are for one goroutine.
+type Cluster struct {
+	Nodes             []*Node
+	MetaURL, StoreURL string
+	closers           []func()
+}
+
+// New starts etcd and the store, and prepares the nodes. The caller closes the cluster, even after an error.
+func New(ctx context.Context, o Options) (*Cluster, error) {
+	c := &Cluster{}
+	etcd, err := etcdserver.Start(filepath.Join(o.Dir, "etcd"))
+	if err != nil {
+		return c, err
+	}
+	c.closers, c.MetaURL = append(c.closers, etcd.Close), metaURL(etcd.Addr())
+	if o.Store {
+		if err := c.startStore(ctx, o); err != nil {
+			return c, err
+		}
+		o.Args = append([]string{"--store", c.StoreURL}, o.Args...)
+	}
+	for id := int32(1); id <= 3 && err == nil; id++ {
+		err = c.addNode(o, id, etcd.Addr())
+	}
+	return c, err
+}
+
+func metaURL(addr string) string { return "etcd://" + addr + "/local" }
+
+func (c *Cluster) startStore(ctx context.Context, o Options) error {
+	store, err := server.NewSeaweed(o.Install, o.Dir)
+	if err != nil {
+		return err
+	}
+	if err := store.Start(ctx); err != nil {
+		return err
+	}
+	c.closers = append(c.closers, func() { _ = store.Kill() })
+	c.StoreURL, err = server.MakeSeaweedBucket(ctx, store.Addr(), "tidemark")
+	user := server.SeaweedClient()
+	return errors.Join(err, os.Setenv("AWS_ACCESS_KEY_ID", user.AccessKey), os.Setenv("AWS_SECRET_ACCESS_KEY", user.SecretKey),
+		os.Setenv("AWS_REGION", "us-east-1"), os.Setenv("AWS_EC2_METADATA_DISABLED", "true"))
+}
+
+func (c *Cluster) addNode(o Options, id int32, etcd string) (err error) {
+	n := &Node{ID: id}
+	args := append([]string{"--node.id", fmt.Sprint(id)}, o.Args...)
+	if o.Proxied {
+		for _, p := range []**Proxy{&n.Listener, &n.Etcd} {
+			if *p, err = newProxy(); err != nil {
+				return err
+			}
+			c.closers = append(c.closers, (*p).close)
+		}
+		go n.Etcd.serve(etcd)
+		etcd, args = n.Etcd.addr(), append(args, "--kafka-advertise", n.Listener.addr())
+	}
+	n.Server, err = server.NewTidemark(server.TidemarkOptions{
+		Dir: filepath.Join(o.Dir, fmt.Sprint("node", id)), Binary: o.Binary, Args: append(args, "--meta-url", metaURL(etcd)),
+	})
+	if err != nil {
+		return err
+	}
+	if o.Proxied {
+		go n.Listener.serve(n.Addr())
+	}
+	c.Nodes, c.closers = append(c.Nodes, n), append(c.closers, func() { _ = n.Kill() })
+	return nil
+}
+
+// Start starts nodes and waits until the cluster is healthy.
+func (c *Cluster) Start(ctx context.Context, nodes ...*Node) error {
+	for _, n := range nodes {
+		if err := n.Launch(); err != nil {
+			return err
+		}
+	}
+	return c.AwaitHealthy(ctx)
+}
+
+// Addrs returns the nodes' Kafka addresses.
+func (c *Cluster) Addrs() (addrs []string) {
+	for _, n := range c.Nodes {
+		addrs = append(addrs, n.Addr())
+	}
+	return addrs
+}
+
+// AwaitHealthy waits until every node says that all are active, all replicas are in sync and all buckets are served.
+func (c *Cluster) AwaitHealthy(ctx context.Context) error {
+	for _, n := range c.Nodes {
+		if _, err := n.Await(ctx, func(s *clusterstatus.Status) bool {
+			return s.Healthy() && s.Reassigning == 0 && len(s.Nodes) == len(c.Nodes) &&
+				!slices.ContainsFunc(s.Nodes, func(n clusterstatus.Node) bool { return !n.Active() })
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Await polls the node until its view of the cluster satisfies f.
+func (n *Node) Await(ctx context.Context, f func(*clusterstatus.Status) bool) (*clusterstatus.Status, error) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(n.Addr()))
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	for tick := time.Tick(50 * time.Millisecond); n.Alive() == nil; {
+		s, err := clusterstatus.Fetch(ctx, client.SeedBrokers()[0])
+		if s != nil && f(s) {
+			return s, nil
+		}
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("node %d still reports %+v: %w", n.ID, s, cmp.Or(err, ctx.Err()))
+		}
+	}
+	return nil, n.Alive()
+}
+
+// Close kills the nodes and stops the services.
+func (c *Cluster) Close() {
+	for _, f := range slices.Backward(c.closers) {
+		f()
+	}
+}

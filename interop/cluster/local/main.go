@@ -1,0 +1,73 @@
+// Command local runs etcd, SeaweedFS and three Tidemark nodes on loopback until it is interrupted. Their data is temporary.
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/tidemark-io/tidemark/interop/cluster"
+	"github.com/tidemark-io/tidemark/interop/server"
+)
+
+func main() {
+	if err := run(); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run() error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	in, err := server.Located()
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "tidemark-cluster-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	c, err := cluster.New(ctx, cluster.Options{Install: in, Binary: filepath.Join(in.Root(), "bin", "tidemark"), Dir: dir, Store: true})
+	defer c.Close()
+	if err != nil {
+		return err
+	}
+	if err := c.Start(ctx, c.Nodes...); err != nil {
+		return err
+	}
+	for _, n := range c.Nodes {
+		fmt.Printf("node %d  pid %d  kafka %s  flight %s  http://%s\n", n.ID, n.PID(), n.Addr(), n.FlightAddr(), n.HTTPAddr())
+	}
+	fmt.Printf("\n  export TIDEMARK_SERVER=%s TIDEMARK_FLIGHT=%s\n  bin/tidemark cluster\n\n", strings.Join(c.Addrs(), ","), c.Nodes[0].FlightAddr())
+	fmt.Println("A node that you kill is restarted after 15 s. Ctrl-C stops the cluster and deletes its data.")
+	var all sync.WaitGroup
+	for _, n := range c.Nodes {
+		all.Go(func() { supervise(ctx, n) })
+	}
+	all.Wait()
+	return nil
+}
+
+func supervise(ctx context.Context, n *cluster.Node) {
+	for {
+		_, _ = n.Wait(ctx)
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(15 * time.Second):
+		}
+		if err := n.Launch(); err != nil {
+			log.Print(err)
+			return
+		}
+		fmt.Printf("node %d  pid %d\n", n.ID, n.PID())
+	}
+}

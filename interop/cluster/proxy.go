@@ -1,0 +1,73 @@
+package cluster
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"sync"
+)
+
+// Proxy forwards TCP connections, and can stall them silently as a network partition does.
+type Proxy struct {
+	listener net.Listener
+	changed  *sync.Cond
+	cut      []byte // nil: nothing is cut
+}
+
+func newProxy() (*Proxy, error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	return &Proxy{listener: l, changed: sync.NewCond(new(sync.Mutex))}, err
+}
+
+func (p *Proxy) addr() string { return p.listener.Addr().String() }
+
+// Cut stalls the connections whose first bytes contain text, such as a Kafka client id. An empty text matches all.
+func (p *Proxy) Cut(text string) { p.set(append([]byte{}, text...)) }
+
+// Heal lets stalled connections continue, with the data that was held.
+func (p *Proxy) Heal() { p.set(nil) }
+
+func (p *Proxy) set(cut []byte) {
+	p.changed.L.Lock()
+	defer p.changed.L.Unlock()
+	p.cut = cut
+	p.changed.Broadcast()
+}
+
+func (p *Proxy) close() {
+	p.Heal()
+	_ = p.listener.Close()
+}
+
+func (p *Proxy) serve(target string) {
+	for {
+		client, err := p.listener.Accept()
+		if err != nil {
+			return
+		}
+		go func() {
+			defer func() { _ = client.Close() }()
+			first := make([]byte, 64)
+			n, _ := client.Read(first)
+			if upstream, err := net.Dial("tcp", target); err == nil {
+				go p.copy(upstream, io.MultiReader(bytes.NewReader(first[:n]), client), first)
+				p.copy(client, upstream, first)
+			}
+		}()
+	}
+}
+
+func (p *Proxy) copy(to net.Conn, from io.Reader, first []byte) {
+	defer func() { _ = to.Close() }()
+	for buf := make([]byte, 64<<10); ; {
+		n, readErr := from.Read(buf)
+		p.changed.L.Lock()
+		for p.cut != nil && bytes.Contains(first, p.cut) {
+			p.changed.Wait()
+		}
+		p.changed.L.Unlock()
+		if _, err := to.Write(buf[:n]); err != nil || readErr != nil {
+			return
+		}
+	}
+}
