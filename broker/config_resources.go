@@ -92,6 +92,9 @@ func (c *call) topicEntries(t *Topic) ([]configEntry, error) {
 	for i, d := range definitions {
 		value := t.Config.Value(d.Name)
 		synonyms := sources.synonyms(t.Config, d)
+		if reason := t.Config.Inactive(d.Name); reason != "" {
+			d.Doc += " Inactive on this topic: " + reason + "."
+		}
 		entries[i] = configEntry{
 			name: d.Name, value: &value, source: strongest(synonyms).source, kind: d.Type, doc: d.Doc, synonyms: synonyms,
 			readOnly: unknownToKafka(d.Name),

@@ -15,15 +15,15 @@ import (
 // unread are the settings that a log does not read, with the reason.
 func unread() map[string]string {
 	const (
-		replication = "there is one replica"
-		remote      = "segments are not copied to an object store yet"
+		replication = "replication reads it"
+		remote      = "the tier reads it"
 	)
 	return map[string]string{
 		"follower.replication.throttled.replicas": replication, "leader.replication.throttled.replicas": replication,
 		"min.insync.replicas": replication, "unclean.leader.election.enable": replication,
 		"local.retention.bytes": remote, "local.retention.ms": remote, "remote.copy.lag.bytes": remote,
 		"remote.copy.lag.ms": remote, "remote.log.copy.disable": remote, "remote.log.delete.on.disable": remote,
-		"errors.deadletterqueue.group.enable": "there are no share groups yet",
+		"errors.deadletterqueue.group.enable": "it is inactive",
 	}
 }
 

@@ -198,3 +198,11 @@ groups:
         annotations:
           summary: "the cluster has no controller, so nothing fails over; check etcd"
           runbook: docs/cluster.md#when-something-fails
+
+      - alert: TidemarkCompactionFails
+        expr: tidemark_cleaner_uncleanable_partitions > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot compact {{ $value }} partitions, which keep growing; the log says why"
+          runbook: docs/compaction.md#when-a-pass-fails

@@ -20,6 +20,7 @@ func (a *Admin) createTopic(t broker.CreateTopic) error {
 	if err != nil {
 		return err
 	}
+	a.warnInactive(t.Name, config)
 	done, err := a.admitPartitions(t.Name, t.Partitions)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package topicadmin
 import (
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // setTopicConfigs replaces a topic's own settings. When it returns nil, the settings are durable and every open log of
@@ -17,10 +18,17 @@ func (a *Admin) setTopicConfigs(c broker.SetTopicConfigs) error {
 	if err != nil {
 		return err
 	}
+	a.warnInactive(t.Name, config)
 	return a.partitions.Reconfigure(t, config, func() error {
 		_, err := a.meta.Do(a.env.Life, meta.SetTopicConfigs{ID: c.Topic, ExpectedVersion: c.Version, Configs: c.Overrides})
 		return rejected(err)
 	})
+}
+
+func (a *Admin) warnInactive(topic string, config topicconfig.Config) {
+	for _, warning := range config.Warnings() {
+		a.env.Log.Warn("a topic setting has no effect", "topic", topic, "reason", warning)
+	}
 }
 
 // setNodeConfigs replaces the settings of this node, or those of all. When it returns nil, the settings are durable and

@@ -19,6 +19,7 @@ type produceFlags struct {
 	key            string
 	keyDelimiter   string
 	nullValue      string
+	deliverAt      string
 	tombstone      bool
 	headers        []string
 	partition      int32
@@ -47,6 +48,7 @@ the input is text: a byte order mark is dropped, and UTF-16 with one is converte
   printf 'k1:v1\nk2:v2\n' | tidemark produce pairs --key-delimiter :
   tidemark produce logs --compression zstd < app.log
   tidemark produce users --key alice --tombstone
+  echo wake up | tidemark produce reminders --deliver-at +10m
   tidemark consume orders -e -o json | tidemark produce copy --input json`,
 		Args: cli.AtLeastOne("TOPIC"),
 	}
@@ -68,6 +70,7 @@ the input is text: a byte order mark is dropped, and UTF-16 with one is converte
 	cli.NameValue(c.Flags(), "header", "NAME=VALUE")
 	c.Flags().Int32VarP(&f.partition, "partition", "p", -1, "write to partition `N`; -1 lets the key decide")
 	c.Flags().BoolVar(&f.keepPartitions, "keep-partitions", false, "write to the partitions that JSON records name")
+	c.Flags().StringVar(&f.deliverAt, "deliver-at", "", "deliver at this `TIME`, such as +10m or 08:00Z; the topic needs delivery.mode=scheduled")
 	kclient.AddProducerFlags(c, &f.acks, &f.compression)
 	cli.SizeVar(c.Flags(), &f.maxBytes, "max-bytes", kclient.MaxBatchBytes, "the largest batch; a larger record is refused")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -87,6 +90,9 @@ the input is text: a byte order mark is dropped, and UTF-16 with one is converte
 			return err
 		}
 		defer kc.Close()
+		if records, err = f.schedule(c, kc, args[0], records); err != nil {
+			return err
+		}
 		s := &sender{kc: kc, maxBytes: int(f.maxBytes)}
 		err = s.sendAll(c.Context(), records)
 		if render.IsTerminal(c.ErrOrStderr()) || err != nil {

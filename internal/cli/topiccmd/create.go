@@ -71,6 +71,9 @@ func newTopicCreate(client *kclient.Flags) *cobra.Command {
 				delete(created, name)
 			}
 		}
+		if len(settings) > 0 {
+			warnInactive(c, admin, names)
+		}
 		return reportCreated(c, created, asJSON, dryRun)
 	}
 	return c

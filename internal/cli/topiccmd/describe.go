@@ -68,6 +68,7 @@ func newTopicDescribe(client *kclient.Flags) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		warnInactive(c, kadm.NewClient(kc), names)
 		if settings != "" {
 			byTopic, err := topicSettings(c.Context(), kadm.NewClient(kc), names, settings == "all")
 			if err != nil {
