@@ -24,12 +24,15 @@ func routes(o Options) []route {
 		{"GET /healthz", public, soon(health(o.Status))},
 		{"GET /readyz", public, soon(ready(o.Status))},
 		{"GET /status", onCluster(auth.Describe), soon(overview(o.Status))},
-		{"GET /{$}", signedIn, soon(page())},
+		{"GET /{$}", signedIn, o.Console.or(soon(page()))},
 		profile("", pprof.Index),
 		profile("cmdline", pprof.Cmdline),
 		profile("profile", pprof.Profile),
 		profile("symbol", pprof.Symbol),
 		profile("trace", pprof.Trace),
+	}
+	for _, pattern := range []string{"GET /static/", "GET /api/", "POST /api/", "PATCH /api/", "DELETE /api/"} {
+		all = append(all, route{pattern, signedIn, o.Console.or(http.HandlerFunc(consoleClosed))})
 	}
 	if o.LogLevel != nil {
 		all = append(all,

@@ -57,6 +57,9 @@ type Options struct {
 
 	// Authenticator identifies callers; nil admits everyone to everything.
 	Authenticator Authenticator
+
+	// Console replaces the status page for the callers that it admits; nil is none.
+	Console *Console
 }
 
 // Limits of the server. A scrape of a node with many partitions is some megabytes; a CPU profile takes thirty seconds, or

@@ -74,7 +74,7 @@ type key struct {
 }
 
 // table is every key. It is never changed.
-var table = slices.Concat(serverKeys(), metaKeys(), securityKeys(), clusterKeys(), brokerKeys(), networkKeys(), groupKeys(), transactionKeys(), logKeys(), cleanerKeys(), streamKeys())
+var table = slices.Concat(serverKeys(), metaKeys(), securityKeys(), consoleKeys(), clusterKeys(), brokerKeys(), networkKeys(), groupKeys(), transactionKeys(), logKeys(), cleanerKeys(), streamKeys())
 
 func serverKeys() []key {
 	return []key{

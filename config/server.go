@@ -35,6 +35,7 @@ type Server struct {
 	TraceRatio     float64           // trace-sample-ratio, 0 to 1
 
 	Security Security
+	Console  Console
 
 	NodeID             int32 // node.id
 	MemoryLimit        int64 // memory-limit; 0: GOMEMLIMIT, or most of what the container allows

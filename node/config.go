@@ -52,6 +52,9 @@ type Config struct {
 	// Security applies to the listeners whose address starts with a protocol, as in SASL_SSL://0.0.0.0:9093.
 	Security SecurityConfig
 
+	// Console says who may use the web console.
+	Console ConsoleConfig
+
 	// TopicDefaults are settings that every topic has unless it sets them itself, by Kafka's names. TopicPatterns are the
 	// same for topics whose names match; a later one wins over an earlier one.
 	TopicDefaults map[string]string
@@ -253,7 +256,7 @@ func (c Config) validate() error {
 	if err := metastore.Check(c.MetaStore); err != nil {
 		wrong = append(wrong, err)
 	}
-	if err := c.CheckSecurity(); err != nil {
+	if err := errors.Join(c.CheckSecurity(), c.checkConsole()); err != nil {
 		wrong = append(wrong, err)
 	}
 	if err := c.CheckStreams(); err != nil {

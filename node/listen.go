@@ -35,7 +35,7 @@ func (n *Node) openAdmin(ctx context.Context) error {
 		Authenticator: gate,
 		Status:        n.status,
 		Metrics:       promhttp.HandlerFor(n.env.Reg, promhttp.HandlerOpts{}), LogLevel: n.config.LogLevel, Log: n.log,
-		GroupMetrics: n.groupMetricsSwitch(),
+		GroupMetrics: n.groupMetricsSwitch(), Console: n.newConsole(),
 	})
 	n.serve("the HTTP listener", func() error { return n.admin.Serve(gate.ListenHTTP(l)) }, n.admin.Shutdown)
 	n.show(func(s *shown) {
@@ -67,7 +67,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		Policy:                      clusterPolicy{n.security.Policy(), n},
 		EnforcesACLs:                n.security.EnforcesACLs(),
 		Quotas:                      n.security.Quotas(),
-		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(observe.Broker(n.env.Reg, n.log)), n.log),
+		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(observe.Broker(n.history.Tap(n.env.Reg), n.log)), n.log),
 		Details:                     n.env.Traces != nil,
 		SocketRequestMaxBytes:       c.SocketRequestMaxBytes,
 		QueuedMaxRequestBytes:       c.QueuedMaxRequestBytes,
@@ -85,6 +85,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		closeAll(open)
 		return err
 	}
+	n.broker = server
 	observe.Queue(n.env.Reg, server.Queue)
 	for i, l := range open {
 		n.show(func(s *shown) {

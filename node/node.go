@@ -11,7 +11,10 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/cluster"
+	"github.com/tidemark-io/tidemark/internal/console"
+	"github.com/tidemark-io/tidemark/internal/console/history"
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/flightserver"
 	"github.com/tidemark-io/tidemark/internal/grouphost"
@@ -45,6 +48,7 @@ type Node struct {
 	data        *datadir.Dir
 	security    *security.Service
 	admin       *admin.Server
+	console     *console.Console // nil if nobody may use it
 	clusterID   string
 	meta        *meta.Log
 	catalog     *topicview.Catalog
@@ -63,6 +67,8 @@ type Node struct {
 	groups      *grouphost.Host
 	txns        *txnhost.Host
 
+	broker      *broker.Server
+	history     *history.History
 	shown       shown
 	groupDetail observe.DetailVar // of the metrics
 
@@ -130,7 +136,7 @@ const abortTime = 10 * time.Second
 func newNode(c Config) *Node {
 	n := &Node{
 		config: c, log: c.Log, env: service.NewEnv(c.NodeID, c.Log, c.Version), status: &status{node: c.NodeID, progress: c.Progress},
-		catalog: topicview.New(c.NodeID, c.TopicDefaults, c.TopicPatterns),
+		catalog: topicview.New(c.NodeID, c.TopicDefaults, c.TopicPatterns), history: history.New(),
 	}
 	n.began, n.status.overview = c.Now(), n.overview
 	n.groupDetail.Set(observe.GroupDetail(c.GroupMetrics))
@@ -180,6 +186,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"starting the transaction coordinator", n.openTransactions},
 		{"opening the Kafka listeners", n.openBroker},
 		{"opening the Flight listener", n.openFlight},
+		{"starting the console", n.startConsole},
 		{"joining the cluster", n.joinCluster},
 	} {
 		if err := ctx.Err(); err != nil {

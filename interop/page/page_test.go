@@ -161,7 +161,7 @@ func TestThePageOfARealServerIsReadableInLightAndDark(t *testing.T) {
 	require.NoError(t, err)
 	data := filepath.Join(dir, "data")
 	require.NoError(t, os.Mkdir(data, 0o750))
-	s, err := server.NewTidemark(server.TidemarkOptions{Dir: data, Binary: binary})
+	s, err := server.NewTidemark(server.TidemarkOptions{Dir: data, Binary: binary, Args: []string{"--console=false"}})
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), browserLimit)
 	defer cancel()

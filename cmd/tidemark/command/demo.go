@@ -32,34 +32,37 @@ const (
 
 func newDemo() *cobra.Command {
 	var records int64
+	var console bool
 	c := &cobra.Command{
 		Use:   "demo",
 		Short: "Start a throw-away server, fill it, read everything back and verify it",
 		Long: `Start a server in a temporary directory on a free port, write records to it with a real Kafka client that waits for
 every acknowledgement, read them all back, verify every byte, do the same with a table over Arrow Flight, and clean up.`,
 		Example: `  tidemark demo
-  tidemark demo --records 1000000`,
+  tidemark demo --records 1000000
+  tidemark demo --console`,
 		Args: cli.NoArguments,
 	}
 	c.Flags().Int64VarP(&records, "records", "n", demoRecords, "how many records and rows")
 	cli.NameValue(c.Flags(), "records", "N")
+	c.Flags().BoolVar(&console, "console", false, "then keep running with live sample data, and serve the web console")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if records < 1 {
 			return cli.Usagef(c, "--records is at least 1, not %d", records)
 		}
-		return runDemo(c.Context(), c.OutOrStdout(), records)
+		return runDemo(c.Context(), c.OutOrStdout(), records, console)
 	}
 	return c
 }
 
 // runDemo leaves nothing behind, whatever happens. An interruption is no failure: it stops, cleans up and says so.
-func runDemo(ctx context.Context, out io.Writer, records int64) (err error) {
+func runDemo(ctx context.Context, out io.Writer, records int64, console bool) (err error) {
 	dir, err := os.MkdirTemp("", "tidemark-demo-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	err = demoIn(ctx, out, dir, records)
+	err = demoIn(ctx, out, dir, records, console)
 	if err != nil && ctx.Err() != nil {
 		fmt.Fprintln(out, "\ninterrupted; the server was stopped and its data removed")
 		return nil
@@ -68,8 +71,8 @@ func runDemo(ctx context.Context, out io.Writer, records int64) (err error) {
 }
 
 // demoIn runs the demo with the server's data in dir.
-func demoIn(ctx context.Context, out io.Writer, dir string, records int64) (err error) {
-	server, err := startDemoServer(ctx, dir)
+func demoIn(ctx context.Context, out io.Writer, dir string, records int64, console bool) (err error) {
+	server, err := startDemoServer(ctx, dir, console)
 	if err != nil {
 		return err
 	}
@@ -87,7 +90,16 @@ func demoIn(ctx context.Context, out io.Writer, dir string, records int64) (err 
 		return err
 	}
 	fmt.Fprintf(out, "%s came back exactly once, in order and unchanged\n", render.Plural(records, "record"))
-	return demo.Table(ctx, out, server.node.Addrs().Flight.String(), records)
+	addrs := server.node.Addrs()
+	if err := demo.Table(ctx, out, addrs.Flight.String(), records); err != nil || !console {
+		return err
+	}
+	fmt.Fprintf(out, "\nconsole on http://%s with live sample data; Ctrl-C ends it\n", addrs.HTTP)
+	if err := demo.Live(ctx, server.address, addrs.Flight.String(), records); ctx.Err() == nil { // the user may have deleted the topic
+		fmt.Fprintf(out, "the sample data has stopped: %v\n", err)
+	}
+	<-ctx.Done()
+	return ctx.Err()
 }
 
 func createDemoTopic(ctx context.Context, address string) error {

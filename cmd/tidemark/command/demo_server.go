@@ -13,9 +13,12 @@ type demoServer struct {
 }
 
 // startDemoServer starts a server on a free port with its data in dir.
-func startDemoServer(ctx context.Context, dir string) (*demoServer, error) {
+func startDemoServer(ctx context.Context, dir string, console bool) (*demoServer, error) {
 	free := node.Listener{Listen: "127.0.0.1:0"}
 	config := node.Config{DataDir: dir, Kafka: []node.Listener{free}, Tables: node.TableConfig{Flight: free}, Version: version}
+	if console {
+		config.HTTP = free.Listen
+	}
 	n, err := node.Open(ctx, config)
 	if err != nil {
 		return nil, err

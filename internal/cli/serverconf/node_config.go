@@ -20,6 +20,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		HTTP:                     s.HTTPListen,
 		InsecureListen:           s.InsecureListen,
 		Security:                 Security(s),
+		Console:                  console(s.Console),
 		MetaStore:                MetaStore(s),
 		Cluster:                  clusterSettings(s),
 		Rack:                     s.Rack,

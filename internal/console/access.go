@@ -1,0 +1,40 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+func (r *request) getAccess() (any, error) {
+	described, err := r.admin.DescribeUserSCRAMs(r.ctx)
+	r.tolerate("users", err)
+	users := []object{}
+	for _, u := range described.Sorted() {
+		mechanisms := []string{}
+		for _, c := range u.CredInfos {
+			mechanisms = append(mechanisms, c.Mechanism.String())
+		}
+		users = append(users, object{"name": u.User, "mechanisms": mechanisms})
+	}
+	everything := kadm.NewACLs().AnyResource().ResourcePatternType(kadm.ACLPatternAny).Operations().Allow().AllowHosts().Deny().DenyHosts()
+	results, err := r.admin.DescribeACLs(r.ctx, everything)
+	r.tolerate("ACLs", err)
+	acls := []object{}
+	word := func(s fmt.Stringer) string { return strings.ReplaceAll(strings.ToLower(s.String()), "_", "-") }
+	for _, result := range results {
+		if !errors.Is(result.Err, kerr.SecurityDisabled) {
+			r.tolerate("ACLs", result.Err)
+		}
+		for _, a := range sorted(result.Described, func(a kadm.DescribedACL) string { return a.Principal + " " + a.Name + " " + a.Operation.String() }) {
+			acls = append(acls, object{
+				"principal": a.Principal, "host": a.Host, "permission": word(a.Permission), "operation": word(a.Operation),
+				"resource": word(a.Type), "name": a.Name, "pattern": word(a.Pattern),
+			})
+		}
+	}
+	return object{"users": users, "acls": acls}, nil
+}

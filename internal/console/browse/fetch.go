@@ -1,0 +1,152 @@
+package browse
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/batch"
+)
+
+const (
+	fetchBytes     = 8 << 20
+	partitionBytes = 1 << 20
+	fetchWaitMs    = 5000 // for tiered segments; the offsets asked for exist
+)
+
+var limits = batch.Limits{MaxRecordBytes: 32 << 20, MaxDecompressedBytes: 1 << 30}
+
+// Range is the offsets from From up to, and without, To.
+type Range struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+// fetcher reads ranges with plain Fetch requests. A consumer could not tell where a range ends when its last offsets are
+// markers, aborted or compacted.
+type fetcher struct {
+	client      *kgo.Client
+	topic       kadm.TopicDetail
+	uncommitted bool
+	visit       func(partition int32, r *batch.Record) // r is valid during the call
+	skipped     func(partition int32, offsets Range, why error)
+}
+
+// read visits the records of the ranges, which it consumes.
+func (f *fetcher) read(ctx context.Context, ranges map[int32]*Range) error {
+	for {
+		maps.DeleteFunc(ranges, func(_ int32, r *Range) bool { return r.From >= r.To })
+		if len(ranges) == 0 {
+			return nil
+		}
+		partitions := slices.Sorted(maps.Keys(ranges))
+		leader := f.topic.Partitions[partitions[0]].Leader
+		partitions = slices.DeleteFunc(partitions, func(p int32) bool { return f.topic.Partitions[p].Leader != leader })
+		progress, err := f.fetch(ctx, leader, partitions, ranges)
+		if err != nil {
+			return err
+		}
+		for i := 0; !progress && i < len(partitions); i++ {
+			f.skipped(partitions[i], *ranges[partitions[i]], errors.New("they are not due yet, or their storage does not answer"))
+			delete(ranges, partitions[i])
+		}
+	}
+}
+
+func (f *fetcher) fetch(ctx context.Context, leader int32, partitions []int32, ranges map[int32]*Range) (progress bool, _ error) {
+	req := kmsg.NewPtrFetchRequest()
+	req.ReplicaID, req.SessionEpoch, req.MinBytes, req.MaxBytes, req.MaxWaitMillis = -1, -1, 1, fetchBytes, fetchWaitMs
+	if !f.uncommitted {
+		req.IsolationLevel = 1
+	}
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: f.topic.Topic, TopicID: f.topic.ID}}
+	for _, partition := range partitions {
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, ranges[partition].From, partitionBytes
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
+	}
+	resp, err := req.RequestWith(ctx, f.client.Broker(int(leader)))
+	if err != nil {
+		return false, err
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			r := ranges[p.Partition]
+			before := r.From
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				f.skipped(p.Partition, *r, err)
+				r.From = r.To
+			} else if r.From >= p.HighWatermark {
+				r.From = r.To
+			}
+			f.decode(ctx, p, r)
+			progress = progress || r.From > before
+		}
+	}
+	return progress, cmp.Or(ctx.Err(), kerr.ErrorForCode(resp.ErrorCode))
+}
+
+func (f *fetcher) decode(ctx context.Context, p kmsg.FetchResponseTopicPartition, r *Range) {
+	pending, aborted := p.AbortedTransactions, map[int64]bool{}
+	slices.SortFunc(pending, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
+		return cmp.Compare(a.FirstOffset, b.FirstOffset)
+	})
+	for data := p.RecordBatches; len(data) > 0 && r.From < r.To && ctx.Err() == nil; {
+		b, rest, err := batch.Next(data)
+		if err != nil {
+			return // a response may end within a batch
+		}
+		for ; len(pending) > 0 && pending[0].FirstOffset <= b.LastOffset(); pending = pending[1:] {
+			aborted[pending[0].ProducerID] = true
+		}
+		if b.Attributes().Control() {
+			delete(aborted, b.ProducerID())
+		} else if !b.Attributes().Transactional() || !aborted[b.ProducerID()] {
+			f.visitBatch(p.Partition, b, *r)
+		}
+		data, r.From = rest, max(r.From, b.NextOffset())
+	}
+}
+
+func (f *fetcher) visitBatch(partition int32, b batch.Batch, r Range) {
+	r = Range{max(r.From, b.BaseOffset()), min(r.To, b.NextOffset())}
+	records := b.Records(limits)
+	defer records.Close()
+	for r.From < r.To && records.Next() {
+		record := records.Record()
+		if record.Offset >= r.From && record.Offset < r.To {
+			f.visit(partition, record)
+		}
+		r.From = max(r.From, record.Offset+1)
+	}
+	if err := records.Err(); err != nil {
+		f.skipped(partition, r, err)
+	}
+}
+
+// One calls visit with the record at an offset, committed or not, and reports whether there is one.
+func One(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail, partition int32, offset int64, visit func(*batch.Record)) (found bool, _ error) {
+	if _, ok := topic.Partitions[partition]; !ok {
+		return false, nil
+	}
+	var unreadable error
+	f := fetcher{
+		client: client, topic: topic, uncommitted: true,
+		visit: func(_ int32, r *batch.Record) { found = true; visit(r) },
+		skipped: func(_ int32, _ Range, why error) {
+			if !errors.Is(why, kerr.OffsetOutOfRange) {
+				unreadable = fmt.Errorf("offset %d cannot be shown: %w", offset, why)
+			}
+		},
+	}
+	err := f.read(ctx, map[int32]*Range{partition: {offset, offset + 1}})
+	return found, cmp.Or(err, unreadable)
+}

@@ -1,0 +1,78 @@
+package browse
+
+import (
+	"bytes"
+	"encoding/hex"
+	"unicode/utf8"
+
+	"github.com/tidemark-io/tidemark/batch"
+)
+
+// Record is a record for display.
+type Record struct {
+	Partition   int32    `json:"partition"`
+	Offset      int64    `json:"offset"`
+	Timestamp   int64    `json:"timestamp"`
+	Key         *Bytes   `json:"key"`
+	Value       *Bytes   `json:"value"`
+	Headers     []Header `json:"headers"`
+	HeaderCount int      `json:"header_count"`
+}
+
+// Header is a record header for display.
+type Header struct {
+	Key   *Bytes `json:"key"`
+	Value *Bytes `json:"value"`
+}
+
+// Bytes is the beginning of a key or value; nil is null.
+type Bytes struct {
+	Data      string `json:"data"`
+	Hex       bool   `json:"hex,omitempty"`
+	Size      int    `json:"size"`
+	Truncated bool   `json:"truncated,omitempty"`
+}
+
+// Show copies about limit bytes each of a record's key, value and headers.
+func Show(partition int32, r *batch.Record, limit int) *Record {
+	shown := &Record{partition, r.Offset, r.Timestamp, show(r.Key, limit), show(r.Value, limit), []Header{}, len(r.Headers)}
+	for i := 0; i < len(r.Headers) && limit > 0; i++ {
+		h := r.Headers[i]
+		shown.Headers = append(shown.Headers, Header{show([]byte(h.Key), limit), show(h.Value, limit)})
+		limit -= len(h.Key) + len(h.Value) + 64
+	}
+	return shown
+}
+
+func show(data []byte, limit int) *Bytes {
+	if data == nil {
+		return nil
+	}
+	end := min(limit, len(data))
+	for end < len(data) && end < limit+utf8.UTFMax && !utf8.RuneStart(data[end]) {
+		end++
+	}
+	b, head := &Bytes{Size: len(data), Truncated: end < len(data)}, data[:end]
+	b.Hex = !utf8.Valid(head) || bytes.ContainsFunc(head, func(r rune) bool { return r < ' ' && r != '\t' && r != '\n' && r != '\r' && r != 0x1b })
+	if b.Data = string(head); b.Hex {
+		b.Data = hex.EncodeToString(head)
+	}
+	return b
+}
+
+// matcher finds a text in keys, values and headers, ignoring case.
+type matcher struct{ lower []byte }
+
+func (m matcher) matches(r *batch.Record) bool {
+	if len(m.lower) == 0 || m.in(r.Key) || m.in(r.Value) {
+		return true
+	}
+	for _, h := range r.Headers {
+		if m.in([]byte(h.Key)) || m.in(h.Value) {
+			return true
+		}
+	}
+	return false
+}
+
+func (m matcher) in(data []byte) bool { return bytes.Contains(bytes.ToLower(data), m.lower) }

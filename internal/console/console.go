@@ -1,0 +1,132 @@
+// Package console serves the web console and its JSON API.
+//
+// The console is a client of the cluster's own Kafka and Flight services, so it sees every node and obeys the same validation
+// as other clients. Its connections have the rights of a node. The caller's ACLs are therefore checked here, by the table in
+// routes.go and by the handlers that filter lists. Who may reach the console at all is decided by package admin.
+package console
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/internal/console/history"
+	"github.com/tidemark-io/tidemark/internal/console/web"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// Backend is the running node.
+type Backend struct {
+	Node int32
+	View func() *meta.State
+	// Kafka and Flight are served by this node.
+	Kafka, Flight *Listener
+	// FlightProtocol is that of the Flight listener for clients.
+	FlightProtocol auth.Protocol
+	// DialPeer connects to another node.
+	DialPeer func(ctx context.Context, node int32, address string) (net.Conn, error)
+	// Lags returns each group's lag without I/O. If it is nil, the cluster is asked.
+	Lags func() map[string]int64
+	// TieredBytes returns the size of a partition's segments in the object store.
+	TieredBytes func(topic [16]byte, partition int32) int64
+}
+
+// Console is an http.Handler. Until Start is called, its API tells only the progress of the start.
+type Console struct {
+	status  admin.Status
+	log     *slog.Logger
+	history *history.History
+	handler http.Handler
+	backend atomic.Pointer[Backend]
+	readers chan struct{} // a semaphore
+}
+
+const (
+	maxReaders     = 4 // requests that hold records or rows in memory
+	sampleInterval = 15 * time.Second
+)
+
+// New returns a console whose charts come from h.
+func New(status admin.Status, h *history.History, log *slog.Logger) *Console {
+	c := &Console{status: status, log: log, history: h, readers: make(chan struct{}, maxReaders)}
+	mux := http.NewServeMux()
+	web.Register(mux)
+	for _, r := range routes {
+		mux.HandleFunc(r.method+" /api/v1/"+r.path, func(w http.ResponseWriter, req *http.Request) { c.serve(r, w, req) })
+	}
+	c.handler = http.NewCrossOriginProtection().Handler(mux)
+	return c
+}
+
+const securityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
+
+// ServeHTTP takes the caller from auth.FromContext.
+func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("Content-Security-Policy", securityPolicy)
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cache-Control", "no-store")
+	c.handler.ServeHTTP(deadlineWriter{w}, r)
+}
+
+// deadlineWriter gives each write its own deadline: a download may take long, but a stalled reader is dropped.
+type deadlineWriter struct{ http.ResponseWriter }
+
+func (w deadlineWriter) Write(p []byte) (int, error) {
+	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(time.Minute)) // a recorder has none
+	return w.ResponseWriter.Write(p)
+}
+
+func (w deadlineWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// Start opens the API and begins to sample the charts. The returned function ends both.
+func (c *Console) Start(b *Backend) (stop func()) {
+	c.backend.Store(b)
+	c.history.SampleTraffic(time.Now())
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for ticks, n := time.Tick(sampleInterval), 0; ; n++ {
+			select {
+			case now := <-ticks:
+				c.history.SampleTraffic(now)
+				if b.Lags != nil || n%4 == 0 { // asking the cluster costs more
+					c.sampleLags(ctx, b)
+				}
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return func() {
+		c.backend.Store(nil)
+		cancel()
+		<-done
+	}
+}
+
+func (c *Console) sampleLags(ctx context.Context, b *Backend) {
+	if b.Lags != nil {
+		c.history.SampleLags(time.Now(), b.Lags())
+		return
+	}
+	client, err := b.kafkaClient()
+	if err != nil {
+		return
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, sampleInterval)
+	defer cancel()
+	_, _ = (&request{Console: c, ctx: ctx, kafka: client, admin: kadm.NewClient(client)}).allGroups() // it samples when it succeeds
+}

@@ -1,0 +1,76 @@
+package console
+
+import (
+	"net/http"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// route is one call of the API. Its subject is the query parameter "name", because a path cannot hold every group name.
+type route struct {
+	method, path string
+	authorize    func(s *auth.Session, name string) error
+	traits       traits
+	handle       func(*request) (any, error)
+}
+
+type traits uint8
+
+const (
+	usesKafka traits = 1 << iota
+	usesTables
+	readsData // counts against maxReaders
+	unbounded // has no time limit
+)
+
+var routes = []route{
+	{"GET", "session", filtered, 0, (*request).getSession},
+	{"GET", "overview", onCluster(auth.Describe), usesKafka, (*request).getOverview},
+
+	{"GET", "topics", filtered, usesKafka, (*request).listTopics},
+	{"GET", "topic", on(auth.Topic, auth.Describe), usesKafka, (*request).getTopic},
+	{"POST", "topic", (*auth.Session).AuthorizeCreate, usesKafka, (*request).createTopic},
+	{"DELETE", "topic", on(auth.Topic, auth.Delete), usesKafka, (*request).deleteTopic},
+	{"GET", "topic/settings", on(auth.Topic, auth.DescribeConfigs), usesKafka, (*request).getSettings},
+	{"PATCH", "topic/settings", on(auth.Topic, auth.AlterConfigs), usesKafka, (*request).alterSettings},
+	{"POST", "topic/search", on(auth.Topic, auth.Read), usesKafka | readsData, (*request).searchRecords},
+	{"GET", "topic/record", on(auth.Topic, auth.Read), usesKafka | readsData, (*request).getRecord},
+	{"POST", "topic/record", on(auth.Topic, auth.Write), usesKafka, (*request).produce},
+
+	{"GET", "tables", filtered, usesTables, (*request).listTables},
+	{"GET", "table", on(tableResource, auth.Describe), usesTables, (*request).getTable},
+	{"GET", "table/buckets", on(tableResource, auth.Describe), usesTables, (*request).getBuckets},
+	{"GET", "table/rows", on(tableResource, auth.Read), usesTables | readsData, (*request).getRows},
+	{"GET", "table/download", on(tableResource, auth.Read), usesTables | readsData | unbounded, (*request).download},
+
+	{"GET", "groups", filtered, usesKafka, (*request).listGroups},
+	{"GET", "group", on(auth.Group, auth.Describe), usesKafka, (*request).getGroup},
+	{"POST", "group/reset", on(auth.Group, auth.Read), usesKafka, (*request).resetGroup},
+	{"GET", "transactions", filtered, usesKafka, (*request).listTransactions},
+	{"GET", "access", onCluster(auth.Describe), usesKafka, (*request).getAccess},
+}
+
+// filtered admits everyone; the handler leaves out what the caller may not describe.
+func filtered(*auth.Session, string) error { return nil }
+
+func onCluster(op auth.Operation) func(*auth.Session, string) error {
+	return func(s *auth.Session, _ string) error { return s.Authorize(op, auth.Cluster()) }
+}
+
+func on(resource func(string) auth.Resource, op auth.Operation) func(*auth.Session, string) error {
+	return func(s *auth.Session, name string) error {
+		if name == "" {
+			return refusal(http.StatusBadRequest, "the parameter name is missing")
+		}
+		return s.Authorize(op, resource(name))
+	}
+}
+
+// tableResource names a table as the Flight listener does in ACLs.
+func tableResource(name string) auth.Resource {
+	if database, topic := protocol.SplitName(name); database == protocol.KafkaDatabase {
+		return auth.Topic(topic)
+	}
+	return auth.Topic(protocol.FullName(name))
+}

@@ -1,0 +1,143 @@
+package console
+
+import (
+	"cmp"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/internal/tableexport"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	pageRows  = 50
+	cellBytes = 1000
+)
+
+// grid is a page of rows as text, which keeps every digit in JavaScript. In a log, From, Start and End are offsets; among
+// current rows, From counts the rows skipped.
+type grid struct {
+	Columns []arrowtext.Column `json:"columns"`
+	Rows    [][]*string        `json:"rows"`
+	From    int64              `json:"from"`
+	Start   int64              `json:"start"`
+	End     int64              `json:"end"`
+	More    bool               `json:"more"`
+	skip    int64
+}
+
+func (g *grid) add(rows arrow.RecordBatch) {
+	first := min(g.skip, rows.NumRows())
+	g.skip -= first
+	for i := int(first); i < int(rows.NumRows()); i++ {
+		if g.More = len(g.Rows) == pageRows; g.More {
+			return
+		}
+		cells := make([]*string, len(g.Columns))
+		for c, column := range g.Columns {
+			values := rows.Column(rows.Schema().FieldIndices(column.Name)[0])
+			if text := arrowtext.AppendText(nil, values, i); len(text) > cellBytes {
+				cells[c] = new(strings.ToValidUTF8(string(text[:cellBytes]), "") + "…")
+			} else if !arrowtext.IsNull(values, i) {
+				cells[c] = new(string(text))
+			}
+		}
+		g.Rows = append(g.Rows, cells)
+	}
+}
+
+func (r *request) readOptions() tableclient.ReadOptions {
+	return tableclient.ReadOptions{Columns: r.query["column"], Changes: r.query.Get("changes") == "true"}
+}
+
+func (r *request) getRows() (any, error) {
+	t, err := r.tables.DescribeTable(r.ctx, r.name)
+	from, fromErr := r.number("from", -1, math.MaxInt64/2)
+	if err := cmp.Or(err, fromErr); err != nil {
+		return nil, err
+	}
+	g, options := &grid{Rows: [][]*string{}, From: max(from, 0), skip: max(from, 0)}, r.readOptions()
+	if key := r.query["key"]; key != nil {
+		return g, r.lookup(t, key, g)
+	}
+	if isLog := options.Changes || len(t.Options.PrimaryKey) == 0; isLog && len(t.Buckets) > 0 {
+		index, err := r.number("bucket", 0, int64(len(t.Buckets)-1))
+		if err != nil {
+			return nil, err
+		}
+		state, err := r.tables.DescribeBucket(r.ctx, t.Buckets[index].Bucket)
+		if err != nil {
+			return nil, err
+		}
+		if g.Start, g.End = state.LogStart, state.HighWatermark; from < 0 {
+			from = g.End - pageRows
+		}
+		g.From, g.skip = min(max(from, g.Start), g.End), 0
+		options.Buckets, options.From, options.Until = []protocol.Bucket{t.Buckets[index].Bucket}, tableclient.AtOffset(g.From), tableclient.AtOffset(g.End)
+	}
+	options.Limit = g.skip + pageRows + 1
+	reader, err := r.tables.Read(r.ctx, r.name, options)
+	if err != nil {
+		return nil, err
+	}
+	defer reader.Release()
+	for g.Columns = arrowtext.Columns(reader.Schema()); reader.Next(); {
+		g.add(reader.RecordBatch())
+	}
+	return g, reader.Err()
+}
+
+func (r *request) lookup(t *protocol.Table, values []string, g *grid) error {
+	if len(values) > len(t.Options.PrimaryKey) {
+		return invalid("the primary key of %s has %d columns", t.Name, len(t.Options.PrimaryKey))
+	}
+	key, err := arrowtext.Row(t.Schema(), t.Options.PrimaryKey[:len(values)], values)
+	if err != nil {
+		return invalid("%v", err)
+	}
+	rows, err := r.tables.Lookup(r.ctx, t.Name, key)
+	if err != nil {
+		return err
+	}
+	g.Columns = slices.DeleteFunc(arrowtext.Columns(rows.Schema()), func(c arrowtext.Column) bool {
+		return r.query.Has("column") && !slices.Contains(r.query["column"], c.Name)
+	})
+	g.add(rows)
+	return nil
+}
+
+func (r *request) download() (any, error) {
+	format := r.query.Get("format")
+	if format != "parquet" && format != "csv" {
+		return nil, invalid("format is parquet or csv, not %q", format)
+	}
+	reader, err := r.tables.Read(r.ctx, r.name, r.readOptions())
+	if err != nil {
+		return nil, err
+	}
+	defer reader.Release()
+	if r.attachment(r.name + "." + format); format == "csv" {
+		_, _ = r.w.Write([]byte("\xef\xbb\xbf")) // Excel needs it to read UTF-8; an error recurs below
+	}
+	w, err := tableexport.New(r.w, format, reader.Schema(), tableexport.Options{EscapeFormulas: true})
+	for err == nil && reader.Next() {
+		if err = cmp.Or(r.session.Check(), r.session.Authorize(auth.Read, tableResource(r.name))); err == nil {
+			err = w.Write(reader.RecordBatch())
+		}
+	}
+	if err = cmp.Or(err, reader.Err()); err == nil {
+		err = w.Close()
+	}
+	if err != nil {
+		r.log.Info("a console download failed", "table", r.name, "error", err)
+		panic(http.ErrAbortHandler) // the only way left to tell the browser that the file is incomplete
+	}
+	return nil, nil
+}

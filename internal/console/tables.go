@@ -1,0 +1,79 @@
+package console
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark-io/tidemark/internal/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func (r *request) listTables() (any, error) {
+	names, err := r.tables.ListTables(r.ctx, "")
+	tables := []object{}
+	for _, name := range names {
+		if !r.session.Allowed(auth.Describe, tableResource(name)) {
+			continue
+		}
+		t, err := r.tables.DescribeTable(r.ctx, name)
+		if r.tolerate("tables", err); err == nil {
+			tables = append(tables, object{
+				"name": t.Name, "columns": t.Schema().NumFields(), "buckets": len(t.Buckets), "options": t.Options, "created": t.CreatedMs,
+			})
+		}
+	}
+	return object{"tables": tables}, err
+}
+
+type bucket struct {
+	Partition string `json:"partition"`
+	Bucket    int32  `json:"bucket"`
+	Leader    int32  `json:"leader"`
+	*protocol.BucketState
+}
+
+func bucketsOf(t *protocol.Table) []bucket {
+	buckets := make([]bucket, len(t.Buckets))
+	for i, p := range t.Buckets {
+		buckets[i] = bucket{Partition: p.PartitionKey, Bucket: p.Bucket.Bucket, Leader: p.Leader.ID}
+	}
+	return buckets
+}
+
+func (r *request) getTable() (any, error) {
+	t, err := r.tables.DescribeTable(r.ctx, r.name)
+	if err != nil {
+		return nil, err
+	}
+	var schemas [][]arrowtext.Column
+	for _, s := range t.Schemas {
+		schemas = append(schemas, arrowtext.Columns(s.Schema))
+	}
+	return object{"name": t.Name, "options": t.Options, "schemas": schemas, "buckets": bucketsOf(t)}, nil
+}
+
+func (r *request) getBuckets() (any, error) {
+	t, err := r.tables.DescribeTable(r.ctx, r.name)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
+	defer cancel()
+	buckets := bucketsOf(t)
+	var group errgroup.Group
+	group.SetLimit(16)
+	for i, p := range t.Buckets {
+		group.Go(func() error {
+			state, err := r.tables.DescribeBucket(ctx, p.Bucket)
+			if err == nil {
+				buckets[i].BucketState = &state
+			}
+			return err
+		})
+	}
+	r.tolerate("buckets", group.Wait())
+	return object{"buckets": buckets}, nil
+}

@@ -1,0 +1,187 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"net/http"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/auth"
+)
+
+// partitionState has offsets of -1 while its leader does not answer.
+type partitionState struct {
+	Partition   int32   `json:"partition"`
+	Leader      int32   `json:"leader"`
+	Replicas    []int32 `json:"replicas"`
+	InSync      []int32 `json:"in_sync"`
+	Start       int64   `json:"start"`
+	End         int64   `json:"end"`
+	Bytes       int64   `json:"bytes"` // of the largest replica
+	TieredBytes int64   `json:"tiered_bytes"`
+}
+
+type topicSummary struct {
+	Name            string `json:"name"`
+	Internal        bool   `json:"internal"`
+	Partitions      int    `json:"partitions"`
+	Replicas        int    `json:"replicas"`
+	Offline         int    `json:"offline"`
+	UnderReplicated int    `json:"under_replicated"`
+	Records         int64  `json:"records"`
+	Bytes           int64  `json:"bytes"`
+	TieredBytes     int64  `json:"tiered_bytes"`
+	states          []partitionState
+}
+
+func offsetOf(listed kadm.ListedOffsets, topic string, partition int32) int64 {
+	if o, ok := listed.Lookup(topic, partition); ok && o.Err == nil {
+		return o.Offset
+	}
+	return -1
+}
+
+func (r *request) summarize(topics kadm.TopicDetails) []topicSummary {
+	summaries := []topicSummary{}
+	if len(topics) == 0 { // no names would mean all topics below
+		return summaries
+	}
+	starts, startErr := r.admin.ListStartOffsets(r.ctx, topics.Names()...)
+	ends, endErr := r.admin.ListEndOffsets(r.ctx, topics.Names()...)
+	r.tolerate("offsets", cmp.Or(startErr, endErr, ends.Error()))
+	dirs, err := r.admin.DescribeAllLogDirs(r.ctx, topics.TopicsSet())
+	r.tolerate("sizes", err)
+	for _, t := range topics.Sorted() {
+		s := topicSummary{Name: t.Topic, Internal: t.IsInternal, Partitions: len(t.Partitions)}
+		for _, p := range t.Partitions.Sorted() {
+			state := partitionState{
+				Partition: p.Partition, Leader: p.Leader, Replicas: append([]int32{}, p.Replicas...), InSync: append([]int32{}, p.ISR...),
+				Start: offsetOf(starts, t.Topic, p.Partition), End: offsetOf(ends, t.Topic, p.Partition), TieredBytes: r.node.TieredBytes(t.ID, p.Partition),
+			}
+			for _, node := range p.Replicas {
+				replica, _ := dirs[node].LookupPartition(t.Topic, p.Partition)
+				state.Bytes = max(state.Bytes, replica.Size)
+			}
+			if state.Start < 0 || state.End < 0 {
+				s.Offline++
+			} else if s.Records += state.End - state.Start; len(p.ISR) < len(p.Replicas) {
+				s.UnderReplicated++
+			}
+			s.Replicas, s.Bytes, s.TieredBytes = max(s.Replicas, len(p.Replicas)), s.Bytes+state.Bytes, s.TieredBytes+state.TieredBytes
+			s.states = append(s.states, state)
+		}
+		summaries = append(summaries, s)
+	}
+	return sorted(summaries, func(s topicSummary) string { return s.Name })
+}
+
+func (r *request) listTopics() (any, error) {
+	topics, err := r.admin.ListTopicsWithInternal(r.ctx)
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(topics, func(name string, _ kadm.TopicDetail) bool { return !r.mayDescribe(name) })
+	return object{"topics": r.summarize(topics)}, nil
+}
+
+func (r *request) topic(name string) (kadm.TopicDetail, error) {
+	topics, err := r.admin.ListTopicsWithInternal(r.ctx, name)
+	t := topics[name]
+	if errors.Is(t.Err, kerr.UnknownTopicOrPartition) || errors.Is(t.Err, kerr.InvalidTopicException) {
+		return t, refusal(http.StatusNotFound, "there is no topic %q", name)
+	}
+	return t, cmp.Or(err, t.Err)
+}
+
+func (r *request) getTopic() (any, error) {
+	t, err := r.topic(r.name)
+	if err != nil {
+		return nil, err
+	}
+	s := r.summarize(kadm.TopicDetails{r.name: t})[0]
+	may := func(op auth.Operation) bool { return !t.IsInternal && r.session.Allowed(op, auth.Topic(r.name)) }
+	return object{
+		"topic": s, "partitions": s.states,
+		"may": object{"write": may(auth.Write), "configure": may(auth.AlterConfigs), "delete": may(auth.Delete)},
+	}, nil
+}
+
+func (r *request) createTopic() (any, error) {
+	body := struct {
+		Partitions int32              `json:"partitions"`
+		Replicas   int16              `json:"replicas"`
+		Settings   map[string]*string `json:"settings"`
+	}{Partitions: -1, Replicas: -1}
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	created, err := r.admin.CreateTopic(r.ctx, body.Partitions, body.Replicas, body.Settings, r.name)
+	if err != nil {
+		return nil, explained(err, created.ErrMessage)
+	}
+	r.audit("create topic")
+	return object{"name": r.name, "partitions": created.NumPartitions}, nil
+}
+
+func (r *request) deleteTopic() (any, error) {
+	if err := r.confirmed(); err != nil {
+		return nil, err
+	}
+	deleted, err := r.admin.DeleteTopic(r.ctx, r.name)
+	if err = cmp.Or(err, deleted.Err); err != nil {
+		return nil, explained(err, deleted.ErrMessage)
+	}
+	r.audit("delete topic")
+	return object{"name": r.name}, nil
+}
+
+// removesRecords reports whether a change of a setting can delete data.
+func removesRecords(setting string) bool {
+	return strings.Contains(setting, "retention") || strings.HasPrefix(setting, "remote.") || setting == "cleanup.policy"
+}
+
+func (r *request) getSettings() (any, error) {
+	all, err := r.admin.DescribeTopicConfigs(r.ctx, r.name)
+	described, missing := all.On(r.name, nil)
+	if err = cmp.Or(err, missing, described.Err); err != nil {
+		return nil, explained(err, described.ErrMessage)
+	}
+	settings := []object{}
+	sources := map[kmsg.ConfigSource]string{kmsg.ConfigSourceDynamicTopicConfig: "topic", kmsg.ConfigSourceDefaultConfig: "default"}
+	for _, c := range sorted(described.Configs, func(c kadm.Config) string { return c.Key }) {
+		settings = append(settings, object{
+			"name": c.Key, "value": c.MaybeValue(), "source": cmp.Or(sources[c.Source], "server"), "destructive": removesRecords(c.Key),
+		})
+	}
+	return object{"settings": settings}, nil
+}
+
+func (r *request) alterSettings() (any, error) {
+	var body map[string]*string
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	var changes []kadm.AlterConfig
+	for name, value := range body {
+		if err := r.confirmed(); err != nil && removesRecords(name) {
+			return nil, err
+		}
+		change := kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: value}
+		if value == nil {
+			change.Op = kadm.DeleteConfig
+		}
+		changes = append(changes, change)
+	}
+	all, err := r.admin.AlterTopicConfigs(r.ctx, changes, r.name)
+	altered, missing := all.On(r.name, nil)
+	if err = cmp.Or(err, missing, altered.Err); err != nil {
+		return nil, explained(err, altered.ErrMessage)
+	}
+	r.audit("configure topic")
+	return r.getSettings()
+}

@@ -1,0 +1,70 @@
+// The documents of /api/v1. Times are milliseconds since 1970, and -1 is an unknown offset, lag or node.
+declare namespace API {
+  interface Session {
+    version: string; node: number; user: string; describe_cluster: boolean; kafka: string; flight: string; flight_tls: boolean; flight_login: boolean;
+  }
+  interface Problem { severity: "error" | "warning"; text: string }
+  interface Node { id: number; address: string; rack: string; state: string; leaders: number; replicas: number }
+  interface Traffic { time: number; bytes_in: number; bytes_out: number; tablet_in: number; tablet_out: number; p50: number | null; p99: number | null }
+  interface Lag { time: number; lag: number }
+  interface Overview {
+    cluster: string; started: number; now: number; disk: { free: number; total: number }; problems: Problem[]; nodes: Node[];
+    topics: number; partitions: number; offline: number; under_replicated: number; traffic: Traffic[]; lag: Lag[];
+  }
+
+  interface Topic {
+    name: string; internal: boolean; partitions: number; replicas: number; offline: number; under_replicated: number;
+    records: number; bytes: number; tiered_bytes: number;
+  }
+  interface Partition {
+    partition: number; leader: number; replicas: number[]; in_sync: number[]; start: number; end: number; bytes: number; tiered_bytes: number;
+  }
+  interface Setting { name: string; value: string; source: "topic" | "server" | "default"; destructive: boolean }
+  type Bytes = { data: string; hex?: boolean; size: number; truncated?: boolean } | null;
+  interface KafkaRecord {
+    partition: number; offset: number; timestamp: number; key: Bytes; value: Bytes; headers: { key: Bytes; value: Bytes }[]; header_count: number;
+  }
+  interface Progress { records: number; bytes: number; total: number }
+  interface SearchResult extends Progress { rest: Record<string, { from: number; to: number }>; ends: Record<string, number>; warnings?: string[] }
+  interface SearchEvent { record?: KafkaRecord; progress?: Progress; done?: SearchResult; error?: string }
+
+  interface TableOptions {
+    bucket_key?: string[]; partition_by?: string[]; primary_key?: string[]; merge?: string; retention_ms?: number; retention_bytes?: number;
+  }
+  interface Column { name: string; type: string; nullable: boolean }
+  interface Bucket { partition: string; bucket: number; leader: number; log_start?: number; high_watermark?: number; bytes?: number }
+  interface TableSummary { name: string; columns: number; buckets: number; options: TableOptions; created: number }
+  interface Table { name: string; options: TableOptions; schemas: Column[][]; buckets: Bucket[] }
+  interface Rows { columns: Column[]; rows: (string | null)[][]; from: number; start: number; end: number; more: boolean }
+
+  interface Group { name: string; type: string; state: string; coordinator: number; members: number; topics: string[]; lag: number }
+  interface Member { id: string; client: string; host: string; partitions: number; lag: number }
+  interface Position { topic: string; partition: number; committed: number; end: number; lag: number; member: string }
+  interface GroupDetail { group: Group; members: Member[]; partitions: Position[]; lag: Lag[]; now: number; may: { reset: boolean } }
+  interface Move { partition: number; from: number; to: number; end: number }
+  interface Transaction { id: string; state: string; producer: number; epoch: number; partitions: string[]; age_ms: number; timeout_ms: number }
+  interface User { name: string; mechanisms: string[] }
+  interface ACL { principal: string; host: string; permission: string; operation: string; resource: string; name: string; pattern: string }
+
+  interface Answers {
+    "GET session": Session;
+    "GET overview": Overview;
+    "GET topics": { topics: Topic[] };
+    "GET topic": { topic: Topic; partitions: Partition[]; may: { write: boolean; configure: boolean; delete: boolean } };
+    "POST topic": { name: string; partitions: number };
+    "DELETE topic": { name: string };
+    "GET topic/settings": { settings: Setting[] };
+    "PATCH topic/settings": { settings: Setting[] };
+    "GET topic/record": KafkaRecord;
+    "POST topic/record": { partition: number; offset: number };
+    "GET tables": { tables: TableSummary[] };
+    "GET table": Table;
+    "GET table/buckets": { buckets: Bucket[] };
+    "GET table/rows": Rows;
+    "GET groups": { groups: Group[] };
+    "GET group": GroupDetail;
+    "POST group/reset": { moves: Move[]; applied: boolean };
+    "GET transactions": { transactions: Transaction[] };
+    "GET access": { users: User[]; acls: ACL[] };
+  }
+}

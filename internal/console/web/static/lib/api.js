@@ -1,0 +1,68 @@
+/** @typedef {Record<string, string | number | string[] | null | undefined>} Query */
+
+/** Empty values are left out. @param {Query} query @param {URLSearchParams} [base] */
+export function queryString(query, base) {
+  const params = new URLSearchParams(base);
+  for (const [name, value] of Object.entries(query)) {
+    params.delete(name);
+    if (value != null && value !== "") for (const item of [value].flat()) params.append(name, String(item));
+  }
+  return params.size ? `?${params}` : "";
+}
+
+/** Relative to the page, for a proxy's prefix, and without credentials of its URL. @param {string} path @param {Query} query */
+export const apiURL = (path, query) => new URL(`api/v1/${path}${queryString(query)}`, location.origin + location.pathname).href;
+
+export class APIError extends Error {
+  /** @param {number} status 0 if there was no answer @param {string} text */
+  constructor(status, text) {
+    super(text);
+    this.status = status;
+  }
+}
+
+/** @param {string} route @param {Query} query @param {object} [body] @param {AbortSignal} [signal] */
+async function send(route, query, body, signal) {
+  const [method, path] = route.split(" ");
+  const headers = { "Content-Type": "application/json" };
+  const response = await fetch(apiURL(path, query), { method, headers, body: JSON.stringify(body), signal }).catch(() => {
+    throw new APIError(0, "The server does not answer.");
+  });
+  if (response.ok) return response;
+  const isJSON = response.headers.get("Content-Type") === "application/json";
+  throw new APIError(response.status, isJSON ? (await response.json()).error : await response.text());
+}
+
+/**
+ * @template {keyof API.Answers} R
+ * @param {R} route
+ * @param {Query} [query]
+ * @param {object} [body]
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<API.Answers[R] & {warnings?: string[]}>}
+ */
+export const call = async (route, query = {}, body, signal) => (await send(route, query, body, signal)).json();
+
+/**
+ * Searches a topic and reports events as they arrive.
+ * @param {string} name
+ * @param {object} query
+ * @param {AbortSignal} signal
+ * @param {(events: API.SearchEvent[]) => void} report
+ * @returns {Promise<API.SearchResult>}
+ */
+export async function search(name, query, signal, report) {
+  const response = await send("POST topic/search", { name }, query, signal);
+  const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
+  for (let rest = "", chunk; (chunk = await reader?.read())?.value; ) {
+    const lines = (rest + chunk.value).split("\n");
+    rest = lines.pop() ?? "";
+    /** @type {API.SearchEvent[]} */
+    const events = lines.map((line) => JSON.parse(line));
+    report(events);
+    const { done, error } = events.at(-1) ?? {};
+    if (error) throw new Error(error);
+    if (done) return done;
+  }
+  throw new Error("The connection ended during the search.");
+}

@@ -1,0 +1,138 @@
+import { apiURL, search } from "../lib/api.js";
+import { fill, h } from "../lib/dom.js";
+import { count, message, plural, size, time } from "../lib/format.js";
+import { List } from "../lib/list.js";
+import { payload, preview } from "../lib/payload.js";
+import { go, href, link } from "../lib/view.js";
+import { badge, button, check, facts, field, form, heading, notice, optionalNumber, partitionSelect, select } from "../lib/widgets.js";
+
+/** @import { View } from "../lib/view.js" */
+
+const liveRows = 200;
+
+/** The search form, and the query that the URL holds. @param {View} view @param {number} partitions */
+function searchForm(view, partitions) {
+  const text = h("input", { type: "search", value: view.param("text"), placeholder: "Text in keys, values or headers" });
+  const partition = partitionSelect(partitions, "All", view.param("partition"));
+  const from = select([["", "Newest"], ["oldest", "Oldest"], ["offset", "Offset"], ["time", "Time"]], view.param("from"));
+  const uncommitted = h("input", { checked: view.params.has("uncommitted"), title: "Include records of open and aborted transactions" });
+  const at = Number(view.param("at"));
+  const offset = h("input", { type: "number", min: "0", required: true, value: String(from.value === "offset" ? at : 0) });
+  const moment = h("input", { type: "datetime-local", step: "1", required: true, value: time(from.value === "time" ? at : Date.now() - 36e5).slice(0, 19) });
+  const place = h("div");
+  const showPlace = () => {
+    fill(place, { offset: field("First offset", offset), time: field("Local time", moment) }[from.value]);
+    place.hidden = !place.firstChild;
+  };
+  const live = view.params.has("live") && !from.value;
+  const submit = (follow = live && !from.value) => go(view.with({
+    text: text.value, partition: partition.value, uncommitted: uncommitted.checked ? 1 : null, live: follow ? 1 : null,
+    from: follow ? null : from.value, at: follow ? null : { offset: offset.value, time: +new Date(moment.value) }[from.value],
+  }));
+  partition.onchange = uncommitted.onchange = () => submit();
+  from.onchange = () => {
+    showPlace();
+    if (place.hidden) submit();
+  };
+  showPlace();
+  const element = form("row fields", submit, field("Search", text, "grow"), field("Partition", partition), field("Start at", from), place,
+    check("Uncommitted", uncommitted), h("button", "primary", "Search"), Object.assign(button("Live tail", () => submit(!live)), { ariaPressed: String(live) }));
+  const query = {
+    text: text.value, partition: optionalNumber(partition), uncommitted: uncommitted.checked, oldest: from.value === "oldest",
+    offset: from.value === "offset" ? at : null, time: from.value === "time" ? at : null,
+  };
+  return { element, query, live };
+}
+
+/** @param {string} name @param {string} sought @returns {List<API.KafkaRecord>} */
+const recordList = (name, sought) => new List("Records", "Searching…", [
+  { title: "Time", cell: (r) => h("a", { href: href("record", { name, partition: r.partition, offset: r.offset }) }, time(r.timestamp)) },
+  { title: "Partition", cell: (r) => r.partition, className: "number" },
+  { title: "Offset", cell: (r) => r.offset, className: "number" },
+  { title: "Key", cell: (r) => preview(r.key, sought) },
+  { title: "Value", cell: (r) => (r.value ? preview(r.value, sought) : badge("warning", "tombstone")), className: "wide" },
+  { title: "Headers", cell: (r) => r.header_count || "", className: "number" },
+  { title: "Size", cell: (r) => r.value && size(r.value.size), className: "number" },
+], Infinity);
+
+/** @param {API.SearchEvent[]} events */
+const recordsOf = (events) => events.flatMap((event) => event.record ?? []);
+
+/** The record browser of a topic. @param {View} view @param {number} partitions */
+export function browser(view, partitions) {
+  const { element, query, live } = searchForm(view, partitions);
+  const list = recordList(view.name, query.text), status = h("div", "row soft"), footer = h("div", "row");
+
+  /** Appends a page. @param {API.SearchResult["rest"]} [rest] */
+  async function load(rest) {
+    const cancel = new AbortController(), bar = h("progress", { ariaLabel: "Search progress" }), scanned = h("span");
+    fill(status, bar, scanned, button("Cancel", () => cancel.abort(), "plain accent"));
+    footer.onclick = null;
+    try {
+      const done = await search(view.name, { ...query, rest }, AbortSignal.any([view.signal, cancel.signal]), (events) => {
+        list.show([...list.rows, ...recordsOf(events)]);
+        const progress = events.findLast((event) => event.progress)?.progress;
+        if (!progress) return;
+        bar.value = progress.records / progress.total;
+        fill(scanned, `Searched ${count(progress.records)} of ${plural(progress.total, "record")} (${size(progress.bytes)})`);
+      });
+      const left = Object.values(done.rest).reduce((sum, range) => sum + range.to - range.from, 0);
+      view.warn(rest, done.warnings);
+      list.empty = query.text ? `No match${left ? " so far" : ""}.` : "There are no records here.";
+      fill(status, plural(list.rows.length, query.text ? "matching record" : "record"),
+        left ? ` · ${count(left)} more to ${query.text ? "search" : "read"}` : " · that is all");
+      fill(footer, left > 0 && !live && h("button", {}, query.text ? "Search further" : "Load more"));
+      footer.onclick = (event) => event.target !== footer && load(done.rest);
+      if (live) tail(done.ends);
+    } catch (error) {
+      list.empty = "The search did not finish.";
+      fill(status, cancel.signal.aborted ? "Cancelled." : notice("error", message(error)));
+      fill(footer);
+    }
+    list.show(list.rows);
+  }
+
+  /** @param {API.SearchResult["ends"]} since */
+  function tail(since) {
+    fill(status, badge("good", "live"), "New records appear at the top.");
+    view.every(700, async () => {
+      /** @type {API.KafkaRecord[]} */
+      const fresh = [];
+      const done = await search(view.name, { ...query, since, limit: liveRows }, view.signal, (events) => fresh.push(...recordsOf(events)));
+      since = done.ends;
+      view.warn(tail, done.warnings);
+      if (fresh.length) list.show([...fresh, ...list.rows].slice(0, liveRows));
+      if (Object.keys(done.rest).length) fill(status, badge("warning", "live"), "Records arrived faster than they can be shown; some were passed over.");
+    });
+  }
+
+  load();
+  return [element, status, list.show([]), footer];
+}
+
+/** @param {View} view */
+export async function record(view) {
+  const where = { name: view.name, partition: view.param("partition"), offset: view.param("offset") };
+  const r = await view.load("GET topic/record", where);
+  /** @param {string} title @param {API.Bytes} bytes @param {Node} absent */
+  const part = (title, bytes, absent) => h("section", { className: "card stack", ariaLabel: title },
+    h("div", "row", h("h2", "grow", title), bytes ? [
+      h("span", "soft", size(bytes.size)), h("a", { href: apiURL("topic/record", { ...where, download: title.toLowerCase() }), download: "" }, "Download"),
+    ] : absent),
+    bytes?.truncated && notice("warning", "Only the beginning is shown. The download has all of it."),
+    bytes && h("pre", {}, payload(bytes)));
+  /** @type {List<API.KafkaRecord["headers"][0]>} */
+  const headers = new List("Headers", "This record has no headers.", [
+    { title: "Name", cell: (header) => preview(header.key) },
+    { title: "Value", cell: (header) => preview(header.value), className: "wide wrap" },
+  ]);
+  const context = href("topic", { name: view.name, partition: r.partition, from: "offset", at: Math.max(0, r.offset - 10) });
+  return [
+    heading("Record", h("a", { className: "button", href: context }, "Surrounding records")),
+    facts({ Topic: link("topic", view.name), Partition: r.partition, Offset: r.offset, Time: time(r.timestamp) }),
+    part("Key", r.key, preview(null)),
+    part("Value", r.value, badge("warning", "tombstone")),
+    h("h2", {}, r.headers.length < r.header_count ? `First ${r.headers.length} of ${count(r.header_count)} headers` : "Headers"),
+    headers.show(r.headers),
+  ];
+}

@@ -1,0 +1,80 @@
+import { apiURL } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { count, message } from "../lib/format.js";
+import { List } from "../lib/list.js";
+import { go } from "../lib/view.js";
+import { badge, button, check, field, form, notice, select } from "../lib/widgets.js";
+
+/** @import { View } from "../lib/view.js" */
+
+const pageRows = 50;
+
+/** @type {Record<string, import("../lib/widgets.js").Tone>} */
+const changeTones = { "+I": "good", "-U": "soft", "+U": "accent", "-D": "error" };
+
+/** @param {View} view @param {API.Column[]} columns */
+function columnChoice(view, columns) {
+  const chosen = view.params.getAll("column");
+  const boxes = columns.map((c) => h("input", { checked: !chosen.length || chosen.includes(c.name) }));
+  const apply = () => go(view.with({ column: boxes.every((box) => box.checked) ? null : columns.filter((_, i) => boxes[i].checked).map((c) => c.name) }));
+  const toggle = () => {
+    const checked = !boxes.every((box) => box.checked);
+    for (const box of boxes) box.checked = checked;
+  };
+  return h("details", {}, h("summary", {}, chosen.length ? `Columns (${chosen.length} of ${columns.length})` : "Columns"),
+    form("card", apply, columns.map((c, i) => check(c.name, boxes[i])), h("div", "row", h("button", "primary", "Apply"), button("All or none", toggle))));
+}
+
+/** Fields left empty at the end make a lookup by prefix. @param {View} view @param {string[]} key */
+function lookupForm(view, key) {
+  const inputs = key.map((_, i) => h("input", { type: "search", value: view.params.getAll("key")[i] ?? "" }));
+  const submit = () => go(view.with({ from: null, key: inputs.slice(0, inputs.findLastIndex((input) => input.value) + 1).map((input) => input.value) }));
+  return form("row fields", submit, key.map((name, i) => field(name, inputs[i])), h("button", {}, "Look up"));
+}
+
+/** @param {View} view @param {API.Bucket[]} buckets */
+function offsetForm(view, buckets) {
+  const bucket = select(buckets.map((b, i) => [i, b.partition ? `${b.partition} · ${b.bucket}` : `${b.bucket}`]), view.param("bucket"));
+  const from = h("input", { type: "number", min: "0", placeholder: "newest", value: view.param("from") });
+  bucket.onchange = () => go(view.with({ bucket: bucket.value, from: null }));
+  return form("row fields", () => go(view.with({ from: from.value })),
+    buckets.length > 1 && field("Bucket", bucket), field("First offset", from), h("button", {}, "Go"));
+}
+
+/** @param {View} view @param {API.Rows} page @param {boolean} isLog @param {boolean} changes */
+function grid(view, { columns, rows, from, start, end, more }, isLog, changes) {
+  /** @type {import("../lib/list.js").Column<number>[]} */
+  const cells = columns.map(({ name, type }, c) => ({
+    title: name, note: type.split("<")[0], className: /^(u?int\d|float|decimal)/.test(type) ? "number" : "",
+    cell: (i) => rows[i][c] ?? h("i", "soft", "null"),
+  }));
+  if (changes) {
+    cells.pop();
+    cells.unshift({ title: "Change", cell: (i) => badge(changeTones[String(rows[i].at(-1))], String(rows[i].at(-1))) });
+  }
+  if (isLog) cells.unshift({ title: "Offset", cell: (i) => h("span", "soft", from + i) });
+  const list = new List("Rows", view.params.has("key") ? "No row has this key." : "There are no rows here.", cells);
+  /** @param {string} label @param {number} to @param {boolean} enabled */
+  const step = (label, to, enabled) => Object.assign(button(label, () => go(view.with({ from: to }))), { disabled: !enabled });
+  const range = `Rows ${count(from - start + 1)} to ${count(from - start + rows.length)}${isLog ? ` of ${count(end - start)} in this bucket` : ""}`;
+  return [
+    h("div", "row", h("span", "soft grow", rows.length > 0 && range),
+      step("First", start, from > start), step("Previous", Math.max(start, from - pageRows), from > start), step("Next", from + pageRows, more)),
+    h("div", rows.length ? "compact" : "", list.show([...rows.keys()])),
+  ];
+}
+
+/** The rows or the changelog of a table. @param {View} view @param {API.Table} t */
+export async function rowsTab(view, t) {
+  const changes = view.param("tab") === "changelog", key = changes ? undefined : t.options.primary_key;
+  const selection = { name: t.name, column: view.params.getAll("column"), changes: changes ? "true" : null };
+  const download = (/** @type {string} */ format) =>
+    h("a", { className: "button", href: apiURL("table/download", { ...selection, format: format.toLowerCase() }), download: "" }, `Download ${format}`);
+  const content = await view.load("GET table/rows", { ...selection, key: view.params.getAll("key"), bucket: view.param("bucket"), from: view.param("from") })
+    .then((page) => grid(view, page, !key, changes), (error) => [notice("error", message(error))]);
+  return [
+    h("div", "row fields", key ? lookupForm(view, key) : offsetForm(view, t.buckets), h("span", "grow"),
+      columnChoice(view, t.schemas.at(-1) ?? []), download("Parquet"), download("CSV")),
+    ...content,
+  ];
+}

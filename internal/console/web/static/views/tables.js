@@ -1,0 +1,107 @@
+import { h } from "../lib/dom.js";
+import { duration, message, offset, size, time } from "../lib/format.js";
+import { List, numeric } from "../lib/list.js";
+import { go, link } from "../lib/view.js";
+import { badge, facts, field, heading, notice, select, snippet } from "../lib/widgets.js";
+import { rowsTab } from "./rows.js";
+import { firstTable } from "./welcome.js";
+
+/** @import { View } from "../lib/view.js" */
+
+/** @param {API.TableOptions} options */
+const retention = ({ retention_ms: ms = 0, retention_bytes: bytes = 0 }) =>
+  [ms > 0 && duration(ms), bytes > 0 && size(bytes)].filter(Boolean).join(" or ") || "unlimited";
+
+/** @param {View} view */
+export async function tables(view) {
+  /** @type {List<API.TableSummary>} */
+  const list = new List("Tables", view.session.user ? "There are no tables that you may see." : "There are no tables yet.", [
+    { title: "Name", value: (t) => t.name, cell: (t) => link("table", t.name) },
+    { title: "Primary key", value: (t) => t.options.primary_key?.join(", ") ?? "–" },
+    { title: "Retention", cell: (t) => retention(t.options) },
+    { title: "Created", value: (t) => time(t.created).slice(0, 16) },
+    numeric("Columns", (t) => t.columns),
+    numeric("Buckets", (t) => t.buckets),
+  ]);
+  const welcome = firstTable(view);
+  await view.watch("GET tables", ({ tables }) => {
+    welcome.hidden = tables.length > 0 || !view.session.describe_cluster;
+    list.show(tables);
+  });
+  return [heading("Tables", view.filter("Filter tables", list.filter)), list.element, welcome];
+}
+
+/** @param {View} view @param {API.Table} t */
+function schemaTab(view, { schemas }) {
+  const newest = schemas.length - 1;
+  const version = select(schemas.map((_, i) => [i, i === newest ? `${i} (current)` : `${i}`]), view.param("version") || String(newest));
+  version.onchange = () => go(view.with({ version: version.value }));
+  const columns = schemas[Number(version.value)], before = schemas[Number(version.value) - 1] ?? columns;
+  /** @param {API.Column} column */
+  const change = ({ name, type }) => {
+    const old = before.find((c) => c.name === name);
+    return old ? old.type !== type && badge("accent", `was ${old.type}`) : badge("good", "new");
+  };
+  /** @type {List<API.Column>} */
+  const list = new List("Columns", "", [
+    { title: "Column", value: (c) => c.name },
+    { title: "Type", cell: (c) => h("code", {}, c.type), className: "wrap" },
+    { title: "Nullable", value: (c) => (c.nullable ? "yes" : "no") },
+    { title: "Change", cell: change },
+  ]);
+  const gone = before.filter((old) => !columns.some((c) => c.name === old.name)).map((c) => c.name);
+  return [h("div", "row", field("Version", version)), list.show(columns), gone.length > 0 && h("p", "soft", `Dropped or renamed: ${gone.join(", ")}`)];
+}
+
+/** @param {View} view */
+async function bucketsTab(view) {
+  /** @type {List<API.Bucket>} */
+  const list = new List("Buckets", "The first row creates a partition and its buckets.", [
+    { title: "Bucket", value: (b) => b.bucket },
+    { title: "Partition", value: (b) => b.partition || "–" },
+    { title: "Leader", value: (b) => offset(b.leader) },
+    numeric("Start", (b) => b.log_start, offset),
+    numeric("End", (b) => b.high_watermark, offset),
+    numeric("Size", (b) => b.bytes ?? 0, size),
+  ]);
+  await view.watch("GET table/buckets", ({ buckets }) => list.show(buckets));
+  return [list.element];
+}
+
+/** @param {View} view @param {API.Table} t */
+function connectTab(view, { name }) {
+  const { flight_tls: tls, flight_login: login, user } = view.session, quote = JSON.stringify, dot = name.indexOf(".");
+  const options = login ? ", options" : "";
+  const python = [
+    login && "from getpass import getpass",
+    "import pyarrow as pa\nfrom pyarrow import flight\n",
+    `client = flight.connect("${tls ? "grpc+tls" : "grpc"}://${view.address("flight")}")`,
+    login && `options = flight.FlightCallOptions(headers=[client.authenticate_basic_token(${quote(user || "USER")}, getpass())])`,
+    `info = client.get_flight_info(flight.FlightDescriptor.for_path(${quote(name.slice(0, dot))}, ${quote(name.slice(dot + 1))})${options})`,
+    `table = pa.concat_tables(client.do_get(e.ticket${options}).read_all() for e in info.endpoints)`,
+  ].filter(Boolean).join("\n");
+  const shell = `tidemark read '${name.replaceAll("'", "'\\''")}' --flight ${view.address("flight")} --format parquet > rows.parquet`;
+  return [h("section", "card stack", h("h2", {}, "pyarrow"), snippet(python), h("h2", {}, "Command line"), snippet(shell))];
+}
+
+/** @param {View} view */
+export async function table(view) {
+  const t = await view.load("GET table"), { options } = t;
+  const content = async () => {
+    switch (view.param("tab")) {
+      case "schema": return schemaTab(view, t);
+      case "buckets": return bucketsTab(view);
+      case "connect": return connectTab(view, t);
+      default: return rowsTab(view, t);
+    }
+  };
+  return [
+    heading(t.name),
+    facts({
+      "Primary key": options.primary_key?.join(", ") ?? "none", "Merge rule": options.merge, "Columns": t.schemas.at(-1)?.length, "Buckets": t.buckets.length,
+      "Bucket key": options.bucket_key?.join(", "), "Partitioned by": options.partition_by?.join(", "), "Retention": retention(options),
+    }),
+    view.tabs("Rows", ...(options.primary_key ? ["Changelog"] : []), "Schema", "Buckets", "Connect"),
+    ...(await content().catch((error) => [notice("error", message(error))])),
+  ];
+}

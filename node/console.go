@@ -1,0 +1,84 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/internal/console"
+)
+
+// ConsoleConfig configures the web console on the HTTP listener. By default it is served to users who log in, and to callers on
+// this machine if HTTP is on loopback and no listener has access control.
+type ConsoleConfig struct {
+	// Disabled leaves only the status page.
+	Disabled bool
+	// Hosts are host names at which anyone may use the console without a login.
+	Hosts []string
+}
+
+func (c Config) checkConsole() error {
+	for _, host := range c.Console.Hosts {
+		if c.Console.Disabled || c.HTTP == "" {
+			return errors.New("console-hosts is set, but the console or the HTTP listener is off")
+		}
+		if host == "" || strings.ContainsAny(host, "/* ") {
+			return fmt.Errorf("console-hosts takes names such as tidemark.example.com, not %q", host)
+		}
+	}
+	return nil
+}
+
+// newConsole returns the console for the HTTP listener, or nil.
+func (n *Node) newConsole() *admin.Console {
+	c := n.config
+	local := isLocal(n.httpAddr) && !n.security.EnforcesACLs() && !slices.ContainsFunc(c.protocols(), c.Security.Authenticates)
+	switch login := c.Security.Authenticates(auth.ProtocolOf(c.HTTP)); {
+	case c.Console.Disabled:
+		return nil
+	case !login && len(c.Console.Hosts) > 0:
+		n.log.Warn("the console needs no login from anyone who can reach the HTTP listener", "hosts", c.Console.Hosts)
+	case !login && !local:
+		n.log.Info("the console is closed: give http-listen a login, or set console-hosts")
+		return nil
+	}
+	n.console = console.New(n.status, n.history, n.log)
+	return &admin.Console{Handler: n.console, Local: local, Hosts: c.Console.Hosts}
+}
+
+// startConsole connects the console to the Kafka and Flight servers.
+func (n *Node) startConsole(context.Context) error {
+	if n.console == nil {
+		return nil
+	}
+	b := &console.Backend{
+		Node: n.config.NodeID, View: n.meta.View, DialPeer: n.peers.Dial, FlightProtocol: auth.ProtocolOf(n.config.Tables.Flight.Listen),
+		Kafka: console.NewListener(n.kafka[0].Addr), Flight: console.NewListener(n.httpAddr), TieredBytes: n.tieredBytes,
+	}
+	if !n.clustered {
+		b.Lags = func() map[string]int64 {
+			lags := map[string]int64{}
+			for _, g := range n.groups.States() {
+				lags[g.Name], _ = g.Lag()
+			}
+			return lags
+		}
+	}
+	n.serve("the console's Kafka listener", func() error { return n.broker.Serve(b.Kafka) }, n.broker.Shutdown)
+	n.serve("the console's Flight listener", func() error { return n.flight.Serve(b.Flight) }, n.flight.Shutdown)
+	stop := n.console.Start(b)
+	n.undo("the console", func(context.Context) error { stop(); return nil })
+	return nil
+}
+
+func (n *Node) tieredBytes(topic [16]byte, index int32) int64 {
+	l, err := n.partitions.Find(topic, index)
+	if err != nil {
+		return 0
+	}
+	return n.tier.Size(l)
+}
