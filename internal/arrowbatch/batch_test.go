@@ -3,7 +3,6 @@ package arrowbatch
 import (
 	"bytes"
 	"encoding/hex"
-	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
 	"runtime"
@@ -17,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/rowcodec"
 )
 
 var (
@@ -124,7 +124,13 @@ func TestProjectionEqualsDecodingAndDroppingColumns(t *testing.T) {
 		reference, err := ipc.NewReader(bytes.NewReader(append(EncodeSchema(want.Schema()), projected[HeaderSize+rows.NumRows():]...)))
 		require.NoError(t, err)
 		require.True(t, reference.Next(), reference.Err())
-		require.Equal(t, fmt.Sprint(got.Columns()), fmt.Sprint(reference.RecordBatch().Columns()))
+		for c, column := range reference.RecordBatch().Columns() {
+			require.Equal(t, got.Column(c).Len(), column.Len())
+			want, read := rowcodec.Values(got.Column(c)), rowcodec.Values(column)
+			for row := range column.Len() {
+				require.Equal(t, want(row), read(row))
+			}
+		}
 	}
 }
 

@@ -23,9 +23,10 @@ type Store interface {
 }
 
 const (
-	snapshotVersion = 1
-	compressAbove   = 64 << 10
-	pieceBytes      = 512 << 10
+	snapshotVersion  = 1
+	compressAbove    = 64 << 10
+	pieceBytes       = 512 << 10
+	maxSnapshotBytes = 1 << 30
 )
 
 // snapshot is stored as JSON, in a zstd frame above compressAbove. Above pieceBytes it is cut into pieces under
@@ -57,12 +58,21 @@ func (s snapshot) encode() ([]byte, error) {
 	if err != nil || len(text) <= compressAbove {
 		return text, err
 	}
-	return zstd.EncodeTo(nil, text), nil
+	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
+	if err != nil {
+		return nil, err
+	}
+	return encoder.EncodeAll(text, nil), nil
 }
 
 func decodeSnapshot(b []byte) (s snapshot, err error) {
 	if !bytes.HasPrefix(b, []byte("{")) {
-		if b, err = zstd.DecodeTo(nil, b); err != nil {
+		decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxSnapshotBytes))
+		if err != nil {
+			return s, err
+		}
+		defer decoder.Close()
+		if b, err = decoder.DecodeAll(b, nil); err != nil {
 			return s, err
 		}
 	}
