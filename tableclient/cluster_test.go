@@ -1,0 +1,80 @@
+package tableclient_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+
+	"github.com/tidemark-io/tidemark/internal/ledger"
+	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func startCluster(t *testing.T) (nodes []*fixture) {
+	store := t.TempDir()
+	for _, m := range nodetest.NewCluster(t, 3) {
+		m.Config.Store, m.Config.Cluster.SharedStore = store, true
+		nodes = append(nodes, startOn(t, m))
+	}
+	return nodes
+}
+
+func TestAnyNodeTakesPlainWritesReadsAndLookups(t *testing.T) {
+	nodes := startCluster(t)
+	const schema = "k int64, n int64"
+	nodes[0].create(schema, protocol.Options{Buckets: 3, PrimaryKey: []string{"k"}, Aggregates: map[string]string{"n": "sum"}})
+	each := func(format string) (rows string) {
+		for k := range 20 {
+			rows += fmt.Sprintf(format, k)
+		}
+		return sorted(rows)
+	}
+	for _, f := range nodes {
+		for _, table := range []string{"t", "log"} {
+			require.NoError(t, put(f.ctx, f.plain, path(table), "", f.rows(schema, each("[%d,1] "))))
+		}
+	}
+	for _, f := range nodes {
+		require.Equal(t, each("[%d,3] "), f.all())
+		require.Equal(t, each("[%d,3] "), sorted(f.lookup("k int64", each("[%d] "))))
+		info, err := f.plain.GetFlightInfo(f.ctx, path("log"))
+		require.NoError(t, err)
+		require.EqualValues(t, 60, info.TotalRecords)
+
+		info, err = f.plain.GetFlightInfo(f.ctx, path("t"))
+		require.NoError(t, err)
+		count, leaders := int64(0), map[string]bool{}
+		for _, e := range info.Endpoint {
+			ticket, leader := string(e.Ticket.Ticket), strings.TrimPrefix(e.Location[0].Uri, "grpc://")
+			require.NoError(t, get(f.ctx, f.plain, ticket, func(rows arrow.RecordBatch) { count += rows.NumRows() }))
+			if leaders[leader] = true; leader != f.address {
+				requireStatus(t, get(f.ctx, f.plain, strings.Replace(ticket, `,"forward":true`, "", 1), ignore), codes.FailedPrecondition, leader)
+			}
+		}
+		require.EqualValues(t, 20, count)
+		require.Len(t, leaders, 3)
+	}
+}
+
+func TestClientsFollowLeadersThroughFailuresAndRestarts(t *testing.T) {
+	nodes := startCluster(t)
+	ctx := nodes[0].ctx
+	load, err := ledger.StartTables(ctx, ledger.TableOptions{Addrs: []string{nodes[0].address}, Table: "t", Buckets: 3, Writers: 2})
+	require.NoError(t, err)
+	defer load.Stop()
+	for i, f := range nodes {
+		require.NoError(t, load.WaitAcks(ctx, 100))
+		if i == 1 {
+			f.machine.Stop()
+		} else {
+			f.machine.CutPower(nodetest.Cut{})
+		}
+		require.NoError(t, load.WaitAcks(ctx, 250))
+		f.machine.Start()
+	}
+	require.NoError(t, load.Finish(ctx))
+}

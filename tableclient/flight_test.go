@@ -1,0 +1,123 @@
+package tableclient_test
+
+import (
+	"context"
+	"encoding/json"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/flight"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const firstBucket = `"bucket":{"table":1,"partition":null,"bucket":0}`
+
+func command(text string) *flight.FlightDescriptor {
+	return &flight.FlightDescriptor{Type: flight.DescriptorCMD, Cmd: []byte(text)}
+}
+
+func TestBadCallsGetTheirStatusAndStoreNothing(t *testing.T) {
+	m := nodetest.New(t)
+	m.Config.Tables.DisableAutoCreate = true
+	f := startOn(t, m)
+	f.create("n int64", protocol.Options{Buckets: 2, BucketKey: []string{"n"}})
+	scan := func(fields string) error { return get(f.ctx, f.plain, `{"op":"scan",`+firstBucket+fields+`}`, ignore) }
+	rows := f.rows("n int32", `[1] [2] [3] [4] [5] [6]`)
+	appendTo := func(fields, metadata string) error {
+		return put(f.ctx, f.plain, command(`{"op":"append",`+firstBucket+fields+`}`), metadata, rows)
+	}
+	requireStatus(t, scan(`,"isolation":"log_end"`), codes.InvalidArgument, "unknown field")
+	requireStatus(t, scan(`,"op":"trim"`), codes.InvalidArgument, "unknown op")
+	requireStatus(t, scan(`,"offset":1`), codes.OutOfRange, "log_start 0 and high_watermark 0")
+	requireStatus(t, scan(`,"columns":["x"]`), codes.InvalidArgument, `no column "x"`)
+	requireStatus(t, scan(`,"snapshot":true`), codes.InvalidArgument, "primary-key")
+	requireStatus(t, scan(`,"bucket":{"bucket":2}`), codes.NotFound, "bucket 1/-/2")
+	requireStatus(t, appendTo(`,"schema_id":1`, ""), codes.NotFound, "schema 1")
+	requireStatus(t, appendTo(`,"schema_id":0`, ""), codes.InvalidArgument, "of type int64")
+	requireStatus(t, appendTo(`,"writer_id":1`, ""), codes.InvalidArgument, "go together")
+	requireStatus(t, appendTo("", `{"batch_sequence":0}`), codes.InvalidArgument, "go together")
+	requireStatus(t, appendTo("", `{"changes":"BAQEBAQE"}`), codes.InvalidArgument, "only appends")
+	requireStatus(t, appendTo("", ""), codes.InvalidArgument, "has rows of bucket 1")
+	requireStatus(t, put(f.ctx, f.plain, path("other"), "", rows), codes.NotFound, "default.other")
+	requireStatus(t, put(f.ctx, f.plain, nil, "", rows), codes.InvalidArgument, "a path is")
+	require.Empty(t, f.all())
+}
+
+func TestAPutEndsAtItsFirstFailure(t *testing.T) {
+	f := start(t)
+	f.create("n int8", protocol.Options{})
+	err := put(f.ctx, f.plain, path("t"), "", f.rows("n int64", `[1]`), f.rows("n int64", `[2] [200]`), f.rows("n int64", `[3]`))
+	requireStatus(t, err, codes.InvalidArgument, "does not fit")
+	require.Equal(t, `[1]`, f.all())
+}
+
+func TestSplitBatchesFitTheDefaultMessageLimit(t *testing.T) {
+	f := start(t)
+	require.NoError(t, put(f.ctx, f.plain, path("t"), "", f.rows("s string", strings.Repeat(`["`+strings.Repeat("x", 1<<19)+`"]`, 10))))
+	var sizes []int64
+	require.NoError(t, get(f.ctx, f.plain, `{"op":"scan",`+firstBucket+`}`, func(rows arrow.RecordBatch) { sizes = append(sizes, rows.NumRows()) }))
+	require.Equal(t, []int64{5, 5}, sizes)
+}
+
+func TestWritersAndKafkaProducersShareOneAllocator(t *testing.T) {
+	f := start(t)
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(f.machine.Addr()))
+	require.NoError(t, err)
+	defer kafka.Close()
+	var ids []int64
+	for range 2 {
+		stream, err := f.plain.DoAction(f.ctx, &flight.Action{Type: "init_writer"})
+		require.NoError(t, err)
+		result, err := stream.Recv()
+		require.NoError(t, err)
+		var writer protocol.Writer
+		require.NoError(t, json.Unmarshal(result.Body, &writer))
+		producer, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(f.ctx, kafka)
+		require.NoError(t, err)
+		ids = append(ids, writer.ID, producer.ProducerID)
+	}
+	require.Equal(t, []int64{ids[0], ids[0] + 1, ids[0] + 2, ids[0] + 3}, ids)
+}
+
+func TestHealthAndTheAppliedIndex(t *testing.T) {
+	f := start(t)
+	var header metadata.MD
+	check := func(index string) error {
+		ctx := metadata.AppendToOutgoingContext(f.ctx, protocol.MinAppliedIndexHeader, index)
+		reply, err := grpc_health_v1.NewHealthClient(f.conn).Check(ctx, &grpc_health_v1.HealthCheckRequest{}, grpc.Header(&header))
+		require.True(t, err != nil || reply.Status == grpc_health_v1.HealthCheckResponse_SERVING)
+		return err
+	}
+	require.NoError(t, check("0"))
+	require.NoError(t, check(header[protocol.AppliedIndexHeader][0]))
+	requireStatus(t, check("x"), codes.InvalidArgument, "not a number")
+}
+
+func TestAbandonedCallsLeaveNoGoroutines(t *testing.T) {
+	f := start(t)
+	require.NoError(t, put(f.ctx, f.plain, path("t"), "", f.rows("n int8", `[1]`)))
+	before := runtime.NumGoroutine()
+	for range 100 {
+		ctx, cancel := context.WithCancel(f.ctx)
+		_, err := f.plain.DoPut(ctx)
+		require.NoError(t, err)
+		w, err := f.NewWriter(ctx, "t", tableclient.WriterOptions{})
+		require.NoError(t, err)
+		require.NoError(t, w.Write(f.rows("n int8", `[1]`)))
+		require.Error(t, get(ctx, f.plain, `{"op":"tail",`+firstBucket+`}`, func(arrow.RecordBatch) { cancel() }))
+		cancel()
+	}
+	require.Eventually(t, func() bool { return runtime.NumGoroutine() < before+30 }, patience, poll)
+}
