@@ -15,9 +15,9 @@ import (
 )
 
 func startCluster(t *testing.T) (nodes []*fixture) {
-	store := t.TempDir()
-	for _, m := range nodetest.NewCluster(t, 3) {
-		m.Config.Store, m.Config.Cluster.SharedStore = store, true
+	machines := nodetest.NewCluster(t, 3)
+	nodetest.ShareStore(machines)
+	for _, m := range machines {
 		nodes = append(nodes, startOn(t, m))
 	}
 	return nodes

@@ -187,7 +187,7 @@ func TestADroppedTableLeavesNothingToItsSuccessor(t *testing.T) {
 }
 
 func (f *fixture) files(dir string) (n int) {
-	entries, _ := f.machine.FS.ReadDir(dir)
+	entries, _ := f.machine.FS.List(dir)
 	for _, e := range entries {
 		if e.IsDir() {
 			n += f.files(dir + "/" + e.Name())

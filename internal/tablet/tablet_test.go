@@ -24,7 +24,7 @@ var schema = arrowtest.Schema("n int64, s string")
 type rig struct {
 	*tablettest.Fixture
 	*tablet.Tablet
-	t   *testing.T
+	t   testing.TB
 	ctx context.Context
 }
 
@@ -308,6 +308,7 @@ func TestTrimMovesTheLogStartDurably(t *testing.T) {
 
 func TestWALObjectsAreDrainedAndTrimmedObjectsDeleted(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
+		require.NoError(t, r.submit(r.encode(arrowbatch.Header{}, 1)).Wait(r.ctx)) // the first WAL object of an epoch stays
 		r.fill(3)
 		holders := func() (keys []string) {
 			page, err := r.Objects.List(r.ctx, objstore.ListRequest{})
@@ -322,7 +323,7 @@ func TestWALObjectsAreDrainedAndTrimmedObjectsDeleted(t *testing.T) {
 		require.Len(t, holders(), 3)
 		<-time.After(time.Hour)
 		require.Len(t, holders(), 1, "a data object replaces the WAL objects")
-		require.NoError(t, r.Trim(r.ctx, 6))
+		require.NoError(t, r.Trim(r.ctx, 7))
 		<-time.After(3 * time.Hour)
 		require.Empty(t, holders())
 	})

@@ -1,0 +1,112 @@
+package kvtablet
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const benchRows = 5000
+
+func benchWrite(key func(i int64) int64) Write {
+	b := array.NewRecordBuilder(memory.DefaultAllocator, version.Schema)
+	for i := range int64(benchRows) {
+		b.Field(0).(*array.Int64Builder).Append(key(i))
+		b.Field(1).(*array.Int64Builder).Append(rand.Int64())
+		b.Field(2).(*array.StringBuilder).Append("a short text")
+	}
+	return Write{Rows: b.NewRecordBatch(), Columns: version, WriterID: -1, Sequence: -1}
+}
+
+// load writes every key once.
+func (r *rig) load(keys int64) {
+	var last *Pending
+	for first := int64(0); first < keys; first += benchRows {
+		last = r.submit(benchWrite(func(i int64) int64 { return first + i }))
+	}
+	require.NoError(r.t, last.Wait(r.t.Context()))
+}
+
+// BenchmarkBesidePebble upserts and looks up batches of random keys among a million. Bare Pebble has the same options,
+// and does a Get and, for upserts, a Set per key, with one commit per batch.
+func BenchmarkBesidePebble(b *testing.B) {
+	const keys = 1_000_000
+	r := newRig(b, b.TempDir(), protocol.Options{})
+	r.load(keys)
+	require.NoError(b, r.db.Flush())
+	dir := b.TempDir() + "/bare"
+	require.NoError(b, r.db.Checkpoint(dir))
+	db, err := pebble.Open(dir, r.o.Env.pebbleOptions(r.memtable, func(err error) { b.Error(err) }))
+	require.NoError(b, err)
+	defer func() { require.NoError(b, db.Close()) }()
+
+	writes := make([]Write, b.N)
+	for i := range writes {
+		writes[i] = benchWrite(func(int64) int64 { return rand.Int64N(keys) })
+	}
+	rate := func(each func(Write)) float64 {
+		began := time.Now()
+		for _, w := range writes {
+			each(w)
+		}
+		require.NoError(b, r.await(b.Context(), r.prewrite.drained()))
+		return float64(b.N*benchRows) / time.Since(began).Seconds()
+	}
+	bare := func(write bool) float64 {
+		return rate(func(w Write) {
+			batch, key := db.NewBatch(), make([]byte, 8)
+			for _, k := range w.Rows.Column(0).(*array.Int64).Values() {
+				binary.BigEndian.PutUint64(key, uint64(k)^1<<63)
+				value, closer, err := db.Get(key)
+				if err == nil && write {
+					err = batch.Set(key, value, nil)
+				}
+				if err != nil || closer.Close() != nil {
+					b.Fatal(err)
+				}
+			}
+			require.NoError(b, batch.Commit(pebble.NoSync))
+		})
+	}
+	bareUpserts, bareLookups := bare(true), bare(false)
+	upserts := rate(func(w Write) { r.submit(w) })
+	lookups := rate(func(w Write) {
+		found, err := r.Lookup(array.NewRecordBatch(version.At([]int{0}).Schema, w.Rows.Columns()[:1], benchRows))
+		require.NoError(b, err)
+		require.EqualValues(b, benchRows, found.NumRows())
+	})
+	b.ReportMetric(upserts, "upserts/s")
+	b.ReportMetric(upserts/bareUpserts, "upserts-of-bare(min0.5)")
+	b.ReportMetric(lookups, "lookups/s")
+	b.ReportMetric(lookups/bareLookups, "lookups-of-bare(min0.6)")
+}
+
+// BenchmarkRecovery opens a tablet without local files, from a store in memory, after each key was written so many times.
+func BenchmarkRecovery(b *testing.B) {
+	for _, c := range []struct{ keys, history int64 }{{1e6, 1}, {1e6, 5}, {1e7, 1}} {
+		b.Run(fmt.Sprintf("keys=%d/history=%d", c.keys, c.history), func(b *testing.B) {
+			r := newRig(b, b.TempDir(), protocol.Options{})
+			for range c.history {
+				r.load(c.keys)
+			}
+			require.NoError(b, r.Snapshot(b.Context()))
+			r.close()
+			for b.Loop() {
+				require.NoError(b, r.reopen())
+				b.StopTimer()
+				r.close()
+				b.StartTimer()
+			}
+			b.ReportMetric(float64(r.counters.RestoredBytes.Load())/1e6/float64(b.N), "snapshot-MB")
+		})
+	}
+}
