@@ -267,7 +267,9 @@ func (s *Host) Close(ctx context.Context) error {
 	s.closed = true
 	var errs []error
 	if s.engine != nil {
-		err := s.engine.Close(ctx)
+		committing, cancel := service.Until(ctx, s.log.Done()) // the last upload needs the metadata log
+		defer cancel()
+		err := s.engine.Close(committing)
 		if err != nil && ctx.Err() != nil {
 			err = fmt.Errorf("the object store %s did not answer in time; what was acknowledged is in it, and the next start recovers it: %w",
 				s.store, err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/service"
 	"github.com/tidemark-io/tidemark/internal/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/tablet"
 	"github.com/tidemark-io/tidemark/meta"
@@ -59,7 +60,7 @@ type Host struct {
 	counters         tablet.Counters
 	kvCounters       kvtablet.Counters
 	o                Options
-	life             context.Context // ends when Close gives up
+	life             context.Context // ends when Close gives up or the metadata log stops
 	abort            context.CancelFunc
 	running          sync.WaitGroup
 	opens, snapshots chan struct{}
@@ -77,7 +78,7 @@ func New(o Options) *Host {
 		o: o, slots: map[meta.BucketID]*slot{}, changed: make(chan struct{}),
 		opens: make(chan struct{}, concurrentOpens), snapshots: make(chan struct{}, concurrentSnapshots),
 	}
-	h.life, h.abort = context.WithCancel(context.Background())
+	h.life, h.abort = service.Until(context.Background(), o.Meta.Done())
 	return h
 }
 

@@ -45,7 +45,7 @@ func (h *Host) ensure(id meta.BucketID, retention tablet.Retention) {
 		s.retention = retention
 		s.poke()
 	}
-	if s != nil || h.closed {
+	if s != nil || h.closed || h.life.Err() != nil {
 		return
 	}
 	ctx, stop := context.WithCancel(h.life)
