@@ -133,7 +133,7 @@ func TestRoutingIsStable(t *testing.T) {
 		require.Equal(t, "day=2026-01-02/s=a%2Fb", p.PartitionKey)
 		keys = append(keys, f.read(tableclient.ReadOptions{Buckets: []protocol.Bucket{p.Bucket}, Columns: []string{"k"}}))
 	}
-	require.Equal(t, []string{"GOLDEN"}, keys)
+	require.Equal(t, []string{"[1] [3]", "[0]", "[2] [4] [5]"}, keys)
 }
 
 func TestAFollowerOutlivesRestartsAndPartitions(t *testing.T) {

@@ -145,7 +145,7 @@ func (w *Writer) route(rows arrow.RecordBatch) error {
 		if err != nil {
 			return err
 		}
-		messages, err := w.router.Split(group.Rows)
+		messages, err := w.router.Split(group.Rows, w.table.Schema())
 		if err != nil {
 			return err
 		}

@@ -211,7 +211,7 @@ func (p *putter) routeGroup(ctx context.Context, group routing.Group, codec arro
 	if err != nil {
 		return err
 	}
-	messages, err := p.router.Split(group.Rows)
+	messages, err := p.router.Split(group.Rows, p.table.Newest().Schema)
 	if err != nil {
 		return err
 	}

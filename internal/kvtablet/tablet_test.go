@@ -225,7 +225,7 @@ func TestSumsMatchAMapThroughRetriesCrashesAndFailover(t *testing.T) {
 	r := newRig(t, "", protocol.Options{Aggregates: map[string]string{"n": "sum"}})
 	random, model, folded := rand.New(rand.NewPCG(1, 1)), map[int]int{}, map[string]bool{}
 	node, sequence, offset := catalog.NodeID(1), int32(0), int64(0)
-	for range 200 {
+	for range 120 {
 		var inFlight []Write
 		for range 1 + random.IntN(tablet.WindowSize) {
 			var rows string

@@ -23,8 +23,9 @@ const MaxPartitions = 10_000
 const (
 	// BatchBytes is the size at which batches are split. It is below gRPC's default message limit.
 	BatchBytes = 3 << 20
-	// keyedBatchRows keeps a write and the rows that it replaces within one changelog batch.
-	keyedBatchRows = 8192
+	// These keep a write and the rows that it replaces within one changelog batch. The size of a delete or a partial
+	// update says nothing about theirs.
+	keyedBatchRows, partialBatchRows = 8192, 1024
 
 	nullPartition = "__HIVE_DEFAULT_PARTITION__"
 )
@@ -68,11 +69,14 @@ func WriteSchema(options protocol.Options, table, input *arrow.Schema) *arrow.Sc
 }
 
 // Split encodes the rows for one bucket as messages that each make one batch of its log.
-func (r *Router) Split(rows arrow.RecordBatch) ([]arrowbatch.Message, error) {
-	if len(r.options.PrimaryKey) > 0 {
-		return arrowbatch.Split(rows, BatchBytes, keyedBatchRows)
+func (r *Router) Split(rows arrow.RecordBatch, table *arrow.Schema) ([]arrowbatch.Message, error) {
+	switch {
+	case len(r.options.PrimaryKey) == 0:
+		return arrowbatch.Split(rows, BatchBytes, BatchBytes)
+	case rows.Schema().NumFields() < table.NumFields():
+		return arrowbatch.Split(rows, BatchBytes, partialBatchRows)
 	}
-	return arrowbatch.Split(rows, BatchBytes, BatchBytes)
+	return arrowbatch.Split(rows, BatchBytes, keyedBatchRows)
 }
 
 // Route groups rows that have the table's partition and bucket key columns, with the table's types.
