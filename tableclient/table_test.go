@@ -247,15 +247,14 @@ func TestScanThenFollowHasNoGapOrOverlap(t *testing.T) {
 	}
 }
 
-func TestWritersRetryThroughPowerCuts(t *testing.T) {
+func TestWritersRetryThroughRestarts(t *testing.T) {
 	f := start(t)
 	load, err := ledger.StartTables(f.ctx, ledger.TableOptions{Addrs: []string{f.address}, Table: "t", Buckets: 2, Writers: 2})
 	require.NoError(t, err)
 	defer load.Stop()
 	for range 3 {
 		require.NoError(t, load.WaitAcks(f.ctx, 100))
-		f.machine.CutPower(nodetest.Cut{})
-		f.machine.Start()
+		f.restart()
 	}
 	require.NoError(t, load.Finish(f.ctx))
 }
