@@ -49,6 +49,7 @@ func encodeConsumer(r coordinator.ConsumerRecord) (key, value []byte) {
 		b = appendCompactString(appendCompactString(b, v.ClientID), v.ClientHost)
 		b = appendCompactString(appendList(b, v.Topics, appendCompactString), v.Regex)
 		b = appendOptional(appendInt32(b, v.RebalanceMs), v.Assignor)
+		tag = []byte{0} // an explicit null: Kafka takes a missing field for a classic member
 		if c := v.Classic; c != nil {
 			tag = appendTag(appendList(appendInt32([]byte{1}, c.SessionMs), c.Protocols, appendProtocol), nil)
 		}
