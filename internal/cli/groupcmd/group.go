@@ -31,7 +31,7 @@ func New() *cobra.Command {
 	}
 	client := kclient.AddFlags(c)
 	c.AddCommand(newGroupList(client), newGroupDescribe(client), newGroupLag(client), newGroupReset(client),
-		newGroupDeleteOffsets(client), newGroupDelete(client))
+		newGroupConfig(client), newGroupDeleteOffsets(client), newGroupDelete(client))
 	return c
 }
 

@@ -32,7 +32,7 @@ func (r *Reader) Join(ctx context.Context, f *Flags, group string, opts ...kgo.O
 			delete(m.assigned, p)
 		}
 	}
-	kc, err := f.Connect(ctx, append(opts,
+	kc, err := f.Connect(ctx, append([]kgo.Opt{
 		kgo.ConsumerGroup(group), kgo.ConsumeTopics(r.topic), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		kgo.Balancers(kgo.RangeBalancer(), kgo.RoundRobinBalancer(), kgo.CooperativeStickyBalancer()),
 		kgo.OnPartitionsRevoked(revoked), kgo.OnPartitionsLost(revoked),
@@ -57,7 +57,7 @@ func (r *Reader) Join(ctx context.Context, f *Flags, group string, opts ...kgo.O
 			}
 			return offsets, nil
 		}),
-	)...)
+	}, opts...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -29,6 +29,7 @@ type consumeFlags struct {
 	null       string
 	committed  bool
 	group      string
+	protocol   string
 }
 
 // NewConsume returns the command `tidemark consume`.
@@ -69,6 +70,7 @@ without a committed offset.
 	c.Flags().StringVarP(&f.null, "null", "Z", "", "print `TEXT` for null")
 	c.Flags().BoolVar(&f.committed, "read-committed", false, "read only records of committed transactions")
 	c.Flags().StringVarP(&f.group, "group", "g", "", "read as a member of this consumer `GROUP`")
+	cli.AddWordFlag(c, &f.protocol, "group-protocol", "", "the protocol of --group", "classic", "consumer")
 	output := cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		asJSON, err := output.JSON(c)
@@ -151,6 +153,9 @@ func (f *consumeFlags) run(c *cobra.Command, client *kclient.Flags, topic string
 		return err
 	}
 	if f.group != "" {
+		if f.protocol == "consumer" {
+			opts = append(opts, kgo.ServerSideBalancer(), kgo.Balancers(kgo.CooperativeStickyBalancer())) // asks for "uniform"
+		}
 		leave, err := r.Join(ctx, client, f.group, opts...)
 		if err != nil {
 			return err
@@ -186,6 +191,10 @@ func printer(w io.Writer, format recordFormat, asJSON bool) func(*kgo.Record) er
 // check refuses flags that would have no effect.
 func (f *consumeFlags) check(c *cobra.Command, asJSON bool) error {
 	switch {
+	case f.protocol != "classic" && f.protocol != "consumer":
+		return cli.Usagef(c, "--group-protocol is classic or consumer, not %q", f.protocol)
+	case f.group == "" && c.Flags().Changed("group-protocol"):
+		return cli.Usagef(c, "--group-protocol needs --group")
 	case f.max < 0:
 		return cli.Usagef(c, "--max is 0 or more, not %d; the last records are --from %[1]d", f.max)
 	case asJSON && f.format != "":

@@ -1,0 +1,30 @@
+package command
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestGroupCommandsCoverTheConsumerProtocol(t *testing.T) {
+	server := startServer(t)
+	run := func(args ...string) string { return done(t, "", append(args, "-s", server)...) }
+	refused := func(args ...string) string { return tidemark(t, "", append(args, "-s", server)...).Err }
+	done(t, "a\nb\nc\n", "produce", "t", "-s", server)
+	require.Regexp(t, `consumer.heartbeat.interval.ms +50 +group`, run("group", "config", "g", "--config", "consumer.heartbeat.interval.ms=50"))
+	require.Contains(t, refused("group", "config", "g", "--config", "consumer.session.timeout=1"), "did you mean consumer.session.timeout.ms?")
+	require.Contains(t, refused("consume", "t", "--group-protocol", "consumer"), "needs --group")
+
+	require.Equal(t, "a\n", run("consume", "t", "-g", "g", "--group-protocol", "consumer", "-n", "1"))
+	require.Regexp(t, `g +Empty +consumer`, run("group", "list"))
+	require.Contains(t, run("group", "describe", "g"), "lag 2")
+	require.Equal(t, "b\nc\n", run("consume", "t", "-g", "g", "--group-protocol", "consumer", "-e"))
+	run("group", "reset-offsets", "g", "--to", "start", "--execute")
+
+	out, _, stop := background(t, "consume", "t", "-g", "g", "--group-protocol", "consumer", "-s", server)
+	out.waitFor(t, "c")
+	require.Regexp(t, `(?s)Stable +1 member.*tidemark-cli .* t 0`, run("group", "describe", "g"))
+	require.Contains(t, refused("group", "delete", "g"), "1 live member")
+	stop()
+	run("group", "delete", "g")
+}
