@@ -160,6 +160,14 @@ groups:
           summary: "the object store answers {{ $labels.instance }} with {{ $labels.result }} to {{ $labels.call }}"
           runbook: docs/object-store.md#what-to-watch
 
+      - alert: TidemarkTransactionStuck
+        expr: tidemark_txn_oldest_open_seconds > 900
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "a transaction on {{ $labels.instance }} has held back read_committed consumers for over 15 minutes"
+          runbook: docs/transactions.md#a-consumer-is-stuck
+
       - alert: TidemarkTimestampsInTheFuture
         expr: increase(tidemark_partition_future_timestamps_total[1d]) > 0
         labels: {severity: ticket}
