@@ -89,7 +89,7 @@ func (m *Member) Host(partitions *hosting.Set, loop *reconcile.Loop) {
 }
 
 // Join registers the node under its advertised addresses, and starts the controller and replication. When it returns, the
-// node leads the partitions of which it is the only in-sync replica.
+// node leads the partitions of which it is the only replica.
 func (m *Member) Join(ctx context.Context, kafka []string, flight string) error {
 	o := m.o
 	if err := checkAddress(o.Meta.View(), o.Env.NodeID, kafka[0]); err != nil {

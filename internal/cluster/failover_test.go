@@ -150,3 +150,18 @@ func TestLeaderWithAFailedDiskResigns(t *testing.T) {
 	c.awaitPartition("t", 2, 2)
 	c.expect("t", []string{"a", "b"})
 }
+
+func TestLastReplicaRestoredFromAnOldCopyDoesNotLead(t *testing.T) {
+	c := newCluster(t, 2)
+	for _, m := range c.machines {
+		m.Config.Cluster.SessionTimeout = time.Hour // elections wait for both logs
+	}
+	c.start(1, 2).create("t", nil, []int32{1, 2})
+	c.produce("t", "a")
+	old := c.node(1).FS.CrashClean()
+	c.produce("t", "b")
+	c.node(2).Stop()
+	c.node(1).Stop()
+	c.node(1).FS = old
+	c.start(1, 2).expect("t", []string{"a", "b"})
+}

@@ -60,15 +60,18 @@ func elect(view *meta.State, t *meta.Topic, a meta.Assignment, p Policy) (next m
 // electRestarted elects the longest log among in-sync replicas that have all restarted. That log has every committed
 // record if any of those compared has.
 func electRestarted(view *meta.State, a meta.Assignment, await bool) (meta.Assignment, bool) {
-	if len(a.InSync) == 1 && active(view, a.InSync[0]) {
+	if len(a.Replicas) == 1 && len(a.InSync) == 1 && active(view, a.InSync[0]) {
 		return WithLeader(WithInSync(view, a, a.InSync), a.InSync[0]), true
 	}
-	ends := logEnds(view, a, a.InSync)
+	all, ends := logEnds(view, a, a.Replicas), logEnds(view, a, a.InSync)
 	intact := slices.ContainsFunc(ends, func(e meta.LogEnd) bool { return !slices.Contains(a.Suspect, e.Node) })
-	if len(ends) < len(a.InSync) && (await || !intact) {
+	if await && len(all) < len(a.Replicas) || !intact && len(ends) < len(a.InSync) {
 		return a, false
 	}
-	return electLongest(view, a, ends)
+	// A log that continues an in-sync one contains it, and may hold what that one has lost unnoticed.
+	return electLongest(view, a, slices.DeleteFunc(all, func(e meta.LogEnd) bool {
+		return !slices.ContainsFunc(ends, func(in meta.LogEnd) bool { return e.LeaderEpoch == in.LeaderEpoch && e.Offset >= in.Offset })
+	}))
 }
 
 // ElectUnclean elects the running replica with the longest log, which may lack committed records. It reports false if

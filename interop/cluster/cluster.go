@@ -129,6 +129,11 @@ func (c *Cluster) Addrs() (addrs []string) {
 
 // AwaitHealthy waits until every node says that all are active, all replicas are in sync and all buckets are served.
 func (c *Cluster) AwaitHealthy(ctx context.Context) error {
+	for _, n := range c.Nodes { // one that has exited says why
+		if _, err := n.Await(ctx, func(*clusterstatus.Status) bool { return true }); err != nil {
+			return err
+		}
+	}
 	for _, n := range c.Nodes {
 		if _, err := n.Await(ctx, func(s *clusterstatus.Status) bool {
 			return s.Healthy() && s.Reassigning == 0 && len(s.Nodes) == len(c.Nodes) &&

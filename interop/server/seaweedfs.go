@@ -53,6 +53,7 @@ func NewSeaweed(in Install, dir string) (*Server, error) {
 	args := []string{
 		"-logtostderr", "server", "-s3", "-dir=" + data, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3.config=" + users,
 		"-master.volumeSizeLimitMB=64", "-volume.max=" + strconv.Itoa(seaweedVolumes), "-master.telemetry=false",
+		"-s3.port.iceberg=0", // its fixed default would keep a second server from starting
 	}
 	for flag, port := range ports {
 		args = append(args, "-"+flag+"="+port)
