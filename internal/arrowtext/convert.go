@@ -15,6 +15,11 @@ func Convert(a arrow.Array, to arrow.Field) (arrow.Array, error) {
 		a.Retain()
 		return a, nil
 	}
+	return Rebuild(a, to)
+}
+
+// Rebuild is Convert, but copies even an array that has the right type. In the copy, nulls hide no list elements.
+func Rebuild(a arrow.Array, to arrow.Field) (arrow.Array, error) {
 	b := array.NewBuilder(memory.DefaultAllocator, to.Type)
 	defer b.Release()
 	parse := NewParser(b, to.Nullable, Style{Decimal: '.'})
@@ -40,7 +45,7 @@ func finish(b array.Builder, rows int) arrow.Array {
 }
 
 // MapType returns t without dictionary, run-end and view encodings or 64-bit offsets, and with leaf applied to every type in
-// it that is no list, map or struct.
+// it that is no variable-size list, map or struct.
 func MapType(t arrow.DataType, leaf func(arrow.DataType) arrow.DataType) arrow.DataType {
 	field := func(f arrow.Field) arrow.Field {
 		f.Type = MapType(f.Type, leaf)
@@ -60,7 +65,7 @@ func MapType(t arrow.DataType, leaf func(arrow.DataType) arrow.DataType) arrow.D
 		m.KeysSorted = t.KeysSorted
 		return m
 	case *arrow.FixedSizeListType:
-		return arrow.FixedSizeListOfField(t.Len(), field(t.ElemField()))
+		return leaf(arrow.FixedSizeListOfField(t.Len(), field(t.ElemField())))
 	case arrow.ListLikeType:
 		return arrow.ListOfField(field(t.ElemField()))
 	case *arrow.StructType:

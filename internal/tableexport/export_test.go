@@ -30,6 +30,23 @@ func TestFormulasAreEscapedOnlyOnRequest(t *testing.T) {
 	require.Equal(t, "\"'@s\",n\n\"'=1+1\",-1\n\"'\t-2\",\n\"a;=b\",\n", export(t, columns, rows, "csv", Options{EscapeFormulas: true}))
 }
 
+func TestParquetLeavesOutElementsOfNullLists(t *testing.T) {
+	schema, err := arrowtext.ParseSchema("l list<int8>")
+	require.NoError(t, err)
+	b := array.NewRecordBuilder(memory.DefaultAllocator, schema)
+	lists := b.Field(0).(*array.ListBuilder)
+	for i := range int8(3) {
+		lists.Append(i != 1)
+		lists.ValueBuilder().(*array.Int8Builder).Append(i)
+	}
+	var out strings.Builder
+	w, err := New(&out, "parquet", schema, Options{})
+	require.NoError(t, err)
+	require.NoError(t, w.Write(b.NewRecordBatch()))
+	require.NoError(t, w.Close())
+	require.Equal(t, export(t, "l list<int8>", `[{"l":[0]},{},{"l":[2]}]`, "parquet", Options{}), out.String())
+}
+
 func TestTextThatEqualsTheNullTextIsQuoted(t *testing.T) {
 	require.Equal(t, "s\n\"NA\"\nNA\n\"\"\n", export(t, "s string", `[{"s":"NA"},{},{"s":""}]`, "csv", Options{Null: "NA"}))
 }

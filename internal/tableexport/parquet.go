@@ -31,10 +31,33 @@ func parquetType(t arrow.DataType) arrow.DataType {
 	case arrow.DECIMAL32, arrow.DECIMAL64:
 		d := t.(arrow.DecimalType)
 		return &arrow.Decimal128Type{Precision: d.GetPrecision(), Scale: d.GetScale()}
+	case arrow.FIXED_SIZE_LIST:
+		return arrow.ListOfField(t.(*arrow.FixedSizeListType).ElemField())
 	case arrow.DURATION, arrow.INTERVAL_MONTHS, arrow.INTERVAL_DAY_TIME, arrow.INTERVAL_MONTH_DAY_NANO, arrow.SPARSE_UNION, arrow.DENSE_UNION:
 		return arrow.BinaryTypes.String
 	}
 	return t
+}
+
+// hidesElements reports whether a list that is null, or within a null, has elements. Arrow allows it; the Parquet writer does not.
+func hidesElements(a arrow.Array, parentNull func(row int) bool) bool {
+	null := func(row int) bool { return a.IsNull(row) || parentNull(row) }
+	switch a := a.(type) {
+	case *array.Struct:
+		for i := range a.NumField() {
+			if hidesElements(a.Field(i), null) {
+				return true
+			}
+		}
+	case array.ListLike:
+		for row := range a.Len() {
+			if start, end := a.ValueOffsets(row); start < end && null(row) {
+				return true
+			}
+		}
+		return hidesElements(a.ListValues(), func(int) bool { return false })
+	}
+	return false
 }
 
 func newParquet(w io.Writer, schema *arrow.Schema) (Writer, error) {
@@ -64,7 +87,11 @@ func (p *parquetWriter) Write(batch arrow.RecordBatch) error {
 	}
 	columns := make([]arrow.Array, batch.NumCols())
 	for i, field := range p.schema.Fields() {
-		column, err := arrowtext.Convert(batch.Column(i), field)
+		convert := arrowtext.Convert
+		if hidesElements(batch.Column(i), func(int) bool { return false }) {
+			convert = arrowtext.Rebuild
+		}
+		column, err := convert(batch.Column(i), field)
 		defer column.Release()
 		if err != nil {
 			return fmt.Errorf("column %q: %w", field.Name, err)

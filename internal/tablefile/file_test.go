@@ -120,6 +120,9 @@ func TestUnusualFilesAreRead(t *testing.T) {
 		{data: "a\tb\n\"Hi\" there\t5\" nail\n", want: "a,b\n\"\"\"Hi\"\" there\",\"5\"\" nail\"\n"},
 		{data: "a;b\n1.234;0,5\n", want: "a,b\n1234,0.5\n"},
 		{data: `{"a":NaN,"b":"NaN x","c":"7"} {"a":1.234,"c":8}`, want: "a,b,c\nNaN,NaN x,7\n1.234,,8\n"},
+		{data: "Report\nname,city\nAnn,Oslo\n", want: "name,city\nAnn,Oslo\n"},
+		{data: "Sales report, first quarter\nid,name,n\n1,a,2\n", want: "id,name,n\n1,a,2\n"},
+		{data: "note\nhello; world\nso; long\n", want: "note\n\"hello; world\"\n\"so; long\"\n"},
 		{data: "", table: "a int8", want: "a\n"},
 	} {
 		t.Run(c.data, func(t *testing.T) {
@@ -185,6 +188,17 @@ func TestEveryFormatReadsBackWhatWasExported(t *testing.T) {
 			require.NoError(t, err, format)
 			require.Equal(t, rows, back, format)
 		}
+	}
+}
+
+func TestNullColumnsAndNullListsOfAFixedSizeAreRead(t *testing.T) {
+	const table, rows = "n null, l list<null>, f list<int8, 1>", "n,l,f\n,[null],[1]\n,[],\n,,[2]\n"
+	for _, format := range []string{"arrow", "parquet"} {
+		exported, _, err := convert(t, rows, table, format, Options{})
+		require.NoError(t, err)
+		back, _, err := convert(t, exported, table, "csv", Options{})
+		require.NoError(t, err)
+		require.Equal(t, rows, back)
 	}
 }
 

@@ -130,7 +130,12 @@ func (s sample) guessHeader() int {
 		}
 		gap := top[i-1].next < top[i].line
 		typed := slices.ContainsFunc(s.records[i+1:], sampled.looksLikeData)
-		if gap || i == header && (typed || top[0].isProse() && s.delimiter != '|' || len(top[0].fields) == s.width && top[0].filled == 1) {
+		// Above a table of text, a lone word may be the name of one column whose values hold the delimiter.
+		lowerCase := !slices.ContainsFunc(top[i].texts(), func(name string) bool { return name != strings.ToLower(name) })
+		title := top[0].filled == 1 && s.delimiter != '|' &&
+			(top[0].isProse() || len(top[0].fields) == s.width || s.width > 2 || lowerCase && s.delimiter != ';')
+		narrower := !slices.ContainsFunc(top[:i], func(r sampled) bool { return len(r.fields) >= s.width })
+		if gap || i == header && (typed || title) || narrower && typed && top[0].isProse() {
 			return i
 		}
 	}
@@ -197,7 +202,7 @@ func detectLayout(in *input, opts Options) (*layout, error) {
 	case len(best.records) == 0:
 		return nil, best.err
 	case !opts.NoHeader && opts.HeaderLine == 0 && bestScore[0] == 0 && best.records[header].looksLikeData():
-		return nil, fmt.Errorf("line %d looks like data, not column names; use --no-header, or --header-line %[1]d if they are names",
+		return nil, fmt.Errorf("line %d looks like data, not column names; use --no-header, or give the line of the names, as in --header-line %[1]d",
 			best.records[header].line)
 	case header > 0:
 		opts.Note(fmt.Sprintf("the header is on line %d; the lines above it are skipped (--header-line overrides this)", best.records[header].line))

@@ -166,7 +166,7 @@ func (f *typedFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) erro
 		var batch arrow.RecordBatch
 		err := f.guard(func() (err error) {
 			if batch, err = f.batches.Read(); err == nil {
-				return array.ValidateRecordFull(batch)
+				return validate(batch)
 			}
 			if errors.Is(err, io.EOF) && done < f.in.rows {
 				return errTruncated
@@ -190,6 +190,30 @@ func (f *typedFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) erro
 		}
 	}
 	return f.in.ctx.Err()
+}
+
+func validate(batch arrow.RecordBatch) error {
+	for i, column := range batch.Columns() {
+		if err := array.ValidateFull(array.MakeFromData(withNullBuffers(column.Data()))); err != nil {
+			return fmt.Errorf("column %q: %w", batch.ColumnName(i), err)
+		}
+	}
+	return nil
+}
+
+// withNullBuffers gives arrays of the null type the empty buffer that the validator expects and the IPC reader leaves out.
+func withNullBuffers(d arrow.ArrayData) arrow.ArrayData {
+	if d.DataType().ID() == arrow.NULL {
+		return array.NewNull(d.Len()).Data()
+	}
+	if len(d.Children()) == 0 {
+		return d
+	}
+	children := slices.Clone(d.Children())
+	for i := range children {
+		children[i] = withNullBuffers(children[i])
+	}
+	return array.NewData(d.DataType(), d.Len(), d.Buffers(), children, d.NullN(), d.Offset())
 }
 
 // convertBatch returns the rows before the first that does not fit the target, and the reason.
