@@ -50,6 +50,9 @@ every acknowledgement, read them all back, verify every byte, do the same with a
 		if records < 1 {
 			return cli.Usagef(c, "--records is at least 1, not %d", records)
 		}
+		if console && !c.Flags().Changed("records") {
+			records = 1000 // a large burst would flatten the charts for an hour
+		}
 		return runDemo(c.Context(), c.OutOrStdout(), records, console)
 	}
 	return c

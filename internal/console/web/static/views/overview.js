@@ -31,7 +31,7 @@ export async function overview(view) {
     { title: "State", value: (n) => n.state, cell: (n) => badge(n.state === "active" ? "good" : "error", n.state) },
     { title: "Kafka address", value: (n) => n.address },
     { title: "Rack", value: (n) => n.rack || "–" },
-    numeric("Leaders", (n) => n.leaders),
+    numeric("Leaders, with internal topics", (n) => n.leaders),
     numeric("Replicas", (n) => n.replicas),
   ]);
   view.watch("GET groups", ({ groups }) => {
