@@ -49,7 +49,7 @@ step() {
 
 # models runs every property test with CHECKS draws, and as many logs under failures and power cuts.
 models() {
-	LOG_FAULT_RUNS="$CHECKS" go test -count=1 -timeout 3h ./batch/ ./coordinator/ ./kafkalog/ ./kafkalog/internal/index/ ./kafkalog/internal/producer/ ./logdir/ ./meta/ ./stream/ ./vfs/memfs/ \
+	LOG_FAULT_RUNS="$CHECKS" go test -count=1 -timeout 3h ./batch/ ./coordinator/ ./kafkalog/ ./kafkalog/internal/index/ ./kafkalog/internal/producer/ ./logdir/ ./meta/ ./stream/ ./stream/internal/cache/ ./stream/internal/format/ ./stream/internal/wal/ ./vfs/memfs/ \
 		-rapid.checks="$CHECKS"
 }
 

@@ -3,6 +3,8 @@ package stream
 import (
 	"context"
 	"fmt"
+
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
 )
 
 // Admit waits until there is room for the given number of records with that many bytes of payload in total. Callers are
@@ -40,7 +42,7 @@ func (e *Engine) TryAdmit(records, bytes int) (*Admission, error) {
 // admissionBytes is what records cost from their admission on: as much as they will in the log cache, which is more than
 // the size of their frames (F-62).
 func admissionBytes(records, bytes int) int64 {
-	return int64(records)*recordCost(Record{}) + int64(bytes)
+	return int64(records)*cache.RecordCost(Record{}) + int64(bytes)
 }
 
 // Submit appends a record of count rows after all that were submitted before it, and returns immediately. The record is
@@ -60,12 +62,12 @@ func (s *Stream) Submit(a *Admission, count int32, payload []byte) (*Ack, error)
 	if err := record.CheckAppend(); err != nil {
 		return nil, err
 	}
-	cost := recordCost(record)
+	cost := cache.RecordCost(record)
 	if !a.take(cost) {
 		return nil, fmt.Errorf("%w: a record that costs %d bytes, at most %d are admitted", ErrOverCapacity, cost, a.left)
 	}
 	ack := &Ack{stream: s, record: record, done: make(chan struct{})}
-	if err := s.engine.wal.submit(record, ack.settle); err != nil {
+	if err := s.engine.wal.Submit(record, ack.settle); err != nil {
 		a.left += cost
 		return nil, err
 	}
@@ -133,7 +135,7 @@ func (a *Ack) Wait(ctx context.Context) error {
 func (a *Ack) settle(offset int64, err error) {
 	e := a.stream.engine
 	if err == nil {
-		if broken := e.cache.put(a.record, offset); broken != nil {
+		if broken := e.cache.Put(a.record, offset); broken != nil {
 			e.fail(fmt.Errorf("%w: %w", ErrEngineFailed, broken))
 		}
 	} else {
@@ -142,7 +144,7 @@ func (a *Ack) settle(offset int64, err error) {
 	}
 	a.stream.settled(a, err == nil)
 	close(a.done)
-	e.gate.leave(recordCost(a.record))
+	e.gate.leave(cache.RecordCost(a.record))
 }
 
 // settled removes the oldest record in flight, moves the confirm offset and wakes the watchers.

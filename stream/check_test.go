@@ -16,6 +16,8 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // skewedView is a view of which parts say something else than the metadata.
@@ -152,9 +154,11 @@ func (h *healthy) next(stream int, n int64) Record {
 	return Record{Stream: row.ID, Epoch: 1, Base: row.End + 10*n, Count: 10, Payload: []byte("not committed")}
 }
 
-func (h *healthy) walKey(window int64) string { return h.prefix.Key(WALKey{Epoch: 1, Start: window}) }
+func (h *healthy) walKey(window int64) string {
+	return h.prefix.Key(WALKey{Epoch: 1, Start: window})
+}
 
-func (h *healthy) putWAL(window, trim int64, records ...Record) {
+func (h *healthy) putWAL(window, trim int64, records ...format.Record) {
 	header := WALHeader{Start: window, Node: 1, Epoch: 1, Trim: trim}
 	require.NoError(h, h.base.Put(h.Context(), h.walKey(window), EncodeWALObject(header, records)))
 }
@@ -166,7 +170,9 @@ func (h *healthy) change(key string, edit func(b []byte) []byte) {
 	require.NoError(h, h.base.Put(h.Context(), key, edit(b)))
 }
 
-func (h *healthy) dataKey(id catalog.ObjectID) string { return DataKey(DefaultNamespace, id) }
+func (h *healthy) dataKey(id catalog.ObjectID) string {
+	return DataKey(DefaultNamespace, id)
+}
 
 func flipAt(at int) func([]byte) []byte {
 	return func(b []byte) []byte {
@@ -332,13 +338,13 @@ var theWaysToBreak = map[string]broken{
 	"a footer of another version":    {kind: FoundUnknownVersion, deep: false, do: func(h *healthy) { h.change(h.dataKey(h.set), flipAt(-1)) }},
 	"a composite of another version": {kind: FoundUnknownVersion, deep: false, do: func(h *healthy) { h.change(h.dataKey(h.composite), flipAt(0)) }},
 	"an index holds other offsets": {kind: FoundBadIndex, deep: false, do: func(h *healthy) {
-		h.change(h.dataKey(h.set), flipAt(-FooterSize-indexEntrySize+15))
+		h.change(h.dataKey(h.set), flipAt(-FooterSize-format.IndexEntrySize+15))
 	}},
 	"a block is damaged":         {kind: FoundBadObject, deep: true, do: func(h *healthy) { h.change(h.dataKey(h.set), flipAt(8)) }},
 	"a block of another version": {kind: FoundUnknownVersion, deep: true, do: func(h *healthy) { h.change(h.dataKey(h.set), flipAt(0)) }},
 	"a record of another stream": {kind: FoundBadObject, deep: true, do: func(h *healthy) { h.change(h.dataKey(h.component), flipAt(18)) }},
 	"a record is shorter than it was": {kind: FoundBadRecord, deep: true, do: func(h *healthy) {
-		h.change(h.dataKey(h.set), func(b []byte) []byte { b[blockHeaderSize+28] = 2; return b })
+		h.change(h.dataKey(h.set), func(b []byte) []byte { b[BlockHeaderSize+28] = 2; return b })
 	}},
 	"a payload is not what was appended": {kind: FoundBadRecord, deep: true, do: func(h *healthy) {
 		h.verify = func(r Record) error {
@@ -383,7 +389,7 @@ var theWaysToBreak = map[string]broken{
 		h.putWAL(h.windows[2], Window-1, h.next(0, 1))
 	}},
 	"a window is missing": {kind: FoundWALGap, deep: false, do: func(h *healthy) {
-		h.putWAL((4+maxInflight)*Window, Window, h.next(0, 5))
+		h.putWAL((4+wal.MaxInflight)*Window, Window, h.next(0, 5))
 	}},
 	"records that leave a gap": {kind: FoundBadRecovery, deep: true, do: func(h *healthy) {
 		h.putWAL(h.windows[2], Window, h.next(0, 2))
@@ -408,7 +414,7 @@ func TestF15_AnObjectThatArrivesWhileTheLogIsListedIsNotMissed(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		h := newHealthy(t)
 		h.putWAL(4*Window, Window, h.next(0, 2))
-		h.putWAL(5*Window, Window, h.next(0, 3), walMark(5*Window))
+		h.putWAL(5*Window, Window, h.next(0, 3), format.WALMark(5*Window))
 		store := &lateObject{Store: h.store, key: h.walKey(4 * Window)}
 		if lost {
 			require.NoError(t, h.base.Delete(t.Context(), h.walKey(4*Window)))

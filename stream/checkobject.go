@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/parallel"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
 // usedObject is an object in use, as metadata has it.
@@ -95,7 +96,7 @@ func (c *checker) checkBatch(ctx context.Context, v catalog.View, batch []usedOb
 
 // checkUsed checks one object.
 func (c *checker) checkUsed(ctx context.Context, v catalog.View, o usedObject) error {
-	layout, err := loadLayout(ctx, c.Data, c.Namespace, o.id, o.size, o.attributes)
+	layout, err := format.LoadLayout(ctx, c.Data, c.Namespace, o.id, o.size, o.attributes)
 	if err != nil {
 		return c.wrongBy(o, err)
 	}
@@ -103,7 +104,7 @@ func (c *checker) checkUsed(ctx context.Context, v catalog.View, o usedObject) e
 	if err := c.checkSize(ctx, o, layout); err != nil {
 		return err
 	}
-	if err := layout.checkRuns(DataKey(c.Namespace, o.id), o.ranges, liveIn(v)); err != nil {
+	if err := layout.CheckRuns(DataKey(c.Namespace, o.id), o.ranges, liveIn(v).isLive); err != nil {
 		return c.wrong(o, FoundBadIndex, "%v", err)
 	}
 	if !c.Deep || c.found > before {
@@ -141,8 +142,8 @@ func (c *checker) wrongBy(o usedObject, err error) error {
 }
 
 // checkSize compares sizes with metadata, and checks that the components of a composite exist and are long enough.
-func (c *checker) checkSize(ctx context.Context, o usedObject, l objectLayout) error {
-	if !l.isComposite() {
+func (c *checker) checkSize(ctx context.Context, o usedObject, l format.ObjectLayout) error {
+	if !l.IsComposite() {
 		info, err := c.Data.Head(ctx, DataKey(c.Namespace, o.id))
 		switch {
 		case err != nil:
@@ -152,13 +153,13 @@ func (c *checker) checkSize(ctx context.Context, o usedObject, l objectLayout) e
 		}
 		return nil
 	}
-	composite := CompositeObject{l.components, l.entries}
+	composite := CompositeObject{Components: l.Components, Entries: l.Entries}
 	if linked := composite.LinkedBytes(); linked != o.size {
 		if err := c.wrong(o, FoundBadSize, "it links %d bytes, in metadata %d", linked, o.size); err != nil {
 			return err
 		}
 	}
-	for i, component := range l.components {
+	for i, component := range l.Components {
 		if err := c.checkComponent(ctx, o, component, composite.EntriesOf(i)); err != nil {
 			return err
 		}
@@ -180,9 +181,9 @@ func (c *checker) checkComponent(ctx context.Context, o usedObject, component Co
 }
 
 // checkRecords reads all records of an object, an index entry at a time.
-func (c *checker) checkRecords(ctx context.Context, o usedObject, l objectLayout) error {
-	for i, e := range l.entries {
-		key, b := DataKey(c.Namespace, l.holder(i)), make([]byte, e.Size)
+func (c *checker) checkRecords(ctx context.Context, o usedObject, l format.ObjectLayout) error {
+	for i, e := range l.Entries {
+		key, b := DataKey(c.Namespace, l.Holder(i)), make([]byte, e.Size)
 		if err := c.Data.ReadRange(ctx, key, b, e.Position); err != nil {
 			return c.wrongBy(o, err)
 		}

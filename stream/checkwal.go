@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // checkLogs checks the write-ahead log of every node that has one or should.
@@ -56,7 +57,7 @@ func (c *checker) checkLog(ctx context.Context, node catalog.NodeID) error {
 		l := logCheck{checker: c, prefix: WALPrefix{Cluster: c.Cluster, Node: node}, last: look >= logLooks}
 		err := l.look(ctx)
 		var gap *WALGapError
-		if (errors.Is(err, errVanished) || errors.As(err, &gap)) && !l.last {
+		if (errors.Is(err, wal.ErrVanished) || errors.As(err, &gap)) && !l.last {
 			continue
 		}
 		if err != nil {
@@ -77,7 +78,7 @@ type logCheck struct {
 	prefix WALPrefix
 	last   bool           // no other attempt follows
 	found  []func() error // reports to make at the end of the attempt
-	survey walSurvey      // of the epoch that has the log
+	survey wal.Survey     // of the epoch that has the log
 	// fenced are the windows of the lowest fences of ended epochs: objects above a fence are kept as long as it is.
 	fenced map[int64]int64
 	left   []leftObject
@@ -95,7 +96,7 @@ func (l *logCheck) note(key string, kind FindingKind, format string, args ...any
 
 // look lists the objects first, so that metadata is newer and has committed everything that was trimmed.
 func (l *logCheck) look(ctx context.Context) error {
-	listed, err := listAll(ctx, l.WAL, l.prefix.String())
+	listed, err := wal.ListAll(ctx, l.WAL, l.prefix.String())
 	if err != nil {
 		return err
 	}
@@ -106,7 +107,7 @@ func (l *logCheck) look(ctx context.Context) error {
 		}
 		return nil
 	}
-	l.survey = walSurvey{own: map[int64]walObject{}, fences: map[int64]walObject{}, trim: -1}
+	l.survey = wal.Survey{Own: map[int64]wal.Object{}, Fences: map[int64]wal.Object{}, Trim: -1}
 	l.fenced = map[int64]int64{}
 	for _, info := range listed {
 		if err := l.object(ctx, state, info); err != nil {
@@ -145,12 +146,12 @@ func (l *logCheck) object(ctx context.Context, state catalog.NodeState, info obj
 	if err != nil {
 		return l.noteBad(info.Key, err)
 	}
-	l.survey.add(walObject{key: info.Key, size: info.Size, header: h}, key.Epoch)
+	l.survey.Add(wal.Object{Key: info.Key, Size: info.Size, Header: h}, key.Epoch)
 	return nil
 }
 
 func (l *logCheck) header(ctx context.Context, info objstore.Info) (WALHeader, error) {
-	return readWALHeader(ctx, l.WAL, info.Key, info.Size)
+	return wal.ReadHeader(ctx, l.WAL, info.Key, info.Size)
 }
 
 // oldObject checks an object of an ended epoch. Once another epoch has the log, everything but fences and the objects
@@ -191,13 +192,13 @@ func (l *logCheck) noteBad(key string, err error) error {
 // checkTrims checks that the trim offset does not decrease from object to object (WOB-3).
 func (l *logCheck) checkTrims() {
 	trim, from := int64(-1), ""
-	for _, window := range slices.Sorted(maps.Keys(l.survey.own)) {
-		o := l.survey.own[window]
-		if o.header.Trim < trim {
-			l.note(o.key, FoundBadTrim, "it is %d, that of %q is %d", o.header.Trim, from, trim)
+	for _, window := range slices.Sorted(maps.Keys(l.survey.Own)) {
+		o := l.survey.Own[window]
+		if o.Header.Trim < trim {
+			l.note(o.Key, FoundBadTrim, "it is %d, that of %q is %d", o.Header.Trim, from, trim)
 		}
-		if o.header.Trim >= trim {
-			trim, from = o.header.Trim, o.key
+		if o.Header.Trim >= trim {
+			trim, from = o.Header.Trim, o.Key
 		}
 	}
 }
@@ -205,18 +206,18 @@ func (l *logCheck) checkTrims() {
 // checkRun checks the windows that a recovery would need: whether one is missing that cannot be in flight (WAL-16), and
 // in a deep check whether their records continue their streams (WAL-29).
 func (l *logCheck) checkRun(ctx context.Context, state catalog.NodeState) error {
-	takeover := walTakeover{store: l.WAL, prefix: l.prefix, ended: state.WALEpoch}
-	var run []walObject
-	window := l.survey.first(state.WALStart)
+	takeover := wal.Takeover{Store: l.WAL, Prefix: l.prefix, Ended: state.WALEpoch}
+	var run []wal.Object
+	window := l.survey.First(state.WALStart)
 	for ; ; window += Window {
-		o, own := l.survey.own[window]
+		o, own := l.survey.Own[window]
 		if !own {
 			break
 		}
 		run = append(run, o)
 	}
 	var gap *WALGapError
-	err := takeover.checkGap(ctx, l.survey, window)
+	err := takeover.CheckGap(ctx, l.survey, window)
 	if err != nil && (!l.last || !errors.As(err, &gap)) {
 		return err
 	}
@@ -229,10 +230,10 @@ func (l *logCheck) checkRun(ctx context.Context, state catalog.NodeState) error 
 	}
 	replay := walReplay{
 		recovery: &walRecovery{node: catalog.Node{ID: l.prefix.Node}, block: 1},
-		view:     l.Catalog.View(), trim: l.survey.trim, expected: map[catalog.StreamID]int64{},
+		view:     l.Catalog.View(), trim: l.survey.Trim, expected: map[catalog.StreamID]int64{},
 	}
-	err = readWALAhead(ctx, l.WAL, run, 1, func(o walObject, data []byte) error {
-		return cmp.Or(l.noteBadRecovery(o.key, replay.object(o, data)), replay.flush())
+	err = wal.ReadAhead(ctx, l.WAL, run, 1, func(o wal.Object, data []byte) error {
+		return cmp.Or(l.noteBadRecovery(o.Key, replay.object(o, data)), replay.flush())
 	})
 	if errors.Is(err, errEnough) {
 		return nil

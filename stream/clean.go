@@ -10,6 +10,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/parallel"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 const (
@@ -52,7 +54,7 @@ func newCleaner(o cleanerOptions) *cleaner {
 
 // run cleans until ctx ends, at each interval while this node holds the metadata lease.
 func (c *cleaner) run(ctx context.Context) {
-	for pause(ctx, c.cfg.GCInterval) == nil {
+	for pace.Pause(ctx, c.cfg.GCInterval) == nil {
 		if !c.isMine() {
 			continue
 		}
@@ -224,9 +226,9 @@ func (c *cleaner) linkedBy(ctx context.Context, d catalog.DestroyedObject) ([]ca
 	if err != nil {
 		return nil, err
 	}
-	layout, err := loadComposite(ctx, c.data, key, d.Object)
+	layout, err := format.LoadComposite(ctx, c.data, key, d.Object)
 	var ids []catalog.ObjectID
-	for _, component := range layout.components {
+	for _, component := range layout.Components {
 		ids = append(ids, component.Object)
 	}
 	return ids, err
@@ -239,7 +241,7 @@ func isCompositeObject(ctx context.Context, store objstore.Store, key string) (b
 		return false, err
 	}
 	if info.Size < FooterSize {
-		return false, source{object: key}.short("footer", FooterSize, int(info.Size))
+		return false, format.Source{Object: key}.Short("footer", FooterSize, int(info.Size))
 	}
 	tail := make([]byte, FooterSize)
 	if err := store.ReadRange(ctx, key, tail, info.Size-FooterSize); err != nil {

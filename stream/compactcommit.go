@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // blocks returns a source of blocks with this compactor's limits.
@@ -12,7 +13,7 @@ func (c *compactor) blocks() blockSource { return blockSource{c.data, c.namespac
 
 // prepare reserves ids, retrying as often as necessary. A try whose reply was lost costs ids that expire unused (GC-4).
 func (c *compactor) prepare(ctx context.Context, n int) (first catalog.ObjectID, err error) {
-	err = retry(ctx, func() (err error) {
+	err = pace.Retry(ctx, func() (err error) {
 		first, err = c.catalog.PrepareObjects(ctx, c.node, n, c.config.prepareTTL)
 		return err
 	})
@@ -40,7 +41,7 @@ func (c *compactor) settle(ctx context.Context, written []catalog.ObjectID, comm
 			}
 			return err
 		}
-		if err := pause(ctx, retryDelay(try)); err != nil {
+		if err := pace.Pause(ctx, pace.RetryDelay(try)); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/parallel"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 const (
@@ -26,7 +28,7 @@ const (
 type blockSource struct {
 	store     objstore.Store
 	namespace string
-	throttle  *throttle
+	throttle  *pace.Throttle
 }
 
 // readBlocks returns the bytes of blocks, in their order. Neighbours in one object are read together. The bytes have the
@@ -56,7 +58,7 @@ func (s blockSource) readSpan(ctx context.Context, blocks []planBlock, span read
 	b := make([]byte, span.size)
 	for from := int64(0); from < span.size; from += maxRead {
 		part := b[from:min(from+maxRead, span.size)]
-		if err := s.throttle.wait(ctx, int64(len(part))); err != nil {
+		if err := s.throttle.Wait(ctx, int64(len(part))); err != nil {
 			return err
 		}
 		if err := s.store.ReadRange(ctx, key, part, span.position+from); err != nil {
@@ -106,24 +108,24 @@ func mergeReads(blocks []planBlock) []readSpan {
 // checkBlocks walks the headers of an index entry's blocks: they must fill its bytes and count its records (OBJ-4). So a
 // compaction never replaces good objects by the copy of a damaged one.
 func checkBlocks(key string, e IndexEntry, b []byte) error {
-	s := source{key, e.Position}
+	s := format.Source{Object: key, Position: e.Position}
 	records := int64(0)
 	for len(b) > 0 {
-		if len(b) < blockHeaderSize {
-			return s.short("block", blockHeaderSize, len(b))
+		if len(b) < BlockHeaderSize {
+			return s.Short("block", BlockHeaderSize, len(b))
 		}
-		if b[0] != blockMagic || b[1] != blockFlag {
-			return s.differs("magic of a block", hexNumber(blockMagic<<8|blockFlag), hexNumber(binary.BigEndian.Uint16(b)))
+		if b[0] != format.BlockMagic || b[1] != format.BlockFlag {
+			return s.Differs("magic of a block", format.HexNumber(format.BlockMagic<<8|format.BlockFlag), format.HexNumber(binary.BigEndian.Uint16(b)))
 		}
-		size := blockHeaderSize + int64(binary.BigEndian.Uint32(b[6:]))
+		size := BlockHeaderSize + int64(binary.BigEndian.Uint32(b[6:]))
 		if size > int64(len(b)) {
-			return s.short("block's records", int(size)-blockHeaderSize, len(b)-blockHeaderSize)
+			return s.Short("block's records", int(size)-BlockHeaderSize, len(b)-BlockHeaderSize)
 		}
 		records += int64(binary.BigEndian.Uint32(b[2:]))
-		s, b = s.at(int(size)), b[size:]
+		s, b = s.At(int(size)), b[size:]
 	}
 	if records != int64(e.Records) {
-		return source{key, e.Position}.differs("records of an index entry", e.Records, records)
+		return format.Source{Object: key, Position: e.Position}.Differs("records of an index entry", e.Records, records)
 	}
 	return nil
 }
@@ -158,12 +160,12 @@ func (o *objectCopier) add(ctx context.Context, e IndexEntry, b []byte) error {
 
 // groups reports whether blocks may share an index entry with those before them (CP-8).
 func groups(before, e IndexEntry) bool {
-	return e.Stream == before.Stream && e.Start == before.End() && spans(before.Start, e.End()) &&
+	return e.Stream == before.Stream && e.Start == before.End() && format.Spans(before.Start, e.End()) &&
 		int64(before.Size)+int64(e.Size) < groupBytes && int64(before.Records)+int64(e.Records) <= math.MaxInt32
 }
 
 func (o *objectCopier) write(ctx context.Context, b []byte) (err error) {
-	if err := o.throttle.wait(ctx, int64(len(b))); err != nil {
+	if err := o.throttle.Wait(ctx, int64(len(b))); err != nil {
 		return err
 	}
 	o.position += int64(len(b))
@@ -188,11 +190,11 @@ func (o *objectCopier) send() error {
 // finish writes index and footer and makes the object visible. It returns the object's size in bytes.
 func (o *objectCopier) finish(ctx context.Context) (int64, error) {
 	var b []byte
-	f := Footer{IndexPosition: o.position, IndexLen: int32(len(o.index) * indexEntrySize)}
+	f := Footer{IndexPosition: o.position, IndexLen: int32(len(o.index) * format.IndexEntrySize)}
 	for _, e := range o.index {
-		b = e.appendTo(b)
+		b = e.AppendTo(b)
 	}
-	if err := o.write(ctx, f.appendTo(b)); err != nil {
+	if err := o.write(ctx, f.AppendTo(b)); err != nil {
 		return 0, err
 	}
 	if o.upload == nil {

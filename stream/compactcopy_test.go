@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 func TestBlocksThatAreCopiedHaveTheShapeThatTheIndexSays(t *testing.T) {
@@ -57,7 +58,7 @@ func TestALargeBlockIsReadInPieces(t *testing.T) {
 	store := faultstore.New(mem.New(), nil)
 	require.NoError(t, store.Put(t.Context(), DataKey("n", 7), block))
 	trace := store.Trace(nil)
-	source := blockSource{store, "n", newThrottle(0)}
+	source := blockSource{store, "n", pace.NewThrottle(0)}
 	entry := planBlock{7, IndexEntry{Stream: 1, Delta: 1, Records: 1, Size: int32(len(block))}}
 	got, err := source.readBlocks(t.Context(), []planBlock{entry})
 	require.NoError(t, err)

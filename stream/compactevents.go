@@ -14,7 +14,7 @@ func (e Events) compacted(c CompactedEvent) {
 
 func (e Events) compactionFailed(err error) {
 	if e.CompactionFailed != nil {
-		e.CompactionFailed(FailedEvent{err})
+		e.CompactionFailed(FailedEvent{Err: err})
 	}
 }
 

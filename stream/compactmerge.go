@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
 // merge copies a group of plain objects into one, without the dead blocks at its head (CP-14).
@@ -18,7 +19,7 @@ func (c *compactor) merge(ctx context.Context, v streamView, group []catalog.Str
 	}
 	var blocks []planBlock
 	for _, l := range layouts {
-		blocks = append(blocks, liveBlocks(planObject{id: l.object, entries: l.entries}, v.liveFrom())...)
+		blocks = append(blocks, liveBlocks(planObject{id: l.Object, entries: l.Entries}, v.liveFrom())...)
 	}
 	change := catalog.StreamCompaction{Stream: v.ID, Epoch: v.Epoch, Start: blocks[0].Start, End: blocks[len(blocks)-1].End()}
 	for _, o := range group {
@@ -74,13 +75,13 @@ func (c *compactor) link(ctx context.Context, v streamView, kind string, group [
 		return err
 	}
 	for _, layout := range layouts {
-		change.Sources = append(change.Sources, layout.object)
-		if layout.isComposite() {
+		change.Sources = append(change.Sources, layout.Object)
+		if layout.IsComposite() {
 			change.Operations = append(change.Operations, catalog.Delete)
 		} else {
 			change.Operations = append(change.Operations, catalog.KeepData)
 		}
-		change.DeadComponents = append(change.DeadComponents, composite.linkLive(layout, v.Start)...)
+		change.DeadComponents = append(change.DeadComponents, linkLive(&composite, layout, v.Start)...)
 	}
 	b, err := composite.Encode()
 	if err != nil {
@@ -99,14 +100,14 @@ func (c *compactor) link(ctx context.Context, v streamView, kind string, group [
 }
 
 // linkLive appends the entries of an object that reach above start, and returns the components without one.
-func (c *CompositeObject) linkLive(l objectLayout, start int64) (dead []catalog.ObjectID) {
-	components := l.components
-	if !l.isComposite() {
-		components = []Component{{Object: l.object}}
+func linkLive(c *CompositeObject, l format.ObjectLayout, start int64) (dead []catalog.ObjectID) {
+	components := l.Components
+	if !l.IsComposite() {
+		components = []Component{{Object: l.Object}}
 	}
 	for i, component := range components {
 		first := len(c.Entries)
-		for _, e := range (CompositeObject{components, l.entries}).EntriesOf(i) {
+		for _, e := range (CompositeObject{Components: components, Entries: l.Entries}).EntriesOf(i) {
 			if e.End() > start {
 				c.Entries = append(c.Entries, e)
 			}
@@ -115,13 +116,13 @@ func (c *CompositeObject) linkLive(l objectLayout, start int64) (dead []catalog.
 			dead = append(dead, component.Object)
 			continue
 		}
-		c.Components = append(c.Components, Component{component.Object, int32(first), component.Bucket})
+		c.Components = append(c.Components, Component{Object: component.Object, FirstBlock: int32(first), Bucket: component.Bucket})
 	}
 	return dead
 }
 
 func (c *compactor) put(ctx context.Context, id catalog.ObjectID, b []byte) error {
-	if err := c.throttle.wait(ctx, int64(len(b))); err != nil {
+	if err := c.throttle.Wait(ctx, int64(len(b))); err != nil {
 		return err
 	}
 	return putData(ctx, c.data, DataKey(c.namespace, id), b)

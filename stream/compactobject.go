@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/parallel"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
 const (
@@ -163,7 +164,7 @@ func (c *compactor) objectGroups(v streamView, limit int64, composites bool) [][
 			continue
 		}
 		if n := len(group); n > 0 && (o.Start != group[n-1].End || size+o.Size > limit || n == maxGroup ||
-			!spans(group[0].Start, o.End)) {
+			!format.Spans(group[0].Start, o.End)) {
 			end()
 		}
 		group, size = append(group, o), size+o.Size
@@ -204,7 +205,7 @@ func (c *compactor) rebuildFirst(ctx context.Context, v streamView) error {
 	}
 	layout := layouts[0]
 	dead := int64(0)
-	for _, e := range layout.entries {
+	for _, e := range layout.Entries {
 		if e.End() <= v.Start {
 			dead += int64(e.Size)
 		}
@@ -217,8 +218,8 @@ func (c *compactor) rebuildFirst(ctx context.Context, v streamView) error {
 
 // layouts reads the indexes of a group, a few at a time. It returns none if an object is damaged: then the group is left
 // alone, and the step runs again without that object.
-func (c *compactor) layouts(ctx context.Context, group []catalog.StreamObjectState) ([]objectLayout, error) {
-	layouts, errs := make([]objectLayout, len(group)), make([]error, len(group))
+func (c *compactor) layouts(ctx context.Context, group []catalog.StreamObjectState) ([]format.ObjectLayout, error) {
+	layouts, errs := make([]format.ObjectLayout, len(group)), make([]error, len(group))
 	err := parallel.Each(ctx, len(group), readers, func(i int) { layouts[i], errs[i] = c.layout(ctx, group[i]) })
 	if err != nil {
 		return nil, err
@@ -236,8 +237,8 @@ func (c *compactor) layouts(ctx context.Context, group []catalog.StreamObjectSta
 }
 
 // layout reads an object's index and checks it against metadata.
-func (c *compactor) layout(ctx context.Context, o catalog.StreamObjectState) (objectLayout, error) {
-	l, err := loadLayout(ctx, c.data, c.namespace, o.Object, o.Size, o.Attributes)
+func (c *compactor) layout(ctx context.Context, o catalog.StreamObjectState) (format.ObjectLayout, error) {
+	l, err := format.LoadLayout(ctx, c.data, c.namespace, o.Object, o.Size, o.Attributes)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return l, &missingError{o.Object, err}
 	}
@@ -245,7 +246,7 @@ func (c *compactor) layout(ctx context.Context, o catalog.StreamObjectState) (ob
 		return l, err
 	}
 	said := []catalog.Range{{Stream: o.Stream, Start: o.Start, End: o.End}}
-	return l, l.checkRuns(DataKey(c.namespace, o.Object), said, everythingLives)
+	return l, l.CheckRuns(DataKey(c.namespace, o.Object), said, liveFrom(everythingLives).isLive)
 }
 
 // everythingLives treats every stream as existing from the beginning.

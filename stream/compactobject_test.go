@@ -10,6 +10,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 func (d *depot) objectRound(c *compactor, stream int, major bool) {
@@ -93,7 +95,7 @@ func TestCompositesLinkWhatIsThere(t *testing.T) {
 		objects := d.objects(0)
 		require.Len(d, objects, 1)
 		require.True(d, objects[0].Attributes.IsComposite())
-		require.EqualValues(d, 40*(100+RecordHeaderSize+blockHeaderSize), objects[0].Size, "CMP-4")
+		require.EqualValues(d, 40*(100+RecordHeaderSize+BlockHeaderSize), objects[0].Size, "CMP-4")
 		require.Empty(d, d.metadata.View().Destroyed(10), "CP-15: the bytes are kept")
 		d.cleanAll()
 		require.Len(d, d.keys(), 3)
@@ -101,9 +103,9 @@ func TestCompositesLinkWhatIsThere(t *testing.T) {
 		// A composite and what follows it become one composite over the plain objects.
 		third := d.object(run{0, 20, 100})
 		d.objectRound(d.compactor(), 0, true)
-		layout, err := loadLayout(d.Context(), d.base, DefaultNamespace, d.objects(0)[0].Object, 0, objects[0].Attributes)
+		layout, err := format.LoadLayout(d.Context(), d.base, DefaultNamespace, d.objects(0)[0].Object, 0, objects[0].Attributes)
 		require.NoError(d, err)
-		require.Equal(d, []Component{{first, 0, 0}, {second, 20, 0}, {third, 40, 0}}, layout.components)
+		require.Equal(d, []Component{{Object: first, FirstBlock: 0, Bucket: 0}, {Object: second, FirstBlock: 20, Bucket: 0}, {Object: third, FirstBlock: 40, Bucket: 0}}, layout.Components)
 		d.cleanAll()
 		require.Len(d, d.keys(), 4)
 
@@ -254,24 +256,10 @@ func TestCompactionIsThrottled(t *testing.T) {
 		d.object(run{0, 20, 100})
 		d.object(run{0, 20, 100})
 		c := d.compactor(func(c *compactConfig) { c.minorBytes = 1 << 20 })
-		c.throttle = newThrottle(100)
+		c.throttle = pace.NewThrottle(100)
 		begun := time.Now()
 		d.objectRound(c, 0, false)
-		moved := 2 * 40 * (100 + RecordHeaderSize + blockHeaderSize)
+		moved := 2 * 40 * (100 + RecordHeaderSize + BlockHeaderSize)
 		require.InDelta(d, float64(moved)/100, time.Since(begun).Seconds(), 5)
 	})
-}
-
-func TestAThrottleSharesItsRateAndSavesASecond(t *testing.T) {
-	var now time.Time
-	now = now.Add(time.Hour)
-	th := newThrottle(1000)
-	require.Equal(t, -500*time.Millisecond, th.take(500, now), "a second was saved")
-	require.Equal(t, 500*time.Millisecond, th.take(1000, now))
-	require.Equal(t, 500*time.Millisecond, th.take(1000, now.Add(time.Second)))
-	require.Equal(t, 9*time.Second, th.take(10_000, now.Add(time.Minute)))
-	require.NoError(t, newThrottle(0).wait(t.Context(), 1<<40))
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	require.ErrorIs(t, newThrottle(1).wait(ctx, 10), context.Canceled)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // compactConfig says what compaction does, and how often. A duration of 0 turns a job off.
@@ -79,7 +80,7 @@ type compactorOptions struct {
 type compactor struct {
 	compactorOptions
 	config   compactConfig
-	throttle *throttle
+	throttle *pace.Throttle
 	// plan is planCompaction.
 	plan    func([]planObject, liveFrom, planLimits) (compactionPlan, error)
 	damaged damagedObjects
@@ -88,9 +89,9 @@ type compactor struct {
 }
 
 func newCompactor(o compactorOptions) *compactor {
-	o.data = newPatientStore(o.data, compactPatience(), o.events.CompactionRetried)
+	o.data = pace.NewPatientStore(o.data, pace.CompactPatience(), o.events.CompactionRetried)
 	return &compactor{
-		compactorOptions: o, config: o.cfg.compaction(), throttle: newThrottle(o.cfg.CompactBandwidth), plan: planCompaction,
+		compactorOptions: o, config: o.cfg.compaction(), throttle: pace.NewThrottle(o.cfg.CompactBandwidth), plan: planCompaction,
 		setTurn: newTurn(), objectTurn: newTurn(),
 	}
 }

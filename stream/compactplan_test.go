@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
 // planEntry is one block of size bytes.
@@ -18,7 +19,7 @@ func planEntry(s catalog.StreamID, start, end int64, size int32) IndexEntry {
 }
 
 // planned is a stream-set object whose data is as old as its id says.
-func planned(id catalog.ObjectID, entries ...IndexEntry) planObject {
+func planned(id catalog.ObjectID, entries ...format.IndexEntry) planObject {
 	return planObject{id: id, dataMs: int64(id), entries: entries}
 }
 
@@ -37,7 +38,7 @@ func (p compactionPlan) describe() string {
 		}
 		for _, o := range stage {
 			b.WriteString(map[bool]string{true: " SPLIT", false: " MERGE"}[o.split])
-			for _, r := range o.index().runs() {
+			for _, r := range o.index().Runs() {
 				fmt.Fprintf(&b, " s%d %d-%d", r.Stream, r.Start, r.End)
 			}
 		}
@@ -199,7 +200,7 @@ func TestCompactionPlansLoseNothingAndKeepTheirLimits(t *testing.T) {
 					blocks++
 				}
 				if o.split {
-					require.Len(t, o.index().runs(), 1)
+					require.Len(t, o.index().Runs(), 1)
 					splits = append(splits, o)
 				} else {
 					merges = append(merges, o)
@@ -228,5 +229,5 @@ func checkMerged(t *rapid.T, merges []planOutput) int {
 		last, e := all[i-1], all[i]
 		require.True(t, e.Stream > last.Stream || e.Stream == last.Stream && e.Start == last.End(), "%s behind %s", e, last)
 	}
-	return len(all.runs())
+	return len(all.Runs())
 }

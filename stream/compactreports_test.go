@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
 // In this file F29 and F30 are rows of the failure matrix; all others are field reports.
@@ -166,9 +167,9 @@ func TestF06_GapsInsideAnObjectAreNeverWrapped(t *testing.T) {
 			records = append(records, Record{Stream: d.streams[0], Epoch: 1, Base: offset, Count: 1, Payload: []byte{byte(i), 1, 2}})
 		}
 		id, size, _ := d.write(records)
-		layout, err := loadLayout(d.Context(), d.base, DefaultNamespace, id, size, 0)
+		layout, err := format.LoadLayout(d.Context(), d.base, DefaultNamespace, id, size, 0)
 		require.NoError(d, err)
-		blocks := liveBlocks(planObject{id: id, entries: layout.entries}, func(catalog.StreamID) (int64, bool) { return 0, true })
+		blocks := liveBlocks(planObject{id: id, entries: layout.Entries}, func(catalog.StreamID) (int64, bool) { return 0, true })
 		copied, err := d.metadata.PrepareObjects(d.Context(), d.node, 1, time.Hour)
 		require.NoError(d, err)
 		_, err = d.compactor().copyBlocks(d.Context(), copied, blocks)
@@ -222,7 +223,7 @@ func TestF41_AnIndexThatSaysTooMuchIsLeftAlone(t *testing.T) {
 		c := d.compactor()
 		for _, at := range []int{19, 16, 15} { // of its only entry: the end one off, far off, and the start
 			wrong := append([]byte(nil), whole...)
-			wrong[len(wrong)-FooterSize-indexEntrySize+at] ^= 1
+			wrong[len(wrong)-FooterSize-format.IndexEntrySize+at] ^= 1
 			require.NoError(d, d.base.Put(d.Context(), key, wrong))
 			require.NoError(d, c.objectRound(d.Context(), d.streams[0], true))
 		}

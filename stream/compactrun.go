@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // run compacts until ctx ends or the node is fenced. It returns when both jobs have stopped, which is within one object.
@@ -25,13 +26,13 @@ func (c *compactor) runSets(ctx context.Context, stop func()) {
 		return
 	}
 	failures := 0
-	for next := c.config.interval; pause(ctx, next) == nil; {
+	for next := c.config.interval; pace.Pause(ctx, next) == nil; {
 		more, err := c.setRound(ctx)
 		if c.ends(ctx, err, stop) {
 			return
 		}
 		switch {
-		case retriable(err): // for example an upload in parts that has to start again
+		case pace.Retriable(err): // for example an upload in parts that has to start again
 			next = min(c.config.repeat<<min(failures, 16), c.config.interval)
 			failures++
 			continue
@@ -70,7 +71,7 @@ func (c *compactor) runObjects(ctx context.Context, stop func()) {
 	major := time.Now()
 	tick := min(c.config.minorInterval, max(c.config.warmUp, time.Second))
 	opened.look(c.catalog.View(), c.node.ID, time.Now())
-	for last := time.Now(); pause(ctx, tick) == nil; {
+	for last := time.Now(); pace.Pause(ctx, tick) == nil; {
 		opened.look(c.catalog.View(), c.node.ID, time.Now())
 		if time.Since(last) < c.config.minorInterval {
 			continue

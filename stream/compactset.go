@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/parallel"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
 // maxPlanEntries bounds the index entries that a round holds in memory: it takes fewer objects when they have many
@@ -169,12 +170,12 @@ func (c *compactor) loadSet(ctx context.Context, v catalog.View, s catalog.Strea
 	if len(ranges) == 0 {
 		return o, nil
 	}
-	layout, err := loadLayout(ctx, c.data, c.namespace, s.Object, s.Size, s.Attributes)
+	layout, err := format.LoadLayout(ctx, c.data, c.namespace, s.Object, s.Size, s.Attributes)
 	if err != nil {
 		return o, err
 	}
-	o.entries = layout.entries
-	return o, layout.checkRuns(DataKey(c.namespace, s.Object), ranges, liveIn(v))
+	o.entries = layout.Entries
+	return o, layout.CheckRuns(DataKey(c.namespace, s.Object), ranges, liveIn(v).isLive)
 }
 
 func isSet(v catalog.View, id catalog.ObjectID) bool {

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
 // sets and objects list what is committed.
@@ -72,10 +73,10 @@ func TestIndexEntriesOfCompactedObjectsStandForGroupsOfBlocks(t *testing.T) {
 		d.set(run{0, 4, 100})
 		d.setRound(d.compactor(func(c *compactConfig) { c.plans.splitBytes = 1 << 20; c.plans.cacheBytes = 1 << 20 }))
 		for set := range d.metadata.View().StreamSets() {
-			layout, err := loadLayout(d.Context(), d.base, DefaultNamespace, set.Object, set.Size, 0)
+			layout, err := format.LoadLayout(d.Context(), d.base, DefaultNamespace, set.Object, set.Size, 0)
 			require.NoError(d, err)
-			require.Equal(d, Index{{Stream: d.streams[0], Delta: 24, Records: 8, Size: 8 * (100 + RecordHeaderSize + blockHeaderSize)}},
-				layout.entries, "CP-8")
+			require.Equal(d, Index{{Stream: d.streams[0], Delta: 24, Records: 8, Size: 8 * (100 + RecordHeaderSize + BlockHeaderSize)}},
+				layout.Entries, "CP-8")
 		}
 	})
 }

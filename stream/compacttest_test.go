@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
 // testingT is what the tests of this package need of *testing.T and *rapid.T.
@@ -141,7 +142,7 @@ func (d *depot) write(records []Record) (id catalog.ObjectID, size int64, ranges
 	}
 	require.NoError(d, w.Close())
 	require.NoError(d, d.base.Put(d.Context(), DataKey(DefaultNamespace, id), b.Bytes()))
-	ranges = w.Index().runs()
+	ranges = w.Index().Runs()
 	for i := range ranges {
 		ranges[i].Epoch = records[0].Epoch
 	}
@@ -223,15 +224,15 @@ func readCommitted(ctx context.Context, store objstore.Store, v catalog.View, id
 	row, _ := v.Stream(id)
 	var all []Record
 	for _, o := range v.Objects(id, row.Start, row.End, 1<<20) {
-		layout, err := loadLayout(ctx, store, DefaultNamespace, o.Object, o.Size, o.Attributes)
+		layout, err := format.LoadLayout(ctx, store, DefaultNamespace, o.Object, o.Size, o.Attributes)
 		if err != nil {
 			return nil, err
 		}
-		for i, e := range layout.entries {
+		for i, e := range layout.Entries {
 			if e.Stream != id {
 				continue
 			}
-			key, b := DataKey(DefaultNamespace, layout.holder(i)), make([]byte, e.Size)
+			key, b := DataKey(DefaultNamespace, layout.Holder(i)), make([]byte, e.Size)
 			if err := store.ReadRange(ctx, key, b, e.Position); err != nil {
 				return nil, err
 			}
@@ -267,9 +268,9 @@ func (d *depot) needed() []string {
 	for s := range v.Streams() {
 		for _, o := range v.StreamObjects(s.ID) {
 			need(o.Object)
-			layout, err := loadLayout(d.Context(), d.base, DefaultNamespace, o.Object, o.Size, o.Attributes)
+			layout, err := format.LoadLayout(d.Context(), d.base, DefaultNamespace, o.Object, o.Size, o.Attributes)
 			require.NoError(d, err)
-			for _, c := range layout.components {
+			for _, c := range layout.Components {
 				need(c.Object)
 			}
 		}

@@ -175,7 +175,7 @@ func (w *setWriter) finishMerged(ctx context.Context) error {
 		return err
 	}
 	w.written += size
-	w.commit.Object, w.commit.Size, w.commit.Ranges = w.merged.id, size, w.merged.index.runs()
+	w.commit.Object, w.commit.Size, w.commit.Ranges = w.merged.id, size, w.merged.index.Runs()
 	return nil
 }
 

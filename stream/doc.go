@@ -22,7 +22,8 @@
 // the node in the catalog, writes a fence under the key of the older epoch's next WAL object, and commits what
 // precedes it. The store's put-if-absent decides between the two epochs, not a clock or a lease.
 //
-// Package catalog, below this one, declares what the engine requires of metadata.
+// Package catalog, below this one, declares what the engine requires of metadata. The formats, the caches and the write-ahead
+// log are packages under internal.
 //
 // # Starting points
 //

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // Engine runs the streams of one node under one of its epochs.
@@ -25,9 +28,9 @@ type Engine struct {
 	prefix  WALPrefix
 
 	gate     *gate
-	wal      *walWriter
-	trimmer  *walTrimmer
-	cache    *logCache
+	wal      *wal.Writer
+	trimmer  *wal.Trimmer
+	cache    *cache.LogCache
 	uploader *uploader
 	reader   *objectReader
 	compact  *compactor
@@ -77,9 +80,9 @@ func (e *Engine) fail(err error) {
 	for _, s := range streams {
 		s.refuse(err)
 	}
-	e.wal.fail(err)
+	e.wal.Fail(err)
 	if e.options.Events.Failed != nil && !closing {
-		e.options.Events.Failed(FailedEvent{err})
+		e.options.Events.Failed(FailedEvent{Err: err})
 	}
 }
 
@@ -120,7 +123,7 @@ func (e *Engine) OpenStream(ctx context.Context, id catalog.StreamID, epoch int6
 		return nil, err
 	}
 	c := e.options.Catalog
-	err := retry(ctx, func() error { _, err := c.OpenStream(ctx, e.node, id, epoch); return err })
+	err := pace.Retry(ctx, func() error { _, err := c.OpenStream(ctx, e.node, id, epoch); return err })
 	if err != nil {
 		return nil, e.refusal(err)
 	}
@@ -171,11 +174,11 @@ func (e *Engine) DeleteStream(ctx context.Context, id catalog.StreamID, epoch in
 		return err
 	}
 	c := e.options.Catalog
-	return e.refusal(retry(ctx, func() error { return c.DeleteStream(ctx, e.node, id, epoch) }))
+	return e.refusal(pace.Retry(ctx, func() error { return c.DeleteStream(ctx, e.node, id, epoch) }))
 }
 
 // committed is called by the uploader for each block, in order, once it is committed.
-func (e *Engine) committed(b *cacheBlock) { e.trimmer.committed(b.lastOffset) }
+func (e *Engine) committed(b *cache.Block) { e.trimmer.Committed(b.LastOffset) }
 
 // gone is called by the uploader for streams that no longer exist although records of theirs were acknowledged: they have
 // been deleted (F-45). If one is still open here, its calls are refused.
@@ -188,11 +191,11 @@ func (e *Engine) gone(ids []catalog.StreamID) {
 }
 
 // stored is called by the WAL for each object, in order, once it and all before it are stored.
-func (e *Engine) stored(g *walGroup) {
-	e.trimmer.stored(g)
+func (e *Engine) stored(g *wal.Group) {
+	e.trimmer.Stored(g)
 	if e.options.Events.Acknowledged != nil {
 		e.options.Events.Acknowledged(AcknowledgedEvent{
-			Window: g.window, Records: len(g.items), Bytes: g.size, Waited: time.Since(g.first),
+			Window: g.Window, Records: len(g.Items), Bytes: g.Size, Waited: time.Since(g.First),
 		})
 	}
 }
@@ -235,7 +238,7 @@ func (e *Engine) closeCleanly(ctx context.Context) error {
 	for _, s := range e.openStreams() {
 		s.refuse(ErrClosed)
 	}
-	if err := e.wal.close(ctx); err != nil {
+	if err := e.wal.Close(ctx); err != nil {
 		return err
 	}
 	if err := e.uploader.force(ctx); err != nil {
@@ -246,7 +249,7 @@ func (e *Engine) closeCleanly(ctx context.Context) error {
 		if err := recovery.closeStreams(ctx); err != nil {
 			return err
 		}
-		err := retry(ctx, func() error { return c.CloseWAL(ctx, e.node, e.wal.nextWindow()) })
+		err := pace.Retry(ctx, func() error { return c.CloseWAL(ctx, e.node, e.wal.NextWindow()) })
 		if !errors.Is(err, catalog.ErrStreamNotClosed) { // otherwise one was being opened
 			return err
 		}
@@ -259,7 +262,7 @@ func (e *Engine) stop() {
 	e.cancel()
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
-	_ = e.wal.close(ended) // whatever it waited for has failed
+	_ = e.wal.Close(ended) // whatever it waited for has failed
 	e.uploader.close()
 	e.reader.close()
 	e.all.Wait()

@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // cluster is what processes share: two buckets and the catalog. Time is that of a synctest bubble.
@@ -242,7 +243,7 @@ func (c *cluster) pass(d time.Duration) {
 // walKeys are the keys on the WAL bucket, without what they have in common.
 func (c *cluster) walKeys(node catalog.NodeID) []string {
 	c.Helper()
-	listed, err := listAll(c.Context(), c.wal.Open(), WALPrefix{Cluster: "tm-1", Node: node}.String())
+	listed, err := wal.ListAll(c.Context(), c.wal.Open(), WALPrefix{Cluster: "tm-1", Node: node}.String())
 	require.NoError(c, err)
 	var keys []WALKey
 	for _, o := range listed {

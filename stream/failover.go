@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // Failover takes over the log of another node that is dead, or presumed dead (3.10): it ends the node's epoch, commits
@@ -41,7 +42,7 @@ func (e *Engine) Failover(ctx context.Context, dead catalog.NodeID) error {
 		return err
 	}
 	c := e.options.Catalog
-	if err := retry(ctx, func() error { return c.CloseWAL(ctx, node, start) }); err != nil {
+	if err := pace.Retry(ctx, func() error { return c.CloseWAL(ctx, node, start) }); err != nil {
 		return err
 	}
 	e.background(func() { e.removeOldEpochs(e.ctx, node, prefix) })

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // TestF10 fails the k-th call to the log's store in every way. Rows that failed are appended again, after a reopen if the
@@ -163,13 +164,13 @@ func TestF62_TinyRecordsAndASlowStoreAreHeldBack(t *testing.T) {
 		p := c.start(5)
 		s := p.stream()
 		slow := faultstore.When(faultstore.Writes, func(faultstore.Op) faultstore.Fault {
-			return faultstore.Fault{Hook: func(ctx context.Context) { _ = pause(ctx, 5*time.Second) }}
+			return faultstore.Fault{Hook: func(ctx context.Context) { _ = pace.Pause(ctx, 5*time.Second) }}
 		})
 		p.wal.SetInjector(slow)
 		p.data.SetInjector(slow)
 		const writers, each = 50, 2000
 		var most int64
-		defer s.Watch(func() { most = max(most, p.cache.cost()) })()
+		defer s.Watch(func() { most = max(most, p.cache.Cost()) })()
 		failed := make(chan error, writers)
 		for range writers {
 			go func() {
@@ -210,7 +211,7 @@ func TestLC5_WhatIsCommittedHoldsUpNoAppend(t *testing.T) {
 			require.NoError(c, err)
 		}
 		require.NoError(c, p.Upload(c.Context()))
-		require.Greater(c, p.cache.cost(), int64(5<<20))
+		require.Greater(c, p.cache.Cost(), int64(5<<20))
 		gate := p.hold()
 		room, err := p.TryAdmit(8, 8<<20)
 		require.NoError(c, err)
@@ -223,7 +224,7 @@ func TestLC5_WhatIsCommittedHoldsUpNoAppend(t *testing.T) {
 			require.NoError(c, err)
 			acks = append(acks, ack)
 		}
-		require.LessOrEqual(c, p.cache.cost(), int64(2<<20))
+		require.LessOrEqual(c, p.cache.Cost(), int64(2<<20))
 		gate.Open()
 		for _, ack := range acks {
 			require.NoError(c, ack.Wait(c.Context()))

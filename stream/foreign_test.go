@@ -310,9 +310,9 @@ func decodeForeign(t *testing.T, key string, data []byte) (Index, []Record) {
 		}
 	}
 	for _, e := range index {
-		again = e.appendTo(again)
+		again = e.AppendTo(again)
 	}
-	require.Equal(t, data, footer.appendTo(again), key)
+	require.Equal(t, data, footer.AppendTo(again), key)
 	return index, records
 }
 
@@ -328,7 +328,7 @@ func (b *foreignBucket) compareSet(t *testing.T, id catalog.ObjectID, s foreignS
 		want = append(want, b.within(r)...)
 	}
 	require.Equal(t, want, got, key)
-	runs := index.runs()
+	runs := index.Runs()
 	for i := range runs {
 		runs[i].Epoch, runs[i].Size = 0, 0 // the index has no epoch, and the sizes were not told
 	}

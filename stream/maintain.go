@@ -3,6 +3,8 @@ package stream
 import (
 	"context"
 	"errors"
+
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // Upload returns when everything that was acknowledged before the call is in committed objects. Concurrent calls are
@@ -80,11 +82,11 @@ func (e *Engine) fenced(err error) { _ = e.compactionFailed(err) }
 // Of two copies of metadata that were closed cleanly, opened under the same epoch, neither is known to the other until one of
 // them has appended.
 func (e *Engine) owns(ctx context.Context) error {
-	listed, err := listAll(ctx, e.options.WAL, e.prefix.String())
+	listed, err := wal.ListAll(ctx, e.options.WAL, e.prefix.String())
 	if err != nil {
 		return err
 	}
-	next := e.wal.nextWindow() // after the listing: everything that this engine had stored by then lies below
+	next := e.wal.NextWindow() // after the listing: everything that this engine had stored by then lies below
 	for _, o := range listed {
 		key, err := e.prefix.Parse(o.Key)
 		if err == nil && (key.Epoch > e.node.Epoch || key.Epoch == e.node.Epoch && key.Start >= next) {

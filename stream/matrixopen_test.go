@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // The rows F12 to F23 of the failure matrix 10.1.
@@ -158,7 +159,7 @@ func TestF12_F34_AWriterThatWasPausedAcknowledgesNothingAfterATakeover(t *testin
 func (c *cluster) bytesOf(node catalog.NodeID) map[string][]byte {
 	c.Helper()
 	store, all := c.wal.Open(), map[string][]byte{}
-	listed, err := listAll(c.Context(), store, WALPrefix{Cluster: "tm-1", Node: node}.String())
+	listed, err := wal.ListAll(c.Context(), store, WALPrefix{Cluster: "tm-1", Node: node}.String())
 	require.NoError(c, err)
 	for _, o := range listed {
 		all[o.Key], err = store.Get(c.Context(), o.Key)

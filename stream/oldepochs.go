@@ -10,6 +10,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // CleanLogOptions say whose log [CleanLog] cleans.
@@ -51,12 +53,12 @@ func (e *Engine) removeOldEpochs(ctx context.Context, node catalog.Node, prefix 
 		case ctx.Err() != nil || err == nil && young.IsZero():
 			return
 		case err != nil:
-			wait = deleteRetry
+			wait = wal.DeleteRetry
 			if e.options.Events.WALDeleteFailed != nil {
-				e.options.Events.WALDeleteFailed(FailedEvent{err})
+				e.options.Events.WALDeleteFailed(FailedEvent{Err: err})
 			}
 		}
-		if pause(ctx, wait) != nil {
+		if pace.Pause(ctx, wait) != nil {
 			return
 		}
 	}
@@ -71,7 +73,7 @@ type endedEpochs struct {
 // remove checks the log of a node once, all of whose earlier epochs were recovered. It returns when the fences that it
 // had to keep will all be old, by the clock of this machine; the zero time if it kept none.
 func (r endedEpochs) remove(ctx context.Context, node catalog.Node, prefix WALPrefix) (again time.Time, err error) {
-	listed, err := listAll(ctx, r.store, prefix.String())
+	listed, err := wal.ListAll(ctx, r.store, prefix.String())
 	if err != nil {
 		return again, err
 	}
@@ -111,7 +113,7 @@ func (r endedEpochs) remove(ctx context.Context, node catalog.Node, prefix WALPr
 	if err := deleteInOrder(ctx, r.store, own); err != nil {
 		return again, err
 	}
-	return again, deleteAll(ctx, r.store, fences) // objects above one go first: without it they would no longer count as dead
+	return again, wal.DeleteAll(ctx, r.store, fences) // objects above one go first: without it they would no longer count as dead
 }
 
 // deleteInOrder removes objects one after the other and stops at the first that cannot be removed. What remains of a log that is
@@ -174,13 +176,13 @@ type endedObject struct {
 // add adds an object; only one of a fence's size is read. One that has vanished is skipped.
 func (p *endedEpoch) add(ctx context.Context, store objstore.Store, key WALKey, o objstore.Info) error {
 	object := endedObject{o, key.Start}
-	if o.Size != fenceSize {
+	if o.Size != wal.FenceSize {
 		p.own = append(p.own, object)
 		return nil
 	}
-	h, err := readWALHeader(ctx, store, o.Key, o.Size)
+	h, err := wal.ReadHeader(ctx, store, o.Key, o.Size)
 	switch {
-	case errors.Is(err, errVanished):
+	case errors.Is(err, wal.ErrVanished):
 	case err != nil:
 		return err
 	case h.Epoch > key.Epoch:

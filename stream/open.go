@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // Open begins a new epoch of the node, ends the log of the previous epoch, commits what that epoch had acknowledged but
@@ -44,7 +47,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := retry(ctx, func() error { return o.Catalog.OpenWAL(ctx, e.node, start) }); err != nil {
+	if err := pace.Retry(ctx, func() error { return o.Catalog.OpenWAL(ctx, e.node, start) }); err != nil {
 		return nil, err
 	}
 	e.run(start)
@@ -57,7 +60,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 // register begins a node's next epoch (step 1).
 func (e *Engine) register(ctx context.Context, r catalog.Registration) (epoch int64, err error) {
 	c := e.options.Catalog
-	err = retry(ctx, func() (err error) { epoch, err = c.RegisterNode(ctx, r); return err })
+	err = pace.Retry(ctx, func() (err error) { epoch, err = c.RegisterNode(ctx, r); return err })
 	return epoch, err
 }
 
@@ -94,7 +97,7 @@ func (e *Engine) takeOver(ctx context.Context, node catalog.Node, prefix WALPref
 
 // checkEpoch refuses an epoch that already has objects (step 1), and unknown keys (KEY-1).
 func (e *Engine) checkEpoch(ctx context.Context, node catalog.Node, prefix WALPrefix) error {
-	listed, err := listAll(ctx, e.options.WAL, prefix.String())
+	listed, err := wal.ListAll(ctx, e.options.WAL, prefix.String())
 	if err != nil {
 		return err
 	}
@@ -130,12 +133,12 @@ func (e *Engine) uploaderOptions(node catalog.Node) uploaderOptions {
 func (e *Engine) run(start int64) {
 	o := e.options
 	e.ctx, e.cancel = context.WithCancel(context.Background())
-	e.cache = newLogCache(o.Config, func() { e.gate.recheck() })
-	e.gate = newGate(o.Config.WALMaxUnflushed, o.Config.CacheWALSize, e.cache.makeRoom, func() { e.uploader.kick() })
-	e.trimmer = newWALTrimmer(o.Events, o.Config.WALTrimPersist, e.fail)
-	hooks := walHooks{proof: o.Proof, stored: e.stored, retried: o.Events.PutRetried}
-	e.wal = newWALWriter(o.WAL, e.prefix, e.node.Epoch, start, o.Config.walLimits(), hooks)
-	e.trimmer.writer = e.wal
+	e.cache = cache.NewLogCache(o.Config.logCache(), func() { e.gate.recheck() })
+	e.gate = newGate(o.Config.WALMaxUnflushed, o.Config.CacheWALSize, e.cache.MakeRoom, func() { e.uploader.kick() })
+	e.trimmer = wal.NewTrimmer(wal.TrimEvents{Deleted: o.Events.WALDeleted, DeleteFailed: o.Events.WALDeleteFailed}, o.Config.WALTrimPersist, e.fail)
+	hooks := wal.Hooks{Proof: o.Proof, Stored: e.stored, Retried: o.Events.PutRetried}
+	e.wal = wal.NewWriter(o.WAL, e.prefix, e.node.Epoch, start, o.Config.walLimits(), hooks)
+	e.trimmer.Writer = e.wal
 	uploads := e.uploaderOptions(e.node)
 	uploads.cache, uploads.committed, uploads.gone, uploads.failed = e.cache, e.committed, e.gone, e.fail
 	e.uploader = newUploader(uploads)
@@ -144,6 +147,6 @@ func (e *Engine) run(start int64) {
 		retried: o.Events.ReadRetried,
 	})
 	e.startMaintenance()
-	e.all.Go(func() { e.trimmer.run(e.ctx) })
+	e.all.Go(func() { e.trimmer.Run(e.ctx) })
 	e.all.Go(func() { e.removeOldEpochs(e.ctx, e.node, e.prefix) })
 }

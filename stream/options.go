@@ -9,6 +9,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // Options configure an [Engine]. The engine closes none of the stores or the catalog.
@@ -171,7 +173,11 @@ func DefaultConfig() Config {
 
 // uploadThreshold is the threshold in force (LC-8).
 func (c Config) uploadThreshold() int64 {
-	return max(min(c.UploadThreshold, c.CacheWALSize/3), 1<<20)
+	return c.logCache().BlockCost()
+}
+
+func (c Config) logCache() cache.LogLimits {
+	return cache.LogLimits{Capacity: c.CacheWALSize, Threshold: c.UploadThreshold, MaxStreams: c.CacheMaxStreams}
 }
 
 // recoverBlock is how much recovery commits at once, in force: with [commitsAhead] blocks and one more it holds less than
@@ -222,8 +228,8 @@ func (c Config) check() error {
 	switch {
 	case c.WALBatchInterval < 0:
 		return fmt.Errorf("%w: WALBatchInterval is %v, want 0 or more", ErrInvalidOptions, c.WALBatchInterval)
-	case c.WALInflight < 1 || c.WALInflight > maxInflight:
-		return fmt.Errorf("%w: WALInflight is %d, want 1 to %d", ErrInvalidOptions, c.WALInflight, maxInflight)
+	case c.WALInflight < 1 || c.WALInflight > wal.MaxInflight:
+		return fmt.Errorf("%w: WALInflight is %d, want 1 to %d", ErrInvalidOptions, c.WALInflight, wal.MaxInflight)
 	case c.WALFenceRetention < 10*c.WALMaxPutAge:
 		return fmt.Errorf("%w: WALFenceRetention is %v, want at least 10 times WALMaxPutAge (%v)",
 			ErrInvalidOptions, c.WALFenceRetention, c.WALMaxPutAge)
@@ -245,17 +251,14 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// maxInflight bounds how far a writer may run ahead of its first unfinished window; recovery relies on it (WAL-16).
-const maxInflight = 64
-
 // walLimits are the settings of the WAL. Its own bound on records in flight is left open: the gate in front of it counts
 // the same bytes, and admits records together that the bound would separate.
-func (c Config) walLimits() walLimits {
-	return walLimits{
-		batchBytes:    c.WALBatchBytes,
-		batchInterval: c.WALBatchInterval,
-		maxUnflushed:  math.MaxInt64,
-		inflight:      int64(c.WALInflight),
-		maxPutAge:     c.WALMaxPutAge,
+func (c Config) walLimits() wal.Limits {
+	return wal.Limits{
+		BatchBytes:    c.WALBatchBytes,
+		BatchInterval: c.WALBatchInterval,
+		MaxUnflushed:  math.MaxInt64,
+		Inflight:      int64(c.WALInflight),
+		MaxPutAge:     c.WALMaxPutAge,
 	}
 }

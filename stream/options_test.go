@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // TestTheDefaultsAreThoseOfTheSpecification holds the table of section 11 against what an engine takes. What is not a
@@ -26,7 +28,7 @@ func TestTheDefaultsAreThoseOfTheSpecification(t *testing.T) {
 		GCInterval: 10 * time.Second, GCGrace: 10 * time.Minute, GCBatch: 2000,
 	}, DefaultConfig())
 	require.EqualValues(t, 64*mib, Window)
-	require.Equal(t, 64, maxInflight)
+	require.Equal(t, 64, wal.MaxInflight)
 	require.EqualValues(t, 200*mib/3, DefaultConfig().uploadThreshold(), "capped at a third of the log cache")
 	require.LessOrEqual(t, DefaultConfig().recoverBlock(), int64(100*mib), "at most half of the log cache")
 }

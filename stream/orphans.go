@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
 // listEach yields all objects below a prefix, page by page, in the order of their keys. An error is yielded last.
@@ -120,8 +121,8 @@ func (c *checker) referred(ctx context.Context, v catalog.View) (map[catalog.Obj
 
 // addLinked adds the components of a composite.
 func (c *checker) addLinked(ctx context.Context, known map[catalog.ObjectID]bool, id catalog.ObjectID) error {
-	layout, err := loadComposite(ctx, c.Data, DataKey(c.Namespace, id), id)
-	for _, component := range layout.components {
+	layout, err := format.LoadComposite(ctx, c.Data, DataKey(c.Namespace, id), id)
+	for _, component := range layout.Components {
 		known[component.Object] = true
 	}
 	return err

@@ -10,6 +10,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/budget"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 var (
@@ -34,7 +37,7 @@ type readerOptions struct {
 	catalog   catalog.Catalog
 	namespace string
 	cfg       Config
-	cache     *logCache
+	cache     *cache.LogCache
 	// retried is called for calls of the store that are retried; it may be nil.
 	retried func(StoreRetriedEvent)
 }
@@ -50,8 +53,8 @@ type readerOptions struct {
 type objectReader struct {
 	readerOptions
 	cancel  context.CancelFunc
-	indexes *indexCache
-	blocks  *blockCache
+	indexes *cache.IndexCache
+	blocks  *cache.BlockCache
 	readers *readerPool
 	demand  *budget.Budget // bytes of units that reads wait for
 	// small is the size up to which an object is read whole when its index is wanted: one request instead of two.
@@ -68,32 +71,32 @@ type objectReader struct {
 
 func newObjectReader(options readerOptions) *objectReader {
 	ctx, cancel := context.WithCancel(context.Background())
-	options.data = newPatientStore(options.data, readPatience(), options.retried)
+	options.data = pace.NewPatientStore(options.data, pace.ReadPatience(), options.retried)
 	o := &objectReader{
 		readerOptions: options, cancel: cancel, readers: newReaderPool(), demand: budget.New(options.cfg.CacheBlockSize),
-		small: indexTail,
+		small: format.IndexTail,
 	}
 	keyOf := func(id catalog.ObjectID) string { return DataKey(o.namespace, id) }
-	o.blocks = newBlockCache(ctx, &o.running, o.data, keyOf, o.cfg.CacheBlockSize)
-	o.indexes = newIndexCache(ctx, &o.running, o.cfg.CacheIndexSize, o.load)
+	o.blocks = cache.NewBlockCache(ctx, &o.running, o.data, keyOf, o.cfg.CacheBlockSize)
+	o.indexes = cache.NewIndexCache(ctx, &o.running, o.cfg.CacheIndexSize, o.load)
 	return o
 }
 
 // load reads the index of an object, and the whole of a small one.
-func (o *objectReader) load(ctx context.Context, r catalog.ObjectRange) (objectLayout, error) {
+func (o *objectReader) load(ctx context.Context, r catalog.ObjectRange) (format.ObjectLayout, error) {
 	if r.Attributes.IsComposite() || r.Size > o.small || r.Size < FooterSize {
-		return loadLayout(ctx, o.data, o.namespace, r.Object, r.Size, r.Attributes)
+		return format.LoadLayout(ctx, o.data, o.namespace, r.Object, r.Size, r.Attributes)
 	}
 	key, b := DataKey(o.namespace, r.Object), make([]byte, r.Size)
 	if err := o.data.ReadRange(ctx, key, b, 0); err != nil {
-		return objectLayout{}, err
+		return format.ObjectLayout{}, err
 	}
 	index, err := indexOfWhole(key, b)
 	if err != nil {
-		return objectLayout{}, err
+		return format.ObjectLayout{}, err
 	}
-	o.blocks.offer(r.Object, index, b)
-	return objectLayout{object: r.Object, entries: index}, nil
+	o.blocks.Offer(r.Object, index, b)
+	return format.ObjectLayout{Object: r.Object, Entries: index}, nil
 }
 
 // indexOfWhole decodes the index of an object that was read whole.
@@ -103,7 +106,7 @@ func indexOfWhole(key string, b []byte) (Index, error) {
 	case err != nil:
 		return nil, err
 	case f.Composite:
-		return nil, source{object: key}.corrupt("a composite, not an object with data")
+		return nil, format.Source{Object: key}.Corrupt("a composite, not an object with data")
 	}
 	return DecodeIndex(key, f, b[f.IndexPosition:f.IndexPosition+int64(f.IndexLen)])
 }
@@ -168,7 +171,7 @@ func (o *objectReader) isClosed() bool {
 func (o *objectReader) readJoined(
 	ctx context.Context, id catalog.StreamID, start, end int64, maxBytes int, fast bool,
 ) ([]Record, error) {
-	tail := o.cache.get(id, start, end, maxBytes)
+	tail := o.cache.Get(id, start, end, maxBytes)
 	if len(tail) > 0 && tail[0].Base <= start {
 		return tail, nil
 	}
@@ -199,8 +202,8 @@ func join(head, tail []Record, maxBytes int) ([]Record, error) {
 	for _, r := range head {
 		left -= int64(len(r.Payload))
 	}
-	n := countWithin(tail, tail[len(tail)-1].End(), &left, false)
-	return joinRecords(head, tail[:n]), nil
+	n := cache.CountWithin(tail, tail[len(tail)-1].End(), &left, false)
+	return cache.JoinRecords(head, tail[:n]), nil
 }
 
 // readObjects reads committed records (4.5), with the reader that stopped at start, if there is one.
@@ -240,7 +243,7 @@ func (o *objectReader) readObjects(
 func (o *objectReader) readUnits(
 	ctx context.Context, s *seqReader, start, end int64, maxBytes int,
 ) ([]Record, error) {
-	begun := o.blocks.loads()
+	begun := o.blocks.Loads()
 	n, err := s.plan(ctx, o, start, end, maxBytes, lookAndWait)
 	switch {
 	case n == 0 && err == nil:
@@ -297,7 +300,7 @@ func (o *objectReader) readInMemory(
 	}
 	c := collector{next: start, end: end, left: int64(maxBytes)}
 	for i := range n {
-		if u := s.inMemory(o.blocks, i); u == nil || !u.isLoaded() {
+		if u := s.inMemory(o.blocks, i); u == nil || !u.IsLoaded() {
 			break
 		}
 		more, err := c.add(s.held[i])
@@ -347,7 +350,7 @@ func (o *objectReader) sweep() {
 	for _, s := range expired {
 		s.drop(o.blocks)
 	}
-	units := o.blocks.evictUnused(now)
+	units := o.blocks.EvictUnused(now)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.mu.closed || !readers && !units {
@@ -365,19 +368,19 @@ type collector struct {
 }
 
 // add takes a unit's records and reports whether more may be wanted. The error is a [*NotContinuousError].
-func (c *collector) add(u *unit) (more bool, err error) {
-	run := logRun{records: u.records}
-	records := run.from(c.next)
+func (c *collector) add(u *cache.Unit) (more bool, err error) {
+	run := cache.LogRun{Records: u.Records}
+	records := run.From(c.next)
 	if len(records) == 0 || len(c.found) > 0 && records[0].Base != c.next || records[0].Base > c.next {
-		return false, &NotContinuousError{u.entry.Stream, c.next, fmt.Sprintf("object %d has %s", u.object, u.entry)}
+		return false, &NotContinuousError{u.Entry.Stream, c.next, fmt.Sprintf("object %d has %s", u.Object, u.Entry)}
 	}
-	n := countWithin(records, c.end, &c.left, len(c.found) == 0)
+	n := cache.CountWithin(records, c.end, &c.left, len(c.found) == 0)
 	for i, r := range records[:n] {
 		if i > 0 && r.Base != records[i-1].End() {
-			return false, &NotContinuousError{r.Stream, records[i-1].End(), fmt.Sprintf("object %d has a gap up to %d", u.object, r.Base)}
+			return false, &NotContinuousError{r.Stream, records[i-1].End(), fmt.Sprintf("object %d has a gap up to %d", u.Object, r.Base)}
 		}
 	}
-	c.found = joinRecords(c.found, records[:n])
+	c.found = cache.JoinRecords(c.found, records[:n])
 	if n > 0 {
 		c.next = records[n-1].End()
 	}

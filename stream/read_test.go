@@ -18,6 +18,8 @@ import (
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
 // readTest is a reader over a store with faults and a log cache, with streams 0 to 9 open, in a bubble of its own time. A
@@ -71,7 +73,7 @@ func newReadTest(t require.TestingT, cfg Config) *readTest {
 	r.node = openStreams(t, r.memory.Memory, 10)
 	r.records = newCacheTest(t, cfg)
 	r.objectReader = newObjectReader(readerOptions{
-		data: r.store, catalog: r.memory, namespace: DefaultNamespace, cfg: cfg, cache: r.records.logCache,
+		data: r.store, catalog: r.memory, namespace: DefaultNamespace, cfg: cfg, cache: r.records.LogCache,
 	})
 	r.small = 0 // the objects of tests are small: their units are to be seen
 	return r
@@ -117,7 +119,7 @@ func (r *readTest) commit(n int, ids ...catalog.StreamID) {
 // cacheNext puts the next n records of a stream into the log cache.
 func (r *readTest) cacheNext(id catalog.StreamID, n int) {
 	for range n {
-		require.NoError(r.t, r.records.put(testRecord(id, r.records.next[id]), 0))
+		require.NoError(r.t, r.records.Put(testRecord(id, r.records.next[id]), 0))
 		r.records.next[id] += 10
 	}
 }
@@ -202,7 +204,7 @@ func TestAJoinThatDoesNotFitFailsLoudly(t *testing.T) {
 	runRead(t, nil, func(t *testing.T, r *readTest) {
 		r.commit(10, 1)
 		overlapping := testRecord(1, 95)
-		require.NoError(t, r.records.put(overlapping, 0))
+		require.NoError(t, r.records.Put(overlapping, 0))
 		_, err := r.read(t.Context(), 1, 50, 105, all, false)
 		require.ErrorIs(t, err, ErrNotContinuous)
 		var where *NotContinuousError
@@ -266,7 +268,7 @@ func TestBC1_AdjacentUnitsShareAGET(t *testing.T) {
 
 func TestASmallObjectIsOneRequest(t *testing.T) {
 	runRead(t, nil, func(t *testing.T, r *readTest) {
-		r.small = indexTail
+		r.small = format.IndexTail
 		r.commit(30, 1, 2)
 		require.Equal(t, bases(50, 200), r.get(1, 55, 200, all))
 		require.Equal(t, bases(0, 300), r.get(2, 0, 300, all))
@@ -281,7 +283,7 @@ func TestASmallObjectIsOneRequest(t *testing.T) {
 
 func TestF54_DamageInASmallObjectIsToldWhereItIs(t *testing.T) {
 	runRead(t, nil, func(t *testing.T, r *readTest) {
-		r.small = indexTail
+		r.small = format.IndexTail
 		r.commit(30, 1, 2)
 		key := DataKey(DefaultNamespace, 0)
 		good, err := r.store.Get(t.Context(), key)
@@ -291,8 +293,8 @@ func TestF54_DamageInASmallObjectIsToldWhereItIs(t *testing.T) {
 			_, err := r.read(t.Context(), 1, 100, 200, all, false)
 			require.ErrorContains(t, err, key)
 			require.ErrorContains(t, err, "reading stream 1 at 100")
-			r.indexes = newIndexCache(r.indexes.ctx, &r.running, 1<<20, r.indexes.load)
-			r.blocks.evictUnused(time.Now().Add(time.Hour))
+			r.indexes = cache.NewIndexCache(t.Context(), &r.running, 1<<20, r.objectReader.load)
+			r.blocks.EvictUnused(time.Now().Add(time.Hour))
 		}
 	})
 }
@@ -325,7 +327,7 @@ func TestBC1_ReadersOfOneUnitShareAGET(t *testing.T) {
 }
 
 func TestBC2_AnIndexIsReadOnceAndKeptWhileThereIsRoom(t *testing.T) {
-	runRead(t, func(cfg *Config) { cfg.CacheIndexSize = 2*layoutCost + 2*entryCost }, func(t *testing.T, r *readTest) {
+	runRead(t, func(cfg *Config) { cfg.CacheIndexSize = 2*cache.LayoutCost + 2*cache.EntryCost }, func(t *testing.T, r *readTest) {
 		for range 3 {
 			r.commit(10, 1)
 		}
@@ -337,11 +339,11 @@ func TestBC2_AnIndexIsReadOnceAndKeptWhileThereIsRoom(t *testing.T) {
 		}
 		require.True(t, index(0))
 		r.get(1, 100, 110, 1)
-		<-time.After(2 * maxUnusedAge) // the units are evicted, the indexes are not
+		<-time.After(2 * cache.MaxUnusedAge) // the units are evicted, the indexes are not
 		synctest.Wait()
 		require.False(t, index(0))
 		require.True(t, index(200), "a third one, which takes the place of the second")
-		<-time.After(2 * maxUnusedAge)
+		<-time.After(2 * cache.MaxUnusedAge)
 		synctest.Wait()
 		require.False(t, index(0))
 		require.True(t, index(100))
@@ -375,12 +377,12 @@ func TestBC3_AReaderIsForgottenAfterAMinute(t *testing.T) {
 		r.get(1, 0, 100, 1000)
 		r.get(1, 100, 200, 1000)
 		require.NotEmpty(t, r.requests())
-		require.NotZero(t, r.blocks.count())
-		<-time.After(3 * maxUnusedAge)
+		require.NotZero(t, r.blocks.Count())
+		<-time.After(3 * cache.MaxUnusedAge)
 		synctest.Wait()
 		require.Nil(t, r.readers.take(1, 200))
-		require.Zero(t, r.blocks.count(), "BC-7: nothing that is unused for so long is kept")
-		require.Zero(t, r.blocks.size())
+		require.Zero(t, r.blocks.Count(), "BC-7: nothing that is unused for so long is kept")
+		require.Zero(t, r.blocks.Size())
 		r.mu.Lock()
 		require.Nil(t, r.mu.sweep, "and nothing wakes up to look for it")
 		r.mu.Unlock()
@@ -406,7 +408,7 @@ func TestBC7_ReadersThatStoppedDoNotKeepTheCacheFull(t *testing.T) {
 		for i := range int64(30) {
 			r.get(1, i*100+50, i*100+60, 1) // in the middle of a unit
 		}
-		require.LessOrEqual(t, r.blocks.size(), r.cfg.CacheBlockSize)
+		require.LessOrEqual(t, r.blocks.Size(), r.cfg.CacheBlockSize)
 		r.requests()
 		require.Equal(t, bases(60, 100), r.get(1, 60, 100, 1000), "the reader goes on")
 		require.Len(t, r.requests(), 1, "its unit was evicted")
@@ -437,7 +439,7 @@ func TestBC6_TheReadaheadGrowsUpToItsMaximum(t *testing.T) {
 		require.LessOrEqual(t, s.size, r.cfg.ReadaheadMax)
 		require.Greater(t, s.size, r.cfg.ReadaheadStep)
 		<-time.After(time.Second)
-		s.held = []*unit{{done: make(chan struct{})}, {done: make(chan struct{})}, {done: make(chan struct{})}}
+		s.held = []*cache.Unit{{Done: make(chan struct{})}, {Done: make(chan struct{})}, {Done: make(chan struct{})}}
 		s.grow(r.cfg, 3)
 		s.held = nil
 		require.Equal(t, r.cfg.ReadaheadMax, s.size)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // seqReader is a reader of a stream that may continue where it stopped (BC-3): the units from there on, the first of
@@ -16,7 +18,7 @@ import (
 // Between two reads it holds only units that are loading: loaded ones may be evicted, and the next read loads them again.
 type seqReader struct {
 	readWindow
-	held []*unit // the first len(held) of the window's units; nil for those that were loaded and released
+	held []*cache.Unit // the first len(held) of the window's units; nil for those that were loaded and released
 	// next is where the last read ended; a read that begins there takes over the reader.
 	next int64
 	// reads counts the reads that found something. Readahead begins only after one has continued where another stopped:
@@ -38,7 +40,7 @@ func newSeqReader(id catalog.StreamID, start, size int64) *seqReader {
 func (s *seqReader) plan(ctx context.Context, o *objectReader, start, end int64, maxBytes int, how howToLook) (int, error) {
 	budget := int64(maxBytes)
 	for n := 0; ; n++ {
-		if n > 0 && (s.units[n-1].entry.End() >= end || budget <= 0) {
+		if n > 0 && (s.units[n-1].Entry.End() >= end || budget <= 0) {
 			return n, nil
 		}
 		if n == len(s.units) {
@@ -46,16 +48,16 @@ func (s *seqReader) plan(ctx context.Context, o *objectReader, start, end int64,
 				return n, err
 			}
 		}
-		if e := s.units[n].entry; e.Start >= start {
-			budget -= e.payloadBytes()
+		if e := s.units[n].Entry; e.Start >= start {
+			budget -= e.PayloadBytes()
 		}
 	}
 }
 
 // hold makes sure that the first n units are loaded or loading, and stay.
-func (s *seqReader) hold(c *blockCache, n int) {
+func (s *seqReader) hold(c *cache.BlockCache, n int) {
 	if missing := n - len(s.held); missing > 0 {
-		s.held = append(s.held, make([]*unit, missing)...)
+		s.held = append(s.held, make([]*cache.Unit, missing)...)
 	}
 	for first := 0; first < n; first++ {
 		if s.held[first] != nil {
@@ -65,34 +67,34 @@ func (s *seqReader) hold(c *blockCache, n int) {
 		for end < n && s.held[end] == nil {
 			end++
 		}
-		copy(s.held[first:], c.hold(s.units[first:end]))
+		copy(s.held[first:], c.Hold(s.units[first:end]))
 		first = end
 	}
 }
 
 // wait returns the i-th unit, which is held, once it is loaded. A failed load is retried if it is older than the given
 // number of loads, that is, if others had begun it (BC-8).
-func (s *seqReader) wait(ctx context.Context, c *blockCache, i int, begun int64) (*unit, error) {
+func (s *seqReader) wait(ctx context.Context, c *cache.BlockCache, i int, begun int64) (*cache.Unit, error) {
 	for {
 		u := s.held[i]
-		if err := await(ctx, u.done); err != nil {
+		if err := pace.Await(ctx, u.Done); err != nil {
 			return nil, err
 		}
-		if u.err == nil || u.load.number > begun {
-			return u, u.err
+		if u.Err == nil || u.Load.Number > begun {
+			return u, u.Err
 		}
-		c.release(u, false)
-		s.held[i] = c.hold(s.units[i : i+1])[0]
+		c.Release(u, false)
+		s.held[i] = c.Hold(s.units[i : i+1])[0]
 	}
 }
 
 // inMemory returns the i-th unit, given that all before it are held, if it is loaded or being loaded for this reader;
 // otherwise nil.
-func (s *seqReader) inMemory(c *blockCache, i int) *unit {
+func (s *seqReader) inMemory(c *cache.BlockCache, i int) *cache.Unit {
 	if i < len(s.held) && s.held[i] != nil {
 		return s.held[i]
 	}
-	u := c.peek(s.units[i])
+	u := c.Peek(s.units[i])
 	switch {
 	case u == nil:
 	case i < len(s.held):
@@ -104,10 +106,10 @@ func (s *seqReader) inMemory(c *blockCache, i int) *unit {
 }
 
 // rest releases loaded units between two reads.
-func (s *seqReader) rest(c *blockCache) {
+func (s *seqReader) rest(c *cache.BlockCache) {
 	for i, u := range s.held {
-		if u != nil && !u.isPending() {
-			c.release(u, false)
+		if u != nil && !u.IsPending() {
+			c.Release(u, false)
 			s.held[i] = nil
 		}
 	}
@@ -116,12 +118,12 @@ func (s *seqReader) rest(c *blockCache) {
 // grow enlarges the readahead if the read has to wait for one of the first n units (BC-6): by each unit that is in
 // flight, or by a step if that is more, so that it doubles until the reader no longer waits.
 func (s *seqReader) grow(cfg Config, n int) {
-	if !slices.ContainsFunc(s.held[:n], (*unit).isPending) {
+	if !slices.ContainsFunc(s.held[:n], (*cache.Unit).IsPending) {
 		return
 	}
 	for _, u := range s.held {
-		if u != nil && u.isPending() {
-			s.size = min(s.size+max(cfg.ReadaheadStep, int64(u.entry.Size)), cfg.ReadaheadMax)
+		if u != nil && u.IsPending() {
+			s.size = min(s.size+max(cfg.ReadaheadStep, int64(u.Entry.Size)), cfg.ReadaheadMax)
 		}
 	}
 }
@@ -131,7 +133,7 @@ func (s *seqReader) missingBytes(n int) int64 {
 	size := int64(0)
 	for i, u := range s.units[:n] {
 		if i >= len(s.held) || s.held[i] == nil {
-			size += int64(u.entry.Size)
+			size += int64(u.Entry.Size)
 		}
 	}
 	return size
@@ -145,13 +147,13 @@ func (s *seqReader) readAhead(ctx context.Context, o *objectReader, n int, now t
 	}
 	there, ahead := int64(0), int64(0)
 	for i, u := range s.held[n:] {
-		size := int64(s.units[n+i].entry.Size)
+		size := int64(s.units[n+i].Entry.Size)
 		ahead += size
-		if u == nil || !u.isPending() {
+		if u == nil || !u.IsPending() {
 			there += size
 		}
 	}
-	if there*2 >= s.size || s.size-ahead < min(maxRangeBytes, s.size/2) || o.blocks.free() < s.size+o.cfg.ReadaheadMax {
+	if there*2 >= s.size || s.size-ahead < min(cache.MaxRangeBytes, s.size/2) || o.blocks.Free() < s.size+o.cfg.ReadaheadMax {
 		return
 	}
 	s.lookAhead(o)
@@ -162,7 +164,7 @@ func (s *seqReader) readAhead(ctx context.Context, o *objectReader, n int, now t
 				break // a read will meet the error, if it persists
 			}
 		}
-		ahead += int64(s.units[count].entry.Size)
+		ahead += int64(s.units[count].Entry.Size)
 	}
 	s.hold(o.blocks, count)
 }
@@ -173,16 +175,16 @@ func (s *seqReader) lookAhead(o *objectReader) {
 		return // a read will meet the error, if it persists
 	}
 	if len(s.objects) > 0 {
-		o.indexes.prefetch(s.objects[0])
+		o.indexes.Prefetch(s.objects[0])
 	}
 }
 
 // advance moves the reader to where a read ended, and releases the units before it.
-func (s *seqReader) advance(c *blockCache, next int64) {
+func (s *seqReader) advance(c *cache.BlockCache, next int64) {
 	n := 0
-	for n < len(s.held) && s.units[n].entry.End() <= next {
+	for n < len(s.held) && s.units[n].Entry.End() <= next {
 		if s.held[n] != nil {
-			c.release(s.held[n], true)
+			c.Release(s.held[n], true)
 		}
 		n++
 	}
@@ -192,17 +194,17 @@ func (s *seqReader) advance(c *blockCache, next int64) {
 }
 
 // reset releases everything and starts again at an offset: the objects have changed under the reader (BC-5).
-func (s *seqReader) reset(c *blockCache, start int64, cool time.Time) {
+func (s *seqReader) reset(c *cache.BlockCache, start int64, cool time.Time) {
 	s.drop(c)
 	s.readWindow = readWindow{stream: s.stream, end: start, view: s.view}
 	s.next, s.cool = start, cool
 }
 
 // drop releases all units.
-func (s *seqReader) drop(c *blockCache) {
+func (s *seqReader) drop(c *cache.BlockCache) {
 	for _, u := range s.held {
 		if u != nil {
-			c.release(u, false)
+			c.Release(u, false)
 		}
 	}
 	s.held = nil

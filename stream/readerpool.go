@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
 )
 
 // maxReaders bounds how many readers are remembered between two reads.
@@ -61,7 +62,7 @@ func (p *readerPool) put(s *seqReader) (surplus *seqReader) {
 func (p *readerPool) expire(now time.Time) (expired []*seqReader, left bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.mu.idle.Len() > 0 && now.Sub(p.mu.idle.Back().Value.(*seqReader).idle) >= maxUnusedAge {
+	for p.mu.idle.Len() > 0 && now.Sub(p.mu.idle.Back().Value.(*seqReader).idle) >= cache.MaxUnusedAge {
 		expired = append(expired, p.removeLocked(p.mu.idle.Back()))
 	}
 	return expired, p.mu.idle.Len() > 0

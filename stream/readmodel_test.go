@@ -18,6 +18,9 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 func TestF19_F52_ManyReadersWithACacheOfOneByte(t *testing.T) {
@@ -46,10 +49,10 @@ func TestF19_F52_ManyReadersWithACacheOfOneByte(t *testing.T) {
 		}
 		all.Wait()
 		synctest.Wait()
-		<-time.After(3 * maxUnusedAge)
+		<-time.After(3 * cache.MaxUnusedAge)
 		synctest.Wait()
-		require.Zero(t, r.blocks.size())
-		require.Zero(t, r.blocks.count())
+		require.Zero(t, r.blocks.Size())
+		require.Zero(t, r.blocks.Count())
 	})
 }
 
@@ -62,18 +65,18 @@ func TestRD1_ReadsFindEveryRecordWhileBlocksMove(t *testing.T) {
 		r := newReadTest(t, cfg)
 		defer r.close()
 		room := make(chan struct{}, 1)
-		r.records.logCache.evicted = func() {
+		r.records.evicted = func() {
 			select {
 			case room <- struct{}{}:
 			default:
 			}
 		}
 		r.store.SetInjector(func(op faultstore.Op) faultstore.Fault {
-			return faultstore.Fault{Hook: func(ctx context.Context) { _ = pause(ctx, time.Duration(op.Index%7)*10*time.Millisecond) }}
+			return faultstore.Fault{Hook: func(ctx context.Context) { _ = pace.Pause(ctx, time.Duration(op.Index%7)*10*time.Millisecond) }}
 		})
 		u := newUploader(uploaderOptions{
 			data: r.store, catalog: r.memory.Memory, node: r.node, namespace: DefaultNamespace, cfg: cfg,
-			cache: r.records.logCache, committed: func(*cacheBlock) {}, failed: func(err error) { t.Error(err) },
+			cache: r.records.LogCache, committed: func(*cache.Block) {}, failed: func(err error) { t.Error(err) },
 		})
 		defer u.close()
 		var confirmed [3]atomic.Int64
@@ -85,21 +88,21 @@ func TestRD1_ReadsFindEveryRecordWhileBlocksMove(t *testing.T) {
 		var all sync.WaitGroup
 		all.Go(func() {
 			for i := range int64(900) {
-				for r.records.cost() >= cfg.CacheWALSize {
+				for r.records.Cost() >= cfg.CacheWALSize {
 					<-room
 				}
-				if err := r.records.put(record(i%3, i/3), 0); err != nil {
+				if err := r.records.Put(record(i%3, i/3), 0); err != nil {
 					t.Error(err)
 				}
 				confirmed[i%3].Store(i/3 + 1)
-				_ = pause(t.Context(), 100*time.Microsecond)
+				_ = pace.Pause(t.Context(), 100*time.Microsecond)
 			}
 		})
 		for i := range 8 {
 			all.Go(func() {
 				random := rand.New(rand.NewPCG(7, uint64(i)))
 				for range 150 {
-					_ = pause(t.Context(), time.Duration(random.IntN(5000))*time.Microsecond)
+					_ = pace.Pause(t.Context(), time.Duration(random.IntN(5000))*time.Microsecond)
 					id := int64(random.IntN(3))
 					end := confirmed[id].Load()
 					if end == 0 {
@@ -132,7 +135,7 @@ func TestReadsAgreeWithAPlainSlice(t *testing.T) {
 		cfg.CacheBlockSize = rapid.SampledFrom([]int64{1, 5000, 1 << 20}).Draw(t, "block cache")
 		cfg.CacheIndexSize = rapid.SampledFrom([]int64{1, 1000, 1 << 20}).Draw(t, "index cache")
 		r := newReadTest(t, cfg)
-		r.small = rapid.SampledFrom([]int64{0, 5000, indexTail}).Draw(t, "small objects")
+		r.small = rapid.SampledFrom([]int64{0, 5000, format.IndexTail}).Draw(t, "small objects")
 		defer r.close()
 		ids := rapid.Custom(func(t *rapid.T) catalog.StreamID { return catalog.StreamID(rapid.IntRange(1, 3).Draw(t, "stream")) })
 		trimmed := map[catalog.StreamID]int64{}
@@ -140,30 +143,25 @@ func TestReadsAgreeWithAPlainSlice(t *testing.T) {
 			data: r.store, catalog: r.memory.Memory, node: r.node, namespace: DefaultNamespace, cfg: cfg,
 		})
 		defer u.close()
-		var sealed []*cacheBlock
+		var sealed []*cache.Block
 		t.Repeat(map[string]func(*rapid.T){
 			"append": func(t *rapid.T) { r.cacheNext(ids.Draw(t, "id"), rapid.IntRange(1, 60).Draw(t, "n")) },
 			"commit": func(t *rapid.T) {
 				r.store.SetInjector(nil)
-				r.records.seal()
-				sealed = append(sealed, r.records.takeSealed()...)
+				r.records.Seal()
+				sealed = append(sealed, r.records.TakeSealed()...)
 				for _, b := range sealed {
 					var records []Record
-					for _, id := range b.streams() {
-						records = append(records, b.records(id)...)
+					for _, id := range b.Streams() {
+						records = append(records, b.Records(id)...)
 					}
 					require.NoError(t, u.uploadRecords(context.Background(), records))
-					r.records.markFree(b)
+					r.records.MarkFree(b)
 				}
 				sealed = nil
 			},
 			"evict": func(t *rapid.T) {
-				r.records.mu.Lock()
-				for len(r.records.mu.blocks) > 0 && r.records.mu.blocks[0].state == blockFree {
-					r.records.mu.cost -= r.records.mu.blocks[0].cost
-					r.records.mu.blocks = r.records.mu.blocks[1:]
-				}
-				r.records.mu.Unlock()
+				r.records.MakeRoom(1 << 40)
 			},
 			"compact": func(t *rapid.T) {
 				id := ids.Draw(t, "id")
@@ -205,7 +203,7 @@ func TestReadsAgreeWithAPlainSlice(t *testing.T) {
 					start = last
 				}
 			},
-			"": func(t *rapid.T) { checkBlockCache(t, r.blocks) },
+			"": func(t *rapid.T) { require.NoError(t, r.blocks.Audit()) },
 		})
 	})
 }
@@ -217,27 +215,4 @@ func isPlainRun(objects []catalog.StreamObjectState) bool {
 		}
 	}
 	return true
-}
-
-// checkBlockCache holds what the cache counts against what it has.
-func checkBlockCache(t *rapid.T, c *blockCache) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	cost, idle := int64(0), 0
-	shared := map[*unitLoad]bool{}
-	for _, u := range c.mu.units {
-		cost += u.cost
-		if !shared[u.load] {
-			cost, shared[u.load] = cost+u.load.owed, true
-		}
-		if u.place != nil {
-			require.Zero(t, u.holders)
-			idle++
-		}
-	}
-	require.Equal(t, cost, c.mu.cost)
-	require.Equal(t, idle, c.mu.finished.Len()+c.mu.used.Len())
-	if idle > 0 {
-		require.LessOrEqual(t, c.mu.cost, c.capacity)
-	}
 }

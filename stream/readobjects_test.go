@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
 )
 
 // compact replaces all stream objects of a stream by one with the same records, and deletes their bytes.
@@ -125,7 +126,7 @@ func TestBC5_AfterAResetNothingIsReadAheadForAMinute(t *testing.T) {
 		s.drop(r.blocks) // as if the unit had been evicted
 		r.keep(s)
 		<-time.After(time.Second)
-		r.blocks.evictUnused(time.Now().Add(time.Hour))
+		r.blocks.EvictUnused(time.Now().Add(time.Hour))
 		r.compact(1, false)
 		require.Equal(t, bases(10, 20), r.get(1, 10, 20, 1))
 		r.requests()
@@ -235,8 +236,8 @@ func TestF52_BC8_AnIndexThatIsCorruptIsNotKept(t *testing.T) {
 			require.ErrorContains(t, err, key, name)
 			require.NoError(t, r.store.Put(t.Context(), key, good))
 			require.Equal(t, bases(0, 100), r.get(1, 0, 100, all), name)
-			r.indexes = newIndexCache(r.indexes.ctx, &r.running, 1<<20, r.indexes.load)
-			r.blocks.evictUnused(time.Now().Add(time.Hour))
+			r.indexes = cache.NewIndexCache(t.Context(), &r.running, 1<<20, r.objectReader.load)
+			r.blocks.EvictUnused(time.Now().Add(time.Hour))
 		}
 	})
 }
@@ -276,8 +277,8 @@ func TestBC8_AFailedLoadIsNotKept(t *testing.T) {
 			require.ErrorIs(t, err, objstore.ErrDenied)
 			r.store.SetInjector(nil)
 			require.Equal(t, bases(0, 100), r.get(1, 0, 100, all))
-			r.indexes = newIndexCache(r.indexes.ctx, &r.running, 1<<20, r.indexes.load)
-			r.blocks.evictUnused(time.Now().Add(time.Hour))
+			r.indexes = cache.NewIndexCache(t.Context(), &r.running, 1<<20, r.objectReader.load)
+			r.blocks.EvictUnused(time.Now().Add(time.Hour))
 			if s := r.readers.take(1, 100); s != nil {
 				s.drop(r.blocks)
 			}
@@ -320,7 +321,7 @@ func TestBC8_WhoCancelsFailsNobodyElse(t *testing.T) {
 			runRead(t, nil, func(t *testing.T, r *readTest) {
 				r.commit(10, 1)
 				if at == "unit" {
-					r.indexes.prefetch(r.memory.Memory.View().Objects(1, 0, 1, 1)[0])
+					r.indexes.Prefetch(r.memory.Memory.View().Objects(1, 0, 1, 1)[0])
 					synctest.Wait()
 				}
 				gate := faultstore.NewGate(func(op faultstore.Op) bool { return op.Kind == objstore.OpReadRange })
@@ -357,7 +358,7 @@ func TestF57_ALoadThatNobodyWaitsForAnyMoreIsCancelled(t *testing.T) {
 			runRead(t, nil, func(t *testing.T, r *readTest) {
 				r.commit(10, 1)
 				if at == "unit" {
-					r.indexes.prefetch(r.memory.Memory.View().Objects(1, 0, 1, 1)[0])
+					r.indexes.Prefetch(r.memory.Memory.View().Objects(1, 0, 1, 1)[0])
 					synctest.Wait()
 				}
 				gate := faultstore.NewGate(func(op faultstore.Op) bool { return op.Kind == objstore.OpReadRange })
@@ -376,7 +377,7 @@ func TestF57_ALoadThatNobodyWaitsForAnyMoreIsCancelled(t *testing.T) {
 				held, err := gate.Held(t.Context(), 0)
 				require.NoError(t, err)
 				require.Empty(t, held)
-				require.Zero(t, r.blocks.size())
+				require.Zero(t, r.blocks.Size())
 				held2, _ := r.demand.Used()
 				require.Zero(t, held2)
 				gate.Open()

@@ -3,6 +3,7 @@ package stream
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/dir"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -22,7 +24,7 @@ func distant(op faultstore.Op) faultstore.Fault {
 		return faultstore.Fault{}
 	}
 	took := 20*time.Millisecond + time.Duration(op.Len)*10*time.Nanosecond
-	return faultstore.Fault{Hook: func(ctx context.Context) { _ = pause(ctx, took) }}
+	return faultstore.Fault{Hook: func(ctx context.Context) { _ = pace.Pause(ctx, took) }}
 }
 
 // commitLarge makes n records of a stream objects of perObject records each, of 1 MiB and one row.
@@ -111,13 +113,13 @@ func TestF62_ManyReadersFromTheEarliestOffsetStayWithinTheCache(t *testing.T) {
 		r.store.SetInjector(func(op faultstore.Op) faultstore.Fault {
 			mu.Lock()
 			defer mu.Unlock()
-			most = max(most, r.blocks.size())
+			most = max(most, r.blocks.Size())
 			return distant(op)
 		})
 		var all sync.WaitGroup
 		for i := range 20 {
 			all.Go(func() {
-				_ = pause(t.Context(), time.Duration(i)*150*time.Millisecond)
+				_ = pace.Pause(t.Context(), time.Duration(i)*150*time.Millisecond)
 				r.scan(32, 3<<20)
 			})
 		}
@@ -145,7 +147,7 @@ func BenchmarkColdScan(b *testing.B) {
 		b.SetBytes(mib << 20)
 		for b.Loop() {
 			cold := newObjectReader(readerOptions{
-				data: data, catalog: r.memory, namespace: DefaultNamespace, cfg: r.cfg, cache: r.records.logCache,
+				data: data, catalog: r.memory, namespace: DefaultNamespace, cfg: r.cfg, cache: r.records.LogCache,
 			})
 			for next := int64(0); next < mib; {
 				found, err := cold.read(b.Context(), 1, next, mib, 16<<20, false)
@@ -167,4 +169,24 @@ func BenchmarkColdScan(b *testing.B) {
 			require.NoError(b, err)
 		}
 	})
+}
+
+func BenchmarkBlockCacheHit(b *testing.B) {
+	r := newReadTest(b, DefaultConfig())
+	defer r.close()
+	r.commit(1000, 1)
+	if _, err := r.read(b.Context(), 1, 0, 10_000, math.MaxInt, false); err != nil {
+		b.Fatal(err)
+	}
+	for name, bytes := range map[string]int{"records=1": 0, "records=100": 10_000} {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			for i := int64(0); b.Loop(); i++ {
+				start := i * 7919 % 9000
+				if _, err := r.read(b.Context(), 1, start, 10_000, bytes, false); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
 }

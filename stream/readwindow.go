@@ -7,6 +7,8 @@ import (
 	"sort"
 
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
 const (
@@ -51,7 +53,7 @@ const (
 //	[ unit ][ unit ][ unit ] | end  [ object ][ object ][ object ]
 type readWindow struct {
 	stream  catalog.StreamID
-	units   []unitSource
+	units   []cache.UnitSource
 	end     int64 // where the last unit ends
 	objects []catalog.ObjectRange
 	view    uint64 // index of the newest view used
@@ -67,17 +69,17 @@ func (w *readWindow) more(ctx context.Context, o *objectReader, how howToLook) (
 		}
 	}
 	next := w.objects[0]
-	layout, ok := o.indexes.peek(next.Object)
+	layout, ok := o.indexes.Peek(next.Object)
 	switch {
 	case ok:
 	case how == lookInMemory:
 		return false, nil
 	case how == lookAhead:
-		o.indexes.prefetch(next)
+		o.indexes.Prefetch(next)
 		return false, nil
 	default:
 		var err error
-		if layout, err = o.indexes.get(ctx, next); err != nil {
+		if layout, err = o.indexes.Get(ctx, next); err != nil {
 			return false, err
 		}
 	}
@@ -85,7 +87,7 @@ func (w *readWindow) more(ctx context.Context, o *objectReader, how howToLook) (
 	if err != nil {
 		return false, err
 	}
-	w.units, w.end = append(w.units, units...), units[len(units)-1].entry.End()
+	w.units, w.end = append(w.units, units...), units[len(units)-1].Entry.End()
 	if w.end >= next.End {
 		w.objects = w.objects[1:]
 	}
@@ -109,18 +111,18 @@ func (w *readWindow) ask(v catalog.View) error {
 
 // unitsOf returns an object's units of a stream that cover [from, o.End), or the first windowUnits of them; according to
 // metadata the object holds that range.
-func unitsOf(l objectLayout, id catalog.StreamID, from int64, o catalog.ObjectRange) ([]unitSource, error) {
-	entries := l.entries
+func unitsOf(l format.ObjectLayout, id catalog.StreamID, from int64, o catalog.ObjectRange) ([]cache.UnitSource, error) {
+	entries := l.Entries
 	first := sort.Search(len(entries), func(i int) bool {
 		return entries[i].Stream > id || entries[i].Stream == id && entries[i].End() > from
 	})
-	var units []unitSource
+	var units []cache.UnitSource
 	next := from
 	for i := first; next < o.End && len(units) < windowUnits; i++ {
 		if i == len(entries) || entries[i].Stream != id || entries[i].Start > next || i > first && entries[i].Start != next {
 			return nil, &NotContinuousError{id, next, fmt.Sprintf("the index of object %d does not have it", o.Object)}
 		}
-		units = append(units, unitSource{l.holder(i), entries[i]})
+		units = append(units, cache.UnitSource{Object: l.Holder(i), Entry: entries[i]})
 		next = entries[i].End()
 	}
 	return units, nil

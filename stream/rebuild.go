@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // RebuildOptions say where [Rebuild] looks, and what it may leave out.
@@ -233,7 +234,7 @@ func (b *rebuilder) damage(f RebuildFinding, err error) error {
 		f.Stops = true
 		b.find(f, "%v", err)
 		return nil
-	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, errVanished):
+	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, wal.ErrVanished):
 		return fmt.Errorf("an object is gone since it was listed; does a server still use the bucket? %w", err)
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
 // wreckage is a bucket that is filled by hand.
@@ -96,8 +97,8 @@ func TestALogThatBeganBehindACleanCloseIsUnproved(t *testing.T) {
 func TestF15_ALogWhoseFirstObjectIsLostIsNotRebuiltSilently(t *testing.T) {
 	w := newWreckage(t)
 	w.data(7, row(1, 1, 0))
-	w.log(5, 7, 9*Window, row(1, 1, 2), walMark(9*Window)) // that of row 1 is lost
-	w.log(5, 7, 10*Window, row(1, 1, 3), walMark(10*Window))
+	w.log(5, 7, 9*Window, row(1, 1, 2), format.WALMark(9*Window)) // that of row 1 is lost
+	w.log(5, 7, 10*Window, row(1, 1, 3), format.WALMark(10*Window))
 	_, err := Rebuild(t.Context(), w.options(false))
 	require.ErrorContains(t, err, WALPrefix{Cluster: "tm-1", Node: 5}.Key(WALKey{Epoch: 7, Start: 8 * Window}))
 	made := w.rebuilt(true)
@@ -114,7 +115,7 @@ func TestALogOfWhichTheBeginningIsCleanedUpIsNotDamaged(t *testing.T) {
 	w.data(7, row(1, 1, 0))
 	w.data(8, row(1, 1, 1))
 	w.data(9, row(1, 1, 2))
-	w.log(5, 7, 9*Window, row(1, 1, 2), walMark(9*Window))
+	w.log(5, 7, 9*Window, row(1, 1, 2), format.WALMark(9*Window))
 	w.fence(5, 7, 10*Window, 8)
 	made := w.rebuilt(false)
 	for _, f := range made.Findings {
@@ -130,7 +131,7 @@ func TestALogThatBeganBehindACleanCloseIsProvedByAMark(t *testing.T) {
 	w.data(7, row(1, 1, 0))
 	w.fence(5, 5, 4*Window, 6)
 	w.log(5, 7, 9*Window, row(1, 1, 2))
-	w.log(5, 7, 10*Window, row(1, 1, 3), walMark(10*Window))
+	w.log(5, 7, 10*Window, row(1, 1, 3), format.WALMark(10*Window))
 	made := w.rebuilt(false)
 	require.Equal(t, []catalog.Stream{{ID: 1, Epoch: 1, Start: 2, End: 2, Opened: true, Node: 5}}, made.Streams)
 	require.Equal(t, map[catalog.StreamID]int64{1: 4}, made.LogEnds)
@@ -220,7 +221,7 @@ func TestDamageStopsARebuildUnlessItIsLeftOut(t *testing.T) {
 		"the newest record of a stream": {
 			func(w *wreckage) {
 				b := w.object(row(1, 1, 0))
-				b[blockHeaderSize]++
+				b[BlockHeaderSize]++
 				w.put(DataKey(DefaultNamespace, 9), b)
 			},
 			"record", DataKey(DefaultNamespace, 9), []catalog.Stream{{ID: 1, Epoch: 1, End: 1, Opened: true, Node: 5}},
@@ -235,7 +236,7 @@ func TestDamageStopsARebuildUnlessItIsLeftOut(t *testing.T) {
 		},
 		"a log of the old version": {
 			func(w *wreckage) {
-				w.put(WALPrefix{"tm-1", 5}.Key(WALKey{Epoch: 2, Start: Window, Old: true}), make([]byte, 100))
+				w.put(WALPrefix{Cluster: "tm-1", Node: 5}.Key(WALKey{Epoch: 2, Start: Window, Old: true}), make([]byte, 100))
 			},
 			"WAL", "", []catalog.Stream{{ID: 1, Epoch: 1, End: 1}},
 		},
@@ -270,7 +271,7 @@ func TestAnUnknownKeyOfALogIsNotLeftOut(t *testing.T) {
 	w := newWreckage(t)
 	w.log(5, 2, 0, row(1, 1, 1))
 	w.flip(w5(0), 60) // this could be left out
-	unknown := WALPrefix{"tm-1", 5}.String() + "3/wal/one"
+	unknown := WALPrefix{Cluster: "tm-1", Node: 5}.String() + "3/wal/one"
 	w.put(unknown, []byte("?"))
 	for _, leaveOut := range []bool{false, true} {
 		_, err := Rebuild(t.Context(), w.options(leaveOut))
@@ -397,7 +398,9 @@ func row(stream catalog.StreamID, epoch, base int64) Record {
 }
 
 // w5 is the key of an object in the log of node 5, epoch 2.
-func w5(start int64) string { return WALPrefix{"tm-1", 5}.Key(WALKey{Epoch: 2, Start: start}) }
+func w5(start int64) string {
+	return WALPrefix{Cluster: "tm-1", Node: 5}.Key(WALKey{Epoch: 2, Start: start})
+}
 
 func newWreckage(t *testing.T) *wreckage { return &wreckage{T: t, store: mem.New()} }
 
@@ -417,7 +420,7 @@ func (w *wreckage) put(key string, b []byte) {
 	require.NoError(w, w.store.Put(w.Context(), key, b))
 }
 
-func (w *wreckage) object(records ...Record) []byte {
+func (w *wreckage) object(records ...format.Record) []byte {
 	w.Helper()
 	var b bytes.Buffer
 	o := NewObjectWriter(&b, 1<<20)
@@ -428,7 +431,7 @@ func (w *wreckage) object(records ...Record) []byte {
 	return b.Bytes()
 }
 
-func (w *wreckage) data(id catalog.ObjectID, records ...Record) {
+func (w *wreckage) data(id catalog.ObjectID, records ...format.Record) {
 	w.Helper()
 	w.put(DataKey(DefaultNamespace, id), w.object(records...))
 }
@@ -437,7 +440,7 @@ func (w *wreckage) logKey(node catalog.NodeID, epoch, start int64) string {
 	return WALPrefix{Cluster: "tm-1", Node: node}.Key(WALKey{Epoch: epoch, Start: start})
 }
 
-func (w *wreckage) log(node catalog.NodeID, epoch, start int64, records ...Record) {
+func (w *wreckage) log(node catalog.NodeID, epoch, start int64, records ...format.Record) {
 	w.Helper()
 	w.put(w.logKey(node, epoch, start), EncodeWALObject(WALHeader{Start: start, Node: node, Epoch: epoch, Trim: -1}, records))
 }

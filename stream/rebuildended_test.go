@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // TestALogThatIsBeingRemovedIsNoDamageToARebuild: a node was taken over, so that all of its log is in objects, and two of the
@@ -76,11 +77,11 @@ func (c *cluster) takeOverAndRebuild(s *Stream, rows []string, stuck int) (done 
 		if node.ID != 5 || node.WALEpoch < 0 {
 			continue
 		}
-		look := walTakeover{
-			store: c.wal.Open(), prefix: WALPrefix{Cluster: "tm-1", Node: node.ID}, ended: node.WALEpoch, start: node.WALStart,
-			by: node.Epoch + 1,
+		look := wal.Takeover{
+			Store: c.wal.Open(), Prefix: WALPrefix{Cluster: "tm-1", Node: node.ID}, Ended: node.WALEpoch, Start: node.WALStart,
+			By: node.Epoch + 1,
 		}
-		_, err := look.end(c.Context())
+		_, err := look.End(c.Context())
 		require.NoError(c, err, "it can be recovered from what is left")
 	}
 	return done
@@ -89,14 +90,14 @@ func (c *cluster) takeOverAndRebuild(s *Stream, rows []string, stuck int) (done 
 // ownObjects are the keys of the objects of a node's newest log that are no fences, in the order of the log.
 func (c *cluster) ownObjects(node catalog.NodeID) (own []string) {
 	prefix := WALPrefix{Cluster: "tm-1", Node: node}
-	listed, err := listAll(c.Context(), c.wal.Open(), prefix.String())
+	listed, err := wal.ListAll(c.Context(), c.wal.Open(), prefix.String())
 	require.NoError(c, err)
 	keys := map[string]WALKey{}
 	newest := int64(-1)
 	for _, o := range listed {
 		key, err := prefix.Parse(o.Key)
 		require.NoError(c, err)
-		if newest = max(newest, key.Epoch); o.Size != fenceSize {
+		if newest = max(newest, key.Epoch); o.Size != wal.FenceSize {
 			keys[o.Key] = key
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/parallel"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // foundLog describes the records of a stream's newest epoch in the log of a node, from from to to without a gap.
@@ -38,7 +40,7 @@ type foundLog struct {
 func (b *rebuilder) readLogs(ctx context.Context) error {
 	logs := map[WALPrefix][]objstore.Info{}
 	clusters := map[string]int{}
-	listed, err := listAll(ctx, b.WAL, "")
+	listed, err := wal.ListAll(ctx, b.WAL, "")
 	if err != nil {
 		return err
 	}
@@ -93,11 +95,11 @@ type nodeLog struct {
 	prefix  WALPrefix
 	keys    []string // of all its objects that are of a known form
 	state   catalog.NodeState
-	surveys map[int64]*walSurvey // by the epoch in the key
-	highest int64                // window of any object, or -Window
-	bad     bool                 // it cannot be recovered
-	lost    int64                // records after damage
-	run     []walObject          // that were read
+	surveys map[int64]*wal.Survey // by the epoch in the key
+	highest int64                 // window of any object, or -Window
+	bad     bool                  // it cannot be recovered
+	lost    int64                 // records after damage
+	run     []wal.Object          // that were read
 	trim    int64
 	late    bool // as in foundLog
 	streams map[catalog.StreamID]*foundLog
@@ -108,7 +110,7 @@ type nodeLog struct {
 func (b *rebuilder) readLog(ctx context.Context, prefix WALPrefix, listed []objstore.Info) error {
 	l := &nodeLog{
 		rebuilder: b, prefix: prefix, state: catalog.NodeState{ID: prefix.Node, Slots: 1, WALEpoch: -1}, highest: -Window,
-		surveys: map[int64]*walSurvey{}, streams: map[catalog.StreamID]*foundLog{},
+		surveys: map[int64]*wal.Survey{}, streams: map[catalog.StreamID]*foundLog{},
 	}
 	if err := l.readHeaders(ctx, listed); err != nil {
 		return err
@@ -144,10 +146,10 @@ func (l *nodeLog) salvage() {
 
 // readHeaders reads the header of every object of the log.
 func (l *nodeLog) readHeaders(ctx context.Context, listed []objstore.Info) error {
-	t := walTakeover{store: l.WAL, prefix: l.prefix}
-	objects, errs := make([]walObject, len(listed)), make([]error, len(listed))
-	if err := parallel.Each(ctx, len(listed), headerReaders, func(i int) {
-		objects[i], errs[i] = t.readHeader(ctx, listed[i].Key, listed[i].Size)
+	t := wal.Takeover{Store: l.WAL, Prefix: l.prefix}
+	objects, errs := make([]wal.Object, len(listed)), make([]error, len(listed))
+	if err := parallel.Each(ctx, len(listed), wal.HeaderReaders, func(i int) {
+		objects[i], errs[i] = t.ReadHeader(ctx, listed[i].Key, listed[i].Size)
 	}); err != nil {
 		return err
 	}
@@ -167,11 +169,11 @@ func (l *nodeLog) readHeaders(ctx context.Context, listed []objstore.Info) error
 			}
 			continue
 		}
-		l.state.Epoch = max(l.state.Epoch, o.header.Epoch)
+		l.state.Epoch = max(l.state.Epoch, o.Header.Epoch)
 		if l.surveys[key.Epoch] == nil {
-			l.surveys[key.Epoch] = &walSurvey{own: map[int64]walObject{}, fences: map[int64]walObject{}, trim: -1}
+			l.surveys[key.Epoch] = &wal.Survey{Own: map[int64]wal.Object{}, Fences: map[int64]wal.Object{}, Trim: -1}
 		}
-		l.surveys[key.Epoch].add(o, key.Epoch)
+		l.surveys[key.Epoch].Add(o, key.Epoch)
 	}
 	return nil
 }
@@ -183,18 +185,18 @@ func (l *nodeLog) readNewest(ctx context.Context) error {
 	}
 	epoch := slices.Max(slices.Collect(maps.Keys(l.surveys)))
 	s := l.surveys[epoch]
-	fence, fenced := s.fence()
+	fence, fenced := s.Fence()
 	if fenced { // objects above it are dead, and are kept as long as it is
-		maps.DeleteFunc(s.own, func(window int64, _ walObject) bool { return window > fence.header.Start })
+		maps.DeleteFunc(s.Own, func(window int64, _ wal.Object) bool { return window > fence.Header.Start })
 	}
-	if len(s.own) == 0 {
+	if len(s.Own) == 0 {
 		return nil // nothing was acknowledged in it, or everything was drained
 	}
-	lowest := slices.Min(slices.Collect(maps.Keys(s.own)))
+	lowest := slices.Min(slices.Collect(maps.Keys(s.Own)))
 	start, proved := lowest, lowest == 0
 	known, ok := l.startOf(epoch)
 	if ok && known <= lowest {
-		proved = known == lowest || s.trim >= 0
+		proved = known == lowest || s.Trim >= 0
 		if !proved && !fenced { // its first object is never trimmed
 			f := findNode(l.prefix.Node, l.prefix.Key(WALKey{Epoch: epoch, Start: known}))
 			f.Stops = true
@@ -202,60 +204,60 @@ func (l *nodeLog) readNewest(ctx context.Context) error {
 				"either none of those was acknowledged, or the first object was and is lost. They are used", epoch, known, lowest)
 		}
 	}
-	if s.trim >= 0 { // the window of the trim offset was acknowledged
-		start, proved = min(start, s.trim-s.trim%Window), true
+	if s.Trim >= 0 { // the window of the trim offset was acknowledged
+		start, proved = min(start, s.Trim-s.Trim%Window), true
 	}
 	// What is left of a log that was ended and recovered is removed from its beginning on. If that is under way it begins at what is
 	// left: all of it is in objects, and no later part can be missing before an earlier one.
-	removing := fenced && lowest > s.first(start)
+	removing := fenced && lowest > s.First(start)
 	if removing {
 		start, proved = lowest, false
 	}
 	l.late = removing || fenced && !proved && ok && known < lowest
 	l.state.WALEpoch, l.state.WALStart = epoch, start
-	t := walTakeover{store: l.WAL, prefix: l.prefix, ended: epoch}
+	t := wal.Takeover{Store: l.WAL, Prefix: l.prefix, Ended: epoch}
 	if !proved && !removing && !(ok && known < lowest) {
 		var err error
 		if proved, err = l.proveStart(ctx, &t, s, lowest); err != nil {
 			return err
 		}
 	}
-	window := s.first(start)
+	window := s.First(start)
 	for ; ; window += Window {
-		o, own := s.own[window]
+		o, own := s.Own[window]
 		if !own {
 			break
 		}
 		l.run = append(l.run, o)
 	}
-	if err := t.checkGap(ctx, *s, window); err != nil {
+	if err := t.CheckGap(ctx, *s, window); err != nil {
 		l.bad = true
 		if err := l.damage(findNode(l.prefix.Node, l.prefix.Key(WALKey{Epoch: epoch, Start: window})), err); err != nil {
 			return err
 		}
 	}
 	if l.bad {
-		l.run = s.from(s.first(start)) // what may have been acknowledged
+		l.run = s.From(s.First(start)) // what may have been acknowledged
 	}
-	l.trim = s.trim
+	l.trim = s.Trim
 	return l.readRecords(ctx, proved)
 }
 
 // proveStart uses marks to check that a log of which nothing is trimmed was acknowledged from its lowest object on. If
 // that object has a mark itself, a lower one was acknowledged and is gone. Then the log is damaged, unless it was ended:
 // the remains of a recovered log are removed from the beginning.
-func (l *nodeLog) proveStart(ctx context.Context, t *walTakeover, s *walSurvey, lowest int64) (proved bool, err error) {
-	acked, says, err := readMark(ctx, l.WAL, s.own[lowest])
+func (l *nodeLog) proveStart(ctx context.Context, t *wal.Takeover, s *wal.Survey, lowest int64) (proved bool, err error) {
+	acked, says, err := wal.ReadMark(ctx, l.WAL, s.Own[lowest])
 	if err == nil && says {
-		if _, ended := s.fence(); ended {
+		if _, ended := s.Fence(); ended {
 			l.late = true
 			return false, nil
 		}
 		l.bad = true
-		return false, l.damage(findNode(l.prefix.Node, s.own[lowest].key), t.gap(acked-Window, lowest))
+		return false, l.damage(findNode(l.prefix.Node, s.Own[lowest].Key), t.Gap(acked-Window, lowest))
 	}
 	if err == nil {
-		acked, says, _, err = t.newestMark(ctx, s.from(lowest))
+		acked, says, _, err = t.NewestMark(ctx, s.From(lowest))
 	}
 	return says && acked > lowest, l.damage(findNode(l.prefix.Node, l.prefix.String()), err)
 }
@@ -272,21 +274,11 @@ func (l *nodeLog) startOf(epoch int64) (start int64, known bool) {
 	if before < 0 {
 		return 0, false
 	}
-	fence, fenced := l.surveys[before].fence()
-	if !fenced || fence.header.Epoch != epoch {
+	fence, fenced := l.surveys[before].Fence()
+	if !fenced || fence.Header.Epoch != epoch {
 		return 0, false
 	}
-	return fence.header.Start + Window, true
-}
-
-// fence returns the fence that ended the epoch: the lowest one that is not stale (WAL-13).
-func (s *walSurvey) fence() (fence walObject, fenced bool) {
-	for _, window := range slices.Sorted(maps.Keys(s.fences)) {
-		if window > s.trim {
-			return s.fences[window], true
-		}
-	}
-	return walObject{}, false
+	return fence.Header.Start + Window, true
 }
 
 // rebuildAhead is how many bytes of a log are read ahead.
@@ -295,23 +287,23 @@ const rebuildAhead = 64 << 20
 // readRecords reads the records of the log, object by object. A damaged object is skipped.
 func (l *nodeLog) readRecords(ctx context.Context, proved bool) error {
 	reading := ""
-	err := readWALAhead(ctx, l.WAL, l.run, rebuildAhead, func(o walObject, data []byte) error {
-		reading = o.key
-		h, frames, err := DecodeWALObject(o.key, data)
-		if err == nil && h != o.header {
-			err = source{object: o.key}.differs("WAL header", o.header, h)
+	err := wal.ReadAhead(ctx, l.WAL, l.run, rebuildAhead, func(o wal.Object, data []byte) error {
+		reading = o.Key
+		h, frames, err := DecodeWALObject(o.Key, data)
+		if err == nil && h != o.Header {
+			err = format.Source{Object: o.Key}.Differs("WAL header", o.Header, h)
 		}
 		if err != nil {
 			l.bad = true
-			return l.damage(findNode(l.prefix.Node, o.key), err)
+			return l.damage(findNode(l.prefix.Node, o.Key), err)
 		}
 		for _, f := range frames {
 			if f.Padding || f.Record.IsSentinel() || f.Record.IsMark() || f.Offset <= l.trim {
 				continue
 			}
-			if err := l.record(o.key, f, proved); err != nil {
+			if err := l.record(o.Key, f, proved); err != nil {
 				l.bad = true
-				if err := l.damage(findNode(l.prefix.Node, o.key), err); err != nil {
+				if err := l.damage(findNode(l.prefix.Node, o.Key), err); err != nil {
 					return err
 				}
 			}

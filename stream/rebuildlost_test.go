@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // TestARebuildTellsThatObjectsAreMissingFromALogThatWasEndedAndNotRecovered: whoever ended the log died before recovering it, and
@@ -28,8 +30,8 @@ func TestARebuildTellsThatObjectsAreMissingFromALogThatWasEndedAndNotRecovered(t
 				own, prefix := c.ownObjects(5), WALPrefix{Cluster: "tm-1", Node: 5}
 				last, err := prefix.Parse(own[len(own)-1])
 				require.NoError(c, err)
-				take := walTakeover{store: c.wal.Open(), prefix: prefix, ended: last.Epoch, by: last.Epoch + 1}
-				_, err = take.placeFence(c.Context(), last.Start+Window, -1)
+				take := wal.Takeover{Store: c.wal.Open(), Prefix: prefix, Ended: last.Epoch, By: last.Epoch + 1}
+				_, err = take.PlaceFence(c.Context(), last.Start+Window, -1)
 				require.NoError(c, err)
 				require.NoError(c, c.wal.Open().Delete(c.Context(), lost...))
 				c.damages = []FindingKind{FoundWALGap}

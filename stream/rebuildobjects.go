@@ -9,6 +9,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/parallel"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // rebuildReaders is how many objects are read at the same time.
@@ -17,7 +20,7 @@ const rebuildReaders = 16
 // readObjects lists the data objects and reads their indexes.
 func (b *rebuilder) readObjects(ctx context.Context) error {
 	sizes, others := map[catalog.ObjectID]objstore.Info{}, 0
-	listed, err := listAll(ctx, b.Data, "")
+	listed, err := wal.ListAll(ctx, b.Data, "")
 	if err != nil {
 		return err
 	}
@@ -56,8 +59,8 @@ func (b *rebuilder) readObjects(ctx context.Context) error {
 
 // isDataKey reports whether a key is that of a data object of any namespace.
 func isDataKey(key string) bool {
-	before, _, _ := cutLast(key, "/")
-	_, namespace, ok := cutLast(before, "/")
+	before, _, _ := format.CutLast(key, "/")
+	_, namespace, ok := format.CutLast(before, "/")
 	if !ok {
 		return false
 	}
@@ -69,7 +72,7 @@ func isDataKey(key string) bool {
 func (b *rebuilder) readBatch(ctx context.Context, ids []catalog.ObjectID, sizes map[catalog.ObjectID]objstore.Info) error {
 	read, errs := make([]*foundObject, len(ids)), make([]error, len(ids))
 	err := parallel.Each(ctx, len(ids), rebuildReaders, func(i int) {
-		errs[i] = retry(ctx, func() (err error) {
+		errs[i] = pace.Retry(ctx, func() (err error) {
 			read[i], err = readFoundObject(ctx, b.Data, ids[i], sizes[ids[i]])
 			return err
 		})
@@ -95,18 +98,18 @@ func readFoundObject(ctx context.Context, store objstore.Store, id catalog.Objec
 	if err != nil {
 		return nil, err
 	}
-	o := &foundObject{id: id, size: size, putMs: info.Modified.UnixMilli(), composite: layout.isComposite()}
-	for _, c := range layout.components {
+	o := &foundObject{id: id, size: size, putMs: info.Modified.UnixMilli(), composite: layout.IsComposite()}
+	for _, c := range layout.Components {
 		o.components = append(o.components, c.Object)
 	}
-	for i, e := range layout.entries {
+	for i, e := range layout.Entries {
 		n := len(o.runs) - 1
 		if n < 0 || o.runs[n].stream != e.Stream || o.runs[n].end != e.Start {
 			o.runs = append(o.runs, &foundRun{object: o, stream: e.Stream, start: e.Start})
 			n++
 		}
 		r := o.runs[n]
-		r.end, r.size, r.last, r.holder = e.End(), r.size+int64(e.Size), e, layout.holder(i)
+		r.end, r.size, r.last, r.holder = e.End(), r.size+int64(e.Size), e, layout.Holder(i)
 	}
 	return o, nil
 }
@@ -115,31 +118,31 @@ func readFoundObject(ctx context.Context, store objstore.Store, id catalog.Objec
 // one in metadata.
 func readAnyLayout(
 	ctx context.Context, store objstore.Store, id catalog.ObjectID, info objstore.Info,
-) (objectLayout, int64, error) {
+) (format.ObjectLayout, int64, error) {
 	if info.Size < FooterSize {
-		return objectLayout{}, 0, source{object: info.Key}.short("footer", FooterSize, int(info.Size))
+		return format.ObjectLayout{}, 0, format.Source{Object: info.Key}.Short("footer", FooterSize, int(info.Size))
 	}
 	footer := make([]byte, FooterSize)
 	if err := store.ReadRange(ctx, info.Key, footer, info.Size-FooterSize); err != nil {
-		return objectLayout{}, 0, err
+		return format.ObjectLayout{}, 0, err
 	}
 	f, err := DecodeFooter(info.Key, info.Size, footer)
 	if err != nil {
-		return objectLayout{}, 0, err
+		return format.ObjectLayout{}, 0, err
 	}
 	if f.Composite {
-		layout, err := loadComposite(ctx, store, info.Key, id)
-		return layout, CompositeObject{layout.components, layout.entries}.LinkedBytes(), err
+		layout, err := format.LoadComposite(ctx, store, info.Key, id)
+		return layout, CompositeObject{Components: layout.Components, Entries: layout.Entries}.LinkedBytes(), err
 	}
-	layout := objectLayout{object: id}
+	layout := format.ObjectLayout{Object: id}
 	if f.IndexLen == 0 {
 		return layout, info.Size, nil
 	}
 	raw := make([]byte, f.IndexLen)
 	if err := store.ReadRange(ctx, info.Key, raw, f.IndexPosition); err != nil {
-		return objectLayout{}, 0, err
+		return format.ObjectLayout{}, 0, err
 	}
-	layout.entries, err = DecodeIndex(info.Key, f, raw)
+	layout.Entries, err = DecodeIndex(info.Key, f, raw)
 	return layout, info.Size, err
 }
 
@@ -214,7 +217,7 @@ func (b *rebuilder) readEpochs(ctx context.Context) error {
 		for batch := range slices.Chunk(left, rebuildReaders) {
 			errs := make([]error, len(batch))
 			err := parallel.Each(ctx, len(batch), rebuildReaders, func(i int) {
-				errs[i] = retry(ctx, func() error { return b.readEpoch(ctx, batch[i]) })
+				errs[i] = pace.Retry(ctx, func() error { return b.readEpoch(ctx, batch[i]) })
 			})
 			if err != nil {
 				return err
@@ -249,7 +252,7 @@ func (b *rebuilder) readEpoch(ctx context.Context, s *foundStream) error {
 	}
 	key := DataKey(b.Namespace, r.holder)
 	if r.last.Size <= 0 {
-		return source{key, r.last.Position}.corrupt(fmt.Sprintf("an index entry without bytes: %s", r.last))
+		return format.Source{Object: key, Position: r.last.Position}.Corrupt(fmt.Sprintf("an index entry without bytes: %s", r.last))
 	}
 	bytes := make([]byte, r.last.Size)
 	if err := b.Data.ReadRange(ctx, key, bytes, r.last.Position); err != nil {

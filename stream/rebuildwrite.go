@@ -10,6 +10,9 @@ import (
 
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // SalvagedPrefix is the key prefix under which [Rebuilt.Write] keeps the objects of damaged logs, in the store of the
@@ -20,7 +23,7 @@ const SalvagedPrefix = "tidemark-salvaged/"
 type salvagedLog struct {
 	prefix WALPrefix
 	keys   []string // of all its objects
-	run    []walObject
+	run    []wal.Object
 	trim   int64
 	first  catalog.ObjectID // the first id of the objects that are made
 	want   map[catalog.StreamID]salvagedRun
@@ -57,7 +60,7 @@ func (r *Rebuilt) Write(ctx context.Context, o RebuildOptions) error {
 			continue
 		}
 		next := l.first
-		err := readWALAhead(ctx, o.WAL, l.run, rebuildAhead, func(from walObject, data []byte) error {
+		err := wal.ReadAhead(ctx, o.WAL, l.run, rebuildAhead, func(from wal.Object, data []byte) error {
 			next++
 			return r.writeSalvaged(ctx, o, DataKey(namespace, next-1), l, from, data, next-1)
 		})
@@ -72,7 +75,7 @@ func (r *Rebuilt) Write(ctx context.Context, o RebuildOptions) error {
 // keep copies all objects of the log to where nothing removes them.
 func (l *salvagedLog) keep(ctx context.Context, store objstore.Store) error {
 	for _, key := range l.keys {
-		err := retry(ctx, func() error {
+		err := pace.Retry(ctx, func() error {
 			b, err := store.Get(ctx, key)
 			if err != nil {
 				return err
@@ -88,10 +91,10 @@ func (l *salvagedLog) keep(ctx context.Context, store objstore.Store) error {
 
 // writeSalvaged writes an object with the wanted records of a log's object, in whose order they are (WAL-4).
 func (r *Rebuilt) writeSalvaged(
-	ctx context.Context, o RebuildOptions, key string, l *salvagedLog, from walObject, data []byte, id catalog.ObjectID,
+	ctx context.Context, o RebuildOptions, key string, l *salvagedLog, from wal.Object, data []byte, id catalog.ObjectID,
 ) error {
-	h, frames, err := DecodeWALObject(from.key, data)
-	if err != nil || h != from.header {
+	h, frames, err := DecodeWALObject(from.Key, data)
+	if err != nil || h != from.Header {
 		return nil // this is the damaged object
 	}
 	var records []Record
@@ -118,10 +121,10 @@ func (r *Rebuilt) writeSalvaged(
 	if err := w.Close(); err != nil {
 		return err
 	}
-	if err := retry(ctx, func() error { return putData(ctx, o.Data, key, b.Bytes()) }); err != nil {
+	if err := pace.Retry(ctx, func() error { return putData(ctx, o.Data, key, b.Bytes()) }); err != nil {
 		return err
 	}
-	r.addSalvaged(id, w.Size(), w.Index().runs(), o.Node)
+	r.addSalvaged(id, w.Size(), w.Index().Runs(), o.Node)
 	return nil
 }
 
@@ -149,7 +152,7 @@ func (r *Rebuilt) addSalvaged(id catalog.ObjectID, size int64, runs []catalog.Ra
 func (r *Rebuilt) writeCopies(ctx context.Context, o RebuildOptions, namespace string) error {
 	copier := &compactor{
 		compactorOptions: compactorOptions{data: o.Data, namespace: namespace}, config: DefaultConfig().compaction(),
-		throttle: newThrottle(0),
+		throttle: pace.NewThrottle(0),
 	}
 	for i := range r.Copies {
 		one := &r.Copies[i]
@@ -158,7 +161,7 @@ func (r *Rebuilt) writeCopies(ctx context.Context, o RebuildOptions, namespace s
 		if err != nil {
 			return err
 		}
-		index, err := loadIndex(ctx, o.Data, key, info.Size)
+		index, err := format.LoadIndex(ctx, o.Data, key, info.Size)
 		if err != nil {
 			return err
 		}

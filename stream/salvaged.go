@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // SalvagedLog is what [Rebuilt.Write] kept of a node's damaged log. Nothing needs it: its readable records are in
@@ -63,7 +64,7 @@ func (l *SalvagedLog) add(info objstore.Info) {
 
 // Drop removes the objects that were found, permanently. After an error some may be left; it may be called again.
 func (l SalvagedLog) Drop(ctx context.Context, store objstore.Store) error {
-	return deleteAll(ctx, store, l.keys)
+	return wal.DeleteAll(ctx, store, l.keys)
 }
 
 // checkSalvaged reports the kept objects of damaged logs of the cluster, and of those whose keys name none.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // Stream is an open stream of an [Engine], for appends and reads. Its offsets are always in this order:
@@ -141,7 +142,7 @@ func (s *Stream) Trim(ctx context.Context, start int64) error {
 		}
 	}
 	c := s.engine.options.Catalog
-	if err := retry(ctx, func() error { return c.TrimStream(ctx, s.engine.node, s.id, s.epoch, start) }); err != nil {
+	if err := pace.Retry(ctx, func() error { return c.TrimStream(ctx, s.engine.node, s.id, s.epoch, start) }); err != nil {
 		return s.engine.refusal(err)
 	}
 	s.mu.Lock()
@@ -193,7 +194,7 @@ func (s *Stream) Close(ctx context.Context) error {
 		}
 	}
 	c := s.engine.options.Catalog
-	err := retry(ctx, func() error { return c.CloseStream(ctx, s.engine.node, s.id, s.epoch) })
+	err := pace.Retry(ctx, func() error { return c.CloseStream(ctx, s.engine.node, s.id, s.epoch) })
 	switch {
 	case errors.Is(err, catalog.ErrStreamNotExist):
 		s.deleted()
@@ -221,7 +222,7 @@ func (s *Stream) deleted() {
 
 // drain waits until nothing is in flight and no read is running.
 func (s *Stream) drain(ctx context.Context) error {
-	s.engine.wal.seal()
+	s.engine.wal.Seal()
 	if err := s.await(ctx, func() bool { return len(s.mu.pending) == 0 }); err != nil {
 		return err
 	}

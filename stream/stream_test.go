@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 func TestSTR1_ARefusedAppendSpendsNoOffsetAndLeavesTheStreamOpen(t *testing.T) {
@@ -226,7 +227,7 @@ func TestSTR6_F78_DestroyLeavesNothing(t *testing.T) {
 		require.False(c, known)
 		c.pass(c.config.GCGrace)
 		require.NoError(c, p.Clean(c.Context()))
-		left, err := listAll(c.Context(), c.data.Open(), "")
+		left, err := wal.ListAll(c.Context(), c.data.Open(), "")
 		require.NoError(c, err)
 		require.Empty(c, left)
 		require.Empty(c, c.catalog.View().Destroyed(1))
@@ -439,13 +440,13 @@ func TestUP5_CompactionThatFindsItsNodeTakenOverStopsTheEngine(t *testing.T) {
 			require.NoError(c, p.Upload(c.Context()))
 		}
 		require.NoError(c, survivor.Failover(c.Context(), 5))
-		before, err := listAll(c.Context(), c.data.Open(), "")
+		before, err := wal.ListAll(c.Context(), c.data.Open(), "")
 		require.NoError(c, err)
 		require.NoError(c, p.Err())
 		c.pass(2 * time.Minute)
 		require.ErrorIs(c, p.Err(), ErrFenced)
 		require.Contains(c, p.events.String(), "failed: ", "the node is told")
-		after, err := listAll(c.Context(), c.data.Open(), "")
+		after, err := wal.ListAll(c.Context(), c.data.Open(), "")
 		require.NoError(c, err)
 		require.Equal(c, before, after, "nothing was written or deleted")
 		require.Equal(c, named(a, 0, 4), c.rows(survivor.reopen(a.ID())))

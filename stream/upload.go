@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
 )
 
 const (
@@ -62,11 +63,11 @@ type uploaderOptions struct {
 	namespace string
 	cfg       Config
 	// cache is where blocks come from; nil for an uploader of [uploader.uploadRecords] only.
-	cache  *logCache
+	cache  *cache.LogCache
 	events Events
 	// committed is called for each block, in the order in which they were sealed, one at a time, after the catalog's view
 	// has the commit and the block is free.
-	committed func(*cacheBlock)
+	committed func(*cache.Block)
 	// gone is called, without locks, with streams that turned out to be deleted while records of theirs were uploaded; those
 	// are not committed. It may be nil.
 	gone func([]catalog.StreamID)
@@ -192,7 +193,7 @@ func (u *uploader) ended() error {
 // kick starts an upload without a waiter, because appends wait for room in the cache (LC-7). While blocks are in progress
 // it does nothing: they will make room.
 func (u *uploader) kick() {
-	if !u.cache.isUploading() {
+	if !u.cache.IsUploading() {
 		u.ask()
 	}
 }
@@ -238,7 +239,7 @@ func (u *uploader) run() {
 		select {
 		case <-expired:
 		case <-u.wake:
-		case <-u.cache.news:
+		case <-u.cache.News:
 		case <-u.ctx.Done():
 			return
 		}
@@ -250,12 +251,12 @@ func (u *uploader) run() {
 func (u *uploader) sealDue(now time.Time) (next time.Time) {
 	forced, next := u.takeForced(now)
 	if forced != nil {
-		u.cache.seal()
+		u.cache.Seal()
 	}
-	if due, waiting := u.cache.sealOlder(u.cfg.UploadInterval, now); waiting && (next.IsZero() || due.Before(next)) {
+	if due, waiting := u.cache.SealOlder(u.cfg.UploadInterval, now); waiting && (next.IsZero() || due.Before(next)) {
 		next = due
 	}
-	for _, b := range u.cache.takeSealed() {
+	for _, b := range u.cache.TakeSealed() {
 		u.start(b)
 	}
 	if forced != nil {
@@ -266,7 +267,7 @@ func (u *uploader) sealDue(now time.Time) (next time.Time) {
 }
 
 // start begins the upload of the next block.
-func (u *uploader) start(b *cacheBlock) {
+func (u *uploader) start(b *cache.Block) {
 	j := &uploadJob{
 		block: b, begun: time.Now(), prepared: make(chan struct{}), committed: make(chan struct{}),
 		mayPrepare: u.last.prepared, mayCommit: u.last.committed, mayBegin: u.under[0],

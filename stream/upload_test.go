@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
 )
 
 // faultCatalog is a catalog whose calls of an upload can be made to fail, before or after they happen.
@@ -114,16 +115,16 @@ func runUpload(t *testing.T, change func(*Config), test func(t *testing.T, u *up
 		u.records = newCacheTest(t, cfg)
 		node := openStreams(t, u.memory.Memory, 10)
 		u.uploader = newUploader(uploaderOptions{
-			data: u.store, catalog: u.memory, node: node, namespace: DefaultNamespace, cfg: cfg, cache: u.records.logCache,
+			data: u.store, catalog: u.memory, node: node, namespace: DefaultNamespace, cfg: cfg, cache: u.records.LogCache,
 			events: Events{UploadRetried: func(e UploadRetriedEvent) {
 				u.mu.Lock()
 				defer u.mu.Unlock()
 				u.retried = append(u.retried, fmt.Sprintf("%s %d", e.Step, e.Try))
 			}},
-			committed: func(b *cacheBlock) {
+			committed: func(b *cache.Block) {
 				u.mu.Lock()
 				defer u.mu.Unlock()
-				u.done = append(u.done, b.lastOffset)
+				u.done = append(u.done, b.LastOffset)
 			},
 			gone: func(ids []catalog.StreamID) {
 				u.mu.Lock()
@@ -162,7 +163,7 @@ func (u *uploadTest) addBlock(size int, ids ...catalog.StreamID) {
 	for _, id := range ids {
 		u.records.add(id, 10, size)
 	}
-	u.records.seal()
+	u.records.Seal()
 	synctest.Wait()
 }
 
@@ -223,9 +224,9 @@ func TestUP1_Plan(t *testing.T) {
 		"only large streams":         {[]stream{{9, 100}, {3, 200}}, uploadPlan{own: []catalog.StreamID{3, 9}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newCacheBlock(time.Time{})
+			b := cache.NewCacheBlock(time.Time{})
 			for _, s := range test.block {
-				b.add(Record{Stream: s.id, Count: 1, Payload: make([]byte, s.size)})
+				b.Add(Record{Stream: s.id, Count: 1, Payload: make([]byte, s.size)})
 			}
 			require.Equal(t, test.want, planUpload(b, 100))
 		})
@@ -403,12 +404,12 @@ func TestForceEndsWithItsContextAndTheUploadGoesOn(t *testing.T) {
 func BenchmarkUploadEncode(b *testing.B) {
 	for _, size := range []int{100, 10_000} {
 		b.Run(fmt.Sprintf("payload=%d", size), func(b *testing.B) {
-			block := newCacheBlock(time.Time{})
-			for i := 0; block.size < 8<<20; i++ {
-				block.add(Record{Stream: catalog.StreamID(i % 10), Base: int64(i / 10), Count: 1, Payload: make([]byte, size)})
+			block := cache.NewCacheBlock(time.Time{})
+			for i := 0; block.Size < 8<<20; i++ {
+				block.Add(Record{Stream: catalog.StreamID(i % 10), Base: int64(i / 10), Count: 1, Payload: make([]byte, size)})
 			}
 			plan := planUpload(block, math.MaxInt64).assign(1)[0]
-			b.SetBytes(block.size)
+			b.SetBytes(block.Size)
 			b.ReportAllocs()
 			for b.Loop() {
 				if _, err := writeRecords(discard{}, block, plan, 1<<20); err != nil {

@@ -14,6 +14,8 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // crashPoint is a point of an upload at which the process dies (5.2).
@@ -157,7 +159,7 @@ func (c *cluster) unknownObjects() []string {
 			known[DataKey(DefaultNamespace, o.Object)] = true
 		}
 	}
-	listed, err := listAll(c.Context(), c.data.Open(), "")
+	listed, err := wal.ListAll(c.Context(), c.data.Open(), "")
 	require.NoError(c, err)
 	var unknown []string
 	for _, o := range listed {
@@ -237,7 +239,7 @@ func (c *cluster) endsOnlyGrow(ids []catalog.StreamID, ends []int64) {
 func (p *process) faultyUploads(storeFaults, catalogFaults []int) {
 	slow := func(n int) { <-time.After(time.Duration(n*7%29) * time.Millisecond) }
 	p.data.SetInjector(faultstore.When(faultstore.Writes, func(op faultstore.Op) faultstore.Fault {
-		delay := func(ctx context.Context) { _ = pause(ctx, time.Duration(op.Index*11%37)*time.Millisecond) }
+		delay := func(ctx context.Context) { _ = pace.Pause(ctx, time.Duration(op.Index*11%37)*time.Millisecond) }
 		switch storeFaults[op.Index%len(storeFaults)] {
 		case 0:
 			return faultstore.Fault{Err: objstore.ErrTransient, Hook: delay}

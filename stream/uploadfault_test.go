@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 func TestF26_ACommitWhoseReplyIsLostIsCommittedOnce(t *testing.T) {
@@ -93,7 +94,7 @@ func TestF27_ACommitThatIsRejectedStopsTheEngine(t *testing.T) {
 		require.Equal(t, int64(20), rejected.Commit.Ranges[0].End, "the full request")
 		require.Equal(t, []int64{0}, u.committedBlocks(), "nothing more is committed")
 		require.ErrorIs(t, u.force(t.Context()), catalog.ErrNotContiguous)
-		require.Equal(t, []int64{0, 10, 20}, offsets(u.records.get(1, 0, 100, 1000)), "what was not committed is kept")
+		require.Equal(t, []int64{0, 10, 20}, offsets(u.records.Get(1, 0, 100, 1000)), "what was not committed is kept")
 		require.Zero(t, u.store.Count(objstore.OpDelete))
 	})
 }
@@ -244,7 +245,7 @@ func TestF39_UploadsStallWhileMetadataAreAwayAndCatchUp(t *testing.T) {
 		<-time.After(time.Hour)
 		require.Empty(t, u.committedBlocks())
 		require.NoError(t, u.failure())
-		require.GreaterOrEqual(t, u.records.cost(), int64(8<<20), "nothing is evicted: appends wait for room (LC-7)")
+		require.GreaterOrEqual(t, u.records.Cost(), int64(8<<20), "nothing is evicted: appends wait for room (LC-7)")
 		u.memory.setInject(nil)
 		<-time.After(5 * time.Minute)
 		require.Len(t, u.committedBlocks(), 8)
@@ -403,7 +404,7 @@ func (c *lateCatalog) View() catalog.View {
 }
 
 func (c *lateCatalog) Wait(ctx context.Context, index uint64) (catalog.View, error) {
-	if err := pause(ctx, time.Second); err != nil {
+	if err := pace.Pause(ctx, time.Second); err != nil {
 		return nil, err
 	}
 	v := c.Memory.View()
@@ -420,7 +421,7 @@ func TestRD1_ABlockIsFreeOnlyWhenTheLocalViewHasItsCommit(t *testing.T) {
 		u.addBlock(100, 1)
 		require.Equal(t, []string{"prepare 1", "commit 1:0-10"}, u.memory.log())
 		require.Empty(t, u.committedBlocks())
-		require.True(t, u.records.isUploading(), "it is not free")
+		require.True(t, u.records.IsUploading(), "it is not free")
 		<-time.After(time.Second)
 		require.Equal(t, []int64{0}, u.committedBlocks())
 		s, _ := late.View().Stream(1)
@@ -467,7 +468,7 @@ func TestF09_UploadsUnderRandomFaults(t *testing.T) {
 		runUpload(t, func(cfg *Config) { cfg.ObjectPartSize, cfg.UploadStreamSplit = 40<<10, 20<<10 },
 			func(t *testing.T, u *uploadTest) {
 				u.store.SetInjector(func(op faultstore.Op) faultstore.Fault {
-					delay := func(ctx context.Context) { _ = pause(ctx, time.Duration(op.Index*7%13)*time.Second) }
+					delay := func(ctx context.Context) { _ = pace.Pause(ctx, time.Duration(op.Index*7%13)*time.Second) }
 					switch storeFaults[op.Index%len(storeFaults)] {
 					case 0:
 						return faultstore.Fault{Err: objstore.ErrTransient, Hook: delay}
@@ -493,7 +494,7 @@ func TestF09_UploadsUnderRandomFaults(t *testing.T) {
 						id := catalog.StreamID(id)
 						want[id] = append(want[id], u.records.add(id, int32(1+i), 100*i*i).Base)
 					}
-					u.records.seal()
+					u.records.Seal()
 					if i%3 == 0 {
 						<-time.After(time.Second)
 					}

@@ -8,12 +8,14 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/parallel"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // uploadJob is a block in progress. Its channels close when a step is done, and never if the uploader fails or ends
 // before.
 type uploadJob struct {
-	block *cacheBlock
+	block *cache.Block
 	begun time.Time
 
 	// Prerequisites: an earlier block's commit, so that not too many are in progress; the steps of the block before it.
@@ -24,12 +26,12 @@ type uploadJob struct {
 
 // upload uploads a block to the data bucket, however long that takes.
 func (u *uploader) upload(j *uploadJob) {
-	age := j.begun.Sub(j.block.began)
-	if j.block.hurried || age < rateMinAge {
+	age := j.begun.Sub(j.block.Began)
+	if j.block.Hurried || age < rateMinAge {
 		restore := u.rate.lift()
 		defer restore()
 	} else {
-		u.rate.need(j.block.cost, age)
+		u.rate.need(j.block.Cost, age)
 	}
 	objects, err := u.commitBlock(u.ctx, j)
 	if err != nil {
@@ -38,12 +40,12 @@ func (u *uploader) upload(j *uploadJob) {
 		}
 		return
 	}
-	u.cache.markFree(j.block)
+	u.cache.MarkFree(j.block)
 	u.committed(j.block)
 	close(j.committed)
 	u.events.uploaded(UploadedEvent{
-		Objects: objects, Streams: len(j.block.runs), Bytes: j.block.size,
-		Waited: time.Since(j.block.began), Took: time.Since(j.begun),
+		Objects: objects, Streams: len(j.block.Runs), Bytes: j.block.Size,
+		Waited: time.Since(j.block.Began), Took: time.Since(j.begun),
 	})
 }
 
@@ -60,7 +62,7 @@ func (u *uploader) uploadRecords(ctx context.Context, records []Record) error {
 
 // newRecordsJob returns an upload of records that is committed after another one.
 func (u *uploader) newRecordsJob(after *uploadJob, records []Record) (*uploadJob, error) {
-	b, err := newSealedBlock(time.Now(), records)
+	b, err := cache.NewSealedBlock(time.Now(), records)
 	if err != nil {
 		return nil, err
 	}
@@ -84,15 +86,15 @@ func (u *uploader) uploadJob(ctx context.Context, j *uploadJob) error {
 // commitBlock runs steps 1 to 5 of section 5.1 and returns how many objects the block became.
 func (u *uploader) commitBlock(ctx context.Context, j *uploadJob) (objects int, err error) {
 	plan := planUpload(j.block, u.cfg.UploadStreamSplit)
-	if err := await(ctx, j.mayBegin); err != nil {
+	if err := pace.Await(ctx, j.mayBegin); err != nil {
 		return 0, err
 	}
-	if err := await(ctx, j.mayPrepare); err != nil {
+	if err := pace.Await(ctx, j.mayPrepare); err != nil {
 		return 0, err
 	}
 	if plan.objects() == 0 { // UP-10
 		close(j.prepared)
-		return 0, await(ctx, j.mayCommit)
+		return 0, pace.Await(ctx, j.mayCommit)
 	}
 	first, err := u.prepare(ctx, plan.objects())
 	if err != nil {
@@ -104,7 +106,7 @@ func (u *uploader) commitBlock(ctx context.Context, j *uploadJob) (objects int, 
 		if err != nil {
 			return 0, err
 		}
-		if err := await(ctx, j.mayCommit); err != nil {
+		if err := pace.Await(ctx, j.mayCommit); err != nil {
 			return 0, err
 		}
 		err = u.commit(ctx, commit)
@@ -131,7 +133,7 @@ func (u *uploader) prepare(ctx context.Context, count int) (first catalog.Object
 }
 
 // write stores all objects of a block, several at a time.
-func (u *uploader) write(ctx context.Context, b *cacheBlock, plan []objectPlan) (catalog.Commit, error) {
+func (u *uploader) write(ctx context.Context, b *cache.Block, plan []objectPlan) (catalog.Commit, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	written := make([]writtenObject, len(plan))
@@ -214,9 +216,9 @@ func (u *uploader) untilKnown(ctx context.Context, step string, call func() erro
 		if err == nil || ctx.Err() != nil || !isUnknown(err) {
 			return err
 		}
-		delay := retryDelay(try)
+		delay := pace.RetryDelay(try)
 		u.events.uploadRetried(UploadRetriedEvent{Step: step, Try: try + 1, Delay: delay, Err: err})
-		if err := pause(ctx, delay); err != nil {
+		if err := pace.Pause(ctx, delay); err != nil {
 			return err
 		}
 	}
@@ -235,14 +237,4 @@ func engineError(err error) error {
 		return fmt.Errorf("%w: %w", ErrFenced, err)
 	}
 	return fmt.Errorf("%w: %w", ErrEngineFailed, err)
-}
-
-// await waits until a channel is closed, or fails with the context's error if that ends first.
-func await(ctx context.Context, done <-chan struct{}) error {
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

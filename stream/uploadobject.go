@@ -7,11 +7,14 @@ import (
 	"io"
 
 	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // writeObject stores one object of a block. After a temporary failure it is written again from the beginning, under the
 // same key: nobody reads it before the commit.
-func (u *uploader) writeObject(ctx context.Context, b *cacheBlock, plan objectPlan) (writtenObject, error) {
+func (u *uploader) writeObject(ctx context.Context, b *cache.Block, plan objectPlan) (writtenObject, error) {
 	select {
 	case u.writes <- struct{}{}:
 		defer func() { <-u.writes }()
@@ -27,9 +30,9 @@ func (u *uploader) writeObject(ctx context.Context, b *cacheBlock, plan objectPl
 		if isDefinitive(err) || !objstore.Retriable(err) && try+1 >= uploadTries {
 			return written, &UploadError{Key: key, Tries: try + 1, Err: err}
 		}
-		delay := retryDelay(try)
+		delay := pace.RetryDelay(try)
 		u.events.uploadRetried(UploadRetriedEvent{Step: "write", Key: key, Try: try + 1, Delay: delay, Err: err})
-		if err := pause(ctx, delay); err != nil {
+		if err := pace.Pause(ctx, delay); err != nil {
 			return written, err
 		}
 	}
@@ -43,10 +46,10 @@ func isDefinitive(err error) bool {
 
 // writeOnce is one try: one put if the object is smaller than a part, otherwise an upload in parts (OBJ-6). Neither
 // replaces an object.
-func (u *uploader) writeOnce(ctx context.Context, key string, b *cacheBlock, plan objectPlan) (writtenObject, error) {
+func (u *uploader) writeOnce(ctx context.Context, key string, b *cache.Block, plan objectPlan) (writtenObject, error) {
 	size := 0
 	for _, id := range plan.streams {
-		size += encodedSize(b.runs[id], u.cfg.ObjectBlockSize)
+		size += encodedSize(b.Runs[id], u.cfg.ObjectBlockSize)
 	}
 	if size+FooterSize < u.cfg.ObjectPartSize {
 		var buf bytes.Buffer
@@ -72,9 +75,9 @@ func (u *uploader) writeOnce(ctx context.Context, key string, b *cacheBlock, pla
 }
 
 // encodedSize estimates, rather high than low, how many bytes a run becomes.
-func encodedSize(run *logRun, blockSize int) int {
-	blocks := int(run.size)/max(blockSize, 1) + 2
-	return int(run.size) + len(run.records)*RecordHeaderSize + blocks*(blockHeaderSize+indexEntrySize)
+func encodedSize(run *cache.LogRun, blockSize int) int {
+	blocks := int(run.Size)/max(blockSize, 1) + 2
+	return int(run.Size) + len(run.Records)*RecordHeaderSize + blocks*(BlockHeaderSize+format.IndexEntrySize)
 }
 
 // pacedWriter is a writer that keeps to a rate.
@@ -92,11 +95,11 @@ func (p *pacedWriter) Write(b []byte) (int, error) {
 }
 
 // writeRecords writes the object of some of a block's streams, in the order of their ids.
-func writeRecords(w io.Writer, b *cacheBlock, plan objectPlan, blockSize int) (writtenObject, error) {
+func writeRecords(w io.Writer, b *cache.Block, plan objectPlan, blockSize int) (writtenObject, error) {
 	o := NewObjectWriter(w, blockSize)
 	written := writtenObject{objectPlan: plan}
 	for _, id := range plan.streams {
-		for _, r := range b.runs[id].records {
+		for _, r := range b.Runs[id].Records {
 			if err := o.Add(r); err != nil {
 				return written, err
 			}
@@ -106,9 +109,9 @@ func writeRecords(w io.Writer, b *cacheBlock, plan objectPlan, blockSize int) (w
 		return written, err
 	}
 	written.size = o.Size()
-	written.ranges = o.Index().runs()
+	written.ranges = o.Index().Runs()
 	for i := range written.ranges {
-		written.ranges[i].Epoch = b.runs[plan.streams[i]].records[0].Epoch
+		written.ranges[i].Epoch = b.Runs[plan.streams[i]].Records[0].Epoch
 	}
 	return written, nil
 }

@@ -1,6 +1,9 @@
 package stream
 
-import "github.com/tidemark-io/tidemark/stream/catalog"
+import (
+	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/cache"
+)
 
 // uploadPlan says which objects a block becomes (UP-1). Streams are in the order of their ids.
 type uploadPlan struct {
@@ -12,10 +15,10 @@ type uploadPlan struct {
 
 // planUpload decides which objects a block becomes: a stream of at least split bytes of payload has its own, and so has one
 // that is alone; all others share one.
-func planUpload(b *cacheBlock, split int64) uploadPlan {
+func planUpload(b *cache.Block, split int64) uploadPlan {
 	var p uploadPlan
-	for _, id := range b.streams() {
-		if len(b.runs) == 1 || b.runs[id].size >= split {
+	for _, id := range b.Streams() {
+		if len(b.Runs) == 1 || b.Runs[id].Size >= split {
 			p.own = append(p.own, id)
 			continue
 		}

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"math"
 	"testing"
 	"time"
 
@@ -9,6 +8,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // markOf is what an object of a log says about how far that was acknowledged, -1 if it says nothing.
@@ -18,7 +19,7 @@ func (c *cluster) markOf(key string) int64 {
 	require.NoError(c, err)
 	h, frames, err := DecodeWALObject(key, whole)
 	require.NoError(c, err)
-	acked, says, err := readMark(c.Context(), c.wal.Open(), walObject{key: key, size: int64(len(whole)), header: h})
+	acked, says, err := wal.ReadMark(c.Context(), c.wal.Open(), wal.Object{Key: key, Size: int64(len(whole)), Header: h})
 	require.NoError(c, err)
 	for _, f := range frames[:len(frames)-1] {
 		require.False(c, f.Record.IsMark(), "it is the last frame")
@@ -63,7 +64,7 @@ func TestAMarkIsPassedOver(t *testing.T) {
 		require.EqualValues(c, 2, c.markOf(walKey(5, 1, 2)))
 		info, err := c.wal.Open().Head(c.Context(), walKey(5, 1, 2))
 		require.NoError(c, err)
-		require.EqualValues(c, walHeaderSizeV1+FrameLen(Record{Payload: []byte("0@2")})+markSize, info.Size)
+		require.EqualValues(c, format.WALHeaderSizeV1+FrameLen(Record{Payload: []byte("0@2")})+format.MarkSize, info.Size)
 		c.check()
 		p.kill()
 		next := c.start(5)
@@ -93,23 +94,6 @@ func TestALogWithoutMarksIsReadAsBefore(t *testing.T) {
 	})
 }
 
-// TestAMarkIsNoRecordOfAStream: nothing that can be appended looks like one, and it fits into any window or is left out.
-func TestAMarkIsNoRecordOfAStream(t *testing.T) {
-	require.True(t, walMark(0).IsMark())
-	require.NoError(t, walMark(math.MaxInt64-math.MaxInt64%Window).CheckAppend())
-	for _, r := range []Record{
-		Sentinel(), {Stream: markStream, Epoch: 1, Count: 1}, {Stream: markStream, Epoch: -1, Base: 1, Count: 1},
-		{Stream: markStream, Epoch: -1, Count: 2}, {Stream: markStream, Epoch: -1, Count: 1, Payload: []byte("x")},
-		{Stream: 7, Epoch: -1, Count: 1},
-	} {
-		require.False(t, r.IsMark())
-	}
-	full := walGroup{acked: Window, size: Window - markSize + 1}
-	require.Empty(t, full.object())
-	full.size--
-	require.Equal(t, []Record{walMark(Window)}, full.object())
-}
-
 // TestAPayloadThatLooksLikeAMarkIsNone: whoever appends could otherwise have a recovery refused, or a hole passed over.
 func TestAPayloadThatLooksLikeAMarkIsNone(t *testing.T) {
 	runCluster(t, func(c *cluster) {
@@ -124,7 +108,7 @@ func TestAPayloadThatLooksLikeAMarkIsNone(t *testing.T) {
 		}
 		put(0, 0, nil)
 		before := FrameLen(Record{Payload: []byte(named(s, 2, 3)[0])}) // where the tail begins; window 1 never arrived
-		put(2, 2, AppendFrame(nil, 2*Window+int64(before), walMark(2*Window)))
+		put(2, 2, AppendFrame(nil, 2*Window+int64(before), format.WALMark(2*Window)))
 		next := c.start(5)
 		require.Equal(c, named(s, 0, 1), c.rows(next.reopen(s.ID())))
 		next.close()
@@ -135,7 +119,7 @@ func TestAPayloadThatLooksLikeAMarkIsNone(t *testing.T) {
 func TestF15_ALogWithAHoleIsNotRebuiltSilently(t *testing.T) {
 	w := newWreckage(t)
 	w.log(5, 2, 0, row(1, 1, 0))
-	w.log(5, 2, 2*Window, row(1, 1, 2), walMark(2*Window))
+	w.log(5, 2, 2*Window, row(1, 1, 2), format.WALMark(2*Window))
 	_, err := Rebuild(t.Context(), w.options(false))
 	require.ErrorContains(t, err, w5(Window))
 	made := w.rebuilt(true)

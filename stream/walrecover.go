@@ -10,6 +10,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/parallel"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // walRecovery ends the WAL of an older epoch and commits its uncommitted records (3.6 steps 3 to 6, 3.9). It may be
@@ -28,29 +31,29 @@ type walRecovery struct {
 // after the fence, at RecoveredEvent.To + Window.
 func (r *walRecovery) recover(ctx context.Context, ended, start int64) (RecoveredEvent, error) {
 	began := time.Now()
-	takeover := walTakeover{store: r.store, prefix: r.prefix, ended: ended, start: start, by: r.node.Epoch}
+	takeover := wal.Takeover{Store: r.store, Prefix: r.prefix, Ended: ended, Start: start, By: r.node.Epoch}
 	for {
-		run, err := takeover.end(ctx)
+		run, err := takeover.End(ctx)
 		if err != nil {
 			return RecoveredEvent{}, err
 		}
-		replay := r.newReplay(run.trim)
+		replay := r.newReplay(run.Trim)
 		replay.commits = newWALCommits(ctx, r.uploader)
-		err = readWALAhead(ctx, r.store, run.objects, r.readahead, func(o walObject, data []byte) error {
+		err = wal.ReadAhead(ctx, r.store, run.Objects, r.readahead, func(o wal.Object, data []byte) error {
 			return replay.object(o, data)
 		})
 		if err == nil {
 			err = replay.flush()
 		}
 		err = replay.commits.end(err)
-		if errors.Is(err, errVanished) {
-			if err := takeover.lookAgain(ctx); err != nil {
+		if errors.Is(err, wal.ErrVanished) {
+			if err := takeover.LookAgain(ctx); err != nil {
 				return RecoveredEvent{}, err
 			}
 			continue // it was trimmed meanwhile (WAL-27)
 		}
 		e := replay.found
-		e.Node, e.Epoch, e.From, e.To, e.Dead = r.node, ended, run.from, run.to, run.dead
+		e.Node, e.Epoch, e.From, e.To, e.Dead = r.node, ended, run.From, run.To, run.Dead
 		e.Took = time.Since(began)
 		return e, err
 	}
@@ -76,17 +79,17 @@ func (r *walRecovery) newReplay(trim int64) *walReplay {
 }
 
 // object takes the records of one object. Its bytes stay in use until they are committed.
-func (p *walReplay) object(o walObject, data []byte) error {
-	h, frames, err := DecodeWALObject(o.key, data)
+func (p *walReplay) object(o wal.Object, data []byte) error {
+	h, frames, err := DecodeWALObject(o.Key, data)
 	if err != nil {
 		return err
 	}
-	if h != o.header { // an object never changes
-		return source{object: o.key}.differs("WAL header", o.header, h)
+	if h != o.Header { // an object never changes
+		return format.Source{Object: o.Key}.Differs("WAL header", o.Header, h)
 	}
 	p.found.Objects++
 	for _, f := range frames {
-		keep, err := p.judge(o.key, f)
+		keep, err := p.judge(o.Key, f)
 		if err != nil {
 			return err
 		}
@@ -176,7 +179,7 @@ func (r *walRecovery) closeStreams(ctx context.Context) error {
 	errs := make([]error, len(opened))
 	if err := parallel.Each(ctx, len(opened), streamClosers, func(i int) {
 		s := opened[i]
-		errs[i] = retry(ctx, func() error { return r.catalog.CloseStream(ctx, r.node, s.ID, s.Epoch) })
+		errs[i] = pace.Retry(ctx, func() error { return r.catalog.CloseStream(ctx, r.node, s.ID, s.Epoch) })
 	}); err != nil {
 		return err
 	}

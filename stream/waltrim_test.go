@@ -15,94 +15,10 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/stream/internal/format"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
+	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
-
-// ledgerGroup is a group at a window: the records in the order of submission, each given as its stream.
-func ledgerGroup(window, trim int64, streams ...catalog.StreamID) *walGroup {
-	g := &walGroup{window: window * Window, trim: trim}
-	for i, id := range streams {
-		record := Record{Stream: id, Base: int64(i), Count: 1}
-		if id == -1 {
-			record = Sentinel()
-		}
-		g.items = append(g.items, &walItem{record: record})
-	}
-	offset := g.window
-	for _, item := range g.byPlace() {
-		item.offset = offset
-		offset += int64(FrameLen(item.record))
-	}
-	return g
-}
-
-const ledgerFrame = frameHeaderSize + RecordHeaderSize
-
-func TestF07_ATrimOffsetOnlyCoversObjectsThatAreCommittedWhole(t *testing.T) {
-	l := newWALLedger()
-	g := ledgerGroup(0, -1, 2, 1, 3) // frames lie as 1, 2, 3; acknowledged as 2, 1, 3
-	l.stored(g)
-	offset := func(i int) int64 { return g.items[i].offset }
-	require.Equal(t, []int64{ledgerFrame, 0, 2 * ledgerFrame}, []int64{offset(0), offset(1), offset(2)})
-
-	trim, moved := l.committed(offset(0)) // the record of stream 1 lies below it and is not committed
-	require.Equal(t, []any{int64(-1), false}, []any{trim, moved})
-	trim, moved = l.committed(offset(1))
-	require.Equal(t, []any{int64(-1), false}, []any{trim, moved})
-	trim, moved = l.committed(offset(2))
-	require.Equal(t, []any{offset(2), true}, []any{trim, moved})
-	_, moved = l.committed(offset(2))
-	require.False(t, moved)
-}
-
-func TestWAL19_TheTrimOffsetIsTheNewestDataRecordsAndNeverASentinels(t *testing.T) {
-	l := newWALLedger()
-	l.stored(ledgerGroup(0, -1, 1))
-	l.stored(ledgerGroup(1, -1, -1))
-	l.stored(ledgerGroup(2, -1, -1, 1))
-	l.stored(ledgerGroup(3, -1, 1))
-	trim, moved := l.committed(2*Window + ledgerFrame)
-	require.Equal(t, []any{int64(2*Window + ledgerFrame), true}, []any{trim, moved})
-	l = newWALLedger()
-	l.stored(ledgerGroup(0, -1, 1))
-	l.stored(ledgerGroup(1, -1, -1))
-	l.stored(ledgerGroup(2, -1, 1, 2))
-	trim, moved = l.committed(2 * Window)
-	require.Equal(t, []any{int64(0), true}, []any{trim, moved}, "a sentinel's offset does not count, nor half an object")
-}
-
-func TestWAL21_WAL22_OnlyWhatALaterAcknowledgedObjectCoversMayGo(t *testing.T) {
-	l := newWALLedger()
-	l.first = 99 * Window // an object that is not looked at here
-	l.stored(ledgerGroup(0, -1, 1))
-	l.stored(ledgerGroup(1, -1, 1))
-	l.committed(Window)
-	require.Empty(t, l.deletable(), "nothing carries the trim offset")
-	l.stored(ledgerGroup(2, 0, 1))
-	require.Equal(t, []int64{0}, l.deletable())
-	l.stored(ledgerGroup(3, Window, -1))
-	require.Equal(t, []int64{0, Window}, l.deletable())
-	l.deleted([]int64{Window})
-	require.Equal(t, []int64{0}, l.deletable())
-	l.deleted([]int64{0})
-	l.committed(2 * Window)
-	l.stored(ledgerGroup(4, 2*Window, -1))
-	require.Equal(t, []int64{2 * Window}, l.deletable(), "the sentinel lies above the trim offset, and the newest stays")
-	l.stored(ledgerGroup(5, 2*Window, 1))
-	l.committed(5 * Window)
-	l.stored(ledgerGroup(6, 5*Window, 1))
-	require.Equal(t, []int64{2 * Window, 3 * Window, 4 * Window, 5 * Window}, l.deletable())
-}
-
-// TestF45_TheFirstObjectOfAnEpochStays: whoever begins the same epoch meets it.
-func TestF45_TheFirstObjectOfAnEpochStays(t *testing.T) {
-	l := newWALLedger()
-	for window := range int64(3) {
-		l.stored(ledgerGroup(7+window, 8*Window, 1))
-	}
-	require.Equal(t, []int64{8 * Window}, l.deletable())
-	l.deleted([]int64{8 * Window})
-	require.Empty(t, l.deletable())
-}
 
 func TestWAL20_ASentinelCarriesTheTrimOffsetWhenNoAppendDoes(t *testing.T) {
 	runCluster(t, func(c *cluster) {
@@ -118,7 +34,7 @@ func TestWAL20_ASentinelCarriesTheTrimOffsetWhenNoAppendDoes(t *testing.T) {
 		require.Empty(c, trace.String())
 		c.pass(time.Millisecond)
 		require.Equal(c, []string{
-			fmt.Sprintf("put-if-absent %s +%d", walKey(5, 1, 3), fenceSize+markSize),
+			fmt.Sprintf("put-if-absent %s +%d", walKey(5, 1, 3), wal.FenceSize+format.MarkSize),
 			fmt.Sprintf("delete %s %s", walKey(5, 1, 1), walKey(5, 1, 2)),
 		}, strings.Split(strings.TrimSpace(trace.String()), "\n"))
 		require.Equal(c, []string{"1/0", "1/3"}, c.walKeys(5), "the first one stays")
@@ -175,10 +91,10 @@ func TestWAL23_F69_ADeleteThatFailsIsTriedAgainAndHoldsUpNobody(t *testing.T) {
 		require.Equal(c, []string{"1/0", "1/1", "1/3"}, c.walKeys(5), "the other one is gone")
 		require.Equal(c, "delete failed", p.events.String())
 		c.appendMany(s, 1)
-		c.pass(deleteRetry)
+		c.pass(wal.DeleteRetry)
 		require.Contains(c, c.walKeys(5), "1/1")
 		p.wal.SetInjector(nil)
-		c.pass(deleteRetry)
+		c.pass(wal.DeleteRetry)
 		require.NotContains(c, c.walKeys(5), "1/1")
 		require.NoError(c, p.Err())
 		p.close()
@@ -220,7 +136,7 @@ func TestWAL22_ARunningEngineRemovesFencesThatHaveGrownOld(t *testing.T) {
 		require.Equal(c, calls, p.wal.Calls(), "nothing is asked for before that")
 		require.Equal(c, []string{"1/0", "2/1"}, c.walKeys(5))
 		c.pass(time.Second)
-		c.pass(deleteRetry) // one delete had failed
+		c.pass(wal.DeleteRetry) // one delete had failed
 		require.Empty(c, c.walKeys(5))
 		require.Empty(c, c.walKeys(6))
 		calls = p.wal.Calls()
@@ -298,7 +214,7 @@ func TestF07_NoTrimOffsetCoversWhatIsNotInObjects(t *testing.T) {
 			}
 			p := c.prepare()
 			p.data.SetInjector(faultstore.When(faultstore.Writes, faultstore.Always(faultstore.Fault{
-				Hook: func(ctx context.Context) { _ = pause(ctx, pauses(60)) },
+				Hook: func(ctx context.Context) { _ = pace.Pause(ctx, pauses(60)) },
 			})))
 			options := p.options(5)
 			witness := &trimWitness{Store: p.wal, c: c, random: pauses, records: map[int64]Record{}, trims: map[int64]bool{}}

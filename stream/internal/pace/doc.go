@@ -1,0 +1,2 @@
+// Package pace spaces calls to a store: backoff, retries and a bandwidth limit.
+package pace

@@ -1,0 +1,38 @@
+package wal
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
+)
+
+// ListAll returns the objects below a prefix, over all pages.
+func ListAll(ctx context.Context, store objstore.Store, prefix string) ([]objstore.Info, error) {
+	var all []objstore.Info
+	request := objstore.ListRequest{Prefix: prefix}
+	for {
+		var page objstore.Page
+		err := pace.Retry(ctx, func() (err error) { page, err = store.List(ctx, request); return err })
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, page.Objects...)
+		if page.Next == "" {
+			return all, nil
+		}
+		request.Token = page.Next
+	}
+}
+
+// DeleteAll removes objects, in batches. It tries all of them, and returns the first error.
+func DeleteAll(ctx context.Context, store objstore.Store, keys []string) error {
+	var first error
+	for part := range slices.Chunk(keys, objstore.MaxPage) {
+		if err := store.Delete(ctx, part...); err != nil && first == nil {
+			first = err
+		}
+	}
+	return first
+}
