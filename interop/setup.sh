@@ -146,6 +146,7 @@ install_python venv requirements.txt
 install_python venv-older requirements-older.txt
 install_node kafkajs package.json
 install_node kafkajs-older older/package.json
+install_node browser browser/package.json
 install_older
 install_seaweedfs
 install_debian kcat

@@ -1,0 +1,174 @@
+package page
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/interop/server"
+)
+
+const (
+	markup   = "<img src=x onerror=alert(1)>/../&#"
+	password = "a-long-password"
+)
+
+type consoleRig struct {
+	testing.TB
+	install server.Install
+	binary  string
+}
+
+func newConsoleRig(t testing.TB) consoleRig {
+	in, err := server.Located()
+	require.NoError(t, err)
+	binary, err := server.BuildTidemark(in, t.TempDir())
+	require.NoError(t, err)
+	return consoleRig{t, in, binary}
+}
+
+func (r consoleRig) start(args ...string) *server.Server {
+	s, err := server.NewTidemark(server.TidemarkOptions{Dir: r.TempDir(), Binary: r.binary, Args: args})
+	require.NoError(r, err)
+	require.NoError(r, s.Start(r.Context()))
+	r.Cleanup(func() { require.NoError(r, s.Kill()) })
+	return s
+}
+
+func (r consoleRig) client(s *server.Server, options ...kgo.Opt) *kgo.Client {
+	c, err := kgo.NewClient(append(options, kgo.SeedBrokers(s.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(16<<20))...)
+	require.NoError(r, err)
+	r.Cleanup(c.Close)
+	return c
+}
+
+func (r consoleRig) must(_ any, err error) {
+	r.Helper()
+	require.NoError(r, err)
+}
+
+func (r consoleRig) commit(admin *kadm.Client, group, topic string, offsets ...int64) {
+	var all kadm.Offsets
+	for p, offset := range offsets {
+		all.AddOffset(topic, int32(p), offset, -1)
+	}
+	require.NoError(r, admin.CommitAllOffsets(r.Context(), group, all))
+}
+
+func (r consoleRig) browser(args ...string) []byte {
+	command, err := r.install.Browser("console.test.js", args...)
+	require.NoError(r, err)
+	out, err := command.CombinedOutput()
+	require.NoError(r, err, "%s", out)
+	return out
+}
+
+func (r consoleRig) fillTopics(s *server.Server) {
+	ctx, client := r.Context(), r.client(s)
+	admin := kadm.NewClient(client)
+	r.must(admin.CreateTopic(ctx, 3, 1, map[string]*string{"retention.ms": new("-1")}, "orders"))
+	r.must(admin.CreateTopic(ctx, 1, 1, map[string]*string{"max.message.bytes": new("16000000")}, "odd"))
+	records := []*kgo.Record{
+		{Topic: "odd", Value: []byte(`{"id":12345678901234567890,"tags":["a,\"b",{}]}`), Headers: []kgo.RecordHeader{{Key: markup, Value: []byte(markup)}}},
+		{Topic: "odd", Key: []byte(markup), Value: []byte(markup)},
+		{Topic: "odd", Key: []byte{}, Value: []byte{0, 255, 'A'}},
+		{Topic: "odd", Key: []byte("gone")},
+		{Topic: "odd", Value: bytes.Repeat([]byte("ten bytes "), 1<<20)},
+	}
+	for i := range 300 {
+		records = append(records, &kgo.Record{
+			Topic: "orders", Partition: int32(i % 3), Timestamp: time.Date(2024, 1, 1, 0, 0, i, 0, time.UTC),
+			Key: fmt.Appendf(nil, "order-%d", i), Value: fmt.Appendf(nil, `{"item":"rope","metres":%d}`, i),
+		})
+	}
+	require.NoError(r, client.ProduceSync(ctx, records...).FirstErr())
+
+	r.commit(admin, markup, "orders", 10, 20, 100)
+	r.commit(admin, "billing", "orders", 99, 40, 90)
+	require.NoError(r, r.client(s, kgo.ClientID(markup), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit()).PollFetches(ctx).Err())
+	open := r.client(s, kgo.TransactionalID(markup), kgo.TransactionTimeout(15*time.Minute))
+	require.NoError(r, open.BeginTransaction())
+	require.NoError(r, open.ProduceSync(ctx, &kgo.Record{Topic: "odd"}).FirstErr())
+
+	r.must(admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: "guest", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}}))
+	r.must(admin.CreateACLs(ctx, kadm.NewACLs().Topics("orders").ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:guest").Operations(kadm.OpDescribe)))
+}
+
+func (r consoleRig) fillTables(s *server.Server) {
+	numbers := []byte("n\n")
+	for i := range 120 {
+		numbers = fmt.Appendln(numbers, i)
+	}
+	for _, step := range [][2]string{
+		{"write numbers --create", string(numbers)},
+		{"write users --create --primary-key id", "id," + markup + "\n1,=1+1\n9007199254740993," + markup},
+		{"table alter users --add city:string"},
+		{"write users", "id,city\n1,Bergen"},
+	} {
+		command := exec.Command(r.binary, append(strings.Fields(step[0]), "--flight", s.FlightAddr())...)
+		command.Stdin = strings.NewReader(step[1])
+		out, err := command.CombinedOutput()
+		require.NoError(r, err, "%s", out)
+	}
+}
+
+func TestEveryFlowOfTheConsole(t *testing.T) {
+	r := newConsoleRig(t)
+	// Only HTTP needs a login, so that the data can be written without one.
+	s := r.start("--http-listen", "SASL_PLAINTEXT://127.0.0.1:0", "--bootstrap-user", "admin:"+password, "--super.users", "User:admin",
+		"--group.initial.rebalance.delay.ms", "0")
+	r.fillTopics(s)
+	r.fillTables(s)
+	r.browser("flows", regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(s.Output()), "http://"+r.start().HTTPAddr(), password, markup)
+}
+
+// cpuTime sums the time that the threads of a process have run, on Linux.
+func cpuTime(t testing.TB, pid int) (sum time.Duration) {
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
+	require.NotEmpty(t, files)
+	for _, file := range files {
+		var ns time.Duration
+		text, _ := os.ReadFile(file) // a thread may have ended
+		_, _ = fmt.Sscan(string(text), &ns)
+		sum += ns
+	}
+	return sum
+}
+
+// BenchmarkConsole times views in Chromium with 5,000 partitions and 500 groups, and compares the idle CPU use of servers with
+// and without the console, in percent of a core.
+func BenchmarkConsole(b *testing.B) {
+	r := newConsoleRig(b)
+	with, without := r.start(), r.start("--console=false")
+	for _, s := range []*server.Server{with, without} {
+		client := r.client(s)
+		var records []*kgo.Record
+		for i := range 500 {
+			r.must(kadm.NewClient(client).CreateTopic(b.Context(), 10, 1, nil, fmt.Sprint("t", i)))
+			r.commit(kadm.NewClient(client), fmt.Sprint("g", i), fmt.Sprint("t", i), make([]int64, 10)...)
+			records = append(records, &kgo.Record{Topic: "t0", Partition: int32(i % 10), Value: fmt.Append(nil, i)})
+		}
+		require.NoError(b, client.ProduceSync(b.Context(), records...).FirstErr())
+	}
+	var figures map[string]float64
+	require.NoError(b, json.Unmarshal(r.browser("timing", "http://"+with.HTTPAddr()), &figures))
+	const idle = 30 * time.Second
+	on, off := cpuTime(b, with.PID()), cpuTime(b, without.PID())
+	<-time.After(idle)
+	figures["idle-%"], figures["idle-without-%"] = 100*float64(cpuTime(b, with.PID())-on)/float64(idle), 100*float64(cpuTime(b, without.PID())-off)/float64(idle)
+	for unit, value := range figures {
+		b.ReportMetric(value, unit)
+	}
+	b.ReportMetric(0, "ns/op")
+}

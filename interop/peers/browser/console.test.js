@@ -1,0 +1,264 @@
+// Walks the console's flows in Chromium, for interop/page/console_test.go. SCREENSHOTS names a directory for a picture of each view.
+
+const assert = require("node:assert/strict");
+const { readFileSync } = require("node:fs");
+const { chromium } = require("playwright-core");
+
+const [scenario, url, emptyURL, password, markup] = process.argv.slice(2);
+const complaints = [];
+let browser, page;
+
+async function signIn(username) {
+  await page?.context().close();
+  const httpCredentials = username && { username, password };
+  page = await (await browser.newContext({ httpCredentials, viewport: { width: 1280, height: 800 }, timezoneId: "Asia/Kolkata" })).newPage();
+  page.setDefaultTimeout(60_000);
+  page.on("pageerror", (error) => complaints.push(error.stack));
+  page.on("console", (m) => m.type() === "error" && !m.text().startsWith("Failed to load resource") && complaints.push(m.text()));
+  page.on("request", (r) => [url, emptyURL].includes(new URL(r.url()).origin) || complaints.push(`requested ${r.url()}`));
+}
+
+const role = (kind, name) => page.getByRole(kind, { name, exact: true }).last();
+const click = (name) => role("button", name).click();
+const type = (label, text) => page.getByLabel(label, { exact: true }).fill(text);
+const see = (text) => page.getByText(text).filter({ visible: true }).first().waitFor();
+const cells = async (table, n) => (await role("table", table).locator(`tbody td:nth-child(${n})`).allTextContents()).map((text) => text.trim());
+
+/** Runs an action that loads a view, and waits for that view. */
+async function loading(action) {
+  await page.evaluate(() => document.querySelector("main")?.removeAttribute("aria-busy"));
+  await action();
+  await page.locator("main[aria-busy=false]:not(:has(progress))").waitFor();
+}
+const visit = (hash, origin = url) => loading(() => page.goto(`${origin}/#/${hash}`));
+const follow = (name) => loading(() => role("link", name).click());
+const submit = (name) => loading(() => click(name));
+
+async function download(name) {
+  const [file] = await Promise.all([page.waitForEvent("download"), role("link", name).click()]);
+  return readFileSync(await file.path());
+}
+
+async function look(name) {
+  assert.equal(await page.locator("main img, dialog img").count(), 0, `markup became an element in ${name}`);
+  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than the window`);
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png` });
+}
+
+async function firstSteps() {
+  await visit("", emptyURL);
+  await see("tidemark produce hello");
+  await look("empty");
+  await follow("Tables");
+  await see("Write your first table");
+  await follow("Topics");
+
+  for (const key of ["/", "Tab", "Enter", ..."hello", "Tab", "2", "Tab", "Tab", ..."retention.mz=1", "Tab", "Tab", "Enter"]) await page.keyboard.press(key);
+  await page.getByRole("dialog").getByRole("alert").getByText("retention.ms").waitFor();
+  await look("create");
+  await type("Settings, one per line", "retention.ms=86400000");
+  await submit("Create");
+
+  await click("Produce a record");
+  await type("Value", '{"n": 1}');
+  await type("Headers, one per line", "a=b=c");
+  await look("produce");
+  await submit("Produce");
+  await submit("Live tail");
+  await page.request.post(`${emptyURL}/api/v1/topic/record?name=hello`, { data: { value: "just now" } });
+  await see("just now");
+  assert.deepEqual(await cells("Records", 5), ["just now", '{"n": 1}']);
+
+  await follow("Settings");
+  await click("Edit retention.ms");
+  await type("Value", "7200000");
+  await type("Type hello to confirm", "hello");
+  await submit("Save");
+  await see("7200000 (2 h)");
+  await look("settings");
+
+  await click("Delete topic");
+  await type("Type hello to confirm", "hell");
+  assert.ok(await role("button", "Delete").isDisabled());
+  await type("Type hello to confirm", "hello");
+  await submit("Delete");
+  await see("There are no topics yet.");
+}
+
+async function records() {
+  await visit("topics");
+  await look("topics");
+  await follow("orders");
+  assert.deepEqual((await cells("Records", 4)).slice(0, 2), ["order-299", "order-298"]);
+  await click("Load more");
+  await see("order-200");
+  await type("Search", "ORDER-17");
+  await submit("Search");
+  await loading(() => page.reload());
+  await see("11 matching records · that is all");
+  await look("search");
+
+  await visit("topic?name=orders&partition=1");
+  await page.getByLabel("Start at").selectOption("Offset");
+  await type("First offset", "98");
+  await submit("Search");
+  assert.deepEqual(await cells("Records", 4), ["order-295", "order-298"]);
+  await page.getByLabel("Start at").selectOption("Time");
+  await type("Local time", "2024-01-01T05:34:50");
+  await submit("Search");
+  assert.deepEqual(await cells("Records", 4), ["order-292", "order-295", "order-298"]);
+
+  await page.route("**/topic/search*", () => {}); // a search that never ends
+  await click("Search");
+  await click("Cancel");
+  await see("Cancelled.");
+  await page.unrouteAll();
+  await follow("Partitions");
+  assert.deepEqual(await cells("Partitions", 6), ["100", "100", "100"]);
+  await look("partitions");
+
+  await visit("topic?name=odd&from=oldest");
+  assert.deepEqual((await cells("Records", 5)).slice(1, 4), [markup, "hex 00 ff 41", "tombstone"]);
+  await look("odd-records");
+  await loading(() => role("table", "Records").getByRole("link").first().click());
+  assert.equal(await role("region", "Value").locator("pre").textContent(), '{\n  "id": 12345678901234567890,\n  "tags": [\n    "a,\\"b",\n    {}\n  ]\n}');
+  assert.deepEqual(await cells("Headers", 2), [markup]);
+  await look("record");
+  await visit("record?name=odd&partition=0&offset=2");
+  await see("00000000 00 ff 41");
+  await visit("record?name=odd&partition=0&offset=4");
+  await see("Only the beginning is shown.");
+  assert.equal((await download("Download")).length, 10 << 20);
+  await look("large-record");
+}
+
+async function groups() {
+  await visit("groups");
+  await look("groups");
+  await follow(markup);
+  await see("The group is 170 records behind and has no members.");
+  assert.deepEqual(await cells("Partitions", 6), ["90", "80", "0"]);
+  await click("Reset offsets");
+  await click("Preview");
+  await see("repeats 20 records");
+  await look("reset");
+  await type(`Type ${markup} to confirm`, markup);
+  await submit("Reset");
+  assert.deepEqual(await cells("Partitions", 6), ["100", "100", "100"]);
+  await visit("group?name=billing");
+  assert.deepEqual(await cells("Members", 1), [markup]);
+  await look("group");
+
+  await follow("Transactions");
+  assert.deepEqual(await cells("Transactions", 1), [markup]);
+  await look("transactions");
+  await follow("Access");
+  assert.deepEqual([await cells("Users", 1), await cells("ACLs", 5)], [["admin", "guest"], ["orders"]]);
+  await look("access");
+}
+
+async function tables() {
+  await visit("tables");
+  await look("tables");
+  await follow("default.numbers");
+  await see("Rows 71 to 120 of 120");
+  await submit("Previous");
+  assert.equal((await cells("Rows", 2))[0], "20");
+
+  await visit("table?name=users");
+  assert.deepEqual(await cells("Rows", 2), ["=1+1", markup]);
+  await page.locator("summary").click();
+  await page.getByLabel("city").uncheck();
+  await look("rows");
+  await submit("Apply");
+  assert.equal(String(await download("Download CSV")), `\ufeffid,${markup}\n1,"'=1+1"\n9007199254740993,${markup}\n`);
+  assert.equal(String((await download("Download Parquet")).subarray(-4)), "PAR1");
+  await role("searchbox", "id").fill("9007199254740993");
+  await submit("Look up");
+  assert.deepEqual([await cells("Rows", 1), await cells("Rows", 3)], [["9007199254740993"], []]);
+
+  await follow("Changelog");
+  assert.deepEqual(await cells("Rows", 2), ["+I", "+I", "-U", "+U"]);
+  await look("changelog");
+  await follow("Schema");
+  assert.deepEqual(await cells("Columns", 4), ["", "", "new"]);
+  await look("schema");
+  await follow("Buckets");
+  assert.deepEqual(await cells("Buckets", 5), ["4"]);
+  await look("buckets");
+  await follow("Connect");
+  await see('for_path("default", "users")');
+  await look("connect");
+}
+
+async function appearance() {
+  const red = () => page.evaluate(() => Number(getComputedStyle(document.body).backgroundColor.match(/\d+/)));
+  await visit("");
+  await see("Groups furthest behind");
+  assert.equal(await page.getByRole("img", { name: "over time" }).count(), 4);
+  await page.emulateMedia({ colorScheme: "dark" });
+  assert.ok((await red()) < 50);
+  await look("overview-dark");
+  await page.getByLabel("Theme").selectOption("Light");
+  assert.ok((await red()) > 200);
+  await page.setViewportSize({ width: 400, height: 800 });
+  await look("narrow");
+}
+
+async function withoutRights() {
+  await signIn("guest");
+  await visit("");
+  assert.deepEqual(await cells("Topics", 1), ["orders"]);
+  await follow("orders");
+  await see("User:guest is not authorized");
+  assert.equal(await page.getByRole("button", { name: /Produce|Delete/ }).count(), 0);
+  await look("guest");
+  for (const hash of ["topic?name=odd", "table?name=users", "group?name=billing", "access"]) {
+    await visit(hash);
+    await see("Not allowed");
+  }
+}
+
+const scenarios = {
+  async flows() {
+    await signIn("admin");
+    for (const flow of [firstSteps, records, groups, tables, appearance, withoutRights]) await flow();
+  },
+
+  /** Prints the median time from a change of the URL to the first frame with the complete view. */
+  async timing() {
+    await signIn();
+    await visit("tables");
+    const figures = {};
+    for (const hash of ["", "topics", "topic?name=t0", "groups", "group?name=g0"]) {
+      const times = [];
+      while (times.length < 7) {
+        times.push(await page.evaluate(async (hash) => {
+          const began = performance.now();
+          document.querySelector("main").ariaBusy = "true";
+          location.hash = `#/${hash}`;
+          while (!document.querySelector("main[aria-busy=false]:not(:has(progress))")) await new Promise(requestAnimationFrame);
+          return performance.now() - began;
+        }, hash));
+        assert.equal(await page.locator("main > .notice.error").count(), 0);
+        await visit("tables");
+      }
+      figures[`${hash.split("?")[0] || "overview"}-ms`] = times.sort((a, b) => a - b)[3];
+    }
+    console.log(JSON.stringify(figures));
+  },
+};
+
+(async () => {
+  const args = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
+  browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args });
+  try {
+    await scenarios[scenario]();
+    assert.deepEqual(complaints, []);
+  } catch (error) {
+    console.error(error, complaints, page.url(), (await page.innerText("body")).slice(0, 2000));
+    process.exitCode = 1;
+  } finally {
+    await browser.close();
+  }
+})();
