@@ -42,7 +42,7 @@ func (f *produceFlags) schedule(c *cobra.Command, kc *kgo.Client, topic string, 
 		return nil, cli.Usagef(c, "--deliver-at %q: %v", f.deliverAt, err)
 	}
 	if at.Before(now) {
-		c.PrintErrf("warning: %s has passed, so the records are due at once\n", at.Format(time.RFC3339))
+		cli.Warnf(c, "%s has passed, so the records are due at once", at.Format(time.RFC3339))
 	}
 	described, err := kadm.NewClient(kc).DescribeTopicConfigs(c.Context(), topic)
 	var settings kadm.ResourceConfig
@@ -50,7 +50,7 @@ func (f *produceFlags) schedule(c *cobra.Command, kc *kgo.Client, topic string, 
 		settings, err = described.On(topic, func(r *kadm.ResourceConfig) error { return r.Err })
 	}
 	if errors.Is(err, kerr.TopicAuthorizationFailed) { // a producer needs no right to read settings
-		c.PrintErrln("warning: not authorized to check that the topic has delivery.mode=scheduled")
+		cli.Warnf(c, "not authorized to check that the topic has delivery.mode=scheduled")
 	} else if err != nil {
 		return nil, kclient.Explain("topic", topic, err)
 	} else if err := checkSchedule(settings, at.Sub(now)); err != nil {

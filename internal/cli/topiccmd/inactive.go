@@ -5,7 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -24,7 +24,7 @@ func warnInactive(c *cobra.Command, admin *kadm.Client, names []string) {
 		}
 		for _, s := range topic.Configs {
 			if reason := config.Inactive(s.Key); reason != "" && s.Source == kmsg.ConfigSourceDynamicTopicConfig {
-				c.PrintErrf("warning: topic %s: %s is inactive: %s\n", render.Text(topic.Name), s.Key, reason)
+				cli.Warnf(c, "topic %s: %s is inactive: %s", topic.Name, s.Key, reason)
 			}
 		}
 	}
