@@ -170,6 +170,7 @@ type fetched struct {
 	lastStable    int64
 	logStart      int64
 	logEnd        int64
+	notDue        int64
 	preferred     *int32
 	aborted       []partition.AbortedTxn
 	records       partition.Records

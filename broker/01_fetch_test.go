@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -242,6 +243,29 @@ func TestF30_AFetchThatWaitsKeepsItsIsolation(t *testing.T) {
 			require.Equal(t, test.want, values(t, got.RecordBatches))
 			require.Equal(t, int64(1), got.LastStableOffset)
 			require.Equal(t, test.isolation == 1, got.AbortedTransactions != nil, "null says that nobody looked")
+		}
+		r.stop()
+	})
+}
+
+func TestAWaitingFetchIsAnsweredWhenAScheduledRecordIsDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		topic := r.topic("t", 1, map[string]string{"delivery.mode": "scheduled", "delivery.clock.uncertainty.ms": "0"})
+		c, producer := r.dial(), r.dial()
+		for offset := range int64(4) {
+			req := fetchFrom(18, topic, 0, offset)
+			req.IsolationLevel, req.MinBytes, req.MaxWaitMillis = int8(offset%2), int32(1+offset/2), 60_000
+			correlation := c.send(req)
+			synctest.Wait()
+			due, b := time.Now().Add(2345*time.Millisecond), batch.NewBuilder(batch.BuilderOptions{})
+			b.Add(due.UnixMilli(), nil, []byte("due"))
+			built, err := b.Build()
+			require.NoError(t, err)
+			producer.mustProduce(topic, 0, built)
+			got := c.receive(req, correlation).(*kmsg.FetchResponse).Topics[0].Partitions[0]
+			require.Equal(t, []string{"due"}, values(t, got.RecordBatches))
+			require.Zero(t, time.Since(due)) // on the fake clock
 		}
 		r.stop()
 	})

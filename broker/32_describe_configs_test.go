@@ -63,6 +63,7 @@ func TestDescribeConfigsTellsWhereEachSettingOfATopicComesFrom(t *testing.T) {
 			value := w.value
 			wanted := kmsg.DescribeConfigsResponseResourceConfig{
 				Name: name, Value: &value, Source: kmsg.ConfigSource(w.source), ConfigSynonyms: w.synonyms,
+				ReadOnly: name == "tidemark.flush",
 			}
 			if version >= 3 {
 				d, _ := topicconfig.Lookup(name)

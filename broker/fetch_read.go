@@ -63,6 +63,7 @@ func (f *fetchAnswer) read(ctx context.Context, it *fetchItem, maxBytes int, min
 		lastStable:    r.Offsets.LastStable,
 		logStart:      r.Offsets.LogStart,
 		logEnd:        r.Offsets.LogEnd,
+		notDue:        r.NotDue,
 		preferred:     it.preferred,
 		aborted:       r.Aborted,
 		records:       r.Records,
@@ -184,7 +185,7 @@ func (f *fetchAnswer) bound(r *fetched) int64 {
 		return r.logEnd
 	}
 	if f.isolation == partition.ReadCommitted {
-		return r.lastStable
+		return r.lastStable - r.notDue
 	}
-	return r.highWatermark
+	return r.highWatermark - r.notDue
 }

@@ -146,3 +146,12 @@ func TestTheFirstRecordsOfALogThatWasOpenedAgainSurviveAPowerCut(t *testing.T) {
 	after := newBenchOn(t, fsys.CrashClean())
 	require.Equal(t, int64(1), after.open(Options{}).LogEnd())
 }
+
+func TestAVerbatimAppendMayBlockWhenItStartsAnEpoch(t *testing.T) {
+	l := newBench(t).open(Options{})
+	b := data{}.build(t)
+	_, err := l.AppendVerbatim(b, AppendOptions{LeaderEpoch: 1})
+	require.NoError(t, err)
+	require.False(t, l.VerbatimAppendMayBlock(b, AppendOptions{LeaderEpoch: 1}))
+	require.True(t, l.VerbatimAppendMayBlock(b, AppendOptions{LeaderEpoch: 2}))
+}

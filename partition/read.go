@@ -115,6 +115,8 @@ type Read struct {
 	Records Records
 	Offsets Offsets
 	Aborted []AbortedTxn // in the order of their markers; nil unless the isolation is ReadCommitted
+	// NotDue is how many offsets before the isolation's limit a scheduled topic stops its readers.
+	NotDue int64
 }
 
 // Read returns whole batches from the one that holds the offset fetch on, as far as iso allows and up to about maxBytes.
@@ -139,18 +141,20 @@ func (l *Log) ReadContext(ctx context.Context, fetch int64, iso Isolation, maxBy
 		return Read{Offsets: o}, &OffsetError{Offset: fetch, Start: o.LogStart, End: o.LogEnd}
 	}
 	bound, err := l.delivered(o.bound(iso))
+	r := Read{Offsets: o, NotDue: o.bound(iso) - bound}
 	if fetch >= bound || (maxBytes <= 0 && !minOne) {
-		return Read{Offsets: o}, err
+		return r, err
 	}
 	records, aborted, err := l.backend.Read(ctx, fetch, bound, iso, maxBytes)
 	if err != nil {
-		return Read{Offsets: o}, err
+		return r, err
 	}
 	if !minOne && records.Len() > int64(maxBytes) {
 		records.Release()
-		return Read{Offsets: o}, nil
+		return r, nil
 	}
-	return Read{Records: records, Offsets: o, Aborted: aborted}, nil
+	r.Records, r.Aborted = records, aborted
+	return r, nil
 }
 
 func (l diskBackend) Read(ctx context.Context, from, to int64, iso Isolation, maxBytes int) (Records, []AbortedTxn, error) {
