@@ -246,9 +246,15 @@ func (m *model) transact(t *rapid.T) {
 	if entry, found := m.log.ProducerStateEntry(d.producer); found {
 		d.sequence = entry.LastSequence + 1
 	}
-	o := AppendOptions{LeaderEpoch: m.epoch(t)}
+	o := AppendOptions{LeaderEpoch: m.epoch(t), Verify: true}
 	b := d.build(t)
-	_, err := m.log.AppendVerbatim(b, o)
+	_, open := m.log.PendingTransactionStart(d.producer)
+	require.Equal(t, open, m.log.CheckTransactionalAppend(b.Header(), NoGuard) == nil)
+	var err error
+	o.Guard, err = m.log.MaybeStartTransactionVerification(b.Header(), false, time.UnixMilli(d.ts), time.Hour)
+	require.NoError(t, err)
+	require.Equal(t, open, o.Guard == NoGuard)
+	_, err = m.log.AppendVerbatim(b, o)
 	require.NoError(t, err)
 	m.add(b, []int64{d.ts}, m.end, o.LeaderEpoch)
 }
@@ -294,6 +300,15 @@ func (m *model) checkTransactions(t *rapid.T) {
 	for _, first := range open {
 		stable = min(stable, first)
 	}
+	for producer := int64(firstTransactional); producer <= lastTransactional; producer++ {
+		want, isOpen := open[producer]
+		first, pending := m.log.PendingTransactionStart(producer)
+		_, _, unmarked := m.log.TransactionMarkerState(producer)
+		require.Equal(t, []bool{isOpen, isOpen, isOpen}, []bool{pending, unmarked, m.log.HasOngoingTransaction(producer, 0)})
+		require.Equal(t, want, max(first, 0))
+	}
+	m.log.ReleaseReplicatedTransactions(m.end)
+	require.Equal(t, stable, m.log.FirstUnstable())
 	require.Equal(t, stable, m.log.LastStable(m.end))
 	got, err := m.log.AbortedInRange(0, m.end)
 	require.NoError(t, err)
