@@ -18,6 +18,7 @@ import (
 var (
 	// suiteMustPass is what a broker without SASL has to pass.
 	suiteMustPass = []string{
+		"Test848RegexBrokerResolves",
 		"TestAddRemovePartitions",
 		"TestClient_Produce",
 		"TestClient_ProduceLargeMessages",
@@ -50,7 +51,6 @@ var (
 	}
 	// suiteMaySkip is what skips itself: it looks for an API that is not there, or for credentials that nobody gave it.
 	suiteMaySkip = []string{
-		"Test848RegexBrokerResolves",
 		"TestConsumeRegexShareSkipsInternal",
 		"TestIssueProduceBrokerTooOldFailsRecords", // skips where Produce is offered from version 0, as every Kafka 4 does
 		"TestOAuthAuth",
@@ -75,7 +75,7 @@ func TestFranzGosOwnSuitePasses(t *testing.T) {
 	require.NoError(t, err)
 
 	ctx := limited(t, 6*time.Minute)
-	s, err := shared.maker.New(t.TempDir()) // of its own: some of the tests look at every topic that there is
+	s, err := shared.maker.New(t.TempDir(), "--group.consumer.heartbeat.interval.ms=1s") // of its own: some of the tests look at every topic that there is
 	require.NoError(t, err)
 	defer s.Kill()
 	require.NoError(t, s.Start(ctx))
@@ -102,6 +102,7 @@ func TestFranzGosOwnSuitePasses(t *testing.T) {
 			require.Contains(t, suiteMaySkip, name, "%s skipped itself", name)
 		}
 	}
+	require.NotRegexp(t, `--- SKIP: Test(GroupETL|TxnEtl)/`, output.String(), "both group protocols must run")
 	require.NoError(t, err, "%s", lastLines(output.String(), 40))
 	require.NoError(t, s.Stop(ctx))
 	t.Logf("%d tests talked to the server and passed", len(suiteMustPass))

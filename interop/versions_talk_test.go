@@ -116,6 +116,9 @@ func goldenConversation(r *recorder) spoke {
 	r.settings(said)
 	r.groups(said)
 	r.node(said)
+	assigned := r.goldenTopic("assigned", 2) // early: Kafka's group coordinator hears of a topic a little later
+	r.transactions(said)
+	r.consumerGroups(said, assigned)
 	return said
 }
 

@@ -31,6 +31,10 @@ const versionsClient = "golden"
 // classes do not know these.
 var oldestOfKafka = map[int16]int16{0: 3, 2: 1, 8: 2, 19: 2, 20: 1}
 
+// unrecorded are the APIs of security, clusters and share groups. They are tested with Kafka's clients and tools, but not
+// version by version.
+var unrecorded = []int16{17, 29, 30, 31, 36, 43, 45, 46, 48, 49, 50, 51, 64, 76, 77, 78, 79, 84, 85, 90, 91, 92}
+
 // wire is a connection on which requests are sent as bytes.
 type wire struct {
 	t    *testing.T
@@ -51,6 +55,7 @@ func dialWire(t *testing.T, addr string) *wire {
 // exchangeFrames sends a request and returns its frame and the response's, without their sizes.
 func (w *wire) exchangeFrames(req kmsg.Request) (request, response []byte) {
 	w.t.Helper()
+	require.NoError(w.t, w.conn.SetDeadline(time.Now().Add(time.Minute)))
 	w.last++
 	request = kmsg.NewRequestFormatter(kmsg.FormatterClientID(versionsClient)).AppendRequest(nil, req, w.last)
 	_, err := w.conn.Write(request)
@@ -130,7 +135,7 @@ func TestF63_EveryVersionOfEveryRequestMeansWhatKafkasSchemasSay(t *testing.T) {
 	r := &recorder{wire: dialWire(t, s.Addr())}
 	said := goldenConversation(r)
 	for key, versions := range r.advertised() {
-		if shared.maker.IsTidemark() {
+		if shared.maker.IsTidemark() && !slices.Contains(unrecorded, key) {
 			require.Equal(t, versions, said[key], "%s: every version that is listed", kmsg.NameForKey(key))
 		}
 	}
@@ -206,8 +211,8 @@ var madeAnew = []struct {
 	{regexp.MustCompile(`"host":"[^"]+"`), `"host":"HOST"`},
 	{regexp.MustCompile(`"logDir":"[^"]+"`), `"logDir":"DIR"`},
 	{regexp.MustCompile(`"(totalBytes|usableBytes)":\d+`), `"$1":"N"`},
-	{regexp.MustCompile(`"producerId":[1-9]\d*,"producerEpoch":0`), `"producerId":"N","producerEpoch":0`},
-	{regexp.MustCompile(`"producerId":0,"producerEpoch":0`), `"producerId":"N","producerEpoch":0`},
+	{regexp.MustCompile(`"producerId":\d+,"(producerEpoch|transactionState)"`), `"producerId":"N","$1"`},
+	{regexp.MustCompile(`"(transactionStartTimeMs|v3AndBelowProducerId)":[1-9]\d*`), `"$1":"N"`},
 }
 
 // canonical is a text without what is made anew each time.

@@ -8,14 +8,13 @@ from confluent_kafka import Consumer
 server, group, topic, strategy = sys.argv[1:5]
 leaving = []
 signal.signal(signal.SIGTERM, lambda *_: leaving.append(True))
+classic = {"partition.assignment.strategy": strategy, "session.timeout.ms": 6000, "heartbeat.interval.ms": 200}
 consumer = Consumer({
     "bootstrap.servers": server,
     "group.id": group,
-    "partition.assignment.strategy": strategy,
     "auto.offset.reset": "earliest",
     "enable.auto.commit": False,
-    "session.timeout.ms": 6000,
-    "heartbeat.interval.ms": 200,
+    **({"group.protocol": "consumer"} if strategy == "consumer" else classic),
 })
 consumer.subscribe([topic])
 while not leaving:
