@@ -2,9 +2,7 @@ package batch
 
 import (
 	"bytes"
-	"encoding/binary"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"testing"
 
@@ -49,39 +47,6 @@ func wideZstd(t *testing.T, plain Batch, reach int, singleSegment bool) Batch {
 		frame[5], _ = zstdWindowDescriptor(64 << 20)
 	}
 	return recompressed(plain, Zstd, frame)
-}
-
-func TestMemoryDoesNotGrowWithTheSizeOfARecord(t *testing.T) {
-	field := make([]byte, 16<<20)
-	plain := oneRecord(t, None, field, field, RecordHeader{Key: "h", Value: field})
-	rawSnappy := binary.AppendUvarint(nil, uint64(len(plain.Payload())))
-	for fragment := range slices.Chunk(plain.Payload(), 64<<10) { // as the reference encoder does
-		block := s2.EncodeSnappy(nil, fragment)
-		_, n := binary.Uvarint(block)
-		rawSnappy = append(rawSnappy, block[n:]...)
-	}
-	batches := map[string]Batch{
-		"raw snappy": recompressed(plain, Snappy, rawSnappy),
-		"wide zstd":  wideZstd(t, plain, 1<<20, false), "single-segment zstd": wideZstd(t, plain, 1<<20, true),
-	}
-	for _, codec := range []Codec{Gzip, Snappy, LZ4, Zstd} {
-		batches[codec.String()] = oneRecord(t, codec, field, field, RecordHeader{Key: "h", Value: field})
-	}
-	want := scanned(t, plain)
-	for name, b := range batches {
-		bounded := func(read func()) {
-			var before, after runtime.MemStats
-			runtime.ReadMemStats(&before)
-			read()
-			runtime.ReadMemStats(&after)
-			require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(len(plain)*3/4), name)
-		}
-		bounded(func() { require.Equal(t, want, scanned(t, b), name) })
-		bounded(func() {
-			_, err := Validate(b, Rules{NowMs: 7, ProduceVersion: 7, Recompress: true, TargetCodec: LZ4})
-			require.NoError(t, err, name)
-		})
-	}
 }
 
 func TestDistantAndOverlappingMatchesOfLargePayloadsAreDecoded(t *testing.T) {

@@ -245,14 +245,11 @@ func searchChunk(data []byte, start, ts int64) (found kafkalog.TimestampOffset, 
 		if b, data, err = batch.Next(data); err != nil || b.MaxTimestamp() < ts {
 			continue
 		}
-		records := b.Records(batch.Limits{})
-		for !ok && records.Next() {
-			record := records.Record()
+		err = b.Scan(batch.Limits{}, func(record batch.RecordInfo) bool {
 			found = kafkalog.TimestampOffset{Offset: record.Offset, Timestamp: record.Timestamp}
 			ok = record.Timestamp >= ts && record.Offset >= start
-		}
-		err = records.Err()
-		records.Close()
+			return !ok
+		})
 	}
 	return found, ok, err
 }
