@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"strconv"
 )
 
 // UnknownKeyError says that there is no key of this name.
@@ -16,7 +17,8 @@ type UnknownKeyError struct {
 
 // Error names the key, the nearest one and the source.
 func (e *UnknownKeyError) Error() string {
-	msg := fmt.Sprintf("%s: unknown key %s", e.Source, e.Key)
+	key := strconv.Quote(e.Key) // shows invisible characters
+	msg := fmt.Sprintf("%s: unknown key %s", e.Source, key[1:len(key)-1])
 	if e.Nearest != "" {
 		msg += fmt.Sprintf(" (did you mean %s?)", e.Nearest)
 	}

@@ -49,13 +49,16 @@ func TestValuesInTheFileMeanWhatTheyDoInFlags(t *testing.T) {
 
 func TestAFileThatCannotBeUsedWholeIsRefusedWithTheCause(t *testing.T) {
 	for text, want := range map[string]string{
-		"node.id: 1\nnode: {id: 2}":      "node.id is set twice",
-		"node.id=1\nnum.partitions=2":    "line 1: expected YAML with lines of KEY: VALUE",
-		"data-dir: ~you/tm":              "expected a full path",
-		"log.dirs: /d":                   "did you mean data-dir?",
-		"advertised.listeners: a:1":      "did you mean kafka-advertise?",
-		"log.retention.hours: 1":         "did you mean topic-default retention.ms=VALUE?",
-		"offsets.retention.minutes: 90s": "expected a multiple of 1m",
+		"node.id: 1\nnode: {id: 2}":          "node.id is set twice",
+		"node.id=1\nnum.partitions=2":        "line 1: expected YAML with lines of KEY: VALUE",
+		"data-dir: ~you/tm":                  "expected a full path",
+		"node:\n\tid: 1":                     "line 2 is indented with a tab",
+		"log-level: warn\nnode.id:\u00a01\n": "no-break spaces",
+		"node.id\u00a0: 1":                   `unknown key node.id\u00a0`,
+		"log.dirs: /d":                       "did you mean data-dir?",
+		"advertised.listeners: a:1":          "did you mean kafka-advertise?",
+		"log.retention.hours: 1":             "did you mean topic-default retention.ms=VALUE?",
+		"offsets.retention.minutes: 90s":     "expected a multiple of 1m",
 	} {
 		_, err := config.Load(fromFile(t, text))
 		require.ErrorContains(t, err, want)

@@ -41,6 +41,7 @@ func (f *produceFlags) records(c *cobra.Command, files []string) (iter.Seq2[inpu
 		f.keyDelimiter = text
 	}
 	in := splitter{in: c.InOrStdin(), delimiter: delimiter, text: !c.Flags().Changed("delimiter"), maxBytes: int(f.maxBytes)}
+	in.warn = func(text string) { cli.Warnf(c, "%s", text) }
 	m := recordMaker{c: c, warned: new(sync.Once), f: f, headers: headers, hasKey: c.Flags().Changed("key"), hasNull: c.Flags().Changed("null")}
 	switch {
 	case f.tombstone:

@@ -47,6 +47,7 @@ func TestInputIsStoredWholeOrRefusedWithItsLine(t *testing.T) {
 		"byte order mark": {"-i json", "\ufeff{\"value\":1}\r\n", "NULL=1 ;", ""},
 		"UTF-16":          {"", "\xff\xfe\xe9\x00\r\x00\n\x00", "NULL=é ;", ""},
 		"binary":          {`-D \0`, "\xff\xfe\x00", "NULL=\xff\xfe ;", ""},
+		"CR alone":        {"", "a\rb", "NULL=a\rb ;", "no line feed"},
 		"gzip":            {"", "\x1f\x8b\x08\x00", "", "zcat"},
 		"empty value":     {"", "a\n\nb", "NULL=a ;NULL= ;NULL=b ;", ""},
 		"tab and blank":   {`-K \t`, "a\tb\n\n\t\n\n", "a=b ;= ;", ""},

@@ -18,6 +18,7 @@ type splitter struct {
 	delimiter string
 	text      bool // a byte order mark gives the encoding
 	maxBytes  int  // of a record
+	warn      func(string)
 }
 
 // piece is a part of the input, in memory of its own, and the number of the line on which it begins.
@@ -58,6 +59,9 @@ func (s splitter) pieces(yield func(piece, error) bool) {
 		}
 		if s.delimiter == "\n" {
 			data = bytes.TrimSuffix(data, []byte("\r"))
+		}
+		if s.text && line == 1 && err == io.EOF && bytes.ContainsRune(data, '\r') {
+			s.warn(`the input has carriage returns but no line feed, so it is one record; -D '\r' splits it`)
 		}
 		if !yield(piece{data, line}, nil) {
 			return
