@@ -71,6 +71,15 @@ func exchange(t *testing.T, p peer, what traits) {
 	}
 	createTopics(t, nil, topics...)
 
+	// The same on object storage, without compression and with the peer's last codec.
+	for _, jobs := range []*[]job{&writes, &reads} {
+		for _, j := range []job{(*jobs)[0], (*jobs)[len(*jobs)-1]} {
+			j.Topic += fmt.Sprintf("-object-%d", len(*jobs))
+			createTopics(t, objectStorage(), j.Topic)
+			*jobs = append(*jobs, j)
+		}
+	}
+
 	largeWrite := job{Topic: prefix + "-writes-20MiB", Codec: "none", Idempotent: what.idempotent, MaxBytes: largeLimit,
 		Records: corpus.Large(1, 2, largeBytes, what.writes)}
 	largeRead := job{Topic: prefix + "-reads-20MiB", Codec: codecs[len(codecs)-1], Idempotent: true, MaxBytes: largeLimit,
@@ -95,6 +104,14 @@ func exchange(t *testing.T, p peer, what traits) {
 			require.Empty(t, corpus.Diff(j.Records, got[j.Topic], what.reads))
 		})
 	}
+}
+
+// objectStorage returns the settings of an object topic, or none if the server under test is Apache Kafka.
+func objectStorage() map[string]string {
+	if !shared.maker.IsTidemark() {
+		return nil
+	}
+	return map[string]string{"tidemark.storage": "object"}
 }
 
 // words turns a topic's name without its prefix into words of a sentence.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -98,7 +99,11 @@ func newGroupTest(t *testing.T, name string) *groupTest {
 	// kafkajs reads no more than that without a further package.
 	c := client(t, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	g := &groupTest{group: name, topic: name, client: c, admin: kadm.NewClient(c)}
-	created, err := g.admin.CreateTopics(limited(t, time.Minute), groupPartitions, 1, nil, g.topic)
+	var configs map[string]*string
+	if strings.HasPrefix(name, "object-") && shared.maker.IsTidemark() {
+		configs = map[string]*string{"tidemark.storage": new("object")}
+	}
+	created, err := g.admin.CreateTopics(limited(t, time.Minute), groupPartitions, 1, configs, g.topic)
 	require.NoError(t, err)
 	require.NoError(t, created.Error())
 	return g
@@ -199,6 +204,23 @@ func shareAGroup(t *testing.T, name string, peer groupPeer) {
 	require.Equal(t, values, later.values(), "nothing that was committed comes again")
 	third.leave(t)
 	g.requireAllCommitted(t)
+}
+
+func TestGroupsOfStockClientsResumeOnObjectTopics(t *testing.T) {
+	for name, peer := range groupPeers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := newGroupTest(t, "object-group-of-"+name)
+			for range 2 {
+				received := newHeard()
+				member, values := peer.join(t, g.group, g.topic, received), g.send(t)
+				received.await(t, limited(t, 3*time.Minute), values)
+				require.Equal(t, values, received.values())
+				member.leave(t)
+				g.requireAllCommitted(t)
+			}
+		})
+	}
 }
 
 func TestGroupsOfStockClients(t *testing.T) {

@@ -47,7 +47,11 @@ func (b backend) Partition(topic broker.TopicID, index int32) (*partition.Log, e
 
 // ResolveConfig applies the server's defaults.
 func (b backend) ResolveConfig(name string, overrides map[string]string) (topicconfig.Config, error) {
-	return b.n.catalog.Resolve(name, overrides)
+	config, err := b.n.catalog.Resolve(name, overrides)
+	if err != nil {
+		return config, err
+	}
+	return config, b.n.checkTier(config)
 }
 
 // LogDirs is the one data directory.

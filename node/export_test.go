@@ -18,3 +18,6 @@ func WithJournal(c Config) Config {
 	c.journalFrom = 1
 	return c
 }
+
+// StreamCount is how many streams the metadata has.
+func (n *Node) StreamCount() int { return n.meta.View().StreamCount() }

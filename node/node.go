@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/grouphost"
 	"github.com/tidemark-io/tidemark/internal/hosting"
 	"github.com/tidemark-io/tidemark/internal/metastore"
+	"github.com/tidemark-io/tidemark/internal/objecttopic"
 	"github.com/tidemark-io/tidemark/internal/peer"
 	"github.com/tidemark-io/tidemark/internal/reconcile"
 	"github.com/tidemark-io/tidemark/internal/security"
@@ -78,6 +79,7 @@ type Node struct {
 	flight           *flightserver.Server
 	flightAddr       net.Addr
 	flightAdvertised string
+	objectTopics     *objecttopic.Host
 
 	closers []closer // in the order of opening
 
@@ -181,6 +183,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"opening tiered storage", n.openTier},
 		{"opening partitions", n.openPartitions},
 		{"starting tiered storage", n.startTier},
+		{"opening object topics", n.openObjectTopics},
 		{"starting the log cleaner", n.startCleaner},
 		{"starting the group coordinator", n.openGroups},
 		{"starting the transaction coordinator", n.openTransactions},

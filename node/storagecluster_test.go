@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/ledger"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -77,4 +78,47 @@ func TestAWipedReplicaStartsAtTheEndOfTheTierAndTakesOver(t *testing.T) {
 	require.NoError(t, newTopicUser(t, u.addr).alter("t", "local.retention.ms=1"))
 	u.await(u.admin.ListLocalLogStartOffsets, "t", 3)
 	require.Equal(t, []string{"a", "b", "c"}, u.consumer("t").poll(3))
+}
+
+func TestAnObjectTopicMovesBetweenNodesAndLosesNothing(t *testing.T) {
+	machines, u := startOnOneStore(t, 3)
+	require.NoError(t, u.create("t", 3, objectStorage))
+	ledBy := func(nodes int) {
+		u.awaitTopic("t", func(partitions kadm.PartitionDetails) bool {
+			leaders := map[int32]bool{}
+			for _, p := range partitions {
+				leaders[p.Leader] = true
+			}
+			return !leaders[-1] && len(leaders) == nodes
+		})
+	}
+	ledBy(3)
+	l, seeds := ledger.New("t"), kgo.SeedBrokers(machines[2].Addr())
+	load, err := ledger.StartLoad(l, ledger.LoadOptions{Client: []kgo.Opt{seeds}, Readers: 1})
+	require.NoError(t, err)
+	defer load.Close()
+	for _, step := range []func(){
+		func() {},
+		func() { machines[0].CutPower(nodetest.Cut{}); ledBy(2) },
+		func() { machines[1].Stop(); ledBy(1) },
+		func() { machines[0].Start(); ledBy(2) },
+	} {
+		step()
+		require.NoError(t, l.WaitAcks(u.ctx, l.Acks()+500))
+	}
+	require.NoError(t, load.Stop(u.ctx))
+	report, err := l.Verify(u.ctx, seeds)
+	require.NoError(t, err)
+	require.NoError(t, report.Err())
+}
+
+func TestAClusterWithoutASharedStoreRefusesObjectAndTieredTopics(t *testing.T) {
+	machines := nodetest.NewCluster(t, 2)
+	for _, m := range machines {
+		m.Start()
+	}
+	u := newTopicUser(t, machines[1].Addr())
+	for _, setting := range []string{objectStorage, "remote.storage.enable=true"} {
+		require.ErrorContains(t, u.create("t", 1, setting), "--store")
+	}
 }

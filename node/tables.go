@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/security/grpcauth"
 	"github.com/tidemark-io/tidemark/internal/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/tablethost"
+	"github.com/tidemark-io/tidemark/internal/topictable"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -100,7 +101,7 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 	}
 	n.flight = flightserver.New(flightserver.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, NewWriterID: n.producerIDs.Take,
-		Advertised: n.flightAdvertised, Address: n.flightAddressOf, Dial: n.peers.Dial,
+		Advertised: n.flightAdvertised, Address: n.flightAddressOf, Dial: n.peers.Dial, Topics: topictable.New(backend{n: n}),
 		DisableAutoCreate: c.Tables.DisableAutoCreate, DecodeBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare,
 		ServerOptions: grpcauth.ServerOptions(gate, n.security.Quotas()), TLS: auth.ProtocolOf(c.Tables.Flight.Listen).TLS(),
 		Finished: observe.Flight(n.env.Reg), Now: c.Now, Log: n.log,

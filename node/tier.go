@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/partition"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // openTier comes before the partitions, which read through it.
@@ -32,5 +33,18 @@ func (n *Node) openTier(context.Context) error {
 func (n *Node) startTier(context.Context) error {
 	n.reconciler.Add("tiered storage", n.tier.Reconcile)
 	n.env.Go(func() { n.tier.Run(n.env.Life) })
+	return nil
+}
+
+// checkTier refuses tiering in a cluster that has no shared object store.
+func (n *Node) checkTier(c topicconfig.Config) error {
+	if !c.RemoteStorageEnable {
+		return nil
+	}
+	if err := n.streams.CheckStore(); err != nil {
+		return &topicconfig.InvalidError{Violations: []error{
+			&topicconfig.ValueError{Name: "remote.storage.enable", Value: "true", Reason: err.Error()},
+		}}
+	}
 	return nil
 }

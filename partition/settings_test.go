@@ -24,6 +24,7 @@ func unread() map[string]string {
 		"local.retention.bytes": remote, "local.retention.ms": remote, "remote.copy.lag.bytes": remote,
 		"remote.copy.lag.ms": remote, "remote.log.copy.disable": remote, "remote.log.delete.on.disable": remote,
 		"errors.deadletterqueue.group.enable": "it is inactive",
+		"tidemark.storage":                    "it chooses the backend",
 	}
 }
 
@@ -47,6 +48,8 @@ func otherValue(t *testing.T, d topicconfig.Definition) map[string]string {
 		overrides[d.Name] = "5"
 	case "message.timestamp.type":
 		overrides[d.Name] = "LogAppendTime"
+	case "tidemark.storage":
+		overrides[d.Name] = "object"
 	case "tidemark.flush":
 		overrides[d.Name] = "every"
 	case "remote.copy.lag.bytes", "remote.copy.lag.ms":

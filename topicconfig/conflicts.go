@@ -7,6 +7,7 @@ import "fmt"
 func conflicts(c *Config) []error {
 	var out []error
 	out = append(out, deliveryConflicts(c)...)
+	out = append(out, storageConflicts(c)...)
 	if c.MinCompactionLagMs > c.MaxCompactionLagMs {
 		out = append(out, &ConflictError{
 			Names: []string{"min.compaction.lag.ms", "max.compaction.lag.ms"},

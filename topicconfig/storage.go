@@ -18,12 +18,27 @@ const (
 // OnDisk reports whether the topic's partitions have directories and replicas. Otherwise they are buckets of a table.
 func (s Storage) OnDisk() bool { return s != StorageObject && s != StorageChangelog }
 
+func storageConflicts(c *Config) []error {
+	name, what := "cleanup.policy", "compaction"
+	switch {
+	case c.Storage.OnDisk():
+		return nil
+	case c.RemoteStorageEnable:
+		name, what = "remote.storage.enable", "tiered storage"
+	case !c.CleanupPolicy.Compacts():
+		return nil
+	}
+	return []error{&ConflictError{Names: []string{name, StorageName}, Reason: what + " needs " + StorageName + "=disk"}}
+}
+
 // CheckChange returns a [*InvalidError] if an existing topic cannot go from one valid configuration to another.
 func CheckChange(from, to Config) error {
 	var conflict *ConflictError
 	switch {
 	case from.Storage != to.Storage:
 		conflict = &ConflictError{Names: []string{StorageName}, Reason: StorageName + " is fixed when the topic is created"}
+	case from.Storage == StorageChangelog && len(Changed(from, to)) > 0:
+		conflict = &ConflictError{Names: []string{StorageName}, Reason: "a changelog topic has no settings: alter its table"}
 	case from.RemoteStorageEnable && !to.RemoteStorageEnable && !to.RemoteLogDeleteOnDisable:
 		conflict = &ConflictError{
 			Names: []string{"remote.storage.enable", "remote.log.delete.on.disable"},

@@ -186,6 +186,10 @@ func tidemarkSettings() []setting {
 			"When an append is durable and answered: group syncs once for all that wait, every syncs each append alone, os "+
 				"leaves it to the operating system as Kafka does, and a power cut may then lose acknowledged records.").
 			under("tidemark.flush"),
+		choiceSetting(StorageName, func(c *Config) *Storage { return &c.Storage }, StorageDisk,
+			[]Storage{StorageDisk, StorageChangelog, StorageObject},
+			"Where the records are, fixed at creation: on disk, or in the object store alone. The server sets changelog on "+
+				"the topics of primary-key tables."),
 		boolSetting("tidemark.direct.io", func(c *Config) *bool { return &c.DirectIO }, false,
 			"Whether appends bypass the page cache (Linux). Each partition then keeps its newest records in 2 MiB of memory, and "+
 				"older ones are read from the disk."),

@@ -64,7 +64,7 @@ func other(d topicconfig.Definition) string {
 		}
 		return "0:1,1:2"
 	case topicconfig.String:
-		return map[string]string{"delivery.mode": "scheduled", "compression.type": "zstd", "message.timestamp.type": "LogAppendTime", "tidemark.flush": "os"}[d.Name]
+		return map[string]string{"tidemark.storage": "object", "delivery.mode": "scheduled", "compression.type": "zstd", "message.timestamp.type": "LogAppendTime", "tidemark.flush": "os"}[d.Name]
 	}
 	if d.Name == "segment.bytes" {
 		return "1048576"

@@ -64,6 +64,17 @@ func (c *Catalog) ResolveUnder(nodes broker.NodeConfigs, name string, overrides 
 	if err != nil {
 		return config, err
 	}
+	if !topicconfig.Storage(overrides[topicconfig.StorageName]).OnDisk() {
+		// A later default for disk topics must not make the topic's storage invalid.
+		plain := topicconfig.Default()
+		config.RemoteStorageEnable, config.DeliveryMode = false, plain.DeliveryMode
+		if config.CleanupPolicy == topicconfig.CleanupCompact {
+			config.RetentionMs, config.RetentionBytes = -1, -1 // such a default expires nothing
+		}
+		if config.CleanupPolicy.Compacts() {
+			config.CleanupPolicy = plain.CleanupPolicy
+		}
+	}
 	config.Storage = topicconfig.StorageDisk // its default applies at creation only, see PinStorage
 	if InternalTopic(name) {
 		config.RemoteStorageEnable = false

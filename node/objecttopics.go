@@ -1,0 +1,45 @@
+package node
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/objecttopic"
+	"github.com/tidemark-io/tidemark/internal/readcache"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+func (n *Node) openObjectTopics(context.Context) error {
+	n.objectTopics = objecttopic.Open(objecttopic.Options{
+		Env: n.env, Meta: n.meta, Catalog: n.catalog, Tables: n.tables, Reconciler: n.reconciler, Admin: n.topics,
+		Tablet: n.tablets.Tablet,
+		Prepare: func(ctx context.Context) error {
+			if err := n.streams.CheckStore(); err != nil {
+				return err
+			}
+			if _, err := n.streams.Engine(ctx); err != nil {
+				return err
+			}
+			return n.member.RaiseLevel(ctx, meta.LevelTables)
+		},
+		Events: n.partitions.LogEvents(), CacheBytes: readcache.Capacity(n.config.MemoryLimit) / 2, RetentionCheck: n.config.RetentionCheck,
+	})
+	n.undo("object topics", n.objectTopics.Close)
+	n.partitions.Attach(n.objectTopics)
+	return nil
+}
+
+// CreateTopics creates topics of any storage.
+func (b backend) CreateTopics(ctx context.Context, topics []broker.CreateTopic) []error {
+	return b.n.objectTopics.CreateTopics(ctx, topics)
+}
+
+// CreatePartitions grows topics of any storage.
+func (b backend) CreatePartitions(ctx context.Context, topics []broker.CreatePartitions) []error {
+	return b.n.objectTopics.CreatePartitions(ctx, topics)
+}
+
+// DeleteTopics deletes topics of any storage.
+func (b backend) DeleteTopics(ctx context.Context, topics []broker.TopicID) []error {
+	return b.n.objectTopics.DeleteTopics(ctx, topics)
+}
