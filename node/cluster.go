@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"math"
 	"net"
 	"os"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cluster"
 	"github.com/tidemark-io/tidemark/internal/streamhost"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // ClusterConfig configures a node of a cluster. Zero values are the defaults.
@@ -76,4 +78,22 @@ func (n *Node) brokerCluster() broker.Cluster {
 		return nil
 	}
 	return n.cluster
+}
+
+// clusterSettings lists the settings that only a cluster has.
+func (n *Node) clusterSettings() []broker.ServerConfig {
+	if n.cluster == nil {
+		return nil
+	}
+	c := n.config.Cluster
+	rate := func(name string) broker.ServerConfig {
+		s := number(name, 0, math.MaxInt64, "How many bytes a second throttled replicas may copy while they catch up.")
+		s.Type = topicconfig.Long
+		return s
+	}
+	return []broker.ServerConfig{
+		millis("broker.session.timeout.ms", c.SessionTimeout, cluster.DefaultSessionTimeout, "How long a node may be out of touch before others take over."),
+		millis("replica.lag.time.max.ms", c.ReplicaLagMax, cluster.DefaultReplicaLagMax, "How long a follower may be behind and stay in sync."),
+		rate(broker.LeaderThrottledRate), rate(broker.FollowerThrottledRate),
+	}
 }

@@ -61,7 +61,7 @@ func millis(name string, value, byDefault time.Duration, doc string) broker.Serv
 
 // settings lists the settings of the node, by Kafka's names, with the values in force.
 func (n *Node) settings() []broker.ServerConfig {
-	return slices.Concat(n.config.settings(n), groupSettings(n.config.Groups), transactionSettings(n.config.Transactions), n.config.streamSettings(),
+	return slices.Concat(n.config.settings(n), n.clusterSettings(), groupSettings(n.config.Groups), transactionSettings(n.config.Transactions), n.config.streamSettings(),
 		n.config.cleanerSettings())
 }
 

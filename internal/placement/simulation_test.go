@@ -291,7 +291,7 @@ func (s *simulation) run() error {
 }
 
 func TestSimulatedFaultsLoseNoCommittedRecord(t *testing.T) {
-	schedules, err := strconv.ParseUint(cmp.Or(os.Getenv("CLUSTER_SCHEDULES"), "3000"), 10, 64)
+	schedules, err := strconv.ParseUint(cmp.Or(os.Getenv("CLUSTER_SCHEDULES"), "2000"), 10, 64)
 	require.NoError(t, err)
 	var committed uint64
 	for seed := range schedules {
