@@ -10,7 +10,6 @@ import (
 )
 
 const (
-	aclTool          = "org.apache.kafka.tools.AclCommand"
 	clientsTool      = "org.apache.kafka.tools.ClientMetricsCommand"
 	electionTool     = "org.apache.kafka.tools.LeaderElectionCommand"
 	groupsOfAllTool  = "org.apache.kafka.tools.GroupsCommand"
@@ -62,9 +61,7 @@ func TestKafkasToolsForWhatIsNotServedSaySo(t *testing.T) {
 	for _, r := range runTools(t, []toolRun{
 		{main: electionTool, args: []string{"--election-type", "preferred", "--all-topic-partitions"}},
 		{main: reassignmentTool, args: []string{"--list"}},
-		{main: aclTool, args: []string{"--list"}},
 		{main: quorumTool, args: []string{"describe", "--status"}},
-		{main: configsTool, args: []string{"--describe", "--entity-type", "users"}},
 	}) {
 		require.Equal(t, 1, r.code, "%s\n%s", r.main, r.out)
 		require.Regexp(t, regexp.MustCompile(`The node does not support [A-Z_]+`), r.out, r.main)

@@ -59,13 +59,17 @@ func (n *Node) startSecurity(ctx context.Context) error {
 	}
 	n.peers.Dial = n.security.Dial
 	loop := n.reconciler.Add("security", func(context.Context, *meta.State) error {
-		if err := n.security.Policy().Refresh(); err != nil {
-			n.fail(fmt.Errorf("node: reading users and ACLs: %w", err))
-		}
+		n.refreshPolicy()
 		return nil
 	})
 	n.undo("security", loop.Stop)
 	return nil
+}
+
+func (n *Node) refreshPolicy() {
+	if err := n.security.Policy().Refresh(); err != nil {
+		n.fail(fmt.Errorf("node: reading users and ACLs: %w", err))
+	}
 }
 
 // gate returns the gate of a listener, and logs who may enter it.

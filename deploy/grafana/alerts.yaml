@@ -214,3 +214,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot compact {{ $value }} partitions, which keep growing; the log says why"
           runbook: docs/compaction.md#when-a-pass-fails
+
+      - alert: TidemarkCertificateExpires
+        expr: (tidemark_security_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the TLS certificate of {{ $labels.instance }} expires within 14 days"
+          runbook: docs/security.md#certificates

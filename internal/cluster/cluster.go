@@ -71,6 +71,9 @@ type Options struct {
 	Peers   *peer.Client
 	Store   meta.StoreKind
 	Rack    string
+
+	// RefreshPolicy puts the users and ACLs of the current metadata in force.
+	RefreshPolicy func()
 }
 
 // Member is a node's part in a cluster. Once [Member.Host] was called it is safe for concurrent use.
@@ -237,6 +240,7 @@ func (m *Member) Extend(ctx context.Context, tag uint32, value []byte) []byte {
 		ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 		defer cancel()
 		if _, err := m.o.Meta.WaitApplied(ctx, binary.BigEndian.Uint64(value)); err == nil {
+			m.o.RefreshPolicy()
 			_ = m.reconciled.Sync(ctx) // the loop logs its errors
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/internal/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/tablet"
@@ -81,7 +82,10 @@ func (s *service) tableOf(ctx context.Context, call string, b protocol.Bucket) (
 	if tablecatalog.IsTopic(t.Name) {
 		return nil, fmt.Errorf("table %d %w", b.Table, tablecatalog.ErrNotFound)
 	}
-	return t, authorize(ctx, call, t.Name)
+	if err = authorize(ctx, call, t.Name); err != nil && !auth.Allowed(ctx, auth.Describe, auth.Topic(t.Name)) {
+		return nil, status.Errorf(codes.PermissionDenied, "not authorized to use table %d", b.Table) // ids are easy to guess, names are not
+	}
+	return t, err
 }
 
 func (s *service) node(id int32) protocol.Node {

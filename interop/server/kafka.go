@@ -19,6 +19,8 @@ type KafkaOptions struct {
 	Heap string
 	// Settings are broker settings, above those that a single node needs.
 	Settings map[string]string
+	// Listeners are further listeners, in the form of the setting of that name.
+	Listeners string
 
 	voter string // the controller's address in a static quorum; empty for a single node
 }
@@ -58,6 +60,10 @@ func NewKafka(in Install, o KafkaOptions) (*Server, error) {
 		// A broker that was killed may register again only after its old session has ended.
 		"broker.session.timeout.ms":    "1000",
 		"broker.heartbeat.interval.ms": "200",
+	}
+	if o.Listeners != "" {
+		settings["listeners"] += "," + o.Listeners
+		settings["advertised.listeners"] += "," + o.Listeners
 	}
 	maps.Copy(settings, o.Settings)
 	formatArgs := []string{"format", "-t", clusterID}

@@ -21,8 +21,12 @@ type TidemarkOptions struct {
 	OpenFiles int
 }
 
-// BuildTidemark builds the program of the tree around this module into dir and returns its path.
+// BuildTidemark builds the program of the tree around this module into dir and returns its path. If INTEROP_BINARY names
+// one that is built already, it returns that.
 func BuildTidemark(in Install, dir string) (string, error) {
+	if built := os.Getenv("INTEROP_BINARY"); built != "" {
+		return built, nil
+	}
 	binary := filepath.Join(dir, "tidemark")
 	build := exec.Command("go", "build", "-o", binary, "./cmd/tidemark")
 	build.Dir = in.Root()

@@ -43,6 +43,9 @@ type Machine struct {
 	// Config is what the node is started with. FS, Meta, DataDir, HTTP and the first Kafka listener are set by the machine.
 	Config node.Config
 
+	// Protocol, such as "SASL_SSL://", is put in front of the first Kafka listener.
+	Protocol string
+
 	t       testing.TB
 	addr    string
 	http    string
@@ -95,7 +98,7 @@ func (m *Machine) TryStart(ctx context.Context) (*node.Node, error) {
 	if m.Wrap != nil {
 		c.FS = m.Wrap(m.FS)
 	}
-	c.Kafka, c.HTTP = append([]node.Listener{{Listen: m.addr}}, c.Kafka...), m.http
+	c.Kafka, c.HTTP = append([]node.Listener{{Listen: m.Protocol + m.addr}}, c.Kafka...), m.http
 	n, err := node.Open(ctx, c)
 	if err != nil {
 		_ = backend.Close() // the node's error says more

@@ -122,6 +122,7 @@ func announce(out io.Writer, server config.Server, n *node.Node) {
 	}
 	if addrs.Flight != nil {
 		fmt.Fprintf(out, "  flight %s  (advertised: %s)\n", addrs.Flight, cmp.Or(addrs.FlightAdvertised, "the address that a client connects to"))
+		access(security.Flight, server.FlightListen)
 	}
 	if addrs.HTTP != nil {
 		fmt.Fprintf(out, "  http   %s://%s  (/ /healthz /readyz /metrics)\n", auth.ProtocolOf(server.HTTPListen).HTTPScheme(), addrs.HTTP)

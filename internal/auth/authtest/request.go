@@ -48,6 +48,7 @@ func fill(v reflect.Value, name string, id [16]byte) {
 	case *[16]byte:
 		*p = id
 	case *[]byte:
+		*p = []byte{}
 	case interface{ Default() }:
 		p.Default()
 		for field, value := range v.Fields() {

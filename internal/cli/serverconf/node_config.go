@@ -116,7 +116,7 @@ func cleanerSettings(s config.Server) node.CleanerConfig {
 
 func tableSettings(s config.Server) node.TableConfig {
 	return node.TableConfig{
-		Flight: node.Listener{Listen: s.FlightListen, Advertise: s.FlightAdvertise}, DisableAutoCreate: !s.AutoCreateTables, WriterTTL: s.WriterTTL,
+		Flight: node.Listener{Listen: s.FlightListen, Advertise: auth.Address(s.FlightAdvertise)}, DisableAutoCreate: !s.AutoCreateTables, WriterTTL: s.WriterTTL,
 	}
 }
 
