@@ -70,6 +70,9 @@ func (c *call) apiVersions() (answer, error) {
 		if c.server.options.GroupConfigs != nil {
 			finalizeFeature(resp, "group.version", 1)
 		}
+		if c.server.options.Shares != nil {
+			finalizeFeature(resp, "share.version", 1)
+		}
 		if c.server.options.Transactions != nil {
 			finalizeFeature(resp, "transaction.version", 2)
 		}

@@ -66,6 +66,15 @@ func TestApiVersionsListsEveryKey(t *testing.T) {
 		{ApiKey: 69, MinVersion: 0, MaxVersion: 1},
 		{ApiKey: 74, MinVersion: 0, MaxVersion: 1},
 		{ApiKey: 75, MinVersion: 0, MaxVersion: 0},
+		{ApiKey: 76, MinVersion: 1, MaxVersion: 1},
+		{ApiKey: 77, MinVersion: 1, MaxVersion: 1},
+		{ApiKey: 78, MinVersion: 1, MaxVersion: 2},
+		{ApiKey: 79, MinVersion: 1, MaxVersion: 2},
+		{ApiKey: 84, MinVersion: 0, MaxVersion: 0},
+		{ApiKey: 85, MinVersion: 0, MaxVersion: 1},
+		{ApiKey: 90, MinVersion: 0, MaxVersion: 1},
+		{ApiKey: 91, MinVersion: 0, MaxVersion: 0},
+		{ApiKey: 92, MinVersion: 0, MaxVersion: 0},
 	}
 	for version := int16(0); version <= 5; version++ {
 		req := at(version, kmsg.NewPtrApiVersionsRequest())

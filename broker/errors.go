@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/internal/consumergroup"
 	"github.com/tidemark-io/tidemark/internal/fullmatch"
+	"github.com/tidemark-io/tidemark/internal/share/sharestate"
 	"github.com/tidemark-io/tidemark/internal/txn"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -96,7 +97,12 @@ const (
 	codeUnsupportedEndpointType      int16 = 115
 	codeTransactionAbortable         int16 = 120
 	codeInvalidRegularExpression     int16 = 128
+	codeInvalidRecordState           int16 = 121
+	codeShareSessionNotFound         int16 = 122
+	codeInvalidShareSessionEpoch     int16 = 123
+	codeFencedStateEpoch             int16 = 124
 	codeRebootstrapRequired          int16 = 129
+	codeShareSessionLimitReached     int16 = 133
 )
 
 // Errors of this package that are answered with a code.
@@ -191,6 +197,13 @@ var errorCodes = []struct {
 	{txn.ErrNotFound, codeTransactionalIDNotFound},
 	{partition.ErrCoordinatorFenced, codeTxnCoordinatorFenced},
 	{fullmatch.ErrInvalid, codeInvalidRegularExpression},
+
+	{sharestate.ErrFenced, codeFencedStateEpoch},
+	{sharestate.ErrInvalid, codeInvalidRequest},
+	{sharestate.ErrNotAcquired, codeInvalidRecordState},
+	{sharestate.ErrNoSession, codeShareSessionNotFound},
+	{sharestate.ErrSessionEpoch, codeInvalidShareSessionEpoch},
+	{sharestate.ErrTooManySessions, codeShareSessionLimitReached},
 
 	{errInvalidTopic, codeInvalidTopicException},
 	{errInternalTopic, codeInvalidTopicException},

@@ -22,6 +22,9 @@ type Options struct {
 	// Transactions is the transaction coordinator. If it is nil, transactions have no coordinator.
 	Transactions Transactions
 
+	// Shares serves share groups. If it is nil, their records cannot be fetched.
+	Shares *Shares
+
 	// Policy stores users, ACLs and quotas. If it is nil, there are none.
 	Policy Policy
 

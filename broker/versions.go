@@ -81,6 +81,15 @@ func apiTable() []api {
 		consumerGroupDescribeAPI(),
 		listConfigResourcesAPI(),
 		describeTopicPartitionsAPI(),
+		shareGroupHeartbeatAPI(),
+		shareGroupDescribeAPI(),
+		shareFetchAPI(),
+		shareAcknowledgeAPI(),
+		readShareGroupStateAPI(),
+		writeShareGroupStateAPI(),
+		describeShareGroupOffsetsAPI(),
+		alterShareGroupOffsetsAPI(),
+		deleteShareGroupOffsetsAPI(),
 	}
 }
 

@@ -34,6 +34,9 @@ func (s *Shard) list() *Listing {
 		if g.consumer != nil {
 			listed.Type, listed.State = consumerProtocol, State(g.consumer.State())
 		}
+		if g.share != nil {
+			listed.Type, listed.ProtocolType, listed.State = shareProtocol, shareProtocol, g.shareState()
+		}
 		l.Groups = append(l.Groups, listed)
 	}
 	return l

@@ -37,6 +37,9 @@ type Config struct {
 
 	// ConsumerSettings returns the settings of such a group. If it is nil they are Kafka's defaults.
 	ConsumerSettings func(group string) consumergroup.Settings
+
+	// ShareSettings is the same for share groups.
+	ShareSettings func(group string) consumergroup.Settings
 }
 
 func (c Config) withDefaults() Config {
@@ -48,6 +51,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.ConsumerSettings == nil {
 		c.ConsumerSettings = func(string) consumergroup.Settings { return consumergroup.DefaultSettings() }
+	}
+	if c.ShareSettings == nil {
+		c.ShareSettings = func(string) consumergroup.Settings { return consumergroup.DefaultSettings() }
 	}
 	fill(&c.MinSessionMs, 6000)
 	fill(&c.MaxSessionMs, 1800000)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/share/sharegroup"
 )
 
 // State is the state of a group. The text is Kafka's.
@@ -32,6 +33,9 @@ type group struct {
 
 	// consumer holds the members while the group has the consumer protocol. The classic state is Empty then.
 	consumer *consumergroup.Group
+
+	// share is set for a share group, which has no other state.
+	share *sharegroup.Group
 
 	state        State
 	sinceMs      int64  // when it entered the state, or -1

@@ -133,6 +133,10 @@ func (s *Shard) fetch(r *Fetch) *FetchAnswer {
 			return &FetchAnswer{Err: err}
 		}
 	}
+	return s.fetchFrom(g, r)
+}
+
+func (s *Shard) fetchFrom(g *group, r *Fetch) *FetchAnswer {
 	if r.All {
 		return s.fetchAll(g, r)
 	}

@@ -47,6 +47,8 @@ func (s *Shard) Replay(e Entry) {
 		s.restore(r)
 	case ConsumerRecord:
 		s.replayConsumer(r)
+	case ShareRecord:
+		s.replayShare(r)
 	}
 }
 
@@ -129,6 +131,9 @@ func (s *Shard) Loaded(now int64) {
 		if g.consumer != nil {
 			g.consumer.Loaded()
 		}
+		if g.share != nil {
+			g.share.Loaded()
+		}
 	}
 	s.toSweep = nil
 	if len(s.groups) > 0 {
@@ -157,6 +162,11 @@ func (s *Shard) Records() [][]Record {
 		var records []Record
 		if g.consumer != nil {
 			records = g.wrap(g.consumer.Records())
+		}
+		if g.share != nil {
+			for _, r := range g.share.Records() {
+				records = append(records, ShareRecord{g.id, r})
+			}
 		}
 		if g.recorded != nil {
 			records = append(records, GroupRecord{Group: g.id, State: g.recorded})

@@ -79,6 +79,10 @@ func NewShard(c Config) *Shard {
 // Handle handles a request. Its answer is in the replies of this output or of a later one.
 func (s *Shard) Handle(now int64, t Ticket, r Request) *Output {
 	s.begin(now)
+	if g := s.groups[r.GroupID()]; g != nil && g.share != nil {
+		s.reply(t, g.handleAsShare(r))
+		return s.end()
+	}
 	if g := s.groups[r.GroupID()]; g != nil && g.consumer != nil {
 		if a := g.handleClassic(r); a != nil {
 			s.reply(t, a)
@@ -90,6 +94,8 @@ func (s *Shard) Handle(now int64, t Ticket, r Request) *Output {
 		s.reply(t, s.consumerHeartbeat(r))
 	case *ConsumerDescribe:
 		s.reply(t, s.consumerDescribe(r))
+	case *ShareRequest:
+		s.reply(t, s.handleShare(r))
 	case *Join:
 		s.join(t, r)
 	case *Sync:
@@ -206,7 +212,7 @@ func (s *Shard) group(id string) *group {
 
 // forget drops a group that has no record and no possible member left.
 func (s *Shard) forget(g *group) {
-	if len(g.members) > 0 || len(g.pending) > 0 || len(g.offsets) > 0 || g.recorded != nil || g.consumer != nil || s.groups[g.id] != g {
+	if len(g.members) > 0 || len(g.pending) > 0 || len(g.offsets) > 0 || g.recorded != nil || g.consumer != nil || g.share != nil || s.groups[g.id] != g {
 		return
 	}
 	s.timers.Stop(&g.phase)

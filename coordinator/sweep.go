@@ -52,6 +52,10 @@ func (s *Shard) sweepNext() {
 
 // sweepGroup removes what has expired of a group. It reports whether there may be more.
 func (s *Shard) sweepGroup(g *group) (more bool) {
+	if g.share != nil {
+		g.sweepShares()
+		return false
+	}
 	expired := g.expired()
 	var records []OffsetRecord
 	left := 0

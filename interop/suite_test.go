@@ -24,6 +24,7 @@ var (
 		"TestClient_ProduceLargeMessages",
 		"TestConsumeMaxDecompressBatchBytes",
 		"TestConsumeRegex",
+		"TestConsumeRegexShareSkipsInternal",
 		"TestConsumeTopicRetrieval",
 		"TestConsumeTopicRetrieval_Many",
 		"TestDirectPartitionPurge",
@@ -46,20 +47,19 @@ var (
 		"TestPauseIssueOct2023",
 		"TestPing",
 		"TestPooling",
+		"TestShareGroup",
+		"TestShareGroupAckOnClose",
+		"TestShareGroupETL",
+		"TestShareGroupOffsetsAdmin",
 		"TestTxnEtl",
 		"TestUnknownGroupOffsetFetchPinned",
 	}
 	// suiteMaySkip is what skips itself: it looks for an API that is not there, or for credentials that nobody gave it.
 	suiteMaySkip = []string{
-		"TestConsumeRegexShareSkipsInternal",
 		"TestIssueProduceBrokerTooOldFailsRecords", // skips where Produce is offered from version 0, as every Kafka 4 does
 		"TestOAuthAuth",
 		"TestSCRAMAuth",
 		"TestSCRAMAuthBadCredentials",
-		"TestShareGroup",
-		"TestShareGroupAckOnClose",
-		"TestShareGroupETL",
-		"TestShareGroupOffsetsAdmin",
 	}
 )
 

@@ -66,6 +66,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		Transactions:                n.txns,
 		Policy:                      clusterPolicy{n.security.Policy(), n},
 		EnforcesACLs:                n.security.EnforcesACLs(),
+		Shares:                      n.openShares(),
 		Quotas:                      n.security.Quotas(),
 		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(observe.Broker(n.history.Tap(n.env.Reg), n.log)), n.log),
 		Details:                     n.env.Traces != nil,

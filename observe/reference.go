@@ -62,6 +62,7 @@ func Reference() []Metric {
 	Broker(l, quiet)
 	Queue(l, func() broker.Queue { return broker.Queue{} })
 	_, _ = NewTraces(l, quiet, TraceOptions{}) // without an endpoint nothing fails
+	Shares(l)
 	Security(l, quiet, time.Now)
 	Meta(l, quiet)
 	Streams(l, quiet)

@@ -73,6 +73,8 @@ func Encode(r coordinator.Record) (key, value []byte, err error) {
 		}
 	case coordinator.ConsumerRecord:
 		key, value = encodeConsumer(r)
+	case coordinator.ShareRecord:
+		key, value = encodeShare(r)
 	}
 	return key, value, nil
 }
@@ -86,6 +88,8 @@ func fits(r coordinator.Record) bool {
 		return short(r.Group) && (r.State == nil || groupFits(r.State))
 	case coordinator.ConsumerRecord:
 		return short(r.Group, r.Key)
+	case coordinator.ShareRecord:
+		return short(r.Group, r.Member)
 	}
 	return true
 }
@@ -131,6 +135,8 @@ func Decode(key, value []byte) (coordinator.Record, error) {
 		state, err := decodeGroup(value)
 		r.State = state
 		return r, err
+	case kind == typeShare:
+		return decodeShare(k, value)
 	case isConsumerKind(consumergroup.Kind(kind)):
 		return decodeConsumer(consumergroup.Kind(kind), k, value)
 	default:

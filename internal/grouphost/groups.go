@@ -72,12 +72,13 @@ func Open(o Options) *Host {
 		Cluster: o.Cluster, Name: OffsetsTopic, Coordinator: "group coordinator",
 		InitialPartitions: c.OffsetsPartitions, Settings: OffsetsSettings(),
 	}}
-	h.settings = &groupconfig.Store{Meta: o.Meta, Definitions: Definitions(c)}
+	h.settings = &groupconfig.Store{Meta: o.Meta, Definitions: append(Definitions(c), shareDefinitions(c)...)}
 	options := h.topic.RunnerOptions()
 	options.Groups = coordinator.Config{
 		TopicExists:      h.topicExists,
 		Topics:           &catalog{o.Topics},
 		ConsumerSettings: h.consumerSettings,
+		ShareSettings:    h.shareMembership,
 		InitialDelayMs:   int32(max(c.InitialRebalanceDelay, 0).Milliseconds()),
 		MinSessionMs:     int32(c.MinSessionTimeout.Milliseconds()),
 		MaxSessionMs:     int32(c.MaxSessionTimeout.Milliseconds()),

@@ -70,7 +70,7 @@ without a committed offset.
 	c.Flags().StringVarP(&f.null, "null", "Z", "", "print `TEXT` for null")
 	c.Flags().BoolVar(&f.committed, "read-committed", false, "read only records of committed transactions")
 	c.Flags().StringVarP(&f.group, "group", "g", "", "read as a member of this consumer `GROUP`")
-	cli.AddWordFlag(c, &f.protocol, "group-protocol", "", "the protocol of --group", "classic", "consumer")
+	cli.AddWordFlag(c, &f.protocol, "group-protocol", "", "the protocol of --group", "classic", "consumer", "share")
 	output := cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		asJSON, err := output.JSON(c)
@@ -87,6 +87,9 @@ without a committed offset.
 		format, err := f.recordFormat(c)
 		if err != nil {
 			return err
+		}
+		if f.protocol == "share" {
+			return f.runShared(c, client, args[0], format, asJSON)
 		}
 		return f.run(c, client, args[0], span, format, asJSON)
 	}
@@ -191,8 +194,8 @@ func printer(w io.Writer, format recordFormat, asJSON bool) func(*kgo.Record) er
 // check refuses flags that would have no effect.
 func (f *consumeFlags) check(c *cobra.Command, asJSON bool) error {
 	switch {
-	case f.protocol != "classic" && f.protocol != "consumer":
-		return cli.Usagef(c, "--group-protocol is classic or consumer, not %q", f.protocol)
+	case f.protocol != "classic" && f.protocol != "consumer" && f.protocol != "share":
+		return cli.Usagef(c, "--group-protocol is classic, consumer or share, not %q", f.protocol)
 	case f.group == "" && c.Flags().Changed("group-protocol"):
 		return cli.Usagef(c, "--group-protocol needs --group")
 	case f.max < 0:

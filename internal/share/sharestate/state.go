@@ -1,0 +1,61 @@
+// Package sharestate defines the durable state of share groups (KIP-932), which partition leaders send to group coordinators.
+// Package sharegroup is the coordinator's state machine, sharepartition the leader's, and sharefetch runs the latter.
+package sharestate
+
+import "errors"
+
+// PageSize is the number of offsets in a page. Page n starts at offset n*PageSize.
+const PageSize = 1024
+
+// Range is the offsets from First to Last, both included, and how often each was delivered.
+type Range struct {
+	First, Last int64
+	Deliveries  int16
+}
+
+// Len returns the number of offsets.
+func (r Range) Len() int64 { return r.Last - r.First + 1 }
+
+// State is the progress of a group in a partition, or a change to it. It lists what is unfinished rather than what is finished,
+// so one record that is due next month costs one range, however many are finished behind it.
+type State struct {
+	// Next is the first offset that was never looked at, or -1 before the group has a position.
+	Next int64
+	// Pages holds the unfinished offsets below Next, in order, by page. A change has only the pages that it replaces.
+	Pages map[int64][]Range
+}
+
+// Valid reports whether every range is in order, inside its page and below Next.
+func (s State) Valid() bool {
+	for page, ranges := range s.Pages {
+		last := int64(-1)
+		for _, r := range ranges {
+			if r.First <= last || r.Last < r.First || r.Last >= s.Next || r.First/PageSize != page || r.Last/PageSize != page || r.Deliveries < 0 {
+				return false
+			}
+			last = r.Last
+		}
+	}
+	return s.Next >= 0
+}
+
+// Progress returns the first unfinished offset, and how many below Next are unfinished.
+func (s State) Progress() (start, unfinished int64) {
+	start = s.Next
+	for _, ranges := range s.Pages {
+		for _, r := range ranges {
+			start, unfinished = min(start, r.First), unfinished+r.Len()
+		}
+	}
+	return start, unfinished
+}
+
+// Errors that are answered with Kafka's codes.
+var (
+	ErrFenced          = errors.New("the share-partition was reset or loaded by a newer leader")
+	ErrInvalid         = errors.New("invalid share request")
+	ErrNotAcquired     = errors.New("the member does not hold the records: their lock has expired, or they were acknowledged before")
+	ErrNoSession       = errors.New("the share session was not found")
+	ErrSessionEpoch    = errors.New("the share session epoch is not the expected one")
+	ErrTooManySessions = errors.New("the node has too many share sessions")
+)

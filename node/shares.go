@@ -1,0 +1,14 @@
+package node
+
+import (
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/share/sharefetch"
+	"github.com/tidemark-io/tidemark/observe"
+)
+
+// openShares starts serving share groups on the partitions that this node leads.
+func (n *Node) openShares() *broker.Shares {
+	sessions := sharefetch.New(sharefetch.Options{Coordinator: n.groups, Now: n.config.Now, Log: n.log, Exhausted: observe.Shares(n.env.Reg)})
+	n.undo("share sessions", sessions.Close)
+	return &broker.Shares{Sessions: sessions, Lags: n.groups.Lags}
+}
