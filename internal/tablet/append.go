@@ -108,6 +108,7 @@ func (t *Tablet) Submit(ctx context.Context, batches ...arrowbatch.Batch) (*Pend
 			return nil, translate(err)
 		}
 		t.last = weak.Make(ack)
+		t.verified.add(h.BaseOffset, b)
 		t.record(h, len(b))
 		t.o.Counters.AppendedRows.Add(int64(h.Rows))
 		t.o.Counters.AppendedBytes.Add(int64(len(b)))

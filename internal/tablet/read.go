@@ -77,7 +77,7 @@ func (t *Tablet) Read(ctx context.Context, r ReadRequest) (ReadResult, error) {
 
 func (t *Tablet) load(record stream.Record, projection func(int16) []int) (arrowbatch.Batch, error) {
 	b := arrowbatch.Batch(record.Payload)
-	if err := b.Verify(); err != nil {
+	if err := t.verified.check(record.Base, b); err != nil {
 		return nil, err
 	}
 	h := b.Header()

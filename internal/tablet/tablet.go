@@ -51,8 +51,9 @@ type Counters struct {
 // Tablet is an open log. It is safe for concurrent use and has no goroutine of its own: its owner calls
 // [Tablet.Snapshot] and [Tablet.Retain] periodically.
 type Tablet struct {
-	o      Options
-	stream *stream.Stream
+	o        Options
+	stream   *stream.Stream
+	verified verified
 
 	mu           sync.Mutex
 	closed       bool

@@ -245,6 +245,21 @@ func TestACorruptBatchEndsReadsAndReplayAtItsOffset(t *testing.T) {
 	})
 }
 
+func TestABatchIsVerifiedAgainWhenItComesFromTheStore(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		b := r.encode(arrowbatch.Header{}, 6000)
+		require.NoError(t, r.submit(b).Wait(r.ctx))
+		require.Len(t, r.read(all), 1)
+		b[len(b)/2]++ // in the log cache, from which it is uploaded
+		require.NoError(t, r.Close(r.ctx))
+		r.crash()
+		for range 2 {
+			_, err := r.Read(r.ctx, all)
+			require.ErrorIs(t, err, tablet.ErrDataLoss)
+		}
+	})
+}
+
 func TestWaitPastReturnsOnAdvanceTimeoutAndClose(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		results := make(chan any, 1)
