@@ -43,7 +43,7 @@ type Env struct {
 
 // NewEnv empties dir and returns an environment with memory bytes. An empty dir keeps the files in memory, for tests.
 func NewEnv(dir string, memory int64, counters *Counters, log *slog.Logger) (*Env, error) {
-	e := &Env{fs: vfs.Default, dir: dir, log: log, counters: counters, prewrite: budget.New(memory / 4), memtables: memory / 2, freeMemtable: memory / 2}
+	e := &Env{fs: scratchFS{vfs.Default}, dir: dir, log: log, counters: counters, prewrite: budget.New(memory / 4), memtables: memory / 2, freeMemtable: memory / 2}
 	if dir == "" {
 		e.fs, e.dir = vfs.NewMem(), "kv"
 	}

@@ -81,7 +81,8 @@ func (h *Host) acquire(ctx context.Context, id meta.BucketID) (meta.Bucket, erro
 		case b.Node == h.o.NodeID && b.LeaderEpoch > s.Epoch:
 			return b, nil
 		default:
-			if _, err := meta.NewTables(h.o.Meta).LeadBucket(ctx, h.o.NodeID, h.o.NodeEpoch(), id, view.Coordinator().Epoch); err != nil {
+			_, err := meta.NewTables(h.o.Meta).LeadBucket(ctx, h.o.NodeID, h.o.NodeEpoch(), id, view.Coordinator().Epoch)
+			if err != nil && !errors.Is(err, meta.CoordinatorFenced) { // a coordinator registered meanwhile
 				return b, err
 			}
 		}

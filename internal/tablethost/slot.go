@@ -101,7 +101,9 @@ func (h *Host) close(id meta.BucketID, b *Bucket) {
 	if b.KV != nil {
 		if exists && healthy {
 			ctx, cancel := context.WithTimeout(h.life, finalSnapshotTimeout)
-			err = limited(ctx, h.snapshots, b.KV.Snapshot)
+			if err = limited(ctx, h.snapshots, b.KV.Snapshot); ctx.Err() != nil {
+				err = nil // expected with many buckets
+			}
 			cancel()
 		}
 		err = errors.Join(err, b.KV.Close())
