@@ -144,6 +144,7 @@ func (m *Message) take(t arrow.DataType) arrow.ArrayData {
 	if n.nulls == 0 {
 		buffers[0] = nil
 	}
+	clearUnusedOffsets(t, int(n.length), buffers)
 	if t.ID() == arrow.NULL {
 		n.nulls = n.length
 	}
@@ -153,6 +154,13 @@ func (m *Message) take(t arrow.DataType) arrow.ArrayData {
 		nested = append(nested, m.take(child.Type))
 	}
 	return array.NewData(t, int(n.length), buffers, nested, int(n.nulls), 0)
+}
+
+// clearUnusedOffsets gives an empty array the single offset 0. Writers may leave any value there, or none.
+func clearUnusedOffsets(t arrow.DataType, length int, buffers []*memory.Buffer) {
+	if _, hasOffsets := t.(arrow.OffsetsDataType); hasOffsets && length == 0 {
+		buffers[1] = memory.NewBufferBytes(make([]byte, 8))
+	}
 }
 
 func aligned(b []byte) []byte {

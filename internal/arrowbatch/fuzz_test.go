@@ -27,7 +27,7 @@ func requireUsable(t *testing.T, rows arrow.RecordBatch) {
 		}
 	}
 	m, err := arrowbatch.NewMessage(rows, arrowbatch.None)
-	require.NoError(t, err)
+	require.NoError(t, err, rows.Schema().String())
 	_, err = m.Decode(rows.Schema())
 	require.NoError(t, err)
 }
@@ -72,42 +72,71 @@ func (p *messageParts) WritePayload(payload ipc.Payload) error {
 	return err
 }
 
-func FuzzStream(f *testing.F) {
-	text := arrow.BinaryTypes.String
+// seedStreams returns streams of a schema and two more messages.
+func seedStreams(f testing.TB) (streams []messageParts) {
+	text, fields := arrow.BinaryTypes.String, arrowtest.Schema("a bool, b string").Fields()
 	for typ, values := range map[arrow.DataType]string{
 		&arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int8, ValueType: text}: `["a"] [null] ["b"] ["a"]`,
 		arrow.RunEndEncodedOf(arrow.PrimitiveTypes.Int16, text):                      `["a"] ["a"] [null]`,
 		arrow.ListOf(arrow.BinaryTypes.StringView):                                   `[["more than twelve bytes","a"]] [null] [[null]]`,
 		arrow.MapOf(text, arrow.FixedWidthTypes.Boolean):                             `[[{"key":"a","value":true}]] [null]`,
+		arrow.ListViewOf(arrow.PrimitiveTypes.Int8):                                  `[[1,2]] [null] [[3]]`,
+		arrow.FixedSizeListOf(1, arrow.StructOf(fields...)):                          `[[{"a":true,"b":"x"}]] [null]`,
+		arrow.DenseUnionOf(fields, []arrow.UnionTypeCode{3, 1}):                      `[[3,true]] [[1,"x"]]`,
+		arrow.LargeListOf(arrow.BinaryTypes.Binary):                                  `[[]] [null]`,
+		text: `["é"] [null] [""]`,
 	} {
 		rows := arrowtest.Rows(f, arrow.NewSchema([]arrow.Field{{Name: "v", Type: typ, Nullable: true}}, nil), values)
 		var p messageParts
 		w := ipc.NewWriterWithPayloadWriter(&p, ipc.WithSchema(rows.Schema()))
 		require.NoError(f, w.Write(rows))
 		require.NoError(f, w.Write(rows))
+		streams = append(streams, p)
+	}
+	return streams
+}
+
+func FuzzStream(f *testing.F) {
+	for _, p := range seedStreams(f) {
 		f.Add(p[0], p[2], p[3], p[4], p[5])
 	}
-	f.Fuzz(func(t *testing.T, schema, metadata1, body1, metadata2, body2 []byte) {
-		d, err := arrowbatch.NewStreamDecoder(schema)
+	f.Fuzz(checkStream)
+}
+
+func TestAStreamWithAnyByteChangedIsRefusedOrUsable(t *testing.T) {
+	for _, p := range seedStreams(t) {
+		for _, part := range p {
+			for at, b := range part {
+				for _, changed := range []byte{0, b + 1, b - 1, b ^ 0x80} {
+					part[at] = changed
+					checkStream(t, p[0], p[2], p[3], p[4], p[5])
+				}
+				part[at] = b
+			}
+		}
+	}
+}
+
+func checkStream(t *testing.T, schema, metadata1, body1, metadata2, body2 []byte) {
+	d, err := arrowbatch.NewStreamDecoder(schema)
+	if err != nil {
+		return
+	}
+	for _, message := range [][2][]byte{{metadata1, body1}, {metadata2, body2}} {
+		m, err := arrowbatch.ParseMessage(message[0], message[1])
 		if err != nil {
 			return
 		}
-		for _, message := range [][2][]byte{{metadata1, body1}, {metadata2, body2}} {
-			m, err := arrowbatch.ParseMessage(message[0], message[1])
-			if err != nil {
-				return
-			}
-			rows, err := d.Decode(m)
-			if err != nil {
-				return
-			}
-			converter, err := arrowcast.ByName(d.Schema(), arrowcast.PlainSchema(d.Schema()))
-			if rows == nil || err != nil {
-				continue
-			}
-			if rows, err = converter.Convert(rows); err == nil {
-				requireUsable(t, rows)
-			}
+		rows, err := d.Decode(m)
+		if err != nil {
+			return
 		}
-	})
+		converter, err := arrowcast.ByName(d.Schema(), arrowcast.PlainSchema(d.Schema()))
+		if rows == nil || err != nil {
+			continue
+		}
+		if rows, err = converter.Convert(rows); err == nil {
+			requireUsable(t, rows)
+		}
+	}
 }

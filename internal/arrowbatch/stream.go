@@ -70,24 +70,28 @@ func (d *StreamDecoder) Decode(m Message) (rows arrow.RecordBatch, err error) {
 	for _, size := range d.dictionaries {
 		d.held += size
 	}
-	rows = d.reader.RecordBatch()
-	rows.Retain()
-	for _, column := range rows.Columns() {
-		addNullSlots(column.Data().(*array.Data))
+	read := d.reader.RecordBatch()
+	columns := make([]arrow.Array, read.NumCols())
+	for i, column := range read.Columns() {
+		normalize(column.Data().(*array.Data))
+		columns[i] = array.MakeFromData(column.Data())
 	}
+	rows = array.NewRecordBatch(d.Schema(), columns, read.NumRows())
 	return rows, validate(rows)
 }
 
-// addNullSlots gives null arrays the empty buffer slot that arrow-go's validation wants and its reader leaves out.
-func addNullSlots(data *array.Data) {
+// normalize clears unused offsets, and gives null arrays the buffer slot that arrow-go's validation wants and its reader
+// leaves out.
+func normalize(data *array.Data) {
+	clearUnusedOffsets(data.DataType(), data.Len(), data.Buffers())
 	if data.DataType().ID() == arrow.NULL {
 		data.Reset(arrow.Null, data.Len(), []*memory.Buffer{nil}, nil, data.Len(), 0)
 	}
 	if dictionary, _ := data.Dictionary().(*array.Data); dictionary != nil {
-		addNullSlots(dictionary)
+		normalize(dictionary)
 	}
 	for _, child := range data.Children() {
-		addNullSlots(child.(*array.Data))
+		normalize(child.(*array.Data))
 	}
 }
 

@@ -1,7 +1,6 @@
 package arrowbatch
 
 import (
-	"slices"
 	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -48,13 +47,15 @@ func isValidText(column arrow.Array) bool {
 // splitsText reports whether offsets cut valid UTF-8 between characters.
 func splitsText[T int32 | int64](offsets []T, text []byte) bool {
 	first, last := offsets[0], offsets[len(offsets)-1]
-	if first < 0 || !slices.IsSorted(offsets) || !utf8.Valid(text[first:last]) {
+	if first < 0 || first > last || !utf8.Valid(text[first:last]) {
 		return false
 	}
+	previous := first
 	for _, at := range offsets {
-		if at < last && !utf8.RuneStart(text[at]) {
+		if at < previous || at < last && !utf8.RuneStart(text[at]) {
 			return false
 		}
+		previous = at
 	}
 	return true
 }

@@ -132,6 +132,7 @@ class Input(Case):
                 "runs": pa.RunEndEncodedArray.from_arrays([2, 3, 6], ["a", None, "b" * 500]),
                 "views": pa.array([["a"], None, []] * 2, pa.list_view(pa.string_view())),
                 "union": dense,
+                "sliced": pa.array([["abc"], [], [], [], None, []]),
             }
         )
         for compression in None, "lz4", "zstd":
