@@ -99,12 +99,16 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 	if l != nil {
 		gate = n.gate(security.Flight, c.Tables.Flight.Listen, l.Addr())
 	}
+	var checkSpace func() error
+	if c.Store == "" {
+		checkSpace = n.partitions.CheckSpace
+	}
 	n.flight = flightserver.New(flightserver.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, NewWriterID: n.producerIDs.Take,
 		Advertised: n.flightAdvertised, Address: n.flightAddressOf, Dial: n.peers.Dial, Topics: topictable.New(backend{n: n}),
 		DisableAutoCreate: c.Tables.DisableAutoCreate, DecodeBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare,
 		ServerOptions: grpcauth.ServerOptions(gate, n.security.Quotas()), TLS: auth.ProtocolOf(c.Tables.Flight.Listen).TLS(),
-		Finished: observe.Flight(n.env.Reg), Now: c.Now, Log: n.log,
+		CheckSpace: checkSpace, Finished: observe.Flight(n.env.Reg), Now: c.Now, Log: n.log,
 	})
 	if l == nil {
 		n.serve("the Flight server", func() error { return nil }, n.flight.Shutdown)

@@ -20,6 +20,8 @@ import (
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
+	"github.com/tidemark-io/tidemark/vfs"
+	"github.com/tidemark-io/tidemark/vfs/faultfs"
 )
 
 const firstBucket = `"bucket":{"table":1,"partition":null,"bucket":0}`
@@ -61,6 +63,20 @@ func TestAPutEndsAtItsFirstFailure(t *testing.T) {
 	err := put(f.ctx, f.plain, path("t"), "", f.rows("n int64", `[1]`), f.rows("n int64", `[2] [200]`), f.rows("n int64", `[3]`))
 	requireStatus(t, err, codes.InvalidArgument, "does not fit")
 	require.Equal(t, `[1]`, f.all())
+}
+
+// fullDisk reports no free space.
+type fullDisk struct{ vfs.FS }
+
+func (fullDisk) Space(string) (free, total int64, err error) { return 0, 1 << 40, nil }
+
+func TestTheDefaultStoreLeavesTheDiskReserveFree(t *testing.T) {
+	f := start(t)
+	rows := f.rows("n int8", `[1]`)
+	require.NoError(t, put(f.ctx, f.plain, path("t"), "", rows))
+	f.machine.Wrap = func(disk vfs.FS) vfs.FS { return faultfs.New(fullDisk{disk}, nil) }
+	f.restart()
+	requireStatus(t, put(f.ctx, flight.NewClientFromConn(dial(t, f.address), nil), path("t"), "", rows), codes.ResourceExhausted, "free")
 }
 
 func TestSplitBatchesFitTheDefaultMessageLimit(t *testing.T) {

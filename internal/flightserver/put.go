@@ -8,6 +8,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/flight"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrowcast"
@@ -62,7 +64,7 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 		handle = func(batch input) error { return p.appendBatch(stream.Context(), to, batch) }
 	}
 	p.acks = startAcks(stream, cancel)
-	err = s.guarded(func() error { return in.each(ctx, handle) })
+	err = s.guarded(func() error { return in.each(ctx, s.withSpace(handle)) })
 	go in.discard()
 	if err = cmp.Or(p.acks.finish(), err); err == nil {
 		for _, sink := range p.sinks {
@@ -70,6 +72,18 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 		}
 	}
 	return err
+}
+
+func (s *service) withSpace(handle func(input) error) func(input) error {
+	if s.CheckSpace == nil {
+		return handle
+	}
+	return func(batch input) error {
+		if err := s.CheckSpace(); err != nil {
+			return status.Error(codes.ResourceExhausted, err.Error())
+		}
+		return handle(batch)
+	}
 }
 
 func parsePut(descriptor *flight.FlightDescriptor) (protocol.Put, error) {

@@ -44,6 +44,8 @@ type Options struct {
 
 	// DisableAutoCreate makes a DoPut to an unknown table fail.
 	DisableAutoCreate bool
+	// CheckSpace, if set, refuses writes to a store that shares a nearly full disk.
+	CheckSpace func() error
 	// DecodeBytes bounds the decompressed size of the large batches in progress. A batch above it is handled alone.
 	DecodeBytes int64
 	// ServerOptions add credentials and interceptors, which put the caller's session into the context.
