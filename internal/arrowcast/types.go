@@ -16,7 +16,11 @@ import (
 
 // PlainSchema returns the schema of a table for the given input: no encodings, extension types or field ids.
 func PlainSchema(schema *arrow.Schema) *arrow.Schema {
-	return arrow.NewSchema(plainFields(schema.Fields()), new(schema.Metadata()))
+	fields := schema.Fields()
+	for i, f := range fields {
+		fields[i] = plainField(keepExtension(f))
+	}
+	return arrow.NewSchema(fields, new(schema.Metadata()))
 }
 
 func plainFields(fields []arrow.Field) []arrow.Field {
@@ -30,7 +34,7 @@ func plainFields(fields []arrow.Field) []arrow.Field {
 func plainField(f arrow.Field) arrow.Field {
 	var keys, values []string
 	for i, key := range f.Metadata.Keys() {
-		if key != tableschema.FieldIDKey && !strings.HasPrefix(key, "ARROW:extension:") && !strings.HasPrefix(key, "_PL_") { // Polars' encodings
+		if key != tableschema.FieldIDKey && !strings.HasPrefix(key, arrowExtension) && !strings.HasPrefix(key, "_PL_") { // Polars' encodings
 			keys, values = append(keys, key), append(values, f.Metadata.Values()[i])
 		}
 	}

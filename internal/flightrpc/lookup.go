@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/flight"
 
 	"github.com/tidemark-io/tidemark/internal/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrowcast"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -20,7 +21,7 @@ type lookupStream struct {
 	exchange
 	command string
 	keys    *arrow.Schema
-	rows    *arrowbatch.StreamDecoder
+	rows    *arrow.Schema
 }
 
 // Lookup returns the rows of keys, which have plain types.
@@ -82,14 +83,16 @@ func (s *lookupStream) reply() (arrow.RecordBatch, error) {
 	var data flight.FlightData
 	err := s.receive(&data)
 	if err == nil && s.rows == nil {
-		if s.rows, err = arrowbatch.NewStreamDecoder(data.DataHeader); err == nil {
+		var announced *arrowbatch.StreamDecoder
+		if announced, err = arrowbatch.NewStreamDecoder(data.DataHeader); err == nil {
+			s.rows = arrowcast.PlainSchema(announced.Schema())
 			err = s.receive(&data)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return Rows(&data, s.rows.Schema())
+	return Rows(&data, s.rows)
 }
 
 // Rows decodes a batch from a Tidemark server, which validated the values when they were written.

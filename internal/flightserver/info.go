@@ -105,7 +105,7 @@ func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescri
 	if err != nil {
 		return nil, err
 	}
-	return &flight.SchemaResult{Schema: arrowbatch.EncodeSchema(p.schema)}, nil
+	return &flight.SchemaResult{Schema: arrowbatch.EncodeSchema(arrowcast.WithExtensions(p.schema))}, nil
 }
 
 // GetFlightInfo fixes the end of each bucket's range, so that a ticket returns the same rows each time.
@@ -203,7 +203,7 @@ func valueOr[T any](p *T, fallback T) T {
 }
 
 func (s *service) flightInfo(descriptor *flight.FlightDescriptor, p readPlan, tickets []protocol.Scan) *flight.FlightInfo {
-	info := &flight.FlightInfo{Schema: arrowbatch.EncodeSchema(p.schema), FlightDescriptor: descriptor, TotalRecords: -1, TotalBytes: -1}
+	info := &flight.FlightInfo{Schema: arrowbatch.EncodeSchema(arrowcast.WithExtensions(p.schema)), FlightDescriptor: descriptor, TotalRecords: -1, TotalBytes: -1}
 	scheme := "grpc://"
 	if s.TLS {
 		scheme = "grpc+tls://"

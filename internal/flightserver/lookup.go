@@ -45,7 +45,7 @@ func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error
 	if err := l.findTable(ctx); err != nil {
 		return err
 	}
-	if err := stream.SendMsg(flightrpc.SchemaFrame(l.table.Newest().Schema)); err != nil {
+	if err := stream.SendMsg(flightrpc.SchemaFrame(arrowcast.WithExtensions(l.table.Newest().Schema))); err != nil {
 		return err
 	}
 	keys, err := in.schema(ctx, first)
@@ -196,7 +196,7 @@ func (l *lookup) buckets(table *tablecatalog.Table, target routing.Target) (buck
 func (l *lookup) findIn(ctx context.Context, peer *flightrpc.Conn, bucket protocol.Bucket, keys arrow.RecordBatch) (arrow.RecordBatch, error) {
 	if peer != nil {
 		rows, err := peer.Lookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Bucket: &bucket}, keys)
-		if err == nil && !rows.Schema().Equal(l.table.Newest().Schema) {
+		if err == nil && rows.Schema().Fingerprint() != l.table.Newest().Schema.Fingerprint() {
 			err = flightrpc.ErrSchemaChanged
 		}
 		return rows, err

@@ -134,7 +134,7 @@ func (sc *scanner) run(ctx context.Context) error {
 	if err := sc.prepare(ctx); err != nil {
 		return err
 	}
-	if err := sc.stream.SendMsg(flightrpc.SchemaFrame(sc.schema)); err != nil {
+	if err := sc.stream.SendMsg(flightrpc.SchemaFrame(arrowcast.WithExtensions(sc.schema))); err != nil {
 		return err
 	}
 	if sc.ticket.Snapshot {

@@ -101,7 +101,7 @@ func (t *Table) alterColumns(a protocol.Alteration) ([]arrow.Field, []int32, err
 		if err != nil {
 			return nil, nil, err
 		}
-		if !arrowcast.Castable(fields[at].Type, f.Type) {
+		if !arrowcast.Castable(fields[at].Type, f.Type) || arrowcast.IsExtension(fields[at]) {
 			return nil, nil, invalid("column %q cannot be widened from %s to %s", f.Name, fields[at].Type, f.Type)
 		}
 		fields[at].Type = f.Type

@@ -83,6 +83,7 @@ class Input(Case):
                 "text": ["x", None, "é"],
                 "nullable": pd.array([1, None, 3], dtype="Int64"),
                 "time": pd.to_datetime(["2026-01-01", None, "2026-03-01"]).tz_localize("Europe/Paris"),
+                "month": pd.period_range("2026-01", periods=3, freq="M"),
                 "nothing": [None] * 3,
             },
             index=[7, 3, 5],
@@ -137,6 +138,10 @@ class Input(Case):
         )
         for compression in None, "lz4", "zstd":
             self.round_trip(table, compression=compression, emit_dictionary_deltas=compression != "lz4")
+
+    def test_extension_types(self):
+        table = pa.table({"id": pa.array([uuid.uuid4().bytes], pa.uuid()), "doc": pa.array(["{}"], pa.json_())})
+        self.assertEqual(table, self.round_trip(table))
 
     def test_schemas_that_are_refused(self):
         deep = pa.int8()
