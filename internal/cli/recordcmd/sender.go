@@ -122,6 +122,8 @@ func batchSize(r *kgo.Record) int {
 // explain names the limit that a record hit: the client reports its own with the server's error code.
 func (s *sender) explain(err error, large bool) error {
 	switch {
+	case errors.Is(err, kerr.InvalidRecord):
+		return errors.New("the server refused its batch; on a compacted topic every record needs a key (INVALID_RECORD)")
 	case !errors.Is(err, kerr.MessageTooLarge):
 		return err
 	case large:

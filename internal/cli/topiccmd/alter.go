@@ -51,7 +51,9 @@ without a restart. A topic cannot lose partitions, and after it gains some, keys
 		if partitions > 0 {
 			failures = append(failures, a.Partitions(c.Context(), partitions, names)...)
 		}
-		warnInactive(c, admin, names)
+		if len(a.Done) > 0 && !dryRun {
+			warnInactive(c, admin, names)
+		}
 		return errors.Join(append(failures, cli.ReportActions(c, a.Done, asJSON))...)
 	}
 	return c
