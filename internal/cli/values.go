@@ -2,6 +2,8 @@ package cli
 
 import (
 	"errors"
+	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -46,6 +48,9 @@ type durationValue time.Duration
 
 // Set parses the flag's text.
 func (v *durationValue) Set(text string) error {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n > 0 { // no name ending in .ms says what it counts
+		return fmt.Errorf("expected a unit, as in %dms, %[1]ds or %[1]dd", n)
+	}
 	d, err := units.ParseDuration(text)
 	*v = durationValue(d)
 	return err

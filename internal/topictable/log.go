@@ -2,6 +2,7 @@ package topictable
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -112,6 +113,9 @@ func (l topicLog) Read(ctx context.Context, from, to int64, maxBytes int) (arrow
 		if err == nil {
 			err = rows.addBatch(b, aborts.hides(b))
 		}
+		if _, ok := errors.AsType[*batch.RecordTooLargeError](err); ok {
+			return nil, from, fmt.Errorf("%s: read this batch with a Kafka client: %w", l.log, err)
+		}
 		if err != nil {
 			return nil, from, corrupt(fmt.Errorf("%s at offset %d: %w", l.log, rows.next, err))
 		}
@@ -143,6 +147,10 @@ func (a aborts) hides(b batch.Batch) bool {
 	return aborted || b.Attributes().Control()
 }
 
+// maxRecordBytes bounds a compressed record, which must be whole in memory to become a row and can be a thousand times larger than
+// its batch.
+const maxRecordBytes = 16 << 20
+
 // rowBuilder collects the records in [next, to).
 type rowBuilder struct {
 	*array.RecordBuilder
@@ -154,7 +162,7 @@ type rowBuilder struct {
 func (r *rowBuilder) addBatch(b batch.Batch, hidden bool) error {
 	end := min(b.NextOffset(), r.to)
 	if !hidden {
-		records := b.Records(batch.Limits{})
+		records := b.Records(batch.Limits{MaxRecordBytes: maxRecordBytes})
 		defer records.Close()
 		for records.Next() && records.Record().Offset < end {
 			if record := records.Record(); r.bytes >= maxRowBytes {
