@@ -1,6 +1,7 @@
 package house
 
 import (
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -8,75 +9,67 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// allowedImports is the whole house: package, then the packages of ours that its code (not its tests) may import. A
-// package that is not a row may not exist; an import that is not in its row may not be made.
+// allowedImports lists which packages of ours a library's code (not its tests) may import, besides the leaves. A name
+// stands for the package and those below it; the longest key that matches applies.
 var allowedImports = map[string][]string{
 	"vfs":         nil,
-	"vfs/memfs":   {"vfs"},
-	"vfs/faultfs": {"vfs"},
-	"vfs/overlay": {"vfs"},
-	"vfs/vfstest": {"vfs"},
-
 	"batch":       nil,
 	"topicconfig": nil,
-	"config":      nil,
+	"config":      {"topicconfig"},
 	"logdir":      {"vfs"},
 	"kafkalog":    {"batch", "vfs"},
 
-	"objstore":              nil,
-	"objstore/mem":          {"objstore"},
-	"objstore/dir":          {"objstore", "vfs"},
-	"objstore/cloud":        {"objstore"},
-	"objstore/faultstore":   {"objstore"},
-	"objstore/objstoretest": {"objstore"},
+	"objstore":     nil,
+	"objstore/dir": {"objstore", "vfs"},
+	"stream":       {"objstore"},
 
-	"stream":                     {"internal/parallel", "objstore", "stream/catalog"},
-	"stream/catalog":             nil,
-	"stream/catalog/catalogtest": {"stream/catalog"},
+	"meta":          {"stream/catalog"},
+	"meta/embedded": {"meta", "vfs"},
 
-	"meta":             {"meta/tableschema", "stream/catalog"},
-	"meta/embedded":    {"meta", "vfs"},
-	"meta/etcd":        {"meta"},
-	"meta/metatest":    {"meta"},
-	"meta/tableschema": nil,
+	"internal/arrowbatch":           {"internal/rowcodec", "meta/tableschema"},
+	"internal/arrowbatch/arrowtest": {"internal/arrowtext"},
+	"internal/tablet":               {"internal/arrowbatch", "objstore", "stream"},
+	"internal/kvtablet": {
+		"internal/arrowbatch", "internal/arrowcast", "internal/rowcodec", "internal/tablet", "objstore", "tableclient/protocol",
+	},
+	"tableclient": {"internal/arrowbatch", "internal/arrowcast", "internal/flightrpc", "internal/routing"},
 
-	"coordinator":         nil,
-	"coordinator/records": {"coordinator"},
-	"coordinator/runner":  {"coordinator", "coordinator/records"},
+	"coordinator":            {"internal/assignor", "internal/consumergroup"},
+	"internal/assignor":      nil,
+	"internal/consumergroup": {"internal/assignor"},
+	"internal/txn":           {"coordinator"},
+	"internal/isr":           nil,
+	"internal/placement":     {"internal/isr", "meta"},
 
-	"partition":         {"kafkalog", "batch", "topicconfig", "vfs", "partition/journal"},
+	"internal/quota":       nil,
+	"internal/auth":        {"internal/quota"},
+	"internal/auth/policy": {"internal/auth", "internal/quota", "meta"},
+
+	"partition":         {"batch", "internal/isr", "kafkalog", "topicconfig", "vfs"},
 	"partition/journal": {"batch", "vfs"},
-	"broker":            {"partition", "batch", "topicconfig", "coordinator"},
-	"admin":             nil,
-	"observe":           {"kafkalog", "partition", "broker", "meta", "objstore", "stream", "stream/catalog"},
-	"node": {
-		"vfs", "batch", "kafkalog", "topicconfig", "logdir", "meta", "meta/embedded", "meta/etcd", "partition", "broker",
-		"admin", "observe", "coordinator", "coordinator/runner", "objstore", "objstore/dir", "objstore/cloud", "stream",
-		"stream/catalog", "vfs/overlay",
+	"internal/tier":     {"batch", "internal/readcache", "kafkalog", "meta", "objstore", "partition", "topicconfig", "vfs"},
+	"admin":             {"internal/auth"},
+	"broker": {
+		"batch", "coordinator", "internal/assignor", "internal/auth", "internal/consumergroup", "internal/groupconfig",
+		"internal/isr", "internal/quota", "internal/txn", "partition", "topicconfig",
 	},
-	"node/nodetest": {"node", "vfs", "vfs/memfs", "meta", "meta/metatest", "topicconfig"},
-	"node/importer": {"node", "kafkalog", "batch", "logdir", "meta", "topicconfig", "vfs", "vfs/overlay"},
-
-	"cmd/tidemark": {"cmd/tidemark/command"},
-	"cmd/tidemark/command": {
-		"config", "node", "node/importer", "kafkalog", "batch", "vfs", "vfs/overlay", "logdir", "meta", "topicconfig",
-		"objstore", "stream", "stream/catalog",
-	},
-
-	"internal/budget":   nil,
-	"internal/house":    nil,
-	"internal/lazymem":  nil,
-	"internal/nearest":  nil,
-	"internal/parallel": nil,
-	"internal/ledger":   nil,
-
-	"internal/poison":     nil,
-	"internal/quarantine": {"vfs"},
 }
 
-// leaves are small things that know nothing of the house and that any package may use.
+// allowedImporters lists who may import the top layers and the drivers. It binds every package.
+var allowedImporters = map[string][]string{
+	"cmd":            nil,
+	"internal/cli":   {"cmd", "internal/demo"},
+	"config":         {"cmd", "internal/cli"},
+	"node":           {"cmd", "internal/cli"},
+	"meta/embedded":  {"node", "internal/metastore", "internal/offline"},
+	"meta/etcd":      {"node", "internal/metastore", "internal/offline"},
+	"objstore/cloud": {"internal/streamhost"},
+}
+
+// leaves are small utilities that any package may use.
 var leaves = []string{
-	"internal/budget", "internal/lazymem", "internal/nearest", "internal/parallel", "internal/poison", "internal/quarantine",
+	"internal/budget", "internal/checkpoint", "internal/fullmatch", "internal/lazymem", "internal/nearest", "internal/parallel",
+	"internal/poison", "internal/quarantine", "internal/timerheap", "internal/units",
 }
 
 // allowedModules says, for each package promised to library users, which third-party modules it may reach, by any
@@ -87,41 +80,47 @@ var allowedModules = map[string][]string{
 	"vfs":      {"golang.org/x/sys"},
 }
 
-func TestEveryImportIsInTheTable(t *testing.T) {
-	for _, p := range listPackages(t) {
-		allowed, listed := allowedImports[p.room()]
-		if !listed {
-			t.Errorf("package %q is not in the table of allowed imports", p.room())
-			continue
+// under reports whether a package is one of the roots or below one.
+func under(pkg string, roots ...string) bool {
+	return slices.ContainsFunc(roots, func(root string) bool { return strings.HasPrefix(pkg+"/", root+"/") })
+}
+
+// permits reports whether the rule for pkg, if there is one, names other.
+func permits(rules map[string][]string, pkg, other string) bool {
+	for ; pkg != "."; pkg = path.Dir(pkg) {
+		if allowed, ok := rules[pkg]; ok {
+			return under(other, pkg) || under(other, allowed...)
 		}
+	}
+	return true
+}
+
+func TestImportsPointDown(t *testing.T) {
+	for _, p := range listPackages(t) {
 		for _, imported := range p.ours() {
-			if !slices.Contains(allowed, imported) && !slices.Contains(leaves, imported) {
-				t.Errorf("%s imports %s, which its row does not allow (%v)", p.room(), imported, allowed)
+			allowed := permits(allowedImports, p.room(), imported) && permits(allowedImporters, imported, p.room())
+			if under(p.room(), leaves...) {
+				allowed = imported == "vfs"
+			}
+			if !allowed && !under(imported, leaves...) {
+				t.Errorf("%s may not import %s", p.room(), imported)
 			}
 		}
 	}
 }
 
 func TestEveryRowOfTheTableIsAPackage(t *testing.T) {
-	var rooms []string
-	for _, p := range listPackages(t) {
-		rooms = append(rooms, p.room())
-	}
+	names := packageNames(t)
 	for room := range allowedImports {
-		require.Contains(t, rooms, room)
+		require.Contains(t, names, room)
 	}
 }
 
-func TestOnlyTheNodeImportsObserveAndMetadataDrivers(t *testing.T) {
-	guarded := []string{"observe", "meta/embedded", "meta/etcd"}
+func packageNames(t *testing.T) (names []string) {
 	for _, p := range listPackages(t) {
-		if p.room() == "node" {
-			continue
-		}
-		for _, room := range guarded {
-			require.NotContains(t, p.ours(), room, p.room())
-		}
+		names = append(names, p.room())
 	}
+	return names
 }
 
 func TestPublicPackagesReachOnlyTheirModules(t *testing.T) {

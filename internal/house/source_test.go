@@ -14,7 +14,11 @@ import (
 )
 
 // pureRooms take the clock and the files as arguments, so that tests can crash them and turn their time.
-var pureRooms = []string{"kafkalog", "batch", "meta", "coordinator", "coordinator/records"}
+var pureRooms = []string{
+	"kafkalog", "kafkalog/internal/compact", "kafkalog/internal/filecache", "kafkalog/internal/index", "kafkalog/internal/producer",
+	"batch", "meta", "coordinator", "coordinator/records",
+	"internal/consumergroup", "internal/txn", "internal/isr", "internal/placement",
+}
 
 // clockDefaults are the places where such a room falls back to the real clock when it is given none.
 var clockDefaults = map[string][]string{
@@ -54,7 +58,7 @@ func TestPureRoomsCallNeitherTheClockNorTheOperatingSystem(t *testing.T) {
 }
 
 func TestNoTestSleepsOrSkips(t *testing.T) {
-	for room := range allowedImports {
+	for _, room := range packageNames(t) {
 		for name, file := range parseRoom(t, room, true) {
 			if !strings.HasSuffix(name, "_test.go") || room == "internal/house" {
 				continue
@@ -81,7 +85,7 @@ func TestNoTestSleepsOrSkips(t *testing.T) {
 }
 
 func TestEveryPackageHasADoc(t *testing.T) {
-	for room := range allowedImports {
+	for _, room := range packageNames(t) {
 		documented := false
 		for _, file := range parseRoom(t, room, false) {
 			documented = documented || file.Doc != nil
@@ -91,7 +95,7 @@ func TestEveryPackageHasADoc(t *testing.T) {
 }
 
 func TestEveryExportedNameHasADoc(t *testing.T) {
-	for room := range allowedImports {
+	for _, room := range packageNames(t) {
 		for name, file := range parseRoom(t, room, false) {
 			for _, missing := range undocumented(file) {
 				t.Errorf("%s: %s has no doc comment", name, missing)
