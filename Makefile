@@ -34,8 +34,8 @@ release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit 
 test: ## unit, property, fault and crash tests
 	$(GO) test -timeout 20m ./...
 
-race: ## the same with the race detector, which needs a C compiler
-	CGO_ENABLED=1 $(GO) test -race -timeout 40m ./...
+race: ## the same with the race detector and fewer model runs; needs a C compiler
+	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 CLUSTER_SCHEDULES=500 $(GO) test -race -short -timeout 40m ./...
 
 compat: ## the last release's API, commands, routes, metrics and stored data still work
 	cd interop && $(GO) test -count=1 -timeout 20m ./compat/

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 base=58bf6dd
-golangci=2.12.2 ruff=0.17.8 mypy=2.5.0
+golangci=2.12.2 ruff=0.17.8 mypy=2.5.0 typescript=5.9.3
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-lint
 
 new_files() { git diff --name-only --find-renames=30% --find-copies=30% -l0 --diff-filter=A "$base" -- "$@" | sort; }
@@ -39,5 +39,9 @@ lint_python() {
 	"$venv/bin/mypy" --cache-dir "$tools/mypy" --ignore-missing-imports --explicit-package-bases "${files[@]}"
 }
 
+lint_javascript() {
+	npm exec --yes --prefer-offline --package "typescript@$typescript" -- tsc -p internal/console/web
+}
+
 mkdir -p "$tools"
-for language in ${1:-go python}; do "lint_$language"; done
+for language in ${1:-go python javascript}; do "lint_$language"; done

@@ -20,7 +20,9 @@ const closeDeadline = 20 * time.Second
 
 func TestTheRealProcessClosesOnSIGTERMWithClientsConnected(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "tidemark")
-	build, err := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "..").CombinedOutput()
+	compile := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "..")
+	compile.Env = append(compile.Environ(), "CGO_ENABLED=0") // as released, also when the test runs with the race detector
+	build, err := compile.CombinedOutput()
 	require.NoError(t, err, string(build))
 	dir := filepath.Join(t.TempDir(), "data")
 	args := []string{"serve", "--data-dir", dir, "--kafka-listen", "127.0.0.1:0", "--http-listen", "off"}
