@@ -9,7 +9,7 @@ import (
 
 // A young log is its records alone, so closing it is one fsync, and closing thousands of them is one sync of their file system.
 // A log with more writes other files too, and is closed by itself: to make the files of all of them first and to sync the file
-// system then was tried, and took longer (docs/performance.md).
+// system then was tried, and took longer.
 
 // togetherFrom is for how many dirty logs that pays. A sync of the file system writes the dirty pages of everybody.
 const togetherFrom = 16

@@ -42,7 +42,8 @@ type JournalSetAside struct {
 
 const (
 	// defaultJournalFrom is the number of dirty logs from which one sync of the journal takes less time than as many
-	// syncs side by side (see docs/performance.md).
+	// syncs side by side. For one log it would save a sixth of the latency, but keep every rarely written log dirty and
+	// open. syncfs is no substitute: it also writes other programs' dirty pages, which stalls responses.
 	defaultJournalFrom = 2
 
 	// journalRoundBytes bounds one round, and its memory.
