@@ -49,6 +49,10 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 		clear(row)
 		for i, v := range values {
 			if i == len(positions) { // a key after the sample of a pipe
+				if err := flush(); err != nil { // the rows so far lack it
+					return err
+				}
+				f.addColumns(rows.columns())
 				positions = match(rows.columns(), known)
 			}
 			if at := positions[i]; at >= 0 {

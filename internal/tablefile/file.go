@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/arrowtext"
 )
@@ -89,22 +90,31 @@ func (f *File) examine(r io.Reader) error {
 	return err
 }
 
-// Columns returns the indexes of the target's columns that the file has, in the target's order, or the error that Read would
-// return for its column names. For JSON from a pipe, where any key may still come, that is all of them.
-func (f *File) Columns(target *arrow.Schema) ([]int, error) {
+// Missing returns the target's columns that the file lacks so far, or the error that Read would return for its column names.
+func (f *File) Missing(target *arrow.Schema) ([]string, error) {
 	positions, err := bind(names(f.reader.fields()), target, f.opts.IgnoreExtra)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.in.name, err)
 	}
-	text, _ := f.reader.(*textFile)
-	open := text != nil && text.layout == nil && f.in.pipe != nil
-	var present []int
-	for i := range target.NumFields() {
-		if open || slices.Contains(positions, i) {
-			present = append(present, i)
+	var missing []string
+	for i, field := range target.Fields() {
+		if len(positions) > 0 && !slices.Contains(positions, i) {
+			missing = append(missing, field.Name)
 		}
 	}
-	return present, nil
+	return missing, nil
+}
+
+// Present returns a batch from Read without the columns that the file lacks. JSON from a pipe can gain columns as it is read.
+func (f *File) Present(rows arrow.RecordBatch) arrow.RecordBatch {
+	var fields []arrow.Field
+	var columns []arrow.Array
+	for _, i := range slices.Sorted(slices.Values(match(names(f.reader.fields()), names(rows.Schema().Fields())))) {
+		if i >= 0 {
+			fields, columns = append(fields, rows.Schema().Field(i)), append(columns, rows.Column(i))
+		}
+	}
+	return array.NewRecordBatch(arrow.NewSchema(fields, nil), columns, rows.NumRows())
 }
 
 // Read converts the file to the target schema, matching columns by name, and calls emit with batches that are valid until it

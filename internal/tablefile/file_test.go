@@ -229,7 +229,9 @@ func TestSchemaCoversAllFiles(t *testing.T) {
 }
 
 func TestRowsOfAnOpenPipeAreDeliveredAsTheyArrive(t *testing.T) {
-	for _, parts := range [][]string{{"a,b\n1,\n2", "2,3\n"}, {"{\"a\":1}\n{\"a\":2", "2,\"B\":3}\n"}} {
+	for first, parts := range map[string][]string{
+		`{"a":1,"b":null}`: {"a,b\n1,\n2", "2,3\n"}, `{"a":1}`: {"{\"a\":1}\n{\"a\":2", "2,\"B\":3}\n"},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			target := schemaOf(t, "a int8, b int8")
 			r, w := io.Pipe()
@@ -245,11 +247,11 @@ func TestRowsOfAnOpenPipeAreDeliveredAsTheyArrive(t *testing.T) {
 			require.NoError(t, err)
 			var rows []byte
 			require.NoError(t, f.Read(target, func(batch arrow.RecordBatch) error {
-				rows = arrowtext.AppendJSONRow(rows, batch, 0)
+				rows = arrowtext.AppendJSONRow(rows, f.Present(batch), 0)
 				delivered <- struct{}{}
 				return nil
 			}))
-			require.Equal(t, `{"a":1,"b":null}{"a":22,"b":3}`, string(rows))
+			require.Equal(t, first+`{"a":22,"b":3}`, string(rows))
 			require.NoError(t, f.Close())
 		})
 	}

@@ -145,29 +145,21 @@ func fileExists(path string) bool {
 	return err == nil
 }
 
-// target returns the columns to send for a file: all of a log table, but only the file's for an update by key.
+// target returns the columns that a file is converted to.
 func (w *writing) target(table *protocol.Table, file *tablefile.File) (*arrow.Schema, error) {
-	present, err := file.Columns(table.Schema())
-	if err != nil {
-		return nil, err
-	}
 	key := table.Options.PrimaryKey
-	var fields []arrow.Field
-	var missing []string
-	for i, f := range table.Schema().Fields() {
-		inKey, inFile := slices.Contains(key, f.Name), slices.Contains(present, i)
-		f.Nullable = f.Nullable && !inKey
-		if len(key) == 0 || inKey || inFile && !w.delete {
-			fields = append(fields, f)
-		}
-		if !inFile {
-			missing = append(missing, f.Name)
-		}
-	}
-	if len(missing) > 0 && len(present) > 0 && len(key) == 0 {
+	missing, err := file.Missing(table.Schema())
+	if len(missing) > 0 && len(key) == 0 {
 		w.PrintErrf("columns that the input lacks are null: %s\n", render.Text(strings.Join(missing, ", ")))
 	}
-	return arrow.NewSchema(fields, nil), nil
+	var fields []arrow.Field
+	for _, f := range table.Schema().Fields() {
+		inKey, unsent := slices.Contains(key, f.Name), len(key) > 0 && slices.Contains(missing, f.Name)
+		if f.Nullable = (f.Nullable || unsent) && !inKey; inKey || !w.delete {
+			fields = append(fields, f)
+		}
+	}
+	return arrow.NewSchema(fields, nil), err
 }
 
 func (w *writing) writeAll(ctx context.Context, table *protocol.Table) (err error) {
@@ -199,6 +191,9 @@ func (w *writing) writeFile(ctx context.Context, table *protocol.Table, file *ta
 	}
 	err = file.Read(target, func(rows arrow.RecordBatch) error {
 		w.meter.add(rows.NumRows())
+		if len(table.Options.PrimaryKey) > 0 { // the other columns keep their values
+			rows = file.Present(rows)
+		}
 		if err := writer.Write(rows); err != nil || file.Rows() > 0 || rows.NumRows() >= trickleRows {
 			return err
 		}
