@@ -170,7 +170,7 @@ func (r *request) addLags(groups map[string]*group) {
 
 func (r *request) allGroups() (map[string]*group, error) {
 	groups, err := r.groups(func(name string) bool { return r.session.Allowed(auth.Describe, auth.Group(name)) })
-	if err == nil && r.warnings == nil && r.session.Unrestricted() {
+	if err == nil && r.warnings == nil && r.node.Lags == nil && r.session.Unrestricted() {
 		lags := make(map[string]int64, len(groups))
 		for name, g := range groups {
 			lags[name] = g.Lag

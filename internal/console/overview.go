@@ -94,7 +94,7 @@ func (r *request) getOverview() (any, error) {
 	for _, text := range o.Readiness.Warnings {
 		problems = append(problems, problem{"warning", text})
 	}
-	if r.history.SampleTraffic(time.Now()) {
+	if r.history.SampleTraffic(time.Now()) && r.node.Lags != nil { // in a cluster, listing the groups samples their lags
 		r.sampleLags(r.ctx, r.node)
 	}
 	return object{

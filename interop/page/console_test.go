@@ -2,12 +2,14 @@ package page
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -147,14 +149,16 @@ func cpuTime(t testing.TB, pid int) (sum time.Duration) {
 }
 
 // BenchmarkConsole times views in Chromium with 5,000 partitions and 500 groups, and compares the idle CPU use of servers with
-// and without the console, in percent of a core.
+// and without the console, in percent of a core. CONSOLE_TOPICS sets the number of groups, and of topics of ten partitions.
 func BenchmarkConsole(b *testing.B) {
+	topics, err := strconv.Atoi(cmp.Or(os.Getenv("CONSOLE_TOPICS"), "500"))
+	require.NoError(b, err)
 	r := newConsoleRig(b)
 	with, without := r.start(), r.start("--console=false")
 	for _, s := range []*server.Server{with, without} {
 		client := r.client(s)
 		var records []*kgo.Record
-		for i := range 500 {
+		for i := range topics {
 			r.must(kadm.NewClient(client).CreateTopic(b.Context(), 10, 1, nil, fmt.Sprint("t", i)))
 			r.commit(kadm.NewClient(client), fmt.Sprint("g", i), fmt.Sprint("t", i), make([]int64, 10)...)
 			records = append(records, &kgo.Record{Topic: "t0", Partition: int32(i % 10), Value: fmt.Append(nil, i)})
