@@ -189,7 +189,7 @@ func TestTheStatusPageKnowsListenersAndTopics(t *testing.T) {
 
 	code, body = get(t, m.HTTPAddr(), "/")
 	require.Equal(t, http.StatusOK, code)
-	require.Contains(t, body, "<h1>Tidemark</h1>")
+	require.Contains(t, body, "<title>Tidemark</title>")
 }
 
 func TestU05_LagIsInTheMetricsAndOnTheStatusPageUntilTheGroupIsGone(t *testing.T) {
