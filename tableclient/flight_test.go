@@ -107,6 +107,18 @@ func TestWritersAndKafkaProducersShareOneAllocator(t *testing.T) {
 	require.Equal(t, []int64{ids[0], ids[0] + 1, ids[0] + 2, ids[0] + 3}, ids)
 }
 
+func TestALimitEndsATopicScanInsideABatch(t *testing.T) {
+	f := start(t)
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(f.machine.Addr()), kgo.DefaultProduceTopic("t"), kgo.AllowAutoTopicCreation())
+	require.NoError(t, err)
+	defer kafka.Close()
+	require.NoError(t, kafka.ProduceSync(f.ctx, kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c")).FirstErr())
+	var count int64
+	ticket := `{"op":"scan","bucket":{"topic":"t"},"columns":["value"],"limit":2}`
+	require.NoError(t, get(f.ctx, f.plain, ticket, func(rows arrow.RecordBatch) { count += rows.NumRows() }))
+	require.EqualValues(t, 2, count)
+}
+
 func TestHealthAndTheAppliedIndex(t *testing.T) {
 	f := start(t)
 	var header metadata.MD

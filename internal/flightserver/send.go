@@ -46,10 +46,10 @@ func (sc *scanner) projection(schemaID int16) (projection, error) {
 
 // read sends the next batches below an offset.
 func (sc *scanner) read(ctx context.Context, to int64) error {
-	to = sc.next + min(to-sc.next, sc.rowsLeft)
 	if topic, ok := sc.log.(TopicLog); ok {
 		return sc.readTopic(ctx, topic, to)
 	}
+	to = sc.next + min(to-sc.next, sc.rowsLeft)
 	read, err := sc.log.(bucketLog).Read(ctx, tablet.ReadRequest{From: sc.next, To: to, MaxBytes: readBytes})
 	if err != nil {
 		return err
@@ -66,6 +66,10 @@ func (sc *scanner) readTopic(ctx context.Context, topic TopicLog, to int64) erro
 	rows, next, err := topic.Read(ctx, sc.next, to, int(min(readBytes, sc.bytesLeft)))
 	if err != nil {
 		return err
+	}
+	if rows != nil && rows.NumRows() > sc.rowsLeft { // offsets have gaps, so a limit gives no end offset beforehand
+		next = rows.Column(rows.Schema().FieldIndices("offset")[0]).(*array.Int64).Value(int(sc.rowsLeft))
+		rows = rows.NewSlice(0, sc.rowsLeft)
 	}
 	info := protocol.Batch{BaseOffset: sc.next, LastOffset: next - 1, CommitTimestamp: -1}
 	if sc.next = next; rows == nil {

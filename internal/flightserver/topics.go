@@ -14,7 +14,7 @@ import (
 type Topics interface {
 	// Names returns the topics in order.
 	Names() []string
-	// Schema returns the columns that every topic has.
+	// Schema returns the columns that every topic has, among them the int64 "offset".
 	Schema() *arrow.Schema
 	// Leaders returns the leader's node id for each partition, -1 for none, or false if there is no such topic.
 	Leaders(topic string) ([]int32, bool)
