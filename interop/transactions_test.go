@@ -47,6 +47,22 @@ func TestJavaAndLibrdkafkaCommitAbortAndAreFenced(t *testing.T) {
 	}
 }
 
+func TestKafkasTransactionsToolShowsAndTerminatesATransaction(t *testing.T) {
+	createTopics(t, nil, "txn-tool")
+	c := client(t, kgo.TransactionalID("tool"), kgo.TransactionTimeout(10*time.Minute))
+	require.NoError(t, c.BeginTransaction())
+	require.NoError(t, c.ProduceSync(limited(t, time.Minute), &kgo.Record{Topic: "txn-tool"}).FirstErr())
+	runs := runTools(t, []toolRun{
+		{main: transactionsTool, args: []string{"list"}},
+		{main: transactionsTool, args: []string{"describe", "--transactional-id", "tool"}},
+		{main: transactionsTool, args: []string{"forceTerminateTransaction", "--transactionalId", "tool"}},
+	})
+	require.Regexp(t, `tool\s.*Ongoing`, runs[0].out)
+	require.Regexp(t, `Ongoing\s+600000\s.*txn-tool-0`, runs[1].out)
+	require.Zero(t, runs[2].code, runs[2].out)
+	require.Error(t, c.EndTransaction(limited(t, time.Minute), kgo.TryCommit))
+}
+
 // killableServer starts a server for one test, with topics of three partitions.
 func killableServer(ctx context.Context, t *testing.T, topics ...string) *server.Server {
 	s, err := shared.maker.New(t.TempDir(), "--group.initial.rebalance.delay.ms=0s", "--offsets.topic.num.partitions=3",

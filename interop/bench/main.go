@@ -44,6 +44,12 @@ func main() {
 		case "groups":
 			exitOn(groupsMain(ctx, os.Args[2:]))
 			return
+		case "transactions":
+			exitOn(transactionsMain(ctx, os.Args[2:]))
+			return
+		case "rebalance":
+			exitOn(rebalanceMain(ctx, os.Args[2:]))
+			return
 		case "flusher":
 			exitOn(flusherMain(ctx, os.Args[2:]))
 			return
