@@ -18,7 +18,7 @@ func alterShareGroupOffsetsAPI() api {
 	return api{
 		key: 91, name: "AlterShareGroupOffsets", min: 0, max: 0, served: 0, flexible: 0,
 		shape:  shape{text(), list(300, text(), list(400, fixed(4+8)))},
-		access: access{group: auth.Read, topics: auth.Read},
+		access: access{group: auth.Read, topics: auth.Describe}, // as in Kafka 4.4
 		handle: decoding(kmsg.NewPtrAlterShareGroupOffsetsRequest, (*call).alterShareGroupOffsets),
 	}
 }

@@ -234,6 +234,9 @@ func hostOf(a net.Addr) string {
 // every goroutine of the server has ended. The backend and the logs must work until then.
 func (s *Server) Shutdown(ctx context.Context) error {
 	defer s.bodies.Close()
+	if s.options.Shares != nil {
+		s.options.Shares.Sessions.Stopping()
+	}
 	for _, c := range s.stop() {
 		c.stopReading()
 	}

@@ -2,6 +2,7 @@ package kclient
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -133,6 +134,8 @@ func (f *Flags) unreachable(err error) error {
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), strings.Contains(err.Error(), "tls alert"), strings.Contains(err.Error(), "remote error: tls"):
 		settings, _ := f.auth.Settings() // read before connecting
 		return fmt.Errorf("%s closed the connection; %s: %w", servers, settings.Hint(), err)
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return fmt.Errorf("the certificate of %s is not trusted; name its authority with --tls-ca: %w", servers, err)
 	case errors.As(err, &dns):
 		return fmt.Errorf("the name %q does not resolve; check --server: %w", dns.Name, err)
 	case errors.Is(err, context.DeadlineExceeded):

@@ -88,6 +88,9 @@ without a committed offset.
 		if err != nil {
 			return err
 		}
+		if render.IsTerminal(c.OutOrStdout()) {
+			format = format.escaped()
+		}
 		if f.protocol == "share" {
 			return f.runShared(c, client, args[0], format, asJSON)
 		}
@@ -166,9 +169,6 @@ func (f *consumeFlags) run(c *cobra.Command, client *kclient.Flags, topic string
 		defer leave()
 	}
 	out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
-	if render.IsTerminal(c.OutOrStdout()) {
-		format = format.escaped()
-	}
 	r.Print = printer(out, format, asJSON)
 	err = r.Run(ctx, out)
 	if errors.Is(err, context.Canceled) {

@@ -212,7 +212,7 @@ func TestEveryFlightCallRefusesAnonymousAndRightlessClients(t *testing.T) {
 
 func TestNoTicketOpensWhatAUserMayNotRead(t *testing.T) {
 	s := newSite(t, nodetest.New(t))
-	_, err := s.admin.CreateTopic(s.ctx, 1, 1, nil, "objects")
+	_, err := s.admin.CreateTopic(s.ctx, 1, 1, map[string]*string{"tidemark.storage": new("object")}, "objects")
 	require.NoError(t, err)
 	s.allow(kadm.OpDescribe, "*")
 	s.allow(kadm.OpAll, "kafka.objects", "keyed")

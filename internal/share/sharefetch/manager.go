@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/assignor"
@@ -44,10 +45,11 @@ type Options struct {
 // Manager holds the share sessions of a node. It is safe for concurrent use. Locks are taken in the order session, manager, queue.
 type Manager struct {
 	Options
-	began   time.Time
-	life    context.Context
-	end     context.CancelFunc
-	running sync.WaitGroup
+	began    time.Time
+	life     context.Context
+	end      context.CancelFunc
+	running  sync.WaitGroup
+	stopping atomic.Bool
 
 	mu       sync.Mutex
 	sessions map[sessionKey]*Session
@@ -67,6 +69,9 @@ func New(o Options) *Manager {
 	m.life, m.end = context.WithCancel(context.Background())
 	return m
 }
+
+// Stopping says that the server is about to close its connections. Deliveries that end for that reason are not counted.
+func (m *Manager) Stopping() { m.stopping.Store(true) }
 
 // Close stops all work. No request may be in progress or follow. Every acknowledgement that was confirmed is durable already.
 func (m *Manager) Close(context.Context) error {

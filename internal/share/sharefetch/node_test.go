@@ -148,9 +148,9 @@ func (m *member) ack(first, last int64, types ...int8) error {
 const accept, release, reject, renew = sharepartition.Accept, sharepartition.Release, sharepartition.Reject, sharepartition.Renew
 
 func TestAcknowledgementsAndDeliveryCountsSurviveAPowerCut(t *testing.T) {
-	for _, storage := range []string{"disk"} {
+	for _, storage := range []string{"disk", "object"} {
 		t.Run(storage, func(t *testing.T) {
-			s := newSite(t, nil, nodetest.New(t))
+			s := newSite(t, map[string]*string{"tidemark.storage": &storage}, nodetest.New(t))
 			s.set("share.delivery.count.limit", "2")
 			s.produce(0, 0, 0, 0)
 			a := s.join("a")
@@ -164,6 +164,18 @@ func TestAcknowledgementsAndDeliveryCountsSurviveAPowerCut(t *testing.T) {
 			require.Equal(t, "[3#2]", s.join("c").fetch(9))
 		})
 	}
+}
+
+func TestAStopOfTheServerDoesNotUseUpTheLastAttempt(t *testing.T) {
+	m := nodetest.New(t)
+	s := newSite(t, nil, m)
+	s.set("share.delivery.count.limit", "1")
+	s.produce(0)
+	require.Equal(t, "[0#1]", s.join("a").fetch(9))
+	m.Stop()
+	m.Start()
+	s.client = s.connect()
+	require.Equal(t, "[0#1]", s.join("b").fetch(9))
 }
 
 func TestALockExpiresUnlessItIsRenewed(t *testing.T) {

@@ -81,7 +81,9 @@ func (q *queue) detach(member string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.sessions--
-	if q.state != nil && q.state.ReleaseAll(member) {
+	// If the partition moves or the node stops, the locks end with the queue, and the records keep their attempt.
+	stays := q.serves(q.log) && q.log.Leads() && !q.manager.stopping.Load()
+	if stays && q.state != nil && q.state.ReleaseAll(member) {
 		q.log.Wake()
 	}
 	q.commitLocked()
