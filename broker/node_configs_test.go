@@ -54,13 +54,13 @@ func TestEveryDefaultOfTopicsCanBeAlteredOfNodesAndIsInForceInTheOpenLog(t *test
 		for resource, source := range map[string]int8{"": sourceAllNodes, "7": sourceThisNode} {
 			c.alterNode(resource, alteration{name, opSet, value})
 			require.Equal(t, value, r.log(topic, 0).Config().Value(d.Name), name)
-			for _, told := range []kmsg.DescribeConfigsResponseResourceConfig{
+			for i, told := range []kmsg.DescribeConfigsResponseResourceConfig{
 				c.described(resourceTopic, "t", d.Name), c.described(resourceBroker, "7", name), c.described(resourceBroker, resource, name),
 			} {
 				require.Equal(t, value, *told.Value, name)
 				require.Equal(t, kmsg.ConfigSource(source), told.Source, name)
 				require.Equal(t, synonym(name, value, source), told.ConfigSynonyms[0], name)
-				require.False(t, told.ReadOnly)
+				require.Equal(t, i == 0 && unknownToKafka(d.Name), told.ReadOnly, name)
 			}
 			code, text := c.alter(1, altering(resourceTopic, "own", alteration{d.Name, opSet, d.Default}))
 			require.Equal(t, codeNone, code, text)

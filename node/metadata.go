@@ -126,12 +126,10 @@ func (n *Node) openMetaCluster(ctx context.Context) (meta.Backend, error) {
 // metaEvents reports to the observer, and ends the node's work when the metadata log stops.
 func (n *Node) metaEvents() meta.Events {
 	e := observe.Meta(n.env.Reg, n.log)
+	liveness := e.Liveness
 	e.Liveness = func(err error) {
-		if before := n.status.setLease(err); err == nil {
-			n.log.Info("the node has retaken its lease in etcd")
-		} else if before == nil {
-			n.log.Warn("the node has lost its lease in etcd and keeps trying to retake it", "error", err)
-		}
+		liveness(err)
+		n.status.setLease(err)
 	}
 	stopped := e.Stopped
 	e.Stopped = func(err error) {

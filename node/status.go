@@ -139,10 +139,9 @@ func (s *status) fail(err error) {
 	}
 }
 
-// setLease records why the lease cannot be retaken, nil when it is held, and returns the previous reason.
-func (s *status) setLease(err error) (before error) {
+// setLease records why the lease cannot be retaken, nil when it is held.
+func (s *status) setLease(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	before, s.lease = s.lease, err
-	return before
+	s.lease = err
 }

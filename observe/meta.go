@@ -2,6 +2,7 @@ package observe
 
 import (
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -23,6 +24,7 @@ func Meta(registry prometheus.Registerer, log *slog.Logger) meta.Events {
 		fallbacks = f.counter("snapshot_fallbacks_total", "Damaged snapshots that were replaced by an older one and the entries since.")
 		stopped   = f.gauge("stopped", "1 if the metadata log has stopped and the server must be restarted.")
 	)
+	var leaseLost atomic.Bool
 	return meta.Events{
 		Applied: func(e meta.AppliedEvent) {
 			index.Set(float64(e.Index))
@@ -44,6 +46,13 @@ func Meta(registry prometheus.Registerer, log *slog.Logger) meta.Events {
 			fallbacks.Inc()
 			log.Error("a metadata snapshot is damaged and was rebuilt from an older one and all entries since: "+
 				"check the disk", "snapshot", e.Damaged, "from", e.From, "entries", e.Entries, "error", e.Err)
+		},
+		Liveness: func(err error) {
+			if known := leaseLost.Swap(err != nil); err == nil {
+				log.Info("the node has retaken its lease in etcd")
+			} else if !known {
+				log.Warn("the node has lost its lease in etcd and keeps trying to retake it", "error", err)
+			}
 		},
 		Stopped: func(err error) {
 			stopped.Set(1)

@@ -30,14 +30,14 @@ func listening(t *testing.T, out, listener string) string {
 func TestServeSaysWhereToConnectAndStopsWhenInterrupted(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	out, errs, stop := background(t, "serve", "--data-dir", dir, "--kafka-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0",
-		"--kafka-advertise", "localhost:0")
+		"--kafka-advertise", "localhost:0", "--flight-listen", "off")
 	out.waitFor(t, "ready\n")
 	kafka, http := listening(t, out.String(), "kafka"), listening(t, out.String(), "http")
 	_, port, err := net.SplitHostPort(kafka)
 	require.NoError(t, err)
 	require.Equal(t, "tidemark "+version+", data in "+dir+"\n"+
 		"  kafka  "+kafka+"  (advertised: localhost:"+port+")\n"+
-		"  http   http://"+http+"  (/ /healthz /readyz /metrics)\nready\n", out.String())
+		"  http   http://"+http+"  (/ /healthz /readyz /metrics)\nready\n", withoutAccess(t, out.String(), 2))
 	done(t, "", "topic", "create", "a", "--server", kafka)
 	require.Equal(t, ExitOK, stop())
 	require.Contains(t, errs.String(), "msg=stopping")
@@ -45,7 +45,7 @@ func TestServeSaysWhereToConnectAndStopsWhenInterrupted(t *testing.T) {
 }
 
 func TestServeTellsOfEveryListener(t *testing.T) {
-	out, errs, stop := background(t, "serve", "--data-dir", t.TempDir(), "--http-listen", "off", "--insecure-listen",
+	out, errs, stop := background(t, "serve", "--data-dir", t.TempDir(), "--http-listen", "off", "--flight-listen", "off", "--insecure-listen",
 		"--kafka-listen", "127.0.0.1:0,127.0.0.1:0", "--kafka-listen", "0.0.0.0:0", "--kafka-advertise", "localhost:0", "--kafka-advertise",
 		"broker1:19092")
 	out.waitFor(t, "ready\n")
@@ -54,7 +54,7 @@ func TestServeTellsOfEveryListener(t *testing.T) {
   kafka  127\.0\.0\.1:\d+  \(advertised: broker1:19092\)
   kafka  (0\.0\.0\.0|\[::\]):\d+  \(advertised: the address that a client connects to\)
 ready
-\z`, out.String())
+\z`, withoutAccess(t, out.String(), 3))
 	require.Equal(t, ExitOK, stop(), errs.String())
 }
 
@@ -220,4 +220,12 @@ func TestADirectoryThatMayNotBeReadIsSaidInWords(t *testing.T) {
 	require.EqualError(t, err, "no permission in the data directory /var/lib/tidemark; fix its owner or mode, "+
 		"or name another with --data-dir: node: opening the data directory: open /var/lib/tidemark/.lock: permission denied")
 	require.ErrorIs(t, err, fs.ErrPermission)
+}
+
+// withoutAccess removes the line under each listener that says who may use it.
+func withoutAccess(t *testing.T, out string, listeners int) string {
+	t.Helper()
+	access := regexp.MustCompile(` +not encrypted; anyone who can connect.*\n`)
+	require.Len(t, access.FindAllString(out, -1), listeners, out)
+	return access.ReplaceAllString(out, "")
 }

@@ -138,6 +138,9 @@ func (f *consumeFlags) recordFormat(c *cobra.Command) (recordFormat, error) {
 	if err != nil {
 		return nil, cli.Usagef(c, "--format cannot be %q: %v\n%s", f.format, err, formatHelp)
 	}
+	if render.IsTerminal(c.OutOrStdout()) {
+		format = format.escaped()
+	}
 	return format, nil
 }
 
