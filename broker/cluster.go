@@ -111,19 +111,23 @@ func (s *Server) cluster() Cluster {
 	if s.options.Cluster != nil {
 		return s.options.Cluster
 	}
-	return singleNode{s.backend}
+	return singleNode{s.backend, s}
 }
 
 // singleNode is the cluster of a node without peers.
-type singleNode struct{ Backend }
+type singleNode struct {
+	Backend
+	server *Server
+}
 
 func (n singleNode) ControllerID() int32 { return n.NodeID() }
 
 func (n singleNode) Replica(topic TopicID, index int32) (*partition.Log, error) {
-	if t, ok := n.Topics().ByID(topic); ok && index >= 0 && int(index) < len(t.Partitions) && t.Partitions[index].Leader != n.NodeID() {
-		return nil, ErrNotLeader
+	t, ok := n.Topics().ByID(topic)
+	if !ok {
+		return nil, ErrUnknownTopicID
 	}
-	return n.Partition(topic, index)
+	return n.server.lead(t, index)
 }
 
 func (singleNode) Extend(context.Context, uint32, []byte) []byte { return nil }
