@@ -1,0 +1,209 @@
+// Command cluster measures three Tidemark nodes beside three Apache Kafka nodes on this machine: the rate of acks=all
+// writes to three replicas, and how long writes pause when a leader is stopped or killed.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"maps"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/interop/cluster"
+	"github.com/tidemark-io/tidemark/interop/server"
+)
+
+const recordBytes, producers, partitions = 1024, 4, 12
+
+var (
+	duration   = flag.Duration("duration", 4*time.Second, "length of each measurement")
+	warmup     = flag.Duration("warmup", 20*time.Second, "load on Kafka before it is measured; its JIT needs about 100s")
+	batchBytes = flag.Int("batch", 16<<10, "largest batch in bytes; the default is the Java producer's")
+	withKafka  = flag.Bool("kafka", true, "measure Apache Kafka too")
+)
+
+type result struct {
+	unsynced, synced float64 // records a second
+	stop, kill       time.Duration
+}
+
+func main() {
+	flag.Parse()
+	if err := run(); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
+	defer cancel()
+	in, err := server.Installed()
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "tidemark-bench-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	ours, err := tidemark(ctx, in, dir)
+	if err != nil {
+		return err
+	}
+	row := func(name string, r result) {
+		fmt.Printf("| %s | %.0f | %.0f | %d ms | %d ms |\n", name, r.unsynced, r.synced, r.stop.Milliseconds(), r.kill.Milliseconds())
+	}
+	fmt.Println("| three replicas | records/s, page cache | records/s, synced | pause after SIGTERM | pause after kill -9 |\n|---|---|---|---|---|")
+	if row("Tidemark", ours); !*withKafka {
+		return nil
+	}
+	theirs, err := kafka(ctx, in, dir)
+	if err != nil {
+		return err
+	}
+	row("Kafka", theirs)
+	fmt.Printf("| ratio | %.2f | %.2f | | |\n", ours.unsynced/theirs.unsynced, ours.synced/theirs.synced)
+	return nil
+}
+
+func tidemark(ctx context.Context, in server.Install, dir string) (result, error) {
+	program, err := server.BuildTidemark(in, dir)
+	if err != nil {
+		return result{}, err
+	}
+	c, err := cluster.New(ctx, cluster.Options{Install: in, Binary: program, Dir: dir})
+	defer c.Close()
+	if err != nil {
+		return result{}, err
+	}
+	if err := c.Start(ctx, c.Nodes...); err != nil {
+		return result{}, err
+	}
+	s := system{c.Nodes[0].Server, c.Nodes[1].Server, c.Nodes[2].Server}
+	return s.measure(ctx, 0, map[string]*string{"tidemark.flush": new("os")}, nil)
+}
+
+func kafka(ctx context.Context, in server.Install, dir string) (result, error) {
+	nodes, err := server.StartKafkaCluster(ctx, in, dir, 3)
+	defer func() {
+		for _, n := range nodes {
+			_ = n.Kill()
+		}
+	}()
+	if err != nil {
+		return result{}, err
+	}
+	return system(nodes).measure(ctx, *warmup, nil, map[string]*string{"flush.messages": new("1")})
+}
+
+// system is the nodes with the ids 1 to 3.
+type system []*server.Server
+
+func (s system) client(topic string, o ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append(o, kgo.SeedBrokers(s[0].Addr(), s[1].Addr(), s[2].Addr()), kgo.DefaultProduceTopic(topic),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(int32(*batchBytes)), kgo.ProducerLinger(0),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(100*time.Millisecond),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }))...)
+}
+
+func (s system) measure(ctx context.Context, warmup time.Duration, unsynced, synced map[string]*string) (r result, err error) {
+	client, err := s.client("pause")
+	if err != nil {
+		return r, err
+	}
+	defer client.Close()
+	admin := kadm.NewClient(client)
+	// Each load has a topic of its own, which is deleted so that its dirty pages do not slow the next.
+	load := func(topic string, settings map[string]*string, d time.Duration) (rate float64) {
+		all := map[string]*string{"file.delete.delay.ms": new("0"), "min.insync.replicas": new("3")}
+		maps.Copy(all, settings)
+		if err == nil {
+			_, err = admin.CreateTopic(ctx, partitions, 3, all, topic)
+		}
+		if err == nil {
+			rate, err = s.rate(ctx, topic, d)
+		}
+		if err == nil {
+			_, err = admin.DeleteTopic(ctx, topic)
+		}
+		return rate
+	}
+	for i := range int(warmup / (5 * time.Second)) {
+		load(fmt.Sprint("warmup", i), []map[string]*string{unsynced, synced}[i%2], 4*time.Second)
+	}
+	if r.unsynced, r.synced = load("unsynced", unsynced, *duration), load("synced", synced, *duration); err != nil {
+		return r, err
+	}
+	if _, err := admin.CreateTopic(ctx, partitions, 3, nil, "pause"); err != nil {
+		return r, err
+	}
+	if r.stop, err = pause(ctx, client, func() error { return s[0].Stop(ctx) }); err != nil {
+		return r, err
+	}
+	if err := s[0].Start(ctx); err != nil { // Kafka's quorum needs two nodes
+		return r, err
+	}
+	r.kill, err = pause(ctx, client, s[1].Kill)
+	return r, err
+}
+
+// rate returns the records acknowledged a second, after one second of ramp-up.
+func (s system) rate(ctx context.Context, topic string, d time.Duration) (float64, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var all sync.WaitGroup
+	defer all.Wait()
+	defer cancel(nil)
+	var acked atomic.Int64
+	count := func(_ *kgo.Record, err error) {
+		if acked.Add(1); err != nil {
+			cancel(err)
+		}
+	}
+	for range producers {
+		client, err := s.client(topic)
+		if err != nil {
+			return 0, err
+		}
+		all.Go(func() {
+			defer client.Close()
+			for i, value := int32(0), make([]byte, recordBytes); ctx.Err() == nil; i++ {
+				client.Produce(ctx, &kgo.Record{Partition: i % partitions, Value: value}, count)
+			}
+		})
+	}
+	time.Sleep(time.Second)
+	before, began := acked.Load(), time.Now()
+	time.Sleep(d)
+	return float64(acked.Load()-before) / time.Since(began).Seconds(), context.Cause(ctx)
+}
+
+// pause returns the longest time that one write to every partition takes, from the start of a fault until after its end.
+func pause(ctx context.Context, client *kgo.Client, fault func() error) (longest time.Duration, err error) {
+	write := func() error {
+		records := make([]*kgo.Record, partitions)
+		for i := range records {
+			records[i] = &kgo.Record{Partition: int32(i), Value: []byte("v")}
+		}
+		return client.ProduceSync(ctx, records...).FirstErr()
+	}
+	if err := write(); err != nil {
+		return 0, err
+	}
+	done := make(chan error, 1)
+	go func() { done <- fault() }()
+	for over := false; !over && err == nil; {
+		began := time.Now()
+		over = len(done) > 0
+		err = write()
+		longest = max(longest, time.Since(began))
+	}
+	return longest, errors.Join(err, <-done)
+}
