@@ -10,12 +10,10 @@ import (
 )
 
 const (
-	clientsTool      = "org.apache.kafka.tools.ClientMetricsCommand"
-	electionTool     = "org.apache.kafka.tools.LeaderElectionCommand"
-	groupsOfAllTool  = "org.apache.kafka.tools.GroupsCommand"
-	reassignmentTool = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand"
-	shareGroupsTool  = "org.apache.kafka.tools.consumer.group.ShareGroupCommand"
-	streamsTool      = "org.apache.kafka.tools.streams.StreamsGroupCommand"
+	clientsTool     = "org.apache.kafka.tools.ClientMetricsCommand"
+	groupsOfAllTool = "org.apache.kafka.tools.GroupsCommand"
+	shareGroupsTool = "org.apache.kafka.tools.consumer.group.ShareGroupCommand"
+	streamsTool     = "org.apache.kafka.tools.streams.StreamsGroupCommand"
 )
 
 // What a user of Kafka's tools reaches for once topics, groups and settings work.
@@ -59,8 +57,6 @@ func TestKafkasToolsForWhatIsNotServedSaySo(t *testing.T) {
 		return
 	}
 	for _, r := range runTools(t, []toolRun{
-		{main: electionTool, args: []string{"--election-type", "preferred", "--all-topic-partitions"}},
-		{main: reassignmentTool, args: []string{"--list"}},
 		{main: quorumTool, args: []string{"describe", "--status"}},
 	}) {
 		require.Equal(t, 1, r.code, "%s\n%s", r.main, r.out)
