@@ -77,6 +77,19 @@ func TestInferredTypes(t *testing.T) {
 	}
 }
 
+func TestConversionsBetweenStringAndBinaryKeepTheBytes(t *testing.T) {
+	const value = "C:\\x41\n"
+	text := arrow.Field{Name: "c", Type: arrow.BinaryTypes.String}
+	row, err := Row(arrow.NewSchema([]arrow.Field{text}, nil), []string{"c"}, []string{value})
+	require.NoError(t, err)
+	binary, err := Convert(row.Column(0), arrow.Field{Type: arrow.BinaryTypes.Binary})
+	require.NoError(t, err)
+	require.Equal(t, value, binary.(*array.Binary).ValueString(0))
+	back, err := Convert(binary, text)
+	require.NoError(t, err)
+	require.Equal(t, value, back.ValueStr(0))
+}
+
 func TestSchemaErrorsNameTheMistake(t *testing.T) {
 	for text, want := range map[string]string{
 		"a strng": "did you mean string", "a": "type is missing", "a int, a int": "named twice", "a list<int": `expected ">"`,

@@ -2,6 +2,7 @@ package arrowtext
 
 import (
 	"slices"
+	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -26,8 +27,8 @@ func Rebuild(a arrow.Array, to arrow.Field) (arrow.Array, error) {
 	var text []byte
 	for i := range a.Len() {
 		var v Value
-		if !IsNull(a, i) {
-			text = AppendText(text[:0], a, i)
+		if values, at, null := resolve(a, i); !null {
+			text = appendFor(text[:0], values, at, to.Type)
 			v = Value{string(text), Untyped}
 		}
 		if err := parse(v); err != nil {
@@ -35,6 +36,22 @@ func Rebuild(a arrow.Array, to arrow.Field) (arrow.Array, error) {
 		}
 	}
 	return b.NewArray(), nil
+}
+
+// appendFor is AppendText, except that a value keeps its bytes between string and binary columns.
+func appendFor(dst []byte, a arrow.Array, i int, to arrow.DataType) []byte {
+	toString := to.ID() == arrow.STRING || to.ID() == arrow.LARGE_STRING
+	switch a := a.(type) {
+	case interface{ Value(int) []byte }:
+		if toString && utf8.Valid(a.Value(i)) {
+			return append(dst, a.Value(i)...)
+		}
+	case interface{ Value(int) string }:
+		if !toString && IsText(to) {
+			return appendBytes(dst, []byte(a.Value(i)))
+		}
+	}
+	return AppendText(dst, a, i)
 }
 
 // finish returns the first rows of b and resets it. The caller releases the result.
