@@ -80,5 +80,8 @@ func (n *Node) tieredBytes(topic [16]byte, index int32) int64 {
 	if err != nil {
 		return 0
 	}
+	if !l.OnDisk() {
+		return l.Size()
+	}
 	return n.tier.Size(l)
 }

@@ -194,6 +194,26 @@ func TestDestructiveCallsNeedTheName(t *testing.T) {
 	c.expect(404, "GET topic?name=t", "")
 }
 
+func TestAShareGroupOnAnObjectTopicIsShownAndReset(t *testing.T) {
+	c := open(t, nil)
+	c.expect(200, "POST topic?name=t", `{"settings":{"tidemark.storage":"object"}}`)
+	require.NoError(t, c.kafka().ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr())
+	c.has("GET topics", "", "topics.#(tiered_bytes>0).bytes", "0")
+	await := func(path, want string) {
+		require.Eventually(t, func() bool {
+			_, text := c.send("GET group?name=g", "")
+			return gjson.Get(text, path).Raw == want
+		}, time.Minute, 20*time.Millisecond, path)
+	}
+	member := c.kafka(kgo.ShareGroup("g"), kgo.ConsumeTopics("t"), kgo.FetchMaxWait(100*time.Millisecond))
+	await("[group.type,members.#.partitions]", `["share",[1]]`)
+	c.expect(409, "POST group/reset?name=g&confirm=g", `{"topic":"t","to":"start"}`)
+	member.Close()
+	await("group.members", "0")
+	c.expect(200, "POST group/reset?name=g&confirm=g", `{"topic":"t","to":"start"}`)
+	await("group.lag", "1")
+}
+
 func TestOtherSitesAndHostNamesAreRefused(t *testing.T) {
 	c := open(t, func(c *node.Config) { c.Console.Hosts = []string{"ops.example"} })
 	for _, header := range [][]string{

@@ -34,7 +34,7 @@ type Backend struct {
 	DialPeer func(ctx context.Context, node int32, address string) (net.Conn, error)
 	// Lags returns each group's lag without I/O. If it is nil, the cluster is asked.
 	Lags func() map[string]int64
-	// TieredBytes returns the size of a partition's segments in the object store.
+	// TieredBytes returns the size of a partition's records in the object store.
 	TieredBytes func(topic [16]byte, partition int32) int64
 }
 

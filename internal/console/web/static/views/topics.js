@@ -28,8 +28,8 @@ export async function topics(view) {
     numeric("Partitions", (t) => t.partitions),
     numeric("Replicas", (t) => t.replicas),
     numeric("Records", (t) => t.records),
-    numeric("Size", (t) => t.bytes, size),
-    numeric("Tiered", (t) => t.tiered_bytes, sizeIfAny),
+    numeric("On disk", (t) => t.bytes, size),
+    numeric("Object store", (t) => t.tiered_bytes, sizeIfAny),
   ]);
   const internal = h("input"), welcome = firstRecord(view);
   await view.watch("GET topics", ({ topics }) => {
@@ -85,12 +85,13 @@ export async function topic(view) {
     numeric("Start", (p) => p.start, offset),
     numeric("End", (p) => p.end, offset),
     numeric("Records", (p) => p.end - p.start),
-    numeric("Size", (p) => p.bytes, size),
-    numeric("Tiered", (p) => p.tiered_bytes, sizeIfAny),
+    numeric("On disk", (p) => p.bytes, size),
+    numeric("Object store", (p) => p.tiered_bytes, sizeIfAny),
   ]);
   const { may, partitions } = await view.watch("GET topic", ({ topic: t, partitions }) => {
     fill(summary, facts({
-      Records: count(t.records), Size: size(t.bytes), Tiered: sizeIfAny(t.tiered_bytes), Partitions: t.partitions, Replicas: t.replicas, State: health(t),
+      Records: count(t.records), "On disk": size(t.bytes), "Object store": sizeIfAny(t.tiered_bytes),
+      Partitions: t.partitions, Replicas: t.replicas, State: health(t),
     }));
     list.show(partitions);
   });
