@@ -84,8 +84,8 @@ func (p *pass) lead(ctx context.Context, copies bool) error {
 	if err != nil {
 		return err
 	}
-	if version == 0 { // before the first object, so that deleting the topic finds it
-		if _, err := p.save(ctx, checkpoint{start: p.files.LogStart()}); err != nil {
+	if version == 0 {
+		if err := p.begin(ctx); err != nil {
 			return err
 		}
 	}
@@ -108,6 +108,30 @@ func (p *pass) lead(ctx context.Context, copies bool) error {
 	if copies {
 		err = errors.Join(err, p.copy(ctx, f))
 	}
+	return err
+}
+
+// begin writes the checkpoint before the first object, so that deleting the topic finds them all. Objects that exist
+// without one have outlived the metadata. If they lead up to the local log, it is extended over them again: otherwise they
+// would count as expired.
+func (p *pass) begin(ctx context.Context) error {
+	objects, err := p.list(ctx, p.key)
+	if err != nil {
+		return err
+	}
+	local := p.files.FirstSegmentBase()
+	start := local
+	for _, s := range slices.Backward(objects) {
+		if s.base < start && s.end >= start {
+			start = s.base
+		}
+	}
+	if start < local && p.files.LogStart() == local {
+		if _, err := p.files.FollowLeaderLogStart(start); err != nil { // the one way to lower a log start
+			return err
+		}
+	}
+	_, err = p.save(ctx, checkpoint{start: p.files.LogStart()})
 	return err
 }
 

@@ -371,6 +371,22 @@ func TestDisablingAndDeletingLeaveNoObjects(t *testing.T) {
 	})
 }
 
+func TestEnablingTieringAfterALossOfMetadataFindsTheObjects(t *testing.T) {
+	run(t, func(t *testing.T, h *host) {
+		h.write("a|b|c")
+		h.maintain()
+		_, err := h.Do(t.Context(), meta.DeleteKv{Key: checkpointKey(h.log)})
+		require.NoError(t, err)
+		h.set(map[string]string{"remote.storage.enable": "false"})
+		h.cutPower(1)
+		h.maintain()
+		require.Equal(t, "c", h.text())
+		h.set(map[string]string{"remote.storage.enable": "true"})
+		h.maintain()
+		require.Equal(t, "abc", h.text())
+	})
+}
+
 func TestAnAbortIsFoundInTheSegmentOfItsRecords(t *testing.T) {
 	run(t, func(t *testing.T, h *host) {
 		replicate := func(b batch.Batch) {
