@@ -222,3 +222,11 @@ groups:
         annotations:
           summary: "the TLS certificate of {{ $labels.instance }} expires within 14 days"
           runbook: docs/security.md#certificates
+
+      - alert: TidemarkTieringFails
+        expr: rate(tidemark_tier_failures_total[10m]) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot copy or expire tiered segments, so its disk may fill; the log says why"
+          runbook: docs/tiered-storage.md#when-the-store-is-unavailable
