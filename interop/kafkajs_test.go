@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,20 +31,25 @@ type kafkaJS func(script string, args ...string) *exec.Cmd
 func exchangeWithKafkaJS(t *testing.T, name string, js kafkaJS, reads corpus.Abilities) {
 	writes := reads
 	writes.NoHeaderNulls = true
-	for i, codec := range []string{"none", "gzip"} {
-		t.Run(codec, func(t *testing.T) {
-			j := job{Topic: name + "-writes-" + codec, Codec: codec, MaxBytes: smallLimit,
+	for i, variant := range []string{"none", "gzip", "gzip-object"} {
+		t.Run(variant, func(t *testing.T) {
+			var configs map[string]string
+			codec, object := strings.CutSuffix(variant, "-object")
+			if object {
+				configs = objectStorage()
+			}
+			j := job{Topic: name + "-writes-" + variant, Codec: codec, MaxBytes: smallLimit,
 				Records: corpus.Mixed(uint64(i), smallRecords, writes)}
-			createTopics(t, nil, j.Topic)
+			createTopics(t, configs, j.Topic)
 			records, err := json.Marshal(j.Records)
 			require.NoError(t, err)
 			js.run(t, records, "write", j.Topic, codec)
 			require.Empty(t, corpus.Diff(j.Records, franzGo{}.read(t, []job{j})[j.Topic], writes))
 			requireStoredAs(t, j, franzGo{}.stored(t, j))
 
-			j = job{Topic: name + "-reads-" + codec, Codec: codec, Idempotent: true, MaxBytes: smallLimit,
+			j = job{Topic: name + "-reads-" + variant, Codec: codec, Idempotent: true, MaxBytes: smallLimit,
 				Records: corpus.Mixed(uint64(i)+10, smallRecords, reads)}
-			createTopics(t, nil, j.Topic)
+			createTopics(t, configs, j.Topic)
 			franzGo{}.write(t, []job{j})
 			var got []corpus.Record
 			out := js.run(t, nil, "read", j.Topic, fmt.Sprint(len(j.Records)))

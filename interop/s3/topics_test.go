@@ -30,7 +30,7 @@ func TestTopicsOnARealS3Server(t *testing.T) {
 	defer cancel()
 	bucket, s := newBucket(t), &topicServer{ctx: ctx}
 	s.Server, err = server.NewTidemark(server.TidemarkOptions{Dir: t.TempDir(), Binary: program,
-		Args: []string{"--store", bucket, "--remote.log.manager.task.interval.ms", "50"}})
+		Args: []string{"--store", bucket, "--remote.log.manager.task.interval.ms", "50", "--wal.batch_interval", "5ms"}})
 	require.NoError(t, err)
 	defer func() {
 		if require.NoError(t, s.Kill()); t.Failed() {
