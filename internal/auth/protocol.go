@@ -30,14 +30,6 @@ func (p Protocol) HTTPScheme() string {
 	return "http"
 }
 
-// FlightScheme returns the URL scheme of a Flight listener.
-func (p Protocol) FlightScheme() string {
-	if p.TLS() {
-		return "grpc+tls"
-	}
-	return "grpc"
-}
-
 // ParseProtocol parses the name of a protocol, ignoring case.
 func ParseProtocol(name string) (Protocol, error) {
 	p := Protocol(strings.ToUpper(name))

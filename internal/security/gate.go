@@ -26,9 +26,6 @@ type Gate struct {
 // Gate returns the gate of a listener whose protocol is in [Options.Listeners].
 func (s *Service) Gate(kind Kind, p auth.Protocol) *Gate { return &Gate{s, &s.options, kind, p} }
 
-// Protocol returns the protocol of the listener.
-func (g *Gate) Protocol() auth.Protocol { return g.protocol }
-
 // Secured reports whether the listener has TLS or SASL.
 func (g *Gate) Secured() bool { return g.protocol != auth.Plaintext }
 
