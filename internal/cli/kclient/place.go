@@ -25,6 +25,7 @@ type Place struct {
 
 type placeKind int
 
+// The kinds of place.
 const (
 	AtStart   placeKind = 1
 	AtEnd     placeKind = 2

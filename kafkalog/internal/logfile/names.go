@@ -30,6 +30,7 @@ const (
 	TempSuffix = ".tmp"
 )
 
+// The checkpoint files of a partition directory.
 const (
 	EpochFileName    = "leader-epoch-checkpoint"
 	LogStartFileName = "log-start-offset-checkpoint"
