@@ -88,9 +88,6 @@ without a committed offset.
 		if err != nil {
 			return err
 		}
-		if render.IsTerminal(c.OutOrStdout()) {
-			format = format.escaped()
-		}
 		if f.protocol == "share" {
 			return f.runShared(c, client, args[0], format, asJSON)
 		}

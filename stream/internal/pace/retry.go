@@ -39,7 +39,7 @@ func Retriable(err error) bool {
 	return objstore.Retriable(err) || errors.Is(err, catalog.ErrUnavailable)
 }
 
-// Retry calls until the outcome is known: nil, an error that is not [retriable], or the context's.
+// Retry calls until the outcome is known: nil, an error that is not [Retriable], or the context's.
 func Retry(ctx context.Context, call func() error) error {
 	for try := 0; ; try++ {
 		err := call()

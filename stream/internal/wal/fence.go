@@ -106,7 +106,7 @@ func (t *Takeover) LookAgain(ctx context.Context) error {
 	return pace.Pause(ctx, gapPause)
 }
 
-// tryEnd is steps 3 to 5 once: errVanished makes them start again, a [*WALGapError] a few times.
+// tryEnd is steps 3 to 5 once: ErrVanished makes them start again, a [*WALGapError] a few times.
 func (t *Takeover) tryEnd(ctx context.Context) (Run, error) {
 	before, err := t.look(ctx)
 	if err != nil {
@@ -162,7 +162,7 @@ func (s *Survey) Add(o Object, epoch int64) {
 	}
 }
 
-// ReadHeader reads and checks the header of an object. One that is gone is errVanished.
+// ReadHeader reads and checks the header of an object. One that is gone is ErrVanished.
 func (t *Takeover) ReadHeader(ctx context.Context, key string, size int64) (Object, error) {
 	parsed, err := t.Prefix.Parse(key)
 	if err != nil {
@@ -263,7 +263,7 @@ func (t *Takeover) run(s Survey, fence int64) (Run, error) {
 	return r, nil
 }
 
-// ReadHeader reads the header of an object of the WAL. One that is gone is errVanished.
+// ReadHeader reads the header of an object of the WAL. One that is gone is ErrVanished.
 func ReadHeader(ctx context.Context, store objstore.Store, key string, size int64) (format.WALHeader, error) {
 	if size < format.WALHeaderSizeV0 {
 		return format.WALHeader{}, format.Source{Object: key}.Short("WAL header", format.WALHeaderSizeV0, int(size))
@@ -275,7 +275,7 @@ func ReadHeader(ctx context.Context, store objstore.Store, key string, size int6
 	return format.DecodeWALHeader(key, size, b)
 }
 
-// vanished converts the error of a missing object to errVanished.
+// vanished converts the error of a missing object to ErrVanished.
 func vanished(key string, err error) error {
 	if errors.Is(err, objstore.ErrNotFound) {
 		return fmt.Errorf("%w: %q", ErrVanished, key)

@@ -11,7 +11,7 @@ import (
 )
 
 // ReadMark returns up to where the log had been acknowledged when an object was sealed, according to its mark; false if
-// it has none. A missing object is errVanished. It reads the end of the object, and the whole of it if that looks like a
+// it has none. A missing object is ErrVanished. It reads the end of the object, and the whole of it if that looks like a
 // mark: the end of a payload may look like one, too.
 func ReadMark(ctx context.Context, store objstore.Store, o Object) (acked int64, says bool, err error) {
 	if o.Header.Version != 1 || o.Header.BodyLen < format.MarkSize {

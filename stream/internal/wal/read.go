@@ -9,7 +9,7 @@ import (
 )
 
 // ReadAhead reads objects and passes them to each in order, while the following ones are read: as many as fit into
-// budget bytes, at least one (WAL-25). each owns the bytes. A missing object is errVanished. It returns at the first
+// budget bytes, at least one (WAL-25). each owns the bytes. A missing object is ErrVanished. It returns at the first
 // error, once no read is in flight any more.
 func ReadAhead(
 	ctx context.Context, store objstore.Store, objects []Object, budget int64,
