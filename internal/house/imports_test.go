@@ -34,7 +34,7 @@ var allowedImports = map[string][]string{
 	},
 	"tableclient": {"internal/arrowbatch", "internal/arrowcast", "internal/flightrpc", "internal/routing"},
 
-	"coordinator":            {"internal/assignor", "internal/consumergroup"},
+	"coordinator":            {"internal/assignor", "internal/consumergroup", "internal/share/sharegroup", "internal/share/sharestate"},
 	"internal/assignor":      nil,
 	"internal/consumergroup": {"internal/assignor"},
 	"internal/txn":           {"coordinator"},
@@ -51,7 +51,7 @@ var allowedImports = map[string][]string{
 	"admin":             {"internal/auth"},
 	"broker": {
 		"batch", "coordinator", "internal/assignor", "internal/auth", "internal/consumergroup", "internal/groupconfig",
-		"internal/isr", "internal/quota", "internal/txn", "partition", "topicconfig",
+		"internal/isr", "internal/quota", "internal/share", "internal/txn", "partition", "topicconfig",
 	},
 }
 

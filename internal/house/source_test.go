@@ -18,6 +18,7 @@ var pureRooms = []string{
 	"kafkalog", "kafkalog/internal/compact", "kafkalog/internal/filecache", "kafkalog/internal/index", "kafkalog/internal/producer",
 	"batch", "meta", "coordinator", "coordinator/records",
 	"internal/consumergroup", "internal/txn", "internal/isr", "internal/placement",
+	"internal/share/sharegroup", "internal/share/sharepartition", "internal/share/sharestate",
 }
 
 // clockDefaults are the places where such a room falls back to the real clock when it is given none.
