@@ -80,14 +80,19 @@ func TestEveryKeyChangesWhatTheServerDoes(t *testing.T) {
 	loaded, err := config.Load(config.Sources{})
 	require.NoError(t, err)
 	plain := loaded.Server
-	for i := range reflect.TypeFor[config.Server]().NumField() {
-		name := reflect.TypeFor[config.Server]().Field(i).Name
+	for fields := slices.Collect(reflect.TypeFor[config.Server]().Fields()); len(fields) > 0; fields = fields[1:] {
+		name, index := fields[0].Name, fields[0].Index
 		if slices.Contains(elsewhere, name) {
 			continue
 		}
 		changed := plain
-		field := reflect.ValueOf(&changed).Elem().Field(i)
+		field := reflect.ValueOf(&changed).Elem().FieldByIndex(index)
 		switch field.Kind() {
+		case reflect.Struct:
+			for inner := range field.Type().Fields() {
+				fields = append(fields, reflect.StructField{Name: name + "." + inner.Name, Index: slices.Concat(index, inner.Index)})
+			}
+			continue
 		case reflect.String:
 			field.SetString("other:1")
 		case reflect.Bool:
