@@ -72,7 +72,7 @@ func TestAServerThatIsGivenAStoreProbesItAtItsStart(t *testing.T) {
 func TestAStoreThatLacksSomethingIsNamedAndSoIsWhatItLacks(t *testing.T) {
 	for want, fault := range map[string]faultstore.Injector{
 		`the object store mem:// cannot be used: it lacks put-if-absent: `: faultstore.When(
-			faultstore.Matching(objstore.OpPutIfAbsent, "*/*"), faultstore.Always(faultstore.Fault{Err: errors.New("not implemented")})),
+			faultstore.Matching(objstore.OpPutIfAbsent, objstore.ProbePrefix+"*/*"), faultstore.Always(faultstore.Fault{Err: errors.New("not implemented")})),
 		`the object store mem:// denies access: put was asked for: `: faultstore.Always(faultstore.Fault{Err: objstore.ErrDenied}),
 	} {
 		s := newStreams(nil, nil, streamOptions{open: func(context.Context) (objstore.Store, error) {
