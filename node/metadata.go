@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"time"
@@ -162,8 +163,10 @@ func (n *Node) register(ctx context.Context) error {
 		defer close(watched)
 		select {
 		case <-m.Lost():
-			if n.meta.Err() == nil { // a stop of the log is reported by the log itself
+			if _, fenced := errors.AsType[*meta.FencedError](m.Err()); fenced {
 				n.fail(fmt.Errorf("node: the node lost its place in the cluster: %w", m.Err()))
+			} else { // the member may see the backend fail before the log does
+				n.fail(fmt.Errorf("node: the metadata log stopped: %w", m.Err()))
 			}
 		case <-ended:
 		}
