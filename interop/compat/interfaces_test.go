@@ -61,7 +61,7 @@ func TestMetricsKeepTheirKindAndLabels(t *testing.T) {
 
 func TestHTTPRoutesAreKept(t *testing.T) {
 	names := map[string]*regexp.Regexp{
-		"/metrics": regexp.MustCompile(`# TYPE tidemark_.*`),
+		"/metrics": regexp.MustCompile(`(?m)^tidemark_\w+ `), // series with labels appear only after their first event
 		"/status":  regexp.MustCompile(`"\w+":`),
 		"/readyz":  regexp.MustCompile(`"\w+":`),
 	}
