@@ -68,7 +68,10 @@ func TestTheTableReplacesOnlyWhatStandsBetweenTheMarkers(t *testing.T) {
 	require.Equal(t, "before\n<!-- bench:throughput begin -->\n\nnew\n\n<!-- bench:throughput end -->\nafter\n", string(got))
 
 	require.NoError(t, os.WriteFile(path, []byte("no markers\n"), 0o644))
-	require.ErrorContains(t, replaceSection(path, "throughput", "new\n"), "bench:throughput begin")
+	require.NoError(t, replaceSection(path, "cleaner", "new\n"))
+	got, err = os.ReadFile(path)
+	require.NoError(t, err)
+	require.Equal(t, "no markers\n\n<!-- bench:cleaner begin -->\n\nnew\n\n<!-- bench:cleaner end -->\n", string(got))
 }
 
 func TestTheClientMovesEveryRecordThroughTheSink(t *testing.T) {

@@ -90,8 +90,8 @@ func cold(ctx context.Context, variants []*variant, rounds int, produced time.Du
 		}
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "Cold consume: a topic of %d partitions, dropped from the page cache before each reading, fetched over one connection "+
-		"by a client that throws it away, 1 MiB of each partition a request; %d readings.\n\n| server | MiB/s | of sendfile |\n|---|---:|---:|\n",
+	fmt.Fprintf(&b, "Cold consume: a topic of %d partitions, dropped from the page cache before each round, fetched over one connection "+
+		"by a client that discards it, 1 MiB per partition per request; %d rounds.\n\n| server | MiB/s | of sendfile |\n|---|---:|---:|\n",
 		coldPartitions, coldReadings*rounds)
 	as := func(rate float64) float64 { return rate }
 	base := spreadOf(readers[len(readers)-1].rates, as).median

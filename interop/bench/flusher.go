@@ -26,7 +26,7 @@ type flusherOptions struct {
 	counts  string        // comma-separated numbers of partitions that are dirty at once
 	rounds  int           // measured rounds
 	phase   time.Duration // of one number of partitions on one server in one round
-	pause   time.Duration // between an answer and the next request
+	pause   time.Duration // between a response and the next request
 	warm    time.Duration // load on Kafka before the first round
 	dir     string        // where servers put their data
 	output  string        // the file whose table is replaced; empty prints it only
@@ -259,8 +259,8 @@ func flusherTable(o flusherOptions, variants []*variant, counts []int, bursts []
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n\n", machine())
 	fmt.Fprintf(&b, "`%s`: %d rounds; in each, one request after another for %v, each with a record of 1 KiB for every partition, "+
-		"%v between an answer and the next request. Milliseconds from the request to its answer: the median of the rounds' p50 and "+
-		"p99 (least – most).\n\n", o.command, o.rounds, o.phase, o.pause)
+		"%v between a response and the next request. Milliseconds from the request to its response: the median of the rounds' p50 and "+
+		"p99 (min – max).\n\n", o.command, o.rounds, o.phase, o.pause)
 	b.WriteString("| dirty partitions | server | p50, ms | p99, ms |\n|---:|---|---:|---:|\n")
 	for _, n := range counts {
 		for _, v := range variants {

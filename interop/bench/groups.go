@@ -257,7 +257,7 @@ func pause(ctx context.Context, d time.Duration) error {
 func groupTable(o groupOptions, rows []rest) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n\n", machine())
-	fmt.Fprintf(&b, "`%s`: each line is the same server some steps further, %v after the last request, over %v.\n\n",
+	fmt.Fprintf(&b, "`%s`: one server; each row adds to the previous one. Measured %v after the last request, over %v.\n\n",
 		o.command, o.settle, o.idle)
 	b.WriteString("| state | resident memory, MiB | descriptors | threads | wake-ups/s | processor, ms/s |\n|---|---:|---:|---:|---:|---:|\n")
 	for _, r := range rows {

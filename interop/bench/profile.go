@@ -234,7 +234,7 @@ func profileTable(columns []profile) string {
 	}
 	line("", func(p profile) string { return p.title })
 	b.WriteString("|---|" + strings.Repeat("---:|", len(columns)) + "\n")
-	line("processor time for a record, µs", func(p profile) string { return fmt.Sprintf("%.2f", p.perRecord) })
+	line("CPU, µs/record", func(p profile) string { return fmt.Sprintf("%.2f", p.perRecord) })
 	for i, c := range causes {
 		line(c.title, func(p profile) string {
 			share := float64(p.of[i]) / float64(p.samples)

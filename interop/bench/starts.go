@@ -80,12 +80,12 @@ func startTable(kinds []startsOf) string {
 		title, format string
 		of            func(start) float64
 	}{
-		{"from nothing to the first answer, s", "%.3f", func(s start) float64 { return seconds(s.empty) }},
-		{"partitions created, directories and all, s", "%.2f", func(s start) float64 { return seconds(s.created) }},
-		{"resident memory at rest, MiB", "%.0f", func(s start) float64 { return float64(s.memory) / (1 << 20) }},
-		{"processor at rest, % of a core", "%.2f", func(s start) float64 { return s.processor / 10 }},
-		{"ready again after a stop in order, s", "%.2f", func(s start) float64 { return seconds(s.clean) }},
-		{"ready again after kill -9, s", "%.2f", func(s start) float64 { return seconds(s.unclean) }},
+		{"first start until the first response, s", "%.3f", func(s start) float64 { return seconds(s.empty) }},
+		{"partition creation, including directories, s", "%.2f", func(s start) float64 { return seconds(s.created) }},
+		{"idle resident memory, MiB", "%.0f", func(s start) float64 { return float64(s.memory) / (1 << 20) }},
+		{"idle CPU, % of a core", "%.2f", func(s start) float64 { return s.processor / 10 }},
+		{"restart after a clean shutdown, s", "%.2f", func(s start) float64 { return seconds(s.clean) }},
+		{"restart after kill -9, s", "%.2f", func(s start) float64 { return seconds(s.unclean) }},
 	} {
 		fmt.Fprintf(&b, "| %s |", row.title)
 		for _, k := range kinds {

@@ -140,12 +140,15 @@ func processor() string {
 	return "an unknown processor"
 }
 
-// replaceSection puts text between the two lines of a Markdown file that mark the section of that name.
+// replaceSection puts text between the two lines of a Markdown file that mark the section of that name, or appends the section.
 func replaceSection(path, name, section string) error {
 	begin, end := "<!-- bench:"+name+" begin -->\n", "<!-- bench:"+name+" end -->\n"
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return fmt.Errorf("bench: %w", err)
+	}
+	if !bytes.Contains(text, []byte(begin)) {
+		text = append(text, "\n"+begin+end...)
 	}
 	head, rest, ok := bytes.Cut(text, []byte(begin))
 	_, tail, ok2 := bytes.Cut(rest, []byte(end))

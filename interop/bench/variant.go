@@ -88,7 +88,7 @@ func describe(name string) (*variant, error) {
 		return &variant{name: name, process: "tidemark", title: "Tidemark (fsync, direct I/O)",
 			topicConfigs: map[string]string{"tidemark.direct.io": "true", "preallocate": "true"}}, nil
 	case "tidemark":
-		return &variant{name: name, process: "tidemark", title: "Tidemark (fsync before the answer)"}, nil
+		return &variant{name: name, process: "tidemark", title: "Tidemark (fsync before ack)"}, nil
 	case "tidemark-os":
 		return &variant{name: name, process: "tidemark", title: "Tidemark (`tidemark.flush=os`)",
 			topicConfigs: map[string]string{"tidemark.flush": "os"}}, nil

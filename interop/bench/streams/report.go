@@ -98,7 +98,7 @@ func (r *report) recovery(store string, size int64, took, bare time.Duration) {
 }
 
 func (r *report) memory(store string, peak, caches int64) {
-	r.single(store, fmt.Sprintf("heap with %d streams under load", manyStreams), fmt.Sprintf("%d MiB; its caches and what may be on its way "+
+	r.single(store, fmt.Sprintf("heap with %d streams under load", manyStreams), fmt.Sprintf("%d MiB; its caches and in-flight limit "+
 		"are set to %d MiB", peak>>20, caches>>20), "64 MiB above the caches")
 }
 
@@ -133,8 +133,8 @@ func (r *report) markdown() string {
 	}
 	fmt.Fprintf(&b, "\nAppends of 1 KiB by %d clients. The bare PUTs are of objects as large as the log's were on average, one after "+
 		"the other. Times PUT is p99 less the interval, over the bare PUT's p99. Without an interval a group goes out "+
-		"when the one before it is stored and those who were answered have come again, so each round trip is an object.\n\n", loadClients)
-	fmt.Fprintln(&b, "| store | load | streams | appends/s | MB/s | p50 | p99 | bare PUT p50 | p99 | times PUT | PUT, POST, LIST a GiB | $ a GiB | times the least |")
+		"when the one before it is stored and its writers have appended again, so each round trip is an object.\n\n", loadClients)
+	fmt.Fprintln(&b, "| store | load | streams | appends/s | MB/s | p50 | p99 | bare PUT p50 | p99 | times PUT | PUT, POST, LIST a GiB | $ a GiB | times the minimum cost |")
 	fmt.Fprintln(&b, "|---|---|---|---|---|---|---|---|---|---|---|---|---|")
 	for _, l := range r.loads {
 		gib := float64(len(l.latencies)) * 1024 / (1 << 30)
@@ -165,11 +165,14 @@ const (
 	sectionEnd   = "<!-- bench:streams end -->"
 )
 
-// replaceSection puts text between the markers of a file.
+// replaceSection puts text between the markers of a file, and appends them if it has none.
 func replaceSection(path, text string) error {
 	old, err := os.ReadFile(path)
 	if err != nil {
 		return err
+	}
+	if !bytes.Contains(old, []byte(sectionBegin)) {
+		old = append(old, "\n"+sectionBegin+sectionEnd+"\n"...)
 	}
 	before, rest, ok := bytes.Cut(old, []byte(sectionBegin))
 	_, after, closed := bytes.Cut(rest, []byte(sectionEnd))
