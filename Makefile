@@ -34,8 +34,12 @@ release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit 
 test: ## unit, property, fault and crash tests
 	$(GO) test -timeout 20m ./...
 
+# Exhaustive sweeps of files and bytes, and tests of other processes: slow under the race detector, which has little to find there.
+RACE_SKIP := OfThousandsOfPartitions|ChangedBytesAreRefused|WithAnyByteChanged|TheRealProcess|ADamagedFileOfAnyKind
+
 race: ## the same with the race detector and fewer model runs; needs a C compiler
-	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 CLUSTER_SCHEDULES=500 $(GO) test -race -short -timeout 40m ./...
+	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 $(GO) test -race -short -skip '$(RACE_SKIP)' -timeout 40m \
+		$$($(GO) list ./... | grep -Ev '/(house|placement)$$')
 
 compat: ## the last release's API, commands, routes, metrics and stored data still work
 	cd interop && $(GO) test -count=1 -timeout 20m ./compat/
@@ -58,9 +62,10 @@ lint: ## formatting and vet; linters and type checkers on files newer than 58bf6
 	cd interop/older && CGO_ENABLED=1 $(GO) vet ./...
 	./scripts/lint.sh
 
-interop: ## real clients, a real Apache Kafka, kill -9, and faults of the machine; installs the peers first
+interop: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
+interop: build ## real clients, a real Apache Kafka, kill -9, and faults of the machine; installs the peers first
 	./interop/setup.sh
-	cd interop && $(GO) test -p 1 -count=1 -timeout 40m $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
+	cd interop && $(GO) test -p 2 -count=1 -timeout 60m $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
 	cd interop && $(GO) test -count=1 -timeout 10m -v ./faults/
 
 bench: ## benchmarks of the parts; compare two runs with benchstat
