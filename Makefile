@@ -34,12 +34,15 @@ release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit 
 test: ## unit, property, fault and crash tests
 	$(GO) test -timeout 20m ./...
 
-# Exhaustive sweeps of files and bytes, and tests of other processes: slow under the race detector, which has little to find there.
-RACE_SKIP := OfThousandsOfPartitions|ChangedBytesAreRefused|WithAnyByteChanged|TheRealProcess|ADamagedFileOfAnyKind
+# The packages whose code or tests start goroutines or servers.
+RACE_PACKAGES = $(filter-out ./interop/%,$(sort $(dir $(addprefix ./,$(shell git grep -lE '^[[:space:]]*go |\.Go[^A-Za-z]|nodetest|tablettest' -- '*.go')))))
 
-race: ## the same with the race detector and fewer model runs; needs a C compiler
+# Exhaustive sweeps of files and bytes, and tests of other processes: slow under the race detector, which has little to find there.
+RACE_SKIP := DecodingNeverTakesMore|FiveThousandTopics|ChangedBytesAreRefused|WithAnyByteChanged|TheRealProcess|ADamagedFileOfAnyKind
+
+race: ## the concurrent packages with the race detector; needs a C compiler
 	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 $(GO) test -race -short -skip '$(RACE_SKIP)' -timeout 40m \
-		$$($(GO) list ./... | grep -Ev '/(house|placement)$$')
+		$(RACE_PACKAGES)
 
 compat: ## the last release's API, commands, routes, metrics and stored data still work
 	cd interop && $(GO) test -count=1 -timeout 20m ./compat/
