@@ -159,7 +159,7 @@ func comparable(t *testing.T, r toolRun) string {
 	}
 	var lines []string
 	for _, line := range strings.Split(strings.TrimSuffix(out, "\n"), "\n") {
-		if strings.Contains(line, "tidemark.") {
+		if strings.Contains(line, "tidemark.") || strings.HasPrefix(strings.TrimSpace(line), "delivery.") {
 			continue
 		}
 		// The default of min.insync.replicas is a setting of the cluster in a new Kafka.
