@@ -134,7 +134,12 @@ func (s *Scan) Next(limit int64) (Rows, error) {
 	found := newRowSet(t.o.Versions())
 	err := t.use(func() error {
 		return t.iterate(s.snapshot, func(it *pebble.Iterator) error {
-			ok := s.next != nil && it.SeekGE(s.next)
+			var ok bool
+			if len(s.next) > 0 {
+				ok = it.SeekGE(s.next)
+			} else if s.next != nil { // with the race detector, Pebble panics on a seek to the empty key
+				ok = it.First()
+			}
 			for ; ok && found.bytes() < scanBytes && int64(len(found.rows)) < limit; ok = it.Next() {
 				found.addCopy(it.Value())
 			}

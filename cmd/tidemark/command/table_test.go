@@ -57,7 +57,7 @@ func (s tableShell) follows(line, before string, change func(), after string) {
 	r, w := io.Pipe()
 	code := make(chan int, 1)
 	go func() {
-		code <- Main(ctx, s.args(line+" --follow --format csv"), Streams{Out: w, Err: w})
+		code <- Main(ctx, s.args(line+" --follow --format csv"), Streams{Out: w, Err: s.t.Output()})
 		_ = w.Close()
 	}()
 	expect := func(want string) {
