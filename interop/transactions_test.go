@@ -128,7 +128,9 @@ func TestKafkaStreamsCountsExactlyThroughKillsOfServerAndApplication(t *testing.
 	}
 	for _, victim := range []string{"server", "application", "server", "both", "nobody"} {
 		for goal := sent + 200; counted < goal; receive() {
-			send()
+			if sent < goal+1000 { // a slow restart must not pile up work
+				send()
+			}
 		}
 		if victim == "application" || victim == "both" {
 			running.(mortal).kill()

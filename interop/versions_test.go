@@ -291,7 +291,8 @@ func TestF63_AVersionThatIsNotThereClosesTheConnectionAndIsLoggedOnce(t *testing
 	for _, k := range listed {
 		said := linesAbout(s.Output(), fmt.Sprintf("client=%s-%d-%d", versionsClient, k.ApiKey, k.MaxVersion+1))
 		require.Len(t, said, 1, "%s %d", kmsg.NameForKey(k.ApiKey), k.MaxVersion+1)
-		require.Contains(t, strings.ToLower(said[0]), "api="+strings.ToLower(kmsg.NameForKey(k.ApiKey)))
+		name := strings.Replace(kmsg.NameForKey(k.ApiKey), "PartitionAssignments", "PartitionReassignments", 1) // Kafka's name of key 45
+		require.Contains(t, strings.ToLower(said[0]), "api="+strings.ToLower(name))
 		require.Contains(t, said[0], fmt.Sprintf("version=%d", k.MaxVersion+1))
 	}
 }
