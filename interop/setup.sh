@@ -106,16 +106,12 @@ install_older() {
 install_seaweedfs() {
 	local bin=$cache/seaweedfs
 	fresh "$bin.stamp" "$here/seaweedfs/go.mod" "$here/seaweedfs/go.sum" && return
-	echo "interop setup: SeaweedFS, an object store that speaks S3"
+	echo "interop setup: SeaweedFS, an object store that speaks S3 (some minutes)"
 	rm -rf "$bin" "$bin.stamp"
 	mkdir -p "$bin"
-	# conda-forge's build saves four minutes of compiling.
-	if command -v micromamba >/dev/null && quietly micromamba create -y -p "$bin/env" -c conda-forge seaweedfs=4.18; then
-		ln -s env/bin/weed "$bin/weed"
-	else
-		(cd "$here/seaweedfs" && CGO_ENABLED=0 persistently go build -trimpath -ldflags '-s -w' -o "$bin/weed" \
-			github.com/seaweedfs/seaweedfs/weed)
-	fi
+	# conda-forge's 4.18 will not do: it lists keys out of order.
+	(cd "$here/seaweedfs" && CGO_ENABLED=0 persistently go build -trimpath -ldflags '-s -w' -o "$bin/weed" \
+		github.com/seaweedfs/seaweedfs/weed)
 	stamp "$bin.stamp" "$here/seaweedfs/go.mod" "$here/seaweedfs/go.sum"
 }
 
