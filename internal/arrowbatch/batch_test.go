@@ -156,7 +156,7 @@ func TestDeclaredSizesAreCheckedBeforeAllocating(t *testing.T) {
 
 func TestSchemaLimits(t *testing.T) {
 	nested := func(depth int) []byte {
-		var typ arrow.DataType = arrow.Null
+		typ := arrow.DataType(arrow.Null)
 		for range depth - 1 {
 			typ = arrow.ListOf(typ)
 		}

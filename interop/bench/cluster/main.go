@@ -80,10 +80,11 @@ func tidemark(ctx context.Context, in server.Install, dir string) (result, error
 		return result{}, err
 	}
 	c, err := cluster.New(ctx, cluster.Options{Install: in, Binary: program, Dir: dir})
-	defer c.Close()
 	if err != nil {
+		c.Close() // what did start
 		return result{}, err
 	}
+	defer c.Close()
 	if err := c.Start(ctx, c.Nodes...); err != nil {
 		return result{}, err
 	}

@@ -36,10 +36,11 @@ func run() error {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	c, err := cluster.New(ctx, cluster.Options{Install: in, Binary: filepath.Join(in.Root(), "bin", "tidemark"), Dir: dir, Store: true})
-	defer c.Close()
 	if err != nil {
+		c.Close() // what did start
 		return err
 	}
+	defer c.Close()
 	if err := c.Start(ctx, c.Nodes...); err != nil {
 		return err
 	}
