@@ -91,7 +91,7 @@ func (l *Log) summariseProducers() []producer.Summarised {
 	state := l.producers.state
 	all := make([]producer.Summarised, 0, len(state.Producers))
 	for _, id := range slices.Sorted(maps.Keys(state.Producers)) {
-		all = append(all, producer.Summarised{id, *state.Producers[id]})
+		all = append(all, producer.Summarised{Id: id, Entry: *state.Producers[id]})
 	}
 	return all
 }

@@ -39,7 +39,7 @@ func goldenSummaries() map[string]*Summary {
 			young: true, size: 210, modified: 1700000000123456789, maxTimestamp: 1700000000020, maxOffset: 2,
 			firstStamp: unknownStamp, end: 3, segments: 1, bytes: 210,
 			epochs:    []EpochEntry{{Epoch: 0, Start: 0}, {Epoch: 5, Start: 2}},
-			producers: []producer.Summarised{{1000, entry}},
+			producers: []producer.Summarised{{Id: 1000, Entry: entry}},
 		},
 	}
 }

@@ -334,7 +334,7 @@ func TestAnOpenTransactionHoldsTheLastStableOffset(t *testing.T) {
 
 	done, closed, _ := p.AppendMarker(markerHeader(7, 0, 25), abortBy(1))
 	require.True(t, closed)
-	require.Equal(t, CompletedTxn{index.AbortedTxn{7, 10, 25, 15}, true}, done, "producer 8 is open since 15")
+	require.Equal(t, CompletedTxn{index.AbortedTxn{ProducerID: 7, FirstOffset: 10, LastOffset: 25, LastStableOffset: 15}, true}, done, "producer 8 is open since 15")
 	_, open = p.transactionStart(7)
 	require.False(t, open)
 
@@ -343,7 +343,7 @@ func TestAnOpenTransactionHoldsTheLastStableOffset(t *testing.T) {
 
 	done, closed, _ = p.AppendMarker(markerHeader(8, 0, 26), commitBy(1))
 	require.True(t, closed)
-	require.Equal(t, CompletedTxn{index.AbortedTxn{8, 15, 26, 27}, false}, done)
+	require.Equal(t, CompletedTxn{index.AbortedTxn{ProducerID: 8, FirstOffset: 15, LastOffset: 26, LastStableOffset: 27}, false}, done)
 	first, unstable := p.FirstUnstable(0)
 	require.True(t, unstable)
 	require.EqualValues(t, 15, first)
@@ -419,7 +419,7 @@ func TestReplayTakesDataAndMarkersAndSkipsWhatCompactionEmptied(t *testing.T) {
 	done, closed, err := p.Replay(marker)
 	require.NoError(t, err)
 	require.True(t, closed)
-	require.Equal(t, CompletedTxn{index.AbortedTxn{7, 10, 12, 13}, true}, done)
+	require.Equal(t, CompletedTxn{index.AbortedTxn{ProducerID: 7, FirstOffset: 10, LastOffset: 12, LastStableOffset: 13}, true}, done)
 	require.Equal(t, []ProducerSnapshotEntry{{
 		ProducerID: 7, LastSequence: 4, LastOffset: 11, OffsetDelta: 1, Timestamp: 77, CoordinatorEpoch: 5, TxnFirstOffset: -1,
 	}}, p.SnapshotEntries())
@@ -700,7 +700,7 @@ func TestTheProducerWindowAgreesWithANaiveModel(t *testing.T) {
 							stable = min(stable, other.open)
 						}
 					}
-					require.Equal(t, CompletedTxn{index.AbortedTxn{pid, n.open, end, stable}, true}, done)
+					require.Equal(t, CompletedTxn{index.AbortedTxn{ProducerID: pid, FirstOffset: n.open, LastOffset: end, LastStableOffset: stable}, true}, done)
 				}
 				if rapid.IntRange(0, 4).Draw(t, "fails") == 0 {
 					p.Undo(undo)
