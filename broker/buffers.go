@@ -46,9 +46,10 @@ func (p *buffers) give(b []byte) {
 
 // spoil overwrites returned memory, in tests.
 func (p *buffers) spoil(b []byte) {
-	if p.poison {
-		for i := range b {
-			b[i] = poison.Byte
+	if p.poison && len(b) > 0 {
+		b[0] = poison.Byte
+		for n := 1; n < len(b); n *= 2 { // the race detector checks a copy once, and a loop at every byte
+			copy(b[n:], b[:n])
 		}
 	}
 }
