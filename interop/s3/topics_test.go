@@ -97,7 +97,11 @@ func (s *topicServer) loadThroughKills(t *testing.T, topic string, configs map[s
 	_, err := s.admin.CreateTopic(s.ctx, 3, 1, configs, topic)
 	require.NoError(t, err)
 	l := ledger.New(topic)
-	load, err := ledger.StartLoad(l, ledger.LoadOptions{Client: []kgo.Opt{kgo.SeedBrokers(s.Addr())}, Readers: 1, Group: topic})
+	load, err := ledger.StartLoad(l, ledger.LoadOptions{
+		Client: []kgo.Opt{kgo.SeedBrokers(s.Addr())}, Readers: 1, Group: topic,
+		// The default mix would send hundreds of megabytes through the store.
+		Writers: []ledger.Writer{{Idempotent: true}, {Idempotent: true, Codec: kgo.Lz4Compression()}, {LeaderAck: true}},
+	})
 	require.NoError(t, err)
 	defer load.Close()
 	for range 3 {
