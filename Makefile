@@ -39,6 +39,7 @@ RACE_PACKAGES = $(filter-out ./interop/%,$(sort $(dir $(addprefix ./,$(shell git
 
 # Exhaustive sweeps of files and bytes, and tests of other processes: slow under the race detector, which has little to find there.
 RACE_SKIP := DecodingNeverTakesMore|FiveThousandTopics|ChangedBytesAreRefused|WithAnyByteChanged|TheRealProcess|ADamagedFileOfAnyKind
+RACE_SKIP := $(RACE_SKIP)|BehindADamagedOneOfAnySize|AnOpenOfWhichAnyCallFails|EveryFailingCallLeaves|EveryByteOfAnIndex
 
 race: ## the concurrent packages with the race detector; needs a C compiler
 	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 $(GO) test -race -short -skip '$(RACE_SKIP)' -timeout 40m \
