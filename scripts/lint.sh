@@ -21,6 +21,9 @@ lint_go() {
 		cat .golangci.yml
 		comm -23 <(git ls-files '*.go' | sort) <(new_files '*.go') | sed 's/.*/      - ^&$/'
 	} >"$tools/golangci.yml"
+	# Cached findings carry absolute paths, so those of another checkout would not match the exclusions.
+	GOLANGCI_LINT_CACHE=$tools/cache-$(cksum <<<"$PWD" | cut -d' ' -f1)
+	export GOLANGCI_LINT_CACHE
 	local module failed=0
 	for module in . interop; do
 		(cd "$module" && "$dir/bin/golangci-lint" run --config "$tools/golangci.yml" ./...) || failed=1
