@@ -21,6 +21,7 @@ func join(t *testing.T, storage *metatest.Memory, o meta.MemberOptions) (*meta.M
 	m, err := meta.Join(t.Context(), l, o)
 	require.NoError(t, err)
 	t.Cleanup(m.Close)
+	synctest.Wait() // for the member's first pass, which raises the level further if it finds it raised
 	return m, l
 }
 

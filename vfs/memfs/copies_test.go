@@ -119,6 +119,10 @@ func TestACrashSeesOneMomentOfAllFiles(t *testing.T) {
 	const writers = 4
 	m := newMachine(t)
 	require.NoError(t, vfs.EnsureDir(m, "d"))
+	want := make([]byte, 1<<18) // bounded, or the writers outrun the checks
+	for i := range want {
+		want[i] = byte(i)
+	}
 	var acked [writers]atomic.Int64
 	var wg sync.WaitGroup
 	for w := range writers {
@@ -127,7 +131,7 @@ func TestACrashSeesOneMomentOfAllFiles(t *testing.T) {
 			if err != nil || m.SyncDir("d") != nil {
 				return
 			}
-			for i := int64(0); ; i++ {
+			for i := range int64(len(want)) {
 				if _, err := f.WriteAt([]byte{byte(i)}, i); err != nil {
 					return
 				}
@@ -151,9 +155,7 @@ func TestACrashSeesOneMomentOfAllFiles(t *testing.T) {
 			data, err := vfs.ReadFile(after, fmt.Sprintf("d/%d", w))
 			require.NoError(t, err)
 			require.GreaterOrEqual(t, int64(len(data)), before[w])
-			for i := range before[w] {
-				require.Equal(t, byte(i), data[i])
-			}
+			require.Equal(t, want[:before[w]], data[:before[w]])
 		}
 	}
 	m.Kill()
