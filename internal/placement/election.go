@@ -98,11 +98,14 @@ func electLongest(view *meta.State, a meta.Assignment, ends []meta.LogEnd) (meta
 		return a, false
 	}
 	longest := slices.MaxFunc(ends, func(x, y meta.LogEnd) int {
-		if x.LeaderEpoch < 0 || y.LeaderEpoch < 0 { // a log whose records have all expired
-			return cmp.Compare(x.Offset, y.Offset)
-		}
 		return cmp.Or(cmp.Compare(x.LeaderEpoch, y.LeaderEpoch), cmp.Compare(x.Offset, y.Offset))
 	})
+	// A log whose records have all expired has no epoch. Only committed records expire, so its end counts.
+	for _, e := range ends {
+		if e.LeaderEpoch < 0 && e.Offset > longest.Offset {
+			longest = e
+		}
+	}
 	var inSync []int32
 	for _, e := range ends {
 		if e.LeaderEpoch == longest.LeaderEpoch && e.Offset == longest.Offset {

@@ -155,3 +155,17 @@ func TestRebalanceEvensOutNodesAndKeepsRacksApart(t *testing.T) {
 	require.Equal(t, map[int32]int{1: 5, 2: 5, 3: 5, 4: 5}, leaders)
 	require.Equal(t, next, placement.Rebalance(racks, next))
 }
+
+func TestTheLongestLogDoesNotDependOnReplicaOrder(t *testing.T) {
+	m := newMetadata(3, 1)
+	ends := []meta.LogEnd{{Node: 1, LeaderEpoch: 2, Offset: 10}, {Node: 2, LeaderEpoch: -1, Offset: 20}, {Node: 3, LeaderEpoch: 1, Offset: 30}}
+	for i := range ends {
+		b, _ := m.Broker(ends[i].Node)
+		ends[i].BrokerEpoch = b.Epoch
+	}
+	for _, order := range [][]int32{{1, 2, 3}, {1, 3, 2}, {2, 1, 3}, {2, 3, 1}, {3, 1, 2}, {3, 2, 1}} {
+		a, ok := placement.ElectUnclean(m.State, meta.Assignment{Leader: -1, Replicas: order, LogEnds: ends})
+		require.True(t, ok)
+		require.EqualValues(t, 2, a.Leader, "%v: node 3 diverged, and node 1 lacks committed offsets", order)
+	}
+}
