@@ -37,14 +37,14 @@ func recompressed(plain Batch, codec Codec, payload []byte) Batch {
 	return withPayload(h, payload)
 }
 
-// wideZstd declares a window of 64 MiB, or a single segment, for matches that reach no further than given.
+// wideZstd declares a window of 128 MiB, or a single segment, for matches that reach no further than given.
 func wideZstd(t *testing.T, plain Batch, reach int, singleSegment bool) Batch {
 	t.Helper()
 	z, err := zstd.NewWriter(nil, zstd.WithWindowSize(reach), zstd.WithSingleSegment(singleSegment), zstd.WithEncoderConcurrency(1))
 	require.NoError(t, err)
 	frame := z.EncodeAll(plain.Payload(), nil)
 	if !singleSegment {
-		frame[5], _ = zstdWindowDescriptor(64 << 20)
+		frame[5], _ = zstdWindowDescriptor(zstdMaxWindow)
 	}
 	return recompressed(plain, Zstd, frame)
 }
@@ -61,6 +61,16 @@ func TestDistantAndOverlappingMatchesOfLargePayloadsAreDecoded(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(test[0], got.Batch))
 	}
+}
+
+func TestAZstdMatchBeyond64MiBIsRefusedButReadOnceStored(t *testing.T) {
+	noise := make([]byte, 4096)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	value := slices.Concat(noise, make([]byte, 66<<20), noise)
+	b := wideZstd(t, oneRecord(t, None, nil, value), zstdMaxWindow, false)
+	_, err := Validate(b, Rules{NowMs: 7, ProduceVersion: 7})
+	require.ErrorIs(t, err, errZstdReach)
+	require.Equal(t, len(value), scanned(t, b)[0].ValueSize)
 }
 
 func TestLongKeysStayDistinctInAScan(t *testing.T) {

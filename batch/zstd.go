@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"weak"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -28,24 +29,26 @@ import (
 // yields more than 128 KiB. A smaller window is passed on to the library in its place. That is safe because no match can
 // reach further back than the content goes.
 //
-// Even a frame that fills its window seldom refers back that far. It is first read with a window of at most 8 MiB, and read
-// again with its own only if the library then fails.
+// Even a frame that fills its window seldom refers back that far. It is first read with a window of at most 8 MiB, and only
+// if the library then fails with 64 and with 128 MiB.
 const (
-	zstdMagic         = 0xfd2fb528
-	zstdSkippable     = 0x184d2a50 // and the next fifteen
-	zstdMaxHeader     = 18
-	zstdMaxBlock      = 128 << 10
-	zstdMinWindow     = 1 << 10
-	zstdMaxWindow     = 128 << 20 // what a reader of Kafka's accepts
-	zstdPooledWindow  = 8 << 20
-	zstdSingleSegment = 1 << 5
-	zstdReservedBit   = 1 << 3
-	zstdChecksum      = 1 << 2
+	zstdMagic          = 0xfd2fb528
+	zstdSkippable      = 0x184d2a50 // and the next fifteen
+	zstdMaxHeader      = 18
+	zstdMaxBlock       = 128 << 10
+	zstdMinWindow      = 1 << 10
+	zstdMaxWindow      = 128 << 20 // what a reader of Kafka's accepts
+	zstdProducedWindow = 64 << 20  // what Validate accepts
+	zstdPooledWindow   = 8 << 20
+	zstdSingleSegment  = 1 << 5
+	zstdReservedBit    = 1 << 3
+	zstdChecksum       = 1 << 2
 )
 
 var (
 	errZstdFrame  = errors.New("a zstd frame is broken")
 	errZstdWindow = errors.New("a zstd frame needs a window of more than 128 MiB")
+	errZstdReach  = errors.New("a zstd frame is corrupt or refers back more than 64 MiB")
 )
 
 type zstdDecoder struct {
@@ -54,11 +57,16 @@ type zstdDecoder struct {
 
 	payload    []byte
 	decoded    int64 // bytes handed out
-	takesTurns bool  // it holds largeWindow while in.fullWindow is set
+	takesTurns bool  // it holds largeWindow while in.limit is above zstdPooledWindow
+	produced   bool  // the window ends at zstdProducedWindow
 }
 
-// largeWindow is held by a decoder with a window above zstdPooledWindow, so that their memory does not add up.
-var largeWindow sync.Mutex
+// largeWindow is held by a decoder with a window above zstdPooledWindow, so that their memory does not add up. Nor does their
+// garbage: the next one takes over the last one's window unless that was collected.
+var largeWindow struct {
+	sync.Mutex
+	last weak.Pointer[zstd.Decoder]
+}
 
 func newZstdDecoder() (*zstdDecoder, error) {
 	// Concurrency 1 decodes in the caller's goroutine. Buffers "below 0" turns off decoding a payload whole.
@@ -71,13 +79,16 @@ func newZstdDecoder() (*zstdDecoder, error) {
 }
 
 func (d *zstdDecoder) reset(payload []byte) error {
-	*d = zstdDecoder{z: d.z, in: zstdFrames{in: payload}, payload: payload}
+	*d = zstdDecoder{z: d.z, in: zstdFrames{in: payload, limit: zstdPooledWindow}, payload: payload}
 	return d.z.Reset(&d.in)
 }
 
 func (d *zstdDecoder) decode(dst []byte, _ int64) ([]byte, error) {
 	out, err := readMore(d.z, dst)
-	if err != nil && err != io.EOF && d.in.err == nil && d.in.narrowed {
+	for err != nil && err != io.EOF && d.in.err == nil && d.in.narrowed {
+		if d.produced && d.in.limit == zstdProducedWindow {
+			return nil, errZstdReach
+		}
 		if err = d.widen(); err == nil {
 			out, err = readMore(d.z, dst)
 		}
@@ -89,12 +100,16 @@ func (d *zstdDecoder) decode(dst []byte, _ int64) ([]byte, error) {
 	return out, nil
 }
 
-// widen starts over with the frames' own windows and skips what was handed out.
+// widen starts over with the next larger window and skips what was handed out.
 func (d *zstdDecoder) widen() error {
-	if d.takesTurns {
-		largeWindow.Lock()
+	limit := uint64(zstdMaxWindow)
+	if d.in.limit == zstdPooledWindow {
+		if limit = zstdProducedWindow; d.takesTurns {
+			largeWindow.Lock()
+			d.z = cmp.Or(largeWindow.last.Value(), d.z)
+		}
 	}
-	d.in = zstdFrames{in: d.payload, fullWindow: true}
+	d.in = zstdFrames{in: d.payload, limit: limit}
 	if err := d.z.Reset(&d.in); err != nil {
 		return err
 	}
@@ -103,12 +118,14 @@ func (d *zstdDecoder) widen() error {
 }
 
 func (d *zstdDecoder) release() bool {
-	keep := d.in.window <= zstdPooledWindow
-	if d.takesTurns && d.in.fullWindow {
+	widened := d.in.limit > zstdPooledWindow
+	keep := d.z.Reset(nil) == nil && !widened
+	if d.takesTurns && widened {
+		largeWindow.last = weak.Make(d.z)
 		largeWindow.Unlock()
 	}
 	*d = zstdDecoder{z: d.z}
-	return d.z.Reset(nil) == nil && keep
+	return keep
 }
 
 // zstdFrames is a payload as the library gets to see it: frame by frame, each checked to be whole, with its window
@@ -122,8 +139,8 @@ type zstdFrames struct {
 	window uint64 // the largest so far
 	err    error
 
-	fullWindow bool // windows are not cut to zstdPooledWindow
-	narrowed   bool // one was
+	limit    uint64 // windows are cut to this
+	narrowed bool   // one was
 }
 
 func (f *zstdFrames) Read(p []byte) (int, error) {
@@ -177,12 +194,12 @@ func (f *zstdFrames) next() error {
 	if window > zstdMaxWindow {
 		return errZstdWindow
 	}
-	if window > zstdPooledWindow && !f.fullWindow {
+	if window > f.limit {
 		if h.singleSegment { // insert the window descriptor that such a header lacks
 			f.head[4] &^= zstdSingleSegment
 			f.headN = 6 + copy(f.head[6:], f.in[5:h.size])
 		}
-		f.head[5], window = zstdWindowDescriptor(zstdPooledWindow)
+		f.head[5], window = zstdWindowDescriptor(f.limit)
 		f.narrowed = true
 	}
 	f.window = max(f.window, window)
