@@ -92,7 +92,7 @@ func BenchmarkBesidePebble(b *testing.B) {
 
 // BenchmarkRecovery opens a tablet without local files, from a store in memory, after each key was written so many times.
 func BenchmarkRecovery(b *testing.B) {
-	for _, c := range []struct{ keys, history int64 }{{1e6, 1}, {1e6, 5}, {1e7, 1}} {
+	for _, c := range []struct{ keys, history int64 }{{1e6, 1}, {1e6, 5}, {1e7, 1}, {1e7, 3}} {
 		b.Run(fmt.Sprintf("keys=%d/history=%d", c.keys, c.history), func(b *testing.B) {
 			r := newRig(b, b.TempDir(), protocol.Options{})
 			for range c.history {

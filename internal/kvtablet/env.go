@@ -3,6 +3,7 @@ package kvtablet
 import (
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 
@@ -43,9 +44,11 @@ type Env struct {
 
 // NewEnv empties dir and returns an environment with memory bytes. An empty dir keeps the files in memory, for tests.
 func NewEnv(dir string, memory int64, counters *Counters, log *slog.Logger) (*Env, error) {
-	e := &Env{fs: scratchFS{vfs.Default}, dir: dir, log: log, counters: counters, prewrite: budget.New(memory / 4), memtables: memory / 2, freeMemtable: memory / 2}
+	e := &Env{fs: newScratchFS(vfs.Default), dir: dir, log: log, counters: counters, prewrite: budget.New(memory / 4), memtables: memory / 2, freeMemtable: memory / 2}
 	if dir == "" {
-		e.fs, e.dir = vfs.NewMem(), "kv"
+		e.fs, e.dir = newScratchFS(vfs.NewMem()), "kv"
+	} else if abs, err := filepath.Abs(dir); err == nil {
+		e.dir = filepath.ToSlash(abs) // the file system in memory knows no ".."
 	}
 	if err := e.fs.RemoveAll(e.dir); err != nil {
 		return nil, err
@@ -80,8 +83,9 @@ func (e *Env) releaseMemtable(size int64) {
 func (e *Env) pebbleOptions(memtable int64, fail func(error)) *pebble.Options {
 	o := &pebble.Options{
 		FS: e.fs, Cache: e.cache, FileCache: e.files, Logger: pebbleLogger{e.log},
-		DisableWAL:   true, // the changelog is the write-ahead log
-		MemTableSize: uint64(memtable), MemTableStopWritesThreshold: 2,
+		DisableWAL:          true,     // the changelog is the write-ahead log
+		MaxManifestFileSize: 64 << 10, // it is in memory
+		MemTableSize:        uint64(memtable), MemTableStopWritesThreshold: 2,
 		FormatMajorVersion: pebble.FormatVirtualSSTables, // snapshots are stored in it, so it does not follow the library
 		EventListener: &pebble.EventListener{
 			BackgroundError: fail,

@@ -8,8 +8,12 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrowbatch"
@@ -281,5 +285,30 @@ func TestSumsMatchAMapThroughRetriesCrashesAndFailover(t *testing.T) {
 		}
 		require.Equal(t, strings.Join(want, " "), r.current())
 		require.ElementsMatch(t, want, slices.Collect(maps.Keys(folded)))
+	}
+}
+
+func TestAFullDiskFailsOnlyTheTabletAndLosesNothing(t *testing.T) {
+	r := newRig(t, t.TempDir(), protocol.Options{})
+	r.close()
+	var writesLeft atomic.Int64
+	r.options.Env.fs = newScratchFS(errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpCreate) && writesLeft.Add(-1) < 0 {
+			return syscall.ENOSPC
+		}
+		return nil
+	})))
+	writesLeft.Store(math.MaxInt64)
+	require.NoError(t, r.reopen())
+	for writes := range int64(6) {
+		r.upsert("k n", fmt.Sprintf("[%d,1]", writes))
+		want := r.current()
+		writesLeft.Store(writes)
+		if err := r.Snapshot(t.Context()); err != nil || writes == 0 {
+			require.ErrorIs(t, err, syscall.ENOSPC)
+		}
+		writesLeft.Store(math.MaxInt64)
+		require.NoError(t, r.reopen())
+		require.Equal(t, want, r.current())
 	}
 }
