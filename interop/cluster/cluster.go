@@ -42,6 +42,7 @@ type Node struct {
 // Cluster is three nodes and the services that they need. Its methods are for one goroutine.
 type Cluster struct {
 	Nodes             []*Node
+	Store             *server.Server // nil without Options.Store
 	MetaURL, StoreURL string
 	closers           []func()
 }
@@ -76,7 +77,7 @@ func (c *Cluster) startStore(ctx context.Context, o Options) error {
 	if err := store.Start(ctx); err != nil {
 		return err
 	}
-	c.closers = append(c.closers, func() { _ = store.Kill() })
+	c.Store, c.closers = store, append(c.closers, func() { _ = store.Kill() })
 	c.StoreURL, err = server.MakeSeaweedBucket(ctx, store.Addr(), "tidemark")
 	user := server.SeaweedClient()
 	return errors.Join(err, os.Setenv("AWS_ACCESS_KEY_ID", user.AccessKey), os.Setenv("AWS_SECRET_ACCESS_KEY", user.SecretKey),

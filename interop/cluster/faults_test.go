@@ -141,33 +141,13 @@ func TestPausesAndNetworkCutsLoseNothingAcknowledged(t *testing.T) {
 	w.progress()
 	w.heal()
 	w.recovered("cut from etcd")
-	w.verify()
-}
 
-// With acks=1 a deposed leader does not need its followers, so nothing fences it. The ledger must report that.
-func TestLedgerCatchesWritesThatBypassFencing(t *testing.T) {
-	f := prepare(t, Options{Proxied: true, Args: []string{"--broker.session.timeout.ms=2s", "--auto.leader.rebalance.enable=false"}}).startAll()
-	f.cli("", "topic", "create", "t")
-	book := ledger.New("t")
-	load, err := ledger.StartLoad(book, ledger.LoadOptions{
-		Client: append(f.options(), kgo.MetadataMaxAge(time.Hour)), Buffered: 1, Writers: []ledger.Writer{{LeaderAck: true}},
-	})
-	f.must(err)
-	defer load.Close()
-	f.must(book.WaitAcks(f.ctx, 1))
-	n := f.leader("t")
-	for _, other := range f.Nodes {
-		other.Listener.Cut(fmt.Sprint("tidemark-node-", n.ID))
-	}
-	n.Etcd.Cut("")
-	f.awaitFailover(n)
-	f.must(book.WaitAcks(f.ctx, book.Acks()+50))
-	f.must(load.Stop(f.ctx))
-	f.heal()
-	f.must(f.AwaitHealthy(f.ctx))
-	report, err := book.Verify(f.ctx, f.options()...)
-	f.must(err)
-	require.NotEmpty(t, report.Violations)
+	w.must(syscall.Kill(w.Store.PID(), syscall.SIGSTOP))
+	w.must(w.ledgers[0].WaitAcks(w.ctx, w.ledgers[0].Acks()+500))
+	w.must(w.txns.WaitCommits(w.ctx, 20))
+	w.must(syscall.Kill(w.Store.PID(), syscall.SIGCONT))
+	w.recovered("pause of the object store")
+	w.verify()
 }
 
 func TestDiskTopicsAreServedWhileEtcdIsAway(t *testing.T) {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"os"
 	"os/exec"
@@ -49,7 +50,7 @@ func prepare(t *testing.T, o Options) *fixture {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
-	o.Install, o.Binary, o.Dir = install, program, t.TempDir()
+	o.Install, o.Binary, o.Dir = install, cmp.Or(o.Binary, program), t.TempDir()
 	o.Args = append(o.Args, "--offsets.topic.num.partitions=3", "--transaction.state.log.num.partitions=3", "--wal.batch_interval=20ms")
 	c, err := New(ctx, o)
 	t.Cleanup(c.Close)

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -64,11 +63,9 @@ func TestKafkasReassignmentAndElectionTools(t *testing.T) {
 	require.Equal(t, []any{int32(3), []int32{3, 1}}, []any{p.Leader, p.Replicas})
 }
 
-// CLUSTER_SUITE=. runs the whole suite.
 func TestFranzGosSuiteWithThreeReplicas(t *testing.T) {
 	f := prepare(t, Options{Args: []string{"--broker.session.timeout.ms=20s"}}).startAll()
-	tests := cmp.Or(os.Getenv("CLUSTER_SUITE"), "^(TestGroupSimple|TestTxnEtl|TestIssue.*|TestConsume.*|TestAddRemovePartitions)$")
-	command := exec.CommandContext(f.ctx, "go", "test", "-v", "-timeout=9m", "-count=1", "-parallel=16", "-run", tests, "github.com/twmb/franz-go/pkg/kgo")
+	command := exec.CommandContext(f.ctx, "go", "test", "-v", "-timeout=9m", "-count=1", "-parallel=16", "github.com/twmb/franz-go/pkg/kgo")
 	command.Env = append(os.Environ(), "KGO_SEEDS="+strings.Join(f.Addrs(), ","), "KGO_TEST_RF=3", "KGO_LOG_LEVEL=none", "KGO_TEST_RECORDS=5000")
 	require.Contains(t, f.output(command), "--- PASS: TestTxnEtl")
 }
