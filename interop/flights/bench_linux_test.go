@@ -19,7 +19,7 @@ import (
 
 // BenchmarkIntoPyarrow compares Flight with JSON from Apache Kafka. FLIGHTS_ROUNDS sets the rounds, of which the best counts.
 func BenchmarkIntoPyarrow(b *testing.B) {
-	kafka, err := server.NewKafka(install, server.KafkaOptions{Dir: b.TempDir()})
+	kafka, err := server.NewKafka(install, server.KafkaOptions{Dir: b.TempDir(), Heap: "512m"})
 	start(b, kafka, err)
 	var figures map[string]float64
 	require.NoError(b, json.Unmarshal(newWorkspace(b).python("against_kafka", kafka.Addr(), cmp.Or(os.Getenv("FLIGHTS_ROUNDS"), "12")), &figures))

@@ -15,7 +15,7 @@ import (
 type KafkaOptions struct {
 	// Dir holds everything: configuration and data. It must exist.
 	Dir string
-	// Heap is the JVM's -Xms and -Xmx. Empty means 512m.
+	// Heap is the JVM's -Xms and -Xmx. Empty means a small JVM that starts fast, which is unfit for benchmarks.
 	Heap string
 	// Settings are broker settings, above those that a single node needs.
 	Settings map[string]string
@@ -30,9 +30,6 @@ const clusterID = "dGlkZW1hcmstaW50ZXJvcA"
 
 // NewKafka prepares a single-node Apache Kafka, broker and controller in one. It does not start it.
 func NewKafka(in Install, o KafkaOptions) (*Server, error) {
-	if o.Heap == "" {
-		o.Heap = "512m"
-	}
 	addr, err := freeAddr()
 	if err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
@@ -84,9 +81,12 @@ func NewKafka(in Install, o KafkaOptions) (*Server, error) {
 	if out, err := format.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("kafka: format: %w\n%s", err, out)
 	}
-	heap := []string{"-Xms" + o.Heap, "-Xmx" + o.Heap}
+	jvm := smallJVM
+	if o.Heap != "" {
+		jvm = []string{"-Xms" + o.Heap, "-Xmx" + o.Heap}
+	}
 	return &Server{
 		name: "kafka", addr: addr, dataDir: data, ask: namesItself(addr),
-		command: func() *exec.Cmd { return in.java(heap, "kafka.Kafka", []string{config}) },
+		command: func() *exec.Cmd { return in.java(jvm, "kafka.Kafka", []string{config}) },
 	}, nil
 }

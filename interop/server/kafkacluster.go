@@ -23,7 +23,7 @@ func StartKafkaCluster(ctx context.Context, in Install, dir string, size int) (n
 		if err != nil {
 			return nodes, err
 		}
-		n, err := NewKafka(in, KafkaOptions{Dir: own, voter: address, Settings: map[string]string{
+		n, err := NewKafka(in, KafkaOptions{Dir: own, Heap: "1g", voter: address, Settings: map[string]string{
 			"node.id": fmt.Sprint(i + 1), "controller.quorum.voters": strings.Join(voters, ","),
 			"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000", "log.segment.delete.delay.ms": "0",
 			"log.initial.task.delay.ms": "0",
