@@ -6,11 +6,13 @@ import (
 	"crypto/tls"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -37,7 +39,15 @@ func TestTheFiveCommandsOfTheGuideWorkAndLeakNoSecret(t *testing.T) {
 	printed := run(t, shell(strings.Replace(serve, " serve ", " config ", 1)), "")
 	require.Regexp(t, `flight-listen +SASL_SSL://(?s:.*)http-listen +SASL_SSL://`, printed)
 	serve += " --log-level debug --flight-listen " + anyPort + " --http-listen " + anyPort
-	var log bytes.Buffer
+	var log, spans bytes.Buffer
+	var collecting sync.Mutex
+	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		collecting.Lock()
+		defer collecting.Unlock()
+		_, _ = spans.ReadFrom(r.Body)
+	}))
+	defer collector.Close()
+	serve += " --trace-sample-ratio 1 --trace-endpoint " + collector.URL
 	server := shell("exec env " + serve)
 	server.Stderr = &log
 	stdout, err := server.StdoutPipe()
@@ -82,9 +92,11 @@ func TestTheFiveCommandsOfTheGuideWorkAndLeakNoSecret(t *testing.T) {
 	for _, line := range []string{`"ACL created" by=User:admin`, `"access denied" principal=User:alice`, "authentication failed"} {
 		require.Contains(t, log.String(), line)
 	}
+	collector.Close()
+	require.Contains(t, strings.ToLower(spans.String()), "saslauthenticate")
 	dump := run(t, tidemark("meta dump keys"), "")
 	require.Len(t, regexp.MustCompile(`security/credential/.*\(hidden\)`).FindAllString(dump, -1), 4)
 	stored, err := os.ReadFile("tidemark-data/metadata.db")
 	require.NoError(t, err)
-	require.False(t, strings.Contains(printed+doctor+log.String()+dump+string(stored), "-secret"))
+	require.False(t, strings.Contains(printed+doctor+log.String()+spans.String()+dump+string(stored), "-secret"))
 }
