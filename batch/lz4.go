@@ -108,13 +108,17 @@ func (d *lz4Decoder) decode(dst []byte, _ int64) ([]byte, error) {
 
 // uncompress appends a block's content to dst. It makes room for no more than the block can yield.
 func (d *lz4Decoder) uncompress(dst, block []byte) ([]byte, error) {
-	size := min(d.maxBlock, lz4MaxRatio*len(block))
-	dst = room(dst, size)
-	n, err := lz4.UncompressBlock(block, dst[len(dst):len(dst)+size])
-	if err != nil {
-		return nil, errLZ4Block
+	const usual = 1 << 20 // clients announce blocks of 4 MiB, and by default send batches below this
+	most := min(d.maxBlock, lz4MaxRatio*len(block))
+	for size := min(most, max(usual, cap(dst)-len(dst))); ; size = most {
+		dst = room(dst, size)
+		if n, err := lz4.UncompressBlock(block, dst[len(dst):len(dst)+size]); err == nil {
+			return dst[:len(dst)+n], nil
+		}
+		if size == most {
+			return nil, errLZ4Block
+		}
 	}
-	return dst[:len(dst)+n], nil
 }
 
 // block takes the next block off the input, nil at the end mark.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
+	"github.com/pierrec/lz4/v4"
 	"github.com/stretchr/testify/require"
 )
 
@@ -124,4 +125,18 @@ func TestCopiedRecordsKeepOffsetsTimestampsAndContent(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, wanted, copied)
 	}
+}
+
+func TestAnLZ4BlockLargerThanUsualIsDecoded(t *testing.T) {
+	plain := oneRecord(t, None, nil, bytes.Repeat([]byte("abc"), 1<<20))
+	var frame bytes.Buffer
+	w := lz4.NewWriter(&frame)
+	_, err := w.Write(plain.Payload())
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+	var d lz4Decoder
+	require.NoError(t, d.reset(frame.Bytes()))
+	got, err := d.decode(nil, 0)
+	require.NoError(t, err)
+	require.True(t, bytes.Equal(plain.Payload(), got))
 }
