@@ -46,6 +46,10 @@ const (
 	// open. syncfs is no substitute: it also writes other programs' dirty pages, which stalls responses.
 	defaultJournalFrom = 2
 
+	// journalLoneRounds is how many rounds with fewer logs may follow one with enough. The first log of a request for many
+	// is dirty alone; a sync of its own would write all that it has gathered, and wait for the file system's journal.
+	journalLoneRounds = 4
+
 	// journalRoundBytes bounds one round, and its memory.
 	journalRoundBytes = 4 << 20
 
@@ -71,6 +75,8 @@ type sharedJournal struct {
 	writer  *journal.Writer
 	side    int          // that the last round went to
 	holds   [2][]*syncer // the logs of which a side holds records
+
+	loneRounds int // that are left of journalLoneRounds; under the flusher's lock
 
 	full   atomic.Bool // both sides are; until one is settled
 	gaveUp atomic.Bool // for good
@@ -111,7 +117,7 @@ func (j *sharedJournal) close() {
 
 // worthwhile reports whether so many dirty logs should go into the journal instead of being synced one by one.
 func (j *sharedJournal) worthwhile(dirty int) bool {
-	return dirty >= j.options.From && j.writer != nil && !j.full.Load() && !j.gaveUp.Load()
+	return (dirty >= j.options.From || j.loneRounds > 0) && j.writer != nil && !j.full.Load() && !j.gaveUp.Load()
 }
 
 // inUse reports whether there is a journal that takes rounds, or will again.
@@ -221,6 +227,9 @@ func (f *Flusher) journalTurn() {
 	}
 	f.mu.Lock()
 	f.mu.turn = false
+	if j.loneRounds = max(j.loneRounds-1, 0); len(riders) >= j.options.From {
+		j.loneRounds = journalLoneRounds
+	}
 	f.wakeAllLocked()
 	f.mu.Unlock()
 	for _, r := range riders {

@@ -121,6 +121,32 @@ func TestTheJournalSyncsManyLogsAtOnce(t *testing.T) {
 	require.NoError(t, vfsAbsent(d.mem, journalFile), "a directory that was closed in order is as Kafka leaves it")
 }
 
+func TestALoneLogUsesTheJournalOnlyJustAfterManyDid(t *testing.T) {
+	d := journaledDisk(t, 1<<20)
+	f := d.flusher
+	f.journal.options.From, f.options.Workers = 2, 1
+	logs := d.openAll(2)
+	holdWorker := func(held bool) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.mu.turn = held
+		f.wakeAllLocked()
+	}
+	holdWorker(true)
+	_, err := logs[0].Append(t.Context(), one("a"), AppendOptions{Acks: -1})
+	require.NoError(t, err)
+	second, err := logs[1].Append(t.Context(), one("b"), AppendOptions{Acks: -1})
+	require.NoError(t, err)
+	holdWorker(false)
+	require.NoError(t, second.Wait(t.Context()))
+
+	calls := d.faults.Trace(func(op faultfs.Op) bool { return op.Kind == faultfs.OpSync })
+	acknowledged{}.produce(t, logs[:1], journalLoneRounds+3, "lone")
+	inLogs, inJournal := syncsOf(calls)
+	require.Equal(t, []int{journalLoneRounds, 3}, []int{inJournal, inLogs})
+	require.NoError(t, d.stop())
+}
+
 // vfsAbsent returns an error if the file of the data directory is there.
 func vfsAbsent(m *memfs.FS, name string) error {
 	if _, err := m.Stat("data/" + name); !errors.Is(err, fs.ErrNotExist) {
