@@ -101,7 +101,7 @@ func (c *Console) Start(b *Backend) (stop func()) {
 			select {
 			case now := <-ticks:
 				c.history.SampleTraffic(now)
-				if b.Lags != nil || n%4 == 0 { // asking the cluster costs more
+				if n%4 == 0 { // lags cost more, and an open console samples them itself
 					c.sampleLags(ctx, b)
 				}
 			case <-ctx.Done():

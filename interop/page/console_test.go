@@ -165,12 +165,13 @@ func BenchmarkConsole(b *testing.B) {
 		}
 		require.NoError(b, client.ProduceSync(b.Context(), records...).FirstErr())
 	}
-	var figures map[string]float64
-	require.NoError(b, json.Unmarshal(r.browser("timing", "http://"+with.HTTPAddr()), &figures))
-	const idle = 30 * time.Second
+	<-time.After(10 * time.Second) // for checkpoints of the set-up
+	const idle = time.Minute
+	figures := map[string]float64{}
 	on, off := cpuTime(b, with.PID()), cpuTime(b, without.PID())
 	<-time.After(idle)
 	figures["idle-%"], figures["idle-without-%"] = 100*float64(cpuTime(b, with.PID())-on)/float64(idle), 100*float64(cpuTime(b, without.PID())-off)/float64(idle)
+	require.NoError(b, json.Unmarshal(r.browser("timing", "http://"+with.HTTPAddr()), &figures))
 	for unit, value := range figures {
 		b.ReportMetric(value, unit)
 	}
