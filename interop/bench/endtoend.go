@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -42,6 +43,7 @@ func (t *timed) title() string {
 // endToEnd measures latency under an open-loop load: each record is timed from when it was due, so a stall counts for every
 // record that it delays.
 func endToEnd(ctx context.Context, o options, variants []*variant, dir string) (string, error) {
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the driver's own collections would count as latency
 	all := []*timed{{scenario: "quiet"}}
 	for scenario := range strings.SplitSeq(o.scenarios, ",") {
 		for _, v := range variants {

@@ -16,6 +16,7 @@ import (
 type options struct {
 	servers   string        // comma-separated variants
 	parts     string        // comma-separated parts
+	workload  string        // empty for all
 	rounds    int           // measured rounds
 	phase     time.Duration // how long each producing phase lasts
 	warm      time.Duration // load on Kafka before the first round
@@ -64,6 +65,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.servers, "servers", "tidemark,tidemark-os,kafka,kafka-flush,floor,null", "what to measure: "+strings.Join(variantNames(), ", "))
 	flag.StringVar(&o.parts, "parts", allParts, "which measurements to make")
+	flag.StringVar(&o.workload, "workload", "", "measure the throughput of 1k-none or 100b-lz4 alone")
 	flag.IntVar(&o.rounds, "rounds", 3, "measured rounds")
 	flag.DurationVar(&o.phase, "phase", 10*time.Second, "how long each producing phase lasts")
 	flag.DurationVar(&o.warm, "warm", 100*time.Second, "load on Kafka before the first round; tidemark gets a tenth")
@@ -201,8 +203,17 @@ func throughput(ctx context.Context, o options, variants []*variant, dir string)
 		defer cache.close()
 	}
 	results := &results{phase: o.phase, warm: o.warm}
+	var disk []phase
 	for round := range o.rounds {
+		bare, err := directBandwidth(ctx, dir, o.phase)
+		if err != nil {
+			return "", err
+		}
+		disk = append(disk, bare)
 		for _, w := range workloads {
+			if !strings.Contains(w.slug, o.workload) {
+				continue
+			}
 			for _, partitions := range spreads {
 				for i := range variants {
 					v := variants[i]
@@ -227,5 +238,6 @@ func throughput(ctx context.Context, o options, variants []*variant, dir string)
 			c.bars = append(c.bars, bar{row.workload, row.server, spreadOf(row.phases, phase.perSecond).median})
 		}
 	}
-	return results.table(), c.write(o.charts, "throughput")
+	limit := fmt.Sprintf("\nThe disk takes %s KiB/s in synced direct writes of 8 MiB.\n", spreadOf(disk, phase.perSecond).counts())
+	return results.table() + limit, c.write(o.charts, "throughput")
 }

@@ -95,15 +95,13 @@ func (s *Server) Launch() error {
 func (s *Server) answers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
-	again := time.NewTicker(20 * time.Millisecond)
-	defer again.Stop()
-	for {
+	for began := time.Now(); ; {
 		err := s.ask(ctx)
 		if err == nil {
 			return nil
 		}
 		select {
-		case <-again.C:
+		case <-time.After(min(time.Since(began)/20, 100*time.Millisecond)): // so a start is timed to 5%
 		case <-s.exited:
 			return fmt.Errorf("it ended: %w", s.result)
 		case <-ctx.Done():

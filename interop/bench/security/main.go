@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"log"
@@ -98,9 +99,9 @@ func report(what string, ours, reference []sample) {
 }
 
 // compare alternates between two measurements, so that drift of the machine affects both.
-func compare(what string, skip int, sides ...func() (sample, error)) error {
+func compare(what string, skip, rounds int, sides ...func() (sample, error)) error {
 	var samples [2][]sample
-	for range skip + *rounds {
+	for range skip + rounds {
 		for i, side := range sides {
 			s, err := side()
 			if err != nil {
@@ -127,7 +128,7 @@ func (b *bench) tls(ctx context.Context) error {
 		return err
 	}
 	w := workload{records: *mebibytes << 10, batchBytes: 1_000_000}
-	return compare("TLS beside Kafka", *warmUp,
+	return compare("TLS beside Kafka", *warmUp, *rounds,
 		func() (sample, error) { return w.run(ctx, b.ours) }, func() (sample, error) { return w.run(ctx, kafka) })
 }
 
@@ -137,15 +138,24 @@ func (b *bench) acls(ctx context.Context) error {
 	for i := range 5000 {
 		fmt.Fprintf(&topics, " --topic t%d,p%d*", i, i)
 	}
-	after := func(command string) func() (sample, error) {
-		return func() (sample, error) {
-			if err := b.administer(b.ours, command); err != nil {
-				return sample{}, err
-			}
-			return workload{records: *mebibytes << 8, batchBytes: 16 << 10}.run(ctx, b.ours)
+	var sides []func() (sample, error)
+	for _, rules := range []string{"acl allow bench write" + topics.String(), allowBench} {
+		dir, err := os.MkdirTemp(b.dir, "acls")
+		if err != nil {
+			return err
 		}
+		s, err := server.StartSecuredTidemark(ctx, b.binary, dir, "--topic-default", "tidemark.flush=os")
+		if err != nil {
+			return err
+		}
+		defer func() { _ = s.Kill() }()
+		if err := errors.Join(b.administer(s, allowBench), b.administer(s, rules)); err != nil {
+			return err
+		}
+		sides = append(sides, func() (sample, error) { return workload{records: 16 << 10, batchBytes: 16 << 10}.run(ctx, s) })
 	}
-	return compare("10,000 ACLs beside one", 1, after("acl allow bench write"+topics.String()), after("acl delete bench write --execute"))
+	// Many short rounds, because the machine drifts by more than the difference within seconds.
+	return compare("10,000 ACLs beside one", 3, *rounds*20, sides...)
 }
 
 func (b *bench) quotas(ctx context.Context) error {

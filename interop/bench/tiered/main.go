@@ -35,7 +35,7 @@ const (
 )
 
 func main() {
-	size := flag.Int64("mib", 768, "size of the topic in MiB")
+	size := flag.Int64("mib", 2048, "size of the topic in MiB")
 	rounds := flag.Int("rounds", 3, "measurements of each kind; the median counts")
 	flag.Parse()
 	if err := run(*size<<20/recordBytes, max(*rounds, 1)); err != nil {
