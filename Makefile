@@ -42,7 +42,7 @@ RACE_SKIP := DecodingNeverTakesMore|FiveThousandTopics|ChangedBytesAreRefused|Wi
 RACE_SKIP := $(RACE_SKIP)|BehindADamagedOneOfAnySize|AnOpenOfWhichAnyCallFails|EveryFailingCallLeaves|EveryByteOfAnIndex
 
 race: ## the concurrent packages with the race detector; needs a C compiler
-	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 $(GO) test -race -short -skip '$(RACE_SKIP)' -timeout 40m \
+	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 $(GO) test -race -short -skip '$(RACE_SKIP)' -timeout 20m \
 		$(RACE_PACKAGES)
 
 compat: ## the last release's API, commands, routes, metrics and stored data still work
