@@ -119,6 +119,7 @@ func (l *Log) Append(ctx context.Context, records []byte, o AppendOptions) (*App
 		return nil, err
 	}
 	if err := l.room(len(records)); err != nil && !o.UseReserve {
+		l.replica.noteWriteFailure()
 		err = l.storageError("append", fmt.Errorf("%w: %w", ErrLowDisk, err), false)
 		l.refused(records, err)
 		return nil, err
@@ -263,9 +264,7 @@ func (l *Log) appendError(err error) error {
 	case errors.Is(err, kafkalog.ErrClosed):
 		return ErrClosed
 	}
-	if l.replica != nil {
-		l.replica.writeFailed.Store(true)
-	}
+	l.replica.noteWriteFailure()
 	final := l.store.Failed() != nil
 	err = l.storageError("append", err, final)
 	if final {

@@ -71,6 +71,7 @@ func (r *Replica) change(at Position, f func() error) error {
 func (r *Replica) Append(at Position, records []byte, highWatermark, logStart int64) error {
 	l := r.log
 	if err := l.room(len(records)); err != nil && len(records) > 0 {
+		r.noteWriteFailure()
 		return l.storageError("append", fmt.Errorf("%w: %w", ErrLowDisk, err), false)
 	}
 	var items []kafkalog.GroupItem

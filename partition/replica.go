@@ -37,6 +37,7 @@ type Role struct {
 	Leader, LeaderEpoch int32
 	Version             uint32 // of the assignment
 	Replicas, InSync    []int32
+	Adding              int // how many of the replicas a reassignment is still adding
 }
 
 // Replica is the replication side of a [Log]. It is safe for concurrent use.
@@ -49,6 +50,7 @@ type Replica struct {
 	mu        sync.Mutex   // taken after the log's appending lock
 	local     int64        // offsets below it are durable here, by the topic's rule
 	tracker   *isr.Tracker // nil unless it leads
+	complete  int          // replicas that are not being added; caps min.insync.replicas
 	commits   []*commit
 	leaderHW  int64  // as last fetched
 	lastRound *round // of the last fetched records
@@ -112,6 +114,7 @@ func (r *Replica) SetRole(role Role) error {
 		r.tracker = isr.New(role.Leader, end, monotonic())
 	}
 	r.tracker.Update(role.Version, role.Replicas, role.InSync)
+	r.complete = len(role.Replicas) - role.Adding
 	r.advanceLocked()
 	r.leads.Store(true)
 	return nil
@@ -153,7 +156,7 @@ func (r *Replica) advanceLocked() (raised bool) {
 }
 
 func (r *Replica) enoughLocked() bool {
-	return r.tracker.Enough(int(r.log.settings.Load().config.MinInsyncReplicas))
+	return r.tracker.Enough(min(int(r.log.settings.Load().config.MinInsyncReplicas), r.complete))
 }
 
 // abort fails the appends that wait for other replicas. r may be nil, as in the two methods that follow.
@@ -298,3 +301,9 @@ func (r *Replica) AwaitLogStart(ctx context.Context, offset int64) error {
 
 // WriteFailed reports whether the disk has refused a write since the last call, even if the log remains usable.
 func (r *Replica) WriteFailed() bool { return r.writeFailed.Swap(false) }
+
+func (r *Replica) noteWriteFailure() {
+	if r != nil {
+		r.writeFailed.Store(true)
+	}
+}

@@ -158,3 +158,43 @@ func TestLocalDirectoryStoreIsRefusedForSeveralNodes(t *testing.T) {
 	_, err := c.node(2).TryStart(c.ctx)
 	require.ErrorContains(t, err, "node 2 uses a local directory as its --store")
 }
+
+type lowDisk struct {
+	vfs.FS
+	low *atomic.Bool
+}
+
+func (d lowDisk) Space(string) (free, total int64, err error) {
+	if d.low.Load() {
+		return 0, 1 << 30, nil
+	}
+	return 1 << 29, 1 << 30, nil
+}
+
+func TestLeaderWithAFullDiskResigns(t *testing.T) {
+	c := newCluster(t, 2)
+	var low atomic.Bool
+	c.node(1).Config.DiskReserve = 16 // every append checks the disk
+	c.node(1).Wrap = func(base vfs.FS) vfs.FS { return lowDisk{base, &low} }
+	c.start(1, 2).create("t", nil, []int32{1, 2})
+	c.produce("t", "a")
+	low.Store(true)
+	c.produce("t", "b")
+	c.awaitPartition("t", 2, 2)
+	low.Store(false)
+	c.awaitPartition("t", 2, 1, 2)
+	c.expect("t", []string{"a", "b"})
+}
+
+func TestAReplicaBeingAddedDoesNotRaiseTheMinimum(t *testing.T) {
+	c := newCluster(t, 2).start(1, 2)
+	c.create("t", map[string]string{"min.insync.replicas": "2", "follower.replication.throttled.replicas": "*"}, []int32{1})
+	c.produce("t", strings.Repeat("a", 1000), "b")
+	c.configure(broker.FollowerThrottledRate, "1")
+	require.NoError(t, c.reassign("t", 1, 2))
+	require.Eventually(t, func() bool {
+		data, _ := vfs.ReadFile(c.node(2).FS, segment("t"))
+		return len(data) > 0
+	}, timeout, 10*time.Millisecond)
+	c.produce("t", "c")
+}

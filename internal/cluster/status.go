@@ -30,7 +30,7 @@ func (m *Member) Status() clusterstatus.Status {
 			leaders[view.Leader(a)]++
 			s.Partitions++
 			count(&s.UnderReplicated, inSync < len(a.Replicas)-len(a.Adding))
-			count(&s.UnderMinInSync, inSync < min(minInSync, len(a.Replicas)))
+			count(&s.UnderMinInSync, inSync < min(minInSync, len(a.Replicas)-len(a.Adding)))
 			count(&s.Reassigning, len(a.Target) > 0)
 		}
 	}

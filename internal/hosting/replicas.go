@@ -146,12 +146,12 @@ func (s *Set) applyReplicas(h *hosted, t *meta.Topic, want *broker.Topic) {
 		if l == nil {
 			continue
 		}
-		p := want.Partitions[i]
+		p, a := want.Partitions[i], t.Assignment(int32(i))
 		if s.config.Member.Err() != nil { // another process has this node's id
 			p.Leader = -1
 		}
 		if err := l.Replica().SetRole(partition.Role{
-			Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Version: t.Assignment(int32(i)).Version, Replicas: p.Replicas, InSync: p.InSync,
+			Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Version: a.Version, Replicas: p.Replicas, InSync: p.InSync, Adding: len(a.Adding),
 		}); err != nil {
 			s.env.Log.Error("a replica cannot become the leader", "partition", l.String(), "error", err)
 		}

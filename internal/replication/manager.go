@@ -91,7 +91,7 @@ func (m *manager) review() error {
 			next, changed := a, false
 			switch leader := view.Leader(a); {
 			case errors.Is(err, partition.ErrStorage) && len(a.InSync) > 1,
-				err == nil && l.Replica().WriteFailed() && placement.Successor(view, a, self) >= 0:
+				err == nil && l.Replica().WriteFailed() && slices.Contains(a.InSync, self) && placement.Successor(view, a, self) >= 0:
 				next, changed = placement.WithLoss(a, self, placement.CertainLoss)
 			case err != nil || l.Offsets().LeaderEpoch != t.LeaderEpoch(i):
 			case leader == self:
