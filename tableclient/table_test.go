@@ -258,3 +258,13 @@ func TestWritersRetryThroughRestarts(t *testing.T) {
 	}
 	require.NoError(t, load.Finish(f.ctx))
 }
+
+func TestAFollowerNeverRoundsAWidenedColumn(t *testing.T) {
+	f := start(t)
+	f.create("x float32", protocol.Options{})
+	r := f.reader(tableclient.ReadOptions{Follow: true})
+	f.alter(protocol.Alteration{Widen: columns("x float64")})
+	f.write("x float64", `[16777217]`)
+	require.False(t, r.Next())
+	require.ErrorContains(t, r.Err(), "does not fit")
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/tidemark-io/tidemark/internal/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/rowcodec"
 )
 
 // Indices that select no value.
@@ -159,12 +160,27 @@ func (g *gatherer) cast(data arrow.ArrayData, to arrow.DataType) arrow.ArrayData
 	if arrow.TypeEqual(data.DataType(), to) {
 		return data
 	}
+	if arrow.IsFloating(data.DataType().ID()) && arrow.IsFloating(to.ID()) {
+		return g.castFloats(data, to)
+	}
 	g.charge(data.Len() * to.(arrow.FixedWidthDataType).BitWidth() / 8)
 	out, err := compute.CastArray(context.Background(), array.MakeFromData(data), compute.SafeCastOptions(to))
 	if err != nil {
 		panic(abort{mismatch("a value of type %s does not fit %s: %v", data.DataType(), to, err)})
 	}
 	return out.Data()
+}
+
+// castFloats converts gathered values. arrow-go's cast rounds without an error, and misreads small values of float16.
+func (g *gatherer) castFloats(data arrow.ArrayData, to arrow.DataType) arrow.ArrayData {
+	from, width := data.DataType().(arrow.FixedWidthDataType).Bytes(), to.(arrow.FixedWidthDataType).Bytes()
+	source, values, out := array.MakeFromData(data), data.Buffers()[1].Bytes(), g.bytes(width*data.Len())
+	for i := range data.Len() {
+		if !rowcodec.ConvertFloat(out[i*width:][:width], values[i*from:][:from]) && source.IsValid(i) {
+			panic(abort{mismatch("a value of type %s does not fit %s", data.DataType(), to)})
+		}
+	}
+	return array.NewData(to, data.Len(), []*memory.Buffer{data.Buffers()[0], memory.NewBufferBytes(out)}, nil, data.NullN(), 0)
 }
 
 // offsets returns the offsets buffer of a variable-length type and the sum of the lengths.

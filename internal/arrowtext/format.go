@@ -13,6 +13,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+	half "github.com/x448/float16"
 )
 
 // resolve looks through encodings to the array and index that hold row i.
@@ -81,7 +82,7 @@ func AppendText(dst []byte, a arrow.Array, i int) []byte {
 	case *array.Float32:
 		return appendFloat(dst, float64(a.Value(i)), 32)
 	case *array.Float16:
-		return appendFloat(dst, float64(a.Value(i).Float32()), 32)
+		return appendFloat(dst, float64(half.Frombits(a.Value(i).Uint16()).Float32()), 32) // arrow-go misreads subnormals
 	case *array.Decimal32:
 		return appendDecimal(dst, big.NewInt(int64(a.Value(i))), a.DataType())
 	case *array.Decimal64:

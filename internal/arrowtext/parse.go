@@ -16,6 +16,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/decimal256"
 	"github.com/apache/arrow-go/v18/arrow/float16"
+	half "github.com/x448/float16"
 )
 
 // These stand between a value and a type in a message.
@@ -227,7 +228,7 @@ func toFloat16(style Style, s string) (float16.Num, error) {
 	if math.Abs(f) > float64(float16.MaxNum.Float32()) && !math.IsInf(f, 0) {
 		err = errRange
 	}
-	return float16.New(float32(f)), err
+	return float16.FromBits(half.Fromfloat32(float32(f)).Bits()), err // arrow-go truncates, and makes subnormals zero
 }
 
 func toDecimal[T any](t arrow.DataType, from func(*big.Int) T) func(Style, string) (T, error) {

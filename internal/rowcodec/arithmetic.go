@@ -8,7 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
-	"github.com/apache/arrow-go/v18/arrow/float16"
+	"github.com/x448/float16"
 )
 
 var le = binary.LittleEndian
@@ -25,7 +25,7 @@ func IsSummable(t arrow.DataType) bool {
 func toFloat(value []byte) float64 {
 	switch len(value) {
 	case 2:
-		return float64(float16.FromLEBytes(value).Float32())
+		return float64(float16.Frombits(le.Uint16(value)).Float32()) // arrow-go misreads subnormals
 	case 4:
 		return float64(math.Float32frombits(le.Uint32(value)))
 	}
@@ -37,6 +37,20 @@ func fromFloat(f float64, width int) []byte {
 		return le.AppendUint32(nil, math.Float32bits(float32(f)))
 	}
 	return le.AppendUint64(nil, math.Float64bits(f))
+}
+
+// ConvertFloat stores a floating-point value in the width of dst, and reports whether that is exact.
+func ConvertFloat(dst, value []byte) bool {
+	f := toFloat(value)
+	switch len(dst) {
+	case 2:
+		le.PutUint16(dst, float16.Fromfloat32(float32(f)).Bits())
+	case 4:
+		le.PutUint32(dst, math.Float32bits(float32(f)))
+	default:
+		le.PutUint64(dst, math.Float64bits(f))
+	}
+	return toFloat(dst) == f || math.IsNaN(f)
 }
 
 func negative(value []byte) bool { return value[len(value)-1] >= 0x80 }

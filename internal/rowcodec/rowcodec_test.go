@@ -69,3 +69,11 @@ func TestSumsReportOverflow(t *testing.T) {
 		require.Equal(t, value(2), sum, c)
 	}
 }
+
+func TestSmallValuesOfFloat16AreConvertedExactly(t *testing.T) {
+	wide, half := make([]byte, 4), make([]byte, 2)
+	require.True(t, ConvertFloat(wide, []byte{0, 2}))
+	require.Equal(t, 0x1p-15, toFloat(wide))
+	require.True(t, ConvertFloat(half, wide))
+	require.Equal(t, []byte{0, 2}, half)
+}
