@@ -115,14 +115,28 @@ func (t *Tablet) WaitPast(ctx context.Context, offset int64, timeout time.Durati
 
 // OffsetForTimestamp returns the first retained offset whose batch was committed at or after a time in ms since 1970, or
 // the high watermark if there is none. A time in the future is an [ErrInvalidTimestamp].
+//
+// It waits for batches in flight if they may be older than that time: reads up to it and from it would both miss them.
 func (t *Tablet) OffsetForTimestamp(ctx context.Context, ms int64) (int64, error) {
 	t.mu.Lock()
-	now := t.clock()
+	now, end := t.clock(), t.LogEnd()
 	t.mu.Unlock()
 	if ms > now {
 		return 0, fmt.Errorf("%w: %d, now is %d", ErrInvalidTimestamp, ms, now)
 	}
-	low, high := t.LogStart(), t.HighWatermark()
+	for low, high := t.LogStart(), t.HighWatermark(); ; {
+		var err error
+		if low, err = t.searchTimestamp(ctx, ms, low, high); err != nil || low < high || high >= end {
+			return low, err
+		}
+		if high, err = t.WaitPast(ctx, high, time.Minute); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// searchTimestamp is [Tablet.OffsetForTimestamp] among the durable offsets [low, high).
+func (t *Tablet) searchTimestamp(ctx context.Context, ms, low, high int64) (int64, error) {
 	for low < high {
 		h, err := t.probe(ctx, low+(high-low)/2)
 		switch {

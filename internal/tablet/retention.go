@@ -72,7 +72,7 @@ func (t *Tablet) RetentionOffset(ctx context.Context, r Retention) (int64, error
 		t.mu.Unlock()
 	}
 	if cutoff := t.o.Now().Add(-r.Age).UnixMilli(); oldest.timestamp < cutoff {
-		return t.OffsetForTimestamp(ctx, cutoff)
+		return t.searchTimestamp(ctx, cutoff, t.LogStart(), t.HighWatermark())
 	}
 	return keep, nil
 }

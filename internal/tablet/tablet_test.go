@@ -389,3 +389,14 @@ func TestDestroyDeletesTheStreamAndTheSnapshot(t *testing.T) {
 		require.Empty(t, r.Options.Store.Keys(""))
 	})
 }
+
+func TestTimestampLookupWaitsForOlderBatchesInFlight(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		gate := r.holdWrites()
+		r.submit(r.batch(7, 0))
+		time.AfterFunc(100*time.Millisecond, gate.Open)
+		offset, err := r.OffsetForTimestamp(r.ctx, r.Clock.Add(1))
+		require.NoError(t, err)
+		require.EqualValues(t, 2, offset)
+	})
+}
