@@ -9,6 +9,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrowcast"
@@ -133,6 +135,9 @@ func (sc *scanner) sendCurrentRows() error {
 		}
 		if rows.NumRows() == 0 {
 			break
+		}
+		if len(rows.Version.Shared(sc.selected)) < len(sc.selected.Fields) && rows.Version.ID > sc.selected.ID {
+			return status.Error(codes.Aborted, "a selected column was dropped; read the table again")
 		}
 		info := sc.position(true)
 		if sc.ticket.Changes {

@@ -83,9 +83,9 @@ func (e *Env) releaseMemtable(size int64) {
 func (e *Env) pebbleOptions(memtable int64, fail func(error)) *pebble.Options {
 	o := &pebble.Options{
 		FS: e.fs, Cache: e.cache, FileCache: e.files, Logger: pebbleLogger{e.log},
-		DisableWAL:          true,     // the changelog is the write-ahead log
-		MaxManifestFileSize: 64 << 10, // it is in memory
-		MemTableSize:        uint64(memtable), MemTableStopWritesThreshold: 2,
+		DisableWAL:          true,                                                   // the changelog is the write-ahead log
+		MaxManifestFileSize: 64 << 10,                                               // it is in memory
+		MemTableSize:        uint64(memtable), MemTableStopWritesThreshold: 1 << 16, // see Tablet.makeRoom
 		FormatMajorVersion: pebble.FormatVirtualSSTables, // snapshots are stored in it, so it does not follow the library
 		EventListener: &pebble.EventListener{
 			BackgroundError: fail,

@@ -132,7 +132,25 @@ func (t *Tablet) finish(u *update) {
 	close(u.done)
 }
 
+// makeRoom bounds the memtables. Pebble's own write stall cannot be interrupted, and on a full disk it never ends.
+func (t *Tablet) makeRoom(u *update) (err error) {
+	const entryOverhead = 48 // bytes in a memtable
+	size := int64(u.bytes + entryOverhead*len(u.entries))
+	if t.unflushed += size; t.unflushed <= t.memtable {
+		return nil
+	}
+	if t.await(t.life, t.flushed) != nil || t.life.Err() != nil {
+		return t.Err()
+	}
+	t.unflushed = size
+	t.flushed, err = t.db.AsyncFlush()
+	return t.fail(err)
+}
+
 func (t *Tablet) apply(u *update) error {
+	if err := t.makeRoom(u); err != nil {
+		return err
+	}
 	batch := t.db.NewBatchWithSize(u.bytes + 12*len(u.entries) + 64)
 	defer func() { _ = batch.Close() }()
 	for _, e := range u.entries {
@@ -156,7 +174,7 @@ func (t *Tablet) apply(u *update) error {
 	return nil
 }
 
-// await waits for a channel from [prewrite.drained], or until the tablet stops serving reads.
+// await waits for a channel that may be nil, or until the tablet stops serving reads.
 func (t *Tablet) await(ctx context.Context, drained <-chan struct{}) error {
 	if drained == nil {
 		return nil

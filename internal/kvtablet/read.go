@@ -112,6 +112,7 @@ type Scan struct {
 	Offset int64
 
 	tablet   *Tablet
+	versions []arrowcast.Version
 	snapshot *pebble.Snapshot
 	next     []byte // nil at the end
 }
@@ -121,7 +122,7 @@ func (t *Tablet) Scan() (s *Scan, err error) {
 	err = t.use(func() error {
 		t.applying.Lock()
 		defer t.applying.Unlock()
-		s = &Scan{Offset: t.applied, tablet: t, snapshot: t.db.NewSnapshot(), next: []byte{}}
+		s = &Scan{Offset: t.applied, tablet: t, versions: t.o.Versions(), snapshot: t.db.NewSnapshot(), next: []byte{}}
 		t.scans[s] = struct{}{}
 		return nil
 	})
@@ -131,7 +132,7 @@ func (t *Tablet) Scan() (s *Scan, err error) {
 // Next returns up to limit further rows, and none at the end.
 func (s *Scan) Next(limit int64) (Rows, error) {
 	t := s.tablet
-	found := newRowSet(t.o.Versions())
+	found := newRowSet(s.versions)
 	err := t.use(func() error {
 		return t.iterate(s.snapshot, func(it *pebble.Iterator) error {
 			var ok bool

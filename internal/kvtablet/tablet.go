@@ -59,6 +59,9 @@ type Tablet struct {
 	scans    map[*Scan]struct{}
 	unsaved  atomic.Int64 // bytes applied since the last snapshot
 
+	unflushed int64           // memtable bytes since makeRoom's last flush
+	flushed   <-chan struct{} // closed when that is done
+
 	saving   sync.Mutex
 	manifest manifest
 }

@@ -312,3 +312,30 @@ func TestAFullDiskFailsOnlyTheTabletAndLosesNothing(t *testing.T) {
 		require.Equal(t, want, r.current())
 	}
 }
+
+func TestReplayOnAFullDiskFails(t *testing.T) {
+	r := newRig(t, "", protocol.Options{})
+	for k := range 20 {
+		r.upsert("k s", fmt.Sprintf(`[%d,%q]`, k, strings.Repeat("x", 200<<10)))
+	}
+	r.close()
+	r.options.Tablets = 10_000 // the smallest memtable
+	r.options.Env.fs = newScratchFS(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpCreate {
+			return syscall.ENOSPC
+		}
+		return nil
+	})))
+	require.ErrorIs(t, r.reopen(), syscall.ENOSPC)
+}
+
+func TestAScanKeepsAColumnDroppedAfterItsStart(t *testing.T) {
+	r := newRig(t, "", protocol.Options{})
+	r.upsert("k n s", `[1,2,"a"]`)
+	s, err := r.Scan()
+	require.NoError(t, err)
+	dropped := version.At([]int{0, 1})
+	dropped.ID = 1
+	r.o.Versions = func() []arrowcast.Version { return []arrowcast.Version{version, dropped} }
+	require.Equal(t, []string{`[1,2,"a"]`}, r.drain(s))
+}
