@@ -23,7 +23,7 @@ const maxRequestPause = time.Second
 
 // newThrottle charges what is known before a request is executed.
 func (c *call) newThrottle(size int) *throttle {
-	if !c.server.options.Quotas.Active() || c.session.IsNode() || c.api.access.beforeLogin {
+	if !c.server.options.Quotas.Active() || c.session.ExemptFromQuotas(c.clientID) || c.api.access.beforeLogin {
 		return nil
 	}
 	t := &throttle{conn: c.conn, client: quota.Client{User: c.session.UserName(), ID: c.clientID}, began: time.Now()}

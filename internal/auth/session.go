@@ -72,6 +72,15 @@ func (s *Session) UserName() string {
 // IsNode reports whether the client is another node of the cluster.
 func (s *Session) IsNode() bool { return s != nil && s.Node }
 
+// NodeClientID begins the client id of a node's connections to other nodes.
+const NodeClientID = "tidemark-node-"
+
+// ExemptFromQuotas reports whether the client is a node. Without access control its client id is believed, since such a client
+// could as well delete the quotas.
+func (s *Session) ExemptFromQuotas(clientID string) bool {
+	return s.IsNode() || s == nil && strings.HasPrefix(clientID, NodeClientID)
+}
+
 // Unrestricted reports whether the session is exempt from ACLs.
 func (s *Session) Unrestricted() bool {
 	return s == nil || s.Authorizer == nil || s.Authorizer.IsSuper(s.Principal)

@@ -336,3 +336,22 @@ func BenchmarkViews(b *testing.B) {
 		})
 	}
 }
+
+func TestADefaultQuotaSparesReplicationAndTheConsole(t *testing.T) {
+	machines := nodetest.NewCluster(t, 3)
+	for _, m := range machines {
+		m.Start()
+	}
+	c := caller{t: t, node: machines[0].Node()}
+	c.expect(200, "POST topic?name=t", `{"partitions":1,"replicas":3,"settings":{"min.insync.replicas":"3"}}`)
+	client := c.kafka(kgo.DisableIdempotentWrite(), kgo.RecordDeliveryTimeout(time.Minute))
+	altered, err := kadm.NewClient(client).AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{
+		Entity: kadm.ClientQuotaEntity{{Type: "user"}}, Ops: []kadm.AlterClientQuotaOp{{Key: "consumer_byte_rate", Value: 1}},
+	}})
+	require.NoError(t, err)
+	require.NoError(t, altered[0].Err)
+	for range 2 {
+		require.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: make([]byte, 1000)}).FirstErr())
+		c.expect(200, "GET topic/record?name=t&offset=0", "")
+	}
+}

@@ -41,7 +41,9 @@ type localConn struct {
 }
 
 func (c localConn) LocalAddr() net.Addr { return c.addr }
-func (localConn) RemoteAddr() net.Addr  { return auth.LocalAddr{} }
+func (localConn) RemoteAddr() net.Addr {
+	return auth.LocalAddr{Session: &auth.Session{Principal: auth.Anonymous, Node: true}}
+}
 
 // localAddress is never dialled: any address but another node's leads to this node.
 const localAddress = "127.0.0.1:1"
@@ -60,7 +62,7 @@ func (b *Backend) dial(ctx context.Context, local *Listener, address string) (ne
 // kafkaClient returns a client for one request, so that no metadata is stale and nothing runs between requests.
 func (b *Backend) kafkaClient(options ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(options,
-		kgo.SeedBrokers(localAddress), kgo.ClientID("tidemark-console"), kgo.DisableClientMetrics(), kgo.RetryTimeout(2*time.Second),
+		kgo.SeedBrokers(localAddress), kgo.ClientID(auth.NodeClientID+"console"), kgo.DisableClientMetrics(), kgo.RetryTimeout(2*time.Second),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return b.dial(ctx, b.Kafka, address) }),
 	)...)
 }

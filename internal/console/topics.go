@@ -183,5 +183,8 @@ func (r *request) alterSettings() (any, error) {
 		return nil, explained(err, altered.ErrMessage)
 	}
 	r.audit("configure topic")
+	if !r.session.Allowed(auth.DescribeConfigs, auth.Topic(r.name)) {
+		return object{"settings": []object{}}, nil
+	}
 	return r.getSettings()
 }

@@ -5,6 +5,7 @@ package flightserver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/internal/budget"
 	"github.com/tidemark-io/tidemark/internal/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/tablecatalog"
@@ -80,7 +82,7 @@ func New(o Options) *Server {
 	s.peers = flightrpc.NewPool(func(node protocol.Node) []grpc.DialOption {
 		return []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			return o.Dial(ctx, node.ID, node.Address)
-		})}
+		}), grpc.WithUserAgent(fmt.Sprint(auth.NodeClientID, o.NodeID))}
 	})
 	server := &Server{service: s, health: health.NewServer(), grpc: grpc.NewServer(slices.Concat([]grpc.ServerOption{
 		grpc.ForceServerCodecV2(flightrpc.Codec{}), grpc.MaxRecvMsgSize(protocol.MaxMessageBytes), grpc.WaitForHandlers(true),

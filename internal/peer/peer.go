@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -49,7 +50,7 @@ func New(self int32, view func() *meta.State) *Client {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		},
 		view:      view,
-		formatter: kmsg.NewRequestFormatter(kmsg.FormatterClientID(fmt.Sprintf("tidemark-node-%d", self))),
+		formatter: kmsg.NewRequestFormatter(kmsg.FormatterClientID(fmt.Sprint(auth.NodeClientID, self))),
 		idle:      map[int32][]*Conn{},
 	}
 }

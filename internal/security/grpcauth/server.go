@@ -36,7 +36,7 @@ const (
 // ServerOptions returns the options with which a gRPC server authenticates every call, answers Flight's Handshake, throttles
 // streams and ends those that lose their rights. Handlers find the session with auth.FromContext.
 func ServerOptions(gate *security.Gate, quotas *quota.Limiter) []grpc.ServerOption {
-	s := &server{insecure.NewCredentials(), gate, quotas, make(chan struct{}, maxProbes)}
+	s := &server{TransportCredentials: insecure.NewCredentials(), gate: gate, quotas: quotas, probes: make(chan struct{}, maxProbes)}
 	return []grpc.ServerOption{
 		grpc.Creds(s),
 		grpc.ConnectionTimeout(handshakeTimeout),
@@ -50,13 +50,17 @@ func ServerOptions(gate *security.Gate, quotas *quota.Limiter) []grpc.ServerOpti
 type server struct {
 	credentials.TransportCredentials // for the methods that only clients use
 
-	gate   *security.Gate
-	quotas *quota.Limiter
-	probes chan struct{}
+	gate    *security.Gate
+	quotas  *quota.Limiter
+	probes  chan struct{}
+	pending pendingLogins
 }
 
 // connectionInfo carries the session of a connection to its calls.
-type connectionInfo struct{ session *auth.Session }
+type connectionInfo struct {
+	session  *auth.Session
+	loggedIn func()
+}
 
 // AuthType implements credentials.AuthInfo.
 func (connectionInfo) AuthType() string { return "tidemark" }
@@ -64,7 +68,11 @@ func (connectionInfo) AuthType() string { return "tidemark" }
 // ServerHandshake implements credentials.TransportCredentials.
 func (s *server) ServerHandshake(nc net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, session, err := s.gate.Handshake(nc)
-	return conn, connectionInfo{session}, err
+	info := connectionInfo{session, func() {}}
+	if err == nil && session == auth.Nobody() {
+		info.loggedIn = s.pending.add(nc)
+	}
+	return conn, info, err
 }
 
 // Clone implements credentials.TransportCredentials.
@@ -89,6 +97,7 @@ func (s *server) authenticate(ctx context.Context, call *tap.Info) (context.Cont
 	if err != nil {
 		return ctx, statusOf(err)
 	}
+	conn.loggedIn()
 	return auth.NewContext(ctx, session), nil
 }
 
@@ -130,8 +139,8 @@ func (s *server) intercept(service any, ss grpc.ServerStream, info *grpc.StreamS
 	switch {
 	case info.FullMethod == flightService+"Handshake":
 		return s.handshake(ss, session)
-	case session.IsNode(): // the node that forwards a call has checked and charged it
-		return handle(service, ss)
+	case session.ExemptFromQuotas(last(metadata.ValueFromIncomingContext(ctx, "user-agent"))):
+		return handle(service, ss) // the node that forwards a call has checked and charged it
 	}
 	guarded := &guardedStream{
 		ServerStream: ss, quotas: s.quotas, writes: info.FullMethod == flightService+"DoPut",
