@@ -88,8 +88,11 @@ func (s *site) heartbeat(group, member string, epoch int32) *kmsg.ShareGroupHear
 
 func (s *site) requireProgress(start, lag int64) {
 	s.Helper()
-	got := do[*kmsg.DescribeShareGroupOffsetsResponse](s, s.client,
-		&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}).Groups[0].Topics[0].Partitions[0]
+	got := kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Lag: -1}
+	for got.Lag < 0 { // unknown while an object topic opens
+		got = do[*kmsg.DescribeShareGroupOffsetsResponse](s, s.client,
+			&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}).Groups[0].Topics[0].Partitions[0]
+	}
 	require.Equal(s, []int64{start, lag}, []int64{got.StartOffset, got.Lag})
 }
 
@@ -323,4 +326,17 @@ func TestNoConfirmedRecordReturnsAndNoneIsLostWhileEachNodeLosesPower(t *testing
 		m.Start()
 	}
 	await(3 * perRound)
+}
+
+func TestAResetReachesAMemberThatReturns(t *testing.T) {
+	s := newSite(t, nil, nodetest.New(t))
+	s.produce(0, 0)
+	a := s.join("a")
+	a.fetch(1)
+	require.NoError(t, a.ack(0, 0, accept))
+	require.Zero(t, s.heartbeat("g", "a", -1).ErrorCode)
+	require.NoError(t, kadm.NewClient(s.client).CommitAllOffsets(s.ctx, "g", kadm.OffsetsList{{Topic: "jobs"}}.Offsets()))
+	require.Zero(t, s.heartbeat("g", "a", 0).ErrorCode)
+	a.epoch = 0
+	require.Equal(t, "[0#1]", a.fetch(1))
 }

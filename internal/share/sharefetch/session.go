@@ -107,6 +107,15 @@ func (s *Session) Close() {
 func (s *Session) Update(add, forget []assignor.Partition) []assignor.Partition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, id := range add {
+		if a, ok := s.attached[id]; ok && !slices.Contains(s.partitions, id) { // the offsets may have been reset meanwhile
+			a.mu.Lock()
+			a.verified = a.commitLocked()
+			a.verified.wake = true
+			a.mu.Unlock()
+			s.attached[id] = a
+		}
+	}
 	seen := make(map[assignor.Partition]bool, len(s.partitions))
 	for _, id := range forget {
 		seen[id] = true
