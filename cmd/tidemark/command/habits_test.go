@@ -1,6 +1,7 @@
 package command
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -69,4 +70,14 @@ func TestTheDoctorLeavesLostAndFoundAlone(t *testing.T) {
 	require.NoError(t, os.Symlink("quarantine", filepath.Join(dir, "lost+found", "quarantine"))) // unreadable even to root
 	found, _ := diagnosed(t, "--data-dir", dir, "--kafka-listen", "127.0.0.1:0", "--http-listen", "off")
 	require.Equal(t, "empty", found["quarantine"][0].Detail)
+}
+
+func TestAnEmptyOrAmbiguousNameSelectsNoACLOrQuota(t *testing.T) {
+	server := startServer(t)
+	for _, line := range []string{
+		"acl delete --topic= --execute", "acl allow a read --topic t --host=", "acl deny a all --table *", "quota delete a --client-id=",
+	} {
+		args := append(strings.Fields(line), "-s", server)
+		require.Equal(t, ExitUsage, Main(t.Context(), args, Streams{Out: io.Discard, Err: io.Discard}), line)
+	}
 }

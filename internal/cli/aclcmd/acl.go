@@ -38,6 +38,11 @@ func runs(c *cobra.Command, act func(*cobra.Command, selection) ([]auth.ACL, err
 		if err != nil {
 			return err
 		}
+		for name, values := range map[string][]string{"topic": flags.topics, "table": flags.tables, "host": flags.hosts} {
+			if c.Flags().Changed(name) && len(values) == 0 { // as from an unset variable; it would select everything
+				return cli.Usagef(c, "--%s is empty", name)
+			}
+		}
 		selected, err := flags.parse(args)
 		if err != nil {
 			return cli.Usagef(c, "%v", err)

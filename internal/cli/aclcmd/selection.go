@@ -65,6 +65,9 @@ func (f *selectionFlags) parse(args []string) (s selection, err error) {
 		}
 	}
 	for _, table := range f.tables {
+		if table == auth.Wildcard {
+			return s, errors.New("--table '*' is ambiguous: give --table 'DATABASE.*', or --topic '*' for all topics and tables")
+		}
 		if !strings.Contains(table, ".") {
 			table = protocol.DefaultDatabase + "." + table
 		}

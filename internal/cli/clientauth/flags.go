@@ -4,6 +4,7 @@ package clientauth
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/tidemark-io/tidemark/internal/auth/certs"
+	"github.com/tidemark-io/tidemark/internal/auth/sasl"
 	"github.com/tidemark-io/tidemark/internal/cli"
 )
 
@@ -99,7 +101,9 @@ func (f *Flags) applyTLS(s *Settings) (err error) {
 	} else if key != "" {
 		return errors.New("--client-key needs --client-cert")
 	}
-	if text := f.value("tls", "TLS"); text != "" {
+	flags := f.command.PersistentFlags()
+	implied := s.TLS && !flags.Changed("tls") && (flags.Changed("tls-ca") || flags.Changed("client-cert"))
+	if text := f.value("tls", "TLS"); text != "" && !implied {
 		if s.TLS, err = strconv.ParseBool(text); err != nil {
 			return fmt.Errorf("%sTLS is true or false, not %q", envPrefix, text)
 		}
@@ -119,6 +123,9 @@ func (f *Flags) applyLogin(s *Settings) (err error) {
 		s.user, s.mechanism, s.token = "", "", tokenFrom(tokenFile, token)
 	case user != "" && user != s.user:
 		s.user, s.password, s.token = user, "", nil
+		if strings.EqualFold(s.mechanism, sasl.OAuthBearer) {
+			s.mechanism = ""
+		}
 	}
 	s.mechanism = strings.ToUpper(cmp.Or(f.value("sasl-mechanism", "MECHANISM"), s.mechanism))
 	s.password = cmp.Or(password, os.Getenv(envPrefix+"PASSWORD"), s.password)
@@ -142,6 +149,25 @@ func Prompt(c *cobra.Command, prompt string) (string, error) {
 	}
 	c.PrintErr(prompt)
 	defer c.PrintErrln()
-	password, err := term.ReadPassword(int(in.Fd()))
-	return string(password), err
+	return readPassword(c.Root().Context(), int(in.Fd()))
+}
+
+// readPassword reads a line without echo. When ctx ends it restores the terminal and abandons the read, which cannot be interrupted.
+func readPassword(ctx context.Context, terminal int) (string, error) {
+	state, err := term.GetState(terminal)
+	if err != nil {
+		return "", err
+	}
+	var password []byte
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		password, err = term.ReadPassword(terminal)
+	}()
+	select {
+	case <-done:
+		return string(password), err
+	case <-ctx.Done():
+		return "", errors.Join(ctx.Err(), term.Restore(terminal, state))
+	}
 }

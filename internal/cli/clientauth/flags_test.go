@@ -81,6 +81,9 @@ func TestEveryKindOfTrustStoreIsRead(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, len(s.cas) == 1 && s.cas[0].Equal(ca.Certificate))
 	}
+	withoutPassword, err := load(t, "security.protocol=SSL\nssl.truststore.location="+file(t, jks.String()))
+	require.NoError(t, err)
+	require.Len(t, withoutPassword.cas, 1)
 }
 
 func TestClientCredentialsAreExchangedForAToken(t *testing.T) {
@@ -95,4 +98,11 @@ func TestClientCredentialsAreExchangedForAToken(t *testing.T) {
 	token, err := s.token()
 	require.NoError(t, err)
 	require.Equal(t, "ab", token)
+}
+
+func TestWhatAFlagImpliesWinsOverVariablesAndTheFile(t *testing.T) {
+	t.Setenv("TIDEMARK_CLIENT_TLS", "false")
+	s, err := load(t, "security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER", "--user", "a:b", "--tls-ca", authtest.NewCA(t.TempDir()).File)
+	require.NoError(t, err)
+	require.True(t, s.TLS)
 }

@@ -79,7 +79,7 @@ func openJKS(data []byte, password string) (keystore.KeyStore, error) {
 
 func jksCertificates(data []byte, password string) ([]*x509.Certificate, error) {
 	store, err := openJKS(data, password)
-	if err != nil {
+	if err != nil && (password != "" || err.Error() != "got invalid digest") { // as in Java: no password, no integrity check
 		return nil, err
 	}
 	var der []byte

@@ -76,6 +76,8 @@ func alters(c *cobra.Command, client *kclient.Flags, done string, operations fun
 			return err
 		case len(args) > 1 || len(entry.Entity) == 0:
 			return cli.Usagef(c, "name one user as the argument, a --client-id, or both")
+		case len(args) == 1 && entity.User.IsZero(), c.Flags().Changed("client-id") && *clientID == "":
+			return cli.Usagef(c, "the user or --client-id is empty")
 		case len(entry.Ops) == 0:
 			return cli.Usagef(c, "give --produce, --fetch or --request-percent")
 		}
