@@ -27,12 +27,6 @@ func (s setting) underScaled(name string, scale int64) setting {
 	return s
 }
 
-// reopens marks a setting that takes effect on an open log only when it is reopened.
-func (s setting) reopens() setting {
-	s.NeedsReopen = true
-	return s
-}
-
 func retentionSettings() []setting {
 	return []setting{
 		cleanupPolicySetting().under("log.cleanup.policy"),
@@ -175,7 +169,7 @@ func remoteSettings() []setting {
 		boolSetting("remote.log.delete.on.disable", func(c *Config) *bool { return &c.RemoteLogDeleteOnDisable }, false,
 			"Whether turning remote.storage.enable off deletes what was copied."),
 		boolSetting("remote.storage.enable", func(c *Config) *bool { return &c.RemoteStorageEnable }, false,
-			"Whether sealed segments are copied to the object store and read back from there.").reopens(),
+			"Whether sealed segments are copied to the object store and read back from there."),
 	}
 }
 

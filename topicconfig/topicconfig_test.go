@@ -289,14 +289,14 @@ func TestCleanupPoliciesSayWhatTheyDo(t *testing.T) {
 	}
 }
 
-func TestOnlyRemoteStorageNeedsAReopen(t *testing.T) {
+func TestNoSettingNeedsAReopen(t *testing.T) {
 	var reopen []string
 	for _, d := range topicconfig.Definitions() {
 		if d.NeedsReopen {
 			reopen = append(reopen, d.Name)
 		}
 	}
-	require.Equal(t, []string{"remote.storage.enable"}, reopen)
+	require.Empty(t, reopen)
 }
 
 func TestDefinitionsAreTheCallersOwn(t *testing.T) {
