@@ -32,16 +32,7 @@ func toFloat(value []byte) float64 {
 	return math.Float64frombits(le.Uint64(value))
 }
 
-func fromFloat(f float64, width int) []byte {
-	if width == 4 {
-		return le.AppendUint32(nil, math.Float32bits(float32(f)))
-	}
-	return le.AppendUint64(nil, math.Float64bits(f))
-}
-
-// ConvertFloat stores a floating-point value in the width of dst, and reports whether that is exact.
-func ConvertFloat(dst, value []byte) bool {
-	f := toFloat(value)
+func putFloat(dst []byte, f float64) []byte {
 	switch len(dst) {
 	case 2:
 		le.PutUint16(dst, float16.Fromfloat32(float32(f)).Bits())
@@ -50,7 +41,15 @@ func ConvertFloat(dst, value []byte) bool {
 	default:
 		le.PutUint64(dst, math.Float64bits(f))
 	}
-	return toFloat(dst) == f || math.IsNaN(f)
+	return dst
+}
+
+func fromFloat(f float64, width int) []byte { return putFloat(make([]byte, width), f) }
+
+// ConvertFloat stores a floating-point value in the width of dst, and reports whether that is exact.
+func ConvertFloat(dst, value []byte) bool {
+	f := toFloat(value)
+	return toFloat(putFloat(dst, f)) == f || math.IsNaN(f)
 }
 
 func negative(value []byte) bool { return value[len(value)-1] >= 0x80 }
