@@ -63,9 +63,14 @@ func TestKafkasReassignmentAndElectionTools(t *testing.T) {
 	require.Equal(t, []any{int32(3), []int32{3, 1}}, []any{p.Leader, p.Replicas})
 }
 
+// orderDependent run against one node only, because they assume an order of fetches. The first stops at any two topics, and
+// __consumer_offsets may be one. The second can release a record until it reaches the delivery limit, and then waits for it.
+const orderDependent = "^(Test848RegexBrokerResolves|TestShareGroupETL)$"
+
 func TestFranzGosSuiteWithThreeReplicas(t *testing.T) {
 	f := prepare(t, Options{Args: []string{"--broker.session.timeout.ms=20s"}}).startAll()
-	command := exec.CommandContext(f.ctx, "go", "test", "-v", "-timeout=9m", "-count=1", "-parallel=16", "github.com/twmb/franz-go/pkg/kgo")
+	command := exec.CommandContext(f.ctx, "go", "test", "-v", "-timeout=9m", "-count=1", "-parallel=16", "-skip", orderDependent,
+		"github.com/twmb/franz-go/pkg/kgo")
 	command.Env = append(os.Environ(), "KGO_SEEDS="+strings.Join(f.Addrs(), ","), "KGO_TEST_RF=3", "KGO_LOG_LEVEL=none", "KGO_TEST_RECORDS=5000")
 	require.Contains(t, f.output(command), "--- PASS: TestTxnEtl")
 }
