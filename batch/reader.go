@@ -20,7 +20,7 @@ type Limits struct {
 // batch costs one compression block, and memory holds one block and one record, never the batch. The zero value reads
 // nothing; [Batch.Records] makes one and [RecordReader.Reset] aims one at another batch without an allocation.
 //
-// A record can be a thousand times larger than its batch: set [Limits.MaxRecordBytes], or use [Batch.Scan].
+// A record can be a thousand times larger than its batch: set [Limits.MaxRecordBytes], or use [Batch.Scan] or [Batch.Stream].
 //
 // A reader is for one goroutine. It must be closed, or its codec is not reused.
 type RecordReader struct {

@@ -82,11 +82,17 @@ func (s *recordScanner) skimLarge() error {
 	s.prefix()
 	s.key()
 	s.valueSize = s.skipField()
+	s.skipHeaders()
+	return s.fault
+}
+
+// skipHeaders checks the end of a streamed record, and returns its count of headers.
+func (s *recordScanner) skipHeaders() int {
 	headers := s.varint()
 	if headers < 0 || headers > s.left {
 		s.failField(errHeaderCount)
 	}
-	for ; headers > 0 && s.fault == nil; headers-- {
+	for n := headers; n > 0 && s.fault == nil; n-- {
 		if s.skipField() < 0 {
 			s.failField(errHeaderKey)
 		}
@@ -95,7 +101,7 @@ func (s *recordScanner) skimLarge() error {
 	if s.left > 0 {
 		s.failField(errRecordLong)
 	}
-	return s.fault
+	return headers
 }
 
 // The methods below read the fields of one record through the window. Their first error sticks in s.fault.

@@ -99,6 +99,18 @@ func TestScanAndRecordsAgreeOnCorruptLargeRecords(t *testing.T) {
 				})
 				require.Equal(t, want, got)
 				require.Equal(t, r.Err() == nil, err == nil, "byte %d is %d", at, b[at])
+				got = nil
+				err = b.Stream(Limits{}, func(r *StreamedRecord) bool {
+					var size int64
+					r.NextField(nil)
+					r.NextField(func(piece []byte) { size += int64(len(piece)) })
+					if _, intact := r.Finish(); intact {
+						got = append(got, r.Offset, r.Timestamp, size)
+					}
+					return true
+				})
+				require.Equal(t, want, got)
+				require.Equal(t, r.Err() == nil, err == nil, "byte %d is %d", at, b[at])
 				r.Close()
 			}
 		}

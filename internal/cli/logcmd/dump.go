@@ -53,10 +53,11 @@ is safe on the files of a running server.`,
 // dumper prints files, as lines for people or as one JSON document a line.
 type dumper struct {
 	fs      vfs.FS
-	out     io.Writer
+	out     *bufio.Writer
 	json    *json.Encoder
 	asJSON  bool
 	records bool
+	text    runeChunks
 }
 
 func (d *dumper) dump(path string) error {
@@ -146,35 +147,23 @@ func dumpEntries[E any](d *dumper, entries []E, err error, line func(E) string) 
 
 // dumpedBatch is a batch in JSON.
 type dumpedBatch struct {
-	Position      int64          `json:"position"`
-	Size          int            `json:"size"`
-	BaseOffset    int64          `json:"base_offset"`
-	LastOffset    int64          `json:"last_offset"`
-	Records       int32          `json:"records"`
-	LeaderEpoch   int32          `json:"leader_epoch"`
-	Codec         string         `json:"codec"`
-	TimestampType string         `json:"timestamp_type"`
-	BaseTimestamp int64          `json:"base_timestamp"`
-	MaxTimestamp  int64          `json:"max_timestamp"`
-	ProducerID    int64          `json:"producer_id"`
-	ProducerEpoch int16          `json:"producer_epoch"`
-	BaseSequence  int32          `json:"base_sequence"`
-	Transactional bool           `json:"transactional"`
-	Control       bool           `json:"control"`
-	CRC           string         `json:"crc"`
-	Problem       string         `json:"problem,omitempty"`
-	Contents      []dumpedRecord `json:"contents,omitempty"`
-}
-
-// dumpedRecord is a record in JSON, with text and bytes as in `tidemark consume`.
-type dumpedRecord struct {
-	Offset    int64   `json:"offset"`
-	Timestamp int64   `json:"timestamp"`
-	Key       *string `json:"key"`
-	KeyBytes  []byte  `json:"key_base64,omitempty"`
-	Value     *string `json:"value"`
-	Bytes     []byte  `json:"value_base64,omitempty"`
-	Headers   int     `json:"headers"`
+	Position      int64  `json:"position"`
+	Size          int    `json:"size"`
+	BaseOffset    int64  `json:"base_offset"`
+	LastOffset    int64  `json:"last_offset"`
+	Records       int32  `json:"records"`
+	LeaderEpoch   int32  `json:"leader_epoch"`
+	Codec         string `json:"codec"`
+	TimestampType string `json:"timestamp_type"`
+	BaseTimestamp int64  `json:"base_timestamp"`
+	MaxTimestamp  int64  `json:"max_timestamp"`
+	ProducerID    int64  `json:"producer_id"`
+	ProducerEpoch int16  `json:"producer_epoch"`
+	BaseSequence  int32  `json:"base_sequence"`
+	Transactional bool   `json:"transactional"`
+	Control       bool   `json:"control"`
+	CRC           string `json:"crc"`
+	Problem       string `json:"problem,omitempty"`
 }
 
 func describeBatch(position int64, b batch.Batch) dumpedBatch {
@@ -195,40 +184,29 @@ func describeBatch(position int64, b batch.Batch) dumpedBatch {
 // batch prints one batch of a segment. A damaged batch is shown with the problem, and the walk continues.
 func (d *dumper) batch(position int64, b batch.Batch) error {
 	described := describeBatch(position, b)
+	var kinds []recordKinds
 	if b.Magic() != batch.Magic {
 		described.Problem = fmt.Sprintf("format version %d, which Kafka wrote before 0.11", b.Magic())
 	} else if err := b.VerifyCRC(); err != nil {
 		described.Problem = err.Error()
 	} else if d.records {
-		described.Contents, described.Problem = describeRecords(b)
+		if kinds, err = classifyRecords(b); err != nil {
+			described.Problem = err.Error()
+		}
 	}
-	if d.asJSON {
+	switch {
+	case !d.asJSON:
+		described.print(d.out)
+	case len(kinds) == 0:
 		return d.json.Encode(described)
+	default:
+		d.printf(`{%s,"contents":[`, innerJSON(described))
+		defer d.printf("]}\n")
 	}
-	described.print(d.out)
-	return nil
-}
-
-func describeRecords(b batch.Batch) (records []dumpedRecord, problem string) {
-	r := b.Records(batch.Limits{})
-	defer r.Close()
-	for r.Next() {
-		record := r.Record()
-		d := dumpedRecord{Offset: record.Offset, Timestamp: record.Timestamp, Headers: len(record.Headers)}
-		d.Key, d.KeyBytes = copyTextOrBytes(record.Key)
-		d.Value, d.Bytes = copyTextOrBytes(record.Value)
-		records = append(records, d)
+	if len(kinds) == 0 {
+		return nil
 	}
-	if err := r.Err(); err != nil {
-		problem = err.Error()
-	}
-	return records, problem
-}
-
-// copyTextOrBytes is textOrBytes for a buffer that is reused.
-func copyTextOrBytes(b []byte) (*string, []byte) {
-	text, raw := render.TextOrBytes(b)
-	return text, append([]byte(nil), raw...)
+	return d.printRecords(b, kinds)
 }
 
 func (d dumpedBatch) print(w io.Writer) {
@@ -247,19 +225,4 @@ func (d dumpedBatch) print(w io.Writer) {
 		fmt.Fprintf(w, "  PROBLEM: %s", d.Problem)
 	}
 	fmt.Fprintln(w)
-	for _, r := range d.Contents {
-		fmt.Fprintf(w, "    %d  time %d  key %s  value %s  %s\n", r.Offset, r.Timestamp, shown(r.Key, r.KeyBytes),
-			shown(r.Value, r.Bytes), render.Plural(r.Headers, "header"))
-	}
-}
-
-// shown formats a key or value on a line: quoted text, hexadecimal bytes or null.
-func shown(text *string, raw []byte) string {
-	switch {
-	case text != nil:
-		return fmt.Sprintf("%q", *text)
-	case raw != nil:
-		return fmt.Sprintf("0x%x", raw)
-	}
-	return "null"
 }
