@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -38,6 +39,8 @@ type Env struct {
 	files    *pebble.FileCache
 	prewrite *budget.Budget
 
+	compactionSlots chan struct{}
+
 	mu                      sync.Mutex
 	memtables, freeMemtable int64 // bytes
 }
@@ -54,6 +57,7 @@ func NewEnv(dir string, memory int64, counters *Counters, log *slog.Logger) (*En
 		return nil, err
 	}
 	e.cache, e.files = pebble.NewCache(memory*3/4), pebble.NewFileCache(4, maxOpenFiles)
+	e.compactionSlots = make(chan struct{}, max(2, runtime.GOMAXPROCS(0)/2))
 	return e, nil
 }
 
@@ -78,6 +82,17 @@ func (e *Env) releaseMemtable(size int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.freeMemtable += size * memtablesPerTablet
+}
+
+// openPebble opens a database that reports its background errors to fail.
+func (e *Env) openPebble(dir string, memtable int64, fail func(error)) (*pebble.DB, error) {
+	o, scheduler := e.pebbleOptions(memtable, fail), newCompactions(e.compactionSlots)
+	o.Experimental.CompactionScheduler = scheduler
+	db, err := pebble.Open(dir, o)
+	if err == nil {
+		scheduler.start()
+	}
+	return db, err
 }
 
 func (e *Env) pebbleOptions(memtable int64, fail func(error)) *pebble.Options {

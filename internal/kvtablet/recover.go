@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/tidemark-io/tidemark/internal/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/tablet"
@@ -30,7 +28,7 @@ func (t *Tablet) recover(ctx context.Context) error {
 	if start, hw := t.o.Log.LogStart(), t.o.Log.HighWatermark(); t.manifest.Offset < start || t.manifest.Offset > hw {
 		return fmt.Errorf("%w: snapshot %s is at offset %d, the changelog has %d to %d", tablet.ErrDataLoss, t.o.ManifestKey, t.manifest.Offset, start, hw)
 	}
-	if t.db, err = pebble.Open(t.dir, t.o.Env.pebbleOptions(t.memtable, func(err error) { _ = t.fail(err) })); err != nil {
+	if t.db, err = t.o.Env.openPebble(t.dir, t.memtable, func(err error) { _ = t.fail(err) }); err != nil {
 		return err
 	}
 	t.applied = t.manifest.Offset
