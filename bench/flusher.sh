@@ -3,6 +3,8 @@
 # and without flush.messages=1, and puts the table into docs/benchmarks.md. Takes about eight minutes on an otherwise idle machine.
 # Arguments are flags of `bench flusher` in interop/bench, such as -rounds 3 -partitions 1,1000; see its -help.
 set -euo pipefail
+GOFLAGS="-tags=disable_grpc_modules $(go env GOFLAGS)"
+export GOFLAGS
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 "$root/interop/setup.sh"
 cd "$root/interop"

@@ -4,6 +4,8 @@
 # `bench groups` in interop/bench, such as -partitions 500 -groups 50 -idle 10s; see its -help. Needs a limit of some
 # thousand open files.
 set -euo pipefail
+GOFLAGS="-tags=disable_grpc_modules $(go env GOFLAGS)"
+export GOFLAGS
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cd "$root/interop"
 go run ./bench groups -output "$root/docs/benchmarks.md" "$@"

@@ -4,6 +4,8 @@
 # an otherwise idle machine. Arguments are flags of interop/bench, such as -rounds 3 -parts throughput; see its -help. Needs a limit
 # of some thousand open files.
 set -euo pipefail
+GOFLAGS="-tags=disable_grpc_modules $(go env GOFLAGS)"
+export GOFLAGS
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 "$root/interop/setup.sh"
 cd "$root/interop"
