@@ -3,6 +3,7 @@ package kvtablet
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -19,6 +20,8 @@ type merger struct {
 	changes  []byte
 	logBytes int
 
+	input     arrow.RecordBatch
+	key       []string
 	keepFirst bool
 	requested []byte // change types of the write
 	columns   []mergeColumn
@@ -32,7 +35,7 @@ type mergeColumn struct {
 }
 
 func newMerger(table protocol.Options, versions []arrowcast.Version, w Write) (*merger, error) {
-	m := &merger{rowSet: newRowSet(versions), keepFirst: table.Merge == protocol.MergeFirst, requested: w.Changes}
+	m := &merger{rowSet: newRowSet(versions), input: w.Rows, key: table.PrimaryKey, keepFirst: table.Merge == protocol.MergeFirst, requested: w.Changes}
 	m.rows = make([][]byte, 0, 2*w.Rows.NumRows())
 	written := m.newest.At(m.newest.Shared(w.Columns))
 	rows, err := arrowcast.ByID(w.Columns, written).Convert(w.Rows)
@@ -101,7 +104,7 @@ func (m *merger) combine(old []byte, row int) ([]byte, error) {
 		}
 		switch {
 		case value == nil && !c.Nullable, c.value == nil && c.rule == protocol.MergeVersion:
-			return nil, fmt.Errorf("%w: row %d needs column %q", tablet.ErrInvalid, row, c.Name)
+			return nil, fmt.Errorf("%w: the row with key %s needs column %q", tablet.ErrInvalid, m.describeKey(row), c.Name)
 		case c.rule == "" || c.value == nil || stored == nil:
 		case c.rule == protocol.MergeVersion:
 			if value == nil || rowcodec.Compare(c.Type, value, stored) < 0 {
@@ -112,7 +115,7 @@ func (m *merger) combine(old []byte, row int) ([]byte, error) {
 		case c.rule == "sum":
 			var fits bool
 			if value, fits = rowcodec.Sum(c.Type, stored, value); !fits {
-				return nil, fmt.Errorf("%w: row %d overflows the sum in column %q of type %s", tablet.ErrInvalid, row, c.Name, c.Type)
+				return nil, fmt.Errorf("%w: the row with key %s overflows the sum in column %q of type %s", tablet.ErrInvalid, m.describeKey(row), c.Name, c.Type)
 			}
 		case (rowcodec.Compare(c.Type, stored, value) < 0) == (c.rule == "min"):
 			value = stored
@@ -121,4 +124,13 @@ func (m *merger) combine(old []byte, row int) ([]byte, error) {
 	}
 	m.scratch = out
 	return m.copy(out), nil
+}
+
+// describeKey identifies a row in an error. Its number would not: the write is only a routed part of the user's batch.
+func (m *merger) describeKey(row int) string {
+	parts := make([]string, len(m.key))
+	for i, name := range m.key {
+		parts[i] = fmt.Sprintf("%s=%.100q", name, m.input.Column(m.input.Schema().FieldIndices(name)[0]).ValueStr(row))
+	}
+	return strings.Join(parts, ", ")
 }

@@ -144,7 +144,7 @@ func TestChangelogOfPartialUpdatesAndDeletes(t *testing.T) {
 func TestAnOverflowRefusesTheWholeWrite(t *testing.T) {
 	r := newRig(t, "", protocol.Options{Aggregates: map[string]string{"n": "sum"}})
 	_, err := r.Submit(t.Context(), r.batch("k n", `[1,"9223372036854775807"] [1,1]`))
-	require.ErrorContains(t, err, "row 1 overflows")
+	require.ErrorContains(t, err, `key k="1" overflows`)
 	r.upsert("k n", `[1,1]`)
 	require.Equal(t, `[1,1,null]`, r.current())
 }
