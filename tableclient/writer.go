@@ -6,10 +6,12 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/flight"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -24,6 +26,7 @@ const (
 	maxInFlight      = 5 // batches per bucket: as many as the server recognises in a retry
 	maxInFlightBytes = 64 << 20
 	maxStreams       = 512
+	epochShift       = 48 // a writer id has its epoch above this bit
 )
 
 var errWriterClosed = errors.New("the writer is closed")
@@ -63,13 +66,17 @@ type Writer struct {
 // bucketWriter keeps a bucket's batches until they are acknowledged.
 type bucketWriter struct {
 	bucket   protocol.Bucket
-	stream   *flightrpc.PutStream // if not nil, it has been sent all of inFlight
-	sequence int32
+	stream   *flightrpc.PutStream
 	inFlight []sentBatch
+	sent     int   // how many of inFlight the stream has been sent
+	sequence int32 // of inFlight[0]
+	epoch    int64
+	// abandoned is set if the server may still read batches of this epoch from a broken stream.
+	abandoned bool
 }
 
 type sentBatch struct {
-	frame *flightrpc.Frame
+	frame *flightrpc.Frame // without its sequence number
 	rows  int64
 }
 
@@ -191,17 +198,49 @@ func (w *Writer) send(b *bucketWriter, m arrowbatch.Message) error {
 	if err != nil {
 		return err
 	}
-	frame := flightrpc.BatchFrame(m, flightrpc.JSON(protocol.PutBatch{Sequence: &b.sequence}))
+	frame := flightrpc.BatchFrame(m, nil)
 	if w.codec == arrowbatch.None { // still the caller's buffers
 		frame.Body = [][]byte{bytes.Join(frame.Body, nil)}
 	}
 	if err := w.await(b, maxInFlight-1); err != nil {
 		return err
 	}
-	b.sequence = (b.sequence + 1) & math.MaxInt32
 	b.inFlight = append(b.inFlight, sentBatch{frame, m.Rows})
 	w.bytes += frame.Size()
-	b.stream.Send(frame)
+	b.transmit()
+	return nil
+}
+
+// transmit numbers and sends the batches that the stream lacks, as far as the server would recognise them in a retry.
+func (b *bucketWriter) transmit() {
+	for ; b.sent < min(len(b.inFlight), maxInFlight); b.sent++ {
+		frame := *b.inFlight[b.sent].frame
+		frame.Metadata = flightrpc.JSON(protocol.PutBatch{Sequence: new((b.sequence + int32(b.sent)) & math.MaxInt32)})
+		b.stream.Send(&frame)
+	}
+}
+
+// halve splits the oldest batch, which the server refused: only the server knows the size of the rows that a write
+// replaces. It stored neither that batch nor a later one, so their sequence numbers can be given out again.
+func (w *Writer) halve(b *bucketWriter) error {
+	whole := b.inFlight[0]
+	rows, err := flightrpc.Rows(&flight.FlightData{DataHeader: whole.frame.Header, DataBody: bytes.Join(whole.frame.Body, nil)}, w.converter.Schema())
+	if err != nil {
+		return err
+	}
+	var halves [2]sentBatch
+	for i := range int64(2) {
+		m, err := arrowbatch.NewMessage(rows.NewSlice(whole.rows*i/2, whole.rows*(i+1)/2), w.codec)
+		if err != nil {
+			return err
+		}
+		halves[i] = sentBatch{flightrpc.BatchFrame(m, nil), m.Rows}
+	}
+	b.inFlight = slices.Replace(b.inFlight, 0, 1, halves[:]...)
+	w.bytes += halves[0].frame.Size() + halves[1].frame.Size() - whole.frame.Size()
+	if b.abandoned { // fence the batches with the old numbers
+		b.epoch, b.abandoned = b.epoch+1, false
+	}
 	return nil
 }
 
@@ -212,27 +251,37 @@ func (w *Writer) await(b *bucketWriter, n int) error {
 		timeout = 0
 	}
 	err := retry(w.ctx, timeout, func() error {
-		if err := w.connect(b); err != nil {
-			return err
-		}
-		for len(b.inFlight) > n {
+		for {
+			if err := w.connect(b); err != nil {
+				return err
+			}
+			if b.transmit(); len(b.inFlight) <= n {
+				return nil
+			}
 			ack, err := b.stream.Ack()
 			if err != nil {
 				b.stream.Close()
 				b.stream = nil
 				w.streams--
+				if flightrpc.TooLarge(err) && b.inFlight[0].rows > 1 {
+					if err := w.halve(b); err != nil {
+						return err
+					}
+					continue
+				}
+				b.abandoned = true
 				w.client.forget(b.bucket)
 				return err
 			}
 			sent := b.inFlight[0]
 			b.inFlight[0], b.inFlight = sentBatch{}, b.inFlight[1:]
+			b.sent, b.sequence = b.sent-1, (b.sequence+1)&math.MaxInt32
 			w.bytes -= sent.frame.Size()
 			w.rows.Add(sent.rows)
 			if w.options.OnAck != nil {
 				w.options.OnAck(protocol.RoutedRows{Bucket: b.bucket, Rows: sent.rows, FirstOffset: ack.FirstOffset, LastOffset: ack.LastOffset})
 			}
 		}
-		return nil
 	})
 	if err != nil {
 		b.inFlight = nil
@@ -246,15 +295,14 @@ func (w *Writer) connect(b *bucketWriter) error {
 	}
 	return w.client.onLeader(w.ctx, b.bucket, func(conn *flightrpc.Conn) (err error) {
 		b.stream, err = conn.Put(w.ctx, protocol.Put{
-			Op: protocol.OpAppend, Bucket: &b.bucket, SchemaID: new(int16(len(w.table.Schemas) - 1)), WriterID: &w.id, Delete: w.options.Delete,
+			Op: protocol.OpAppend, Bucket: &b.bucket, SchemaID: new(int16(len(w.table.Schemas) - 1)),
+			WriterID: new(w.id + b.epoch<<epochShift), Delete: w.options.Delete,
 		}, w.converter.Schema())
 		if err != nil {
 			return err
 		}
 		w.streams++
-		for _, sent := range b.inFlight {
-			b.stream.Send(sent.frame)
-		}
+		b.sent = 0
 		return nil
 	})
 }

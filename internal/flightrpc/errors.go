@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/arrowbatch"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -26,6 +27,12 @@ func Retriable(err error) bool {
 	s := status.Convert(err)
 	return s.Code() == codes.Unavailable ||
 		s.Code() == codes.FailedPrecondition && (strings.HasPrefix(s.Message(), notLeader) || strings.HasPrefix(s.Message(), schemaChanged))
+}
+
+// TooLarge reports whether a server refused a batch for its size, or for that of the rows that its keys match.
+func TooLarge(err error) bool {
+	s := status.Convert(err)
+	return s.Code() == codes.InvalidArgument && strings.HasPrefix(s.Message(), arrowbatch.ErrTooLarge.Error())
 }
 
 // JSON encodes a document of package protocol, which cannot fail.
