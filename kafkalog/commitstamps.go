@@ -170,6 +170,13 @@ func (l *Log) pruneStamps() error {
 	if !l.mu.stamps.present {
 		return nil
 	}
+	// A power cut must not bring a segment back without its stamps.
+	if err := l.syncNames(); err != nil {
+		if !passing(err) {
+			l.fail(err)
+		}
+		return err
+	}
 	open := map[int64]bool{}
 	for _, p := range l.ActiveProducers() {
 		if p.TxnStartOffset < 0 {

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"math/rand/v2"
 	"path"
@@ -16,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klauspost/compress/snappy"
+	"github.com/pierrec/lz4/v4"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
@@ -146,6 +150,48 @@ func TestCompactionKeepsTheLatestRecordOfEachKey(t *testing.T) {
 		require.EqualValues(t, 5, first.LastOffset())
 		require.Equal(t, []int64{0, 7}, l.view.Load().bases())
 		requireDue(t, b, l, false)
+	}
+}
+
+func TestCompactionOfPayloadsFromOtherEncoders(t *testing.T) {
+	long := "b=" + strings.Repeat("x", 70<<10) // several blocks
+	plain := keyed(t, batch.BuilderOptions{}, epochMs, "a=1", long, "a=2")
+	var frame bytes.Buffer
+	w := lz4.NewWriter(&frame)
+	require.NoError(t, w.Apply(lz4.BlockSizeOption(lz4.Block64Kb)))
+	_, err := w.Write(plain.Payload())
+	require.NoError(t, errors.Join(err, w.Close()))
+	linked := slices.Concat(frame.Bytes()[:4], []byte{0x44, 0x40, 0x5e}, frame.Bytes()[7:]) // flags, block size, checksum
+	for name, test := range map[string]struct {
+		codec   batch.Codec
+		payload []byte
+		refusal string
+	}{
+		"raw snappy":                          {batch.Snappy, snappy.Encode(nil, plain.Payload()), ""},
+		"LZ4 with a checksum":                 {batch.LZ4, frame.Bytes(), ""},
+		"linked LZ4, which Kafka refuses too": {batch.LZ4, linked, "blocks depend on each other"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			sent, h := append(make(batch.Batch, batch.HeaderSize), test.payload...), plain.Header()
+			h.Attributes, h.Length = batch.Attributes(test.codec), h.Length+int32(len(sent)-len(plain))
+			h.Put(sent)
+			binary.BigEndian.PutUint32(sent[17:], crc32.Checksum(sent[21:], crc32.MakeTable(crc32.Castagnoli)))
+			c := compacted()
+			c.SegmentBytes = 1 << 20
+			l := newBench(t).open(Options{Config: c})
+			_, err := l.Append(sent, AppendOptions{})
+			require.NoError(t, err)
+			mustRoll(t, l)
+			_, err = l.Compact(t.Context(), CompactionOptions{LastStable: 3})
+			if test.refusal != "" {
+				require.ErrorContains(t, err, test.refusal)
+				require.Equal(t, []byte(sent), allBytes(t, l))
+				return
+			}
+			require.NoError(t, err)
+			require.Equal(t, []string{"1:" + long, "2:a=2"}, committed(t, l))
+			require.Equal(t, test.codec, batch.Batch(allBytes(t, l)).Attributes().Codec())
+		})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -56,6 +57,8 @@ func TestTheLogAgreesWithAPlainModel(t *testing.T) {
 			"deliver":      m.deliver,
 			"frontier":     m.frontier,
 			"flushRolled":  m.flushRolled,
+			"stamping":     m.toggleStamping,
+			"deleteLocal":  m.deleteLocal,
 		})
 	})
 }
@@ -64,6 +67,12 @@ func TestTheLogAgreesWithAPlainModel(t *testing.T) {
 type modelBatch struct {
 	bytes batch.Batch
 	ts    []int64 // of the records
+}
+
+// modelCommit is a commit stamp, and the offset of the marker or plain batch that earned it.
+type modelCommit struct {
+	stamp uint64
+	at    int64
 }
 
 func (b modelBatch) base() int64 { return b.bytes.BaseOffset() }
@@ -91,12 +100,17 @@ type model struct {
 	sequence map[int64]int32         // the next one of each producer
 	recent   map[int64][]batch.Batch // what each producer sent last, in order
 	seed     int
+
+	stamping bool
+	source   counter
+	issued   uint64                // what the source must have reached
+	commits  map[int64]modelCommit // by base offset
 }
 
 const modelProducers = 3
 
 func newModel(t *rapid.T) *model {
-	m := &model{t: t, fs: memfs.New(), conf: smallSegments(), written: map[int64][]modelBatch{}}
+	m := &model{t: t, fs: memfs.New(), conf: smallSegments(), written: map[int64][]modelBatch{}, commits: map[int64]modelCommit{}}
 	m.contiguous = rapid.Bool().Draw(t, "contiguous")
 	m.forgetProducers()
 	m.openOn(t, m.fs, Options{})
@@ -148,6 +162,63 @@ func (m *model) add(given batch.Batch, stamps []int64, base int64, epoch int32) 
 	m.batches = append(m.batches, b)
 	m.written[base] = append(m.written[base], b)
 	m.end = b.last() + 1
+	delete(m.commits, base)
+	if m.stamping && !given.Attributes().Transactional() {
+		m.issued++
+		m.commits[base] = modelCommit{m.issued, b.last()}
+	}
+}
+
+func (m *model) toggleStamping(t *rapid.T) {
+	m.stamping = !m.stamping
+	m.installSource(t)
+}
+
+func (m *model) installSource(t *rapid.T) {
+	var source StampSource
+	if m.stamping {
+		source = &m.source
+	}
+	require.NoError(t, m.log.SetStampSource(source))
+}
+
+// checkStamps expects a stamp to last exactly as long as its records and their commit marker.
+func (m *model) checkStamps(t *rapid.T) {
+	maps.DeleteFunc(m.commits, func(_ int64, c modelCommit) bool { return c.at >= m.end })
+	if !m.stamping {
+		return
+	}
+	for _, b := range m.batches {
+		if b.base() >= m.start {
+			stamp, _, err := m.log.StampForOffset(b.last())
+			require.NoError(t, err)
+			require.Equal(t, m.commits[b.base()].stamp, stamp, "the stamp of offset %d", b.base())
+		}
+	}
+}
+
+// deleteLocal drops segments as if they were tiered. The model has no tier, so it then abandons them.
+func (m *model) deleteLocal(t *rapid.T) {
+	c := m.conf
+	c.RemoteStorage = true
+	m.log.SetConfig(c)
+	defer m.log.SetConfig(m.conf)
+	target, bases, want := rapid.Int64Range(0, m.end+1).Draw(t, "target"), m.log.view.Load().bases(), 0
+	for target > m.start && want+1 < len(bases) && bases[want+1] <= target {
+		want++
+	}
+	n, err := m.log.DeleteLocalSegmentsThrough(target)
+	require.NoError(t, err)
+	require.Equal(t, want, n)
+	require.Equal(t, m.start, m.log.LogStart())
+	local := max(m.start, bases[want])
+	if local > m.start {
+		_, err = m.log.Read(local-1, 1)
+		require.ErrorAs(t, err, new(*OffsetBelowLocalStartError))
+		require.NoError(t, m.log.AbandonTier())
+		m.durable = local
+	}
+	m.dropBelow(local)
 }
 
 func (m *model) epoch(t *rapid.T) int32 {
@@ -261,9 +332,22 @@ func (m *model) transact(t *rapid.T) {
 
 func (m *model) endTransaction(t *rapid.T) {
 	producer := rapid.Int64Range(firstTransactional, lastTransactional).Draw(t, "producer")
-	b := marker(producer, 0, rapid.Bool().Draw(t, "commit"))
+	commit := rapid.Bool().Draw(t, "commit")
+	b := marker(producer, 0, commit)
 	o := AppendOptions{LeaderEpoch: m.epoch(t), Origin: Coordinator}
-	_, err := m.log.Append(b, o)
+	var err error
+	if commit && m.stamping {
+		m.issued += 10
+		first, open := m.log.PendingTransactionStart(producer) // which checkTransactions verifies
+		for _, held := range m.batches {
+			if open && held.base() >= first && held.bytes.ProducerID() == producer {
+				m.commits[held.base()] = modelCommit{m.issued, m.end}
+			}
+		}
+		_, err = m.log.AppendWithCommitStamp(b, o, m.issued)
+	} else {
+		_, err = m.log.Append(b, o)
+	}
 	require.NoError(t, err)
 	m.add(b, []int64{epochMs}, m.end, o.LeaderEpoch)
 }
@@ -636,6 +720,7 @@ func (m *model) openOn(t *rapid.T, fsys *memfs.FS, o Options) {
 	m.bench.env.roll.manual = true
 	o.Config, o.Contiguous = m.conf, m.contiguous
 	m.log = m.bench.open(o)
+	m.installSource(t)
 }
 
 // adopt holds what is left after a crash against the model, and makes it the model. everything says that nothing was
@@ -679,6 +764,7 @@ func (m *model) check(t *rapid.T) {
 	require.Empty(t, m.log.Check(), "%s", m.log)
 	require.Empty(t, eventsOf[FailedEvent](m.bench))
 	m.checkTransactions(t)
+	m.checkStamps(t)
 	last := map[int64]modelBatch{}
 	for _, b := range m.batches {
 		if id := b.bytes.ProducerID(); id >= 0 && id < firstTransactional && b.base() >= m.start {

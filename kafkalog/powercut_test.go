@@ -1,7 +1,9 @@
 package kafkalog
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -52,6 +54,10 @@ func bigChanges() []bigChange {
 		{"move the start", func(_ *bench, l *Log) error { return l.SetLogStart(20) }, keepsAbove, 0},
 		{"retention by size", retain(700), keepsAbove, 0},
 		{"retention of everything", retain(0), keepsAbove, 0},
+		{"delete tiered segments and abandon them", func(_ *bench, l *Log) error {
+			_, err := l.DeleteLocalSegmentsThrough(20)
+			return errors.Join(err, l.AbandonTier())
+		}, keepsAbove, 0},
 	}
 }
 
@@ -180,6 +186,19 @@ func TestWhatASyncCoveredAfterAnyFailureSurvivesAPowerCut(t *testing.T) {
 		_, err := l.Append(marker(2, 0, false), AppendOptions{LeaderEpoch: 4, Origin: Coordinator})
 		return err
 	})
+	add("commit with a stamp", func(_ *bench, l *Log) error {
+		if err := l.SetStampSource(&counter{}); err != nil {
+			return err
+		}
+		_, err := l.AppendWithCommitStamp(marker(2, 0, true), AppendOptions{LeaderEpoch: 4, Origin: Coordinator}, 50)
+		return err
+	})
+	add("compact", func(_ *bench, l *Log) error {
+		l.SetConfig(compacted())
+		defer l.SetConfig(smallSegments())
+		_, err := l.Compact(t.Context(), CompactionOptions{LastStable: 14})
+		return err
+	})
 	add("sync", func(_ *bench, l *Log) error { return l.Sync() })
 	for _, fault := range []struct {
 		name string
@@ -249,6 +268,45 @@ func TestWhatASyncCoveredAfterAnyFailureSurvivesAPowerCut(t *testing.T) {
 					}
 				}
 			})
+		}
+	}
+}
+
+func TestAPowerCutStampsATransactionWhollyOrNotAtAllAndKeepsTheTieredLogStart(t *testing.T) {
+	base, c := memfs.New(), smallSegments()
+	c.RemoteStorage = true
+	disk := faultfs.New(base, nil)
+	b := newBenchOn(t, disk)
+	b.env.roll.manual = true
+	l := b.open(Options{Config: c})
+	require.NoError(t, l.SetStampSource(&counter{}))
+	for range 4 {
+		putInTxn(t, l, 1, "a=1")
+		mustRoll(t, l)
+	}
+	require.NoError(t, l.Sync())
+	var images []*memfs.FS
+	disk.SetInjector(faultfs.When(faultfs.Writes, func(faultfs.Op) faultfs.Fault {
+		for range cutSeeds {
+			images = append(images, base.Crash(memfs.CrashOptions{Seed: uint64(len(images)), KeepUnsynced: 0.5, Torn: true}))
+		}
+		return faultfs.Fault{}
+	}))
+	endTxn(t, l, 1, true)
+	answered := len(images)
+	_, err := l.DeleteLocalSegmentsThrough(2)
+	require.NoError(t, err)
+	disk.SetInjector(nil)
+	for i, image := range append(images, base.CrashClean()) {
+		l := newBenchOn(t, image).open(Options{Config: c})
+		require.NoError(t, l.SetStampSource(&counter{}))
+		require.Zero(t, l.LogStart())
+		require.LessOrEqual(t, l.LocalLogStart(), int64(2))
+		stamps := slices.Compact(stampsOf(t, l)[l.LocalLogStart():4])
+		require.Len(t, stamps, 1, "image %d", i)
+		if i >= answered || stamps[0] != 0 {
+			require.EqualValues(t, 1, stamps[0], "image %d", i)
+			require.EqualValues(t, 5, l.LastStable(l.LogEnd()), "image %d", i)
 		}
 	}
 }
