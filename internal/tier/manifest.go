@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -29,6 +30,14 @@ type manifest struct {
 
 func checkpointKey(l *partition.Log) string {
 	return fmt.Sprintf("%s%x/%d", keyPrefix, l.TopicID(), l.Index())
+}
+
+// HasCheckpoint reports whether any partition of a topic may have records in the store.
+func HasCheckpoint(s *meta.State, topic meta.TopicID) bool {
+	for range s.List(fmt.Sprintf("%s%x/", keyPrefix, topic[:])) {
+		return true
+	}
+	return false
 }
 
 // objectPrefix is where the objects of the partition with this checkpoint key are.

@@ -105,6 +105,7 @@ func (c *Catalog) LoadNodeSettings(view *meta.State, log *slog.Logger) (err erro
 		log.Warn("defaults that were set while a server ran do not apply", "settings", refused, "error", err)
 	}
 	c.nodes.Store(&nodes)
+	c.warnIgnored(view, log)
 	return nil
 }
 

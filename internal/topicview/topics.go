@@ -60,10 +60,16 @@ func (c *Catalog) Resolve(name string, overrides map[string]string) (topicconfig
 
 // ResolveUnder is resolve under other settings of nodes. The server's defaults for topics of this name override them.
 func (c *Catalog) ResolveUnder(nodes broker.NodeConfigs, name string, overrides map[string]string) (topicconfig.Config, error) {
-	config, err := c.defaults(nodes, name)
+	config, err := c.inherited(nodes, name, overrides)
 	if err != nil {
-		return config, err
+		return topicconfig.Config{}, err
 	}
+	return config.With(overrides)
+}
+
+// inherited is defaults without those that do not apply to this kind of topic.
+func (c *Catalog) inherited(nodes broker.NodeConfigs, name string, overrides map[string]string) (topicconfig.Config, error) {
+	config, err := c.defaults(nodes, name)
 	if !topicconfig.Storage(overrides[topicconfig.StorageName]).OnDisk() {
 		// A later default for disk topics must not make the topic's storage invalid.
 		plain := topicconfig.Default()
@@ -80,22 +86,24 @@ func (c *Catalog) ResolveUnder(nodes broker.NodeConfigs, name string, overrides 
 		config.RemoteStorageEnable = false
 		config.DeliveryMode = topicconfig.DeliveryImmediate
 	}
-	return config.With(overrides)
+	return config, err
 }
 
-// defaults returns the settings of a topic of this name without its own.
-func (c *Catalog) defaults(nodes broker.NodeConfigs, name string) (topicconfig.Config, error) {
-	config := nodes.InForce
+// defaults returns the settings of a topic of this name without its own. With an error, they lack the conflicting ones.
+func (c *Catalog) defaults(nodes broker.NodeConfigs, name string) (config topicconfig.Config, conflict error) {
+	config = nodes.InForce
 	for _, p := range c.patterns {
 		if matched, err := path.Match(p.Pattern, name); err != nil || !matched {
 			continue // the patterns were checked at start
 		}
-		var err error
-		if config, err = config.With(p.Settings); err != nil {
-			return topicconfig.Config{}, err
+		next, err := config.With(p.Settings)
+		if err != nil {
+			next, _ = applyValid(config, p.Settings)
+			conflict = err
 		}
+		config = next
 	}
-	return config, nil
+	return config, conflict
 }
 
 // Fits returns an error naming a topic whose settings conflict with other settings of nodes, or nil.
@@ -121,7 +129,7 @@ func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *broker.Topic {
 	if known.from == t && known.under == under && known.brokers == s.BrokersIndex() && known.buckets == bucketSourceOf(s, known.to) {
 		return known.to
 	}
-	to := c.translate(t)
+	to := c.translate(s, t)
 	if !to.Config.Storage.OnDisk() {
 		leadByBuckets(s, to)
 	}
@@ -140,13 +148,8 @@ func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *broker.Topic {
 	return to
 }
 
-func (c *Catalog) translate(t *meta.Topic) *broker.Topic {
-	config, err := c.Resolve(t.Name, t.Configs())
-	if err != nil {
-		// The settings were valid when they were proposed. A server that no longer knows one of them runs the topic with
-		// the rest rather than not at all.
-		config = c.resolveKnown(t)
-	}
+func (c *Catalog) translate(s *meta.State, t *meta.Topic) *broker.Topic {
+	config, _ := c.resolveExisting(s, t) // LoadNodeSettings warns
 	self := []int32{c.node}
 	to := &broker.Topic{
 		Name: t.Name, ID: t.ID, Internal: InternalTopic(t.Name),
@@ -158,24 +161,6 @@ func (c *Catalog) translate(t *meta.Topic) *broker.Topic {
 		}
 	}
 	return to
-}
-
-// resolveKnown applies a topic's settings one by one and skips those that are refused.
-func (c *Catalog) resolveKnown(t *meta.Topic) topicconfig.Config {
-	kept := map[string]string{}
-	config, err := c.Resolve(t.Name, kept)
-	if err != nil {
-		return topicconfig.Default()
-	}
-	for name, value := range t.Configs() {
-		kept[name] = value
-		if better, err := c.Resolve(t.Name, kept); err == nil {
-			config = better
-			continue
-		}
-		delete(kept, name)
-	}
-	return config
 }
 
 // topicsView presents one state of the metadata log to the broker.
