@@ -122,6 +122,8 @@ func TestAHangingStoreBlocksOnlyTieredReads(t *testing.T) {
 		require.Equal(t, []string{"local " + value}, consumer.poll(1))
 	}
 	u.await(u.admin.ListLocalLogStartOffsets, "tiered", 2)
+	require.NoError(t, u.admin.CommitAllOffsets(u.ctx, "g", kadm.OffsetsFromRecords(kgo.Record{Topic: "tiered"})))
+	require.Contains(t, metric(t, m, "tidemark_group_lag_records"), `{group="g"} 3`)
 	release()
 	require.Equal(t, []string{"a", "b", "c", "d"}, consumer.poll(4))
 	u.await(u.admin.ListLocalLogStartOffsets, "tiered", 4)
@@ -132,4 +134,23 @@ func TestAHangingStoreBlocksOnlyTieredReads(t *testing.T) {
 	require.ErrorIs(t, u.alter("tiered", "remote.storage.enable=false"), kerr.InvalidConfig)
 	require.NoError(t, u.alter("tiered", "remote.storage.enable=false", "remote.log.delete.on.disable=true"))
 	u.await(u.admin.ListStartOffsets, "tiered", 4)
+}
+
+func TestATopicTieredByDefaultKeepsItsRecordsWhenTheDefaultGoes(t *testing.T) {
+	m := nodetest.New(t)
+	m.Config.TierInterval = 10 * time.Millisecond
+	m.Config.TopicDefaults = map[string]string{"remote.storage.enable": "true", "local.retention.ms": "1"}
+	m.Start()
+	u := newTopicUser(t, m.Addr())
+	require.NoError(t, u.create("t", 1))
+	u.produce("t", 0, "a", "b")
+	u.await(u.admin.ListLocalLogStartOffsets, "t", 2)
+	m.Stop()
+	m.Config.TopicDefaults = nil
+	m.Start()
+	u = newTopicUser(t, m.Addr())
+	u.produce("t", 0, "c")
+	require.Equal(t, "a", u.consumer("t").poll(1)[0])
+	require.NoError(t, u.alter("t", "retention.ms=-1"))
+	require.ErrorIs(t, u.alter("t", "remote.storage.enable=false"), kerr.InvalidConfig)
 }

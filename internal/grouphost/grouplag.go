@@ -121,9 +121,12 @@ func behind(l *partition.Log, committed int64) int64 {
 	return n
 }
 
-// onlyMarkers reports whether there are only transaction markers in an offset range.
+// onlyMarkers reports whether there are only transaction markers in an offset range. It does not wait for an object
+// store: that read goes on in the background, and a later call finds it cached.
 func onlyMarkers(l *partition.Log, from, to int64) bool {
-	read, err := l.Read(from, partition.ReadUncommitted, fewBytes, false)
+	noWait, cancel := context.WithCancel(context.Background())
+	cancel()
+	read, err := l.ReadContext(noWait, from, partition.ReadUncommitted, fewBytes, false)
 	if err != nil {
 		return false
 	}

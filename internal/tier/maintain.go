@@ -86,7 +86,7 @@ func (p *pass) lead(ctx context.Context, copies bool) error {
 	}
 	if version == 0 {
 		if err := p.begin(ctx); err != nil {
-			return err
+			return errors.Join(err, p.expireUnlisted())
 		}
 	}
 	// The previous leader may have expired objects before this replica heard of it. Local records are never dropped for
@@ -96,9 +96,9 @@ func (p *pass) lead(ctx context.Context, copies bool) error {
 	}
 	f, err := p.current(ctx)
 	if err != nil {
-		return err
+		return errors.Join(err, p.expireUnlisted())
 	}
-	if err := p.trim(p.expired(f)); err != nil {
+	if err := p.trim(p.expired(f, p.total)); err != nil {
 		return err
 	}
 	if f, err = p.record(ctx, f); err != nil {
@@ -142,8 +142,21 @@ func (r *replica) trim(start int64) (err error) {
 	return err
 }
 
+// expireUnlisted applies total retention while the store cannot be listed, so that the disk does not fill. Objects that
+// the last listing lacks only add to the size, but they may hold newer timestamps than the local segments.
+func (p *pass) expireUnlisted() error {
+	f, total := &manifest{}, p.total
+	if last := p.manifest.Load(); last != nil {
+		f = p.newManifest(0, last.objects)
+	}
+	if f.reach(p.files.LogStart()) < p.files.FirstSegmentBase() {
+		total.ms = -1
+	}
+	return p.trim(p.expired(f, total))
+}
+
 // expired returns the log start that total retention asks for. Records that are in both places count once.
-func (p *pass) expired(f *manifest) int64 {
+func (p *pass) expired(f *manifest, total limits) int64 {
 	var spans []span
 	size, local, covered := p.files.Size(), p.files.FirstSegmentBase(), int64(0)
 	for _, s := range f.from(p.files.LogStart()) {
@@ -158,7 +171,7 @@ func (p *pass) expired(f *manifest) int64 {
 	for _, s := range p.sealed {
 		spans = append(spans, span{s.LastOffset + 1, s.Size, s.MaxTimestamp})
 	}
-	return p.total.exceeded(spans, size, p.nowMs)
+	return total.exceeded(spans, size, p.nowMs)
 }
 
 // record brings the checkpoint up to date with the log and the manifest.

@@ -325,6 +325,37 @@ func TestTotalRetentionCountsBothTiers(t *testing.T) {
 	})
 }
 
+func TestTotalRetentionContinuesWhileTheStoreIsDown(t *testing.T) {
+	for name, test := range map[string]struct {
+		before func(*host)
+		byAge  int64
+	}{
+		"never reached":                   {func(*host) {}, 3},
+		"listed before":                   {(*host).maintain, 3},
+		"unknown timestamps in the store": {func(h *host) { h.maintain(); h.cutPower(1) }, 0},
+	} {
+		run(t, func(t *testing.T, h *host) {
+			h.write("a|b")
+			test.before(h)
+			h.store.SetInjector(faultstore.Always(faultstore.Fault{Err: objstore.ErrTransient}))
+			h.write("|c|")
+			require.NotEmpty(t, h.tryMaintain())
+			<-time.After(2 * time.Second)
+			h.write("d|e|f")
+			h.set(map[string]string{"retention.ms": "1000"})
+			require.NotEmpty(t, h.tryMaintain())
+			require.Equal(t, test.byAge, h.offset(partition.Earliest), name)
+			h.set(map[string]string{"retention.bytes": "138"})
+			require.NotEmpty(t, h.tryMaintain())
+			require.EqualValues(t, 4, h.log.Segments().FirstSegmentBase(), name)
+			h.store.SetInjector(nil)
+			h.maintain()
+			require.Equal(t, "ef", h.text(), name)
+			require.Len(t, h.keys(), 1, name)
+		})
+	}
+}
+
 func TestCopyLagAndDisabledCopiesLeaveSegmentsOnDisk(t *testing.T) {
 	run(t, func(t *testing.T, h *host) {
 		h.set(map[string]string{"local.retention.bytes": "-2", "remote.copy.lag.ms": "5000"})
