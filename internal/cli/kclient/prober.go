@@ -3,6 +3,7 @@ package kclient
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,6 +19,7 @@ type prober struct {
 	id        [16]byte
 	leaders   map[int32]int32
 	committed bool
+	since     func(time.Time) time.Duration
 }
 
 // NewProber returns a prober of a topic.
@@ -26,15 +28,19 @@ func NewProber(kc *kgo.Client, about kadm.TopicDetail, committed bool) *prober {
 	for p, d := range about.Partitions {
 		leaders[p] = d.Leader
 	}
-	return &prober{kc: kc, topic: about.Topic, id: about.ID, leaders: leaders, committed: committed}
+	return &prober{kc: kc, topic: about.Topic, id: about.ID, leaders: leaders, committed: committed, since: time.Since}
 }
 
 // probeBytes is how much a probe requests at once. A larger batch comes whole.
 const probeBytes = 64 << 10
 
-// Empty reports whether there is no record between two offsets of a partition.
+// heldFetch tells the two causes of an empty response apart, for which the protocol has no field. A probe of a gap at the
+// log end is answered at once. One that waits for an object store is held for 500 ms, here and by Kafka's default.
+const heldFetch = 400 * time.Millisecond
+
+// Empty reports whether there is no record between two offsets of a partition. It is false if that is not known yet.
 func (p *prober) Empty(ctx context.Context, partition int32, from, end int64) (bool, error) {
-	for from < end {
+	for repeated := false; from < end; {
 		got, err := p.fetch(ctx, partition, from)
 		if err != nil {
 			return false, err
@@ -42,19 +48,26 @@ func (p *prober) Empty(ctx context.Context, partition int32, from, end int64) (b
 		if len(got.offsets) > 0 {
 			return got.offsets[0] >= end, nil
 		}
-		if got.next <= from {
-			return got.bound >= end, nil // the server looked up to there and found nothing
+		switch {
+		case got.next > from:
+			from, repeated = got.next, false
+		case got.withheld || got.bound < end:
+			return false, nil
+		case repeated:
+			return true, nil
+		default:
+			repeated = true // a server that is stopping answers a held fetch early
 		}
-		from = got.next
 	}
 	return true, nil
 }
 
 // probed is what one fetch found.
 type probed struct {
-	offsets []int64 // of records that a reader would see
-	next    int64   // where to continue
-	bound   int64   // where the server stops serving
+	offsets  []int64 // of records that a reader would see
+	next     int64   // where to continue
+	bound    int64   // where the server stops serving
+	withheld bool    // a quota or a slow store may have kept records back
 }
 
 func (p *prober) fetch(ctx context.Context, partition int32, from int64) (probed, error) {
@@ -70,6 +83,7 @@ func (p *prober) fetch(ctx context.Context, partition int32, from int64) (probed
 	rt := kmsg.NewFetchRequestTopic()
 	rt.Topic, rt.TopicID, rt.Partitions = p.topic, p.id, append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
+	sent := time.Now()
 	answer, err := p.kc.Broker(int(p.leaders[partition])).RetriableRequest(ctx, req)
 	if err != nil {
 		return probed{}, err
@@ -94,7 +108,7 @@ func (p *prober) fetch(ctx context.Context, partition int32, from int64) (probed
 	if records.Err != nil {
 		return probed{}, records.Err
 	}
-	out := probed{next: next, bound: data.HighWatermark}
+	out := probed{next: next, bound: data.HighWatermark, withheld: resp.ThrottleMillis > 0 || p.since(sent) >= heldFetch}
 	if p.committed {
 		out.bound = data.LastStableOffset
 	}
