@@ -1,6 +1,7 @@
 package objecttopic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -103,9 +104,9 @@ func (b *backend) Append(ctx context.Context, records batch.Batch, _ partition.A
 	if appendTime {
 		records.StampAppendTime(nowMs)
 	}
-	rows, ceiling, err := encodeRecords(records, b.ceiling, nowMs)
+	rows, ceiling, err := encodeRecords(ctx, records, b.ceiling, nowMs)
 	if err != nil {
-		return nil, invalid(batch.TooLarge, err)
+		return nil, cmp.Or(ctx.Err(), invalid(batch.TooLarge, err))
 	}
 	pending, err := b.tablet.Submit(ctx, rows)
 	if err != nil {

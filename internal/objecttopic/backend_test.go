@@ -2,6 +2,7 @@ package objecttopic
 
 import (
 	"bytes"
+	"context"
 	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/inflate"
 	"github.com/tidemark-io/tidemark/internal/readcache"
 	"github.com/tidemark-io/tidemark/internal/tablet/tablettest"
 	"github.com/tidemark-io/tidemark/partition"
@@ -224,7 +226,7 @@ func TestChangesBecomeDebeziumEvents(t *testing.T) {
 }
 
 func TestStoredColumnsAreStable(t *testing.T) {
-	encoded, _, err := encodeRecords(buildBatch(t, batch.BuilderOptions{Codec: batch.Snappy},
+	encoded, _, err := encodeRecords(context.Background(), buildBatch(t, batch.BuilderOptions{Codec: batch.Snappy},
 		batch.Record{Timestamp: 5, Headers: []batch.RecordHeader{{Key: "a"}, {Key: "b", Value: []byte("c")}}}), 9, 0)
 	require.NoError(t, err)
 	rows, err := encoded.Decode(recordSchema)
@@ -251,10 +253,10 @@ func BenchmarkConversion(b *testing.B) {
 	}
 	for _, codec := range []batch.Codec{batch.None, batch.LZ4, batch.Zstd} {
 		produced, builder := buildBatch(b, batch.BuilderOptions{Codec: codec}, records...), batch.NewBuilder(batch.BuilderOptions{})
-		stored, _, err := encodeRecords(produced, 0, 0)
+		stored, _, err := encodeRecords(context.Background(), produced, 0, 0)
 		b.Run("produce/"+codec.String(), func(b *testing.B) {
 			for b.SetBytes(int64(len(records) * len(records[0].Value))); b.Loop(); {
-				_, _, err = encodeRecords(produced, 0, 0)
+				_, _, err = encodeRecords(context.Background(), produced, 0, 0)
 			}
 			require.NoError(b, err)
 		})
@@ -265,5 +267,25 @@ func BenchmarkConversion(b *testing.B) {
 			}
 			require.NoError(b, err)
 		})
+	}
+}
+
+func TestOnlyBatchesThatExpandGreatlyWaitForEachOther(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for size, want := range map[int]error{1 << 20: nil, 3 << 20: context.Canceled} {
+		b := buildBatch(t, batch.BuilderOptions{Codec: batch.LZ4}, batch.Record{}, batch.Record{Value: make([]byte, size)})
+		stored, _, err := encodeRecords(t.Context(), b, 0, 0)
+		require.NoError(t, err)
+		reader, builder := &backend{format: recordFormat{}}, batch.NewBuilder(batch.BuilderOptions{})
+		back, err := reader.convertBatch(t.Context(), builder, stored, nil)
+		require.NoError(t, err)
+		require.Equal(t, b.Payload(), back.Payload())
+
+		require.NoError(t, inflate.Acquire(t.Context()))
+		_, _, writeErr := encodeRecords(ended, b, 0, 0)
+		_, readErr := reader.convertBatch(ended, builder, stored, nil)
+		inflate.Release()
+		require.Equal(t, []error{want, want}, []error{writeErr, readErr})
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"weak"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/inflate"
 	"github.com/tidemark-io/tidemark/internal/readcache"
 	"github.com/tidemark-io/tidemark/internal/tablet"
 	"github.com/tidemark-io/tidemark/partition"
@@ -98,14 +100,26 @@ func (b *backend) convert(ctx context.Context, r readRange) (*converted, error) 
 		if len(out.batches) >= r.maxBytes {
 			break
 		}
-		var built batch.Batch
-		if err = b.format.build(builder, stored); err == nil {
-			built, err = builder.AppendTo(out.batches[len(out.batches):])
-		}
+		built, err := b.convertBatch(ctx, builder, stored, out.batches[len(out.batches):])
 		out.batches = append(out.batches, built...) // in place, if there was capacity
 		if err != nil {
 			return out, fmt.Errorf("batch at offset %d: %w", stored.Header().BaseOffset, err)
 		}
 	}
 	return out, nil
+}
+
+// convertBatch appends a stored batch to dst as a Kafka batch.
+func (b *backend) convertBatch(ctx context.Context, builder *batch.Builder, stored arrowbatch.Batch, dst []byte) (batch.Batch, error) {
+	if m, err := stored.Message(); err == nil && m.DecodedSize() > inflate.Allowance(len(stored)) { // build reports an error
+		if err := inflate.Acquire(ctx); err != nil {
+			return nil, err
+		}
+		defer inflate.Release()
+		builder = batch.NewBuilder(batch.BuilderOptions{}) // its buffers grow too large for the pool
+	}
+	if err := b.format.build(builder, stored); err != nil {
+		return nil, err
+	}
+	return builder.AppendTo(dst)
 }

@@ -1,6 +1,7 @@
 package objecttopic
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/inflate"
 	"github.com/tidemark-io/tidemark/internal/tablet"
 )
 
@@ -87,13 +89,23 @@ type columns struct {
 
 var columnPool = sync.Pool{New: func() any { return new(columns) }}
 
+// maxPooledBytes keeps one large batch from pinning its buffers for as long as small ones reuse them.
+const maxPooledBytes = 8 << 20
+
+func (c *columns) release() {
+	const rowBytes = 8 + 4*4 // a timestamp and four offsets
+	if cap(c.keys.data)+cap(c.values.data)+cap(c.headers.data)+rowBytes*cap(c.timestamps) <= maxPooledBytes {
+		columnPool.Put(c)
+	}
+}
+
 // fill decodes a batch, and returns the ceiling raised by its create times. A record without a timestamp gets nowMs.
-func (c *columns) fill(b batch.Batch, ceiling, nowMs int64) (int64, error) {
+func (c *columns) fill(b batch.Batch, limits batch.Limits, ceiling, nowMs int64) (int64, error) {
 	for _, column := range []*binaryColumn{&c.keys, &c.values, &c.headers, &c.info} {
 		column.reset()
 	}
 	c.timestamps = c.timestamps[:0]
-	records := b.Records(batch.Limits{MaxRecordBytes: arrowbatch.MaxBytes, MaxDecompressedBytes: arrowbatch.MaxBytes})
+	records := b.Records(limits)
 	defer records.Close()
 	var scratch []byte
 	for records.Next() {
@@ -119,14 +131,22 @@ func (c *columns) fill(b batch.Batch, ceiling, nowMs int64) (int64, error) {
 	return ceiling, records.Err()
 }
 
-// encodeRecords converts a validated Kafka batch and returns the new timestamp ceiling. It fails only for size.
-func encodeRecords(b batch.Batch, ceiling, nowMs int64) (arrowbatch.Batch, int64, error) {
+// encodeRecords converts a validated Kafka batch and returns the new timestamp ceiling. It fails only for size, or when
+// ctx ends.
+func encodeRecords(ctx context.Context, b batch.Batch, previous, nowMs int64) (arrowbatch.Batch, int64, error) {
 	if b.Count() > maxBatchRecords {
 		return nil, 0, fmt.Errorf("the batch has more than %d records", maxBatchRecords)
 	}
 	c := columnPool.Get().(*columns)
-	defer columnPool.Put(c)
-	ceiling, err := c.fill(b, ceiling, nowMs)
+	defer c.release()
+	ceiling, err := c.fill(b, inflate.Limits(b, arrowbatch.MaxBytes), previous, nowMs)
+	if inflate.Exceeded(err) {
+		if err := inflate.Acquire(ctx); err != nil {
+			return nil, 0, err
+		}
+		defer inflate.Release()
+		ceiling, err = c.fill(b, batch.Limits{MaxRecordBytes: arrowbatch.MaxBytes, MaxDecompressedBytes: arrowbatch.MaxBytes}, previous, nowMs)
+	}
 	if err != nil {
 		return nil, 0, err
 	}
@@ -211,8 +231,8 @@ func bytesAt(column *array.Binary, row int) []byte {
 	}
 }
 
-func batchInfo(rows arrow.RecordBatch) (attributes batch.Attributes, ceiling int64, err error) {
-	info := rows.Column(batchColumn).(*array.Binary).Value(0)
+func batchInfo(column arrow.Array) (attributes batch.Attributes, ceiling int64, err error) {
+	info := column.(*array.Binary).Value(0)
 	if len(info) != 11 || info[0] != batchInfoVersion {
 		return 0, 0, fmt.Errorf("the batch column is %.11x, and this server reads version %d", info, batchInfoVersion)
 	}
@@ -222,16 +242,23 @@ func batchInfo(rows arrow.RecordBatch) (attributes batch.Attributes, ceiling int
 // recordFormat is the format of an object topic's tablets.
 type recordFormat struct{}
 
+// timesSchema is the columns that a lookup decompresses.
+var timesSchema = arrow.NewSchema([]arrow.Field{recordSchema.Field(timestampColumn), recordSchema.Field(batchColumn)}, nil)
+
 func (recordFormat) times(b arrowbatch.Batch) (times, error) {
-	rows, err := b.Decode(recordSchema)
+	b, err := b.Project(recordSchema, []int{timestampColumn, batchColumn})
 	if err != nil {
 		return times{}, err
 	}
-	attributes, ceiling, err := batchInfo(rows)
+	rows, err := b.Decode(timesSchema)
+	if err != nil {
+		return times{}, err
+	}
+	attributes, ceiling, err := batchInfo(rows.Column(1))
 	if attributes.LogAppendTime() {
 		return times{ceiling: max(ceiling, b.Header().Timestamp)}, err
 	}
-	return times{ceiling, rows.Column(timestampColumn).(*array.Timestamp).TimestampValues()}, err
+	return times{ceiling, rows.Column(0).(*array.Timestamp).TimestampValues()}, err
 }
 
 func (recordFormat) build(builder *batch.Builder, b arrowbatch.Batch) error {
@@ -239,7 +266,7 @@ func (recordFormat) build(builder *batch.Builder, b arrowbatch.Batch) error {
 	if err != nil {
 		return err
 	}
-	attributes, _, err := batchInfo(rows)
+	attributes, _, err := batchInfo(rows.Column(batchColumn))
 	if err != nil {
 		return err
 	}

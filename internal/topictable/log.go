@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/inflate"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -111,7 +112,10 @@ func (l topicLog) Read(ctx context.Context, from, to int64, maxBytes int) (arrow
 			err = b.VerifyCRC()
 		}
 		if err == nil {
-			err = rows.addBatch(b, aborts.hides(b))
+			err = rows.addBatch(ctx, b, aborts.hides(b))
+		}
+		if err != nil && ctx.Err() != nil {
+			return nil, from, ctx.Err()
 		}
 		if _, ok := errors.AsType[*batch.RecordTooLargeError](err); ok {
 			return nil, from, fmt.Errorf("%s: read this batch with a Kafka client: %w", l.log, err)
@@ -159,21 +163,36 @@ type rowBuilder struct {
 	bytes     int
 }
 
-func (r *rowBuilder) addBatch(b batch.Batch, hidden bool) error {
+func (r *rowBuilder) addBatch(ctx context.Context, b batch.Batch, hidden bool) error {
+	if hidden {
+		r.next = min(b.NextOffset(), r.to)
+		return nil
+	}
+	if err := r.addRecords(b, inflate.Limits(b, maxRecordBytes)); !inflate.Exceeded(err) {
+		return err
+	}
+	if err := inflate.Acquire(ctx); err != nil {
+		return err
+	}
+	defer inflate.Release()
+	return r.addRecords(b, batch.Limits{MaxRecordBytes: maxRecordBytes})
+}
+
+// addRecords continues at r.next, so it can be repeated with higher limits.
+func (r *rowBuilder) addRecords(b batch.Batch, limits batch.Limits) error {
 	end := min(b.NextOffset(), r.to)
-	if !hidden {
-		records := b.Records(batch.Limits{MaxRecordBytes: maxRecordBytes})
-		defer records.Close()
-		for records.Next() && records.Record().Offset < end {
-			if record := records.Record(); r.bytes >= maxRowBytes {
-				end = record.Offset
-			} else if record.Offset >= r.next {
-				r.add(record)
+	records := b.Records(limits)
+	defer records.Close()
+	for records.Next() && records.Record().Offset < end {
+		if record := records.Record(); record.Offset >= r.next {
+			r.add(record)
+			if r.next = record.Offset + 1; r.bytes >= maxRowBytes {
+				return nil
 			}
 		}
-		if err := records.Err(); err != nil {
-			return err
-		}
+	}
+	if err := records.Err(); err != nil {
+		return err
 	}
 	r.next = end
 	return nil
