@@ -6,23 +6,24 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
 
+	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const wideSchema = "k int64, n int64, s string"
 
-// startWide returns a table whose key 1 has a row of 1 MiB.
-func startWide(t *testing.T) *fixture {
-	f := start(t)
+// createWide creates a table whose key 1 has a row of 1 MiB.
+func (f *fixture) createWide() {
 	f.create(wideSchema, protocol.Options{PrimaryKey: []string{"k"}, Aggregates: map[string]string{"n": "sum"}, Compression: "lz4"})
 	f.write(wideSchema, fmt.Sprintf(`[1,0,"%s"]`, strings.Repeat("x", 1<<20)))
-	return f
 }
 
 func TestAWriterHalvesABatchWithTooManyChangesAndStoresEachRowOnce(t *testing.T) {
-	f := startWide(t)
+	f := start(t)
+	f.createWide()
 	w := f.writer(tableclient.WriterOptions{})
 	add := func(rows string) { require.NoError(t, w.Write(f.rows("k int64, n int64", rows))) }
 	add(`[2,1]`)
@@ -34,4 +35,22 @@ func TestAWriterHalvesABatchWithTooManyChangesAndStoresEachRowOnce(t *testing.T)
 	require.NoError(t, w.Close())
 	require.EqualValues(t, 72, w.Acknowledged())
 	require.Equal(t, `[1,64] [2,8]`, f.read(tableclient.ReadOptions{Columns: []string{"k", "n"}}))
+}
+
+func TestLookupsOnEveryNodeGrowUpToTheResultLimit(t *testing.T) {
+	machines := nodetest.NewCluster(t, 2)
+	nodetest.ShareStore(machines)
+	var nodes []*fixture
+	for _, m := range machines {
+		m.Config.Cluster.SessionTimeout = patience
+		nodes = append(nodes, startOn(t, m))
+	}
+	nodes[0].createWide()
+	for _, f := range nodes { // one of them forwards
+		_, err := f.Lookup(f.ctx, "t", f.rows("k int64", strings.Repeat("[1] ", 128)+"[1]"))
+		requireStatus(t, err, codes.InvalidArgument, "more than 134217728 bytes")
+		rows, err := f.Lookup(f.ctx, "t", f.rows("k int64", "[1] [1] [1] [1] [1]"))
+		require.NoError(t, err)
+		require.EqualValues(t, 5, rows.NumRows())
+	}
 }

@@ -22,7 +22,15 @@ type Frame struct {
 	Descriptor       *flight.FlightDescriptor
 	Header, Metadata []byte
 	Body             [][]byte
+	// Sent, if set, is called when gRPC has let go of the body. That may never happen on a broken connection.
+	Sent func()
 }
+
+// onFree is the pool of an empty buffer that ends a message, which gRPC frees after the others.
+type onFree func()
+
+func (onFree) Get(n int) *[]byte { return new(make([]byte, n)) }
+func (f onFree) Put(*[]byte)     { f() }
 
 // SchemaFrame returns the first frame of a stream.
 func SchemaFrame(schema *arrow.Schema) *Frame {
@@ -68,6 +76,10 @@ func (Codec) Marshal(v any) (mem.BufferSlice, error) {
 	out := append(make(mem.BufferSlice, 0, 1+len(f.Body)), mem.SliceBuffer(head))
 	for _, part := range f.Body {
 		out = append(out, mem.SliceBuffer(part))
+	}
+	if f.Sent != nil {
+		const pooled = 2 << 10 // gRPC does not track smaller buffers
+		out = append(out, mem.NewBuffer(new(make([]byte, 0, pooled)), onFree(f.Sent)))
 	}
 	return out, nil
 }

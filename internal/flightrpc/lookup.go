@@ -24,17 +24,25 @@ type lookupStream struct {
 	rows    *arrow.Schema
 }
 
-// Lookup returns the rows of keys, which have plain types.
-func (c *Conn) Lookup(ctx context.Context, command protocol.Lookup, keys arrow.RecordBatch) (arrow.RecordBatch, error) {
+// LookupLimit is the metadata of keys that one node forwards to another, for whose rows it has reserved MaxBytes.
+type LookupLimit struct {
+	MaxBytes int `json:"max_bytes"`
+}
+
+// Lookup returns the rows of keys, which have plain types. If maxBytes is positive, the server refuses a larger result.
+func (c *Conn) Lookup(ctx context.Context, command protocol.Lookup, keys arrow.RecordBatch, maxBytes int) (arrow.RecordBatch, error) {
 	m, err := arrowbatch.NewMessage(keys, arrowbatch.None)
 	if err != nil {
 		return nil, err
 	}
 	request := &Frame{Header: m.Metadata(), Body: [][]byte{bytes.Join(m.Body(), nil)}}
+	if maxBytes > 0 {
+		request.Metadata = JSON(LookupLimit{maxBytes})
+	}
 	text := string(JSON(command))
 	if s := c.idleLookup(text, keys.Schema()); s != nil {
-		if rows, err := c.lookup(ctx, s, request); err == nil {
-			return rows, nil
+		if rows, err := c.lookup(ctx, s, request); err == nil || TooLarge(err) {
+			return rows, err
 		} // The stream may have outlived its table, schema or server.
 	}
 	s := &lookupStream{command: text, keys: keys.Schema()}

@@ -3,7 +3,9 @@ package flightserver
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -18,6 +20,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	smallLookupBytes = 1 << 20
+	// unreadTimeout is how long a client that does not read its rows can keep other lookups waiting.
+	unreadTimeout = 10 * time.Second
 )
 
 // DoExchange is a tail or a lookup. A path descriptor is a lookup.
@@ -56,16 +64,44 @@ func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error
 		return err
 	}
 	return in.each(ctx, func(batch input) error {
-		rows, err := l.find(ctx, batch.rows)
+		frame, err := l.answer(ctx, batch)
 		if err != nil {
+			return err
+		}
+		return stream.SendMsg(frame)
+	})
+}
+
+// answer returns the rows of a batch of keys. Their memory stays reserved until they are sent, which SendMsg does not await.
+func (l *lookup) answer(ctx context.Context, keys input) (frame *flightrpc.Frame, err error) {
+	workspace, asked := l.tableLookups, flightrpc.LookupLimit{}
+	if l.command.Bucket != nil {
+		workspace = l.bucketLookups
+		_ = json.Unmarshal(keys.metadata, &asked) // clients may send any metadata
+	}
+	var reserved bool
+	release, err := workspace.Run(ctx, 0, func(limit int) error {
+		if reserved = limit > smallLookupBytes; asked.MaxBytes > 0 {
+			limit = min(limit, asked.MaxBytes)
+		}
+		rows, err := l.find(ctx, keys.rows, limit)
+		if errors.Is(err, kvtablet.ErrResultTooLarge) && limit == asked.MaxBytes {
+			return invalid("%v: its keys match more than max_bytes", arrowbatch.ErrTooLarge)
+		} else if err != nil {
 			return err
 		}
 		m, err := arrowbatch.NewMessage(rows, arrowbatch.None)
-		if err != nil {
-			return err
+		if err == nil {
+			frame = flightrpc.BatchFrame(m, nil)
 		}
-		return stream.SendMsg(flightrpc.BatchFrame(m, nil))
+		return err
 	})
+	if err == nil && reserved {
+		unsent, sent := context.WithTimeout(ctx, unreadTimeout)
+		context.AfterFunc(unsent, release)
+		frame.Sent = sent
+	}
+	return frame, err
 }
 
 // lookup answers each batch of keys with one batch of rows.
@@ -118,13 +154,13 @@ func (l *lookup) matchKeys(input *arrow.Schema) error {
 	return err
 }
 
-func (l *lookup) find(ctx context.Context, keys arrow.RecordBatch) (arrow.RecordBatch, error) {
+func (l *lookup) find(ctx context.Context, keys arrow.RecordBatch, limit int) (arrow.RecordBatch, error) {
 	keys, err := l.converter.Convert(keys)
 	if err != nil {
 		return nil, err
 	}
 	if l.command.Bucket != nil {
-		return l.findIn(ctx, nil, *l.command.Bucket, keys)
+		return l.findIn(ctx, nil, *l.command.Bucket, keys, limit)
 	}
 	groups, err := l.router.Route(keys)
 	if err != nil {
@@ -135,21 +171,18 @@ func (l *lookup) find(ctx context.Context, keys arrow.RecordBatch) (arrow.Record
 		return nil, err
 	}
 	var parts []arrow.RecordBatch
-	size := uint64(0)
+	size := 0
 	for _, group := range groups {
 		for _, bucket := range l.buckets(table, group.Target) {
 			var rows arrow.RecordBatch
 			err := l.atLeader(ctx, bucket, func(peer *flightrpc.Conn) (err error) {
-				rows, err = l.findIn(ctx, peer, bucket, group.Rows)
+				rows, err = l.findIn(ctx, peer, bucket, group.Rows, limit)
 				return err
 			})
 			if err != nil {
 				return nil, err
 			}
-			for _, column := range rows.Columns() {
-				size += column.Data().SizeInBytes()
-			}
-			if size > kvtablet.MaxResultBytes {
+			if size += kvtablet.BatchBytes(rows); size > limit {
 				return nil, kvtablet.ErrResultTooLarge
 			}
 			if rows.NumRows() > 0 {
@@ -193,9 +226,12 @@ func (l *lookup) buckets(table *tablecatalog.Table, target routing.Target) (buck
 	return buckets
 }
 
-func (l *lookup) findIn(ctx context.Context, peer *flightrpc.Conn, bucket protocol.Bucket, keys arrow.RecordBatch) (arrow.RecordBatch, error) {
+func (l *lookup) findIn(ctx context.Context, peer *flightrpc.Conn, bucket protocol.Bucket, keys arrow.RecordBatch, limit int) (arrow.RecordBatch, error) {
 	if peer != nil {
-		rows, err := peer.Lookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Bucket: &bucket}, keys)
+		rows, err := peer.Lookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Bucket: &bucket}, keys, limit)
+		if flightrpc.TooLarge(err) {
+			return nil, kvtablet.ErrResultTooLarge
+		}
 		if err == nil && rows.Schema().Fingerprint() != l.table.Newest().Schema.Fingerprint() {
 			err = flightrpc.ErrSchemaChanged
 		}
@@ -205,7 +241,7 @@ func (l *lookup) findIn(ctx context.Context, peer *flightrpc.Conn, bucket protoc
 	if err != nil {
 		return nil, err
 	}
-	rows, err := open.KV.Lookup(keys)
+	rows, err := open.KV.Lookup(keys, limit)
 	if err == nil && rows.Version.ID != l.table.Newest().ID {
 		err = flightrpc.ErrSchemaChanged
 	}

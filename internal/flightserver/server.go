@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/internal/budget"
 	"github.com/tidemark-io/tidemark/internal/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
@@ -49,6 +50,7 @@ type Options struct {
 	// CheckSpace, if set, refuses writes to a store that shares a nearly full disk.
 	CheckSpace func() error
 	// DecodeBytes bounds the decompressed size of the large batches in progress. A batch above it is handled alone.
+	// Large lookups in tables get as much again, and so do those in single buckets.
 	DecodeBytes int64
 	// ServerOptions add credentials and interceptors, which put the caller's session into the context.
 	ServerOptions []grpc.ServerOption
@@ -73,11 +75,14 @@ type service struct {
 	decoding *budget.Budget
 	life     context.Context // ends at shutdown
 	end      context.CancelFunc
+	// A lookup in a table holds memory while other nodes look in their buckets. With one workspace, two nodes could deadlock.
+	tableLookups, bucketLookups *kvtablet.Workspace
 }
 
 // New returns a server that has no listener yet.
 func New(o Options) *Server {
 	s := &service{Options: o, decoding: budget.New(o.DecodeBytes)}
+	s.tableLookups, s.bucketLookups = kvtablet.NewWorkspace(o.DecodeBytes, smallLookupBytes), kvtablet.NewWorkspace(o.DecodeBytes, smallLookupBytes)
 	s.life, s.end = context.WithCancel(context.Background())
 	s.peers = flightrpc.NewPool(func(node protocol.Node) []grpc.DialOption {
 		return []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {

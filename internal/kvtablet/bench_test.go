@@ -80,7 +80,7 @@ func BenchmarkBesidePebble(b *testing.B) {
 	bareUpserts, bareLookups := bare(true), bare(false)
 	upserts := rate(func(w Write) { r.submit(w) })
 	lookups := rate(func(w Write) {
-		found, err := r.Lookup(array.NewRecordBatch(version.At([]int{0}).Schema, w.Rows.Columns()[:1], benchRows))
+		found, err := r.Lookup(array.NewRecordBatch(version.At([]int{0}).Schema, w.Rows.Columns()[:1], benchRows), MaxResultBytes)
 		require.NoError(b, err)
 		require.EqualValues(b, benchRows, found.NumRows())
 	})

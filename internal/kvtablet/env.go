@@ -20,6 +20,7 @@ const (
 	// memtablesPerTablet counts the mutable one, one that is being flushed and one that Pebble keeps for reuse.
 	memtablesPerTablet = 3
 	maxOpenFiles       = 512
+	smallWriteBytes    = 128 << 10 // of changes; a tablet merges one write at a time
 )
 
 // Counters accumulate what KV tablets have done.
@@ -29,7 +30,7 @@ type Counters struct {
 
 // Env is the directory and the memory that a node's KV tablets share. A quarter of the memory is for prewrite buffers.
 // The rest is Pebble's block cache, out of which Pebble takes the memtables: at most half of the total, or
-// minMemtable each if that is more.
+// minMemtable each if that is more. Writes that are being merged take up to half as much again.
 type Env struct {
 	fs       vfs.FS
 	dir      string
@@ -38,6 +39,7 @@ type Env struct {
 	cache    *pebble.Cache
 	files    *pebble.FileCache
 	prewrite *budget.Budget
+	merging  *Workspace
 
 	compactionSlots chan struct{}
 
@@ -56,6 +58,7 @@ func NewEnv(dir string, memory int64, counters *Counters, log *slog.Logger) (*En
 	if err := e.fs.RemoveAll(e.dir); err != nil {
 		return nil, err
 	}
+	e.merging = NewWorkspace(memory/2, smallWriteBytes)
 	e.cache, e.files = pebble.NewCache(memory*3/4), pebble.NewFileCache(4, maxOpenFiles)
 	e.compactionSlots = make(chan struct{}, max(2, runtime.GOMAXPROCS(0)/2))
 	return e, nil

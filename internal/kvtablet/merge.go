@@ -19,6 +19,7 @@ type merger struct {
 	*rowSet
 	changes  []byte
 	logBytes int
+	limit    int // of logBytes
 
 	input     arrow.RecordBatch
 	key       []string
@@ -34,8 +35,8 @@ type mergeColumn struct {
 	rule  string               // "", "version" or an aggregate
 }
 
-func newMerger(table protocol.Options, versions []arrowcast.Version, w Write) (*merger, error) {
-	m := &merger{rowSet: newRowSet(versions), input: w.Rows, key: table.PrimaryKey, keepFirst: table.Merge == protocol.MergeFirst, requested: w.Changes}
+func newMerger(table protocol.Options, versions []arrowcast.Version, w Write, limit int) (*merger, error) {
+	m := &merger{rowSet: newRowSet(versions), limit: limit, input: w.Rows, key: table.PrimaryKey, keepFirst: table.Merge == protocol.MergeFirst, requested: w.Changes}
 	m.rows = make([][]byte, 0, 2*w.Rows.NumRows())
 	written := m.newest.At(m.newest.Shared(w.Columns))
 	rows, err := arrowcast.ByID(w.Columns, written).Convert(w.Rows)
@@ -83,7 +84,7 @@ func (m *merger) merge(old []byte, row int) ([]byte, error) {
 func (m *merger) emit(change byte, value []byte) error {
 	m.add(value)
 	m.changes = append(m.changes, change)
-	if m.logBytes += max(len(value), m.nullBytes); m.logBytes > MaxResultBytes {
+	if m.logBytes += max(len(value), m.nullBytes); m.logBytes > m.limit {
 		return ErrResultTooLarge
 	}
 	return nil

@@ -30,7 +30,7 @@ func (t *Tablet) iterate(from pebble.Reader, f func(*pebble.Iterator) error) err
 }
 
 // get reads the values of the entries at the given indices from one state of Pebble.
-func (t *Tablet) get(entries []entry, indices []int32) error {
+func (t *Tablet) get(entries []entry, indices []int32, limit int) error {
 	return t.iterate(t.db, func(it *pebble.Iterator) error {
 		var memory arena
 		for _, i := range indices {
@@ -40,7 +40,7 @@ func (t *Tablet) get(entries []entry, indices []int32) error {
 			if err := it.Error(); err != nil { // the next seek would clear it
 				return err
 			}
-			if memory.size > MaxResultBytes {
+			if memory.size > limit {
 				return ErrResultTooLarge
 			}
 		}
@@ -49,14 +49,14 @@ func (t *Tablet) get(entries []entry, indices []int32) error {
 }
 
 // Lookup returns the durable rows that match keys, in the keys' order. keys has the first columns of the primary key,
-// or all, with the table's types and no nulls.
-func (t *Tablet) Lookup(keys arrow.RecordBatch) (Rows, error) {
+// or all, with the table's types and no nulls. More than limit bytes of rows are an [ErrResultTooLarge].
+func (t *Tablet) Lookup(keys arrow.RecordBatch, limit int) (Rows, error) {
 	var found *rowSet
 	err := t.use(func() (err error) {
 		if int(keys.NumCols()) == len(t.o.Table.PrimaryKey) {
-			found, err = t.lookupKeys(keys)
+			found, err = t.lookupKeys(keys, limit)
 		} else {
-			found, err = t.lookupPrefixes(keys)
+			found, err = t.lookupPrefixes(keys, limit)
 		}
 		return err
 	})
@@ -67,13 +67,13 @@ func (t *Tablet) Lookup(keys arrow.RecordBatch) (Rows, error) {
 	return Rows{found.decode(), found.newest}, nil
 }
 
-func (t *Tablet) lookupKeys(keys arrow.RecordBatch) (*rowSet, error) {
+func (t *Tablet) lookupKeys(keys arrow.RecordBatch, limit int) (*rowSet, error) {
 	entries, entryOf := distinctKeys(keys, t.o.Table.PrimaryKey)
 	all := make([]int32, len(entries))
 	for i := range all {
 		all[i] = int32(i)
 	}
-	if err := t.get(entries, all); err != nil {
+	if err := t.get(entries, all, limit); err != nil {
 		return nil, err
 	}
 	found := newRowSet(t.o.Versions())
@@ -81,7 +81,7 @@ func (t *Tablet) lookupKeys(keys arrow.RecordBatch) (*rowSet, error) {
 	for _, at := range entryOf {
 		if value := entries[at].value; value != nil {
 			found.add(found.upgrade(value))
-			if found.size += len(value); found.bytes() > MaxResultBytes {
+			if found.size += len(value); found.bytes() > limit {
 				return nil, ErrResultTooLarge
 			}
 		}
@@ -89,14 +89,14 @@ func (t *Tablet) lookupKeys(keys arrow.RecordBatch) (*rowSet, error) {
 	return found, nil
 }
 
-func (t *Tablet) lookupPrefixes(keys arrow.RecordBatch) (found *rowSet, err error) {
+func (t *Tablet) lookupPrefixes(keys arrow.RecordBatch, limit int) (found *rowSet, err error) {
 	encoder := rowcodec.NewKeys(keys, t.o.Table.PrimaryKey[:keys.NumCols()])
 	err = t.iterate(t.db, func(it *pebble.Iterator) error {
 		found = newRowSet(t.o.Versions())
 		for row := 0; row < int(keys.NumRows()) && it.Error() == nil; row++ {
 			prefix := encoder.Append(nil, row)
 			for ok := it.SeekGE(prefix); ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {
-				if found.addCopy(it.Value()); found.bytes() > MaxResultBytes {
+				if found.addCopy(it.Value()); found.bytes() > limit {
 					return ErrResultTooLarge
 				}
 			}

@@ -17,7 +17,7 @@ const schemaIDSize = 2
 // MaxResultBytes bounds the rows that one lookup returns, or one write replaces.
 const MaxResultBytes = 128 << 20
 
-// ErrResultTooLarge is an [arrowbatch.ErrTooLarge] for more than [MaxResultBytes].
+// ErrResultTooLarge is an [arrowbatch.ErrTooLarge] for rows above a call's limit. Clients see it only above [MaxResultBytes].
 var ErrResultTooLarge = fmt.Errorf("%w: its keys match more than %d bytes of rows; send fewer at once", arrowbatch.ErrTooLarge, MaxResultBytes)
 
 func startValue(b []byte, schemaID int16) []byte {

@@ -160,7 +160,7 @@ func TestReadsNeverSeeThePrewriteBufferWhichRecoveryRebuilds(t *testing.T) {
 	require.NoError(t, r.reopen())
 	last := r.submit(r.batch("k n", `[1,100]`))
 
-	found, err := r.Lookup(r.batch("k", `[2] [1]`).Rows)
+	found, err := r.Lookup(r.batch("k", `[2] [1]`).Rows, MaxResultBytes)
 	require.NoError(t, err)
 	require.Equal(t, `[1,1,null]`, arrowtest.Text(found))
 	scan, err := r.Scan()

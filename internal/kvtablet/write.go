@@ -104,12 +104,28 @@ func distinctKeys(rows arrow.RecordBatch, columns []string) (entries []entry, en
 	return entries, entryOf
 }
 
-func (t *Tablet) write(ctx context.Context, w Write, entries []entry, entryOf []int32) (*tablet.Pending, error) {
+func (t *Tablet) write(ctx context.Context, w Write, entries []entry, entryOf []int32) (pending *tablet.Pending, err error) {
+	// An update logs two rows, and cells take a little more than Arrow values.
+	release, err := t.o.Env.merging.Run(ctx, 3*BatchBytes(w.Rows), func(limit int) (err error) {
+		if pending, err = t.writeWithin(ctx, w, entries, entryOf, limit); err != nil {
+			for i := range entries { // the next attempt must not take merged values for stored ones
+				entries[i].value = nil
+			}
+		}
+		return err
+	})
+	if err == nil {
+		release()
+	}
+	return pending, err
+}
+
+func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entryOf []int32, limit int) (*tablet.Pending, error) {
 	// The buffer comes first: a key that has left it is in Pebble.
-	if err := t.get(entries, t.prewrite.resolve(entries)); err != nil {
+	if err := t.get(entries, t.prewrite.resolve(entries), limit); err != nil {
 		return nil, err
 	}
-	m, err := newMerger(t.o.Table, t.o.Versions(), w)
+	m, err := newMerger(t.o.Table, t.o.Versions(), w, limit)
 	if err != nil {
 		return nil, err
 	}
