@@ -19,10 +19,25 @@ import (
 const (
 	fetchBytes     = 8 << 20
 	partitionBytes = 1 << 20
-	fetchWaitMs    = 5000 // for tiered segments; the offsets asked for exist
+	offsetBytes    = 8 << 10 // asked for per offset, so that a short range does not fetch partitionBytes
+	fetchWaitMs    = 5000    // for tiered segments; the offsets asked for exist
 )
 
 var limits = batch.Limits{MaxRecordBytes: 32 << 20, MaxDecompressedBytes: 1 << 30}
+
+var errNoRecords = errors.New("they are not due yet, or their storage does not answer")
+
+// transient reports whether offsets that were skipped may be readable later.
+func transient(why error) bool {
+	return errors.Is(why, errNoRecords) || kerr.IsRetriable(why) && !errors.Is(why, kerr.CorruptMessage)
+}
+
+// brokers returns the connection to a node.
+type brokers func(node int32) kmsg.Requestor
+
+func brokersOf(client *kgo.Client) brokers {
+	return func(node int32) kmsg.Requestor { return client.Broker(int(node)) }
+}
 
 // Range is the offsets from From up to, and without, To.
 type Range struct {
@@ -33,7 +48,7 @@ type Range struct {
 // fetcher reads ranges with plain Fetch requests. A consumer could not tell where a range ends when its last offsets are
 // markers, aborted or compacted.
 type fetcher struct {
-	client      *kgo.Client
+	broker      brokers
 	topic       kadm.TopicDetail
 	uncommitted bool
 	visit       func(partition int32, r *batch.Record) // r is valid during the call
@@ -55,7 +70,7 @@ func (f *fetcher) read(ctx context.Context, ranges map[int32]*Range) error {
 			return err
 		}
 		for i := 0; !progress && i < len(partitions); i++ {
-			f.skipped(partitions[i], *ranges[partitions[i]], errors.New("they are not due yet, or their storage does not answer"))
+			f.skipped(partitions[i], *ranges[partitions[i]], errNoRecords)
 			delete(ranges, partitions[i])
 		}
 	}
@@ -69,11 +84,11 @@ func (f *fetcher) fetch(ctx context.Context, leader int32, partitions []int32, r
 	}
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: f.topic.Topic, TopicID: f.topic.ID}}
 	for _, partition := range partitions {
-		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, ranges[partition].From, partitionBytes
+		p, r := kmsg.NewFetchRequestTopicPartition(), ranges[partition]
+		p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, r.From, int32(min((r.To-r.From)*offsetBytes, partitionBytes))
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
 	}
-	resp, err := req.RequestWith(ctx, f.client.Broker(int(leader)))
+	resp, err := req.RequestWith(ctx, f.broker(leader))
 	if err != nil {
 		return false, err
 	}
@@ -84,7 +99,8 @@ func (f *fetcher) fetch(ctx context.Context, leader int32, partitions []int32, r
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 				f.skipped(p.Partition, *r, err)
 				r.From = r.To
-			} else if r.From >= p.HighWatermark {
+			} else if r.From >= p.HighWatermark { // that of a new leader may lag
+				f.skipped(p.Partition, *r, kerr.OffsetNotAvailable)
 				r.From = r.To
 			}
 			f.decode(ctx, p, r)
@@ -139,10 +155,10 @@ func One(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail, partit
 	}
 	var unreadable error
 	f := fetcher{
-		client: client, topic: topic, uncommitted: true,
+		broker: brokersOf(client), topic: topic, uncommitted: true,
 		visit: func(_ int32, r *batch.Record) { found = true; visit(r) },
 		skipped: func(_ int32, _ Range, why error) {
-			if !errors.Is(why, kerr.OffsetOutOfRange) {
+			if !errors.Is(why, kerr.OffsetOutOfRange) && !errors.Is(why, kerr.OffsetNotAvailable) {
 				unreadable = fmt.Errorf("offset %d cannot be shown: %w", offset, why)
 			}
 		},

@@ -26,7 +26,8 @@ const (
 	maxScanBytes = 512 << 20
 	maxScanTime  = 15 * time.Second
 
-	windowBytes = 4 << 20 // what one step in a partition aims to read
+	windowBytes         = 4 << 20 // what one step in a partition aims to read
+	firstStepPartitions = 32      // whose first windows are read together
 )
 
 // Query selects records. The zero Query gives the newest committed records of all partitions.
@@ -75,7 +76,7 @@ type Progress struct {
 type Result struct {
 	Progress
 	Rest     map[int32]Range `json:"rest"` // empty if everything was searched
-	Ends     map[int32]int64 `json:"ends"` // for Query.Since
+	Ends     map[int32]int64 `json:"ends"` // for Query.Since; held back by offsets that could not be read
 	Warnings []string        `json:"warnings,omitempty"`
 }
 
@@ -83,11 +84,17 @@ type Result struct {
 type cursor struct {
 	partition int32
 	unread    Range
+	current   Range // the window being read
 	window    int64
 	matches   []*Record // read and not yet emitted, in the order of the search
 	frontier  int64     // timestamp of the furthest record read
 	bytes     int       // in the current window
 	overflow  bool      // it had more matches than were kept
+	stalled   bool      // the unread offsets are left to a later call
+}
+
+func (c *cursor) finished() bool {
+	return len(c.matches) == 0 && (c.stalled || c.unread.From >= c.unread.To)
 }
 
 type search struct {
@@ -100,33 +107,55 @@ type search struct {
 
 // Search merges the partitions by timestamp, keeping the order of offsets within each.
 func Search(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail, q Query, emit func(Event) error) error {
+	return run(ctx, kadm.NewClient(client), brokersOf(client), topic, q, maxScanBytes, emit)
+}
+
+func run(ctx context.Context, admin *kadm.Client, broker brokers, topic kadm.TopicDetail, q Query, maxBytes int64, emit func(Event) error) error {
 	q.Limit, q.Oldest = cmp.Or(q.Limit, defaultLimit), q.Oldest || q.Offset != nil || q.Time != nil
 	s := &search{Query: q, matcher: matcher{bytes.ToLower([]byte(q.Text))}, cursors: map[int32]*cursor{}}
 	s.result = Result{Rest: map[int32]Range{}, Ends: map[int32]int64{}}
-	s.fetcher = fetcher{client, topic, q.Uncommitted, s.visit, func(partition int32, r Range, why error) {
-		s.warn("partition %d, offsets %d to %d are left out: %v", partition, r.From, r.To-1, why)
-	}}
-	active := s.position(ctx, kadm.NewClient(client), topic)
-	if err := s.advance(ctx, active...); err != nil {
-		return err
+	s.fetcher = fetcher{broker, topic, q.Uncommitted, s.visit, s.skip}
+	active := s.position(ctx, admin, topic)
+	began, reported := time.Now(), time.Time{}
+	spent := func() bool { return s.result.Bytes >= maxBytes || time.Since(began) >= maxScanTime }
+	step := func(cursors ...*cursor) error {
+		if err := s.advance(ctx, cursors...); err != nil || time.Since(reported) < 100*time.Millisecond {
+			return err
+		}
+		reported = time.Now()
+		return emit(Event{Progress: &s.result.Progress})
 	}
-	began, reported, budget := time.Now(), time.Now(), s.result.Bytes+maxScanBytes
-	for s.Limit > 0 && s.result.Bytes < budget && time.Since(began) < maxScanTime {
-		if active = slices.DeleteFunc(active, func(c *cursor) bool { return len(c.matches) == 0 && c.unread.From >= c.unread.To }); len(active) == 0 {
+	// The merge needs a timestamp of every partition.
+	for from := 0; from < len(active); from += firstStepPartitions {
+		if spent() {
+			s.warn("%d partitions were not reached yet, so later pages may be out of order", len(active)-from)
+			for _, c := range active[from:] {
+				s.stall(c)
+			}
+			break
+		}
+		if err := step(active[from:min(from+firstStepPartitions, len(active))]...); err != nil {
+			return err
+		}
+	}
+	for s.Limit > 0 {
+		if active = slices.DeleteFunc(active, (*cursor).finished); len(active) == 0 {
 			break
 		}
 		var err error
 		if c := slices.MinFunc(active, s.compare); len(c.matches) > 0 {
 			err = emit(Event{Record: c.matches[0]})
 			c.matches, s.Limit = c.matches[1:], s.Limit-1
-		} else if err = s.advance(ctx, c); err == nil && time.Since(reported) > 100*time.Millisecond {
-			reported, err = time.Now(), emit(Event{Progress: &s.result.Progress})
+		} else if spent() {
+			break
+		} else {
+			err = step(c)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	for _, c := range active {
+	for _, c := range s.cursors {
 		if len(c.matches) > 0 {
 			s.rewind(c, c.matches[0].Offset)
 		}
@@ -135,6 +164,30 @@ func Search(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail, q Q
 		}
 	}
 	return emit(Event{Done: &s.result})
+}
+
+// skip handles offsets of the current window that could not be read. Those that may be readable later are left to
+// Result.Rest or Result.Ends.
+func (s *search) skip(partition int32, r Range, why error) {
+	s.warn("partition %d, offsets %d to %d are left out: %v", partition, r.From, r.To-1, why)
+	switch c := s.cursors[partition]; {
+	case !transient(why):
+	case s.Oldest:
+		c.unread.From = r.From
+		s.stall(c)
+	case errors.Is(why, errNoRecords) && r.To == s.result.Ends[partition]:
+		s.result.Ends[partition] = r.From // records that are not due must not hide the older ones
+	default:
+		c.unread.To, c.matches, c.overflow = c.current.To, nil, false
+		s.stall(c)
+	}
+}
+
+// stall stops reading a partition. A tail continues from Result.Ends, so that must not pass the unread offsets.
+func (s *search) stall(c *cursor) {
+	if c.stalled = true; s.Since != nil {
+		s.result.Ends[c.partition] = c.unread.From
+	}
 }
 
 func (s *search) warn(format string, args ...any) {
@@ -162,11 +215,15 @@ func (s *search) position(ctx context.Context, admin *kadm.Client, topic kadm.To
 		}
 		start, hasStart := starts.Lookup(topic.Topic, p)
 		end, hasEnd := ends.Lookup(topic.Topic, p)
-		s.result.Ends[p] = max(end.Offset, s.Since[p])
 		if !hasStart || !hasEnd || start.Err != nil || end.Err != nil {
 			s.warn("partition %d is left out: %v", p, cmp.Or(start.Err, end.Err, startErr, endErr))
+			s.result.Ends[p] = s.Since[p]
+			if rest, ok := s.Rest[p]; ok {
+				s.result.Rest[p] = rest
+			}
 			continue
 		}
+		s.result.Ends[p] = max(end.Offset, s.Since[p])
 		r := Range{max(start.Offset, s.Since[p]), end.Offset}
 		if s.Offset != nil {
 			r.From = max(r.From, *s.Offset)
@@ -215,7 +272,7 @@ func (s *search) advance(ctx context.Context, cursors ...*cursor) error {
 		} else {
 			w.From, c.unread.To, c.frontier = w.To-size, w.To-size, math.MaxInt64
 		}
-		windows[c.partition], c.bytes, c.overflow = &w, 0, false
+		windows[c.partition], c.current, c.bytes, c.overflow = &w, w, 0, false
 	}
 	if err := s.fetcher.read(ctx, windows); err != nil {
 		return err

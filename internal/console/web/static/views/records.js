@@ -101,8 +101,11 @@ export function browser(view, partitions) {
       const done = await search(view.name, { ...query, since, limit: liveRows }, view.signal, (events) => fresh.push(...recordsOf(events)));
       since = done.ends;
       view.warn(tail, done.warnings);
-      if (fresh.length) list.show([...fresh, ...list.rows].slice(0, liveRows));
-      if (Object.keys(done.rest).length) fill(status, badge("warning", "live"), "Records arrived faster than they can be shown; some were passed over.");
+      // After a failed fetch a partition is read again from its old end, which can repeat records.
+      const unseen = fresh.filter((r) => !list.rows.some((shown) => shown.partition === r.partition && shown.offset === r.offset));
+      const passedOver = Object.entries(done.rest).some(([partition, range]) => range.from < done.ends[Number(partition)]);
+      if (unseen.length) list.show([...unseen, ...list.rows].slice(0, liveRows));
+      if (passedOver) fill(status, badge("warning", "live"), "Records arrived faster than they can be shown; some were passed over.");
     });
   }
 
