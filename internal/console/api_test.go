@@ -289,9 +289,16 @@ func TestEveryCallObeysACLs(t *testing.T) {
 	guest.has("GET group?name=secret", "", "partitions.#.topic", `["open"]`)
 	guest.expect(403, "POST group/reset?name=secret", `{"topic":"secret","to":"end"}`)
 	guest.expect(403, "GET table/rows?name=kafka.secret", "")
-	for _, route := range []string{"POST topic/record", "DELETE topic", "PATCH topic/settings", "GET table/rows"} {
+	for _, route := range []string{"POST topic/record", "DELETE topic", "GET topic/settings", "PATCH topic/settings", "GET table/rows"} {
 		guest.expect(403, route+"?name=open&confirm=open", `{}`)
 	}
+
+	_, err = kadm.NewClient(client).CreateACLs(t.Context(),
+		kadm.NewACLs().Topics("open").ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:guest").Operations(kadm.OpDescribeConfigs))
+	require.NoError(t, err)
+	require.Contains(t, guest.expect(200, "GET topic/settings?name=open", ""), "retention.ms")
+	guest.expect(403, "GET topic/settings?name=secret", "")
+	guest.expect(403, "PATCH topic/settings?name=open&confirm=open", `{}`)
 }
 
 func TestOneNodeShowsTheWholeCluster(t *testing.T) {

@@ -101,7 +101,8 @@ func (c *Console) Start(b *Backend) (stop func()) {
 			select {
 			case now := <-ticks:
 				c.history.SampleTraffic(now)
-				if n%4 == 0 { // lags cost more, and an open console samples them itself
+				// Lags cost more, and an open console samples them itself. Only a single node sees all that changes them.
+				if n%4 == 0 && (b.Lags == nil || !c.history.RepeatLags(now)) {
 					c.sampleLags(ctx, b)
 				}
 			case <-ctx.Done():

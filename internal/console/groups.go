@@ -20,7 +20,7 @@ type group struct {
 	Coordinator int32    `json:"coordinator"`
 	Members     int      `json:"members"`
 	Topics      []string `json:"topics"`
-	Lag         int64    `json:"lag"`
+	Lag         int64    `json:"lag"` // -1 if it is known for none of the partitions
 	members     []*member
 	positions   map[topicPartition]*position
 }
@@ -154,13 +154,21 @@ func (r *request) addLags(groups map[string]*group) {
 	ends, err := r.admin.ListEndOffsets(r.ctx, slices.Collect(maps.Keys(topics))...)
 	r.tolerate("offsets", err)
 	for _, g := range groups {
+		known := len(g.positions) == 0
 		for _, p := range g.positions {
 			if p.End = offsetOf(ends, p.Topic, p.Partition); p.Lag < 0 && p.End >= 0 && p.Committed >= 0 {
 				p.Lag = max(0, p.End-p.Committed)
 			}
+			known = known || p.Lag >= 0
 			g.Lag, g.Topics = g.Lag+max(0, p.Lag), append(g.Topics, p.Topic)
 			for _, m := range p.owners {
 				m.Partitions, m.Lag = m.Partitions+1, m.Lag+max(0, p.Lag)
+			}
+		}
+		if !known {
+			g.Lag = -1
+			for _, m := range g.members {
+				m.Lag = -1
 			}
 		}
 		slices.Sort(g.Topics)
@@ -173,7 +181,7 @@ func (r *request) allGroups() (map[string]*group, error) {
 	if err == nil && r.warnings == nil && r.node.Lags == nil && r.session.Unrestricted() {
 		lags := make(map[string]int64, len(groups))
 		for name, g := range groups {
-			lags[name] = g.Lag
+			lags[name] = max(0, g.Lag)
 		}
 		r.history.SampleLags(time.Now(), lags)
 	}
@@ -188,9 +196,21 @@ func (r *request) listGroups() (any, error) {
 func (r *request) group() (*group, error) {
 	groups, err := r.groups(func(name string) bool { return name == r.name })
 	if err == nil && groups[r.name] == nil {
-		err = refusal(http.StatusNotFound, "there is no group %q", r.name)
+		err = r.unlistedGroup()
 	}
 	return groups[r.name], err
+}
+
+// unlistedGroup returns the error for a group that no node listed. A dead node is not even asked for its groups, and shows
+// only in the partitions that it has left without a leader.
+func (r *request) unlistedGroup() error {
+	const offsetsTopic = "__consumer_offsets"
+	topics, err := r.admin.ListTopicsWithInternal(r.ctx, offsetsTopic)
+	offline := slices.ContainsFunc(topics[offsetsTopic].Partitions.Sorted(), func(p kadm.PartitionDetail) bool { return p.Leader < 0 })
+	if err != nil || offline || len(r.warnings) > 0 {
+		return refusal(http.StatusServiceUnavailable, "group %q cannot be looked up: a group coordinator is unavailable", r.name)
+	}
+	return refusal(http.StatusNotFound, "there is no group %q", r.name)
 }
 
 func (r *request) getGroup() (any, error) {

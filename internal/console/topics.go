@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // partitionState has offsets of -1 while its leader does not answer.
@@ -104,7 +105,9 @@ func (r *request) getTopic() (any, error) {
 		return nil, err
 	}
 	s := r.summarize(kadm.TopicDetails{r.name: t})[0]
-	may := func(op auth.Operation) bool { return !t.IsInternal && r.session.Allowed(op, auth.Topic(r.name)) }
+	stored, ok := r.node.View().Topic(r.name)
+	readOnly := t.IsInternal || ok && stored.Configs()[topicconfig.StorageName] == string(topicconfig.StorageChangelog)
+	may := func(op auth.Operation) bool { return !readOnly && r.session.Allowed(op, auth.Topic(r.name)) }
 	return object{
 		"topic": s, "partitions": s.states,
 		"may": object{"write": may(auth.Write), "configure": may(auth.AlterConfigs), "delete": may(auth.Delete)},

@@ -99,6 +99,7 @@ func (r consoleRig) fillTopics(s *server.Server) {
 	r.commit(admin, markup, "orders", 10, 20, 100)
 	r.commit(admin, "billing", "orders", 99, 40, 90)
 	require.NoError(r, r.client(s, kgo.ClientID(markup), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit()).PollFetches(ctx).Err())
+	require.NoError(r, r.client(s, kgo.ConsumerGroup("never-commits"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit()).PollFetches(ctx).Err())
 	open := r.client(s, kgo.TransactionalID(markup), kgo.TransactionTimeout(15*time.Minute))
 	require.NoError(r, open.BeginTransaction())
 	require.NoError(r, open.ProduceSync(ctx, &kgo.Record{Topic: "odd"}).FirstErr())
@@ -132,7 +133,9 @@ func TestEveryFlowOfTheConsole(t *testing.T) {
 		"--group.initial.rebalance.delay.ms", "0")
 	r.fillTopics(s)
 	r.fillTables(s)
-	r.browser("flows", regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(s.Output()), "http://"+r.start().HTTPAddr(), password, markup)
+	full := r.start("--disk-reserve", fmt.Sprint(1<<50))
+	r.browser("flows", regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(s.Output()), "http://"+r.start().HTTPAddr(), password, markup,
+		"http://"+full.HTTPAddr())
 }
 
 // cpuTime sums the time that the threads of a process have run, on Linux.
@@ -165,8 +168,8 @@ func BenchmarkConsole(b *testing.B) {
 		}
 		require.NoError(b, client.ProduceSync(b.Context(), records...).FirstErr())
 	}
-	<-time.After(10 * time.Second) // for checkpoints of the set-up
-	const idle = time.Minute
+	<-time.After(65 * time.Second) // for the checkpoints and the lag sample that follow the set-up
+	const idle = 2 * time.Minute   // the period of Go's forced GC, so that each server has one
 	figures := map[string]float64{}
 	on, off := cpuTime(b, with.PID()), cpuTime(b, without.PID())
 	<-time.After(idle)

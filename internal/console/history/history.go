@@ -46,6 +46,9 @@ type History struct {
 	traffic []Traffic
 	total   []Lag
 	groups  map[string][]Lag
+
+	lags        map[string]int64 // of the last SampleLags
+	lagActivity float64          // last.activity at that time
 }
 
 // New returns an empty history.
@@ -74,13 +77,29 @@ func (h *History) SampleTraffic(now time.Time) bool {
 
 func expired(ms int64, now time.Time) bool { return now.UnixMilli()-ms > span.Milliseconds() }
 
-// SampleLags records the lags of all groups, and forgets groups that are gone.
+// SampleLags records the lags of all groups, and forgets groups that are gone. It keeps the map.
 func (h *History) SampleLags(now time.Time, lags map[string]int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	maps.DeleteFunc(h.groups, func(name string, _ []Lag) bool { _, ok := lags[name]; return !ok })
+	h.lags, h.lagActivity = lags, h.last.activity
+	h.appendLags(now)
+}
+
+// RepeatLags records the last lags again if SampleTraffic has seen no request or append since, and reports whether it did.
+func (h *History) RepeatLags(now time.Time) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.lags == nil || h.lagActivity != h.last.activity {
+		return false
+	}
+	h.appendLags(now)
+	return true
+}
+
+func (h *History) appendLags(now time.Time) {
 	var total int64
-	for name, lag := range lags {
+	for name, lag := range h.lags {
 		if total += lag; h.groups[name] != nil || len(h.groups) < maxGroups {
 			h.groups[name] = appendLag(h.groups[name], now, lag, minGroupInterval)
 		}

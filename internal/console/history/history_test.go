@@ -35,3 +35,20 @@ func TestLagsAreKeptForAnHourAndWhileTheGroupExists(t *testing.T) {
 	require.Equal(t, []Lag{{100_000, 7}, {3_650_000, 3}}, h.TotalLag())
 	require.Empty(t, h.Lag("b"))
 }
+
+func TestLagsAreRepeatedUntilARequestOrAnAppend(t *testing.T) {
+	for _, name := range []string{"tidemark_kafka_request_bytes_total", "tidemark_tablet_appended_bytes_total"} {
+		h := New()
+		counter := promauto.With(h.Tap(prometheus.NewRegistry())).NewCounter(prometheus.CounterOpts{Name: name})
+		repeats := func(second int64) bool {
+			h.SampleTraffic(time.Unix(second, 0))
+			return h.RepeatLags(time.Unix(second, 0))
+		}
+		require.False(t, repeats(0))
+		h.SampleLags(time.Unix(0, 0), map[string]int64{"a": 7})
+		require.True(t, repeats(60))
+		counter.Inc()
+		require.False(t, repeats(120))
+		require.Equal(t, []Lag{{0, 7}, {60_000, 7}}, h.Lag("a"))
+	}
+}

@@ -26,6 +26,7 @@ func (t tap) Unregister(c prometheus.Collector) bool { return t[0].Unregister(c)
 
 type counters struct {
 	in, out, tabletIn, tabletOut float64
+	activity                     float64 // grows with every Kafka request, response and tablet append
 	latency                      *dto.Histogram
 }
 
@@ -34,6 +35,10 @@ func (h *History) read() (c counters) {
 	for _, family := range families {
 		for _, m := range family.GetMetric() {
 			name := family.GetName()
+			switch name {
+			case "tidemark_kafka_request_bytes_total", "tidemark_kafka_response_bytes_total", "tidemark_tablet_appended_bytes_total":
+				c.activity += m.GetCounter().GetValue()
+			}
 			if labels := m.GetLabel(); len(labels) > 0 && labels[0].GetName() == "api" {
 				name += " " + labels[0].GetValue()
 			}

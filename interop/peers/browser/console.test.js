@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const { readFileSync } = require("node:fs");
 const { chromium } = require("playwright-core");
 
-const [scenario, url, emptyURL, password, markup] = process.argv.slice(2);
+const [scenario, url, emptyURL, password, markup, fullDiskURL] = process.argv.slice(2);
 const complaints = [];
 let browser, page;
 
@@ -15,7 +15,7 @@ async function signIn(username) {
   page.setDefaultTimeout(60_000);
   page.on("pageerror", (error) => complaints.push(error.stack));
   page.on("console", (m) => m.type() === "error" && !m.text().startsWith("Failed to load resource") && complaints.push(m.text()));
-  page.on("request", (r) => [url, emptyURL].includes(new URL(r.url()).origin) || complaints.push(`requested ${r.url()}`));
+  page.on("request", (r) => [url, emptyURL, fullDiskURL].includes(new URL(r.url()).origin) || complaints.push(`requested ${r.url()}`));
 }
 
 const role = (kind, name) => page.getByRole(kind, { name, exact: true }).last();
@@ -68,6 +68,11 @@ async function firstSteps() {
   await page.request.post(`${emptyURL}/api/v1/topic/record?name=hello`, { data: { value: "just now" } });
   await see("just now");
   assert.deepEqual(await cells("Records", 5), ["just now", '{"n": 1}']);
+  await click("Produce a record");
+  await type("Key", "gone");
+  await page.getByLabel("Tombstone").check();
+  await submit("Produce");
+  assert.deepEqual([(await cells("Records", 4))[0], (await cells("Records", 5))[0]], ["gone", "tombstone"]);
 
   await follow("Settings");
   await click("Edit retention.ms");
@@ -148,6 +153,9 @@ async function groups() {
   await visit("group?name=billing");
   assert.deepEqual(await cells("Members", 1), [markup]);
   await look("group");
+  await visit("group?name=never-commits");
+  await see("The lag of 3 partitions is unknown");
+  await look("group-without-commits");
 
   await follow("Transactions");
   assert.deepEqual(await cells("Transactions", 1), [markup]);
@@ -191,6 +199,13 @@ async function tables() {
   await look("connect");
 }
 
+async function problems() {
+  await visit("", fullDiskURL);
+  await see("Needs attention");
+  await page.locator("main .notice").getByText(/disk/).first().waitFor();
+  await look("problem");
+}
+
 async function appearance() {
   const red = () => page.evaluate(() => Number(getComputedStyle(document.body).backgroundColor.match(/\d+/)));
   await visit("");
@@ -222,7 +237,7 @@ async function withoutRights() {
 const scenarios = {
   async flows() {
     await signIn("admin");
-    for (const flow of [firstSteps, records, groups, tables, appearance, withoutRights]) await flow();
+    for (const flow of [firstSteps, records, groups, tables, problems, appearance, withoutRights]) await flow();
   },
 
   /** Prints the median time from a change of the URL to the first frame with the complete view. */

@@ -28,9 +28,16 @@ export async function groups(view) {
   return [heading("Groups", view.filter("Filter groups", list.filter)), list.element];
 }
 
+/** Partitions that have records but no commit, and so are missing from the lag. @param {API.GroupDetail & {warnings?: string[]}} detail @returns {string[]} */
+function uncommitted({ partitions, warnings }) {
+  const n = partitions.filter((p) => p.committed < 0 && p.lag < 0 && p.end > 0).length;
+  if (!n || warnings) return [];
+  return [`The lag of ${plural(n, "partition")} is unknown: the group has committed no offset there. Its consumers may be stuck, may not commit, or may have started at the end.`];
+}
+
 /** What the figures say about why a group is behind. @param {API.GroupDetail} detail @returns {string[]} */
 function findings({ group: g, members, partitions, lag, now }) {
-  if (!g.lag) return [];
+  if (g.lag <= 0) return [];
   if (!g.members) return [`The group is ${plural(g.lag, "record")} behind and has no members.`];
   if (g.state !== "Stable") return ["The group is rebalancing. Partitions that change owner are not read until it ends."];
   const found = [], noticeable = 1000;
@@ -83,9 +90,9 @@ export async function group(view) {
     const { group: g, now } = detail;
     worst = detail.partitions.reduce((most, p) => Math.max(most, p.lag), 1);
     Object.assign(reset, { onclick: () => resetOffsets(g), hidden: !detail.may.reset || !g.topics.length });
-    fill(summary, findings(detail).map((text) => notice("warning", text)),
-      facts({ Lag: count(g.lag), Members: g.members, Type: g.type, Coordinator: `node ${g.coordinator}`, State: state(g) }),
-      lagChart("Lag", now, [...detail.lag, { time: now, lag: g.lag }]));
+    fill(summary, [...uncommitted(detail), ...findings(detail)].map((text) => notice("warning", text)),
+      facts({ Lag: g.lag < 0 ? "unknown" : count(g.lag), Members: g.members, Type: g.type, Coordinator: `node ${g.coordinator}`, State: state(g) }),
+      g.lag >= 0 && lagChart("Lag", now, [...detail.lag, { time: now, lag: g.lag }]));
     members.show(detail.members);
     partitions.show(detail.partitions);
   });

@@ -1,0 +1,26 @@
+package console_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/sampledata"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func TestAChangelogTopicOffersNoActions(t *testing.T) {
+	c := open(t, nil)
+	tables, err := tableclient.Dial(c.node.Addrs().Flight.String())
+	require.NoError(t, err)
+	defer func() { _ = tables.Close() }()
+	_, err = tables.CreateTable(t.Context(), "t", sampledata.TripSchema, protocol.Options{PrimaryKey: []string{"city"}})
+	require.NoError(t, err)
+	require.Eventually(t, func() bool {
+		code, _ := c.send("GET topic?name=default.t", "")
+		return code == 200
+	}, time.Minute, 20*time.Millisecond)
+	c.has("GET topic?name=default.t", "", "may", `{"configure":false,"delete":false,"write":false}`)
+}
