@@ -70,6 +70,12 @@ type Server struct {
 	ConsumerHeartbeat time.Duration // group.consumer.heartbeat.interval.ms
 	ConsumerMaxSize   int32         // group.consumer.max.size
 
+	ShareSession    time.Duration // group.share.session.timeout.ms
+	ShareHeartbeat  time.Duration // group.share.heartbeat.interval.ms
+	ShareLock       time.Duration // group.share.record.lock.duration.ms
+	ShareDeliveries int32         // group.share.delivery.count.limit
+	ShareMaxLocks   int32         // group.share.partition.max.record.locks
+
 	TransactionPartitions     int32         // transaction.state.log.num.partitions
 	TransactionMaxTimeout     time.Duration // transaction.max.timeout.ms
 	TransactionalIDExpiration time.Duration // transactional.id.expiration.ms

@@ -75,7 +75,8 @@ func TestFranzGosOwnSuitePasses(t *testing.T) {
 	require.NoError(t, err)
 
 	ctx := limited(t, 6*time.Minute)
-	s, err := shared.maker.New(t.TempDir(), "--group.consumer.heartbeat.interval.ms=1s") // of its own: some of the tests look at every topic that there is
+	// The consumers of TestShareGroupETL can release one record more than five times, and it expects them all.
+	s, err := shared.maker.New(t.TempDir(), "--group.consumer.heartbeat.interval.ms=1s", "--group.share.delivery.count.limit=25") // of its own: some of the tests look at every topic that there is
 	require.NoError(t, err)
 	defer s.Kill()
 	require.NoError(t, s.Start(ctx))

@@ -71,6 +71,11 @@ func (s *Store) inForce(overrides map[string]string, name string) string {
 	if value, ok := overrides[name]; ok {
 		return value
 	}
+	return s.Default(name)
+}
+
+// Default returns a setting's value for groups that do not set it.
+func (s *Store) Default(name string) string {
 	for i := range s.Definitions {
 		if s.Definitions[i].Name == name {
 			return s.Definitions[i].Default

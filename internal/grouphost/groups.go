@@ -36,6 +36,13 @@ type GroupConfig struct {
 	ConsumerSessionTimeout    time.Duration // [group.consumer.session.timeout.ms, 45 s]
 	ConsumerHeartbeatInterval time.Duration // [group.consumer.heartbeat.interval.ms, 5 s]
 	ConsumerMaxSize           int           // [group.consumer.max.size, no limit]
+
+	// For share groups.
+	ShareSessionTimeout    time.Duration // [group.share.session.timeout.ms, 45 s]
+	ShareHeartbeatInterval time.Duration // [group.share.heartbeat.interval.ms, 5 s]
+	ShareLockDuration      time.Duration // [group.share.record.lock.duration.ms, 30 s]
+	ShareDeliveryLimit     int32         // [group.share.delivery.count.limit, 5]
+	ShareMaxLocks          int32         // [group.share.partition.max.record.locks, 2000]
 }
 
 func (c GroupConfig) withDefaults() GroupConfig {

@@ -50,12 +50,19 @@ func beatsWithinSession(heartbeat, session string, d groupconfig.Definition) gro
 	return d
 }
 
-// Validate refuses defaults under which every member would expire.
+// Validate refuses defaults that are out of range, or under which every member would expire.
 func (c GroupConfig) Validate() error {
 	defaults := consumergroup.DefaultSettings()
 	interval, timeout := millis(c.ConsumerHeartbeatInterval, defaults.HeartbeatMs), millis(c.ConsumerSessionTimeout, defaults.SessionMs)
 	if interval < 0 || interval >= timeout {
 		return fmt.Errorf("group.%s (%d) must be positive and less than group.%s (%d)", consumerHeartbeat, interval, consumerSession, timeout)
+	}
+	share := groupconfig.Store{Definitions: shareDefinitions(c)}
+	for _, d := range share.Definitions {
+		// The bounds of the session timeout are for what a group chooses, not for the default.
+		if err := d.Check(d.Default, share.Default); err != nil && d.Name != shareSession {
+			return fmt.Errorf("group.%s: %w", d.Name, err)
+		}
 	}
 	return nil
 }

@@ -100,6 +100,12 @@ func groupSettings(s config.Server) node.GroupConfig {
 		ConsumerSessionTimeout:    s.ConsumerSession,
 		ConsumerHeartbeatInterval: s.ConsumerHeartbeat,
 		ConsumerMaxSize:           unlimited(s.ConsumerMaxSize),
+
+		ShareSessionTimeout:    s.ShareSession,
+		ShareHeartbeatInterval: s.ShareHeartbeat,
+		ShareLockDuration:      s.ShareLock,
+		ShareDeliveryLimit:     s.ShareDeliveries,
+		ShareMaxLocks:          s.ShareMaxLocks,
 	}
 }
 
