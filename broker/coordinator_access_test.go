@@ -51,7 +51,7 @@ func TestRightsToAGroupOrTransactionalIDGiveNoneToTopics(t *testing.T) {
 	r.Allow(auth.Read, auth.Group("secret"))
 	require.Len(t, do[*kmsg.ListTransactionsResponse](alice, list).TransactionStates, 1)
 
-	for key, version := range map[int16]int16{24: 3, 28: 6, 68: 1, 69: 1} {
+	for key, version := range map[int16]int16{24: 3, 28: 6, 68: 1, 69: 1, 76: 1} {
 		resp := do[kmsg.Response](alice, authtest.Request(key, version, topic.Name, topic.ID))
 		require.Equal(t, []int16{codeTopicAuthorizationFailed}, authtest.Denials(resp), kmsg.NameForKey(key))
 	}

@@ -151,13 +151,28 @@ func (a *acquisition) take(b batch.Batch, aborted *[]partition.AbortedTxn) bool 
 		a.full = true
 	default:
 		a.recordBytes = int64(len(b))/int64(b.Count()) + 1
-		limit := int64(math.MaxInt64)
-		if f.Exact {
-			limit = f.MaxRecords - f.Records
-		}
-		n := a.state.Acquire(&a.ranges, a.member, first, last, limit, a.now)
-		f.Records += n
-		return n > 0
+		return a.lock(first, last) > 0
 	}
 	return false
+}
+
+// lock acquires records of one batch and returns their number. A last attempt is the only record of its fetch, so that a record
+// on which members crash does not use up the attempts of its neighbours.
+func (a *acquisition) lock(first, last int64) (n int64) {
+	f, limit := a.fetch, int64(math.MaxInt64)
+	if f.Exact {
+		limit = f.MaxRecords - f.Records
+	}
+	suspect, found := a.state.LastAttempt(first, last)
+	if found {
+		last, a.full = suspect-1, true
+	}
+	if first <= last {
+		n = a.state.Acquire(&a.ranges, a.member, first, last, limit, a.now)
+	}
+	if found && f.Records+n == 0 {
+		n, f.MaxRecords = a.state.Acquire(&a.ranges, a.member, suspect, suspect, 1, a.now), 1
+	}
+	f.Records += n
+	return n
 }

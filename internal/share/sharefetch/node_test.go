@@ -82,8 +82,13 @@ func (s *site) produce(delays ...time.Duration) {
 }
 
 func (s *site) heartbeat(group, member string, epoch int32) *kmsg.ShareGroupHeartbeatResponse {
-	return do[*kmsg.ShareGroupHeartbeatResponse](s, s.client,
-		&kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: member, MemberEpoch: epoch, SubscribedTopicNames: []string{"jobs"}})
+	for {
+		resp := do[*kmsg.ShareGroupHeartbeatResponse](s, s.client,
+			&kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: member, MemberEpoch: epoch, SubscribedTopicNames: []string{"jobs"}})
+		if resp.ErrorCode != kerr.CoordinatorLoadInProgress.Code {
+			return resp
+		}
+	}
 }
 
 func (s *site) requireProgress(start, lag int64) {
@@ -339,4 +344,23 @@ func TestAResetReachesAMemberThatReturns(t *testing.T) {
 	require.Zero(t, s.heartbeat("g", "a", 0).ErrorCode)
 	a.epoch = 0
 	require.Equal(t, "[0#1]", a.fetch(1))
+}
+
+func TestARecordThatAlwaysFailsDoesNotExhaustItsNeighbours(t *testing.T) {
+	m := nodetest.New(t)
+	m.Config.Groups.ShareDeliveryLimit = 3
+	s := newSite(t, nil, m)
+	require.NoError(t, s.client.ProduceSync(s.ctx, &kgo.Record{}, &kgo.Record{}, &kgo.Record{}).FirstErr())
+	a := s.join("a")
+	for range 2 {
+		for range 3 {
+			a.fetch(1)
+		}
+		require.NoError(t, a.ack(0, 2, release))
+	}
+	for offset, outcome := range []int8{accept, release, accept} {
+		require.Equal(t, fmt.Sprintf("[%d#3]", offset), a.fetch(9))
+		require.NoError(t, a.ack(int64(offset), int64(offset), outcome))
+	}
+	s.requireProgress(3, 0)
 }

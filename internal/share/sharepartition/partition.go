@@ -176,6 +176,16 @@ func (p *Partition) Acquire(acquired *[]sharestate.Range, member string, first, 
 	return n
 }
 
+// LastAttempt returns the first offset of a range that nobody holds, has failed repeatedly, and has one delivery left.
+func (p *Partition) LastAttempt(first, last int64) (offset int64, ok bool) {
+	for s := range p.within(first, last) {
+		if s.owner == "" && s.Deliveries >= max(2, p.Limits.Deliveries-1) {
+			return s.First, true
+		}
+	}
+	return 0, false
+}
+
 // release ends a delivery that was not accepted.
 func (p *Partition) release(s *span) (finished bool) {
 	s.owner, s.until = "", 0
