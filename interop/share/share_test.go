@@ -62,6 +62,13 @@ func TestShareGroups(t *testing.T) {
 		}
 		require.Regexp(t, want, run(t, install.JavaClient("", classes, "Tools"), strings.ReplaceAll(script, " ", "\t")))
 	})
+	t.Run("a rewind starts at the first unfinished record", func(t *testing.T) {
+		run(t, tidemark("topic create later --config delivery.mode=scheduled"), "")
+		run(t, tidemark("produce later --deliver-at +1h"), "waits\n")
+		run(t, tidemark("produce later"), "a\nb\nc\n")
+		run(t, tidemark("consume later --group rewound --group-protocol share --max 3"), "")
+		require.Contains(t, run(t, tidemark("group reset-offsets rewound --by -1"), ""), "later 0 0 0")
+	})
 	t.Run("the command line", func(t *testing.T) {
 		const consume = "consume jobs --group cli --group-protocol share --max "
 		run(t, tidemark("group config cli --config share.auto.offset.reset=earliest"), "")

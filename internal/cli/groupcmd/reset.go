@@ -1,6 +1,7 @@
 package groupcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -171,7 +172,11 @@ func resetOffsets(
 			return nil, err
 		}
 	}
-	committed, err := committedOffsets(ctx, admin, group)
+	current := committedOffsets
+	if len(described) > 0 && described[0].ProtocolType == "share" {
+		current = firstUnfinished
+	}
+	committed, err := current(ctx, admin, group)
 	if err != nil {
 		return nil, err
 	}
@@ -195,6 +200,20 @@ func resetOffsets(
 		return rows, nil
 	}
 	return rows, commitMoves(ctx, admin, group, rows)
+}
+
+// firstUnfinished returns the start offsets of a share group. What OffsetFetch reports of one may lie past unfinished records.
+func firstUnfinished(ctx context.Context, admin *kadm.Client, group string) (map[string]map[int32]int64, error) {
+	described, err := admin.DescribeShareGroupOffsets(ctx, group)
+	err = cmp.Or(err, described[group].Err)
+	starts := map[string]map[int32]int64{}
+	for topic, partitions := range described[group].Offsets {
+		starts[topic] = map[int32]int64{}
+		for p, o := range partitions {
+			starts[topic][p], err = o.StartOffset, cmp.Or(err, o.Err)
+		}
+	}
+	return starts, kclient.Explain("group", group, err)
 }
 
 // moveInTopic finds the new offsets in one topic. Moving by a number leaves out partitions without a committed offset.

@@ -4,19 +4,23 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 )
 
-// shareBatch is how many records a member acquires at once.
-const shareBatch = 500
+const (
+	shareBatch  = 500             // records acquired at once
+	shareOutage = 2 * time.Minute // for which failed fetches are retried
+)
 
 // runShared reads as a member of a share group. It accepts a record only after it has written it out.
 func (f *consumeFlags) runShared(c *cobra.Command, client *kclient.Flags, topic string, format recordFormat, asJSON bool) error {
@@ -25,14 +29,8 @@ func (f *consumeFlags) runShared(c *cobra.Command, client *kclient.Flags, topic 
 			return cli.Usagef(c, "--%s does not apply to a share group; 'tidemark group config' has its start and isolation level", name)
 		}
 	}
-	ctx, refused := c.Context(), make(chan error, 1)
-	kc, err := client.Connect(ctx, kgo.ShareGroup(f.group), kgo.ConsumeTopics(topic), kgo.FetchMaxWait(500*time.Millisecond),
-		kgo.ShareMaxRecords(int32(min(cmp.Or(f.max, shareBatch), shareBatch))), kgo.ShareMaxRecordsStrict(),
-		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
-			if !results.Ok() && len(refused) == 0 {
-				refused <- results.Error()
-			}
-		}))
+	ctx := c.Context()
+	kc, err := client.Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -43,21 +41,48 @@ func (f *consumeFlags) runShared(c *cobra.Command, client *kclient.Flags, topic 
 	}
 	out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
 	write := printer(out, format, asJSON)
-	for read := int64(0); err == nil && ctx.Err() == nil && (f.max == 0 || read < f.max); {
-		fetches := kc.PollRecords(ctx, int(max(f.max-read, 0)))
-		for r := range fetches.RecordsAll() {
-			read, err = read+1, cmp.Or(err, write(r))
+	member := newShareMember(kc, f.group, topic)
+	defer func() {
+		ctx, cancel := finishing(ctx)
+		defer cancel()
+		member.leave(ctx)
+	}()
+	var refused error
+	for left, worked := cmp.Or(f.max, math.MaxInt64), time.Now(); left > 0 && ctx.Err() == nil; {
+		fetching, cancel := context.WithTimeout(ctx, kclient.RequestTimeout)
+		d, failure := member.fetch(fetching, int32(min(left, shareBatch)))
+		cancel()
+		for _, r := range d.records {
+			left, err = left-1, cmp.Or(err, write(r))
 		}
 		if err = cmp.Or(err, out.Flush()); err != nil {
-			kc.MarkAcks(kgo.AckRelease)
-		} else if kc.MarkAcks(kgo.AckAccept); ctx.Err() == nil {
-			err = kclient.Explain("group", f.group, fetches.Err())
+			return err
+		}
+		accepting, cancel := finishing(ctx)
+		refused = cmp.Or(refused, member.accept(accepting, d))
+		cancel()
+		switch {
+		case failure == nil || len(d.records) > 0 || ctx.Err() != nil:
+			worked = time.Now()
+		case isFinal(failure) || time.Since(worked) > shareOutage:
+			return kclient.Explain("group", f.group, failure)
+		default:
+			<-time.After(shareWait)
 		}
 	}
-	flushing, cancel := context.WithTimeout(context.WithoutCancel(ctx), kclient.RequestTimeout)
-	defer cancel()
-	if err = cmp.Or(err, kc.FlushAcks(flushing)); err == nil && len(refused) > 0 {
-		err = fmt.Errorf("some records that were printed could not be accepted, and may be delivered again: %w", <-refused)
+	if refused != nil {
+		return fmt.Errorf("some records that were printed could not be accepted, and may be delivered again: %w", refused)
 	}
-	return err
+	return nil
+}
+
+// finishing returns the context of a request that is sent even after an interrupt.
+func finishing(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), kclient.RequestTimeout)
+}
+
+// isFinal reports whether neither a retry nor joining again helps.
+func isFinal(err error) bool {
+	code, ok := errors.AsType[*kerr.Error](err)
+	return ok && !code.Retriable && code != kerr.UnknownMemberID && code != kerr.FencedMemberEpoch || errors.Is(err, errUnreadable)
 }
