@@ -24,6 +24,7 @@ const (
 	defaultTimeout = 30 * time.Second
 	maxIdle        = 16 // connections per node
 	maxIdleTime    = 30 * time.Second
+	aliveInterval  = 200 * time.Millisecond
 	// readChunk is how much of an announced response is allocated before its bytes arrive.
 	readChunk = 16 << 20
 )
@@ -58,6 +59,8 @@ func New(self int32, view func() *meta.State) *Client {
 // Request sends req in the version that it has, on a connection that no other request uses meanwhile. After an error the
 // request may or may not have been executed.
 func (c *Client) Request(ctx context.Context, node int32, req kmsg.Request) (resp kmsg.Response, err error) {
+	ctx, cancel := c.whileAlive(ctx, node)
+	defer cancel(nil)
 	conn := c.take(node)
 	if conn == nil {
 		if conn, err = c.Connect(ctx, node); err != nil {
@@ -76,6 +79,24 @@ func (c *Client) Request(ctx context.Context, node int32, req kmsg.Request) (res
 		c.idle[node] = append(c.idle[node], conn)
 	}
 	return resp, nil
+}
+
+// whileAlive returns a context that ends once the node's current process is fenced: a node that hangs closes no connection.
+func (c *Client) whileAlive(ctx context.Context, node int32) (context.Context, context.CancelCauseFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	asked, _ := c.view().Broker(node)
+	slow := time.AfterFunc(aliveInterval, func() {
+		for ticks := time.Tick(aliveInterval); ctx.Err() == nil; {
+			if b, _ := c.view().Broker(node); !b.Alive() || b.Epoch != asked.Epoch {
+				cancel(ErrUnavailable)
+			}
+			select {
+			case <-ticks:
+			case <-ctx.Done():
+			}
+		}
+	})
+	return ctx, func(cause error) { slow.Stop(); cancel(cause) }
 }
 
 // take returns a pooled connection to the node's current process, or nil.
