@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/topicview"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -88,7 +89,11 @@ func (m *Member) Reassign(ctx context.Context, moves []broker.Reassignment) []er
 		case target == nil && len(a.Target) == 0:
 			return a, broker.ErrNoReassignment
 		case target == nil:
-			return placement.Reassign(a, placement.Original(a)), nil
+			next := placement.Reassign(a, placement.Original(a))
+			if t, _ := view.TopicByID(ids[i].Topic); topicview.InternalTopic(t.Name) { // cancelling must not end their growth
+				next.Wanted = max(next.Wanted, min(a.Wanted, DefaultReplicationFactor))
+			}
+			return next, nil
 		case len(a.Replicas) == 0:
 			return a, fmt.Errorf("%w: a topic on the object store has no replicas", broker.ErrInvalidAssignment)
 		case len(target) == 0:

@@ -109,9 +109,15 @@ func (c *testCluster) create(topic string, settings map[string]string, replicas 
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(c.ctx, c.client())
-	require.NoError(c, err)
-	require.NoError(c, kerr.ErrorForCode(resp.Topics[0].ErrorCode))
+	for client := c.client(); ; <-time.After(10 * time.Millisecond) {
+		resp, err := req.RequestWith(c.ctx, client)
+		require.NoError(c, err)
+		// The node that answers may not have heard yet of one that just started.
+		if code := resp.Topics[0].ErrorCode; code != kerr.InvalidReplicaAssignment.Code {
+			require.NoError(c, kerr.ErrorForCode(code))
+			return
+		}
+	}
 }
 
 func (c *testCluster) produce(topic string, values ...string) {

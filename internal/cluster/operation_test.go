@@ -198,3 +198,28 @@ func TestAReplicaBeingAddedDoesNotRaiseTheMinimum(t *testing.T) {
 	}, timeout, 10*time.Millisecond)
 	c.produce("t", "c")
 }
+
+func TestInternalTopicsGrowAfterTheirReassignmentIsCancelled(t *testing.T) {
+	const offsets = "__consumer_offsets"
+	c := newCluster(t, 2)
+	for _, m := range c.machines {
+		m.Config.Groups.OffsetsPartitions = 1
+	}
+	c.start(1).create("t", nil, []int32{1})
+	admin := c.admin()
+	for at := range int64(5) {
+		require.NoError(t, admin.CommitAllOffsets(c.ctx, "g", kadm.Offsets{"t": {0: {At: at}}}))
+	}
+	altered, err := admin.AlterTopicConfigs(c.ctx, []kadm.AlterConfig{{Name: "leader.replication.throttled.replicas", Value: new("*")}}, offsets)
+	require.NoError(t, err)
+	require.NoError(t, altered[0].Err)
+	c.configure(broker.LeaderThrottledRate, "1")
+	c.start(2)
+	require.Eventually(t, func() bool {
+		data, _ := vfs.ReadFile(c.node(2).FS, segment(offsets))
+		return len(data) > 0
+	}, timeout, 10*time.Millisecond)
+	require.NoError(t, c.reassign(offsets), "the leader's throttle keeps it running")
+	c.configure(broker.LeaderThrottledRate, "100000000")
+	c.awaitPartition(offsets, 1, 1, 2)
+}

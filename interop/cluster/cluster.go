@@ -26,7 +26,7 @@ type Options struct {
 	Dir     string // holds all data; it must exist
 	// Store adds SeaweedFS. Its keys are put into this process's environment, which the nodes inherit.
 	Store bool
-	// Proxied puts a [Proxy] before each node's Kafka listener, and between each node and etcd.
+	// Proxied puts a [Proxy] before each node's Kafka and Flight listeners, and between each node and etcd.
 	Proxied bool
 	Args    []string // further flags of every node
 }
@@ -35,8 +35,8 @@ type Options struct {
 type Node struct {
 	*server.Server
 	ID int32
-	// Listener and Etcd are nil unless the cluster is proxied.
-	Listener, Etcd *Proxy
+	// Listener, Flight and Etcd are nil unless the cluster is proxied.
+	Listener, Flight, Etcd *Proxy
 }
 
 // Cluster is three nodes and the services that they need. Its methods are for one goroutine.
@@ -88,14 +88,14 @@ func (c *Cluster) addNode(o Options, id int32, etcd string) (err error) {
 	n := &Node{ID: id}
 	args := append([]string{"--node.id", fmt.Sprint(id)}, o.Args...)
 	if o.Proxied {
-		for _, p := range []**Proxy{&n.Listener, &n.Etcd} {
+		for _, p := range []**Proxy{&n.Listener, &n.Flight, &n.Etcd} {
 			if *p, err = newProxy(); err != nil {
 				return err
 			}
 			c.closers = append(c.closers, (*p).close)
 		}
 		go n.Etcd.serve(etcd)
-		etcd, args = n.Etcd.addr(), append(args, "--kafka-advertise", n.Listener.addr())
+		etcd, args = n.Etcd.addr(), append(args, "--kafka-advertise", n.Listener.addr(), "--flight-advertise", n.Flight.addr())
 	}
 	n.Server, err = server.NewTidemark(server.TidemarkOptions{
 		Dir: filepath.Join(o.Dir, fmt.Sprint("node", id)), Binary: o.Binary, Args: append(args, "--meta-url", metaURL(etcd)),
@@ -105,6 +105,7 @@ func (c *Cluster) addNode(o Options, id int32, etcd string) (err error) {
 	}
 	if o.Proxied {
 		go n.Listener.serve(n.Addr())
+		go n.Flight.serve(n.FlightAddr())
 	}
 	c.Nodes, c.closers = append(c.Nodes, n), append(c.closers, func() { _ = n.Kill() })
 	return nil

@@ -127,6 +127,7 @@ func TestPausesAndNetworkCutsLoseNothingAcknowledged(t *testing.T) {
 		other.Listener.Cut(fmt.Sprint("tidemark-node-", n.ID))
 	}
 	n.Listener.Cut("tidemark-node-")
+	n.Flight.Cut("")
 	_, err := n.Await(w.ctx, func(s *clusterstatus.Status) bool { return s.UnderReplicated > 0 })
 	w.must(err)
 	w.progress()

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"strings"
@@ -135,6 +137,15 @@ func (f *fixture) awaitFailover(n *Node) {
 func (f *fixture) heal() {
 	for _, n := range f.Nodes {
 		n.Listener.Heal()
+		n.Flight.Heal()
 		n.Etcd.Heal()
 	}
+}
+
+func (f *fixture) metrics(n *Node) string {
+	resp, err := (&http.Client{Timeout: time.Minute}).Get("http://" + n.HTTPAddr() + "/metrics")
+	f.must(err)
+	text, err := io.ReadAll(resp.Body)
+	f.must(cmp.Or(err, resp.Body.Close()))
+	return string(text)
 }

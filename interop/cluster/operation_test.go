@@ -40,6 +40,7 @@ func TestEmbeddedNodeBecomesThreeAndIsDrained(t *testing.T) {
 	f.cli("", "cluster", "remove", "1")
 	f.must(f.Nodes[1].Stop(f.ctx))
 	require.Regexp(t, `(?s)3 partitions under-replicated.*orders +0 +3 +\d,\d +3\n`, f.cli("", "cluster"))
+	require.Contains(t, f.metrics(f.Nodes[2]), "\ntidemark_cluster_partitions_under_replicated 3\n")
 	require.Equal(t, "a\nb\n", f.cli("", "consume", "orders", "--from=start", "-n", "2"))
 }
 
@@ -61,16 +62,49 @@ func TestKafkasReassignmentAndElectionTools(t *testing.T) {
 	require.Contains(t, tool("LeaderElectionCommand", "--election-type", "preferred", "--all-topic-partitions"), "Successfully completed")
 	p := f.partition("t")
 	require.Equal(t, []any{int32(3), []int32{3, 1}}, []any{p.Leader, p.Replicas})
+	require.Equal(t, "0 leaders elected\n", f.cli("", "cluster", "elect", "t"))
 }
 
-// orderDependent run against one node only, because they assume an order of fetches. The first stops at any two topics, and
-// __consumer_offsets may be one. The second can release a record until it reaches the delivery limit, and then waits for it.
-const orderDependent = "^(Test848RegexBrokerResolves|TestShareGroupETL)$"
-
 func TestFranzGosSuiteWithThreeReplicas(t *testing.T) {
-	f := prepare(t, Options{Args: []string{"--broker.session.timeout.ms=20s"}}).startAll()
-	command := exec.CommandContext(f.ctx, "go", "test", "-v", "-timeout=9m", "-count=1", "-parallel=16", "-skip", orderDependent,
-		"github.com/twmb/franz-go/pkg/kgo")
-	command.Env = append(os.Environ(), "KGO_SEEDS="+strings.Join(f.Addrs(), ","), "KGO_TEST_RF=3", "KGO_LOG_LEVEL=none", "KGO_TEST_RECORDS=5000")
-	require.Contains(t, f.output(command), "--- PASS: TestTxnEtl")
+	// The consumers of TestShareGroupETL can release one record more than five times, and it expects them all.
+	f := prepare(t, Options{Args: []string{"--broker.session.timeout.ms=20s", "--group.share.delivery.count.limit=25"}}).startAll()
+	suite := func(args ...string) *exec.Cmd {
+		command := exec.CommandContext(f.ctx, "go", "test", "github.com/twmb/franz-go/pkg/kgo", "-v", "-timeout=9m", "-count=1", "-parallel=16")
+		command.Args = append(command.Args, args...)
+		command.Env = append(os.Environ(), "KGO_SEEDS="+strings.Join(f.Addrs(), ","), "KGO_TEST_RF=3", "KGO_LOG_LEVEL=none", "KGO_TEST_RECORDS=5000")
+		return command
+	}
+	const regex = "Test848RegexBrokerResolves"
+	out := f.output(suite("-skip", regex))
+	require.Contains(t, out, "--- PASS: TestTxnEtl")
+	require.Contains(t, out, "--- PASS: TestShareGroupETL")
+
+	// This test stops reading at any two of its three topics, so with several leaders it depends on which answers last.
+	for attempt := 1; ; attempt++ {
+		out, _ := suite("-run", regex).CombinedOutput()
+		if strings.Contains(string(out), "--- PASS: "+regex) {
+			return
+		}
+		require.Equal(t, 1, strings.Count(string(out), "did not consume from"), "%s", out)
+		require.Less(t, attempt, 30, "%s", out)
+	}
+}
+
+func TestSharedConsumeAcquiresOnlyWhatItPrints(t *testing.T) {
+	f := prepare(t, Options{Args: []string{"--group.share.delivery.count.limit=1"}}).startAll()
+	f.cli("", "topic", "create", "jobs", "--partitions=3")
+	f.cli("", "group", "config", "g", "--config", "share.auto.offset.reset=earliest")
+	var want, got []string
+	for _, p := range []string{"0", "1", "2"} {
+		f.cli(p+"a\n"+p+"b\n", "produce", "jobs", "--partition", p)
+		want = append(want, p+"a\n", p+"b\n")
+	}
+	for i := range want {
+		if i == 3 {
+			f.must(f.Nodes[1].Kill())
+			f.awaitFailover(f.Nodes[1])
+		}
+		got = append(got, f.cli("", "consume", "jobs", "--group=g", "--group-protocol=share", "--max=1"))
+	}
+	require.ElementsMatch(t, want, got)
 }
