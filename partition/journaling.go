@@ -56,10 +56,6 @@ const (
 	// journalLogBytes bounds what one log puts into a round. More than that costs about as much to write twice as a sync.
 	journalLogBytes = 128 << 10
 
-	// writeBackBytes is how much of a log accumulates before the device is asked to write it, so that the log's next
-	// sync, and all others at that time, have little left to do.
-	writeBackBytes = 256 << 10
-
 	// setAsideFiles is how many files there may be with records of logs that failed. Together they are no larger than the
 	// journal. A log fails once, so what needs more is the failure of a whole device, which a journal does not help.
 	setAsideFiles = 64
@@ -75,6 +71,8 @@ type sharedJournal struct {
 	writer  *journal.Writer
 	side    int          // that the last round went to
 	holds   [2][]*syncer // the logs of which a side holds records
+
+	writeBack writeBackPacer
 
 	loneRounds int // that are left of journalLoneRounds; under the flusher's lock
 
@@ -350,7 +348,7 @@ func (f *Flusher) keep(riders []rider) (gathered []kafkalog.Tail) {
 		}
 		wrote += r.tail.Size
 		s.kept = r.tail
-		if s.gather(r.tail); s.since.Size >= writeBackBytes {
+		if s.gather(r.tail); j.writeBack.due(r.tail.Size, s.since.Size) {
 			gathered = append(gathered, s.since)
 			s.since = kafkalog.Tail{}
 		}
