@@ -16,6 +16,6 @@ func cleanerKeys() []key {
 		sizeKey("log.cleaner.dedupe.buffer.size", func(s *Server) *int64 { return &s.CleanerDedupeBuffer }, 0, 0, math.MaxInt64,
 			"The most memory for the keys of the logs being compacted, 18 bytes each; 0 is 64MiB, at most a sixteenth of memory-limit."),
 		sizeKey("log.cleaner.io.max.bytes.per.second", func(s *Server) *int64 { return &s.CleanerBytesPerSecond }, 0, 0, math.MaxInt64,
-			"How many bytes a second compaction may read and write; 0 is no limit."),
+			"How many bytes a second compaction may read and write; with 0 it only yields to appends."),
 	}
 }

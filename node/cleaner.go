@@ -16,6 +16,7 @@ type CleanerConfig = cleaner.Config
 
 func (n *Node) startCleaner(context.Context) error {
 	c := cleaner.New(n.config.Cleaner.WithDefaults(n.config.MemoryLimit), n.partitions.All, n.env.Log, observe.Cleaner(n.env.Reg))
+	c.Contended = n.partitions.AppendsWaiting
 	n.status.warn(c.Warnings)
 	n.env.Go(func() { c.Run(n.env.Life) })
 	return nil

@@ -26,6 +26,7 @@ const DefaultBackoff = 15 * time.Second
 const (
 	maxRetryDelay = 10 * time.Minute
 	burstBytes    = 256 << 10
+	yieldPause    = time.Millisecond // before each read or write, which leaves a thread about 200 MiB/s
 )
 
 // Config holds the cleaner's settings, with Kafka's names in brackets. Zero values select the defaults.
@@ -59,6 +60,9 @@ type Log interface {
 
 // Cleaner chooses logs and runs their passes.
 type Cleaner[L Log] struct {
+	// Contended, if set before Run, reports whether appends wait for the disk. Without a rate limit, passes then slow down.
+	Contended func() bool
+
 	config  Config
 	logs    func() iter.Seq[L]
 	log     *slog.Logger
@@ -203,6 +207,9 @@ func (c *Cleaner[L]) record(l L, err error) {
 
 func (c *Cleaner[L]) throttle(ctx context.Context, bytes int) error {
 	runtime.Gosched() // requests go first: a pass would keep its core for 10 ms at a time
+	if c.config.MaxBytesPerSecond <= 0 && c.Contended != nil && c.Contended() {
+		time.Sleep(yieldPause)
+	}
 	c.metrics.IOBytes.Add(float64(bytes))
 	for ; bytes > 0; bytes -= burstBytes {
 		if err := c.limiter.WaitN(ctx, min(bytes, burstBytes)); err != nil {

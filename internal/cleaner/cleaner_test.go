@@ -74,3 +74,18 @@ func TestAFailingLogIsReportedAndRetriedWithBackoff(t *testing.T) {
 		require.Empty(t, c.Warnings())
 	})
 }
+
+func TestAPassYieldsToAppendsUnlessItsRateIsSet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pause := func(config Config, contended bool) time.Duration {
+			c := runForAnHour(t, config)
+			c.Contended = func() bool { return contended }
+			began := time.Now()
+			require.True(t, c.clean(t.Context(), &fakeLog{dirty: 1}))
+			return time.Since(began)
+		}
+		require.Equal(t, yieldPause, pause(Config{}, true))
+		require.Zero(t, pause(Config{}, false))
+		require.Zero(t, pause(Config{MaxBytesPerSecond: 1 << 30}, true))
+	})
+}

@@ -374,3 +374,6 @@ func (s *Set) recovering(ctx context.Context, p logPlan) func(err error) {
 	_, done := s.env.Traces.Work(ctx, "recover log", "topic", p.topic, "partition", p.index)
 	return done
 }
+
+// AppendsWaiting reports whether any append waits for a sync.
+func (s *Set) AppendsWaiting() bool { return s.flusher.Stats().UnsyncedBytes > 0 }
