@@ -30,7 +30,17 @@ type timed struct {
 	variant  *variant
 	scenario string
 	rounds   []latencies
+	typical  []time.Duration // the p99 of each round's median second, which a stall of a shared disk does not move
 	costs    []phase
+}
+
+// add records a round from its latencies in order of arrival.
+func (t *timed) add(took []time.Duration, rate int) {
+	var seconds []time.Duration
+	for second := range slices.Chunk(took, rate) {
+		seconds = append(seconds, latenciesOf(second).p99)
+	}
+	t.rounds, t.typical = append(t.rounds, latenciesOf(took)), append(t.typical, latenciesOf(seconds).p50)
 }
 
 func (t *timed) title() string {
@@ -59,14 +69,16 @@ func endToEnd(ctx context.Context, o options, variants []*variant, dir string) (
 				return "", fmt.Errorf("bench: %s, %s: %w", one.title(), one.scenario, err)
 			}
 			l := one.rounds[round]
-			fmt.Printf("round %d  %-40s %-28s %s  p99.9 %8.3f ms\n", round+1, one.title(), one.scenario, l, milliseconds(l.p999))
+			fmt.Printf("round %d  %-40s %-28s %s  p99.9 %8.3f ms  p99 of the median second %.2f ms\n",
+				round+1, one.title(), one.scenario, l, milliseconds(l.p999), milliseconds(one.typical[round]))
 		}
 		slices.Reverse(order)
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "End to end, open loop: %s records of 1 KiB a second over %d partitions for %v, acks=all, linger 1 ms, each timed "+
 		"from when it was due until a consumer has it. Background work: retention deletes %d MiB, compaction cleans %d MiB, a cold "+
-		"reader reads %d MiB/s.\n\n| background | server | p50, ms | p99, ms | p99.9, ms | peak memory, MiB |\n|---|---|---:|---:|---:|---:|\n",
+		"reader reads %d MiB/s.\n\n| background | server | p50, ms | p99, ms | p99.9, ms | p99 of the median second | "+
+		"peak memory, MiB |\n|---|---|---:|---:|---:|---:|---:|\n",
 		thousands(float64(o.rate)), latencyPartitions, o.sustain, 2*o.backlog, o.backlog, coldReadRate>>20)
 	c := chart{title: fmt.Sprintf("End-to-end p99 at %s records/s, ms (lower is better)", thousands(float64(o.rate)))}
 	for _, one := range all {
@@ -74,9 +86,10 @@ func endToEnd(ctx context.Context, o options, variants []*variant, dir string) (
 		if one.variant != nil {
 			peak = spreadOf(one.costs, phase.peakMiB).format("%.0f")
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", one.scenario, one.title(),
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s |\n", one.scenario, one.title(),
 			spreadOf(one.rounds, func(l latencies) float64 { return milliseconds(l.p50) }).format("%.1f"), p99.format("%.1f"),
-			spreadOf(one.rounds, func(l latencies) float64 { return milliseconds(l.p999) }).format("%.1f"), peak)
+			spreadOf(one.rounds, func(l latencies) float64 { return milliseconds(l.p999) }).format("%.1f"),
+			spreadOf(one.typical, milliseconds).format("%.1f"), peak)
 		c.bars = append(c.bars, bar{one.scenario, one.title(), p99.median})
 	}
 	return b.String(), c.write(o.charts, "latency")
@@ -88,8 +101,10 @@ func (t *timed) measure(ctx context.Context, o options, dir, topic string) error
 		if err := quiesce(ctx, dir); err != nil {
 			return err
 		}
-		l, err := bareSyncs(ctx, filepath.Join(dir, topic), o.rate, o.sustain)
-		t.rounds = append(t.rounds, l)
+		took, err := bareSyncs(ctx, filepath.Join(dir, topic), o.rate, o.sustain)
+		if err == nil {
+			t.add(took, o.rate)
+		}
 		return err
 	}
 	work, err := prepareBackground(ctx, t.variant, t.scenario, topic, o.backlog<<20)
@@ -99,7 +114,7 @@ func (t *timed) measure(ctx context.Context, o options, dir, topic string) error
 	cost, err := clocked(t.variant, func() (int64, error) {
 		took, err := sustain(ctx, t.variant, topic, o.rate, o.sustain, work)
 		if err == nil {
-			t.rounds = append(t.rounds, latenciesOf(took))
+			t.add(took, o.rate)
 		}
 		return int64(len(took)), err
 	})
@@ -130,10 +145,10 @@ func openLoop(ctx context.Context, began time.Time, rate, count int, send func(f
 }
 
 // bareSyncs is the control: the same records on the same schedule, appended to one file and synced.
-func bareSyncs(ctx context.Context, name string, rate int, d time.Duration) (latencies, error) {
+func bareSyncs(ctx context.Context, name string, rate int, d time.Duration) ([]time.Duration, error) {
 	file, err := vfs.OS().Open(name, vfs.CreateNew)
 	if err != nil {
-		return latencies{}, err
+		return nil, err
 	}
 	count, value := int(float64(rate)*d.Seconds()), workloads[0].values()[0]
 	took, began := make([]time.Duration, 0, count), time.Now()
@@ -145,10 +160,7 @@ func bareSyncs(ctx context.Context, name string, rate int, d time.Duration) (lat
 		}
 		return err
 	})
-	if err := errors.Join(err, file.Close(), os.Remove(name)); err != nil {
-		return latencies{}, err
-	}
-	return latenciesOf(took), nil
+	return took, errors.Join(err, file.Close(), os.Remove(name))
 }
 
 // sustain produces to a new topic and consumes it, and returns the latencies of d after a warm-up of a tenth of that. The
