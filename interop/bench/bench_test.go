@@ -160,7 +160,7 @@ func TestBareSyncsAreTimedAndLeaveNothing(t *testing.T) {
 	dir := t.TempDir()
 	l, err := bareSyncs(t.Context(), filepath.Join(dir, "bare"), 1000, 20*time.Millisecond)
 	require.NoError(t, err)
-	require.Positive(t, l.p50)
+	require.Positive(t, latenciesOf(l).p50)
 	left, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	require.Empty(t, left)
