@@ -20,7 +20,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/topictable"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
-	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // TableConfig configures tables and their Arrow Flight listener.
@@ -69,7 +68,7 @@ func (n *Node) openTables(context.Context) error {
 		NodeID: c.NodeID, NodeEpoch: n.member.Epoch, Meta: n.meta, Catalog: n.tables, Streams: n.streams, Standalone: !n.clustered,
 		KVMemory: cmp.Or(c.MemoryLimit, unlimitedMemory) / kvShare, WriterTTL: c.Tables.WriterTTL, Now: c.Now, Log: n.log,
 	}
-	if c.FS == vfs.OS() {
+	if datadir.OnHost(c.FS, c.DataDir) {
 		options.KVDir = filepath.Join(c.DataDir, datadir.KVDir)
 	}
 	n.tablets = tablethost.New(options)
