@@ -64,6 +64,14 @@ func requireReadAlike(t *testing.T, s *kafkafiles.Snapshot) {
 			}
 			require.Empty(t, log.Check())
 			got := answers(t, log, want)
+			if !s.Clean && want.LogStart > 0 {
+				// Kafka was asked before the kill. If it had stored the new start by then, recovery drops the snapshots below it.
+				require.Subset(t, want.Producers, got.Producers)
+				for _, b := range got.Batches {
+					require.True(t, b.ProducerID < 0 || slices.ContainsFunc(got.Producers, func(p kafkafiles.Producer) bool { return p.ID == b.ProducerID }))
+				}
+				got.Producers = want.Producers
+			}
 			require.Equal(t, *want, *got)
 			requireGoesOn(t, log)
 		})
