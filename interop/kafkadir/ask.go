@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/interop/corpus"
 )
 
@@ -54,7 +56,7 @@ type Commit struct {
 
 // Ask records what the server at an address serves.
 func Ask(ctx context.Context, addr string) (*State, error) {
-	c, err := kgo.NewClient(kgo.SeedBrokers(addr))
+	c, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.RequestRetries(100), kgo.RetryTimeout(2*time.Minute))
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +129,31 @@ func askBounds(ctx context.Context, admin *kadm.Client, s *State) error {
 	return nil
 }
 
+// awaitCoordinators returns once every partition of the offsets topic is loaded. Kafka accepts clients before it begins to load
+// them, and meanwhile lists none of their groups, without an error.
+func awaitCoordinators(ctx context.Context, admin *kadm.Client) error {
+	const offsetsTopic = "__consumer_offsets"
+	topics, err := admin.ListTopicsWithInternal(ctx)
+	if err != nil {
+		return err
+	}
+	partitions := len(topics[offsetsTopic].Partitions)
+	for i, loaded := 0, map[int32]bool{}; len(loaded) < partitions; i++ {
+		group := fmt.Sprint("absent-", i)
+		if p := coordinator.PartitionFor(group, int32(partitions)); !loaded[p] {
+			if _, err := admin.FetchOffsets(ctx, group); err != nil { // the client retries while the coordinator is not ready
+				return fmt.Errorf("coordinator of %s-%d: %w", offsetsTopic, p, err)
+			}
+			loaded[p] = true
+		}
+	}
+	return nil
+}
+
 func askGroups(ctx context.Context, admin *kadm.Client, s *State) error {
+	if err := awaitCoordinators(ctx, admin); err != nil {
+		return err
+	}
 	groups, err := admin.ListGroups(ctx)
 	if err != nil {
 		return fmt.Errorf("list groups: %w", err)
