@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow/flight"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/tableclient"
@@ -90,4 +91,21 @@ func TestRowsOfAnOlderSchemaAreUpdatedAndDeleted(t *testing.T) {
 	check()
 	f.restart()
 	check()
+}
+
+func TestDeleteCreatesNoPartition(t *testing.T) {
+	f := start(t)
+	f.create("k int64", protocol.Options{PrimaryKey: []string{"k"}, PartitionBy: []string{"k"}})
+	w := f.writer(tableclient.WriterOptions{Delete: true})
+	f.write("k int64", `[1] [2] [3]`) // partitions that w has not seen
+
+	require.NoError(t, errors.Join(w.Write(f.rows("k int64", `[1] [8]`)), w.Close()))
+	require.EqualValues(t, 2, w.Acknowledged())
+	command := &flight.FlightDescriptor{Type: flight.DescriptorCMD, Cmd: []byte(`{"op": "append_table", "path": ["t"], "delete": true}`)}
+	require.NoError(t, put(f.ctx, f.plain, command, "", f.rows("k int64", `[9] [2]`)))
+
+	require.Equal(t, `[3]`, f.all())
+	table, err := f.DescribeTable(f.ctx, "t")
+	require.NoError(t, err)
+	require.Len(t, table.Buckets, 3)
 }

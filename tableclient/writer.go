@@ -35,7 +35,8 @@ var errWriterClosed = errors.New("the writer is closed")
 type WriterOptions struct {
 	// Compression is "none", "lz4" or "zstd". It defaults to the table's.
 	Compression string
-	// Delete removes the written keys from a primary-key table.
+	// Delete removes the written keys from a primary-key table. Keys of a partition that does not exist count as
+	// acknowledged, without a call of OnAck.
 	Delete bool
 	// RetryTimeout defaults to [DefaultRetryTimeout].
 	RetryTimeout time.Duration
@@ -104,10 +105,16 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 		client: c, ctx: ctx, options: options, table: table, id: writer.ID, codec: codec,
 		router: routing.New(table.Options), buckets: map[routing.Target]*bucketWriter{},
 	}
-	for _, p := range table.Buckets {
-		w.buckets[routing.Target{Partition: p.PartitionKey, Bucket: p.Bucket.Bucket}] = &bucketWriter{bucket: p.Bucket}
-	}
+	w.addBuckets(table)
 	return w, nil
+}
+
+func (w *Writer) addBuckets(table *protocol.Table) {
+	for _, p := range table.Buckets {
+		if target := (routing.Target{Partition: p.PartitionKey, Bucket: p.Bucket.Bucket}); w.buckets[target] == nil {
+			w.buckets[target] = &bucketWriter{bucket: p.Bucket}
+		}
+	}
 }
 
 // Write sends a copy of rows, which are durable after the next Flush or Close. Columns are matched by name. Missing ones
@@ -144,6 +151,9 @@ func (w *Writer) adopt(input *arrow.Schema) error {
 
 func (w *Writer) route(rows arrow.RecordBatch) error {
 	groups, err := w.router.Route(rows)
+	if err == nil && w.options.Delete { // a delete creates no partition
+		groups, err = w.inExistingPartitions(groups)
+	}
 	if err != nil {
 		return err
 	}
@@ -165,6 +175,36 @@ func (w *Writer) route(rows arrow.RecordBatch) error {
 	return nil
 }
 
+// inExistingPartitions leaves out the keys whose partition does not exist, and counts them as deleted.
+func (w *Writer) inExistingPartitions(groups []routing.Group) ([]routing.Group, error) {
+	unknown := func(g routing.Group) bool { return w.buckets[g.Target] == nil }
+	if !slices.ContainsFunc(groups, unknown) {
+		return groups, nil
+	}
+	var table *protocol.Table
+	err := retry(w.ctx, w.options.RetryTimeout, func() (err error) {
+		table, err = w.client.DescribeTable(w.ctx, w.table.Name)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if table.ID != w.table.ID {
+		return nil, w.errRecreated()
+	}
+	w.addBuckets(table)
+	for _, g := range groups {
+		if unknown(g) {
+			w.rows.Add(g.Rows.NumRows())
+		}
+	}
+	return slices.DeleteFunc(groups, unknown), nil
+}
+
+func (w *Writer) errRecreated() error {
+	return plain(status.Errorf(codes.NotFound, "table %s was dropped and created again", w.table.Name))
+}
+
 // bucket returns the writer of a bucket, and creates its partition if needed.
 func (w *Writer) bucket(target routing.Target) (*bucketWriter, error) {
 	if b := w.buckets[target]; b != nil {
@@ -180,7 +220,7 @@ func (w *Writer) bucket(target routing.Target) (*bucketWriter, error) {
 		return nil, err
 	}
 	if b.bucket.Table != w.table.ID {
-		return nil, plain(status.Errorf(codes.NotFound, "table %s was dropped and created again", w.table.Name))
+		return nil, w.errRecreated()
 	}
 	b.bucket.Bucket, w.buckets[target] = target.Bucket, b
 	return b, nil

@@ -193,13 +193,26 @@ func (l *lookup) find(ctx context.Context, keys arrow.RecordBatch, limit int) (a
 	return concatenate(table.Newest().Schema, parts), nil
 }
 
-// currentTable returns the table with every partition that an acknowledged write of the keys can have created.
-func (l *lookup) currentTable(ctx context.Context, groups []routing.Group) (*tablecatalog.Table, error) {
-	table, err := l.Catalog.ByID(l.table.ID)
-	if err == nil && slices.ContainsFunc(groups, func(g routing.Group) bool { _, known := table.FindPartition(g.Partition); return !known }) {
-		l.catchUp(ctx)
-		table, err = l.Catalog.ByID(l.table.ID)
+// tableFor returns a table with every partition that an acknowledged write of the groups' keys can have created.
+func (s *service) tableFor(ctx context.Context, id meta.TableID, groups []routing.Group) (*tablecatalog.Table, error) {
+	table, err := s.Catalog.ByID(id)
+	if err == nil && slices.ContainsFunc(groups, lacksPartition(table)) {
+		s.catchUp(ctx)
+		return s.Catalog.ByID(id)
 	}
+	return table, err
+}
+
+func lacksPartition(table *tablecatalog.Table) func(routing.Group) bool {
+	return func(g routing.Group) bool {
+		_, known := table.FindPartition(g.Partition)
+		return !known
+	}
+}
+
+// currentTable is tableFor, and fails if the schema has changed since the call began.
+func (l *lookup) currentTable(ctx context.Context, groups []routing.Group) (*tablecatalog.Table, error) {
+	table, err := l.tableFor(ctx, l.table.ID, groups)
 	if err == nil && table.Newest().ID != l.table.Newest().ID {
 		err = flightrpc.ErrSchemaChanged
 	}

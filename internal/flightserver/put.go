@@ -209,6 +209,9 @@ func (p *putter) route(ctx context.Context, batch input) error {
 	result := &protocol.Routed{Buckets: []protocol.RoutedRows{}}
 	err := p.converter.Each(batch.rows, func(rows arrow.RecordBatch) error {
 		groups, err := p.router.Route(rows)
+		if err == nil && p.command.Delete { // a delete creates no partition
+			groups, err = p.inExistingPartitions(ctx, groups)
+		}
 		for i := 0; i < len(groups) && err == nil; i++ {
 			err = p.routeGroup(ctx, groups[i], p.codec(batch.codec), result)
 		}
@@ -218,6 +221,14 @@ func (p *putter) route(ctx context.Context, batch input) error {
 		return err
 	}
 	return p.acks.add(func() ([]byte, error) { return flightrpc.JSON(result), nil })
+}
+
+func (p *putter) inExistingPartitions(ctx context.Context, groups []routing.Group) ([]routing.Group, error) {
+	table, err := p.tableFor(ctx, p.table.ID, groups)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(groups, lacksPartition(table)), nil
 }
 
 func (p *putter) routeGroup(ctx context.Context, group routing.Group, codec arrowbatch.Codec, result *protocol.Routed) error {
