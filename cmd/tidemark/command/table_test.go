@@ -137,6 +137,8 @@ func TestTableWithAPrimaryKey(t *testing.T) {
 	s.fails("get u x 1", "", ExitFailed, "no row")
 	s.run("delete u --keys -", "id,org,why\n1,y,left\n")
 	s.csv("read u --changes --from 3 --columns age", "age,_change\n40,-U\n41,+U\n30,-D\n50,-D\n")
+	s.csv("read u --changes --from 5 --columns _change,age", "_change,age\n-D,30\n-D,50\n")
+	s.csv("read u --changes --from 5 --columns _change", "_change\n-D\n-D\n")
 	s.follows("read u --columns name", "name,_change\nBo,+I\n", func() { s.run("delete u x 2", "") }, "Bo,-D\n")
 }
 

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/spf13/cobra"
 
+	"github.com/tidemark-io/tidemark/internal/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
@@ -107,6 +110,14 @@ func (r *reading) run(ctx context.Context, client *tableclient.Client, table *pr
 		return r.runJSON(ctx)
 	}
 	r.options.Limit = r.limit
+	wanted, key := r.options.Columns, table.Options.PrimaryKey
+	change := slices.Index(wanted, protocol.ChangeColumn)
+	arrange := change >= 0 && len(key) > 0 && (r.options.Changes || r.options.Follow)
+	if arrange { // the server adds the column by itself, as the last one
+		if r.options.Columns = slices.Concat(wanted[:change], wanted[change+1:]); len(wanted) == 1 {
+			r.options.Columns = key
+		}
+	}
 	ranges, err := r.ranges(ctx, false)
 	if err != nil {
 		return err
@@ -116,7 +127,27 @@ func (r *reading) run(ctx context.Context, client *tableclient.Client, table *pr
 		return err
 	}
 	defer rows.close()
+	if arrange {
+		return r.printColumns(rows, wanted)
+	}
 	return r.print(rows.schema(), rows.each)
+}
+
+// printColumns prints some of the reader's columns, in the order of names.
+func (r *reading) printColumns(rows *rangeReader, names []string) error {
+	selected, err := arrowcast.Positional(rows.schema()).Select(names)
+	if err != nil {
+		return err
+	}
+	return r.print(selected.Schema, func(emit emitFunc) error {
+		return rows.each(func(batch arrow.RecordBatch) error {
+			columns := make([]arrow.Array, len(names))
+			for i, at := range selected.Fields {
+				columns[i] = batch.Column(int(at))
+			}
+			return emit(array.NewRecordBatch(selected.Schema, columns, batch.NumRows()))
+		})
+	})
 }
 
 // errEnough stops a scan early.
