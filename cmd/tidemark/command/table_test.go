@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -140,6 +141,16 @@ func TestTableWithAPrimaryKey(t *testing.T) {
 	s.csv("read u --changes --from 5 --columns _change,age", "_change,age\n-D,30\n-D,50\n")
 	s.csv("read u --changes --from 5 --columns _change", "_change\n-D\n-D\n")
 	s.follows("read u --columns name", "name,_change\nBo,+I\n", func() { s.run("delete u x 2", "") }, "Bo,-D\n")
+}
+
+func TestChangingAChangelogTopicSaysThatItIsReadOnly(t *testing.T) {
+	s := newTableShell(t)
+	s.run("write u --create --primary-key id", "id\n1\n")
+	require.Eventually(t, func() bool {
+		return tidemark(t, "", "topic", "describe", "default.u", "-s", s.kafka).Code == 0
+	}, time.Minute, 10*time.Millisecond)
+	require.Contains(t, tidemark(t, "", "topic", "delete", "default.u", "-s", s.kafka).Err, "read-only changelog")
+	require.Contains(t, tidemark(t, "x\n", "produce", "default.u", "-s", s.kafka).Err, "changelog is read-only")
 }
 
 func TestTableOfATopicsJSONValues(t *testing.T) {

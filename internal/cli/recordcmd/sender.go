@@ -123,7 +123,8 @@ func batchSize(r *kgo.Record) int {
 func (s *sender) explain(err error, large bool) error {
 	switch {
 	case errors.Is(err, kerr.InvalidRecord):
-		return errors.New("the server refused its batch; on a compacted topic every record needs a key (INVALID_RECORD)")
+		return errors.New("the server refused its batch; on a compacted topic every record needs a key, " +
+			"and a table's changelog is read-only (INVALID_RECORD)")
 	case !errors.Is(err, kerr.MessageTooLarge):
 		return err
 	case large:

@@ -33,7 +33,7 @@ func newTopicDelete(client *kclient.Flags) *cobra.Command {
 		for _, name := range slices.Sorted(maps.Keys(deleted)) { // the library sorts by the id, which is random
 			t := deleted[name]
 			if t.Err != nil {
-				failures = append(failures, kclient.Explain("topic", t.Topic, t.Err))
+				failures = append(failures, kclient.ExplainWith("topic", t.Topic, t.Err, t.ErrMessage))
 				continue
 			}
 			actions = append(actions, cli.Deletion(t.Topic))
