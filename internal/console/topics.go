@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/internal/units"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -114,6 +115,19 @@ func (r *request) getTopic() (any, error) {
 	}, nil
 }
 
+// expandUnits rewrites values such as 7d and 1GiB in place as plain numbers. It leaves invalid ones for the broker to explain.
+func expandUnits(settings map[string]*string) map[string]*string {
+	for name, value := range settings {
+		if value == nil {
+			continue
+		}
+		if plain, err := units.ExpandSetting(name, *value); err == nil {
+			*value = plain
+		}
+	}
+	return settings
+}
+
 func (r *request) createTopic() (any, error) {
 	body := struct {
 		Partitions int32              `json:"partitions"`
@@ -123,7 +137,7 @@ func (r *request) createTopic() (any, error) {
 	if err := r.decode(&body); err != nil {
 		return nil, err
 	}
-	created, err := r.admin.CreateTopic(r.ctx, body.Partitions, body.Replicas, body.Settings, r.name)
+	created, err := r.admin.CreateTopic(r.ctx, body.Partitions, body.Replicas, expandUnits(body.Settings), r.name)
 	if err != nil {
 		return nil, explained(err, created.ErrMessage)
 	}
@@ -170,7 +184,7 @@ func (r *request) alterSettings() (any, error) {
 		return nil, err
 	}
 	var changes []kadm.AlterConfig
-	for name, value := range body {
+	for name, value := range expandUnits(body) {
 		if err := r.confirmed(); err != nil && removesRecords(name) {
 			return nil, err
 		}

@@ -24,3 +24,11 @@ func TestAChangelogTopicOffersNoActions(t *testing.T) {
 	}, time.Minute, 20*time.Millisecond)
 	c.has("GET topic?name=default.t", "", "may", `{"configure":false,"delete":false,"write":false}`)
 }
+
+func TestSettingsTakeUnitsAsOnTheCommandLine(t *testing.T) {
+	c := open(t, nil)
+	c.expect(400, "POST topic?name=t", `{"settings":{"retention.ms":"soon"}}`)
+	c.expect(200, "POST topic?name=t", `{"settings":{"retention.ms":"2d"}}`)
+	c.has("GET topic/settings?name=t", "", `settings.#(name=="retention.ms").value`, `"172800000"`)
+	c.has("PATCH topic/settings?name=t", `{"segment.bytes":"64MiB","segment.ms":null}`, `settings.#(name=="segment.bytes").value`, `"67108864"`)
+}

@@ -17,7 +17,7 @@ function pairs(area) {
 export function createTopic() {
   const input = h("input", { required: true, spellcheck: false });
   const [partitions, replicas] = [0, 1].map(() => h("input", { type: "number", min: "1", placeholder: "server default" }));
-  const settings = h("textarea", { rows: 3, placeholder: "retention.ms=86400000", spellcheck: false });
+  const settings = h("textarea", { rows: 3, placeholder: "retention.ms=7d", spellcheck: false });
   const submit = async () => {
     const { name } = await call("POST topic", { name: input.value.trim() }, {
       partitions: optionalNumber(partitions),
