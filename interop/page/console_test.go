@@ -117,6 +117,7 @@ func (r consoleRig) fillTables(s *server.Server) {
 		{"write numbers --create", string(numbers)},
 		{"write users --create --primary-key id", "id," + markup + "\n1,=1+1\n9007199254740993," + markup},
 		{"table alter users --add city:string"},
+		{"table create totals --schema id:int,n:int --primary-key id --aggregate n=sum --buckets 2"},
 		{"write users", "id,city\n1,Bergen"},
 	} {
 		command := exec.Command(r.binary, append(strings.Fields(step[0]), "--flight", s.FlightAddr())...)

@@ -29,7 +29,8 @@ declare namespace API {
   interface SearchEvent { record?: KafkaRecord; progress?: Progress; done?: SearchResult; error?: string }
 
   interface TableOptions {
-    bucket_key?: string[]; partition_by?: string[]; primary_key?: string[]; merge?: string; retention_ms?: number; retention_bytes?: number;
+    bucket_key?: string[]; partition_by?: string[]; primary_key?: string[]; retention_ms?: number; retention_bytes?: number;
+    merge?: string; version_column?: string; aggregates?: Record<string, string>;
   }
   interface Column { name: string; type: string; nullable: boolean }
   interface Bucket { partition: string; bucket: number; leader: number; log_start?: number; high_watermark?: number; bytes?: number }

@@ -197,6 +197,10 @@ async function tables() {
   await follow("Connect");
   await see('for_path("default", "users")');
   await look("connect");
+
+  await visit("table?name=totals&tab=changelog");
+  await see("sum(n)");
+  await see("This bucket has no rows.");
 }
 
 async function problems() {
@@ -211,6 +215,9 @@ async function appearance() {
   await visit("");
   await see("Groups furthest behind");
   assert.equal(await page.getByRole("img", { name: "over time" }).count(), 4);
+  await page.setViewportSize({ width: 1100, height: 800 });
+  const tops = await page.locator(".columns > *").evaluateAll((charts) => charts.map((chart) => chart.getBoundingClientRect().top));
+  assert.equal(tops[2], tops[3], "a chart is alone in its row");
   await page.emulateMedia({ colorScheme: "dark" });
   assert.ok((await red()) < 50);
   await look("overview-dark");

@@ -49,7 +49,7 @@ const recordList = (name, sought) => new List("Records", "Searching…", [
   { title: "Time", cell: (r) => h("a", { href: href("record", { name, partition: r.partition, offset: r.offset }) }, time(r.timestamp)) },
   { title: "Partition", cell: (r) => r.partition, className: "number" },
   { title: "Offset", cell: (r) => r.offset, className: "number" },
-  { title: "Key", cell: (r) => preview(r.key, sought) },
+  { title: "Key", cell: (r) => preview(r.key, sought), className: "key" },
   { title: "Value", cell: (r) => (r.value ? preview(r.value, sought) : badge("warning", "tombstone")), className: "wide" },
   { title: "Headers", cell: (r) => r.header_count || "", className: "number" },
   { title: "Size", cell: (r) => r.value && size(r.value.size), className: "number" },

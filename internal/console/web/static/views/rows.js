@@ -41,8 +41,8 @@ function offsetForm(view, buckets) {
     buckets.length > 1 && field("Bucket", bucket), field("First offset", from), h("button", {}, "Go"));
 }
 
-/** @param {View} view @param {API.Rows} page @param {boolean} isLog @param {boolean} changes */
-function grid(view, { columns, rows, from, start, end, more }, isLog, changes) {
+/** @param {View} view @param {API.Rows} page @param {boolean} isLog @param {boolean} changes @param {number} buckets */
+function grid(view, { columns, rows, from, start, end, more }, isLog, changes, buckets) {
   /** @type {import("../lib/list.js").Column<number>[]} */
   const cells = columns.map(({ name, type }, c) => ({
     title: name, note: type.split("<")[0], className: /^(u?int\d|float|decimal)/.test(type) ? "number" : "",
@@ -53,7 +53,8 @@ function grid(view, { columns, rows, from, start, end, more }, isLog, changes) {
     cells.unshift({ title: "Change", cell: (i) => badge(changeTones[String(rows[i].at(-1))], String(rows[i].at(-1))) });
   }
   if (isLog) cells.unshift({ title: "Offset", cell: (i) => h("span", "soft", from + i) });
-  const list = new List("Rows", view.params.has("key") ? "No row has this key." : "There are no rows here.", cells);
+  const empty = isLog && buckets > 1 && start === end ? "This bucket has no rows. Choose another above." : "There are no rows here.";
+  const list = new List("Rows", view.params.has("key") ? "No row has this key." : empty, cells);
   /** @param {string} label @param {number} to @param {boolean} enabled */
   const step = (label, to, enabled) => Object.assign(button(label, () => go(view.with({ from: to }))), { disabled: !enabled });
   const range = `Rows ${count(from - start + 1)} to ${count(from - start + rows.length)}${isLog ? ` of ${count(end - start)} in this bucket` : ""}`;
@@ -71,7 +72,7 @@ export async function rowsTab(view, t) {
   const download = (/** @type {string} */ format) =>
     h("a", { className: "button", href: apiURL("table/download", { ...selection, format: format.toLowerCase() }), download: "" }, `Download ${format}`);
   const content = await view.load("GET table/rows", { ...selection, key: view.params.getAll("key"), bucket: view.param("bucket"), from: view.param("from") })
-    .then((page) => grid(view, page, !key, changes), (error) => [notice("error", message(error))]);
+    .then((page) => grid(view, page, !key, changes, t.buckets.length), (error) => [notice("error", message(error))]);
   return [
     h("div", "row fields", key ? lookupForm(view, key) : offsetForm(view, t.buckets), h("span", "grow"),
       columnChoice(view, t.schemas.at(-1) ?? []), download("Parquet"), download("CSV")),

@@ -12,6 +12,12 @@ import { firstTable } from "./welcome.js";
 const retention = ({ retention_ms: ms = 0, retention_bytes: bytes = 0 }) =>
   [ms > 0 && duration(ms), bytes > 0 && size(bytes)].filter(Boolean).join(" or ") || "unlimited";
 
+/** @param {API.TableOptions} options */
+function mergeRule({ merge, version_column: version, aggregates = {} }) {
+  if (version) return `highest ${version}`;
+  return Object.entries(aggregates).map(([column, rule]) => `${rule}(${column})`).join(", ") || merge;
+}
+
 /** @param {View} view */
 export async function tables(view) {
   /** @type {List<API.TableSummary>} */
@@ -98,7 +104,8 @@ export async function table(view) {
   return [
     heading(t.name),
     facts({
-      "Primary key": options.primary_key?.join(", ") ?? "none", "Merge rule": options.merge, "Columns": t.schemas.at(-1)?.length, "Buckets": t.buckets.length,
+      "Primary key": options.primary_key?.join(", ") ?? "none", "Merge rule": mergeRule(options),
+      "Columns": t.schemas.at(-1)?.length, "Buckets": t.buckets.length,
       "Bucket key": options.bucket_key?.join(", "), "Partitioned by": options.partition_by?.join(", "), "Retention": retention(options),
     }),
     view.tabs("Rows", ...(options.primary_key ? ["Changelog"] : []), "Schema", "Buckets", "Connect"),
