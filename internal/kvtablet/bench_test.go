@@ -90,6 +90,29 @@ func BenchmarkBesidePebble(b *testing.B) {
 	b.ReportMetric(lookups/bareLookups, "lookups-of-bare(min0.6)")
 }
 
+// BenchmarkRandomUpdates updates random keys among a million in one of so many tablets, whose number decides the size of its
+// memtable. It reports the bytes that flushes and compactions write for each byte that is flushed.
+func BenchmarkRandomUpdates(b *testing.B) {
+	const keys = 1_000_000
+	for _, tablets := range []int{1, 64} {
+		b.Run(fmt.Sprint("tablets=", tablets), func(b *testing.B) {
+			r := newRig(b, b.TempDir(), protocol.Options{})
+			r.options.Tablets = tablets
+			require.NoError(b, r.reopen())
+			r.load(keys)
+			before := r.db.Metrics()
+			for b.Loop() {
+				r.submit(benchWrite(func(int64) int64 { return rand.Int64N(keys) }))
+			}
+			after := r.db.Metrics()
+			flushed := after.Levels[0].TableBytesFlushed - before.Levels[0].TableBytesFlushed
+			compacted := after.Total().TableBytesCompacted - before.Total().TableBytesCompacted
+			b.ReportMetric(float64(b.N*benchRows)/b.Elapsed().Seconds(), "upserts/s")
+			b.ReportMetric(float64(flushed+compacted)/float64(flushed), "write-amplification")
+		})
+	}
+}
+
 // BenchmarkRecovery opens a tablet without local files, from a store in memory, after each key was written so many times.
 func BenchmarkRecovery(b *testing.B) {
 	for _, c := range []struct{ keys, history int64 }{{1e6, 1}, {1e6, 5}, {1e7, 1}, {1e7, 3}} {

@@ -112,6 +112,7 @@ func (e *Env) pebbleOptions(memtable int64, fail func(error)) *pebble.Options {
 	}
 	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
 	o.TargetFileSizes[0] = 8 << 20
+	o.LBaseMaxBytes = min(4*memtable, 64<<20) // every few flushes of random keys rewrite the whole base level
 	return o
 }
 
