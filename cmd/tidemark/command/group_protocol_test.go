@@ -28,3 +28,15 @@ func TestGroupCommandsCoverTheConsumerProtocol(t *testing.T) {
 	stop()
 	run("group", "delete", "g")
 }
+
+func TestConsumeNamesAGroupOfAnotherType(t *testing.T) {
+	server := startServer(t)
+	done(t, "a\n", "produce", "t", "-s", server)
+	done(t, "", "group", "config", "workers", "--config", "share.auto.offset.reset=earliest", "-s", server)
+	done(t, "", "consume", "t", "-g", "workers", "--group-protocol", "share", "-n", "1", "-s", server)
+	commit(t, server, "billing", "t", map[int32]int64{0: 0})
+	for protocol, group := range map[string]string{"classic": "workers", "consumer": "workers", "share": "billing"} {
+		require.Contains(t, tidemark(t, "", "consume", "t", "-g", group, "--group-protocol", protocol, "-s", server).Err,
+			`group "`+group+`" cannot be joined with --group-protocol `+protocol)
+	}
+}

@@ -5,10 +5,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
@@ -174,7 +176,16 @@ func (f *consumeFlags) run(c *cobra.Command, client *kclient.Flags, topic string
 	if errors.Is(err, context.Canceled) {
 		err = nil // the user ended it
 	}
-	return errors.Join(kclient.Explain("topic", topic, err), out.Flush())
+	return errors.Join(cmp.Or(f.wrongGroupType(err), kclient.Explain("topic", topic, err)), out.Flush())
+}
+
+// wrongGroupType explains the errors with which a group of another type refuses a member. It returns nil for other errors.
+func (f *consumeFlags) wrongGroupType(err error) error {
+	if !errors.Is(err, kerr.GroupIDNotFound) && !errors.Is(err, kerr.InconsistentGroupProtocol) {
+		return nil
+	}
+	return fmt.Errorf("group %q cannot be joined with --group-protocol %s; 'tidemark group list' shows its type and protocol",
+		f.group, f.protocol)
 }
 
 // printer returns the function that writes one record.

@@ -65,7 +65,7 @@ func (f *consumeFlags) runShared(c *cobra.Command, client *kclient.Flags, topic 
 		case failure == nil || len(d.records) > 0 || ctx.Err() != nil:
 			worked = time.Now()
 		case isFinal(failure) || time.Since(worked) > shareOutage:
-			return kclient.Explain("group", f.group, failure)
+			return cmp.Or(f.wrongGroupType(failure), kclient.Explain("group", f.group, failure))
 		default:
 			<-time.After(shareWait)
 		}
