@@ -63,14 +63,14 @@ func (c *call) describableShareTopics(offsets []sharegroup.Offset) (topics []kms
 
 func (c *call) describedShareOffsets(wanted []kmsg.DescribeShareGroupOffsetsRequestGroupTopic, offsets []sharegroup.Offset,
 ) (topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic) {
-	stored, lags := map[coordinator.TopicPartition]sharegroup.Offset{}, map[coordinator.TopicPartition]int64{}
+	stored := map[coordinator.TopicPartition]sharegroup.Offset{}
 	for _, o := range offsets {
-		key := coordinator.TopicPartition{Topic: o.Topic, Partition: o.Index}
-		stored[key], lags[key] = o, o.Finished
+		stored[coordinator.TopicPartition{Topic: o.Topic, Partition: o.Index}] = o
 	}
+	var lags map[coordinator.TopicPartition]int64
 	shares := c.server.options.Shares
 	if shares != nil {
-		shares.Lags(c.conn.ctx, lags)
+		lags = shares.Lags(c.conn.ctx, offsets)
 	}
 	for _, rt := range wanted {
 		out := kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: rt.Topic}

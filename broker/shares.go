@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/internal/assignor"
 	"github.com/tidemark-io/tidemark/internal/share/sharefetch"
+	"github.com/tidemark-io/tidemark/internal/share/sharegroup"
 	"github.com/tidemark-io/tidemark/internal/share/sharepartition"
 	"github.com/tidemark-io/tidemark/internal/share/sharestate"
 	"github.com/tidemark-io/tidemark/partition"
@@ -19,8 +20,8 @@ import (
 // Shares is what the broker needs for share groups, beyond [Groups].
 type Shares struct {
 	Sessions *sharefetch.Manager
-	// Lags replaces each offset by how far it is behind its partition, or by -1 if that is not known.
-	Lags func(ctx context.Context, offsets map[coordinator.TopicPartition]int64)
+	// Lags returns the number of unfinished records in each partition of a group, or -1 where that is not known.
+	Lags func(ctx context.Context, offsets []sharegroup.Offset) map[coordinator.TopicPartition]int64
 }
 
 // shareTopicsShape is the partitions of ShareFetch and ShareAcknowledge, with their acknowledgements.

@@ -50,7 +50,7 @@ func (g *group) handleAsShare(r Request) Answer {
 func (g *group) sharesAsOffsets() *group {
 	view := newGroup(g.shard, g.id)
 	for _, o := range g.share.Offsets() {
-		view.put(OffsetRecord{Topic: o.Topic, Partition: o.Index, Offset: &Offset{Offset: o.Finished, LeaderEpoch: -1, TopicID: o.Partition.Topic}}, 0)
+		view.put(OffsetRecord{Topic: o.Topic, Partition: o.Index, Offset: &Offset{Offset: o.Next - o.Unfinished, LeaderEpoch: -1, TopicID: o.Partition.Topic}}, 0)
 	}
 	return view
 }

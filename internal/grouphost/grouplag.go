@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
+	"github.com/tidemark-io/tidemark/internal/share/sharegroup"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -24,21 +25,31 @@ func (h *Host) States() []observe.GroupState {
 	listing := groups.List(ctx)
 	asked := make([]askedGroup, 0, len(listing.Groups))
 	for _, g := range listing.Groups {
+		var offsets coordinator.Request = &coordinator.Fetch{Group: g.Group, All: true}
+		if g.Type == "share" {
+			offsets = &coordinator.ShareRequest{Group: g.Group, Op: coordinator.ShareDescribe{}}
+		}
 		asked = append(asked, askedGroup{
 			name: g.Group, state: string(g.State),
 			members: groups.Submit(&coordinator.Describe{Group: g.Group}),
-			offsets: groups.Submit(&coordinator.Fetch{Group: g.Group, All: true}),
+			offsets: groups.Submit(offsets),
 		})
 	}
 	states := make([]observe.GroupState, 0, len(asked))
 	var commits []*commit
 	for _, a := range asked {
 		described, _ := answerOf(ctx, a.members).(*coordinator.Description)
-		fetched, _ := answerOf(ctx, a.offsets).(*coordinator.FetchAnswer)
-		if described == nil || described.Err != nil || fetched == nil || fetched.Err != nil {
+		if described == nil || described.Err != nil {
 			continue // it has just gone, or time ran out
 		}
-		commits = appendCommits(commits, len(states), fetched.Topics)
+		offsets := answerOf(ctx, a.offsets)
+		if fetched, ok := offsets.(*coordinator.FetchAnswer); ok && fetched.Err == nil {
+			commits = appendCommits(commits, len(states), fetched.Topics)
+		} else if shared, ok := offsets.(*coordinator.ShareAnswer); ok && shared.Err == nil {
+			commits = appendShareCommits(commits, len(states), shared.Offsets)
+		} else {
+			continue
+		}
 		states = append(states, observe.GroupState{
 			Name: a.name, State: a.state, Members: len(described.Members), Rebalances: described.Rebalances,
 		})
@@ -74,13 +85,30 @@ type commit struct {
 	group  int // index among the states
 	offset int64
 	lag    int64 // -1 if unknown
+
+	// A share group also has unfinished records below its offset, and reads past records that are not due.
+	share      bool
+	unfinished int64
+	retained   int64 // offsets in the log, which bound the lag
+}
+
+func appendShareCommits(commits []*commit, group int, offsets []sharegroup.Offset) []*commit {
+	for _, o := range offsets {
+		commits = append(commits, &commit{
+			TopicPartition: coordinator.TopicPartition{Topic: o.Topic, Partition: o.Index},
+			group:          group, offset: o.Next, lag: -1, share: true, unfinished: o.Unfinished,
+		})
+	}
+	return commits
 }
 
 func appendCommits(commits []*commit, group int, topics []coordinator.FetchedTopic) []*commit {
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			if p.Err == nil && p.Offset >= 0 {
-				commits = append(commits, &commit{coordinator.TopicPartition{Topic: t.Topic, Partition: p.Partition}, group, p.Offset, -1})
+				commits = append(commits, &commit{
+					TopicPartition: coordinator.TopicPartition{Topic: t.Topic, Partition: p.Partition}, group: group, offset: p.Offset, lag: -1,
+				})
 			}
 		}
 	}
@@ -92,7 +120,7 @@ func (h *Host) measure(ctx context.Context, commits []*commit) {
 	remote := map[int32][]*commit{}
 	for _, c := range commits {
 		if l, _, err := h.config.Lead(c.Topic, c.Partition); err == nil {
-			c.lag = behind(l, c.offset)
+			c.measureLocal(l)
 		} else if _, p, _ := h.config.Locate(c.Topic, c.Partition); p.Leader >= 0 && p.Leader != h.config.Env.NodeID {
 			remote[p.Leader] = append(remote[p.Leader], c)
 		}
@@ -102,6 +130,22 @@ func (h *Host) measure(ctx context.Context, commits []*commit) {
 		asking.Go(func() { h.remoteLags(ctx, leader, commits) })
 	}
 	asking.Wait()
+	for _, c := range commits {
+		if c.share && c.lag >= 0 {
+			c.lag = min(c.lag+c.unfinished, c.retained)
+		}
+	}
+}
+
+func (c *commit) measureLocal(l *partition.Log) {
+	o := l.Offsets()
+	end := o.HighWatermark
+	if c.share {
+		c.retained = end - o.LogStart
+	} else if due, err := l.ListOffset(partition.Latest, partition.ReadUncommitted); err == nil {
+		end = due.Offset // on a scheduled topic, the first record that is not due
+	}
+	c.lag = behind(l, c.offset, end)
 }
 
 // A consumer that has read everything may have committed an offset just before the markers that end transactions, and
@@ -112,8 +156,7 @@ const (
 )
 
 // behind returns how many offsets a group is behind its commit, or 0 when only markers follow.
-func behind(l *partition.Log, committed int64) int64 {
-	end := l.Offsets().HighWatermark
+func behind(l *partition.Log, committed, end int64) int64 {
 	n := max(end-committed, 0)
 	if n > 0 && n <= fewOffsets && l.OnDisk() && onlyMarkers(l, committed, end) {
 		return 0

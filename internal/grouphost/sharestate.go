@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/internal/assignor"
+	"github.com/tidemark-io/tidemark/internal/share/sharegroup"
 	"github.com/tidemark-io/tidemark/internal/share/sharestate"
 )
 
@@ -81,16 +82,15 @@ func (h *Host) atCoordinator(ctx context.Context, group string, op any, remote f
 	}
 }
 
-// Lags replaces each offset by how far it is behind its partition, or by -1 if the leader does not answer in time.
-func (h *Host) Lags(ctx context.Context, offsets map[coordinator.TopicPartition]int64) {
+// Lags returns the number of unfinished records in each partition of a share group, or -1 if the leader does not answer in time.
+func (h *Host) Lags(ctx context.Context, offsets []sharegroup.Offset) map[coordinator.TopicPartition]int64 {
 	ctx, cancel := context.WithTimeout(ctx, groupsTime)
 	defer cancel()
-	var commits []*commit
-	for p, offset := range offsets {
-		commits = append(commits, &commit{TopicPartition: p, offset: offset, lag: -1})
-	}
+	commits := appendShareCommits(nil, 0, offsets)
 	h.measure(ctx, commits)
+	lags := make(map[coordinator.TopicPartition]int64, len(commits))
 	for _, c := range commits {
-		offsets[c.TopicPartition] = c.lag
+		lags[c.TopicPartition] = c.lag
 	}
+	return lags
 }

@@ -75,6 +75,10 @@ func lagOf(ctx context.Context, kc *kgo.Client, g kadm.DescribedGroup) (groupLag
 			}
 		}
 	}
+	shared, err := shareOffsets(ctx, admin, g)
+	if err != nil {
+		return out, err
+	}
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
 		rows, err := topicLag(ctx, kc, topic, slices.Sorted(maps.Keys(topics[topic])), committed[topic])
 		if err != nil {
@@ -84,12 +88,25 @@ func lagOf(ctx context.Context, kc *kgo.Client, g kadm.DescribedGroup) (groupLag
 			if m, ok := readers[topic][row.Partition]; ok {
 				row.Member, row.Host = m.ClientID, m.ClientHost
 			}
+			if o, ok := shared[topic][row.Partition]; ok && o.Err == nil && o.Lag >= 0 {
+				row.Lag, row.End = o.Lag, max(row.End, row.Committed+o.Lag) // includes records that are not due
+			}
 			out.Total += row.Lag
 			out.Largest = max(out.Largest, row.Lag)
 			out.Partitions = append(out.Partitions, row)
 		}
 	}
 	return out, nil
+}
+
+// shareOffsets returns the server's count of a share group's unfinished records, which need not be the last ones of their
+// partition. It returns nothing for another kind of group.
+func shareOffsets(ctx context.Context, admin *kadm.Client, g kadm.DescribedGroup) (kadm.ShareOffsets, error) {
+	if g.ProtocolType != "share" {
+		return nil, nil
+	}
+	described, err := admin.DescribeShareGroupOffsets(ctx, g.Group)
+	return described[g.Group].Offsets, kclient.Explain("group", g.Group, cmp.Or(err, described[g.Group].Err))
 }
 
 // topicLag measures a group's lag in partitions of one topic. Deleted topics and partitions are left out.

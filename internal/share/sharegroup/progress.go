@@ -87,7 +87,8 @@ type Offset struct {
 	Topic string
 	assignor.Partition
 	Start       int64 // the first unfinished offset
-	Finished    int64 // Start plus the finished offsets after it; the high watermark minus this is the lag
+	Next        int64 // the first offset that the group has not looked at
+	Unfinished  int64 // how many offsets below Next are unfinished
 	LeaderEpoch int32
 }
 
@@ -97,7 +98,7 @@ func (g *Group) Offsets() (all []Offset) {
 		p := g.partitions[id]
 		if name, exists := g.host.Catalog.NameOf(id.Topic); exists && p.Next >= 0 {
 			start, unfinished := sharestate.State{Next: p.Next, Pages: p.pages}.Progress()
-			all = append(all, Offset{name, id, start, p.Next - unfinished, p.LeaderEpoch})
+			all = append(all, Offset{name, id, start, p.Next, unfinished, p.LeaderEpoch})
 		}
 	}
 	return all
