@@ -172,6 +172,9 @@ func (m *mixed) open(o Options) {
 	m.bench.env.direct = alignedFS{m.faults}
 	o.Config = smallSegments()
 	o.Config.DirectIO, o.Config.TailCacheBytes = m.seed%2 == 1, 0
+	if m.seed%4 == 3 {
+		o.Config.DirectMinBytes = 120
+	}
 	l, err := Open(m.bench.env, testDir, o)
 	require.NoError(m.t, err)
 	m.log = l

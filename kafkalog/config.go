@@ -65,6 +65,8 @@ type Config struct {
 	Preallocate bool
 	// DirectIO writes the active segment past the page cache. Each append then waits for the device, and still needs a sync.
 	DirectIO bool
+	// DirectMinBytes is the smallest write that DirectIO applies to. Smaller ones go through the page cache and do not wait.
+	DirectMinBytes int64
 	// TailCacheBytes is how much of the log's end stays in memory for readers under DirectIO. It takes twice that.
 	TailCacheBytes int64
 

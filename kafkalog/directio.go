@@ -36,7 +36,7 @@ func (l *Log) prepareWrite(c *Config, s *segment) error {
 			_ = t.file.Truncate(size) // frees a partial reservation, as sealing will
 		}
 	}
-	if !c.DirectIO || s.space.buffered {
+	if !c.DirectIO || s.space.buffered || l.mu.stage.bytes < c.DirectMinBytes {
 		return nil
 	}
 	if t.direct == nil {

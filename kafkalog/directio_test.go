@@ -37,10 +37,13 @@ func (f alignedFile) WriteAt(p []byte, position int64) (int, error) {
 
 func TestDirectIOAndPreallocationLeaveTheSameFiles(t *testing.T) {
 	b := newBenchOn(t, vfs.OS())
-	var files [2][][]byte
+	var files [3][][]byte
 	for i := range files {
 		c, rng := DefaultConfig(), rand.New(rand.NewPCG(1, 2))
-		c.SegmentBytes, c.TailCacheBytes, c.DirectIO, c.Preallocate = 300_000, 16<<10, i == 1, i == 1
+		c.SegmentBytes, c.TailCacheBytes, c.DirectIO, c.Preallocate = 300_000, 16<<10, i > 0, i > 0
+		if i == 2 {
+			c.DirectMinBytes = 5000
+		}
 		l, err := Open(b.env, t.TempDir(), Options{Config: c})
 		require.NoError(t, err)
 		for n := range int64(100) {
@@ -55,6 +58,24 @@ func TestDirectIOAndPreallocationLeaveTheSameFiles(t *testing.T) {
 		}
 	}
 	require.Equal(t, files[0], files[1])
+	require.Equal(t, files[0], files[2])
+}
+
+// failingDirectFS opens files for direct I/O that take no write.
+type failingDirectFS struct{ vfs.FS }
+
+func (f failingDirectFS) OpenDirect(name string) (vfs.File, error) {
+	return faultfs.New(f.FS, faultfs.FailMatching(faultfs.OpWriteAt, "*.log", syscall.ENOSPC)).Open(name, vfs.ReadWrite)
+}
+
+func TestSmallAppendsGoThroughThePageCache(t *testing.T) {
+	c := DefaultConfig()
+	c.DirectIO, c.DirectMinBytes = true, 5000
+	l := newBenchOn(t, failingDirectFS{memfs.New()}).open(Options{Config: c})
+	mustAppend(t, l, data{size: 4000})
+	require.Nil(t, l.view.Load().active().cache.Load(), "small appends take no memory")
+	_, err := l.Append(data{size: 6000}.build(t), AppendOptions{})
+	require.ErrorIs(t, err, syscall.ENOSPC)
 }
 
 func TestPreallocationIsAskedForOnceAndMayBeRefused(t *testing.T) {

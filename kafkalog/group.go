@@ -376,7 +376,7 @@ func (l *Log) commitStaged(c *Config) error {
 		err = l.prepareWrite(c, active)
 	}
 	if err == nil {
-		err = l.writeBuffers(active)
+		err = l.writeBuffers(c, active)
 		written = err == nil
 	}
 	if written {
@@ -410,9 +410,11 @@ func deviceFailed(err error) bool {
 }
 
 // writeBuffers writes what is staged at the end of the active segment.
-func (l *Log) writeBuffers(active *segment) (err error) {
+func (l *Log) writeBuffers(c *Config, active *segment) (err error) {
 	st, t, position := l.mu.stage, &l.mu.tail, active.size.Load()
 	switch cache := active.cache.Load(); {
+	case cache != nil && st.bytes < c.DirectMinBytes:
+		err = cache.Append(t.file, st.buffers, int(st.bytes))
 	case cache != nil:
 		err = cache.Append(t.direct, st.buffers, int(st.bytes))
 	case len(st.buffers) == 1:

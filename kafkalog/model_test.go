@@ -623,6 +623,7 @@ func (m *model) setConfig(t *rapid.T) {
 	m.conf.IndexIntervalBytes = rapid.Int64Range(0, 300).Draw(t, "interval")
 	m.conf.SegmentIndexBytes = rapid.SampledFrom([]int64{24, 48, 10 << 20}).Draw(t, "index")
 	m.conf.DirectIO, m.conf.TailCacheBytes = rapid.Bool().Draw(t, "direct"), 0
+	m.conf.DirectMinBytes = rapid.SampledFrom([]int64{0, 120}).Draw(t, "smallest direct write")
 	m.conf.FileDeleteDelayMs = rapid.SampledFrom([]int64{0, 1000}).Draw(t, "delay")
 	m.log.SetConfig(m.conf)
 }

@@ -9,6 +9,9 @@ import (
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
+// directMinBytes is the size from which a direct write costs less than a copy into the page cache. The journal takes smaller ones.
+const directMinBytes = journalLogBytes
+
 // flushMode is the topic's tidemark.flush.
 type flushMode uint8
 
@@ -139,7 +142,7 @@ func (s *settings) logConfig(producerExpiry time.Duration) kafkalog.Config {
 	k.MonotonicSchedule = c.DeliveryScheduleMonotonic
 	k.ClockUncertaintyMs = c.DeliveryClockUncertaintyMs
 	k.Preallocate = c.Preallocate
-	k.DirectIO = c.DirectIO
+	k.DirectIO, k.DirectMinBytes = c.DirectIO, directMinBytes
 	k.FlushMessages = math.MaxInt64
 	k.FlushMs = math.MaxInt64
 	k.LogAppendTime = c.MessageTimestampType == topicconfig.LogAppendTime
