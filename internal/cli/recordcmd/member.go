@@ -21,6 +21,8 @@ type shareMember struct {
 	client           *kgo.Client
 	group, topic, id string
 
+	coordinator *kgo.Broker // nil until it is found, and after a failed heartbeat
+
 	epoch    int32
 	nextBeat time.Time
 	topicID  [16]byte
@@ -53,18 +55,34 @@ func newShareMember(client *kgo.Client, group, topic string) *shareMember {
 	return &shareMember{client: client, group: group, topic: topic, id: id, sessions: map[int32]int32{}, turn: int(id[0])}
 }
 
+// findCoordinator bypasses the client's cache of coordinators, which a failed heartbeat does not invalidate.
+func (m *shareMember) findCoordinator(ctx context.Context) (*kgo.Broker, error) {
+	if m.coordinator != nil {
+		return m.coordinator, nil
+	}
+	resp, err := (&kmsg.FindCoordinatorRequest{CoordinatorKey: m.group}).RequestWith(ctx, m.client)
+	if err != nil {
+		return nil, err
+	}
+	return m.client.Broker(int(resp.NodeID)), kerr.ErrorForCode(resp.ErrorCode)
+}
+
 // heartbeat joins or stays in the group, and finds the leaders of the assigned partitions.
 func (m *shareMember) heartbeat(ctx context.Context) error {
 	beat := kmsg.ShareGroupHeartbeatRequest{GroupID: m.group, MemberID: m.id, MemberEpoch: m.epoch, SubscribedTopicNames: []string{m.topic}}
-	m.epoch = 0 // joins again after a failure
-	resp, err := beat.RequestWith(ctx, m.client)
+	coordinator, err := m.findCoordinator(ctx)
+	if err != nil {
+		return err
+	}
+	m.epoch, m.coordinator = 0, nil // joins again after a failure
+	resp, err := beat.RequestWith(ctx, coordinator)
 	if err != nil {
 		return err
 	}
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return err
 	}
-	if m.epoch = resp.MemberEpoch; resp.Assignment != nil {
+	if m.epoch, m.coordinator = resp.MemberEpoch, coordinator; resp.Assignment != nil {
 		m.assigned = nil
 		for _, t := range resp.Assignment.TopicPartitions {
 			m.topicID, m.assigned = t.TopicID, t.Partitions
