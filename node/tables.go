@@ -104,7 +104,7 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 	}
 	n.flight = flightserver.New(flightserver.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, NewWriterID: n.producerIDs.Take,
-		Advertised: n.flightAdvertised, Address: n.flightAddressOf, Dial: n.peers.Dial, Topics: topictable.New(backend{n: n}),
+		Advertised: n.flightAdvertised, Address: n.flightAddressOf, Dial: n.peers.DialWhileAlive, Topics: topictable.New(backend{n: n}),
 		DisableAutoCreate: c.Tables.DisableAutoCreate, DecodeBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare,
 		ServerOptions: grpcauth.ServerOptions(gate, n.security.Quotas()), TLS: auth.ProtocolOf(c.Tables.Flight.Listen).TLS(),
 		CheckSpace: checkSpace, Finished: observe.Flight(n.env.Reg), Now: c.Now, Log: n.log,

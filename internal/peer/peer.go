@@ -99,6 +99,32 @@ func (c *Client) whileAlive(ctx context.Context, node int32) (context.Context, c
 	return ctx, func(cause error) { slow.Stop(); cancel(cause) }
 }
 
+// DialWhileAlive is Dial for other protocols: the connection is closed once the node's current process is fenced.
+func (c *Client) DialWhileAlive(ctx context.Context, node int32, addr string) (net.Conn, error) {
+	alive, end := c.whileAlive(context.Background(), node)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(alive, cancel)()
+	nc, err := c.Dial(ctx, node, addr)
+	if err != nil {
+		end(nil)
+		return nil, err
+	}
+	context.AfterFunc(alive, func() { _ = nc.Close() })
+	return watchedConn{nc, end}, nil
+}
+
+// watchedConn stops watching its node when it is closed.
+type watchedConn struct {
+	net.Conn
+	end context.CancelCauseFunc
+}
+
+func (c watchedConn) Close() error {
+	defer c.end(nil)
+	return c.Conn.Close()
+}
+
 // take returns a pooled connection to the node's current process, or nil.
 func (c *Client) take(node int32) *Conn {
 	b, _ := c.view().Broker(node)

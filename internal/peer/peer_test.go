@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"io"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -12,7 +13,8 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-func TestARequestToAHangingNodeEndsWhenTheNodeIsFenced(t *testing.T) {
+// clientOfHangingNode returns a client whose connections to node 2 are never read, and which sees it fenced once it has dialed.
+func clientOfHangingNode(t *testing.T) *Client {
 	var view atomic.Pointer[meta.State]
 	view.Store(meta.Empty())
 	apply := func(command meta.Command) meta.Result {
@@ -32,7 +34,18 @@ func TestARequestToAHangingNodeEndsWhenTheNodeIsFenced(t *testing.T) {
 		unread, _ := net.Pipe()
 		return unread, nil
 	}
-	_, err := c.Request(t.Context(), 2, kmsg.NewPtrMetadataRequest())
+	return c
+}
+
+func TestAConnectionToAHangingNodeClosesWhenTheNodeIsFenced(t *testing.T) {
+	conn, err := clientOfHangingNode(t).DialWhileAlive(t.Context(), 2, "unused:2")
+	require.NoError(t, err)
+	_, err = conn.Read(make([]byte, 1))
+	require.ErrorIs(t, err, io.ErrClosedPipe)
+}
+
+func TestARequestToAHangingNodeEndsWhenTheNodeIsFenced(t *testing.T) {
+	_, err := clientOfHangingNode(t).Request(t.Context(), 2, kmsg.NewPtrMetadataRequest())
 	require.ErrorIs(t, err, ErrUnavailable)
 	require.ErrorContains(t, err, "Metadata request")
 }
