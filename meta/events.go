@@ -16,7 +16,7 @@ type Events struct {
 	FellBack func(FallbackEvent)
 	// Stopped is called once, when the log stops for a reason other than Close.
 	Stopped func(error)
-	// Liveness reports each failed attempt of a [Member] to retake a liveness key that it lost, and nil when it has the key again.
+	// Liveness reports that a [Member] lost its liveness key, each failed attempt to retake it, and nil when it has the key again.
 	Liveness func(err error)
 }
 

@@ -244,6 +244,13 @@ func (m *Member) Proved() time.Time {
 	return m.claim.Proved()
 }
 
+// Regaining reports whether the member has lost its liveness key and is trying to take it again.
+func (m *Member) Regaining() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.claim == nil
+}
+
 // Renew begins a new epoch of the node and returns it. Requests of this process under the old one are refused from then
 // on. If another process has taken the node over it fails with [NodeEpochMismatch], whether or not [Member.Lost] has
 // reported it yet.
@@ -350,7 +357,7 @@ func (m *Member) keep(life context.Context) error {
 		select {
 		case <-changed:
 		case <-tick.C:
-			m.tend(life)
+			m.whileKeyIsHeld(life, m.tend)
 		case <-m.keyLost():
 			if err := m.regain(life); err != nil {
 				return err
@@ -361,6 +368,23 @@ func (m *Member) keep(life context.Context) error {
 		}
 	}
 	return life.Err()
+}
+
+// whileKeyIsHeld cancels f when the liveness key is lost. Otherwise a backend that hangs would hide the loss.
+func (m *Member) whileKeyIsHeld(life context.Context, f func(context.Context)) {
+	ctx, cancel := context.WithCancel(life)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel()
+	lost := m.keyLost()
+	watcher.Go(func() {
+		select {
+		case <-lost:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	f(ctx)
 }
 
 // tend asks for the lease, or looks who lives if this process holds it, and makes the holder the coordinator. What fails is done
@@ -433,6 +457,7 @@ func (m *Member) regain(life context.Context) error {
 	m.mu.Lock()
 	m.proved, m.claim = m.claim.Proved(), nil
 	m.mu.Unlock()
+	m.reportLiveness(fmt.Errorf("%w: the liveness key was not renewed in time", ErrUnavailable))
 	claim, err := m.takeKey(life, func(why error) error {
 		if life.Err() == nil {
 			m.reportLiveness(why)

@@ -70,6 +70,60 @@ func TestMP8_AKeyThatExpiredIsTakenAgain(t *testing.T) {
 	})
 }
 
+// hanging is a backend whose calls on expiring keys get no answer between hang and the close of back.
+type hanging struct {
+	meta.Backend
+	hang atomic.Bool
+	back chan struct{}
+}
+
+func (h *hanging) wait(ctx context.Context) error {
+	if h.hang.Load() {
+		select {
+		case <-h.back:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+func (h *hanging) Claim(ctx context.Context, key string, value []byte) (meta.Claim, error) {
+	if err := h.wait(ctx); err != nil {
+		return nil, err
+	}
+	return h.Backend.Claim(ctx, key, value)
+}
+
+func (h *hanging) Claims(ctx context.Context, prefix string) (map[string][]byte, error) {
+	if err := h.wait(ctx); err != nil {
+		return nil, err
+	}
+	return h.Backend.Claims(ctx, prefix)
+}
+
+func TestALostKeyIsReportedWhileTheBackendHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		storage := metatest.NewMemory("c")
+		backend := &hanging{Backend: storage.Join(), back: make(chan struct{})}
+		var lost atomic.Bool
+		l := open(t, backend, meta.Options{Node: 5, Events: meta.Events{Liveness: func(err error) { lost.Store(err != nil) }}})
+		m, err := meta.Join(t.Context(), l, meta.MemberOptions{Node: 5})
+		require.NoError(t, err)
+		defer m.Close()
+		backend.hang.Store(true)
+		pass(time.Minute)
+		require.True(t, storage.Expire("live/5"))
+		synctest.Wait()
+		require.True(t, lost.Load())
+		require.True(t, m.Regaining())
+
+		close(backend.back)
+		synctest.Wait()
+		require.False(t, lost.Load())
+		require.False(t, m.Regaining())
+	})
+}
+
 func TestMD2_AMemberWhoseNodeWasTakenOverHearsOfIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		storage := metatest.NewMemory("c")

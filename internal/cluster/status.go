@@ -12,7 +12,7 @@ import (
 // Status summarizes the metadata.
 func (m *Member) Status() clusterstatus.Status {
 	view := m.o.Meta.View()
-	s := clusterstatus.Status{Controller: m.ControllerID()}
+	s := clusterstatus.Status{Controller: m.ControllerID(), Stale: m.o.Member.Regaining()}
 	leaders, replicas, buckets := map[int32]int{}, map[int32]int{}, map[int32]int{}
 	count := func(n *int, is bool) {
 		if is {

@@ -24,6 +24,8 @@ type Status struct {
 	Reassigning     int    `json:"reassigning_partitions"`
 	Buckets         int    `json:"buckets"`
 	OfflineBuckets  int    `json:"offline_buckets"`
+	// Stale is set while the answering node has no lease in etcd: the rest is what it knew before.
+	Stale bool `json:"stale"`
 }
 
 // Node is a registered node and what it holds.
@@ -42,8 +44,8 @@ type Node struct {
 // Active reports whether the node may lead.
 func (n Node) Active() bool { return n.State == "active" }
 
-// Healthy reports whether everything has a leader and all its replicas in sync.
-func (s *Status) Healthy() bool { return s.Offline+s.UnderReplicated+s.OfflineBuckets == 0 }
+// Healthy reports whether everything is known to have a leader and all its replicas in sync.
+func (s *Status) Healthy() bool { return !s.Stale && s.Offline+s.UnderReplicated+s.OfflineBuckets == 0 }
 
 // Fetch asks a server. The status is nil if the server is not part of a Tidemark cluster, or the client may not describe it.
 func Fetch(ctx context.Context, server kmsg.Requestor) (status *Status, err error) {

@@ -163,6 +163,11 @@ func TestDiskTopicsAreServedWhileEtcdIsAway(t *testing.T) {
 	for expiry := time.Now().Add(3 * time.Second); time.Now().Before(expiry); {
 		produce()
 	}
+	for _, n := range f.Nodes {
+		_, err := n.Await(f.ctx, func(s *clusterstatus.Status) bool { return s.Stale })
+		f.must(err)
+	}
+	require.NotContains(t, f.cli("", "cluster"), "healthy")
 	f.heal()
 	f.cli("", "topic", "create", "later")
 	f.must(f.AwaitHealthy(f.ctx))

@@ -41,6 +41,8 @@ func verdict(s *clusterstatus.Status) string {
 	var parts []string
 	if s.Healthy() {
 		parts = []string{"healthy"}
+	} else if s.Stale {
+		parts = []string{"the node that answered has lost its lease in etcd, so this may be out of date"}
 	}
 	add := func(n int, noun, state string) {
 		if n > 0 {
