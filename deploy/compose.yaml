@@ -27,7 +27,7 @@ services:
     volumes: ["etcd:/data"]
   seaweedfs:
     image: chrislusf/seaweedfs
-    command: server -s3 -dir=/data -master.volumeSizeLimitMB=256 -volume.max=100
+    command: server -s3 -dir=/data -master.volumeSizeLimitMB=256 -volume.max=100 -master.telemetry=false
     environment: {AWS_ACCESS_KEY_ID: example, AWS_SECRET_ACCESS_KEY: example-secret}
     volumes: ["objects:/data"]
   bucket:
