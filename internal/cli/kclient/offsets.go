@@ -50,13 +50,22 @@ func AskOffsets(
 		out[p] = Listed{Err: errors.New("it is missing from the server's answer")}
 	}
 	req.Topics = append(req.Topics, rt)
-	resp, err := req.RequestWith(ctx, kc)
-	if err != nil {
-		return nil, fmt.Errorf("topic %q: asking for offsets: %w", topic, err)
-	}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			out[p.Partition] = Listed{p.Offset, kerr.ErrorForCode(p.ErrorCode)}
+	for _, shard := range kc.RequestSharded(ctx, req) {
+		if errors.Is(shard.Err, kerr.LeaderNotAvailable) {
+			for _, t := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
+				for _, p := range t.Partitions {
+					out[p.Partition] = Listed{-1, shard.Err}
+				}
+			}
+			continue
+		}
+		if shard.Err != nil {
+			return nil, fmt.Errorf("topic %q: asking for offsets: %w", topic, shard.Err)
+		}
+		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range t.Partitions {
+				out[p.Partition] = Listed{p.Offset, kerr.ErrorForCode(p.ErrorCode)}
+			}
 		}
 	}
 	return out, nil
