@@ -40,3 +40,14 @@ func TestConsumeNamesAGroupOfAnotherType(t *testing.T) {
 			`group "`+group+`" cannot be joined with --group-protocol `+protocol)
 	}
 }
+
+func TestDescribeShowsThePartitionsOfAShareMember(t *testing.T) {
+	t.Setenv("TIDEMARK_SERVER", startServer(t))
+	done(t, "", "topic", "create", "t", "--partitions", "2")
+	done(t, "job\n", "produce", "t")
+	done(t, "", "group", "config", "workers", "--config", "share.auto.offset.reset=earliest")
+	out, _, stop := background(t, "consume", "t", "-g", "workers", "--group-protocol", "share")
+	defer stop()
+	out.waitFor(t, "job")
+	require.Regexp(t, `tidemark-cli .* t 0,1\n`, done(t, "", "group", "describe", "workers"))
+}

@@ -1,6 +1,8 @@
 package groupcmd
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -58,9 +60,15 @@ func newGroupDescribe(client *kclient.Flags) *cobra.Command {
 			if isNoGroup(g, lag) {
 				return kclient.Explain("group", g.Group, kerr.GroupIDNotFound)
 			}
+			members := membersOf(g)
+			if g.ProtocolType == "share" {
+				if members, err = shareMembers(c.Context(), kadm.NewClient(kc), g.Group); err != nil {
+					return err
+				}
+			}
 			rows = append(rows, describedGroup{
 				Name: g.Group, State: g.State, Protocol: g.ProtocolType, Assignor: g.Protocol,
-				Coordinator: g.Coordinator.NodeID, Members: membersOf(g), Lag: lag,
+				Coordinator: g.Coordinator.NodeID, Members: members, Lag: lag,
 			})
 		}
 		if asJSON {
@@ -77,6 +85,20 @@ func newGroupDescribe(client *kclient.Flags) *cobra.Command {
 		return nil
 	}
 	return c
+}
+
+// shareMembers returns the members of a share group with their partitions, which DescribeGroups does not carry.
+func shareMembers(ctx context.Context, admin *kadm.Client, group string) ([]member, error) {
+	described, err := admin.DescribeShareGroups(ctx, group)
+	members := []member{}
+	for _, m := range described[group].Members {
+		row := member{ID: m.MemberID, Client: m.ClientID, Host: m.ClientHost, Partitions: map[string][]int32{}}
+		for _, t := range m.Assignment.Sorted() {
+			row.Partitions[t.Topic] = t.Partitions
+		}
+		members = append(members, row)
+	}
+	return members, kclient.Explain("group", group, cmp.Or(err, described[group].Err))
 }
 
 func (g describedGroup) print(c *cobra.Command) error {
