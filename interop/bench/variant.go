@@ -85,7 +85,7 @@ func describe(name string) (*variant, error) {
 	}
 	switch name {
 	case "tidemark-direct":
-		return &variant{name: name, process: "tidemark", title: "Tidemark (fsync, direct I/O)",
+		return &variant{name: name, process: name, title: "Tidemark (fsync, direct I/O)", // its tail caches must not count for the others
 			topicConfigs: map[string]string{"tidemark.direct.io": "true", "preallocate": "true"}}, nil
 	case "tidemark":
 		return &variant{name: name, process: "tidemark", title: "Tidemark (fsync before ack)"}, nil
