@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -150,10 +152,17 @@ func (l *Ledger) bounds(ctx context.Context, client []kgo.Opt) (starts, ends map
 	defer c.Close()
 	admin := kadm.NewClient(c)
 	list := func(ask func(context.Context, ...string) (kadm.ListedOffsets, error)) (map[int32]int64, error) {
-		listed, err := ask(ctx, l.topic)
-		if err == nil {
-			err = listed.Error()
-		}
+		var listed kadm.ListedOffsets
+		var err error
+		_ = retry(ctx, func() error { // a node of a cluster answers before it has elected leaders
+			if listed, err = ask(ctx, l.topic); err == nil {
+				err = listed.Error()
+			}
+			if errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.NotLeaderForPartition) {
+				return err
+			}
+			return nil
+		})
 		if err != nil {
 			return nil, fmt.Errorf("ledger: offsets of %s: %w", l.topic, err)
 		}
