@@ -159,6 +159,11 @@ func TestMD2_AMemberWhoseKeyIsTakenHearsThatItsNodeIs(t *testing.T) {
 		log := open(t, heir, meta.Options{Node: 5})
 		require.True(t, storage.Expire("live/5"))
 		key, err := heir.Claim(t.Context(), "live/5", nil)
+		for attempt := 0; err != nil && attempt < 100; attempt++ { // the member was quicker to take it again
+			synctest.Wait()
+			require.True(t, storage.Expire("live/5"))
+			key, err = heir.Claim(t.Context(), "live/5", nil)
+		}
 		require.NoError(t, err, "before the member could ask again")
 		defer key.Release()
 		pass(10 * time.Second)
