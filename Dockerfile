@@ -20,6 +20,7 @@ FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /src/bin/tidemark /tidemark
 COPY --from=build --chown=65532:65532 /empty /data
+COPY --from=build --chown=65532:65532 /empty /tmp
 USER 65532:65532
 VOLUME ["/data"]
 EXPOSE 9092 9123 9180

@@ -20,9 +20,6 @@ func inspect(b Batch, rules *Rules) (inspection, error) {
 	var s recordScanner
 	s.resetStreaming(b, rules.limits())
 	s.skipKeys = true
-	if z := s.zstd(); z != nil {
-		z.produced = true
-	}
 	defer s.close()
 	base := b.BaseTimestamp()
 	for s.skim() {

@@ -4,6 +4,7 @@ package batch
 
 import (
 	"encoding/binary"
+	"math/rand/v2"
 	"runtime"
 	"slices"
 	"testing"
@@ -43,4 +44,20 @@ func TestMemoryDoesNotGrowWithTheSizeOfARecord(t *testing.T) {
 			require.NoError(t, err, name)
 		})
 	}
+}
+
+func TestMemoryDoesNotGrowWithTheDistanceOfAZstdMatch(t *testing.T) {
+	const noise = 64 << 10
+	value := make([]byte, 127<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value[:noise])
+	copy(value[len(value)-noise:], value)
+	b := wideZstd(t, oneRecord(t, None, nil, value), zstdMaxWindow, false)
+	require.Less(t, len(b), 2*noise, "the second copy refers to the first")
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := Validate(b, Rules{NowMs: 7, ProduceVersion: 7})
+	runtime.ReadMemStats(&after)
+	require.NoError(t, err)
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(24<<20))
 }

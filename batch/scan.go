@@ -20,8 +20,8 @@ type RecordInfo struct {
 // Scan calls visit for each record in order until it returns false. Unlike [Batch.Records] it streams past values and headers,
 // so its memory does not depend on the size of a record. It does not verify the checksum. The error is a [*DecodeError].
 //
-// A zstd payload that refers back more than 8 MiB needs a window of 64 MiB, or of 128 if [Validate] would refuse it. Scan,
-// [Builder.CopyRecords] and Validate read one such payload at a time in a process, so visit must not call them.
+// A zstd payload that refers back more than 8 MiB keeps up to 128 MiB in a file in [os.TempDir], or in memory if that cannot be
+// written. Scan, [Builder.CopyRecords] and [Validate] read one such payload at a time in a process, so visit must not call them.
 func (b Batch) Scan(l Limits, visit func(RecordInfo) bool) error {
 	var s recordScanner
 	s.resetStreaming(b, l)
@@ -48,17 +48,9 @@ func (b Batch) timestampAt(delta int64) int64 {
 // resetStreaming is reset for a caller that is sure to close the scanner, and so may take turns at large windows.
 func (s *recordScanner) resetStreaming(b Batch, l Limits) {
 	s.reset(b, l)
-	if z := s.zstd(); z != nil {
-		z.takesTurns = true
+	if s.src != nil && s.src.codec == Zstd {
+		s.src.dec.(*zstdDecoder).takesTurns = true
 	}
-}
-
-// zstd returns nil for any other codec.
-func (s *recordScanner) zstd() *zstdDecoder {
-	if s.src == nil || s.src.codec != Zstd {
-		return nil
-	}
-	return s.src.dec.(*zstdDecoder)
 }
 
 // skim is next for a caller that needs neither value nor headers: a large record is checked as it streams by.

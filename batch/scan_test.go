@@ -64,14 +64,27 @@ func TestDistantAndOverlappingMatchesOfLargePayloadsAreDecoded(t *testing.T) {
 	}
 }
 
-func TestAZstdMatchBeyond64MiBIsRefusedButReadOnceStored(t *testing.T) {
+func TestFramesAroundADistantZstdMatchAreStillChecked(t *testing.T) {
 	noise := make([]byte, 4096)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
-	value := slices.Concat(noise, make([]byte, 66<<20), noise)
-	b := wideZstd(t, oneRecord(t, None, nil, value), zstdMaxWindow, false)
-	_, err := Validate(b, Rules{NowMs: 7, ProduceVersion: 7})
-	require.ErrorIs(t, err, errZstdReach)
-	require.Equal(t, len(value), scanned(t, b)[0].ValueSize)
+	far := slices.Concat(noise, make([]byte, 9<<20), noise)
+	plain := oneRecord(t, None, nil, slices.Concat(far, far, noise))
+	raw, wide := plain.Payload(), zstd.WithWindowSize(16<<20)
+	cut := len(raw) - len(far) - len(noise)
+	parts := [][]byte{
+		zstdFrame(t, raw[:cut], wide, zstd.WithSingleSegment(true)),
+		{0x50, 0x2a, 0x4d, 0x18, 1, 0, 0, 0, 9}, // skippable
+		zstdStream(t, raw[cut:len(raw)-100], wide, zstd.WithEncoderCRC(false)),
+		zstdFrame(t, raw[len(raw)-100:]),
+	}
+	rules := Rules{NowMs: 7, ProduceVersion: 7, Recompress: true}
+	got, err := Validate(recompressed(plain, Zstd, slices.Concat(parts...)), rules)
+	require.NoError(t, err)
+	require.True(t, bytes.Equal(plain, got.Batch))
+
+	parts[0][len(parts[0])-1]++
+	_, err = Validate(recompressed(plain, Zstd, slices.Concat(parts...)), rules)
+	require.ErrorIs(t, err, zstd.ErrCRCMismatch)
 }
 
 func TestLongKeysStayDistinctInAScan(t *testing.T) {

@@ -6,9 +6,10 @@ import (
 	"errors"
 	"io"
 	"sync"
-	"weak"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/tidemark-io/tidemark/internal/zstdblock"
 )
 
 // Zstd payloads are one or more frames of RFC 8878, without a dictionary. Integers are little-endian.
@@ -29,26 +30,24 @@ import (
 // yields more than 128 KiB. A smaller window is passed on to the library in its place. That is safe because no match can
 // reach further back than the content goes.
 //
-// Even a frame that fills its window seldom refers back that far. It is first read with a window of at most 8 MiB, and only
-// if the library then fails with 64 and with 128 MiB.
+// Even a frame that fills its window seldom refers back that far. The library reads it with a window of at most 8 MiB. If that
+// fails, zstdblock, whose window is in a file, expands the blocks to raw ones, and the library only checks the frame.
 const (
-	zstdMagic          = 0xfd2fb528
-	zstdSkippable      = 0x184d2a50 // and the next fifteen
-	zstdMaxHeader      = 18
-	zstdMaxBlock       = 128 << 10
-	zstdMinWindow      = 1 << 10
-	zstdMaxWindow      = 128 << 20 // what a reader of Kafka's accepts
-	zstdProducedWindow = 64 << 20  // what Validate accepts
-	zstdPooledWindow   = 8 << 20
-	zstdSingleSegment  = 1 << 5
-	zstdReservedBit    = 1 << 3
-	zstdChecksum       = 1 << 2
+	zstdMagic         = 0xfd2fb528
+	zstdSkippable     = 0x184d2a50 // and the next fifteen
+	zstdMaxHeader     = 18
+	zstdMaxBlock      = zstdblock.MaxSize
+	zstdMinWindow     = 1 << 10
+	zstdMaxWindow     = 128 << 20 // what a reader of Kafka's accepts
+	zstdPooledWindow  = 8 << 20
+	zstdSingleSegment = 1 << 5
+	zstdReservedBit   = 1 << 3
+	zstdChecksum      = 1 << 2
 )
 
 var (
 	errZstdFrame  = errors.New("a zstd frame is broken")
 	errZstdWindow = errors.New("a zstd frame needs a window of more than 128 MiB")
-	errZstdReach  = errors.New("a zstd frame is corrupt or refers back more than 64 MiB")
 )
 
 type zstdDecoder struct {
@@ -57,16 +56,11 @@ type zstdDecoder struct {
 
 	payload    []byte
 	decoded    int64 // bytes handed out
-	takesTurns bool  // it holds largeWindow while in.limit is above zstdPooledWindow
-	produced   bool  // the window ends at zstdProducedWindow
+	takesTurns bool  // it holds largeWindow while it expands blocks
 }
 
-// largeWindow is held by a decoder with a window above zstdPooledWindow, so that their memory does not add up. Nor does their
-// garbage: the next one takes over the last one's window unless that was collected.
-var largeWindow struct {
-	sync.Mutex
-	last weak.Pointer[zstd.Decoder]
-}
+// largeWindow is held by a decoder that expands blocks, so that their temporary files do not add up.
+var largeWindow sync.Mutex
 
 func newZstdDecoder() (*zstdDecoder, error) {
 	// Concurrency 1 decodes in the caller's goroutine. Buffers "below 0" turns off decoding a payload whole.
@@ -79,16 +73,13 @@ func newZstdDecoder() (*zstdDecoder, error) {
 }
 
 func (d *zstdDecoder) reset(payload []byte) error {
-	*d = zstdDecoder{z: d.z, in: zstdFrames{in: payload, limit: zstdPooledWindow}, payload: payload}
+	*d = zstdDecoder{z: d.z, in: zstdFrames{in: payload}, payload: payload}
 	return d.z.Reset(&d.in)
 }
 
 func (d *zstdDecoder) decode(dst []byte, _ int64) ([]byte, error) {
 	out, err := readMore(d.z, dst)
-	for err != nil && err != io.EOF && d.in.err == nil && d.in.narrowed {
-		if d.produced && d.in.limit == zstdProducedWindow {
-			return nil, errZstdReach
-		}
+	if err != nil && err != io.EOF && d.in.err == nil && d.in.narrowed && d.in.blocks == nil {
 		if err = d.widen(); err == nil {
 			out, err = readMore(d.z, dst)
 		}
@@ -100,16 +91,12 @@ func (d *zstdDecoder) decode(dst []byte, _ int64) ([]byte, error) {
 	return out, nil
 }
 
-// widen starts over with the next larger window and skips what was handed out.
+// widen starts over with the whole window and skips what was handed out.
 func (d *zstdDecoder) widen() error {
-	limit := uint64(zstdMaxWindow)
-	if d.in.limit == zstdPooledWindow {
-		if limit = zstdProducedWindow; d.takesTurns {
-			largeWindow.Lock()
-			d.z = cmp.Or(largeWindow.last.Value(), d.z)
-		}
+	if d.takesTurns {
+		largeWindow.Lock()
 	}
-	d.in = zstdFrames{in: d.payload, limit: limit}
+	d.in = zstdFrames{in: d.payload, blocks: new(zstdblock.Decoder)}
 	if err := d.z.Reset(&d.in); err != nil {
 		return err
 	}
@@ -118,11 +105,12 @@ func (d *zstdDecoder) widen() error {
 }
 
 func (d *zstdDecoder) release() bool {
-	widened := d.in.limit > zstdPooledWindow
-	keep := d.z.Reset(nil) == nil && !widened
-	if d.takesTurns && widened {
-		largeWindow.last = weak.Make(d.z)
-		largeWindow.Unlock()
+	keep := d.z.Reset(nil) == nil
+	if d.in.blocks != nil {
+		d.in.blocks.Close()
+		if d.takesTurns {
+			largeWindow.Unlock()
+		}
 	}
 	*d = zstdDecoder{z: d.z}
 	return keep
@@ -131,35 +119,56 @@ func (d *zstdDecoder) release() bool {
 // zstdFrames is a payload as the library gets to see it: frame by frame, each checked to be whole, with its window
 // descriptor lowered to what the frame can fill.
 type zstdFrames struct {
-	in     []byte              // not given out yet
-	head   [zstdMaxHeader]byte // the current frame's header, with its window lowered
-	headN  int                 // bytes of head not given out yet
-	headAt int
-	left   int    // bytes of in that belong to the current frame
+	in     []byte // what follows the current frame
 	window uint64 // the largest so far
 	err    error
 
-	limit    uint64 // windows are cut to this
-	narrowed bool   // one was
+	// What is given out next, in this order.
+	head       []byte // in headBuffer
+	body       []byte
+	unexpanded []byte // the frame's remaining blocks, and its checksum
+	headBuffer [zstdMaxHeader]byte
+
+	narrowed     bool               // a window was cut to zstdPooledWindow
+	blocks       *zstdblock.Decoder // if not nil, it expands the blocks of such frames
+	lastExpanded bool               // only the checksum is left in unexpanded
 }
 
 func (f *zstdFrames) Read(p []byte) (int, error) {
-	if f.headN == 0 && f.left == 0 {
-		if len(f.in) == 0 {
+	for len(f.head) == 0 && len(f.body) == 0 {
+		switch {
+		case f.err != nil:
+			return 0, f.err
+		case len(f.unexpanded) > 0:
+			f.err = f.expand()
+		case len(f.in) > 0:
+			f.err = f.next()
+		default:
 			return 0, io.EOF
 		}
-		if f.err = f.next(); f.err != nil {
-			return 0, f.err
-		}
 	}
-	if f.headN > 0 {
-		n := copy(p, f.head[f.headAt:f.headAt+f.headN])
-		f.headAt, f.headN = f.headAt+n, f.headN-n
-		return n, nil
+	part := &f.head
+	if len(f.head) == 0 {
+		part = &f.body
 	}
-	n := copy(p, f.in[:f.left])
-	f.in, f.left = f.in[n:], f.left-n
+	n := copy(p, *part)
+	*part = (*part)[n:]
 	return n, nil
+}
+
+// expand gives out the next block as a raw one, or the checksum after the last.
+func (f *zstdFrames) expand() (err error) {
+	if f.lastExpanded {
+		f.body, f.unexpanded = f.unexpanded, nil
+		return nil
+	}
+	last := uint32(f.unexpanded[0] & 1)
+	if f.body, f.unexpanded, err = f.blocks.Decode(f.unexpanded); err != nil {
+		return err
+	}
+	f.head = binary.LittleEndian.AppendUint32(f.headBuffer[:0], uint32(len(f.body))<<3|last)[:3]
+	f.lastExpanded = last == 1
+	return nil
 }
 
 // next makes the frame at the start of the input the current one.
@@ -182,28 +191,32 @@ func (f *zstdFrames) next() error {
 	if err != nil {
 		return err
 	}
-	f.headN, f.headAt = copy(f.head[:], f.in[:h.size]), 0
+	head := append(f.headBuffer[:0], f.in[:h.size]...)
 	window := h.window
 	switch {
 	case window <= max(content, zstdMinWindow):
 	case h.singleSegment: // the window is the content size
 		return errZstdFrame
 	default:
-		f.head[5], window = zstdWindowDescriptor(max(content, zstdMinWindow))
+		head[5], window = zstdWindowDescriptor(max(content, zstdMinWindow))
 	}
 	if window > zstdMaxWindow {
 		return errZstdWindow
 	}
-	if window > f.limit {
-		if h.singleSegment { // insert the window descriptor that such a header lacks
-			f.head[4] &^= zstdSingleSegment
-			f.headN = 6 + copy(f.head[6:], f.in[5:h.size])
+	body := f.in[h.size:][:size]
+	if window > zstdPooledWindow {
+		if f.narrowed = true; f.blocks != nil {
+			f.blocks.Reset(int64(window))
+			f.unexpanded, f.lastExpanded, body = body, false, nil
 		}
-		f.head[5], window = zstdWindowDescriptor(f.limit)
-		f.narrowed = true
+		if h.singleSegment { // insert the window descriptor that such a header lacks
+			head[4] &^= zstdSingleSegment
+			head = append(head[:6], f.in[5:h.size]...)
+		}
+		head[5], window = zstdWindowDescriptor(zstdPooledWindow)
 	}
 	f.window = max(f.window, window)
-	f.in, f.left = f.in[h.size:], size
+	f.head, f.body, f.in = head, body, f.in[h.size+size:]
 	return nil
 }
 
@@ -215,7 +228,7 @@ func (f *zstdFrames) skippable() error {
 	if size > int64(len(f.in)) {
 		return errTruncated
 	}
-	f.left = int(size)
+	f.body, f.in = f.in[:size], f.in[size:]
 	return nil
 }
 

@@ -13,7 +13,7 @@ import (
 // stands for the package and those below it; the longest key that matches applies.
 var allowedImports = map[string][]string{
 	"vfs":         nil,
-	"batch":       nil,
+	"batch":       {"internal/zstdblock"},
 	"topicconfig": nil,
 	"config":      {"topicconfig"},
 	"logdir":      {"vfs"},
