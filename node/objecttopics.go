@@ -22,7 +22,7 @@ func (n *Node) openObjectTopics(context.Context) error {
 			}
 			return n.member.RaiseLevel(ctx, meta.LevelTables)
 		},
-		Events: n.partitions.LogEvents(), CacheBytes: readcache.Capacity(n.config.MemoryLimit) / 2, RetentionCheck: n.config.RetentionCheck,
+		Events: n.partitions.LogEvents(), CacheBytes: readcache.Capacity(n.config.MemoryLimit/2, 64<<20), RetentionCheck: n.config.RetentionCheck,
 	})
 	n.undo("object topics", n.objectTopics.Close)
 	n.partitions.Attach(n.objectTopics)

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"github.com/tidemark-io/tidemark/internal/readcache"
 	"github.com/tidemark-io/tidemark/internal/tier"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
@@ -22,7 +21,7 @@ func (n *Node) openTier(context.Context) error {
 			return led == l
 		},
 		Enabled:  func(s *meta.State, t *meta.Topic) bool { return n.catalog.Topic(s, t).Config.RemoteStorageEnable },
-		Interval: c.TierInterval, CopyBytesPerSecond: c.TierCopyRate, CacheBytes: readcache.Capacity(c.MemoryLimit),
+		Interval: c.TierInterval, CopyBytesPerSecond: c.TierCopyRate, CacheBytes: tier.CacheBytes(c.MemoryLimit),
 		Events: observe.Tier(n.env.Reg, n.env.Log),
 	})
 	observe.TierUsage(n.env.Reg, n.tier.Usage)

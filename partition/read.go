@@ -22,18 +22,31 @@ const (
 // releases them.
 type Records struct {
 	regions *kafkalog.Regions
-	log     *Log    // that they are of
-	memory  *[]byte // instead of regions; a pointer keeps Records comparable
+	log     *Log           // that they are of
+	memory  *memoryRecords // instead of regions; a pointer keeps Records comparable
 	partial bool
+}
+
+type memoryRecords struct {
+	batches []byte
+	release func()
 }
 
 // SliceRecords selects from batches in memory what [Backend].Read returns, and gives the offset that follows. It does not
 // copy, so nobody may change the batches afterwards.
 func SliceRecords(batches []byte, from, to int64, maxBytes int) (_ Records, next int64, _ error) {
+	return LendRecords(batches, from, to, maxBytes, nil)
+}
+
+// LendRecords is [SliceRecords] for memory that is reused. It calls release, unless that is nil, once: when it fails, or when
+// the records are released.
+func LendRecords(batches []byte, from, to int64, maxBytes int, release func()) (_ Records, next int64, _ error) {
+	memory := &memoryRecords{release: release}
 	size, rest := 0, batches
 	for next = from; len(rest) > 0; {
 		b, after, err := batch.Next(rest)
 		if err != nil {
+			Records{memory: memory}.Release()
 			return Records{}, from, err
 		}
 		if b.NextOffset() > to || size > 0 && size+len(b) > maxBytes {
@@ -45,8 +58,8 @@ func SliceRecords(batches []byte, from, to int64, maxBytes int) (_ Records, next
 			size, next = size+len(b), b.NextOffset()
 		}
 	}
-	batches = batches[:size]
-	return Records{memory: &batches, partial: len(rest) == 0 && next < to}, next, nil
+	memory.batches = batches[:size]
+	return Records{memory: memory, partial: len(rest) == 0 && next < to}, next, nil
 }
 
 // Partial reports that the read ended at a storage boundary with more records behind it, so waiting for appends gains nothing.
@@ -55,7 +68,7 @@ func (r Records) Partial() bool { return r.partial }
 // Len is the number of bytes.
 func (r Records) Len() int64 {
 	if r.memory != nil {
-		return int64(len(*r.memory))
+		return int64(len(r.memory.batches))
 	}
 	if r.regions == nil {
 		return 0
@@ -67,7 +80,7 @@ func (r Records) Len() int64 {
 // this process. It blocks on w and on the disk.
 func (r Records) WriteTo(w io.Writer) (int64, error) {
 	if r.memory != nil {
-		n, err := w.Write(*r.memory)
+		n, err := w.Write(r.memory.batches)
 		return int64(n), err
 	}
 	if r.regions == nil {
@@ -80,7 +93,7 @@ func (r Records) WriteTo(w io.Writer) (int64, error) {
 // AppendTo appends the batches to b, as append does.
 func (r Records) AppendTo(b []byte) ([]byte, error) {
 	if r.memory != nil {
-		return append(b, *r.memory...), nil
+		return append(b, r.memory.batches...), nil
 	}
 	if r.regions == nil {
 		return b, nil
@@ -97,10 +110,14 @@ func (r Records) failed(err error) error {
 	return err
 }
 
-// Release releases the files. The records must not be used afterwards. Releasing twice does nothing.
+// Release releases the files or the memory. The records must not be used afterwards. Releasing twice does nothing.
 func (r Records) Release() {
 	if r.regions != nil {
 		r.regions.Release()
+	}
+	if m := r.memory; m != nil && m.release != nil {
+		m.release()
+		m.release = nil
 	}
 }
 

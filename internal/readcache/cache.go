@@ -41,6 +41,9 @@ type Request[V any] struct {
 	Done func()
 	// Keep says that the caller will come back for the value, which stays safe from eviction as if it were not collected.
 	Keep bool
+	// Recycle, if not nil, gets the value back once it is evicted and no longer borrowed. It must not block. Such a value may
+	// be read only through [Borrow].
+	Recycle func(V)
 }
 
 // Cache is safe for concurrent use. A quarter of its capacity is for loads that a caller waits for, half for
@@ -69,11 +72,13 @@ type entry struct {
 	reserved int64
 	hold     *time.Timer
 	element  *list.Element
+
+	references int    // one of the cache until eviction, and one for each borrower
+	recycle    func() // may be nil
 }
 
-// Capacity is the size of a cache in a process with the given memory limit, which is 0 if there is none.
-func Capacity(memoryLimit int64) int64 {
-	const largest = 128 << 20
+// Capacity is the size of a cache of at most largest bytes in a process with the given memory limit, which is 0 if there is none.
+func Capacity(memoryLimit, largest int64) int64 {
 	if memoryLimit <= 0 {
 		return largest
 	}
@@ -93,26 +98,53 @@ func New(capacity int64) *Cache {
 // Get returns a value, and starts its load if necessary. A value that is at hand is returned even if ctx has ended;
 // otherwise the end of ctx returns its error while the load goes on. A failure is remembered for a second.
 func Get[V any](ctx context.Context, c *Cache, r Request[V]) (value V, err error) {
+	value, release, err := Borrow(ctx, c, r)
+	if err == nil {
+		release()
+	}
+	return value, err
+}
+
+// Borrow is [Get] for a value that is recycled. Unless it fails, the value is valid until release is called, once.
+func Borrow[V any](ctx context.Context, c *Cache, r Request[V]) (value V, release func(), err error) {
 	e := start(c, r, c.demand)
 	if e == nil {
-		return value, ErrClosed
+		return value, nil, ErrClosed
 	}
+	release = func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		e.release()
+	}
+	if err := e.wait(ctx); err != nil {
+		release()
+		return value, nil, err
+	}
+	if !r.Keep {
+		c.collect(e)
+	}
+	return e.value.(V), release, nil
+}
+
+// wait prefers the load's outcome to the end of ctx.
+func (e *entry) wait(ctx context.Context) error {
 	select {
 	case <-e.done:
 	default:
 		select {
 		case <-e.done:
 		case <-ctx.Done():
-			return value, ctx.Err()
+			return ctx.Err()
 		}
 	}
-	if e.err != nil {
-		return value, e.err
+	return e.err
+}
+
+// release drops a reference. The cache is locked.
+func (e *entry) release() {
+	if e.references--; e.references == 0 && e.recycle != nil {
+		e.recycle()
 	}
-	if !r.Keep {
-		c.collect(e)
-	}
-	return e.value.(V), nil
 }
 
 // Prefetch starts a load if there is memory to spare, and returns the value if it is at hand. It never waits.
@@ -134,11 +166,17 @@ func (c *Cache) Has(key any) bool {
 	return c.entries[key] != nil
 }
 
-// start returns the request's entry, or nil if the cache is closed or a prefetch does not fit.
-func start[V any](c *Cache, r Request[V], budget *semaphore.Weighted) *entry {
+// start returns the request's entry, or nil if the cache is closed or a prefetch does not fit. On demand, it adds a
+// reference.
+func start[V any](c *Cache, r Request[V], budget *semaphore.Weighted) (e *entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e := c.entries[r.Key]; e != nil || c.life.Err() != nil {
+	defer func() {
+		if e != nil && budget == c.demand {
+			e.references++
+		}
+	}()
+	if e = c.entries[r.Key]; e != nil || c.life.Err() != nil {
 		if e != nil && e.hold != nil && e.err == nil && e.budget == c.prefetch {
 			e.hold.Reset(prefetchHold) // its reader is still there
 		}
@@ -148,7 +186,10 @@ func start[V any](c *Cache, r Request[V], budget *semaphore.Weighted) *entry {
 	if budget == c.prefetch && (reserve < r.Size || !budget.TryAcquire(reserve)) {
 		return nil
 	}
-	e := &entry{key: r.Key, done: make(chan struct{}), budget: budget, reserved: reserve, value: *new(V)}
+	e = &entry{key: r.Key, done: make(chan struct{}), budget: budget, reserved: reserve, value: *new(V), references: 1}
+	if r.Recycle != nil {
+		e.recycle = func() { r.Recycle(e.value.(V)) }
+	}
 	c.entries[r.Key] = e
 	c.loads.Go(func() {
 		c.load(e, func(ctx context.Context) (any, int64, error) { return r.Load(ctx) })
@@ -216,6 +257,7 @@ func (c *Cache) collect(e *entry) {
 		oldest.element = nil
 		c.lruBytes -= oldest.size + entryOverhead
 		delete(c.entries, oldest.key)
+		oldest.release()
 	}
 }
 

@@ -65,3 +65,24 @@ func TestALoadThatHangsFailsAndIsRetried(t *testing.T) {
 		require.ErrorIs(t, err, ErrClosed)
 	})
 }
+
+func TestAValueIsRecycledOnceItIsEvictedAndReleased(t *testing.T) {
+	c := New(4 << 20)
+	defer c.Close()
+	var recycled []int
+	borrow := func(key int) func() {
+		_, release, err := Borrow(t.Context(), c, Request[int]{Key: key, Size: 1 << 20,
+			Load:    func(context.Context) (int, int64, error) { return key, 1 << 20, nil },
+			Recycle: func(v int) { recycled = append(recycled, v) }})
+		require.NoError(t, err)
+		return release
+	}
+	first, second := borrow(0), borrow(0)
+	for key := 1; key <= 3; key++ {
+		borrow(key)()
+	}
+	first()
+	require.Equal(t, []int{1}, recycled)
+	second()
+	require.Equal(t, []int{1, 0}, recycled)
+}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"github.com/tidemark-io/tidemark/internal/readcache"
@@ -52,7 +53,7 @@ type Options struct {
 	Now     func() time.Time
 
 	Interval           time.Duration // between rounds of maintenance; 0 is 5 s
-	CacheBytes         int64         // for reads; 0 is 128 MiB
+	CacheBytes         int64         // for reads; 0 is 256 MiB
 	CopyBytesPerSecond int64         // of all uploads; 0 is no limit
 
 	Events Events
@@ -70,6 +71,9 @@ type Events struct {
 type Manager struct {
 	o        Options
 	cache    *readcache.Cache
+	blocks   bufferPool          // of blocks, whose size it determines
+	chunks   bufferPool          // of chunks copied out of blocks
+	loans    *semaphore.Weighted // of blocks to responses
 	copyRate *rate.Limiter
 	wake     chan struct{}
 	inUse    atomic.Bool
@@ -81,9 +85,13 @@ type Manager struct {
 // New returns a manager that serves reads. [Manager.Run] does everything else.
 func New(o Options) *Manager {
 	o.Interval = cmp.Or(o.Interval, 5*time.Second)
+	o.CacheBytes = cmp.Or(o.CacheBytes, largestCache)
 	return &Manager{
 		o:        o,
-		cache:    readcache.New(cmp.Or(o.CacheBytes, readcache.Capacity(0))),
+		cache:    readcache.New(o.CacheBytes),
+		blocks:   bufferPool{size: blockBytes(o.CacheBytes)},
+		chunks:   bufferPool{size: chunkBytes},
+		loans:    semaphore.NewWeighted(maxLoans),
 		copyRate: rate.NewLimiter(cmp.Or(rate.Limit(o.CopyBytesPerSecond), rate.Inf), chunkBytes),
 		wake:     make(chan struct{}, 1),
 		replicas: map[*partition.Log]*replica{},

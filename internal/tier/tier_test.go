@@ -64,13 +64,14 @@ func (c *cluster) keys() (keys []string) {
 // host is a node with one replica.
 type host struct {
 	*cluster
-	fs       *memfs.FS
-	epoch    int32
-	follows  bool
-	manager  *Manager
-	log      *partition.Log
-	stop     func()
-	failures []error
+	fs         *memfs.FS
+	epoch      int32
+	follows    bool
+	cacheBytes int64
+	manager    *Manager
+	log        *partition.Log
+	stop       func()
+	failures   []error
 }
 
 // run gives a test a leader whose topic keeps almost nothing on disk.
@@ -105,7 +106,7 @@ func (h *host) set(settings map[string]string) {
 
 func (h *host) start() {
 	h.manager = New(Options{
-		Meta: h.cluster, FS: h.fs, Now: time.Now,
+		Meta: h.cluster, FS: h.fs, Now: time.Now, CacheBytes: h.cacheBytes,
 		Store: func(context.Context) (objstore.Store, error) { return h.store, nil },
 		Logs:  func(yield func(*partition.Log) bool) { yield(h.log) },
 		Leads: func(*partition.Log) bool { return !h.follows },
@@ -206,6 +207,10 @@ func TestTieredLogMatchesAModelThroughFaultsAndPowerCuts(t *testing.T) {
 	for seed := range uint64(25) {
 		run(t, func(t *testing.T, h *host) {
 			random := rand.New(rand.NewPCG(seed, 0))
+			if seed == 1 {
+				h.cacheBytes = 16 << 20 // chunks span blocks
+				h.cutPower(0)
+			}
 			var values []string
 			var stamps []int64
 			start := 0
@@ -213,7 +218,7 @@ func TestTieredLogMatchesAModelThroughFaultsAndPowerCuts(t *testing.T) {
 				switch n := random.IntN(20); {
 				case n < 9:
 					value := string(rune('a' + random.IntN(26)))
-					if seed == 0 {
+					if seed <= 1 {
 						value = strings.Repeat(value, 400<<10) // several chunks
 					}
 					values, stamps = append(values, value), append(stamps, random.Int64N(50)+int64(len(values)))
@@ -286,7 +291,7 @@ func TestASequentialReaderIsServedByLargeRanges(t *testing.T) {
 		h.write("z")
 		h.maintain()
 		require.True(t, want.String()+"z" == h.text())
-		require.LessOrEqual(t, h.store.Count(objstore.OpReadRange), 2*(1+1+3), "an index, a first chunk and three runs for each segment")
+		require.LessOrEqual(t, h.store.Count(objstore.OpReadRange), 1+2*2, "a first chunk, and an index and a block for each segment")
 	})
 }
 
@@ -501,6 +506,7 @@ func TestObjectsOfADiscardedHistoryAreIgnored(t *testing.T) {
 }
 
 var goldenIndex = index{
+	version:  1,
 	chunks:   []chunk{{End: 9, MaxTimestamp: 3, Bytes: 70, CRC: 4}},
 	aborted:  []kafkalog.AbortedTxn{{ProducerID: 5, FirstOffset: 6, LastOffset: 7, LastStableOffset: 8}},
 	epochs:   []kafkalog.EpochEntry{{Epoch: 1, Start: 2}},
@@ -516,9 +522,16 @@ func TestFormatsAreStable(t *testing.T) {
 	decoded, err := decodeIndex(encoded, 70)
 	require.NoError(t, err)
 	require.Equal(t, &goldenIndex, decoded)
-	encoded[7] = 2
+	require.EqualValues(t, 0xe3069283, decoded.checksum([]byte("123456789")))
+	decoded.version = indexVersion
+	encoded = decoded.encode()
+	require.EqualValues(t, 2, encoded[7])
+	decoded, err = decodeIndex(encoded, 70)
+	require.NoError(t, err)
+	require.EqualValues(t, 0xcbf43926, decoded.checksum([]byte("123456789")))
+	encoded[7] = 3
 	_, err = decodeIndex(encoded, 70)
-	require.ErrorContains(t, err, "version 2")
+	require.ErrorContains(t, err, "version 3")
 
 	require.Equal(t, "544d54430000000100000000000000020000000000000009", hex.EncodeToString(checkpoint{2, 9}.encode()))
 	const key = "p/00000000000000000008_00000000000000000019_-1_3_70.segment"

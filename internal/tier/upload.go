@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"math"
 	"time"
@@ -57,7 +56,7 @@ func (r *replica) upload(ctx context.Context, local kafkalog.SegmentExport, from
 		if _, err := up.Write(buffer); err != nil {
 			return s, err
 		}
-		c.Position, from = position, c.End
+		c.Position, c.CRC, from = position, x.checksum(buffer), c.End
 		x.chunks = append(x.chunks, c)
 	}
 	encoded := x.encode()
@@ -94,7 +93,7 @@ func (r *replica) describe(local kafkalog.SegmentExport, from int64) (segment, *
 	s.bytes = all.Len()
 	all.Release()
 	s.key = r.objectPrefix(r.key) + s.name()
-	x := &index{epochs: files.EpochsInRange(files.LogStart(), s.end)}
+	x := &index{version: indexVersion, epochs: files.EpochsInRange(files.LogStart(), s.end)}
 	if x.aborted, err = files.AbortedInRange(from, s.end); err == nil && local.SnapshotPath != "" {
 		x.snapshot, err = vfs.ReadFile(r.o.FS, local.SnapshotPath)
 	}
@@ -125,6 +124,6 @@ func readChunk(files *kafkalog.Log, from, to int64, buffer []byte) ([]byte, chun
 		}
 		c.End, c.MaxTimestamp = b.NextOffset(), max(c.MaxTimestamp, b.MaxTimestamp())
 	}
-	c.Bytes, c.CRC = uint32(len(buffer)), crc32.Checksum(buffer, castagnoli)
+	c.Bytes = uint32(len(buffer))
 	return buffer, c, nil
 }
