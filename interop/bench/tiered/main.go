@@ -1,4 +1,5 @@
-// Command tiered measures a cold read of a tiered topic on SeaweedFS beside parallel range GETs of the same objects.
+// Command tiered measures a cold read of a tiered topic on SeaweedFS beside parallel range GETs of the same objects: first with
+// all processes on all cores, then with half of the cores for the store alone. It needs Linux's taskset.
 package main
 
 import (
@@ -12,8 +13,11 @@ import (
 	"log"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -36,7 +40,7 @@ const (
 
 func main() {
 	size := flag.Int64("mib", 2048, "size of the topic in MiB")
-	rounds := flag.Int("rounds", 3, "measurements of each kind; the median counts")
+	rounds := flag.Int("rounds", 9, "measurements of each kind; the median counts")
 	flag.Parse()
 	if err := run(*size<<20/recordBytes, max(*rounds, 1)); err != nil {
 		log.Fatal(err)
@@ -87,7 +91,25 @@ func run(records int64, rounds int) error {
 	if err := fill(ctx, node.Addr(), records); err != nil {
 		return err
 	}
+	fmt.Print("All processes share the cores:\n\n")
+	if err := compare(ctx, node, bucket, records, rounds); err != nil {
+		return err
+	}
+	cores := runtime.NumCPU() // the server inherits this process's when it restarts
+	if err := errors.Join(pin(ctx, os.Getpid(), 0, cores/2), pin(ctx, s3.PID(), cores/2, cores)); err != nil {
+		return err
+	}
+	fmt.Print("\nThe store has half of the cores to itself:\n\n")
 	return compare(ctx, node, bucket, records, rounds)
+}
+
+// pin confines a process to the cores in [from, to).
+func pin(ctx context.Context, pid, from, to int) error {
+	out, err := exec.CommandContext(ctx, "taskset", "-apc", fmt.Sprintf("%d-%d", from, to-1), strconv.Itoa(pid)).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("taskset: %w: %s", err, out)
+	}
+	return nil
 }
 
 // fill returns when all records have left the local disk.
@@ -135,6 +157,7 @@ func compare(ctx context.Context, node *server.Server, bucket string, records in
 		{name: "Fetch of one partition, 1 MiB at a time, after a restart", read: func() (int64, error) { return fetch(node.Addr(), records) }},
 		{name: "16 parallel range GETs of 1 MiB", read: func() (int64, error) { return get(ctx, store, 1<<20) }},
 		{name: "16 parallel range GETs of 8 MiB", read: func() (int64, error) { return get(ctx, store, 8<<20) }},
+		{name: "16 parallel range GETs of 16 MiB", read: func() (int64, error) { return get(ctx, store, 16<<20) }},
 	}
 	for range rounds {
 		if err := errors.Join(node.Stop(ctx), node.Start(ctx)); err != nil {
