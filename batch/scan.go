@@ -21,7 +21,8 @@ type RecordInfo struct {
 // so its memory does not depend on the size of a record. It does not verify the checksum. The error is a [*DecodeError].
 //
 // A zstd payload that refers back more than 8 MiB keeps up to 128 MiB in a file in [os.TempDir], or in memory if that cannot be
-// written. Scan, [Builder.CopyRecords] and [Validate] read one such payload at a time in a process, so visit must not call them.
+// written. Scan, [Builder.CopyRecords] and [Validate] read one payload at a time in a process if its window and content allow
+// such a distance, so visit must not call them.
 func (b Batch) Scan(l Limits, visit func(RecordInfo) bool) error {
 	var s recordScanner
 	s.resetStreaming(b, l)
@@ -49,7 +50,7 @@ func (b Batch) timestampAt(delta int64) int64 {
 func (s *recordScanner) resetStreaming(b Batch, l Limits) {
 	s.reset(b, l)
 	if s.src != nil && s.src.codec == Zstd {
-		s.src.dec.(*zstdDecoder).takesTurns = true
+		s.src.dec.(*zstdDecoder).in.takesTurns = true
 	}
 }
 

@@ -54,12 +54,12 @@ type zstdDecoder struct {
 	z  *zstd.Decoder
 	in zstdFrames
 
-	payload    []byte
-	decoded    int64 // bytes handed out
-	takesTurns bool  // it holds largeWindow while it expands blocks
+	payload []byte
+	decoded int64 // bytes handed out
 }
 
-// largeWindow is held by a decoder that expands blocks, so that their temporary files do not add up.
+// largeWindow is held while a payload with a window above zstdPooledWindow is read, so that the memory and temporary files of
+// such payloads do not add up.
 var largeWindow sync.Mutex
 
 func newZstdDecoder() (*zstdDecoder, error) {
@@ -93,10 +93,7 @@ func (d *zstdDecoder) decode(dst []byte, _ int64) ([]byte, error) {
 
 // widen starts over with the whole window and skips what was handed out.
 func (d *zstdDecoder) widen() error {
-	if d.takesTurns {
-		largeWindow.Lock()
-	}
-	d.in = zstdFrames{in: d.payload, blocks: new(zstdblock.Decoder)}
+	d.in = zstdFrames{in: d.payload, narrowed: true, takesTurns: d.in.takesTurns, blocks: new(zstdblock.Decoder)}
 	if err := d.z.Reset(&d.in); err != nil {
 		return err
 	}
@@ -105,12 +102,12 @@ func (d *zstdDecoder) widen() error {
 }
 
 func (d *zstdDecoder) release() bool {
-	keep := d.z.Reset(nil) == nil
+	keep := d.z.Reset(nil) == nil && !d.in.narrowed
 	if d.in.blocks != nil {
 		d.in.blocks.Close()
-		if d.takesTurns {
-			largeWindow.Unlock()
-		}
+	}
+	if d.in.takesTurns && d.in.narrowed {
+		largeWindow.Unlock()
 	}
 	*d = zstdDecoder{z: d.z}
 	return keep
@@ -129,6 +126,7 @@ type zstdFrames struct {
 	unexpanded []byte // the frame's remaining blocks, and its checksum
 	headBuffer [zstdMaxHeader]byte
 
+	takesTurns   bool               // largeWindow is held once narrowed is set
 	narrowed     bool               // a window was cut to zstdPooledWindow
 	blocks       *zstdblock.Decoder // if not nil, it expands the blocks of such frames
 	lastExpanded bool               // only the checksum is left in unexpanded
@@ -205,6 +203,9 @@ func (f *zstdFrames) next() error {
 	}
 	body := f.in[h.size:][:size]
 	if window > zstdPooledWindow {
+		if f.takesTurns && !f.narrowed {
+			largeWindow.Lock()
+		}
 		if f.narrowed = true; f.blocks != nil {
 			f.blocks.Reset(int64(window))
 			f.unexpanded, f.lastExpanded, body = body, false, nil
