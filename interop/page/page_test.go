@@ -167,7 +167,7 @@ func TestThePageOfARealServerIsReadableInLightAndDark(t *testing.T) {
 	defer cancel()
 	require.NoError(t, s.Start(ctx))
 	defer func() { require.NoError(t, s.Stop(context.Background())) }()
-	url := regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(s.Output())
+	url := "http://" + s.HTTPAddr()
 
 	c, err := kgo.NewClient(kgo.SeedBrokers(s.Addr()))
 	require.NoError(t, err)
