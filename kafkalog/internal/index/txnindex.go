@@ -316,11 +316,13 @@ func (x *Txn) cut(count int) error {
 		}
 		view.last = t.LastOffset
 	}
+	// The view comes first: a reader that finds the file short retries only if the view has changed.
+	before := x.view.Swap(view)
 	if err := file.Truncate(int64(count) * TxnEntrySize); err != nil {
+		x.view.Store(before)
 		return &logerr.IOError{Op: "truncate", Path: x.File.Path(), Err: err}
 	}
 	x.torn = false
-	x.view.Store(view)
 	return nil
 }
 

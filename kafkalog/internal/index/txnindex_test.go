@@ -326,3 +326,40 @@ func FuzzTxnIndexLoad(f *testing.F) {
 		require.LessOrEqual(t, len(collected), len(all))
 	})
 }
+
+// afterTruncate is a file system that calls a function right after each truncation.
+type afterTruncate struct {
+	vfs.FS
+	call func()
+}
+
+type afterTruncateFile struct {
+	vfs.File
+	call func()
+}
+
+func (a afterTruncate) Open(name string, mode vfs.Mode) (vfs.File, error) {
+	file, err := a.FS.Open(name, mode)
+	return afterTruncateFile{file, a.call}, err
+}
+
+func (f afterTruncateFile) Truncate(size int64) error {
+	defer f.call()
+	return f.File.Truncate(size)
+}
+
+func TestAReaderSeesNoCorruptionInTheMiddleOfATruncation(t *testing.T) {
+	var x *Txn
+	var seen []AbortedTxn
+	x = newTestTxnIndex(afterTruncate{logtest.NewFS(t), func() {
+		var err error
+		seen, _, err = x.Collect(nil, 0, 1000)
+		require.NoError(t, err)
+	}})
+	aborts := fourAborts()
+	for _, a := range aborts {
+		require.NoError(t, x.Append(a))
+	}
+	require.NoError(t, x.TruncateTo(aborts[1].LastOffset))
+	require.Equal(t, aborts[:1], seen)
+}
