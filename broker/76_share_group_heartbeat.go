@@ -4,8 +4,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/share/sharegroup"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharegroup"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
 // # ShareGroupHeartbeat (76): version 1

@@ -7,11 +7,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/internal/assignor"
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/share/sharefetch"
-	"github.com/tidemark-io/tidemark/internal/share/sharepartition"
-	"github.com/tidemark-io/tidemark/internal/share/sharestate"
+	"github.com/tidemark-io/tidemark/internal/group/assignor"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharefetch"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharepartition"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/partition"
 )
 

@@ -4,9 +4,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
-	"github.com/tidemark-io/tidemark/internal/assignor"
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/share/sharestate"
+	"github.com/tidemark-io/tidemark/internal/group/assignor"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
 // # WriteShareGroupState (85): versions 0-1

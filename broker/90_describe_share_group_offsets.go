@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/share/sharegroup"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharegroup"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
 // # DescribeShareGroupOffsets (90): versions 0-1

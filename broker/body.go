@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/lazymem"
+	"github.com/tidemark-io/tidemark/internal/base/lazymem"
 )
 
 // RequestReadTimeout is divided into paceSteps, after each of which the progress of a request is checked. While others

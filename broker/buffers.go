@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"sync"
 
-	"github.com/tidemark-io/tidemark/internal/poison"
+	"github.com/tidemark-io/tidemark/internal/base/poison"
 )
 
 // Buffers come in powers of two from 1 KiB to 8 MiB. A larger one is allocated for a single use.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/budget"
+	"github.com/tidemark-io/tidemark/internal/base/budget"
 )
 
 // readRequests is the reader goroutine: it reads and executes requests until the connection ends, and records why.

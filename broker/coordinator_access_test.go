@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/auth/authtest"
-	"github.com/tidemark-io/tidemark/internal/consumergroup"
-	"github.com/tidemark-io/tidemark/internal/txn"
+	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/group/txn"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
 )
 
 // oneTransaction is a coordinator that knows the id "secret", with a partition of the topic "secret".

@@ -9,10 +9,10 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/coordinator"
-	"github.com/tidemark-io/tidemark/internal/consumergroup"
-	"github.com/tidemark-io/tidemark/internal/fullmatch"
-	"github.com/tidemark-io/tidemark/internal/share/sharestate"
-	"github.com/tidemark-io/tidemark/internal/txn"
+	"github.com/tidemark-io/tidemark/internal/base/fullmatch"
+	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
+	"github.com/tidemark-io/tidemark/internal/group/txn"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )

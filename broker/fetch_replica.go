@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/internal/isr"
+	"github.com/tidemark-io/tidemark/internal/placement/isr"
 	"github.com/tidemark-io/tidemark/partition"
 )
 

@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
 // Gate authenticates the clients of one listener. All methods are safe for concurrent use.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/quota"
+	"github.com/tidemark-io/tidemark/internal/security/quota"
 )
 
 // Options are the settings of a [Server]. Zero values take the defaults; where a default is Kafka's, the field names

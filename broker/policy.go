@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/quota"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/quota"
 )
 
 // Policy stores users, ACLs and quotas. All methods are safe for concurrent use, and what they return is read-only.

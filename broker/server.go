@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/budget"
-	"github.com/tidemark-io/tidemark/internal/lazymem"
-	"github.com/tidemark-io/tidemark/internal/poison"
+	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/base/lazymem"
+	"github.com/tidemark-io/tidemark/internal/base/poison"
 )
 
 // Server serves Kafka clients. Create one with [New], give it listeners with [Server.Serve], end it with

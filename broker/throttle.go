@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/internal/quota"
+	"github.com/tidemark-io/tidemark/internal/security/quota"
 )
 
 // throttle applies quotas to one request, as Kafka does: the response is sent at once and carries the pause, and the

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/nearest"
+	"github.com/tidemark-io/tidemark/internal/base/nearest"
 )
 
 func (l *loader) environment(environ []string) layer {

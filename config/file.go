@@ -15,7 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/tidemark-io/tidemark/internal/nearest"
+	"github.com/tidemark-io/tidemark/internal/base/nearest"
 )
 
 // file reads the YAML file. A dotted key is the same key whether it is written flat or nested.

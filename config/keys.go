@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/units"
+	"github.com/tidemark-io/tidemark/internal/base/units"
 )
 
 // Kind is the kind of a key's value.

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/nearest"
-	"github.com/tidemark-io/tidemark/internal/units"
+	"github.com/tidemark-io/tidemark/internal/base/nearest"
+	"github.com/tidemark-io/tidemark/internal/base/units"
 )
 
 // FileKey is the flag, and with TIDEMARK_CONFIG the variable, that names the file.

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/units"
+	"github.com/tidemark-io/tidemark/internal/base/units"
 )
 
 // streamKeys configure the streams on the object store. Several of them are -1 by default: the effective value then

@@ -1,7 +1,7 @@
 package coordinator
 
 import (
-	"github.com/tidemark-io/tidemark/internal/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
 )
 
 // Config holds the settings of a [Shard], in Kafka's units. Where a comment names a default, zero means that default.

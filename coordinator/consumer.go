@@ -5,8 +5,8 @@ import (
 	"iter"
 	"math"
 
-	"github.com/tidemark-io/tidemark/internal/assignor"
-	"github.com/tidemark-io/tidemark/internal/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/group/assignor"
+	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
 )
 
 // ConsumerRecord is a record of a group of the consumer protocol (KIP-848).

@@ -3,7 +3,7 @@ package coordinator
 import (
 	"errors"
 
-	"github.com/tidemark-io/tidemark/internal/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
 )
 
 // Errors that requests are answered with; match them with errors.Is. Each corresponds to one error code of the Kafka

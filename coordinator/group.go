@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/consumergroup"
-	"github.com/tidemark-io/tidemark/internal/share/sharegroup"
+	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharegroup"
 )
 
 // State is the state of a group. The text is Kafka's.

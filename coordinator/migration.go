@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/tidemark-io/tidemark/internal/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
 )
 
 // A group has the consumer protocol from when its first member of that protocol joins, until only classic members are

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/timerheap"
+	"github.com/tidemark-io/tidemark/internal/base/timerheap"
 )
 
 type timer = timerheap.Timer

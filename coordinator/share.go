@@ -5,9 +5,9 @@ import (
 	"hash/crc32"
 	"math"
 
-	"github.com/tidemark-io/tidemark/internal/assignor"
-	"github.com/tidemark-io/tidemark/internal/consumergroup"
-	"github.com/tidemark-io/tidemark/internal/share/sharegroup"
+	"github.com/tidemark-io/tidemark/internal/group/assignor"
+	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharegroup"
 )
 
 // shareProtocol is the type and the protocol type of share groups.

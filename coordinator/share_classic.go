@@ -3,7 +3,7 @@ package coordinator
 import (
 	"fmt"
 
-	"github.com/tidemark-io/tidemark/internal/assignor"
+	"github.com/tidemark-io/tidemark/internal/group/assignor"
 )
 
 // handleAsShare answers a request for a share group. The administrative requests of classic groups work on it too, so that tools

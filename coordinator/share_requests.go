@@ -1,9 +1,9 @@
 package coordinator
 
 import (
-	"github.com/tidemark-io/tidemark/internal/assignor"
-	"github.com/tidemark-io/tidemark/internal/share/sharegroup"
-	"github.com/tidemark-io/tidemark/internal/share/sharestate"
+	"github.com/tidemark-io/tidemark/internal/group/assignor"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharegroup"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
 )
 
 // ShareRecord is a record of a share group (KIP-932).

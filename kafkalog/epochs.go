@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"github.com/tidemark-io/tidemark/internal/checkpoint"
+	"github.com/tidemark-io/tidemark/internal/base/checkpoint"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/tidemark-io/tidemark/internal/checkpoint"
+	"github.com/tidemark-io/tidemark/internal/base/checkpoint"
 )
 
 // A checkpoint file is text in UTF-8. Every line ends with LF.

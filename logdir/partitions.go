@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/quarantine"
+	"github.com/tidemark-io/tidemark/internal/datadir/quarantine"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -17,7 +17,7 @@ const (
 	PartitionEntry EntryKind = iota
 	// SharedEntry is one of the files of this package, or half of one that is just being written.
 	SharedEntry
-	// QuarantineEntry is a file that was kept in the quarantine, or one that describes it (package internal/quarantine).
+	// QuarantineEntry is a file that was kept in the quarantine, or one that describes it (package internal/datadir/quarantine).
 	QuarantineEntry
 	// IndexCacheEntry is the directory remote-log-index-cache.
 	IndexCacheEntry

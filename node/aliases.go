@@ -2,12 +2,12 @@ package node
 
 import (
 	"github.com/tidemark-io/tidemark/internal/datadir"
-	"github.com/tidemark-io/tidemark/internal/grouphost"
-	"github.com/tidemark-io/tidemark/internal/hosting"
-	"github.com/tidemark-io/tidemark/internal/metastore"
+	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
+	"github.com/tidemark-io/tidemark/internal/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/offline"
-	"github.com/tidemark-io/tidemark/internal/streamhost"
-	"github.com/tidemark-io/tidemark/internal/topicview"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/topic/hosting"
+	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/partition"
 )
 

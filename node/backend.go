@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/broker"
-	"github.com/tidemark-io/tidemark/internal/topicadmin"
+	"github.com/tidemark-io/tidemark/internal/topic/topicadmin"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/tidemark-io/tidemark/broker"
-	"github.com/tidemark-io/tidemark/internal/cleaner"
+	"github.com/tidemark-io/tidemark/internal/topic/cleaner"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/admin"
-	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/internal/console"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
 // ConsoleConfig configures the web console on the HTTP listener. By default it is served to users who log in, and to callers on

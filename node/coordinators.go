@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/broker"
-	"github.com/tidemark-io/tidemark/internal/grouphost"
-	"github.com/tidemark-io/tidemark/internal/statetopic"
-	"github.com/tidemark-io/tidemark/internal/txnhost"
+	"github.com/tidemark-io/tidemark/internal/group/grouphost"
+	"github.com/tidemark-io/tidemark/internal/group/statetopic"
+	"github.com/tidemark-io/tidemark/internal/group/txnhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 )

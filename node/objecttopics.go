@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/tidemark-io/tidemark/broker"
-	"github.com/tidemark-io/tidemark/internal/objecttopic"
-	"github.com/tidemark-io/tidemark/internal/readcache"
+	"github.com/tidemark-io/tidemark/internal/base/readcache"
+	"github.com/tidemark-io/tidemark/internal/topic/objecttopic"
 	"github.com/tidemark-io/tidemark/meta"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/tidemark-io/tidemark/admin"
-	"github.com/tidemark-io/tidemark/internal/hosting"
+	"github.com/tidemark-io/tidemark/internal/topic/hosting"
 	"github.com/tidemark-io/tidemark/observe"
 )
 

@@ -7,10 +7,10 @@ import (
 	"net"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/auth/oauth"
-	"github.com/tidemark-io/tidemark/internal/auth/policy"
 	"github.com/tidemark-io/tidemark/internal/security"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/oauth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/policy"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 )

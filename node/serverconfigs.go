@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/broker"
-	"github.com/tidemark-io/tidemark/internal/hosting"
-	"github.com/tidemark-io/tidemark/internal/streamhost"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/topic/hosting"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/topicconfig"
 	"github.com/tidemark-io/tidemark/vfs"

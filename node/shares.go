@@ -2,7 +2,7 @@ package node
 
 import (
 	"github.com/tidemark-io/tidemark/broker"
-	"github.com/tidemark-io/tidemark/internal/share/sharefetch"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharefetch"
 	"github.com/tidemark-io/tidemark/observe"
 )
 

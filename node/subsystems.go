@@ -3,11 +3,11 @@ package node
 import (
 	"context"
 
-	"github.com/tidemark-io/tidemark/internal/controller"
+	"github.com/tidemark-io/tidemark/internal/cluster/controller"
 	"github.com/tidemark-io/tidemark/internal/datadir"
-	"github.com/tidemark-io/tidemark/internal/hosting"
-	"github.com/tidemark-io/tidemark/internal/streamhost"
-	"github.com/tidemark-io/tidemark/internal/topicadmin"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/topic/hosting"
+	"github.com/tidemark-io/tidemark/internal/topic/topicadmin"
 )
 
 // lockData locks the data directory and reads its identity and the names of its partitions.

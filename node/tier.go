@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"github.com/tidemark-io/tidemark/internal/tier"
+	"github.com/tidemark-io/tidemark/internal/topic/tier"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/partition"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tidemark-io/tidemark/internal/tier"
+	"github.com/tidemark-io/tidemark/internal/topic/tier"
 )
 
 // Tier observes tiered storage.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/tidemark-io/tidemark/internal/parallel"
+	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/poison"
+	"github.com/tidemark-io/tidemark/internal/base/poison"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/budget"
+	"github.com/tidemark-io/tidemark/internal/base/budget"
 )
 
 // Defaults of [FlusherOptions].

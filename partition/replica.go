@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tidemark-io/tidemark/internal/isr"
+	"github.com/tidemark-io/tidemark/internal/placement/isr"
 )
 
 // Errors of replicated logs; match them with errors.Is. Clients retry all of them.

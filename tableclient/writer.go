@@ -15,10 +15,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tidemark-io/tidemark/internal/arrowbatch"
-	"github.com/tidemark-io/tidemark/internal/arrowcast"
-	"github.com/tidemark-io/tidemark/internal/flightrpc"
-	"github.com/tidemark-io/tidemark/internal/routing"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/nearest"
+	"github.com/tidemark-io/tidemark/internal/base/nearest"
 )
 
 // UnknownNameError says that there is no topic setting of this name. Protocols answer it with INVALID_CONFIG.

@@ -2,8 +2,8 @@ package records
 
 import (
 	"github.com/tidemark-io/tidemark/coordinator"
-	"github.com/tidemark-io/tidemark/internal/assignor"
-	cg "github.com/tidemark-io/tidemark/internal/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/group/assignor"
+	cg "github.com/tidemark-io/tidemark/internal/group/consumergroup"
 )
 
 // The records of the consumer protocol. A key is its type, the group and, where shown, one more string. Every value is

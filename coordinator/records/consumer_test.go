@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/records"
-	cg "github.com/tidemark-io/tidemark/internal/consumergroup"
+	cg "github.com/tidemark-io/tidemark/internal/group/consumergroup"
 )
 
 const zeroTopicID = "00000000000000000000000000000000"

@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/coordinator"
-	"github.com/tidemark-io/tidemark/internal/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
 )
 
 // Key types. The key of a classic group's records is its type and the fields in the picture, none of them flexible.

@@ -6,8 +6,8 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/coordinator"
-	"github.com/tidemark-io/tidemark/internal/share/sharegroup"
-	"github.com/tidemark-io/tidemark/internal/share/sharestate"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharegroup"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
 )
 
 // The records of share groups are not Kafka's. Their key type is the magic "TS". Values start with an int16 version, 0, and have

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/coordinator"
-	"github.com/tidemark-io/tidemark/internal/assignor"
-	"github.com/tidemark-io/tidemark/internal/share/sharegroup"
-	"github.com/tidemark-io/tidemark/internal/share/sharestate"
+	"github.com/tidemark-io/tidemark/internal/group/assignor"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharegroup"
+	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
 )
 
 func TestShareRecordsKeepTheirBytes(t *testing.T) {

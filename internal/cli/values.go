@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/tidemark-io/tidemark/internal/units"
+	"github.com/tidemark-io/tidemark/internal/base/units"
 )
 
 // SizeVar adds a flag that takes a number of bytes, with the units of [units.ParseSize].

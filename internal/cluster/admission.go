@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/controller"
+	"github.com/tidemark-io/tidemark/internal/cluster/controller"
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/placement"
-	"github.com/tidemark-io/tidemark/internal/reconcile"
-	"github.com/tidemark-io/tidemark/internal/streamhost"
-	"github.com/tidemark-io/tidemark/internal/topicview"
+	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
 )
 

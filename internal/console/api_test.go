@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/tidemark-io/tidemark/internal/cli/sampledata"
 	"github.com/tidemark-io/tidemark/internal/console"
 	"github.com/tidemark-io/tidemark/internal/console/browse"
-	"github.com/tidemark-io/tidemark/internal/sampledata"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/node/nodetest"

@@ -3,7 +3,7 @@ package console
 import (
 	"net/http"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 

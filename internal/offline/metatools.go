@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"github.com/tidemark-io/tidemark/internal/datadir"
-	"github.com/tidemark-io/tidemark/internal/metastore"
+	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/embedded"

@@ -10,8 +10,8 @@ import (
 	"path"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/metastore"
-	"github.com/tidemark-io/tidemark/internal/streamhost"
+	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/embedded"
 	"github.com/tidemark-io/tidemark/objstore"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/isr"
+	"github.com/tidemark-io/tidemark/internal/placement/isr"
 	"github.com/tidemark-io/tidemark/meta"
 )
 

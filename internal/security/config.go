@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/auth/certs"
-	"github.com/tidemark-io/tidemark/internal/auth/oauth"
-	"github.com/tidemark-io/tidemark/internal/auth/sasl"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
+	"github.com/tidemark-io/tidemark/internal/security/auth/oauth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/sasl"
 )
 
 // Config holds the security settings that all listeners of a node share. The zero value suits plaintext listeners.

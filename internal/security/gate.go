@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/auth/sasl"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/sasl"
 )
 
 // Gate admits the clients of one listener. It is safe for concurrent use. The texts of its errors are fit for clients.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/auth/authtest"
-	"github.com/tidemark-io/tidemark/internal/auth/sasl"
 	"github.com/tidemark-io/tidemark/internal/security"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
+	"github.com/tidemark-io/tidemark/internal/security/auth/sasl"
 	"github.com/tidemark-io/tidemark/internal/security/securitytest"
 )
 

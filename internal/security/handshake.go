@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/auth/certs"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
 )
 
 const (

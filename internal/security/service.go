@@ -12,11 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/auth/certs"
-	"github.com/tidemark-io/tidemark/internal/auth/oauth"
-	"github.com/tidemark-io/tidemark/internal/auth/policy"
-	"github.com/tidemark-io/tidemark/internal/quota"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
+	"github.com/tidemark-io/tidemark/internal/security/auth/oauth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/policy"
+	"github.com/tidemark-io/tidemark/internal/security/quota"
 )
 
 // Events receive what happens. All must be set, return quickly and be safe for concurrent use.

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/auth/oauth"
-	"github.com/tidemark-io/tidemark/internal/auth/sasl"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/oauth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/sasl"
 )
 
 // verifier implements [sasl.Verifier]. Unknown users take the same path as known ones.

@@ -11,14 +11,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 )
 
 // buildUnfenced builds a server whose leaders shrink their in-sync sets without the metadata log's consent. The change is a
 // build overlay, so that no released binary has such a switch.
 func buildUnfenced(t *testing.T) string {
 	const proposal = "\treturn next\n"
-	original, dir := filepath.Join(install.Root(), "internal", "isr", "isr.go"), t.TempDir()
+	original, dir := filepath.Join(install.Root(), "internal", "placement", "isr", "isr.go"), t.TempDir()
 	source, err := os.ReadFile(original)
 	require.NoError(t, err)
 	require.Equal(t, 1, strings.Count(string(source), proposal))

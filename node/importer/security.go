@@ -9,8 +9,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/quota"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/quota"
 	"github.com/tidemark-io/tidemark/logdir"
 )
 

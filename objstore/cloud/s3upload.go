@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"github.com/tidemark-io/tidemark/internal/poison"
+	"github.com/tidemark-io/tidemark/internal/base/poison"
 )
 
 const (

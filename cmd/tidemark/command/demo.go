@@ -18,8 +18,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/benchcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/demo"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/demo"
 )
 
 // The demo's topic and load.

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
 func newDelete(client *kclient.Flags) *cobra.Command {

@@ -6,8 +6,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
 func newList(client *kclient.Flags) *cobra.Command {

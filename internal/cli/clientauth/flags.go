@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/tidemark-io/tidemark/internal/auth/certs"
-	"github.com/tidemark-io/tidemark/internal/auth/sasl"
 	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
+	"github.com/tidemark-io/tidemark/internal/security/auth/sasl"
 )
 
 // Flags are the options of one command.

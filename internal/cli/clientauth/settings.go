@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/tidemark-io/tidemark/internal/auth/certs"
-	"github.com/tidemark-io/tidemark/internal/auth/sasl"
+	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
+	"github.com/tidemark-io/tidemark/internal/security/auth/sasl"
 )
 
 // Settings say how a client connects and logs in. The zero value is plaintext without login.

@@ -11,7 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
 )
 
 // clusterInfo is what `cluster` prints.

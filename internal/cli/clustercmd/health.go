@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
 )
 
 // addHealth adds what only a Tidemark cluster reports, including the nodes that are not running.

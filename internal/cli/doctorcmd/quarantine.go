@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/quarantine"
+	"github.com/tidemark-io/tidemark/internal/datadir/quarantine"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

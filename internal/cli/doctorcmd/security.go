@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/auth/certs"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
 	"github.com/tidemark-io/tidemark/node"
 )
 

@@ -10,8 +10,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/tidemark-io/tidemark/internal/auth/policy"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/security/auth/policy"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 )

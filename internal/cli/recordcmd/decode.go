@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/units"
+	"github.com/tidemark-io/tidemark/internal/base/units"
 )
 
 var errNoObject = errors.New("a record is no JSON object with key, value, headers, timestamp and partition")

@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"

@@ -28,7 +28,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/tidemark-io/tidemark/internal/auth/authtest"
+	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
 	"github.com/tidemark-io/tidemark/internal/security/securitytest"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient"

@@ -12,10 +12,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tidemark-io/tidemark/internal/auth"
-	"github.com/tidemark-io/tidemark/internal/flightrpc"
-	"github.com/tidemark-io/tidemark/internal/quota"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/quota"
 	"github.com/tidemark-io/tidemark/internal/security/securitytest"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 )
 
 type endlessStream struct {

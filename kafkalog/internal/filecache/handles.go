@@ -6,7 +6,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/tidemark-io/tidemark/internal/poison"
+	"github.com/tidemark-io/tidemark/internal/base/poison"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
 	"github.com/tidemark-io/tidemark/vfs"
 )

@@ -1,0 +1,166 @@
+package arrowcast
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+)
+
+// ErrMismatch is returned for columns or values that do not fit the table.
+var ErrMismatch = errors.New("schema mismatch")
+
+func mismatch(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrMismatch, fmt.Sprintf(format, args...))
+}
+
+// maxConvertedBytes bounds what one step of a conversion allocates.
+const maxConvertedBytes = 128 << 20
+
+// Converter converts record batches of one schema to another.
+type Converter struct {
+	to      *arrow.Schema
+	sources []int // for each column of to, the input's; -1 for nulls
+}
+
+// ByName matches input columns to a table's in any order. Missing columns become null, and numbers and times are cast
+// where no value changes.
+func ByName(from, to *arrow.Schema) (*Converter, error) {
+	c := &Converter{to: to, sources: slices.Repeat([]int{-1}, to.NumFields())}
+	if from.NumFields() == 0 {
+		return nil, mismatch("the input has no columns")
+	}
+	for i, f := range from.Fields() {
+		at := to.FieldIndices(f.Name)
+		switch {
+		case len(at) == 0:
+			return nil, mismatch("the table has no column %q", f.Name)
+		case c.sources[at[0]] >= 0:
+			return nil, mismatch("column %q appears twice", f.Name)
+		case !Castable(plainType(f.Type), to.Field(at[0]).Type):
+			return nil, mismatch("column %q is %s, the table has %s", f.Name, f.Type, to.Field(at[0]).Type)
+		}
+		c.sources[at[0]] = i
+	}
+	for i, source := range c.sources {
+		if f := to.Field(i); source < 0 && !f.Nullable {
+			return nil, mismatch("column %q is missing and cannot be null", f.Name)
+		}
+	}
+	return c, nil
+}
+
+// Exact is [ByName] for input that must have the table's names, order and types, apart from encodings.
+func Exact(from, to *arrow.Schema) (*Converter, error) {
+	c, err := ByName(from, to)
+	if err != nil {
+		return nil, err
+	}
+	for i, source := range c.sources {
+		if f := to.Field(i); source != i || !compatible(plainType(from.Field(i).Type), f.Type, false) {
+			return nil, mismatch("column %d must be %q of type %s", i, f.Name, f.Type)
+		}
+	}
+	return c, nil
+}
+
+// Schema returns the schema of converted rows.
+func (c *Converter) Schema() *arrow.Schema { return c.to }
+
+// Each converts rows and passes them to emit: at once, or in consecutive parts if they expand too much.
+func (c *Converter) Each(rows arrow.RecordBatch, emit func(arrow.RecordBatch) error) error {
+	for i, source := range c.sources {
+		if source >= 0 {
+			if err := checkNulls(c.to.Field(i), rows.Column(source), 0); err != nil {
+				return err
+			}
+		}
+	}
+	return c.each(rows, 0, rows.NumRows(), emit)
+}
+
+func (c *Converter) each(rows arrow.RecordBatch, from, to int64, emit func(arrow.RecordBatch) error) error {
+	converted, err := c.convert(rows, from, to)
+	if errors.Is(err, arrowbatch.ErrTooLarge) && to-from > 1 {
+		middle := (from + to) / 2
+		if err := c.each(rows, from, middle, emit); err != nil {
+			return err
+		}
+		return c.each(rows, middle, to, emit)
+	}
+	if err != nil {
+		return err
+	}
+	defer converted.Release()
+	return emit(converted)
+}
+
+// Convert converts rows at once.
+func (c *Converter) Convert(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
+	return c.convert(rows, 0, rows.NumRows())
+}
+
+func (c *Converter) convert(rows arrow.RecordBatch, from, to int64) (_ arrow.RecordBatch, err error) {
+	g := gatherer{left: maxConvertedBytes}
+	defer g.recover(&err)
+	columns := make([]arrow.Array, len(c.sources))
+	var indices []int32
+	for i, source := range c.sources {
+		f := c.to.Field(i)
+		var column arrow.Array
+		if source >= 0 {
+			column = rows.Column(source)
+		} else {
+			column = array.NewNull(int(to))
+		}
+		if arrow.TypeEqual(column.DataType(), f.Type) {
+			columns[i] = array.NewSlice(column, from, to)
+		} else {
+			if indices == nil {
+				indices = appendRange(g.indices(int(to - from))[:0], from, to)
+			}
+			g.column = f.Name
+			columns[i] = array.MakeFromData(g.gather(column, f.Type, indices))
+		}
+		defer columns[i].Release()
+		if err := checkNulls(f, columns[i], from); err != nil {
+			return nil, err
+		}
+	}
+	return array.NewRecordBatch(c.to, columns, to-from), nil
+}
+
+func checkNulls(f arrow.Field, column arrow.Array, firstRow int64) error {
+	if f.Nullable || column.NullN() == 0 {
+		return nil
+	}
+	row := 0
+	for column.DataType().ID() != arrow.NULL && column.IsValid(row) {
+		row++
+	}
+	return mismatch("column %q cannot be null, but is in row %d of the batch (counted from 0)", f.Name, firstRow+int64(row))
+}
+
+// Take copies the rows at the given indices, which are distinct, out of a batch of plain types.
+func Take(rows arrow.RecordBatch, indices []int32) (_ arrow.RecordBatch, err error) {
+	g := gatherer{left: math.MaxInt32}
+	defer g.recover(&err)
+	columns := make([]arrow.Array, rows.NumCols())
+	for i, column := range rows.Columns() {
+		g.column = rows.ColumnName(i)
+		columns[i] = array.MakeFromData(g.gather(column, column.DataType(), indices))
+	}
+	return array.NewRecordBatch(rows.Schema(), columns, int64(len(indices))), nil
+}
+
+// Subset returns the columns of a table that the input has or that are required, in the table's order.
+func Subset(table, input *arrow.Schema, required ...string) *arrow.Schema {
+	return arrow.NewSchema(slices.DeleteFunc(table.Fields(), func(f arrow.Field) bool {
+		return !input.HasField(f.Name) && !slices.Contains(required, f.Name)
+	}), nil)
+}

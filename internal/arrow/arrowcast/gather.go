@@ -1,0 +1,298 @@
+package arrowcast
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/bitutil"
+	"github.com/apache/arrow-go/v18/arrow/compute"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+)
+
+// Indices that select no value.
+const (
+	null   = -1
+	hidden = -2 // below a null parent: the zero value, which suits a field that is not nullable too
+)
+
+// gatherer copies selected values of any array into a plain one. Unlike arrow-go's take and cast kernels, it covers
+// every nesting of encodings and counts each buffer before allocating it.
+type gatherer struct {
+	left   int    // bytes
+	column string // for errors
+}
+
+// abort unwinds the recursion to [gatherer.recover].
+type abort struct{ err error }
+
+func (g *gatherer) recover(err *error) {
+	switch r := recover().(type) {
+	case nil:
+	case abort:
+		*err = fmt.Errorf("column %q: %w", g.column, r.err)
+	default:
+		panic(r)
+	}
+}
+
+func (g *gatherer) charge(n int) {
+	if g.left -= n; g.left < 0 {
+		panic(abort{fmt.Errorf("%w: it expands to more than %d bytes", arrowbatch.ErrTooLarge, maxConvertedBytes)})
+	}
+}
+
+func (g *gatherer) bytes(n int) []byte {
+	g.charge(n)
+	return make([]byte, n)
+}
+
+func (g *gatherer) indices(n int) []int32 { return arrow.GetData[int32](g.bytes(4 * n)) }
+
+func appendRange(indices []int32, from, to int64) []int32 {
+	for i := from; i < to; i++ {
+		indices = append(indices, int32(i))
+	}
+	return indices
+}
+
+// remap applies f to the indices of valid values of a.
+func (g *gatherer) remap(a arrow.Array, indices []int32, f func(int) int) []int32 {
+	out := g.indices(len(indices))
+	for i, at := range indices {
+		switch {
+		case at < 0:
+			out[i] = at
+		case a.IsNull(int(at)):
+			out[i] = null
+		default:
+			out[i] = int32(f(int(at)))
+		}
+	}
+	return out
+}
+
+func (g *gatherer) gather(source arrow.Array, to arrow.DataType, indices []int32) arrow.ArrayData {
+	n := len(indices)
+	if to.ID() == arrow.NULL {
+		return array.NewNull(n).Data()
+	}
+	switch a := source.(type) {
+	case array.ExtensionArray:
+		return g.gather(a.Storage(), to, indices)
+	case *array.Dictionary:
+		return g.gather(a.Dictionary(), to, g.remap(a, indices, a.GetValueIndex))
+	case *array.RunEndEncoded:
+		return g.gather(a.Values(), to, g.remap(a, indices, a.GetPhysicalIndex))
+	case *array.Null:
+		empty := array.NewBuilder(memory.DefaultAllocator, to).NewArray()
+		return g.gather(empty, to, g.remap(a, indices, func(int) int { return null }))
+	case array.Union:
+		return g.union(a, to.(arrow.UnionType), indices)
+	}
+	if source.NullN() > 0 {
+		indices = g.remap(source, indices, func(at int) int { return at })
+	}
+	validity, nulls := g.validity(indices)
+	build := func(t arrow.DataType, children []arrow.ArrayData, values ...[]byte) arrow.ArrayData {
+		buffers := []*memory.Buffer{validity}
+		for _, b := range values {
+			buffers = append(buffers, memory.NewBufferBytes(b))
+		}
+		return array.NewData(t, n, buffers, children, nulls, 0)
+	}
+	switch t := to.(type) {
+	case *arrow.BooleanType:
+		bits := g.bytes((n + 7) / 8)
+		for i, at := range indices {
+			bitutil.SetBitTo(bits, i, at >= 0 && source.(*array.Boolean).Value(int(at)))
+		}
+		return build(t, nil, bits)
+	case arrow.BinaryDataType:
+		offsets, values := g.binary(source, t, indices)
+		return build(t, nil, offsets, values)
+	case *arrow.StructType:
+		return build(t, g.fields(source.(*array.Struct), t, indices))
+	case *arrow.FixedSizeListType:
+		return build(t, []arrow.ArrayData{g.fixedList(source.(array.ListLike), t, indices)})
+	case arrow.ListLikeType:
+		offsets, items := g.list(source.(array.ListLike), t, indices)
+		return build(t, []arrow.ArrayData{items}, offsets)
+	}
+	return g.cast(build(source.DataType(), nil, g.fixed(source.Data(), indices)), to)
+}
+
+func (g *gatherer) validity(indices []int32) (bitmap *memory.Buffer, nulls int) {
+	for i, at := range indices {
+		if at != null {
+			continue
+		}
+		if nulls++; bitmap == nil {
+			bitmap = memory.NewBufferBytes(g.bytes((len(indices) + 7) / 8))
+			bitutil.SetBitsTo(bitmap.Bytes(), 0, int64(len(indices)), true)
+		}
+		bitutil.ClearBit(bitmap.Bytes(), i)
+	}
+	return bitmap, nulls
+}
+
+func (g *gatherer) fixed(source arrow.ArrayData, indices []int32) []byte {
+	width := source.DataType().(arrow.FixedWidthDataType).BitWidth() / 8
+	out := g.bytes(width * len(indices))
+	if source.Len() == 0 {
+		return out
+	}
+	values := source.Buffers()[1].Bytes()[source.Offset()*width:]
+	for i, at := range indices {
+		if at >= 0 {
+			copy(out[i*width:], values[int(at)*width:][:width])
+		}
+	}
+	return out
+}
+
+func (g *gatherer) cast(data arrow.ArrayData, to arrow.DataType) arrow.ArrayData {
+	if arrow.TypeEqual(data.DataType(), to) {
+		return data
+	}
+	if arrow.IsFloating(data.DataType().ID()) && arrow.IsFloating(to.ID()) {
+		return g.castFloats(data, to)
+	}
+	g.charge(data.Len() * to.(arrow.FixedWidthDataType).BitWidth() / 8)
+	out, err := compute.CastArray(context.Background(), array.MakeFromData(data), compute.SafeCastOptions(to))
+	if err != nil {
+		panic(abort{mismatch("a value of type %s does not fit %s: %v", data.DataType(), to, err)})
+	}
+	return out.Data()
+}
+
+// castFloats converts gathered values. arrow-go's cast rounds without an error, and misreads small values of float16.
+func (g *gatherer) castFloats(data arrow.ArrayData, to arrow.DataType) arrow.ArrayData {
+	from, width := data.DataType().(arrow.FixedWidthDataType).Bytes(), to.(arrow.FixedWidthDataType).Bytes()
+	source, values, out := array.MakeFromData(data), data.Buffers()[1].Bytes(), g.bytes(width*data.Len())
+	for i := range data.Len() {
+		if !rowcodec.ConvertFloat(out[i*width:][:width], values[i*from:][:from]) && source.IsValid(i) {
+			panic(abort{mismatch("a value of type %s does not fit %s", data.DataType(), to)})
+		}
+	}
+	return array.NewData(to, data.Len(), []*memory.Buffer{data.Buffers()[0], memory.NewBufferBytes(out)}, nil, data.NullN(), 0)
+}
+
+// offsets returns the offsets buffer of a variable-length type and the sum of the lengths.
+func (g *gatherer) offsets(t arrow.DataType, indices []int32, length func(int) int) (buffer []byte, total int) {
+	width := t.Layout().Buffers[1].ByteWidth
+	buffer = g.bytes(width * (len(indices) + 1))
+	for i, at := range indices {
+		if at >= 0 {
+			total += length(int(at))
+		}
+		binary.LittleEndian.PutUint32(buffer[(i+1)*width:], uint32(total)) // a larger total fails at its allocation
+	}
+	return buffer, total
+}
+
+func (g *gatherer) binary(source arrow.Array, to arrow.DataType, indices []int32) (offsets, values []byte) {
+	var value func(int) string
+	if text, ok := source.(interface{ Value(int) string }); ok {
+		value = text.Value
+	} else {
+		value = source.(interface{ ValueString(int) string }).ValueString
+	}
+	offsets, total := g.offsets(to, indices, func(at int) int { return len(value(at)) })
+	values = g.bytes(total)[:0]
+	for _, at := range indices {
+		if at >= 0 {
+			values = append(values, value(int(at))...)
+		}
+	}
+	return offsets, values
+}
+
+func (g *gatherer) child(source arrow.Array, f arrow.Field, indices []int32) arrow.ArrayData {
+	data := g.gather(source, f.Type, indices)
+	if !f.Nullable && data.NullN() > 0 {
+		panic(abort{mismatch("field %q cannot be null", f.Name)})
+	}
+	return data
+}
+
+func (g *gatherer) fields(source *array.Struct, to *arrow.StructType, indices []int32) (children []arrow.ArrayData) {
+	inner := g.indices(len(indices))
+	for i, at := range indices {
+		if inner[i] = at; at < 0 {
+			inner[i] = hidden
+		}
+	}
+	for i, f := range to.Fields() {
+		children = append(children, g.child(source.Field(i), f, inner))
+	}
+	return children
+}
+
+func (g *gatherer) list(source array.ListLike, to arrow.ListLikeType, indices []int32) ([]byte, arrow.ArrayData) {
+	offsets, total := g.offsets(to, indices, func(at int) int {
+		start, end := source.ValueOffsets(at)
+		return int(end - start)
+	})
+	items := g.indices(total)[:0]
+	for _, at := range indices {
+		if at >= 0 {
+			start, end := source.ValueOffsets(int(at))
+			items = appendRange(items, start, end)
+		}
+	}
+	return offsets, g.child(source.ListValues(), to.ElemField(), items)
+}
+
+func (g *gatherer) fixedList(source array.ListLike, to *arrow.FixedSizeListType, indices []int32) arrow.ArrayData {
+	items := g.indices(len(indices) * int(to.Len()))[:0]
+	for _, at := range indices {
+		if at < 0 {
+			for range to.Len() {
+				items = append(items, hidden)
+			}
+			continue
+		}
+		start, end := source.ValueOffsets(int(at))
+		if end-start != int64(to.Len()) {
+			panic(abort{mismatch("a list of %d items does not fit %s", end-start, to)})
+		}
+		items = appendRange(items, start, end)
+	}
+	return g.child(source.ListValues(), to.ElemField(), items)
+}
+
+func (g *gatherer) union(source array.Union, to arrow.UnionType, indices []int32) arrow.ArrayData {
+	codes, inner := g.bytes(len(indices)), make([][]int32, to.NumFields())
+	for c := range inner {
+		inner[c] = g.indices(len(indices))[:0]
+	}
+	for i, at := range indices {
+		child := 0 // a union has no nulls of its own
+		if at >= 0 {
+			child = source.ChildID(int(at))
+			if dense, ok := source.(*array.DenseUnion); ok {
+				at = dense.ValueOffset(int(at))
+			}
+		}
+		codes[i] = byte(to.TypeCodes()[child])
+		for c := range inner {
+			if c == child {
+				inner[c] = append(inner[c], at)
+			} else {
+				inner[c] = append(inner[c], hidden)
+			}
+		}
+	}
+	buffers := []*memory.Buffer{nil, memory.NewBufferBytes(codes)}
+	var children []arrow.ArrayData
+	for c, f := range to.Fields() {
+		children = append(children, g.gather(source.Field(c), f.Type, inner[c]))
+	}
+	return array.NewData(to, len(indices), buffers, children, 0, 0)
+}

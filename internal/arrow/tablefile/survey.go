@@ -1,0 +1,213 @@
+package tablefile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+)
+
+var errEmpty = errors.New("the input is empty")
+
+// textFile is a CSV or JSON file after its first pass.
+type textFile struct {
+	in      *input
+	opts    Options
+	layout  *layout // nil for JSON
+	columns []*column
+}
+
+type column struct {
+	arrow.Field
+	profile arrowtext.Profile
+	style   arrowtext.Style
+	// The first row's value and the profile of the next few, to notice a row of units.
+	first   arrowtext.Example
+	below   arrowtext.Profile
+	skipped bool // its values tell nothing that is needed
+	filler  bool // it has no name and no values
+}
+
+func openText(in *input, format string, opts Options) (_ *textFile, err error) {
+	if opts.Infer && in.pipe != nil {
+		opts.Note("reading to the end before writing, to infer the types")
+		if err := in.drain(); err != nil {
+			return nil, err
+		}
+	}
+	if format == "tsv" {
+		opts.Delimiter = cmp.Or(opts.Delimiter, '\t')
+	}
+	f := &textFile{in: in, opts: opts}
+	if format != "jsonl" {
+		if f.layout, err = detectLayout(in, opts); errors.Is(err, errEmpty) && !opts.Infer {
+			opts.Note(errEmpty.Error())
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	if err := f.survey(); err != nil {
+		return nil, err
+	}
+	return f, f.settle()
+}
+
+func (f *textFile) rows(final bool) (rowSource, error) {
+	text, err := f.in.text(f.opts.Encoding, final)
+	if f.layout == nil {
+		return &jsonRows{textBuffer: text, nulls: f.opts.Nulls, index: map[string]int{}}, err
+	}
+	return &csvRows{
+		scanner: csvScanner{textBuffer: text, dialect: f.layout.dialect}, layout: f.layout, opts: f.opts,
+		values: make([]arrowtext.Value, len(f.layout.header)),
+	}, err
+}
+
+func (f *textFile) addColumns(all []string) {
+	declared := names(f.opts.Declared)
+	for _, name := range all[len(f.columns):] {
+		c := &column{Field: arrow.Field{Name: name, Nullable: true}}
+		c.filler = f.layout != nil && f.layout.header[len(f.columns)] == ""
+		if at := locate(name, declared); at >= 0 {
+			c.Type, c.profile.Declared, c.filler = f.opts.Declared[at].Type, true, false
+			c.skipped = arrowtext.IsText(c.Type)
+		}
+		f.columns = append(f.columns, c)
+	}
+}
+
+// survey profiles every value. A malformed file fails here, before anything is stored.
+func (f *textFile) survey() error {
+	rows, err := f.rows(false)
+	if err != nil {
+		return err
+	}
+	if err := checkUnique(rows.columns()); err != nil {
+		return err
+	}
+	f.addColumns(rows.columns())
+	var last arrowtext.Example
+	for count := int64(0); ; count++ {
+		values, line, err := rows.next()
+		switch {
+		case errors.Is(err, errSampleEnd):
+			return nil
+		case errors.Is(err, io.EOF):
+			if f.in.rows = count; totalsLabel.MatchString(last.Text) {
+				f.opts.Note(fmt.Sprintf("line %d looks like a row of totals, and is read as data", last.Line))
+			}
+			return nil
+		case err != nil:
+			return err
+		case len(values) > len(f.columns):
+			f.addColumns(rows.columns())
+		}
+		for i, v := range values {
+			if f.columns[i].add(v, line, count); i == 0 {
+				last = arrowtext.Example{Text: v.Text, Line: line}
+			}
+		}
+	}
+}
+
+var totalsLabel = regexp.MustCompile(`(?i)^\s*((grand )?totals?|sum|summe|gesamt):?\s*$`)
+
+func (c *column) add(v arrowtext.Value, line, row int64) {
+	if c.skipped {
+		return
+	}
+	if c.profile.Add(v, line); row == 0 {
+		c.first = arrowtext.Example{Text: strings.Clone(v.Text), Line: line}
+	} else if row < sampleRecords {
+		c.below.Add(v, line)
+	}
+}
+
+// oddValue returns a value that made text of a column with another type, if there is one.
+func (c *column) oddValue() arrowtext.Example {
+	if c.profile.FirstText.Text == "" && !arrowtext.IsText(arrowtext.Concrete(c.below.Type(c.style))) {
+		return c.first
+	}
+	return c.profile.FirstText
+}
+
+// commonStyle returns the style that some column proves and none contradicts.
+func (f *textFile) commonStyle() (common arrowtext.Style) {
+	var mixedDecimal, mixedOrder bool
+	for _, c := range f.columns {
+		s := c.profile.Style()
+		common = overlay(common, s)
+		mixedDecimal = mixedDecimal || s.Decimal != 0 && s.Decimal != common.Decimal
+		mixedOrder = mixedOrder || s.DateOrder != 0 && s.DateOrder != common.DateOrder
+	}
+	if mixedDecimal {
+		common.Decimal = 0
+	}
+	if mixedOrder {
+		common.DateOrder = 0
+	}
+	return common
+}
+
+func overlay(s, fallback arrowtext.Style) arrowtext.Style {
+	return arrowtext.Style{Decimal: cmp.Or(s.Decimal, fallback.Decimal), DateOrder: cmp.Or(s.DateOrder, fallback.DateOrder)}
+}
+
+// usualDecimal returns the mark that the delimiter suggests for a value such as 1,234, or 0 if it leaves a doubt.
+func (f *textFile) usualDecimal(example string) byte {
+	switch {
+	case f.layout == nil || f.layout.delimiter == ',', f.layout.delimiter != ';' && strings.Contains(example, "."):
+		return '.'
+	case f.layout.delimiter == ';' && strings.Contains(example, ","):
+		return ','
+	}
+	return 0
+}
+
+// settle gives each column its style and type. The user's flags decide first, then the column, then the rest of the file.
+func (f *textFile) settle() error {
+	common := f.commonStyle()
+	for _, c := range f.columns {
+		p := &c.profile
+		c.filler = c.filler && !p.HasValues()
+		c.style = overlay(overlay(f.opts.Style, p.Style()), common)
+		c.style.Decimal = cmp.Or(c.style.Decimal, f.usualDecimal(p.AmbiguousNumber.Text))
+		if !p.Declared {
+			if c.Type = p.Type(c.style); !f.opts.Infer {
+				continue
+			}
+		}
+		describe := func(e arrowtext.Example) string {
+			return fmt.Sprintf("line %d, column %q: %s", e.Line, c.Name, arrowtext.Quote(e.Text))
+		}
+		switch {
+		case arrowtext.IsText(c.Type):
+			if odd := c.oddValue(); odd.Text != "" {
+				f.opts.Note(describe(odd) + " is unlike the other values, so the column is text (see --null and --schema)")
+			}
+		case p.AmbiguousNumber.Text != "" && c.style.Decimal == 0:
+			return fmt.Errorf("%s %w", describe(p.AmbiguousNumber), arrowtext.ErrAmbiguousNumber)
+		case p.AmbiguousDate.Text != "" && c.style.DateOrder == 0:
+			return fmt.Errorf("%s %w", describe(p.AmbiguousDate), arrowtext.ErrAmbiguousDate)
+		case f.opts.Style.Decimal == 0 && p.Style().Decimal == ',' && f.usualDecimal(",") != ',':
+			f.opts.Note(fmt.Sprintf("column %q is read with decimal commas (see --decimal and --schema)", c.Name))
+		}
+	}
+	return nil
+}
+
+func (f *textFile) fields() []arrow.Field {
+	var fields []arrow.Field
+	for _, c := range f.columns {
+		if !c.filler {
+			fields = append(fields, c.Field)
+		}
+	}
+	return fields
+}

@@ -1,0 +1,237 @@
+package tablefile
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/arrio"
+	"github.com/apache/arrow-go/v18/arrow/ipc"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/apache/arrow-go/v18/parquet"
+	"github.com/apache/arrow-go/v18/parquet/file"
+	"github.com/apache/arrow-go/v18/parquet/pqarrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+)
+
+// maxAllocation bounds what a length in a Parquet or Arrow file can make the reader allocate at once.
+const maxAllocation = 2 << 30
+
+type boundedAllocator struct{ memory.GoAllocator }
+
+func (a *boundedAllocator) Allocate(size int) []byte {
+	return a.GoAllocator.Allocate(checkedSize(size))
+}
+
+func (a *boundedAllocator) Reallocate(size int, b []byte) []byte {
+	return a.GoAllocator.Reallocate(checkedSize(size), b)
+}
+
+// checkedSize panics because an allocator has no other way to fail; typedFile.guard recovers.
+func checkedSize(size int) int {
+	if int64(size) > maxAllocation {
+		panic(fmt.Sprintf("it asks for a buffer of %d bytes, and the limit is %d GiB", size, maxAllocation>>30))
+	}
+	return size
+}
+
+// typedFile is a Parquet or Arrow file.
+type typedFile struct {
+	in      *input
+	opts    Options
+	format  string
+	schema  *arrow.Schema
+	batches arrio.Reader
+}
+
+func openTyped(in *input, format string, opts Options) (*typedFile, error) {
+	if len(opts.Nulls) > 0 || opts.Delimiter != 0 || opts.Encoding != "" || opts.Style != (arrowtext.Style{}) || opts.NoHeader || opts.HeaderLine > 0 {
+		opts.Note("the flags for text files do not apply to " + format)
+	}
+	f := &typedFile{in: in, opts: opts, format: format}
+	if err := f.guard(f.open); err != nil {
+		return nil, err
+	}
+	return f, checkUnique(names(f.schema.Fields()))
+}
+
+// guard turns the errors and panics of the decoders into one kind of message.
+func (f *typedFile) guard(decode func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("%v", p)
+		}
+		if err != nil {
+			err = cmp.Or(f.in.ctx.Err(), fmt.Errorf("corrupt, truncated or unsupported %s data: %w", f.format, err))
+		}
+	}()
+	return decode()
+}
+
+func (f *typedFile) open() error {
+	head, err := f.in.head()
+	if err != nil {
+		return err
+	}
+	content, err := f.in.content(true)
+	if err != nil {
+		return err
+	}
+	options := []ipc.Option{ipc.WithAllocator(&boundedAllocator{}), ipc.WithBodySizeLimit(maxAllocation)}
+	if f.format == "arrow" && !bytes.HasPrefix(head, []byte(arrowFileMagic)) {
+		r, err := ipc.NewReader(content, options...)
+		if err == nil {
+			f.schema, f.batches = r.Schema(), wholeStream{r, content}
+		}
+		return err
+	}
+	if f.in.compressed || f.in.pipe != nil { // the footer comes last
+		if err := f.in.spool(content); err != nil {
+			return err
+		}
+	}
+	if f.format == "parquet" {
+		return f.openParquet()
+	}
+	r, err := ipc.NewFileReader(f.in.stored, options...)
+	if err == nil {
+		f.schema, f.batches = r.Schema(), r
+	}
+	return err
+}
+
+// wholeStream refuses bytes after the end of an Arrow stream, which would be rows lost without a word.
+type wholeStream struct {
+	stream *ipc.Reader
+	rest   io.ByteReader
+}
+
+func (s wholeStream) Read() (arrow.RecordBatch, error) {
+	if s.stream.Next() {
+		return s.stream.RecordBatch(), nil
+	}
+	if err := s.stream.Err(); err != nil {
+		return nil, errors.New(err.Error()) // it may wrap io.EOF
+	}
+	_, err := s.rest.ReadByte()
+	return nil, cmp.Or(err, errors.New("more data follows the end of the stream; pass each stream as a file of its own"))
+}
+
+func (f *typedFile) openParquet() error {
+	properties := parquet.NewReaderProperties(&boundedAllocator{})
+	properties.BufferedStreamEnabled = true // pages in memory, not row groups
+	pq, err := file.NewParquetReader(f.in.stored, file.WithReadProps(properties))
+	if err != nil {
+		return err
+	}
+	rowBytes := int64(8*pq.MetaData().Schema.NumColumns() + 1)
+	for i := range pq.NumRowGroups() {
+		group := pq.MetaData().RowGroup(i)
+		rowBytes, f.in.rows = max(rowBytes, group.TotalByteSize()/max(group.NumRows(), 1)), f.in.rows+group.NumRows()
+	}
+	reader, err := pqarrow.NewFileReader(pq, pqarrow.ArrowReadProperties{BatchSize: min(batchBytes/rowBytes+1, 16<<10)}, &boundedAllocator{})
+	if err != nil {
+		return err
+	}
+	r, err := reader.GetRecordReader(f.in.ctx, nil, nil)
+	if err == nil {
+		f.schema, f.batches = r.Schema(), r
+	}
+	return err
+}
+
+func (f *typedFile) fields() []arrow.Field {
+	fields := f.schema.Fields()
+	for i := range fields {
+		fields[i].Type = arrowtext.MapType(fields[i].Type, func(t arrow.DataType) arrow.DataType { return t })
+		// An encoded column can be "not null" and still refer to null values.
+		id := f.schema.Field(i).Type.ID()
+		fields[i].Nullable = fields[i].Nullable || id == arrow.DICTIONARY || id == arrow.RUN_END_ENCODED || id == arrow.NULL
+	}
+	return fields
+}
+
+func (f *typedFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error) error {
+	positions, err := bind(names(f.schema.Fields()), target, f.opts.IgnoreExtra)
+	if err != nil {
+		return err
+	}
+	for done := int64(0); f.in.ctx.Err() == nil; {
+		var batch arrow.RecordBatch
+		err := f.guard(func() (err error) {
+			if batch, err = f.batches.Read(); err == nil {
+				return validate(batch)
+			}
+			if errors.Is(err, io.EOF) && done < f.in.rows {
+				return errTruncated
+			}
+			return err
+		})
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return fmt.Errorf("after row %d: %w", done, err)
+		}
+		const step = 64 << 10 // decoding dictionaries and runs can multiply the size of a batch
+		for from := int64(0); from < batch.NumRows(); from += step {
+			converted, badRow := convertBatch(batch.NewSlice(from, min(from+step, batch.NumRows())), positions, target)
+			if err := emit(converted); err != nil {
+				return err
+			}
+			if done += converted.NumRows(); badRow != nil {
+				return fmt.Errorf("row %d, %w", done+1, badRow)
+			}
+		}
+	}
+	return f.in.ctx.Err()
+}
+
+func validate(batch arrow.RecordBatch) error {
+	for i, column := range batch.Columns() {
+		if err := array.ValidateFull(array.MakeFromData(withNullBuffers(column.Data()))); err != nil {
+			return fmt.Errorf("column %q: %w", batch.ColumnName(i), err)
+		}
+	}
+	return nil
+}
+
+// withNullBuffers gives arrays of the null type the empty buffer that the validator expects and the IPC reader leaves out.
+func withNullBuffers(d arrow.ArrayData) arrow.ArrayData {
+	if d.DataType().ID() == arrow.NULL {
+		return array.NewNull(d.Len()).Data()
+	}
+	if len(d.Children()) == 0 {
+		return d
+	}
+	children := slices.Clone(d.Children())
+	for i := range children {
+		children[i] = withNullBuffers(children[i])
+	}
+	return array.NewData(d.DataType(), d.Len(), d.Buffers(), children, d.NullN(), d.Offset())
+}
+
+// convertBatch returns the rows before the first that does not fit the target, and the reason.
+func convertBatch(batch arrow.RecordBatch, positions []int, target *arrow.Schema) (_ arrow.RecordBatch, first error) {
+	rows := batch.NumRows()
+	columns := make([]arrow.Array, target.NumFields())
+	for i, field := range target.Fields() {
+		var source arrow.Array = array.NewNull(int(rows))
+		if from := slices.Index(positions, i); from >= 0 {
+			source = batch.Column(from)
+		}
+		var err error
+		if columns[i], err = arrowtext.Convert(source, field); err != nil && int64(columns[i].Len()) < rows {
+			rows, first = int64(columns[i].Len()), fmt.Errorf("column %q: %w", field.Name, err)
+		}
+	}
+	for i, column := range columns {
+		columns[i] = array.NewSlice(column, 0, rows)
+	}
+	return array.NewRecordBatch(target, columns, rows), first
+}

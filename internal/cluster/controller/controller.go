@@ -1,0 +1,116 @@
+// Package controller runs on the holder of the metadata lease. It turns liveness keys into broker states, and proposes what
+// package placement plans. It keeps no state that another node would need to take over.
+package controller
+
+import (
+	"context"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/service"
+	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/topic/topicview"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// Tick is how often liveness is checked.
+const Tick = 200 * time.Millisecond
+
+// stepTimeout bounds the calls to the metadata store of one step.
+const stepTimeout = 10 * time.Second
+
+// Options are the dependencies and settings of the controller.
+type Options struct {
+	Env     *service.Env
+	Meta    *meta.Log
+	Member  *meta.Member
+	Catalog *topicview.Catalog
+	// SessionTimeout is the time to live of liveness keys.
+	SessionTimeout time.Duration
+	// BalanceInterval is how often leadership returns to the preferred replicas; negative is never.
+	BalanceInterval time.Duration
+}
+
+type controller struct {
+	Options
+	checked, balanced time.Time
+	disconnected      time.Time // when this node last lacked its own liveness key
+	brokersChanged    time.Time
+	brokersIndex      uint64
+	settled           *meta.State // the last state that needed nothing
+}
+
+// Run acts as the controller whenever this node holds the lease, until the node's life ends.
+func Run(o Options) {
+	c := &controller{Options: o, balanced: time.Now()}
+	for tick := time.Tick(Tick); o.Env.Life.Err() == nil; {
+		changed := o.Meta.Changes()
+		if err := c.step(time.Now()); err != nil && o.Env.Life.Err() == nil {
+			o.Env.Log.Warn("the controller cannot update the metadata; retrying", "error", err)
+			changed = nil
+		}
+		select {
+		case <-changed:
+		case <-tick:
+		case <-o.Env.Life.Done():
+		}
+	}
+}
+
+func (c *controller) step(now time.Time) error {
+	if now.Sub(c.Member.Proved()) > c.SessionTimeout {
+		c.disconnected = now
+	}
+	if !c.Meta.Leads() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(c.Env.Life, stepTimeout)
+	defer cancel()
+	if now.Sub(c.checked) >= Tick/2 {
+		c.checked = now
+		if err := c.checkLiveness(ctx); err != nil {
+			return err
+		}
+	}
+	view := c.Meta.View()
+	if view.BrokersIndex() != c.brokersIndex {
+		c.brokersIndex, c.brokersChanged = view.BrokersIndex(), now
+	}
+	policy := placement.Policy{
+		Drained:       topicview.Drained(view),
+		Unclean:       func(t *meta.Topic) bool { return c.Catalog.Topic(view, t).Config.UncleanLeaderElectionEnable },
+		PreferLeaders: c.BalanceInterval > 0 && now.Sub(c.balanced) >= c.BalanceInterval,
+		AwaitReplicas: now.Sub(c.brokersChanged) < c.SessionTimeout,
+	}
+	if policy.PreferLeaders {
+		c.balanced = now
+	} else if view == c.settled {
+		return nil
+	}
+	final := !policy.AwaitReplicas && !c.Catalog.Outdated(view)
+	commands := append(placement.Plan(view, policy), placement.Buckets(view, policy.Drained)...)
+	if len(commands) == 0 && final {
+		c.settled = view
+	}
+	_, err := c.Meta.Propose(ctx, commands...) // what is rejected was stale, and is planned again
+	return err
+}
+
+func (c *controller) checkLiveness(ctx context.Context) error {
+	view := c.Meta.View()
+	live, err := c.Meta.Live(ctx)
+	if _, self := live[c.Env.NodeID]; err != nil || !self {
+		c.disconnected = time.Now()
+		return err
+	}
+	// After an outage of the metadata store every node needs time to renew its key.
+	if time.Since(c.disconnected) < c.SessionTimeout {
+		return nil
+	}
+	commands := placement.Liveness(view, live)
+	for _, command := range commands {
+		change := command.(meta.SetBrokerState)
+		c.Env.Log.Info("a node changed its state", "node", change.Node, "state", change.State.String())
+	}
+	_, err = c.Meta.Propose(ctx, commands...)
+	return err
+}

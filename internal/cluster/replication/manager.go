@@ -1,0 +1,168 @@
+// Package replication copies partitions between nodes. As a follower a node fetches from each leader with Kafka's Fetch
+// request; as a leader it stores changes of the in-sync sets in the metadata log.
+package replication
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/base/service"
+	"github.com/tidemark-io/tidemark/internal/cluster/peer"
+	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/topic/hosting"
+	"github.com/tidemark-io/tidemark/internal/topic/topicview"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/observe"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+const (
+	// reviewInterval is how often lagging followers and failed logs are looked for.
+	reviewInterval = 500 * time.Millisecond
+	// batchDelay lets the wake-ups of many partitions share one pass.
+	batchDelay     = 5 * time.Millisecond
+	proposeTimeout = 5 * time.Second
+)
+
+// Options are the dependencies and settings of replication.
+type Options struct {
+	Env        *service.Env
+	Meta       *meta.Log
+	Catalog    *topicview.Catalog
+	Partitions *hosting.Set
+	Peers      *peer.Client
+	Metrics    observe.Replication
+	// BrokerEpoch is that of this process.
+	BrokerEpoch uint64
+	// MaxLag is how long a follower may be behind before it leaves the in-sync set.
+	MaxLag time.Duration
+}
+
+// source identifies a fetcher. Throttled replicas have their own, so that they do not delay those in sync.
+type source struct {
+	leader int32
+	rate   int64 // bytes a second; 0 is unlimited
+}
+
+type manager struct {
+	Options
+	fetchers map[source]*fetcher
+	throttle throttle // of all throttled fetchers
+}
+
+// Run replicates until the node's life ends.
+func Run(o Options) {
+	m := &manager{Options: o, fetchers: map[source]*fetcher{}}
+	life := o.Env.Life
+	for tick := time.Tick(reviewInterval); life.Err() == nil; sleep(life, batchDelay) {
+		changed := o.Meta.Changes()
+		if err := m.review(); err != nil && life.Err() == nil {
+			o.Env.Log.Warn("in-sync replicas cannot be updated; retrying", "error", err)
+		}
+		select {
+		case <-changed:
+		case <-o.Partitions.ReplicasChanged():
+		case <-tick:
+		case <-life.Done():
+		}
+	}
+}
+
+// review visits every local replica once.
+func (m *manager) review() error {
+	ctx, cancel := context.WithTimeout(m.Env.Life, proposeTimeout)
+	defer cancel()
+	view, self := m.Meta.View(), m.Env.NodeID
+	followed := map[source]assignment{}
+	var changes placement.Changes
+	for t := range view.Topics() {
+		for i, a := range t.Assignments() {
+			if !slices.Contains(a.Replicas, self) {
+				continue
+			}
+			l, err := m.Partitions.Replica(t.ID, i)
+			if err == nil {
+				err = l.Failed()
+			}
+			next, changed := a, false
+			switch leader := view.Leader(a); {
+			case errors.Is(err, partition.ErrStorage) && len(a.InSync) > 1,
+				err == nil && l.Replica().WriteFailed() && slices.Contains(a.InSync, self) && placement.Successor(view, a, self) >= 0:
+				next, changed = placement.WithLoss(a, self, placement.CertainLoss)
+			case err != nil || l.Offsets().LeaderEpoch != t.LeaderEpoch(i):
+			case leader == self:
+				next, changed = m.reviewInSync(view, l, a)
+			case leader >= 0:
+				from := source{leader, m.rate(view, t, i, a)}
+				if followed[from] == nil {
+					followed[from] = assignment{}
+				}
+				followed[from][broker.PartitionID{Topic: t.ID, Index: i}] = term{l, t.LeaderEpoch(i)}
+			default:
+				if at, err := l.Replica().Position(ctx); err == nil {
+					next, changed = placement.WithLogEnd(a, meta.LogEnd{
+						Node: self, BrokerEpoch: m.BrokerEpoch, LeaderEpoch: at.LastEpoch, Offset: at.LogEnd,
+					})
+				}
+			}
+			if changed {
+				changes.Add(t.ID, i, next)
+			}
+		}
+	}
+	m.follow(followed)
+	_, err := m.Meta.Propose(ctx, changes.Commands()...)
+	return err
+}
+
+func (m *manager) reviewInSync(view *meta.State, l *partition.Log, a meta.Assignment) (meta.Assignment, bool) {
+	inSync := l.Replica().ProposeInSync(placement.Review(view, a, time.Now(), m.MaxLag))
+	if inSync == nil {
+		return a, false
+	}
+	level := slog.LevelDebug
+	for _, node := range a.Replicas {
+		switch was, is := slices.Contains(a.InSync, node), slices.Contains(inSync, node); {
+		case is && !was:
+			m.Metrics.Expands.Inc()
+		case was && !is:
+			m.Metrics.Shrinks.Inc()
+			if placement.Electable(view, a, node) { // it runs, so nothing else reports the problem
+				level = slog.LevelWarn
+			}
+		}
+	}
+	m.Env.Log.Log(m.Env.Life, level, "changing the in-sync replicas", "partition", l.String(), "from", a.InSync, "to", inSync)
+	return placement.WithInSync(view, a, inSync), true
+}
+
+// follow starts, updates and stops fetchers.
+func (m *manager) follow(followed map[source]assignment) {
+	for from, f := range m.fetchers {
+		if followed[from] == nil {
+			f.stop()
+			delete(m.fetchers, from)
+		}
+	}
+	for from, partitions := range followed {
+		if f := m.fetchers[from]; f != nil {
+			f.assign(partitions)
+			continue
+		}
+		ctx, stop := context.WithCancel(m.Env.Life)
+		f := &fetcher{manager: m, source: from, stop: stop, assigned: partitions, interrupt: func() {}}
+		m.fetchers[from] = f
+		m.Env.Go(func() { f.run(ctx) })
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

@@ -1,0 +1,132 @@
+// Package txnhost runs a node's transaction coordinator: it drives the shards of package txn on the partitions of
+// __transaction_state that the node leads, and carries verifications and markers to the nodes that they are for.
+package txnhost
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/coordinator/runner"
+	"github.com/tidemark-io/tidemark/internal/group/statetopic"
+	"github.com/tidemark-io/tidemark/internal/group/txn"
+	"github.com/tidemark-io/tidemark/observe"
+)
+
+// Defaults of [Config], which are Kafka's.
+const (
+	DefaultPartitions   = 50
+	DefaultMaxTimeout   = 15 * time.Minute
+	DefaultIDExpiration = 7 * 24 * time.Hour
+)
+
+// Config configures the transaction coordinator. Zero values take the defaults.
+type Config struct {
+	Partitions   int32         // transaction.state.log.num.partitions, used when the topic is created
+	MaxTimeout   time.Duration // transaction.max.timeout.ms
+	IDExpiration time.Duration // transactional.id.expiration.ms
+}
+
+// Options are the dependencies of a [Host]. All must be set.
+type Options struct {
+	Config
+	statetopic.Cluster
+
+	// Groups is the group coordinator, and Offsets its topic.
+	Groups  *runner.Runner
+	Offsets *statetopic.Topic
+
+	// NewProducerID returns an id that was never used before.
+	NewProducerID func(context.Context) (int64, error)
+
+	// SyncMetadata returns when Topics reflects every change that was committed before the call.
+	SyncMetadata func(context.Context) error
+}
+
+// Host is a node's transaction coordinator. It is safe for concurrent use.
+type Host struct {
+	options Options
+	topic   *statetopic.Topic
+	shards  *runner.Pool
+	metrics observe.TransactionMetrics
+}
+
+var _ broker.Transactions = (*Host)(nil)
+
+// Open starts the coordinator. The caller closes it, before the group coordinator.
+func Open(o Options) *Host {
+	h := &Host{options: o, topic: &statetopic.Topic{
+		Cluster: o.Cluster, Name: txn.Topic, Coordinator: "transaction coordinator",
+		InitialPartitions: cmp.Or(o.Partitions, DefaultPartitions), Settings: TopicSettings(),
+	}}
+	h.shards = runner.NewPool(h.topic.RunnerOptions(), h.newMachine)
+	h.metrics = observe.Transactions(o.Env.Reg, h.summary)
+	h.Reconcile()
+	return h
+}
+
+// TopicSettings are the settings that __transaction_state is created with.
+func TopicSettings() map[string]string {
+	return map[string]string{
+		"cleanup.policy": "compact", "compression.type": "uncompressed", "segment.bytes": "104857600",
+		"unclean.leader.election.enable": "false",
+	}
+}
+
+// Reconcile loads and unloads shards after a change of leadership.
+func (h *Host) Reconcile() { h.shards.Reconcile() }
+
+// Close stops every shard. The next coordinator writes the markers that are still missing.
+func (h *Host) Close(ctx context.Context) error { return h.shards.Close(ctx) }
+
+// Find implements broker.Transactions.
+func (h *Host) Find(ctx context.Context, id string) (int32, error) { return h.topic.Find(ctx, id) }
+
+// Submit implements broker.Transactions.
+func (h *Host) Submit(req txn.Request) broker.GroupCall {
+	return h.shards.Submit(req.TransactionalID(), req)
+}
+
+// List implements broker.Transactions.
+func (h *Host) List(ctx context.Context) ([]txn.Record, error) {
+	h.Reconcile() // leadership may just have come here
+	all, err := h.states(ctx)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(all, func(a, b txn.Record) int { return cmp.Compare(a.ID, b.ID) })
+	return all, nil
+}
+
+// states returns the ids of the shards that answer, and the error of one that does not.
+func (h *Host) states(ctx context.Context) (all []txn.Record, err error) {
+	for _, call := range h.shards.Broadcast(&txn.List{}) {
+		a := call.Wait(ctx).(*txn.Answer)
+		all = append(all, a.States...)
+		if !errors.Is(a.Err, coordinator.ErrNotCoordinator) {
+			err = cmp.Or(err, a.Err)
+		}
+	}
+	return all, err
+}
+
+// scrapeTimeout keeps a stalled disk from stalling the metrics too.
+const scrapeTimeout = time.Second
+
+func (h *Host) summary() observe.TransactionSummary {
+	ctx, cancel := context.WithTimeout(h.options.Env.Life, scrapeTimeout)
+	defer cancel()
+	all, _ := h.states(ctx)
+	s, now := observe.TransactionSummary{IDs: len(all)}, h.options.Env.Now()
+	for _, r := range all {
+		if r.State.Status.Open() {
+			s.Open++
+			s.Oldest = max(s.Oldest, now.Sub(time.UnixMilli(r.State.StartedMs)))
+		}
+	}
+	return s
+}

@@ -1,0 +1,136 @@
+package oauth
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+)
+
+const (
+	maxKeyAge    = 5 * time.Minute // after which a withdrawn key stops working
+	minFetchGap  = 5 * time.Second // so that made-up key ids cannot flood the issuer
+	fetchTimeout = 5 * time.Second
+	maxJWKSBytes = 1 << 20
+	maxRedirects = 5
+)
+
+// keySet caches the issuer's keys. While they cannot be fetched, the last ones stay in use.
+type keySet struct {
+	location *url.URL
+	log      *slog.Logger
+	current  atomic.Pointer[[]jose.JSONWebKey]
+
+	fetching sync.Mutex
+	tried    time.Time
+	failed   bool
+}
+
+func parseLocation(text string) (*url.URL, error) {
+	if u, err := url.Parse(text); err == nil {
+		ip, _ := netip.ParseAddr(u.Hostname())
+		if u.Scheme == "https" || u.Scheme == "file" || u.Scheme == "http" && (ip.IsLoopback() || u.Hostname() == "localhost") {
+			return u, nil
+		}
+	}
+	return nil, errors.New("the JWKS URL must be https://, file://, or http:// on a loopback address")
+}
+
+// find returns the keys that may have signed a token. A token with a known key never waits for another's fetch.
+func (s *keySet) find(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
+	maxAge := maxKeyAge
+	if keys := s.cached(id); len(keys) == 0 {
+		maxAge = minFetchGap
+		s.fetching.Lock()
+	} else if !s.fetching.TryLock() {
+		return keys, nil
+	}
+	defer s.fetching.Unlock()
+	if time.Since(s.tried) >= maxAge {
+		keys, err := s.fetch(context.WithoutCancel(ctx)) // other logins share the result
+		if s.tried, s.failed = time.Now(), err != nil; s.failed {
+			s.log.Error("cannot fetch the JWKS", "host", s.location.Host, "path", s.location.Path, "error", err)
+		} else {
+			s.current.Store(&keys)
+		}
+	}
+	keys := s.cached(id)
+	if len(keys) == 0 && s.failed {
+		return nil, fmt.Errorf("%w: the server cannot fetch the issuer's keys", auth.ErrUnavailable)
+	}
+	return keys, nil
+}
+
+func (s *keySet) cached(id string) (keys []jose.JSONWebKey) {
+	if all := s.current.Load(); all != nil {
+		for _, k := range *all {
+			if id == "" || k.KeyID == id {
+				keys = append(keys, k)
+			}
+		}
+	}
+	return keys
+}
+
+func (s *keySet) fetch(ctx context.Context) (keys []jose.JSONWebKey, err error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	body, err := s.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = body.Close() }()
+	var set struct{ Keys []json.RawMessage }
+	if err := json.NewDecoder(io.LimitReader(body, maxJWKSBytes)).Decode(&set); err != nil {
+		return nil, err
+	}
+	for _, raw := range set.Keys {
+		// RFC 7517 asks to skip keys of unknown types.
+		if k := (jose.JSONWebKey{}); k.UnmarshalJSON(raw) == nil && k.IsPublic() && k.Use != "enc" {
+			keys = append(keys, k)
+		}
+	}
+	if len(keys) == 0 {
+		return nil, errors.New("it has no public signing key")
+	}
+	return keys, nil
+}
+
+func (s *keySet) open(ctx context.Context) (io.ReadCloser, error) {
+	if s.location.Scheme == "file" {
+		return os.Open(s.location.Path)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.location.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+	req.Close = true
+	client := http.Client{CheckRedirect: func(next *http.Request, via []*http.Request) error {
+		if next.URL.Scheme != "https" || len(via) > maxRedirects {
+			return http.ErrUseLastResponse
+		}
+		return nil
+	}}
+	resp, err := client.Do(req)
+	if err != nil {
+		return nil, errors.Unwrap(err) // without the URL, whose query may hold a secret
+	}
+	if resp.StatusCode != http.StatusOK {
+		_ = resp.Body.Close()
+		return nil, errors.New(resp.Status)
+	}
+	return resp.Body, nil
+}

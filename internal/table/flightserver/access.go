@@ -1,0 +1,69 @@
+package flightserver
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// alterOptions is the part of alter_table that changes retention or compression.
+const alterOptions = "alter_table options"
+
+// access has the right that each op and action needs. A call without a row is refused.
+var access = map[string]func(ctx context.Context, name string) error{
+	protocol.OpAppend:      onTable(auth.Write),
+	protocol.OpAppendTable: onTable(auth.Write),
+	protocol.OpRead:        onTable(auth.Describe), // GetFlightInfo and GetSchema
+	protocol.OpScan:        onTable(auth.Read),
+	protocol.OpTail:        onTable(auth.Read),
+	protocol.OpLookup:      onTable(auth.Read),
+
+	protocol.ActionInitWriter:     func(ctx context.Context, _ string) error { return auth.AuthorizeProducer(ctx) },
+	protocol.ActionListOffsets:    onTable(auth.Describe),
+	protocol.ActionDescribeBucket: onTable(auth.Describe),
+	protocol.ActionFindLeader:     onTable(auth.Describe),
+	protocol.ActionTrim:           onTable(auth.Delete),
+	protocol.ActionCreateDatabase: func(ctx context.Context, name string) error { return auth.AuthorizeCreate(ctx, name+".") },
+	protocol.ActionDropDatabase: func(ctx context.Context, name string) error {
+		return auth.Authorize(ctx, auth.Delete, auth.Topic(name+"."))
+	},
+	protocol.ActionListDatabases:   filtered,
+	protocol.ActionListTables:      filtered, // and ListFlights
+	protocol.ActionCreateTable:     func(ctx context.Context, name string) error { return auth.AuthorizeCreate(ctx, resourceName(name)) },
+	protocol.ActionDescribeTable:   onTable(auth.Describe),
+	protocol.ActionAlterTable:      onTable(auth.Alter),
+	alterOptions:                   onTable(auth.AlterConfigs),
+	protocol.ActionDropTable:       onTable(auth.Delete),
+	protocol.ActionCreatePartition: onTable(auth.Write),
+	protocol.ActionDropPartition:   onTable(auth.Delete),
+}
+
+// authorize is called before a name is looked up, so that a refusal does not tell whether it exists.
+func authorize(ctx context.Context, call, name string) error {
+	check, ok := access[call]
+	if !ok {
+		return invalid("unknown op %q", call)
+	}
+	return check(ctx, name)
+}
+
+// resourceName returns the topic resource of a table: "database.table", or the topic's own name.
+func resourceName(table string) string {
+	return strings.TrimPrefix(protocol.FullName(table), protocol.KafkaDatabase+".")
+}
+
+func onTable(operation auth.Operation) func(context.Context, string) error {
+	return func(ctx context.Context, name string) error {
+		return auth.Authorize(ctx, operation, auth.Topic(resourceName(name)))
+	}
+}
+
+// filtered admits everyone to a listing, which shows only what [describable] keeps.
+func filtered(context.Context, string) error { return nil }
+
+func describable(ctx context.Context, tables []string) []string {
+	return slices.DeleteFunc(tables, func(name string) bool { return !auth.Allowed(ctx, auth.Describe, auth.Topic(resourceName(name))) })
+}

@@ -1,0 +1,202 @@
+package flightserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// leaderWait is how long a forwarded call waits for a bucket to have a reachable leader.
+const leaderWait = 15 * time.Second
+
+func nameOf(path []string) (string, error) {
+	if len(path) < 1 || len(path) > 2 {
+		return "", invalid("a path is a table, or a database and a table; this one has %d parts", len(path))
+	}
+	return protocol.FullName(strings.Join(path, ".")), nil
+}
+
+func bucketID(b protocol.Bucket) meta.BucketID {
+	id := meta.BucketID{Table: meta.TableID(b.Table), Partition: meta.NoPartition, Bucket: b.Bucket}
+	if b.Partition != nil {
+		id.Partition = meta.PartitionID(*b.Partition)
+	}
+	return id
+}
+
+func wireBucket(id meta.BucketID) protocol.Bucket {
+	b := protocol.Bucket{Table: uint64(id.Table), Bucket: id.Bucket}
+	if id.Partition != meta.NoPartition {
+		b.Partition = new(int64(id.Partition))
+	}
+	return b
+}
+
+// catchUp applies what other nodes have added to the metadata, for clients that send no minimum index. If the metadata
+// store is slow, the call goes on with what this node knows.
+func (s *service) catchUp(ctx context.Context) {
+	if s.Meta.View().Clustered() {
+		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+		defer cancel()
+		_ = s.Meta.CatchUp(ctx)
+	}
+}
+
+// table authorizes a call and returns its table.
+func (s *service) table(ctx context.Context, call, name string) (*tablecatalog.Table, error) {
+	if err := authorize(ctx, call, name); err != nil {
+		return nil, err
+	}
+	s.catchUp(ctx)
+	return s.Catalog.Table(name)
+}
+
+// tableOf authorizes a call on a bucket and returns its table, which is nil for a topic.
+func (s *service) tableOf(ctx context.Context, call string, b protocol.Bucket) (*tablecatalog.Table, error) {
+	if b.Topic != "" {
+		if call == protocol.OpAppend || call == protocol.OpLookup || call == protocol.ActionTrim {
+			return nil, invalid("%s does not apply to a topic", call)
+		}
+		return nil, authorize(ctx, call, protocol.KafkaDatabase+"."+b.Topic)
+	}
+	if _, known := s.Meta.View().Bucket(bucketID(b)); !known {
+		s.catchUp(ctx)
+	}
+	t, err := s.Catalog.ByID(meta.TableID(b.Table))
+	if err != nil {
+		return nil, err
+	}
+	if tablecatalog.IsTopic(t.Name) {
+		return nil, fmt.Errorf("table %d %w", b.Table, tablecatalog.ErrNotFound)
+	}
+	if err = authorize(ctx, call, t.Name); err != nil && !auth.Allowed(ctx, auth.Describe, auth.Topic(t.Name)) {
+		return nil, status.Errorf(codes.PermissionDenied, "not authorized to use table %d", b.Table) // ids are easy to guess, names are not
+	}
+	return t, err
+}
+
+func (s *service) node(id int32) protocol.Node {
+	if id == s.NodeID {
+		return protocol.Node{ID: id, Address: s.Advertised}
+	}
+	if address := s.Address(id); address != "" {
+		return protocol.Node{ID: id, Address: address}
+	}
+	return protocol.Node{ID: -1}
+}
+
+func (s *service) topicLeaders(topic string) ([]int32, error) {
+	if s.Topics != nil {
+		if leaders, ok := s.Topics.Leaders(topic); ok {
+			return leaders, nil
+		}
+	}
+	return nil, fmt.Errorf("topic %q %w", topic, tablecatalog.ErrNotFound)
+}
+
+// leader returns the node that leads a bucket.
+func (s *service) leader(b protocol.Bucket) (protocol.Node, error) {
+	placed, exists := s.Meta.View().Bucket(bucketID(b))
+	id := s.Tablets.Leader(placed)
+	if b.Topic != "" {
+		leaders, _ := s.topicLeaders(b.Topic)
+		if exists = b.Bucket >= 0 && int(b.Bucket) < len(leaders); exists {
+			id = leaders[b.Bucket]
+		}
+	}
+	if !exists {
+		return protocol.Node{}, fmt.Errorf("bucket %s %w", b, tablecatalog.ErrNotFound)
+	}
+	node := s.node(id)
+	if node.ID < 0 {
+		return node, status.Errorf(codes.Unavailable, "bucket %s has no leader with a Flight listener", b)
+	}
+	return node, nil
+}
+
+// redirect explains an error of a bucket that has moved or was dropped.
+func (s *service) redirect(b protocol.Bucket, err error) error {
+	if !errors.Is(err, tablethost.ErrNotLeader) && !errors.Is(err, tablet.ErrClosed) {
+		return err
+	}
+	switch leader, lookupErr := s.leader(b); {
+	case lookupErr != nil:
+		return lookupErr
+	case leader.ID != s.NodeID:
+		return flightrpc.Redirect(b, leader)
+	}
+	return err
+}
+
+// bucketLog is a bucket of a table as a [Log].
+type bucketLog struct {
+	*tablet.Tablet
+	bucket *tablethost.Bucket
+}
+
+func (l bucketLog) State() protocol.BucketState {
+	return protocol.BucketState{LogStart: l.LogStart(), HighWatermark: l.HighWatermark(), LeaderEpoch: l.LeaderEpoch(), Bytes: l.Size()}
+}
+
+func (s *service) openBucket(ctx context.Context, b protocol.Bucket) (*tablethost.Bucket, error) {
+	open, err := s.Tablets.Bucket(ctx, bucketID(b))
+	return open, s.redirect(b, err)
+}
+
+// openLog returns a [bucketLog] or a [TopicLog] that this node leads.
+func (s *service) openLog(ctx context.Context, b protocol.Bucket) (Log, error) {
+	if b.Topic == "" {
+		open, err := s.openBucket(ctx, b)
+		if err != nil {
+			return nil, err
+		}
+		return bucketLog{open.Log, open}, nil
+	}
+	switch leader, err := s.leader(b); {
+	case err != nil:
+		return nil, err
+	case leader.ID != s.NodeID:
+		return nil, flightrpc.Redirect(b, leader)
+	}
+	return s.Topics.Open(ctx, b.Topic, b.Bucket)
+}
+
+// atLeader calls f with the connection to a bucket's leader, nil for this node, and repeats it while the leader changes.
+func (s *service) atLeader(ctx context.Context, b protocol.Bucket, f func(peer *flightrpc.Conn) error) error {
+	for deadline := time.Now().Add(leaderWait); ; {
+		changed := s.Meta.Changes()
+		var peer *flightrpc.Conn
+		leader, err := s.leader(b)
+		if err == nil && leader.ID != s.NodeID {
+			s.peers.Observe(s.Meta.View().Index())
+			peer, err = s.peers.Conn(leader)
+		}
+		if err == nil {
+			err = f(peer)
+		}
+		if err == nil || !flightrpc.Retriable(toStatus(err)) || errors.Is(err, flightrpc.ErrSchemaChanged) || time.Now().After(deadline) {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-time.After(100 * time.Millisecond):
+		case <-s.life.Done():
+			return errShutdown
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}

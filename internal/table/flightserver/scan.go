@@ -1,0 +1,242 @@
+package flightserver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"math"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/flight"
+	"google.golang.org/grpc"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	defaultScanBytes = 16 << 20
+	readBytes        = 2 << 20
+	defaultMaxWaitMs = 500
+	maxMaxWaitMs     = 30_000
+)
+
+func (s *service) DoGet(ticket *flight.Ticket, stream flight.FlightService_DoGetServer) error {
+	return s.scan(stream, ticket.Ticket)
+}
+
+// checkScan returns the selected columns and the schema of the stream.
+func checkScan(t protocol.Scan, version arrowcast.Version, keyed bool) (arrowcast.Version, *arrow.Schema, error) {
+	selected, err := version.Select(t.Columns)
+	switch {
+	case err != nil:
+	case t.Offset != nil && t.Timestamp != nil, t.To != nil && t.ToTimestamp != nil:
+		err = invalid("each end of a range is an offset or a timestamp, not both")
+	case valueOr(t.To, math.MaxInt64) < valueOr(t.Offset, 0):
+		err = invalid("the range ends before it starts")
+	case valueOr(t.Limit, 0) < 0 || t.MaxBytes < -1 || t.MaxWaitMs < 0 || t.MinBytes < 0:
+		err = invalid("limit, max_bytes, max_wait_ms and min_bytes cannot be negative")
+	case !keyed && (t.Snapshot || t.Changes):
+		err = invalid("only a primary-key table has current rows and changes")
+	case t.Snapshot && (t.HasRange() || t.MaxBytes > 0):
+		err = invalid("the current rows of a primary-key table have no offsets, times or max_bytes: read its changes")
+	case t.Changes:
+		return selected, flightrpc.WithChangeColumn(selected.Schema), nil
+	}
+	return selected, selected.Schema, err
+}
+
+func (s *service) scan(stream grpc.ServerStream, text []byte) (err error) {
+	ticket, err := parse[protocol.Scan](text)
+	if err != nil {
+		return err
+	}
+	ctx := stream.Context()
+	if ticket.Op == protocol.OpTail {
+		var cancel context.CancelFunc
+		ctx, cancel = s.untilShutdown(ctx)
+		defer cancel()
+		defer func() { err = cmp.Or(context.Cause(ctx), err) }()
+	} else if ticket.Op != protocol.OpScan {
+		return invalid("unknown op %q: a ticket has %q or %q", ticket.Op, protocol.OpScan, protocol.OpTail)
+	}
+	sc := &scanner{service: s, stream: stream, ticket: ticket}
+	if sc.table, err = s.tableOf(ctx, ticket.Op, ticket.Bucket); err != nil {
+		return err
+	}
+	var (
+		upstream flight.DataStreamReader
+		first    *flight.FlightData
+	)
+	open := func(peer *flightrpc.Conn) (err error) {
+		if peer == nil {
+			sc.log, err = s.openLog(ctx, ticket.Bucket)
+		} else if upstream, err = peer.Scan(ctx, ticket); err == nil {
+			first, err = upstream.Recv()
+		}
+		return err
+	}
+	if ticket.Forward {
+		ticket.Forward = false
+		err = s.atLeader(ctx, ticket.Bucket, open)
+	} else {
+		err = open(nil)
+	}
+	switch {
+	case err != nil:
+		return err
+	case first != nil:
+		return relay(first, upstream, stream)
+	}
+	return s.redirect(ticket.Bucket, sc.run(ctx))
+}
+
+func relay(data *flight.FlightData, from flight.DataStreamReader, to grpc.ServerStream) error {
+	for {
+		err := to.SendMsg(&flightrpc.Frame{Header: data.DataHeader, Metadata: data.AppMetadata, Body: [][]byte{data.DataBody}})
+		if err != nil {
+			return err
+		}
+		if data, err = from.Recv(); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// scanner is one scan or tail of a log that this node leads.
+type scanner struct {
+	*service
+	stream grpc.ServerStream
+	ticket protocol.Scan
+	table  *tablecatalog.Table // nil for a topic
+	log    Log
+
+	selected    arrowcast.Version
+	schema      *arrow.Schema
+	projections map[int16]projection
+
+	next, to, highWatermark int64
+	rowsLeft, bytesLeft     int64
+	sentRows                bool
+	// Frames are held until they make the ticket's MinBytes.
+	held      []*flightrpc.Frame
+	heldBytes int
+}
+
+func (sc *scanner) run(ctx context.Context) error {
+	if err := sc.prepare(ctx); err != nil {
+		return err
+	}
+	if err := sc.stream.SendMsg(flightrpc.SchemaFrame(arrowcast.WithExtensions(sc.schema))); err != nil {
+		return err
+	}
+	if sc.ticket.Snapshot {
+		if err := sc.sendCurrentRows(); err != nil || sc.ticket.Op == protocol.OpScan {
+			return cmp.Or(err, sc.flush())
+		}
+	}
+	return cmp.Or(sc.sendLog(ctx), sc.flush())
+}
+
+func (sc *scanner) prepare(ctx context.Context) (err error) {
+	t := sc.ticket
+	var version arrowcast.Version
+	if sc.table == nil {
+		version = arrowcast.Positional(sc.Topics.Schema())
+	} else if version, err = sc.version(ctx, sc.table, t.SchemaID); err != nil {
+		return err
+	}
+	if sc.selected, sc.schema, err = checkScan(t, version, sc.table != nil && sc.table.Keyed()); err != nil {
+		return err
+	}
+	if t.Timestamp != nil {
+		t.Offset = new(int64)
+		if *t.Offset, err = sc.log.OffsetForTimestamp(ctx, *t.Timestamp); err != nil {
+			return err
+		}
+	}
+	state := sc.log.State()
+	sc.next, sc.to, sc.highWatermark = valueOr(t.Offset, state.LogStart), valueOr(t.To, math.MaxInt64), state.HighWatermark
+	if sc.next < state.LogStart || sc.next > state.HighWatermark {
+		return tablet.OutOfRange(sc.next, state.LogStart, state.HighWatermark)
+	}
+	sc.rowsLeft, sc.bytesLeft = valueOr(t.Limit, math.MaxInt64), math.MaxInt64
+	if t.Op == protocol.OpScan {
+		sc.to = min(sc.to, state.HighWatermark)
+		if t.MaxBytes == 0 && t.To == nil && t.ToTimestamp == nil && t.Limit == nil && !t.Snapshot {
+			sc.bytesLeft = defaultScanBytes
+		}
+	}
+	if t.MaxBytes > 0 {
+		sc.bytesLeft = t.MaxBytes
+	}
+	return nil
+}
+
+// version returns a version of a table's schema, by default the newest.
+func (s *service) version(ctx context.Context, t *tablecatalog.Table, id *int16) (_ arrowcast.Version, err error) {
+	if valueOr(id, 0) > t.Newest().ID {
+		s.catchUp(ctx)
+		if t, err = s.Catalog.ByID(t.ID); err != nil {
+			return arrowcast.Version{}, err
+		}
+	}
+	return t.Version(valueOr(id, t.Newest().ID))
+}
+
+func (sc *scanner) more() bool { return sc.next < sc.to && sc.rowsLeft > 0 && sc.bytesLeft > 0 }
+
+func (sc *scanner) sendLog(ctx context.Context) (err error) {
+	maxWait := time.Duration(min(cmp.Or(sc.ticket.MaxWaitMs, defaultMaxWaitMs), maxMaxWaitMs)) * time.Millisecond
+	for due := time.Now().Add(maxWait); sc.more(); {
+		if sc.highWatermark, err = sc.log.WaitPast(ctx, sc.next, time.Until(due)); err != nil {
+			return err
+		}
+		if err := sc.refresh(ctx); err != nil || !sc.more() {
+			return err
+		}
+		if sc.next < sc.highWatermark {
+			err = sc.read(ctx, min(sc.to, sc.highWatermark))
+		} else if len(sc.held) == 0 {
+			err = sc.sendPosition(false)
+		}
+		if err == nil && !time.Now().Before(due) {
+			err = sc.flush()
+		}
+		if err != nil {
+			return err
+		}
+		if len(sc.held) == 0 {
+			due = time.Now().Add(maxWait)
+		}
+	}
+	return nil
+}
+
+// refresh learns the schemas below the high watermark, and the end offset once the end time has come.
+func (sc *scanner) refresh(ctx context.Context) (err error) {
+	if end := sc.ticket.ToTimestamp; end != nil && *end <= sc.Now().UnixMilli() {
+		offset, err := sc.log.OffsetForTimestamp(ctx, *end)
+		if err != nil {
+			return err
+		}
+		sc.to, sc.ticket.ToTimestamp = min(sc.to, offset), nil
+	}
+	if sc.table == nil {
+		return nil
+	}
+	if sc.table, err = sc.Catalog.ByID(sc.table.ID); err != nil {
+		return err
+	}
+	if sc.ticket.Op == protocol.OpTail && sc.ticket.SchemaID == nil && sc.table.Newest().ID != sc.selected.ID {
+		return flightrpc.ErrSchemaChanged
+	}
+	return nil
+}

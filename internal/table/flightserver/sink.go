@@ -1,0 +1,173 @@
+package flightserver
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"math"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// sink takes a DoPut's batches for one bucket: to its tablet on this node, or to its leader.
+type sink struct {
+	*putter
+	bucket protocol.Bucket
+	placed meta.Bucket // when the sink was opened
+	local  *tablethost.Bucket
+	remote *flightrpc.PutStream
+}
+
+// durable waits for a submitted batch. Those of a sink must be called in order.
+type durable func() (protocol.Appended, error)
+
+// sink returns the sink of a target. It follows a leader change if everything sent before was acknowledged.
+func (p *putter) sink(ctx context.Context, target routing.Target) (*sink, error) {
+	if s := p.sinks[target]; s != nil {
+		if placed, _ := p.Meta.View().Bucket(bucketID(s.bucket)); placed == s.placed {
+			return s, nil
+		}
+		if err := p.acks.drain(); err != nil {
+			return nil, err
+		}
+		if s.remote != nil {
+			s.remote.Close()
+		}
+	}
+	wait, cancel := context.WithTimeout(ctx, flightrpc.CallTimeout)
+	defer cancel()
+	partition, err := p.Catalog.EnsurePartition(wait, p.table.ID, target.Partition)
+	if err != nil {
+		return nil, err
+	}
+	id := meta.BucketID{Table: p.table.ID, Partition: partition, Bucket: target.Bucket}
+	s := &sink{putter: p, bucket: wireBucket(id)}
+	p.sinks[target] = s
+	return s, p.atLeader(wait, s.bucket, func(peer *flightrpc.Conn) (err error) {
+		s.placed, _ = p.Meta.View().Bucket(id)
+		if peer == nil {
+			if s.local, err = p.openBucket(wait, s.bucket); err == nil {
+				s.placed.Node, s.placed.LeaderEpoch = p.NodeID, int64(s.local.Log.LeaderEpoch())
+			}
+			return err
+		}
+		// Forwarded batches cannot be retried, so first make sure that the peer has the bucket open.
+		if err := peer.Action(wait, protocol.ActionDescribeBucket, protocol.OnBucket{Bucket: s.bucket}, nil); err != nil {
+			return err
+		}
+		s.remote, err = peer.Put(ctx, protocol.Put{Op: protocol.OpAppend, Bucket: &s.bucket, SchemaID: &p.columns.ID, Delete: p.command.Delete}, p.columns.Schema)
+		return err
+	})
+}
+
+func (s *sink) finish() {
+	if s.remote != nil {
+		s.remote.Finish()
+	}
+}
+
+// submitMessage takes a part of a routed batch.
+func (s *sink) submitMessage(ctx context.Context, m arrowbatch.Message, codec arrowbatch.Codec) (durable, error) {
+	switch {
+	case s.remote != nil:
+		m, err := m.Recompress(codec)
+		if err != nil {
+			return nil, err
+		}
+		s.remote.Send(flightrpc.BatchFrame(m, nil))
+		return s.remote.Ack, nil
+	case s.local.KV == nil:
+		return s.append(ctx, nil, codec, m)
+	}
+	rows, err := m.DecodeTrusted(s.columns.Schema)
+	if err != nil {
+		return nil, err
+	}
+	return s.upsert(ctx, rows, protocol.PutBatch{}, codec)
+}
+
+// submit takes a batch for a local bucket. It stays whole if it fits a tablet batch or has a sequence number.
+func (s *sink) submit(ctx context.Context, rows arrow.RecordBatch, info protocol.PutBatch, codec arrowbatch.Codec) (durable, error) {
+	if s.local.KV != nil {
+		return s.upsert(ctx, rows, info, codec)
+	}
+	const headroom = 1 << 20 // for the header and the message metadata
+	maxBytes := arrowbatch.MaxBytes - headroom
+	if info.Sequence != nil {
+		maxBytes = math.MaxInt32
+	}
+	messages, err := arrowbatch.Split(rows, maxBytes, arrowbatch.MaxValues)
+	if err != nil {
+		return nil, err
+	}
+	if info.Sequence != nil && len(messages) > 1 {
+		return nil, arrowbatch.ErrTooLarge
+	}
+	return s.append(ctx, info.Sequence, codec, messages...)
+}
+
+func (s *sink) append(ctx context.Context, sequence *int32, codec arrowbatch.Codec, messages ...arrowbatch.Message) (durable, error) {
+	header := arrowbatch.Header{SchemaID: s.columns.ID, WriterID: valueOr(s.command.WriterID, -1), Sequence: valueOr(sequence, -1)}
+	batches := make([]arrowbatch.Batch, len(messages))
+	for i, m := range messages {
+		m, err := m.Recompress(codec)
+		if err != nil {
+			return nil, err
+		}
+		if batches[i], err = arrowbatch.Assemble(header, m, nil); err != nil {
+			return nil, err
+		}
+	}
+	pending, err := s.local.Log.Submit(ctx, batches...)
+	if err != nil {
+		return nil, s.redirect(s.bucket, err)
+	}
+	return func() (protocol.Appended, error) {
+		first, last := pending.Batches[0], pending.Batches[len(pending.Batches)-1]
+		return protocol.Appended{FirstOffset: first.First, LastOffset: last.Last, Duplicated: first.Duplicate}, pending.Wait(ctx)
+	}, nil
+}
+
+// upsert halves a batch without a sequence number until its changes fit a changelog batch.
+func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol.PutBatch, codec arrowbatch.Codec) (durable, error) {
+	n := rows.NumRows()
+	if s.command.Delete {
+		info.Changes = bytes.Repeat([]byte{arrowbatch.Delete}, int(n))
+	}
+	pending, err := s.local.KV.Submit(ctx, kvtablet.Write{
+		Rows: rows, Columns: s.columns, Changes: info.Changes, Codec: codec,
+		WriterID: valueOr(s.command.WriterID, -1), Sequence: valueOr(info.Sequence, -1),
+	})
+	if err == nil {
+		return func() (protocol.Appended, error) {
+			return protocol.Appended{FirstOffset: pending.First, LastOffset: pending.Last, Duplicated: pending.Duplicate}, pending.Wait(ctx)
+		}, nil
+	}
+	if !errors.Is(err, arrowbatch.ErrTooLarge) || info.Sequence != nil || n == 1 {
+		return nil, s.redirect(s.bucket, err)
+	}
+	var halves [2]durable
+	for i := range int64(2) {
+		from, to, half := n*i/2, n*(i+1)/2, info
+		if info.Changes != nil {
+			half.Changes = info.Changes[from:to]
+		}
+		if halves[i], err = s.upsert(ctx, rows.NewSlice(from, to), half, codec); err != nil {
+			return nil, err
+		}
+	}
+	return func() (protocol.Appended, error) {
+		first, firstErr := halves[0]()
+		second, err := halves[1]()
+		return protocol.Appended{FirstOffset: first.FirstOffset, LastOffset: second.LastOffset}, cmp.Or(firstErr, err)
+	}, nil
+}

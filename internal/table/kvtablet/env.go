@@ -1,0 +1,132 @@
+package kvtablet
+
+import (
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/tidemark-io/tidemark/internal/base/budget"
+)
+
+const (
+	minMemtable, maxMemtable = 256 << 10, 32 << 20
+	// memtablesPerTablet counts the mutable one, one that is being flushed and one that Pebble keeps for reuse.
+	memtablesPerTablet = 3
+	maxOpenFiles       = 512
+	smallWriteBytes    = 128 << 10 // of changes; a tablet merges one write at a time
+)
+
+// Counters accumulate what KV tablets have done.
+type Counters struct {
+	WrittenRows, LookedUpKeys, Snapshots, UploadedBytes, RestoredBytes, ReplayedRows atomic.Int64
+}
+
+// Env is the directory and the memory that a node's KV tablets share. A quarter of the memory is for prewrite buffers.
+// The rest is Pebble's block cache, out of which Pebble takes the memtables: at most half of the total, or
+// minMemtable each if that is more. Writes that are being merged take up to half as much again.
+type Env struct {
+	fs       vfs.FS
+	dir      string
+	log      *slog.Logger
+	counters *Counters
+	cache    *pebble.Cache
+	files    *pebble.FileCache
+	prewrite *budget.Budget
+	merging  *Workspace
+
+	compactionSlots chan struct{}
+
+	mu                      sync.Mutex
+	memtables, freeMemtable int64 // bytes
+}
+
+// NewEnv empties dir and returns an environment with memory bytes. An empty dir keeps the files in memory, for tests.
+func NewEnv(dir string, memory int64, counters *Counters, log *slog.Logger) (*Env, error) {
+	e := &Env{fs: newScratchFS(vfs.Default), dir: dir, log: log, counters: counters, prewrite: budget.New(memory / 4), memtables: memory / 2, freeMemtable: memory / 2}
+	if dir == "" {
+		e.fs, e.dir = newScratchFS(vfs.NewMem()), "kv"
+	} else if abs, err := filepath.Abs(dir); err == nil {
+		e.dir = filepath.ToSlash(abs) // the file system in memory knows no ".."
+	}
+	if err := e.fs.RemoveAll(e.dir); err != nil {
+		return nil, err
+	}
+	e.merging = NewWorkspace(memory/2, smallWriteBytes)
+	e.cache, e.files = pebble.NewCache(memory*3/4), pebble.NewFileCache(4, maxOpenFiles)
+	e.compactionSlots = make(chan struct{}, max(2, runtime.GOMAXPROCS(0)/2))
+	return e, nil
+}
+
+// Close releases the caches and removes the directory. All tablets must be closed.
+func (e *Env) Close() error {
+	e.files.Unref()
+	e.cache.Unref()
+	return e.fs.RemoveAll(e.dir)
+}
+
+// reserveMemtable returns the memtable size for one of so many tablets. Half of the memory is left for later ones.
+func (e *Env) reserveMemtable(tablets int) int64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	size := min(e.memtables/int64(max(tablets, 1)), e.freeMemtable) / 2 / memtablesPerTablet
+	size = min(max(size, minMemtable), maxMemtable)
+	e.freeMemtable -= size * memtablesPerTablet
+	return size
+}
+
+func (e *Env) releaseMemtable(size int64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.freeMemtable += size * memtablesPerTablet
+}
+
+// openPebble opens a database that reports its background errors to fail.
+func (e *Env) openPebble(dir string, memtable int64, fail func(error)) (*pebble.DB, error) {
+	o, scheduler := e.pebbleOptions(memtable, fail), newCompactions(e.compactionSlots)
+	o.Experimental.CompactionScheduler = scheduler
+	db, err := pebble.Open(dir, o)
+	if err == nil {
+		scheduler.start()
+	}
+	return db, err
+}
+
+func (e *Env) pebbleOptions(memtable int64, fail func(error)) *pebble.Options {
+	o := &pebble.Options{
+		FS: e.fs, Cache: e.cache, FileCache: e.files, Logger: pebbleLogger{e.log},
+		DisableWAL:          true,                                                   // the changelog is the write-ahead log
+		MaxManifestFileSize: 64 << 10,                                               // it is in memory
+		MemTableSize:        uint64(memtable), MemTableStopWritesThreshold: 1 << 16, // see Tablet.makeRoom
+		FormatMajorVersion: pebble.FormatVirtualSSTables, // snapshots are stored in it, so it does not follow the library
+		EventListener: &pebble.EventListener{
+			BackgroundError: fail,
+			DataCorruption:  func(info pebble.DataCorruptionInfo) { fail(info.Details) },
+		},
+	}
+	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
+	o.TargetFileSizes[0] = 8 << 20
+	o.LBaseMaxBytes = min(4*memtable, 64<<20) // every few flushes of random keys rewrite the whole base level
+	return o
+}
+
+type pebbleLogger struct{ log *slog.Logger }
+
+func (l pebbleLogger) Infof(format string, args ...any) {
+	l.log.Debug("pebble", "message", fmt.Sprintf(format, args...))
+}
+
+func (l pebbleLogger) Errorf(format string, args ...any) {
+	l.log.Warn("pebble", "message", fmt.Sprintf(format, args...))
+}
+
+// Fatalf must not return: Pebble cannot continue.
+func (pebbleLogger) Fatalf(format string, args ...any) {
+	panic("pebble: " + fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,137 @@
+package kvtablet
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// merger applies a table's merge rule to the rows of one write, and collects the changelog.
+type merger struct {
+	*rowSet
+	changes  []byte
+	logBytes int
+	limit    int // of logBytes
+
+	input     arrow.RecordBatch
+	key       []string
+	keepFirst bool
+	requested []byte // change types of the write
+	columns   []mergeColumn
+	scratch   []byte
+}
+
+type mergeColumn struct {
+	arrow.Field
+	value func(row int) []byte // nil if the write lacks the column
+	rule  string               // "", "version" or an aggregate
+}
+
+func newMerger(table protocol.Options, versions []arrowcast.Version, w Write, limit int) (*merger, error) {
+	m := &merger{rowSet: newRowSet(versions), limit: limit, input: w.Rows, key: table.PrimaryKey, keepFirst: table.Merge == protocol.MergeFirst, requested: w.Changes}
+	m.rows = make([][]byte, 0, 2*w.Rows.NumRows())
+	written := m.newest.At(m.newest.Shared(w.Columns))
+	rows, err := arrowcast.ByID(w.Columns, written).Convert(w.Rows)
+	if err != nil {
+		return nil, err
+	}
+	for i, at := range written.Positions(m.newest) {
+		c := mergeColumn{Field: m.newest.Schema.Field(i)}
+		if c.rule = table.Aggregates[c.Name]; c.Name == table.VersionColumn {
+			c.rule = protocol.MergeVersion
+		}
+		if at >= 0 {
+			c.value = rowcodec.Values(rows.Column(at))
+		}
+		m.columns = append(m.columns, c)
+	}
+	return m, nil
+}
+
+// merge returns the value of a key after one row of the write. Values are nil for no row.
+func (m *merger) merge(old []byte, row int) ([]byte, error) {
+	change := arrowbatch.Insert
+	if m.requested != nil {
+		change = m.requested[row]
+	}
+	if old != nil {
+		old = m.upgrade(old)
+	}
+	switch {
+	case change == arrowbatch.Delete && old != nil:
+		return nil, m.emit(arrowbatch.Delete, old)
+	case change == arrowbatch.Delete, change == arrowbatch.UpdateBefore, m.keepFirst && old != nil:
+		return old, nil
+	}
+	value, err := m.combine(old, row)
+	switch {
+	case value == nil:
+		return old, err
+	case old == nil:
+		return value, m.emit(arrowbatch.Insert, value)
+	}
+	return value, cmp.Or(m.emit(arrowbatch.UpdateBefore, old), m.emit(arrowbatch.UpdateAfter, value))
+}
+
+func (m *merger) emit(change byte, value []byte) error {
+	m.add(value)
+	m.changes = append(m.changes, change)
+	if m.logBytes += max(len(value), m.nullBytes); m.logBytes > m.limit {
+		return ErrResultTooLarge
+	}
+	return nil
+}
+
+// combine returns the merged value, or nil if the stored version is higher.
+func (m *merger) combine(old []byte, row int) ([]byte, error) {
+	out, cells := startValue(m.scratch[:0], m.newest.ID), old[min(len(old), schemaIDSize):]
+	for i := range m.columns {
+		c := &m.columns[i]
+		var stored []byte
+		if old != nil {
+			stored, cells = rowcodec.NextCell(cells)
+		}
+		value := stored
+		if c.value != nil {
+			value = c.value(row)
+		}
+		switch {
+		case value == nil && !c.Nullable, c.value == nil && c.rule == protocol.MergeVersion:
+			return nil, fmt.Errorf("%w: the row with key %s needs column %q", tablet.ErrInvalid, m.describeKey(row), c.Name)
+		case c.rule == "" || c.value == nil || stored == nil:
+		case c.rule == protocol.MergeVersion:
+			if value == nil || rowcodec.Compare(c.Type, value, stored) < 0 {
+				return nil, nil
+			}
+		case value == nil:
+			value = stored
+		case c.rule == "sum":
+			var fits bool
+			if value, fits = rowcodec.Sum(c.Type, stored, value); !fits {
+				return nil, fmt.Errorf("%w: the row with key %s overflows the sum in column %q of type %s", tablet.ErrInvalid, m.describeKey(row), c.Name, c.Type)
+			}
+		case (rowcodec.Compare(c.Type, stored, value) < 0) == (c.rule == "min"):
+			value = stored
+		}
+		out = rowcodec.AppendCell(out, value)
+	}
+	m.scratch = out
+	return m.copy(out), nil
+}
+
+// describeKey identifies a row in an error. Its number would not: the write is only a routed part of the user's batch.
+func (m *merger) describeKey(row int) string {
+	parts := make([]string, len(m.key))
+	for i, name := range m.key {
+		parts[i] = fmt.Sprintf("%s=%.100q", name, m.input.Column(m.input.Schema().FieldIndices(name)[0]).ValueStr(row))
+	}
+	return strings.Join(parts, ", ")
+}

@@ -1,0 +1,120 @@
+package kvtablet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/objstore"
+)
+
+const (
+	transferTimeout = 10 * time.Minute // per file
+	transferBytes   = 2 << 20
+	downloads       = 4
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// upload stores a local file and fills in its size and checksum. An empty file needs no object.
+func (t *Tablet) upload(ctx context.Context, dir string, f *file) error {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	local, err := t.o.Env.fs.Open(t.o.Env.fs.PathJoin(dir, f.Name))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = local.Close() }()
+	if info, err := local.Stat(); err != nil || info.Size() == 0 {
+		return err
+	}
+	object, err := t.o.Objects.Create(ctx, t.objectKey(*f))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = object.Abort() }()
+	sum := crc32.New(castagnoli)
+	if f.Size, err = io.Copy(io.MultiWriter(object, sum), local); err != nil {
+		return err
+	}
+	f.CRC = sum.Sum32()
+	t.o.Env.counters.UploadedBytes.Add(f.Size)
+	return object.Finish()
+}
+
+// restore replaces the local directory with the manifest's files.
+func (t *Tablet) restore(ctx context.Context) error {
+	if err := errors.Join(t.o.Env.fs.RemoveAll(t.dir), t.o.Env.fs.MkdirAll(t.dir, 0o700)); err != nil {
+		return err
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(downloads)
+	for _, f := range t.manifest.Files {
+		group.Go(func() error { return t.download(ctx, f) })
+	}
+	return group.Wait()
+}
+
+func (t *Tablet) download(ctx context.Context, f file) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	fs := t.o.Env.fs
+	local, err := fs.Create(fs.PathJoin(t.dir, fs.PathBase(f.Name)), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, local.Close()) }()
+	buffer, sum := make([]byte, min(f.Size, transferBytes)), uint32(0)
+	for at := int64(0); at < f.Size; at += transferBytes {
+		part := buffer[:min(f.Size-at, transferBytes)]
+		err := t.o.Objects.ReadRange(ctx, t.objectKey(f), part, at)
+		if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrInvalid) {
+			return fmt.Errorf("%w: snapshot file is missing or truncated: %w", tablet.ErrDataLoss, err)
+		}
+		if err != nil {
+			return err
+		}
+		sum = crc32.Update(sum, castagnoli, part)
+		if _, err := local.Write(part); err != nil {
+			return err
+		}
+	}
+	if sum != f.CRC {
+		return fmt.Errorf("%w: snapshot file %s has CRC %#08x, expected %#08x", tablet.ErrDataLoss, t.objectKey(f), sum, f.CRC)
+	}
+	t.o.Env.counters.RestoredBytes.Add(f.Size)
+	return nil
+}
+
+// DeleteSnapshots removes all objects of a closed tablet.
+func DeleteSnapshots(ctx context.Context, objects objstore.Store, prefix string) error {
+	return deleteObjects(ctx, objects, prefix, func(string) bool { return false })
+}
+
+func deleteObjects(ctx context.Context, objects objstore.Store, prefix string, keep func(key string) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	for request := (objstore.ListRequest{Prefix: prefix}); ; {
+		page, err := objects.List(ctx, request)
+		if err != nil {
+			return err
+		}
+		var keys []string
+		for _, object := range page.Objects {
+			if !keep(object.Key) {
+				keys = append(keys, object.Key)
+			}
+		}
+		if err := objects.Delete(ctx, keys...); err != nil || page.Next == "" {
+			return err
+		}
+		request.Token = page.Next
+	}
+}

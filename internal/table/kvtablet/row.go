@@ -1,0 +1,95 @@
+package kvtablet
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+)
+
+// A value in Pebble is a little-endian schema id and then the cells of that version's columns.
+const schemaIDSize = 2
+
+// MaxResultBytes bounds the rows that one lookup returns, or one write replaces.
+const MaxResultBytes = 128 << 20
+
+// ErrResultTooLarge is an [arrowbatch.ErrTooLarge] for rows above a call's limit. Clients see it only above [MaxResultBytes].
+var ErrResultTooLarge = fmt.Errorf("%w: its keys match more than %d bytes of rows; send fewer at once", arrowbatch.ErrTooLarge, MaxResultBytes)
+
+func startValue(b []byte, schemaID int16) []byte {
+	return binary.LittleEndian.AppendUint16(b, uint16(schemaID))
+}
+
+// arena copies small slices into few allocations.
+type arena struct {
+	chunk []byte
+	size  int
+}
+
+func (a *arena) copy(b []byte) []byte {
+	if len(b) > cap(a.chunk)-len(a.chunk) {
+		a.chunk = make([]byte, 0, max(len(b), min(a.size, 256<<10)))
+	}
+	a.chunk, a.size = append(a.chunk, b...), a.size+len(b)
+	return a.chunk[len(a.chunk)-len(b) : len(a.chunk) : len(a.chunk)]
+}
+
+// rowSet collects stored values as rows of the newest schema.
+type rowSet struct {
+	arena
+	versions  []arrowcast.Version
+	newest    arrowcast.Version
+	positions map[int16][]int // of the newest columns in older versions
+	rows      [][]byte
+	nullBytes int // what a decoded row can take beyond its cells
+}
+
+// newRowSet must be called after the values' iterator was made, so that it knows their versions.
+func newRowSet(versions []arrowcast.Version) *rowSet {
+	s := &rowSet{versions: versions, newest: versions[len(versions)-1]}
+	for i := range s.newest.Fields {
+		s.nullBytes += rowcodec.NullBytes(s.newest.Schema.Field(i).Type)
+	}
+	return s
+}
+
+// upgrade returns a value in the newest schema.
+func (s *rowSet) upgrade(value []byte) []byte {
+	id := int16(binary.LittleEndian.Uint16(value))
+	if id == s.newest.ID {
+		return value
+	}
+	old := s.versions[id]
+	if s.positions == nil {
+		s.positions = map[int16][]int{}
+	}
+	if s.positions[id] == nil {
+		s.positions[id] = old.Positions(s.newest)
+	}
+	cells, rest := make([][]byte, len(old.Fields)), value[schemaIDSize:]
+	for i := range cells {
+		cells[i], rest = rowcodec.NextCell(rest)
+	}
+	out := startValue(make([]byte, 0, len(value)+len(s.newest.Fields)), s.newest.ID)
+	for i, at := range s.positions[id] {
+		var cell []byte
+		if at >= 0 {
+			cell = rowcodec.Widen(old.Schema.Field(at).Type, s.newest.Schema.Field(i).Type, cells[at])
+		}
+		out = rowcodec.AppendCell(out, cell)
+	}
+	return out
+}
+
+// addCopy adds a value of any version.
+func (s *rowSet) addCopy(value []byte) { s.add(s.copy(s.upgrade(value))) }
+
+func (s *rowSet) add(value []byte) { s.rows = append(s.rows, value[schemaIDSize:]) }
+
+func (s *rowSet) bytes() int { return s.size + len(s.rows)*s.nullBytes }
+
+func (s *rowSet) decode() arrow.RecordBatch { return rowcodec.Decode(s.newest.Schema, s.rows) }

@@ -1,0 +1,160 @@
+package kvtablet
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+)
+
+const manifestVersion = 1
+
+// manifest lists the files of a Pebble checkpoint, as JSON. Each is an object PREFIX/EPOCH/ATTEMPT/NAME. Table files never
+// change, so a snapshot shares those that the one before it has.
+type manifest struct {
+	Version int `json:"v"`
+	// Offset is where replay starts. The files may hold later durable changes, which replay repeats.
+	Offset int64 `json:"offset"`
+	// LeaderEpoch is that of the only tablet that may replace the manifest.
+	LeaderEpoch int32  `json:"leader_epoch"`
+	Files       []file `json:"files,omitempty"`
+}
+
+type file struct {
+	Dir  string `json:"dir"`
+	Name string `json:"name"`
+	Size int64  `json:"size"`
+	CRC  uint32 `json:"crc32c"`
+}
+
+func (t *Tablet) objectKey(f file) string { return t.o.Prefix + f.Dir + "/" + f.Name }
+
+func epochDir(epoch int32) string { return fmt.Sprintf("%010d/", epoch) }
+
+// claimManifest loads the manifest and fences earlier leaders, whose next snapshot would delete files that it lists.
+func (t *Tablet) claimManifest(ctx context.Context) error {
+	return t.swapManifest(ctx, func(stored manifest) manifest { return stored })
+}
+
+func (t *Tablet) swapManifest(ctx context.Context, replace func(stored manifest) manifest) error {
+	for {
+		m := manifest{Version: manifestVersion}
+		text, version := t.o.Store.Get(t.o.ManifestKey)
+		if version != 0 {
+			if err := json.Unmarshal(text, &m); err != nil {
+				return fmt.Errorf("%w: snapshot %s: %w", tablet.ErrDataLoss, t.o.ManifestKey, err)
+			}
+		}
+		if m.Version != manifestVersion {
+			return fmt.Errorf("snapshot %s has version %d, this build reads %d", t.o.ManifestKey, m.Version, manifestVersion)
+		}
+		if m.LeaderEpoch > t.o.Log.LeaderEpoch() {
+			return t.fail(fmt.Errorf("fenced by leader epoch %d", m.LeaderEpoch))
+		}
+		m = replace(m)
+		m.Version, m.LeaderEpoch = manifestVersion, t.o.Log.LeaderEpoch()
+		text, err := json.Marshal(m)
+		if err != nil {
+			return err
+		}
+		if version, err = t.o.Store.Swap(ctx, t.o.ManifestKey, version, text); err != nil {
+			return err
+		}
+		if version != 0 {
+			t.manifest = m
+			return nil
+		}
+	}
+}
+
+// ReplayBytes estimates how much the next open would apply from the changelog.
+func (t *Tablet) ReplayBytes() int64 { return t.unsaved.Load() }
+
+// Snapshot uploads the files that changed since the last snapshot and deletes those no longer needed. Writes continue.
+func (t *Tablet) Snapshot(ctx context.Context) error { return t.snapshotPast(ctx, math.MaxInt64) }
+
+// Trim trims the changelog, after taking a snapshot if the newest one is below offset.
+func (t *Tablet) Trim(ctx context.Context, offset int64) error {
+	if start, hw := t.o.Log.LogStart(), t.o.Log.HighWatermark(); offset > hw {
+		return tablet.OutOfRange(offset, start, hw)
+	}
+	t.writing.Lock() // a write can be durable before it has entered the buffer
+	drained := t.prewrite.drained()
+	t.writing.Unlock()
+	if err := t.await(ctx, drained); err != nil {
+		return err
+	}
+	if err := t.snapshotPast(ctx, offset); err != nil {
+		return err
+	}
+	return t.o.Log.Trim(ctx, offset)
+}
+
+func (t *Tablet) snapshotPast(ctx context.Context, offset int64) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(t.life, cancel)()
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	return t.use(func() error {
+		t.applying.Lock()
+		next, unsaved := manifest{Offset: t.applied}, t.unsaved.Load()
+		t.applying.Unlock()
+		if t.manifest.Offset >= min(offset, next.Offset) {
+			return nil
+		}
+		var err error
+		if next.Files, err = t.uploadCheckpoint(ctx); err != nil {
+			return cmp.Or(t.Err(), err)
+		}
+		if err := t.swapManifest(ctx, func(manifest) manifest { return next }); err != nil {
+			return err
+		}
+		t.unsaved.Add(-unsaved)
+		t.o.Env.counters.Snapshots.Add(1)
+		listed, newer := map[string]bool{}, t.o.Prefix+epochDir(t.o.Log.LeaderEpoch()+1)
+		for _, f := range next.Files {
+			listed[t.objectKey(f)] = true
+		}
+		return deleteObjects(ctx, t.o.Objects, t.o.Prefix, func(key string) bool { return listed[key] || key >= newer })
+	})
+}
+
+func (t *Tablet) uploadCheckpoint(ctx context.Context) (files []file, err error) {
+	flushed, err := t.db.AsyncFlush()
+	if err != nil {
+		return nil, t.fail(err)
+	}
+	select {
+	case <-flushed:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	fs, attempt := t.o.Env.fs, rand.Text()[:10]
+	dir := fs.PathJoin(t.dir, "checkpoint-"+attempt)
+	defer func() { err = errors.Join(err, fs.RemoveAll(dir)) }()
+	if err := t.db.Checkpoint(dir); err != nil {
+		return nil, err
+	}
+	names, err := fs.List(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		f := file{Dir: epochDir(t.o.Log.LeaderEpoch()) + attempt, Name: name}
+		if at := slices.IndexFunc(t.manifest.Files, func(f file) bool { return f.Name == name }); at >= 0 && strings.HasSuffix(name, ".sst") {
+			f = t.manifest.Files[at]
+		} else if err := t.upload(ctx, dir, &f); err != nil {
+			return nil, err
+		}
+		files = append(files, f)
+	}
+	return files, nil
+}

@@ -1,0 +1,129 @@
+// Package kvtablet keeps the current rows of one bucket of a primary-key table.
+//
+// The changelog, a log tablet, is the source of truth. A write merges its rows with those in the prewrite buffer or in
+// Pebble, and appends the changes. They move from the buffer to Pebble once they are durable, and reads see only
+// Pebble. Local files are a cache: opening a tablet restores the newest snapshot from the object store and replays the
+// changelog after it.
+package kvtablet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Options configure [Open].
+type Options struct {
+	Env *Env
+	// Name is unique among the open tablets of Env, whose expected number is Tablets.
+	Name    string
+	Tablets int
+	// Log is the changelog. Only this tablet may append to it or trim it.
+	Log   *tablet.Tablet
+	Table protocol.Options
+	// Versions returns the table's current schema versions, indexed by id.
+	Versions func() []arrowcast.Version
+	// Objects holds the snapshot's files under Prefix, and Store its manifest under ManifestKey.
+	Objects     objstore.Store
+	Prefix      string
+	Store       tablet.Store
+	ManifestKey string
+}
+
+// Tablet is an open KV tablet. It is safe for concurrent use.
+type Tablet struct {
+	o        Options
+	dir      string
+	memtable int64
+	life     context.Context // its cause is the tablet's error
+	stop     context.CancelCauseFunc
+	applier  sync.WaitGroup
+
+	using sync.RWMutex // held for reading while db is used
+	db    *pebble.DB   // nil once closed
+
+	writing  sync.Mutex
+	prewrite prewrite
+
+	applying sync.Mutex
+	applied  int64 // Pebble has exactly the changelog below it
+	scans    map[*Scan]struct{}
+	unsaved  atomic.Int64 // bytes applied since the last snapshot
+
+	unflushed int64           // memtable bytes since makeRoom's last flush
+	flushed   <-chan struct{} // closed when that is done
+
+	saving   sync.Mutex
+	manifest manifest
+}
+
+// Open recovers the tablet. A snapshot that is missing or corrupt is an error only if the changelog was trimmed.
+func Open(ctx context.Context, o Options) (*Tablet, error) {
+	t := &Tablet{o: o, dir: o.Env.fs.PathJoin(o.Env.dir, o.Name), memtable: o.Env.reserveMemtable(o.Tablets), scans: map[*Scan]struct{}{}}
+	t.life, t.stop = context.WithCancelCause(context.Background())
+	t.prewrite.wake = make(chan struct{}, 1)
+	if err := t.recover(ctx); err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
+	t.applier.Go(t.applyDurable)
+	return t, nil
+}
+
+// Done is closed when the tablet has failed or is closed.
+func (t *Tablet) Done() <-chan struct{} { return t.life.Done() }
+
+// Err returns nil while the tablet and its changelog are open.
+func (t *Tablet) Err() error {
+	if t.life.Err() != nil {
+		return context.Cause(t.life)
+	}
+	return t.o.Log.Err()
+}
+
+// fail stops the tablet after an error of the local store, which the next open rebuilds.
+func (t *Tablet) fail(err error) error {
+	if err == nil {
+		return nil
+	}
+	t.stop(fmt.Errorf("%w: %w", tablet.ErrFailed, err))
+	return t.Err()
+}
+
+// use runs f while the database is open.
+func (t *Tablet) use(f func() error) error {
+	t.using.RLock()
+	defer t.using.RUnlock()
+	if err := t.Err(); err != nil {
+		return err
+	}
+	return f()
+}
+
+// Close ends scans and removes the local files. It takes no snapshot and leaves the changelog open. Call it once.
+func (t *Tablet) Close() (err error) {
+	t.stop(tablet.ErrClosed)
+	t.applier.Wait()
+	t.using.Lock()
+	defer t.using.Unlock()
+	for u := t.prewrite.oldest(); u != nil; u = t.prewrite.oldest() {
+		t.finish(u)
+	}
+	for s := range t.scans {
+		err = errors.Join(err, s.snapshot.Close())
+	}
+	if t.db != nil {
+		err = errors.Join(err, t.db.Close())
+	}
+	t.db, t.scans = nil, nil
+	t.o.Env.releaseMemtable(t.memtable)
+	return errors.Join(err, t.o.Env.fs.RemoveAll(t.dir))
+}

@@ -1,0 +1,171 @@
+package kvtablet
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+)
+
+// Write is a batch of upserts and deletes, applied in order and atomically.
+type Write struct {
+	// Rows has the key, without nulls, and any other columns of one schema version, which Columns identifies.
+	Rows    arrow.RecordBatch
+	Columns arrowcast.Version
+	// Changes is nil, or has a change type per row: -D deletes, -U is ignored, the others upsert.
+	Changes []byte
+	// WriterID and Sequence are both -1 for a writer that is not idempotent.
+	WriterID int64
+	Sequence int32
+	Codec    arrowbatch.Codec
+}
+
+// Pending is a write that is in the changelog.
+type Pending struct {
+	// Appended has the offsets of its changes. Last is below First if there are none.
+	tablet.Appended
+
+	tablet  *Tablet
+	log     *tablet.Pending
+	applied <-chan struct{}
+}
+
+// Wait returns when the write is durable and no read can miss it.
+func (p *Pending) Wait(ctx context.Context) error {
+	if err := p.log.Wait(ctx); err != nil {
+		return err
+	}
+	return p.tablet.await(ctx, p.applied)
+}
+
+// Submit merges a write and appends its changes. A retried write is recognised first and changes nothing. After an
+// error nothing of the write is stored; [arrowbatch.ErrTooLarge] means that its changes do not fit one batch.
+func (t *Tablet) Submit(ctx context.Context, w Write) (p *Pending, err error) {
+	entries, entryOf := distinctKeys(w.Rows, t.o.Table.PrimaryKey)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(t.life, cancel)()
+	t.writing.Lock()
+	defer t.writing.Unlock()
+	err = t.use(func() error {
+		log, err := t.o.Log.Duplicate(w.WriterID, w.Sequence)
+		if log == nil && err == nil {
+			log, err = t.write(ctx, w, entries, entryOf)
+		}
+		if err != nil {
+			return cmp.Or(t.Err(), err)
+		}
+		p = &Pending{log.Batches[0], t, log, t.prewrite.drained()}
+		return nil
+	})
+	return p, err
+}
+
+// distinctKeys returns the keys in order, in which Pebble reads and writes them fastest, and each row's index among them.
+func distinctKeys(rows arrow.RecordBatch, columns []string) (entries []entry, entryOf []int32) {
+	type rowKey struct {
+		head uint64 // decides most comparisons
+		row  int32
+	}
+	var (
+		memory arena
+		key    []byte
+	)
+	n, encoder := int(rows.NumRows()), rowcodec.NewKeys(rows, columns)
+	keys, order := make([][]byte, n), make([]rowKey, n)
+	for row := range n {
+		key = encoder.Append(key[:0], row)
+		var head [8]byte
+		copy(head[:], key)
+		keys[row], order[row] = memory.copy(key), rowKey{binary.BigEndian.Uint64(head[:]), int32(row)}
+	}
+	slices.SortFunc(order, func(a, b rowKey) int {
+		if a.head != b.head {
+			return cmp.Compare(a.head, b.head)
+		}
+		return bytes.Compare(keys[a.row], keys[b.row])
+	})
+	entries, entryOf = make([]entry, 0, n), make([]int32, n)
+	for i, k := range order {
+		if i == 0 || !bytes.Equal(keys[k.row], entries[len(entries)-1].key) {
+			entries = append(entries, entry{key: keys[k.row]})
+		}
+		entryOf[k.row] = int32(len(entries) - 1)
+	}
+	return entries, entryOf
+}
+
+func (t *Tablet) write(ctx context.Context, w Write, entries []entry, entryOf []int32) (pending *tablet.Pending, err error) {
+	// An update logs two rows, and cells take a little more than Arrow values.
+	release, err := t.o.Env.merging.Run(ctx, 3*BatchBytes(w.Rows), func(limit int) (err error) {
+		if pending, err = t.writeWithin(ctx, w, entries, entryOf, limit); err != nil {
+			for i := range entries { // the next attempt must not take merged values for stored ones
+				entries[i].value = nil
+			}
+		}
+		return err
+	})
+	if err == nil {
+		release()
+	}
+	return pending, err
+}
+
+func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entryOf []int32, limit int) (*tablet.Pending, error) {
+	// The buffer comes first: a key that has left it is in Pebble.
+	if err := t.get(entries, t.prewrite.resolve(entries), limit); err != nil {
+		return nil, err
+	}
+	m, err := newMerger(t.o.Table, t.o.Versions(), w, limit)
+	if err != nil {
+		return nil, err
+	}
+	changed := make([]bool, len(entries))
+	for row, at := range entryOf {
+		before := len(m.changes)
+		if entries[at].value, err = m.merge(entries[at].value, row); err != nil {
+			return nil, err
+		}
+		changed[at] = changed[at] || len(m.changes) > before
+	}
+	t.o.Env.counters.WrittenRows.Add(int64(len(entryOf)))
+	if len(m.changes) == 0 {
+		return t.o.Log.Skip(w.WriterID, w.Sequence), nil
+	}
+	header, rows := arrowbatch.Header{SchemaID: m.newest.ID, WriterID: w.WriterID, Sequence: w.Sequence}, m.decode()
+	batch, err := arrowbatch.Encode(header, rows, m.changes, w.Codec)
+	if errors.Is(err, arrowbatch.ErrTooLarge) && w.Codec != arrowbatch.Zstd {
+		batch, err = arrowbatch.Encode(header, rows, m.changes, arrowbatch.Zstd)
+	}
+	if err != nil {
+		return nil, err
+	}
+	kept := entries[:0]
+	for at, e := range entries {
+		if changed[at] {
+			kept = append(kept, e)
+		}
+	}
+	u, memory := newUpdate(kept), t.o.Env.prewrite
+	u.held = memory.Share(int64(max(u.bytes, m.size) + entryOverhead*len(entries)))
+	if err := memory.Acquire(ctx, u.held); err != nil {
+		return nil, err
+	}
+	pending, err := t.o.Log.Submit(ctx, batch)
+	if err != nil {
+		memory.Release(u.held)
+		return nil, err
+	}
+	u.end = pending.Batches[0].Last + 1
+	t.prewrite.push(u)
+	return pending, nil
+}

@@ -1,0 +1,164 @@
+// Package routing assigns rows to the partitions and buckets of a table. Clients and servers share it, and stored
+// tables depend on its results.
+package routing
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/url"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// MaxPartitions is the most partitions of a table. It stops a column of unique values from creating a log per row.
+const MaxPartitions = 10_000
+
+const (
+	// BatchBytes is the size at which batches are split. It is below gRPC's default message limit.
+	BatchBytes = 3 << 20
+	// These keep a write and the rows that it replaces within one changelog batch. The size of a delete or a partial
+	// update says nothing about theirs.
+	keyedBatchRows, partialBatchRows = 8192, 1024
+
+	nullPartition = "__HIVE_DEFAULT_PARTITION__"
+)
+
+// IsPartitionType reports whether a table can be partitioned by a column.
+func IsPartitionType(t arrow.DataType) bool {
+	id := t.ID()
+	return arrow.IsInteger(id) || id == arrow.STRING || id == arrow.LARGE_STRING || id == arrow.BOOL || id == arrow.DATE32
+}
+
+// Target is a bucket of a partition, whose key is empty in a table without partitions.
+type Target struct {
+	Partition string
+	Bucket    int32
+}
+
+// Group is the rows for one bucket, in their original order.
+type Group struct {
+	Target
+	Rows arrow.RecordBatch
+}
+
+// Router routes the batches of one writer. It is not safe for concurrent use.
+type Router struct {
+	options protocol.Options
+	turn    int32
+}
+
+// New returns a router for a table's resolved options.
+func New(options protocol.Options) *Router {
+	return &Router{options: options, turn: rand.Int32N(options.Buckets)}
+}
+
+// WriteSchema returns the columns that a write with the given input stores: all of a log table's, and of a primary-key
+// table the input's and those that it requires.
+func WriteSchema(options protocol.Options, table, input *arrow.Schema) *arrow.Schema {
+	if len(options.PrimaryKey) == 0 {
+		return table
+	}
+	return arrowcast.Subset(table, input, options.PrimaryKey...)
+}
+
+// Split encodes the rows for one bucket as messages that each make one batch of its log.
+func (r *Router) Split(rows arrow.RecordBatch, table *arrow.Schema) ([]arrowbatch.Message, error) {
+	switch {
+	case len(r.options.PrimaryKey) == 0:
+		return arrowbatch.Split(rows, BatchBytes, BatchBytes)
+	case rows.Schema().NumFields() < table.NumFields():
+		return arrowbatch.Split(rows, BatchBytes, partialBatchRows)
+	}
+	return arrowbatch.Split(rows, BatchBytes, keyedBatchRows)
+}
+
+// Route groups rows that have the table's partition and bucket key columns, with the table's types.
+func (r *Router) Route(rows arrow.RecordBatch) ([]Group, error) {
+	o := &r.options
+	if rows.NumRows() == 0 {
+		return nil, nil
+	}
+	r.turn = (r.turn + 1) % o.Buckets
+	hashed := len(o.BucketKey) > 0 && o.Buckets > 1
+	if !hashed && len(o.PartitionBy) == 0 {
+		return []Group{{Target{Bucket: r.turn}, rows}}, nil
+	}
+	var (
+		groups  []Group
+		indices [][]int32
+		key     []byte
+	)
+	keys, partitions, groupOf := rowcodec.NewKeys(rows, o.BucketKey), newPartitioner(rows, o.PartitionBy), map[Target]int{}
+	for row := range int(rows.NumRows()) {
+		target := Target{partitions.key(row), r.turn}
+		if hashed {
+			key = keys.Append(key[:0], row)
+			target.Bucket = int32(xxhash.Sum64(key) % uint64(o.Buckets))
+		}
+		g, ok := groupOf[target]
+		if !ok {
+			if len(partitions.keys) > MaxPartitions {
+				return nil, fmt.Errorf("%w: its rows belong to more than %d partitions", arrowbatch.ErrTooLarge, MaxPartitions)
+			}
+			g, groupOf[target] = len(groups), len(groups)
+			groups, indices = append(groups, Group{target, rows}), append(indices, nil)
+		}
+		indices[g] = append(indices[g], int32(row))
+	}
+	if len(groups) == 1 {
+		return groups, nil
+	}
+	for g := range groups {
+		var err error
+		if groups[g].Rows, err = arrowcast.Take(rows, indices[g]); err != nil {
+			return nil, err
+		}
+	}
+	return groups, nil
+}
+
+// partitioner formats each distinct partition key of a batch once.
+type partitioner struct {
+	names   []string
+	columns []arrow.Array
+	values  []func(int) []byte
+	keys    map[string]string // by cells
+	cells   []byte
+}
+
+func newPartitioner(rows arrow.RecordBatch, names []string) *partitioner {
+	p := &partitioner{names: names, keys: map[string]string{}}
+	for _, name := range names {
+		column := rows.Column(rows.Schema().FieldIndices(name)[0])
+		p.columns, p.values = append(p.columns, column), append(p.values, rowcodec.Values(column))
+	}
+	return p
+}
+
+func (p *partitioner) key(row int) string {
+	p.cells = p.cells[:0]
+	for _, value := range p.values {
+		p.cells = rowcodec.AppendCell(p.cells, value(row))
+	}
+	if key, ok := p.keys[string(p.cells)]; ok {
+		return key
+	}
+	parts := make([]string, len(p.names))
+	for i, column := range p.columns {
+		value := nullPartition
+		if column.IsValid(row) {
+			value = url.PathEscape(column.ValueStr(row))
+		}
+		parts[i] = url.PathEscape(p.names[i]) + "=" + value
+	}
+	key := strings.Join(parts, "/")
+	p.keys[string(p.cells)] = key
+	return key
+}

@@ -1,0 +1,206 @@
+// Package tablecatalog keeps databases, tables and their schemas in the metadata log.
+//
+// A table is a [meta.Table] named "database.table" whose options are a JSON document with "v":1. Two kinds of
+// key-value pairs complete it:
+//
+//	tables/databases/NAME   a database, which also exists while it has a table
+//	tables/options/ID       the document that replaces a table's options once they were altered
+package tablecatalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Errors to match with [errors.Is]. A command that the metadata log rejects is a [*meta.Rejection].
+var (
+	ErrNotFound = errors.New("does not exist")
+	ErrExists   = errors.New("already exists")
+	ErrInvalid  = errors.New("invalid argument")
+)
+
+func invalid(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
+}
+
+const databasePrefix = "tables/databases/"
+
+var namePattern = regexp.MustCompile(`^[A-Za-z0-9_-]{1,120}$`)
+
+// Catalog is safe for concurrent use. Changes are durable and visible on this node when they return.
+type Catalog struct {
+	log     *meta.Log
+	prepare func(context.Context) error
+
+	mu     sync.Mutex
+	tables map[meta.TableID]*Table
+}
+
+// New returns the catalog of a metadata log. prepare runs before a table is created, and raises the log to
+// [meta.LevelTables].
+func New(log *meta.Log, prepare func(context.Context) error) *Catalog {
+	return &Catalog{log: log, prepare: prepare, tables: map[meta.TableID]*Table{}}
+}
+
+// IsTopic reports whether a table name is in the database of Kafka topics.
+func IsTopic(name string) bool { return strings.HasPrefix(name, protocol.KafkaDatabase+".") }
+
+func checkName(kind, name string) error {
+	if !namePattern.MatchString(name) {
+		return invalid("a %s name has 1 to 120 ASCII letters, digits, _ and -, unlike %.200q", kind, name)
+	}
+	return nil
+}
+
+// Databases returns the names of all databases in order.
+func (c *Catalog) Databases() []string {
+	names := []string{protocol.DefaultDatabase, protocol.KafkaDatabase}
+	for key := range c.log.View().List(databasePrefix) {
+		names = append(names, strings.TrimPrefix(key, databasePrefix))
+	}
+	for _, table := range c.Names("") {
+		database, _ := protocol.SplitName(table)
+		names = append(names, database)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// CheckDatabase returns an [ErrNotFound] unless the database exists.
+func (c *Catalog) CheckDatabase(name string) error {
+	if !slices.Contains(c.Databases(), name) {
+		return fmt.Errorf("database %.200q %w", name, ErrNotFound)
+	}
+	return nil
+}
+
+// CreateDatabase creates an empty database.
+func (c *Catalog) CreateDatabase(ctx context.Context, name string) error {
+	if err := checkName("database", name); err != nil {
+		return err
+	}
+	if c.CheckDatabase(name) == nil {
+		return fmt.Errorf("database %q %w", name, ErrExists)
+	}
+	_, err := c.log.Do(ctx, meta.PutKvIfAbsent{Key: databasePrefix + name, Value: []byte(`{"v":1}`)})
+	return err
+}
+
+// DropDatabase removes a database without tables.
+func (c *Catalog) DropDatabase(ctx context.Context, name string) error {
+	switch err := c.CheckDatabase(name); {
+	case err != nil:
+		return err
+	case name == protocol.DefaultDatabase || name == protocol.KafkaDatabase:
+		return invalid("database %q cannot be dropped", name)
+	case len(c.Names(name)) > 0:
+		return invalid("database %q is not empty", name)
+	}
+	_, err := c.log.Do(ctx, meta.DeleteKv{Key: databasePrefix + name})
+	return err
+}
+
+// Names returns the full names of a database's tables in order, or those of all databases for "". Topics are left out.
+func (c *Catalog) Names(database string) (names []string) {
+	for t := range c.log.View().Tables() {
+		if !IsTopic(t.Name) && (database == "" || strings.HasPrefix(t.Name, database+".")) {
+			names = append(names, t.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Create creates a table, and its database if needed.
+func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema, options protocol.Options) (*Table, error) {
+	database, table := protocol.SplitName(name)
+	if IsTopic(name) {
+		return nil, errTopic
+	}
+	if err := errors.Join(checkName("database", database), checkName("table", table)); err != nil {
+		return nil, err
+	}
+	if schema == nil {
+		return nil, invalid("a table needs a schema")
+	}
+	schema = arrowcast.PlainSchema(schema)
+	options, err := resolveOptions(options, schema)
+	if err != nil {
+		return nil, err
+	}
+	fields, ids := schema.Fields(), make([]int32, schema.NumFields())
+	for i, f := range fields {
+		ids[i], fields[i].Nullable = int32(i), f.Nullable && !slices.Contains(options.PrimaryKey, f.Name)
+	}
+	command := meta.CreateTable{Name: protocol.FullName(name), Partitioned: len(options.PartitionBy) > 0, Buckets: uint32(options.Buckets)}
+	if len(options.PrimaryKey) > 0 {
+		command.Kind = meta.PrimaryKeyTable
+	}
+	if command.Schema, err = encodeSchema(fields, ids, schema.Metadata()); err != nil {
+		return nil, err
+	}
+	if command.Options, err = encodeOptions(options); err != nil {
+		return nil, err
+	}
+	if err := c.prepare(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.CreateDatabase(ctx, database); err != nil && !errors.Is(err, ErrExists) {
+		return nil, err
+	}
+	result, err := c.log.Do(ctx, command)
+	if errors.Is(err, meta.TableExists) {
+		return nil, fmt.Errorf("table %q %w", command.Name, ErrExists)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.ByID(meta.TableID(result.ID))
+}
+
+// Drop removes a table. Its buckets are destroyed in the background.
+func (c *Catalog) Drop(ctx context.Context, t *Table) error {
+	_, err := c.log.Propose(ctx, meta.DropTable{Table: t.ID}, meta.DeleteKv{Key: optionsKey(t.ID)})
+	return err
+}
+
+// EnsurePartition returns the partition with a key, and creates it if needed.
+func (c *Catalog) EnsurePartition(ctx context.Context, id meta.TableID, key string) (meta.PartitionID, error) {
+	for {
+		t, err := c.ByID(id)
+		if err != nil {
+			return 0, err
+		}
+		if partition, ok := t.FindPartition(key); ok {
+			return partition, nil
+		}
+		if t.PartitionCount()*int(t.Buckets) >= routing.MaxPartitions {
+			return 0, invalid("the partitions of table %q have reached the limit of %d buckets", t.Name, routing.MaxPartitions)
+		}
+		if _, err := c.log.Do(ctx, meta.CreatePartition{Table: id, Key: key}); err != nil && !errors.Is(err, meta.PartitionExists) {
+			return 0, err
+		}
+	}
+}
+
+// DropPartition removes a partition. Its buckets are destroyed in the background.
+func (c *Catalog) DropPartition(ctx context.Context, t *Table, key string) error {
+	p, ok := t.PartitionOf(key)
+	if !ok {
+		return fmt.Errorf("partition %.600q of table %q %w", key, t.Name, ErrNotFound)
+	}
+	_, err := c.log.Do(ctx, meta.DropPartition{Table: t.ID, Partition: p.ID})
+	return err
+}

@@ -1,0 +1,127 @@
+package tablecatalog
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const optionsVersion = 1
+
+type storedOptions struct {
+	Version int `json:"v"`
+	protocol.Options
+}
+
+func optionsKey(id meta.TableID) string {
+	return "tables/options/" + strconv.FormatUint(uint64(id), 10)
+}
+
+func encodeOptions(o protocol.Options) ([]byte, error) {
+	o.Buckets = 0 // the metadata log counts them
+	return json.Marshal(storedOptions{optionsVersion, o})
+}
+
+func decodeOptions(text []byte) (protocol.Options, error) {
+	var stored storedOptions
+	if len(text) == 0 {
+		return stored.Options, nil
+	}
+	err := json.Unmarshal(text, &stored)
+	if err == nil && stored.Version > optionsVersion {
+		err = fmt.Errorf("options of version %d, this build reads %d", stored.Version, optionsVersion)
+	}
+	return stored.Options, err
+}
+
+// resolveOptions checks options against a schema and fills in their defaults.
+func resolveOptions(o protocol.Options, schema *arrow.Schema) (protocol.Options, error) {
+	if o.Buckets = cmp.Or(o.Buckets, 1); o.Buckets < 1 || o.Buckets > meta.MaxBuckets {
+		return o, invalid("a table has 1 to %d buckets, not %d", meta.MaxBuckets, o.Buckets)
+	}
+	if _, err := arrowbatch.ParseCodec(o.Compression); err != nil {
+		return o, invalid("%v", err)
+	}
+	o.RetentionMs = min(max(o.RetentionMs, 0), math.MaxInt64/int64(time.Millisecond))
+	o.RetentionBytes = max(o.RetentionBytes, 0)
+	err := cmp.Or(checkColumns(schema, "the primary key", rowcodec.IsKeyType, o.PrimaryKey...),
+		checkColumns(schema, "the bucket key", rowcodec.IsKeyType, o.BucketKey...),
+		checkColumns(schema, "partitioning", routing.IsPartitionType, o.PartitionBy...))
+	switch {
+	case err != nil:
+		return o, err
+	case len(o.PrimaryKey) > 0:
+		return resolveKeyed(o, schema)
+	case o.Merge != "" || o.VersionColumn != "" || len(o.Aggregates) > 0:
+		return o, invalid("a merge rule needs a primary key")
+	}
+	return o, nil
+}
+
+func resolveKeyed(o protocol.Options, schema *arrow.Schema) (protocol.Options, error) {
+	if schema.HasField(protocol.ChangeColumn) {
+		return o, invalid("the column name %q is reserved in a primary-key table", protocol.ChangeColumn)
+	}
+	if len(o.BucketKey) == 0 {
+		o.BucketKey = o.PrimaryKey
+	}
+	for _, name := range slices.Concat(o.BucketKey, o.PartitionBy) {
+		if !slices.Contains(o.PrimaryKey, name) {
+			return o, invalid("column %q picks the bucket or partition, so it must be in the primary key", name)
+		}
+	}
+	if o.VersionColumn != "" {
+		o.Merge = cmp.Or(o.Merge, protocol.MergeVersion)
+		if err := checkColumns(schema, "the version", rowcodec.IsOrdered, o.VersionColumn); err != nil {
+			return o, err
+		}
+	}
+	for name, function := range o.Aggregates {
+		o.Merge = cmp.Or(o.Merge, protocol.MergeAggregate)
+		accepts := map[string]func(arrow.DataType) bool{"sum": rowcodec.IsSummable, "min": rowcodec.IsOrdered, "max": rowcodec.IsOrdered}[function]
+		if accepts == nil {
+			return o, invalid("unknown aggregate %q: use sum, min or max", function)
+		}
+		if slices.Contains(o.PrimaryKey, name) {
+			return o, invalid("key column %q cannot be aggregated", name)
+		}
+		if err := checkColumns(schema, "the aggregate "+function, accepts, name); err != nil {
+			return o, err
+		}
+	}
+	switch o.Merge = cmp.Or(o.Merge, protocol.MergeLast); {
+	case !slices.Contains([]string{protocol.MergeLast, protocol.MergeFirst, protocol.MergeVersion, protocol.MergeAggregate}, o.Merge):
+		return o, invalid("unknown merge rule %q: use last, first, version or aggregate", o.Merge)
+	case (o.Merge == protocol.MergeVersion) != (o.VersionColumn != ""):
+		return o, invalid("the merge rule version needs a version column, and no other rule takes one")
+	case (o.Merge == protocol.MergeAggregate) != (len(o.Aggregates) > 0):
+		return o, invalid("the merge rule aggregate needs aggregates, and no other rule takes them")
+	}
+	return o, nil
+}
+
+func checkColumns(schema *arrow.Schema, use string, accepts func(arrow.DataType) bool, names ...string) error {
+	for i, name := range names {
+		switch fields, ok := schema.FieldsByName(name); {
+		case !ok:
+			return invalid("there is no column %q for %s", name, use)
+		case slices.Contains(names[:i], name):
+			return invalid("column %q is named twice for %s", name, use)
+		case !accepts(fields[0].Type):
+			return invalid("column %q of type %s cannot be used for %s", name, fields[0].Type, use)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,135 @@
+package tablecatalog
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/meta/tableschema"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+var errTopic = invalid("the database %q holds topics: change and write them with a Kafka client", protocol.KafkaDatabase)
+
+// Table is a decoded table as of one state of the metadata. It is shared and must not be changed.
+type Table struct {
+	*meta.Table
+	// Options has the defaults filled in.
+	Options protocol.Options
+	// Versions is indexed by schema id.
+	Versions []arrowcast.Version
+
+	optionsVersion uint64
+}
+
+// Newest returns the current version of the schema.
+func (t *Table) Newest() arrowcast.Version { return t.Versions[len(t.Versions)-1] }
+
+// Version returns a version of the schema, or an [ErrNotFound].
+func (t *Table) Version(id int16) (arrowcast.Version, error) {
+	if id < 0 || int(id) >= len(t.Versions) {
+		return arrowcast.Version{}, fmt.Errorf("schema %d of table %q %w", id, t.Name, ErrNotFound)
+	}
+	return t.Versions[id], nil
+}
+
+// Keyed reports whether the table has a primary key.
+func (t *Table) Keyed() bool { return t.Kind == meta.PrimaryKeyTable }
+
+// FindPartition returns the partition with a key. The empty key is all of a table without partitions.
+func (t *Table) FindPartition(key string) (meta.PartitionID, bool) {
+	if p, ok := t.PartitionOf(key); ok {
+		return p.ID, true
+	}
+	return meta.NoPartition, !t.Partitioned && key == ""
+}
+
+// Table returns the table with a name. The tables that store object topics are refused.
+func (c *Catalog) Table(name string) (*Table, error) {
+	if IsTopic(name) {
+		return nil, errTopic
+	}
+	t, ok := c.log.View().Table(protocol.FullName(name))
+	if !ok {
+		return nil, fmt.Errorf("table %.300q %w", protocol.FullName(name), ErrNotFound)
+	}
+	return c.ByID(t.ID)
+}
+
+// ByID returns the table with an id, also one that stores an object topic.
+func (c *Catalog) ByID(id meta.TableID) (*Table, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	view := c.log.View()
+	stored, ok := view.TableByID(id)
+	if !ok {
+		return nil, fmt.Errorf("table %d %w", id, ErrNotFound)
+	}
+	altered, _ := view.Get(optionsKey(id))
+	t := &Table{Table: stored, optionsVersion: altered.Version}
+	if cached := c.tables[id]; cached != nil {
+		if cached.Table == stored && cached.optionsVersion == altered.Version {
+			return cached, nil
+		}
+		t.Versions = slices.Clip(cached.Versions)
+	}
+	if err := t.decode(altered.Value); err != nil {
+		return nil, fmt.Errorf("table %q: %w", t.Name, err)
+	}
+	if c.tables[id] = t; len(c.tables) > 2*view.TableCount() {
+		maps.DeleteFunc(c.tables, func(id meta.TableID, _ *Table) bool {
+			_, exists := view.TableByID(id)
+			return !exists
+		})
+	}
+	return t, nil
+}
+
+func (t *Table) decode(options []byte) (err error) {
+	if options == nil {
+		options = t.Table.Options
+	}
+	if !IsTopic(t.Name) {
+		if t.Options, err = decodeOptions(options); err != nil {
+			return err
+		}
+	}
+	t.Options.Buckets = t.Buckets
+	for id := len(t.Versions); id <= int(t.NewestSchema()); id++ {
+		message, _ := t.Schema(int16(id))
+		schema, err := arrowbatch.DecodeSchema(message)
+		if err != nil {
+			return err
+		}
+		version := arrowcast.Version{ID: int16(id), Schema: arrowcast.PlainSchema(schema)}
+		columns, _ := t.Columns(int16(id))
+		for _, column := range columns {
+			version.Fields = append(version.Fields, column.ID)
+		}
+		t.Versions = append(t.Versions, version)
+	}
+	return nil
+}
+
+// encodeSchema returns the stored form of a schema, in which each column has its field id.
+func encodeSchema(fields []arrow.Field, ids []int32, metadata arrow.Metadata) ([]byte, error) {
+	fields = slices.Clone(fields)
+	for i, f := range fields {
+		fields[i].Metadata = arrow.NewMetadata(
+			append(slices.Clone(f.Metadata.Keys()), tableschema.FieldIDKey), append(slices.Clone(f.Metadata.Values()), strconv.Itoa(int(ids[i]))))
+	}
+	message := arrowbatch.EncodeSchema(arrow.NewSchema(fields, &metadata))
+	if len(message) > tableschema.MaxBytes { // pandas describes every column once more in the metadata
+		message = arrowbatch.EncodeSchema(arrow.NewSchema(fields, nil))
+	}
+	if _, err := tableschema.Decode(message); err != nil {
+		return nil, invalid("%v", err)
+	}
+	return message, nil
+}

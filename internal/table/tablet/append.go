@@ -1,0 +1,228 @@
+package tablet
+
+import (
+	"context"
+	"fmt"
+	"weak"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/stream"
+)
+
+// Appended is the outcome of one batch.
+type Appended struct {
+	// First and Last are the offsets of its first and last row.
+	First, Last int64
+	// Timestamp is the commit time in ms since 1970.
+	Timestamp int64
+	// Duplicate means that nothing was appended: the other fields are those of the first time.
+	Duplicate bool
+}
+
+// Pending is an append whose offsets are assigned but which may not be durable yet.
+type Pending struct {
+	Batches []Appended
+
+	ack *stream.Ack // nil if the outcome is in err
+	err error
+}
+
+var alreadyDone = func() chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}()
+
+// Done is closed when all batches, and the originals of duplicates, are durable, or the tablet has failed.
+func (p *Pending) Done() <-chan struct{} {
+	if p.ack == nil {
+		return alreadyDone
+	}
+	return p.ack.Done()
+}
+
+// Err is valid after Done: nil if the batches are durable, otherwise an [ErrFailed] or [ErrClosed].
+func (p *Pending) Err() error {
+	if p.ack == nil {
+		return p.err
+	}
+	return translate(p.ack.Err())
+}
+
+// Wait waits for Done and returns Err. If ctx ends first, the append continues.
+func (p *Pending) Wait(ctx context.Context) error {
+	select {
+	case <-p.Done():
+		return p.Err()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Append is [Tablet.Submit] followed by [Pending.Wait].
+func (t *Tablet) Append(ctx context.Context, batches ...arrowbatch.Batch) ([]Appended, error) {
+	p, err := t.Submit(ctx, batches...)
+	if err != nil {
+		return nil, err
+	}
+	return p.Batches, p.Wait(ctx)
+}
+
+// Submit checks batches, assigns them consecutive offsets and hands them to the stream. It waits only for memory. One
+// refused batch refuses the call. The tablet stamps the batches in place and keeps them: the caller must not change or
+// submit them again.
+func (t *Tablet) Submit(ctx context.Context, batches ...arrowbatch.Batch) (*Pending, error) {
+	if len(batches) == 0 {
+		return nil, fmt.Errorf("%w: no batches", ErrInvalid)
+	}
+	size := 0
+	for i, b := range batches {
+		if err := t.validate(b); err != nil {
+			return nil, fmt.Errorf("batch %d: %w", i, err)
+		}
+		size += len(b)
+	}
+	admission, err := t.o.Engine.Admit(ctx, len(batches), size)
+	if err != nil {
+		return nil, translate(err)
+	}
+	defer admission.Release()
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	outcomes, err := t.plan(batches)
+	if err != nil {
+		return nil, err
+	}
+	end := int64(0)
+	for i, b := range batches {
+		end = max(end, outcomes[i].Last+1)
+		if outcomes[i].Duplicate {
+			t.o.Counters.Duplicates.Add(1)
+			continue
+		}
+		b.Stamp(outcomes[i].First, outcomes[i].Timestamp, t.o.LeaderEpoch)
+		h := b.Header()
+		ack, err := t.stream.Submit(admission, h.Rows, b)
+		if err != nil {
+			return nil, translate(err)
+		}
+		t.last = weak.Make(ack)
+		t.verified.add(h.BaseOffset, b)
+		t.record(h, len(b))
+		t.o.Counters.AppendedRows.Add(int64(h.Rows))
+		t.o.Counters.AppendedBytes.Add(int64(len(b)))
+	}
+	return t.pending(end, outcomes...), nil
+}
+
+func (t *Tablet) validate(b arrowbatch.Batch) error {
+	if err := b.Verify(); err != nil {
+		return err
+	}
+	h := b.Header()
+	schema := t.o.Schema(h.SchemaID)
+	switch {
+	case h.Rows == 0:
+		return fmt.Errorf("%w: the batch has no rows", ErrInvalid)
+	case schema == nil:
+		return fmt.Errorf("%w: unknown schema id %d", ErrInvalid, h.SchemaID)
+	case b.AppendOnly() == t.o.Changelog:
+		return fmt.Errorf("%w: a batch has change types if and only if its table has a primary key", ErrInvalid)
+	}
+	m, err := b.Message()
+	if err != nil {
+		return err
+	}
+	return m.Check(schema)
+}
+
+func (t *Tablet) writable() error {
+	if t.closed {
+		return ErrClosed
+	}
+	return t.Err()
+}
+
+// plan decides the outcome of each batch and changes nothing.
+func (t *Tablet) plan(batches []arrowbatch.Batch) ([]Appended, error) {
+	if err := t.writable(); err != nil {
+		return nil, err
+	}
+	outcomes, planned := make([]Appended, len(batches)), map[int64]window{}
+	next, now := t.LogEnd(), t.clock()
+	for i, b := range batches {
+		h := b.Header()
+		h.BaseOffset, h.Timestamp = next, now
+		if h.WriterID >= 0 {
+			w, ok := planned[producerOf(h.WriterID)]
+			if !ok {
+				w = t.writers[producerOf(h.WriterID)]
+			}
+			first, err := t.check(w, h)
+			if err != nil {
+				return nil, err
+			}
+			if first != nil {
+				outcomes[i] = *first
+				continue
+			}
+			planned[producerOf(h.WriterID)] = t.extend(w, h)
+		}
+		outcomes[i], next = Appended{First: next, Last: h.End() - 1, Timestamp: now}, h.End()
+	}
+	return outcomes, nil
+}
+
+// clock returns the commit time of a new batch, which never decreases along the log.
+func (t *Tablet) clock() int64 { return max(t.maxTimestamp, t.o.Now().UnixMilli()) }
+
+// record accounts for a batch that is in the log.
+func (t *Tablet) record(h arrowbatch.Header, size int) {
+	t.maxTimestamp = max(t.maxTimestamp, h.Timestamp)
+	t.sizes.add(h.End(), size)
+	t.remember(h)
+}
+
+func (t *Tablet) remember(h arrowbatch.Header) {
+	if id := producerOf(h.WriterID); h.WriterID >= 0 {
+		t.writers[id] = t.extend(t.writers[id], h)
+	}
+}
+
+// pending returns a handle that is done when the log is durable up to end. The stream acknowledges in order, and
+// holds on to an acknowledgement until it is settled.
+func (t *Tablet) pending(end int64, outcomes ...Appended) *Pending {
+	ack := t.last.Value()
+	if t.HighWatermark() >= end {
+		return &Pending{Batches: outcomes}
+	}
+	return &Pending{Batches: outcomes, ack: ack, err: ErrFailed}
+}
+
+// Duplicate checks a sequence number before its changelog batch is built. It returns the first outcome of a batch that
+// was seen before, and nil for a new one.
+func (t *Tablet) Duplicate(writerID int64, sequence int32) (*Pending, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err := t.writable(); err != nil || writerID < 0 {
+		return nil, err
+	}
+	h := arrowbatch.Header{BaseOffset: t.LogEnd(), Timestamp: t.clock(), WriterID: writerID, Sequence: sequence}
+	first, err := t.check(t.writers[producerOf(writerID)], h)
+	if first == nil {
+		return nil, err
+	}
+	t.o.Counters.Duplicates.Add(1)
+	return t.pending(first.Last+1, *first), nil
+}
+
+// Skip uses up the sequence number of a write that passed [Tablet.Duplicate] and changed no row. The result is done when
+// everything before it is durable. The log has no trace of it, so after a reopen the writer may jump ahead once.
+func (t *Tablet) Skip(writerID int64, sequence int32) *Pending {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	h := arrowbatch.Header{BaseOffset: t.LogEnd(), Timestamp: t.clock(), WriterID: writerID, Sequence: sequence}
+	t.remember(h)
+	return t.pending(h.BaseOffset, Appended{First: h.BaseOffset, Last: h.BaseOffset - 1, Timestamp: h.Timestamp})
+}

@@ -1,0 +1,96 @@
+package tablethost
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+const (
+	// A snapshot is taken after so much data or time, which bounds the replay after a crash.
+	snapshotBytes    = 64 << 20
+	snapshotInterval = 10 * time.Minute
+
+	// Retention is checked ten times per retention period, within these bounds.
+	minInterval, maxInterval = time.Second, 5 * time.Minute
+	maintenanceTimeout       = time.Hour
+)
+
+func (h *Host) retention(id meta.TableID) tablet.Retention {
+	t, err := h.o.Catalog.ByID(id)
+	if err != nil {
+		return tablet.Retention{} // opening the bucket reports it
+	}
+	return tablet.Retention{Age: time.Duration(t.Options.RetentionMs) * time.Millisecond, Bytes: t.Options.RetentionBytes}
+}
+
+// upkeep remembers when a bucket was last snapshotted and trimmed.
+type upkeep struct {
+	snapshotted, retained time.Time
+	retention             tablet.Retention
+}
+
+func (u *upkeep) interval() time.Duration {
+	if u.retention.Age <= 0 {
+		return maxInterval
+	}
+	return min(max(u.retention.Age/10, minInterval), maxInterval)
+}
+
+// maintain snapshots and trims a bucket until ctx ends or the bucket fails.
+func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
+	var kvFailed <-chan struct{}
+	if b.KV != nil {
+		kvFailed = b.KV.Done()
+	}
+	defer b.Log.Watch(s.poke)()
+	wait := func(d time.Duration, wake <-chan struct{}) {
+		select {
+		case <-time.After(d):
+		case <-wake:
+		case <-kvFailed:
+		case <-ctx.Done():
+		}
+	}
+	u := upkeep{snapshotted: time.Now()}
+	for pause := minInterval / 4; ctx.Err() == nil && b.Err() == nil; {
+		if err := h.maintainOnce(ctx, s.id, b, &u); err == nil {
+			pause = minInterval / 4
+		} else if ctx.Err() == nil && b.Err() == nil {
+			h.o.Log.Warn("snapshot or retention of a bucket failed; retrying", "bucket", s.id, "error", err)
+			pause = min(2*pause, maxBackoff)
+		}
+		wait(pause, nil) // every append pokes
+		wait(u.interval(), s.wake)
+	}
+	return b.Err()
+}
+
+func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u *upkeep) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, maintenanceTimeout)
+	defer cancel()
+	due := time.Since(u.snapshotted) >= snapshotInterval
+	if due {
+		u.snapshotted = time.Now()
+	}
+	if due || b.Log.ReplayBytes() >= snapshotBytes {
+		err = b.Log.Snapshot(ctx)
+	}
+	if b.KV != nil && (due || b.KV.ReplayBytes() >= snapshotBytes) {
+		err = errors.Join(err, limited(ctx, h.snapshots, b.KV.Snapshot))
+	}
+	r := h.retention(id.Table)
+	oversized := r.Bytes > 0 && b.Log.Size()-r.Bytes > r.Bytes/8
+	if r == u.retention && !oversized && time.Since(u.retained) < u.interval() {
+		return err
+	}
+	u.retention, u.retained = r, time.Now()
+	offset, trimErr := b.Log.RetentionOffset(ctx, r)
+	if offset > b.Log.LogStart() {
+		trimErr = b.Trim(ctx, offset)
+	}
+	return errors.Join(err, trimErr)
+}

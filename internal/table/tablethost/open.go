@@ -1,0 +1,138 @@
+package tablethost
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/stream/catalog"
+)
+
+func (h *Host) open(ctx context.Context, id meta.BucketID) (*Bucket, error) {
+	table, err := h.o.Catalog.ByID(id.Table)
+	if err != nil {
+		return nil, err
+	}
+	engine, err := h.o.Streams.Engine(ctx) // which closes the streams of this node's previous engine
+	if err != nil {
+		return nil, err
+	}
+	placed, err := h.acquire(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	b, versions := &Bucket{}, h.versions(table)
+	err = limited(ctx, h.opens, func(ctx context.Context) error {
+		// Not under ctx: cancelling halfway could leave the stream open with no tablet to close it.
+		b.Log, err = tablet.Open(h.life, tablet.Options{
+			Engine: engine, Stream: placed.Stream, LeaderEpoch: int32(placed.LeaderEpoch),
+			Store: store{h.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
+			WriterTTL: h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters,
+			Schema: func(id int16) *arrow.Schema {
+				if all := versions(); int(id) < len(all) {
+					return all[id].Schema
+				}
+				return nil
+			},
+		})
+		if err != nil || !table.Keyed() {
+			return err
+		}
+		b.KV, err = h.openKV(ctx, kvtablet.Options{
+			Name: fmt.Sprint(placed.Stream), Log: b.Log, Table: table.Options, Versions: versions,
+			Prefix: h.snapshotPrefix(placed.Stream), Store: store{h.o.Meta}, ManifestKey: manifestKey(id),
+		})
+		if err != nil {
+			return errors.Join(err, b.Log.Close(h.life))
+		}
+		return nil
+	})
+	return b, err
+}
+
+// acquire waits until the previous leader has closed the stream, or its node was taken over, and returns the bucket with a
+// leader epoch that was never opened.
+func (h *Host) acquire(ctx context.Context, id meta.BucketID) (meta.Bucket, error) {
+	for {
+		changed, view := h.o.Meta.Changes(), h.o.Meta.View()
+		b, _ := view.Bucket(id)
+		s, _ := view.Stream(b.Stream)
+		switch {
+		case !h.leads(view, id):
+			return b, ErrNotLeader
+		case s.Opened && int32(s.Node) == h.o.NodeID:
+			if err := h.release(ctx, s); err != nil {
+				return b, err
+			}
+		case s.Opened:
+			select {
+			case <-changed:
+			case <-ctx.Done():
+				return b, ctx.Err()
+			}
+		case b.Node == h.o.NodeID && b.LeaderEpoch > s.Epoch:
+			return b, nil
+		default:
+			_, err := meta.NewTables(h.o.Meta).LeadBucket(ctx, h.o.NodeID, h.o.NodeEpoch(), id, view.Coordinator().Epoch)
+			if err != nil && !errors.Is(err, meta.CoordinatorFenced) { // a coordinator registered meanwhile
+				return b, err
+			}
+		}
+	}
+}
+
+// release closes a stream that an earlier attempt left open on this node.
+func (h *Host) release(ctx context.Context, s catalog.Stream) error {
+	engine, err := h.o.Streams.Engine(ctx)
+	if err != nil {
+		return err
+	}
+	open, err := engine.OpenStream(ctx, s.ID, s.Epoch)
+	if err != nil {
+		return err
+	}
+	return open.Close(ctx)
+}
+
+// versions returns a function for a table's current schema versions. It keeps working after the table was dropped.
+func (h *Host) versions(table *tablecatalog.Table) func() []arrowcast.Version {
+	var mu sync.Mutex
+	return func() []arrowcast.Version {
+		mu.Lock()
+		defer mu.Unlock()
+		if current, err := h.o.Catalog.ByID(table.ID); err == nil {
+			table = current
+		}
+		return table.Versions
+	}
+}
+
+func (h *Host) openKV(ctx context.Context, o kvtablet.Options) (_ *kvtablet.Tablet, err error) {
+	if o.Objects, err = h.o.Streams.Bucket(ctx); err != nil {
+		return nil, err
+	}
+	view := h.o.Meta.View()
+	h.mu.Lock()
+	for id := range h.slots {
+		if t, ok := view.TableByID(id.Table); ok && t.Kind == meta.PrimaryKeyTable {
+			o.Tablets++
+		}
+	}
+	if h.kv == nil {
+		h.kv, err = kvtablet.NewEnv(h.o.KVDir, h.o.KVMemory, &h.kvCounters, h.o.Log)
+	}
+	o.Env = h.kv
+	h.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	return kvtablet.Open(ctx, o)
+}

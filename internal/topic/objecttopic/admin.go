@@ -1,0 +1,148 @@
+package objecttopic
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/topic/topicview"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/topicconfig"
+)
+
+// openWait is how long a creation waits for the new buckets. After it, clients retry until there is a leader.
+const openWait = 5 * time.Second
+
+// Admin is the topic administration that a [Host] wraps with the rules of its topics. See [broker.Backend].
+type Admin interface {
+	CreateTopics(ctx context.Context, topics []broker.CreateTopic) []error
+	CreatePartitions(ctx context.Context, topics []broker.CreatePartitions) []error
+	DeleteTopics(ctx context.Context, topics []broker.TopicID) []error
+}
+
+// CreateTopics fixes the storage of each topic, and waits for the buckets of object topics.
+func (h *Host) CreateTopics(ctx context.Context, topics []broker.CreateTopic) []error {
+	var opening []meta.TopicID
+	defer func() { h.await(ctx, opening) }()
+	prepare := sync.OnceValue(func() error { return h.o.Prepare(ctx) })
+	return checked(ctx, topics, h.o.Admin.CreateTopics, func(t *broker.CreateTopic) error {
+		t.Overrides = h.o.Catalog.PinStorage(t.Name, t.Overrides)
+		switch storage := topicconfig.Storage(t.Overrides[topicconfig.StorageName]); {
+		case storage.OnDisk():
+			return nil
+		case storage == topicconfig.StorageChangelog:
+			return refuseStorage(storage, "the server creates such a topic for each primary-key table")
+		case topicview.InternalTopic(t.Name):
+			return refuseStorage(storage, "internal topics are on disk")
+		case t.Partitions > meta.MaxBuckets:
+			return errTooManyBuckets
+		case prepare() != nil && ctx.Err() != nil:
+			return ctx.Err()
+		case prepare() != nil:
+			return refuseStorage(storage, prepare().Error())
+		}
+		opening = append(opening, t.ID)
+		return nil
+	})
+}
+
+var errTooManyBuckets = fmt.Errorf("%w: a topic on object storage has at most %d", broker.ErrTooManyPartitions, meta.MaxBuckets)
+
+func refuseStorage(storage topicconfig.Storage, reason string) error {
+	return &topicconfig.InvalidError{Violations: []error{
+		&topicconfig.ValueError{Name: topicconfig.StorageName, Value: string(storage), Reason: reason},
+	}}
+}
+
+// CreatePartitions refuses changelog topics, and waits for the new buckets of object topics.
+func (h *Host) CreatePartitions(ctx context.Context, topics []broker.CreatePartitions) []error {
+	var opening []meta.TopicID
+	defer func() { h.await(ctx, opening) }()
+	return checked(ctx, topics, h.o.Admin.CreatePartitions, func(t *broker.CreatePartitions) error {
+		switch storage := h.storageOf(t.Topic); {
+		case storage.OnDisk():
+			return nil
+		case storage == topicconfig.StorageChangelog:
+			return errReadOnly
+		case t.Total > meta.MaxBuckets:
+			return errTooManyBuckets
+		}
+		opening = append(opening, t.Topic)
+		return nil
+	})
+}
+
+// DeleteTopics refuses changelog topics, which go with their tables.
+func (h *Host) DeleteTopics(ctx context.Context, topics []broker.TopicID) []error {
+	defer h.prune()
+	return checked(ctx, topics, h.o.Admin.DeleteTopics, func(id *broker.TopicID) error {
+		if h.storageOf(*id) == topicconfig.StorageChangelog {
+			return errReadOnly
+		}
+		return nil
+	})
+}
+
+func (h *Host) storageOf(id meta.TopicID) topicconfig.Storage {
+	if t, ok := h.o.Catalog.View(h.o.Meta.View()).ByID(id); ok {
+		return t.Config.Storage
+	}
+	return topicconfig.StorageDisk
+}
+
+// checked applies the requests that pass a check, which may change them, and returns one error for each request.
+func checked[T any](ctx context.Context, requests []T, apply func(context.Context, []T) []error, check func(*T) error) []error {
+	errs := make([]error, len(requests))
+	var passed []T
+	for i, r := range requests {
+		if errs[i] = check(&r); errs[i] == nil {
+			passed = append(passed, r)
+		}
+	}
+	outcomes := apply(ctx, passed)
+	for i := range errs {
+		if errs[i] == nil {
+			errs[i], outcomes = outcomes[0], outcomes[1:]
+		}
+	}
+	return errs
+}
+
+// await waits until the topics' buckets are open, so that the first produce request succeeds.
+func (h *Host) await(ctx context.Context, topics []meta.TopicID) {
+	ctx, cancel := context.WithTimeout(ctx, openWait)
+	defer cancel()
+	for {
+		changed := h.o.Meta.Changes()
+		if topics = slices.DeleteFunc(topics, func(id meta.TopicID) bool { return h.isOpen(ctx, id) }); len(topics) == 0 {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (h *Host) isOpen(ctx context.Context, id meta.TopicID) bool {
+	view := h.o.Meta.View()
+	t, exists := h.o.Catalog.View(view).ByID(id)
+	for i := 0; exists && i < len(t.Partitions); i++ {
+		if t.Partitions[i].Leader < 0 {
+			return false
+		}
+		bucketID := topicview.BucketOf(topicview.TableOf(view, t), int32(i))
+		bucket, _ := view.Bucket(bucketID)
+		if s, _ := view.Stream(bucket.Stream); !s.Opened {
+			return false
+		}
+		if bucket.Node == h.o.Env.NodeID {
+			_, _ = h.o.Tablet(ctx, bucketID) // only the wait matters
+		}
+	}
+	return true
+}

@@ -1,0 +1,198 @@
+// Package objecttopic serves Kafka topics whose partitions are the buckets of a table: topics with
+// tidemark.storage=object, and the changelogs of primary-key tables.
+//
+// The tablet host opens, moves and destroys the buckets like those of any table. This package keeps topics and tables
+// paired in metadata, and converts between Kafka batches and tablet batches.
+package objecttopic
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"sync"
+	"time"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/base/readcache"
+	"github.com/tidemark-io/tidemark/internal/base/service"
+	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/internal/topic/topicview"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/partition"
+	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/topicconfig"
+)
+
+// Options are the dependencies of a [Host].
+type Options struct {
+	Env        *service.Env
+	Meta       *meta.Log
+	Catalog    *topicview.Catalog
+	Tables     *tablecatalog.Catalog
+	Reconciler *reconcile.Reconciler
+	Admin      Admin
+
+	// Tablet waits for a bucket of this node to open. If it is open, it is returned even though ctx has ended.
+	Tablet func(ctx context.Context, id meta.BucketID) (*tablet.Tablet, error)
+	// Prepare checks the object store and makes metadata ready for tables.
+	Prepare func(context.Context) error
+
+	Events         partition.Events
+	CacheBytes     int64
+	RetentionCheck time.Duration // 0 is five minutes
+}
+
+// Host is the logs of one node. It is safe for concurrent use.
+type Host struct {
+	o      Options
+	cache  *readcache.Cache
+	loop   *reconcile.Loop
+	noWait context.Context
+
+	retention sync.Once
+	unnamed   map[meta.TableID]bool // tables that were reported to have no changelog topic; the loop's own
+
+	mu   sync.Mutex
+	logs map[partitionID]*hosted
+}
+
+type partitionID struct {
+	topic meta.TopicID
+	index int32
+}
+
+type hosted struct {
+	*backend
+	topic *broker.Topic // whose settings the log has
+}
+
+// Open starts to follow the metadata log. Its background work ends with the life of o.Env.
+func Open(o Options) *Host {
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	h := &Host{o: o, cache: readcache.New(o.CacheBytes), noWait: ended, logs: map[partitionID]*hosted{}, unnamed: map[meta.TableID]bool{}}
+	h.loop = o.Reconciler.Add("object topics", h.reconcile)
+	return h
+}
+
+// Close ends reads. The tablets stay open.
+func (h *Host) Close(ctx context.Context) error {
+	h.cache.Close()
+	return h.loop.Stop(ctx)
+}
+
+// Find returns the log of a partition whose bucket is open on this node. It does not wait. The errors are those of
+// [broker.Backend].
+func (h *Host) Find(id meta.TopicID, index int32) (*partition.Log, error) {
+	view := h.o.Meta.View()
+	t, ok := h.o.Catalog.View(view).ByID(id)
+	switch {
+	case !ok:
+		return nil, broker.ErrUnknownTopicID
+	case index < 0 || int(index) >= len(t.Partitions):
+		return nil, broker.ErrUnknownPartition
+	case t.Partitions[index].Leader != h.o.Env.NodeID:
+		return nil, broker.ErrNotLeader
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if l := h.logs[partitionID{id, index}]; l != nil && l.tablet.Err() == nil {
+		if l.topic != t {
+			l.topic = t
+			l.log.SetConfig(t.Config)
+		}
+		return l.log, nil
+	}
+	return h.attachLocked(view, t, index)
+}
+
+func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32) (*partition.Log, error) {
+	o := partition.Options{
+		Topic: t.Name, Index: index, TopicID: t.ID, Config: t.Config, LeaderEpoch: t.Partitions[index].LeaderEpoch,
+		Now: h.o.Env.Now, Events: h.o.Events,
+	}
+	table := topicview.TableOf(view, t)
+	id := topicview.BucketOf(table, index)
+	bucket, exists := view.Bucket(id)
+	if !exists {
+		return partition.New(o, vacant{o.LeaderEpoch}), nil
+	}
+	opened, err := h.o.Tablet(h.noWait, id)
+	if errors.Is(err, tablet.ErrDataLoss) {
+		return nil, &partition.StorageError{Topic: t.Name, Partition: index, Doing: "open", Err: err}
+	} else if err != nil {
+		return nil, broker.ErrNotLeader
+	}
+	b := &backend{tablet: opened, format: recordFormat{}, cache: h.cache, stream: func() catalog.Stream {
+		s, _ := h.o.Meta.View().Stream(bucket.Stream)
+		return s
+	}}
+	if t.Config.Storage == topicconfig.StorageChangelog {
+		b.format = &changelogFormat{describe: func(schemaID int16) (*changelogSchema, error) {
+			return describeChangelog(h.o.Tables, id.Table, schemaID)
+		}}
+	}
+	b.open(o)
+	key := partitionID{t.ID, index}
+	if old := h.logs[key]; old != nil {
+		_ = old.log.Close() // a backend's Close does not fail
+	}
+	h.logs[key] = &hosted{b, t}
+	return b.log, nil
+}
+
+// All yields the logs that this node leads.
+func (h *Host) All() iter.Seq[*partition.Log] {
+	return func(yield func(*partition.Log) bool) {
+		for t := range h.o.Catalog.View(h.o.Meta.View()).All() {
+			for i := 0; !t.Config.Storage.OnDisk() && i < len(t.Partitions); i++ {
+				if l, err := h.Find(t.ID, int32(i)); err == nil && !yield(l) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// prune closes the logs of deleted topics and of buckets that have left, which answers the fetches that wait on them.
+func (h *Host) prune() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	topics := h.o.Catalog.View(h.o.Meta.View())
+	for id, l := range h.logs {
+		switch t, exists := topics.ByID(id.topic); {
+		case !exists:
+			_ = l.log.Remove(nil)
+		case l.tablet.Err() != nil || t.Partitions[id.index].Leader != h.o.Env.NodeID:
+			_ = l.log.Close()
+		default:
+			continue
+		}
+		delete(h.logs, id)
+	}
+}
+
+func (h *Host) runRetention() {
+	ctx, tick := h.o.Env.Life, time.Tick(cmp.Or(h.o.RetentionCheck, 5*time.Minute))
+	for {
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			return
+		}
+		for log := range h.All() {
+			h.mu.Lock()
+			l := h.logs[partitionID{log.TopicID(), log.Index()}]
+			h.mu.Unlock()
+			if l == nil {
+				continue
+			}
+			if err := l.retain(ctx); err != nil && ctx.Err() == nil && l.tablet.Err() == nil {
+				h.o.Events.MaintenanceFailed(partition.MaintenanceFailed{Topic: log.Topic(), Partition: log.Index(), Doing: "retention", Err: err})
+			}
+		}
+	}
+}

@@ -1,0 +1,230 @@
+package topictable
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/topic/inflate"
+	"github.com/tidemark-io/tidemark/partition"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+var schema = arrow.NewSchema([]arrow.Field{
+	{Name: "key", Type: arrow.BinaryTypes.Binary, Nullable: true},
+	{Name: "value", Type: arrow.BinaryTypes.Binary, Nullable: true},
+	// Not a map: a header's key may repeat.
+	{Name: "headers", Type: arrow.ListOf(arrow.StructOf(
+		arrow.Field{Name: "key", Type: arrow.BinaryTypes.String},
+		arrow.Field{Name: "value", Type: arrow.BinaryTypes.Binary, Nullable: true}))},
+	{Name: "timestamp", Type: arrow.FixedWidthTypes.Timestamp_ms, Nullable: true},
+	{Name: "partition", Type: arrow.PrimitiveTypes.Int32},
+	{Name: "offset", Type: arrow.PrimitiveTypes.Int64},
+}, nil)
+
+const (
+	// maxFetchBytes is how much of the log one Read looks at.
+	maxFetchBytes = 1 << 20
+	// maxRowBytes is where a Read stops in the middle of a batch that compresses very well.
+	maxRowBytes = 16 << 20
+	rowOverhead = 32 // bytes of the fixed-width columns and offsets
+)
+
+// topicLog is the committed records of a partition.
+type topicLog struct{ log *partition.Log }
+
+// end is where committed reads stop.
+func (l topicLog) end() (int64, error) {
+	end, err := l.log.ListOffset(partition.Latest, partition.ReadCommitted)
+	return end.Offset, translate(err)
+}
+
+func (l topicLog) State() protocol.BucketState {
+	o := l.log.Offsets()
+	end, err := l.end()
+	if err != nil { // which the next read reports
+		end = o.LastStable
+	}
+	return protocol.BucketState{LogStart: o.LogStart, HighWatermark: end, LeaderEpoch: o.LeaderEpoch, Bytes: l.log.Size()}
+}
+
+func (l topicLog) OffsetForTimestamp(ctx context.Context, ms int64) (int64, error) {
+	end, err := l.end() // first, so that a record that arrives during the search is not skipped
+	if err != nil {
+		return 0, err
+	}
+	found, err := l.log.ListOffsetContext(ctx, max(ms, 0), partition.ReadCommitted)
+	if found.Offset < 0 {
+		return end, translate(err)
+	}
+	return min(found.Offset, end), nil
+}
+
+func (l topicLog) WaitPast(ctx context.Context, offset int64, timeout time.Duration) (int64, error) {
+	waker := partition.NewWaker()
+	l.log.Watch(waker)
+	defer l.log.Unwatch(waker)
+	for expired := time.After(timeout); ; {
+		end, err := l.end()
+		if err != nil || end > offset {
+			return end, err
+		}
+		select {
+		case <-waker.C():
+		case <-expired:
+			return end, nil
+		case <-ctx.Done():
+			return end, ctx.Err()
+		}
+	}
+}
+
+func (l topicLog) Read(ctx context.Context, from, to int64, maxBytes int) (arrow.RecordBatch, int64, error) {
+	end, err := l.end()
+	if err != nil {
+		return nil, from, err
+	}
+	read, err := l.log.ReadContext(ctx, from, partition.ReadCommitted, min(maxBytes, maxFetchBytes), true)
+	if err != nil {
+		return nil, from, translate(err)
+	}
+	data, err := read.Records.AppendTo(nil)
+	read.Records.Release()
+	if err != nil {
+		return nil, from, translate(err)
+	}
+	if len(data) == 0 { // compaction left nothing up to the end
+		return nil, max(from, min(to, end)), nil
+	}
+	rows := rowBuilder{RecordBuilder: array.NewRecordBuilder(memory.DefaultAllocator, schema), partition: l.log.Index(), next: from, to: to}
+	rows.Field(1).(*array.BinaryBuilder).ReserveData(len(data))
+	aborts := newAborts(read.Aborted)
+	for len(data) > 0 && rows.next < to && rows.bytes < min(max(maxBytes, 1), maxRowBytes) {
+		var b batch.Batch
+		if b, data, err = batch.Next(data); err == nil {
+			err = b.VerifyCRC()
+		}
+		if err == nil {
+			err = rows.addBatch(ctx, b, aborts.hides(b))
+		}
+		if err != nil && ctx.Err() != nil {
+			return nil, from, ctx.Err()
+		}
+		if _, ok := errors.AsType[*batch.RecordTooLargeError](err); ok {
+			return nil, from, fmt.Errorf("%s: read this batch with a Kafka client: %w", l.log, err)
+		}
+		if err != nil {
+			return nil, from, corrupt(fmt.Errorf("%s at offset %d: %w", l.log, rows.next, err))
+		}
+	}
+	if rows.bytes == 0 {
+		return nil, rows.next, nil
+	}
+	return rows.NewRecordBatch(), rows.next, nil
+}
+
+// aborts has, for each producer, the first offsets of its aborted transactions that have not ended yet, in order.
+type aborts map[int64][]int64
+
+func newAborts(list []partition.AbortedTxn) aborts {
+	a := aborts{}
+	for _, t := range list {
+		a[t.ProducerID] = append(a[t.ProducerID], t.FirstOffset)
+	}
+	return a
+}
+
+// hides reports whether a batch is a marker or was aborted. Batches are passed in order.
+func (a aborts) hides(b batch.Batch) bool {
+	firsts := a[b.ProducerID()]
+	aborted := b.Attributes().Transactional() && len(firsts) > 0 && firsts[0] <= b.LastOffset()
+	if aborted && b.Attributes().Control() {
+		a[b.ProducerID()] = firsts[1:]
+	}
+	return aborted || b.Attributes().Control()
+}
+
+// maxRecordBytes bounds a compressed record, which must be whole in memory to become a row and can be a thousand times larger than
+// its batch.
+const maxRecordBytes = 16 << 20
+
+// rowBuilder collects the records in [next, to).
+type rowBuilder struct {
+	*array.RecordBuilder
+	partition int32
+	next, to  int64
+	bytes     int
+}
+
+func (r *rowBuilder) addBatch(ctx context.Context, b batch.Batch, hidden bool) error {
+	if hidden {
+		r.next = min(b.NextOffset(), r.to)
+		return nil
+	}
+	if err := r.addRecords(b, inflate.Limits(b, maxRecordBytes)); !inflate.Exceeded(err) {
+		return err
+	}
+	if err := inflate.Acquire(ctx); err != nil {
+		return err
+	}
+	defer inflate.Release()
+	return r.addRecords(b, batch.Limits{MaxRecordBytes: maxRecordBytes})
+}
+
+// addRecords continues at r.next, so it can be repeated with higher limits.
+func (r *rowBuilder) addRecords(b batch.Batch, limits batch.Limits) error {
+	end := min(b.NextOffset(), r.to)
+	records := b.Records(limits)
+	defer records.Close()
+	for records.Next() && records.Record().Offset < end {
+		if record := records.Record(); record.Offset >= r.next {
+			r.add(record)
+			if r.next = record.Offset + 1; r.bytes >= maxRowBytes {
+				return nil
+			}
+		}
+	}
+	if err := records.Err(); err != nil {
+		return err
+	}
+	r.next = end
+	return nil
+}
+
+func (r *rowBuilder) add(record *batch.Record) {
+	r.addBytes(r.Field(0), record.Key)
+	r.addBytes(r.Field(1), record.Value)
+	headers := r.Field(2).(*array.ListBuilder)
+	headers.Append(true)
+	for _, h := range record.Headers {
+		header := headers.ValueBuilder().(*array.StructBuilder)
+		header.Append(true)
+		header.FieldBuilder(0).(*array.StringBuilder).Append(strings.ToValidUTF8(h.Key, "\uFFFD"))
+		r.addBytes(header.FieldBuilder(1), h.Value)
+		r.bytes += len(h.Key) + 8
+	}
+	if record.Timestamp == -1 {
+		r.Field(3).AppendNull()
+	} else {
+		r.Field(3).(*array.TimestampBuilder).Append(arrow.Timestamp(record.Timestamp))
+	}
+	r.Field(4).(*array.Int32Builder).Append(r.partition)
+	r.Field(5).(*array.Int64Builder).Append(record.Offset)
+	r.bytes += rowOverhead
+}
+
+func (r *rowBuilder) addBytes(column array.Builder, value []byte) {
+	if value == nil {
+		column.AppendNull()
+	} else {
+		column.(*array.BinaryBuilder).Append(value)
+	}
+	r.bytes += len(value)
+}

@@ -1,0 +1,79 @@
+// Package topictable presents every Kafka topic to the Flight server as a read-only table of its committed records.
+package topictable
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/table/flightserver"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+// Source is the part of a [broker.Backend] that finds logs.
+type Source interface {
+	Topics() broker.Topics
+	Partition(topic broker.TopicID, index int32) (*partition.Log, error)
+}
+
+// New returns the topics of a node.
+func New(source Source) flightserver.Topics { return topics{source} }
+
+type topics struct{ source Source }
+
+func (topics) Schema() *arrow.Schema { return schema }
+
+func (s topics) Names() (names []string) {
+	for t := range s.source.Topics().All() {
+		if !t.Internal {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
+func (s topics) Leaders(topic string) ([]int32, bool) {
+	t, ok := s.source.Topics().ByName(topic)
+	if !ok {
+		return nil, false
+	}
+	leaders := make([]int32, len(t.Partitions))
+	for i, p := range t.Partitions {
+		leaders[i] = p.Leader
+	}
+	return leaders, true
+}
+
+func (s topics) Open(_ context.Context, topic string, index int32) (flightserver.TopicLog, error) {
+	t, ok := s.source.Topics().ByName(topic)
+	if !ok {
+		return nil, status.Errorf(codes.NotFound, "topic %q does not exist", topic)
+	}
+	l, err := s.source.Partition(t.ID, index)
+	if err != nil {
+		return nil, translate(err)
+	}
+	return topicLog{l}, nil
+}
+
+func corrupt(err error) error { return fmt.Errorf("%w: %w", tablet.ErrDataLoss, err) }
+
+func translate(err error) error {
+	switch {
+	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, tablet.ErrDataLoss):
+		return err
+	case errors.Is(err, partition.ErrOffsetOutOfRange):
+		return status.Error(codes.OutOfRange, err.Error())
+	case errors.Is(err, partition.ErrDeleted), errors.Is(err, broker.ErrUnknownTopicID), errors.Is(err, broker.ErrUnknownPartition):
+		return status.Error(codes.NotFound, err.Error())
+	case errors.Is(err, partition.ErrStorage): // the cause names files of the server
+		return status.Error(codes.Unavailable, "the partition's storage failed; the server's log has the cause")
+	}
+	return status.Error(codes.Unavailable, err.Error())
+}
