@@ -94,12 +94,12 @@ install_node() {
 
 # install_older: the older clients for Go, in a module of their own since their names are those of the newer ones.
 install_older() {
-	local bin=$cache/older sources=("$here"/older/go.mod "$here"/older/go.sum "$here"/older/*.go)
+	local bin=$cache/older sources=("$here"/peers/older/go/go.mod "$here"/peers/older/go/go.sum "$here"/peers/older/go/*.go)
 	fresh "$bin.stamp" "${sources[@]}" && return
 	echo "interop setup: older Go clients, one with librdkafka 1.x"
 	rm -rf "$bin" "$bin.stamp"
 	mkdir -p "$bin"
-	(cd "$here/older" && CGO_ENABLED=1 persistently go build -trimpath -o "$bin/older" .)
+	(cd "$here/peers/older/go" && CGO_ENABLED=1 persistently go build -trimpath -o "$bin/older" .)
 	stamp "$bin.stamp" "${sources[@]}"
 }
 

@@ -80,7 +80,7 @@ s3() {
 
 # restarts stops and kills a server every half minute while kafka-go writes to it.
 restarts() {
-	(cd interop && INTEROP_RESTARTS=$RESTARTS INTEROP_RESTART_EVERY=30s go test -count=1 -timeout 1h -run F74 .)
+	(cd interop && INTEROP_RESTARTS=$RESTARTS INTEROP_RESTART_EVERY=30s go test -count=1 -timeout 1h -run F74 ./clients/)
 }
 
 ./interop/setup.sh

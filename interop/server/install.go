@@ -128,10 +128,13 @@ func (in Install) node(packages, script string, args []string) *exec.Cmd {
 	return command
 }
 
-// OlderGo returns a command that runs one of the older clients for Go; see interop/older.
+// OlderGo returns a command that runs one of the older clients for Go; see interop/peers/older/go.
 func (in Install) OlderGo(client string, args ...string) *exec.Cmd {
 	return exec.Command(filepath.Join(in.cache, "older", "older"), append([]string{client}, args...)...)
 }
 
 // Root returns the directory of the tree around this module.
 func (in Install) Root() string { return filepath.Dir(in.module) }
+
+// Peer returns the path of a file in peers/.
+func (in Install) Peer(file string) string { return filepath.Join(in.module, "peers", file) }

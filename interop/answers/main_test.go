@@ -1,0 +1,9 @@
+package answers
+
+import (
+	"testing"
+
+	"github.com/tidemark-io/tidemark/interop/harness"
+)
+
+func TestMain(m *testing.M) { harness.Main(m) }
