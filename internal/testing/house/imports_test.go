@@ -68,6 +68,7 @@ var allowedImporters = map[string][]string{
 
 // leaves are small utilities that any package may use.
 var leaves = []string{
+	"internal/base/backoff",
 	"internal/base/budget", "internal/base/checkpoint", "internal/base/fullmatch", "internal/base/lazymem", "internal/base/nearest", "internal/base/parallel",
 	"internal/base/poison", "internal/datadir/quarantine", "internal/base/timerheap", "internal/base/units",
 }
