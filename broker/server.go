@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/base/lazymem"
 	"github.com/tidemark-io/tidemark/internal/base/poison"
@@ -114,11 +115,11 @@ func (s *Server) ServeGated(l net.Listener, gate Gate) error {
 	}
 	defer s.removeListener(l)
 
-	var pause time.Duration
+	retry, failures := backoff.Policy{Min: 5 * time.Millisecond, Max: time.Second}, 0
 	for {
 		nc, err := l.Accept()
 		if err == nil {
-			pause = 0
+			failures = 0
 			s.accept(nc, l.Addr(), gate)
 			continue
 		}
@@ -129,9 +130,9 @@ func (s *Server) ServeGated(l net.Listener, gate Gate) error {
 		if errors.Is(err, net.ErrClosed) {
 			return fmt.Errorf("listener %s: %w", l.Addr(), err)
 		}
-		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 		select {
-		case <-time.After(pause):
+		case <-time.After(retry.Delay(failures)):
+			failures++
 		case <-s.stopping:
 			return nil
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/security/quota"
 )
 
@@ -98,8 +99,5 @@ func (c *conn) awaitUnmuted() {
 
 // pause blocks the reader for d, or until the connection stops reading.
 func (c *conn) pause(d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-c.reading.Done():
-	}
+	_ = backoff.Sleep(c.reading, d)
 }

@@ -372,9 +372,9 @@ func TestABackendThatIsAwayIsWaitedForWithLongerAndLongerPauses(t *testing.T) {
 			require.ErrorIs(t, r.Err, meta.ErrUnavailable)
 			pauses = append(pauses, r.After)
 		}
-		require.Equal(t, 10*time.Millisecond, pauses[0])
-		require.Equal(t, 20*time.Millisecond, pauses[1])
-		require.Equal(t, time.Second, pauses[len(pauses)-1])
+		require.InEpsilon(t, 10*time.Millisecond, pauses[0], 0.25)
+		require.InEpsilon(t, 20*time.Millisecond, pauses[1], 0.25)
+		require.InEpsilon(t, time.Second, pauses[len(pauses)-1], 0.25)
 		require.Len(t, pauses, 12)
 		require.Equal(t, uint64(1), l.View().Index())
 	})

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 )
 
 // liveKeys begins the liveness keys of nodes; behind it comes the node's id.
@@ -171,7 +173,7 @@ func (m *Member) takeKey(ctx context.Context, useless func(why error) error) (Cl
 		if err := useless(err); err != nil {
 			return nil, err
 		}
-		if wait(ctx, m.o.Tick/10) == nil {
+		if backoff.Sleep(ctx, m.o.Tick/10) == nil {
 			continue
 		}
 		if taken {
@@ -497,7 +499,7 @@ func (m *Member) catchUp(life context.Context) error {
 		if err == nil || !transient(err) {
 			return err
 		}
-		if err := wait(life, m.o.Tick/10); err != nil {
+		if err := backoff.Sleep(life, m.o.Tick/10); err != nil {
 			return err
 		}
 	}

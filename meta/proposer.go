@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 )
 
 // readBatch is how many entries are read at once.
@@ -306,7 +308,7 @@ var errAgain = errors.New("meta: again")
 
 // retry calls f until it succeeds or fails permanently, and waits between attempts. f must be safe to repeat.
 func (p *proposer) retry(ctx context.Context, f func(context.Context) error) error {
-	backoff := firstBackoff
+	policy := backoff.Policy{Min: firstBackoff, Max: lastBackoff}
 	for attempt := 1; ; attempt++ {
 		err := f(ctx)
 		switch {
@@ -315,26 +317,15 @@ func (p *proposer) retry(ctx context.Context, f func(context.Context) error) err
 		case !transient(err):
 			return err
 		}
-		p.log.o.Events.Retrying(RetryEvent{Err: err, Attempt: attempt, After: backoff})
-		if err := wait(ctx, backoff); err != nil {
+		delay := policy.Delay(attempt - 1)
+		p.log.o.Events.Retrying(RetryEvent{Err: err, Attempt: attempt, After: delay})
+		if err := backoff.Sleep(ctx, delay); err != nil {
 			return err
 		}
-		backoff = min(2*backoff, lastBackoff)
 	}
 }
 
 // transient reports whether an error of the backend may be gone at the next attempt.
 func transient(err error) bool {
 	return errors.Is(err, ErrConflict) || errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrUnavailable)
-}
-
-func wait(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

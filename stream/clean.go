@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 const (
@@ -54,7 +54,7 @@ func newCleaner(o cleanerOptions) *cleaner {
 
 // run cleans until ctx ends, at each interval while this node holds the metadata lease.
 func (c *cleaner) run(ctx context.Context) {
-	for pace.Pause(ctx, c.cfg.GCInterval) == nil {
+	for backoff.Sleep(ctx, c.cfg.GCInterval) == nil {
 		if !c.isMine() {
 			continue
 		}

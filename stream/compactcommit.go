@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
@@ -41,7 +42,7 @@ func (c *compactor) settle(ctx context.Context, written []catalog.ObjectID, comm
 			}
 			return err
 		}
-		if err := pace.Pause(ctx, pace.RetryDelay(try)); err != nil {
+		if err := backoff.Sleep(ctx, pace.RetryDelay(try)); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
@@ -26,14 +27,14 @@ func (c *compactor) runSets(ctx context.Context, stop func()) {
 		return
 	}
 	failures := 0
-	for next := c.config.interval; pace.Pause(ctx, next) == nil; {
+	for next := c.config.interval; backoff.Sleep(ctx, next) == nil; {
 		more, err := c.setRound(ctx)
 		if c.ends(ctx, err, stop) {
 			return
 		}
 		switch {
 		case pace.Retriable(err): // for example an upload in parts that has to start again
-			next = min(c.config.repeat<<min(failures, 16), c.config.interval)
+			next = backoff.Policy{Min: c.config.repeat, Max: c.config.interval}.Delay(failures)
 			failures++
 			continue
 		case more:
@@ -71,7 +72,7 @@ func (c *compactor) runObjects(ctx context.Context, stop func()) {
 	major := time.Now()
 	tick := min(c.config.minorInterval, max(c.config.warmUp, time.Second))
 	opened.look(c.catalog.View(), c.node.ID, time.Now())
-	for last := time.Now(); pace.Pause(ctx, tick) == nil; {
+	for last := time.Now(); backoff.Sleep(ctx, tick) == nil; {
 		opened.look(c.catalog.View(), c.node.ID, time.Now())
 		if time.Since(last) < c.config.minorInterval {
 			continue

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // TestF10 fails the k-th call to the log's store in every way. Rows that failed are appended again, after a reopen if the
@@ -164,7 +164,7 @@ func TestF62_TinyRecordsAndASlowStoreAreHeldBack(t *testing.T) {
 		p := c.start(5)
 		s := p.stream()
 		slow := faultstore.When(faultstore.Writes, func(faultstore.Op) faultstore.Fault {
-			return faultstore.Fault{Hook: func(ctx context.Context) { _ = pace.Pause(ctx, 5*time.Second) }}
+			return faultstore.Fault{Hook: func(ctx context.Context) { _ = backoff.Sleep(ctx, 5*time.Second) }}
 		})
 		p.wal.SetInjector(slow)
 		p.data.SetInjector(slow)

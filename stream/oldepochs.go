@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
@@ -58,7 +58,7 @@ func (e *Engine) removeOldEpochs(ctx context.Context, node catalog.Node, prefix 
 				e.options.Events.WALDeleteFailed(FailedEvent{Err: err})
 			}
 		}
-		if pace.Pause(ctx, wait) != nil {
+		if backoff.Sleep(ctx, wait) != nil {
 			return
 		}
 	}

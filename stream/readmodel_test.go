@@ -15,12 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/cache"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 func TestF19_F52_ManyReadersWithACacheOfOneByte(t *testing.T) {
@@ -72,7 +72,7 @@ func TestRD1_ReadsFindEveryRecordWhileBlocksMove(t *testing.T) {
 			}
 		}
 		r.store.SetInjector(func(op faultstore.Op) faultstore.Fault {
-			return faultstore.Fault{Hook: func(ctx context.Context) { _ = pace.Pause(ctx, time.Duration(op.Index%7)*10*time.Millisecond) }}
+			return faultstore.Fault{Hook: func(ctx context.Context) { _ = backoff.Sleep(ctx, time.Duration(op.Index%7)*10*time.Millisecond) }}
 		})
 		u := newUploader(uploaderOptions{
 			data: r.store, catalog: r.memory.Memory, node: r.node, namespace: DefaultNamespace, cfg: cfg,
@@ -95,14 +95,14 @@ func TestRD1_ReadsFindEveryRecordWhileBlocksMove(t *testing.T) {
 					t.Error(err)
 				}
 				confirmed[i%3].Store(i/3 + 1)
-				_ = pace.Pause(t.Context(), 100*time.Microsecond)
+				_ = backoff.Sleep(t.Context(), 100*time.Microsecond)
 			}
 		})
 		for i := range 8 {
 			all.Go(func() {
 				random := rand.New(rand.NewPCG(7, uint64(i)))
 				for range 150 {
-					_ = pace.Pause(t.Context(), time.Duration(random.IntN(5000))*time.Microsecond)
+					_ = backoff.Sleep(t.Context(), time.Duration(random.IntN(5000))*time.Microsecond)
 					id := int64(random.IntN(3))
 					end := confirmed[id].Load()
 					if end == 0 {

@@ -10,11 +10,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/dir"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -24,7 +24,7 @@ func distant(op faultstore.Op) faultstore.Fault {
 		return faultstore.Fault{}
 	}
 	took := 20*time.Millisecond + time.Duration(op.Len)*10*time.Nanosecond
-	return faultstore.Fault{Hook: func(ctx context.Context) { _ = pace.Pause(ctx, took) }}
+	return faultstore.Fault{Hook: func(ctx context.Context) { _ = backoff.Sleep(ctx, took) }}
 }
 
 // commitLarge makes n records of a stream objects of perObject records each, of 1 MiB and one row.
@@ -119,7 +119,7 @@ func TestF62_ManyReadersFromTheEarliestOffsetStayWithinTheCache(t *testing.T) {
 		var all sync.WaitGroup
 		for i := range 20 {
 			all.Go(func() {
-				_ = pace.Pause(t.Context(), time.Duration(i)*150*time.Millisecond)
+				_ = backoff.Sleep(t.Context(), time.Duration(i)*150*time.Millisecond)
 				r.scan(32, 3<<20)
 			})
 		}

@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
@@ -239,7 +239,7 @@ func (c *cluster) endsOnlyGrow(ids []catalog.StreamID, ends []int64) {
 func (p *process) faultyUploads(storeFaults, catalogFaults []int) {
 	slow := func(n int) { <-time.After(time.Duration(n*7%29) * time.Millisecond) }
 	p.data.SetInjector(faultstore.When(faultstore.Writes, func(op faultstore.Op) faultstore.Fault {
-		delay := func(ctx context.Context) { _ = pace.Pause(ctx, time.Duration(op.Index*11%37)*time.Millisecond) }
+		delay := func(ctx context.Context) { _ = backoff.Sleep(ctx, time.Duration(op.Index*11%37)*time.Millisecond) }
 		switch storeFaults[op.Index%len(storeFaults)] {
 		case 0:
 			return faultstore.Fault{Err: objstore.ErrTransient, Hook: delay}

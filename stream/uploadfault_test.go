@@ -15,11 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream/catalog"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 func TestF26_ACommitWhoseReplyIsLostIsCommittedOnce(t *testing.T) {
@@ -404,7 +404,7 @@ func (c *lateCatalog) View() catalog.View {
 }
 
 func (c *lateCatalog) Wait(ctx context.Context, index uint64) (catalog.View, error) {
-	if err := pace.Pause(ctx, time.Second); err != nil {
+	if err := backoff.Sleep(ctx, time.Second); err != nil {
 		return nil, err
 	}
 	v := c.Memory.View()
@@ -468,7 +468,7 @@ func TestF09_UploadsUnderRandomFaults(t *testing.T) {
 		runUpload(t, func(cfg *Config) { cfg.ObjectPartSize, cfg.UploadStreamSplit = 40<<10, 20<<10 },
 			func(t *testing.T, u *uploadTest) {
 				u.store.SetInjector(func(op faultstore.Op) faultstore.Fault {
-					delay := func(ctx context.Context) { _ = pace.Pause(ctx, time.Duration(op.Index*7%13)*time.Second) }
+					delay := func(ctx context.Context) { _ = backoff.Sleep(ctx, time.Duration(op.Index*7%13)*time.Second) }
 					switch storeFaults[op.Index%len(storeFaults)] {
 					case 0:
 						return faultstore.Fault{Err: objstore.ErrTransient, Hook: delay}

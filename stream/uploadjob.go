@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/cache"
@@ -218,7 +219,7 @@ func (u *uploader) untilKnown(ctx context.Context, step string, call func() erro
 		}
 		delay := pace.RetryDelay(try)
 		u.events.uploadRetried(UploadRetriedEvent{Step: step, Try: try + 1, Delay: delay, Err: err})
-		if err := pace.Pause(ctx, delay); err != nil {
+		if err := backoff.Sleep(ctx, delay); err != nil {
 			return err
 		}
 	}

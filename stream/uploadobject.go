@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/internal/cache"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
@@ -32,7 +33,7 @@ func (u *uploader) writeObject(ctx context.Context, b *cache.Block, plan objectP
 		}
 		delay := pace.RetryDelay(try)
 		u.events.uploadRetried(UploadRetriedEvent{Step: "write", Key: key, Try: try + 1, Delay: delay, Err: err})
-		if err := pace.Pause(ctx, delay); err != nil {
+		if err := backoff.Sleep(ctx, delay); err != nil {
 			return written, err
 		}
 	}

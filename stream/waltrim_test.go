@@ -12,11 +12,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
@@ -214,7 +214,7 @@ func TestF07_NoTrimOffsetCoversWhatIsNotInObjects(t *testing.T) {
 			}
 			p := c.prepare()
 			p.data.SetInjector(faultstore.When(faultstore.Writes, faultstore.Always(faultstore.Fault{
-				Hook: func(ctx context.Context) { _ = pace.Pause(ctx, pauses(60)) },
+				Hook: func(ctx context.Context) { _ = backoff.Sleep(ctx, pauses(60)) },
 			})))
 			options := p.options(5)
 			witness := &trimWitness{Store: p.wal, c: c, random: pauses, records: map[int64]Record{}, trims: map[int64]bool{}}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -122,7 +123,8 @@ func (c *Client) forget(bucket protocol.Bucket) {
 // retry repeats attempt with backoff until it succeeds, fails for good, or has failed for the timeout.
 func retry(ctx context.Context, timeout time.Duration, attempt func() error) error {
 	var deadline time.Time
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
+	policy := backoff.Policy{Min: 10 * time.Millisecond, Max: 250 * time.Millisecond}
+	for try := 0; ; try++ {
 		err := attempt()
 		if err == nil {
 			return nil
@@ -133,10 +135,8 @@ func retry(ctx context.Context, timeout time.Duration, attempt func() error) err
 		if ctx.Err() == nil && (!flightrpc.Retriable(err) || time.Now().After(deadline)) {
 			return plain(err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := backoff.Sleep(ctx, policy.Delay(try)); err != nil {
+			return err
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/cluster/controller"
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/placement"
@@ -150,9 +151,7 @@ func raiseLevel(ctx context.Context, o Options) error {
 		if _, behind := errors.AsType[*meta.LevelError](err); !behind || time.Now().After(deadline) {
 			return err
 		}
-		select {
-		case <-time.After(controller.Tick):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, controller.Tick) != nil {
 			return err
 		}
 	}

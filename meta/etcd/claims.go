@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -116,7 +117,7 @@ func (cs *claims) wait() { cs.refresh.Wait() }
 func (c *claim) keep(life context.Context) {
 	defer c.end()
 	alive := &keepAlive{client: c.b.client, lease: c.lease}
-	for pause(life, c.ttl/4) == nil {
+	for backoff.Sleep(life, c.ttl/4) == nil {
 		if !c.refresh(life, alive) {
 			c.b.claims.drop(c)
 			return

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -35,7 +36,7 @@ func (b *Backend) failed(ctx context.Context, err, otherwise error) error {
 		return fmt.Errorf("%w: %s: %w: raise etcd's quota or compact and defragment it, then disarm the alarm",
 			meta.ErrNoSpace, b, err)
 	case b.opened && isRefusedLogin(err):
-		_ = pause(ctx, loginPause) // callers retry at once
+		_ = backoff.Sleep(ctx, loginPause) // callers retry at once
 		return fmt.Errorf("%w: %s: %w: restore the user in etcd, or restart with the new credentials", meta.ErrUnavailable, b, err)
 	case isFinal(err):
 		return fmt.Errorf("meta: %s: %w", b, err)

@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -55,7 +56,7 @@ func Open(ctx context.Context, c Config) (*Backend, error) {
 func dial(ctx context.Context, c Config) (*Backend, error) {
 	for {
 		b, err := dialOnce(ctx, c)
-		if !errors.Is(err, meta.ErrUnavailable) || c.Username == "" || pause(ctx, retryAfter) != nil {
+		if !errors.Is(err, meta.ErrUnavailable) || c.Username == "" || backoff.Sleep(ctx, retryAfter) != nil {
 			return b, err
 		}
 	}
@@ -98,7 +99,7 @@ func (b *Backend) prepare(ctx context.Context) (revision int64, err error) {
 		if why == nil || ctx.Err() == nil { // the last error, after ctx has ended, says less
 			why = err
 		}
-		if err := pause(ctx, retryAfter); err != nil {
+		if err := backoff.Sleep(ctx, retryAfter); err != nil {
 			return 0, fmt.Errorf("%w: no etcd has answered: %w: %w", meta.ErrUnavailable, err, why)
 		}
 	}
@@ -276,16 +277,4 @@ func (b *Backend) Close() error {
 		return fmt.Errorf("meta: %s: %w", b, err)
 	}
 	return nil
-}
-
-// pause waits, or returns why ctx ended.
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -1,6 +1,10 @@
 package etcd
 
-import clientv3 "go.etcd.io/etcd/client/v3"
+import (
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+)
 
 // Notify returns the channel that receives when the head may have moved.
 func (b *Backend) Notify() <-chan struct{} { return b.notify }
@@ -34,6 +38,6 @@ func (b *Backend) watch(revision int64) {
 		}
 		revision = 0
 		b.wake()
-		_ = pause(b.life, wait)
+		_ = backoff.Sleep(b.life, wait)
 	}
 }

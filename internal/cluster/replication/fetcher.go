@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -43,7 +44,7 @@ type fetcher struct {
 	interrupt context.CancelFunc // ends the current session
 
 	sessionID int32
-	backoff   backoff
+	failures  failures
 }
 
 // cursor is a partition's state in a fetch session.
@@ -51,18 +52,21 @@ type cursor struct {
 	term
 	at        partition.Position
 	inSession bool
-	backoff   backoff
+	failures  failures
 	retry     time.Time
 }
 
-type backoff time.Duration
+// failures counts the failed tries in a row.
+type failures int
 
-// next doubles the delay. persistent is true once, when failures have lasted longer than a change of leaders takes.
-func (b *backoff) next() (delay time.Duration, persistent bool) {
-	previous := time.Duration(*b)
-	delay = min(max(2*previous, minBackoff), maxBackoff)
-	*b = backoff(delay)
-	return delay, delay == maxBackoff && previous < maxBackoff
+// persistentFailures take about a second, which is longer than a change of leaders.
+const persistentFailures = 9
+
+// next counts a failure and returns the delay before the next try. persistent is true once.
+func (n *failures) next() (delay time.Duration, persistent bool) {
+	delay = backoff.Policy{Min: minBackoff, Max: maxBackoff}.Delay(int(*n))
+	*n++
+	return delay, *n == persistentFailures
 }
 
 func (f *fetcher) assign(partitions assignment) {
@@ -83,11 +87,11 @@ func (f *fetcher) run(life context.Context) {
 		f.mu.Unlock()
 		if err := f.session(ctx, partitions); ctx.Err() == nil {
 			f.Metrics.FetchErrors.Inc()
-			delay, persistent := f.backoff.next()
+			delay, persistent := f.failures.next()
 			if persistent {
 				f.Env.Log.Warn("cannot fetch from the leader; retrying", "leader", f.leader, "error", err)
 			}
-			sleep(ctx, delay)
+			_ = backoff.Sleep(ctx, delay)
 		}
 		cancel()
 	}
@@ -117,7 +121,7 @@ func (f *fetcher) session(ctx context.Context, partitions assignment) error {
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 			return err
 		}
-		f.sessionID, f.backoff, epoch = resp.SessionID, 0, epoch%math.MaxInt32+1
+		f.sessionID, f.failures, epoch = resp.SessionID, 0, epoch%math.MaxInt32+1
 		if resp.SessionID == 0 {
 			epoch = 0
 		}
@@ -136,7 +140,7 @@ func (f *fetcher) session(ctx context.Context, partitions assignment) error {
 		f.Metrics.FetchedBytes.Add(float64(bytes))
 		f.throttle.pay(ctx, bytes, f.source.rate)
 		if resp.SessionID == 0 && len(resp.Topics) == 0 { // every partition is backing off
-			sleep(ctx, time.Duration(req.MaxWaitMillis)*time.Millisecond)
+			_ = backoff.Sleep(ctx, time.Duration(req.MaxWaitMillis)*time.Millisecond)
 		}
 	}
 }
@@ -212,10 +216,10 @@ func (f *fetcher) apply(c *cursor, p *kmsg.FetchResponseTopicPartition) error {
 // outcome makes a partition back off after an error.
 func (f *fetcher) outcome(c *cursor, err error) {
 	if err == nil {
-		c.backoff = 0
+		c.failures = 0
 		return
 	}
-	delay, persistent := c.backoff.next()
+	delay, persistent := c.failures.next()
 	c.retry = time.Now().Add(delay)
 	if persistent {
 		f.Metrics.FetchErrors.Inc()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/cluster/peer"
 	"github.com/tidemark-io/tidemark/internal/placement"
@@ -58,7 +59,7 @@ type manager struct {
 func Run(o Options) {
 	m := &manager{Options: o, fetchers: map[source]*fetcher{}}
 	life := o.Env.Life
-	for tick := time.Tick(reviewInterval); life.Err() == nil; sleep(life, batchDelay) {
+	for tick := time.Tick(reviewInterval); life.Err() == nil; _ = backoff.Sleep(life, batchDelay) {
 		changed := o.Meta.Changes()
 		if err := m.review(); err != nil && life.Err() == nil {
 			o.Env.Log.Warn("in-sync replicas cannot be updated; retrying", "error", err)
@@ -157,12 +158,5 @@ func (m *manager) follow(followed map[source]assignment) {
 		f := &fetcher{manager: m, source: from, stop: stop, assigned: partitions, interrupt: func() {}}
 		m.fetchers[from] = f
 		m.Env.Go(func() { f.run(ctx) })
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -43,6 +44,6 @@ func (t *throttle) pay(ctx context.Context, bytes int, rate int64) {
 	if rate > 0 && bytes > 0 {
 		t.turn.Lock()
 		defer t.turn.Unlock()
-		sleep(ctx, time.Duration(float64(bytes)/float64(rate)*float64(time.Second)))
+		_ = backoff.Sleep(ctx, time.Duration(float64(bytes)/float64(rate)*float64(time.Second)))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/group/assignor"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharegroup"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
@@ -74,9 +75,7 @@ func (h *Host) atCoordinator(ctx context.Context, group string, op any, remote f
 		if !slices.ContainsFunc(coordinatorMoving, func(err error) bool { return errors.Is(a.Err, err) }) {
 			return a
 		}
-		select {
-		case <-time.After(coordinatorRetry):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, coordinatorRetry) != nil {
 			return a
 		}
 	}

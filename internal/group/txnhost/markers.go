@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -26,7 +27,7 @@ const (
 
 // deliverMarkers retries until the marker is durable in every partition that still exists, or ctx ends.
 func (h *Host) deliverMarkers(ctx context.Context, id string, m partition.Marker, partitions []txn.Partition) error {
-	backoff := firstBackoff
+	retry := backoff.Policy{Min: firstBackoff, Max: maxBackoff}
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		var cause error
 		if partitions, cause = h.attemptMarkers(ctx, m, partitions); len(partitions) == 0 {
@@ -36,11 +37,7 @@ func (h *Host) deliverMarkers(ctx context.Context, id string, m partition.Marker
 		if attempt%warnEvery == 0 {
 			h.options.Env.Log.Warn("transaction markers cannot be written; retrying", "transactional_id", id, "partitions", len(partitions), "error", cause)
 		}
-		select {
-		case <-time.After(backoff):
-		case <-ctx.Done():
-		}
-		backoff = min(2*backoff, maxBackoff)
+		_ = backoff.Sleep(ctx, retry.Delay(attempt-1))
 	}
 	return context.Cause(ctx)
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -80,7 +81,7 @@ func (r *Reconciler) Sync(ctx context.Context) (err error) {
 
 func (l *Loop) run(ctx context.Context, f Func, log *slog.Logger) {
 	defer close(l.done)
-	backoff := minBackoff
+	failures := 0
 	for ctx.Err() == nil {
 		changed := l.source.Changes()
 		view := l.source.View()
@@ -89,12 +90,13 @@ func (l *Loop) run(ctx context.Context, f Func, log *slog.Logger) {
 		close(previous.next)
 		var retry <-chan time.Time
 		if err == nil {
-			backoff = minBackoff
+			failures = 0
 		} else {
 			if ctx.Err() == nil && (previous.err == nil || previous.err.Error() != err.Error()) {
 				log.Warn("local state does not match the metadata yet; retrying", "error", err)
 			}
-			retry, backoff = time.After(backoff), min(2*backoff, maxBackoff)
+			retry = time.After(backoff.Policy{Min: minBackoff, Max: maxBackoff}.Delay(failures))
+			failures++
 		}
 		select {
 		case <-changed:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
@@ -59,7 +60,7 @@ func (s *Host) watchDead(life context.Context) {
 			}
 			if err := s.takeOver(life, id, t.failed+1); err != nil {
 				t.failed++
-				t.next = time.Now().Add(min(look<<min(t.failed, 16), maxTakeOverPause))
+				t.next = time.Now().Add(backoff.Policy{Min: look, Max: maxTakeOverPause}.Delay(t.failed))
 				waiting[id] = t
 			}
 		}

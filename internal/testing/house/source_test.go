@@ -23,11 +23,10 @@ var pureRooms = []string{
 
 // clockDefaults are the places where such a room falls back to the real clock when it is given none.
 var clockDefaults = map[string][]string{
-	"kafkalog/env.go":  {"time.Now"},
-	"meta/log.go":      {"time.Now"},
-	"meta/member.go":   {"time.NewTicker"}, // how often a member looks after its place and the cluster
-	"meta/proposer.go": {"time.NewTimer"},  // how long to wait before a lost backend is tried again
-	"meta/lease.go":    {"time.NewTimer"},  // for how long the lease is left to others
+	"kafkalog/env.go": {"time.Now"},
+	"meta/log.go":     {"time.Now"},
+	"meta/member.go":  {"time.NewTicker"}, // how often a member looks after its place and the cluster
+	"meta/lease.go":   {"time.NewTimer"},  // for how long the lease is left to others
 }
 
 func TestPureRoomsCallNeitherTheClockNorTheOperatingSystem(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/observe"
 )
@@ -79,7 +80,7 @@ type Cleaner[L Log] struct {
 
 type failure struct {
 	err   error
-	delay time.Duration
+	count int // of failures in a row
 	retry time.Time
 }
 
@@ -109,12 +110,7 @@ func (c *Cleaner[L]) Run(ctx context.Context) {
 }
 
 func (c *Cleaner[L]) work(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(c.config.Backoff):
-		}
+	for backoff.Sleep(ctx, c.config.Backoff) == nil {
 		for progress := true; ctx.Err() == nil; {
 			l, found := c.next(progress)
 			if !found {
@@ -199,8 +195,9 @@ func (c *Cleaner[L]) record(l L, err error) {
 	if err == nil {
 		delete(c.failed, l)
 	} else {
-		delay := min(max(2*c.failed[l].delay, c.config.Backoff), maxRetryDelay)
-		c.failed[l] = failure{err, delay, time.Now().Add(delay)}
+		count := c.failed[l].count
+		delay := backoff.Policy{Min: c.config.Backoff, Max: maxRetryDelay}.Delay(count)
+		c.failed[l] = failure{err, count + 1, time.Now().Add(delay)}
 	}
 	c.metrics.Uncleanable.Set(float64(len(c.failed)))
 }

@@ -3,35 +3,16 @@ package pace
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 )
 
-// backoff is an exponential backoff: delays double from least to most, with up to as much again at random, at most a second.
-type backoff struct{ least, most time.Duration }
-
-// delay is how long to wait after a try, counted from 0.
-func (b backoff) delay(try int) time.Duration {
-	d := min(b.least<<min(try, 16), b.most)
-	return d + rand.N(min(d, time.Second))
-}
-
 // RetryDelay is how long to wait after a try, counted from 0, of a call that is repeated until its outcome is known.
-func RetryDelay(try int) time.Duration { return backoff{time.Second, time.Minute}.delay(try) }
-
-// Pause waits, and returns the context's error if it ends first.
-func Pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+func RetryDelay(try int) time.Duration {
+	return backoff.Policy{Min: time.Second, Max: time.Minute}.Delay(try)
 }
 
 // Retriable reports whether a call of a store or of the catalog may succeed later. Its outcome may be unknown.
@@ -46,7 +27,7 @@ func Retry(ctx context.Context, call func() error) error {
 		if err == nil || !Retriable(err) {
 			return err
 		}
-		if Pause(ctx, RetryDelay(try)) != nil {
+		if backoff.Sleep(ctx, RetryDelay(try)) != nil {
 			return errors.Join(ctx.Err(), err)
 		}
 	}

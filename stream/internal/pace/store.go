@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -34,7 +35,7 @@ func (p patience) delay(try int, err error) time.Duration {
 	if errors.Is(err, objstore.ErrThrottled) {
 		least = p.throttled
 	}
-	return backoff{least, p.most}.delay(try)
+	return backoff.Policy{Min: least, Max: p.most}.Delay(try)
 }
 
 // StoreRetriedEvent describes a call of a store that failed temporarily and will be retried.
@@ -116,7 +117,7 @@ func (s *PatientStore) do(ctx context.Context, op objstore.Op, key string, call 
 		if s.Retried != nil {
 			s.Retried(StoreRetriedEvent{Op: op, Key: key, Try: try + 1, Delay: delay, Err: err})
 		}
-		if Pause(ctx, delay) != nil {
+		if backoff.Sleep(ctx, delay) != nil {
 			return errors.Join(ctx.Err(), err)
 		}
 	}
@@ -140,7 +141,7 @@ func (s *PatientStore) waitForStore(ctx context.Context) error {
 		if left <= 0 {
 			return nil
 		}
-		if err := Pause(ctx, left); err != nil {
+		if err := backoff.Sleep(ctx, left); err != nil {
 			return err
 		}
 	}

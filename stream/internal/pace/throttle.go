@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 )
 
 // Throttle bounds how many bytes a second pass through it, in total for all users. Unused time is saved up to a second.
@@ -24,7 +26,7 @@ func NewThrottle(bytesPerSecond int64) *Throttle {
 func (t *Throttle) Wait(ctx context.Context, n int64) error {
 	for burst := int64(t.limiter.Burst()); n > 0 && ctx.Err() == nil; n -= burst { // the limiter admits no more at once
 		if delay := t.limiter.ReserveN(time.Now(), int(min(n, burst))).Delay(); delay > 0 {
-			_ = Pause(ctx, delay)
+			_ = backoff.Sleep(ctx, delay)
 		}
 	}
 	return ctx.Err()

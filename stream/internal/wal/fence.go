@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
@@ -88,7 +89,7 @@ func (t *Takeover) End(ctx context.Context) (Run, error) {
 			}
 		case errors.As(err, &gap) && gaps < gapLooks:
 			gaps++
-			if err := pace.Pause(ctx, gapPause); err != nil {
+			if err := backoff.Sleep(ctx, gapPause); err != nil {
 				return Run{}, err
 			}
 		default:
@@ -103,7 +104,7 @@ func (t *Takeover) LookAgain(ctx context.Context) error {
 	if t.again++; t.again <= freeLooks {
 		return nil
 	}
-	return pace.Pause(ctx, gapPause)
+	return backoff.Sleep(ctx, gapPause)
 }
 
 // tryEnd is steps 3 to 5 once: ErrVanished makes them start again, a [*WALGapError] a few times.

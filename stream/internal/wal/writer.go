@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
 	"github.com/tidemark-io/tidemark/stream/internal/pace"
@@ -273,7 +274,7 @@ func (w *Writer) waitToRetry(key string, try int, err error) bool {
 	if w.hooks.Retried != nil && w.ctx.Err() == nil {
 		w.hooks.Retried(PutRetriedEvent{Key: key, Try: try + 1, Delay: delay, Err: err})
 	}
-	return pace.Pause(w.ctx, delay) == nil
+	return backoff.Sleep(w.ctx, delay) == nil
 }
 
 // finish records that a group is stored, and acknowledges what that completes.

@@ -11,12 +11,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 var testPrefix = format.WALPrefix{Cluster: "tm-1", Node: 5}
@@ -146,7 +146,7 @@ func TestWithoutAnIntervalCallersThatComeAgainShareAPut(t *testing.T) {
 		runWAL(t, func(t *testing.T, w *walTest) {
 			w.Writer.mu.queue.limits.BatchInterval = 0
 			w.store.SetInjector(func(faultstore.Op) faultstore.Fault {
-				return faultstore.Fault{Hook: func(ctx context.Context) { _ = pace.Pause(ctx, put) }}
+				return faultstore.Fault{Hook: func(ctx context.Context) { _ = backoff.Sleep(ctx, put) }}
 			})
 			begun := time.Now()
 			var all sync.WaitGroup

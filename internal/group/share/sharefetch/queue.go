@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharepartition"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
 	"github.com/tidemark-io/tidemark/partition"
@@ -121,10 +122,7 @@ func (q *queue) fail(err error) error {
 func (q *queue) run(settings Settings) {
 	token, err := q.load(settings)
 	if err != nil {
-		select {
-		case <-time.After(failedLoadPause):
-		case <-q.ctx.Done():
-		}
+		_ = backoff.Sleep(q.ctx, failedLoadPause)
 		_ = q.fail(err)
 	}
 	for q.ctx.Err() == nil {
