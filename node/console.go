@@ -50,14 +50,14 @@ func (n *Node) newConsole() *admin.Console {
 	return &admin.Console{Handler: n.console, Local: local, Hosts: c.Console.Hosts}
 }
 
-// startConsole connects the console to the Kafka and Flight servers.
+// startConsole connects the console to the Kafka server and the table service.
 func (n *Node) startConsole(context.Context) error {
 	if n.console == nil {
 		return nil
 	}
 	b := &console.Backend{
 		Node: n.config.NodeID, View: n.meta.View, DialPeer: n.peers.Dial, FlightProtocol: auth.ProtocolOf(n.config.Tables.Flight.Listen),
-		Kafka: console.NewListener(n.kafka[0].Addr), Flight: console.NewListener(n.httpAddr), TieredBytes: n.tieredBytes,
+		Kafka: console.NewListener(n.kafka[0].Addr), Tables: n.tableService, TieredBytes: n.tieredBytes,
 	}
 	if !n.clustered {
 		b.Lags = func() map[string]int64 {
@@ -69,7 +69,6 @@ func (n *Node) startConsole(context.Context) error {
 		}
 	}
 	n.serve("the console's Kafka listener", func() error { return n.broker.Serve(b.Kafka) }, n.broker.Shutdown)
-	n.serve("the console's Flight listener", func() error { return n.flight.Serve(b.Flight) }, n.flight.Shutdown)
 	stop := n.console.Start(b)
 	n.undo("the console", func(context.Context) error { stop(); return nil })
 	return nil

@@ -23,9 +23,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/txnhost"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
 	"github.com/tidemark-io/tidemark/internal/security"
-	"github.com/tidemark-io/tidemark/internal/table/flightserver"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/topic/objecttopic"
@@ -76,7 +76,7 @@ type Node struct {
 	kafka    kafkaListeners
 	httpAddr net.Addr
 
-	flight           *flightserver.Server
+	tableService     *tableservice.Service
 	flightAddr       net.Addr
 	flightAdvertised string
 	objectTopics     *objecttopic.Host

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/security/grpcauth"
 	"github.com/tidemark-io/tidemark/internal/table/flightserver"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/internal/topic/topictable"
 	"github.com/tidemark-io/tidemark/meta"
@@ -80,7 +81,7 @@ func (n *Node) openTables(context.Context) error {
 	return nil
 }
 
-// openFlight starts the Flight server, which also serves callers in this process if it has no listener.
+// openFlight starts the table service, and its Flight listener if there is one.
 func (n *Node) openFlight(ctx context.Context) (err error) {
 	c := n.config
 	var l net.Listener
@@ -94,31 +95,40 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	gate := n.security.Gate(security.Flight, auth.SASLPlaintext) // callers in this process bring their session
-	if l != nil {
-		gate = n.gate(security.Flight, c.Tables.Flight.Listen, l.Addr())
-	}
-	var checkSpace func() error
-	if c.Store == "" {
-		checkSpace = n.partitions.CheckSpace
-	}
-	n.flight = flightserver.New(flightserver.Options{
-		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, NewWriterID: n.producerIDs.Take,
-		Advertised: n.flightAdvertised, Address: n.flightAddressOf, Dial: n.peers.DialWhileAlive, Topics: topictable.New(backend{n: n}),
-		DisableAutoCreate: c.Tables.DisableAutoCreate, DecodeBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare,
-		ServerOptions: grpcauth.ServerOptions(gate, n.security.Quotas()), TLS: auth.ProtocolOf(c.Tables.Flight.Listen).TLS(),
-		CheckSpace: checkSpace, Finished: observe.Flight(n.env.Reg), Now: c.Now, Log: n.log,
-	})
+	n.openTableService()
+	finished := observe.Flight(n.env.Reg)
 	if l == nil {
-		n.serve("the Flight server", func() error { return nil }, n.flight.Shutdown)
 		return nil
 	}
-	n.serve("the Flight listener", func() error { return n.flight.Serve(l) }, n.flight.Shutdown)
+	server := flightserver.New(flightserver.Options{
+		Tables: n.tableService, Meta: n.meta, DecodeBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare,
+		ServerOptions: grpcauth.ServerOptions(n.gate(security.Flight, c.Tables.Flight.Listen, l.Addr()), n.security.Quotas()),
+		TLS:           auth.ProtocolOf(c.Tables.Flight.Listen).TLS(), Finished: finished, Log: n.log,
+	})
+	n.serve("the Flight listener", func() error { return server.Serve(l) }, server.Shutdown)
 	n.show(func(s *shown) {
 		s.listeners = append(s.listeners, admin.Listener{Name: "flight", Address: l.Addr().String(), Advertised: n.flightAdvertised})
 	})
 	n.log.Info("Flight listener", "address", l.Addr(), "advertised", n.flightAdvertised)
 	return nil
+}
+
+func (n *Node) openTableService() {
+	c := n.config
+	peers := flightserver.NewPeers(c.NodeID, n.peers.DialWhileAlive)
+	options := tableservice.Options{
+		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, Topics: topictable.New(backend{n: n}),
+		NewWriterID: n.producerIDs.Take, Advertised: n.flightAdvertised, Address: n.flightAddressOf, Peers: peers,
+		DisableAutoCreate: c.Tables.DisableAutoCreate, LookupBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare, Now: c.Now,
+	}
+	if c.Store == "" {
+		options.CheckSpace = n.partitions.CheckSpace
+	}
+	n.tableService = tableservice.New(options)
+	n.undo("the table service", func(context.Context) error {
+		n.tableService.Stop()
+		return peers.Close()
+	})
 }
 
 func (n *Node) flightAddressOf(node int32) string {

@@ -1,8 +1,9 @@
 // Package console serves the web console and its JSON API.
 //
-// The console is a client of the cluster's own Kafka and Flight services, so it sees every node and obeys the same validation
-// as other clients. Its connections have the rights of a node. The caller's ACLs are therefore checked here, by the table in
-// routes.go and by the handlers that filter lists. Who may reach the console at all is decided by package admin.
+// The console calls the table service, and is a client of the cluster's own Kafka service, so it sees every node and obeys the
+// same validation as other clients. Its Kafka connections have the rights of a node. The caller's ACLs are therefore
+// checked here, by the table in routes.go and by the handlers that filter lists. Who may reach the console at all
+// is decided by package admin.
 package console
 
 import (
@@ -19,6 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/console/history"
 	"github.com/tidemark-io/tidemark/internal/console/web"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -26,8 +28,9 @@ import (
 type Backend struct {
 	Node int32
 	View func() *meta.State
-	// Kafka and Flight are served by this node.
-	Kafka, Flight *Listener
+	// Kafka is served by this node.
+	Kafka  *Listener
+	Tables *tableservice.Service
 	// FlightProtocol is that of the Flight listener for clients.
 	FlightProtocol auth.Protocol
 	// DialPeer connects to another node.

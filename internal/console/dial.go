@@ -7,11 +7,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/tableclient"
 )
 
 // Listener accepts the console's connections in memory. They need no login and are exempt from ACLs.
@@ -48,27 +46,21 @@ func (localConn) RemoteAddr() net.Addr {
 // localAddress is never dialled: any address but another node's leads to this node.
 const localAddress = "127.0.0.1:1"
 
-func (b *Backend) dial(ctx context.Context, local *Listener, address string) (net.Conn, error) {
+func (b *Backend) dial(ctx context.Context, address string) (net.Conn, error) {
 	for peer := range b.View().Brokers() {
-		if peer.ID != b.Node && (peer.Flight == address || slices.Contains(peer.Kafka, address)) {
+		if peer.ID != b.Node && slices.Contains(peer.Kafka, address) {
 			ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 			defer cancel()
 			return b.DialPeer(ctx, peer.ID, address)
 		}
 	}
-	return local.DialContext(ctx)
+	return b.Kafka.DialContext(ctx)
 }
 
 // kafkaClient returns a client for one request, so that no metadata is stale and nothing runs between requests.
 func (b *Backend) kafkaClient(options ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(options,
 		kgo.SeedBrokers(localAddress), kgo.ClientID(auth.NodeClientID+"console"), kgo.DisableClientMetrics(), kgo.RetryTimeout(2*time.Second),
-		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return b.dial(ctx, b.Kafka, address) }),
+		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return b.dial(ctx, address) }),
 	)...)
-}
-
-func (b *Backend) tableClient() (*tableclient.Client, error) {
-	return tableclient.Dial(localAddress, grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-		return b.dial(ctx, b.Flight, address)
-	}))
 }

@@ -16,11 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 
 const (
@@ -43,7 +41,6 @@ type request struct {
 	node     *Backend
 	kafka    *kgo.Client
 	admin    *kadm.Client
-	tables   *tableclient.Client
 	warnings []string
 }
 
@@ -98,12 +95,6 @@ func (r *request) run(route route) (_ any, err error) {
 		}
 		defer r.kafka.Close()
 		r.admin = kadm.NewClient(r.kafka)
-	}
-	if route.traits&usesTables != 0 {
-		if r.tables, err = r.node.tableClient(); err != nil {
-			return nil, err
-		}
-		defer func() { _ = r.tables.Close() }()
 	}
 	return route.handle(r)
 }
@@ -194,18 +185,17 @@ func explained(err error, message string) error {
 
 func statusOf(err error) int {
 	var own *httpError
-	var denied *auth.DeniedError
 	var kafka *kerr.Error
-	switch code := status.Code(err); {
+	switch kind := tableservice.KindOf(err); {
 	case errors.As(err, &own):
 		return own.code
-	case errors.As(err, &denied):
+	case kind == tableservice.Denied:
 		return http.StatusForbidden
-	case errors.Is(err, kerr.UnknownTopicOrPartition), code == codes.NotFound:
+	case errors.Is(err, kerr.UnknownTopicOrPartition), kind == tableservice.NotFound:
 		return http.StatusNotFound
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		return http.StatusConflict
-	case errors.As(err, &kafka) && !kafka.Retriable, code == codes.InvalidArgument, code == codes.OutOfRange:
+	case errors.As(err, &kafka) && !kafka.Retriable, kind == tableservice.Invalid, kind == tableservice.OutOfRange:
 		return http.StatusBadRequest
 	}
 	return http.StatusServiceUnavailable

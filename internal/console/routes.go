@@ -19,9 +19,8 @@ type traits uint8
 
 const (
 	usesKafka traits = 1 << iota
-	usesTables
-	readsData // counts against maxReaders
-	unbounded // has no time limit
+	readsData        // counts against maxReaders
+	unbounded        // has no time limit
 )
 
 var routes = []route{
@@ -38,11 +37,11 @@ var routes = []route{
 	{"GET", "topic/record", on(auth.Topic, auth.Read), usesKafka | readsData, (*request).getRecord},
 	{"POST", "topic/record", on(auth.Topic, auth.Write), usesKafka, (*request).produce},
 
-	{"GET", "tables", filtered, usesTables, (*request).listTables},
-	{"GET", "table", on(tableResource, auth.Describe), usesTables, (*request).getTable},
-	{"GET", "table/buckets", on(tableResource, auth.Describe), usesTables, (*request).getBuckets},
-	{"GET", "table/rows", on(tableResource, auth.Read), usesTables | readsData, (*request).getRows},
-	{"GET", "table/download", on(tableResource, auth.Read), usesTables | readsData | unbounded, (*request).download},
+	{"GET", "tables", filtered, 0, (*request).listTables},
+	{"GET", "table", on(tableResource, auth.Describe), 0, (*request).getTable},
+	{"GET", "table/buckets", on(tableResource, auth.Describe), 0, (*request).getBuckets},
+	{"GET", "table/rows", on(tableResource, auth.Read), readsData, (*request).getRows},
+	{"GET", "table/download", on(tableResource, auth.Read), readsData | unbounded, (*request).download},
 
 	{"GET", "groups", filtered, usesKafka, (*request).listGroups},
 	{"GET", "group", on(auth.Group, auth.Describe), usesKafka, (*request).getGroup},

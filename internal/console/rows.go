@@ -12,7 +12,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/tableexport"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -53,26 +52,27 @@ func (g *grid) add(rows arrow.RecordBatch) {
 	}
 }
 
-func (r *request) readOptions() tableclient.ReadOptions {
-	return tableclient.ReadOptions{Columns: r.query["column"], Changes: r.query.Get("changes") == "true"}
+func (r *request) selection() protocol.Selection {
+	return protocol.Selection{Columns: r.query["column"], Changes: r.query.Get("changes") == "true"}
 }
 
 func (r *request) getRows() (any, error) {
-	t, err := r.tables.DescribeTable(r.ctx, r.name)
+	t, err := r.describeTable(r.name)
 	from, fromErr := r.number("from", -1, math.MaxInt64/2)
 	if err := cmp.Or(err, fromErr); err != nil {
 		return nil, err
 	}
-	g, options := &grid{Rows: [][]*string{}, From: max(from, 0), skip: max(from, 0)}, r.readOptions()
+	g, selection := &grid{Rows: [][]*string{}, From: max(from, 0), skip: max(from, 0)}, r.selection()
 	if key := r.query["key"]; key != nil {
 		return g, r.lookup(t, key, g)
 	}
-	if isLog := options.Changes || len(t.Options.PrimaryKey) == 0; isLog && len(t.Buckets) > 0 {
+	var only *protocol.Bucket
+	if isLog := selection.Changes || len(t.Options.PrimaryKey) == 0; isLog && len(t.Buckets) > 0 {
 		index, err := r.number("bucket", 0, int64(len(t.Buckets)-1))
 		if err != nil {
 			return nil, err
 		}
-		state, err := r.tables.DescribeBucket(r.ctx, t.Buckets[index].Bucket)
+		state, err := r.node.Tables.BucketState(r.ctx, t.Buckets[index].Bucket)
 		if err != nil {
 			return nil, err
 		}
@@ -80,18 +80,21 @@ func (r *request) getRows() (any, error) {
 			from = g.End - pageRows
 		}
 		g.From, g.skip = min(max(from, g.Start), g.End), 0
-		options.Buckets, options.From, options.Until = []protocol.Bucket{t.Buckets[index].Bucket}, tableclient.AtOffset(g.From), tableclient.AtOffset(g.End)
+		only, selection.Offset, selection.To = &t.Buckets[index].Bucket, &g.From, &g.End
 	}
-	options.Limit = g.skip + pageRows + 1
-	reader, err := r.tables.Read(r.ctx, r.name, options)
+	selection.Limit = new(g.skip + pageRows + 1)
+	plan, err := r.node.Tables.Plan(r.ctx, r.name, selection)
 	if err != nil {
 		return nil, err
 	}
-	defer reader.Release()
-	for g.Columns = arrowtext.Columns(reader.Schema()); reader.Next(); {
-		g.add(reader.RecordBatch())
+	if only != nil {
+		plan.Tickets = slices.DeleteFunc(plan.Tickets, func(t protocol.Scan) bool { return t.Bucket.String() != only.String() })
 	}
-	return g, reader.Err()
+	g.Columns = arrowtext.Columns(plan.Schema)
+	return g, r.node.Tables.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+		g.add(rows)
+		return nil
+	})
 }
 
 func (r *request) lookup(t *protocol.Table, values []string, g *grid) error {
@@ -102,14 +105,24 @@ func (r *request) lookup(t *protocol.Table, values []string, g *grid) error {
 	if err != nil {
 		return invalid("%v", err)
 	}
-	rows, err := r.tables.Lookup(r.ctx, t.Name, key)
+	lookup, err := r.node.Tables.OpenLookup(r.ctx, protocol.Lookup{Path: []string{t.Name}})
 	if err != nil {
 		return err
 	}
-	g.Columns = slices.DeleteFunc(arrowtext.Columns(rows.Schema()), func(c arrowtext.Column) bool {
+	if err := lookup.MatchKeys(key.Schema()); err != nil {
+		return err
+	}
+	found, err := lookup.Find(r.ctx, key, 0)
+	if err != nil {
+		return err
+	}
+	if found.Release != nil {
+		defer found.Release()
+	}
+	g.Columns = slices.DeleteFunc(arrowtext.Columns(lookup.Schema()), func(c arrowtext.Column) bool {
 		return r.query.Has("column") && !slices.Contains(r.query["column"], c.Name)
 	})
-	g.add(rows)
+	g.add(found.Rows)
 	return nil
 }
 
@@ -118,21 +131,23 @@ func (r *request) download() (any, error) {
 	if format != "parquet" && format != "csv" {
 		return nil, invalid("format is parquet or csv, not %q", format)
 	}
-	reader, err := r.tables.Read(r.ctx, r.name, r.readOptions())
+	plan, err := r.node.Tables.Plan(r.ctx, r.name, r.selection())
 	if err != nil {
 		return nil, err
 	}
-	defer reader.Release()
 	if r.attachment(r.name + "." + format); format == "csv" {
 		_, _ = r.w.Write([]byte("\xef\xbb\xbf")) // Excel needs it to read UTF-8; an error recurs below
 	}
-	w, err := tableexport.New(r.w, format, reader.Schema(), tableexport.Options{EscapeFormulas: true})
-	for err == nil && reader.Next() {
-		if err = cmp.Or(r.session.Check(), r.session.Authorize(auth.Read, tableResource(r.name))); err == nil {
-			err = w.Write(reader.RecordBatch())
-		}
+	w, err := tableexport.New(r.w, format, plan.Schema, tableexport.Options{EscapeFormulas: true})
+	if err == nil {
+		err = r.node.Tables.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+			if err := cmp.Or(r.session.Check(), r.session.Authorize(auth.Read, tableResource(r.name))); err != nil {
+				return err
+			}
+			return w.Write(rows)
+		})
 	}
-	if err = cmp.Or(err, reader.Err()); err == nil {
+	if err == nil {
 		err = w.Close()
 	}
 	if err != nil {

@@ -7,18 +7,18 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
+func (r *request) describeTable(name string) (*protocol.Table, error) {
+	return r.node.Tables.DescribeTable(r.ctx, protocol.Named{Name: name})
+}
+
 func (r *request) listTables() (any, error) {
-	names, err := r.tables.ListTables(r.ctx, "")
+	listed, err := r.node.Tables.ListTables(r.ctx, protocol.ListTables{})
 	tables := []object{}
-	for _, name := range names {
-		if !r.session.Allowed(auth.Describe, tableResource(name)) {
-			continue
-		}
-		t, err := r.tables.DescribeTable(r.ctx, name)
+	for _, name := range listed.Names {
+		t, err := r.describeTable(name)
 		if r.tolerate("tables", err); err == nil {
 			tables = append(tables, object{
 				"name": t.Name, "columns": t.Schema().NumFields(), "buckets": len(t.Buckets), "options": t.Options, "created": t.CreatedMs,
@@ -44,7 +44,7 @@ func bucketsOf(t *protocol.Table) []bucket {
 }
 
 func (r *request) getTable() (any, error) {
-	t, err := r.tables.DescribeTable(r.ctx, r.name)
+	t, err := r.describeTable(r.name)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (r *request) getTable() (any, error) {
 }
 
 func (r *request) getBuckets() (any, error) {
-	t, err := r.tables.DescribeTable(r.ctx, r.name)
+	t, err := r.describeTable(r.name)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (r *request) getBuckets() (any, error) {
 	group.SetLimit(16)
 	for i, p := range t.Buckets {
 		group.Go(func() error {
-			state, err := r.tables.DescribeBucket(ctx, p.Bucket)
+			state, err := r.node.Tables.BucketState(ctx, p.Bucket)
 			if err == nil {
 				buckets[i].BucketState = &state
 			}

@@ -89,16 +89,6 @@ func (s *service) reportIndex(ctx context.Context) {
 	_ = grpc.SetHeader(ctx, metadata.Pairs(protocol.AppliedIndexHeader, strconv.FormatUint(s.Meta.View().Index(), 10))) // fails once the client is gone
 }
 
-// untilShutdown returns a context for waits that have no natural end.
-func (s *service) untilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(s.life, func() { cancel(errShutdown) })
-	return ctx, func() {
-		stop()
-		cancel(nil)
-	}
-}
-
 // parse decodes a JSON document without unknown fields. No bytes are an empty one.
 func parse[T any](text []byte) (document T, err error) {
 	if len(text) > maxDocumentBytes {

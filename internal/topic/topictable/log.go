@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/topic/inflate"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -86,7 +87,16 @@ func (l topicLog) WaitPast(ctx context.Context, offset int64, timeout time.Durat
 	}
 }
 
-func (l topicLog) Read(ctx context.Context, from, to int64, maxBytes int) (arrow.RecordBatch, int64, error) {
+func (l topicLog) Read(ctx context.Context, r tableservice.ReadRequest) (tableservice.ReadResult, error) {
+	rows, next, err := l.read(ctx, r.From, r.To, r.MaxBytes)
+	if rows != nil && rows.NumRows() > r.MaxRows { // offsets have gaps, so a limit gives no end offset beforehand
+		next = rows.Column(schema.FieldIndices("offset")[0]).(*array.Int64).Value(int(r.MaxRows))
+		rows = rows.NewSlice(0, r.MaxRows)
+	}
+	return tableservice.ReadResult{Rows: rows, Next: next}, err
+}
+
+func (l topicLog) read(ctx context.Context, from, to int64, maxBytes int) (arrow.RecordBatch, int64, error) {
 	end, err := l.end()
 	if err != nil {
 		return nil, from, err

@@ -1,4 +1,4 @@
-// Package topictable presents every Kafka topic to the Flight server as a read-only table of its committed records.
+// Package topictable presents every Kafka topic to the table service as a read-only table of its committed records.
 package topictable
 
 import (
@@ -7,11 +7,9 @@ import (
 	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/broker"
-	"github.com/tidemark-io/tidemark/internal/table/flightserver"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -23,7 +21,7 @@ type Source interface {
 }
 
 // New returns the topics of a node.
-func New(source Source) flightserver.Topics { return topics{source} }
+func New(source Source) tableservice.Topics { return topics{source} }
 
 type topics struct{ source Source }
 
@@ -50,10 +48,10 @@ func (s topics) Leaders(topic string) ([]int32, bool) {
 	return leaders, true
 }
 
-func (s topics) Open(_ context.Context, topic string, index int32) (flightserver.TopicLog, error) {
+func (s topics) Open(_ context.Context, topic string, index int32) (tableservice.Source, error) {
 	t, ok := s.source.Topics().ByName(topic)
 	if !ok {
-		return nil, status.Errorf(codes.NotFound, "topic %q does not exist", topic)
+		return nil, tableservice.Errorf(tableservice.NotFound, "topic %q does not exist", topic)
 	}
 	l, err := s.source.Partition(t.ID, index)
 	if err != nil {
@@ -69,11 +67,11 @@ func translate(err error) error {
 	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, tablet.ErrDataLoss):
 		return err
 	case errors.Is(err, partition.ErrOffsetOutOfRange):
-		return status.Error(codes.OutOfRange, err.Error())
+		return tableservice.Errorf(tableservice.OutOfRange, "%v", err)
 	case errors.Is(err, partition.ErrDeleted), errors.Is(err, broker.ErrUnknownTopicID), errors.Is(err, broker.ErrUnknownPartition):
-		return status.Error(codes.NotFound, err.Error())
+		return tableservice.Errorf(tableservice.NotFound, "%v", err)
 	case errors.Is(err, partition.ErrStorage): // the cause names files of the server
-		return status.Error(codes.Unavailable, "the partition's storage failed; the server's log has the cause")
+		return tableservice.Errorf(tableservice.Unavailable, "the partition's storage failed; the server's log has the cause")
 	}
-	return status.Error(codes.Unavailable, err.Error())
+	return tableservice.Errorf(tableservice.Unavailable, "%v", err)
 }

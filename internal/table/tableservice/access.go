@@ -1,4 +1,4 @@
-package flightserver
+package tableservice
 
 import (
 	"context"
@@ -16,7 +16,7 @@ const alterOptions = "alter_table options"
 var access = map[string]func(ctx context.Context, name string) error{
 	protocol.OpAppend:      onTable(auth.Write),
 	protocol.OpAppendTable: onTable(auth.Write),
-	protocol.OpRead:        onTable(auth.Describe), // GetFlightInfo and GetSchema
+	protocol.OpRead:        onTable(auth.Describe),
 	protocol.OpScan:        onTable(auth.Read),
 	protocol.OpTail:        onTable(auth.Read),
 	protocol.OpLookup:      onTable(auth.Read),
@@ -31,7 +31,7 @@ var access = map[string]func(ctx context.Context, name string) error{
 		return auth.Authorize(ctx, auth.Delete, auth.Topic(name+"."))
 	},
 	protocol.ActionListDatabases:   filtered,
-	protocol.ActionListTables:      filtered, // and ListFlights
+	protocol.ActionListTables:      filtered,
 	protocol.ActionCreateTable:     func(ctx context.Context, name string) error { return auth.AuthorizeCreate(ctx, resourceName(name)) },
 	protocol.ActionDescribeTable:   onTable(auth.Describe),
 	protocol.ActionAlterTable:      onTable(auth.Alter),

@@ -1,4 +1,4 @@
-package flightserver
+package tableservice
 
 import (
 	"bytes"
@@ -10,7 +10,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
-	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
@@ -18,60 +17,63 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// sink takes a DoPut's batches for one bucket: to its tablet on this node, or to its leader.
+// sink takes a writer's batches for one bucket: to its tablet on this node, or to its leader.
 type sink struct {
-	*putter
+	*Writer
 	bucket protocol.Bucket
 	placed meta.Bucket // when the sink was opened
 	local  *tablethost.Bucket
-	remote *flightrpc.PutStream
+	remote PeerWriter
 }
 
 // durable waits for a submitted batch. Those of a sink must be called in order.
 type durable func() (protocol.Appended, error)
 
 // sink returns the sink of a target. It follows a leader change if everything sent before was acknowledged.
-func (p *putter) sink(ctx context.Context, target routing.Target) (*sink, error) {
-	if s := p.sinks[target]; s != nil {
-		if placed, _ := p.Meta.View().Bucket(bucketID(s.bucket)); placed == s.placed {
+func (w *Writer) sink(ctx context.Context, target routing.Target) (*sink, error) {
+	if s := w.sinks[target]; s != nil {
+		if placed, _ := w.o.Meta.View().Bucket(bucketID(s.bucket)); placed == s.placed {
 			return s, nil
 		}
-		if err := p.acks.drain(); err != nil {
+		if err := w.acks.drain(); err != nil {
 			return nil, err
 		}
-		if s.remote != nil {
-			s.remote.Close()
-		}
+		s.close(false)
 	}
-	wait, cancel := context.WithTimeout(ctx, flightrpc.CallTimeout)
+	wait, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
-	partition, err := p.Catalog.EnsurePartition(wait, p.table.ID, target.Partition)
+	partition, err := w.o.Catalog.EnsurePartition(wait, w.table.ID, target.Partition)
 	if err != nil {
 		return nil, err
 	}
-	id := meta.BucketID{Table: p.table.ID, Partition: partition, Bucket: target.Bucket}
-	s := &sink{putter: p, bucket: wireBucket(id)}
-	p.sinks[target] = s
-	return s, p.atLeader(wait, s.bucket, func(peer *flightrpc.Conn) (err error) {
-		s.placed, _ = p.Meta.View().Bucket(id)
+	id := meta.BucketID{Table: w.table.ID, Partition: partition, Bucket: target.Bucket}
+	s := &sink{Writer: w, bucket: wireBucket(id)}
+	w.sinks[target] = s
+	return s, w.atLeader(wait, s.bucket, func(peer Peer) (err error) {
+		s.placed, _ = w.o.Meta.View().Bucket(id)
 		if peer == nil {
-			if s.local, err = p.openBucket(wait, s.bucket); err == nil {
-				s.placed.Node, s.placed.LeaderEpoch = p.NodeID, int64(s.local.Log.LeaderEpoch())
+			if s.local, err = w.openBucket(wait, s.bucket); err == nil {
+				s.placed.Node, s.placed.LeaderEpoch = w.o.NodeID, int64(s.local.Log.LeaderEpoch())
 			}
 			return err
 		}
 		// Forwarded batches cannot be retried, so first make sure that the peer has the bucket open.
-		if err := peer.Action(wait, protocol.ActionDescribeBucket, protocol.OnBucket{Bucket: s.bucket}, nil); err != nil {
+		if _, err := peer.DescribeBucket(wait, s.bucket); err != nil {
 			return err
 		}
-		s.remote, err = peer.Put(ctx, protocol.Put{Op: protocol.OpAppend, Bucket: &s.bucket, SchemaID: &p.columns.ID, Delete: p.command.Delete}, p.columns.Schema)
+		s.remote, err = peer.OpenWriter(ctx, protocol.Put{Op: protocol.OpAppend, Bucket: &s.bucket, SchemaID: &w.columns.ID, Delete: w.command.Delete}, w.columns.Schema)
 		return err
 	})
 }
 
-func (s *sink) finish() {
-	if s.remote != nil {
+// close ends the stream to another node: in an orderly way if all its batches are acknowledged.
+func (s *sink) close(acknowledged bool) {
+	switch {
+	case s.remote == nil:
+	case acknowledged:
 		s.remote.Finish()
+	default:
+		s.remote.Close()
 	}
 }
 
@@ -83,7 +85,7 @@ func (s *sink) submitMessage(ctx context.Context, m arrowbatch.Message, codec ar
 		if err != nil {
 			return nil, err
 		}
-		s.remote.Send(flightrpc.BatchFrame(m, nil))
+		s.remote.Send(m)
 		return s.remote.Ack, nil
 	case s.local.KV == nil:
 		return s.append(ctx, nil, codec, m)

@@ -1,20 +1,16 @@
-package flightserver
+package tableservice
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/flight"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
-	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -22,91 +18,11 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-const (
-	smallLookupBytes = 1 << 20
-	// unreadTimeout is how long a client that does not read its rows can keep other lookups waiting.
-	unreadTimeout = 10 * time.Second
-)
+const smallLookupBytes = 1 << 20
 
-// DoExchange is a tail or a lookup. A path descriptor is a lookup.
-func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error {
-	ctx, cancel := s.untilShutdown(stream.Context())
-	defer cancel()
-	in, first, err := s.receive(ctx, stream)
-	if err != nil {
-		return err
-	}
-	l := &lookup{service: s, command: protocol.Lookup{Op: protocol.OpLookup, Path: first.FlightDescriptor.GetPath()}}
-	if first.FlightDescriptor.GetType() != flight.DescriptorPATH {
-		text := first.FlightDescriptor.GetCmd()
-		if len(text) == 0 {
-			text = first.AppMetadata
-		}
-		var tagged struct{ Op string }
-		if json.Unmarshal(text, &tagged) != nil || tagged.Op != protocol.OpLookup {
-			return s.scan(stream, text)
-		}
-		if l.command, err = parse[protocol.Lookup](text); err != nil {
-			return err
-		}
-	}
-	if err := l.findTable(ctx); err != nil {
-		return err
-	}
-	if err := stream.SendMsg(flightrpc.SchemaFrame(arrowcast.WithExtensions(l.table.Newest().Schema))); err != nil {
-		return err
-	}
-	keys, err := in.schema(ctx, first)
-	if err != nil {
-		return err
-	}
-	if err := l.matchKeys(keys); err != nil {
-		return err
-	}
-	return in.each(ctx, func(batch input) error {
-		frame, err := l.answer(ctx, batch)
-		if err != nil {
-			return err
-		}
-		return stream.SendMsg(frame)
-	})
-}
-
-// answer returns the rows of a batch of keys. Their memory stays reserved until they are sent, which SendMsg does not await.
-func (l *lookup) answer(ctx context.Context, keys input) (frame *flightrpc.Frame, err error) {
-	workspace, asked := l.tableLookups, flightrpc.LookupLimit{}
-	if l.command.Bucket != nil {
-		workspace = l.bucketLookups
-		_ = json.Unmarshal(keys.metadata, &asked) // clients may send any metadata
-	}
-	var reserved bool
-	release, err := workspace.Run(ctx, 0, func(limit int) error {
-		if reserved = limit > smallLookupBytes; asked.MaxBytes > 0 {
-			limit = min(limit, asked.MaxBytes)
-		}
-		rows, err := l.find(ctx, keys.rows, limit)
-		if errors.Is(err, kvtablet.ErrResultTooLarge) && limit == asked.MaxBytes {
-			return invalid("%v: its keys match more than max_bytes", arrowbatch.ErrTooLarge)
-		} else if err != nil {
-			return err
-		}
-		m, err := arrowbatch.NewMessage(rows, arrowbatch.None)
-		if err == nil {
-			frame = flightrpc.BatchFrame(m, nil)
-		}
-		return err
-	})
-	if err == nil && reserved {
-		unsent, sent := context.WithTimeout(ctx, unreadTimeout)
-		context.AfterFunc(unsent, release)
-		frame.Sent = sent
-	}
-	return frame, err
-}
-
-// lookup answers each batch of keys with one batch of rows.
-type lookup struct {
-	*service
+// Lookup finds the current rows of keys in a primary-key table. It is not safe for concurrent use.
+type Lookup struct {
+	*Service
 	command   protocol.Lookup
 	table     *tablecatalog.Table
 	converter *arrowcast.Converter
@@ -115,15 +31,61 @@ type lookup struct {
 	allPartitions, allBuckets bool
 }
 
-func (l *lookup) findTable(ctx context.Context) error {
-	name, err := nameOf(l.command.Path)
+// OpenLookup authorizes lookups in a table, or in a bucket that this node leads. Call [Lookup.MatchKeys] next.
+func (s *Service) OpenLookup(ctx context.Context, command protocol.Lookup) (*Lookup, error) {
+	l := &Lookup{Service: s, command: command}
+	if err := l.findTable(ctx); err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// Schema returns the columns of the rows. Find fails with [ErrSchemaChanged] once they are out of date.
+func (l *Lookup) Schema() *arrow.Schema { return l.table.Newest().Schema }
+
+// Found is the result of a lookup.
+type Found struct {
+	Rows arrow.RecordBatch
+	// Release frees the memory that is reserved for a large result, and must be called. It is nil for a small one.
+	Release func()
+}
+
+// Find returns the rows of a batch of keys. If maxBytes is positive, a larger result is refused.
+func (l *Lookup) Find(ctx context.Context, keys arrow.RecordBatch, maxBytes int) (Found, error) {
+	workspace := l.tableLookups
+	if l.command.Bucket != nil {
+		workspace = l.bucketLookups
+	}
+	var (
+		found    Found
+		reserved bool
+	)
+	release, err := workspace.Run(ctx, 0, func(limit int) (err error) {
+		reserved = limit > smallLookupBytes
+		if maxBytes > 0 {
+			limit = min(limit, maxBytes)
+		}
+		found.Rows, err = l.find(ctx, keys, limit)
+		if errors.Is(err, kvtablet.ErrResultTooLarge) && limit == maxBytes {
+			return invalid("%v: its keys match more than max_bytes", arrowbatch.ErrTooLarge)
+		}
+		return err
+	})
+	if err == nil && reserved {
+		found.Release = release
+	}
+	return found, err
+}
+
+func (l *Lookup) findTable(ctx context.Context) error {
+	name, err := NameOf(l.command.Path)
 	switch {
 	case l.command.Bucket != nil && l.command.Path != nil:
 		err = invalid("a lookup takes a path or a bucket, not both")
 	case l.command.Bucket != nil:
 		l.table, err = l.tableOf(ctx, protocol.OpLookup, *l.command.Bucket)
 	case err == nil:
-		l.table, err = l.service.table(ctx, protocol.OpLookup, name)
+		l.table, err = l.Service.table(ctx, protocol.OpLookup, name)
 	}
 	if err == nil && !l.table.Keyed() {
 		err = invalid("table %q has no primary key", l.table.Name)
@@ -131,7 +93,8 @@ func (l *lookup) findTable(ctx context.Context) error {
 	return err
 }
 
-func (l *lookup) matchKeys(input *arrow.Schema) error {
+// MatchKeys sets the columns of the keys: the primary key, or its first columns.
+func (l *Lookup) MatchKeys(input *arrow.Schema) error {
 	options := l.table.Options
 	lacks := func(names []string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return !input.HasField(name) })
@@ -154,7 +117,7 @@ func (l *lookup) matchKeys(input *arrow.Schema) error {
 	return err
 }
 
-func (l *lookup) find(ctx context.Context, keys arrow.RecordBatch, limit int) (arrow.RecordBatch, error) {
+func (l *Lookup) find(ctx context.Context, keys arrow.RecordBatch, limit int) (arrow.RecordBatch, error) {
 	keys, err := l.converter.Convert(keys)
 	if err != nil {
 		return nil, err
@@ -175,7 +138,7 @@ func (l *lookup) find(ctx context.Context, keys arrow.RecordBatch, limit int) (a
 	for _, group := range groups {
 		for _, bucket := range l.buckets(table, group.Target) {
 			var rows arrow.RecordBatch
-			err := l.atLeader(ctx, bucket, func(peer *flightrpc.Conn) (err error) {
+			err := l.atLeader(ctx, bucket, func(peer Peer) (err error) {
 				rows, err = l.findIn(ctx, peer, bucket, group.Rows, limit)
 				return err
 			})
@@ -194,11 +157,11 @@ func (l *lookup) find(ctx context.Context, keys arrow.RecordBatch, limit int) (a
 }
 
 // tableFor returns a table with every partition that an acknowledged write of the groups' keys can have created.
-func (s *service) tableFor(ctx context.Context, id meta.TableID, groups []routing.Group) (*tablecatalog.Table, error) {
-	table, err := s.Catalog.ByID(id)
+func (s *Service) tableFor(ctx context.Context, id meta.TableID, groups []routing.Group) (*tablecatalog.Table, error) {
+	table, err := s.o.Catalog.ByID(id)
 	if err == nil && slices.ContainsFunc(groups, lacksPartition(table)) {
 		s.catchUp(ctx)
-		return s.Catalog.ByID(id)
+		return s.o.Catalog.ByID(id)
 	}
 	return table, err
 }
@@ -211,15 +174,15 @@ func lacksPartition(table *tablecatalog.Table) func(routing.Group) bool {
 }
 
 // currentTable is tableFor, and fails if the schema has changed since the call began.
-func (l *lookup) currentTable(ctx context.Context, groups []routing.Group) (*tablecatalog.Table, error) {
+func (l *Lookup) currentTable(ctx context.Context, groups []routing.Group) (*tablecatalog.Table, error) {
 	table, err := l.tableFor(ctx, l.table.ID, groups)
 	if err == nil && table.Newest().ID != l.table.Newest().ID {
-		err = flightrpc.ErrSchemaChanged
+		err = ErrSchemaChanged
 	}
 	return table, err
 }
 
-func (l *lookup) buckets(table *tablecatalog.Table, target routing.Target) (buckets []protocol.Bucket) {
+func (l *Lookup) buckets(table *tablecatalog.Table, target routing.Target) (buckets []protocol.Bucket) {
 	add := func(partition meta.PartitionID) {
 		from, to := target.Bucket, target.Bucket+1
 		if l.allBuckets {
@@ -239,14 +202,11 @@ func (l *lookup) buckets(table *tablecatalog.Table, target routing.Target) (buck
 	return buckets
 }
 
-func (l *lookup) findIn(ctx context.Context, peer *flightrpc.Conn, bucket protocol.Bucket, keys arrow.RecordBatch, limit int) (arrow.RecordBatch, error) {
+func (l *Lookup) findIn(ctx context.Context, peer Peer, bucket protocol.Bucket, keys arrow.RecordBatch, limit int) (arrow.RecordBatch, error) {
 	if peer != nil {
-		rows, err := peer.Lookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Bucket: &bucket}, keys, limit)
-		if flightrpc.TooLarge(err) {
-			return nil, kvtablet.ErrResultTooLarge
-		}
+		rows, err := peer.Lookup(ctx, bucket, keys, limit)
 		if err == nil && rows.Schema().Fingerprint() != l.table.Newest().Schema.Fingerprint() {
-			err = flightrpc.ErrSchemaChanged
+			err = ErrSchemaChanged
 		}
 		return rows, err
 	}
@@ -256,7 +216,7 @@ func (l *lookup) findIn(ctx context.Context, peer *flightrpc.Conn, bucket protoc
 	}
 	rows, err := open.KV.Lookup(keys, limit)
 	if err == nil && rows.Version.ID != l.table.Newest().ID {
-		err = flightrpc.ErrSchemaChanged
+		err = ErrSchemaChanged
 	}
 	return rows.RecordBatch, l.redirect(bucket, err)
 }

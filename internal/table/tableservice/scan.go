@@ -1,4 +1,4 @@
-package flightserver
+package tableservice
 
 import (
 	"cmp"
@@ -9,11 +9,9 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/flight"
-	"google.golang.org/grpc"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
-	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -26,8 +24,18 @@ const (
 	maxMaxWaitMs     = 30_000
 )
 
-func (s *service) DoGet(ticket *flight.Ticket, stream flight.FlightService_DoGetServer) error {
-	return s.scan(stream, ticket.Ticket)
+// Batch is encoded rows and their place in the log. Its buffers are shared and must not be changed.
+type Batch struct {
+	arrowbatch.Message
+	Info protocol.Batch
+}
+
+// Output receives the result of a scan. Its errors end the scan and are returned as they are.
+type Output interface {
+	// Begin is called once, before the batches.
+	Begin(schema *arrow.Schema) error
+	// Send may keep the batch. One without rows tells the position.
+	Send(Batch) error
 }
 
 // checkScan returns the selected columns and the schema of the stream.
@@ -46,38 +54,35 @@ func checkScan(t protocol.Scan, version arrowcast.Version, keyed bool) (arrowcas
 	case t.Snapshot && (t.HasRange() || t.MaxBytes > 0):
 		err = invalid("the current rows of a primary-key table have no offsets, times or max_bytes: read its changes")
 	case t.Changes:
-		return selected, flightrpc.WithChangeColumn(selected.Schema), nil
+		return selected, withChangeColumn(selected.Schema), nil
 	}
 	return selected, selected.Schema, err
 }
 
-func (s *service) scan(stream grpc.ServerStream, text []byte) (err error) {
-	ticket, err := parse[protocol.Scan](text)
-	if err != nil {
-		return err
-	}
-	ctx := stream.Context()
+func withChangeColumn(schema *arrow.Schema) *arrow.Schema {
+	return arrow.NewSchema(append(schema.Fields(), arrow.Field{Name: protocol.ChangeColumn, Type: arrow.BinaryTypes.String}), nil)
+}
+
+// Scan sends the rows of a ticket to out. Unless the ticket allows forwarding, this node must lead the bucket.
+func (s *Service) Scan(ctx context.Context, ticket protocol.Scan, out Output) (err error) {
 	if ticket.Op == protocol.OpTail {
 		var cancel context.CancelFunc
-		ctx, cancel = s.untilShutdown(ctx)
+		ctx, cancel = s.UntilStopped(ctx)
 		defer cancel()
 		defer func() { err = cmp.Or(context.Cause(ctx), err) }()
 	} else if ticket.Op != protocol.OpScan {
 		return invalid("unknown op %q: a ticket has %q or %q", ticket.Op, protocol.OpScan, protocol.OpTail)
 	}
-	sc := &scanner{service: s, stream: stream, ticket: ticket}
+	sc := &scanner{Service: s, out: out, ticket: ticket}
 	if sc.table, err = s.tableOf(ctx, ticket.Op, ticket.Bucket); err != nil {
 		return err
 	}
-	var (
-		upstream flight.DataStreamReader
-		first    *flight.FlightData
-	)
-	open := func(peer *flightrpc.Conn) (err error) {
+	var upstream PeerScan
+	open := func(peer Peer) (err error) {
 		if peer == nil {
-			sc.log, err = s.openLog(ctx, ticket.Bucket)
-		} else if upstream, err = peer.Scan(ctx, ticket); err == nil {
-			first, err = upstream.Recv()
+			sc.log, err = s.openSource(ctx, ticket.Bucket)
+		} else {
+			upstream, err = peer.Scan(ctx, ticket)
 		}
 		return err
 	}
@@ -90,21 +95,25 @@ func (s *service) scan(stream grpc.ServerStream, text []byte) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case first != nil:
-		return relay(first, upstream, stream)
+	case upstream != nil:
+		return relay(upstream, out)
 	}
 	return s.redirect(ticket.Bucket, sc.run(ctx))
 }
 
-func relay(data *flight.FlightData, from flight.DataStreamReader, to grpc.ServerStream) error {
+func relay(from PeerScan, to Output) error {
+	if err := to.Begin(from.Schema()); err != nil {
+		return err
+	}
 	for {
-		err := to.SendMsg(&flightrpc.Frame{Header: data.DataHeader, Metadata: data.AppMetadata, Body: [][]byte{data.DataBody}})
+		batch, err := from.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
 		if err != nil {
 			return err
 		}
-		if data, err = from.Recv(); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
+		if err := to.Send(batch); err != nil {
 			return err
 		}
 	}
@@ -112,11 +121,11 @@ func relay(data *flight.FlightData, from flight.DataStreamReader, to grpc.Server
 
 // scanner is one scan or tail of a log that this node leads.
 type scanner struct {
-	*service
-	stream grpc.ServerStream
+	*Service
+	out    Output
 	ticket protocol.Scan
 	table  *tablecatalog.Table // nil for a topic
-	log    Log
+	log    Source
 
 	selected    arrowcast.Version
 	schema      *arrow.Schema
@@ -125,8 +134,8 @@ type scanner struct {
 	next, to, highWatermark int64
 	rowsLeft, bytesLeft     int64
 	sentRows                bool
-	// Frames are held until they make the ticket's MinBytes.
-	held      []*flightrpc.Frame
+	// Batches are held until they make the ticket's MinBytes.
+	held      []Batch
 	heldBytes int
 }
 
@@ -134,7 +143,7 @@ func (sc *scanner) run(ctx context.Context) error {
 	if err := sc.prepare(ctx); err != nil {
 		return err
 	}
-	if err := sc.stream.SendMsg(flightrpc.SchemaFrame(arrowcast.WithExtensions(sc.schema))); err != nil {
+	if err := sc.out.Begin(sc.schema); err != nil {
 		return err
 	}
 	if sc.ticket.Snapshot {
@@ -149,7 +158,7 @@ func (sc *scanner) prepare(ctx context.Context) (err error) {
 	t := sc.ticket
 	var version arrowcast.Version
 	if sc.table == nil {
-		version = arrowcast.Positional(sc.Topics.Schema())
+		version = arrowcast.Positional(sc.o.Topics.Schema())
 	} else if version, err = sc.version(ctx, sc.table, t.SchemaID); err != nil {
 		return err
 	}
@@ -181,10 +190,10 @@ func (sc *scanner) prepare(ctx context.Context) (err error) {
 }
 
 // version returns a version of a table's schema, by default the newest.
-func (s *service) version(ctx context.Context, t *tablecatalog.Table, id *int16) (_ arrowcast.Version, err error) {
+func (s *Service) version(ctx context.Context, t *tablecatalog.Table, id *int16) (_ arrowcast.Version, err error) {
 	if valueOr(id, 0) > t.Newest().ID {
 		s.catchUp(ctx)
-		if t, err = s.Catalog.ByID(t.ID); err != nil {
+		if t, err = s.o.Catalog.ByID(t.ID); err != nil {
 			return arrowcast.Version{}, err
 		}
 	}
@@ -222,7 +231,7 @@ func (sc *scanner) sendLog(ctx context.Context) (err error) {
 
 // refresh learns the schemas below the high watermark, and the end offset once the end time has come.
 func (sc *scanner) refresh(ctx context.Context) (err error) {
-	if end := sc.ticket.ToTimestamp; end != nil && *end <= sc.Now().UnixMilli() {
+	if end := sc.ticket.ToTimestamp; end != nil && *end <= sc.o.Now().UnixMilli() {
 		offset, err := sc.log.OffsetForTimestamp(ctx, *end)
 		if err != nil {
 			return err
@@ -232,11 +241,11 @@ func (sc *scanner) refresh(ctx context.Context) (err error) {
 	if sc.table == nil {
 		return nil
 	}
-	if sc.table, err = sc.Catalog.ByID(sc.table.ID); err != nil {
+	if sc.table, err = sc.o.Catalog.ByID(sc.table.ID); err != nil {
 		return err
 	}
 	if sc.ticket.Op == protocol.OpTail && sc.ticket.SchemaID == nil && sc.table.Newest().ID != sc.selected.ID {
-		return flightrpc.ErrSchemaChanged
+		return ErrSchemaChanged
 	}
 	return nil
 }

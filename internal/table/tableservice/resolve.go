@@ -1,4 +1,4 @@
-package flightserver
+package tableservice
 
 import (
 	"context"
@@ -7,11 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
@@ -22,7 +18,8 @@ import (
 // leaderWait is how long a forwarded call waits for a bucket to have a reachable leader.
 const leaderWait = 15 * time.Second
 
-func nameOf(path []string) (string, error) {
+// NameOf returns the full name of the table at a path.
+func NameOf(path []string) (string, error) {
 	if len(path) < 1 || len(path) > 2 {
 		return "", invalid("a path is a table, or a database and a table; this one has %d parts", len(path))
 	}
@@ -47,35 +44,35 @@ func wireBucket(id meta.BucketID) protocol.Bucket {
 
 // catchUp applies what other nodes have added to the metadata, for clients that send no minimum index. If the metadata
 // store is slow, the call goes on with what this node knows.
-func (s *service) catchUp(ctx context.Context) {
-	if s.Meta.View().Clustered() {
+func (s *Service) catchUp(ctx context.Context) {
+	if s.o.Meta.View().Clustered() {
 		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		defer cancel()
-		_ = s.Meta.CatchUp(ctx)
+		_ = s.o.Meta.CatchUp(ctx)
 	}
 }
 
 // table authorizes a call and returns its table.
-func (s *service) table(ctx context.Context, call, name string) (*tablecatalog.Table, error) {
+func (s *Service) table(ctx context.Context, call, name string) (*tablecatalog.Table, error) {
 	if err := authorize(ctx, call, name); err != nil {
 		return nil, err
 	}
 	s.catchUp(ctx)
-	return s.Catalog.Table(name)
+	return s.o.Catalog.Table(name)
 }
 
 // tableOf authorizes a call on a bucket and returns its table, which is nil for a topic.
-func (s *service) tableOf(ctx context.Context, call string, b protocol.Bucket) (*tablecatalog.Table, error) {
+func (s *Service) tableOf(ctx context.Context, call string, b protocol.Bucket) (*tablecatalog.Table, error) {
 	if b.Topic != "" {
 		if call == protocol.OpAppend || call == protocol.OpLookup || call == protocol.ActionTrim {
 			return nil, invalid("%s does not apply to a topic", call)
 		}
 		return nil, authorize(ctx, call, protocol.KafkaDatabase+"."+b.Topic)
 	}
-	if _, known := s.Meta.View().Bucket(bucketID(b)); !known {
+	if _, known := s.o.Meta.View().Bucket(bucketID(b)); !known {
 		s.catchUp(ctx)
 	}
-	t, err := s.Catalog.ByID(meta.TableID(b.Table))
+	t, err := s.o.Catalog.ByID(meta.TableID(b.Table))
 	if err != nil {
 		return nil, err
 	}
@@ -83,24 +80,24 @@ func (s *service) tableOf(ctx context.Context, call string, b protocol.Bucket) (
 		return nil, fmt.Errorf("table %d %w", b.Table, tablecatalog.ErrNotFound)
 	}
 	if err = authorize(ctx, call, t.Name); err != nil && !auth.Allowed(ctx, auth.Describe, auth.Topic(t.Name)) {
-		return nil, status.Errorf(codes.PermissionDenied, "not authorized to use table %d", b.Table) // ids are easy to guess, names are not
+		return nil, Errorf(Denied, "not authorized to use table %d", b.Table) // ids are easy to guess, names are not
 	}
 	return t, err
 }
 
-func (s *service) node(id int32) protocol.Node {
-	if id == s.NodeID {
-		return protocol.Node{ID: id, Address: s.Advertised}
+func (s *Service) node(id int32) protocol.Node {
+	if id == s.o.NodeID {
+		return protocol.Node{ID: id, Address: s.o.Advertised}
 	}
-	if address := s.Address(id); address != "" {
+	if address := s.o.Address(id); address != "" {
 		return protocol.Node{ID: id, Address: address}
 	}
 	return protocol.Node{ID: -1}
 }
 
-func (s *service) topicLeaders(topic string) ([]int32, error) {
-	if s.Topics != nil {
-		if leaders, ok := s.Topics.Leaders(topic); ok {
+func (s *Service) topicLeaders(topic string) ([]int32, error) {
+	if s.o.Topics != nil {
+		if leaders, ok := s.o.Topics.Leaders(topic); ok {
 			return leaders, nil
 		}
 	}
@@ -108,9 +105,9 @@ func (s *service) topicLeaders(topic string) ([]int32, error) {
 }
 
 // leader returns the node that leads a bucket.
-func (s *service) leader(b protocol.Bucket) (protocol.Node, error) {
-	placed, exists := s.Meta.View().Bucket(bucketID(b))
-	id := s.Tablets.Leader(placed)
+func (s *Service) leader(b protocol.Bucket) (protocol.Node, error) {
+	placed, exists := s.o.Meta.View().Bucket(bucketID(b))
+	id := s.o.Tablets.Leader(placed)
 	if b.Topic != "" {
 		leaders, _ := s.topicLeaders(b.Topic)
 		if exists = b.Bucket >= 0 && int(b.Bucket) < len(leaders); exists {
@@ -122,79 +119,68 @@ func (s *service) leader(b protocol.Bucket) (protocol.Node, error) {
 	}
 	node := s.node(id)
 	if node.ID < 0 {
-		return node, status.Errorf(codes.Unavailable, "bucket %s has no leader with a Flight listener", b)
+		return node, Errorf(Unavailable, "bucket %s has no leader with a Flight listener", b)
 	}
 	return node, nil
 }
 
 // redirect explains an error of a bucket that has moved or was dropped.
-func (s *service) redirect(b protocol.Bucket, err error) error {
+func (s *Service) redirect(b protocol.Bucket, err error) error {
 	if !errors.Is(err, tablethost.ErrNotLeader) && !errors.Is(err, tablet.ErrClosed) {
 		return err
 	}
 	switch leader, lookupErr := s.leader(b); {
 	case lookupErr != nil:
 		return lookupErr
-	case leader.ID != s.NodeID:
-		return flightrpc.Redirect(b, leader)
+	case leader.ID != s.o.NodeID:
+		return &NotLeaderError{b, leader}
 	}
 	return err
 }
 
-// bucketLog is a bucket of a table as a [Log].
-type bucketLog struct {
-	*tablet.Tablet
-	bucket *tablethost.Bucket
-}
-
-func (l bucketLog) State() protocol.BucketState {
-	return protocol.BucketState{LogStart: l.LogStart(), HighWatermark: l.HighWatermark(), LeaderEpoch: l.LeaderEpoch(), Bytes: l.Size()}
-}
-
-func (s *service) openBucket(ctx context.Context, b protocol.Bucket) (*tablethost.Bucket, error) {
-	open, err := s.Tablets.Bucket(ctx, bucketID(b))
+func (s *Service) openBucket(ctx context.Context, b protocol.Bucket) (*tablethost.Bucket, error) {
+	open, err := s.o.Tablets.Bucket(ctx, bucketID(b))
 	return open, s.redirect(b, err)
 }
 
-// openLog returns a [bucketLog] or a [TopicLog] that this node leads.
-func (s *service) openLog(ctx context.Context, b protocol.Bucket) (Log, error) {
+// openSource returns a bucket or topic partition that this node leads.
+func (s *Service) openSource(ctx context.Context, b protocol.Bucket) (Source, error) {
 	if b.Topic == "" {
 		open, err := s.openBucket(ctx, b)
 		if err != nil {
 			return nil, err
 		}
-		return bucketLog{open.Log, open}, nil
+		return bucketSource{open.Log, open}, nil
 	}
 	switch leader, err := s.leader(b); {
 	case err != nil:
 		return nil, err
-	case leader.ID != s.NodeID:
-		return nil, flightrpc.Redirect(b, leader)
+	case leader.ID != s.o.NodeID:
+		return nil, &NotLeaderError{b, leader}
 	}
-	return s.Topics.Open(ctx, b.Topic, b.Bucket)
+	return s.o.Topics.Open(ctx, b.Topic, b.Bucket)
 }
 
 // atLeader calls f with the connection to a bucket's leader, nil for this node, and repeats it while the leader changes.
-func (s *service) atLeader(ctx context.Context, b protocol.Bucket, f func(peer *flightrpc.Conn) error) error {
+func (s *Service) atLeader(ctx context.Context, b protocol.Bucket, f func(peer Peer) error) error {
 	for deadline := time.Now().Add(leaderWait); ; {
-		changed := s.Meta.Changes()
-		var peer *flightrpc.Conn
+		changed := s.o.Meta.Changes()
+		var peer Peer
 		leader, err := s.leader(b)
-		if err == nil && leader.ID != s.NodeID {
-			s.peers.Observe(s.Meta.View().Index())
-			peer, err = s.peers.Conn(leader)
+		if err == nil && leader.ID != s.o.NodeID {
+			peer, err = s.o.Peers.Peer(leader, s.o.Meta.View().Index())
 		}
 		if err == nil {
 			err = f(peer)
 		}
-		if err == nil || !flightrpc.Retriable(toStatus(err)) || errors.Is(err, flightrpc.ErrSchemaChanged) || time.Now().After(deadline) {
+		if err == nil || !retriable(err) || time.Now().After(deadline) {
 			return err
 		}
 		select {
 		case <-changed:
 		case <-time.After(100 * time.Millisecond):
 		case <-s.life.Done():
-			return errShutdown
+			return ErrShutdown
 		case <-ctx.Done():
 			return ctx.Err()
 		}

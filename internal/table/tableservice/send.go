@@ -1,20 +1,18 @@
-package flightserver
+package tableservice
 
 import (
 	"bytes"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
-	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -48,33 +46,19 @@ func (sc *scanner) projection(schemaID int16) (projection, error) {
 
 // read sends the next batches below an offset.
 func (sc *scanner) read(ctx context.Context, to int64) error {
-	if topic, ok := sc.log.(TopicLog); ok {
-		return sc.readTopic(ctx, topic, to)
-	}
-	to = sc.next + min(to-sc.next, sc.rowsLeft)
-	read, err := sc.log.(bucketLog).Read(ctx, tablet.ReadRequest{From: sc.next, To: to, MaxBytes: readBytes})
+	read, err := sc.log.Read(ctx, ReadRequest{From: sc.next, To: to, MaxRows: sc.rowsLeft, MaxBytes: int(min(readBytes, sc.bytesLeft))})
 	if err != nil {
 		return err
 	}
-	for _, b := range read.Batches {
-		if err := sc.sendBatch(b, to); err != nil {
+	for _, b := range read.Stored {
+		if err := sc.sendBatch(b, read.Next); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-func (sc *scanner) readTopic(ctx context.Context, topic TopicLog, to int64) error {
-	rows, next, err := topic.Read(ctx, sc.next, to, int(min(readBytes, sc.bytesLeft)))
-	if err != nil {
-		return err
-	}
-	if rows != nil && rows.NumRows() > sc.rowsLeft { // offsets have gaps, so a limit gives no end offset beforehand
-		next = rows.Column(rows.Schema().FieldIndices("offset")[0]).(*array.Int64).Value(int(sc.rowsLeft))
-		rows = rows.NewSlice(0, sc.rowsLeft)
-	}
-	info := protocol.Batch{BaseOffset: sc.next, LastOffset: next - 1, CommitTimestamp: -1}
-	if sc.next = next; rows == nil {
+	info := protocol.Batch{BaseOffset: sc.next, LastOffset: read.Next - 1, CommitTimestamp: -1}
+	sc.next = read.Next
+	rows := read.Rows
+	if rows == nil {
 		return nil
 	}
 	if rows, err = arrowcast.ByID(arrowcast.Positional(rows.Schema()), sc.selected).Convert(rows); err != nil {
@@ -122,7 +106,7 @@ func (sc *scanner) sendBatch(b arrowbatch.Batch, to int64) error {
 
 // sendCurrentRows sends a consistent scan of a primary-key bucket, and moves to the changes after it.
 func (sc *scanner) sendCurrentRows() error {
-	scan, err := sc.log.(bucketLog).bucket.KV.Scan()
+	scan, err := sc.log.(bucketSource).bucket.KV.Scan()
 	if err != nil {
 		return err
 	}
@@ -137,7 +121,7 @@ func (sc *scanner) sendCurrentRows() error {
 			break
 		}
 		if len(rows.Version.Shared(sc.selected)) < len(sc.selected.Fields) && rows.Version.ID > sc.selected.ID {
-			return status.Error(codes.Aborted, "a selected column was dropped; read the table again")
+			return Errorf(Aborted, "a selected column was dropped; read the table again")
 		}
 		info := sc.position(true)
 		if sc.ticket.Changes {
@@ -183,26 +167,38 @@ func (sc *scanner) sendRows(rows arrow.RecordBatch, info protocol.Batch) error {
 
 func (sc *scanner) send(m arrowbatch.Message, info protocol.Batch) error {
 	info.HighWatermark = sc.highWatermark
-	frame := flightrpc.BatchFrame(m, flightrpc.JSON(info))
+	size := 0
+	if sc.bytesLeft < math.MaxInt64 || sc.ticket.MinBytes > 0 {
+		size = encodedSize(m)
+	}
 	if m.Rows > 0 {
-		if sc.bytesLeft -= int64(frame.Size()); sc.bytesLeft < 0 && sc.sentRows {
+		sc.bytesLeft -= int64(size)
+		if sc.bytesLeft < 0 && sc.sentRows {
 			return nil
 		}
 		sc.rowsLeft, sc.sentRows = sc.rowsLeft-m.Rows, true
 	}
-	sc.held, sc.heldBytes = append(sc.held, frame), sc.heldBytes+frame.Size()
-	// A projected frame keeps its whole batch in memory, so their number is bounded too.
+	sc.held, sc.heldBytes = append(sc.held, Batch{m, info}), sc.heldBytes+size
+	// A projected batch keeps the whole stored one in memory, so their number is bounded too.
 	if sc.heldBytes < min(int(sc.ticket.MinBytes), readBytes) && len(sc.held) < 32 {
 		return nil
 	}
 	return sc.flush()
 }
 
+func encodedSize(m arrowbatch.Message) int {
+	size := len(m.Metadata())
+	for _, part := range m.Body() {
+		size += len(part)
+	}
+	return size
+}
+
 func (sc *scanner) flush() error {
 	held := sc.held
 	sc.held, sc.heldBytes = nil, 0
-	for _, frame := range held {
-		if err := sc.stream.SendMsg(frame); err != nil {
+	for _, batch := range held {
+		if err := sc.out.Send(batch); err != nil {
 			return err
 		}
 	}

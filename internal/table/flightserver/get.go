@@ -1,0 +1,35 @@
+package flightserver
+
+import (
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/flight"
+	"google.golang.org/grpc"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func (s *service) DoGet(ticket *flight.Ticket, stream flight.FlightService_DoGetServer) error {
+	return s.scan(stream, ticket.Ticket)
+}
+
+func (s *service) scan(stream grpc.ServerStream, text []byte) error {
+	ticket, err := parse[protocol.Scan](text)
+	if err != nil {
+		return err
+	}
+	return s.Tables.Scan(stream.Context(), ticket, output{stream})
+}
+
+// output sends a scan to a client.
+type output struct{ stream grpc.ServerStream }
+
+func (o output) Begin(schema *arrow.Schema) error {
+	return o.stream.SendMsg(flightrpc.SchemaFrame(arrowcast.WithExtensions(schema)))
+}
+
+func (o output) Send(b tableservice.Batch) error {
+	return o.stream.SendMsg(flightrpc.BatchFrame(b.Message, flightrpc.JSON(b.Info)))
+}

@@ -1,0 +1,95 @@
+package tableservice
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// InitWriter allocates the id of an idempotent writer.
+func (s *Service) InitWriter(ctx context.Context) (w protocol.Writer, err error) {
+	if err = authorize(ctx, protocol.ActionInitWriter, ""); err == nil {
+		w.ID, err = s.o.NewWriterID(ctx)
+	}
+	return w, err
+}
+
+// sourceFor authorizes an action and opens its bucket.
+func (s *Service) sourceFor(ctx context.Context, action string, b protocol.Bucket) (Source, error) {
+	if _, err := s.tableOf(ctx, action, b); err != nil {
+		return nil, err
+	}
+	return s.openSource(ctx, b)
+}
+
+// ListOffsets finds an offset in a bucket that this node leads.
+func (s *Service) ListOffsets(ctx context.Context, body protocol.ListOffsets) (result protocol.Offset, err error) {
+	log, err := s.sourceFor(ctx, protocol.ActionListOffsets, body.Bucket)
+	switch spec := body.Spec; {
+	case err != nil:
+	case spec.Kind == "earliest" && spec.Timestamp == nil:
+		result.Offset = log.State().LogStart
+	case spec.Kind == "latest" && spec.Timestamp == nil:
+		result.Offset = log.State().HighWatermark
+	case spec.Kind == "timestamp" && spec.Timestamp != nil:
+		result.Offset, err = log.OffsetForTimestamp(ctx, *spec.Timestamp)
+	default:
+		err = invalid(`the kind of offset is "earliest", "latest", or "timestamp" with a timestamp`)
+	}
+	return result, err
+}
+
+// DescribeBucket returns the offsets and size of a bucket that this node leads.
+func (s *Service) DescribeBucket(ctx context.Context, body protocol.OnBucket) (protocol.BucketState, error) {
+	log, err := s.sourceFor(ctx, protocol.ActionDescribeBucket, body.Bucket)
+	if err != nil {
+		return protocol.BucketState{}, err
+	}
+	return log.State(), nil
+}
+
+// FindLeader returns a bucket's leader.
+func (s *Service) FindLeader(ctx context.Context, body protocol.OnBucket) (protocol.Node, error) {
+	if _, err := s.tableOf(ctx, protocol.ActionFindLeader, body.Bucket); err != nil {
+		return protocol.Node{}, err
+	}
+	leader, err := s.leader(body.Bucket)
+	return s.relative(leader), err
+}
+
+// Trim deletes the log below an offset of a bucket that this node leads.
+func (s *Service) Trim(ctx context.Context, body protocol.Trim) (protocol.BucketState, error) {
+	log, err := s.sourceFor(ctx, protocol.ActionTrim, body.Bucket)
+	if err != nil {
+		return protocol.BucketState{}, err
+	}
+	err = log.(bucketSource).bucket.Trim(ctx, body.Offset)
+	return log.State(), err
+}
+
+// Leader returns the node that leads a bucket, with its address. It checks no rights.
+func (s *Service) Leader(b protocol.Bucket) (protocol.Node, error) { return s.leader(b) }
+
+// BucketState is [Service.DescribeBucket] for a bucket that any node leads.
+func (s *Service) BucketState(ctx context.Context, b protocol.Bucket) (state protocol.BucketState, err error) {
+	if _, err := s.tableOf(ctx, protocol.ActionDescribeBucket, b); err != nil {
+		return state, err
+	}
+	err = s.atLeader(ctx, b, func(peer Peer) (err error) {
+		state, err = s.stateAt(ctx, peer, b)
+		return err
+	})
+	return state, err
+}
+
+// stateAt asks a peer, or this node if that is nil.
+func (s *Service) stateAt(ctx context.Context, peer Peer, b protocol.Bucket) (protocol.BucketState, error) {
+	if peer != nil {
+		return peer.DescribeBucket(ctx, b)
+	}
+	source, err := s.openSource(ctx, b)
+	if err != nil {
+		return protocol.BucketState{}, err
+	}
+	return source.State(), nil
+}

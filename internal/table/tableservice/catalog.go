@@ -1,0 +1,169 @@
+package tableservice
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// CreateDatabase creates an empty database.
+func (s *Service) CreateDatabase(ctx context.Context, body protocol.Named) error {
+	if err := authorize(ctx, protocol.ActionCreateDatabase, body.Name); err != nil {
+		return err
+	}
+	return s.o.Catalog.CreateDatabase(ctx, body.Name)
+}
+
+// DropDatabase removes a database without tables.
+func (s *Service) DropDatabase(ctx context.Context, body protocol.Named) error {
+	if err := authorize(ctx, protocol.ActionDropDatabase, body.Name); err != nil {
+		return err
+	}
+	s.catchUp(ctx)
+	return s.o.Catalog.DropDatabase(ctx, body.Name)
+}
+
+// ListDatabases returns the databases that the caller may see.
+func (s *Service) ListDatabases(ctx context.Context) (protocol.Names, error) {
+	s.catchUp(ctx)
+	return protocol.Names{Names: slices.DeleteFunc(s.o.Catalog.Databases(), func(name string) bool {
+		return !mayDescribeDatabase(ctx, name) && len(s.tableNames(ctx, name)) == 0
+	})}, nil
+}
+
+func mayDescribeDatabase(ctx context.Context, name string) bool {
+	return auth.Allowed(ctx, auth.Describe, auth.Topic(name+"."))
+}
+
+func (s *Service) tableNames(ctx context.Context, database string) []string {
+	names := append([]string{}, s.o.Catalog.Names(database)...)
+	if database == protocol.KafkaDatabase && s.o.Topics != nil {
+		for _, topic := range s.o.Topics.Names() {
+			names = append(names, database+"."+topic)
+		}
+	}
+	return describable(ctx, names)
+}
+
+// ListTables returns the tables that the caller may describe.
+func (s *Service) ListTables(ctx context.Context, body protocol.ListTables) (_ protocol.Names, err error) {
+	s.catchUp(ctx)
+	if body.Database != "" && mayDescribeDatabase(ctx, body.Database) {
+		err = s.o.Catalog.CheckDatabase(body.Database)
+	}
+	return protocol.Names{Names: s.tableNames(ctx, body.Database)}, err
+}
+
+// CreateTable creates a table, and its database if needed.
+func (s *Service) CreateTable(ctx context.Context, body protocol.CreateTable) (*protocol.Table, error) {
+	if err := authorize(ctx, protocol.ActionCreateTable, body.Name); err != nil {
+		return nil, err
+	}
+	if _, err := s.o.Catalog.Create(ctx, body.Name, body.Schema.Schema, body.Options); err != nil {
+		return nil, err
+	}
+	return s.describe(body.Name)
+}
+
+// DescribeTable returns the options, schemas and buckets of a table or topic.
+func (s *Service) DescribeTable(ctx context.Context, body protocol.Named) (*protocol.Table, error) {
+	if err := authorize(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
+		return nil, err
+	}
+	s.catchUp(ctx)
+	return s.describe(body.Name)
+}
+
+// AlterTable changes a table's columns or options.
+func (s *Service) AlterTable(ctx context.Context, body protocol.AlterTable) (*protocol.Table, error) {
+	call := protocol.ActionAlterTable
+	if body.RetentionMs != nil || body.RetentionBytes != nil || body.Compression != nil {
+		if err := authorize(ctx, alterOptions, body.Name); err != nil {
+			return nil, err
+		}
+		if len(body.Drop)+len(body.Rename) == 0 && body.Add.Schema == nil && body.Widen.Schema == nil && body.Buckets == 0 {
+			call = alterOptions
+		}
+	}
+	t, err := s.table(ctx, call, body.Name)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := s.o.Catalog.Alter(ctx, t, body.Alteration); err != nil {
+		return nil, err
+	}
+	return s.describe(body.Name)
+}
+
+// DropTable removes a table and its rows.
+func (s *Service) DropTable(ctx context.Context, body protocol.Named) error {
+	t, err := s.table(ctx, protocol.ActionDropTable, body.Name)
+	if err != nil {
+		return err
+	}
+	return s.o.Catalog.Drop(ctx, t)
+}
+
+// CreatePartition creates a partition unless it exists, and returns its first bucket.
+func (s *Service) CreatePartition(ctx context.Context, body protocol.NamedPartition) (protocol.Bucket, error) {
+	t, err := s.table(ctx, protocol.ActionCreatePartition, body.Name)
+	if err != nil {
+		return protocol.Bucket{}, err
+	}
+	partition, err := s.o.Catalog.EnsurePartition(ctx, t.ID, body.Key)
+	return wireBucket(meta.BucketID{Table: t.ID, Partition: partition}), err
+}
+
+// DropPartition removes a partition and its rows.
+func (s *Service) DropPartition(ctx context.Context, body protocol.NamedPartition) error {
+	t, err := s.table(ctx, protocol.ActionDropPartition, body.Name)
+	if err != nil {
+		return err
+	}
+	return s.o.Catalog.DropPartition(ctx, t, body.Key)
+}
+
+// relative leaves out the address of a server that is alone, so that clients keep theirs behind a forwarded port.
+func (s *Service) relative(node protocol.Node) protocol.Node {
+	if !s.o.Meta.View().Clustered() && node.ID == s.o.NodeID {
+		node.Address = ""
+	}
+	return node
+}
+
+// describe returns a table or topic.
+func (s *Service) describe(name string) (*protocol.Table, error) {
+	d := &protocol.Table{Name: protocol.FullName(name), Buckets: []protocol.Placement{}}
+	if _, topic := protocol.SplitName(name); tablecatalog.IsTopic(name) {
+		leaders, err := s.topicLeaders(topic)
+		if err != nil {
+			return nil, err
+		}
+		d.Schemas, d.Options.Buckets = []protocol.Schema{{Schema: s.o.Topics.Schema()}}, int32(len(leaders))
+		for i, leader := range leaders {
+			d.Buckets = append(d.Buckets, protocol.Placement{Bucket: protocol.Bucket{Topic: topic, Bucket: int32(i)}, Leader: s.relative(s.node(leader))})
+		}
+		return d, nil
+	}
+	t, err := s.o.Catalog.Table(name)
+	if err != nil {
+		return nil, err
+	}
+	d.ID, d.CreatedMs, d.Options = uint64(t.ID), t.CreatedMs, t.Options
+	for _, v := range t.Versions {
+		d.Schemas = append(d.Schemas, protocol.Schema{Schema: v.Schema})
+	}
+	for p := range t.Partitions() {
+		for n, b := range p.Buckets() {
+			d.Buckets = append(d.Buckets, protocol.Placement{
+				Bucket: wireBucket(meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n}), PartitionKey: p.Key,
+				Leader: s.relative(s.node(s.o.Tablets.Leader(b))),
+			})
+		}
+	}
+	return d, nil
+}

@@ -1,0 +1,70 @@
+package tableservice
+
+import (
+	"context"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Topics shows Kafka topics as the read-only tables of the database "kafka". Errors are ones that [KindOf] knows.
+type Topics interface {
+	// Names returns the topics in order.
+	Names() []string
+	// Schema returns the columns that every topic has, among them the int64 "offset".
+	Schema() *arrow.Schema
+	// Leaders returns the leader's node id for each partition, -1 for none, or false if there is no such topic.
+	Leaders(topic string) ([]int32, bool)
+	// Open returns a partition that this node leads. It needs no closing.
+	Open(ctx context.Context, topic string, partition int32) (Source, error)
+}
+
+// Source is a log that can be read as rows: a bucket of a log table, a changelog or a topic partition.
+type Source interface {
+	// State returns the readable range. Reads stop at its HighWatermark.
+	State() protocol.BucketState
+	// OffsetForTimestamp returns the first offset at or after a time in ms, or the end of the readable range.
+	OffsetForTimestamp(ctx context.Context, ms int64) (int64, error)
+	// WaitPast returns the end of the readable range once it is above offset, or after the timeout.
+	WaitPast(ctx context.Context, offset int64, timeout time.Duration) (int64, error)
+	// Read returns the next rows of a range that is not empty and lies below the high watermark.
+	Read(ctx context.Context, r ReadRequest) (ReadResult, error)
+}
+
+// ReadRequest asks for at most MaxRows rows and about MaxBytes of the offsets in [From, To).
+type ReadRequest struct {
+	From, To, MaxRows int64
+	MaxBytes          int
+}
+
+// ReadResult has the rows in [From, Next), as stored batches or decoded. It has neither if no record there is visible.
+type ReadResult struct {
+	// Stored may begin before From and end after Next.
+	Stored []arrowbatch.Batch
+	Rows   arrow.RecordBatch
+	Next   int64
+}
+
+// bucketSource is a bucket of a table.
+type bucketSource struct {
+	*tablet.Tablet
+	bucket *tablethost.Bucket
+}
+
+func (b bucketSource) State() protocol.BucketState {
+	return protocol.BucketState{LogStart: b.LogStart(), HighWatermark: b.HighWatermark(), LeaderEpoch: b.LeaderEpoch(), Bytes: b.Size()}
+}
+
+func (b bucketSource) Read(ctx context.Context, r ReadRequest) (ReadResult, error) {
+	to := r.From + min(r.To-r.From, r.MaxRows)
+	read, err := b.Tablet.Read(ctx, tablet.ReadRequest{From: r.From, To: to, MaxBytes: r.MaxBytes})
+	if err != nil || len(read.Batches) == 0 {
+		return ReadResult{Next: r.From}, err
+	}
+	return ReadResult{Stored: read.Batches, Next: min(to, read.Batches[len(read.Batches)-1].Header().End())}, nil
+}

@@ -1,0 +1,277 @@
+package tableservice
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// WriterOptions configure [Service.OpenWriter]. The functions may be nil. They are called from one goroutine, and must
+// not block.
+type WriterOptions struct {
+	// Appended and Routed are called in order for each durable batch: the first for a bucket, the second for a table.
+	Appended func(protocol.Appended)
+	Routed   func(protocol.Routed)
+	// Failed is called when a submitted batch has failed. Write, Flush and Close then return the cause.
+	Failed func()
+}
+
+// Input is a validated batch to write.
+type Input struct {
+	Rows arrow.RecordBatch
+	// Codec is the compression to store it with, unless the table has its own.
+	Codec arrowbatch.Codec
+	protocol.PutBatch
+}
+
+// Writer converts batches to a table's schema and appends them to its buckets. It is not safe for concurrent use.
+type Writer struct {
+	*Service
+	command   protocol.Put
+	options   WriterOptions
+	table     *tablecatalog.Table
+	columns   arrowcast.Version // that are stored
+	converter *arrowcast.Converter
+	router    *routing.Router
+	acks      *acks
+	only      *sink // of a write to one bucket
+	sinks     map[routing.Target]*sink
+}
+
+// CheckPut returns an error unless the fields of a command go together.
+func CheckPut(c protocol.Put) error {
+	switch {
+	case c.Op != protocol.OpAppend && c.Op != protocol.OpAppendTable:
+		return invalid("unknown op %q: DoPut takes %q or %q", c.Op, protocol.OpAppend, protocol.OpAppendTable)
+	case c.Op == protocol.OpAppend && (c.Bucket == nil || c.Path != nil):
+		return invalid("%s takes a bucket and no path", c.Op)
+	case c.Op == protocol.OpAppendTable && (c.Bucket != nil || c.WriterID != nil):
+		return invalid("%s takes no bucket and no writer_id", c.Op)
+	case valueOr(c.WriterID, 0) < 0:
+		return invalid("writer_id cannot be negative")
+	}
+	return nil
+}
+
+// OpenWriter authorizes a write of batches with a schema to a table, which it creates if needed, or to a bucket that
+// this node leads. ctx bounds only this call. The caller must close the writer.
+func (s *Service) OpenWriter(ctx context.Context, command protocol.Put, schema *arrow.Schema, options WriterOptions) (_ *Writer, err error) {
+	if err := CheckPut(command); err != nil {
+		return nil, err
+	}
+	w := &Writer{Service: s, command: command, options: options, sinks: map[routing.Target]*sink{}}
+	if w.table, err = w.findTable(ctx, schema); err != nil {
+		return nil, err
+	}
+	if err := w.matchColumns(ctx, schema); err != nil {
+		return nil, err
+	}
+	if command.Op == protocol.OpAppend {
+		// The writer stays with one tablet: a reopened one could lack batches that it has submitted.
+		local, err := s.openBucket(ctx, *command.Bucket)
+		if err != nil {
+			return nil, err
+		}
+		w.only = &sink{Writer: w, bucket: *command.Bucket, local: local}
+	}
+	w.acks = startAcks(options.Failed)
+	return w, nil
+}
+
+// Write submits a batch without waiting until it is durable. ctx must last until Close: the wait and the streams to other
+// nodes run under it. After an error the writer must be closed.
+func (w *Writer) Write(ctx context.Context, batch Input) error {
+	if w.o.CheckSpace != nil {
+		if err := w.o.CheckSpace(); err != nil {
+			return Errorf(Exhausted, "%v", err)
+		}
+	}
+	if w.only != nil {
+		return w.appendBatch(ctx, w.only, batch)
+	}
+	return w.route(ctx, batch)
+}
+
+// Flush waits until the batches written so far are durable.
+func (w *Writer) Flush() error { return w.acks.drain() }
+
+// Close waits for the submitted batches and returns the first failure among them. Call it once.
+func (w *Writer) Close() error {
+	err := w.acks.finish()
+	for _, sink := range w.sinks {
+		sink.close(err == nil)
+	}
+	return err
+}
+
+func (w *Writer) findTable(ctx context.Context, schema *arrow.Schema) (*tablecatalog.Table, error) {
+	c := w.command
+	if c.Op == protocol.OpAppend {
+		return w.tableOf(ctx, c.Op, *c.Bucket)
+	}
+	name, err := NameOf(c.Path)
+	if err != nil {
+		return nil, err
+	}
+	t, err := w.Service.table(ctx, c.Op, name)
+	if !errors.Is(err, tablecatalog.ErrNotFound) || w.o.DisableAutoCreate || c.SchemaID != nil || c.Delete {
+		return t, err
+	}
+	if err := authorize(ctx, protocol.ActionCreateTable, name); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	if t, err = w.o.Catalog.Create(ctx, name, schema, protocol.Options{}); errors.Is(err, tablecatalog.ErrExists) {
+		return w.o.Catalog.Table(name)
+	}
+	return t, err
+}
+
+func (w *Writer) matchColumns(ctx context.Context, input *arrow.Schema) error {
+	if w.command.Delete && !w.table.Keyed() {
+		return invalid("table %q has no primary key to delete by", w.table.Name)
+	}
+	version, err := w.version(ctx, w.table, w.command.SchemaID)
+	if err != nil {
+		return err
+	}
+	if w.columns, err = version.Select(arrowcast.Names(routing.WriteSchema(w.table.Options, version.Schema, input))); err != nil {
+		return err
+	}
+	match := arrowcast.ByName
+	if w.command.SchemaID != nil {
+		match = arrowcast.Exact
+	}
+	w.router = routing.New(w.table.Options)
+	w.converter, err = match(input, w.columns.Schema)
+	return err
+}
+
+// codec returns the compression for a batch that arrived with the given one.
+func (w *Writer) codec(sent arrowbatch.Codec) arrowbatch.Codec {
+	if codec, err := arrowbatch.ParseCodec(w.table.Options.Compression); err == nil && w.table.Options.Compression != "" {
+		return codec
+	}
+	return sent
+}
+
+// appendBatch handles a batch for one bucket.
+func (w *Writer) appendBatch(ctx context.Context, to *sink, batch Input) error {
+	info := batch.PutBatch
+	switch {
+	case (w.command.WriterID == nil) != (info.Sequence == nil) || valueOr(info.Sequence, 0) < 0:
+		return invalid("writer_id and a batch_sequence that is not negative go together")
+	case batch.Rows.NumRows() == 0:
+		return invalid("the batch has no rows")
+	case info.Changes == nil:
+	case int64(len(info.Changes)) != batch.Rows.NumRows() || slices.Max(info.Changes) > arrowbatch.Delete || w.command.Delete:
+		return invalid("changes has one change type from 0 to 4 for each row, and does not go with delete")
+	case !w.table.Keyed() && slices.Max(info.Changes) != arrowbatch.Append:
+		return invalid("table %q has no primary key, so it takes only appends", w.table.Name)
+	}
+	rows, err := w.converter.Convert(batch.Rows)
+	if err != nil {
+		return err
+	}
+	if err := w.checkRouting(rows, to.bucket); err != nil {
+		return err
+	}
+	durable, err := to.submit(ctx, rows, info, w.codec(batch.Codec))
+	if err != nil {
+		return err
+	}
+	return w.acks.add(func() error {
+		result, err := durable()
+		if err == nil && w.options.Appended != nil {
+			w.options.Appended(result)
+		}
+		return err
+	})
+}
+
+// checkRouting refuses rows that lookups and readers would expect in another bucket.
+func (w *Writer) checkRouting(rows arrow.RecordBatch, b protocol.Bucket) error {
+	groups, err := w.router.Route(rows)
+	for _, g := range groups {
+		if partition, _ := w.table.FindPartition(g.Partition); partition != bucketID(b).Partition || len(w.table.Options.BucketKey) > 0 && g.Bucket != b.Bucket {
+			return invalid("the batch for bucket %s has rows of bucket %d of partition %q", b, g.Bucket, g.Partition)
+		}
+	}
+	return err
+}
+
+// route handles a batch for the table.
+func (w *Writer) route(ctx context.Context, batch Input) error {
+	if batch.Sequence != nil || batch.Changes != nil {
+		return invalid("batch_sequence and changes need the op %q", protocol.OpAppend)
+	}
+	result := &protocol.Routed{Buckets: []protocol.RoutedRows{}}
+	err := w.converter.Each(batch.Rows, func(rows arrow.RecordBatch) error {
+		groups, err := w.router.Route(rows)
+		if err == nil && w.command.Delete { // a delete creates no partition
+			groups, err = w.inExistingPartitions(ctx, groups)
+		}
+		for i := 0; i < len(groups) && err == nil; i++ {
+			err = w.routeGroup(ctx, groups[i], w.codec(batch.Codec), result)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return w.acks.add(func() error {
+		if w.options.Routed != nil {
+			w.options.Routed(*result)
+		}
+		return nil
+	})
+}
+
+func (w *Writer) inExistingPartitions(ctx context.Context, groups []routing.Group) ([]routing.Group, error) {
+	table, err := w.tableFor(ctx, w.table.ID, groups)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(groups, lacksPartition(table)), nil
+}
+
+func (w *Writer) routeGroup(ctx context.Context, group routing.Group, codec arrowbatch.Codec, result *protocol.Routed) error {
+	to, err := w.sink(ctx, group.Target)
+	if err != nil {
+		return err
+	}
+	messages, err := w.router.Split(group.Rows, w.table.Newest().Schema)
+	if err != nil {
+		return err
+	}
+	for _, m := range messages {
+		if m.Size() > arrowbatch.MaxBytes {
+			return invalid("a row takes %d bytes, the limit is %d", m.Size(), arrowbatch.MaxBytes)
+		}
+	}
+	for _, m := range messages {
+		durable, err := to.submitMessage(ctx, m, codec)
+		if err != nil {
+			return err
+		}
+		rows := m.Rows
+		err = w.acks.add(func() error {
+			a, err := durable()
+			result.Buckets = append(result.Buckets, protocol.RoutedRows{Bucket: to.bucket, Rows: rows, FirstOffset: a.FirstOffset, LastOffset: a.LastOffset})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
