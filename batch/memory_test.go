@@ -6,11 +6,16 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"runtime"
+	"runtime/debug"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/base/overdraft"
 )
 
 func TestMemoryDoesNotGrowWithTheSizeOfARecord(t *testing.T) {
@@ -46,7 +51,7 @@ func TestMemoryDoesNotGrowWithTheSizeOfARecord(t *testing.T) {
 	}
 }
 
-func TestMemoryDoesNotGrowWithTheDistanceOfAZstdMatch(t *testing.T) {
+func TestDistantZstdMatchesShareOneChargedWindow(t *testing.T) {
 	const noise = 64 << 10
 	value := make([]byte, 127<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(value[:noise])
@@ -54,10 +59,29 @@ func TestMemoryDoesNotGrowWithTheDistanceOfAZstdMatch(t *testing.T) {
 	b := wideZstd(t, oneRecord(t, None, nil, value), zstdMaxWindow, false)
 	require.Less(t, len(b), 2*noise, "the second copy refers to the first")
 
+	account := new(peakAccount)
+	overdraft.Register(account)
+	defer overdraft.Unregister(account)
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection between two batches would free the window
+
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	_, err := Validate(b, Rules{NowMs: 7, ProduceVersion: 7})
+	var readers sync.WaitGroup
+	for range 3 {
+		readers.Go(func() {
+			_, err := Validate(b, Rules{NowMs: 7, ProduceVersion: 7})
+			assert.NoError(t, err)
+		})
+	}
+	readers.Wait()
 	runtime.ReadMemStats(&after)
-	require.NoError(t, err)
-	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(24<<20))
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(2*zstdMaxWindow))
+	require.Equal(t, peakAccount{peak: zstdMaxWindow}, *account)
+}
+
+type peakAccount struct{ held, peak int64 }
+
+func (a *peakAccount) Overdraw(n int64) {
+	a.held += n
+	a.peak = max(a.peak, a.held)
 }

@@ -20,8 +20,8 @@ type RecordInfo struct {
 // Scan calls visit for each record in order until it returns false. Unlike [Batch.Records] it streams past values and headers,
 // so its memory does not depend on the size of a record. It does not verify the checksum. The error is a [*DecodeError].
 //
-// A zstd payload that refers back more than 8 MiB keeps up to 128 MiB in a file in [os.TempDir], or in memory if that cannot be
-// written. Scan, [Builder.CopyRecords] and [Validate] read one payload at a time in a process if its window and content allow
+// A zstd payload that refers back more than 8 MiB takes a window of up to 128 MiB of memory.
+// Scan, [Builder.CopyRecords] and [Validate] read one payload at a time in a process if its window and content allow
 // such a distance, so visit must not call them.
 func (b Batch) Scan(l Limits, visit func(RecordInfo) bool) error {
 	var s recordScanner

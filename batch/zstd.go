@@ -6,10 +6,11 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"weak"
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/tidemark-io/tidemark/internal/zstdblock"
+	"github.com/tidemark-io/tidemark/internal/base/overdraft"
 )
 
 // Zstd payloads are one or more frames of RFC 8878, without a dictionary. Integers are little-endian.
@@ -30,13 +31,13 @@ import (
 // yields more than 128 KiB. A smaller window is passed on to the library in its place. That is safe because no match can
 // reach further back than the content goes.
 //
-// Even a frame that fills its window seldom refers back that far. The library reads it with a window of at most 8 MiB. If that
-// fails, zstdblock, whose window is in a file, expands the blocks to raw ones, and the library only checks the frame.
+// Even a frame that fills its window seldom refers back that far. It is first read with a window of at most 8 MiB,
+// and only if that fails with its whole window.
 const (
 	zstdMagic         = 0xfd2fb528
 	zstdSkippable     = 0x184d2a50 // and the next fifteen
 	zstdMaxHeader     = 18
-	zstdMaxBlock      = zstdblock.MaxSize
+	zstdMaxBlock      = 128 << 10
 	zstdMinWindow     = 1 << 10
 	zstdMaxWindow     = 128 << 20 // what a reader of Kafka's accepts
 	zstdPooledWindow  = 8 << 20
@@ -55,12 +56,16 @@ type zstdDecoder struct {
 	in zstdFrames
 
 	payload []byte
-	decoded int64 // bytes handed out
+	decoded int64  // bytes handed out
+	refund  func() // returns the charge for a whole window; nil if there is none
 }
 
-// largeWindow is held while a payload with a window above zstdPooledWindow is read, so that the memory and temporary files of
-// such payloads do not add up.
-var largeWindow sync.Mutex
+// largeWindow is held while a payload with a window above zstdPooledWindow is read, so that the memory of such payloads does
+// not add up. Nor does their garbage: the next one takes over the last one's window unless that was collected.
+var largeWindow struct {
+	sync.Mutex
+	last weak.Pointer[zstd.Decoder]
+}
 
 func newZstdDecoder() (*zstdDecoder, error) {
 	// Concurrency 1 decodes in the caller's goroutine. Buffers "below 0" turns off decoding a payload whole.
@@ -79,7 +84,7 @@ func (d *zstdDecoder) reset(payload []byte) error {
 
 func (d *zstdDecoder) decode(dst []byte, _ int64) ([]byte, error) {
 	out, err := readMore(d.z, dst)
-	if err != nil && err != io.EOF && d.in.err == nil && d.in.narrowed && d.in.blocks == nil {
+	if err != nil && err != io.EOF && d.in.err == nil && d.in.narrowed && !d.in.whole {
 		if err = d.widen(); err == nil {
 			out, err = readMore(d.z, dst)
 		}
@@ -93,7 +98,11 @@ func (d *zstdDecoder) decode(dst []byte, _ int64) ([]byte, error) {
 
 // widen starts over with the whole window and skips what was handed out.
 func (d *zstdDecoder) widen() error {
-	d.in = zstdFrames{in: d.payload, narrowed: true, takesTurns: d.in.takesTurns, blocks: new(zstdblock.Decoder)}
+	if d.in.takesTurns {
+		d.z = cmp.Or(largeWindow.last.Value(), d.z)
+		d.refund = overdraft.Charge(zstdMaxWindow)
+	}
+	d.in = zstdFrames{in: d.payload, narrowed: true, whole: true, takesTurns: d.in.takesTurns}
 	if err := d.z.Reset(&d.in); err != nil {
 		return err
 	}
@@ -103,8 +112,9 @@ func (d *zstdDecoder) widen() error {
 
 func (d *zstdDecoder) release() bool {
 	keep := d.z.Reset(nil) == nil && !d.in.narrowed
-	if d.in.blocks != nil {
-		d.in.blocks.Close()
+	if d.refund != nil {
+		largeWindow.last = weak.Make(d.z)
+		d.refund()
 	}
 	if d.in.takesTurns && d.in.narrowed {
 		largeWindow.Unlock()
@@ -123,13 +133,11 @@ type zstdFrames struct {
 	// What is given out next, in this order.
 	head       []byte // in headBuffer
 	body       []byte
-	unexpanded []byte // the frame's remaining blocks, and its checksum
 	headBuffer [zstdMaxHeader]byte
 
-	takesTurns   bool               // largeWindow is held once narrowed is set
-	narrowed     bool               // a window was cut to zstdPooledWindow
-	blocks       *zstdblock.Decoder // if not nil, it expands the blocks of such frames
-	lastExpanded bool               // only the checksum is left in unexpanded
+	takesTurns bool // largeWindow is held once narrowed is set
+	narrowed   bool // a window is above zstdPooledWindow
+	whole      bool // such windows are not cut to zstdPooledWindow
 }
 
 func (f *zstdFrames) Read(p []byte) (int, error) {
@@ -137,8 +145,6 @@ func (f *zstdFrames) Read(p []byte) (int, error) {
 		switch {
 		case f.err != nil:
 			return 0, f.err
-		case len(f.unexpanded) > 0:
-			f.err = f.expand()
 		case len(f.in) > 0:
 			f.err = f.next()
 		default:
@@ -152,21 +158,6 @@ func (f *zstdFrames) Read(p []byte) (int, error) {
 	n := copy(p, *part)
 	*part = (*part)[n:]
 	return n, nil
-}
-
-// expand gives out the next block as a raw one, or the checksum after the last.
-func (f *zstdFrames) expand() (err error) {
-	if f.lastExpanded {
-		f.body, f.unexpanded = f.unexpanded, nil
-		return nil
-	}
-	last := uint32(f.unexpanded[0] & 1)
-	if f.body, f.unexpanded, err = f.blocks.Decode(f.unexpanded); err != nil {
-		return err
-	}
-	f.head = binary.LittleEndian.AppendUint32(f.headBuffer[:0], uint32(len(f.body))<<3|last)[:3]
-	f.lastExpanded = last == 1
-	return nil
 }
 
 // next makes the frame at the start of the input the current one.
@@ -206,10 +197,9 @@ func (f *zstdFrames) next() error {
 		if f.takesTurns && !f.narrowed {
 			largeWindow.Lock()
 		}
-		if f.narrowed = true; f.blocks != nil {
-			f.blocks.Reset(int64(window))
-			f.unexpanded, f.lastExpanded, body = body, false, nil
-		}
+		f.narrowed = true
+	}
+	if window > zstdPooledWindow && !f.whole {
 		if h.singleSegment { // insert the window descriptor that such a header lacks
 			head[4] &^= zstdSingleSegment
 			head = append(head[:6], f.in[5:h.size]...)

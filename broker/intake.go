@@ -89,6 +89,14 @@ func (s *share) release() {
 	in.grantLocked()
 }
 
+// Overdraw counts n bytes that are taken outside any request, or returns them if n is negative.
+func (in *intake) Overdraw(n int64) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.held += n
+	in.grantLocked()
+}
+
 func (in *intake) grantLocked() {
 	for i := 0; i < len(in.begun); {
 		w := in.begun[i]

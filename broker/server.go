@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/base/lazymem"
+	"github.com/tidemark-io/tidemark/internal/base/overdraft"
 	"github.com/tidemark-io/tidemark/internal/base/poison"
 )
 
@@ -73,6 +74,7 @@ func New(o Options) (*Server, error) {
 	for _, a := range apiTable() {
 		s.apis[a.key] = &a
 	}
+	overdraft.Register(s.large)
 	s.mu.listeners = make(map[net.Listener]struct{})
 	s.mu.open = make(map[*conn]struct{})
 	s.mu.perIP = make(map[string]int)
@@ -235,6 +237,7 @@ func hostOf(a net.Addr) string {
 // every goroutine of the server has ended. The backend and the logs must work until then.
 func (s *Server) Shutdown(ctx context.Context) error {
 	defer s.bodies.Close()
+	defer overdraft.Unregister(s.large)
 	if s.options.Shares != nil {
 		s.options.Shares.Sessions.Stopping()
 	}

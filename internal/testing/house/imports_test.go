@@ -13,7 +13,7 @@ import (
 // stands for the package and those below it; the longest key that matches applies.
 var allowedImports = map[string][]string{
 	"vfs":         nil,
-	"batch":       {"internal/zstdblock"},
+	"batch":       nil,
 	"topicconfig": nil,
 	"config":      {"topicconfig"},
 	"logdir":      {"vfs"},
@@ -68,7 +68,7 @@ var allowedImporters = map[string][]string{
 
 // leaves are small utilities that any package may use.
 var leaves = []string{
-	"internal/base/backoff",
+	"internal/base/backoff", "internal/base/overdraft",
 	"internal/base/budget", "internal/base/checkpoint", "internal/base/fullmatch", "internal/base/lazymem", "internal/base/nearest", "internal/base/parallel",
 	"internal/base/poison", "internal/datadir/quarantine", "internal/base/timerheap", "internal/base/units",
 }
