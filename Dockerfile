@@ -9,7 +9,7 @@
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 ARG TARGETOS=linux
 ARG TARGETARCH=amd64
-ARG VERSION=dev
+ARG VERSION
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -1,8 +1,8 @@
 # Every target works from a clean clone on a machine that has Go (and, for interop, Python, Java, Maven, Node and npm).
 
 GO      ?= go
-VERSION ?= dev
-LDFLAGS := -s -w -X github.com/tidemark-io/tidemark/cmd/tidemark/command.version=$(VERSION)
+VERSION ?=
+LDFLAGS := -s -w $(if $(VERSION),-X github.com/tidemark-io/tidemark/cmd/tidemark/command.version=$(VERSION))
 FUZZTIME ?= 60s
 CUTS    ?= 100
 CUTS_SEED ?= $(shell date +%s)
@@ -29,7 +29,7 @@ cross: ## checks that the other platforms compile; unoptimised, which is faster
 	GOOS=linux GOARCH=arm64 $(GO) build -gcflags='all=-N -l -dwarf=false' ./broker ./vfs/...
 
 release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit file, dashboard; VERSION=v1.2.3
-	GO='$(GO)' ./scripts/release.sh '$(if $(filter dev,$(VERSION)),$(shell git describe --tags --always --dirty 2>/dev/null || echo dev),$(VERSION))'
+	GO='$(GO)' ./scripts/release.sh '$(or $(VERSION),$(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/tidemark/command/version.go))'
 
 test: ## unit, property, fault and crash tests
 	$(GO) test -timeout 20m ./...

@@ -40,8 +40,10 @@ func writeReference(w io.Writer, root *cobra.Command) error {
 		}
 		b.WriteString("\n")
 	}
+	shared := findSharedFlags(root)
+	writeSharedFlags(&b, shared)
 	for _, c := range root.Commands() {
-		referTo(&b, c)
+		referTo(&b, c, shared)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -50,7 +52,7 @@ func writeReference(w io.Writer, root *cobra.Command) error {
 func anchor(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
 // referTo writes a command's section, and then those of its own commands.
-func referTo(b *strings.Builder, c *cobra.Command) {
+func referTo(b *strings.Builder, c *cobra.Command, shared []flagSet) {
 	if c.Hidden {
 		return
 	}
@@ -66,9 +68,9 @@ func referTo(b *strings.Builder, c *cobra.Command) {
 	if c.Example != "" {
 		fmt.Fprintf(b, "\nExamples:\n\n%s\n", indent(c.Example, "  "))
 	}
-	writeFlags(b, c)
+	writeFlags(b, c, shared)
 	for _, sub := range c.Commands() {
-		referTo(b, sub)
+		referTo(b, sub, shared)
 	}
 }
 
@@ -99,42 +101,4 @@ func fenceLists(text string) string {
 
 func indent(text, by string) string {
 	return by + strings.ReplaceAll(strings.TrimRight(text, "\n"), "\n", "\n"+by)
-}
-
-// serveName is the command whose section shows every key of the configuration; other commands show the common ones.
-const serveName = "serve"
-
-// writeFlags writes a command's flags, those of its parents included, as a table.
-func writeFlags(b *strings.Builder, c *cobra.Command) {
-	if groupsOthers(c) {
-		return
-	}
-	first := true
-	row := func(f *pflag.Flag) {
-		if f.Name == "help" || f.Hidden && c.Name() != serveName {
-			return
-		}
-		if first {
-			b.WriteString("\n| flag | default | what it does |\n|---|---|---|\n")
-			first = false
-		}
-		kind, doc := pflag.UnquoteUsage(f)
-		name := "--" + f.Name
-		if f.Shorthand != "" {
-			name = "-" + f.Shorthand + ", " + name
-		}
-		if kind != "" {
-			name += " " + kind
-		}
-		fmt.Fprintf(b, "| `%s` | %s | %s |\n", name, code(f.DefValue), strings.ReplaceAll(doc, "|", `\|`))
-	}
-	c.LocalFlags().VisitAll(row)
-	c.InheritedFlags().VisitAll(row)
-}
-
-func code(text string) string {
-	if text == "" || text == "[]" {
-		return ""
-	}
-	return "`" + text + "`"
 }

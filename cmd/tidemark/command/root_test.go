@@ -146,3 +146,11 @@ func TestTheReferenceIsCurrent(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, string(page), done(t, "", "reference"), "run: go run ./cmd/tidemark reference > docs/cli.md")
 }
+
+func TestTheVersionIsTheNewestOfTheChangelog(t *testing.T) {
+	page, err := os.ReadFile("../../../CHANGELOG.md")
+	require.NoError(t, err)
+	_, releases, _ := strings.Cut(string(page), "\n## ")
+	newest, _, _ := strings.Cut(releases, "\n")
+	require.Contains(t, done(t, "", "version"), "tidemark "+newest+" (")
+}

@@ -11,8 +11,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 )
 
-// version is the release, set by the linker (-X) when one is built.
-var version = "dev"
+// version is the newest release in CHANGELOG.md, unless the linker (-X) sets another.
+var version = "0.3.0"
 
 // buildInfo is what `tidemark version` prints.
 type buildInfo struct {

@@ -1,0 +1,136 @@
+package command
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// serveName is the command whose section shows every key of the configuration; other commands show the common ones.
+const serveName = "serve"
+
+// flagRow is a flag and its row in a table of the reference.
+type flagRow struct{ name, text string }
+
+// flagSet is flags that the same commands take with the same meaning. The reference describes them once.
+type flagSet struct {
+	title    string
+	rows     []flagRow
+	commands []*cobra.Command
+}
+
+// sharedFlagTitles names the sets that the reference describes once, each by one of its flags.
+var sharedFlagTitles = []struct{ title, flag string }{
+	{"Kafka address", "server"},
+	{"Flight address", "flight"},
+	{"Login", "sasl-mechanism"},
+	{"Output format", "output"},
+	{"Metadata in etcd", "meta-cacert"},
+	{"Server settings", "console-hosts"},
+}
+
+func findSharedFlags(root *cobra.Command) []flagSet {
+	var rows []flagRow
+	takenBy := map[flagRow][]*cobra.Command{}
+	var visit func(*cobra.Command)
+	visit = func(c *cobra.Command) {
+		if c.Hidden {
+			return
+		}
+		for _, row := range flagRows(c) {
+			if takenBy[row] == nil {
+				rows = append(rows, row)
+			}
+			takenBy[row] = append(takenBy[row], c)
+		}
+		for _, sub := range c.Commands() {
+			visit(sub)
+		}
+	}
+	visit(root)
+
+	var sets []flagSet
+	for _, named := range sharedFlagTitles {
+		set := flagSet{title: named.title}
+		for _, row := range rows { // a few commands give the same name another meaning
+			if row.name == named.flag && len(takenBy[row]) > len(set.commands) {
+				set.commands = takenBy[row]
+			}
+		}
+		for _, row := range rows {
+			if slices.Equal(takenBy[row], set.commands) {
+				set.rows = append(set.rows, row)
+			}
+		}
+		sets = append(sets, set)
+	}
+	return sets
+}
+
+func writeSharedFlags(b *strings.Builder, shared []flagSet) {
+	b.WriteString("\n## Shared flags\n\nEach command below names the sets that it takes.\n")
+	for _, set := range shared {
+		fmt.Fprintf(b, "\n### %s\n", set.title)
+		writeFlagTable(b, set.rows)
+	}
+}
+
+// writeFlags writes a command's own flags as a table, and links to the shared ones.
+func writeFlags(b *strings.Builder, c *cobra.Command, shared []flagSet) {
+	rows := flagRows(c)
+	var links []string
+	for _, set := range shared {
+		if slices.Contains(set.commands, c) {
+			rows = slices.DeleteFunc(rows, func(row flagRow) bool { return slices.Contains(set.rows, row) })
+			links = append(links, fmt.Sprintf("[%s](#%s)", set.title, strings.ToLower(strings.ReplaceAll(set.title, " ", "-"))))
+		}
+	}
+	writeFlagTable(b, rows)
+	if len(links) > 0 {
+		fmt.Fprintf(b, "\nShared flags: %s.\n", strings.Join(links, ", "))
+	}
+}
+
+func writeFlagTable(b *strings.Builder, rows []flagRow) {
+	if len(rows) > 0 {
+		b.WriteString("\n| flag | default | what it does |\n|---|---|---|\n")
+	}
+	for _, row := range rows {
+		b.WriteString(row.text)
+	}
+}
+
+// flagRows returns a command's flags, those of its parents included.
+func flagRows(c *cobra.Command) (rows []flagRow) {
+	if groupsOthers(c) {
+		return nil
+	}
+	add := func(f *pflag.Flag) {
+		if f.Name == "help" || f.Hidden && c.Name() != serveName {
+			return
+		}
+		kind, doc := pflag.UnquoteUsage(f)
+		name := "--" + f.Name
+		if f.Shorthand != "" {
+			name = "-" + f.Shorthand + ", " + name
+		}
+		if kind != "" {
+			name += " " + kind
+		}
+		text := fmt.Sprintf("| `%s` | %s | %s |\n", name, code(f.DefValue), strings.ReplaceAll(doc, "|", `\|`))
+		rows = append(rows, flagRow{f.Name, text})
+	}
+	c.LocalFlags().VisitAll(add)
+	c.InheritedFlags().VisitAll(add)
+	return rows
+}
+
+func code(text string) string {
+	if text == "" || text == "[]" {
+		return ""
+	}
+	return "`" + text + "`"
+}
