@@ -85,7 +85,7 @@ type LogEnd struct {
 }
 
 // Clustered reports whether partitions are placed on brokers. If not, the only node leads all of them.
-func (s *State) Clustered() bool { return s.level >= LevelCluster }
+func (s *State) Clustered() bool { return s.clustered }
 
 // Broker returns the registration of a node.
 func (s *State) Broker(id int32) (Broker, bool) { return s.brokers.get(id) }

@@ -89,5 +89,6 @@ func (c RaiseLevel) apply(t *transition) Result {
 		}
 	}
 	t.next.level = max(t.next.level, c.Level)
+	t.next.clustered = t.next.clustered || c.Level == LevelCluster
 	return Result{ID: uint64(t.next.level)}
 }

@@ -22,14 +22,19 @@ const (
 	// log of LevelStreams to this level when every live node understands it, see [Member].
 	LevelTables Level = 2
 
-	// LevelCluster adds brokers and the placement of partitions on them.
+	// LevelCluster adds brokers and the placement of partitions on them. A single node skips it: a log above it has brokers
+	// only once it was raised to this level by name, see [State.Clustered].
 	LevelCluster Level = 3
 
+	// LevelRecovery admits the formats of release 0.3.0, in the metadata and in the object store. A node raises the log to it
+	// when no node of an earlier release is left, see [Member.Upgrade].
+	LevelRecovery Level = 4
+
 	// supportedLevel is the highest that this build understands. A log that is above it is refused.
-	supportedLevel = LevelCluster
+	supportedLevel = LevelRecovery
 
 	// NewestLevel is the highest that a node outside a cluster uses.
-	NewestLevel = LevelTables
+	NewestLevel = LevelRecovery
 )
 
 // NodeLevel is what a node announced about itself.
@@ -44,6 +49,14 @@ type NodeLevel struct {
 
 // Level is the one whose commands may be in the log.
 func (s *State) Level() Level { return s.level }
+
+// admits reports whether the commands of a level may be in the log.
+func (s *State) admits(level Level) bool {
+	if level == LevelCluster {
+		return s.clustered
+	}
+	return s.level >= level
+}
 
 // NodeLevels yields what nodes announced under their present epoch, in the order of their ids. Who is missing has announced
 // nothing and counts as understanding [LevelTopics] only.
@@ -107,7 +120,7 @@ func (e *LevelError) Error() string {
 // checkLevel returns a [*LevelError] for a command that not every node would understand.
 func (s *State) checkLevel(c Command) error {
 	needs := levelOf(c)
-	if needs <= s.level {
+	if s.admits(needs) {
 		return nil
 	}
 	e := &LevelError{Command: strings.TrimPrefix(fmt.Sprintf("%T", c), "meta."), Needs: needs, Level: s.level}

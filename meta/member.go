@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -277,33 +275,6 @@ func (m *Member) renewed() (incarnation [16]byte) {
 	}
 	_, _ = rand.Read(incarnation[:]) // never fails
 	return incarnation
-}
-
-// RaiseLevel admits commands up to a level into the log, if every live node understands them. [*LevelError] says which
-// do not.
-func (m *Member) RaiseLevel(ctx context.Context, level Level) error {
-	if m.log.View().Level() >= level {
-		return nil
-	}
-	if err := m.announce(ctx); err != nil {
-		return err
-	}
-	live, err := m.log.Live(ctx)
-	if err != nil {
-		return err
-	}
-	nodes := slices.Sorted(maps.Keys(live))
-	_, err = m.log.Do(ctx, RaiseLevel{Level: level, Nodes: nodes})
-	if !errors.Is(err, LevelTooLow) {
-		return err
-	}
-	e := &LevelError{Needs: level, Level: m.log.View().Level()}
-	for _, n := range nodes {
-		if l := m.log.View().nodeLevel(n); l < level {
-			e.Behind = append(e.Behind, NodeLevel{Node: n, Level: l, Build: live[n].Build})
-		}
-	}
-	return e
 }
 
 // Lost returns a channel that is closed when another process has taken the node over, or the log has stopped. [Member.Err]

@@ -154,6 +154,7 @@ func DecodeSnapshot(b []byte) (*State, error) {
 	if version > 2 {
 		s.readTableCounters(r)
 	}
+	s.clustered = s.level == LevelCluster || s.level > LevelCluster && version > 3
 	if version > 3 {
 		s.readCluster(r)
 	}

@@ -47,6 +47,7 @@ type State struct {
 	level  Level
 	levels tree[int32, NodeLevel] // what each node announced last
 
+	clustered    bool // the log was raised to LevelCluster
 	brokers      tree[int32, Broker]
 	brokersIndex uint64
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 )
 
-// A snapshot of version 4 is one of version 3 with this before its checksum. It is written from [LevelCluster] on.
+// A snapshot of version 4 is one of version 3 with this before its checksum. It is written for a state that is [State.Clustered].
 //
 //	+---------------+----------------+--------------------------------------------------------------+
 //	| brokers index | list of broker | for each topic, by name: list of (partition i32, assignment) |

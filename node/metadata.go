@@ -53,6 +53,9 @@ func (n *Node) openMeta(ctx context.Context) error {
 	if err := n.prepareCluster(ctx); err != nil {
 		return err
 	}
+	if err := n.upgradeMeta(ctx); err != nil {
+		return err
+	}
 	n.reconciler = reconcile.New(n.env, n.meta)
 	stop := metastore.ServeBackups(ctx, n.data.MetaFile, n.config.DataDir, n.log)
 	n.undo("the backup socket", func(ctx context.Context) error {
@@ -62,6 +65,16 @@ func (n *Node) openMeta(ctx context.Context) error {
 		return nil
 	})
 	return nil
+}
+
+// upgradeMeta raises the metadata to the newest level. While a node of an older version is left, the controller does it later.
+func (n *Node) upgradeMeta(ctx context.Context) error {
+	err := n.member.Upgrade(ctx)
+	if _, waits := errors.AsType[*meta.LevelError](err); waits {
+		n.log.Info("new features wait until every node is upgraded or removed", "reason", err)
+		return nil
+	}
+	return err
 }
 
 // openMetaLog opens the metadata log and returns its backend.

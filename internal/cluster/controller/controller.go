@@ -4,6 +4,7 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/service"
@@ -70,6 +71,9 @@ func (c *controller) step(now time.Time) error {
 		if err := c.checkLiveness(ctx); err != nil {
 			return err
 		}
+		if err := c.upgrade(ctx); err != nil {
+			return err
+		}
 	}
 	view := c.Meta.View()
 	if view.BrokersIndex() != c.brokersIndex {
@@ -92,6 +96,15 @@ func (c *controller) step(now time.Time) error {
 		c.settled = view
 	}
 	_, err := c.Meta.Propose(ctx, commands...) // what is rejected was stale, and is planned again
+	return err
+}
+
+// upgrade raises the metadata level once the last node of an older version is gone.
+func (c *controller) upgrade(ctx context.Context) error {
+	err := c.Member.Upgrade(ctx)
+	if _, waits := errors.AsType[*meta.LevelError](err); waits {
+		return nil
+	}
 	return err
 }
 
