@@ -45,8 +45,10 @@ race: ## the concurrent packages with the race detector; needs a C compiler
 	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 $(GO) test -race -short -skip '$(RACE_SKIP)' -timeout 20m \
 		$(RACE_PACKAGES)
 
-compat: ## the last release's API, commands, routes, metrics and stored data still work
+compat: build ## every release's API, commands, routes, metrics and stored data still work, and a cluster upgrades
+	./interop/setup.sh
 	cd interop && $(GO) test -count=1 -timeout 20m ./compat/
+	cd interop && $(GO) test -count=1 -timeout 20m -run RollingUpgrade ./cluster/
 
 cuts: ## 100 power cuts of the whole server under load, others each time; CUTS=10000 is the full count, CUTS_SEED=n repeats a run
 	NODE_POWER_CUTS=$(CUTS) NODE_POWER_CUTS_SEED=$(CUTS_SEED) $(GO) test -count=1 -timeout 3h -run PowerCutsUnderLoad ./node/
@@ -66,10 +68,10 @@ lint: ## formatting and vet; linters and type checkers on files newer than 58bf6
 	cd interop/peers/older/go && CGO_ENABLED=1 $(GO) vet ./...
 	./scripts/lint.sh
 
-interop: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
+interop compat: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
 interop: build ## real clients, a real Apache Kafka, kill -9, and faults of the machine; installs the peers first
 	./interop/setup.sh
-	cd interop && $(GO) test -p 2 -count=1 -timeout 60m $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
+	cd interop && $(GO) test -p 2 -count=1 -timeout 60m -skip RollingUpgrade $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
 	cd interop && $(GO) test -count=1 -timeout 10m -v ./faults/
 
 bench: ## benchmarks of the parts; compare two runs with benchstat

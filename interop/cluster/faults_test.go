@@ -25,8 +25,10 @@ type workload struct {
 
 var quickTimeouts = []string{"--broker.session.timeout.ms=2s", "--replica.lag.time.max.ms=2s", "--leader.imbalance.check.interval.seconds=2"}
 
-func startWorkload(t *testing.T) *workload {
-	w := &workload{fixture: prepare(t, Options{Store: true, Proxied: true, Args: quickTimeouts}).startAll()}
+func startWorkload(t *testing.T) *workload { return startWorkloadOn(t, program) }
+
+func startWorkloadOn(t *testing.T, binary string) *workload {
+	w := &workload{fixture: prepare(t, Options{Binary: binary, Store: true, Proxied: true, Args: quickTimeouts}).startAll()}
 	w.cli("", "topic", "create", "disk", "txn", "--partitions=3")
 	w.cli("", "topic", "create", "object", "--partitions=3", "--config", "tidemark.storage=object")
 	for _, topic := range []string{"disk", "object"} {

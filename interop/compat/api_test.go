@@ -32,12 +32,18 @@ func TestExportedGoAPIIsCompatible(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("GOBIN", dir)
 	current.run(t, "go", "install", apidiff)
-	tool, exported := filepath.Join(dir, "apidiff"), filepath.Join(dir, "released.api")
+	tool, now := filepath.Join(dir, "apidiff"), filepath.Join(dir, "current.api")
+	current.run(t, tool, "-m", "-w", now, module)
+	eachRelease(t, func(t *testing.T, released version) { requireCompatibleAPI(t, tool, released, now) })
+}
 
+// requireCompatibleAPI compares a release with the API that apidiff wrote to the file now.
+func requireCompatibleAPI(t *testing.T, tool string, released version, now string) {
+	exported := filepath.Join(t.TempDir(), "released.api")
 	type move struct{ from, to string }
 	moved := map[move][]string{}
 	released.run(t, tool, "-m", "-w", exported, module)
-	for change := range strings.Lines(current.run(t, tool, "-m", "-incompatible", exported, module)) {
+	for change := range strings.Lines(current.run(t, tool, "-m", "-incompatible", exported, now)) {
 		if m := movedType.FindStringSubmatch(change); m != nil && m[2] == m[3] {
 			moved[move{m[1], m[4]}] = append(moved[move{m[1], m[4]}], m[2])
 		}

@@ -16,7 +16,9 @@ import (
 	"github.com/tidemark-io/tidemark/interop/etcdserver"
 )
 
-func TestReleasedDataDirectoryOpensWhole(t *testing.T) {
+func TestReleasedDataDirectoryOpensWhole(t *testing.T) { eachRelease(t, testDataDirectory) }
+
+func testDataDirectory(t *testing.T, released version) {
 	for _, c := range []struct{ etcd, killed bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			t.Parallel()
@@ -106,7 +108,9 @@ func journaledTails(t *testing.T, dir string) map[string]int64 {
 	return tails
 }
 
-func TestReleasedBucketOpensWhole(t *testing.T) {
+func TestReleasedBucketOpensWhole(t *testing.T) { eachRelease(t, testBucket) }
+
+func testBucket(t *testing.T, released version) {
 	t.Parallel()
 	source, err := filepath.Abs("testdata/streams/main.go")
 	require.NoError(t, err)

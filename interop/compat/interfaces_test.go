@@ -15,24 +15,40 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// requireKept fails for each name that list finds in the release and not in the current version.
+// requireKept fails for each name that list finds in a release and not in the current version.
 func requireKept(t *testing.T, atLeast int, list func(version) []string) {
 	t.Helper()
-	before, now := list(released), list(current)
-	require.GreaterOrEqual(t, len(before), atLeast)
-	require.Empty(t, slices.DeleteFunc(before, func(name string) bool { return slices.Contains(now, name) }), "removed")
+	now := list(current)
+	for _, released := range releases {
+		before := list(released)
+		require.GreaterOrEqual(t, len(before), atLeast)
+		require.Empty(t, slices.DeleteFunc(before, func(name string) bool { return slices.Contains(now, name) }), "removed since %s", released.name)
+	}
 }
 
 func TestCommandsAndFlagsAreKept(t *testing.T) {
 	flag := regexp.MustCompile("^\\| `(-\\w, )?(--[\\w.-]+)")
+	link := regexp.MustCompile(`\[([^]]+)\]`)
 	requireKept(t, 200, func(v version) (names []string) {
-		var command string
+		flags := map[string][]string{} // by the heading of a command or of a set of shared flags
+		var heading string
 		for line := range strings.Lines(v.run(t, v.binary, "reference")) {
-			if heading, ok := strings.CutPrefix(strings.TrimSpace(line), "## tidemark"); ok {
-				command = heading
-				names = append(names, command)
+			if strings.HasPrefix(line, "##") {
+				heading = strings.Trim(line, "# \n")
+				flags[heading] = []string{""}
 			} else if m := flag.FindStringSubmatch(line); m != nil {
-				names = append(names, command+" "+m[2], command+" "+m[1]+m[2])
+				flags[heading] = append(flags[heading], m[2], m[1]+m[2])
+			} else if strings.HasPrefix(line, "Shared flags:") {
+				for _, set := range link.FindAllStringSubmatch(line, -1) {
+					flags[heading] = append(flags[heading], flags[set[1]]...)
+				}
+			}
+		}
+		for heading, taken := range flags {
+			for _, name := range taken {
+				if strings.HasPrefix(heading, "tidemark") {
+					names = append(names, heading+" "+name)
+				}
 			}
 		}
 		return names

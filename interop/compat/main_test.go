@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -16,9 +15,12 @@ import (
 )
 
 // version is a source tree and the binary built from it.
-type version struct{ tree, binary string }
+type version struct{ name, tree, binary string }
 
-var released, current version
+var (
+	releases []version // oldest first
+	current  version
+)
 
 func TestMain(m *testing.M) {
 	dir, err := os.MkdirTemp("", "tidemark-compat-")
@@ -44,14 +46,18 @@ func buildVersions(dir string) error {
 	if current.binary, err = server.BuildTidemark(in, dir); err != nil {
 		return err
 	}
-	released = version{filepath.Join(dir, "released"), filepath.Join(dir, "released", "tidemark")}
-	build := exec.Command("bash", "-ec", `set -o pipefail; mkdir "$0"; git archive "$(cat scripts/released-commit)" | tar -xC "$0"
-		cd "$0"; go build -o tidemark ./cmd/tidemark`, released.tree)
-	build.Dir = current.tree
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("building the release: %w\n%s", err, out)
+	built, err := server.BuildReleases(in)
+	for _, r := range built {
+		releases = append(releases, version{r.Version, r.Tree, r.Binary})
 	}
-	return nil
+	return err
+}
+
+// eachRelease runs a subtest for every release.
+func eachRelease(t *testing.T, test func(t *testing.T, released version)) {
+	for _, released := range releases {
+		t.Run(released.name, func(t *testing.T) { test(t, released) })
+	}
 }
 
 // run runs a program in the version's tree and returns its standard output.

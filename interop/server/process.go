@@ -27,6 +27,7 @@ type Server struct {
 	http    string
 	flight  string
 	dataDir string
+	binary  string // of tidemark
 	command func() *exec.Cmd
 	// ask is a request that the server answers once it serves.
 	ask func(ctx context.Context) error
@@ -48,6 +49,9 @@ func (s *Server) FlightAddr() string { return s.flight }
 
 // DataDir returns the directory that holds all data, at any depth.
 func (s *Server) DataDir() string { return s.dataDir }
+
+// UseBinary makes a tidemark server run another program from its next start on, as in an upgrade.
+func (s *Server) UseBinary(path string) { s.binary = path }
 
 // PID returns the process id of the running server.
 func (s *Server) PID() int { return s.cmd.Process.Pid }

@@ -52,18 +52,17 @@ func NewTidemark(o TidemarkOptions) (*Server, error) {
 	}
 	// The ports are chosen here, not by the server, so that a restart uses the same addresses.
 	args := append([]string{"serve", "--data-dir", o.Dir, "--kafka-listen", addr, "--http-listen", web, "--flight-listen", flight}, o.Args...)
-	return &Server{
-		name: "tidemark", addr: addr, http: web, flight: flight, dataDir: o.Dir, ask: namesItself(addr),
-		command: func() *exec.Cmd {
-			command := exec.Command(o.Binary, args...)
-			if o.OpenFiles > 0 {
-				script := fmt.Sprintf(`ulimit -n %d && exec "$@"`, o.OpenFiles)
-				command = exec.Command("sh", append([]string{"-c", script, "sh", o.Binary}, args...)...)
-			}
-			command.Env = withoutSettings(os.Environ())
-			return command
-		},
-	}, nil
+	s := &Server{name: "tidemark", addr: addr, http: web, flight: flight, dataDir: o.Dir, binary: o.Binary, ask: namesItself(addr)}
+	s.command = func() *exec.Cmd {
+		command := exec.Command(s.binary, args...)
+		if o.OpenFiles > 0 {
+			script := fmt.Sprintf(`ulimit -n %d && exec "$@"`, o.OpenFiles)
+			command = exec.Command("sh", append([]string{"-c", script, "sh", s.binary}, args...)...)
+		}
+		command.Env = withoutSettings(os.Environ())
+		return command
+	}
+	return s, nil
 }
 
 // withoutSettings drops the environment variables of tidemark's configuration, so that a developer's own settings do not
