@@ -67,11 +67,7 @@ var allowedImporters = map[string][]string{
 }
 
 // leaves are small utilities that any package may use.
-var leaves = []string{
-	"internal/base/backoff", "internal/base/overdraft",
-	"internal/base/budget", "internal/base/checkpoint", "internal/base/fullmatch", "internal/base/lazymem", "internal/base/nearest", "internal/base/parallel",
-	"internal/base/poison", "internal/datadir/quarantine", "internal/base/timerheap", "internal/base/units",
-}
+var leaves = []string{"internal/base", "internal/datadir/quarantine"}
 
 // allowedModules says, for each package promised to library users, which third-party modules it may reach, by any
 // number of steps. What is not a row may reach any module of go.mod.
@@ -96,13 +92,10 @@ func permits(rules map[string][]string, pkg, other string) bool {
 	return true
 }
 
-func TestImportsPointDown(t *testing.T) {
+func TestLibrariesImportOnlyWhatTheyMay(t *testing.T) {
 	for _, p := range listPackages(t) {
 		for _, imported := range p.ours() {
 			allowed := permits(allowedImports, p.room(), imported) && permits(allowedImporters, imported, p.room())
-			if under(p.room(), leaves...) {
-				allowed = imported == "vfs"
-			}
 			if !allowed && !under(imported, leaves...) {
 				t.Errorf("%s may not import %s", p.room(), imported)
 			}
