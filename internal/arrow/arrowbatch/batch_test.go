@@ -186,3 +186,19 @@ func TestSplitKeepsEveryRowInOrder(t *testing.T) {
 		require.Equal(t, arrowtest.Lines(rows), got)
 	}
 }
+
+func TestAnEmptyDenseUnionIsDecoded(t *testing.T) {
+	union := arrow.DenseUnionOf(goldenSchema.Fields(), []arrow.UnionTypeCode{0, 1})
+	schema := arrow.NewSchema([]arrow.Field{{Name: "u", Type: union}, {Name: "l", Type: arrow.ListOf(union)}}, nil)
+	payload, err := ipc.GetRecordBatchPayload(Empty(schema))
+	require.NoError(t, err)
+	var body bytes.Buffer
+	require.NoError(t, payload.SerializeBody(&body))
+	m, err := ParseMessage(payload.Meta().Bytes(), body.Bytes())
+	require.NoError(t, err)
+	d, err := NewStreamDecoder(SchemaMetadata(schema))
+	require.NoError(t, err)
+	rows, err := d.Decode(m)
+	require.NoError(t, err)
+	require.Zero(t, rows.NumRows())
+}
