@@ -38,6 +38,7 @@ type CreateTable struct {
 type DropTable struct{ Table TableID }
 
 // AddSchema adds the next version of a table's schema (CAT-2). The same bytes as the newest version are no change.
+// [LevelRecovery] admits more changes: see [tableschema.Schema.FollowsLosslessly].
 // Result: the version in ID; rejected as [TableNotExist], [SchemaConflict] when ExpectedLast is not the newest version,
 // [SchemaLimit], [InvalidArgument] for bytes that are no schema, or [SchemaIncompatible].
 type AddSchema struct {
@@ -167,7 +168,11 @@ func (c AddSchema) apply(t *transition) Result {
 		return reject(InvalidArgument, "the schema: %v", err)
 	}
 	used := func(id int32) bool { _, is := table.fieldIDs.get(id); return is }
-	if err := schema.Follows(before, used); err != nil {
+	follows := schema.Follows
+	if t.next.level >= LevelRecovery {
+		follows = schema.FollowsLosslessly
+	}
+	if err := follows(before, used); err != nil {
 		return reject(SchemaIncompatible, "%v", err)
 	}
 	changed := *table

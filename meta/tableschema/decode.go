@@ -90,7 +90,7 @@ func (d *decoder) field(t table, depth int) (f Field, id int32) {
 	if t.has(4) {
 		d.fail("field %q is dictionary-encoded, which a table cannot have", f.Name)
 	}
-	id = d.metadata(t, 6)
+	id, f.Previous = d.metadata(t, 6)
 	f.Type = d.parameters(t, Kind(t.u8(2, 0)), f.Name)
 	t.tables(5, func(c table) {
 		child, _ := d.field(c, depth+1)
@@ -105,8 +105,8 @@ func (d *decoder) field(t table, depth int) (f Field, id int32) {
 	return f, id
 }
 
-// metadata reads what is written beside a field or schema and returns the field id, -1 for none.
-func (d *decoder) metadata(t table, field int) (id int32) {
+// metadata reads what is written beside a field or schema and returns the field id, -1 for none, and the previous position.
+func (d *decoder) metadata(t table, field int) (id int32, previous *int) {
 	id = -1
 	t.tables(field, func(pair table) {
 		key, value := pair.text(0), pair.text(1)
@@ -119,9 +119,14 @@ func (d *decoder) metadata(t table, field int) (id int32) {
 				d.fail("%q is no field id, or not the only one", value)
 			}
 			id = int32(n)
+		case key == PreviousPositionKey:
+			previous = new(-1)
+			if n, err := strconv.ParseUint(value, 10, 31); err == nil {
+				*previous = int(n)
+			}
 		}
 	})
-	return id
+	return id, previous
 }
 
 // parameters reads the table of a type, all but its children.
@@ -223,10 +228,12 @@ func (t Type) checkChildren() error {
 	return nil
 }
 
-// nameEntries gives what a map holds the names that Arrow recommends and does not require: they mean nothing.
+// nameEntries gives what a map holds the names that Arrow recommends and does not require: they mean nothing. Nor can its
+// key and value move.
 func (t Type) nameEntries() {
 	entries := &t.Children[0]
 	entries.Name, entries.Type.Children[0].Name, entries.Type.Children[1].Name = "entries", "key", "value"
+	entries.Type.Children[0].Previous, entries.Type.Children[1].Previous = nil, nil
 }
 
 // check ensures that columns are distinct by id and by name.

@@ -8,4 +8,5 @@
 // reference implementation of Arrow: what is accepted here is read there, as the same schema.
 //
 // A column is identified by its field id, which is in the metadata of its field under [FieldIDKey]; its name may change.
+// A nested field is identified by its position in the previous version, from which [FieldIDs] derives an id.
 package tableschema

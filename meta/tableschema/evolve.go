@@ -9,6 +9,11 @@ import "fmt"
 // A wider type holds every value of the old one: an integer of more bits, where an unsigned one may become signed; a float of
 // more bits; a decimal of more digits at the same scale; text and binary with large offsets.
 func (s Schema) Follows(before Schema, used func(id int32) bool) error {
+	return s.follows(before, used, Column.follows)
+}
+
+// follows checks which columns come and go, and leaves those that stay to check.
+func (s Schema) follows(before Schema, used func(id int32) bool, check func(c, before Column) error) error {
 	last := -1
 	for _, c := range s.Columns {
 		at, stays := before.column(c.ID)
@@ -23,7 +28,7 @@ func (s Schema) Follows(before Schema, used func(id int32) bool) error {
 			return fmt.Errorf("column %q has moved", c.Name)
 		}
 		last = at
-		if err := c.follows(before.Columns[at]); err != nil {
+		if err := check(c, before.Columns[at]); err != nil {
 			return err
 		}
 	}

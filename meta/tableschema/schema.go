@@ -16,6 +16,10 @@ const (
 // Arrow's implementations keep the ids of Parquet and Iceberg.
 const FieldIDKey = "PARQUET:field_id"
 
+// PreviousPositionKey is the key of a struct field's metadata that holds, as decimal text, the position that the field had in
+// the previous version of the schema. Any other text marks a new field. A field without the key has not moved.
+const PreviousPositionKey = "tidemark:previous_position"
+
 // Schema is the columns of a table, in order.
 type Schema struct{ Columns []Column }
 
@@ -31,6 +35,8 @@ type Field struct {
 	Name     string
 	Nullable bool
 	Type     Type
+	// Previous is what a struct's field has under [PreviousPositionKey]: a position, -1 for a new field, or nil.
+	Previous *int
 }
 
 // Type is an Arrow type. Which of its parameters have a meaning depends on the kind; the others are zero.
