@@ -59,10 +59,14 @@ type ReadOptions struct {
 	Follow bool
 	// Changes reads a primary-key table's changelog, with [protocol.ChangeColumn].
 	Changes bool
+	// FollowSchema, with Follow, returns each batch in the schema that the table has when the batch is read, so batches can
+	// differ from [Reader.Schema]. Once one of Columns is renamed or dropped, the schema stays the last that had them all.
+	FollowSchema bool
 }
 
 // Reader is an array.RecordReader over the buckets of a table: one after the other, or interleaved with Follow. It
-// keeps the schema that it started with, and resumes after a leader change without missing or repeating a row.
+// keeps the schema that it started with, unless FollowSchema is set, and resumes after a leader change without missing or
+// repeating a row.
 type Reader struct {
 	schema  *arrow.Schema
 	chunks  <-chan chunk
@@ -100,7 +104,7 @@ func (c *Client) Read(ctx context.Context, name string, options ReadOptions) (*R
 	return r, nil
 }
 
-// Schema returns the schema of every batch.
+// Schema returns the schema of every batch, or with FollowSchema the one at the start.
 func (r *Reader) Schema() *arrow.Schema { return r.schema }
 
 // Next waits for the next batch, which has at least one row. When it returns false, check Err.

@@ -39,6 +39,8 @@ func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOpt
 	switch {
 	case err != nil:
 		return nil, invalid(err.Error())
+	case o.FollowSchema && !o.Follow:
+		return nil, invalid("FollowSchema needs Follow")
 	case o.Changes && !keyed:
 		return nil, invalid("table " + table.Name + " has no primary key, so it has no changelog")
 	case keyed && !o.Changes && (o.From != Position{} || o.Until != Position{}):
@@ -54,6 +56,9 @@ func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOpt
 	}
 	if o.Follow {
 		s.template.Op = protocol.OpTail
+	}
+	if o.FollowSchema {
+		s.template.SchemaID = nil
 	}
 	if o.Limit > 0 {
 		s.limit, s.template.Limit = o.Limit, &o.Limit
@@ -146,6 +151,9 @@ func (s *scanner) scan(ctx context.Context, ticket protocol.Scan) error {
 			}
 			return err
 		})
+		if status.Code(err) == codes.InvalidArgument && s.pinSchema(ctx, &ticket) {
+			continue
+		}
 		droppedPartition := s.discover && ticket.Bucket.Partition != nil && status.Code(err) == codes.NotFound
 		if errors.Is(err, io.EOF) || droppedPartition {
 			return nil
@@ -164,8 +172,15 @@ func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *pro
 	if err != nil {
 		return err
 	}
-	if _, err := stream.Recv(); err != nil { // the schema, which the ticket determines
+	first, err := stream.Recv()
+	if err != nil {
 		return err
+	}
+	schema := s.schema
+	if s.template.SchemaID == nil {
+		if schema, err = flightrpc.PlainSchema(first); err != nil {
+			return err
+		}
 	}
 	for inSnapshot := false; ; {
 		data, err := stream.Recv()
@@ -179,7 +194,7 @@ func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *pro
 		if err := json.Unmarshal(data.AppMetadata, &c.batch); err != nil {
 			return err
 		}
-		if c.rows, err = flightrpc.Rows(data, s.schema); err != nil {
+		if c.rows, err = flightrpc.Rows(data, schema); err != nil {
 			return err
 		}
 		if inSnapshot = c.batch.Snapshot; !inSnapshot {

@@ -57,7 +57,7 @@ func TestRowsOfEverySchemaVersionReadInTheNewest(t *testing.T) {
 			Drop: []string{"gone"}, Rename: map[string]string{"s": "text"}, Add: columns("gone bool"),
 			Widen: columns("n int64, f float64, d decimal(50,1), text large_string"),
 		})
-		require.NoError(t, errors.Join(stale.Write(f.rows(old, `[2,2,2,"2","b",true]`)), stale.Close()))
+		require.NoError(t, errors.Join(stale.Write(f.rows(old, `[2,2,2,"2","b",null]`)), stale.Close()))
 		f.write("k int64, n int64, gone bool", `[3,300,false]`)
 		for range 2 {
 			require.Equal(t, `[1,-1,0.5,"-1.5","a",null] [2,2,2,"2","b",null] [3,300,null,null,null,false]`, f.all())

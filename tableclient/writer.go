@@ -119,19 +119,36 @@ func (w *Writer) addBuckets(table *protocol.Table) {
 
 // Write sends a copy of rows, which are durable after the next Flush or Close. Columns are matched by name. Missing ones
 // are null in a log table and keep their value in a primary-key table. Any error is final for the writer.
+//
+// The writer keeps its version of the table's schema until rows do not fit it. Values for a column that was dropped
+// meanwhile are refused with the code Aborted.
 func (w *Writer) Write(rows arrow.RecordBatch) error {
 	if w.err != nil {
 		return w.err
 	}
-	err := w.adopt(rows.Schema())
-	if err == nil {
-		err = w.converter.Each(rows, w.route)
+	started, err := w.write(rows)
+	if errors.Is(err, arrowcast.ErrMismatch) && !started {
+		if err = w.refreshSchema(rows.Schema()); err == nil {
+			_, err = w.write(rows)
+		}
 	}
 	if errors.Is(err, arrowcast.ErrMismatch) || errors.Is(err, arrowbatch.ErrTooLarge) {
 		err = invalid(err.Error())
 	}
 	w.err = err
 	return err
+}
+
+// write reports whether it has started to send the rows.
+func (w *Writer) write(rows arrow.RecordBatch) (started bool, err error) {
+	if err := w.adopt(rows.Schema()); err != nil {
+		return false, err
+	}
+	err = w.converter.Each(rows, func(part arrow.RecordBatch) error {
+		started = true
+		return w.route(part)
+	})
+	return started, err
 }
 
 // adopt prepares for input of a schema. A stream has one schema, so a change ends the open ones.

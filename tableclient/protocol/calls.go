@@ -24,6 +24,7 @@ const (
 	ActionListTables      = "list_tables"
 	ActionDescribeTable   = "describe_table"
 	ActionAlterTable      = "alter_table"
+	ActionAddColumns      = "add_columns"
 	ActionDropTable       = "drop_table"
 	ActionCreatePartition = "create_partition"
 	ActionDropPartition   = "drop_partition"
@@ -167,6 +168,12 @@ type CreateTable struct {
 type AlterTable struct {
 	Named
 	Alteration
+}
+
+// AddColumns is the body of add_columns. Schema is that of the rows to be written.
+type AddColumns struct {
+	Named
+	Schema Schema `json:"schema"`
 }
 
 // NamedPartition is the body of create_partition, which returns the partition's first [Bucket], and of drop_partition.

@@ -58,6 +58,8 @@ type Options struct {
 	RetentionBytes int64 `json:"retention_bytes,omitempty"`
 	// Compression is "none", "lz4" or "zstd". If empty, a batch is stored with the codec that it was sent with.
 	Compression string `json:"compression,omitempty"`
+	// AddColumns lets a write add the columns and struct fields that the table lacks, and give a type to those of type null.
+	AddColumns bool `json:"add_columns,omitempty"`
 
 	// PrimaryKey makes the table keep one row per key. It includes BucketKey and PartitionBy.
 	PrimaryKey []string `json:"primary_key,omitempty"`
@@ -153,11 +155,13 @@ type BucketState struct {
 }
 
 // Alteration changes a table. Its column changes make one schema version, in the order drop, rename, widen, add.
+// Drop, Rename and Widen also take the path of a struct's field, such as "address.city".
 type Alteration struct {
 	Drop []string `json:"drop,omitempty"`
 	// Rename maps old names to new ones.
 	Rename map[string]string `json:"rename,omitempty"`
-	// Widen has existing columns with their new types.
+	// Widen has existing columns with their new types, in which a struct may have more fields. A column that keeps its type
+	// takes the given nullability instead.
 	Widen Schema `json:"widen,omitzero"`
 	// Add has new columns, which are nullable.
 	Add Schema `json:"add,omitzero"`
@@ -166,4 +170,10 @@ type Alteration struct {
 	RetentionMs    *int64  `json:"retention_ms,omitempty"`
 	RetentionBytes *int64  `json:"retention_bytes,omitempty"`
 	Compression    *string `json:"compression,omitempty"`
+	AddColumns     *bool   `json:"add_columns,omitempty"`
+}
+
+// ChangesOptions reports whether the alteration sets an option other than the number of buckets.
+func (a Alteration) ChangesOptions() bool {
+	return a.RetentionMs != nil || a.RetentionBytes != nil || a.Compression != nil || a.AddColumns != nil
 }

@@ -10,10 +10,14 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 )
 
 // ErrMismatch is returned for columns or values that do not fit the table.
 var ErrMismatch = errors.New("schema mismatch")
+
+// ErrDropped is returned for a value of a column or field that the table no longer has.
+var ErrDropped = errors.New("was dropped after the write began, so its values cannot be stored")
 
 func mismatch(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrMismatch, fmt.Sprintf(format, args...))
@@ -24,35 +28,22 @@ const maxConvertedBytes = 128 << 20
 
 // Converter converts record batches of one schema to another.
 type Converter struct {
-	to      *arrow.Schema
-	sources []int // for each column of to, the input's; -1 for nulls
+	to       *arrow.Schema
+	row      rowcodec.Mapping // its children are the columns of to
+	lossless bool
 }
 
-// ByName matches input columns to a table's in any order. Missing columns become null, and numbers and times are cast
-// where no value changes.
+// ByName matches input columns, and the fields of their structs, to a table's in any order. Missing ones become null, and
+// numbers and times are cast where no value changes.
 func ByName(from, to *arrow.Schema) (*Converter, error) {
-	c := &Converter{to: to, sources: slices.Repeat([]int{-1}, to.NumFields())}
 	if from.NumFields() == 0 {
 		return nil, mismatch("the input has no columns")
 	}
-	for i, f := range from.Fields() {
-		at := to.FieldIndices(f.Name)
-		switch {
-		case len(at) == 0:
-			return nil, mismatch("the table has no column %q", f.Name)
-		case c.sources[at[0]] >= 0:
-			return nil, mismatch("column %q appears twice", f.Name)
-		case !Castable(plainType(f.Type), to.Field(at[0]).Type):
-			return nil, mismatch("column %q is %s, the table has %s", f.Name, f.Type, to.Field(at[0]).Type)
-		}
-		c.sources[at[0]] = i
+	row, err := matchNames(plainFields(from.Fields()), to.Fields(), "")
+	if err != nil {
+		return nil, err
 	}
-	for i, source := range c.sources {
-		if f := to.Field(i); source < 0 && !f.Nullable {
-			return nil, mismatch("column %q is missing and cannot be null", f.Name)
-		}
-	}
-	return c, nil
+	return &Converter{to: to, row: row}, nil
 }
 
 // Exact is [ByName] for input that must have the table's names, order and types, apart from encodings.
@@ -61,8 +52,8 @@ func Exact(from, to *arrow.Schema) (*Converter, error) {
 	if err != nil {
 		return nil, err
 	}
-	for i, source := range c.sources {
-		if f := to.Field(i); source != i || !compatible(plainType(from.Field(i).Type), f.Type, false) {
+	for i, column := range c.row.Children {
+		if f := to.Field(i); column.Source != i || !sameValues(plainType(from.Field(i).Type), f.Type) {
 			return nil, mismatch("column %d must be %q of type %s", i, f.Name, f.Type)
 		}
 	}
@@ -74,9 +65,9 @@ func (c *Converter) Schema() *arrow.Schema { return c.to }
 
 // Each converts rows and passes them to emit: at once, or in consecutive parts if they expand too much.
 func (c *Converter) Each(rows arrow.RecordBatch, emit func(arrow.RecordBatch) error) error {
-	for i, source := range c.sources {
-		if source >= 0 {
-			if err := checkNulls(c.to.Field(i), rows.Column(source), 0); err != nil {
+	for i, m := range c.row.Children {
+		if m.Source >= 0 {
+			if err := checkNulls(c.to.Field(i), rows.Column(m.Source), 0); err != nil {
 				return err
 			}
 		}
@@ -106,26 +97,31 @@ func (c *Converter) Convert(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
 }
 
 func (c *Converter) convert(rows arrow.RecordBatch, from, to int64) (_ arrow.RecordBatch, err error) {
-	g := gatherer{left: maxConvertedBytes}
+	for _, at := range c.row.Dropped {
+		if c.lossless && hasValue(rows.Column(at), appendRange(nil, from, to)) {
+			return nil, fmt.Errorf("column %q %w", rows.ColumnName(at), ErrDropped)
+		}
+	}
+	g := gatherer{left: maxConvertedBytes, lossless: c.lossless}
 	defer g.recover(&err)
-	columns := make([]arrow.Array, len(c.sources))
+	columns := make([]arrow.Array, len(c.row.Children))
 	var indices []int32
-	for i, source := range c.sources {
+	for i, m := range c.row.Children {
 		f := c.to.Field(i)
 		var column arrow.Array
-		if source >= 0 {
-			column = rows.Column(source)
+		if m.Source >= 0 {
+			column = rows.Column(m.Source)
 		} else {
 			column = array.NewNull(int(to))
 		}
-		if arrow.TypeEqual(column.DataType(), f.Type) {
+		if !m.Moves() && arrow.TypeEqual(column.DataType(), f.Type) {
 			columns[i] = array.NewSlice(column, from, to)
 		} else {
 			if indices == nil {
 				indices = appendRange(g.indices(int(to - from))[:0], from, to)
 			}
 			g.column = f.Name
-			columns[i] = array.MakeFromData(g.gather(column, f.Type, indices))
+			columns[i] = array.MakeFromData(g.gather(column, f.Type, m, indices))
 		}
 		defer columns[i].Release()
 		if err := checkNulls(f, columns[i], from); err != nil {
@@ -153,7 +149,7 @@ func Take(rows arrow.RecordBatch, indices []int32) (_ arrow.RecordBatch, err err
 	columns := make([]arrow.Array, rows.NumCols())
 	for i, column := range rows.Columns() {
 		g.column = rows.ColumnName(i)
-		columns[i] = array.MakeFromData(g.gather(column, column.DataType(), indices))
+		columns[i] = array.MakeFromData(g.gather(column, column.DataType(), rowcodec.Mapping{}, indices))
 	}
 	return array.NewRecordBatch(rows.Schema(), columns, int64(len(indices))), nil
 }

@@ -1,14 +1,13 @@
 package arrowcast
 
 import (
-	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/bitutil"
-	"github.com/apache/arrow-go/v18/arrow/compute"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
@@ -26,6 +25,8 @@ const (
 type gatherer struct {
 	left   int    // bytes
 	column string // for errors
+	// lossless refuses a value in a field that the target lacks.
+	lossless bool
 }
 
 // abort unwinds the recursion to [gatherer.recover].
@@ -77,23 +78,26 @@ func (g *gatherer) remap(a arrow.Array, indices []int32, f func(int) int) []int3
 	return out
 }
 
-func (g *gatherer) gather(source arrow.Array, to arrow.DataType, indices []int32) arrow.ArrayData {
+func (g *gatherer) gather(source arrow.Array, to arrow.DataType, m rowcodec.Mapping, indices []int32) arrow.ArrayData {
 	n := len(indices)
 	if to.ID() == arrow.NULL {
+		if hasValue(source, indices) {
+			panic(abort{mismatch("a value of type %s does not fit %s", source.DataType(), to)})
+		}
 		return array.NewNull(n).Data()
 	}
 	switch a := source.(type) {
 	case array.ExtensionArray:
-		return g.gather(a.Storage(), to, indices)
+		return g.gather(a.Storage(), to, m, indices)
 	case *array.Dictionary:
-		return g.gather(a.Dictionary(), to, g.remap(a, indices, a.GetValueIndex))
+		return g.gather(a.Dictionary(), to, m, g.remap(a, indices, a.GetValueIndex))
 	case *array.RunEndEncoded:
-		return g.gather(a.Values(), to, g.remap(a, indices, a.GetPhysicalIndex))
+		return g.gather(a.Values(), to, m, g.remap(a, indices, a.GetPhysicalIndex))
 	case *array.Null:
 		empty := array.NewBuilder(memory.DefaultAllocator, to).NewArray()
-		return g.gather(empty, to, g.remap(a, indices, func(int) int { return null }))
+		return g.gather(empty, to, rowcodec.Mapping{}, g.remap(a, indices, func(int) int { return null }))
 	case array.Union:
-		return g.union(a, to.(arrow.UnionType), indices)
+		return g.union(a, to.(arrow.UnionType), m, indices)
 	}
 	if source.NullN() > 0 {
 		indices = g.remap(source, indices, func(at int) int { return at })
@@ -117,14 +121,33 @@ func (g *gatherer) gather(source arrow.Array, to arrow.DataType, indices []int32
 		offsets, values := g.binary(source, t, indices)
 		return build(t, nil, offsets, values)
 	case *arrow.StructType:
-		return build(t, g.fields(source.(*array.Struct), t, indices))
+		return build(t, g.fields(source.(*array.Struct), t, m, indices))
 	case *arrow.FixedSizeListType:
-		return build(t, []arrow.ArrayData{g.fixedList(source.(array.ListLike), t, indices)})
+		return build(t, []arrow.ArrayData{g.fixedList(source.(array.ListLike), t, m, indices)})
 	case arrow.ListLikeType:
-		offsets, items := g.list(source.(array.ListLike), t, indices)
+		offsets, items := g.list(source.(array.ListLike), t, m, indices)
 		return build(t, []arrow.ArrayData{items}, offsets)
 	}
-	return g.cast(build(source.DataType(), nil, g.fixed(source.Data(), indices)), to)
+	if _, variable := source.DataType().(arrow.BinaryDataType); variable {
+		return build(to, nil, g.fixedBinary(source, to, indices))
+	}
+	return build(to, nil, g.fixed(source, to, indices))
+}
+
+// hasValue reports whether any selected value is not null.
+func hasValue(source arrow.Array, indices []int32) bool {
+	if plainType(source.DataType()).ID() == arrow.NULL {
+		return false
+	}
+	return slices.ContainsFunc(indices, func(at int32) bool { return at >= 0 && !isNull(source, int(at)) })
+}
+
+// isNull looks into a union, which has no nulls of its own.
+func isNull(source arrow.Array, at int) bool {
+	if union, ok := source.(*array.SparseUnion); ok {
+		return isNull(union.Field(union.ChildID(at)), at)
+	}
+	return source.DataType().ID() == arrow.NULL || source.IsNull(at)
 }
 
 func (g *gatherer) validity(indices []int32) (bitmap *memory.Buffer, nulls int) {
@@ -141,46 +164,47 @@ func (g *gatherer) validity(indices []int32) (bitmap *memory.Buffer, nulls int) 
 	return bitmap, nulls
 }
 
-func (g *gatherer) fixed(source arrow.ArrayData, indices []int32) []byte {
-	width := source.DataType().(arrow.FixedWidthDataType).BitWidth() / 8
+// fixed copies values of a fixed width, and casts them if the types differ.
+func (g *gatherer) fixed(source arrow.Array, to arrow.DataType, indices []int32) []byte {
+	from := source.DataType()
+	fromWidth, width := from.(arrow.FixedWidthDataType).BitWidth()/8, to.(arrow.FixedWidthDataType).BitWidth()/8
 	out := g.bytes(width * len(indices))
 	if source.Len() == 0 {
 		return out
 	}
-	values := source.Buffers()[1].Bytes()[source.Offset()*width:]
+	var cast rowcodec.Cast
+	if !arrow.TypeEqual(from, to) {
+		cast = rowcodec.NewCast(from, to)
+	}
+	values := source.Data().Buffers()[1].Bytes()[source.Data().Offset()*fromWidth:]
 	for i, at := range indices {
-		if at >= 0 {
-			copy(out[i*width:], values[int(at)*width:][:width])
+		if at < 0 {
+			continue
+		}
+		value := values[int(at)*fromWidth:][:fromWidth]
+		if cast == nil {
+			copy(out[i*width:], value)
+		} else if !cast(out[i*width:][:width], value) {
+			panic(abort{mismatch("a value of type %s does not fit %s", from, to)})
 		}
 	}
 	return out
 }
 
-func (g *gatherer) cast(data arrow.ArrayData, to arrow.DataType) arrow.ArrayData {
-	if arrow.TypeEqual(data.DataType(), to) {
-		return data
-	}
-	if arrow.IsFloating(data.DataType().ID()) && arrow.IsFloating(to.ID()) {
-		return g.castFloats(data, to)
-	}
-	g.charge(data.Len() * to.(arrow.FixedWidthDataType).BitWidth() / 8)
-	out, err := compute.CastArray(context.Background(), array.MakeFromData(data), compute.SafeCastOptions(to))
-	if err != nil {
-		panic(abort{mismatch("a value of type %s does not fit %s: %v", data.DataType(), to, err)})
-	}
-	return out.Data()
-}
-
-// castFloats converts gathered values. arrow-go's cast rounds without an error, and misreads small values of float16.
-func (g *gatherer) castFloats(data arrow.ArrayData, to arrow.DataType) arrow.ArrayData {
-	from, width := data.DataType().(arrow.FixedWidthDataType).Bytes(), to.(arrow.FixedWidthDataType).Bytes()
-	source, values, out := array.MakeFromData(data), data.Buffers()[1].Bytes(), g.bytes(width*data.Len())
-	for i := range data.Len() {
-		if !rowcodec.ConvertFloat(out[i*width:][:width], values[i*from:][:from]) && source.IsValid(i) {
-			panic(abort{mismatch("a value of type %s does not fit %s", data.DataType(), to)})
+func (g *gatherer) fixedBinary(source arrow.Array, to arrow.DataType, indices []int32) []byte {
+	width, value := to.(*arrow.FixedSizeBinaryType).ByteWidth, binaryValues(source)
+	out := g.bytes(width * len(indices))
+	for i, at := range indices {
+		if at < 0 {
+			continue
 		}
+		v := value(int(at))
+		if len(v) != width {
+			panic(abort{mismatch("a value of %d bytes does not fit %s", len(v), to)})
+		}
+		copy(out[i*width:], v)
 	}
-	return array.NewData(to, data.Len(), []*memory.Buffer{data.Buffers()[0], memory.NewBufferBytes(out)}, nil, data.NullN(), 0)
+	return out
 }
 
 // offsets returns the offsets buffer of a variable-length type and the sum of the lengths.
@@ -196,13 +220,19 @@ func (g *gatherer) offsets(t arrow.DataType, indices []int32, length func(int) i
 	return buffer, total
 }
 
-func (g *gatherer) binary(source arrow.Array, to arrow.DataType, indices []int32) (offsets, values []byte) {
-	var value func(int) string
-	if text, ok := source.(interface{ Value(int) string }); ok {
-		value = text.Value
-	} else {
-		value = source.(interface{ ValueString(int) string }).ValueString
+// binaryValues returns the accessor of any string or binary array.
+func binaryValues(source arrow.Array) func(int) string {
+	switch a := source.(type) {
+	case interface{ Value(int) string }:
+		return a.Value
+	case *array.FixedSizeBinary:
+		return func(at int) string { return string(a.Value(at)) }
 	}
+	return source.(interface{ ValueString(int) string }).ValueString
+}
+
+func (g *gatherer) binary(source arrow.Array, to arrow.DataType, indices []int32) (offsets, values []byte) {
+	value := binaryValues(source)
 	offsets, total := g.offsets(to, indices, func(at int) int { return len(value(at)) })
 	values = g.bytes(total)[:0]
 	for _, at := range indices {
@@ -213,15 +243,15 @@ func (g *gatherer) binary(source arrow.Array, to arrow.DataType, indices []int32
 	return offsets, values
 }
 
-func (g *gatherer) child(source arrow.Array, f arrow.Field, indices []int32) arrow.ArrayData {
-	data := g.gather(source, f.Type, indices)
+func (g *gatherer) child(source arrow.Array, f arrow.Field, m rowcodec.Mapping, indices []int32) arrow.ArrayData {
+	data := g.gather(source, f.Type, m, indices)
 	if !f.Nullable && data.NullN() > 0 {
 		panic(abort{mismatch("field %q cannot be null", f.Name)})
 	}
 	return data
 }
 
-func (g *gatherer) fields(source *array.Struct, to *arrow.StructType, indices []int32) (children []arrow.ArrayData) {
+func (g *gatherer) fields(source *array.Struct, to *arrow.StructType, m rowcodec.Mapping, indices []int32) (children []arrow.ArrayData) {
 	inner := g.indices(len(indices))
 	for i, at := range indices {
 		if inner[i] = at; at < 0 {
@@ -229,12 +259,21 @@ func (g *gatherer) fields(source *array.Struct, to *arrow.StructType, indices []
 		}
 	}
 	for i, f := range to.Fields() {
-		children = append(children, g.child(source.Field(i), f, inner))
+		var field arrow.Array = array.NewNull(source.Len())
+		if at := m.Child(i).Source; at >= 0 {
+			field = source.Field(at)
+		}
+		children = append(children, g.child(field, f, m.Child(i), inner))
+	}
+	for _, at := range m.Dropped {
+		if g.lossless && hasValue(source.Field(at), inner) {
+			panic(abort{fmt.Errorf("field %q %w", source.DataType().(*arrow.StructType).Field(at).Name, ErrDropped)})
+		}
 	}
 	return children
 }
 
-func (g *gatherer) list(source array.ListLike, to arrow.ListLikeType, indices []int32) ([]byte, arrow.ArrayData) {
+func (g *gatherer) list(source array.ListLike, to arrow.ListLikeType, m rowcodec.Mapping, indices []int32) ([]byte, arrow.ArrayData) {
 	offsets, total := g.offsets(to, indices, func(at int) int {
 		start, end := source.ValueOffsets(at)
 		return int(end - start)
@@ -246,10 +285,10 @@ func (g *gatherer) list(source array.ListLike, to arrow.ListLikeType, indices []
 			items = appendRange(items, start, end)
 		}
 	}
-	return offsets, g.child(source.ListValues(), to.ElemField(), items)
+	return offsets, g.child(source.ListValues(), to.ElemField(), m.Child(0), items)
 }
 
-func (g *gatherer) fixedList(source array.ListLike, to *arrow.FixedSizeListType, indices []int32) arrow.ArrayData {
+func (g *gatherer) fixedList(source array.ListLike, to *arrow.FixedSizeListType, m rowcodec.Mapping, indices []int32) arrow.ArrayData {
 	items := g.indices(len(indices) * int(to.Len()))[:0]
 	for _, at := range indices {
 		if at < 0 {
@@ -264,10 +303,10 @@ func (g *gatherer) fixedList(source array.ListLike, to *arrow.FixedSizeListType,
 		}
 		items = appendRange(items, start, end)
 	}
-	return g.child(source.ListValues(), to.ElemField(), items)
+	return g.child(source.ListValues(), to.ElemField(), m.Child(0), items)
 }
 
-func (g *gatherer) union(source array.Union, to arrow.UnionType, indices []int32) arrow.ArrayData {
+func (g *gatherer) union(source array.Union, to arrow.UnionType, m rowcodec.Mapping, indices []int32) arrow.ArrayData {
 	codes, inner := g.bytes(len(indices)), make([][]int32, to.NumFields())
 	for c := range inner {
 		inner[c] = g.indices(len(indices))[:0]
@@ -292,7 +331,7 @@ func (g *gatherer) union(source array.Union, to arrow.UnionType, indices []int32
 	buffers := []*memory.Buffer{nil, memory.NewBufferBytes(codes)}
 	var children []arrow.ArrayData
 	for c, f := range to.Fields() {
-		children = append(children, g.gather(source.Field(c), f.Type, inner[c]))
+		children = append(children, g.gather(source.Field(c), f.Type, m.Child(c), inner[c]))
 	}
 	return array.NewData(to, len(indices), buffers, children, 0, 0)
 }

@@ -5,11 +5,9 @@
 package arrowcast
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/compute"
 
 	"github.com/tidemark-io/tidemark/meta/tableschema"
 )
@@ -34,7 +32,8 @@ func plainFields(fields []arrow.Field) []arrow.Field {
 func plainField(f arrow.Field) arrow.Field {
 	var keys, values []string
 	for i, key := range f.Metadata.Keys() {
-		if key != tableschema.FieldIDKey && !strings.HasPrefix(key, arrowExtension) && !strings.HasPrefix(key, "_PL_") { // Polars' encodings
+		identifies := key == tableschema.FieldIDKey || key == tableschema.PreviousPositionKey
+		if !identifies && !strings.HasPrefix(key, arrowExtension) && !strings.HasPrefix(key, "_PL_") { // Polars' encodings
 			keys, values = append(keys, key), append(values, f.Metadata.Values()[i])
 		}
 	}
@@ -73,32 +72,34 @@ func plainType(t arrow.DataType) arrow.DataType {
 	return t
 }
 
-// Castable reports whether values of one plain type convert to another, provided that each fits.
-func Castable(from, to arrow.DataType) bool { return compatible(from, to, true) }
+// Children returns the fields of a struct or union, the element of a list, or the key and value of a map.
+func Children(t arrow.DataType) []arrow.Field {
+	switch t := t.(type) {
+	case *arrow.MapType:
+		return []arrow.Field{t.KeyField(), t.ItemField()}
+	case arrow.NestedType:
+		return t.Fields()
+	}
+	return nil
+}
 
-// compatible compares plain types. Without casts they may differ only in the width of offsets and in nullability.
-func compatible(from, to arrow.DataType, casts bool) bool {
-	both := func(ids ...arrow.Type) bool { return slices.Contains(ids, from.ID()) && slices.Contains(ids, to.ID()) }
-	children := func(named bool) bool {
-		return slices.EqualFunc(from.(arrow.NestedType).Fields(), to.(arrow.NestedType).Fields(), func(a, b arrow.Field) bool {
-			return (!named || a.Name == b.Name) && compatible(a.Type, b.Type, casts)
-		})
+// WithChildren returns a plain type with other [Children].
+func WithChildren(t arrow.DataType, children []arrow.Field) arrow.DataType {
+	switch t := t.(type) {
+	case *arrow.MapType:
+		m := arrow.MapOfFields(children[0], children[1])
+		m.KeysSorted = t.KeysSorted
+		return m
+	case *arrow.FixedSizeListType:
+		return arrow.FixedSizeListOfField(t.Len(), children[0])
+	case *arrow.LargeListType:
+		return arrow.LargeListOfField(children[0])
+	case *arrow.ListType:
+		return arrow.ListOfField(children[0])
+	case *arrow.StructType:
+		return arrow.StructOf(children...)
+	case *arrow.SparseUnionType:
+		return arrow.SparseUnionOf(children, t.TypeCodes())
 	}
-	switch {
-	case arrow.TypeEqual(from, to), from.ID() == arrow.NULL, both(arrow.STRING, arrow.LARGE_STRING), both(arrow.BINARY, arrow.LARGE_BINARY):
-		return true
-	case both(arrow.LIST, arrow.LARGE_LIST, arrow.FIXED_SIZE_LIST), both(arrow.MAP):
-		return children(false)
-	case both(arrow.STRUCT), both(arrow.SPARSE_UNION):
-		return children(true)
-	case !casts || !compute.CanCast(from, to):
-		return false
-	case both(arrow.TIMESTAMP): // a wall-clock time is not an instant
-		return (from.(*arrow.TimestampType).TimeZone == "") == (to.(*arrow.TimestampType).TimeZone == "")
-	case both(arrow.FLOAT16, arrow.FLOAT32, arrow.FLOAT64):
-		return from.ID() < to.ID()
-	}
-	number := func(id arrow.Type) bool { return arrow.IsInteger(id) || id == arrow.FLOAT32 || id == arrow.FLOAT64 }
-	return number(from.ID()) && number(to.ID()) || both(arrow.DECIMAL128, arrow.DECIMAL256) ||
-		both(arrow.DATE32, arrow.DATE64) || both(arrow.TIME32, arrow.TIME64) || both(arrow.DURATION)
+	return t
 }

@@ -2,8 +2,11 @@ package arrowcast
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/meta/tableschema"
 )
 
 // Version is a version of a table's schema, or some of its columns.
@@ -12,6 +15,8 @@ type Version struct {
 	Schema *arrow.Schema
 	// Fields has each column's field id, which survives a rename.
 	Fields []int32
+	// Nested maps the id of a nested column or field to the ids of its [Children]. Without it they are matched by position.
+	Nested map[int32][]int32
 }
 
 // Select returns the named columns in the given order, or all if there are no names.
@@ -39,7 +44,7 @@ func (v Version) At(positions []int) Version {
 	for i, at := range positions {
 		fields[i], ids[i] = v.Schema.Field(at), v.Fields[at]
 	}
-	return Version{ID: v.ID, Schema: arrow.NewSchema(fields, nil), Fields: ids}
+	return Version{ID: v.ID, Schema: arrow.NewSchema(fields, nil), Fields: ids, Nested: v.Nested}
 }
 
 // Positions returns where v has each column of other, or -1.
@@ -56,8 +61,43 @@ func (v Version) Shared(other Version) []int {
 	return slices.DeleteFunc(v.Positions(other), func(at int) bool { return at < 0 })
 }
 
-// ByID converts between versions: added columns are null, dropped ones left out, widened ones cast.
-func ByID(from, to Version) *Converter { return &Converter{to: to.Schema, sources: from.Positions(to)} }
+// Has reports whether v has every column and nested field of other.
+func (v Version) Has(other Version) bool { return !MapIDs(other, v).Drops() }
+
+// Identical reports whether the buffers of v's rows are those of the same rows in other.
+func (v Version) Identical(other Version) bool {
+	sameType := func(a, b arrow.Field) bool { return arrow.TypeEqual(a.Type, b.Type) }
+	return slices.EqualFunc(v.Schema.Fields(), other.Schema.Fields(), sameType) && !MapIDs(v, other).Moves()
+}
+
+// WithFieldIDs returns the schema with the id of every column and nested field under [tableschema.FieldIDKey], where Parquet
+// and Iceberg writers look for it.
+func (v Version) WithFieldIDs() *arrow.Schema {
+	return arrow.NewSchema(v.identify(v.Schema.Fields(), v.Fields), nil)
+}
+
+func (v Version) identify(fields []arrow.Field, ids []int32) []arrow.Field {
+	for i, id := range ids {
+		f := WithMetadata(fields[i], tableschema.FieldIDKey, strconv.Itoa(int(id)))
+		f.Type = WithChildren(f.Type, v.identify(Children(f.Type), v.Nested[id]))
+		fields[i] = f
+	}
+	return fields
+}
+
+// WithMetadata returns f with one more pair of metadata.
+func WithMetadata(f arrow.Field, key, value string) arrow.Field {
+	f.Metadata = arrow.NewMetadata(append(slices.Clone(f.Metadata.Keys()), key), append(slices.Clone(f.Metadata.Values()), value))
+	return f
+}
+
+// ByID converts between versions: added columns and fields are null, dropped ones left out, widened ones cast.
+func ByID(from, to Version) *Converter { return &Converter{to: to.Schema, row: MapIDs(from, to)} }
+
+// Lossless is [ByID] for rows that are being written: a value of a column or field that to lacks is an [ErrDropped].
+func Lossless(from, to Version) *Converter {
+	return &Converter{to: to.Schema, row: MapIDs(from, to), lossless: true}
+}
 
 // Names returns the names of a schema's columns.
 func Names(schema *arrow.Schema) []string {

@@ -46,12 +46,6 @@ func putFloat(dst []byte, f float64) []byte {
 
 func fromFloat(f float64, width int) []byte { return putFloat(make([]byte, width), f) }
 
-// ConvertFloat stores a floating-point value in the width of dst, and reports whether that is exact.
-func ConvertFloat(dst, value []byte) bool {
-	f := toFloat(value)
-	return toFloat(putFloat(dst, f)) == f || math.IsNaN(f)
-}
-
 func negative(value []byte) bool { return value[len(value)-1] >= 0x80 }
 
 // Compare orders two values that are not null. NaN is below every number.
@@ -89,22 +83,4 @@ func Sum(t arrow.DataType, a, b []byte) (sum []byte, fits bool) {
 		fits = decimal128.New(int64(le.Uint64(sum[8:])), le.Uint64(sum)).FitsInPrecision(d.Precision)
 	}
 	return sum, fits
-}
-
-// Widen converts a value to the type that its column was widened to.
-func Widen(from, to arrow.DataType, value []byte) []byte {
-	width := byteWidth(to)
-	switch {
-	case value == nil || width <= len(value):
-		return value
-	case arrow.IsFloating(to.ID()):
-		return fromFloat(toFloat(value), width)
-	}
-	fill := byte(0)
-	if isSigned(from.ID()) && negative(value) {
-		fill = 0xFF
-	}
-	wide := bytes.Repeat([]byte{fill}, width)
-	copy(wide, value)
-	return wide
 }

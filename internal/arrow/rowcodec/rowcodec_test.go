@@ -72,8 +72,8 @@ func TestSumsReportOverflow(t *testing.T) {
 
 func TestSmallValuesOfFloat16AreConvertedExactly(t *testing.T) {
 	wide, half := make([]byte, 4), make([]byte, 2)
-	require.True(t, ConvertFloat(wide, []byte{0, 2}))
+	require.True(t, NewCast(arrow.FixedWidthTypes.Float16, arrow.PrimitiveTypes.Float32)(wide, []byte{0, 2}))
 	require.Equal(t, 0x1p-15, toFloat(wide))
-	require.True(t, ConvertFloat(half, wide))
+	require.True(t, NewCast(arrow.PrimitiveTypes.Float32, arrow.FixedWidthTypes.Float16)(half, wide))
 	require.Equal(t, []byte{0, 2}, half)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/jsoncolumns"
+	"github.com/tidemark-io/tidemark/internal/arrow/tableexport"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
@@ -39,6 +40,9 @@ func NewRead() *cobra.Command {
 		Short: "Print or export the rows of a table or topic",
 		Long: `Print the rows of a table, bucket by bucket, or export them. A table with a primary key gives its current rows, and with
 --changes its changelog, whose column _change is +I, -U, +U or -D.
+
+With --follow, the formats table and jsonl show columns as they are added, renamed or widened. The others keep the columns of the
+start. Either way, standard error says when rows of a new schema version arrive.
 
 kafka.TOPIC reads a topic. With --json, the keys of its JSON values become columns with inferred types, and --columns can add
 _key, _timestamp, _partition, _offset and _headers.
@@ -110,6 +114,7 @@ func (r *reading) run(ctx context.Context, client *tableclient.Client, table *pr
 		return r.runJSON(ctx)
 	}
 	r.options.Limit = r.limit
+	r.options.FollowSchema = r.options.Follow && table.ID != 0 && r.output.showsNewColumns()
 	wanted, key := r.options.Columns, table.Options.PrimaryKey
 	change := slices.Index(wanted, protocol.ChangeColumn)
 	arrange := change >= 0 && len(key) > 0 && (r.options.Changes || r.options.Follow)
@@ -127,6 +132,9 @@ func (r *reading) run(ctx context.Context, client *tableclient.Client, table *pr
 		return err
 	}
 	defer rows.close()
+	if r.options.Follow {
+		rows.onVersion = r.versionReporter()
+	}
 	if arrange {
 		return r.printColumns(rows, wanted)
 	}
@@ -141,6 +149,10 @@ func (r *reading) printColumns(rows *rangeReader, names []string) error {
 	}
 	return r.print(selected.Schema, func(emit emitFunc) error {
 		return rows.each(func(batch arrow.RecordBatch) error {
+			selected, err := arrowcast.Positional(batch.Schema()).Select(names) // a followed schema can change
+			if err != nil {
+				return err
+			}
 			columns := make([]arrow.Array, len(names))
 			for i, at := range selected.Fields {
 				columns[i] = batch.Column(int(at))
@@ -159,6 +171,11 @@ func (r *reading) print(schema *arrow.Schema, each func(emitFunc) error) error {
 	w, err := r.output.writer(r.Command, schema)
 	if err != nil {
 		return err
+	}
+	if r.options.FollowSchema {
+		w = &changingWriter{Writer: w, schema: schema, open: func(schema *arrow.Schema) (tableexport.Writer, error) {
+			return r.output.writer(r.Command, schema)
+		}}
 	}
 	m := newMeter(r.ErrOrStderr())
 	m.visible = m.visible && isFile(r.OutOrStdout()) // a pipe may end on the same terminal

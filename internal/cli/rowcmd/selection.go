@@ -81,6 +81,8 @@ type rangeReader struct {
 	group  *errgroup.Group
 	first  *tableclient.Reader
 	rest   []bucketRange
+	// onVersion, if set, is called before each batch is emitted, with the schema version that it was stored in.
+	onVersion func(int16)
 }
 
 func (s selection) open(ctx context.Context, ranges []bucketRange) (r *rangeReader, err error) {
@@ -117,11 +119,14 @@ func (r *rangeReader) each(emit emitFunc) error {
 	var mu sync.Mutex
 	drain := func(reader *tableclient.Reader) error {
 		defer reader.Release()
-		if !reader.Schema().Equal(r.schema()) {
+		if !r.options.FollowSchema && !reader.Schema().Equal(r.schema()) {
 			return fmt.Errorf("the columns of %s changed during the read", r.table.Name)
 		}
 		for reader.Next() {
 			mu.Lock()
+			if r.onVersion != nil {
+				r.onVersion(reader.Batch().SchemaID)
+			}
 			err := emit(reader.RecordBatch())
 			mu.Unlock()
 			if err != nil {

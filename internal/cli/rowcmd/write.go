@@ -201,7 +201,7 @@ func (w *writing) writeFile(ctx context.Context, table *protocol.Table, file *ta
 	})
 	closeErr := writer.Close()
 	w.stored += writer.Acknowledged()
-	w.uncertain = closeErr != nil && !slices.Contains([]codes.Code{codes.InvalidArgument, codes.PermissionDenied, codes.NotFound}, status.Code(closeErr))
+	w.uncertain = closeErr != nil && !slices.Contains([]codes.Code{codes.InvalidArgument, codes.PermissionDenied, codes.NotFound, codes.Aborted}, status.Code(closeErr))
 	return cmp.Or(closeErr, err)
 }
 

@@ -18,11 +18,15 @@ func newAlter(server *fclient.Flags) *cobra.Command {
 		Use:   "alter TABLE",
 		Short: "Add, drop, rename or widen columns, or change settings",
 		Long: `Change a table. No row is rewritten: older rows are converted when they are read, with null in added columns. Column changes
-apply in the order drop, rename, widen, add.
+apply in the order drop, rename, widen, add. --drop, --rename and --widen also take the field of a struct, as in address.city.
+
+--widen takes any type that holds all values of the old one, also a struct with more fields. A column that is 'not null' stays so
+when its type changes; to let it take nulls, give its present type without 'not null'.
 
 ` + SchemaHelp,
 		Example: `  tidemark table alter trips --add 'tip float64' --rename city=town
-  tidemark table alter trips --widen 'riders int64' --retention 90d`,
+  tidemark table alter trips --widen 'riders int64' --retention 90d
+  tidemark table alter trips --widen 'stop struct<name string, zone int32>'`,
 		Args: cli.Exactly("TABLE"),
 	}
 	var change protocol.Alteration
@@ -31,11 +35,12 @@ apply in the order drop, rename, widen, add.
 	var compression string
 	flags := c.Flags()
 	add := flags.StringArray("add", nil, "add columns")
-	widen := flags.StringArray("widen", nil, "give columns wider types")
+	widen := flags.StringArray("widen", nil, "give columns wider types, or make them nullable")
 	flags.StringSliceVar(&change.Drop, "drop", nil, "drop columns and their values")
 	flags.StringToStringVar(&change.Rename, "rename", nil, "rename a column")
 	flags.Lookup("rename").DefValue = ""
 	flags.Int32Var(&change.Buckets, "buckets", 0, "raise the number of buckets to `N`, if the table has no bucket key")
+	addColumns := flags.Bool("add-columns", false, addColumnsDoc+"; --add-columns=false ends that")
 	addStorageFlags(flags, &age, &bytes, &compression)
 	for flag, value := range map[string]string{"add": "COLUMNS", "widen": "COLUMNS", "drop": "COLUMN,...", "rename": "OLD=NEW"} {
 		cli.NameValue(flags, flag, value)
@@ -55,6 +60,9 @@ apply in the order drop, rename, widen, add.
 		}
 		if flags.Changed("compression") {
 			change.Compression = &compression
+		}
+		if flags.Changed("add-columns") {
+			change.AddColumns = addColumns
 		}
 		if reflect.ValueOf(change).IsZero() {
 			return cli.Usagef(c, "nothing to change; give --add, --drop, --rename, --widen or a setting")

@@ -23,6 +23,8 @@ const SchemaHelp = `COLUMNS is a list such as 'id int64 not null, "unit price" d
 int64, uint8 to uint64, float32, float64, decimal(P, S), string, binary, date, time, timestamp, timestamp(ms, UTC), duration,
 list<T>, map<K, V> and struct<COLUMNS>.`
 
+const addColumnsDoc = "let writes add the columns and struct fields that the table lacks"
+
 // Definition holds the flags that define a new table.
 type Definition struct {
 	// Flags are those of the command that belong to the definition.
@@ -45,6 +47,7 @@ func AddDefinition(c *cobra.Command, schemaDoc string) *Definition {
 	flags.StringVar(&o.VersionColumn, "version-column", "", "keep the row of a primary key that is highest in this `COLUMN`")
 	flags.StringToStringVar(&o.Aggregates, "aggregate", nil, "combine a column of the rows of a primary key")
 	flags.Lookup("aggregate").DefValue = ""
+	flags.BoolVar(&o.AddColumns, "add-columns", false, addColumnsDoc)
 	addStorageFlags(flags, &d.retention, &o.RetentionBytes, &o.Compression)
 	for flag, value := range map[string]string{
 		"schema": "COLUMNS", "bucket-key": "COLUMN,...", "partition-by": "COLUMN,...", "primary-key": "COLUMN,...",

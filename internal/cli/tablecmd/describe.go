@@ -37,7 +37,10 @@ func describe(t *protocol.Table) description {
 type setting struct{ flag, value string }
 
 func settings(o protocol.Options) []setting {
-	var age, size, merge string
+	var age, size, merge, addColumns string
+	if o.AddColumns {
+		addColumns = "true"
+	}
 	if o.RetentionMs > 0 {
 		age = units.FormatDuration(time.Duration(o.RetentionMs) * time.Millisecond)
 	}
@@ -56,6 +59,7 @@ func settings(o protocol.Options) []setting {
 		{"buckets", fmt.Sprint(o.Buckets)}, {"bucket-key", strings.Join(o.BucketKey, ",")}, {"partition-by", strings.Join(o.PartitionBy, ",")},
 		{"primary-key", strings.Join(o.PrimaryKey, ",")}, {"merge", cmp.Or(o.Merge, merge)}, {"version-column", o.VersionColumn},
 		{"aggregate", strings.Join(aggregates, ",")}, {"retention", age}, {"retention-bytes", size}, {"compression", o.Compression},
+		{"add-columns", addColumns},
 	}
 }
 

@@ -30,6 +30,14 @@ const (
 	BufferBytes = 256 << 10
 )
 
+// ActionTimeout bounds an action. That of alter_table is long, because it may have to read a whole table.
+func ActionTimeout(name string) time.Duration {
+	if name == protocol.ActionAlterTable {
+		return time.Hour
+	}
+	return CallTimeout
+}
+
 // Pool holds one connection per node. It is safe for concurrent use.
 type Pool struct {
 	options func(protocol.Node) []grpc.DialOption
@@ -109,7 +117,7 @@ func (c *Conn) withIndex(ctx context.Context) context.Context {
 
 // Action runs an action and decodes its result, unless that is nil.
 func (c *Conn) Action(ctx context.Context, name string, body, result any) error {
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ActionTimeout(name))
 	defer cancel()
 	stream, err := c.flight.DoAction(c.withIndex(ctx), &flight.Action{Type: name, Body: JSON(body)})
 	if err != nil {

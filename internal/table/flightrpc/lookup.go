@@ -91,9 +91,7 @@ func (s *lookupStream) reply() (arrow.RecordBatch, error) {
 	var data flight.FlightData
 	err := s.receive(&data)
 	if err == nil && s.rows == nil {
-		var announced *arrowbatch.StreamDecoder
-		if announced, err = arrowbatch.NewStreamDecoder(data.DataHeader); err == nil {
-			s.rows = arrowcast.PlainSchema(announced.Schema())
+		if s.rows, err = PlainSchema(&data); err == nil {
 			err = s.receive(&data)
 		}
 	}
@@ -101,6 +99,15 @@ func (s *lookupStream) reply() (arrow.RecordBatch, error) {
 		return nil, err
 	}
 	return Rows(&data, s.rows)
+}
+
+// PlainSchema decodes the first message of a stream from a Tidemark server. Extension columns get their storage type.
+func PlainSchema(data *flight.FlightData) (*arrow.Schema, error) {
+	announced, err := arrowbatch.NewStreamDecoder(data.DataHeader)
+	if err != nil {
+		return nil, err
+	}
+	return arrowcast.PlainSchema(announced.Schema()), nil
 }
 
 // Rows decodes a batch from a Tidemark server, which validated the values when they were written.

@@ -53,7 +53,8 @@ var actions = map[string]action{
 	protocol.ActionCreateTable:     newAction("Create a table: {name, schema, options}", (*tableservice.Service).CreateTable),
 	protocol.ActionListTables:      newAction("List tables: {database}", (*tableservice.Service).ListTables),
 	protocol.ActionDescribeTable:   newAction("Get a table's options, schemas and buckets: {name}", (*tableservice.Service).DescribeTable),
-	protocol.ActionAlterTable:      newAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression}", (*tableservice.Service).AlterTable),
+	protocol.ActionAlterTable:      newAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, add_columns}", (*tableservice.Service).AlterTable),
+	protocol.ActionAddColumns:      newAction("Add the columns that a write needs, if the table allows it: {name, schema}", (*tableservice.Service).AddColumns),
 	protocol.ActionDropTable:       newAction("Drop a table: {name}", withoutResult((*tableservice.Service).DropTable)),
 	protocol.ActionCreatePartition: newAction("Create a partition unless it exists: {name, key}", (*tableservice.Service).CreatePartition),
 	protocol.ActionDropPartition:   newAction("Drop a partition: {name, key}", withoutResult((*tableservice.Service).DropPartition)),
@@ -73,7 +74,7 @@ func (s *service) DoAction(request *flight.Action, stream flight.FlightService_D
 	if !ok {
 		return invalid("unknown action %q", request.Type)
 	}
-	ctx, cancel := context.WithTimeout(stream.Context(), flightrpc.CallTimeout)
+	ctx, cancel := context.WithTimeout(stream.Context(), flightrpc.ActionTimeout(request.Type))
 	defer cancel()
 	result, err := a.run(s.Tables, ctx, request.Body)
 	if s.reportIndex(ctx); err != nil {

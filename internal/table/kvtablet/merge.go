@@ -3,6 +3,7 @@ package kvtablet
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -39,7 +40,11 @@ func newMerger(table protocol.Options, versions []arrowcast.Version, w Write, li
 	m := &merger{rowSet: newRowSet(versions), limit: limit, input: w.Rows, key: table.PrimaryKey, keepFirst: table.Merge == protocol.MergeFirst, requested: w.Changes}
 	m.rows = make([][]byte, 0, 2*w.Rows.NumRows())
 	written := m.newest.At(m.newest.Shared(w.Columns))
-	rows, err := arrowcast.ByID(w.Columns, written).Convert(w.Rows)
+	convert := arrowcast.Lossless
+	if len(w.Changes) > 0 && slices.Min(w.Changes) == arrowbatch.Delete { // deletes store no values
+		convert = arrowcast.ByID
+	}
+	rows, err := convert(w.Columns, written).Convert(w.Rows)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +68,10 @@ func (m *merger) merge(old []byte, row int) ([]byte, error) {
 		change = m.requested[row]
 	}
 	if old != nil {
-		old = m.upgrade(old)
+		var err error
+		if old, err = m.upgrade(old); err != nil {
+			return nil, err
+		}
 	}
 	switch {
 	case change == arrowbatch.Delete && old != nil:

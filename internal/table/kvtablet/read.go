@@ -80,7 +80,11 @@ func (t *Tablet) lookupKeys(keys arrow.RecordBatch, limit int) (*rowSet, error) 
 	found.rows = make([][]byte, 0, len(entryOf))
 	for _, at := range entryOf {
 		if value := entries[at].value; value != nil {
-			found.add(found.upgrade(value))
+			value, err := found.upgrade(value)
+			if err != nil {
+				return nil, err
+			}
+			found.add(value)
 			if found.size += len(value); found.bytes() > limit {
 				return nil, ErrResultTooLarge
 			}
@@ -96,7 +100,10 @@ func (t *Tablet) lookupPrefixes(keys arrow.RecordBatch, limit int) (found *rowSe
 		for row := 0; row < int(keys.NumRows()) && it.Error() == nil; row++ {
 			prefix := encoder.Append(nil, row)
 			for ok := it.SeekGE(prefix); ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {
-				if found.addCopy(it.Value()); found.bytes() > limit {
+				if err := found.addCopy(it.Value()); err != nil {
+					return err
+				}
+				if found.bytes() > limit {
 					return ErrResultTooLarge
 				}
 			}
@@ -142,7 +149,9 @@ func (s *Scan) Next(limit int64) (Rows, error) {
 				ok = it.First()
 			}
 			for ; ok && found.bytes() < scanBytes && int64(len(found.rows)) < limit; ok = it.Next() {
-				found.addCopy(it.Value())
+				if err := found.addCopy(it.Value()); err != nil {
+					return err
+				}
 			}
 			if s.next = nil; ok {
 				s.next = bytes.Clone(it.Key())

@@ -43,7 +43,7 @@ type rowSet struct {
 	arena
 	versions  []arrowcast.Version
 	newest    arrowcast.Version
-	positions map[int16][]int // of the newest columns in older versions
+	upgrades  map[int16]rowcodec.Converter // from older versions
 	rows      [][]byte
 	nullBytes int // what a decoded row can take beyond its cells
 }
@@ -58,35 +58,33 @@ func newRowSet(versions []arrowcast.Version) *rowSet {
 }
 
 // upgrade returns a value in the newest schema.
-func (s *rowSet) upgrade(value []byte) []byte {
+func (s *rowSet) upgrade(value []byte) ([]byte, error) {
 	id := int16(binary.LittleEndian.Uint16(value))
 	if id == s.newest.ID {
-		return value
+		return value, nil
 	}
-	old := s.versions[id]
-	if s.positions == nil {
-		s.positions = map[int16][]int{}
+	if s.upgrades == nil {
+		s.upgrades = map[int16]rowcodec.Converter{}
 	}
-	if s.positions[id] == nil {
-		s.positions[id] = old.Positions(s.newest)
-	}
-	cells, rest := make([][]byte, len(old.Fields)), value[schemaIDSize:]
-	for i := range cells {
-		cells[i], rest = rowcodec.NextCell(rest)
+	if old := s.versions[id]; s.upgrades[id] == nil {
+		s.upgrades[id] = rowcodec.NewRowConverter(old.Schema, s.newest.Schema, arrowcast.MapIDs(old, s.newest))
 	}
 	out := startValue(make([]byte, 0, len(value)+len(s.newest.Fields)), s.newest.ID)
-	for i, at := range s.positions[id] {
-		var cell []byte
-		if at >= 0 {
-			cell = rowcodec.Widen(old.Schema.Field(at).Type, s.newest.Schema.Field(i).Type, cells[at])
-		}
-		out = rowcodec.AppendCell(out, cell)
+	out, err := s.upgrades[id](out, value[schemaIDSize:])
+	if err != nil {
+		return nil, fmt.Errorf("%w: a stored row of schema version %d, column %w", arrowcast.ErrMismatch, id, err)
 	}
-	return out
+	return out, nil
 }
 
 // addCopy adds a value of any version.
-func (s *rowSet) addCopy(value []byte) { s.add(s.copy(s.upgrade(value))) }
+func (s *rowSet) addCopy(value []byte) error {
+	value, err := s.upgrade(value)
+	if err == nil {
+		s.add(s.copy(value))
+	}
+	return err
+}
 
 func (s *rowSet) add(value []byte) { s.rows = append(s.rows, value[schemaIDSize:]) }
 

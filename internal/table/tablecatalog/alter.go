@@ -4,28 +4,32 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/meta/tableschema"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
+// ValueCheck returns an error unless all of a table's stored values of some columns convert from one version to the next.
+type ValueCheck func(ctx context.Context, t *Table, from, to arrowcast.Version) error
+
 // Alter checks the whole alteration, then changes the schema, the buckets and the options in that order. A concurrent
-// change of the same part is a conflict of package meta.
-func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration) (*Table, error) {
-	fields, ids, err := t.alterColumns(a)
+// change of the same part is a conflict of package meta. checkValues is called for columns that get a finer time unit.
+func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, checkValues ValueCheck) (*Table, error) {
+	next, err := t.nextSchema(a)
 	if err != nil {
 		return nil, err
 	}
-	schema, options := arrow.NewSchema(fields, nil), t.Options
+	options := t.Options
 	options.Buckets = cmp.Or(a.Buckets, options.Buckets)
 	options.RetentionMs = *cmp.Or(a.RetentionMs, &options.RetentionMs)
 	options.RetentionBytes = *cmp.Or(a.RetentionBytes, &options.RetentionBytes)
 	options.Compression = *cmp.Or(a.Compression, &options.Compression)
-	switch options, err = resolveOptions(options, schema); {
+	options.AddColumns = *cmp.Or(a.AddColumns, &options.AddColumns)
+	switch options, err = resolveOptions(options, next.Schema); {
 	case err != nil:
 		return nil, err
 	case options.Buckets < t.Buckets:
@@ -33,26 +37,38 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration) (*
 	case options.Buckets > t.Buckets && len(options.BucketKey) > 0:
 		return nil, invalid("more buckets would move the keys of a table that has a bucket key or primary key")
 	}
-	if newest := t.Newest(); !schema.Equal(newest.Schema) || !slices.Equal(ids, newest.Fields) {
-		message, err := encodeSchema(fields, ids, arrow.Metadata{}) // the old metadata may describe the old columns
-		if err != nil {
+	if next.needsUpgrade || options.AddColumns {
+		if err := c.checkUpgraded(); err != nil {
 			return nil, err
 		}
-		if _, err := meta.NewTables(c.log).AddSchema(ctx, t.ID, newest.ID, message); err != nil {
+	}
+	if finer := next.At(arrowcast.FinerUnits(t.Newest(), next.Version)); len(finer.Fields) > 0 {
+		if err := checkValues(ctx, t, t.Newest().At(t.Newest().Shared(finer)), finer); err != nil {
 			return nil, err
 		}
+	}
+	if err := c.addSchema(ctx, t, next); err != nil {
+		return nil, err
 	}
 	if options.Buckets > t.Buckets {
 		if err := meta.NewTables(c.log).AddBuckets(ctx, t.ID, t.Buckets, options.Buckets-t.Buckets); err != nil {
 			return nil, err
 		}
 	}
-	if a.RetentionMs != nil || a.RetentionBytes != nil || a.Compression != nil {
+	if a.ChangesOptions() {
 		if err := c.storeOptions(ctx, t, options); err != nil {
 			return nil, err
 		}
 	}
 	return c.ByID(t.ID)
+}
+
+// checkUpgraded refuses a schema change or option that a node of an earlier release would misread.
+func (c *Catalog) checkUpgraded() error {
+	if c.log.View().Level() < meta.LevelRecovery {
+		return fmt.Errorf("%w: this change needs every node of the cluster to run release 0.3.0 or later", meta.LevelTooLow)
+	}
+	return nil
 }
 
 func (c *Catalog) storeOptions(ctx context.Context, t *Table, options protocol.Options) error {
@@ -67,59 +83,56 @@ func (c *Catalog) storeOptions(ctx context.Context, t *Table, options protocol.O
 	return err
 }
 
-func (t *Table) alterColumns(a protocol.Alteration) ([]arrow.Field, []int32, error) {
-	o, fields, ids := t.Options, t.Newest().Schema.Fields(), slices.Clone(t.Newest().Fields)
-	find := func(among []arrow.Field, name string, keepsName bool) (int, error) {
-		at := slices.IndexFunc(among, func(f arrow.Field) bool { return f.Name == name })
-		switch {
-		case at < 0:
-			return 0, invalid("table %q has no column %q", t.Name, name)
-		case slices.Contains(slices.Concat(o.PrimaryKey, o.BucketKey, o.PartitionBy), name):
-			return 0, invalid("column %q is a key or partition column and cannot change", name)
-		case !keepsName && (name == o.VersionColumn || o.Aggregates[name] != ""):
-			return 0, invalid("column %q is used by the merge rule and can only be widened", name)
-		}
-		return at, nil
-	}
-	for _, name := range a.Drop {
-		at, err := find(fields, name, false)
-		if err != nil {
-			return nil, nil, err
-		}
-		fields, ids = slices.Delete(fields, at, at+1), slices.Delete(ids, at, at+1)
-	}
-	before := slices.Clone(fields)
-	for name, to := range a.Rename {
-		at, err := find(before, name, false)
-		if err != nil {
-			return nil, nil, err
-		}
-		fields[at].Name = to
-	}
-	for _, f := range plainFields(a.Widen) {
-		at, err := find(fields, f.Name, true)
-		if err != nil {
-			return nil, nil, err
-		}
-		if !arrowcast.Castable(fields[at].Type, f.Type) || arrowcast.IsExtension(fields[at]) {
-			return nil, nil, invalid("column %q cannot be widened from %s to %s", f.Name, fields[at].Type, f.Type)
-		}
-		fields[at].Type = f.Type
-	}
-	last := int32(0)
-	for _, v := range t.Versions {
-		last = max(last, slices.Max(v.Fields))
-	}
-	for _, f := range plainFields(a.Add) {
-		last++
-		fields, ids = append(fields, f), append(ids, last)
-	}
-	return fields, ids, nil
+// proposal is a checked version of a table's schema that is not stored yet.
+type proposal struct {
+	arrowcast.Version
+	message      []byte // nil if the schema does not change
+	needsUpgrade bool   // nodes below metadata level 4 would refuse or misread it
 }
 
-func plainFields(s protocol.Schema) []arrow.Field {
-	if s.Schema == nil {
+func (c *Catalog) addSchema(ctx context.Context, t *Table, next proposal) error {
+	if next.message == nil {
 		return nil
 	}
-	return arrowcast.PlainSchema(s.Schema).Fields()
+	_, err := meta.NewTables(c.log).AddSchema(ctx, t.ID, t.Newest().ID, next.message)
+	return err
+}
+
+func (t *Table) nextSchema(a protocol.Alteration) (next proposal, err error) {
+	root, err := t.alterColumns(a)
+	if err != nil {
+		return next, err
+	}
+	newest := t.Newest()
+	stored, _ := t.Columns(newest.ID)
+	fields, columnIDs, last := make([]arrow.Field, len(root.children)), make([]int32, len(root.children)), t.lastColumnID
+	for i, column := range root.children {
+		var marked bool
+		fields[i], marked = column.build(len(t.Versions))
+		next.needsUpgrade = next.needsUpgrade || marked
+		if column.previous >= 0 {
+			columnIDs[i] = stored[column.previous].ID
+		} else {
+			last++
+			columnIDs[i] = last
+		}
+	}
+	schema := arrow.NewSchema(fields, nil)
+	if !next.needsUpgrade && last == t.lastColumnID && schema.Equal(newest.Schema) {
+		return proposal{Version: newest}, nil
+	}
+	if next.message, err = encodeSchema(fields, columnIDs, arrow.Metadata{}); err != nil { // the old metadata may describe the old columns
+		return next, err
+	}
+	decoded, _ := tableschema.Decode(next.message) // encodeSchema has read it
+	before, used := tableschema.Schema{Columns: stored}, func(id int32) bool { return id <= t.lastColumnID }
+	if decoded.Follows(before, used) != nil || next.needsUpgrade {
+		next.needsUpgrade = true
+		if err := decoded.FollowsLosslessly(before, used); err != nil {
+			return next, invalid("%v", err)
+		}
+	}
+	ids := t.fieldIDs.Next(decoded)
+	next.Version = arrowcast.Version{ID: newest.ID + 1, Schema: arrowcast.PlainSchema(schema), Fields: ids.Columns, Nested: ids.Nested}
+	return next, nil
 }

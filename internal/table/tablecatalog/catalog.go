@@ -140,6 +140,11 @@ func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema,
 	if err != nil {
 		return nil, err
 	}
+	if options.AddColumns {
+		if err := c.checkUpgraded(); err != nil {
+			return nil, err
+		}
+	}
 	fields, ids := schema.Fields(), make([]int32, schema.NumFields())
 	for i, f := range fields {
 		ids[i], fields[i].Nullable = int32(i), f.Nullable && !slices.Contains(options.PrimaryKey, f.Name)

@@ -26,10 +26,15 @@ type Table struct {
 	Versions []arrowcast.Version
 
 	optionsVersion uint64
+	fieldIDs       tableschema.FieldIDs // of the newest version
+	lastColumnID   int32                // the highest in the stored schemas, whose ids are not those of Versions
 }
 
 // Newest returns the current version of the schema.
 func (t *Table) Newest() arrowcast.Version { return t.Versions[len(t.Versions)-1] }
+
+// LastFieldID returns the highest id that a column or nested field of any version has.
+func (t *Table) LastFieldID() int32 { return t.fieldIDs.Last }
 
 // Version returns a version of the schema, or an [ErrNotFound].
 func (t *Table) Version(id int16) (arrowcast.Version, error) {
@@ -77,7 +82,7 @@ func (c *Catalog) ByID(id meta.TableID) (*Table, error) {
 		if cached.Table == stored && cached.optionsVersion == altered.Version {
 			return cached, nil
 		}
-		t.Versions = slices.Clip(cached.Versions)
+		t.Versions, t.fieldIDs, t.lastColumnID = slices.Clip(cached.Versions), cached.fieldIDs, cached.lastColumnID
 	}
 	if err := t.decode(altered.Value); err != nil {
 		return nil, fmt.Errorf("table %q: %w", t.Name, err)
@@ -107,12 +112,14 @@ func (t *Table) decode(options []byte) (err error) {
 		if err != nil {
 			return err
 		}
-		version := arrowcast.Version{ID: int16(id), Schema: arrowcast.PlainSchema(schema)}
 		columns, _ := t.Columns(int16(id))
 		for _, column := range columns {
-			version.Fields = append(version.Fields, column.ID)
+			t.lastColumnID = max(t.lastColumnID, column.ID)
 		}
-		t.Versions = append(t.Versions, version)
+		t.fieldIDs = t.fieldIDs.Next(tableschema.Schema{Columns: columns})
+		t.Versions = append(t.Versions, arrowcast.Version{
+			ID: int16(id), Schema: arrowcast.PlainSchema(schema), Fields: t.fieldIDs.Columns, Nested: t.fieldIDs.Nested,
+		})
 	}
 	return nil
 }
@@ -121,8 +128,7 @@ func (t *Table) decode(options []byte) (err error) {
 func encodeSchema(fields []arrow.Field, ids []int32, metadata arrow.Metadata) ([]byte, error) {
 	fields = slices.Clone(fields)
 	for i, f := range fields {
-		fields[i].Metadata = arrow.NewMetadata(
-			append(slices.Clone(f.Metadata.Keys()), tableschema.FieldIDKey), append(slices.Clone(f.Metadata.Values()), strconv.Itoa(int(ids[i]))))
+		fields[i] = arrowcast.WithMetadata(f, tableschema.FieldIDKey, strconv.Itoa(int(ids[i])))
 	}
 	message := arrowbatch.EncodeSchema(arrow.NewSchema(fields, &metadata))
 	if len(message) > tableschema.MaxBytes { // pandas describes every column once more in the metadata

@@ -9,7 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// alterOptions is the part of alter_table that changes retention or compression.
+// alterOptions is the part of alter_table that changes options.
 const alterOptions = "alter_table options"
 
 // access has the right that each op and action needs. A call without a row is refused.
@@ -36,6 +36,7 @@ var access = map[string]func(ctx context.Context, name string) error{
 	protocol.ActionDescribeTable:   onTable(auth.Describe),
 	protocol.ActionAlterTable:      onTable(auth.Alter),
 	alterOptions:                   onTable(auth.AlterConfigs),
+	protocol.ActionAddColumns:      onTable(auth.Write),
 	protocol.ActionDropTable:       onTable(auth.Delete),
 	protocol.ActionCreatePartition: onTable(auth.Write),
 	protocol.ActionDropPartition:   onTable(auth.Delete),

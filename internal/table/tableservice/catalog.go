@@ -78,27 +78,6 @@ func (s *Service) DescribeTable(ctx context.Context, body protocol.Named) (*prot
 	return s.describe(body.Name)
 }
 
-// AlterTable changes a table's columns or options.
-func (s *Service) AlterTable(ctx context.Context, body protocol.AlterTable) (*protocol.Table, error) {
-	call := protocol.ActionAlterTable
-	if body.RetentionMs != nil || body.RetentionBytes != nil || body.Compression != nil {
-		if err := authorize(ctx, alterOptions, body.Name); err != nil {
-			return nil, err
-		}
-		if len(body.Drop)+len(body.Rename) == 0 && body.Add.Schema == nil && body.Widen.Schema == nil && body.Buckets == 0 {
-			call = alterOptions
-		}
-	}
-	t, err := s.table(ctx, call, body.Name)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := s.o.Catalog.Alter(ctx, t, body.Alteration); err != nil {
-		return nil, err
-	}
-	return s.describe(body.Name)
-}
-
 // DropTable removes a table and its rows.
 func (s *Service) DropTable(ctx context.Context, body protocol.Named) error {
 	t, err := s.table(ctx, protocol.ActionDropTable, body.Name)

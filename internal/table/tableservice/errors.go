@@ -85,7 +85,7 @@ var kinds = []struct {
 	{Exists, []error{tablecatalog.ErrExists}},
 	{OutOfRange, []error{tablet.ErrOffsetOutOfRange}},
 	{Precondition, []error{tablet.ErrOutOfOrderSequence, tablet.ErrWriterFenced, meta.SchemaLimit, meta.LevelTooLow}},
-	{Aborted, []error{meta.SchemaConflict, meta.BucketConflict, meta.ConfigConflict}},
+	{Aborted, []error{meta.SchemaConflict, meta.BucketConflict, meta.ConfigConflict, arrowcast.ErrDropped}},
 	{Exhausted, []error{stream.ErrOverCapacity, meta.ErrNoSpace}},
 	{Invalid, []error{
 		arrowbatch.ErrCorrupt, arrowbatch.ErrTooLarge, arrowbatch.ErrSchema, arrowcast.ErrMismatch, tablecatalog.ErrInvalid,

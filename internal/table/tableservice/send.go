@@ -36,7 +36,7 @@ func (sc *scanner) projection(schemaID int16) (projection, error) {
 	}
 	p := projection{stored: stored.Schema, positions: stored.Shared(sc.selected)}
 	p.result = stored.At(p.positions)
-	p.exact = slices.EqualFunc(p.result.Schema.Fields(), sc.schema.Fields(), func(a, b arrow.Field) bool { return arrow.TypeEqual(a.Type, b.Type) })
+	p.exact = !sc.ticket.Changes && p.result.Identical(sc.selected)
 	if sc.projections == nil {
 		sc.projections = map[int16]projection{}
 	}
@@ -120,7 +120,7 @@ func (sc *scanner) sendCurrentRows() error {
 		if rows.NumRows() == 0 {
 			break
 		}
-		if len(rows.Version.Shared(sc.selected)) < len(sc.selected.Fields) && rows.Version.ID > sc.selected.ID {
+		if rows.Version.ID > sc.selected.ID && !rows.Version.Has(sc.selected) {
 			return Errorf(Aborted, "a selected column was dropped; read the table again")
 		}
 		info := sc.position(true)

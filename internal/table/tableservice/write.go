@@ -8,7 +8,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -35,15 +34,14 @@ type Input struct {
 // Writer converts batches to a table's schema and appends them to its buckets. It is not safe for concurrent use.
 type Writer struct {
 	*Service
-	command   protocol.Put
-	options   WriterOptions
-	table     *tablecatalog.Table
-	columns   arrowcast.Version // that are stored
-	converter *arrowcast.Converter
-	router    *routing.Router
-	acks      *acks
-	only      *sink // of a write to one bucket
-	sinks     map[routing.Target]*sink
+	binding
+	command protocol.Put
+	options WriterOptions
+	table   *tablecatalog.Table
+	router  *routing.Router
+	acks    *acks
+	only    *sink // of a write to one bucket
+	sinks   map[routing.Target]*sink
 }
 
 // CheckPut returns an error unless the fields of a command go together.
@@ -74,6 +72,7 @@ func (s *Service) OpenWriter(ctx context.Context, command protocol.Put, schema *
 	if err := w.matchColumns(ctx, schema); err != nil {
 		return nil, err
 	}
+	w.router = routing.New(w.table.Options)
 	if command.Op == protocol.OpAppend {
 		// The writer stays with one tablet: a reopened one could lack batches that it has submitted.
 		local, err := s.openBucket(ctx, *command.Bucket)
@@ -93,6 +92,9 @@ func (w *Writer) Write(ctx context.Context, batch Input) error {
 		if err := w.o.CheckSpace(); err != nil {
 			return Errorf(Exhausted, "%v", err)
 		}
+	}
+	if err := w.followSchema(); err != nil {
+		return err
 	}
 	if w.only != nil {
 		return w.appendBatch(ctx, w.only, batch)
@@ -136,26 +138,6 @@ func (w *Writer) findTable(ctx context.Context, schema *arrow.Schema) (*tablecat
 	return t, err
 }
 
-func (w *Writer) matchColumns(ctx context.Context, input *arrow.Schema) error {
-	if w.command.Delete && !w.table.Keyed() {
-		return invalid("table %q has no primary key to delete by", w.table.Name)
-	}
-	version, err := w.version(ctx, w.table, w.command.SchemaID)
-	if err != nil {
-		return err
-	}
-	if w.columns, err = version.Select(arrowcast.Names(routing.WriteSchema(w.table.Options, version.Schema, input))); err != nil {
-		return err
-	}
-	match := arrowcast.ByName
-	if w.command.SchemaID != nil {
-		match = arrowcast.Exact
-	}
-	w.router = routing.New(w.table.Options)
-	w.converter, err = match(input, w.columns.Schema)
-	return err
-}
-
 // codec returns the compression for a batch that arrived with the given one.
 func (w *Writer) codec(sent arrowbatch.Codec) arrowbatch.Codec {
 	if codec, err := arrowbatch.ParseCodec(w.table.Options.Compression); err == nil && w.table.Options.Compression != "" {
@@ -180,6 +162,9 @@ func (w *Writer) appendBatch(ctx context.Context, to *sink, batch Input) error {
 	}
 	rows, err := w.converter.Convert(batch.Rows)
 	if err != nil {
+		return err
+	}
+	if err := w.checkReadable(rows, info.Sequence); err != nil {
 		return err
 	}
 	if err := w.checkRouting(rows, to.bucket); err != nil {
@@ -216,6 +201,9 @@ func (w *Writer) route(ctx context.Context, batch Input) error {
 	}
 	result := &protocol.Routed{Buckets: []protocol.RoutedRows{}}
 	err := w.converter.Each(batch.Rows, func(rows arrow.RecordBatch) error {
+		if err := w.checkReadable(rows, nil); err != nil {
+			return err
+		}
 		groups, err := w.router.Route(rows)
 		if err == nil && w.command.Delete { // a delete creates no partition
 			groups, err = w.inExistingPartitions(ctx, groups)

@@ -1,0 +1,137 @@
+package arrowcast
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+)
+
+func sameName(a, b arrow.Field) bool { return a.Name == b.Name }
+
+// describe names a column, or a field of the struct at the path parent.
+func describe(parent, name string) string {
+	if parent == "" {
+		return fmt.Sprintf("column %q", name)
+	}
+	return fmt.Sprintf("field %q", parent+name)
+}
+
+// matchNames maps the plain columns of a row, or the fields of a struct. parent is empty or a path that ends with a dot.
+func matchNames(from, to []arrow.Field, parent string) (rowcodec.Mapping, error) {
+	m := rowcodec.Mapping{Children: slices.Repeat([]rowcodec.Mapping{{Source: -1}}, len(to))}
+	positions := make(map[string]int, len(to))
+	for i, f := range to {
+		positions[f.Name] = i
+	}
+	inOrder := slices.EqualFunc(from, to, sameName) // a struct may repeat a name
+	for i, f := range from {
+		at, known := positions[f.Name]
+		switch {
+		case inOrder:
+			at = i
+		case !known:
+			return m, mismatch("the table has no %s", describe(parent, f.Name))
+		case m.Children[at].Source >= 0:
+			return m, mismatch("%s appears twice", describe(parent, f.Name))
+		}
+		child, err := matchTypes(f.Type, to[at].Type, parent, f.Name)
+		if err != nil {
+			return m, err
+		}
+		child.Source = i
+		m.Children[at] = child
+	}
+	for i, f := range to {
+		if m.Children[i].Source < 0 && !f.Nullable {
+			return m, mismatch("%s is missing and cannot be null", describe(parent, f.Name))
+		}
+	}
+	return m, nil
+}
+
+func matchTypes(from, to arrow.DataType, parent, name string) (m rowcodec.Mapping, err error) {
+	switch {
+	case from.ID() == arrow.NULL:
+		return m, nil
+	case !sameKind(from, to) && rowcodec.NewCast(from, to) == nil && !resizesBinary(from, to):
+		return m, mismatch("%s is %s, the table has %s", describe(parent, name), from, to)
+	case from.ID() == arrow.STRUCT:
+		return matchNames(Children(from), Children(to), parent+name+".")
+	}
+	targets := Children(to)
+	for i, f := range Children(from) {
+		child, err := matchTypes(f.Type, targets[i].Type, parent, name)
+		if err != nil {
+			return m, err
+		}
+		child.Source = i
+		m.Children = append(m.Children, child)
+	}
+	return withEntries(m, to), nil
+}
+
+// withEntries adapts a mapping of [Children] to the layout of a map, whose one child is a struct of the key and value.
+func withEntries(m rowcodec.Mapping, t arrow.DataType) rowcodec.Mapping {
+	if t.ID() == arrow.MAP {
+		return rowcodec.Mapping{Children: []rowcodec.Mapping{m}}
+	}
+	return m
+}
+
+func resizesBinary(from, to arrow.DataType) bool {
+	variable := func(t arrow.DataType) bool { return t.ID() == arrow.BINARY || t.ID() == arrow.LARGE_BINARY }
+	return from.ID() == arrow.FIXED_SIZE_BINARY && variable(to) || variable(from) && to.ID() == arrow.FIXED_SIZE_BINARY
+}
+
+// sameKind reports whether two plain types differ at most in the width of offsets and in their children.
+func sameKind(from, to arrow.DataType) bool {
+	both := func(ids ...arrow.Type) bool { return slices.Contains(ids, from.ID()) && slices.Contains(ids, to.ID()) }
+	if both(arrow.SPARSE_UNION) {
+		return slices.EqualFunc(Children(from), Children(to), sameName)
+	}
+	return both(arrow.STRING, arrow.LARGE_STRING) || both(arrow.BINARY, arrow.LARGE_BINARY) || both(arrow.STRUCT) || both(arrow.MAP) ||
+		both(arrow.LIST, arrow.LARGE_LIST, arrow.FIXED_SIZE_LIST) || arrow.TypeEqual(from, to)
+}
+
+// sameValues reports whether two plain types differ at most in the width of offsets and in nullability.
+func sameValues(from, to arrow.DataType) bool {
+	if from.ID() == arrow.NULL {
+		return true
+	}
+	return sameKind(from, to) && slices.EqualFunc(Children(from), Children(to), func(a, b arrow.Field) bool {
+		return (from.ID() != arrow.STRUCT || a.Name == b.Name) && sameValues(a.Type, b.Type)
+	})
+}
+
+// MapIDs maps a row of one version to another by field ids.
+func MapIDs(from, to Version) rowcodec.Mapping {
+	var match func(fromIDs, toIDs []int32, fields []arrow.Field) rowcodec.Mapping
+	match = func(fromIDs, toIDs []int32, fields []arrow.Field) (m rowcodec.Mapping) {
+		kept := make([]bool, len(fromIDs))
+		for i, id := range toIDs {
+			source := i
+			if i >= len(fromIDs) || fromIDs[i] != id {
+				source = slices.Index(fromIDs, id)
+			}
+			var child rowcodec.Mapping
+			if source >= 0 {
+				kept[source] = true
+			}
+			if source >= 0 && len(from.Nested[id]) > 0 && len(to.Nested[id]) > 0 {
+				child = withEntries(match(from.Nested[id], to.Nested[id], Children(fields[i].Type)), fields[i].Type)
+			}
+			child.Source = source
+			m.Children = append(m.Children, child)
+		}
+		for at := range kept {
+			if !kept[at] {
+				m.Dropped = append(m.Dropped, at)
+			}
+		}
+		return m
+	}
+	return match(from.Fields, to.Fields, to.Schema.Fields())
+}
