@@ -85,6 +85,9 @@ func (c CompactStream) sources(t *transition) ([]*catalog.StreamObjectState, Res
 	sources := make([]*catalog.StreamObjectState, 0, len(c.Sources))
 	replaced := make(map[catalog.ObjectID]struct{}, len(c.Sources))
 	for i, id := range c.Sources {
+		if c.isNewComponent(t, i) {
+			continue
+		}
 		o, known := t.next.objects.get(id)
 		if _, twice := replaced[id]; twice || !known || o.Stream != c.Stream {
 			return nil, reject(InvalidArgument, "object %d does not belong to stream %d", id, c.Stream)
@@ -95,6 +98,9 @@ func (c CompactStream) sources(t *transition) ([]*catalog.StreamObjectState, Res
 		replaced[id] = struct{}{}
 		sources = append(sources, o)
 	}
+	if len(sources) == 0 {
+		return nil, reject(InvalidArgument, "no object is replaced")
+	}
 	for _, id := range c.DeadComponents {
 		_, source := replaced[id]
 		if id < 0 || id >= t.next.NextObject() || !source && (t.next.isLive(id) || t.next.IsPrepared(id)) {
@@ -102,6 +108,14 @@ func (c CompactStream) sources(t *transition) ([]*catalog.StreamObjectState, Res
 		}
 	}
 	return sources, Result{}
+}
+
+// isNewComponent reports whether the i-th source is a prepared object that the new composite links. Below [LevelRecovery]
+// every node must reject that, as older builds do.
+func (c CompactStream) isNewComponent(t *transition, i int) bool {
+	id := c.Sources[i]
+	return t.next.level >= LevelRecovery && c.Operations[i] == catalog.KeepData && t.next.IsPrepared(id) &&
+		c.Attributes.IsComposite() && c.Object != catalog.NoObject && c.Object != id
 }
 
 // check rejects a compaction that would lose records.
@@ -140,9 +154,11 @@ func (c CompactStream) check(t *transition, row *streamRow, sources []*catalog.S
 // swap puts the new object in the place of its sources.
 func (c CompactStream) swap(t *transition, sources []*catalog.StreamObjectState) {
 	dataMs := int64(math.MaxInt64)
-	for i, o := range sources {
+	for _, o := range sources {
 		dataMs = min(dataMs, o.DataMs)
-		t.destroy(o.Object, c.Operations[i])
+	}
+	for i, id := range c.Sources {
+		t.destroy(id, c.Operations[i])
 	}
 	for _, id := range c.DeadComponents {
 		t.destroy(id, catalog.Delete)

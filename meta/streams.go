@@ -99,6 +99,28 @@ func (s *State) StreamObjects(id catalog.StreamID) []catalog.StreamObjectState {
 	return found
 }
 
+// StreamBytes returns how many bytes of objects in use belong to a stream, trimmed records included.
+func (s *State) StreamBytes(id catalog.StreamID) (bytes int64) {
+	row, known := s.streams.get(id)
+	if !known {
+		return 0
+	}
+	for _, p := range row.parts.all() {
+		if p.object != nil {
+			bytes += p.object.Size
+			continue
+		}
+		// The engine lists ranges in the order of the object's index.
+		i, found := slices.BinarySearchFunc(p.set.Ranges, p.start, func(r catalog.Range, start int64) int {
+			return cmp.Or(cmp.Compare(r.Stream, id), cmp.Compare(r.Start, start))
+		})
+		if found {
+			bytes += p.set.Ranges[i].Size
+		}
+	}
+	return bytes
+}
+
 // StreamObjectCount is how many stream objects there are.
 func (s *State) StreamObjectCount() int { return s.objects.len() }
 

@@ -99,6 +99,29 @@ func (s *Stream) Append(ctx context.Context, count int32, payload []byte) (base 
 	return ack.Base(), ack.Wait(ctx)
 }
 
+// Barrier proves that this node still owns the stream, without appending to it. The Ack succeeds once a write to the WAL
+// that began after the call, and every record submitted before it, is durable: so no other node had opened the stream
+// when Barrier was called. Its Base and End are the log end. Errors are [ErrClosed] and the engine's failure.
+func (s *Stream) Barrier() (*Ack, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.refused != nil {
+		return nil, s.mu.refused
+	}
+	ack := &Ack{stream: s, record: Record{Base: s.mu.next}, done: make(chan struct{})}
+	err := s.engine.trimmer.Barrier(func(_ int64, err error) {
+		if err != nil {
+			s.engine.fail(err)
+			ack.err = s.engine.Err()
+		}
+		close(ack.done)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return ack, nil
+}
+
 // Ack is the handle of a submitted record.
 type Ack struct {
 	stream *Stream

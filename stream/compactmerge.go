@@ -10,8 +10,8 @@ import (
 	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
-// merge copies a group of plain objects into one, without the dead blocks at its head (CP-14).
-func (c *compactor) merge(ctx context.Context, v streamView, group []catalog.StreamObjectState) error {
+// merge copies a group of plain objects into one, without the dead records at its head (CP-14).
+func (c *compactor) merge(ctx context.Context, v streamView, kind string, group []catalog.StreamObjectState) error {
 	begun := time.Now()
 	layouts, err := c.layouts(ctx, group)
 	if layouts == nil {
@@ -21,18 +21,21 @@ func (c *compactor) merge(ctx context.Context, v streamView, group []catalog.Str
 	for _, l := range layouts {
 		blocks = append(blocks, liveBlocks(planObject{id: l.Object, entries: l.Entries}, v.liveFrom())...)
 	}
-	change := catalog.StreamCompaction{Stream: v.ID, Epoch: v.Epoch, Start: blocks[0].Start, End: blocks[len(blocks)-1].End()}
+	change := catalog.StreamCompaction{Stream: v.ID, Epoch: v.Epoch, End: blocks[len(blocks)-1].End()}
 	for _, o := range group {
 		change.Sources, change.Operations = append(change.Sources, o.Object), append(change.Operations, catalog.Delete)
 	}
 	if change.Object, err = c.prepare(ctx, 1); err != nil {
 		return err
 	}
-	if change.Size, err = c.copyBlocks(ctx, change.Object, blocks); err != nil {
+	read := planOutput{blocks: blocks}.bytes()
+	index, size, err := c.copyLive(ctx, change.Object, blocks, v.liveFrom())
+	if err != nil {
 		c.discardUnless(ctx, err, change.Object)
 		return c.skipDamagedSource(v.ID, change.Sources, err)
 	}
-	return c.commitObjects(ctx, "minor", change, moved{planOutput{blocks: blocks}.bytes(), change.Size, begun})
+	change.Start, change.Size = index[0].Start, size
+	return c.commitObjects(ctx, kind, change, moved{read, size, begun})
 }
 
 // liveFrom returns where the view's stream starts.
@@ -40,8 +43,14 @@ func (v streamView) liveFrom() liveFrom {
 	return func(catalog.StreamID) (int64, bool) { return v.Start, true }
 }
 
-// copyBlocks writes an object of blocks, a few megabytes at a time, and returns its size.
+// copyBlocks writes an object of whole blocks and returns its size.
 func (c *compactor) copyBlocks(ctx context.Context, id catalog.ObjectID, blocks []planBlock) (int64, error) {
+	_, size, err := c.copyLive(ctx, id, blocks, everythingLives)
+	return size, err
+}
+
+// copyLive writes an object of the live records of blocks, a few megabytes at a time, and returns its index and size.
+func (c *compactor) copyLive(ctx context.Context, id catalog.ObjectID, blocks []planBlock, live liveFrom) (Index, int64, error) {
 	o := c.newCopier(id)
 	defer o.abort()
 	for len(blocks) > 0 {
@@ -50,18 +59,19 @@ func (c *compactor) copyBlocks(ctx context.Context, id catalog.ObjectID, blocks 
 			size += int64(blocks[n].Size)
 			n++
 		}
-		bytes, err := c.blocks().readBlocks(ctx, blocks[:n])
+		bytes, err := c.blocks().readLive(ctx, blocks[:n], live)
 		if err != nil {
-			return 0, err
+			return nil, 0, err
 		}
 		for i, b := range blocks[:n] {
 			if err := o.add(ctx, b.IndexEntry, bytes[i]); err != nil {
-				return 0, err
+				return nil, 0, err
 			}
 		}
 		blocks = blocks[n:]
 	}
-	return o.finish(ctx)
+	size, err := o.finish(ctx)
+	return o.index, size, err
 }
 
 // link makes a composite of the live parts of a group. Plain objects of the group leave the metadata and keep their
@@ -134,9 +144,10 @@ type moved struct {
 	begun         time.Time
 }
 
-// commitObjects replaces objects of one stream.
-func (c *compactor) commitObjects(ctx context.Context, kind string, change catalog.StreamCompaction, m moved) error {
-	var written []catalog.ObjectID
+// commitObjects replaces objects of one stream. written are new objects besides the change's own.
+func (c *compactor) commitObjects(
+	ctx context.Context, kind string, change catalog.StreamCompaction, m moved, written ...catalog.ObjectID,
+) error {
 	if change.Object != catalog.NoObject {
 		written = append(written, change.Object)
 	}

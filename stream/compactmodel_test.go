@@ -32,7 +32,6 @@ func TestF32_CompactionAgreesWithAModel(t *testing.T) {
 			c.plans.maxStreams = rapid.SampledFrom([]int{1, 3, 100}).Draw(t, "max streams")
 			c.plans.maxStreamObjects = rapid.SampledFrom([]int{1, 100}).Draw(t, "max stream objects")
 			c.majorBytes = int64(rapid.SampledFrom([]int{1000, 100_000}).Draw(t, "major"))
-			c.deadBytes = int64(rapid.SampledFrom([]int{0, 600}).Draw(t, "dead"))
 		}
 		// sometimes a job is interrupted at one of its calls.
 		during := func(job func(ctx context.Context) error) {
@@ -82,7 +81,7 @@ func TestF32_CompactionAgreesWithAModel(t *testing.T) {
 			"object round": func(t *rapid.T) {
 				c, s := d.compactor(config), rapid.IntRange(0, 3).Draw(t, "stream")
 				major := rapid.Bool().Draw(t, "major")
-				during(func(ctx context.Context) error { return c.objectRound(ctx, d.streams[s], major) })
+				during(func(ctx context.Context) error { return c.streamRound(ctx, d.streams[s], true, major) })
 			},
 			"clean": func(t *rapid.T) {
 				during(func(ctx context.Context) error {

@@ -28,7 +28,7 @@ func (c *compactor) objectRound(ctx context.Context, s catalog.StreamID, major b
 		return err
 	}
 	defer c.objectTurn.give()
-	steps := []func(context.Context, streamView) error{c.dropDead, c.rebuildFirst, c.mergeSmall}
+	steps := []func(context.Context, streamView) error{c.dropDead, c.mergeSmall}
 	if major {
 		steps = append(steps, c.linkAll)
 	}
@@ -176,7 +176,7 @@ func (c *compactor) objectGroups(v streamView, limit int64, composites bool) [][
 // mergeSmall merges small plain objects by copying them.
 func (c *compactor) mergeSmall(ctx context.Context, v streamView) error {
 	for _, group := range c.objectGroups(v, c.config.minorBytes, false) {
-		if err := c.merge(ctx, v, group); err != nil {
+		if err := c.merge(ctx, v, "minor", group); err != nil {
 			return err
 		}
 	}
@@ -191,29 +191,6 @@ func (c *compactor) linkAll(ctx context.Context, v streamView) error {
 		}
 	}
 	return nil
-}
-
-// rebuildFirst relinks the live part of the first object if it is a composite that is largely dead.
-func (c *compactor) rebuildFirst(ctx context.Context, v streamView) error {
-	live := v.live()
-	if len(live) == 0 || !live[0].Attributes.IsComposite() || c.damaged.has(live[0].Object) || live[0].Size <= c.config.deadBytes {
-		return nil
-	}
-	layouts, err := c.layouts(ctx, live[:1])
-	if layouts == nil {
-		return err
-	}
-	layout := layouts[0]
-	dead := int64(0)
-	for _, e := range layout.Entries {
-		if e.End() <= v.Start {
-			dead += int64(e.Size)
-		}
-	}
-	if dead <= c.config.deadBytes {
-		return nil
-	}
-	return c.link(ctx, v, "rebuild", live[:1])
 }
 
 // layouts reads the indexes of a group, a few at a time. It returns none if an object is damaged: then the group is left

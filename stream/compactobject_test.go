@@ -36,7 +36,7 @@ func TestSmallObjectsAreMerged(t *testing.T) {
 		d.objectRound(d.compactor(), 0, false)
 		objects := d.objects(0)
 		require.Len(d, objects, 2)
-		require.Equal(d, []int64{6, 18}, []int64{objects[0].Start, objects[0].End}, "CP-14: without the dead block")
+		require.Equal(d, []int64{9, 18}, []int64{objects[0].Start, objects[0].End}, "CP-14: without the dead records")
 		require.Equal(d, []int64{21, 33}, []int64{objects[1].Start, objects[1].End})
 		require.Equal(d, begun, objects[1].DataMs)
 		require.Len(d, d.objects(1), 1, "one object is no group")
@@ -110,12 +110,12 @@ func TestCompositesLinkWhatIsThere(t *testing.T) {
 		require.Len(d, d.keys(), 4)
 
 		// Components that are dead go when it is rebuilt, and not before the commit.
-		d.trim(0, 63)
-		d.objectRound(d.compactor(), 0, false)
+		d.trim(0, 60)
+		require.NoError(d, d.compactor().purgeStream(d.Context(), d.streams[0]))
 		objects = d.objects(0)
 		require.Len(d, objects, 1)
-		require.Equal(d, []int64{63, 180}, []int64{objects[0].Start, objects[0].End})
-		require.Equal(d, "rebuild", d.done[len(d.done)-1].Kind)
+		require.Equal(d, []int64{60, 180}, []int64{objects[0].Start, objects[0].End})
+		require.Equal(d, "purge", d.done[len(d.done)-1].Kind)
 		require.Len(d, d.keys(), 5)
 		d.cleanAll()
 		require.NotContains(d, d.keys(), DataKey(DefaultNamespace, first))
@@ -125,21 +125,6 @@ func TestCompositesLinkWhatIsThere(t *testing.T) {
 		d.deleteStream(0)
 		d.cleanAll()
 		require.Empty(d, d.keys(), "GC-1")
-	})
-}
-
-func TestCompositesOfLittleDeadAreLeftAlone(t *testing.T) {
-	inDepot(t, 1, func(d *depot) {
-		d.object(run{0, 20, 100})
-		d.object(run{0, 20, 100})
-		d.objectRound(d.compactor(), 0, true)
-		before := d.objects(0)
-		d.trim(0, 12) // four blocks of 143 bytes, the limit is 600
-		d.objectRound(d.compactor(), 0, false)
-		require.Equal(d, before, d.objects(0))
-		d.trim(0, 15)
-		d.objectRound(d.compactor(), 0, false)
-		require.NotEqual(d, before, d.objects(0))
 	})
 }
 

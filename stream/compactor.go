@@ -12,7 +12,7 @@ import (
 // compactConfig says what compaction does, and how often. A duration of 0 turns a job off.
 type compactConfig struct {
 	// interval is the time between two rounds of stream-set compaction, repeat the time to the next when work remains
-	// (CP-12).
+	// (CP-12). It is also the time between two purges of a stream's own objects.
 	interval, repeat time.Duration
 	// plans bounds the plans of stream-set compaction.
 	plans planLimits
@@ -23,8 +23,6 @@ type compactConfig struct {
 	minorInterval, majorInterval time.Duration
 	// minorBytes is the largest object that a physical merge makes, majorBytes that of a composite.
 	minorBytes, majorBytes int64
-	// deadBytes is how much of a stream's first composite must lie below the start before it is rebuilt.
-	deadBytes int64
 	// warmUp is how long a stream must have been open before its objects are touched (CP-16).
 	warmUp time.Duration
 
@@ -47,8 +45,8 @@ func (c Config) compaction() compactConfig {
 		},
 		forceSplitAge: c.CompactForceSplitAge,
 		minorInterval: c.CompactMinorInterval, majorInterval: c.CompactMajorInterval,
-		minorBytes: 4 * mib, majorBytes: c.CompactMaxStreamObject, deadBytes: 512 * mib,
-		warmUp:         time.Minute,
+		minorBytes: 4 * mib, majorBytes: c.CompactMaxStreamObject,
+		warmUp:         min(time.Minute, c.CompactMinorInterval),
 		prepareTTL:     c.CompactPrepareTTL,
 		maxCommitBytes: mib - mib/1024,
 		partBytes:      c.ObjectPartSize,

@@ -69,7 +69,7 @@ func (c *compactor) runObjects(ctx context.Context, stop func()) {
 		return
 	}
 	opened := openedStreams{}
-	major := time.Now()
+	major, purged := time.Now(), time.Now()
 	tick := min(c.config.minorInterval, max(c.config.warmUp, time.Second))
 	opened.look(c.catalog.View(), c.node.ID, time.Now())
 	for last := time.Now(); backoff.Sleep(ctx, tick) == nil; {
@@ -82,12 +82,29 @@ func (c *compactor) runObjects(ctx context.Context, stop func()) {
 		if isMajor {
 			major = time.Now()
 		}
+		purges := isMajor || time.Since(purged) >= c.config.interval
+		if purges {
+			purged = last
+		}
 		for _, s := range opened.since(time.Now().Add(-c.config.warmUp)) { // CP-16
-			if c.ends(ctx, c.objectRound(ctx, s, isMajor), stop) {
+			if c.ends(ctx, c.streamRound(ctx, s, purges, isMajor), stop) {
 				return
 			}
 		}
 	}
+}
+
+// streamRound runs the passes over one stream's objects. A merge often leaves nothing to purge. Linking comes last, so that
+// a composite does not hide from metadata that its first component holds dead records.
+func (c *compactor) streamRound(ctx context.Context, s catalog.StreamID, purges, major bool) error {
+	err := c.objectRound(ctx, s, false)
+	if err == nil && purges {
+		err = c.purgeStream(ctx, s)
+	}
+	if err == nil && major {
+		err = c.objectRound(ctx, s, true)
+	}
+	return err
 }
 
 // openedStreams records since when a node has been seen to lead its streams.
@@ -106,7 +123,8 @@ func (o openedStreams) look(v catalog.View, node catalog.NodeID, now time.Time) 
 		}
 	}
 	for s := range v.Streams() {
-		if s.Opened && s.Node == node && o[s.ID].epoch != s.Epoch {
+		known, seen := o[s.ID]
+		if s.Opened && s.Node == node && (!seen || known.epoch != s.Epoch) {
 			o[s.ID] = opening{s.Epoch, now}
 		}
 	}
@@ -134,7 +152,7 @@ func (c *compactor) roundNow(ctx context.Context) error {
 		}
 	}
 	for s := range c.catalog.View().Streams() {
-		if err := c.objectRound(ctx, s.ID, true); err != nil {
+		if err := c.streamRound(ctx, s.ID, true, true); err != nil {
 			return err
 		}
 	}

@@ -36,6 +36,9 @@ func (c *compactor) setRound(ctx context.Context) (more bool, err error) {
 	if err == nil {
 		err = c.splitOldSets(ctx, v, sets, taken)
 	}
+	if err == nil {
+		err = c.purgeSets(ctx, v, sets)
+	}
 	if errors.Is(err, catalog.ErrTooLarge) && c.config.maxCommitBytes > minCommitBytes {
 		c.config.maxCommitBytes /= 2 // metadata knows the length of a command better (CP-10)
 		return true, nil

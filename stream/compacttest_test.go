@@ -97,7 +97,7 @@ func (d *depot) compactor(changes ...func(*compactConfig)) *compactor {
 	c := newCompactor(compactorOptions{
 		catalog: d.catalog, data: d.store, namespace: DefaultNamespace, node: d.node, events: d.events(), cfg: testConfig(),
 	})
-	c.config.minorBytes, c.config.majorBytes, c.config.deadBytes = 1000, 1<<20, 600
+	c.config.minorBytes, c.config.majorBytes = 1000, 1<<20
 	for _, change := range changes {
 		change(&c.config)
 	}

@@ -23,7 +23,7 @@ var errLeftOut = errors.New("a source of the compaction is damaged")
 // replaced a source meanwhile: the next round sees what is left. The error is errLeftOut if a source is damaged.
 func (c *compactor) carryOut(ctx context.Context, v catalog.View, kind string, plan compactionPlan) error {
 	begun := time.Now()
-	w := setWriter{compactor: c, commit: catalog.Commit{Object: catalog.NoObject, Compacted: plan.sources}}
+	w := setWriter{compactor: c, live: liveIn(v), commit: catalog.Commit{Object: catalog.NoObject, Compacted: plan.sources}}
 	defer w.abort()
 	err := w.write(ctx, plan)
 	if err == nil {
@@ -62,6 +62,7 @@ func (c *compactor) isReplaced(sets []catalog.ObjectID) bool {
 // setWriter writes the outputs of a plan and gathers the commit.
 type setWriter struct {
 	*compactor
+	live          liveFrom
 	commit        catalog.Commit
 	ids           []catalog.ObjectID // reserved
 	used          int                // of ids
@@ -116,7 +117,7 @@ func (w *setWriter) writeStage(ctx context.Context, stage []planOutput) error {
 	for _, o := range stage {
 		blocks = append(blocks, o.blocks...)
 	}
-	bytes, err := w.blocks().readBlocks(ctx, blocks)
+	bytes, err := w.blocks().readLive(ctx, blocks, w.live)
 	if err != nil {
 		return err
 	}
@@ -126,10 +127,11 @@ func (w *setWriter) writeStage(ctx context.Context, stage []planOutput) error {
 		if o.split {
 			write = w.writeSplit
 		}
-		if err := write(ctx, o.blocks, bytes[:len(o.blocks)]); err != nil {
+		n := len(o.blocks)
+		if err := write(ctx, blocks[:n], bytes[:n]); err != nil {
 			return err
 		}
-		bytes = bytes[len(o.blocks):]
+		blocks, bytes = blocks[n:], bytes[n:]
 	}
 	return nil
 }

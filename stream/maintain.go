@@ -30,7 +30,7 @@ func (e *Engine) Compact(ctx context.Context) error {
 		}
 	}
 	for _, s := range e.openStreams() {
-		if err := e.compact.objectRound(ctx, s.id, true); err != nil {
+		if err := e.compact.streamRound(ctx, s.id, true, true); err != nil {
 			return e.compactionFailed(err)
 		}
 	}

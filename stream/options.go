@@ -97,7 +97,7 @@ type Config struct {
 	ObjectBlockSize, ObjectPartSize int
 
 	// CompactInterval is the pause between two rounds over the stream-set objects, CompactRetry that after a round that
-	// left work.
+	// left work. Objects that hold trimmed records are rewritten once in each CompactInterval.
 	CompactInterval, CompactRetry time.Duration
 	// CompactCache bounds what one stage of a compaction holds in memory; CompactSplit is from which size on a stream leaves
 	// the stream-set object.

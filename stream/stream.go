@@ -120,8 +120,8 @@ func (s *Stream) refuse(err error) {
 	s.notifyAndUnlock()
 }
 
-// Trim raises the start to an offset: what lies below can no longer be read, and is removed when its objects hold
-// nothing else (STR-7). At or below the start it does nothing. An offset above [Stream.Confirm] is an
+// Trim raises the start to an offset: what lies below can no longer be read, and compaction removes the records that
+// lie wholly below it (STR-7). At or below the start it does nothing. An offset above [Stream.Confirm] is an
 // [*OffsetRangeError]. It returns when the catalog has the new start; a read in progress may still return records
 // below it.
 func (s *Stream) Trim(ctx context.Context, start int64) error {

@@ -84,7 +84,10 @@ func (p *walReplay) object(o wal.Object, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if h != o.Header { // an object never changes
+	if h != o.Header && len(data) == wal.EmptiedSize {
+		return wal.ErrVanished // its records were trimmed meanwhile
+	}
+	if h != o.Header { // an object changes in no other way
 		return format.Source{Object: o.Key}.Differs("WAL header", o.Header, h)
 	}
 	p.found.Objects++

@@ -36,6 +36,7 @@ func TestWAL20_ASentinelCarriesTheTrimOffsetWhenNoAppendDoes(t *testing.T) {
 		require.Equal(c, []string{
 			fmt.Sprintf("put-if-absent %s +%d", walKey(5, 1, 3), wal.FenceSize+format.MarkSize),
 			fmt.Sprintf("delete %s %s", walKey(5, 1, 1), walKey(5, 1, 2)),
+			fmt.Sprintf("put %s +%d", walKey(5, 1, 0), wal.EmptiedSize),
 		}, strings.Split(strings.TrimSpace(trace.String()), "\n"))
 		require.Equal(c, []string{"1/0", "1/3"}, c.walKeys(5), "the first one stays")
 		data, err := c.wal.Open().Get(c.Context(), walKey(5, 1, 3))

@@ -166,6 +166,9 @@ type StreamCompaction struct {
 	Start, End int64
 	Attributes Attributes
 	// Sources are the objects that are replaced, in the order of their offsets; Operations what happens to each.
+	//
+	// A prepared id with [KeepData] among them is a new component of a composite Object: it ceases to be prepared and
+	// keeps its bytes. A catalog that does not support this answers [ErrInvalidArgument].
 	Sources    []ObjectID
 	Operations []Operation
 	// DeadComponents are components of composite sources that the new object does not link.

@@ -325,6 +325,10 @@ func (s *state) sources(c catalog.StreamCompaction) ([]catalog.StreamObjectState
 	}
 	var sources []catalog.StreamObjectState
 	for i, id := range c.Sources {
+		if _, prepared := s.prepared[id]; prepared && c.Operations[i] == catalog.KeepData && c.Attributes.IsComposite() &&
+			c.Object != catalog.NoObject && id != c.Object && !slices.Contains(c.DeadComponents, id) {
+			continue // a new component
+		}
 		o, known := s.objects[id]
 		if !known || o.Stream != c.Stream || slices.Contains(c.Sources[:i], id) {
 			return nil, fmt.Errorf("%w: object %d does not belong to stream %d", catalog.ErrInvalidArgument, id, c.Stream)
@@ -333,6 +337,9 @@ func (s *state) sources(c catalog.StreamCompaction) ([]catalog.StreamObjectState
 			return nil, fmt.Errorf("%w: operation %d", catalog.ErrInvalidArgument, c.Operations[i])
 		}
 		sources = append(sources, o)
+	}
+	if len(sources) == 0 {
+		return nil, fmt.Errorf("%w: no object is replaced", catalog.ErrInvalidArgument)
 	}
 	for _, id := range c.DeadComponents {
 		_, prepared := s.prepared[id]
@@ -379,9 +386,11 @@ func (s *state) checkStreamCompaction(
 // swap replaces the sources with the new object.
 func (s *state) swap(c catalog.StreamCompaction, sources []catalog.StreamObjectState) {
 	dataMs := int64(math.MaxInt64)
-	for i, o := range sources {
+	for _, o := range sources {
 		dataMs = min(dataMs, o.DataMs)
-		s.destroy(o.Object, c.Operations[i])
+	}
+	for i, id := range c.Sources {
+		s.destroy(id, c.Operations[i])
 	}
 	for _, id := range c.DeadComponents {
 		s.destroy(id, catalog.Delete)

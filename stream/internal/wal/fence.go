@@ -176,6 +176,11 @@ func (t *Takeover) ReadHeader(ctx context.Context, key string, size int64) (Obje
 	if err == nil && h.Epoch > parsed.Epoch && size != FenceSize {
 		err = format.Source{Object: key}.At(32).Differs("node epoch of an object that is no fence", parsed.Epoch, h.Epoch)
 	}
+	if size != EmptiedSize && h.BodyLen == EmptiedSize-format.WALHeaderSizeV1 {
+		if info, headErr := t.Store.Head(ctx, key); headErr == nil && info.Size == EmptiedSize {
+			err = fmt.Errorf("%w: %q was emptied", ErrVanished, key)
+		}
+	}
 	return Object{Key: key, Size: size, Header: h}, err
 }
 

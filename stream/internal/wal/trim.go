@@ -17,10 +17,12 @@ import (
 //	 never   deletable                                           never: it carries the trim
 //
 // The first object stays as long as the epoch: a process with the same epoch, because metadata was copied or went back in
-// time, begins where this one began, and must meet what this one wrote.
+// time, begins where this one began, and must meet what this one wrote. Once it is covered it is replaced by one
+// without records, which may have been trimmed since.
 type walLedger struct {
 	objects   []walStored // those that are not deleted, in the order of their windows
 	first     int64       // the window of the first object, -1 before there is one
+	emptied   bool        // the first object has been replaced
 	trim      int64       // the newest record up to which everything is committed, inclusive
 	persisted int64       // the greatest trim offset that an acknowledged object carries
 }
@@ -70,6 +72,24 @@ func (l *walLedger) committed(offset int64) (trim int64, moved bool) {
 		l.trim = max(l.trim, o.lastData)
 	}
 	return l.trim, l.trim > before
+}
+
+// skipEmpty moves the trim offset over the objects that follow it and hold only sentinels, and returns it.
+func (l *walLedger) skipEmpty() int64 {
+	for _, o := range l.objects {
+		if o.lastData > l.trim {
+			break
+		}
+		if o.lastData < 0 {
+			l.trim = max(l.trim, o.last)
+		}
+	}
+	return l.trim
+}
+
+// mayEmptyFirst reports whether the first object is covered and has not been replaced yet.
+func (l *walLedger) mayEmptyFirst() bool {
+	return !l.emptied && len(l.objects) > 1 && l.objects[0].last <= l.persisted
 }
 
 // deletable returns the windows whose objects may be removed: a later object that is acknowledged carries a trim offset
@@ -135,6 +155,16 @@ func (t *Trimmer) Committed(offset int64) {
 	}
 }
 
+// Barrier submits a sentinel, as [Writer.Submit] does a record. No commit ever covers an object that holds only sentinels,
+// so each barrier trims those before it.
+func (t *Trimmer) Barrier(acked func(offset int64, err error)) error {
+	t.mu.Lock()
+	trim := t.mu.ledger.skipEmpty()
+	t.mu.Unlock()
+	t.Writer.trim(trim)
+	return t.Writer.Submit(format.Sentinel(), acked)
+}
+
 func (t *Trimmer) tell() {
 	select {
 	case t.news <- struct{}{}:
@@ -159,7 +189,9 @@ func (t *Trimmer) Run(ctx context.Context) {
 		}
 		if persisted := t.persisted(); deleteAt.IsZero() || !now.Before(deleteAt) || persisted != tried {
 			deleteAt, tried = time.Time{}, persisted
-			if !t.deleteCovered(ctx) {
+			deleted := t.deleteCovered(ctx)
+			emptied := t.emptyFirst(ctx)
+			if !deleted || !emptied {
 				deleteAt = time.Now().Add(DeleteRetry)
 			}
 		}
@@ -224,3 +256,30 @@ func (t *Trimmer) deleteCovered(ctx context.Context) bool {
 	}
 	return true
 }
+
+// emptyFirst replaces the epoch's first object by one without records once it is covered; false if that failed. The mark
+// makes it differ from every first object that a writer puts, so that a second writer of the epoch still finds it foreign.
+func (t *Trimmer) emptyFirst(ctx context.Context) bool {
+	t.mu.Lock()
+	due, window := t.mu.ledger.mayEmptyFirst(), t.mu.ledger.first
+	t.mu.Unlock()
+	if !due {
+		return true
+	}
+	w := t.Writer
+	header := format.WALHeader{Start: window, Node: w.prefix.Node, Epoch: w.epoch, Trim: -1}
+	object := format.EncodeWALObject(header, []format.Record{format.Sentinel(), format.WALMark(window)})
+	if err := w.store.Put(ctx, w.key(window), object); err != nil {
+		if t.events.DeleteFailed != nil && ctx.Err() == nil {
+			t.events.DeleteFailed(FailedEvent{err})
+		}
+		return false
+	}
+	t.mu.Lock()
+	t.mu.ledger.emptied = true
+	t.mu.Unlock()
+	return true
+}
+
+// EmptiedSize is the length of an epoch's first object once its records have been removed.
+const EmptiedSize = FenceSize + format.MarkSize
