@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/tidemark-io/tidemark/internal/base/poison"
+	"github.com/tidemark-io/tidemark/objstore"
 )
 
 const (
@@ -86,9 +87,17 @@ func (w *partWriter) send() error {
 		return context.Cause(w.ctx)
 	}
 	part, done := w.part, &types.CompletedPart{PartNumber: aws.Int32(int32(len(w.sent) + 1))}
-	w.part, w.sent = nil, append(w.sent, done)
+	w.sent = append(w.sent, done)
+	release, spare := objstore.SparePart(w.ctx)
+	if !spare { // the upload's own buffer and call are all that it may use
+		defer func() { <-w.slots }()
+		w.part = part[:0]
+		return w.sendPart(part, done)
+	}
+	w.part = nil
 	w.all.Go(func() {
 		defer func() { <-w.slots }()
+		defer release()
 		defer w.bucket.parts.put(part)
 		if err := w.sendPart(part, done); err != nil {
 			w.fail(err)

@@ -36,6 +36,9 @@ func (s *Store) writer(ctx context.Context, key string, ifAbsent bool) (io.Write
 	}
 	o := s.writerOptions(s.part)
 	o.IfNotExist = ifAbsent
+	if objstore.IsLimitedUpload(ctx) { // the library cannot ask for spare parts
+		o.MaxConcurrency = 1
+	}
 	return s.bucket.NewWriter(ctx, key, o)
 }
 

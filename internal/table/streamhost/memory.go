@@ -32,6 +32,7 @@ func kindOfStore(storeURL string) storeKind {
 //	requests   a quarter, at most 1 GiB   requests that are not answered yet; the caller decides it
 //	unsynced   an eighth, at most 256 MiB  records that no sync covers yet
 //	streams    three eighths              the log, caches, uploads and compaction of the stream engine
+//	uploads    a sixteenth                parts of tier and snapshot uploads, see uploadBuffers
 //
 // Requests have a floor of their own, two of the largest; below some 500 MiB streams get what that leaves.
 const (

@@ -56,9 +56,11 @@ func Open(ctx context.Context, env *service.Env, log *meta.Log, member *meta.Mem
 	if err != nil {
 		return nil, err
 	}
-	o := &opener{config: c, env: env}
+	partBytes, parts := uploadBuffers(c.MemoryLimit)
+	o := &opener{config: c, env: env, partBytes: partBytes}
 	o.streams = newStreams(log, member, streamOptions{
 		open: o.openBucket, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
+		uploadParts: parts,
 		observe: func(state func() observe.StreamState) observe.StreamEvents {
 			observe.StreamsHeld(env.Reg, state)
 			return observe.Streams(env.Reg, env.Log)
@@ -86,6 +88,7 @@ type opener struct {
 	config      Config
 	env         *service.Env
 	streams     *Host
+	partBytes   int
 	storeEvents sync.Once
 	storeCalled objstore.Events // from storeEvents on
 }
@@ -140,7 +143,7 @@ func (o *opener) openBucket(ctx context.Context) (store objstore.Store, err erro
 	if local {
 		store, err = dir.Open(o.config.FS, name)
 	} else {
-		store, err = cloud.Open(ctx, o.config.Store, cloud.Options{Replaces: o.warnOfReplacing})
+		store, err = cloud.Open(ctx, o.config.Store, cloud.Options{PartBytes: o.partBytes, Replaces: o.warnOfReplacing})
 	}
 	if err != nil {
 		return nil, err

@@ -28,6 +28,7 @@ type Host struct {
 	// Limits of the calls to the bucket: puts of the log have a limit of their own, so that an append does not wait
 	// behind a thousand reads of a compaction.
 	logPuts, calls *objstore.Limit
+	parts          *objstore.Limit // buffers of uploads outside the engine
 
 	turn chan struct{} // holds one token; its holder may use the fields below
 
@@ -56,6 +57,8 @@ type streamOptions struct {
 	// storeCalls is how many calls of the bucket may be in flight, beside the puts of the log, which config bounds; 0 is
 	// [objstore.DefaultCalls].
 	storeCalls int
+	// uploadParts is how many parts the uploads outside the engine may hold in memory; 0 is [maxUploadParts].
+	uploadParts int
 	// observe returns the events that streams report to, and begins to observe state. It is called once, before the first
 	// engine starts. It may be nil.
 	observe func(state func() observe.StreamState) observe.StreamEvents
@@ -73,6 +76,7 @@ func newStreams(log *meta.Log, member *meta.Member, o streamOptions) *Host {
 		log: log, member: member, streamOptions: o, turn: make(chan struct{}, 1), begun: -1,
 		logPuts: objstore.NewLimit(cmp.Or(o.config.WALInflight, stream.DefaultConfig().WALInflight)),
 		calls:   objstore.NewLimit(cmp.Or(o.storeCalls, objstore.DefaultCalls())),
+		parts:   objstore.NewLimit(cmp.Or(o.uploadParts, maxUploadParts)),
 	}
 	s.turn <- struct{}{}
 	return s
@@ -192,7 +196,11 @@ func (s *Host) tell() observe.StreamEvents {
 	return s.events
 }
 
-// Bucket opens the bucket, if it is not open, and returns it. It stays open until close.
+// CompactInterval returns how often trimmed records are removed from objects.
+func (s *Host) CompactInterval() time.Duration { return s.config.CompactInterval }
+
+// Bucket opens the bucket, if it is not open, and returns it, within store.inflight and the memory for uploads. It stays
+// open until close.
 func (s *Host) Bucket(ctx context.Context) (objstore.Store, error) {
 	if err := s.reach(ctx); err != nil {
 		return nil, err
@@ -202,7 +210,7 @@ func (s *Host) Bucket(ctx context.Context) (objstore.Store, error) {
 		return nil, err
 	}
 	defer done()
-	return s.store, nil
+	return objstore.LimitedUploads(s.store, s.calls, s.parts), nil
 }
 
 // isNeeded reports whether an engine should run here that does not: because the log of an earlier process or engine of this node

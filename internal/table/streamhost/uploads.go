@@ -1,0 +1,23 @@
+package streamhost
+
+import "github.com/tidemark-io/tidemark/objstore/cloud"
+
+const (
+	// uploadShare is the part of the memory limit for the buffers of tier and snapshot uploads.
+	uploadShare = 16
+	// With one buffer a throttled tier upload would hold up every snapshot.
+	minUploadParts, maxUploadParts = 2, 24
+	// preferredUploadParts is how many buffers the share is divided into before parts get their full size.
+	preferredUploadParts = 4
+)
+
+// uploadBuffers returns the size of a part of an upload, and how many parts the uploads outside the stream engine may hold
+// together. limit is the memory limit, 0 for none.
+func uploadBuffers(limit int64) (partBytes, parts int) {
+	if limit <= 0 {
+		return cloud.DefaultPartBytes, maxUploadParts
+	}
+	share := limit / uploadShare
+	size := min(max(share/preferredUploadParts, cloud.MinPartBytes), cloud.DefaultPartBytes)
+	return int(size), int(min(max(share/size, minUploadParts), maxUploadParts))
+}
