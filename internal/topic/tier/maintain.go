@@ -190,8 +190,35 @@ func (p *pass) record(ctx context.Context, f *manifest) (*manifest, error) {
 }
 
 func (r *replica) save(ctx context.Context, c checkpoint) (version uint64, err error) {
-	result, err := r.propose(ctx, meta.PutKv{Key: r.key, Value: c.encode()})
-	return result.Version, err
+	view := r.o.Meta.View()
+	// Without tiering there is no leader to fence out, and the checkpoint is what gets a late upload deleted.
+	if !topicDeleted(view, r.key) && r.log.Config().RemoteStorageEnable && !r.leadsIn(view) {
+		return 0, partition.ErrNotLeader
+	}
+	saved, _ := view.Get(r.key)
+	return r.swap(ctx, saved.Version, c.encode())
+}
+
+// leadsIn reports whether this replica leads, and a view has no later leader epoch. A checkpoint that is replaced only at
+// that view's version is then none of a later leader.
+func (r *replica) leadsIn(view *meta.State) bool {
+	t, exists := view.TopicByID(r.log.TopicID())
+	if !exists || errors.Is(r.log.CheckLeaderEpoch(t.LeaderEpoch(r.log.Index())), partition.ErrUnknownLeaderEpoch) {
+		return false
+	}
+	return r.o.Leads(r.log)
+}
+
+// swap replaces the checkpoint if it is at the expected version.
+func (r *replica) swap(ctx context.Context, expected uint64, value []byte) (version uint64, err error) {
+	result, err := r.propose(ctx, meta.CasKv{Key: r.key, Expected: expected, Value: value})
+	if err != nil {
+		return 0, err
+	}
+	if !result.Swapped {
+		return 0, partition.ErrNotLeader // if it still leads, the next round starts from the other checkpoint
+	}
+	return result.Version, nil
 }
 
 func (m *Manager) propose(ctx context.Context, c meta.Command) (meta.Result, error) {
@@ -292,7 +319,16 @@ func (r *replica) disable(ctx context.Context) error {
 	if !r.log.Config().RemoteLogDeleteOnDisable {
 		return nil
 	}
-	if err := r.log.Segments().AbandonTier(); err != nil || !r.o.Leads(r.log) {
+	view := r.o.Meta.View()
+	if err := r.log.Segments().AbandonTier(); err != nil || !r.leadsIn(view) {
+		return err
+	}
+	saved, exists := view.Get(r.key)
+	if !exists {
+		return nil
+	}
+	// A deposed leader has not heard that tiering was enabled again, and must not delete its successor's objects.
+	if _, err := r.swap(ctx, saved.Version, saved.Value); err != nil {
 		return err
 	}
 	return r.purge(ctx, r.key)

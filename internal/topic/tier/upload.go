@@ -37,6 +37,7 @@ func (r *replica) upload(ctx context.Context, local kafkalog.SegmentExport, from
 	if err != nil {
 		return s, err
 	}
+	stalled.Stop() // other uploads may hold all buffers for longer
 	up, err := store.Create(ctx, s.key)
 	if err != nil {
 		return s, err
