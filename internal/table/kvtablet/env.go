@@ -3,6 +3,7 @@ package kvtablet
 import (
 	"fmt"
 	"log/slog"
+	"math"
 	"path/filepath"
 	"runtime"
 	"sync"
@@ -19,6 +20,7 @@ const (
 	minMemtable, maxMemtable = 256 << 10, 32 << 20
 	// memtablesPerTablet counts the mutable one, one that is being flushed and one that Pebble keeps for reuse.
 	memtablesPerTablet = 3
+	maxSublevels       = 12 // of level 0, at which writes wait for compactions; Pebble's default
 	maxOpenFiles       = 512
 	smallWriteBytes    = 128 << 10 // of changes; a tablet merges one write at a time
 )
@@ -87,10 +89,16 @@ func (e *Env) releaseMemtable(size int64) {
 	e.freeMemtable += size * memtablesPerTablet
 }
 
-// openPebble opens a database that reports its background errors to fail.
-func (e *Env) openPebble(dir string, memtable int64, fail func(error)) (*pebble.DB, error) {
+// openPebble opens a database that reports its background errors to fail, and the end of each compaction to compacted.
+func (e *Env) openPebble(dir string, memtable int64, compacted chan<- struct{}, fail func(error)) (*pebble.DB, error) {
 	o, scheduler := e.pebbleOptions(memtable, fail), newCompactions(e.compactionSlots)
 	o.Experimental.CompactionScheduler = scheduler
+	o.EventListener.CompactionEnd = func(pebble.CompactionInfo) {
+		select {
+		case compacted <- struct{}{}:
+		default:
+		}
+	}
 	db, err := pebble.Open(dir, o)
 	if err == nil {
 		scheduler.start()
@@ -104,7 +112,8 @@ func (e *Env) pebbleOptions(memtable int64, fail func(error)) *pebble.Options {
 		DisableWAL:          true,                                                   // the changelog is the write-ahead log
 		MaxManifestFileSize: 64 << 10,                                               // it is in memory
 		MemTableSize:        uint64(memtable), MemTableStopWritesThreshold: 1 << 16, // see Tablet.makeRoom
-		FormatMajorVersion: pebble.FormatVirtualSSTables, // snapshots are stored in it, so it does not follow the library
+		L0StopWritesThreshold: math.MaxInt32,                // likewise
+		FormatMajorVersion:    pebble.FormatVirtualSSTables, // snapshots are stored in it, so it does not follow the library
 		EventListener: &pebble.EventListener{
 			BackgroundError: fail,
 			DataCorruption:  func(info pebble.DataCorruptionInfo) { fail(info.Details) },

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -18,15 +19,35 @@ import (
 const (
 	transferTimeout = 10 * time.Minute // per file
 	transferBytes   = 2 << 20
+	transferTries   = 8
 	downloads       = 4
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+var transferBackoff = backoff.Policy{Min: 50 * time.Millisecond, Max: 5 * time.Second}
+
+// retry repeats one request of a transfer while the store fails temporarily.
+func retry(ctx context.Context, request func() error) error {
+	for try := 0; ; try++ {
+		err := request()
+		if !objstore.Retriable(err) || try+1 == transferTries {
+			return err
+		}
+		if backoff.Sleep(ctx, transferBackoff.Delay(try)) != nil {
+			return err
+		}
+	}
+}
+
 // upload stores a local file and fills in its size and checksum. An empty file needs no object.
 func (t *Tablet) upload(ctx context.Context, dir string, f *file) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
+	return retry(ctx, func() error { return t.uploadOnce(ctx, dir, f) })
+}
+
+func (t *Tablet) uploadOnce(ctx context.Context, dir string, f *file) error {
 	local, err := t.o.Env.fs.Open(t.o.Env.fs.PathJoin(dir, f.Name))
 	if err != nil {
 		return err
@@ -46,7 +67,11 @@ func (t *Tablet) upload(ctx context.Context, dir string, f *file) error {
 	}
 	f.CRC = sum.Sum32()
 	t.o.Env.counters.UploadedBytes.Add(f.Size)
-	return object.Finish()
+	err = object.Finish()
+	if errors.Is(err, objstore.ErrExists) {
+		return nil // the key is random, so this is an earlier try whose reply was lost
+	}
+	return err
 }
 
 // restore replaces the local directory with the manifest's files.
@@ -74,7 +99,7 @@ func (t *Tablet) download(ctx context.Context, f file) (err error) {
 	buffer, sum := make([]byte, min(f.Size, transferBytes)), uint32(0)
 	for at := int64(0); at < f.Size; at += transferBytes {
 		part := buffer[:min(f.Size-at, transferBytes)]
-		err := t.o.Objects.ReadRange(ctx, t.objectKey(f), part, at)
+		err := retry(ctx, func() error { return t.o.Objects.ReadRange(ctx, t.objectKey(f), part, at) })
 		if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrInvalid) {
 			return fmt.Errorf("%w: snapshot file is missing or truncated: %w", tablet.ErrDataLoss, err)
 		}

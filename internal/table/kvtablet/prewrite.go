@@ -17,11 +17,12 @@ const entryOverhead = 100
 
 // update is the effect of one changelog batch.
 type update struct {
-	entries []entry
-	end     int64 // offset after the batch
-	bytes   int   // of keys and values
-	held    int64 // of the prewrite budget
-	done    chan struct{}
+	entries   []entry
+	end       int64 // offset after the batch
+	replacing int64 // offset of its first change that replaces a row, or purged
+	bytes     int   // of keys and values
+	held      int64 // of the prewrite budget
+	done      chan struct{}
 }
 
 func newUpdate(entries []entry) *update {
@@ -132,7 +133,7 @@ func (t *Tablet) finish(u *update) {
 	close(u.done)
 }
 
-// makeRoom bounds the memtables. Pebble's own write stall cannot be interrupted, and on a full disk it never ends.
+// makeRoom bounds the memtables and level 0. Pebble's own write stall cannot be interrupted, and on a full disk it never ends.
 func (t *Tablet) makeRoom(u *update) (err error) {
 	const entryOverhead = 48 // bytes in a memtable
 	size := int64(u.bytes + entryOverhead*len(u.entries))
@@ -141,6 +142,13 @@ func (t *Tablet) makeRoom(u *update) (err error) {
 	}
 	if t.await(t.life, t.flushed) != nil || t.life.Err() != nil {
 		return t.Err()
+	}
+	for t.db.Metrics().Levels[0].Sublevels >= maxSublevels {
+		select {
+		case <-t.compacted:
+		case <-t.life.Done():
+			return t.Err()
+		}
 	}
 	t.unflushed = size
 	t.flushed, err = t.db.AsyncFlush()
@@ -169,7 +177,7 @@ func (t *Tablet) apply(u *update) error {
 	if err := batch.Commit(pebble.NoSync); err != nil {
 		return t.fail(err)
 	}
-	t.applied = u.end
+	t.applied, t.unpurged = u.end, min(t.unpurged, u.replacing)
 	t.unsaved.Add(int64(u.bytes))
 	return nil
 }

@@ -19,7 +19,7 @@ func (t *Tablet) recover(ctx context.Context) error {
 	err := t.restore(ctx)
 	if errors.Is(err, tablet.ErrDataLoss) && t.o.Log.LogStart() == 0 {
 		t.o.Env.log.Warn("rebuilding a primary-key bucket from its changelog", "error", err)
-		t.manifest = manifest{}
+		t.manifest, t.unsettled = manifest{}, true
 		err = t.restore(ctx)
 	}
 	if err != nil {
@@ -28,10 +28,13 @@ func (t *Tablet) recover(ctx context.Context) error {
 	if start, hw := t.o.Log.LogStart(), t.o.Log.HighWatermark(); t.manifest.Offset < start || t.manifest.Offset > hw {
 		return fmt.Errorf("%w: snapshot %s is at offset %d, the changelog has %d to %d", tablet.ErrDataLoss, t.o.ManifestKey, t.manifest.Offset, start, hw)
 	}
-	if t.db, err = t.o.Env.openPebble(t.dir, t.memtable, func(err error) { _ = t.fail(err) }); err != nil {
+	if t.db, err = t.o.Env.openPebble(t.dir, t.memtable, t.compacted, func(err error) { _ = t.fail(err) }); err != nil {
 		return err
 	}
-	t.applied = t.manifest.Offset
+	t.applied, t.unpurged = t.manifest.Offset, purged
+	if t.manifest.Purged < t.manifest.Offset {
+		t.unpurged = t.manifest.Purged
+	}
 	return t.replay(ctx)
 }
 
@@ -91,6 +94,6 @@ func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
 		e.value = memory.copy(value)
 	}
 	u := newUpdate(entries)
-	u.end = h.End()
+	u.end, u.replacing = h.End(), firstReplacing(h.BaseOffset, b.Changes())
 	return u, nil
 }

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -25,6 +24,8 @@ type manifest struct {
 	// LeaderEpoch is that of the only tablet that may replace the manifest.
 	LeaderEpoch int32  `json:"leader_epoch"`
 	Files       []file `json:"files,omitempty"`
+	// Purged is the offset below which no change has left a replaced row in the files.
+	Purged int64 `json:"purged,omitempty"`
 }
 
 type file struct {
@@ -98,63 +99,120 @@ func (t *Tablet) Trim(ctx context.Context, offset int64) error {
 }
 
 func (t *Tablet) snapshotPast(ctx context.Context, offset int64) error {
+	return t.save(ctx, func(ctx context.Context) error {
+		t.applying.Lock()
+		applied := t.applied
+		t.applying.Unlock()
+		if t.manifest.Offset >= min(offset, applied) {
+			return nil
+		}
+		return t.snapshot(ctx)
+	})
+}
+
+// save runs f while the database is open and nothing else changes the snapshot. Its context ends with the tablet.
+func (t *Tablet) save(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.life, cancel)()
 	t.saving.Lock()
 	defer t.saving.Unlock()
-	return t.use(func() error {
-		t.applying.Lock()
-		next, unsaved := manifest{Offset: t.applied}, t.unsaved.Load()
-		t.applying.Unlock()
-		if t.manifest.Offset >= min(offset, next.Offset) {
-			return nil
-		}
-		var err error
-		if next.Files, err = t.uploadCheckpoint(ctx); err != nil {
-			return cmp.Or(t.Err(), err)
-		}
-		if err := t.swapManifest(ctx, func(manifest) manifest { return next }); err != nil {
-			return err
-		}
-		t.unsaved.Add(-unsaved)
-		t.o.Env.counters.Snapshots.Add(1)
-		listed, newer := map[string]bool{}, t.o.Prefix+epochDir(t.o.Log.LeaderEpoch()+1)
-		for _, f := range next.Files {
-			listed[t.objectKey(f)] = true
-		}
-		return deleteObjects(ctx, t.o.Objects, t.o.Prefix, func(key string) bool { return listed[key] || key >= newer })
-	})
+	return t.use(func() error { return f(ctx) })
 }
 
-func (t *Tablet) uploadCheckpoint(ctx context.Context) (files []file, err error) {
+func (t *Tablet) snapshot(ctx context.Context) (err error) {
+	t.applying.Lock()
+	next, unsaved := manifest{Offset: t.applied, Purged: min(t.unpurged, t.applied)}, t.unsaved.Load()
+	t.applying.Unlock()
+	t.unsettled = true
+	if next.Files, err = t.uploadCheckpoint(ctx); err != nil {
+		return cmp.Or(t.Err(), err)
+	}
+	if err := t.swapManifest(ctx, func(manifest) manifest { return next }); err != nil {
+		return err
+	}
+	clear(t.uploaded)
+	t.unsettled, t.swept = false, false
+	t.unsaved.Add(-unsaved)
+	t.o.Env.counters.Snapshots.Add(1)
+	return t.sweep(ctx)
+}
+
+// sweep deletes the files that the manifest does not list, except those of later leaders.
+func (t *Tablet) sweep(ctx context.Context) error {
+	if t.swept || t.unsettled {
+		return nil
+	}
+	listed, newer := map[string]bool{}, t.o.Prefix+epochDir(t.o.Log.LeaderEpoch()+1)
+	for _, f := range t.manifest.Files {
+		listed[t.objectKey(f)] = true
+	}
+	err := deleteObjects(ctx, t.o.Objects, t.o.Prefix, func(key string) bool { return listed[key] || key >= newer })
+	t.swept = err == nil
+	return err
+}
+
+func (t *Tablet) flush(ctx context.Context) error {
 	flushed, err := t.db.AsyncFlush()
 	if err != nil {
-		return nil, t.fail(err)
+		return t.fail(err)
 	}
 	select {
 	case <-flushed:
+		return nil
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return ctx.Err()
+	}
+}
+
+func (t *Tablet) uploadCheckpoint(ctx context.Context) (files []file, err error) {
+	if err := t.flush(ctx); err != nil {
+		return nil, err
 	}
 	fs, attempt := t.o.Env.fs, rand.Text()[:10]
-	dir := fs.PathJoin(t.dir, "checkpoint-"+attempt)
-	defer func() { err = errors.Join(err, fs.RemoveAll(dir)) }()
-	if err := t.db.Checkpoint(dir); err != nil {
+	scratch, dir := fs.PathJoin(t.dir, "copy-"+attempt), fs.PathJoin(t.dir, "checkpoint-"+attempt)
+	defer func() { err = errors.Join(err, fs.RemoveAll(scratch), fs.RemoveAll(dir)) }()
+	if err := t.checkpoint(ctx, scratch, dir); err != nil {
 		return nil, err
 	}
 	names, err := fs.List(dir)
 	if err != nil {
 		return nil, err
 	}
+	for _, f := range t.manifest.Files {
+		t.uploaded[f.Name] = f
+	}
 	for _, name := range names {
-		f := file{Dir: epochDir(t.o.Log.LeaderEpoch()) + attempt, Name: name}
-		if at := slices.IndexFunc(t.manifest.Files, func(f file) bool { return f.Name == name }); at >= 0 && strings.HasSuffix(name, ".sst") {
-			f = t.manifest.Files[at]
-		} else if err := t.upload(ctx, dir, &f); err != nil {
-			return nil, err
+		f, stored := t.uploaded[name]
+		if !stored || !strings.HasSuffix(name, ".sst") {
+			f = file{Dir: epochDir(t.o.Log.LeaderEpoch()) + attempt, Name: name}
+			if err := t.upload(ctx, dir, &f); err != nil {
+				return nil, err
+			}
+			t.uploaded[name] = f
 		}
 		files = append(files, f)
 	}
 	return files, nil
+}
+
+// SnapshotInfo describes a stored snapshot.
+type SnapshotInfo struct {
+	// Bytes is the size of its files.
+	Bytes int64
+	// Purged is the offset below which no change has left a replaced row in them, see [Tablet.Purge].
+	Purged int64
+}
+
+// StatSnapshot describes the snapshot of a stored manifest. One that cannot be read is empty; opening the tablet reports it.
+func StatSnapshot(stored []byte) SnapshotInfo {
+	var m manifest
+	if json.Unmarshal(stored, &m) != nil {
+		return SnapshotInfo{}
+	}
+	info := SnapshotInfo{Purged: m.Purged}
+	for _, f := range m.Files {
+		info.Bytes += f.Size
+	}
+	return info
 }

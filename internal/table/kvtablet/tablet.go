@@ -57,20 +57,26 @@ type Tablet struct {
 	applying sync.Mutex
 	applied  int64 // Pebble has exactly the changelog below it
 	scans    map[*Scan]struct{}
+	unpurged int64        // offset of the oldest change whose replaced row Pebble's files may hold, or purged
 	unsaved  atomic.Int64 // bytes applied since the last snapshot
 
 	unflushed int64           // memtable bytes since makeRoom's last flush
 	flushed   <-chan struct{} // closed when that is done
+	compacted chan struct{}   // holds a token after a compaction has ended
 
-	saving   sync.Mutex
-	manifest manifest
+	saving    sync.Mutex
+	manifest  manifest
+	uploaded  map[string]file // by name; a snapshot that follows a failed one does not upload them again
+	unsettled bool            // the stored manifest may list other files than manifest, so none may be deleted
+	swept     bool            // the store holds no files but the manifest's
 }
 
 // Open recovers the tablet. A snapshot that is missing or corrupt is an error only if the changelog was trimmed.
 func Open(ctx context.Context, o Options) (*Tablet, error) {
 	t := &Tablet{o: o, dir: o.Env.fs.PathJoin(o.Env.dir, o.Name), memtable: o.Env.reserveMemtable(o.Tablets), scans: map[*Scan]struct{}{}}
 	t.life, t.stop = context.WithCancelCause(context.Background())
-	t.prewrite.wake = make(chan struct{}, 1)
+	t.prewrite.wake, t.compacted = make(chan struct{}, 1), make(chan struct{}, 1)
+	t.uploaded = map[string]file{}
 	if err := t.recover(ctx); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}

@@ -165,7 +165,7 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 		memory.Release(u.held)
 		return nil, err
 	}
-	u.end = pending.Batches[0].Last + 1
+	u.end, u.replacing = pending.Batches[0].Last+1, firstReplacing(pending.Batches[0].First, m.changes)
 	t.prewrite.push(u)
 	return pending, nil
 }

@@ -94,9 +94,8 @@ func (t *Tablet) Submit(ctx context.Context, batches ...arrowbatch.Batch) (*Pend
 	if err != nil {
 		return nil, err
 	}
-	end := int64(0)
+	var last *stream.Ack
 	for i, b := range batches {
-		end = max(end, outcomes[i].Last+1)
 		if outcomes[i].Duplicate {
 			t.o.Counters.Duplicates.Add(1)
 			continue
@@ -107,13 +106,17 @@ func (t *Tablet) Submit(ctx context.Context, batches ...arrowbatch.Batch) (*Pend
 		if err != nil {
 			return nil, translate(err)
 		}
+		last = ack
 		t.last = weak.Make(ack)
 		t.verified.add(h.BaseOffset, b)
 		t.record(h, len(b))
 		t.o.Counters.AppendedRows.Add(int64(h.Rows))
 		t.o.Counters.AppendedBytes.Add(int64(len(b)))
 	}
-	return t.pending(end, outcomes...), nil
+	if last == nil {
+		return t.barrier(outcomes...), nil
+	}
+	return &Pending{Batches: outcomes, ack: last}, nil
 }
 
 func (t *Tablet) validate(b arrowbatch.Batch) error {
@@ -192,12 +195,19 @@ func (t *Tablet) remember(h arrowbatch.Header) {
 
 // pending returns a handle that is done when the log is durable up to end. The stream acknowledges in order, and
 // holds on to an acknowledgement until it is settled.
-func (t *Tablet) pending(end int64, outcomes ...Appended) *Pending {
+func (t *Tablet) pending(end int64) *Pending {
 	ack := t.last.Value()
 	if t.HighWatermark() >= end {
-		return &Pending{Batches: outcomes}
+		return &Pending{}
 	}
-	return &Pending{Batches: outcomes, ack: ack, err: ErrFailed}
+	return &Pending{ack: ack, err: ErrFailed}
+}
+
+// barrier returns the handle of a request that appends nothing. Its outcome was decided from this node's state, which is
+// stale if another node has taken the bucket over, so it too is acknowledged only after a write to the fenced WAL.
+func (t *Tablet) barrier(outcomes ...Appended) *Pending {
+	ack, err := t.stream.Barrier()
+	return &Pending{Batches: outcomes, ack: ack, err: translate(err)}
 }
 
 // Duplicate checks a sequence number before its changelog batch is built. It returns the first outcome of a batch that
@@ -214,15 +224,16 @@ func (t *Tablet) Duplicate(writerID int64, sequence int32) (*Pending, error) {
 		return nil, err
 	}
 	t.o.Counters.Duplicates.Add(1)
-	return t.pending(first.Last+1, *first), nil
+	return t.barrier(*first), nil
 }
 
 // Skip uses up the sequence number of a write that passed [Tablet.Duplicate] and changed no row. The result is done when
-// everything before it is durable. The log has no trace of it, so after a reopen the writer may jump ahead once.
+// everything before it is durable and this node has proved that it still leads the bucket. The log has no trace of it, so
+// after a reopen the writer may jump ahead once.
 func (t *Tablet) Skip(writerID int64, sequence int32) *Pending {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h := arrowbatch.Header{BaseOffset: t.LogEnd(), Timestamp: t.clock(), WriterID: writerID, Sequence: sequence}
 	t.remember(h)
-	return t.pending(h.BaseOffset, Appended{First: h.BaseOffset, Last: h.BaseOffset - 1, Timestamp: h.Timestamp})
+	return t.barrier(Appended{First: h.BaseOffset, Last: h.BaseOffset - 1, Timestamp: h.Timestamp})
 }

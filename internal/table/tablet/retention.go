@@ -16,8 +16,8 @@ type Retention struct {
 // Trim moves the log start up to offset, durably. An offset above the high watermark is an [ErrOffsetOutOfRange].
 func (t *Tablet) Trim(ctx context.Context, offset int64) error {
 	start, hw := t.LogStart(), t.HighWatermark()
-	if offset <= start {
-		return t.Err()
+	if offset <= start { // the caller may have taken offset from a stale high watermark
+		return t.barrier().Wait(ctx)
 	}
 	if offset > hw {
 		return OutOfRange(offset, start, hw)
@@ -45,6 +45,9 @@ func (t *Tablet) Retain(ctx context.Context, r Retention) error {
 	offset, err := t.RetentionOffset(ctx, r)
 	if err != nil {
 		return err
+	}
+	if offset <= t.LogStart() {
+		return t.Err()
 	}
 	return t.Trim(ctx, offset)
 }

@@ -24,7 +24,8 @@ type Store interface {
 
 const (
 	snapshotVersion  = 1
-	compressAbove    = 64 << 10
+	compressAbove    = 512
+	compressWindow   = 64 << 10
 	pieceBytes       = 512 << 10
 	maxSnapshotBytes = 1 << 30
 )
@@ -58,7 +59,7 @@ func (s snapshot) encode() ([]byte, error) {
 	if err != nil || len(text) <= compressAbove {
 		return text, err
 	}
-	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
+	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(compressWindow), zstd.WithEncoderLevel(zstd.SpeedFastest))
 	if err != nil {
 		return nil, err
 	}
@@ -87,6 +88,7 @@ func (t *Tablet) loadSnapshot() error {
 	if version == 0 {
 		return nil
 	}
+	t.storedBytes.Store(int64(len(value)))
 	s, err := decodeSnapshot(value)
 	if err == nil && s.Pieces > 0 {
 		var whole []byte
@@ -97,6 +99,7 @@ func (t *Tablet) loadSnapshot() error {
 			}
 			whole = append(whole, piece...)
 		}
+		t.storedBytes.Store(int64(len(whole)))
 		s, err = decodeSnapshot(whole)
 	}
 	if err != nil {
@@ -209,6 +212,7 @@ func (t *Tablet) store(ctx context.Context, s snapshot) error {
 // storePieces returns the value of the root key, after storing the pieces if the snapshot needs any.
 func (t *Tablet) storePieces(ctx context.Context, s snapshot) ([]byte, error) {
 	whole, err := s.encode()
+	t.storedBytes.Store(int64(len(whole)))
 	if err != nil || len(whole) <= pieceBytes {
 		return whole, err
 	}

@@ -13,6 +13,7 @@ import (
 	"weak"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/time/rate"
 
 	"github.com/tidemark-io/tidemark/stream"
 	"github.com/tidemark-io/tidemark/stream/catalog"
@@ -32,6 +33,8 @@ type Options struct {
 	// Store holds the writer snapshot under SnapshotKey.
 	Store       Store
 	SnapshotKey string
+	// SnapshotRate bounds the bytes of the snapshots that [Tablet.SnapshotPast] takes. Nil is no bound.
+	SnapshotRate *rate.Limiter
 	// Schema returns a version of the table's schema, or nil if there is none with that id.
 	Schema func(id int16) *arrow.Schema
 	// Changelog makes the tablet take batches with a change vector instead of append-only ones.
@@ -63,6 +66,9 @@ type Tablet struct {
 	last         weak.Pointer[stream.Ack] // of the newest batch, which it must not keep in memory
 	saved        mark                     // where the stored snapshot was taken
 	oldest       struct{ offset, timestamp int64 }
+	turn         time.Time // from when a paced snapshot may be taken; zero if none is reserved
+
+	storedBytes atomic.Int64 // of the stored snapshot
 
 	saving  sync.Mutex
 	version uint64 // of the stored snapshot; guarded by saving

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -51,8 +53,10 @@ type Options struct {
 	KVDir     string
 	KVMemory  int64
 	WriterTTL time.Duration
-	Now       func() time.Time
-	Log       *slog.Logger
+	// PurgeInterval is the time between two calls of [kvtablet.Tablet.Purge]; 0 is the interval of snapshots.
+	PurgeInterval time.Duration
+	Now           func() time.Time
+	Log           *slog.Logger
 }
 
 // Host is safe for concurrent use.
@@ -64,6 +68,7 @@ type Host struct {
 	abort            context.CancelFunc
 	running          sync.WaitGroup
 	opens, snapshots chan struct{}
+	snapshotRate     *rate.Limiter
 
 	mu      sync.Mutex
 	slots   map[meta.BucketID]*slot
@@ -77,6 +82,7 @@ func New(o Options) *Host {
 	h := &Host{
 		o: o, slots: map[meta.BucketID]*slot{}, changed: make(chan struct{}),
 		opens: make(chan struct{}, concurrentOpens), snapshots: make(chan struct{}, concurrentSnapshots),
+		snapshotRate: tablet.NewSnapshotRate(),
 	}
 	h.life, h.abort = service.Until(context.Background(), o.Meta.Done())
 	return h

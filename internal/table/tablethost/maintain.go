@@ -1,6 +1,7 @@
 package tablethost
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -29,8 +30,8 @@ func (h *Host) retention(id meta.TableID) tablet.Retention {
 
 // upkeep remembers when a bucket was last snapshotted and trimmed.
 type upkeep struct {
-	snapshotted, retained time.Time
-	retention             tablet.Retention
+	snapshotted, retained, purged time.Time
+	retention                     tablet.Retention
 }
 
 func (u *upkeep) interval() time.Duration {
@@ -39,6 +40,8 @@ func (u *upkeep) interval() time.Duration {
 	}
 	return min(max(u.retention.Age/10, minInterval), maxInterval)
 }
+
+func (h *Host) purgeInterval() time.Duration { return cmp.Or(h.o.PurgeInterval, snapshotInterval) }
 
 // maintain snapshots and trims a bucket until ctx ends or the bucket fails.
 func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
@@ -55,7 +58,7 @@ func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
 		case <-ctx.Done():
 		}
 	}
-	u := upkeep{snapshotted: time.Now()}
+	u := upkeep{snapshotted: time.Now(), purged: time.Now()}
 	for pause := minInterval / 4; ctx.Err() == nil && b.Err() == nil; {
 		if err := h.maintainOnce(ctx, s.id, b, &u); err == nil {
 			pause = minInterval / 4
@@ -64,7 +67,7 @@ func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
 			pause = min(2*pause, maxBackoff)
 		}
 		wait(pause, nil) // every append pokes
-		wait(u.interval(), s.wake)
+		wait(min(u.interval(), h.purgeInterval()), s.wake)
 	}
 	return b.Err()
 }
@@ -76,11 +79,18 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 	if due {
 		u.snapshotted = time.Now()
 	}
-	if due || b.Log.ReplayBytes() >= snapshotBytes {
+	switch {
+	case b.Log.ReplayBytes() >= snapshotBytes:
 		err = b.Log.Snapshot(ctx)
+	case due:
+		_, err = b.Log.SnapshotPast(ctx, b.Log.LogEnd())
 	}
 	if b.KV != nil && (due || b.KV.ReplayBytes() >= snapshotBytes) {
 		err = errors.Join(err, limited(ctx, h.snapshots, b.KV.Snapshot))
+	}
+	if b.KV != nil && time.Since(u.purged) >= h.purgeInterval() {
+		u.purged = time.Now()
+		err = errors.Join(err, limited(ctx, h.snapshots, b.KV.Purge))
 	}
 	r := h.retention(id.Table)
 	oversized := r.Bytes > 0 && b.Log.Size()-r.Bytes > r.Bytes/8
@@ -90,6 +100,9 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 	u.retention, u.retained = r, time.Now()
 	offset, trimErr := b.Log.RetentionOffset(ctx, r)
 	if offset > b.Log.LogStart() {
+		offset, trimErr = b.Log.SnapshotPast(ctx, offset)
+	}
+	if trimErr == nil && offset > b.Log.LogStart() {
 		trimErr = b.Trim(ctx, offset)
 	}
 	return errors.Join(err, trimErr)

@@ -35,7 +35,7 @@ func (h *Host) open(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 		b.Log, err = tablet.Open(h.life, tablet.Options{
 			Engine: engine, Stream: placed.Stream, LeaderEpoch: int32(placed.LeaderEpoch),
 			Store: store{h.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
-			WriterTTL: h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters,
+			WriterTTL: h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters, SnapshotRate: h.snapshotRate,
 			Schema: func(id int16) *arrow.Schema {
 				if all := versions(); int(id) < len(all) {
 					return all[id].Schema

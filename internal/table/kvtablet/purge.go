@@ -1,0 +1,161 @@
+package kvtablet
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"math"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+)
+
+// purged is the value of Tablet.unpurged while Pebble's files hold no replaced row.
+const purged = math.MaxInt64
+
+// firstReplacing returns the offset of the first change of a batch that deletes or overwrites a row, or purged.
+func firstReplacing(base int64, changes []byte) int64 {
+	for i, change := range changes {
+		if change != arrowbatch.Insert {
+			return base + int64(i)
+		}
+	}
+	return purged
+}
+
+// Purge removes deleted and overwritten rows from the snapshot in the object store. Pebble alone would keep them until
+// other writes happen to compact their files. A replaced row is also in the change that replaced it, so Purge does nothing
+// until the changelog has been trimmed past such a change: under retention it rewrites files about once per retention
+// period. Rows that an open scan can still read are left to a later call.
+func (t *Tablet) Purge(ctx context.Context) error {
+	return t.save(ctx, func(ctx context.Context) error {
+		start := t.o.Log.LogStart()
+		t.applying.Lock()
+		due := t.unpurged < start
+		t.applying.Unlock()
+		if due {
+			if err := t.dropReplaced(ctx); err != nil {
+				return err
+			}
+		}
+		t.applying.Lock()
+		improved := t.manifest.Purged < min(t.unpurged, start)
+		t.applying.Unlock()
+		if improved {
+			return t.snapshot(ctx)
+		}
+		return t.sweep(ctx)
+	})
+}
+
+// dropReplaced rewrites the files that hold replaced rows or tombstones.
+func (t *Tablet) dropReplaced(ctx context.Context) (err error) {
+	t.applying.Lock()
+	before := t.unpurged
+	t.unpurged = purged
+	for s := range t.scans {
+		t.unpurged = min(t.unpurged, s.Offset)
+	}
+	t.applying.Unlock()
+	defer func() {
+		if err != nil {
+			t.applying.Lock()
+			t.unpurged = min(t.unpurged, before)
+			t.applying.Unlock()
+		}
+	}()
+	if err := t.compactAll(ctx); err != nil {
+		return err
+	}
+	// Pebble moves a file down without rewriting it if nothing overlaps it, and never rewrites the last level on request.
+	// Writing one of the file's keys again makes the next compaction merge it.
+	levels, err := t.db.SSTables(pebble.WithProperties())
+	if err != nil {
+		return t.fail(err)
+	}
+	again := false
+	for _, table := range levels[len(levels)-1] {
+		if table.Properties.NumDeletions == 0 && table.Properties.SnapshotPinnedKeys == 0 {
+			continue
+		}
+		again = true
+		if err := t.rewriteKey(table.Smallest.UserKey); err != nil {
+			return t.fail(err)
+		}
+	}
+	if !again {
+		return nil
+	}
+	return t.compactAll(ctx)
+}
+
+// compactAll moves everything that has been applied to the last level.
+func (t *Tablet) compactAll(ctx context.Context) error {
+	if err := t.flush(ctx); err != nil {
+		return err
+	}
+	levels, err := t.db.SSTables()
+	if err != nil {
+		return t.fail(err)
+	}
+	var end []byte
+	for _, level := range levels {
+		for _, table := range level {
+			if bytes.Compare(table.Largest.UserKey, end) > 0 {
+				end = table.Largest.UserKey
+			}
+		}
+	}
+	if end == nil {
+		return nil
+	}
+	// Split into several compactions, so that other tablets get the shared slots in between.
+	if err := t.db.Compact(ctx, []byte{}, end, true); err != nil {
+		return cmp.Or(ctx.Err(), t.fail(err))
+	}
+	return nil
+}
+
+// rewriteKey writes the current state of a key again.
+func (t *Tablet) rewriteKey(key []byte) error {
+	t.applying.Lock()
+	defer t.applying.Unlock()
+	value, closer, err := t.db.Get(key)
+	if errors.Is(err, pebble.ErrNotFound) {
+		return t.db.Delete(key, pebble.NoSync)
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(t.db.Set(key, value, pebble.NoSync), closer.Close())
+}
+
+// checkpoint writes a checkpoint of the database to dir, by way of scratch. Pebble's manifest lists the first and last key
+// of files that are long gone, deleted keys among them. A database starts a new manifest with its first flush, so the
+// checkpoint is taken of a copy that has just been opened.
+func (t *Tablet) checkpoint(ctx context.Context, scratch, dir string) (err error) {
+	if err := t.db.Checkpoint(scratch); err != nil {
+		return err
+	}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	o := t.o.Env.pebbleOptions(minMemtable, fail)
+	o.DisableAutomaticCompactions, o.DisableTableStats = true, true
+	copied, err := pebble.Open(scratch, o)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, copied.Close()) }()
+	flushed, err := copied.AsyncFlush()
+	if err != nil {
+		return err
+	}
+	select {
+	case <-flushed:
+		return copied.Checkpoint(dir)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

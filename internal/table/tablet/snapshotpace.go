@@ -1,0 +1,58 @@
+package tablet
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/time/rate"
+)
+
+// The metadata log carries every writer snapshot to every node, and etcd keeps it in its history.
+const (
+	snapshotBytesPerSecond = 8 << 10
+	snapshotBurstBytes     = 4 << 20
+	// snapshotOverhead estimates what a command costs beside its value.
+	snapshotOverhead = 128
+)
+
+// NewSnapshotRate returns the limit that a node's tablets share as [Options.SnapshotRate]: 28 MiB an hour.
+func NewSnapshotRate() *rate.Limiter {
+	return rate.NewLimiter(snapshotBytesPerSecond, snapshotBurstBytes)
+}
+
+// SnapshotPast takes a snapshot if the stored one is below offset and [Options.SnapshotRate] allows it now. Otherwise the
+// tablet keeps its place in the queue for a later call. It returns up to where, at most offset, a trim needs no snapshot.
+func (t *Tablet) SnapshotPast(ctx context.Context, offset int64) (covered int64, err error) {
+	if t.snapshotOffset() < min(offset, t.LogEnd()) && t.takeTurn() {
+		err = t.Snapshot(ctx)
+	}
+	return min(offset, t.snapshotOffset()), err
+}
+
+func (t *Tablet) snapshotOffset() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.saved.Offset
+}
+
+// takeTurn reserves the bytes of a snapshot like the last one, and reports whether the reservation has become due.
+func (t *Tablet) takeTurn() bool {
+	limit := t.o.SnapshotRate
+	if limit == nil {
+		return true
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.o.Now()
+	if t.turn.IsZero() {
+		t.turn = now
+		for left := snapshotOverhead + int(t.storedBytes.Load()); left > 0; left -= limit.Burst() {
+			t.turn = now.Add(limit.ReserveN(now, min(left, limit.Burst())).DelayFrom(now))
+		}
+	}
+	if now.Before(t.turn) {
+		return false
+	}
+	t.turn = time.Time{}
+	return true
+}

@@ -1,0 +1,20 @@
+package tablethost
+
+import (
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// awaitsErasure reports whether objects of a bucket's own may hold trimmed rows. Only an open bucket rewrites them.
+func awaitsErasure(view *meta.State, id meta.BucketID) bool {
+	b, _ := view.Bucket(id)
+	s, exists := view.Stream(b.Stream)
+	if !exists || s.Start == 0 {
+		return false
+	}
+	if objects := view.StreamObjects(b.Stream); len(objects) > 0 && objects[0].Start < s.Start {
+		return true
+	}
+	manifest, keyed := view.Get(manifestKey(id))
+	return keyed && kvtablet.StatSnapshot(manifest.Value).Purged < s.Start
+}
