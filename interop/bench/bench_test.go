@@ -54,9 +54,10 @@ func TestEveryRowIsAMedianWithItsSpread(t *testing.T) {
 		r.add(v, workloads[0], 12, second(1000*int64(i+1), 10*time.Millisecond), second(2_000_000, time.Second))
 	}
 	table := r.table()
-	require.Contains(t, table, "| 1 KiB, uncompressed, 12 partitions | produce | A | 3,000 (1,000 – 5,000) | 3.33 (2.00 – 10.00) | 6.67 (4.00 – 20.00) | 3 (1 – 5) |\n"+
-		"| 1 KiB, uncompressed, 12 partitions | produce | B | 4,000 (2,000 – 6,000) | 2.50 (1.67 – 5.00) | 5.00 (3.33 – 10.00) | 4 (2 – 6) |\n"+
-		"| 1 KiB, uncompressed, 12 partitions | consume | A | 2,000,000 (2,000,000 – 2,000,000) | 0.50 (0.50 – 0.50) | 1.00 (1.00 – 1.00) | 1953 (1953 – 1953) |\n")
+	require.Contains(t, table, "| | A | B |\n|---|---:|---:|\n"+
+		"| produce 1 KiB, uncompressed, 12 partitions | 3 (1 – 5); 3.33 µs | 4 (2 – 6); 2.50 µs |\n"+
+		"| consume 1 KiB, uncompressed, 12 partitions | 2,000 (2,000 – 2,000); 0.50 µs |")
+	require.Contains(t, table, "| peak memory | 1,953 MiB |")
 }
 
 func TestTheTableReplacesOnlyWhatStandsBetweenTheMarkers(t *testing.T) {

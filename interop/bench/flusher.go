@@ -60,7 +60,7 @@ func flusherMain(ctx context.Context, args []string) error {
 	if o.output == "" {
 		return nil
 	}
-	return replaceSection(o.output, "flusher", table)
+	return publishSection(o.output, "flusher", table)
 }
 
 // measureFlusher starts the servers, sends them bursts in turn, and returns the table.
@@ -257,7 +257,6 @@ func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 
 
 func flusherTable(o flusherOptions, variants []*variant, counts []int, bursts []*burst) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s\n\n", machine())
 	fmt.Fprintf(&b, "`%s`: %d rounds; in each, one request after another for %v, each with a record of 1 KiB for every partition, "+
 		"%v between a response and the next request. Milliseconds from the request to its response: the median of the rounds' p50 and "+
 		"p99 (min – max).\n\n", o.command, o.rounds, o.phase, o.pause)

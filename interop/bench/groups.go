@@ -49,7 +49,7 @@ func groupsMain(ctx context.Context, args []string) error {
 	if o.output == "" {
 		return nil
 	}
-	return replaceSection(o.output, "groups", table)
+	return publishSection(o.output, "groups", table)
 }
 
 // rest is what a server at rest holds and does.
@@ -256,7 +256,6 @@ func pause(ctx context.Context, d time.Duration) error {
 
 func groupTable(o groupOptions, rows []rest) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s\n\n", machine())
 	fmt.Fprintf(&b, "`%s`: one server; each row adds to the previous one. Measured %v after the last request, over %v.\n\n",
 		o.command, o.settle, o.idle)
 	b.WriteString("| state | resident memory, MiB | descriptors | threads | wake-ups/s | processor, ms/s |\n|---|---:|---:|---:|---:|---:|\n")

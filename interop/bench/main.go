@@ -123,12 +123,12 @@ func run(ctx context.Context, o options) error {
 
 // publish prints tables, and puts them into the file's section of that name if there is a file.
 func publish(o options, section string, tables ...string) error {
-	text := fmt.Sprintf("%s\n\n`%s`. Median (min – max) of the rounds.\n\n%s", machine(), o.command, strings.Join(tables, "\n"))
+	text := fmt.Sprintf("`%s`.\n\n%s", o.command, strings.Join(tables, "\n"))
 	fmt.Printf("\n%s", text)
 	if o.output == "" {
 		return nil
 	}
-	return replaceSection(o.output, section, text)
+	return publishSection(o.output, section, text)
 }
 
 // startKinds are the servers whose starts are measured.

@@ -44,12 +44,12 @@ func profileMain(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("%s\n\n`%s`.\n\n%s", machine(), o.command, profileTable(columns))
+	text := fmt.Sprintf("`%s`.\n\n%s", o.command, profileTable(columns))
 	fmt.Printf("\n%s", text)
 	if o.output == "" {
 		return nil
 	}
-	return replaceSection(o.output, "profile", text)
+	return publishSection(o.output, "profile", text)
 }
 
 // profileServer profiles a server while each workload is produced to it, while it is consumed from, and at rest.

@@ -94,21 +94,34 @@ func (r *results) table() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Throughput: %v a producing phase, Kafka (%s heap) warmed by %v of load, one franz-go client with acks=all and "+
 		"idempotence, on the cores that the server uses too.\n\n", r.phase, kafkaHeap, r.warm)
-	b.WriteString("| workload | phase | server | records/s | server CPU, µs/record | client CPU, µs/record | server's peak memory, MiB |\n|---|---|---|---:|---:|---:|---:|\n")
-	rows := slices.Clone(r.rows)
-	place := func(one *row) int { // of its workload and phase, in the order in which they were first measured
-		return slices.IndexFunc(r.rows, func(other *row) bool {
-			return other.workload == one.workload && other.phase == one.phase
-		})
+	b.WriteString("Thousands of records a second, and the server's CPU for a record.\n\n")
+	var loads, servers []string // in the order in which they were first measured
+	cells, peaks := map[[2]string]string{}, map[string]float64{}
+	for _, row := range r.rows {
+		load := row.phase + " " + row.workload
+		if !slices.Contains(loads, load) {
+			loads = append(loads, load)
+		}
+		if !slices.Contains(servers, row.server) {
+			servers = append(servers, row.server)
+		}
+		rate := spreadOf(row.phases, func(p phase) float64 { return p.perSecond() / 1000 })
+		cells[[2]string{load, row.server}] = fmt.Sprintf("%s; %.2f µs", rate.counts(), spreadOf(row.phases, phase.cpuPerRecord).median)
+		peaks[row.server] = max(peaks[row.server], spreadOf(row.phases, phase.peakMiB).most)
 	}
-	slices.SortStableFunc(rows, func(x, y *row) int { return place(x) - place(y) })
-	for _, row := range rows {
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s |\n", row.workload, row.phase, row.server,
-			spreadOf(row.phases, phase.perSecond).counts(),
-			spreadOf(row.phases, phase.cpuPerRecord).format("%.2f"),
-			spreadOf(row.phases, phase.clientCPUPerRecord).format("%.2f"),
-			spreadOf(row.phases, phase.peakMiB).format("%.0f"))
+	fmt.Fprintf(&b, "| | %s |\n|---|%s\n", strings.Join(servers, " | "), strings.Repeat("---:|", len(servers)))
+	for _, load := range loads {
+		fmt.Fprintf(&b, "| %s |", load)
+		for _, server := range servers {
+			fmt.Fprintf(&b, " %s |", cells[[2]string{load, server}])
+		}
+		b.WriteString("\n")
 	}
+	b.WriteString("| peak memory |")
+	for _, server := range servers {
+		fmt.Fprintf(&b, " %s MiB |", thousands(peaks[server]))
+	}
+	b.WriteString("\n")
 	return b.String()
 }
 
@@ -123,7 +136,7 @@ func machine() string {
 		first, _, _ := strings.Cut(string(out), "\n")
 		java = strings.ReplaceAll(strings.TrimSpace(first), `"`, "")
 	}
-	return fmt.Sprintf("Run of %s on %d cores of %s, Linux %s, %s, %s.", time.Now().UTC().Format("2006-01-02"),
+	return fmt.Sprintf("The machine: %d cores of %s, Linux %s, %s, %s.\n",
 		runtime.NumCPU(), processor(), strings.TrimSpace(string(kernel)), runtime.Version(), java)
 }
 
@@ -138,6 +151,14 @@ func processor() string {
 		}
 	}
 	return "an unknown processor"
+}
+
+// publishSection puts a table into a Markdown file, and the description of the machine into a section of its own.
+func publishSection(path, name, section string) error {
+	if err := replaceSection(path, "machine", machine()); err != nil {
+		return err
+	}
+	return replaceSection(path, name, section)
 }
 
 // replaceSection puts text between the two lines of a Markdown file that mark the section of that name, or appends the section.

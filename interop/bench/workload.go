@@ -79,7 +79,7 @@ func (p phase) String() string {
 	if p.records == 0 {
 		return "not measured"
 	}
-	return fmt.Sprintf("%8.0f/s %6.3f µs/record", p.perSecond(), p.cpuPerRecord())
+	return fmt.Sprintf("%8.0f/s %6.3f µs/record (client %.3f)", p.perSecond(), p.cpuPerRecord(), p.clientCPUPerRecord())
 }
 
 // measure produces to a new topic for the given time, consumes all of it for at least half of that, and deletes it. With a
