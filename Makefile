@@ -11,7 +11,7 @@ CUTS_SEED ?= $(shell date +%s)
 export CGO_ENABLED := 0
 export GOFLAGS += -trimpath -vet=off -tags=disable_grpc_modules
 
-.PHONY: build demo cluster release cross test race compat cuts ext4 starts lint interop bench bench-kafka bench-flusher nightly fuzz clean
+.PHONY: build demo cluster release cross test race compat cuts ext4 starts lint interop peers bench bench-kafka bench-flusher nightly fuzz clean
 
 build: ## bin/tidemark, static
 	$(GO) build -ldflags '$(LDFLAGS)' -o bin/tidemark ./cmd/tidemark
@@ -73,6 +73,11 @@ interop: build ## real clients, a real Apache Kafka, kill -9, and faults of the 
 	./interop/setup.sh
 	cd interop && $(GO) test -p 2 -count=1 -timeout 60m -skip RollingUpgrade $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
 	cd interop && $(GO) test -count=1 -timeout 10m -v ./faults/
+
+peers: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
+peers: build ## tests against peers that take too long to install for CI
+	./interop/setup.sh peers
+	cd interop && INTEROP_SEAWEEDFS=pinned $(GO) test -count=1 -timeout 60m ./s3/
 
 bench: ## benchmarks of the parts; compare two runs with benchstat
 	$(GO) test -run '^$$' -bench . -benchmem ./batch/ ./kafkalog/ ./partition/ ./broker/

@@ -103,16 +103,30 @@ install_older() {
 	stamp "$bin.stamp" "${sources[@]}"
 }
 
-install_seaweedfs() {
-	local bin=$cache/seaweedfs
+# build_seaweedfs DIRECTORY: the version that seaweedfs/go.mod pins.
+build_seaweedfs() {
+	local bin=$cache/$1
 	fresh "$bin.stamp" "$here/seaweedfs/go.mod" "$here/seaweedfs/go.sum" && return
-	echo "interop setup: SeaweedFS, an object store that speaks S3 (some minutes)"
+	echo "interop setup: SeaweedFS from source (some minutes)"
 	rm -rf "$bin" "$bin.stamp"
 	mkdir -p "$bin"
-	# conda-forge's 4.18 will not do: it lists keys out of order.
 	(cd "$here/seaweedfs" && CGO_ENABLED=0 persistently go build -trimpath -ldflags '-s -w' -o "$bin/weed" \
 		github.com/seaweedfs/seaweedfs/weed)
 	stamp "$bin.stamp" "$here/seaweedfs/go.mod" "$here/seaweedfs/go.sum"
+}
+
+# install_seaweedfs: conda-forge's build saves minutes of compiling; without micromamba, the pinned one is built.
+install_seaweedfs() {
+	local bin=$cache/seaweedfs
+	[ -f "$bin.stamp" ] && return
+	echo "interop setup: SeaweedFS, an object store that speaks S3"
+	rm -rf "$bin"
+	if command -v micromamba >/dev/null && quietly micromamba create -y -p "$bin" -c conda-forge seaweedfs=4.18; then
+		ln -s bin/weed "$bin/weed"
+		echo 4.18 >"$bin.stamp"
+	else
+		build_seaweedfs seaweedfs
+	fi
 }
 
 # install_debian PROGRAM: installs the package of that name.
@@ -128,10 +142,15 @@ install_debian() {
 	fi
 }
 
-if [ "${1:-}" = seaweedfs ]; then # all that `make cluster` needs
+case ${1:-} in
+seaweedfs) # all that `make cluster` needs
 	install_seaweedfs
 	exit
-fi
+	;;
+peers) # what `make peers` needs beyond the rest
+	build_seaweedfs seaweedfs-pinned
+	;;
+esac
 
 for tool in go cc java mvn python3 node npm; do
 	command -v "$tool" >/dev/null || { echo "interop setup: $tool is not installed" >&2; exit 1; }

@@ -2,6 +2,7 @@ package s3
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"sync/atomic"
@@ -33,7 +34,17 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// departuresFromS3 are the cases of the suite that the packaged SeaweedFS fails: it lists "a/b" before "a.b", and answers for a
+// key that is only a prefix of others. `make peers` runs them against a newer version.
+const departuresFromS3 = "(missing_objects|list_in_the_order_of_the_keys|list_by_prefix|list_in_pages_of_every_size)"
+
 func run(m *testing.M) (code int, err error) {
+	flag.Parse()
+	if !server.PinnedSeaweed() {
+		if err := flag.Set("test.skip", "PassesTheSuite/"+departuresFromS3+"|ChecksumHeaders/the_suite/"+departuresFromS3); err != nil {
+			return 0, err
+		}
+	}
 	in, err := server.Installed()
 	if err != nil {
 		return 0, err

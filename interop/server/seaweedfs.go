@@ -90,8 +90,16 @@ func SeaweedBucket(addr, name string) string {
 // seaweedVolumes is how many files of 64 MB it may keep objects in; a bucket takes several.
 const seaweedVolumes = 600
 
-// seaweed is where setup.sh built the program.
-func (in Install) seaweed() string { return filepath.Join(in.cache, "seaweedfs", "weed") }
+// PinnedSeaweed reports whether INTEROP_SEAWEEDFS asks for the version that `setup.sh peers` builds from source.
+func PinnedSeaweed() bool { return os.Getenv("INTEROP_SEAWEEDFS") == "pinned" }
+
+// seaweed is where setup.sh put the program.
+func (in Install) seaweed() string {
+	if PinnedSeaweed() {
+		return filepath.Join(in.cache, "seaweedfs-pinned", "weed")
+	}
+	return filepath.Join(in.cache, "seaweedfs", "weed")
+}
 
 func writeSeaweedUsers(dir string) (path string, err error) {
 	type credential struct {
