@@ -8,7 +8,7 @@ package meta
 //     [CommitObjects], [CompactStream], [ExpirePrepared], [CleanDestroyed], [TransferStream], [CompleteTransfer],
 //     [PlaceStream]
 //   - tables: [CreateTable], [DropTable], [AddSchema], [CreatePartition], [DropPartition], [AddBuckets], [LeadBucket],
-//     [RegisterCoordinator]
+//     [RegisterCoordinator], [DropEmptyPartition]
 //   - clusters: [RegisterBroker], [SetBrokerState], [UnregisterBroker], [PlacePartitions], [ChangePartitions]
 //   - ids and pairs: [AllocateProducerIDs], [RaiseProducerIDs], [PutKv], [PutKvIfAbsent], [DeleteKv], [DeleteKvIfMatches],
 //     [CasKv]
@@ -55,6 +55,7 @@ const (
 	numAddBuckets          = 35
 	numLeadBucket          = 38
 	numRegisterCoordinator = 43
+	numDropEmptyPartition  = 44
 	numCreateTopic         = 50
 	numDeleteTopic         = 51
 	numCreatePartitions    = 52
@@ -165,6 +166,8 @@ func decodeTableCommand(r *reader, number uint8) Command {
 		return CreatePartition{Table: TableID(r.u64()), Key: r.str()}
 	case numDropPartition:
 		return DropPartition{Table: TableID(r.u64()), Partition: PartitionID(r.u64())}
+	case numDropEmptyPartition:
+		return DropEmptyPartition{Table: TableID(r.u64()), Partition: PartitionID(r.u64()), Appended: r.i64()}
 	case numAddBuckets:
 		return AddBuckets{Table: TableID(r.u64()), Expected: r.u32(), Count: r.u32()}
 	case numLeadBucket:

@@ -21,6 +21,15 @@ type DropPartition struct {
 	Partition PartitionID
 }
 
+// DropEmptyPartition is [DropPartition] on the condition that the streams of all its buckets are closed and trimmed to their
+// ends, which add up to Appended. A closed stream takes no append, so no acknowledged row can be lost. It needs
+// [LevelRecovery], and is also rejected as [StreamNotClosed] or [BucketConflict].
+type DropEmptyPartition struct {
+	Table     TableID
+	Partition PartitionID
+	Appended  int64
+}
+
 // AddBuckets raises the number of buckets of a table, and of each of its partitions, by Count if it is Expected now (CAT-3).
 // Existing buckets do not change. Result: the new streams in the order of the partitions and buckets; rejected as
 // [TableNotExist], [BucketConflict], or [InvalidArgument] when there would be more than [MaxBuckets] or as many streams
@@ -37,6 +46,9 @@ func (CreatePartition) Type() uint8 { return numCreatePartition }
 // Type returns 34.
 func (DropPartition) Type() uint8 { return numDropPartition }
 
+// Type returns 44.
+func (DropEmptyPartition) Type() uint8 { return numDropEmptyPartition }
+
 // Type returns 35.
 func (AddBuckets) Type() uint8 { return numAddBuckets }
 
@@ -48,6 +60,12 @@ func (c CreatePartition) encode(w *writer) {
 func (c DropPartition) encode(w *writer) {
 	w.u64(uint64(c.Table))
 	w.u64(uint64(c.Partition))
+}
+
+func (c DropEmptyPartition) encode(w *writer) {
+	w.u64(uint64(c.Table))
+	w.u64(uint64(c.Partition))
+	w.i64(c.Appended)
 }
 
 func (c AddBuckets) encode(w *writer) {
@@ -93,6 +111,32 @@ func (c DropPartition) apply(t *transition) Result {
 	streams := t.dropPartition(table, p)
 	t.putTable(&changed)
 	return Result{Streams: streams}
+}
+
+func (c DropEmptyPartition) apply(t *transition) Result {
+	table, r := t.findTable(c.Table)
+	if table == nil {
+		return r
+	}
+	p, known := table.partitions.get(c.Partition)
+	if !known {
+		return reject(PartitionNotExist, "table %d has no partition %d", c.Table, c.Partition)
+	}
+	appended := int64(0)
+	for n, b := range p.Buckets() {
+		s, _ := t.next.Stream(b.Stream)
+		if s.Opened {
+			return reject(StreamNotClosed, "stream %d is open on node %d", b.Stream, s.Node)
+		}
+		if s.Start < s.End {
+			return reject(BucketConflict, "bucket %d has the offsets %d to %d", n, s.Start, s.End)
+		}
+		appended += s.End
+	}
+	if appended != c.Appended {
+		return reject(BucketConflict, "%d rows were appended to partition %d, expected %d", appended, c.Partition, c.Appended)
+	}
+	return DropPartition{Table: c.Table, Partition: c.Partition}.apply(t)
 }
 
 func (c AddBuckets) apply(t *transition) Result {

@@ -84,6 +84,7 @@ type Entry struct {
 // AddSchema 32      table u64, expected last i16,   DropPartition 34    table u64, partition u64
 //                   schema blob                     AddBuckets 35       table u64, expected u32, count u32
 // LeadBucket 38     N, bucket, coordinator epoch    RegisterCoordinator 43  N, expected epoch
+// DropEmptyPartition 44  table u64, partition u64, appended i64
 
 // Encode returns the entry's bytes. It fails if a string is not UTF-8 or the number of commands is out of range.
 func (e Entry) Encode() ([]byte, error) {

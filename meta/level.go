@@ -92,6 +92,8 @@ func levelOf(c Command) Level {
 		return LevelTables
 	case numRegisterBroker, numSetBrokerState, numUnregisterBroker, numPlacePartitions, numChangePartitions:
 		return LevelCluster
+	case numDropEmptyPartition:
+		return LevelRecovery
 	}
 	return LevelTopics
 }

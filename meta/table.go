@@ -160,6 +160,12 @@ func (s *State) Bucket(id BucketID) (Bucket, bool) {
 	return p.Bucket(id.Bucket)
 }
 
+// OpensOnDemand reports whether the leaders of a table's buckets close their streams while they are idle.
+func (s *State) OpensOnDemand(id TableID) bool {
+	t, known := s.tables.get(id)
+	return known && t.Partitioned && s.level >= LevelRecovery
+}
+
 // Dropped yields the buckets whose table or partition was dropped and that are not gone yet, in the order of their streams.
 func (s *State) Dropped() iter.Seq[DroppedBucket] {
 	return func(yield func(DroppedBucket) bool) {

@@ -33,7 +33,7 @@ func tableMetrics(s TableState) []tableMetric {
 		{Gauge, "open_buckets", "Buckets of tables and object topics that are open on this node.", s.OpenBuckets},
 		{Gauge, "opening_buckets", "Buckets that this node leads and is recovering or waiting for.", s.OpeningBuckets},
 		{Gauge, "offline_buckets", "Buckets that this node leads and failed to open.", s.OfflineBuckets},
-		{Gauge, "size_bytes", "Retained bytes in the logs of open buckets.", s.Bytes},
+		{Gauge, "size_bytes", "Retained bytes in the logs of the buckets that this node leads.", s.Bytes},
 		{Counter, "appended_rows_total", "Rows appended to logs and changelogs.", s.AppendedRows},
 		{Counter, "appended_bytes_total", "Bytes of appended batches.", s.AppendedBytes},
 		{Counter, "duplicate_batches_total", "Retried batches that were recognised and not appended again.", s.Duplicates},

@@ -59,6 +59,8 @@ type ReadOptions struct {
 	Follow bool
 	// Changes reads a primary-key table's changelog, with [protocol.ChangeColumn].
 	Changes bool
+	// Merge returns consecutive small batches as one, which is much faster. [Reader.Batch] then has the commit time of the last.
+	Merge bool
 	// FollowSchema, with Follow, returns each batch in the schema that the table has when the batch is read, so batches can
 	// differ from [Reader.Schema]. Once one of Columns is renamed or dropped, the schema stays the last that had them all.
 	FollowSchema bool

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -14,23 +15,30 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// discoverInterval is how often a following reader looks for new buckets.
-const discoverInterval = time.Second
+const (
+	// discoverInterval is how often a following reader looks for new buckets, plus discoverPause for each that it knows.
+	discoverInterval = time.Second
+	discoverPause    = 100 * time.Microsecond
+	manyBuckets      = 500
+)
 
 // scanner fetches the batches of a [Reader].
 type scanner struct {
-	client   *Client
-	table    *protocol.Table
-	schema   *arrow.Schema
-	template protocol.Scan // reads a bucket from its start
-	tickets  []protocol.Scan
-	discover bool
-	limit    int64
-	chunks   chan chunk
+	client     *Client
+	table      *protocol.Table
+	schema     *arrow.Schema
+	template   protocol.Scan // reads a bucket from its start
+	tickets    []protocol.Scan
+	discover   bool
+	wholeTable bool
+	limit      int64
+	chunks     chan chunk
 }
 
 func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOptions) (*scanner, error) {
@@ -48,14 +56,17 @@ func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOpt
 	}
 	s := &scanner{
 		client: c, table: table, schema: version.Schema, limit: math.MaxInt64, chunks: make(chan chunk, 1),
-		discover: o.Follow && o.Buckets == nil && o.Until == Position{},
+		wholeTable: o.Buckets == nil, discover: o.Follow && o.Buckets == nil && o.Until == Position{},
 		template: protocol.Scan{
-			Op: protocol.OpScan, SchemaID: new(int16(len(table.Schemas) - 1)), Snapshot: keyed && !o.Changes, MaxBytes: -1,
+			Op: protocol.OpScan, SchemaID: new(int16(len(table.Schemas) - 1)), Snapshot: keyed && !o.Changes, MaxBytes: -1, Merge: o.Merge,
 			Selection: protocol.Selection{Columns: o.Columns, Changes: o.Changes || keyed && o.Follow},
 		},
 	}
 	if o.Follow {
 		s.template.Op = protocol.OpTail
+		if len(table.Buckets) > manyBuckets { // an idle tail sends an empty batch after this time
+			s.template.MaxWaitMs = int32(len(table.Buckets))
+		}
 	}
 	if o.FollowSchema {
 		s.template.SchemaID = nil
@@ -98,64 +109,73 @@ func (s *scanner) run(ctx context.Context) error {
 	if s.template.Op == protocol.OpScan {
 		group.SetLimit(1)
 	}
-	started := map[string]bool{}
-	start := func(ticket protocol.Scan) {
-		if !started[ticket.Bucket.String()] {
-			started[ticket.Bucket.String()] = true
-			group.Go(func() error { return s.scan(ctx, ticket) })
+	ended := map[string]chan struct{}{} // by bucket
+	start := func(ticket protocol.Scan, after <-chan struct{}) {
+		if ended[ticket.Bucket.String()] != nil {
+			return
 		}
+		done := make(chan struct{})
+		ended[ticket.Bucket.String()] = done
+		group.Go(func() error {
+			defer close(done)
+			if after != nil {
+				<-after
+			}
+			return s.scan(ctx, ticket)
+		})
 	}
 	for _, ticket := range s.tickets {
-		start(ticket)
+		start(ticket, nil)
 	}
 	if s.discover {
-		group.Go(func() error { return s.watchBuckets(ctx, start) })
+		group.Go(func() error { return s.watchBuckets(ctx, ended, start) })
 	}
 	return group.Wait()
 }
 
-func (s *scanner) watchBuckets(ctx context.Context, start func(protocol.Scan)) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(discoverInterval):
+// watchBuckets starts the scans of new buckets. If a partition was dropped and created again, its new rows follow the old.
+func (s *scanner) watchBuckets(ctx context.Context, ended map[string]chan struct{}, start func(protocol.Scan, <-chan struct{})) error {
+	newest := map[routing.Target]chan struct{}{}
+	for table := s.table; ; {
+		for _, p := range table.Buckets {
+			ticket, target := s.template, routing.Target{Partition: p.PartitionKey, Bucket: p.Bucket.Bucket}
+			ticket.Bucket, ticket.Snapshot = p.Bucket, false
+			start(ticket, newest[target])
+			newest[target] = ended[p.Bucket.String()]
 		}
-		var table *protocol.Table
-		err := retry(ctx, DefaultRetryTimeout, func() (err error) {
-			table, err = s.client.DescribeTable(ctx, s.table.Name)
-			return err
-		})
+		err := backoff.Sleep(ctx, discoverInterval+time.Duration(len(table.Buckets))*discoverPause)
+		if err == nil {
+			table, err = s.client.describeAgain(ctx, s.table)
+		}
 		if err != nil {
 			return err
-		}
-		if table.ID != s.table.ID {
-			return plain(status.Errorf(codes.NotFound, "table %s was dropped and created again", table.Name))
-		}
-		for _, p := range table.Buckets {
-			ticket := s.template
-			ticket.Bucket, ticket.Snapshot = p.Bucket, false
-			start(ticket)
 		}
 	}
 }
 
 // scan reads one bucket. Progress restarts the retry timeout.
 func (s *scanner) scan(ctx context.Context, ticket protocol.Scan) error {
+	begun := s.discover && (ticket.Offset != nil || ticket.Timestamp != nil) // the caller knows earlier rows
 	for {
 		err := retry(ctx, DefaultRetryTimeout, func() error {
 			before := ticket.Offset
-			err := s.client.onLeader(ctx, ticket.Bucket, func(conn *flightrpc.Conn) error { return s.receive(ctx, conn, &ticket) })
+			err := s.client.onLeader(ctx, ticket.Bucket, func(conn *flightrpc.Conn) error { return s.receive(ctx, conn, &ticket, &begun) })
 			if flightrpc.Retriable(err) && ticket.Offset != before {
 				return nil
 			}
 			return err
 		})
+		if ticket.Merge && status.Code(err) == codes.InvalidArgument && strings.Contains(err.Error(), `unknown field "merge"`) {
+			ticket.Merge = false // the server is of release 0.2.0
+			continue
+		}
 		if status.Code(err) == codes.InvalidArgument && s.pinSchema(ctx, &ticket) {
 			continue
 		}
-		droppedPartition := s.discover && ticket.Bucket.Partition != nil && status.Code(err) == codes.NotFound
-		if errors.Is(err, io.EOF) || droppedPartition {
+		if ticket.Bucket.Partition != nil && status.Code(err) == codes.NotFound {
+			return s.afterNotFound(ctx, ticket.Bucket, begun, err)
+		}
+		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
@@ -165,7 +185,7 @@ func (s *scanner) scan(ctx context.Context, ticket protocol.Scan) error {
 }
 
 // receive runs one call until io.EOF or another error, and moves the ticket past what it delivered.
-func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *protocol.Scan) error {
+func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *protocol.Scan, delivered *bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := conn.Scan(ctx, *ticket)
@@ -203,6 +223,7 @@ func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *pro
 		if c.rows.NumRows() > 0 {
 			select {
 			case s.chunks <- c:
+				*delivered = true
 			case <-ctx.Done():
 				return ctx.Err()
 			}

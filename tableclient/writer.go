@@ -66,6 +66,7 @@ type Writer struct {
 
 // bucketWriter keeps a bucket's batches until they are acknowledged.
 type bucketWriter struct {
+	target   routing.Target
 	bucket   protocol.Bucket
 	stream   *flightrpc.PutStream
 	inFlight []sentBatch
@@ -112,7 +113,7 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 func (w *Writer) addBuckets(table *protocol.Table) {
 	for _, p := range table.Buckets {
 		if target := (routing.Target{Partition: p.PartitionKey, Bucket: p.Bucket.Bucket}); w.buckets[target] == nil {
-			w.buckets[target] = &bucketWriter{bucket: p.Bucket}
+			w.buckets[target] = &bucketWriter{target: target, bucket: p.Bucket}
 		}
 	}
 }
@@ -227,20 +228,12 @@ func (w *Writer) bucket(target routing.Target) (*bucketWriter, error) {
 	if b := w.buckets[target]; b != nil {
 		return b, nil
 	}
-	b := &bucketWriter{}
-	err := retry(w.ctx, w.options.RetryTimeout, func() error {
-		body := protocol.NamedPartition{Named: protocol.Named{Name: w.table.Name}, Key: target.Partition}
-		_, err := w.client.action(w.ctx, protocol.ActionCreatePartition, body, &b.bucket)
-		return err
-	})
+	bucket, err := w.createPartition(target)
 	if err != nil {
 		return nil, err
 	}
-	if b.bucket.Table != w.table.ID {
-		return nil, w.errRecreated()
-	}
-	b.bucket.Bucket, w.buckets[target] = target.Bucket, b
-	return b, nil
+	w.buckets[target] = &bucketWriter{target: target, bucket: bucket}
+	return w.buckets[target], nil
 }
 
 func (w *Writer) send(b *bucketWriter, m arrowbatch.Message) error {
@@ -270,7 +263,7 @@ func (w *Writer) send(b *bucketWriter, m arrowbatch.Message) error {
 
 // transmit numbers and sends the batches that the stream lacks, as far as the server would recognise them in a retry.
 func (b *bucketWriter) transmit() {
-	for ; b.sent < min(len(b.inFlight), maxInFlight); b.sent++ {
+	for ; b.stream != nil && b.sent < min(len(b.inFlight), maxInFlight); b.sent++ {
 		frame := *b.inFlight[b.sent].frame
 		frame.Metadata = flightrpc.JSON(protocol.PutBatch{Sequence: new((b.sequence + int32(b.sent)) & math.MaxInt32)})
 		b.stream.Send(&frame)
@@ -301,13 +294,29 @@ func (w *Writer) halve(b *bucketWriter) error {
 	return nil
 }
 
-// await returns once the bucket has a stream and at most n batches in flight. After an error it has neither.
+// await returns once the bucket has at most n batches in flight. After an error it has none, and no stream.
 func (w *Writer) await(b *bucketWriter, n int) error {
+	err := w.awaitBucket(b, n)
+	for status.Code(err) == codes.NotFound && b.bucket.Partition != nil {
+		var exists bool
+		exists, err = w.replaceBucket(b, err)
+		if !exists {
+			break
+		}
+		err = w.awaitBucket(b, n)
+	}
+	if err != nil {
+		b.inFlight = nil
+	}
+	return err
+}
+
+func (w *Writer) awaitBucket(b *bucketWriter, n int) error {
 	timeout := w.options.RetryTimeout
 	if flightrpc.Retriable(w.err) { // another bucket has used it up
 		timeout = 0
 	}
-	err := retry(w.ctx, timeout, func() error {
+	return retry(w.ctx, timeout, func() error {
 		for {
 			if err := w.connect(b); err != nil {
 				return err
@@ -340,10 +349,6 @@ func (w *Writer) await(b *bucketWriter, n int) error {
 			}
 		}
 	})
-	if err != nil {
-		b.inFlight = nil
-	}
-	return err
 }
 
 func (w *Writer) connect(b *bucketWriter) error {

@@ -35,12 +35,13 @@ func (m *Member) Status() clusterstatus.Status {
 		}
 	}
 	s.Offline = leaders[-1]
-	for _, b := range placement.AllBuckets(view) {
+	for id, b := range placement.AllBuckets(view) {
 		owner, known := view.Broker(b.Node)
 		stream, _ := view.Stream(b.Stream)
 		buckets[b.Node]++
 		s.Buckets++
-		count(&s.OfflineBuckets, !known || !owner.Alive() || !stream.Opened || int32(stream.Node) != b.Node)
+		served := stream.Opened && int32(stream.Node) == b.Node || !stream.Opened && view.OpensOnDemand(id.Table)
+		count(&s.OfflineBuckets, !known || !owner.Alive() || !served)
 	}
 	drained := topicview.Drained(view)
 	for b := range view.Brokers() {

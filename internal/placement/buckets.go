@@ -48,6 +48,10 @@ func Buckets(view *meta.State, drained []int32) (commands []meta.Command) {
 		ofTable[share{id.Table, b.Node}]++
 		orphans = orphans || !slices.Contains(nodes, b.Node)
 	}
+	byLoad := func(x, y int32) int { return load[x] - load[y] }
+	if !orphans && load[slices.MaxFunc(nodes, byLoad)] <= load[slices.MinFunc(nodes, byLoad)]+1 {
+		return nil
+	}
 	// Each round runs only if those before it found nothing: buckets without a leader, moves that also spread a table,
 	// and any move that evens out the totals.
 	for round := 0; round < 3 && commands == nil; round++ {

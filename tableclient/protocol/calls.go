@@ -28,6 +28,7 @@ const (
 	ActionDropTable       = "drop_table"
 	ActionCreatePartition = "create_partition"
 	ActionDropPartition   = "drop_partition"
+	ActionPrepareDrop     = "prepare_drop" // between nodes, as a part of drop_partition
 )
 
 // Headers by which a client reads its own metadata changes on any node.
@@ -102,6 +103,8 @@ type Read struct {
 	Op   string   `json:"op"`
 	Path []string `json:"path"`
 	Selection
+	// StoredBatches makes the tickets return each stored batch by itself, with its commit time.
+	StoredBatches bool `json:"stored_batches,omitempty"`
 }
 
 // Scan is a ticket, or the command of a tail.
@@ -120,6 +123,12 @@ type Scan struct {
 	MinBytes  int32 `json:"min_bytes,omitempty"`
 	// Forward makes a node that does not lead the bucket relay the rows instead of redirecting.
 	Forward bool `json:"forward,omitempty"`
+	// Merge joins consecutive small batches. The result has the commit time of the last one.
+	Merge bool `json:"merge,omitempty"`
+	// Pinned makes a scan return all of [Offset, To) or fail.
+	Pinned bool `json:"pinned,omitempty"`
+	// Ranges makes a ticket of GetFlightInfo read several buckets of the table that Bucket names. It is opaque.
+	Ranges []byte `json:"ranges,omitempty"`
 }
 
 // Batch is the application metadata of a batch that was read. A read resumes at LastOffset + 1.
@@ -133,6 +142,8 @@ type Batch struct {
 	HighWatermark   int64  `json:"high_watermark"`
 	// Snapshot marks current rows, which reflect the changelog below BaseOffset.
 	Snapshot bool `json:"snapshot,omitempty"`
+	// Bucket is set if the ticket reads several.
+	Bucket *Bucket `json:"bucket,omitempty"`
 }
 
 // Lookup is the command of a lookup, in a table or in one bucket.

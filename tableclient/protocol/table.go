@@ -51,7 +51,8 @@ type Options struct {
 	Buckets int32 `json:"buckets,omitempty"`
 	// BucketKey names the columns whose hash picks a row's bucket. Without it, batches go to the buckets in turn.
 	BucketKey []string `json:"bucket_key,omitempty"`
-	// PartitionBy names the columns whose values pick a row's partition.
+	// PartitionBy names the columns whose values pick a row's partition. For a timestamp, write hour(COLUMN), day(COLUMN) or
+	// month(COLUMN).
 	PartitionBy []string `json:"partition_by,omitempty"`
 	// RetentionMs and RetentionBytes bound the age and the size of each bucket's log. Zero or less is no bound.
 	RetentionMs    int64 `json:"retention_ms,omitempty"`

@@ -106,6 +106,7 @@ func (s selection) scan(ctx context.Context, ranges []bucketRange, emit emitFunc
 
 func (r *rangeReader) read(b bucketRange) (*tableclient.Reader, error) {
 	o := r.options
+	o.Merge = true
 	if o.Buckets, o.From = b.buckets, b.from; !o.Follow {
 		o.Until = b.until
 	}

@@ -41,7 +41,7 @@ func AddDefinition(c *cobra.Command, schemaDoc string) *Definition {
 	flags.StringVar(&d.schema, "schema", "", schemaDoc)
 	flags.Int32Var(&o.Buckets, "buckets", 1, "spread the rows over `N` logs; order is kept within each")
 	flags.StringSliceVar(&o.BucketKey, "bucket-key", nil, "rows that agree in these columns share a bucket")
-	flags.StringSliceVar(&o.PartitionBy, "partition-by", nil, "keep separate buckets for each value of these columns")
+	flags.StringSliceVar(&o.PartitionBy, "partition-by", nil, "keep separate buckets for each value of these columns, or each hour(COLUMN), day(COLUMN) or month(COLUMN)")
 	flags.StringSliceVar(&o.PrimaryKey, "primary-key", nil, "keep one row for each value of these columns")
 	flags.StringVar(&o.Merge, "merge", "", "which row of a primary key is kept (default last)")
 	flags.StringVar(&o.VersionColumn, "version-column", "", "keep the row of a primary key that is highest in this `COLUMN`")

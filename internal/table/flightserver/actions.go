@@ -57,6 +57,7 @@ var actions = map[string]action{
 	protocol.ActionAddColumns:      newAction("Add the columns that a write needs, if the table allows it: {name, schema}", (*tableservice.Service).AddColumns),
 	protocol.ActionDropTable:       newAction("Drop a table: {name}", withoutResult((*tableservice.Service).DropTable)),
 	protocol.ActionCreatePartition: newAction("Create a partition unless it exists: {name, key}", (*tableservice.Service).CreatePartition),
+	protocol.ActionPrepareDrop:     newAction("Send deletes to the tails of a primary-key bucket, as drop_partition does: {bucket}", withoutResult((*tableservice.Service).PrepareDrop)),
 	protocol.ActionDropPartition:   newAction("Drop a partition: {name, key}", withoutResult((*tableservice.Service).DropPartition)),
 }
 

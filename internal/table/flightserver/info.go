@@ -26,7 +26,11 @@ func (s *service) plan(ctx context.Context, descriptor *flight.FlightDescriptor)
 	if err != nil {
 		return nil, err
 	}
-	return s.Tables.Plan(ctx, name, read.Selection)
+	p, err := s.Tables.Plan(ctx, name, read.Selection)
+	if err == nil && read.StoredBatches {
+		p.KeepStoredBatches()
+	}
+	return p, err
 }
 
 func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.SchemaResult, error) {
@@ -56,11 +60,13 @@ func (s *service) flightInfo(descriptor *flight.FlightDescriptor, p *tableservic
 	if s.TLS {
 		scheme = "grpc+tls://"
 	}
-	for i, placement := range p.Table.Buckets {
-		placement.Leader, _ = s.Tables.Leader(placement.Bucket) // without a leader, any node takes the ticket
-		endpoint := &flight.FlightEndpoint{Ticket: &flight.Ticket{Ticket: flightrpc.JSON(p.Tickets[i])}, AppMetadata: flightrpc.JSON(placement)}
-		if placement.Leader.Address != "" {
-			endpoint.Location = []*flight.Location{{Uri: scheme + placement.Leader.Address}}
+	for _, e := range s.Tables.Endpoints(p) {
+		endpoint := &flight.FlightEndpoint{Ticket: &flight.Ticket{Ticket: flightrpc.JSON(e.Ticket)}}
+		if e.Placement != nil {
+			endpoint.AppMetadata = flightrpc.JSON(e.Placement)
+		}
+		for _, address := range e.Addresses {
+			endpoint.Location = append(endpoint.Location, &flight.Location{Uri: scheme + address})
 		}
 		info.Endpoint = append(info.Endpoint, endpoint)
 	}

@@ -58,6 +58,10 @@ func (p peer) OffsetForTimestamp(ctx context.Context, b protocol.Bucket, ms int6
 	return result.Offset, fromStatus(err)
 }
 
+func (p peer) PrepareDrop(ctx context.Context, b protocol.Bucket) error {
+	return fromStatus(p.conn.Action(ctx, protocol.ActionPrepareDrop, protocol.OnBucket{Bucket: b}, nil))
+}
+
 func (p peer) Lookup(ctx context.Context, b protocol.Bucket, keys arrow.RecordBatch, maxBytes int) (arrow.RecordBatch, error) {
 	rows, err := p.conn.Lookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Bucket: &b}, keys, maxBytes)
 	if flightrpc.TooLarge(err) {

@@ -10,6 +10,8 @@ import (
 	"math"
 	"strings"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 )
 
@@ -26,6 +28,8 @@ type manifest struct {
 	Files       []file `json:"files,omitempty"`
 	// Purged is the offset below which no change has left a replaced row in the files.
 	Purged int64 `json:"purged,omitempty"`
+	// Empty means that the bucket has no rows at Offset.
+	Empty bool `json:"empty,omitempty"`
 }
 
 type file struct {
@@ -73,6 +77,29 @@ func (t *Tablet) swapManifest(ctx context.Context, replace func(stored manifest)
 			return nil
 		}
 	}
+}
+
+// StoredSnapshot describes the newest snapshot of a bucket.
+type StoredSnapshot struct {
+	// Offset is the first change that it does not reflect, and Empty says that the bucket had no rows there.
+	Offset int64
+	Empty  bool
+	// Bytes is what the next open downloads.
+	Bytes int64
+}
+
+// DescribeSnapshot reads the manifest under a key. Without a readable one, the result is the empty bucket at offset 0.
+func DescribeSnapshot(store tablet.Store, manifestKey string) StoredSnapshot {
+	var m manifest
+	text, _ := store.Get(manifestKey)
+	if json.Unmarshal(text, &m) != nil || m.Offset == 0 {
+		return StoredSnapshot{Empty: true}
+	}
+	s := StoredSnapshot{Offset: m.Offset, Empty: m.Empty}
+	for _, f := range m.Files {
+		s.Bytes += f.Size
+	}
+	return s
 }
 
 // ReplayBytes estimates how much the next open would apply from the changelog.
@@ -123,7 +150,15 @@ func (t *Tablet) save(ctx context.Context, f func(context.Context) error) error 
 func (t *Tablet) snapshot(ctx context.Context) (err error) {
 	t.applying.Lock()
 	next, unsaved := manifest{Offset: t.applied, Purged: min(t.unpurged, t.applied)}, t.unsaved.Load()
+	rows := t.db.NewSnapshot()
 	t.applying.Unlock()
+	err = t.iterate(rows, func(it *pebble.Iterator) error {
+		next.Empty = !it.First()
+		return nil
+	})
+	if err := cmp.Or(err, t.fail(rows.Close())); err != nil {
+		return err
+	}
 	t.unsettled = true
 	if next.Files, err = t.uploadCheckpoint(ctx); err != nil {
 		return cmp.Or(t.Err(), err)

@@ -5,8 +5,6 @@ package routing
 import (
 	"fmt"
 	"math/rand/v2"
-	"net/url"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/cespare/xxhash/v2"
@@ -17,8 +15,9 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// MaxPartitions is the most partitions of a table. It stops a column of unique values from creating a log per row.
-const MaxPartitions = 10_000
+// MaxPartitions is the most buckets of all partitions of a table. It stops a column of unique values from creating a
+// log per row.
+const MaxPartitions = 100_000
 
 const (
 	// BatchBytes is the size at which batches are split. It is below gRPC's default message limit.
@@ -26,15 +25,7 @@ const (
 	// These keep a write and the rows that it replaces within one changelog batch. The size of a delete or a partial
 	// update says nothing about theirs.
 	keyedBatchRows, partialBatchRows = 8192, 1024
-
-	nullPartition = "__HIVE_DEFAULT_PARTITION__"
 )
-
-// IsPartitionType reports whether a table can be partitioned by a column.
-func IsPartitionType(t arrow.DataType) bool {
-	id := t.ID()
-	return arrow.IsInteger(id) || id == arrow.STRING || id == arrow.LARGE_STRING || id == arrow.BOOL || id == arrow.DATE32
-}
 
 // Target is a bucket of a partition, whose key is empty in a table without partitions.
 type Target struct {
@@ -122,43 +113,4 @@ func (r *Router) Route(rows arrow.RecordBatch) ([]Group, error) {
 		}
 	}
 	return groups, nil
-}
-
-// partitioner formats each distinct partition key of a batch once.
-type partitioner struct {
-	names   []string
-	columns []arrow.Array
-	values  []func(int) []byte
-	keys    map[string]string // by cells
-	cells   []byte
-}
-
-func newPartitioner(rows arrow.RecordBatch, names []string) *partitioner {
-	p := &partitioner{names: names, keys: map[string]string{}}
-	for _, name := range names {
-		column := rows.Column(rows.Schema().FieldIndices(name)[0])
-		p.columns, p.values = append(p.columns, column), append(p.values, rowcodec.Values(column))
-	}
-	return p
-}
-
-func (p *partitioner) key(row int) string {
-	p.cells = p.cells[:0]
-	for _, value := range p.values {
-		p.cells = rowcodec.AppendCell(p.cells, value(row))
-	}
-	if key, ok := p.keys[string(p.cells)]; ok {
-		return key
-	}
-	parts := make([]string, len(p.names))
-	for i, column := range p.columns {
-		value := nullPartition
-		if column.IsValid(row) {
-			value = url.PathEscape(column.ValueStr(row))
-		}
-		parts[i] = url.PathEscape(p.names[i]) + "=" + value
-	}
-	key := strings.Join(parts, "/")
-	p.keys[string(p.cells)] = key
-	return key
 }

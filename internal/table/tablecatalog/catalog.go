@@ -19,7 +19,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
-	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -159,6 +158,9 @@ func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema,
 	if command.Options, err = encodeOptions(options); err != nil {
 		return nil, err
 	}
+	if err := c.checkPeriods(schema, options.PartitionBy); err != nil {
+		return nil, err
+	}
 	if err := c.prepare(ctx); err != nil {
 		return nil, err
 	}
@@ -178,34 +180,5 @@ func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema,
 // Drop removes a table. Its buckets are destroyed in the background.
 func (c *Catalog) Drop(ctx context.Context, t *Table) error {
 	_, err := c.log.Propose(ctx, meta.DropTable{Table: t.ID}, meta.DeleteKv{Key: optionsKey(t.ID)})
-	return err
-}
-
-// EnsurePartition returns the partition with a key, and creates it if needed.
-func (c *Catalog) EnsurePartition(ctx context.Context, id meta.TableID, key string) (meta.PartitionID, error) {
-	for {
-		t, err := c.ByID(id)
-		if err != nil {
-			return 0, err
-		}
-		if partition, ok := t.FindPartition(key); ok {
-			return partition, nil
-		}
-		if t.PartitionCount()*int(t.Buckets) >= routing.MaxPartitions {
-			return 0, invalid("the partitions of table %q have reached the limit of %d buckets", t.Name, routing.MaxPartitions)
-		}
-		if _, err := c.log.Do(ctx, meta.CreatePartition{Table: id, Key: key}); err != nil && !errors.Is(err, meta.PartitionExists) {
-			return 0, err
-		}
-	}
-}
-
-// DropPartition removes a partition. Its buckets are destroyed in the background.
-func (c *Catalog) DropPartition(ctx context.Context, t *Table, key string) error {
-	p, ok := t.PartitionOf(key)
-	if !ok {
-		return fmt.Errorf("partition %.600q of table %q %w", key, t.Name, ErrNotFound)
-	}
-	_, err := c.log.Do(ctx, meta.DropPartition{Table: t.ID, Partition: p.ID})
 	return err
 }

@@ -206,7 +206,7 @@ func (t *Table) findAlterable(root *field, name string, keepsName bool) (parent,
 // keyColumns returns the columns that decide where a row is stored.
 func (t *Table) keyColumns() []string {
 	o := t.Options
-	return slices.Concat(o.PrimaryKey, o.BucketKey, o.PartitionBy)
+	return slices.Concat(o.PrimaryKey, o.BucketKey, t.PartitionColumns())
 }
 
 func plainFields(s protocol.Schema) []arrow.Field {

@@ -58,7 +58,7 @@ func resolveOptions(o protocol.Options, schema *arrow.Schema) (protocol.Options,
 	o.RetentionBytes = max(o.RetentionBytes, 0)
 	err := cmp.Or(checkColumns(schema, "the primary key", rowcodec.IsKeyType, o.PrimaryKey...),
 		checkColumns(schema, "the bucket key", rowcodec.IsKeyType, o.BucketKey...),
-		checkColumns(schema, "partitioning", routing.IsPartitionType, o.PartitionBy...))
+		checkPartitioning(schema, o.PartitionBy))
 	switch {
 	case err != nil:
 		return o, err
@@ -77,7 +77,7 @@ func resolveKeyed(o protocol.Options, schema *arrow.Schema) (protocol.Options, e
 	if len(o.BucketKey) == 0 {
 		o.BucketKey = o.PrimaryKey
 	}
-	for _, name := range slices.Concat(o.BucketKey, o.PartitionBy) {
+	for _, name := range slices.Concat(o.BucketKey, routing.PartitionColumns(o.PartitionBy, schema)) {
 		if !slices.Contains(o.PrimaryKey, name) {
 			return o, invalid("column %q picks the bucket or partition, so it must be in the primary key", name)
 		}

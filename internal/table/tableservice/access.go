@@ -39,6 +39,7 @@ var access = map[string]func(ctx context.Context, name string) error{
 	protocol.ActionAddColumns:      onTable(auth.Write),
 	protocol.ActionDropTable:       onTable(auth.Delete),
 	protocol.ActionCreatePartition: onTable(auth.Write),
+	protocol.ActionPrepareDrop:     onTable(auth.Delete),
 	protocol.ActionDropPartition:   onTable(auth.Delete),
 }
 

@@ -3,6 +3,7 @@ package tableservice
 import (
 	"context"
 
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -63,12 +64,9 @@ func (s *Service) Trim(ctx context.Context, body protocol.Trim) (protocol.Bucket
 	if err != nil {
 		return protocol.BucketState{}, err
 	}
-	err = log.(bucketSource).bucket.Trim(ctx, body.Offset)
+	err = log.(*bucketSource).use(ctx, func(open *tablethost.Bucket) error { return open.Trim(ctx, body.Offset) })
 	return log.State(), err
 }
-
-// Leader returns the node that leads a bucket, with its address. It checks no rights.
-func (s *Service) Leader(b protocol.Bucket) (protocol.Node, error) { return s.leader(b) }
 
 // BucketState is [Service.DescribeBucket] for a bucket that any node leads.
 func (s *Service) BucketState(ctx context.Context, b protocol.Bucket) (state protocol.BucketState, err error) {

@@ -103,6 +103,9 @@ func (s *Service) DropPartition(ctx context.Context, body protocol.NamedPartitio
 	if err != nil {
 		return err
 	}
+	if err := s.tellFollowers(ctx, t, body.Key); err != nil {
+		return err
+	}
 	return s.o.Catalog.DropPartition(ctx, t, body.Key)
 }
 

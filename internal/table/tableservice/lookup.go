@@ -6,11 +6,9 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
-	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -103,7 +101,7 @@ func (l *Lookup) MatchKeys(input *arrow.Schema) error {
 	if n == 0 || n > len(options.PrimaryKey) || lacks(options.PrimaryKey[:n]) {
 		return invalid("a lookup takes the primary key %q or its first columns, not %q", options.PrimaryKey, arrowcast.Names(input))
 	}
-	if l.allPartitions = lacks(options.PartitionBy); l.allPartitions {
+	if l.allPartitions = lacks(l.table.PartitionColumns()); l.allPartitions {
 		options.PartitionBy = nil
 	}
 	if l.allBuckets = lacks(options.BucketKey); l.allBuckets {
@@ -142,6 +140,9 @@ func (l *Lookup) find(ctx context.Context, keys arrow.RecordBatch, limit int) (a
 				rows, err = l.findIn(ctx, peer, bucket, group.Rows, limit)
 				return err
 			})
+			if l.partitionGone(ctx, bucket, err) {
+				continue
+			}
 			if err != nil {
 				return nil, err
 			}
@@ -153,7 +154,7 @@ func (l *Lookup) find(ctx context.Context, keys arrow.RecordBatch, limit int) (a
 			}
 		}
 	}
-	return concatenate(table.Newest().Schema, parts), nil
+	return arrowbatch.Concatenate(table.Newest().Schema, parts), nil
 }
 
 // tableFor returns a table with every partition that an acknowledged write of the groups' keys can have created.
@@ -210,30 +211,17 @@ func (l *Lookup) findIn(ctx context.Context, peer Peer, bucket protocol.Bucket, 
 		}
 		return rows, err
 	}
+	if source := (bucketSource{Service: l.Service, id: bucketID(bucket)}); source.idleWithoutRows() {
+		return arrowbatch.Empty(l.Schema()), nil
+	}
 	open, err := l.openBucket(ctx, bucket)
 	if err != nil {
 		return nil, err
 	}
+	defer open.Release()
 	rows, err := open.KV.Lookup(keys, limit)
 	if err == nil && rows.Version.ID != l.table.Newest().ID {
 		err = ErrSchemaChanged
 	}
 	return rows.RecordBatch, l.redirect(bucket, err)
-}
-
-func concatenate(schema *arrow.Schema, parts []arrow.RecordBatch) arrow.RecordBatch {
-	switch len(parts) {
-	case 0:
-		return arrowbatch.Empty(schema)
-	case 1:
-		return parts[0]
-	}
-	columns, pieces := make([]arrow.Array, schema.NumFields()), make([]arrow.Array, len(parts))
-	for c := range columns {
-		for i, part := range parts {
-			pieces[i] = part.Column(c)
-		}
-		columns[c] = rowcodec.Concatenate(pieces...)
-	}
-	return array.NewRecordBatch(schema, columns, int64(columns[0].Len()))
 }

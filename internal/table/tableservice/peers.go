@@ -20,6 +20,7 @@ type Peers interface {
 type Peer interface {
 	DescribeBucket(ctx context.Context, b protocol.Bucket) (protocol.BucketState, error)
 	OffsetForTimestamp(ctx context.Context, b protocol.Bucket, ms int64) (int64, error)
+	PrepareDrop(ctx context.Context, b protocol.Bucket) error
 	// Scan returns once the node has accepted the ticket. The scan ends with ctx.
 	Scan(ctx context.Context, ticket protocol.Scan) (PeerScan, error)
 	// Lookup fails with kvtablet.ErrResultTooLarge if the rows exceed maxBytes.

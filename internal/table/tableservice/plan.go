@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -26,6 +27,16 @@ type Plan struct {
 
 	snapshot bool
 }
+
+// KeepStoredBatches makes the tickets return each stored batch by itself instead of merging small ones.
+func (p *Plan) KeepStoredBatches() {
+	for i := range p.Tickets {
+		p.Tickets[i].Merge = false
+	}
+}
+
+// upgraded reports whether every node knows the fields merge, pinned and ranges of a ticket.
+func (s *Service) upgraded() bool { return s.o.Meta.View().Level() >= meta.LevelRecovery }
 
 // Plan authorizes and checks a read. Its tickets read up to the high watermark that they find; see [Service.Pin].
 func (s *Service) Plan(ctx context.Context, name string, selection protocol.Selection) (*Plan, error) {
@@ -62,7 +73,7 @@ func (s *Service) plan(name string, selection protocol.Selection) (*Plan, error)
 	keyed := len(table.Options.PrimaryKey) > 0
 	ticket := protocol.Scan{
 		Op: protocol.OpScan, Selection: selection, SchemaID: new(int16(len(table.Schemas) - 1)),
-		Snapshot: keyed && !selection.Changes, MaxBytes: -1, Forward: true,
+		Snapshot: keyed && !selection.Changes, MaxBytes: -1, Forward: true, Merge: s.upgraded(),
 	}
 	_, schema, err := checkScan(ticket, arrowcast.Positional(table.Schema()), keyed)
 	if err != nil {
@@ -76,20 +87,27 @@ func (s *Service) plan(name string, selection protocol.Selection) (*Plan, error)
 	return p, nil
 }
 
-// Pin fixes each bucket's range, so that a ticket returns the same rows each time. Current rows have no range.
+// Pin fixes each bucket's range, so that a ticket returns the same rows each time or fails. Current rows have no range.
 func (s *Service) Pin(ctx context.Context, p *Plan) error {
 	if p.snapshot {
 		return nil
 	}
-	starts := make([]int64, len(p.Tickets))
-	group, groupCtx := errgroup.WithContext(ctx)
+	current, upgraded := s.caughtUp(ctx), s.upgraded()
+	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(16)
 	for i := range p.Tickets {
+		t := &p.Tickets[i]
+		t.Pinned = upgraded
+		if current && s.pinIdle(t) {
+			continue
+		}
 		group.Go(func() error {
-			return s.atLeader(groupCtx, p.Tickets[i].Bucket, func(peer Peer) (err error) {
-				starts[i], err = s.pin(groupCtx, peer, &p.Tickets[i])
-				return err
-			})
+			err := s.atLeader(ctx, t.Bucket, func(peer Peer) error { return s.pinAt(ctx, peer, t) })
+			if s.partitionGone(ctx, t.Bucket, err) {
+				setRange(t, 0, 0)
+				return nil
+			}
+			return err
 		})
 	}
 	if err := group.Wait(); err != nil {
@@ -99,45 +117,71 @@ func (s *Service) Pin(ctx context.Context, p *Plan) error {
 		return nil
 	}
 	p.Rows = 0
-	for i, t := range p.Tickets {
-		*t.To = starts[i] + min(*t.To-starts[i], valueOr(t.Limit, math.MaxInt64)-p.Rows)
-		p.Rows += *t.To - starts[i]
+	for _, t := range p.Tickets {
+		*t.To = *t.Offset + min(*t.To-*t.Offset, valueOr(t.Limit, math.MaxInt64)-p.Rows)
+		p.Rows += *t.To - *t.Offset
 	}
 	return nil
 }
 
-// pin replaces a ticket's times and open end with offsets, and returns its first offset.
-func (s *Service) pin(ctx context.Context, peer Peer, t *protocol.Scan) (int64, error) {
-	offsetAt := func(ms *int64) (int64, error) {
+var errNeedsLeader = errors.New("only the leader can resolve the time")
+
+// pinIdle pins a ticket from the metadata alone, if that describes its bucket.
+func (s *Service) pinIdle(t *protocol.Scan) bool {
+	summary, epoch, idle := s.o.Tablets.Idle(bucketID(t.Bucket))
+	offsetAt := func(ms int64) (int64, error) {
+		if offset, known := summary.OffsetForTimestamp(ms); known && ms <= s.o.Now().UnixMilli() {
+			return offset, nil
+		}
+		return 0, errNeedsLeader
+	}
+	return idle && s.pin(t, offsetAt, func() (protocol.BucketState, error) { return stateOf(summary, epoch), nil }) == nil
+}
+
+// pinAt pins a ticket with the help of a peer, or of this node if that is nil.
+func (s *Service) pinAt(ctx context.Context, peer Peer, t *protocol.Scan) error {
+	offsetAt := func(ms int64) (int64, error) {
 		if peer != nil {
-			return peer.OffsetForTimestamp(ctx, t.Bucket, *ms)
+			return peer.OffsetForTimestamp(ctx, t.Bucket, ms)
 		}
 		source, err := s.openSource(ctx, t.Bucket)
 		if err != nil {
 			return 0, err
 		}
-		return source.OffsetForTimestamp(ctx, *ms)
+		return source.OffsetForTimestamp(ctx, ms)
 	}
+	return s.pin(t, offsetAt, func() (protocol.BucketState, error) { return s.stateAt(ctx, peer, t.Bucket) })
+}
+
+// pin replaces a ticket's times and open ends with offsets. After an error the ticket is unchanged.
+func (s *Service) pin(t *protocol.Scan, offsetAt func(ms int64) (int64, error), describe func() (protocol.BucketState, error)) error {
+	start := t.Offset
 	if t.Timestamp != nil {
-		offset, err := offsetAt(t.Timestamp)
+		offset, err := offsetAt(*t.Timestamp)
 		if err != nil {
-			return 0, err
+			return err
 		}
-		t.Offset, t.Timestamp = &offset, nil
+		start = &offset
 	}
-	state, err := s.stateAt(ctx, peer, t.Bucket)
-	from, to := valueOr(t.Offset, state.LogStart), min(valueOr(t.To, math.MaxInt64), state.HighWatermark)
-	if err == nil && t.ToTimestamp != nil && *t.ToTimestamp <= s.o.Now().UnixMilli() {
-		to, err = offsetAt(t.ToTimestamp)
-	}
+	state, err := describe()
 	if err != nil {
-		return 0, err
+		return err
+	}
+	from, to := valueOr(start, state.LogStart), min(valueOr(t.To, math.MaxInt64), state.HighWatermark)
+	if t.ToTimestamp != nil && *t.ToTimestamp <= s.o.Now().UnixMilli() {
+		if to, err = offsetAt(*t.ToTimestamp); err != nil {
+			return err
+		}
 	}
 	if from < state.LogStart || from > state.HighWatermark {
-		return 0, tablet.OutOfRange(from, state.LogStart, state.HighWatermark)
+		return tablet.OutOfRange(from, state.LogStart, state.HighWatermark)
 	}
-	t.To, t.ToTimestamp = new(max(from, to)), nil
-	return from, nil
+	setRange(t, from, max(from, to))
+	return nil
+}
+
+func setRange(t *protocol.Scan, from, to int64) {
+	t.Offset, t.Timestamp, t.To, t.ToTimestamp = &from, nil, &to, nil
 }
 
 func valueOr[T any](p *T, fallback T) T {

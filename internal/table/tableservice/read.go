@@ -23,11 +23,13 @@ func (s *Service) Read(ctx context.Context, p *Plan, f func(arrow.RecordBatch, p
 	r := &reader{f: f, left: valueOr(p.Tickets[0].Limit, math.MaxInt64)}
 	for _, ticket := range p.Tickets {
 		r.ticket, r.inSnapshot = ticket, false
+		left := r.left
 		err := s.readTicket(ctx, r)
 		if errors.Is(err, errLimitReached) {
 			return nil
 		}
-		if err != nil {
+		promisedRows := ticket.To != nil || r.left < left
+		if err != nil && (promisedRows || !s.partitionGone(ctx, ticket.Bucket, err)) {
 			return err
 		}
 	}

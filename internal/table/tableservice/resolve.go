@@ -44,12 +44,28 @@ func wireBucket(id meta.BucketID) protocol.Bucket {
 
 // catchUp applies what other nodes have added to the metadata, for clients that send no minimum index. If the metadata
 // store is slow, the call goes on with what this node knows.
-func (s *Service) catchUp(ctx context.Context) {
-	if s.o.Meta.View().Clustered() {
-		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-		defer cancel()
-		_ = s.o.Meta.CatchUp(ctx)
+func (s *Service) catchUp(ctx context.Context) { s.caughtUp(ctx) }
+
+// caughtUp is catchUp, and reports whether this node then knows all earlier changes.
+func (s *Service) caughtUp(ctx context.Context) bool {
+	if !s.o.Meta.View().Clustered() {
+		return true
 	}
+	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	defer cancel()
+	return s.o.Meta.CatchUp(ctx) == nil
+}
+
+// partitionGone reports whether an error says that a bucket's partition was dropped, while its table remains.
+func (s *Service) partitionGone(ctx context.Context, b protocol.Bucket, err error) bool {
+	if err == nil || b.Partition == nil || KindOf(err) != NotFound {
+		return false
+	}
+	s.catchUp(ctx)
+	view := s.o.Meta.View()
+	_, hasTable := view.TableByID(meta.TableID(b.Table))
+	_, hasBucket := view.Bucket(bucketID(b))
+	return hasTable && !hasBucket
 }
 
 // table authorizes a call and returns its table.
@@ -64,7 +80,7 @@ func (s *Service) table(ctx context.Context, call, name string) (*tablecatalog.T
 // tableOf authorizes a call on a bucket and returns its table, which is nil for a topic.
 func (s *Service) tableOf(ctx context.Context, call string, b protocol.Bucket) (*tablecatalog.Table, error) {
 	if b.Topic != "" {
-		if call == protocol.OpAppend || call == protocol.OpLookup || call == protocol.ActionTrim {
+		if call == protocol.OpAppend || call == protocol.OpLookup || call == protocol.ActionTrim || call == protocol.ActionPrepareDrop {
 			return nil, invalid("%s does not apply to a topic", call)
 		}
 		return nil, authorize(ctx, call, protocol.KafkaDatabase+"."+b.Topic)
@@ -138,6 +154,7 @@ func (s *Service) redirect(b protocol.Bucket, err error) error {
 	return err
 }
 
+// openBucket returns a bucket that the caller must release.
 func (s *Service) openBucket(ctx context.Context, b protocol.Bucket) (*tablethost.Bucket, error) {
 	open, err := s.o.Tablets.Bucket(ctx, bucketID(b))
 	return open, s.redirect(b, err)
@@ -146,11 +163,8 @@ func (s *Service) openBucket(ctx context.Context, b protocol.Bucket) (*tablethos
 // openSource returns a bucket or topic partition that this node leads.
 func (s *Service) openSource(ctx context.Context, b protocol.Bucket) (Source, error) {
 	if b.Topic == "" {
-		open, err := s.openBucket(ctx, b)
-		if err != nil {
-			return nil, err
-		}
-		return bucketSource{open.Log, open}, nil
+		source := &bucketSource{Service: s, id: bucketID(b)}
+		return source, s.redirect(b, source.refresh(ctx))
 	}
 	switch leader, err := s.leader(b); {
 	case err != nil:

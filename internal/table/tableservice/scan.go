@@ -65,6 +65,9 @@ func withChangeColumn(schema *arrow.Schema) *arrow.Schema {
 
 // Scan sends the rows of a ticket to out. Unless the ticket allows forwarding, this node must lead the bucket.
 func (s *Service) Scan(ctx context.Context, ticket protocol.Scan, out Output) (err error) {
+	if ticket.Ranges != nil {
+		return s.scanRanges(ctx, ticket, out)
+	}
 	if ticket.Op == protocol.OpTail {
 		var cancel context.CancelFunc
 		ctx, cancel = s.UntilStopped(ctx)
@@ -76,6 +79,12 @@ func (s *Service) Scan(ctx context.Context, ticket protocol.Scan, out Output) (e
 	sc := &scanner{Service: s, out: out, ticket: ticket}
 	if sc.table, err = s.tableOf(ctx, ticket.Op, ticket.Bucket); err != nil {
 		return err
+	}
+	if ticket.Pinned && ticket.Op == protocol.OpScan && ticket.Offset != nil && ticket.To != nil && *ticket.Offset == *ticket.To {
+		if err := sc.selectColumns(ctx); err != nil {
+			return err
+		}
+		return out.Begin(sc.schema) // even if the range was trimmed, or its partition removed
 	}
 	var upstream PeerScan
 	open := func(peer Peer) (err error) {
@@ -97,6 +106,9 @@ func (s *Service) Scan(ctx context.Context, ticket protocol.Scan, out Output) (e
 		return err
 	case upstream != nil:
 		return relay(upstream, out)
+	}
+	if ticket.Op == protocol.OpTail && sc.table != nil && sc.table.Keyed() && sc.table.Partitioned {
+		return sc.tailChangelog(ctx)
 	}
 	return s.redirect(ticket.Bucket, sc.run(ctx))
 }
@@ -137,6 +149,9 @@ type scanner struct {
 	// Batches are held until they make the ticket's MinBytes.
 	held      []Batch
 	heldBytes int
+	merging   merging
+	// follower is set for a tail of the changelog of a partition.
+	follower *follower
 }
 
 func (sc *scanner) run(ctx context.Context) error {
@@ -147,14 +162,14 @@ func (sc *scanner) run(ctx context.Context) error {
 		return err
 	}
 	if sc.ticket.Snapshot {
-		if err := sc.sendCurrentRows(); err != nil || sc.ticket.Op == protocol.OpScan {
+		if err := sc.sendCurrentRows(ctx); err != nil || sc.ticket.Op == protocol.OpScan {
 			return cmp.Or(err, sc.flush())
 		}
 	}
 	return cmp.Or(sc.sendLog(ctx), sc.flush())
 }
 
-func (sc *scanner) prepare(ctx context.Context) (err error) {
+func (sc *scanner) selectColumns(ctx context.Context) (err error) {
 	t := sc.ticket
 	var version arrowcast.Version
 	if sc.table == nil {
@@ -162,8 +177,23 @@ func (sc *scanner) prepare(ctx context.Context) (err error) {
 	} else if version, err = sc.version(ctx, sc.table, t.SchemaID); err != nil {
 		return err
 	}
-	if sc.selected, sc.schema, err = checkScan(t, version, sc.table != nil && sc.table.Keyed()); err != nil {
+	sc.selected, sc.schema, err = checkScan(t, version, sc.table != nil && sc.table.Keyed())
+	return err
+}
+
+func (sc *scanner) prepare(ctx context.Context) (err error) {
+	if err := sc.selectColumns(ctx); err != nil {
 		return err
+	}
+	t := sc.ticket
+	if t.Pinned && t.To != nil { // a new leader may not have reached it yet
+		end, err := sc.log.WaitPast(ctx, *t.To-1, leaderWait)
+		if err != nil {
+			return err
+		}
+		if end < *t.To {
+			return tablet.OutOfRange(*t.To, sc.log.State().LogStart, end)
+		}
 	}
 	if t.Timestamp != nil {
 		t.Offset = new(int64)
@@ -205,6 +235,7 @@ func (sc *scanner) more() bool { return sc.next < sc.to && sc.rowsLeft > 0 && sc
 func (sc *scanner) sendLog(ctx context.Context) (err error) {
 	maxWait := time.Duration(min(cmp.Or(sc.ticket.MaxWaitMs, defaultMaxWaitMs), maxMaxWaitMs)) * time.Millisecond
 	for due := time.Now().Add(maxWait); sc.more(); {
+		sc.reportPosition()
 		if sc.highWatermark, err = sc.log.WaitPast(ctx, sc.next, time.Until(due)); err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package tableservice
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -14,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -51,9 +53,12 @@ func (sc *scanner) read(ctx context.Context, to int64) error {
 		return err
 	}
 	for _, b := range read.Stored {
-		if err := sc.sendBatch(b, read.Next); err != nil {
+		if err := sc.sendBatch(b, read.Next, len(read.Stored) == 1); err != nil {
 			return err
 		}
+	}
+	if err := sc.sendMerged(); err != nil {
+		return err
 	}
 	info := protocol.Batch{BaseOffset: sc.next, LastOffset: read.Next - 1, CommitTimestamp: -1}
 	sc.next = read.Next
@@ -67,7 +72,8 @@ func (sc *scanner) read(ctx context.Context, to int64) error {
 	return sc.sendRows(rows, info)
 }
 
-func (sc *scanner) sendBatch(b arrowbatch.Batch, to int64) error {
+// sendBatch sends the rows of a stored batch below an offset, or keeps them to be merged unless the batch is alone.
+func (sc *scanner) sendBatch(b arrowbatch.Batch, to int64, alone bool) error {
 	h := b.Header()
 	p, err := sc.projection(h.SchemaID)
 	if err != nil {
@@ -81,7 +87,21 @@ func (sc *scanner) sendBatch(b arrowbatch.Batch, to int64) error {
 		m, err = m.Project(p.stored, p.positions)
 	}
 	if err != nil {
-		return corrupt(err)
+		return cmp.Or(sc.sendMerged(), corrupt(err))
+	}
+	mergeable := sc.ticket.Merge && !alone && isSmall(m) && h.BaseOffset >= sc.next && h.End() <= to
+	if !mergeable || !sc.merging.takes(h) {
+		if err := sc.sendMerged(); err != nil {
+			return err
+		}
+	}
+	if mergeable {
+		rows, err := m.DecodeTrusted(p.result.Schema)
+		if err != nil {
+			return cmp.Or(sc.sendMerged(), corrupt(err))
+		}
+		sc.merging.add(b, rows, m.DecodedSize())
+		return nil
 	}
 	advance := func(rows int64) protocol.Batch {
 		info := protocol.Batch{BaseOffset: sc.next, LastOffset: sc.next + rows - 1, CommitTimestamp: h.Timestamp, SchemaID: h.SchemaID}
@@ -105,20 +125,33 @@ func (sc *scanner) sendBatch(b arrowbatch.Batch, to int64) error {
 }
 
 // sendCurrentRows sends a consistent scan of a primary-key bucket, and moves to the changes after it.
-func (sc *scanner) sendCurrentRows() error {
-	scan, err := sc.log.(bucketSource).bucket.KV.Scan()
+func (sc *scanner) sendCurrentRows(ctx context.Context) error {
+	source := sc.log.(*bucketSource)
+	if source.idleWithoutRows() {
+		sc.next, sc.highWatermark = source.state.HighWatermark, source.state.HighWatermark
+	} else if err := source.use(ctx, sc.sendRowsOf); err != nil {
+		return err
+	}
+	if tail := sc.ticket.Op == protocol.OpTail; tail || !sc.sentRows {
+		return sc.sendPosition(!tail)
+	}
+	return nil
+}
+
+func (sc *scanner) sendRowsOf(open *tablethost.Bucket) error {
+	scan, err := open.KV.Scan()
 	if err != nil {
 		return err
 	}
 	defer scan.Close()
-	sc.next, sc.highWatermark = scan.Offset, sc.log.State().HighWatermark
+	sc.next, sc.highWatermark = scan.Offset, open.Log.HighWatermark()
 	for {
 		rows, err := scan.Next(sc.rowsLeft)
 		if err != nil {
 			return err
 		}
 		if rows.NumRows() == 0 {
-			break
+			return nil
 		}
 		if rows.Version.ID > sc.selected.ID && !rows.Version.Has(sc.selected) {
 			return Errorf(Aborted, "a selected column was dropped; read the table again")
@@ -135,10 +168,6 @@ func (sc *scanner) sendCurrentRows() error {
 			return err
 		}
 	}
-	if tail := sc.ticket.Op == protocol.OpTail; tail || !sc.sentRows {
-		return sc.sendPosition(!tail)
-	}
-	return nil
 }
 
 func (sc *scanner) position(snapshot bool) protocol.Batch {

@@ -50,6 +50,7 @@ type Service struct {
 	stop context.CancelFunc
 	// A lookup in a table holds memory while other nodes look in their buckets. With one workspace, two nodes could deadlock.
 	tableLookups, bucketLookups *kvtablet.Workspace
+	followers                   followers
 }
 
 // New returns the table service of a node.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -26,13 +27,20 @@ type sink struct {
 	remote PeerWriter
 }
 
+// staleAfter is how long a writer trusts that a partition exists before it forwards rows, which it cannot send again.
+const staleAfter = 200 * time.Millisecond
+
 // durable waits for a submitted batch. Those of a sink must be called in order.
 type durable func() (protocol.Appended, error)
 
 // sink returns the sink of a target. It follows a leader change if everything sent before was acknowledged.
 func (w *Writer) sink(ctx context.Context, target routing.Target) (*sink, error) {
 	if s := w.sinks[target]; s != nil {
-		if placed, _ := w.o.Meta.View().Bucket(bucketID(s.bucket)); placed == s.placed {
+		if s.remote != nil && s.bucket.Partition != nil && time.Since(w.caughtUpAt) > staleAfter {
+			w.catchUp(ctx)
+			w.caughtUpAt = time.Now()
+		}
+		if placed, exists := w.o.Meta.View().Bucket(bucketID(s.bucket)); exists && placed == s.placed {
 			return s, nil
 		}
 		if err := w.acks.drain(); err != nil {
@@ -54,16 +62,33 @@ func (w *Writer) sink(ctx context.Context, target routing.Target) (*sink, error)
 		if peer == nil {
 			if s.local, err = w.openBucket(wait, s.bucket); err == nil {
 				s.placed.Node, s.placed.LeaderEpoch = w.o.NodeID, int64(s.local.Log.LeaderEpoch())
+				s.local.Release()
 			}
 			return err
 		}
-		// Forwarded batches cannot be retried, so first make sure that the peer has the bucket open.
+		// Forwarded batches cannot be retried, so first make sure that the peer serves the bucket.
 		if _, err := peer.DescribeBucket(wait, s.bucket); err != nil {
 			return err
 		}
 		s.remote, err = peer.OpenWriter(ctx, protocol.Put{Op: protocol.OpAppend, Bucket: &s.bucket, SchemaID: &w.columns.ID, Delete: w.command.Delete}, w.columns.Schema)
 		return err
 	})
+}
+
+// hold keeps the local tablet open until it is released. If that was closed meanwhile, the sink moves to its successor
+// only once all earlier batches are acknowledged: a tablet that failed may lack some of them.
+func (s *sink) hold(ctx context.Context) error {
+	if s.local.Hold() {
+		return nil
+	}
+	if err := s.acks.drain(); err != nil {
+		return err
+	}
+	reopened, err := s.openBucket(ctx, s.bucket)
+	if err == nil {
+		s.local = reopened
+	}
+	return err
 }
 
 // close ends the stream to another node: in an orderly way if all its batches are acknowledged.
@@ -77,17 +102,36 @@ func (s *sink) close(acknowledged bool) {
 	}
 }
 
+// submitRouted submits a part of a routed batch to the bucket of its target. If the partition is dropped meanwhile, the rows
+// create it again.
+func (w *Writer) submitRouted(ctx context.Context, target routing.Target, m arrowbatch.Message, codec arrowbatch.Codec) (*sink, durable, error) {
+	for {
+		var wait durable
+		to, err := w.sink(ctx, target)
+		if err == nil {
+			wait, err = to.submitMessage(ctx, m, codec)
+		}
+		if to == nil || !w.partitionGone(ctx, to.bucket, err) {
+			return to, wait, err
+		}
+	}
+}
+
 // submitMessage takes a part of a routed batch.
 func (s *sink) submitMessage(ctx context.Context, m arrowbatch.Message, codec arrowbatch.Codec) (durable, error) {
-	switch {
-	case s.remote != nil:
+	if s.remote != nil {
 		m, err := m.Recompress(codec)
 		if err != nil {
 			return nil, err
 		}
 		s.remote.Send(m)
 		return s.remote.Ack, nil
-	case s.local.KV == nil:
+	}
+	if err := s.hold(ctx); err != nil {
+		return nil, err
+	}
+	defer s.local.Release()
+	if s.local.KV == nil {
 		return s.append(ctx, nil, codec, m)
 	}
 	rows, err := m.DecodeTrusted(s.columns.Schema)
@@ -99,6 +143,10 @@ func (s *sink) submitMessage(ctx context.Context, m arrowbatch.Message, codec ar
 
 // submit takes a batch for a local bucket. It stays whole if it fits a tablet batch or has a sequence number.
 func (s *sink) submit(ctx context.Context, rows arrow.RecordBatch, info protocol.PutBatch, codec arrowbatch.Codec) (durable, error) {
+	if err := s.hold(ctx); err != nil {
+		return nil, err
+	}
+	defer s.local.Release()
 	if s.local.KV != nil {
 		return s.upsert(ctx, rows, info, codec)
 	}

@@ -7,8 +7,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
-	"github.com/tidemark-io/tidemark/internal/table/tablet"
-	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -48,23 +46,4 @@ type ReadResult struct {
 	Stored []arrowbatch.Batch
 	Rows   arrow.RecordBatch
 	Next   int64
-}
-
-// bucketSource is a bucket of a table.
-type bucketSource struct {
-	*tablet.Tablet
-	bucket *tablethost.Bucket
-}
-
-func (b bucketSource) State() protocol.BucketState {
-	return protocol.BucketState{LogStart: b.LogStart(), HighWatermark: b.HighWatermark(), LeaderEpoch: b.LeaderEpoch(), Bytes: b.Size()}
-}
-
-func (b bucketSource) Read(ctx context.Context, r ReadRequest) (ReadResult, error) {
-	to := r.From + min(r.To-r.From, r.MaxRows)
-	read, err := b.Tablet.Read(ctx, tablet.ReadRequest{From: r.From, To: to, MaxBytes: r.MaxBytes})
-	if err != nil || len(read.Batches) == 0 {
-		return ReadResult{Next: r.From}, err
-	}
-	return ReadResult{Stored: read.Batches, Next: min(to, read.Batches[len(read.Batches)-1].Header().End())}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -35,13 +36,14 @@ type Input struct {
 type Writer struct {
 	*Service
 	binding
-	command protocol.Put
-	options WriterOptions
-	table   *tablecatalog.Table
-	router  *routing.Router
-	acks    *acks
-	only    *sink // of a write to one bucket
-	sinks   map[routing.Target]*sink
+	command    protocol.Put
+	options    WriterOptions
+	table      *tablecatalog.Table
+	router     *routing.Router
+	acks       *acks
+	only       *sink // of a write to one bucket
+	sinks      map[routing.Target]*sink
+	caughtUpAt time.Time
 }
 
 // CheckPut returns an error unless the fields of a command go together.
@@ -74,11 +76,11 @@ func (s *Service) OpenWriter(ctx context.Context, command protocol.Put, schema *
 	}
 	w.router = routing.New(w.table.Options)
 	if command.Op == protocol.OpAppend {
-		// The writer stays with one tablet: a reopened one could lack batches that it has submitted.
 		local, err := s.openBucket(ctx, *command.Bucket)
 		if err != nil {
 			return nil, err
 		}
+		local.Release()
 		w.only = &sink{Writer: w, bucket: *command.Bucket, local: local}
 	}
 	w.acks = startAcks(options.Failed)
@@ -233,10 +235,6 @@ func (w *Writer) inExistingPartitions(ctx context.Context, groups []routing.Grou
 }
 
 func (w *Writer) routeGroup(ctx context.Context, group routing.Group, codec arrowbatch.Codec, result *protocol.Routed) error {
-	to, err := w.sink(ctx, group.Target)
-	if err != nil {
-		return err
-	}
 	messages, err := w.router.Split(group.Rows, w.table.Newest().Schema)
 	if err != nil {
 		return err
@@ -247,7 +245,7 @@ func (w *Writer) routeGroup(ctx context.Context, group routing.Group, codec arro
 		}
 	}
 	for _, m := range messages {
-		durable, err := to.submitMessage(ctx, m, codec)
+		to, durable, err := w.submitRouted(ctx, group.Target, m, codec)
 		if err != nil {
 			return err
 		}

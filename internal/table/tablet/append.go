@@ -183,6 +183,9 @@ func (t *Tablet) clock() int64 { return max(t.maxTimestamp, t.o.Now().UnixMilli(
 // record accounts for a batch that is in the log.
 func (t *Tablet) record(h arrowbatch.Header, size int) {
 	t.maxTimestamp = max(t.maxTimestamp, h.Timestamp)
+	if h.BaseOffset == 0 {
+		t.oldest.timestamp = h.Timestamp
+	}
 	t.sizes.add(h.End(), size)
 	t.remember(h)
 }

@@ -36,6 +36,7 @@ type snapshot struct {
 	Version      int           `json:"v"`
 	Offset       int64         `json:"offset"`
 	MaxTimestamp int64         `json:"max_timestamp"`
+	MinTimestamp int64         `json:"min_timestamp,omitempty"` // no retained batch is older
 	LeaderEpoch  int32         `json:"leader_epoch"`
 	Writers      []savedWriter `json:"writers,omitempty"`
 	Sizes        sizes         `json:"sizes,omitempty"`
@@ -119,6 +120,7 @@ func (t *Tablet) loadSnapshot() error {
 		t.sizes = s.Sizes
 		t.sizes.trim(t.LogStart())
 	}
+	t.oldest.timestamp = s.MinTimestamp
 	t.version, t.maxTimestamp, t.saved = version, s.MaxTimestamp, mark{s.Offset, t.sizes.end().Bytes}
 	return nil
 }
@@ -164,6 +166,7 @@ func (t *Tablet) capture() (snapshot, *Pending) {
 	defer t.mu.Unlock()
 	s := snapshot{
 		Version: snapshotVersion, Offset: t.LogEnd(), MaxTimestamp: t.maxTimestamp, LeaderEpoch: t.o.LeaderEpoch, Sizes: slices.Clone(t.sizes),
+		MinTimestamp: t.oldest.timestamp,
 	}
 	for id, w := range t.writers {
 		if t.expired(w, t.maxTimestamp) {
@@ -226,7 +229,7 @@ func (t *Tablet) storePieces(ctx context.Context, s snapshot) ([]byte, error) {
 		}
 		s.Pieces++
 	}
-	s.Writers, s.Sizes = nil, nil
+	s.Writers = nil
 	return s.encode()
 }
 

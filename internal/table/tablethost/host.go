@@ -1,5 +1,6 @@
 // Package tablethost runs the tablets of the buckets that this node leads. It follows the metadata log: it opens them,
 // reopens them after a failure, snapshots and trims them, closes those that move and destroys those that are dropped.
+// The buckets of a partitioned table are open only while they are used, and partitions that retention has emptied are removed.
 package tablethost
 
 import (
@@ -7,11 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -32,6 +35,8 @@ const (
 	openWait = 30 * time.Second
 	// Recoveries and snapshots read and write whole files, so few run at once.
 	concurrentOpens, concurrentSnapshots = 8, 2
+	// reconcilePause, for each running bucket, keeps frequent changes of the metadata from costing more as buckets are added.
+	reconcilePause = 20 * time.Microsecond
 )
 
 // Streams starts the node's stream engine and opens its object store on demand.
@@ -69,22 +74,32 @@ type Host struct {
 	running          sync.WaitGroup
 	opens, snapshots chan struct{}
 	snapshotRate     *rate.Limiter
+	stopSweep        context.CancelFunc
+	wakeSweep        chan struct{}
 
 	mu      sync.Mutex
 	slots   map[meta.BucketID]*slot
-	changed chan struct{} // closed and replaced when a slot opens, fails or ends
+	idle    map[meta.BucketID]idleBucket      // closed buckets that this node leads, as far as they have rows
+	awaited map[meta.BucketID]chan struct{}   // closed when the bucket opens or is no longer led
+	swept   map[meta.TableID]tablet.Retention // the tables whose buckets open on demand
+	changed chan struct{}                     // closed and replaced when a slot opens, fails or ends
 	closed  bool
+	opened  int // buckets so far
 	kv      *kvtablet.Env
 }
 
-// New returns a host without tablets. Call [Host.Reconcile] after every change of the metadata.
+// New returns a host without tablets. Call [Host.Reconcile] after every change of the metadata, and [Host.Close] at the end.
 func New(o Options) *Host {
 	h := &Host{
 		o: o, slots: map[meta.BucketID]*slot{}, changed: make(chan struct{}),
 		opens: make(chan struct{}, concurrentOpens), snapshots: make(chan struct{}, concurrentSnapshots),
 		snapshotRate: tablet.NewSnapshotRate(),
+		idle:         map[meta.BucketID]idleBucket{}, awaited: map[meta.BucketID]chan struct{}{}, wakeSweep: make(chan struct{}, 1),
 	}
 	h.life, h.abort = service.Until(context.Background(), o.Meta.Done())
+	var sweeping context.Context
+	sweeping, h.stopSweep = context.WithCancel(h.life)
+	h.running.Go(func() { h.sweep(sweeping) })
 	return h
 }
 
@@ -97,25 +112,45 @@ func (h *Host) Leader(b meta.Bucket) int32 {
 }
 
 // Reconcile starts opening and closing tablets so that they match view. It does not wait for them.
-func (h *Host) Reconcile(_ context.Context, view *meta.State) error {
+func (h *Host) Reconcile(ctx context.Context, view *meta.State) error {
+	running := h.reconcile(view)
+	_ = backoff.Sleep(ctx, time.Duration(running)*reconcilePause) // the work is done
+	return nil
+}
+
+// reconcile returns the number of slots.
+func (h *Host) reconcile(view *meta.State) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for id, s := range h.slots {
-		if !h.leads(h.o.Meta.View(), id) {
-			s.stop()
-		}
-	}
+	retentions, swept := map[meta.TableID]tablet.Retention{}, map[meta.TableID]tablet.Retention{}
 	for t := range view.Tables() {
-		retention := h.retention(t.ID)
+		retentions[t.ID] = h.retention(t.ID)
+		if view.OpensOnDemand(t.ID) {
+			swept[t.ID] = retentions[t.ID]
+			continue
+		}
 		for p := range t.Partitions() {
 			for n, b := range p.Buckets() {
 				if h.Leader(b) == h.o.NodeID {
-					h.ensure(meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n}, retention)
+					h.ensure(meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n})
 				}
 			}
 		}
 	}
-	return nil
+	if !maps.Equal(swept, h.swept) {
+		h.swept = swept
+		signal(h.wakeSweep)
+	}
+	current := h.o.Meta.View()
+	for id, s := range h.slots {
+		if !h.leads(current, id) {
+			s.stop()
+		} else if s.retention != retentions[id.Table] {
+			s.retention = retentions[id.Table]
+			s.poke()
+		}
+	}
+	return len(h.slots)
 }
 
 func (h *Host) leads(view *meta.State, id meta.BucketID) bool {
@@ -133,6 +168,9 @@ type Bucket struct {
 	Log *tablet.Tablet
 	// KV is nil for a log table.
 	KV *kvtablet.Tablet
+
+	host *Host
+	slot *slot
 }
 
 // Err returns nil while the bucket is open.
@@ -151,17 +189,21 @@ func (b *Bucket) Trim(ctx context.Context, offset int64) error {
 	return b.Log.Trim(ctx, offset)
 }
 
-// Bucket returns a bucket that this node leads. It waits up to 30 s for one that has no leader or is being opened; an
-// open one is returned even if ctx has ended. A bucket that does not exist is a [tablecatalog.ErrNotFound].
+// Bucket returns a bucket that this node leads, and opens it if it is idle. It waits up to 30 s for one that has no leader
+// or is being opened; an open one is returned even if ctx has ended. A bucket that does not exist is a
+// [tablecatalog.ErrNotFound]. The bucket stays open, unless it fails or moves, until the caller calls [Bucket.Release].
 func (h *Host) Bucket(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 	var timeout <-chan time.Time
 	for {
-		metaChanged := h.o.Meta.Changes()
-		b, exists := h.o.Meta.View().Bucket(id)
+		metaChanged, view := h.o.Meta.Changes(), h.o.Meta.View()
+		b, exists := view.Bucket(id)
 		h.mu.Lock()
+		if h.leads(view, id) && view.OpensOnDemand(id.Table) {
+			h.ensure(id)
+		}
 		var state slotState
 		if s := h.slots[id]; s != nil {
-			state = s.slotState
+			state, s.used = s.slotState, time.Now()
 		}
 		changed, closed := h.changed, h.closed
 		h.mu.Unlock()
@@ -172,7 +214,7 @@ func (h *Host) Bucket(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 			return nil, ErrNotLeader
 		case closed:
 			return nil, tablet.ErrClosed
-		case state.open != nil && state.open.Err() == nil:
+		case state.open != nil && state.open.Err() == nil && state.open.Hold():
 			return state.open, nil
 		case state.err != nil:
 			return nil, fmt.Errorf("%w: opening %s: %w", ErrUnavailable, id, state.err)
@@ -190,12 +232,13 @@ func (h *Host) Bucket(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 	}
 }
 
-// Tablet is [Host.Bucket] for callers that need only the log.
+// Tablet returns the log of a bucket of a table without partitions, which is never closed for being idle.
 func (h *Host) Tablet(ctx context.Context, id meta.BucketID) (*tablet.Tablet, error) {
 	b, err := h.Bucket(ctx, id)
 	if err != nil {
 		return nil, err
 	}
+	b.Release()
 	return b.Log, nil
 }
 
@@ -203,6 +246,7 @@ func (h *Host) Tablet(ctx context.Context, id meta.BucketID) (*tablet.Tablet, er
 func (h *Host) Close(ctx context.Context) error {
 	defer h.abort()
 	defer context.AfterFunc(ctx, h.abort)()
+	h.stopSweep()
 	h.mu.Lock()
 	h.closed = true
 	for _, s := range h.slots {

@@ -34,16 +34,17 @@ type upkeep struct {
 	retention                     tablet.Retention
 }
 
-func (u *upkeep) interval() time.Duration {
-	if u.retention.Age <= 0 {
+// interval returns the time between two checks of a retention.
+func interval(r tablet.Retention) time.Duration {
+	if r.Age <= 0 {
 		return maxInterval
 	}
-	return min(max(u.retention.Age/10, minInterval), maxInterval)
+	return min(max(r.Age/10, minInterval), maxInterval)
 }
 
 func (h *Host) purgeInterval() time.Duration { return cmp.Or(h.o.PurgeInterval, snapshotInterval) }
 
-// maintain snapshots and trims a bucket until ctx ends or the bucket fails.
+// maintain snapshots and trims a bucket until ctx ends, which it does once the bucket is idle, or the bucket fails.
 func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
 	var kvFailed <-chan struct{}
 	if b.KV != nil {
@@ -66,8 +67,9 @@ func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
 			h.o.Log.Warn("snapshot or retention of a bucket failed; retrying", "bucket", s.id, "error", err)
 			pause = min(2*pause, maxBackoff)
 		}
+		untilIdle := h.stopIfIdle(ctx, s, b, u.retention)
 		wait(pause, nil) // every append pokes
-		wait(min(u.interval(), h.purgeInterval()), s.wake)
+		wait(min(interval(u.retention), h.purgeInterval(), untilIdle), s.wake)
 	}
 	return b.Err()
 }
@@ -93,8 +95,7 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 		err = errors.Join(err, limited(ctx, h.snapshots, b.KV.Purge))
 	}
 	r := h.retention(id.Table)
-	oversized := r.Bytes > 0 && b.Log.Size()-r.Bytes > r.Bytes/8
-	if r == u.retention && !oversized && time.Since(u.retained) < u.interval() {
+	if r == u.retention && !oversized(r, b.Log.Size()) && time.Since(u.retained) < interval(u.retention) {
 		return err
 	}
 	u.retention, u.retained = r, time.Now()
@@ -107,3 +108,5 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 	}
 	return errors.Join(err, trimErr)
 }
+
+func oversized(r tablet.Retention, bytes int64) bool { return r.Bytes > 0 && bytes-r.Bytes > r.Bytes/8 }

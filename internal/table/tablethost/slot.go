@@ -20,10 +20,14 @@ type slot struct {
 	id   meta.BucketID
 	stop context.CancelFunc
 	wake chan struct{}
+	done chan struct{} // closed when the goroutine has ended
 
 	// Guarded by Host.mu.
 	slotState
 	retention tablet.Retention
+	holders   int
+	used      time.Time // when a caller last asked for the bucket or released it
+	evicted   time.Time // when the bucket was told to free its memory, unless it is used after that
 }
 
 type slotState struct {
@@ -31,33 +35,33 @@ type slotState struct {
 	err  error // of the last attempt to open
 }
 
-func (s *slot) poke() {
+func (s *slot) poke() { signal(s.wake) }
+
+func signal(c chan<- struct{}) {
 	select {
-	case s.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
 
 // ensure starts a bucket's goroutine unless it runs. The caller holds h.mu.
-func (h *Host) ensure(id meta.BucketID, retention tablet.Retention) {
-	s := h.slots[id]
-	if s != nil && s.retention != retention {
-		s.retention = retention
-		s.poke()
-	}
-	if s != nil || h.closed || h.life.Err() != nil {
+func (h *Host) ensure(id meta.BucketID) {
+	if h.slots[id] != nil || h.closed || h.life.Err() != nil {
 		return
 	}
 	ctx, stop := context.WithCancel(h.life)
-	s = &slot{id: id, stop: stop, wake: make(chan struct{}, 1), retention: retention}
+	s := &slot{id: id, stop: stop, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	h.slots[id] = s
+	delete(h.idle, id)
 	h.running.Go(func() {
 		h.run(ctx, s)
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		delete(h.slots, id)
-		if h.leads(h.o.Meta.View(), id) { // it came back while it was closing
-			h.ensure(id, s.retention)
+		close(s.done)
+		h.notifyLocked()
+		if view := h.o.Meta.View(); h.leads(view, id) && !view.OpensOnDemand(id.Table) { // it came back while it was closing
+			h.ensure(id)
 		}
 	})
 }
@@ -66,6 +70,7 @@ func (h *Host) publish(s *slot, state slotState) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s.slotState = state
+	h.wakeAwaiting(s.id)
 	h.notifyLocked()
 }
 
@@ -74,7 +79,9 @@ func (h *Host) run(ctx context.Context, s *slot) {
 		b, err := h.open(ctx, s.id)
 		if err == nil {
 			opened := time.Now()
+			b.host, b.slot = h, s
 			h.publish(s, slotState{open: b})
+			h.evict()
 			err = h.maintain(ctx, s, b)
 			h.publish(s, slotState{})
 			h.close(s.id, b)
@@ -84,7 +91,10 @@ func (h *Host) run(ctx context.Context, s *slot) {
 		} else if ctx.Err() == nil {
 			h.publish(s, slotState{err: err})
 		}
-		if ctx.Err() == nil && h.leads(h.o.Meta.View(), s.id) {
+		if !h.leads(h.o.Meta.View(), s.id) {
+			s.stop()
+		}
+		if ctx.Err() == nil {
 			h.o.Log.Warn("bucket is offline; opening it again", "bucket", s.id, "error", err)
 		}
 		select {

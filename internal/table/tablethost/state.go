@@ -28,6 +28,9 @@ func (h *Host) State() observe.TableState {
 			state.OpeningBuckets++
 		}
 	}
+	for _, b := range h.idle {
+		state.Bytes += b.Bytes
+	}
 	return state
 }
 

@@ -1,0 +1,83 @@
+package tablecatalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// maxAlwaysOpenBuckets is the limit while a node of release 0.2.0 may run, which keeps every bucket open.
+const maxAlwaysOpenBuckets = 10_000
+
+func (c *Catalog) maxBuckets() int {
+	if c.log.View().Level() < meta.LevelRecovery {
+		return maxAlwaysOpenBuckets
+	}
+	return routing.MaxPartitions
+}
+
+func checkPartitioning(schema *arrow.Schema, partitionBy []string) error {
+	var names []string
+	for _, text := range partitionBy {
+		field := routing.ParsePartitionField(text, schema)
+		if columns, _ := schema.FieldsByName(text); len(columns) > 0 && columns[0].Type.ID() == arrow.TIMESTAMP {
+			return invalid("column %q of type %s cannot be used for partitioning; use hour(%[1]s), day(%[1]s) or month(%[1]s)", text, columns[0].Type)
+		}
+		if err := checkColumns(schema, "partitioning", field.Accepts, field.Column); err != nil {
+			return err
+		}
+		if slices.Contains(names, field.Name()) {
+			return invalid("column %q is named twice for partitioning", field.Name())
+		}
+		names = append(names, field.Name())
+	}
+	return nil
+}
+
+// checkPeriods refuses partitioning by a period while a node that would take it for a column may run.
+func (c *Catalog) checkPeriods(schema *arrow.Schema, partitionBy []string) error {
+	if slices.Equal(partitionBy, routing.PartitionColumns(partitionBy, schema)) {
+		return nil
+	}
+	return c.checkUpgraded()
+}
+
+// PartitionColumns returns the columns whose values pick a row's partition.
+func (t *Table) PartitionColumns() []string {
+	return routing.PartitionColumns(t.Options.PartitionBy, t.Versions[0].Schema)
+}
+
+// EnsurePartition returns the partition with a key, and creates it if needed.
+func (c *Catalog) EnsurePartition(ctx context.Context, id meta.TableID, key string) (meta.PartitionID, error) {
+	for {
+		t, err := c.ByID(id)
+		if err != nil {
+			return 0, err
+		}
+		if partition, ok := t.FindPartition(key); ok {
+			return partition, nil
+		}
+		if limit := c.maxBuckets(); t.PartitionCount()*int(t.Buckets) >= limit {
+			return 0, invalid("the partitions of table %q have reached the limit of %d buckets: drop some, or set a retention", t.Name, limit)
+		}
+		if _, err := c.log.Do(ctx, meta.CreatePartition{Table: id, Key: key}); err != nil && !errors.Is(err, meta.PartitionExists) {
+			return 0, err
+		}
+	}
+}
+
+// DropPartition removes a partition. Its buckets are destroyed in the background.
+func (c *Catalog) DropPartition(ctx context.Context, t *Table, key string) error {
+	p, ok := t.PartitionOf(key)
+	if !ok {
+		return fmt.Errorf("partition %.600q of table %q %w", key, t.Name, ErrNotFound)
+	}
+	_, err := c.log.Do(ctx, meta.DropPartition{Table: t.ID, Partition: p.ID})
+	return err
+}

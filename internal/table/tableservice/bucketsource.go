@@ -1,0 +1,122 @@
+package tableservice
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// bucketSource is a bucket of a table that this node leads. It holds the bucket open only during a call, and opens an
+// idle one only to read its rows.
+type bucketSource struct {
+	*Service
+	id    meta.BucketID
+	state protocol.BucketState // as of the last call
+}
+
+func (b *bucketSource) State() protocol.BucketState { return b.state }
+
+// use calls f with the open bucket.
+func (b *bucketSource) use(ctx context.Context, f func(*tablethost.Bucket) error) error {
+	open, err := b.o.Tablets.Bucket(ctx, b.id)
+	if err != nil {
+		return err
+	}
+	defer open.Release()
+	defer b.observe(open)
+	return f(open)
+}
+
+func (b *bucketSource) observe(open *tablethost.Bucket) {
+	b.state = stateOf(open.Log.Summary(), open.Log.LeaderEpoch())
+}
+
+func stateOf(s tablet.Summary, leaderEpoch int32) protocol.BucketState {
+	return protocol.BucketState{LogStart: s.LogStart, HighWatermark: s.HighWatermark, LeaderEpoch: leaderEpoch, Bytes: s.Bytes}
+}
+
+// idle describes the bucket if it is closed and this node still leads it.
+func (b *bucketSource) idle() (tablet.Summary, bool) {
+	summary, epoch, ok := b.o.Tablets.Idle(b.id)
+	if !ok || !b.leads() {
+		return summary, false
+	}
+	b.state = stateOf(summary, epoch)
+	return summary, true
+}
+
+// idleWithoutRows reports whether a primary-key bucket need not be opened to know that it has no current rows.
+func (b *bucketSource) idleWithoutRows() bool {
+	summary, ok := b.idle()
+	return ok && b.o.Tablets.HasNoRows(b.id, summary.HighWatermark)
+}
+
+func (b *bucketSource) refresh(ctx context.Context) error {
+	if open, _ := b.o.Tablets.Peek(b.id); open != nil && b.leads() {
+		b.observe(open)
+		return nil
+	}
+	if _, ok := b.idle(); ok {
+		return nil
+	}
+	return b.use(ctx, func(*tablethost.Bucket) error { return nil })
+}
+
+func (b *bucketSource) leads() bool {
+	placed, exists := b.o.Meta.View().Bucket(b.id)
+	return exists && b.o.Tablets.Leader(placed) == b.o.NodeID
+}
+
+func (b *bucketSource) OffsetForTimestamp(ctx context.Context, ms int64) (offset int64, err error) {
+	if summary, ok := b.idle(); ok && ms <= b.o.Now().UnixMilli() {
+		if offset, known := summary.OffsetForTimestamp(ms); known {
+			return offset, nil
+		}
+	}
+	err = b.use(ctx, func(open *tablethost.Bucket) (err error) {
+		offset, err = open.Log.OffsetForTimestamp(ctx, ms)
+		return err
+	})
+	return offset, err
+}
+
+func (b *bucketSource) WaitPast(ctx context.Context, offset int64, timeout time.Duration) (int64, error) {
+	for deadline := time.Now().Add(timeout); ; {
+		open, opened := b.o.Tablets.Peek(b.id)
+		if err := b.refresh(ctx); err != nil {
+			return 0, err
+		}
+		if b.state.HighWatermark > offset || !time.Now().Before(deadline) {
+			return b.state.HighWatermark, ctx.Err()
+		}
+		if open != nil {
+			_, err := open.Log.WaitPast(ctx, offset, time.Until(deadline))
+			if err != nil && !errors.Is(err, tablet.ErrClosed) {
+				return 0, err
+			}
+			continue
+		}
+		select {
+		case <-opened:
+		case <-time.After(time.Until(deadline)):
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	}
+}
+
+func (b *bucketSource) Read(ctx context.Context, r ReadRequest) (ReadResult, error) {
+	result := ReadResult{Next: r.From}
+	err := b.use(ctx, func(open *tablethost.Bucket) error {
+		to := r.From + min(r.To-r.From, r.MaxRows)
+		read, err := open.Log.Read(ctx, tablet.ReadRequest{From: r.From, To: to, MaxBytes: r.MaxBytes})
+		result = ReadResult{Stored: read.Batches, Next: min(to, read.Next)}
+		return err
+	})
+	return result, err
+}

@@ -1,0 +1,178 @@
+package tableservice
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"math"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	// maxEndpointBytes keeps all endpoints within gRPC's default limit of 4 MiB for a message.
+	maxEndpointBytes = 3 << 20
+	// endpointOverhead is what an endpoint takes beside its ticket and partition key, with two long host names.
+	endpointOverhead = 250
+	// groupedEndpoints is about how many endpoints there are when each has several buckets.
+	groupedEndpoints = 128
+)
+
+// Endpoint is a part of a plan that a client fetches with one call.
+type Endpoint struct {
+	Ticket protocol.Scan
+	// Placement is nil if the ticket reads several buckets.
+	Placement *protocol.Placement
+	// Addresses has the leader and then another node. If it is empty, the client keeps the address that it used.
+	Addresses []string
+}
+
+// Endpoints returns one endpoint for each bucket of a plan, or for several buckets of one leader if that would be more
+// than a client accepts.
+func (s *Service) Endpoints(p *Plan) []Endpoint {
+	endpoints, size := make([]Endpoint, len(p.Tickets)), 0
+	for i, placement := range p.Table.Buckets {
+		placement.Leader, _ = s.leader(placement.Bucket) // without a leader, any node takes the ticket
+		endpoints[i] = Endpoint{Ticket: p.Tickets[i], Placement: &placement}
+		if size <= maxEndpointBytes {
+			ticket, _ := json.Marshal(p.Tickets[i]) // which cannot fail
+			size += len(ticket) + len(placement.PartitionKey) + endpointOverhead
+		}
+	}
+	grouped := size > maxEndpointBytes && p.Table.ID != 0 && s.upgraded()
+	if grouped {
+		endpoints = groupEndpoints(endpoints)
+	}
+	nodes := s.liveAddresses()
+	for i := range endpoints {
+		e := &endpoints[i]
+		if leader := e.Placement.Leader.Address; leader != "" {
+			e.Addresses = append([]string{leader}, fallback(nodes, leader, i)...)
+		}
+		if grouped {
+			e.Placement = nil
+		}
+	}
+	return endpoints
+}
+
+func (s *Service) liveAddresses() (addresses []string) {
+	for b := range s.o.Meta.View().Brokers() {
+		if address := s.node(b.ID).Address; address != "" {
+			addresses = append(addresses, address)
+		}
+	}
+	return addresses
+}
+
+// fallback returns a node other than the leader, if there is one. The nodes take turns.
+func fallback(nodes []string, leader string, turn int) []string {
+	others := slices.DeleteFunc(slices.Clone(nodes), func(address string) bool { return address == leader })
+	if len(others) == 0 {
+		return nil
+	}
+	return others[turn%len(others):][:1]
+}
+
+// groupEndpoints joins the endpoints of each leader. Ranges has a uvarint each for the partition id plus 1 and the bucket
+// number, and in a pinned ticket for the first offset and the number of rows.
+func groupEndpoints(single []Endpoint) (grouped []Endpoint) {
+	perEndpoint := len(single)/groupedEndpoints + 1
+	filling, buckets := map[int32]int{}, map[int32]int{} // by leader
+	for _, e := range single {
+		t, leader := e.Ticket, e.Placement.Leader.ID
+		if t.Pinned && *t.Offset == *t.To && len(grouped) > 0 {
+			continue
+		}
+		if buckets[leader]%perEndpoint == 0 {
+			filling[leader] = len(grouped)
+			e.Ticket.Bucket, e.Ticket.Offset, e.Ticket.To = protocol.Bucket{Table: t.Bucket.Table}, nil, nil
+			grouped = append(grouped, e)
+		}
+		buckets[leader]++
+		ranges := &grouped[filling[leader]].Ticket.Ranges
+		*ranges = binary.AppendUvarint(*ranges, uint64(valueOr(t.Bucket.Partition, -1)+1))
+		*ranges = binary.AppendUvarint(*ranges, uint64(t.Bucket.Bucket))
+		if t.Pinned {
+			*ranges = binary.AppendUvarint(*ranges, uint64(*t.Offset))
+			*ranges = binary.AppendUvarint(*ranges, uint64(*t.To-*t.Offset))
+		}
+	}
+	return grouped
+}
+
+// nextRange removes the first range from a grouped ticket, and returns the ticket for its bucket.
+func nextRange(grouped *protocol.Scan) (protocol.Scan, error) {
+	fields := []uint64{0, 0}
+	if grouped.Pinned {
+		fields = []uint64{0, 0, 0, 0}
+	}
+	for i := range fields {
+		value, n := binary.Uvarint(grouped.Ranges)
+		if n <= 0 || value > math.MaxInt64/2 || i == 1 && value > math.MaxInt32 {
+			return protocol.Scan{}, invalid("the ranges of the ticket are malformed")
+		}
+		fields[i], grouped.Ranges = value, grouped.Ranges[n:]
+	}
+	t := *grouped
+	t.Ranges, t.Bucket = nil, protocol.Bucket{Table: t.Bucket.Table, Bucket: int32(fields[1])}
+	if fields[0] > 0 {
+		t.Bucket.Partition = new(int64(fields[0] - 1))
+	}
+	if t.Pinned {
+		setRange(&t, int64(fields[2]), int64(fields[2]+fields[3]))
+	}
+	return t, nil
+}
+
+// scanRanges reads the buckets of a grouped ticket one after the other.
+func (s *Service) scanRanges(ctx context.Context, grouped protocol.Scan, out Output) error {
+	if grouped.Op != protocol.OpScan || grouped.SchemaID == nil || grouped.HasRange() {
+		return invalid("ranges is only for the tickets of GetFlightInfo")
+	}
+	joined := &joinedOutput{out: out}
+	for {
+		t, err := nextRange(&grouped)
+		if err != nil {
+			return err
+		}
+		if t.Limit != nil {
+			t.Limit = new(*t.Limit - joined.rows)
+		}
+		joined.bucket = &t.Bucket
+		if err := s.Scan(ctx, t, joined); err != nil {
+			return err
+		}
+		if len(grouped.Ranges) == 0 || joined.rows >= valueOr(grouped.Limit, math.MaxInt64) {
+			return nil
+		}
+	}
+}
+
+// joinedOutput makes one result of the scans of several buckets.
+type joinedOutput struct {
+	out    Output
+	bucket *protocol.Bucket
+	begun  bool
+	rows   int64
+}
+
+func (j *joinedOutput) Begin(schema *arrow.Schema) error {
+	if j.begun {
+		return nil
+	}
+	j.begun = true
+	return j.out.Begin(schema)
+}
+
+func (j *joinedOutput) Send(b Batch) error {
+	if b.Rows == 0 {
+		return nil
+	}
+	j.rows += b.Rows
+	b.Info.Bucket = j.bucket
+	return j.out.Send(b)
+}

@@ -1,0 +1,180 @@
+package tablethost
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+const (
+	// A bucket that opens on demand is closed after idleTime without use, and later the more its next open would download.
+	idleTime         = 30 * time.Second
+	idleTimePerMiB   = 5 * time.Second
+	openKeyedBytes   = 1 << 20 // the least memory that an open primary-key bucket takes
+	minOpenKeyed     = 64
+	evictionFraction = 8
+)
+
+// Hold keeps the bucket from being closed as idle until Release. It returns false if that has happened already, or the
+// bucket was closed for another reason: [Host.Bucket] then returns its successor.
+func (b *Bucket) Hold() bool {
+	b.host.mu.Lock()
+	defer b.host.mu.Unlock()
+	if b.slot.open != b {
+		return false
+	}
+	b.slot.holders++
+	return true
+}
+
+// Release ends one hold. Appends that were submitted are completed before the bucket is closed.
+func (b *Bucket) Release() {
+	b.host.mu.Lock()
+	defer b.host.mu.Unlock()
+	b.slot.holders--
+	b.slot.used = time.Now()
+}
+
+// stopIfIdle stops the slot of a bucket that has been idle for long enough. It returns when to ask again.
+func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Retention) time.Duration {
+	if !h.o.Meta.View().OpensOnDemand(s.id.Table) {
+		return maxInterval
+	}
+	if h.opensForErasure(s.id, r) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if s.used.IsZero() { // ends the wait of the sweep that opened it
+			s.used = time.Now()
+			h.notifyLocked()
+		}
+		return idleTime
+	}
+	limit := idleTime
+	switch {
+	case r.Age > 0 && b.Log.LogStart() == b.Log.LogEnd() && (b.KV == nil || h.HasNoRows(s.id, b.Log.LogEnd())):
+		limit = min(limit, max(r.Age, minInterval)) // so that the partition is removed in proportion to its retention
+	case b.KV != nil:
+		mib := (kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(s.id)).Bytes + b.KV.ReplayBytes()) >> 20
+		limit += time.Duration(mib) * idleTimePerMiB
+	}
+	h.mu.Lock()
+	left := s.untilIdle(limit)
+	h.mu.Unlock()
+	if left > 0 {
+		return left
+	}
+	if b.KV != nil { // while callers can still use the bucket
+		ctx, cancel := context.WithTimeout(ctx, maintenanceTimeout)
+		defer cancel()
+		if limited(ctx, h.snapshots, b.KV.Snapshot) != nil {
+			return maxBackoff
+		}
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if s.untilIdle(limit) > 0 || b.Log.HighWatermark() < b.Log.LogEnd() {
+		return minInterval
+	}
+	s.slotState = slotState{}
+	s.stop()
+	h.idle[s.id] = idleBucket{Summary: b.Log.Summary(), retained: r}
+	return 0
+}
+
+// opensForErasure reports whether a bucket must be open to erase trimmed rows. Removing its partition would do that sooner.
+func (h *Host) opensForErasure(id meta.BucketID, r tablet.Retention) bool {
+	view := h.o.Meta.View()
+	if !awaitsErasure(view, id) {
+		return false
+	}
+	table, _ := view.TableByID(id.Table)
+	if table == nil {
+		return false
+	}
+	p, exists := table.Partition(id.Partition)
+	return exists && (r.Age <= 0 || h.emptiedRows(view, table, p) == 0)
+}
+
+// untilIdle returns how long a bucket stays open if nobody uses it. The caller holds Host.mu.
+func (s *slot) untilIdle(limit time.Duration) time.Duration {
+	switch {
+	case s.holders > 0:
+		return limit
+	case s.used.IsZero() || s.evicting():
+		return 0
+	}
+	return limit - time.Since(s.used)
+}
+
+func (s *slot) evicting() bool { return s.evicted.After(s.used) }
+
+// evict closes the primary-key buckets that were used least recently, if more are open than the memory allows.
+func (h *Host) evict() {
+	limit := max(int(h.o.KVMemory/openKeyedBytes), minOpenKeyed)
+	view := h.o.Meta.View()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.opened++
+	if h.opened%(limit/evictionFraction) != 0 { // looking at every open would take quadratic time
+		return
+	}
+	var open []*slot
+	for id, s := range h.slots {
+		if s.open != nil && s.open.KV != nil && !s.evicting() && view.OpensOnDemand(id.Table) {
+			open = append(open, s)
+		}
+	}
+	slices.SortFunc(open, func(a, b *slot) int { return a.used.Compare(b.used) })
+	for _, s := range open[:max(len(open)-limit, 0)] {
+		s.evicted = time.Now()
+		s.poke()
+	}
+}
+
+// Idle describes a bucket that is closed because it is idle, whichever node leads it, as of this node's metadata. It
+// returns false for a bucket that is open, or must be opened to tell.
+func (h *Host) Idle(id meta.BucketID) (summary tablet.Summary, leaderEpoch int32, ok bool) {
+	view := h.o.Meta.View()
+	b, exists := view.Bucket(id)
+	s, _ := view.Stream(b.Stream)
+	if !exists || s.Opened || !view.OpensOnDemand(id.Table) {
+		return summary, 0, false
+	}
+	summary, ok = tablet.StoredSummary(store{h.o.Meta}, id.WriterSnapshotKey(), s.Start, s.End)
+	return summary, int32(max(s.Epoch, 0)), ok
+}
+
+// HasNoRows reports whether a primary-key bucket's stored snapshot shows that it has no current rows at an offset.
+func (h *Host) HasNoRows(id meta.BucketID, offset int64) bool {
+	snapshot := kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id))
+	return snapshot.Empty && snapshot.Offset == offset
+}
+
+// Peek returns a bucket that is open on this node, or else a channel that is closed when that may have changed. It
+// neither opens the bucket nor counts as its use.
+func (h *Host) Peek(id meta.BucketID) (*Bucket, <-chan struct{}) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if s := h.slots[id]; s != nil && s.open != nil && s.open.Err() == nil {
+		return s.open, nil
+	}
+	if !h.o.Meta.View().OpensOnDemand(id.Table) {
+		return nil, h.changed
+	}
+	if h.awaited[id] == nil {
+		h.awaited[id] = make(chan struct{})
+	}
+	return nil, h.awaited[id]
+}
+
+// wakeAwaiting closes the channel of [Host.Peek]. The caller holds h.mu.
+func (h *Host) wakeAwaiting(id meta.BucketID) {
+	if c := h.awaited[id]; c != nil {
+		close(c)
+		delete(h.awaited, id)
+	}
+}

@@ -1,0 +1,102 @@
+package tableclient
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// createPartition returns the bucket of a target, and creates its partition unless it exists.
+func (w *Writer) createPartition(target routing.Target) (bucket protocol.Bucket, err error) {
+	err = retry(w.ctx, w.options.RetryTimeout, func() error {
+		body := protocol.NamedPartition{Named: protocol.Named{Name: w.table.Name}, Key: target.Partition}
+		_, err := w.client.action(w.ctx, protocol.ActionCreatePartition, body, &bucket)
+		return err
+	})
+	if err == nil && bucket.Table != w.table.ID {
+		err = w.errRecreated()
+	}
+	bucket.Bucket = target.Bucket
+	return bucket, err
+}
+
+// replaceBucket moves the batches of a bucket that was not found to the partition that has its key now. Rows create that
+// partition; deletes are done if there is none. It returns cause if the partition was not dropped.
+func (w *Writer) replaceBucket(b *bucketWriter, cause error) (exists bool, err error) {
+	var successor protocol.Bucket
+	if w.options.Delete {
+		successor, exists, err = w.findPartition(b.target)
+	} else {
+		successor, err = w.createPartition(b.target)
+		exists = true
+	}
+	switch {
+	case err != nil:
+		return false, err
+	case !exists:
+		for _, sent := range b.inFlight {
+			w.bytes -= sent.frame.Size()
+			w.rows.Add(sent.rows)
+		}
+		b.inFlight = nil
+		return false, nil
+	case successor.String() == b.bucket.String():
+		return false, cause
+	}
+	b.bucket = successor
+	return true, nil
+}
+
+func (w *Writer) findPartition(target routing.Target) (_ protocol.Bucket, exists bool, err error) {
+	table, err := w.client.describeAgain(w.ctx, w.table)
+	if err != nil {
+		return protocol.Bucket{}, false, err
+	}
+	for _, p := range table.Buckets {
+		if p.PartitionKey == target.Partition && p.Bucket.Bucket == target.Bucket {
+			return p.Bucket, true, nil
+		}
+	}
+	return protocol.Bucket{}, false, nil
+}
+
+// describeAgain returns the current state of a table, and fails if it was dropped.
+func (c *Client) describeAgain(ctx context.Context, known *protocol.Table) (table *protocol.Table, err error) {
+	err = retry(ctx, DefaultRetryTimeout, func() (err error) {
+		table, err = c.DescribeTable(ctx, known.Name)
+		return err
+	})
+	if err == nil && table.ID != known.ID {
+		err = plain(status.Errorf(codes.NotFound, "table %s was dropped and created again", known.Name))
+	}
+	return table, err
+}
+
+// afterNotFound decides how the scan of a partition's bucket ends when that is not found. A read of a whole table goes on
+// without a partition that was dropped, unless its result would be misleading.
+func (s *scanner) afterNotFound(ctx context.Context, bucket protocol.Bucket, begun bool, cause error) error {
+	switch {
+	case !s.wholeTable:
+		return cause
+	case begun && s.template.Changes && s.discover:
+		return plain(status.Errorf(codes.NotFound,
+			"a partition of %s was dropped before the deletes of its rows were read (bucket %s); read the table again", s.table.Name, bucket))
+	case s.discover: // which notices a drop of the table
+		return nil
+	case begun:
+		return cause
+	}
+	table, err := s.client.describeAgain(ctx, s.table)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(table.Buckets, func(p protocol.Placement) bool { return p.Bucket.String() == bucket.String() }) {
+		return cause
+	}
+	return nil
+}
