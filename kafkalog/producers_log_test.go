@@ -191,3 +191,34 @@ func TestAProducerThatBeganAnewIsNotAnsweredWithItsOldBatches(t *testing.T) {
 		}
 	}
 }
+
+func TestExpiryDropsVerificationGuards(t *testing.T) {
+	b := newBench(t)
+	l := b.open(Options{})
+	h := data{producer: 7, txn: true}.build(t).Header()
+	guard, err := l.MaybeStartTransactionVerification(h, false, b.now(), time.Hour)
+	require.NoError(t, err)
+	l.RemoveExpiredProducers(b.advance(time.Hour-time.Millisecond), time.Hour)
+	require.NoError(t, l.CheckTransactionalAppend(h, guard))
+	l.RemoveExpiredProducers(b.advance(time.Millisecond), time.Hour)
+	require.ErrorIs(t, l.CheckTransactionalAppend(h, guard), ErrInvalidTransactionState)
+}
+
+func TestABatchIsNoDuplicateOfOneBeforeItsProducersLastMarker(t *testing.T) {
+	b, o := newBench(t), AppendOptions{LeaderEpoch: -1}
+	l := b.open(Options{})
+	first := data{producer: 7, txn: true}
+	mustAppend(t, l, first)
+	require.Zero(t, mustAppend(t, l, first), "a retry within the transaction")
+	endTxn(t, l, 7, false)
+	for range 2 {
+		_, err := l.Append(first.build(t), o)
+		require.ErrorIs(t, err, ErrOutOfOrderSequence)
+		l = b.reopen(l, Options{})
+	}
+	next := data{producer: 7, txn: true, sequence: 1}
+	require.EqualValues(t, 2, mustAppend(t, l, next))
+	_, err := l.Append(first.build(t), o)
+	require.ErrorIs(t, err, ErrOutOfOrderSequence)
+	require.EqualValues(t, 2, mustAppend(t, l, next))
+}

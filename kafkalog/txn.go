@@ -64,7 +64,7 @@ func (l *Log) ActiveProducers() []ActiveProducer {
 }
 
 // RemoveExpiredProducers forgets the producers without an open transaction whose last batch or marker is at least
-// expiration before now. Such a producer may continue with any sequence.
+// expiration before now. Such a producer may continue with any sequence. Verification guards of that age are dropped too.
 func (l *Log) RemoveExpiredProducers(now time.Time, expiration time.Duration) {
 	l.producers.Lock()
 	defer l.producers.Unlock()

@@ -127,13 +127,18 @@ func (e *Entry) remember(b Batch) {
 	e.Retained++
 }
 
-// find returns the remembered batch that has the epoch and exactly the sequences of h.
+// find returns the remembered batch that has the epoch and exactly the sequences of h. For a transactional batch only those
+// of the open transaction count: after an abort librdkafka may give new records the sequence of an unanswered batch, and
+// acknowledging them as a duplicate would lose them.
 func (e *Entry) find(h *batch.Header) (Batch, bool) {
 	if h.ProducerEpoch != e.Epoch || h.BaseSequence < 0 {
 		return Batch{}, false
 	}
 	last := h.LastSequence()
 	for _, b := range e.Window() {
+		if h.IsTransactional() && (e.TxnFirst < 0 || b.FirstOffset() < e.TxnFirst) {
+			continue
+		}
 		if b.LastSequence == last && b.firstSequence() == h.BaseSequence {
 			return b, true
 		}

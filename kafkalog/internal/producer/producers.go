@@ -322,8 +322,9 @@ func (p *State) Clear() {
 }
 
 // Expire forgets the producers without an open transaction whose last batch or marker is at least expirationMs older
-// than nowMs.
+// than nowMs, and the verifications of that age.
 func (p *State) Expire(nowMs, expirationMs int64) {
+	p.expireVerifications(nowMs, expirationMs)
 	maps.DeleteFunc(p.Producers, func(_ int64, e *Entry) bool {
 		return e.TxnFirst < 0 && nowMs-e.LastTimestamp >= expirationMs
 	})

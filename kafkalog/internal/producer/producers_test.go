@@ -274,8 +274,8 @@ func TestAMarkerOfTheSameEpochKeepsTheSequenceGoing(t *testing.T) {
 	p := NewState()
 	acceptAndTake(t, p, txnHeader(7, 0, 0, 0, 10))
 	p.AppendMarker(markerHeader(7, 0, 10), commitBy(4))
-	_, isDup, _ := p.Check(txnHeader(7, 0, 0, 99, 10), Client)
-	require.True(t, isDup)
+	_, _, err := p.Check(txnHeader(7, 0, 0, 99, 10), Client)
+	require.ErrorIs(t, err, logerr.ErrOutOfOrderSequence, "no duplicate of a batch before the marker")
 	acceptAndTake(t, p, txnHeader(7, 0, 10, 11, 1))
 	epoch, coordinatorEpoch, open := p.markerState(7)
 	require.EqualValues(t, 0, epoch)
@@ -576,7 +576,8 @@ func (n *naiveProducer) window() []*batch.Header { return n.batches[max(0, len(n
 func (n *naiveProducer) verdict(h *batch.Header) (dup *batch.Header, class error) {
 	if h.ProducerEpoch == n.epoch {
 		for _, b := range n.window() {
-			if b.BaseSequence == h.BaseSequence && b.Count == h.Count {
+			sameTransaction := !h.IsTransactional() || n.open >= 0 && b.BaseOffset >= n.open
+			if sameTransaction && b.BaseSequence == h.BaseSequence && b.Count == h.Count {
 				return b, nil
 			}
 		}

@@ -50,6 +50,7 @@ func (p *State) StartVerification(h *batch.Header, bumpsEpoch bool, nowMs, expir
 		v.lowestSequence = min(v.lowestSequence, h.BaseSequence)
 	}
 	v.usedMs = nowMs
+	p.oldestVerification = min(p.oldestVerification, nowMs)
 	if p.verifications == nil {
 		p.verifications = map[int64]verification{}
 	}
