@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/direct"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/filecache"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -53,9 +54,10 @@ func (l *Log) Append(b batch.Batch, o AppendOptions) (Appended, error) {
 }
 
 // AppendVerbatim is [Log.Append] that leaves the caller's bytes alone: header fields that must change are written from
-// a copy of the header.
+// a copy of the header. With DirectIO the batch is readable at once and written in the background: if that write fails, so
+// does the next sync, and the log accepts no more appends.
 func (l *Log) AppendVerbatim(b batch.Batch, o AppendOptions) (Appended, error) {
-	return l.appendOne(GroupItem{Batch: b, Options: o, At: NextOffset, Verbatim: true})
+	return l.appendOne(GroupItem{Batch: b, Options: o, At: NextOffset, Verbatim: true, queued: true})
 }
 
 // AppendAt writes the batch at an offset chosen by the caller, as a follower does, at or above the log end. Offsets
@@ -66,13 +68,15 @@ func (l *Log) AppendAt(b batch.Batch, offset int64) (Appended, error) {
 	return l.appendOne(atItem(b, offset, false))
 }
 
-// AppendVerbatimAt is [Log.AppendAt] that leaves the caller's bytes alone.
+// AppendVerbatimAt is [Log.AppendAt] that treats the caller's bytes and DirectIO as [Log.AppendVerbatim] does.
 func (l *Log) AppendVerbatimAt(b batch.Batch, offset int64) (Appended, error) {
 	return l.appendOne(atItem(b, offset, true))
 }
 
 func atItem(b batch.Batch, offset int64, verbatim bool) GroupItem {
-	return GroupItem{Batch: b, Options: AppendOptions{Origin: Replication}, At: max(offset, math.MinInt64+1), Verbatim: verbatim}
+	return GroupItem{
+		Batch: b, Options: AppendOptions{Origin: Replication}, At: max(offset, math.MinInt64+1), Verbatim: verbatim, queued: verbatim,
+	}
 }
 
 func (l *Log) appendOne(item GroupItem) (Appended, error) {
@@ -97,6 +101,7 @@ type tail struct {
 	file   vfs.File          // its file
 	vector vfs.VectorWriter  // the same file, if it can
 	direct vfs.File          // the same file opened for direct I/O, or nil
+	queue  *direct.Tail      // that may still be writing to the files, or nil
 }
 
 // hold opens the file of a segment for writing, unless it is. A file that does not reach to the end of the log is another
@@ -130,6 +135,9 @@ func (t *tail) cut(active *segment) error {
 	if t.handle == nil {
 		return nil
 	}
+	if err := t.queue.Drain(); err != nil {
+		return err
+	}
 	active.cache.Store(nil)
 	active.space.reserved = false
 	if err := t.file.Truncate(active.size.Load()); err != nil {
@@ -148,6 +156,7 @@ func (t *tail) seal() {
 
 // letGo ends the hold, if there is one.
 func (t *tail) letGo() {
+	_ = t.queue.Drain() // a failure has failed the log
 	if t.handle != nil {
 		t.handle.Unpin()
 	}
@@ -240,33 +249,6 @@ func (s *segment) tooOld(c *Config, now, timestamp int64) (bool, error) {
 		return timestamp > first && timestamp-first > age, nil
 	}
 	return now-s.created > age, nil
-}
-
-// AppendMayBlock reports whether an append of the given number of bytes, whose newest record has the given timestamp,
-// may have to wait for the device: because it would start a new segment, or because of a flush policy, preallocation,
-// direct I/O or stamps. It errs on the side of true, and concurrent appends may make a false result stale.
-func (l *Log) AppendMayBlock(bytes int, maxTimestamp int64) bool {
-	c := l.config.Load()
-	if c.flushesOnAppend() || c.Preallocate || c.DirectIO || c.monotonic() {
-		return true
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.beginStage()
-	defer l.endStage()
-	h := batch.Header{Length: int32(bytes - 12), MaxTimestamp: maxTimestamp, BaseOffset: l.end.Load()}
-	roll, err := l.mustRoll(c, l.env.nowMs(), &h)
-	return roll || err != nil || l.mu.stamps.source != nil || l.mu.frontier > h.BaseOffset
-}
-
-// VerbatimAppendMayBlock is [Log.AppendMayBlock] for one batch with its options. It is also true when the batch starts a
-// leader epoch, and for control batches.
-func (l *Log) VerbatimAppendMayBlock(b batch.Batch, o AppendOptions) bool {
-	h, err := checkAppend(b)
-	if err != nil || h.IsControl() || l.startsEpoch(o.LeaderEpoch) {
-		return true
-	}
-	return l.AppendMayBlock(len(b), h.MaxTimestamp)
 }
 
 // startsEpoch reports whether a batch of this leader epoch changes the epoch cache.

@@ -52,6 +52,7 @@ func (l *Log) check(progress func(bytes int64)) ([]Finding, CheckCounts) {
 		return []Finding{{File: l.dir, Problem: "cannot be checked", Err: ErrClosed}}, CheckCounts{}
 	}
 	c := &checker{log: l, end: l.end.Load(), view: l.view.Load(), progress: progress}
+	_ = c.view.active().cache.Load().Drain() // after a failure the check finds the file short
 	c.bounds()
 	for i := range c.view.segments {
 		c.segment(i)

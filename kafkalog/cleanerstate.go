@@ -73,6 +73,7 @@ func (l *Log) updateCleanerState(change func(*cleanerState)) error {
 	err := logfile.Replace(l.env.fs, path.Join(l.dir, cleanerStateFile), next.encode())
 	if l.cleaner.unsure = err != nil; err == nil {
 		l.cleaner.state = next
+		l.cleaner.gapsBelow.Store(next.gapsBelow)
 	}
 	return err
 }
@@ -103,6 +104,7 @@ func (ld *loader) readCleanerState(names []string) error {
 		return err
 	}
 	ld.log.cleaner.state, err = decodeCleanerState(name, data)
+	ld.log.cleaner.gapsBelow.Store(ld.log.cleaner.state.gapsBelow)
 	if _, corrupt := errors.AsType[*CorruptionError](err); corrupt {
 		ld.unknownGaps, ld.log.cleaner.unsure = true, true
 		return ld.env.setAside(ld.dir, cleanerStateFile, err)

@@ -19,14 +19,14 @@ const (
 	cleanerIOBytes = 256 << 10
 	// cleanerSyncBytes bounds the cleaner's unsynced output, which the syncs of appends queue behind.
 	cleanerSyncBytes = 8 << 20
-	// maxMergedBytes leaves a merged segment room to grow: a delete horizon makes timestamp deltas longer.
+	// maxMergedBytes bounds a merge, however large segments may be.
 	maxMergedBytes = 1 << 30
 )
 
-// cleanedSegment is a segment that will replace adjacent ones.
-type cleanedSegment struct {
-	*segment
-	inputs []*segment
+// replacement is the cleaned segments that will replace adjacent ones. There are several outputs if the batches that remain do not
+// fit into one segment: a delete horizon makes timestamp deltas longer, and SegmentBytes may have been lowered.
+type replacement struct {
+	inputs, outputs []*segment
 }
 
 // segmentCleaner does the I/O of a build.
@@ -37,7 +37,10 @@ type segmentCleaner struct {
 
 	readBuf  []byte
 	writeBuf []byte
-	out      *cleanedSegment // nil while the current group is unchanged
+	group    *replacement // nil while the current group is unchanged
+	out      *segment     // its last output
+	end      int64        // the offset after the last batch of out
+	aborted  []AbortedTxn // whose markers are not in a sealed output yet
 }
 
 func (c *segmentCleaner) run() error {
@@ -103,30 +106,26 @@ func (c *segmentCleaner) groupSize(segments []*segment) int {
 	return n
 }
 
-// clean filters a group into one output. A single segment in which nothing changes is not rewritten.
+// clean filters a group into its outputs. A single segment in which nothing changes is not rewritten, unless it is too large.
 func (c *segmentCleaner) clean(group []*segment) error {
-	var size int64
-	for _, s := range group {
-		size += s.size.Load()
-	}
-	c.out = nil
+	size := totalSize(group)
+	c.group, c.aborted = nil, nil
 	left := size
-	var aborted []AbortedTxn
 	for _, s := range group {
 		err := c.scan(s, &c.readBuf, func(b batch.Batch, h *batch.Header, position int64) (bool, error) {
-			// The last header stays: the output's last offset tells Open which segments it replaces.
+			// The last header stays: the last output's last offset tells Open which segments are replaced.
 			left -= int64(len(b))
 			kept, err := c.pass.Filter(b, h, left == 0)
 			if err != nil {
 				return false, batchError(h, err)
 			}
 			if kept.Aborted != nil {
-				aborted = append(aborted, *kept.Aborted)
+				c.aborted = append(c.aborted, *kept.Aborted)
 			}
-			if c.out == nil && (kept.Changed || len(group) > 1) {
+			if c.group == nil && (kept.Changed || len(group) > 1 || !c.fits(b, position)) {
 				err = c.begin(group, position)
 			}
-			if err == nil && c.out != nil && kept.Batch != nil {
+			if err == nil && c.group != nil && kept.Batch != nil {
 				err = c.write(kept.Batch)
 			}
 			return true, err
@@ -136,28 +135,33 @@ func (c *segmentCleaner) clean(group []*segment) error {
 		}
 	}
 	c.job.result.BytesBefore += size
-	if c.out != nil {
-		if err := c.seal(aborted); err != nil {
+	if c.group != nil {
+		if err := c.seal(); err != nil {
 			return err
 		}
-		size = c.out.size.Load()
+		size = totalSize(c.group.outputs)
 	}
 	c.job.result.BytesAfter += size
 	return nil
 }
 
-// begin starts the output with the unchanged first bytes of the group.
+func totalSize(segments []*segment) (size int64) {
+	for _, s := range segments {
+		size += s.size.Load()
+	}
+	return size
+}
+
+// fits reports whether a batch may stand at a position of a segment. The first one always may.
+func (c *segmentCleaner) fits(b batch.Batch, position int64) bool {
+	return position == 0 || position+int64(len(b)) <= min(c.job.config.SegmentBytes, maxSegmentFile)
+}
+
+// begin starts the first output with the unchanged first bytes of the group.
 func (c *segmentCleaner) begin(group []*segment, unchanged int64) error {
-	l, base := c.job.log, group[0].base
-	name := func(suffix string) string { return logfile.Path(l.dir, base, suffix+logfile.CleanedSuffix) }
-	s := l.env.newSegment(base, c.job.config)
-	s.file = l.env.files.CreateLater(name(logfile.LogSuffix))
-	s.index = index.NewOffset(l.env.files.CreateLater(name(logfile.IndexSuffix)), base, math.MaxInt)
-	s.times = index.NewTime(l.env.files.CreateLater(name(logfile.TimeIndexSuffix)), base, math.MaxInt)
-	s.txns = index.NewTxn(l.env.files.Open(name(logfile.TxnIndexSuffix), vfs.ReadWrite), base)
-	s.max.set(-1, -1)
-	c.out = &cleanedSegment{s, group}
-	c.job.outputs = append(c.job.outputs, c.out)
+	c.group = &replacement{inputs: group}
+	c.job.replacements = append(c.job.replacements, c.group)
+	c.addOutput(group[0].base)
 	if unchanged == 0 {
 		return nil
 	}
@@ -166,15 +170,34 @@ func (c *segmentCleaner) begin(group []*segment, unchanged int64) error {
 	})
 }
 
+func (c *segmentCleaner) addOutput(base int64) {
+	l := c.job.log
+	name := func(suffix string) string { return logfile.Path(l.dir, base, suffix+logfile.CleanedSuffix) }
+	s := l.env.newSegment(base, c.job.config)
+	s.file = l.env.files.CreateLater(name(logfile.LogSuffix))
+	s.index = index.NewOffset(l.env.files.CreateLater(name(logfile.IndexSuffix)), base, math.MaxInt)
+	s.times = index.NewTime(l.env.files.CreateLater(name(logfile.TimeIndexSuffix)), base, math.MaxInt)
+	s.txns = index.NewTxn(l.env.files.Open(name(logfile.TxnIndexSuffix), vfs.ReadWrite), base)
+	s.max.set(-1, -1)
+	c.out = s
+	c.group.outputs = append(c.group.outputs, s)
+}
+
 func (c *segmentCleaner) write(b batch.Batch) error {
 	h, position := b.Header(), c.out.size.Load()+int64(len(c.writeBuf))
-	if size := position + int64(len(b)); size > maxSegmentFile {
-		return &ArgumentError{Argument: "size of the cleaned segment", Value: size, Reason: "is above 2^31-1"}
+	if !c.fits(b, position) {
+		if err := c.seal(); err != nil {
+			return err
+		}
+		c.addOutput(c.end)
+		position = 0
 	}
 	if err := c.out.indexBatch(&h, position, c.job.config.IndexIntervalBytes); err != nil {
 		return err
 	}
-	if c.writeBuf = append(c.writeBuf, b...); len(c.writeBuf) < cleanerIOBytes {
+	c.end = h.NextOffset()
+	c.writeBuf = append(c.writeBuf, b...)
+	if len(c.writeBuf) < cleanerIOBytes {
 		return nil
 	}
 	return c.flush()
@@ -184,7 +207,7 @@ func (c *segmentCleaner) flush() error {
 	if err := c.throttle(len(c.writeBuf)); err != nil {
 		return err
 	}
-	s := c.out.segment
+	s := c.out
 	file, err := s.file.Acquire()
 	if err != nil {
 		return err
@@ -203,14 +226,15 @@ func (c *segmentCleaner) flush() error {
 }
 
 // seal completes the output and syncs it. It keeps the age of the last input, which retention falls back on.
-func (c *segmentCleaner) seal(aborted []AbortedTxn) error {
-	s := c.out.segment
-	for _, t := range aborted {
-		if err := s.txns.Append(t); err != nil {
+func (c *segmentCleaner) seal() error {
+	s := c.out
+	for len(c.aborted) > 0 && c.aborted[0].LastOffset < c.end {
+		if err := s.txns.Append(c.aborted[0]); err != nil {
 			return err
 		}
+		c.aborted = c.aborted[1:]
 	}
-	modified, err := c.out.inputs[len(c.out.inputs)-1].modified()
+	modified, err := c.group.inputs[len(c.group.inputs)-1].modified()
 	if err := errors.Join(err, c.flush(), s.seal()); err != nil {
 		return err
 	}

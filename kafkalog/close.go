@@ -12,7 +12,7 @@ func (l *Log) Fence() {
 	defer l.syncMu.Unlock()
 	l.mu.Lock()
 	l.fenced.Store(true)
-	_ = l.stopCompaction() // the log has reported it
+	_ = errors.Join(l.stopCompaction(), l.mu.tail.queue.Drain()) // the log has reported it
 	l.mu.Unlock()
 	l.env.roll.end(&l.rollJobs)
 	l.forgetSealed() // and waits for upkeep that is at it

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/stamps"
 )
 
@@ -43,7 +44,7 @@ func (l *Log) withStamps(use func(*stamps.Store) error) (err error) {
 }
 
 // SetStampSource turns commit stamps on, or off with nil. From then on a batch outside a transaction is stamped when it is
-// appended, and the batches of a transaction together when it commits. Such an append syncs the records and then the stamp.
+// appended, and the batches of a transaction together when it commits. Such an append syncs the stamp and then the records.
 // Records and offsets are not affected. The source observes the highest stored stamp. Errors are of class [ErrStorage].
 func (l *Log) SetStampSource(source StampSource) error {
 	l.mu.Lock()
@@ -105,43 +106,62 @@ func (l *Log) checkCommitStamp(b *staged) error {
 	return nil
 }
 
-// stampBatch is the last step of an append with a stamp source. If it fails, no stamp stays and the append is rolled back.
-func (l *Log) stampBatch(b *staged, active *segment) (err error) {
-	var entries []stamps.Entry
+// writeStamps durably stamps the staged batch before it is written, so that no crash leaves it in the log without its stamp: a
+// retry would find the transaction ended, or the batch a duplicate, and stamp nothing. Open removes the stamps of batches that
+// did not follow. The entries are returned with an error too, for dropStamps.
+func (l *Log) writeStamps(b *staged) (entries []stamps.Entry, err error) {
 	switch h := &b.header; {
 	case b.closed && !b.done.Aborted:
 		entries, err = l.transactionRanges(h.ProducerID, b.done.FirstOffset)
 	case !h.IsControl() && !h.IsTransactional():
 		entries = []stamps.Entry{{First: h.BaseOffset, Last: h.LastOffset()}}
 	}
-	if err == nil && len(entries) > 0 {
-		err = l.putStamps(entries, b.item.commitStamp, active)
+	if err != nil || len(entries) == 0 {
+		return nil, err
 	}
-	if err == nil && b.item.commitStamp != nil {
-		l.mu.stamps.source.Observe(*b.item.commitStamp)
-	}
-	return err
-}
-
-func (l *Log) putStamps(entries []stamps.Entry, stamp *uint64, active *segment) error {
-	// A stamp must not outlive its records.
-	if err := errors.Join(l.awaitSealed(), active.syncRecords(), l.syncNames()); err != nil {
-		if !passing(err) {
-			l.fail(err)
-		}
-		return err
-	}
+	stamp := b.item.commitStamp
 	if stamp == nil {
 		stamp = new(l.mu.stamps.source.NextStamp())
 	}
 	for i := range entries {
 		entries[i].Stamp = *stamp
 	}
-	err := l.withStamps(func(s *stamps.Store) error { return s.Put(entries) })
-	if err != nil {
-		if undo := l.removeStamps(func(e stamps.Entry) bool { return slices.Contains(entries, e) }); undo != nil {
-			l.fail(undo)
+	return entries, l.withStamps(func(s *stamps.Store) error { return s.Put(entries) })
+}
+
+// finishStamps is the last step of an append with a stamp source. It syncs the stamped records, since a stamp that a reader
+// has seen must not be withdrawn by a crash.
+func (l *Log) finishStamps(b *staged, entries []stamps.Entry, active *segment) error {
+	if len(entries) > 0 {
+		if err := errors.Join(l.awaitSealed(), active.syncRecords(), l.syncNames()); err != nil {
+			if !passing(err) {
+				l.fail(err)
+			}
+			return err
 		}
+	}
+	if b.item.commitStamp != nil {
+		l.mu.stamps.source.Observe(*b.item.commitStamp)
+	}
+	return nil
+}
+
+// dropStamps removes the stamps of an append that was rolled back.
+func (l *Log) dropStamps(entries []stamps.Entry) {
+	if len(entries) == 0 {
+		return
+	}
+	if err := l.removeStamps(func(e stamps.Entry) bool { return slices.Contains(entries, e) }); err != nil {
+		l.fail(err)
+	}
+}
+
+// recoverStamps removes the stamps of appends that a crash interrupted, before their offsets are used again. Unreadable stamp
+// files are left to SetStampSource, which reports them.
+func (l *Log) recoverStamps() error {
+	err := l.pruneStamps()
+	if logerr.Damaged(err) {
+		return nil
 	}
 	return err
 }

@@ -70,3 +70,37 @@ func TestAFailedStampRollsItsMarkerBack(t *testing.T) {
 	endTxn(t, l, 1, true)
 	require.Equal(t, []uint64{1, 0}, stampsOf(t, l))
 }
+
+func TestARetryAfterAPowerCutAtAnyWriteLeavesItsStamp(t *testing.T) {
+	disk := memfs.New()
+	faulty := faultfs.New(disk, nil)
+	l := newBenchOn(t, faulty).open(Options{})
+	require.NoError(t, l.SetStampSource(&counter{}))
+	putInTxn(t, l, 1, "a=1")
+	require.NoError(t, l.Sync())
+	write := func(l *Log) {
+		if l.LogEnd() <= 2 {
+			mustAppend(t, l, data{producer: 2})
+		}
+		_, err := l.AppendWithCommitStamp(marker(1, 0, true), AppendOptions{LeaderEpoch: -1}, 50)
+		require.NoError(t, err)
+	}
+	var images []*memfs.FS
+	faulty.SetInjector(faultfs.When(faultfs.Writes, func(faultfs.Op) faultfs.Fault {
+		images = append(images, disk.Crash(memfs.CrashOptions{Seed: uint64(len(images)), KeepUnsynced: 0.5}), disk.CrashClean())
+		return faultfs.Fault{}
+	}))
+	write(l)
+	faulty.SetInjector(nil)
+	for i, image := range images {
+		unstamped := newBenchOn(t, image.CrashClean()).open(Options{})
+		offset := mustAppend(t, unstamped, data{})
+		require.NoError(t, unstamped.SetStampSource(&counter{}))
+		require.Zero(t, stampsOf(t, unstamped)[offset], "image %d: the stamp of a lost batch", i)
+
+		l := newBenchOn(t, image).open(Options{})
+		require.NoError(t, l.SetStampSource(&counter{}))
+		write(l)
+		require.Equal(t, []uint64{50, 1}, stampsOf(t, l)[:2], "image %d", i)
+	}
+}

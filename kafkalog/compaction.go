@@ -59,18 +59,19 @@ type CompactionJob struct {
 	cancel context.CancelFunc
 
 	// mu is held over the build and over the swap, the two phases that write to the directory. It is taken after the log's.
-	mu          sync.Mutex
-	ended       bool
-	err         error // of the build
-	outputs     []*cleanedSegment
-	result      CompactionResult
-	lastHorizon int64
+	mu           sync.Mutex
+	ended        bool
+	err          error // of the build
+	replacements []*replacement
+	result       CompactionResult
+	lastHorizon  int64
 }
 
 var errNotBuilt = fmt.Errorf("%w: the compaction job was not built for this log", ErrInvalidArgument)
 
 // Compact runs one pass, due or not: it keeps the latest committed record of each key in the segments that [Log.Cleanable]
 // measures, and removes aborted records, records without a key, and expired tombstones and markers. Offsets do not change.
+// No cleaned segment exceeds SegmentBytes, unless it holds a single batch.
 // Appends and reads continue meanwhile. Errors are those of the three steps, starting with [Log.PrepareCompaction].
 func (l *Log) Compact(ctx context.Context, o CompactionOptions) (CompactionResult, error) {
 	job, err := l.PrepareCompaction(o)
@@ -175,8 +176,8 @@ func (j *CompactionJob) Abort() {
 	if j.ended {
 		return
 	}
-	for _, out := range j.outputs {
-		for _, h := range out.handles() {
+	for _, r := range j.replacements {
+		for _, h := range handlesOf(r.outputs) {
 			if h.Remove() != nil {
 				_ = h.Close() // the next pass or Open removes the file
 			}
@@ -245,27 +246,25 @@ func (l *Log) FinishCompaction(j *CompactionJob) (CompactionResult, error) {
 func (j *CompactionJob) publish() {
 	v := j.log.view.Load()
 	segments := slices.Clone(v.segments)
-	for _, out := range slices.Backward(j.outputs) {
-		i := v.find(out.base)
-		segments = slices.Replace(segments, i, i+len(out.inputs), out.segment)
+	for _, r := range slices.Backward(j.replacements) {
+		i := v.find(r.inputs[0].base)
+		segments = slices.Replace(segments, i, i+len(r.inputs), r.outputs...)
 	}
 	j.log.publish(segments, v.start, v.established)
 	j.result.Installed = true
 }
 
-// swap replaces the inputs on disk and returns their files. It goes oldest first, each output durably before the next, so a
+// swap replaces the inputs on disk and returns their files. It goes oldest first, each replacement durably before the next, so a
 // crash never leaves a value without its tombstone or data without its marker.
 func (j *CompactionJob) swap() (retired []*filecache.Handle, err error) {
 	l := j.log
-	for _, out := range j.outputs {
-		var old []*filecache.Handle
-		for _, s := range out.inputs {
+	for _, r := range j.replacements {
+		for _, s := range r.inputs {
 			s.gone.Store(true)
-			old = append(old, s.handles()...)
 		}
-		retired = append(retired, old...)
+		retired = append(retired, handlesOf(r.inputs)...)
 		if err == nil {
-			err = l.swapIn(out, old)
+			err = l.swapIn(r)
 		}
 	}
 	if err != nil {
@@ -278,23 +277,32 @@ func (j *CompactionJob) swap() (retired []*filecache.Handle, err error) {
 	})
 }
 
-// swapIn follows the protocol that Open completes after a crash, see swap.go.
-func (l *Log) swapIn(out *cleanedSegment, old []*filecache.Handle) error {
-	// The files of an earlier segment with the same base may still wait for deletion.
-	deleted := "." + strconv.FormatInt(l.swaps.Add(1), 10) + logfile.DeletedSuffix
-	files := out.handles()
-	for _, step := range []struct {
+// swapIn follows the protocol that Open completes after a crash, see swap.go. Each step is durable before the next.
+func (l *Log) swapIn(r *replacement) error {
+	type step struct {
 		files    []*filecache.Handle
 		from, to string
-	}{
-		{files, logfile.CleanedSuffix, logfile.SwapSuffix},
-		{old, "", deleted},
-		{files[:1], logfile.SwapSuffix, ""},
-		{files[1:], logfile.SwapSuffix, ""},
-	} {
+	}
+	var steps []step
+	// The first output is ready last: until then Open undoes them all.
+	for _, s := range slices.Backward(r.outputs) {
+		steps = append(steps, step{s.handles(), logfile.CleanedSuffix, logfile.SwapSuffix})
+	}
+	// The files of an earlier segment with the same base may still wait for deletion.
+	deleted := "." + strconv.FormatInt(l.swaps.Add(1), 10) + logfile.DeletedSuffix
+	steps = append(steps, step{handlesOf(r.inputs), "", deleted})
+	var sidecars []*filecache.Handle
+	for _, s := range r.outputs {
+		steps = append(steps, step{s.handles()[:1], logfile.SwapSuffix, ""})
+		sidecars = append(sidecars, s.handles()[1:]...)
+	}
+	steps = append(steps, step{sidecars, logfile.SwapSuffix, ""})
+
+	for _, step := range steps {
 		for _, h := range step.files {
 			err := h.Rename(strings.TrimSuffix(h.Path(), step.from) + step.to)
-			if err != nil && (h == out.file || !errors.Is(err, fs.ErrNotExist)) {
+			required := slices.ContainsFunc(r.outputs, func(s *segment) bool { return s.file == h })
+			if err != nil && (required || !errors.Is(err, fs.ErrNotExist)) {
 				return err
 			}
 		}
@@ -302,8 +310,15 @@ func (l *Log) swapIn(out *cleanedSegment, old []*filecache.Handle) error {
 			return err
 		}
 	}
-	for _, s := range out.inputs[1:] {
+	for _, s := range r.inputs[1:] {
 		_ = l.snapshots.Remove(s.base) // Open removes snapshots without a segment
 	}
 	return nil
+}
+
+func handlesOf(segments []*segment) (handles []*filecache.Handle) {
+	for _, s := range segments {
+		handles = append(handles, s.handles()...)
+	}
+	return handles
 }

@@ -365,14 +365,19 @@ func dirtyLog(t *testing.T) (vfs.FS, []string) {
 }
 
 func TestCompactionSurvivesAFailureAndAPowerCutAtEveryWrite(t *testing.T) {
+	t.Run("merging", func(t *testing.T) { failCompactionAtEveryWrite(t, 1200) })
+	t.Run("splitting", func(t *testing.T) { failCompactionAtEveryWrite(t, 200) })
+}
+
+func failCompactionAtEveryWrite(t *testing.T, segmentBytes int64) {
 	source, all := dirtyLog(t)
-	merging := compacted()
-	merging.SegmentBytes = 1200
+	c := compacted()
+	c.SegmentBytes = segmentBytes
 	for n, reached := 0, true; reached; n++ {
 		base := copyDir(t, source)
 		disk := faultfs.New(base, nil)
 		b := makeBench(t, disk)
-		l := b.open(Options{Config: merging, Clean: true})
+		l := b.open(Options{Config: c, Clean: true})
 		b.advance(time.Hour)
 		var images []*memfs.FS
 		fail := faultfs.FailNth(n, syscall.EIO)
@@ -526,4 +531,44 @@ func TestCleanerStateFormat(t *testing.T) {
 	data[11] = 2
 	_, err = decodeCleanerState("f", data)
 	require.ErrorAs(t, err, new(*UnsupportedVersionError))
+}
+
+func TestCompactionLeavesNoControlBatchWithoutARecord(t *testing.T) {
+	b := newBench(t)
+	l := b.open(Options{Config: compacted()})
+	for i := range 4 {
+		put(t, l, fmt.Sprintf("kept%d=%s", i, strings.Repeat("x", 120)))
+		putInTxn(t, l, 1, fmt.Sprint("counter=", i))
+		endTxn(t, l, 1, true)
+		mustRoll(t, l)
+	}
+	_, err := l.Append(batch.RetainEmpty(marker(2, 0, true).Header()), AppendOptions{Origin: Coordinator}) // as a release left it
+	require.NoError(t, err)
+	all := committed(t, l)
+	for range 3 {
+		rollAndCompact(t, l)
+		requireCompactionOf(t, all, l)
+		read, err := l.Read(0, 1<<20)
+		require.NoError(t, err)
+		for _, b := range read.Batches {
+			require.False(t, b.Header().IsEmptyControl(), "offset %d", b.BaseOffset())
+		}
+		b.advance(time.Minute)
+	}
+	requireDue(t, b, l, false)
+}
+
+func TestCleanedSegmentsStayWithinSegmentBytes(t *testing.T) {
+	b := newBench(t)
+	l := b.open(Options{Config: compacted()})
+	for i := range 14 { // two full segments, whose batches grow by their delete horizons
+		put(t, l, fmt.Sprintf("key%02d", i))
+	}
+	all := committed(t, l)
+	done := rollAndCompact(t, l)
+	require.Greater(t, done.BytesAfter, done.BytesBefore)
+	require.Equal(t, all, committed(t, l))
+	for _, s := range l.view.Load().segments {
+		require.LessOrEqual(t, s.size.Load(), compacted().SegmentBytes)
+	}
 }

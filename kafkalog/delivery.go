@@ -40,19 +40,36 @@ func (c *Config) dueAt(timestamp int64) int64 { return addMs(max(timestamp, 0), 
 // first the log start. Without ScheduledDelivery it is the log end. Reads are not limited by it; pass it as their limit. It does
 // not wait.
 func (l *Log) DeliveryWatermark() int64 {
+	end := l.end.Load() // before the configuration, or it could include records that a new schedule holds back
 	if !l.config.Load().ScheduledDelivery {
-		return l.end.Load()
+		return end
 	}
 	return min(max(l.delivery.watermark.Load(), l.LogStart()), l.end.Load())
+}
+
+// startSchedule installs a configuration that turns ScheduledDelivery on. The watermark stays at the log end, where readers
+// have seen it.
+func (l *Log) startSchedule(c *Config) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	d := &l.delivery
+	d.Lock()
+	defer d.Unlock()
+	if !l.config.Load().ScheduledDelivery {
+		d.watermark.Store(l.end.Load())
+		d.blocked = false
+	}
+	l.config.Store(c)
 }
 
 // AdvanceDeliveryWatermark moves the watermark past the batches whose largest timestamp is at least ClockUncertaintyMs before
 // now, up to the first that is not. Only truncation moves it back. It reads batch headers unless the answer is known. After an
 // error, of class [ErrStorage], the result says how far it came.
 func (l *Log) AdvanceDeliveryWatermark(now time.Time) (DeliveryAdvance, error) {
+	end := l.end.Load() // before the configuration, as in DeliveryWatermark
 	c := l.config.Load()
 	if !c.ScheduledDelivery {
-		return DeliveryAdvance{Watermark: l.end.Load()}, nil
+		return DeliveryAdvance{Watermark: end}, nil
 	}
 	d := &l.delivery
 	d.Lock()

@@ -43,3 +43,17 @@ func TestAMonotonicScheduleRefusesEarlierBatchesButNotRetries(t *testing.T) {
 	_, err := l.AppendAt(items[4].Batch, 3)
 	require.NoError(t, err, "a follower takes what its leader took")
 }
+
+func TestTurningOnAScheduleRetractsNoRecord(t *testing.T) {
+	b, c := newBench(t), smallSegments()
+	l := b.open(Options{Config: c})
+	mustAppend(t, l, data{ts: epochMs + 5000})
+	c.ScheduledDelivery = true
+	l.SetConfig(c)
+	require.EqualValues(t, 1, l.DeliveryWatermark())
+	mustAppend(t, l, data{ts: epochMs + 5000})
+	l.SetConfig(c)
+	got, err := l.AdvanceDeliveryWatermark(b.now())
+	require.NoError(t, err)
+	require.EqualValues(t, 1, got.Watermark)
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/direct"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -62,10 +63,33 @@ func (l *Log) prepareWrite(c *Config, s *segment) error {
 	return nil
 }
 
+// writeCached writes what is staged through the tail cache of the active segment.
+func (l *Log) writeCached(c *Config, s *segment, cache *direct.Tail) error {
+	st, t := l.mu.stage, &l.mu.tail
+	file := t.direct
+	if st.bytes < c.DirectMinBytes {
+		file = t.file
+	}
+	s.directEnd.Store(s.size.Load() + st.bytes) // a small write too, since it may share a queued direct one
+	if !st.batches[0].item.queued {
+		return cache.Append(file, st.buffers, int(st.bytes))
+	}
+	t.queue = cache
+	return cache.Enqueue(file, st.buffers, int(st.bytes), func(err error) error {
+		// The append was acknowledged and cannot be rolled back, so this is as final as a failed fsync.
+		err = &IOError{Op: logerr.OpSync, Path: s.file.Path(), Err: err}
+		l.fail(err)
+		return err
+	})
+}
+
 // releaseSpace cuts padding and reserved blocks off the active segment, and drops its tail cache.
 func (l *Log) releaseSpace(s *segment) error {
 	if !s.space.reserved && !s.space.padded {
 		return nil
+	}
+	if err := l.mu.tail.queue.Drain(); err != nil {
+		return err
 	}
 	s.cache.Store(nil)
 	s.space.reserved, s.space.padded = false, false

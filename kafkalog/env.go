@@ -52,6 +52,8 @@ type Env struct {
 	windows sync.Pool     // of *window
 	copies  sync.Pool     // of *copyBuffer
 
+	reindexer reindexer
+
 	mu struct {
 		sync.Mutex
 		closed bool
@@ -110,6 +112,7 @@ func (e *Env) Close() error {
 			first = closed.Close
 		}
 	}
+	e.reindexer.ended.Wait()
 	e.roll.wait()
 	e.files.Close()
 	if e.volume != nil {

@@ -15,8 +15,10 @@ type Events struct {
 	// SetAside reports that Open found a damaged file, kept a copy of it and rebuilt it.
 	SetAside func(SetAsideEvent)
 	// DamagedIndex reports, once for each index file of an opened log, that it cannot be used: reads work without it,
-	// more slowly.
+	// more slowly, until IndexRebuilt.
 	DamagedIndex func(DamagedIndexEvent)
+	// IndexRebuilt reports the outcome of rebuilding the damaged indexes of a sealed segment in the background.
+	IndexRebuilt func(IndexRebuiltEvent)
 	// IndexTrimmed reports that zero padding, as Kafka leaves after a crash, was found in a sealed segment's index and cut off.
 	IndexTrimmed func(IndexTrimmedEvent)
 	// Fallback reports, once for each segment, that the file system refused preallocation or direct I/O.
@@ -81,6 +83,13 @@ type SetAsideEvent struct {
 type DamagedIndexEvent struct {
 	File string
 	Err  error
+}
+
+// IndexRebuiltEvent describes the rebuild of a sealed segment's offset and time index.
+type IndexRebuiltEvent struct {
+	Dir  string
+	Base int64
+	Err  error // why the indexes are still damaged; the next attempt follows the next Open
 }
 
 // IndexTrimmedEvent describes the padding of an index file.
@@ -164,6 +173,9 @@ func (e Events) withDefaults() Events {
 	}
 	if e.DamagedIndex == nil {
 		e.DamagedIndex = func(DamagedIndexEvent) {}
+	}
+	if e.IndexRebuilt == nil {
+		e.IndexRebuilt = func(IndexRebuiltEvent) {}
 	}
 	if e.LogEndBehind == nil {
 		e.LogEndBehind = func(LogEndBehindEvent) {}

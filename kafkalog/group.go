@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/poison"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/logerr"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/producer"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/stamps"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -29,6 +30,7 @@ type GroupItem struct {
 	Err    error
 
 	commitStamp *uint64
+	queued      bool // a direct write may happen in the background
 }
 
 // AppendGroup appends batches in order, under the log's lock as a whole, and writes adjacent batches with one call.
@@ -375,6 +377,10 @@ func (l *Log) commitStaged(c *Config) error {
 		l.noteMade(active)
 		err = l.prepareWrite(c, active)
 	}
+	var stamped []stamps.Entry
+	if err == nil && l.mu.stamps.source != nil {
+		stamped, err = l.writeStamps(&st.batches[0]) // the only one
+	}
 	if err == nil {
 		err = l.writeBuffers(c, active)
 		written = err == nil
@@ -382,8 +388,12 @@ func (l *Log) commitStaged(c *Config) error {
 	if written {
 		err = l.applyStaged(c, active)
 	}
+	if err == nil && l.mu.stamps.source != nil {
+		err = l.finishStamps(&st.batches[0], stamped, active)
+	}
 	if err != nil {
 		err = l.rollBack(active, before, err)
+		l.dropStamps(stamped)
 		if !written && deviceFailed(err) {
 			l.fail(err)
 		}
@@ -413,10 +423,8 @@ func deviceFailed(err error) bool {
 func (l *Log) writeBuffers(c *Config, active *segment) (err error) {
 	st, t, position := l.mu.stage, &l.mu.tail, active.size.Load()
 	switch cache := active.cache.Load(); {
-	case cache != nil && st.bytes < c.DirectMinBytes:
-		err = cache.Append(t.file, st.buffers, int(st.bytes))
 	case cache != nil:
-		err = cache.Append(t.direct, st.buffers, int(st.bytes))
+		err = l.writeCached(c, active, cache)
 	case len(st.buffers) == 1:
 		_, err = t.file.WriteAt(st.buffers[0], position)
 	case t.vector != nil:
@@ -460,9 +468,6 @@ func (l *Log) applyStaged(c *Config, active *segment) error {
 			return err
 		}
 		position += int64(b.header.Size())
-	}
-	if l.mu.stamps.source != nil {
-		return l.stampBatch(&st.batches[0], active) // the only one
 	}
 	return nil
 }

@@ -38,7 +38,8 @@ type Log struct {
 	cleaner    struct {
 		sync.Mutex // a leaf lock, held while the state is written
 		state      cleanerState
-		unsure     bool // the file may differ
+		unsure     bool         // the file may differ
+		gapsBelow  atomic.Int64 // that of state, for readers, which do not take the lock
 	}
 
 	// syncMu serialises what must not overlap an fsync that runs without mu: syncs, truncation, reset and close. It is
@@ -193,10 +194,20 @@ func (l *Log) RecoveryPoint() int64 { return l.flushed.Load() }
 // ConfigSnapshot returns a copy of the current configuration.
 func (l *Log) ConfigSnapshot() Config { return *l.config.Load() }
 
-// SetConfig replaces the whole configuration atomically. An operation in progress completes with the old one.
+// SetConfig replaces the whole configuration atomically. An operation in progress completes with the old one. Turning
+// ScheduledDelivery on waits for an append in progress, and leaves the stored records deliverable.
 func (l *Log) SetConfig(c Config) {
 	c = c.normalised()
-	l.config.Store(&c)
+	for {
+		old := l.config.Load()
+		if c.ScheduledDelivery && !old.ScheduledDelivery {
+			l.startSchedule(&c)
+			return
+		}
+		if l.config.CompareAndSwap(old, &c) {
+			return
+		}
+	}
 }
 
 // LatestEpoch returns the last leader epoch that wrote to the log, or that was assigned. It does not wait.

@@ -66,11 +66,17 @@ func Open(env *Env, dir string, o Options) (*Log, error) {
 	ld := &loader{log: l, env: env, dir: dir, options: o, config: &c}
 	err := ld.load()
 	if err == nil {
+		err = l.recoverStamps()
+	}
+	if err == nil {
 		err = env.register(l)
 	}
 	if err != nil {
 		ld.abandon()
 		return nil, err
+	}
+	if len(l.damagedSegments()) > 0 { // found before the log was registered
+		env.requestReindex()
 	}
 	return l, nil
 }

@@ -65,5 +65,6 @@ func (s *segment) tellDamagedIndex(file string, damage error) {
 	}
 	if logfile.IsIndexName(file) && !s.gone.Load() && !told.Swap(true) {
 		s.env.events.DamagedIndex(DamagedIndexEvent{File: file, Err: damage})
+		s.env.requestReindex()
 	}
 }

@@ -149,21 +149,3 @@ func (e *StoredBatchError) Error() string {
 
 // Unwrap returns the cause, an error of package batch.
 func (e *StoredBatchError) Unwrap() error { return e.Err }
-
-// ReadMayBlock reports whether a read from the offset may have to wait for the device. It is false at or above the log
-// end, and when everything from the offset on was appended by this process to the active segment, which the page cache
-// holds. It errs on the side of true, and an append that rolls may make a false result stale.
-func (l *Log) ReadMayBlock(offset int64) bool {
-	if offset >= l.end.Load() {
-		return false
-	}
-	s := l.view.Load().active()
-	if offset < s.base {
-		return true
-	}
-	floor, err := s.floor(offset)
-	if cache := s.cache.Load(); cache != nil {
-		return err != nil || !cache.Covers(floor)
-	}
-	return err != nil || floor < s.openedAt
-}

@@ -107,6 +107,35 @@ func (r *Regions) AppendTo(dst []byte) ([]byte, error) {
 	return out, nil
 }
 
+// HasEmptyControlBatch reports whether a batch is a control batch without a record. Only compaction leaves those, so it reads
+// headers only where the log has recorded gaps. Errors are [ErrTruncated] and of class [ErrStorage].
+func (r *Regions) HasEmptyControlBatch() (bool, error) {
+	if r.Len() == 0 || r.StartOffset >= r.plan.log.cleaner.gapsBelow.Load() {
+		return false, nil
+	}
+	if r.released.Load() {
+		return false, ErrClosed
+	}
+	for i := range r.parts {
+		if found, err := r.parts[i].hasEmptyControlBatch(); found || err != nil {
+			return found, err
+		}
+	}
+	return false, nil
+}
+
+func (p *region) hasEmptyControlBatch() (bool, error) {
+	walk := p.reader.walk(p.from)
+	defer walk.close()
+	for walk.position < p.from+p.length {
+		h, _, err := walk.next()
+		if err != nil || h.IsEmptyControl() {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
 // Release releases the files. It may be called more than once.
 func (r *Regions) Release() {
 	if r == nil || r.released.Swap(true) {
@@ -117,7 +146,11 @@ func (r *Regions) Release() {
 
 func (p *region) writeTo(w io.Writer, conn syscall.RawConn) (int64, error) {
 	var sent int64
-	if sender, ok := p.reader.file.(vfs.SocketSender); ok && conn != nil && !p.reader.segment.cache.Load().Covers(p.from) {
+	cache := p.reader.segment.cache.Load()
+	if sender, ok := p.reader.file.(vfs.SocketSender); ok && conn != nil && !cache.Covers(p.from) {
+		if err := cache.Await(p.from + p.length); err != nil {
+			return 0, err
+		}
 		if p.reader.cut(p.from + p.length) {
 			return 0, ErrTruncated
 		}

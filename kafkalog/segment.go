@@ -32,6 +32,8 @@ type segment struct {
 	synced               atomic.Int64 // bytes that a sync covered since this process opened or created the segment, see syncedSize
 	indexTold, timesTold atomic.Bool  // that the index cannot be used
 
+	rebuildTried atomic.Bool // see reindex.go
+
 	gone    atomic.Bool // its files are retired, so nothing in it has to become durable
 	unmade  atomic.Bool // there is no file of records yet, see beginSegment
 	max     maxStamp    // for readers
@@ -48,6 +50,8 @@ type segment struct {
 
 	space segmentSpace
 	cache atomic.Pointer[direct.Tail] // for readers; nil unless it is being written with direct I/O
+	// directEnd is the position below which bytes may have bypassed the page cache. For readers.
+	directEnd atomic.Int64
 
 	older *segment // what stood for these files before the last cut in place
 }
@@ -414,7 +418,12 @@ func (s *segment) seal() error {
 }
 
 // syncRecords makes the records durable. It may run concurrently with the writer.
-func (s *segment) syncRecords() error { return s.unlessGone(s.file.Sync()) }
+func (s *segment) syncRecords() error {
+	if err := s.cache.Load().Drain(); err != nil {
+		return err
+	}
+	return s.unlessGone(s.file.Sync())
+}
 
 // syncDirty is syncRecords if there are any that no fsync covered.
 func (s *segment) syncDirty() error {

@@ -47,9 +47,10 @@ func (l *Log) TruncateTo(offset int64) error {
 	return errors.Join(l.truncateLocked(offset), l.afterCut())
 }
 
-// beforeCut stops compaction, whose results do not hold for the records that will follow the offset.
+// beforeCut stops compaction, whose results do not hold for the records that will follow the offset, and waits for queued
+// writes.
 func (l *Log) beforeCut(offset int64) error {
-	if err := l.stopCompaction(); err != nil {
+	if err := errors.Join(l.stopCompaction(), l.mu.tail.queue.Drain()); err != nil {
 		return err
 	}
 	v := l.view.Load()
@@ -154,6 +155,7 @@ func (l *Log) cutActive(offset int64) error {
 	next.file, next.index, next.times, next.txns = old.file, old.index, old.times, old.txns
 	next.size.Store(cut)
 	next.openedAt = min(old.openedAt, cut)
+	next.directEnd.Store(min(old.directEnd.Load(), cut))
 	next.dirty = true
 	if cut > 0 {
 		next.created, next.firstStamp = old.created, old.firstStamp

@@ -57,8 +57,16 @@ func KafkaLogs(registry prometheus.Registerer, log *slog.Logger, topics *Topics)
 		},
 		DamagedIndex: func(e kafkalog.DamagedIndexEvent) {
 			m.indexes.Inc()
-			log.Error("an index file is damaged: reads continue without it, more slowly; 'tidemark log repair' rebuilds it",
+			log.Error("an index file is damaged: reads continue without it, more slowly, until it is rebuilt",
 				"file", e.File, "error", e.Err)
+		},
+		IndexRebuilt: func(e kafkalog.IndexRebuiltEvent) {
+			if e.Err != nil {
+				log.Error("the damaged indexes of a segment could not be rebuilt; run 'tidemark log repair'",
+					"dir", e.Dir, "segment", e.Base, "error", e.Err)
+				return
+			}
+			log.Info("the damaged indexes of a segment were rebuilt", "dir", e.Dir, "segment", e.Base)
 		},
 		IndexTrimmed: func(e kafkalog.IndexTrimmedEvent) {
 			if e.Err != nil {

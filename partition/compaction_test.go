@@ -47,3 +47,30 @@ func appendStamped(t *testing.T, l *Log, at time.Time, value string) error {
 	}
 	return a.Wait(t.Context())
 }
+
+func TestConsumersGetNoControlBatchWithoutARecord(t *testing.T) {
+	d := newDisk(t)
+	l := d.open(0)
+	require.NoError(t, appendStamped(t, l, time.Now(), "before"))
+	marker := batch.EndMarker(batch.EndMarkerOptions{ProducerID: 7, Commit: true})
+	_, err := l.files().AppendAt(batch.RetainEmpty(marker.Header()), 2) // behind a gap, as compaction left it
+	require.NoError(t, err)
+	require.NoError(t, appendStamped(t, l, time.Now(), "after"))
+
+	read, err := l.Read(0, ReadCommitted, 1<<20, true)
+	require.NoError(t, err)
+	rest, err := read.Records.AppendTo(nil)
+	read.Records.Release()
+	require.NoError(t, err)
+	var offsets []int64
+	for len(rest) > 0 {
+		var b batch.Batch
+		b, rest, err = batch.Next(rest)
+		require.NoError(t, err)
+		require.NoError(t, b.VerifyCRC())
+		require.False(t, b.Attributes().Control())
+		offsets = append(offsets, b.BaseOffset())
+	}
+	require.Equal(t, []int64{0, 2, 3}, offsets)
+	require.NoError(t, d.stop())
+}

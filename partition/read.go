@@ -162,7 +162,7 @@ func (l *Log) ReadContext(ctx context.Context, fetch int64, iso Isolation, maxBy
 	if fetch >= bound || (maxBytes <= 0 && !minOne) {
 		return r, err
 	}
-	records, aborted, err := l.backend.Read(ctx, fetch, bound, iso, maxBytes)
+	records, aborted, err := l.readForConsumer(ctx, fetch, bound, iso, maxBytes)
 	if err != nil {
 		return r, err
 	}

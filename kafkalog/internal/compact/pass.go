@@ -125,7 +125,8 @@ type Filtered struct {
 	Aborted *index.AbortedTxn // the entry for the output's transaction index, if the batch is an abort marker that needs one
 }
 
-// Filter returns what remains of the next batch, from the start of the log on. With keepHeader that is at least an empty batch.
+// Filter returns what remains of the next batch, from the start of the log on. With keepHeader that is at least an empty batch,
+// or the whole marker: some clients cannot read past a control batch without a record.
 func (p *Pass) Filter(b batch.Batch, h *batch.Header, keepHeader bool) (out Filtered, err error) {
 	if h.IsControl() {
 		out, err = p.filterControl(b, h)
@@ -135,10 +136,14 @@ func (p *Pass) Filter(b batch.Batch, h *batch.Header, keepHeader bool) (out Filt
 	switch {
 	case err != nil || out.Batch != nil:
 		return out, err
-	case keepHeader || p.lastOfProducer(h):
-		return Filtered{Batch: batch.RetainEmpty(*h), Changed: h.Count > 0}, nil
+	case !keepHeader && !p.lastOfProducer(h):
+		return Filtered{Changed: true}, nil
+	case h.IsEmptyControl():
+		return Filtered{Batch: batch.Placeholder(*h), Changed: true}, nil
+	case h.IsControl():
+		return Filtered{Batch: b}, nil
 	}
-	return Filtered{Changed: true}, nil
+	return Filtered{Batch: batch.RetainEmpty(*h), Changed: h.Count > 0}, nil
 }
 
 // lastOfProducer reports whether the producer's sequence or epoch would be lost with the batch.

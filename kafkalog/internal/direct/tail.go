@@ -18,6 +18,7 @@ type Tail struct {
 
 	mu           sync.RWMutex
 	older, newer window // newer begins in the last block of older, or just after it
+	queue        queue
 }
 
 // window holds the bytes of a file from an aligned position on.
@@ -43,6 +44,7 @@ func NewTail(file io.ReaderAt, end int64, size int) (*Tail, error) {
 	t := &Tail{size: roundUp(max(size, block))}
 	t.newer = window{end - end%block, aligned(t.size)[:end%block]}
 	t.older.at = t.newer.at
+	t.queue.written, t.queue.progress = end, sync.NewCond(&t.mu)
 	if n, err := file.ReadAt(t.newer.bytes, t.newer.at); n < len(t.newer.bytes) {
 		return nil, err
 	}
@@ -50,16 +52,13 @@ func NewTail(file io.ReaderAt, end int64, size int) (*Tail, error) {
 }
 
 // Append writes the buffers, n bytes in all, with one aligned write: it repeats the last partial block and pads with zeros. After
-// an error the tail ends where it did.
+// an error the tail ends where it did. It waits for queued bytes first.
 func (t *Tail) Append(file io.WriterAt, buffers [][]byte, n int) error {
-	if len(t.newer.bytes)+n > cap(t.newer.bytes) {
-		t.turn(n)
+	if err := t.Drain(); err != nil {
+		return err
 	}
-	grown := t.newer.bytes
-	from := len(grown) / block * block
-	for _, b := range buffers {
-		grown = append(grown, b...)
-	}
+	grown := t.grow(buffers, n)
+	from := len(t.newer.bytes) / block * block
 	padded := grown[:roundUp(len(grown))]
 	clear(padded[len(grown):])
 	if _, err := file.WriteAt(padded[from:], t.newer.at+int64(from)); err != nil {
@@ -68,7 +67,20 @@ func (t *Tail) Append(file io.WriterAt, buffers [][]byte, n int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.newer.bytes = grown
+	t.queue.written = t.newer.end()
 	return nil
+}
+
+// grow copies the buffers behind the newer window and returns it with them. Readers do not see them yet.
+func (t *Tail) grow(buffers [][]byte, n int) []byte {
+	if len(t.newer.bytes)+n > cap(t.newer.bytes) {
+		t.turn(n)
+	}
+	grown := t.newer.bytes
+	for _, b := range buffers {
+		grown = append(grown, b...)
+	}
+	return grown
 }
 
 // turn evicts the older buffer and makes it the newer one, with room for n bytes.

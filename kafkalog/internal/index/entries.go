@@ -240,6 +240,12 @@ func (l *entryList[E, C]) push(entry E) error {
 	return nil
 }
 
+// PushWrites reports whether the next entry of an active list makes it write to the file, which may have to be created.
+func (l *entryList[E, C]) PushWrites() bool {
+	view := l.view.Load()
+	return len(view.recent) >= spillEntries && int(view.Count.Load())-view.filed == len(view.recent)
+}
+
 // grow makes room for one more entry in memory and returns the new view.
 func (l *entryList[E, C]) grow() *entryView[E] {
 	view := l.view.Load()
@@ -347,26 +353,34 @@ func (l *entryList[E, C]) truncate(count int) error {
 		cut.tail = tail
 	}
 	cut.Count.Store(int64(count))
-	if count < l.written {
-		if err := l.truncateFile(count); err != nil {
-			return err
-		}
-		l.written = count
+	if count >= l.written {
+		l.view.Store(cut)
+		return nil
 	}
-	l.view.Store(cut)
+	return l.cutFile(cut)
+}
+
+// cutFile shortens the file to the entries of a new view. The view is published first, because a reader that finds the file
+// short retries only if the view has changed.
+func (l *entryList[E, C]) cutFile(cut *entryView[E]) error {
+	count := int(cut.Count.Load())
+	before := l.view.Swap(cut)
+	if err := l.truncateFile(count); err != nil {
+		l.view.Store(before)
+		return err
+	}
+	l.written = count
 	return nil
 }
 
 // Reset drops all entries, readable or not, and makes the list active.
 func (l *entryList[E, C]) Reset() error {
 	l.TrimPadding(nil)
-	if err := l.truncateFile(0); err != nil {
+	if err := l.cutFile(&entryView[E]{verified: true}); err != nil {
 		return err
 	}
 	l.active = true
-	l.written = 0
 	l.limits = unlimited()
-	l.view.Store(&entryView[E]{verified: true})
 	return nil
 }
 
