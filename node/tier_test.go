@@ -154,3 +154,17 @@ func TestATopicTieredByDefaultKeepsItsRecordsWhenTheDefaultGoes(t *testing.T) {
 	require.NoError(t, u.alter("t", "retention.ms=-1"))
 	require.ErrorIs(t, u.alter("t", "remote.storage.enable=false"), kerr.InvalidConfig)
 }
+
+func TestTieredRecordsStayDeletedWhenTieringIsTurnedOnAgainAtOnce(t *testing.T) {
+	m := nodetest.New(t)
+	m.Config.TierInterval = 100 * time.Millisecond
+	m.Start()
+	u := newTopicUser(t, m.Addr())
+	require.NoError(t, u.create("t", 1, "remote.storage.enable=true", "local.retention.ms=1"))
+	u.produce("t", 0, "deleted")
+	u.await(u.admin.ListLocalLogStartOffsets, "t", 1)
+	require.NoError(t, u.alter("t", "remote.storage.enable=false", "remote.log.delete.on.disable=true"))
+	require.NoError(t, u.alter("t", "remote.storage.enable=true", "remote.log.delete.on.disable=false"))
+	u.produce("t", 0, "kept")
+	require.Equal(t, []string{"kept"}, u.consumer("t").poll(1))
+}

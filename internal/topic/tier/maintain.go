@@ -314,10 +314,12 @@ func (p *pass) deleteLocal(ctx context.Context) error {
 	return p.log.DeleteLocal(min(target, f.reach(p.files.LocalLogStart())))
 }
 
-// disable ends the tiering of a partition. Without remote.log.delete.on.disable its objects stay until the topic goes.
+// disable ends the tiering of a partition. Turning it off had to be confirmed with remote.log.delete.on.disable, so the stored
+// change is the decision, whatever has become of that setting since.
 func (r *replica) disable(ctx context.Context) error {
-	if !r.log.Config().RemoteLogDeleteOnDisable {
-		return nil
+	view := r.o.Meta.View()
+	if t, exists := view.TopicByID(r.log.TopicID()); exists && r.o.Enabled(view, t) {
+		return nil // the log has yet to get its new settings
 	}
 	view := r.o.Meta.View()
 	if err := r.log.Segments().AbandonTier(); err != nil || !r.leadsIn(view) {

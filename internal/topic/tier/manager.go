@@ -198,8 +198,7 @@ func (m *Manager) report(what string, err error) {
 func (m *Manager) tiered() map[*partition.Log]*replica {
 	open := map[*partition.Log]*replica{}
 	for l := range m.o.Logs {
-		c := l.Config()
-		if c.RemoteStorageEnable || c.RemoteLogDeleteOnDisable && m.hasRemains(l) {
+		if l.Config().RemoteStorageEnable || m.hasRemains(l) {
 			open[l] = m.replica(l)
 		}
 	}

@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sort"
 
 	"github.com/tidemark-io/tidemark/batch"
@@ -96,18 +97,61 @@ func (m *Manager) Find(ctx context.Context, l *partition.Log, ts int64) (found k
 		return found, false, err
 	}
 	segments = segments[:sort.Search(len(segments), func(i int) bool { return segments[i].base >= local })]
-	if ts != partition.MaxTimestamp {
-		return r.search(ctx, segments, start, ts)
-	}
-	// The first segment's largest timestamp may be that of a deleted record.
-	for skip := 0; skip < min(2, len(segments)) && !ok && err == nil; skip++ {
-		ts = 0
-		for _, s := range segments[skip:] {
-			ts = max(ts, s.maxTimestamp)
+	if ts == partition.MaxTimestamp {
+		if ts, err = r.maxTimestamp(ctx, segments, start); err != nil || ts < 0 {
+			return found, false, err
 		}
-		found, ok, err = r.search(ctx, segments, start, ts)
 	}
-	return found, ok, err
+	return r.search(ctx, segments, start, ts)
+}
+
+// maxTimestamp returns the largest timestamp of the records from the log start on, or -1. It looks into a segment or a chunk
+// only if its own largest timestamp may be that of a deleted record.
+func (r *replica) maxTimestamp(ctx context.Context, segments []segment, start int64) (int64, error) {
+	largest := int64(-1)
+	for _, s := range slices.Backward(segments) {
+		if s.base >= start || s.maxTimestamp <= largest {
+			largest = max(largest, s.maxTimestamp)
+			continue
+		}
+		x, err := readcache.Get(ctx, r.cache, r.indexRequest(s))
+		if err != nil {
+			return -1, err
+		}
+		retained := x.chunks[sort.Search(len(x.chunks), func(i int) bool { return x.chunks[i].End > start }):]
+		for i, c := range slices.Backward(retained) {
+			if i > 0 || c.MaxTimestamp <= largest {
+				largest = max(largest, c.MaxTimestamp)
+				continue
+			}
+			data, err := readcache.Get(ctx, r.cache, r.chunkRequest(s, x, c))
+			if err != nil {
+				return -1, err
+			}
+			if largest, err = maxTimestampInChunk(data, start, largest); err != nil {
+				return -1, err
+			}
+		}
+	}
+	return largest, nil
+}
+
+// maxTimestampInChunk raises largest to the timestamps of the records from start on.
+func maxTimestampInChunk(data []byte, start, largest int64) (_ int64, err error) {
+	for len(data) > 0 && err == nil {
+		var b batch.Batch
+		b, data, err = batch.Next(data)
+		if err != nil || b.NextOffset() <= start || b.MaxTimestamp() <= largest {
+			continue
+		}
+		err = b.Scan(batch.Limits{}, func(record batch.RecordInfo) bool {
+			if record.Offset >= start {
+				largest = max(largest, record.Timestamp)
+			}
+			return true
+		})
+	}
+	return largest, err
 }
 
 func (r *replica) search(ctx context.Context, segments []segment, start, ts int64) (none kafkalog.TimestampOffset, _ bool, _ error) {

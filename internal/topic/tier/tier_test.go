@@ -107,9 +107,10 @@ func (h *host) set(settings map[string]string) {
 func (h *host) start() {
 	h.manager = New(Options{
 		Meta: h.cluster, FS: h.fs, Now: time.Now, CacheBytes: h.cacheBytes,
-		Store: func(context.Context) (objstore.Store, error) { return h.store, nil },
-		Logs:  func(yield func(*partition.Log) bool) { yield(h.log) },
-		Leads: func(*partition.Log) bool { return !h.follows },
+		Store:   func(context.Context) (objstore.Store, error) { return h.store, nil },
+		Logs:    func(yield func(*partition.Log) bool) { yield(h.log) },
+		Leads:   func(*partition.Log) bool { return !h.follows },
+		Enabled: func(*meta.State, *meta.Topic) bool { return h.config().RemoteStorageEnable },
 		Events: Events{Copied: func(int64) {}, Read: func(int64) {}, Deleted: func(int) {},
 			Failed: func(_ string, err error) { h.failures = append(h.failures, err) }},
 	})

@@ -13,6 +13,9 @@ func (a *Admin) setTopicConfigs(c broker.SetTopicConfigs) error {
 	if !ok {
 		return broker.ErrUnknownTopicID
 	}
+	if err := a.awaitUntiered(t, c.Overrides); err != nil {
+		return err
+	}
 	defer a.partitions.Lock(t.Name)()
 	config, err := a.catalog.Resolve(t.Name, c.Overrides)
 	if err != nil {
