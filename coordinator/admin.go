@@ -2,7 +2,7 @@ package coordinator
 
 // describe handles one group of a DescribeGroups.
 func (s *Shard) describe(r *Describe) *Description {
-	g := s.groups[r.Group]
+	g := s.groupOrUnstable(r.Group)
 	if g == nil {
 		return &Description{Err: ErrGroupNotFound, State: Dead}
 	}

@@ -194,7 +194,7 @@ func sameTopic(a, b [16]byte) bool {
 
 // deleteOffsets handles an OffsetDelete.
 func (s *Shard) deleteOffsets(t Ticket, r *DeleteOffsets) {
-	g := s.groups[r.Group]
+	g := s.groupOrUnstable(r.Group)
 	switch {
 	case r.Group == "":
 		s.reply(t, &DeleteAnswer{Err: ErrInvalidGroup})
@@ -225,7 +225,7 @@ func (s *Shard) deleteOffsets(t Ticket, r *DeleteOffsets) {
 
 // deleteGroup handles one group of a DeleteGroups.
 func (s *Shard) deleteGroup(t Ticket, r *DeleteGroup) {
-	g := s.groups[r.Group]
+	g := s.groupOrUnstable(r.Group)
 	switch {
 	case g == nil: // or the group without a name
 		s.reply(t, &Done{Err: ErrGroupNotFound})

@@ -348,3 +348,18 @@ func TestF70_OffsetsOfATopicThatWentAwayWhileTheCoordinatorWasDownAreResidue(t *
 	require.Equal(t, int64(-1), r.committed("g", "t", 0), "the sweep has removed it")
 	require.Equal(t, int64(8), r.committed("g", "u", 0))
 }
+
+func TestAGroupWithOnlyPendingOffsetsCanBeDeleted(t *testing.T) {
+	r := newRig(t)
+	r.log = []coordinator.Entry{{ProducerID: 5, Record: coordinator.OffsetRecord{
+		Group: "g", Topic: "t", Offset: &coordinator.Offset{Offset: 7, ExpireMs: -1, LeaderEpoch: -1, CommitMs: r.now},
+	}}}
+	r.restart()
+	require.Equal(t, &coordinator.Done{}, r.answers[r.send(&coordinator.DeleteGroup{Group: "g"})])
+	require.Equal(t, &coordinator.Done{Err: coordinator.ErrGroupNotFound}, r.answers[r.send(&coordinator.DeleteGroup{Group: "g"})])
+	for range 2 {
+		r.shard.ReplayMarker(5, true)
+		require.Zero(t, r.shard.Len(), "the commit brings no offset back")
+		r.restart()
+	}
+}

@@ -64,3 +64,13 @@ func (s *Shard) unstableOffsets(group string) []OffsetRecord {
 	}
 	return records
 }
+
+// groupOrUnstable returns a group, or nil. As in Kafka, one whose only offsets are in open transactions exists and is empty,
+// although the shard keeps it only from their commit on.
+func (s *Shard) groupOrUnstable(id string) *group {
+	g := s.groups[id]
+	if g == nil && len(s.unstableOffsets(id)) > 0 {
+		return newGroup(s, id)
+	}
+	return g
+}
