@@ -39,7 +39,7 @@ func TestF40_WhereOnlyMarkersFollowTheMetricsAndTheStatusPageShowNoLag(t *testin
 		}
 	}
 	m.Stop()
-	for partition, markers := range []int{3, 16, 17} {
+	for partition, markers := range []int{3, 16, 100} {
 		endTransactions(t, m, fmt.Sprintf("%s/orders-%d", nodetest.DataDir, partition), markers)
 	}
 	m.Start()
@@ -53,7 +53,7 @@ func TestF40_WhereOnlyMarkersFollowTheMetricsAndTheStatusPageShowNoLag(t *testin
 		"at-the-end":        {0, 7, 0},
 		"behind":            {0, 3, 4}, // as Kafka counts it
 		"done-before-many":  {1, 4, 0},
-		"too-many-to-look":  {2, 4, 17},
+		"several-reads":     {2, 4, 0},
 	} {
 		t.Run(group, func(t *testing.T) {
 			_, err := kadm.NewClient(c).CommitOffsets(within(t), group, kadm.OffsetsFromRecords(

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"net/http"
 	"slices"
@@ -10,8 +11,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/tidemark-io/tidemark/internal/group/lag"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
+
+// probeTimeout bounds the reads that tell markers from records.
+const probeTimeout = 2 * time.Second
 
 type group struct {
 	Name        string   `json:"name"`
@@ -151,14 +156,10 @@ func (r *request) addLags(groups map[string]*group) {
 	if len(topics) == 0 {
 		return
 	}
-	ends, err := r.admin.ListEndOffsets(r.ctx, slices.Collect(maps.Keys(topics))...)
-	r.tolerate("offsets", err)
+	r.measureLags(groups, slices.Collect(maps.Keys(topics)))
 	for _, g := range groups {
 		known := len(g.positions) == 0
 		for _, p := range g.positions {
-			if p.End = offsetOf(ends, p.Topic, p.Partition); p.Lag < 0 && p.End >= 0 && p.Committed >= 0 {
-				p.Lag = max(0, p.End-p.Committed)
-			}
 			known = known || p.Lag >= 0
 			g.Lag, g.Topics = g.Lag+max(0, p.Lag), append(g.Topics, p.Topic)
 			for _, m := range p.owners {
@@ -173,6 +174,30 @@ func (r *request) addLags(groups map[string]*group) {
 		}
 		slices.Sort(g.Topics)
 		g.Topics = slices.Compact(g.Topics)
+	}
+}
+
+// measureLags sets the end of each position, and its lag if it has a commit and no lag yet.
+func (r *request) measureLags(groups map[string]*group, topics []string) {
+	starts, startErr := r.admin.ListStartOffsets(r.ctx, topics...)
+	ends, endErr := r.admin.ListEndOffsets(r.ctx, topics...)
+	r.tolerate("offsets", cmp.Or(endErr, startErr))
+	measured := map[*position]*lag.Position{}
+	for _, g := range groups {
+		for _, p := range g.positions {
+			start := offsetOf(starts, p.Topic, p.Partition)
+			p.End = offsetOf(ends, p.Topic, p.Partition)
+			if p.Lag < 0 && p.Committed >= 0 && start >= 0 && p.End >= 0 {
+				measured[p] = &lag.Position{Partition: lag.Partition{Topic: p.Topic, Index: p.Partition}, Committed: p.Committed, Start: start, End: p.End}
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, probeTimeout)
+	defer cancel()
+	details, _ := r.admin.ListTopicsWithInternal(ctx, topics...) // without leaders, markers count as records
+	lag.Measure(ctx, slices.Collect(maps.Values(measured)), lag.ClientReader(r.kafka, details))
+	for p, m := range measured {
+		p.Lag = m.Lag
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/group/lag"
 )
 
 // groupLag is how far a group is behind.
@@ -125,26 +126,18 @@ func topicLag(
 	if err != nil {
 		return nil, err
 	}
-	probe := kclient.NewProber(kc, about, false)
-	var rows []partitionLag
+	var positions []*lag.Position
 	for _, p := range partitions {
-		e := readable[p]
-		row := partitionLag{Topic: topic, Partition: p, Committed: -1, Start: e.Start, End: e.End}
-		from := e.Start
+		position := &lag.Position{Partition: lag.Partition{Topic: topic, Index: p}, Committed: -1, Start: readable[p].Start, End: readable[p].End}
 		if at, ok := committed[p]; ok {
-			row.Committed, from = at, max(at, e.Start)
+			position.Committed = at
 		}
-		row.Lag = max(e.End-from, 0)
-		if row.Lag > 0 {
-			empty, err := probe.Empty(ctx, p, from, e.End)
-			if err != nil {
-				return nil, fmt.Errorf("topic %q partition %d: %w", topic, p, err)
-			}
-			if empty {
-				row.Lag = 0 // only markers, or gaps of compaction
-			}
-		}
-		rows = append(rows, row)
+		positions = append(positions, position)
+	}
+	lag.Measure(ctx, positions, lag.ClientReader(kc, kadm.TopicDetails{topic: about}))
+	var rows []partitionLag
+	for _, p := range positions {
+		rows = append(rows, partitionLag{Topic: topic, Partition: p.Index, Committed: p.Committed, Start: p.Start, End: p.End, Lag: p.Lag})
 	}
 	return rows, nil
 }

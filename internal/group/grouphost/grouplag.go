@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
+	"github.com/tidemark-io/tidemark/internal/group/lag"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharegroup"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/partition"
@@ -56,8 +56,8 @@ func (h *Host) States() []observe.GroupState {
 	}
 	h.measure(ctx, commits)
 	for _, c := range commits {
-		if c.lag >= 0 {
-			states[c.group].Lags = append(states[c.group].Lags, observe.PartitionLag{Topic: c.Topic, Partition: c.Partition, Records: c.lag})
+		if c.Lag >= 0 {
+			states[c.group].Lags = append(states[c.group].Lags, observe.PartitionLag{Topic: c.Topic, Partition: c.Index, Records: c.Lag})
 		}
 	}
 	return states
@@ -79,25 +79,25 @@ func answerOf(ctx context.Context, c *runner.Call) coordinator.Answer {
 	}
 }
 
-// commit is a group's offset in a partition.
+// commit is a group's offset in a partition. Its lag is -1 while unknown.
 type commit struct {
-	coordinator.TopicPartition
-	group  int // index among the states
-	offset int64
-	lag    int64 // -1 if unknown
+	lag.Position
+	group int // index among the states
 
 	// A share group also has unfinished records below its offset, and reads past records that are not due.
 	share      bool
 	unfinished int64
-	retained   int64 // offsets in the log, which bound the lag
+}
+
+func newCommit(group int, topic string, partition int32, offset int64) *commit {
+	return &commit{Position: lag.Position{Partition: lag.Partition{Topic: topic, Index: partition}, Committed: offset, Lag: -1}, group: group}
 }
 
 func appendShareCommits(commits []*commit, group int, offsets []sharegroup.Offset) []*commit {
 	for _, o := range offsets {
-		commits = append(commits, &commit{
-			TopicPartition: coordinator.TopicPartition{Topic: o.Topic, Partition: o.Index},
-			group:          group, offset: o.Next, lag: -1, share: true, unfinished: o.Unfinished,
-		})
+		c := newCommit(group, o.Topic, o.Index, o.Next)
+		c.share, c.unfinished = true, o.Unfinished
+		commits = append(commits, c)
 	}
 	return commits
 }
@@ -106,9 +106,7 @@ func appendCommits(commits []*commit, group int, topics []coordinator.FetchedTop
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			if p.Err == nil && p.Offset >= 0 {
-				commits = append(commits, &commit{
-					TopicPartition: coordinator.TopicPartition{Topic: t.Topic, Partition: p.Partition}, group: group, offset: p.Offset, lag: -1,
-				})
+				commits = append(commits, newCommit(group, t.Topic, p.Partition, p.Offset))
 			}
 		}
 	}
@@ -117,11 +115,13 @@ func appendCommits(commits []*commit, group int, topics []coordinator.FetchedTop
 
 // measure compares commits with their logs, on whichever node leads them.
 func (h *Host) measure(ctx context.Context, commits []*commit) {
+	var local []*lag.Position
 	remote := map[int32][]*commit{}
 	for _, c := range commits {
-		if l, _, err := h.config.Lead(c.Topic, c.Partition); err == nil {
-			c.measureLocal(l)
-		} else if _, p, _ := h.config.Locate(c.Topic, c.Partition); p.Leader >= 0 && p.Leader != h.config.Env.NodeID {
+		if l, _, err := h.config.Lead(c.Topic, c.Index); err == nil {
+			c.setExtent(l)
+			local = append(local, &c.Position)
+		} else if _, p, _ := h.config.Locate(c.Topic, c.Index); p.Leader >= 0 && p.Leader != h.config.Env.NodeID {
 			remote[p.Leader] = append(remote[p.Leader], c)
 		}
 	}
@@ -129,64 +129,42 @@ func (h *Host) measure(ctx context.Context, commits []*commit) {
 	for leader, commits := range remote {
 		asking.Go(func() { h.remoteLags(ctx, leader, commits) })
 	}
+	lag.Measure(ctx, local, h.readLocal)
 	asking.Wait()
 	for _, c := range commits {
-		if c.share && c.lag >= 0 {
-			c.lag = min(c.lag+c.unfinished, c.retained)
+		if c.share && c.Lag >= 0 {
+			c.Lag = min(c.Lag+c.unfinished, c.End-c.Start)
 		}
 	}
 }
 
-func (c *commit) measureLocal(l *partition.Log) {
+// setExtent notes which offsets of a log the group can read.
+func (c *commit) setExtent(l *partition.Log) {
 	o := l.Offsets()
-	end := o.HighWatermark
+	c.Start, c.End = o.LogStart, o.HighWatermark
 	if c.share {
-		c.retained = end - o.LogStart
-	} else if due, err := l.ListOffset(partition.Latest, partition.ReadUncommitted); err == nil {
-		end = due.Offset // on a scheduled topic, the first record that is not due
+		return
 	}
-	c.lag = behind(l, c.offset, end)
+	if due, err := l.ListOffset(partition.Latest, partition.ReadUncommitted); err == nil {
+		c.End = due.Offset // on a scheduled topic, the first record that is not due
+	}
 }
 
-// A consumer that has read everything may have committed an offset just before the markers that end transactions, and
-// stay there forever. So where only a few offsets follow, the records there are read.
-const (
-	fewOffsets = 16
-	fewBytes   = fewOffsets * 128 // of markers, which take 78 each
-)
-
-// behind returns how many offsets a group is behind its commit, or 0 when only markers follow.
-func behind(l *partition.Log, committed, end int64) int64 {
-	n := max(end-committed, 0)
-	if n > 0 && n <= fewOffsets && l.OnDisk() && onlyMarkers(l, committed, end) {
-		return 0
-	}
-	return n
-}
-
-// onlyMarkers reports whether there are only transaction markers in an offset range. It does not wait for an object
-// store: that read goes on in the background, and a later call finds it cached.
-func onlyMarkers(l *partition.Log, from, to int64) bool {
-	noWait, cancel := context.WithCancel(context.Background())
+// readLocal is a [lag.Reader] of the logs that this node leads. It does not wait for an object store: that read goes on in the
+// background, and a later call finds it cached.
+func (h *Host) readLocal(ctx context.Context, offsets map[lag.Partition]int64, maxBytes int) map[lag.Partition][]byte {
+	noWait, cancel := context.WithCancel(ctx)
 	cancel()
-	read, err := l.ReadContext(noWait, from, partition.ReadUncommitted, fewBytes, false)
-	if err != nil {
-		return false
-	}
-	defer read.Records.Release()
-	batches, err := read.Records.AppendTo(nil)
-	return err == nil && markersReach(batches, to)
-}
-
-// markersReach reports whether batches hold only markers up to an offset.
-func markersReach(batches []byte, end int64) bool {
-	for {
-		b, rest, err := batch.Next(batches)
-		if err != nil || !b.Attributes().Control() {
-			return false
+	batches := map[lag.Partition][]byte{}
+	for p, offset := range offsets {
+		l, _, err := h.config.Lead(p.Topic, p.Index)
+		if err != nil || !l.OnDisk() || ctx.Err() != nil { // only logs on disk have markers
+			continue
 		}
-		if batches = rest; b.NextOffset() >= end {
-			return true
+		if read, err := l.ReadContext(noWait, offset, partition.ReadUncommitted, maxBytes, false); err == nil {
+			batches[p], _ = read.Records.AppendTo(nil) // the log reports a failed read
+			read.Records.Release()
 		}
 	}
+	return batches
 }

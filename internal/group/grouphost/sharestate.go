@@ -89,7 +89,7 @@ func (h *Host) Lags(ctx context.Context, offsets []sharegroup.Offset) map[coordi
 	h.measure(ctx, commits)
 	lags := make(map[coordinator.TopicPartition]int64, len(commits))
 	for _, c := range commits {
-		lags[c.TopicPartition] = c.lag
+		lags[coordinator.TopicPartition{Topic: c.Topic, Partition: c.Index}] = c.Lag
 	}
 	return lags
 }

@@ -37,6 +37,7 @@ var allowedImports = map[string][]string{
 	"coordinator":                  {"internal/group/assignor", "internal/group/consumergroup", "internal/group/share/sharegroup", "internal/group/share/sharestate"},
 	"internal/group/assignor":      nil,
 	"internal/group/consumergroup": {"internal/group/assignor"},
+	"internal/group/lag":           {"batch"},
 	"internal/group/txn":           {"coordinator"},
 	"internal/placement/isr":       nil,
 	"internal/placement":           {"internal/placement/isr", "meta"},
