@@ -1,13 +1,13 @@
 package importer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -78,7 +78,7 @@ func (im *Import) link(from, to string) error {
 	err = f.Sync()
 	info, statErr := f.Stat()
 	if err = errors.Join(err, statErr, f.Close()); err == nil {
-		im.step("import", info.Size(), im.total)
+		im.step("import", allocated(info), im.total)
 	}
 	return err
 }
@@ -120,6 +120,7 @@ func (im *Import) copyBytes(ctx context.Context, source, target vfs.File) (size 
 		return 0, err
 	}
 	buf := make([]byte, min(info.Size(), chunkSize))
+	unreported := allocated(info) // the file's share of the total
 	for at := int64(0); at < info.Size(); {
 		if ctx.Err() != nil {
 			return at, context.Cause(ctx)
@@ -128,13 +129,15 @@ func (im *Import) copyBytes(ctx context.Context, source, target vfs.File) (size 
 		if err != nil && !(err == io.EOF && n > 0) {
 			return at, err
 		}
-		if slices.ContainsFunc(buf[:n], func(b byte) bool { return b != 0 }) {
-			if _, err := target.WriteAt(buf[:n], at); err != nil {
+		if data := bytes.TrimRight(buf[:n], "\x00"); len(data) > 0 {
+			if _, err := target.WriteAt(data, at); err != nil {
 				return at, err
 			}
 		}
 		at += int64(n)
-		im.step("import", int64(n), im.total)
+		progress := min(int64(n), unreported)
+		unreported -= progress
+		im.step("import", progress, im.total)
 	}
 	return info.Size(), nil
 }

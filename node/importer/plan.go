@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 
@@ -75,8 +76,9 @@ type Setting struct {
 // Partition is one partition of a topic.
 type Partition struct {
 	Index         int32    `json:"partition"`
-	Dir           string   `json:"dir"` // in the source
-	Bytes         int64    `json:"bytes"`
+	Dir           string   `json:"dir"`    // in the source
+	Bytes         int64    `json:"bytes"`  // of its files, without holes
+	Length        int64    `json:"length"` // of its files, with holes
 	Start         int64    `json:"start_offset"`
 	End           int64    `json:"end_offset"`
 	HighWatermark int64    `json:"high_watermark"` // by Kafka's checkpoint, -1 if it has none
@@ -135,6 +137,7 @@ func (t *Topic) note(format string, args ...any) {
 
 // same reports whether a partition that was brought over still matches the source.
 func (p *Partition) same(other *Partition) bool {
-	return p.Bytes == other.Bytes && p.Start == other.Start && p.End == other.End && p.Modified == other.Modified &&
+	// The plan of an earlier release has the length as its bytes.
+	return cmp.Or(p.Length, p.Bytes) == cmp.Or(other.Length, other.Bytes) && p.Start == other.Start && p.End == other.End && p.Modified == other.Modified &&
 		path.Clean(p.Dir) == path.Clean(other.Dir)
 }

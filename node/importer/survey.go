@@ -267,7 +267,7 @@ func (p *Partition) measure(fsys vfs.FS) error {
 	if err != nil {
 		return err
 	}
-	p.Bytes, p.Modified = 0, 0
+	p.Bytes, p.Length, p.Modified = 0, 0, 0
 	for _, e := range list {
 		if !wanted(e) {
 			continue
@@ -276,7 +276,8 @@ func (p *Partition) measure(fsys vfs.FS) error {
 		if err != nil {
 			return err
 		}
-		p.Bytes += info.Size()
+		p.Bytes += allocated(info)
+		p.Length += info.Size()
 		p.Modified = max(p.Modified, info.ModTime().UnixNano())
 	}
 	return nil

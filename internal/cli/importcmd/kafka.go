@@ -30,8 +30,8 @@ Without --execute nothing changes: the command lists what would be taken and wha
 recovered as Kafka would recover it, read and verified before the server can see any of it. To continue an interrupted
 import, run the same command again.
 
-Kafka's server.properties is not part of the directory. Name it with --server-properties to learn which topic defaults,
-such as how long records are kept, 'tidemark serve' needs to behave as Kafka did.`,
+Kafka's server.properties is not part of the directory. Name it with --server-properties to list its settings, none
+of which is carried over, with the flags that 'tidemark serve' needs to behave as Kafka did.`,
 		Example: `  tidemark import kafka-dir /var/lib/kafka --data-dir /var/lib/tidemark
   tidemark import kafka-dir /var/lib/kafka --data-dir /var/lib/tidemark --execute
   tidemark import kafka-dir /disk1/kafka /disk2/kafka --how link --exclude 'tmp-*' --execute`,
@@ -43,7 +43,7 @@ such as how long records are kept, 'tidemark serve' needs to behave as Kafka did
 	cli.AddWordFlag(c, &how, "how", "", "what to do with Kafka's files", string(importer.Copy), string(importer.Link), string(importer.Move))
 	c.Flags().BoolVar(&execute, "execute", false, cli.ExecuteHelp)
 	c.Flags().StringArrayVar(&exclude, "exclude", nil, "leave out topics that match `PATTERN`; may be repeated")
-	c.Flags().StringVar(&properties, "server-properties", "", "Kafka's configuration `FILE`, to see which topic defaults differ")
+	c.Flags().StringVar(&properties, "server-properties", "", "Kafka's configuration `FILE`, to see which settings the server needs")
 	output := cli.AddOutputFlag(c)
 	settings := serverconf.AddSettingFlags(c, "data-dir", "node.id")
 	c.RunE = func(c *cobra.Command, dirs []string) error {
@@ -101,7 +101,7 @@ func importKafka(c *cobra.Command, o importer.Options, execute, asJSON bool) err
 		return err
 	}
 	plan := im.Plan()
-	report := importReport{Plan: plan, Resumed: im.Resumed(), Executed: execute}
+	report := importReport{Plan: plan, Properties: describeProperties(o.Properties), Resumed: im.Resumed(), Executed: execute}
 	if execute {
 		err = im.Execute(c.Context())
 	}
@@ -121,8 +121,9 @@ func importKafka(c *cobra.Command, o importer.Options, execute, asJSON bool) err
 // importReport is what an import did, or would do.
 type importReport struct {
 	*importer.Plan
-	Resumed  bool `json:"resumed"`
-	Executed bool `json:"executed"`
+	Properties []property `json:"server_properties"`
+	Resumed    bool       `json:"resumed"`
+	Executed   bool       `json:"executed"`
 }
 
 func (r importReport) print(w io.Writer) error {
@@ -139,6 +140,7 @@ func (r importReport) print(w io.Writer) error {
 			render.Plural(len(s.Users), "user"), render.Plural(s.ACLs, "ACL"), render.Plural(s.Quotas, "quota"))
 	}
 	r.printLeft(w)
+	printProperties(w, r.Properties)
 	r.printDefaults(w)
 	return r.printEnd(w)
 }
