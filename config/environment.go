@@ -1,7 +1,9 @@
 package config
 
 import (
+	"cmp"
 	"maps"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,7 +16,7 @@ func (l *loader) environment(environ []string) layer {
 	for i := range table {
 		byEnv[table[i].Env] = table[i].Key
 	}
-	out := openTelemetry(environ)
+	out := l.openTelemetry(environ)
 	for _, kv := range slices.Sorted(slices.Values(environ)) {
 		env, text, _ := strings.Cut(kv, "=")
 		if !strings.HasPrefix(env, envPrefix) || text == "" {
@@ -35,21 +37,33 @@ func (l *loader) environment(environ []string) layer {
 	return out
 }
 
-// openTelemetry reads OpenTelemetry's standard variables. Our own overrides them, and the one for traces alone overrides the
-// one for all signals.
-func openTelemetry(environ []string) layer {
-	out := layer{}
-	for _, name := range []string{"OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"} {
-		for _, kv := range environ {
-			if text, ok := strings.CutPrefix(kv, name+"="); ok && text != "" {
-				if name == "OTEL_EXPORTER_OTLP_ENDPOINT" {
-					text = strings.TrimSuffix(text, "/") + "/v1/traces"
-				}
-				out["trace-endpoint"] = given{text, envSource(name)}
-			}
-		}
+// openTelemetry reads OpenTelemetry's standard variables. Our own overrides them, and one for traces alone overrides the
+// one for all signals. They may be meant for other programs, so a receiver that cannot be used is ignored.
+func (l *loader) openTelemetry(environ []string) layer {
+	exporters := cmp.Or(getenv(environ, "OTEL_TRACES_EXPORTER"), "otlp")
+	if strings.EqualFold(getenv(environ, "OTEL_SDK_DISABLED"), "true") || !strings.Contains(exporters, "otlp") {
+		return layer{}
 	}
-	return out
+	name := "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"
+	endpoint := getenv(environ, name)
+	if endpoint == "" {
+		name = "OTEL_EXPORTER_OTLP_ENDPOINT"
+		if endpoint = getenv(environ, name); endpoint == "" {
+			return layer{}
+		}
+		endpoint = strings.TrimSuffix(endpoint, "/") + "/v1/traces"
+	}
+	protocol := cmp.Or(getenv(environ, "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), getenv(environ, "OTEL_EXPORTER_OTLP_PROTOCOL"))
+	if protocol == "grpc" || !isHTTPURL(endpoint) {
+		l.warnings = append(l.warnings, name+" is ignored: traces need a receiver of OTLP over HTTP, such as http://127.0.0.1:4318")
+		return layer{}
+	}
+	return layer{"trace-endpoint": given{endpoint, envSource(name)}}
+}
+
+func isHTTPURL(text string) bool {
+	u, err := url.Parse(text)
+	return err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
 }
 
 // foreignVariable matches what Kubernetes and Docker set for a service whose name begins with "tidemark", and the variables of the

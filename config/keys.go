@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -268,8 +267,7 @@ func traceKey() key {
 		"OTEL_EXPORTER_OTLP_ENDPOINT, if that is set.",
 		func(s *Server, text string) error {
 			s.TraceEndpoint = text
-			u, err := url.Parse(text)
-			if text != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
+			if text != "" && !isHTTPURL(text) {
 				return errors.New("expected a URL, such as http://127.0.0.1:4318")
 			}
 			return nil

@@ -40,3 +40,23 @@ func TestTheSettingsOfTracesAreChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestOpenTelemetrysVariablesNeverStopAStart(t *testing.T) {
+	const usable = "OTEL_EXPORTER_OTLP_ENDPOINT=http://collector:4317"
+	for _, test := range []struct {
+		environ  []string
+		warnings int
+	}{
+		{[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=host:4317"}, 1},
+		{[]string{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=unix:///run/otel.sock", usable}, 1},
+		{[]string{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc", usable}, 1},
+		{[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=host:4317", "OTEL_SDK_DISABLED=true"}, 0},
+		{[]string{"OTEL_SDK_DISABLED=TRUE", usable}, 0},
+		{[]string{"OTEL_TRACES_EXPORTER=none", usable}, 0},
+	} {
+		loaded, err := Load(Sources{Environ: test.environ})
+		require.NoError(t, err, test.environ)
+		require.Empty(t, loaded.Server.TraceEndpoint, test.environ)
+		require.Len(t, loaded.Warnings, test.warnings, test.environ)
+	}
+}

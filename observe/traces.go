@@ -46,7 +46,8 @@ const (
 )
 
 // NewTraces returns Traces, or nil without an endpoint. The metrics of sending are registered either way. The exporter
-// reads the variables OTEL_EXPORTER_OTLP_HEADERS, _CERTIFICATE and the like, and OTEL_RESOURCE_ATTRIBUTES.
+// reads the variables OTEL_EXPORTER_OTLP_HEADERS, _CERTIFICATE and the like, and OTEL_RESOURCE_ATTRIBUTES. They may be meant for
+// other programs, so a fault in them is logged and is no error.
 func NewTraces(registry prometheus.Registerer, log *slog.Logger, o TraceOptions) (*Traces, error) {
 	f := factory{registry, "trace"}
 	exporter := &countedExporter{
@@ -57,27 +58,31 @@ func NewTraces(registry prometheus.Registerer, log *slog.Logger, o TraceOptions)
 	if o.Endpoint == "" {
 		return nil, nil
 	}
-	if err := exporter.connect(o.Endpoint); err != nil {
+	receiver, err := tracesURL(o.Endpoint)
+	if err != nil {
 		return nil, fmt.Errorf("traces: %w", err)
+	}
+	if err := exporter.connect(receiver); err != nil {
+		exporter.end()
+		log.Warn("traces are off: the OTEL_EXPORTER_OTLP variables do not suit the receiver", "error", err)
+		return nil, nil
 	}
 	t := &Traces{exporter: exporter, now: o.Now}
 	if t.now == nil {
 		t.now = time.Now
 	}
-	if err := t.makeTracers(o); err != nil {
-		return nil, fmt.Errorf("traces: %w", err)
-	}
+	t.makeTracers(o)
 	return t, nil
 }
 
 // makeTracers creates the tracers, which share one queue in front of the exporter.
-func (t *Traces) makeTracers(o TraceOptions) error {
+func (t *Traces) makeTracers(o TraceOptions) {
 	about, err := resource.New(t.exporter.life, resource.WithAttributes(
 		attribute.String("service.name", "tidemark"), attribute.String("service.version", o.Version),
 		attribute.String("service.instance.id", fmt.Sprint(o.Node)),
 	), resource.WithFromEnv())
 	if err != nil {
-		return err
+		t.exporter.log.Warn("a part of OTEL_RESOURCE_ATTRIBUTES is ignored", "error", err)
 	}
 	limits := sdk.NewSpanLimits()
 	limits.AttributeValueLengthLimit = maxAttribute
@@ -89,7 +94,6 @@ func (t *Traces) makeTracers(o TraceOptions) error {
 		return p.Tracer("github.com/tidemark-io/tidemark", trace.WithInstrumentationVersion(o.Version))
 	}
 	t.frequent, t.rare = tracer(sdk.TraceIDRatioBased(o.Ratio)), tracer(sdk.AlwaysSample())
-	return nil
 }
 
 // tracesURL returns the URL to post spans to.
@@ -128,11 +132,7 @@ type countedExporter struct {
 }
 
 // connect creates the exporter for an endpoint. It sends nothing yet.
-func (e *countedExporter) connect(endpoint string) error {
-	receiver, err := tracesURL(endpoint)
-	if err != nil {
-		return err
-	}
+func (e *countedExporter) connect(receiver string) (err error) {
 	e.life, e.end = context.WithCancel(context.Background())
 	e.SpanExporter, err = otlptracehttp.New(e.life, otlptracehttp.WithEndpointURL(receiver),
 		otlptracehttp.WithTimeout(exportTimeout), otlptracehttp.WithRetry(otlptracehttp.RetryConfig{Enabled: false}))
