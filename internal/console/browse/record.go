@@ -59,20 +59,3 @@ func show(data []byte, limit int) *Bytes {
 	}
 	return b
 }
-
-// matcher finds a text in keys, values and headers, ignoring case.
-type matcher struct{ lower []byte }
-
-func (m matcher) matches(r *batch.Record) bool {
-	if len(m.lower) == 0 || m.in(r.Key) || m.in(r.Value) {
-		return true
-	}
-	for _, h := range r.Headers {
-		if m.in([]byte(h.Key)) || m.in(h.Value) {
-			return true
-		}
-	}
-	return false
-}
-
-func (m matcher) in(data []byte) bool { return bytes.Contains(bytes.ToLower(data), m.lower) }

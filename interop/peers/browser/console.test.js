@@ -68,6 +68,29 @@ async function firstSteps() {
   await page.request.post(`${emptyURL}/api/v1/topic/record?name=hello`, { data: { value: "just now" } });
   await see("just now");
   assert.deepEqual(await cells("Records", 5), ["just now", '{"n": 1}']);
+  await page.route("**/topic/search*", (route) => route.fulfill({ status: 403, json: { error: "the right was revoked" } }));
+  await page.locator(".badge").getByText("stopped").waitFor();
+  assert.equal(await page.locator(".badge").getByText("live").count(), 0);
+  await page.unrouteAll();
+
+  const escaped = String.raw`{"name":"Zo\u00eb M\u00fcller \ud83d\ude00","kept":"\\u0041 \u0022 \u202e","note":"a value that is longer than a phone is wide"}`;
+  await page.request.post(`${emptyURL}/api/v1/topic/record?name=hello`, { data: { key: "customer-0000000000017", value: escaped } });
+  await page.setViewportSize({ width: 390, height: 844 });
+  await visit("topic?name=hello", emptyURL);
+  for (const cell of await role("table", "Records").locator("td:is(.key, .wide)").all()) {
+    const box = await cell.boundingBox();
+    assert.ok(box.x + box.width <= 390 && box.width > 300, "a key or value is off a phone's screen");
+  }
+  await look("phone-records");
+  await visit("topic?name=hello&text=müller", emptyURL);
+  assert.equal(await page.locator("mark").textContent(), "Müller");
+  await loading(() => role("table", "Records").getByRole("link").first().click());
+  await see('"Zoë Müller 😀"');
+  await see(String.raw`"\\u0041 \u0022 \u202e"`);
+  await look("phone-record");
+  await page.setViewportSize({ width: 1280, height: 800 });
+  await visit("topic?name=hello", emptyURL);
+
   await click("Produce a record");
   await type("Key", "gone");
   await page.getByLabel("Tombstone").check();

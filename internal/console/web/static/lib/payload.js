@@ -1,6 +1,19 @@
 import { h } from "./dom.js";
 import { visible } from "./format.js";
 
+/**
+ * Replaces the \uXXXX escapes of JSON with their characters, except those that would be invisible or change its syntax.
+ * @param {string} text
+ * @returns {string}
+ */
+const unescaped = (text) => text.replace(/\\\\|\\ud[89ab][\da-f]{2}\\ud[c-f][\da-f]{2}|\\u[\da-f]{4}/gi, (escape) => {
+  const character = String.fromCharCode(...escape.split(/\\u/i).slice(1).map((unit) => parseInt(unit, 16)));
+  return !character || /["\\\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/u.test(character) ? escape : character;
+});
+
+/** Text for display. Its end may be cut off, so JSON is recognised by its beginning. @param {string} text */
+const readable = (text) => visible(/^\s*[{["]/.test(text) ? unescaped(text) : text);
+
 /** Indents JSON token by token. Printing a parsed value would round large integers and reorder keys. @param {string} text */
 function formatJSON(text) {
   const code = h("code");
@@ -18,7 +31,7 @@ function formatJSON(text) {
       code.append(token === "," ? `,${line()}` : ": ");
     } else {
       const tone = token[0] === '"' ? "good" : "warning";
-      code.append(h("span", tokens[i + 1] === ":" ? "accent" : tone, visible(token)));
+      code.append(h("span", tokens[i + 1] === ":" ? "accent" : tone, readable(token)));
     }
   });
   return code;
@@ -39,7 +52,7 @@ export function payload({ data, hex }) {
   try {
     JSON.parse(data);
   } catch {
-    return visible(data);
+    return readable(data);
   }
   return formatJSON(data);
 }
@@ -48,7 +61,7 @@ export function payload({ data, hex }) {
 export function preview(bytes, sought = "") {
   if (!bytes?.size) return h("i", "soft", bytes ? "empty" : "null");
   if (bytes.hex) return h("code", {}, h("span", "soft", "hex "), bytes.data.replace(/../g, "$& "));
-  const text = visible(bytes.data) + (bytes.truncated ? "…" : "");
+  const text = readable(bytes.data) + (bytes.truncated ? "…" : "");
   const at = sought ? text.toLowerCase().indexOf(sought.toLowerCase()) : -1, end = at + sought.length;
   if (at < 0) return h("code", {}, text);
   return h("code", {}, at > 70 ? `…${text.slice(at - 40, at)}` : text.slice(0, at), h("mark", {}, text.slice(at, end)), text.slice(end));

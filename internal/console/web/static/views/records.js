@@ -1,4 +1,4 @@
-import { apiURL, search } from "../lib/api.js";
+import { APIError, apiURL, search } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { count, message, plural, size, time } from "../lib/format.js";
 import { List } from "../lib/list.js";
@@ -47,12 +47,12 @@ function searchForm(view, partitions) {
 /** @param {string} name @param {string} sought @returns {List<API.KafkaRecord>} */
 const recordList = (name, sought) => new List("Records", "Searching…", [
   { title: "Time", cell: (r) => h("a", { href: href("record", { name, partition: r.partition, offset: r.offset }) }, time(r.timestamp)) },
-  { title: "Partition", cell: (r) => r.partition, className: "number" },
-  { title: "Offset", cell: (r) => r.offset, className: "number" },
+  { title: "Partition", cell: (r) => r.partition, className: "number partition" },
+  { title: "Offset", cell: (r) => r.offset, className: "number offset" },
   { title: "Key", cell: (r) => preview(r.key, sought), className: "key" },
   { title: "Value", cell: (r) => (r.value ? preview(r.value, sought) : badge("warning", "tombstone")), className: "wide" },
-  { title: "Headers", cell: (r) => r.header_count || "", className: "number" },
-  { title: "Size", cell: (r) => r.value && size(r.value.size), className: "number" },
+  { title: "Headers", cell: (r) => r.header_count || "", className: "number minor" },
+  { title: "Size", cell: (r) => r.value && size(r.value.size), className: "number minor" },
 ], Infinity);
 
 /** @param {API.SearchEvent[]} events */
@@ -94,11 +94,23 @@ export function browser(view, partitions) {
 
   /** @param {API.SearchResult["ends"]} since */
   function tail(since) {
-    fill(status, badge("good", "live"), "New records appear at the top.");
+    const showLive = () => fill(status, badge("good", "live"), "New records appear at the top.");
+    let failing = false, denied = false;
+    /** @param {unknown} error @returns {never} */
+    const fail = (error) => {
+      // A refused login is not tried again: each attempt would count as a wrong password.
+      [failing, denied] = [true, error instanceof APIError && [401, 403].includes(error.status)];
+      fill(status, badge("error", denied ? "stopped" : "interrupted"), denied ? message(error) : "Trying again.");
+      throw error;
+    };
+    showLive();
     view.every(700, async () => {
+      if (denied) return;
       /** @type {API.KafkaRecord[]} */
       const fresh = [];
-      const done = await search(view.name, { ...query, since, limit: liveRows }, view.signal, (events) => fresh.push(...recordsOf(events)));
+      const done = await search(view.name, { ...query, since, limit: liveRows }, view.signal, (events) => fresh.push(...recordsOf(events))).catch(fail);
+      if (failing) showLive();
+      failing = false;
       since = done.ends;
       view.warn(tail, done.warnings);
       // After a failed fetch a partition is read again from its old end, which can repeat records.
