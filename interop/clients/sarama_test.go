@@ -49,6 +49,7 @@ func (p saramaPeer) config(j job) *sarama.Config {
 	}
 	c.Consumer.Fetch.Default = int32(j.MaxBytes)
 	c.Consumer.Return.Errors = true
+	c.Consumer.IsolationLevel = sarama.ReadCommitted
 	return c
 }
 

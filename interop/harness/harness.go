@@ -48,7 +48,7 @@ func run(m *testing.M) (code int, err error) {
 	if Maker, err = server.UnderTest(Install, dir); err != nil {
 		return 0, err
 	}
-	if Server, err = Maker.New(dir); err != nil {
+	if Server, err = Maker.New(dir, "--log.cleaner.backoff.ms=500"); err != nil {
 		return 0, err
 	}
 	if err := Server.Start(context.Background()); err != nil {

@@ -101,6 +101,7 @@ public final class Client {
         config.put("bootstrap.servers", server);
         config.put("enable.auto.commit", false);
         config.put("auto.offset.reset", "none");
+        config.put("isolation.level", "read_committed");
         config.put("max.partition.fetch.bytes", job.get("max_bytes").asInt());
         TopicPartition partition = new TopicPartition(job.get("topic").asText(), 0);
         int count = job.get("count").asInt();

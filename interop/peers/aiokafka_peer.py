@@ -39,6 +39,7 @@ async def _read(server, job, deadline):
         auto_offset_reset="none",
         max_partition_fetch_bytes=job["max_bytes"],
         check_crcs=True,
+        isolation_level="read_committed",
     )
     await consumer.start()
     try:

@@ -7,6 +7,7 @@ import jobs
 
 # Versions before 2.1 cannot, and do not know the word.
 CAN_BE_IDEMPOTENT = "enable_idempotence" in KafkaProducer.DEFAULT_CONFIG
+READ_COMMITTED: dict[str, str] = {"isolation_level": "read_committed"} if "isolation_level" in KafkaConsumer.DEFAULT_CONFIG else {}
 
 # Version 2.0 now and then waits for ever for the answer to one of several requests of 20 MiB under way, which it has received: nothing
 # is left in its socket, and the server waits for the next request.
@@ -42,6 +43,7 @@ def read(server, job, deadline):
         auto_offset_reset="none",
         max_partition_fetch_bytes=job["max_bytes"],
         check_crcs=True,
+        **READ_COMMITTED,
     )
     partition = TopicPartition(job["topic"], 0)
     consumer.assign([partition])
