@@ -175,7 +175,7 @@ func newGroupLag(client *kclient.Flags) *cobra.Command {
 		Use:   "lag [GROUP...]",
 		Short: "Show how far groups are behind",
 		Long: `Show how far groups are behind: one line for each group, or one line for each partition of the groups that are named.
-Lag is the number of offsets from the committed one to the end, and 0 if no record is among them.`,
+Lag is the number of retained offsets from the committed one to the end, and 0 if no record is among them.`,
 		Example: `  tidemark group lag
   tidemark group lag billing --output json`,
 		ValidArgsFunction: client.CompleteGroups,

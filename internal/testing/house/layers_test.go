@@ -44,7 +44,7 @@ var layers = []struct{ name, packages string }{
 		internal/topic/tier`},
 	{"state machines", `
 		coordinator/... meta/...
-		internal/group/assignor internal/group/consumergroup internal/group/share/sharegroup
+		internal/group/assignor internal/group/consumergroup internal/group/lag internal/group/share/sharegroup
 		internal/group/share/sharepartition internal/group/share/sharestate internal/group/txn
 		internal/placement/...`},
 	{"formats and I/O", `
