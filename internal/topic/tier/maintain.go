@@ -321,7 +321,6 @@ func (r *replica) disable(ctx context.Context) error {
 	if t, exists := view.TopicByID(r.log.TopicID()); exists && r.o.Enabled(view, t) {
 		return nil // the log has yet to get its new settings
 	}
-	view := r.o.Meta.View()
 	if err := r.log.Segments().AbandonTier(); err != nil || !r.leadsIn(view) {
 		return err
 	}
