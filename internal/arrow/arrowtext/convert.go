@@ -2,6 +2,7 @@ package arrowtext
 
 import (
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -12,24 +13,46 @@ import (
 // Convert returns the values of a in the type of the field, by way of their text, so that the rules of a Parser apply. With an
 // error it returns the rows before the offending one. The caller releases the result.
 func Convert(a arrow.Array, to arrow.Field) (arrow.Array, error) {
+	return Conversion{}.Convert(a, to)
+}
+
+// Conversion holds the options of Convert.
+type Conversion struct {
+	// Epoch is as in Style.
+	Epoch time.Duration
+	// Omitted, if set, reports the rows in which a null is Omitted.
+	Omitted func(row int) bool
+}
+
+// Convert is the function Convert, with options.
+func (c Conversion) Convert(a arrow.Array, to arrow.Field) (arrow.Array, error) {
+	if e, ok := a.(array.ExtensionArray); ok && arrow.TypeEqual(e.Storage().DataType(), to.Type) {
+		a = e.Storage()
+	}
 	if arrow.TypeEqual(a.DataType(), to.Type) && (to.Nullable || a.NullN() == 0) {
 		a.Retain()
 		return a, nil
 	}
-	return Rebuild(a, to)
+	return c.rebuild(a, to)
 }
 
 // Rebuild is Convert, but copies even an array that has the right type. In the copy, nulls hide no list elements.
 func Rebuild(a arrow.Array, to arrow.Field) (arrow.Array, error) {
+	return Conversion{}.rebuild(a, to)
+}
+
+func (c Conversion) rebuild(a arrow.Array, to arrow.Field) (arrow.Array, error) {
 	b := array.NewBuilder(memory.DefaultAllocator, to.Type)
 	defer b.Release()
-	parse := NewParser(b, to.Nullable, Style{Decimal: '.'})
+	parse := NewParser(b, to.Nullable, Style{Decimal: '.', Epoch: c.Epoch})
 	var text []byte
 	for i := range a.Len() {
 		var v Value
 		if values, at, null := resolve(a, i); !null {
 			text = appendFor(text[:0], values, at, to.Type)
 			v = Value{string(text), Untyped}
+		} else if c.Omitted != nil && c.Omitted(i) {
+			v.Kind = Omitted
 		}
 		if err := parse(v); err != nil {
 			return finish(b, i), err

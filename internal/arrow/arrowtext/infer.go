@@ -51,6 +51,8 @@ type Profile struct {
 	depth        int
 	hasValues    bool
 	nonFinite    bool
+	signed       bool // a non-finite value has a sign
+	wordLike     bool // one could be a word: INF, Infinity, NAN
 	point, comma numberProfile
 	times        timeProfile
 	element      *Profile
@@ -63,7 +65,8 @@ type numberProfile struct {
 	failed, proven               bool // a value cannot be read this way; a fraction can only be read this way
 	fractional, exponent         bool
 	negative, overInt, overUint  bool
-	whole, fraction, significant int // most digits
+	whole, fraction, significant int     // most digits
+	rounded                      Example // the first value that a float64 changes
 }
 
 type timeProfile struct {
@@ -98,7 +101,8 @@ func (p *Profile) classify(v Value, line int64) class {
 		return classNumber
 	}
 	if _, ok := nonFinite(s); ok {
-		p.nonFinite = true
+		signed, nan := s[0] == '-' || s[0] == '+', s == "NaN" || s == "nan"
+		p.nonFinite, p.signed, p.wordLike = true, p.signed || signed, p.wordLike || !signed && !nan
 		return 0
 	}
 	switch {
@@ -141,6 +145,12 @@ func (p *Profile) addNumber(s string, kind Kind, line int64) bool {
 	}
 	p.point.add(point, isPoint, isComma)
 	p.comma.add(comma, isComma, isPoint)
+	if isPoint && p.point.rounded.Text == "" && !point.survivesFloat() {
+		p.point.rounded.note(s, line)
+	}
+	if isComma && p.comma.rounded.Text == "" && !comma.survivesFloat() {
+		p.comma.rounded.note(s, line)
+	}
 	return !p.point.failed || !p.comma.failed
 }
 
@@ -216,6 +226,14 @@ func (p *Profile) addNested(v Value, line int64) class {
 	return classObject
 }
 
+// Rounded returns the first number, read in the given style, that would come back from a float64 with other digits.
+func (p *Profile) Rounded(style Style) Example {
+	if style.Decimal == ',' {
+		return p.comma.rounded
+	}
+	return p.point.rounded
+}
+
 // Style returns as much of the column's style as its values prove.
 func (p *Profile) Style() (s Style) {
 	if p.classes&classText != 0 && !p.Declared {
@@ -246,6 +264,7 @@ func (p *Profile) Type(style Style) arrow.DataType {
 	switch c := p.classes; {
 	case c == classNumber && style.Decimal == ',':
 		return p.comma.dataType(p.nonFinite)
+	case c == 0 && p.wordLike && !p.signed: // without a number beside it, INF is a log level or a code
 	case c == classNumber || c == 0 && p.nonFinite:
 		return p.point.dataType(p.nonFinite)
 	case c == 0:
@@ -282,7 +301,7 @@ func (p *numberProfile) dataType(nonFinite bool) arrow.DataType {
 		return arrow.PrimitiveTypes.Int64
 	case integer && !p.overUint && !p.negative:
 		return arrow.PrimitiveTypes.Uint64
-	case p.whole <= floatDigits && p.significant <= printedFloatDigits:
+	case p.whole <= floatDigits && p.significant <= printedFloatDigits && p.rounded.Text == "":
 		return arrow.PrimitiveTypes.Float64
 	case !p.exponent && !nonFinite && max(p.whole, floatDigits)+p.fraction <= 38:
 		return decimalOf(38, p.fraction)

@@ -146,6 +146,22 @@ func (n number) float(bits int) (float64, error) {
 	return f, nil
 }
 
+// survivesFloat reports whether a float64 gives n back with the same digits.
+func (n number) survivesFloat() bool {
+	digits := strings.Trim(n.whole+n.fraction, "0")
+	if len(digits) <= floatDigits {
+		return true
+	}
+	f, err := n.float(64)
+	printed := func(precision int) string {
+		mantissa, _, _ := strings.Cut(strconv.FormatFloat(math.Abs(f), 'e', precision, 64), "e")
+		return strings.Replace(mantissa, ".", "", 1)
+	}
+	// Programs print 0.1 as 0.10000000000000001. With as few decimals as money has, such a match is a coincidence.
+	const moneyDecimals = 9
+	return err == nil && (printed(-1) == digits || len(n.fraction) > moneyDecimals && printed(len(digits)-1) == digits)
+}
+
 // nonFinite reads the spellings of NaN and infinity. "Nan" is a name and not among them.
 func nonFinite(s string) (float64, bool) {
 	switch s {

@@ -16,6 +16,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/decimal256"
 	"github.com/apache/arrow-go/v18/arrow/float16"
+	"github.com/google/uuid"
 	half "github.com/x448/float16"
 )
 
@@ -43,19 +44,23 @@ func NewParser(b array.Builder, nullable bool, style Style) Parser {
 		parse = scalarParser(b, style)
 	}
 	return func(v Value) error {
+		omitted := v.Kind == Omitted
 		if !text {
 			if v.Text = strings.TrimSpace(v.Text); isMissing(v.Text) || !float && (v.Text == "NaN" || v.Text == "nan") {
 				v.Kind = Null
 			}
 		}
 		switch {
-		case v.Kind != Null:
+		case v.Kind != Null && !omitted:
 			return parse(v)
 		case nullable:
 			b.AppendNull()
 			return nil
 		}
 		b.AppendEmptyValue()
+		if omitted {
+			return nil
+		}
 		return errors.New("a value is required")
 	}
 }
@@ -65,7 +70,11 @@ func refuse(b array.Builder, v Value, why error) error {
 	if errors.Is(why, ErrAmbiguousDate) || errors.Is(why, ErrAmbiguousNumber) {
 		return fmt.Errorf("%s %w", Quote(v.Text), why)
 	}
-	return fmt.Errorf("%s %w %s", Quote(v.Text), why, FormatType(b.Type()))
+	hint := ""
+	if _, number := scanNumber(v.Text, '.'); number && errors.Is(why, errSyntax) && b.Type().ID() == arrow.TIMESTAMP {
+		hint = "; for a Unix time, give its unit with --epoch"
+	}
+	return fmt.Errorf("%s %w %s%s", Quote(v.Text), why, FormatType(b.Type()), hint)
 }
 
 type builderOf[T any] interface {
@@ -151,9 +160,18 @@ func scalarParser(b array.Builder, style Style) Parser {
 	}
 }
 
+// uuidLength is that of a UUID with hyphens. Tables store UUIDs as binary(16).
+const uuidLength = 36
+
 func toBytes(t arrow.DataType) func(Style, string) ([]byte, error) {
 	var out []byte
+	fixed, _ := t.(*arrow.FixedSizeBinaryType)
 	return func(_ Style, s string) ([]byte, error) {
+		if fixed != nil && fixed.ByteWidth == len(uuid.Nil) && len(s) == uuidLength {
+			if id, err := uuid.Parse(s); err == nil {
+				return id[:], nil
+			}
+		}
 		out = out[:0]
 		for s != "" {
 			if len(s) >= 4 && s[:2] == `\x` {
@@ -164,7 +182,7 @@ func toBytes(t arrow.DataType) func(Style, string) ([]byte, error) {
 			}
 			out, s = append(out, s[0]), s[1:]
 		}
-		if fixed, ok := t.(*arrow.FixedSizeBinaryType); ok && len(out) != fixed.ByteWidth {
+		if fixed != nil && len(out) != fixed.ByteWidth {
 			return nil, errSyntax
 		}
 		return out, nil
@@ -249,6 +267,13 @@ func toDecimal[T any](t arrow.DataType, from func(*big.Int) T) func(Style, strin
 
 func toDate[T ~int32 | ~int64](perDay int64) func(Style, string) (T, error) {
 	return func(style Style, s string) (T, error) {
+		if n, ok := style.epochNumber(s); ok {
+			seconds, err := n.epochTicks(style.Epoch, arrow.Second)
+			if seconds%secondsPerDay != 0 {
+				err = errPrecision
+			}
+			return T(seconds / secondsPerDay * perDay), err
+		}
 		m, err := style.moment(s)
 		if err == nil && (m.clock != 0 || m.offset != 0) {
 			err = errPrecision
@@ -279,7 +304,7 @@ func toDuration(unit arrow.TimeUnit) func(Style, string) (arrow.Duration, error)
 		if n, err := strconv.ParseInt(strings.TrimSuffix(s, unit.String()), 10, 64); err == nil {
 			return arrow.Duration(n), nil
 		}
-		d, err := time.ParseDuration(s)
+		d, err := time.ParseDuration(goDuration(s))
 		if err != nil {
 			return 0, errSyntax
 		}
@@ -290,6 +315,10 @@ func toDuration(unit arrow.TimeUnit) func(Style, string) (arrow.Duration, error)
 func toTimestamp(t *arrow.TimestampType) func(Style, string) (arrow.Timestamp, error) {
 	zone, zoneErr := t.GetZone()
 	return func(style Style, s string) (arrow.Timestamp, error) {
+		if n, ok := style.epochNumber(s); ok {
+			ticks, err := n.epochTicks(style.Epoch, t.Unit)
+			return arrow.Timestamp(ticks), err
+		}
 		m, err := style.moment(s)
 		if err != nil {
 			return 0, err

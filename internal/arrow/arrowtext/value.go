@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
@@ -18,6 +19,7 @@ const (
 	Untyped             // a CSV field or an argument
 	String              // the content of a JSON string
 	JSON                // a valid JSON number, boolean, array or object
+	Omitted             // no value, and none is needed: null, or a placeholder in a column that takes no null
 )
 
 // Value is one cell of a text file. The zero Value is null.
@@ -91,6 +93,8 @@ const (
 type Style struct {
 	Decimal   byte // '.' or ','
 	DateOrder DateOrder
+	// Epoch is the unit of a number in a timestamp or date column, counted from 1970 in UTC. If zero, numbers are refused.
+	Epoch time.Duration
 }
 
 // Errors for values that an incomplete Style leaves open.

@@ -14,7 +14,7 @@ import (
 
 // read is the second pass over a text file.
 func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error) error {
-	bound, err := bind(names(f.fields()), target, f.opts.IgnoreExtra)
+	bound, err := bind(f, target, f.opts)
 	if err != nil {
 		return err
 	}
@@ -32,9 +32,12 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 		}
 	}
 	builder := arrowtext.NewBuilder(target, styles...)
+	changes, pending := f.in.changes, 0
 	flush := func() error {
 		batch := builder.Finish()
 		defer batch.Release()
+		defer clear(changes.omitted)
+		pending = 0
 		return emit(batch)
 	}
 	if f.in.pipe != nil {
@@ -45,8 +48,21 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 		return err
 	}
 	known, row := names(target.Fields()), make([]arrowtext.Value, target.NumFields())
+	var absent arrowtext.Value
+	if f.opts.Patch {
+		absent.Kind = arrowtext.Omitted
+	}
+	numbered := f.rowNumbers() != ""
+	var exact []int // columns for which a workbook's binary fractions have too many digits
+	for i, field := range target.Fields() {
+		if f.fromWorkbook && (arrow.IsInteger(field.Type.ID()) || arrow.IsDecimal(field.Type.ID())) {
+			exact = append(exact, i)
+		}
+	}
 	add := func(values []arrowtext.Value, line int64) error {
-		clear(row)
+		for i := range row {
+			row[i] = absent
+		}
 		for i, v := range values {
 			if i == len(positions) { // a key after the sample of a pipe
 				if err := flush(); err != nil { // the rows so far lack it
@@ -57,13 +73,17 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 			}
 			if at := positions[i]; at >= 0 {
 				row[at] = v
-			} else if strings.TrimSpace(v.Text) != "" && !f.opts.IgnoreExtra {
+			} else if strings.TrimSpace(v.Text) != "" && !f.opts.IgnoreExtra && (i > 0 || !numbered) {
 				return fmt.Errorf("line %d: %w", line, extraColumn(rows.columns()[i], known))
 			}
 		}
-		if err := builder.Append(row); err != nil {
+		for _, i := range exact {
+			row[i].Text = asDisplayed(row[i].Text, f.opts.Style.Decimal)
+		}
+		if err := changes.appendRow(builder, row, pending); err != nil {
 			return fmt.Errorf("line %d, %w", line, err)
 		}
+		pending++
 		if builder.Size() < batchBytes {
 			return nil
 		}
@@ -88,6 +108,9 @@ func (f *textFile) noteSkipped(rows rowSource) {
 	csv, ok := rows.(*csvRows)
 	if ok && csv.blank > 0 {
 		f.opts.Note(fmt.Sprintf("rows without any value were skipped: %d (--keep-blank-rows stores them)", csv.blank))
+	}
+	if ok && csv.scanner.skipStray && csv.scanner.strayLine > 0 && f.strayLine == 0 { // after the sample of a pipe
+		f.opts.Note(strayQuoteNote(csv.scanner.strayLine))
 	}
 	if ok && csv.repeated > 0 {
 		f.opts.Note(fmt.Sprintf("repetitions of the header were skipped: %d (with --header-line they are data)", csv.repeated))

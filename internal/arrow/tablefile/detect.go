@@ -40,9 +40,15 @@ func detectFormat(in *input, opts Options) (string, error) {
 	}
 	head, err := in.head()
 	switch {
+	case errors.Is(err, errWorkbook):
+		return "xlsx", nil
 	case err != nil:
 		return "", err
-	case bytes.HasPrefix(head, []byte("PAR1")) && bytes.IndexByte(head, 0) >= 0, strings.HasSuffix(in.name, ".parquet"):
+	case bytes.HasPrefix(head, []byte("PK\x03\x04")): // within gzip or another archive
+		return "", errors.New("a compressed file holds a zip archive or a workbook; unpack it first")
+	case bytes.HasPrefix(head, []byte("ORC")) && bytes.IndexByte(head, 0) >= 0, bytes.HasPrefix(head, []byte("Obj\x01")):
+		return "", errors.New("ORC and Avro files are not supported; convert them to Parquet")
+	case (bytes.HasPrefix(head, []byte("PAR1")) || bytes.HasPrefix(head, []byte("PARE"))) && bytes.IndexByte(head, 0) >= 0, strings.HasSuffix(in.name, ".parquet"):
 		return "parquet", nil
 	case bytes.HasPrefix(head, []byte(arrowFileMagic)), bytes.HasPrefix(head, []byte("\xff\xff\xff\xff")):
 		return "arrow", nil

@@ -1,5 +1,5 @@
-// Package tablefile reads CSV, TSV, JSON, Parquet and Arrow IPC files, as people and their programs save them, into Arrow
-// record batches. Memory use does not depend on the size of a file.
+// Package tablefile reads CSV, TSV, JSON, Parquet, Arrow IPC and .xlsx files, as people and their programs save them, into
+// Arrow record batches. Except for a workbook, memory use does not depend on the size of a file.
 //
 // A text file is read twice: once to find its columns, their types and their spelling of numbers and dates, and once to
 // convert it. A pipe is copied to a temporary file if its types are wanted; otherwise only its beginning is examined and rows

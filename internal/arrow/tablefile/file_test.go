@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
@@ -123,6 +124,30 @@ func TestUnusualFilesAreRead(t *testing.T) {
 		{data: "Report\nname,city\nAnn,Oslo\n", want: "name,city\nAnn,Oslo\n"},
 		{data: "Sales report, first quarter\nid,name,n\n1,a,2\n", want: "id,name,n\n1,a,2\n"},
 		{data: "note\nhello; world\nso; long\n", want: "note\n\"hello; world\"\n\"so; long\"\n"},
+		{data: "level\nINF\nINF\n", want: "level\nINF\nINF\n"},
+		{data: "a,b,c\nINF,-inf,NaN\n1,inf,nan\n", want: "a,b,c\nInfinity,-Infinity,NaN\n1.0,Infinity,NaN\n"},
+		{data: "a\n90071992547409.93\n12.50\n", want: "a\n90071992547409.93\n12.50\n"},
+		{data: "a;b\n100000000000000,09;x\n", want: "a,b\n100000000000000.09,x\n"},
+		{data: "a\n0.10000000000000001\n0.30000000000000004\n", want: "a\n0.1\n0.30000000000000004\n"},
+		{data: "id\tt\ty\n1\t\"Open\t7\n2\t\"Hi\"\t8\n3\t12\"\t9\n", want: "id,t,y\n1,\"\"\"Open\",7\n2,\"\"\"Hi\"\"\",8\n3,\"12\"\"\",9\n"},
+		{data: "id\tt\n1\t\"Open\n2\t\"Hi\"\n3\t\"a\n4\t12\"\n", want: "id,t\n1,\"\"\"Open\"\n2,\"\"\"Hi\"\"\"\n3,\"\"\"a\"\n4,\"12\"\"\"\n"},
+		{data: "a\tb\n\"x\ty\"\n", want: "a,b\n\"\"\"x\",\"y\"\"\"\n"},
+		{data: "a\tb\n1\t\"two\nlines\"\n", want: "a,b\n1,\"two\nlines\"\n"},
+		{data: "a\tb\n1\t\"x\n2\ty\"\n", opts: Options{Quotes: true}, want: "a,b\n1,\"x\n2\ty\"\n"},
+		{data: `a,b` + "\n" + `"say \"hi\", \\",C:\new` + "\n", want: "a,b\n" + `"say ""hi"", \",C:\new` + "\n"},
+		{data: `a,b` + "\n" + `x\,y\nz,\N` + "\n", want: "a,b\n\"x,y\nz\",\n"},
+		{data: `a,b` + "\n" + `"C:\",\t` + "\n", want: "a,b\n" + `C:\,\t` + "\n"},
+		{data: "a\tb\n\\N\t\\N\n\\\\N\t1\n", opts: Options{Escapes: EscapesAll}, want: "a,b\n,\"\"\n\\N,1\n"},
+		{data: ",a\n0,x\n1,y\n", table: "a string", want: "a\nx\ny\n"},
+		{data: "a\n123e4567-e89b-42d3-a456-426614174000\n", table: "a binary(16)", want: "a\n" + `\x12>Eg\xE8\x9BBӤVBf\x14\x17@\x00` + "\n"},
+		{
+			data: "a,d\n1700000000.25,86400\n-1,0\n2026-01-01,\n", table: "a timestamp(ms, UTC), d date", opts: Options{Style: arrowtext.Style{Epoch: time.Second}},
+			want: "a,d\n2023-11-14T22:13:20.25Z,1970-01-02\n1969-12-31T23:59:59Z,1970-01-01\n2026-01-01T00:00:00Z,\n",
+		},
+		{
+			data: "a\n0 days 00:01:30\n-1 days +23:00:00\n2 days\n-26:00:01\nPT90S\n-P1DT1H\n", table: "a duration(s)",
+			want: "a\n90s\n-3600s\n172800s\n-93601s\n90s\n-90000s\n",
+		},
 		{data: "", table: "a int8", want: "a\n"},
 	} {
 		t.Run(c.data, func(t *testing.T) {
@@ -163,6 +188,37 @@ func TestRowsThatMayNotBeDataAreReported(t *testing.T) {
 	require.Regexp(t, `header is on line 3.*line 7 looks like a row of totals.*line 4, column "weight": "kg".*skipped: 1`, strings.Join(notes, " "))
 }
 
+func TestDoubtfulReadingsAreReported(t *testing.T) {
+	for data, want := range map[string]string{
+		"a\tb\n1\t\"x\n2\ty\"\n":      "line 2: a quotation mark is read as text",
+		"a,b\n1,\"x\n2,y\"\n":         "line 2: a quoted value holds what looks like further rows",
+		"a,b\n1,\"x\\\"y\"\n":         "backslashes are read as escapes",
+		"a\n1e3\n90071992547409.93\n": `line 3, column "a": "90071992547409.93" has more digits than a float64 keeps`,
+	} {
+		var notes string
+		_, _, err := convert(t, data, "", "csv", Options{Note: func(s string) { notes += s }})
+		require.NoError(t, err)
+		require.Contains(t, notes, want)
+	}
+}
+
+func TestAQuotationMarkThatIsNeverClosedHoldsBackNoRowsOfTSV(t *testing.T) {
+	rows := strings.Repeat("2\t"+strings.Repeat("x", 4000)+"\n", MaxRowBytes/4000)
+	s := csvScanner{textBuffer: &textBuffer{r: strings.NewReader("1\t\"open\n" + rows), line: 1}, dialect: dialect{delimiter: '\t'}, width: 2, skipStray: true}
+	fields, _, err := s.record()
+	require.NoError(t, err)
+	require.Equal(t, []field{{text: "1"}, {text: `"open`}}, fields)
+}
+
+func TestValuesThatNeedAFlagOrAColumnAreRefused(t *testing.T) {
+	_, _, err := convert(t, "a\n1700000000\n", "a timestamp", "csv", Options{})
+	require.ErrorContains(t, err, "--epoch")
+	_, _, err = convert(t, "a\n1700000000000\n", "a timestamp", "csv", Options{Style: arrowtext.Style{Epoch: time.Second}})
+	require.ErrorContains(t, err, "out of range")
+	_, _, err = convert(t, ",a\nOslo,x\n", "a string", "csv", Options{})
+	require.ErrorContains(t, err, `no column "column_1"`, "an index of names is data")
+}
+
 func TestLateValuesDecideTheTypeOrEndTheRowsExactly(t *testing.T) {
 	good := "a,b\n" + strings.Repeat("1,2\n", 100_000)
 	_, schema, err := convert(t, good+"1.5,x\n", "", "arrow", Options{})
@@ -180,7 +236,7 @@ func TestEveryFormatReadsBackWhatWasExported(t *testing.T) {
 {"s":"","i":0,"f":"NaN","d":-0.001,"b":"","at":null,"took":null,"l":[],"m":{}}
 {"s":null,"i":null,"f":null,"d":null,"b":null,"at":null,"took":null,"l":null,"m":null}
 `
-	for _, format := range Formats {
+	for _, format := range []string{"csv", "tsv", "jsonl", "parquet", "arrow"} {
 		exported, _, err := convert(t, rows, table, format, Options{})
 		require.NoError(t, err, format)
 		for _, data := range []string{exported, gzipped(exported)} {

@@ -4,6 +4,7 @@ import (
 	"archive/zip"
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/bzip2"
 	"context"
 	"errors"
@@ -31,6 +32,9 @@ type input struct {
 	pipe       *pipe // what follows stored, if anything
 	compressed bool
 	rows       int64
+	file       *reopeningFile // behind stored, if the input has opened a regular file itself
+	added      []addedColumn
+	changes    *changeRules // during the final pass
 	cleanup    []func() error
 }
 
@@ -57,6 +61,18 @@ func (in *input) attach(r io.Reader) error {
 	return err
 }
 
+// own is attach for a file that the input closes.
+func (in *input) own(f *os.File) error {
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
+		in.cleanup = append(in.cleanup, f.Close)
+		return in.attach(f)
+	}
+	in.file = &reopeningFile{f.Name(), info, f}
+	in.stored, in.cleanup = io.NewSectionReader(in.file, 0, info.Size()), append(in.cleanup, in.file.release)
+	return nil
+}
+
 // raw reads from the start. Only the final pass goes past the sample of a pipe.
 func (in *input) raw(final bool) io.Reader {
 	stored, rest := io.NewSectionReader(in.stored, 0, in.stored.Size()), in.pipe
@@ -78,6 +94,14 @@ func (in *input) raw(final bool) io.Reader {
 
 // spool makes the content of r the input, in a temporary file.
 func (in *input) spool(r io.Reader) error {
+	return in.spoolWritten(func(out *bufio.Writer) error {
+		_, err := io.Copy(out, r)
+		return err
+	})
+}
+
+// spoolWritten makes what write writes the input, in a temporary file.
+func (in *input) spoolWritten(write func(*bufio.Writer) error) error {
 	f, err := os.CreateTemp("", "tidemark-write-")
 	if err != nil {
 		return fmt.Errorf("cannot create a temporary file (TMPDIR chooses where): %w", err)
@@ -86,7 +110,11 @@ func (in *input) spool(r io.Reader) error {
 	if os.Remove(f.Name()) != nil { // Windows removes no open file
 		in.cleanup = append(in.cleanup, func() error { return os.Remove(f.Name()) })
 	}
-	size, err := io.Copy(f, r)
+	out := bufio.NewWriterSize(f, 64<<10)
+	if err := cmp.Or(write(out), out.Flush()); err != nil {
+		return err
+	}
+	size, err := f.Seek(0, io.SeekCurrent)
 	in.stored, in.pipe = io.NewSectionReader(f, 0, size), nil
 	return err
 }
@@ -116,7 +144,7 @@ func (in *input) content(final bool) (*bufio.Reader, error) {
 	case strings.HasPrefix(m, "PK\x03\x04"):
 		r, err = in.unzip()
 	case strings.HasPrefix(m, "\xd0\xcf\x11\xe0"):
-		err = errWorkbook
+		err = errOtherWorkbook
 	case strings.HasPrefix(m, "\xfd7zXZ"):
 		err = errors.New("xz compression is not supported; pipe the file through xzcat")
 	default:
@@ -134,7 +162,10 @@ func (in *input) content(final bool) (*bufio.Reader, error) {
 	})), nil
 }
 
-var errWorkbook = errors.New("this is a spreadsheet workbook; save the sheet as CSV")
+var (
+	errWorkbook      = errors.New("this is an .xlsx workbook; leave out --format")
+	errOtherWorkbook = errors.New("this is an .xls, .xlsb, .ods or encrypted workbook; save it as .xlsx without a password, or as CSV")
+)
 
 func (in *input) unzip() (io.Reader, error) {
 	if err := in.drain(); err != nil {
@@ -145,8 +176,13 @@ func (in *input) unzip() (io.Reader, error) {
 		return nil, err
 	}
 	files := slices.DeleteFunc(archive.File, func(f *zip.File) bool { return f.Mode().IsDir() || strings.HasPrefix(f.Name, "__MACOSX/") })
-	if slices.ContainsFunc(files, func(f *zip.File) bool { return f.Name == "xl/workbook.xml" || f.Name == "content.xml" }) {
-		return nil, errWorkbook
+	for _, f := range files {
+		switch strings.ToLower(strings.ReplaceAll(f.Name, `\`, "/")) {
+		case workbookPart:
+			return nil, errWorkbook
+		case "xl/workbook.bin", "content.xml":
+			return nil, errOtherWorkbook
+		}
 	}
 	if len(files) != 1 {
 		return nil, fmt.Errorf("the zip archive holds %d files; unpack it and name those to write", len(files))

@@ -16,6 +16,7 @@ import (
 type jsonRows struct {
 	*textBuffer
 	nulls   []string
+	absent  arrowtext.Value // of a key that an object lacks
 	inArray bool
 	keys    []string
 	index   map[string]int
@@ -33,7 +34,9 @@ func (r *jsonRows) next() ([]arrowtext.Value, int64, error) {
 	if err != nil {
 		return nil, line, err
 	}
-	clear(r.values)
+	for i := range r.values {
+		r.values[i] = r.absent
+	}
 	i := -1
 	for key, v := range object.Members {
 		if i++; i >= len(r.keys) || r.keys[i] != key { // most rows have the keys of the first, in order
@@ -45,12 +48,13 @@ func (r *jsonRows) next() ([]arrowtext.Value, int64, error) {
 				r.keys, r.values, r.index[key] = append(r.keys, key), append(r.values, arrowtext.Value{}), i
 			}
 		}
-		if r.values[i].Kind != arrowtext.Null {
+		if kind := r.values[i].Kind; kind != arrowtext.Null && kind != arrowtext.Omitted {
 			return nil, line, fmt.Errorf("line %d, column %s: the key occurs twice", line, arrowtext.Quote(key))
 		}
-		if !slices.Contains(r.nulls, v.Text) {
-			r.values[i] = v
+		if slices.Contains(r.nulls, v.Text) {
+			v = arrowtext.Value{}
 		}
+		r.values[i] = v
 	}
 	return r.values, line, nil
 }

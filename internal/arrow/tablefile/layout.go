@@ -23,9 +23,10 @@ const (
 // layout is the shape of a CSV file.
 type layout struct {
 	dialect
-	header    []string // "" for an unnamed column
-	dataLine  int64
-	allQuoted bool // so quotes say nothing about null
+	header       []string // "" for an unnamed column
+	dataLine     int64
+	quotedHeader bool
+	allQuoted    bool // so quotes say nothing about null
 }
 
 // sampled is a record that is not blank.
@@ -65,7 +66,7 @@ func takeSample(in *input, opts Options, delimiter byte) (s sample) {
 	if hint := separatorHint.FindStringSubmatch(text.data); hint != nil {
 		s.delimiter, from = cmp.Or(opts.Delimiter, hint[1][0]), max(from, 2)
 	}
-	scanner := csvScanner{textBuffer: text, dialect: dialect{delimiter: s.delimiter, noQuotes: opts.NoQuotes, padded: s.delimiter != ' '}}
+	scanner := csvScanner{textBuffer: text, dialect: dialect{delimiter: s.delimiter, noQuotes: opts.NoQuotes, padded: s.delimiter != ' ', escapes: opts.Escapes}}
 	s.err = scanner.skipTo(from)
 	widths := map[int]int{}
 	for size := 0; s.err == nil && len(s.records) < sampleRecords && size < sampleBytes; {
@@ -212,7 +213,8 @@ func detectLayout(in *input, opts Options) (*layout, error) {
 
 func (s sample) layout(in *input, header int, opts Options) (*layout, error) {
 	r := s.records[header]
-	l := &layout{dialect: dialect{delimiter: s.delimiter, noQuotes: opts.NoQuotes}, header: r.texts(), dataLine: r.next}
+	l := &layout{dialect: dialect{delimiter: s.delimiter, noQuotes: opts.NoQuotes, escapes: opts.Escapes}, header: r.texts(), dataLine: r.next}
+	l.quotedHeader = slices.ContainsFunc(r.fields, func(f field) bool { return f.quoted })
 	l.allQuoted = !slices.ContainsFunc(s.records[header:], func(r sampled) bool {
 		return slices.ContainsFunc(r.fields, func(f field) bool { return !f.quoted })
 	})
@@ -225,7 +227,7 @@ func (s sample) layout(in *input, header int, opts Options) (*layout, error) {
 		case opts.NoHeader:
 			l.header[i], l.dataLine = positionalName(i), r.line
 		case strings.ContainsRune(name, 0):
-			return nil, errors.New("this is not CSV, TSV, JSON, Parquet or Arrow; if it is text, name its --encoding")
+			return nil, errors.New("this is not CSV, TSV, JSON, Parquet, Arrow or xlsx; if it is text, name its --encoding")
 		}
 	}
 	// The sample was read without leading spaces. They are padding only if the header has them too.

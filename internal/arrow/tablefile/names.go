@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/base/nearest"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func names(fields []arrow.Field) []string {
@@ -54,20 +55,26 @@ func locate(name string, known []string) int {
 }
 
 // bind returns for each of a file's columns its index in target, or -1 if it is ignored.
-func bind(columns []string, target *arrow.Schema, ignoreExtra bool) ([]int, error) {
-	known := names(target.Fields())
+func bind(r formatReader, target *arrow.Schema, opts Options) ([]int, error) {
+	columns, known := names(r.fields()), names(target.Fields())
 	positions := match(columns, known)
 	if len(columns) > 0 && slices.Max(positions) < 0 {
 		return nil, errors.New("no column name matches the table's: found " + arrowtext.Quote(strings.Join(columns, ", ")) +
 			", expected " + arrowtext.Quote(strings.Join(known, ", ")) + "; a CSV file without a header needs --no-header")
 	}
-	if i := slices.Index(positions, -1); i >= 0 && !ignoreExtra {
-		return nil, extraColumn(columns[i], known)
+	for i, at := range positions {
+		if at < 0 && !opts.IgnoreExtra && (columns[i] == "" || columns[i] != r.rowNumbers()) {
+			return nil, extraColumn(columns[i], known)
+		}
 	}
 	return positions, nil
 }
 
 func extraColumn(name string, known []string) error {
+	if name == protocol.ChangeColumn {
+		return fmt.Errorf("the table has no primary key, so the column %q cannot update or delete its rows; "+
+			"to keep the changelog as rows, add the column with 'tidemark table alter --add'", name)
+	}
 	return fmt.Errorf("the table has no column %s%s; add it with 'tidemark table alter --add', or leave it out with --ignore-extra",
 		arrowtext.Quote(name), suggest(name, known))
 }

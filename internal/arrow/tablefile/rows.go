@@ -67,7 +67,7 @@ func (r *csvRows) next() ([]arrowtext.Value, int64, error) {
 // skips reports whether a record is blank, or is the header again as in concatenated files.
 func (r *csvRows) skips(fields []field) bool {
 	header := r.layout.header
-	if !slices.ContainsFunc(fields, func(f field) bool { return f.quoted && !r.layout.allQuoted || !f.empty() }) {
+	if !slices.ContainsFunc(fields, func(f field) bool { return f.quoted && !r.layout.allQuoted || f.null || !f.empty() }) {
 		if len(fields) != len(header) {
 			return true
 		}

@@ -21,20 +21,27 @@ type textFile struct {
 	opts    Options
 	layout  *layout // nil for JSON
 	columns []*column
+
+	fromWorkbook bool
+	strayLine    int64 // see csvScanner
 }
 
 type column struct {
 	arrow.Field
-	profile arrowtext.Profile
-	style   arrowtext.Style
-	// The first row's value and the profile of the next few, to notice a row of units.
-	first   arrowtext.Example
-	below   arrowtext.Profile
-	skipped bool // its values tell nothing that is needed
-	filler  bool // it has no name and no values
+	*evidence // nil after the first pass: a data set has many files
+	style     arrowtext.Style
+	skipped   bool // its values tell nothing that is needed
+	filler    bool // it has no name and no values
 }
 
-func openText(in *input, format string, opts Options) (_ *textFile, err error) {
+type evidence struct {
+	profile arrowtext.Profile
+	// The first row's value and the profile of the next few, to notice a row of units.
+	first arrowtext.Example
+	below arrowtext.Profile
+}
+
+func openText(in *input, format string, opts Options) (*textFile, error) {
 	if opts.Infer && in.pipe != nil {
 		opts.Note("reading to the end before writing, to infer the types")
 		if err := in.drain(); err != nil {
@@ -44,35 +51,37 @@ func openText(in *input, format string, opts Options) (_ *textFile, err error) {
 	if format == "tsv" {
 		opts.Delimiter = cmp.Or(opts.Delimiter, '\t')
 	}
-	f := &textFile{in: in, opts: opts}
-	if format != "jsonl" {
-		if f.layout, err = detectLayout(in, opts); errors.Is(err, errEmpty) && !opts.Infer {
-			opts.Note(errEmpty.Error())
-		} else if err != nil {
-			return nil, err
-		}
+	f, notes, err := examineDialects(in, format, opts)
+	for _, note := range notes {
+		opts.Note(note)
 	}
-	if err := f.survey(); err != nil {
+	if err != nil {
 		return nil, err
 	}
+	f.opts.Note = opts.Note
 	return f, f.settle()
 }
 
 func (f *textFile) rows(final bool) (rowSource, error) {
 	text, err := f.in.text(f.opts.Encoding, final)
 	if f.layout == nil {
-		return &jsonRows{textBuffer: text, nulls: f.opts.Nulls, index: map[string]int{}}, err
+		rows := &jsonRows{textBuffer: text, nulls: f.opts.Nulls, index: map[string]int{}}
+		if f.opts.Patch && final {
+			rows.absent.Kind = arrowtext.Omitted
+		}
+		return rows, err
 	}
-	return &csvRows{
-		scanner: csvScanner{textBuffer: text, dialect: f.layout.dialect}, layout: f.layout, opts: f.opts,
-		values: make([]arrowtext.Value, len(f.layout.header)),
-	}, err
+	scanner := csvScanner{textBuffer: text, dialect: f.layout.dialect, skipStray: f.skipsStrayQuotes()}
+	if !f.opts.Quotes {
+		scanner.width = len(f.layout.header)
+	}
+	return &csvRows{scanner: scanner, layout: f.layout, opts: f.opts, values: make([]arrowtext.Value, len(f.layout.header))}, err
 }
 
 func (f *textFile) addColumns(all []string) {
 	declared := names(f.opts.Declared)
 	for _, name := range all[len(f.columns):] {
-		c := &column{Field: arrow.Field{Name: name, Nullable: true}}
+		c := &column{Field: arrow.Field{Name: name, Nullable: true}, evidence: &evidence{}}
 		c.filler = f.layout != nil && f.layout.header[len(f.columns)] == ""
 		if at := locate(name, declared); at >= 0 {
 			c.Type, c.profile.Declared, c.filler = f.opts.Declared[at].Type, true, false
@@ -92,6 +101,9 @@ func (f *textFile) survey() error {
 		return err
 	}
 	f.addColumns(rows.columns())
+	if csv, ok := rows.(*csvRows); ok {
+		defer func() { f.strayLine = csv.scanner.strayLine }()
+	}
 	var last arrowtext.Example
 	for count := int64(0); ; count++ {
 		values, line, err := rows.next()
@@ -156,7 +168,8 @@ func (f *textFile) commonStyle() (common arrowtext.Style) {
 }
 
 func overlay(s, fallback arrowtext.Style) arrowtext.Style {
-	return arrowtext.Style{Decimal: cmp.Or(s.Decimal, fallback.Decimal), DateOrder: cmp.Or(s.DateOrder, fallback.DateOrder)}
+	s.Decimal, s.DateOrder = cmp.Or(s.Decimal, fallback.Decimal), cmp.Or(s.DateOrder, fallback.DateOrder)
+	return s
 }
 
 // usualDecimal returns the mark that the delimiter suggests for a value such as 1,234, or 0 if it leaves a doubt.
@@ -195,9 +208,14 @@ func (f *textFile) settle() error {
 			return fmt.Errorf("%s %w", describe(p.AmbiguousNumber), arrowtext.ErrAmbiguousNumber)
 		case p.AmbiguousDate.Text != "" && c.style.DateOrder == 0:
 			return fmt.Errorf("%s %w", describe(p.AmbiguousDate), arrowtext.ErrAmbiguousDate)
+		case c.Type.ID() == arrow.FLOAT64 && p.Rounded(c.style).Text != "":
+			f.opts.Note(describe(p.Rounded(c.style)) + " has more digits than a float64 keeps, and is rounded; a decimal column would keep them")
 		case f.opts.Style.Decimal == 0 && p.Style().Decimal == ',' && f.usualDecimal(",") != ',':
 			f.opts.Note(fmt.Sprintf("column %q is read with decimal commas (see --decimal and --schema)", c.Name))
 		}
+	}
+	for _, c := range f.columns {
+		c.evidence = nil
 	}
 	return nil
 }
@@ -210,4 +228,14 @@ func (f *textFile) fields() []arrow.Field {
 		}
 	}
 	return fields
+}
+
+func (f *textFile) rowNumbers() string {
+	if f.layout == nil || f.columns[0].filler || !arrow.IsInteger(f.columns[0].Type.ID()) {
+		return ""
+	}
+	if name := f.layout.header[0]; name != "" && name != "Unnamed: 0" { // what pandas calls it after reading it back
+		return ""
+	}
+	return f.columns[0].Name
 }

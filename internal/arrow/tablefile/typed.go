@@ -7,15 +7,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/arrio"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 	"github.com/apache/arrow-go/v18/arrow/memory"
-	"github.com/apache/arrow-go/v18/parquet"
-	"github.com/apache/arrow-go/v18/parquet/file"
-	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 )
@@ -43,15 +41,17 @@ func checkedSize(size int) int {
 
 // typedFile is a Parquet or Arrow file.
 type typedFile struct {
-	in      *input
-	opts    Options
-	format  string
-	schema  *arrow.Schema
-	batches arrio.Reader
+	in     *input
+	opts   Options
+	format string
+	schema *arrow.Schema
+	// start begins to read. It gets the target of each column, or nil for one that is left out.
+	start func(targets []*arrow.Field) (arrio.Reader, error)
 }
 
 func openTyped(in *input, format string, opts Options) (*typedFile, error) {
-	if len(opts.Nulls) > 0 || opts.Delimiter != 0 || opts.Encoding != "" || opts.Style != (arrowtext.Style{}) || opts.NoHeader || opts.HeaderLine > 0 {
+	if len(opts.Nulls) > 0 || opts.Delimiter != 0 || opts.Encoding != "" || opts.Style.Decimal != 0 || opts.Style.DateOrder != 0 ||
+		opts.NoHeader || opts.HeaderLine > 0 || opts.NoQuotes || opts.Quotes || opts.Escapes != 0 {
 		opts.Note("the flags for text files do not apply to " + format)
 	}
 	f := &typedFile{in: in, opts: opts, format: format}
@@ -64,14 +64,23 @@ func openTyped(in *input, format string, opts Options) (*typedFile, error) {
 // guard turns the errors and panics of the decoders into one kind of message.
 func (f *typedFile) guard(decode func() error) (err error) {
 	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%v", p)
-		}
 		if err != nil {
-			err = cmp.Or(f.in.ctx.Err(), fmt.Errorf("corrupt, truncated or unsupported %s data: %w", f.format, err))
+			err = cmp.Or(f.in.ctx.Err(), fmt.Errorf("corrupt, truncated or unsupported %s data, which the library arrow-go cannot read: %w", f.format, err))
 		}
 	}()
+	defer recoverAs(&err)
 	return decode()
+}
+
+// recoverAs, when deferred, turns the panic of a decoder into an error.
+func recoverAs(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("%v", p)
+	}
+}
+
+func (f *typedFile) use(schema *arrow.Schema, batches arrio.Reader) {
+	f.schema, f.start = schema, func([]*arrow.Field) (arrio.Reader, error) { return batches, nil }
 }
 
 func (f *typedFile) open() error {
@@ -87,7 +96,7 @@ func (f *typedFile) open() error {
 	if f.format == "arrow" && !bytes.HasPrefix(head, []byte(arrowFileMagic)) {
 		r, err := ipc.NewReader(content, options...)
 		if err == nil {
-			f.schema, f.batches = r.Schema(), wholeStream{r, content}
+			f.use(r.Schema(), wholeStream{r, content})
 		}
 		return err
 	}
@@ -101,7 +110,7 @@ func (f *typedFile) open() error {
 	}
 	r, err := ipc.NewFileReader(f.in.stored, options...)
 	if err == nil {
-		f.schema, f.batches = r.Schema(), r
+		f.use(r.Schema(), r)
 	}
 	return err
 }
@@ -123,29 +132,6 @@ func (s wholeStream) Read() (arrow.RecordBatch, error) {
 	return nil, cmp.Or(err, errors.New("more data follows the end of the stream; pass each stream as a file of its own"))
 }
 
-func (f *typedFile) openParquet() error {
-	properties := parquet.NewReaderProperties(&boundedAllocator{})
-	properties.BufferedStreamEnabled = true // pages in memory, not row groups
-	pq, err := file.NewParquetReader(f.in.stored, file.WithReadProps(properties))
-	if err != nil {
-		return err
-	}
-	rowBytes := int64(8*pq.MetaData().Schema.NumColumns() + 1)
-	for i := range pq.NumRowGroups() {
-		group := pq.MetaData().RowGroup(i)
-		rowBytes, f.in.rows = max(rowBytes, group.TotalByteSize()/max(group.NumRows(), 1)), f.in.rows+group.NumRows()
-	}
-	reader, err := pqarrow.NewFileReader(pq, pqarrow.ArrowReadProperties{BatchSize: min(batchBytes/rowBytes+1, 16<<10)}, &boundedAllocator{})
-	if err != nil {
-		return err
-	}
-	r, err := reader.GetRecordReader(f.in.ctx, nil, nil)
-	if err == nil {
-		f.schema, f.batches = r.Schema(), r
-	}
-	return err
-}
-
 func (f *typedFile) fields() []arrow.Field {
 	fields := f.schema.Fields()
 	for i := range fields {
@@ -157,19 +143,39 @@ func (f *typedFile) fields() []arrow.Field {
 	return fields
 }
 
+func (f *typedFile) rowNumbers() string {
+	for _, field := range f.schema.Fields() {
+		if strings.HasPrefix(field.Name, "__index_level_") && arrow.IsInteger(field.Type.ID()) {
+			return field.Name
+		}
+	}
+	return ""
+}
+
 func (f *typedFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error) error {
-	positions, err := bind(names(f.schema.Fields()), target, f.opts.IgnoreExtra)
+	positions, err := bind(f, target, f.opts)
+	if err != nil {
+		return err
+	}
+	targets := make([]*arrow.Field, len(positions))
+	for i, at := range positions {
+		if at >= 0 {
+			targets[i] = new(target.Field(at))
+		}
+	}
+	var batches arrio.Reader
+	err = f.guard(func() (err error) {
+		batches, err = f.start(targets)
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	for done := int64(0); f.in.ctx.Err() == nil; {
 		var batch arrow.RecordBatch
 		err := f.guard(func() (err error) {
-			if batch, err = f.batches.Read(); err == nil {
+			if batch, err = batches.Read(); err == nil {
 				return validate(batch)
-			}
-			if errors.Is(err, io.EOF) && done < f.in.rows {
-				return errTruncated
 			}
 			return err
 		})
@@ -180,7 +186,7 @@ func (f *typedFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) erro
 		}
 		const step = 64 << 10 // decoding dictionaries and runs can multiply the size of a batch
 		for from := int64(0); from < batch.NumRows(); from += step {
-			converted, badRow := convertBatch(batch.NewSlice(from, min(from+step, batch.NumRows())), positions, target)
+			converted, badRow := f.convertBatch(batch.NewSlice(from, min(from+step, batch.NumRows())), positions, target)
 			if err := emit(converted); err != nil {
 				return err
 			}
@@ -217,16 +223,37 @@ func withNullBuffers(d arrow.ArrayData) arrow.ArrayData {
 }
 
 // convertBatch returns the rows before the first that does not fit the target, and the reason.
-func convertBatch(batch arrow.RecordBatch, positions []int, target *arrow.Schema) (_ arrow.RecordBatch, first error) {
-	rows := batch.NumRows()
-	columns := make([]arrow.Array, target.NumFields())
-	for i, field := range target.Fields() {
-		var source arrow.Array = array.NewNull(int(rows))
+func (f *typedFile) convertBatch(batch arrow.RecordBatch, positions []int, target *arrow.Schema) (_ arrow.RecordBatch, first error) {
+	rows, changes := batch.NumRows(), f.in.changes
+	source := func(i int) arrow.Array {
 		if from := slices.Index(positions, i); from >= 0 {
-			source = batch.Column(from)
+			return batch.Column(from)
+		}
+		return array.NewNull(int(batch.NumRows()))
+	}
+	columns := make([]arrow.Array, target.NumFields())
+	var types *array.String
+	if slices.Contains(positions, changes.column) && changes.column >= 0 {
+		types, first = convertTypes(source(changes.column))
+		columns[changes.column], rows = types, int64(types.Len())
+	}
+	clear(changes.omitted)
+	for i, field := range target.Fields() {
+		if columns[i] != nil {
+			continue
+		}
+		conversion := arrowtext.Conversion{Epoch: f.opts.Style.Epoch}
+		if types != nil && !changes.key[i] {
+			conversion.Omitted = func(row int) bool {
+				if row >= types.Len() || !needsOnlyKey(types.Value(row)) {
+					return false
+				}
+				changes.omit(i, row)
+				return true
+			}
 		}
 		var err error
-		if columns[i], err = arrowtext.Convert(source, field); err != nil && int64(columns[i].Len()) < rows {
+		if columns[i], err = conversion.Convert(source(i), field); err != nil && int64(columns[i].Len()) < rows {
 			rows, first = int64(columns[i].Len()), fmt.Errorf("column %q: %w", field.Name, err)
 		}
 	}

@@ -1,0 +1,167 @@
+package tablefile
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/xuri/excelize/v2"
+	"github.com/xuri/nfp"
+)
+
+// cellFormat is what a number format says about the meaning of a number. How it rounds or decorates one is ignored.
+type cellFormat struct {
+	date, clock, elapsed bool
+	digits               int // of a format such as 00000, which keeps the leading zeros of a code
+}
+
+// cellFormats turns cells into text that has every digit and no ambiguity.
+type cellFormats struct {
+	byStyle  []cellFormat
+	from1904 bool
+	decimal  byte
+}
+
+func readCellFormats(f *excelize.File) (cellFormats, error) {
+	properties, err := f.GetWorkbookProps()
+	formats := cellFormats{from1904: properties.Date1904 != nil && *properties.Date1904}
+	if f.Styles == nil || f.Styles.CellXfs == nil {
+		return formats, err
+	}
+	custom := map[int]cellFormat{}
+	if f.Styles.NumFmts != nil {
+		for _, format := range f.Styles.NumFmts.NumFmt {
+			custom[format.NumFmtID] = customFormat(format.FormatCode)
+		}
+	}
+	for _, style := range f.Styles.CellXfs.Xf {
+		var id int
+		if style.NumFmtID != nil {
+			id = *style.NumFmtID
+		}
+		format, ok := custom[id]
+		if !ok {
+			format = builtInFormat(id)
+		}
+		formats.byStyle = append(formats.byStyle, format)
+	}
+	return formats, err
+}
+
+// builtInFormat knows the ids of ECMA-376, section 18.8.30. Those from 27 to 36 and from 50 on are East Asian and Thai.
+func builtInFormat(id int) cellFormat {
+	within := func(first, last int) bool { return id >= first && id <= last }
+	switch {
+	case id == 46 || id == 79:
+		return cellFormat{elapsed: true}
+	case id == 22 || id == 77:
+		return cellFormat{date: true, clock: true}
+	case within(18, 21), within(32, 33), within(45, 47), within(75, 80):
+		return cellFormat{clock: true}
+	case within(14, 17), within(27, 36), within(50, 58), within(71, 81):
+		return cellFormat{date: true}
+	}
+	return cellFormat{}
+}
+
+func customFormat(code string) (format cellFormat) {
+	if strings.Trim(code, "0") == "" {
+		return cellFormat{digits: len(code)}
+	}
+	parser := nfp.NumberFormatParser()
+	var month bool // or minute
+	for _, section := range parser.Parse(code) {
+		for _, token := range section.Items {
+			switch letters := strings.ToLower(token.TValue); {
+			case token.TType == nfp.TokenTypeElapsedDateTimes:
+				return cellFormat{elapsed: true}
+			case token.TType != nfp.TokenTypeDateTimes:
+			case strings.ContainsAny(letters, "hs/"):
+				format.clock = true
+			case strings.ContainsAny(letters, "yd"):
+				format.date = true
+			case strings.Contains(letters, "m"):
+				month = true
+			}
+		}
+	}
+	format.date = format.date || month && !format.clock
+	return format
+}
+
+func (f cellFormats) text(c cell, raw string) string {
+	if c.kind == "b" {
+		return strconv.FormatBool(raw == "1" || raw == "true")
+	}
+	number, err := strconv.ParseFloat(raw, 64)
+	if c.kind != "" && c.kind != "n" || err != nil {
+		return raw
+	}
+	var format cellFormat
+	if c.style >= 0 && c.style < len(f.byStyle) {
+		format = f.byStyle[c.style]
+	}
+	const endOfDates = 2_958_466 // 10000-01-01
+	switch size := math.Abs(number); {
+	case format.elapsed && size < endOfDates, format.clock && !format.date && number >= 0 && number < 1:
+		return elapsedText(number)
+	case (format.date || format.clock) && size < endOfDates:
+		return f.dateText(number, format.clock)
+	case strings.Trim(raw, "-0123456789") == "": // it may have more digits than a float64
+		if number >= 0 {
+			raw = strings.Repeat("0", max(0, format.digits-len(raw))) + raw
+		}
+		return raw
+	case size >= 1e15 || size != 0 && size < 1e-6:
+		raw = strconv.FormatFloat(number, 'e', -1, 64)
+	default:
+		raw = strconv.FormatFloat(number, 'f', -1, 64)
+	}
+	return strings.Replace(raw, ".", string(f.decimal), 1)
+}
+
+const millisPerDay = 24 * 60 * 60 * 1000 // spreadsheets resolve no finer time
+
+func elapsedText(days float64) string {
+	millis, sign := int64(math.Round(math.Abs(days)*millisPerDay)), ""
+	if days < 0 {
+		sign = "-"
+	}
+	return fmt.Sprintf("%s%02d:%s", sign, millis/3_600_000, time.UnixMilli(millis).UTC().Format("04:05.999"))
+}
+
+func (f cellFormats) dateText(days float64, clock bool) string {
+	const epoch1900, epoch1904 = 25569, 24107 // the serial numbers of 1970-01-01
+	millis := int64(math.Round(days * millisPerDay))
+	switch {
+	case f.from1904:
+		millis -= epoch1904 * millisPerDay
+	case days >= 1 && days < 60: // Excel counts 29 February 1900
+		millis -= (epoch1900 - 1) * millisPerDay
+	default:
+		millis -= epoch1900 * millisPerDay
+	}
+	if !clock && millis%millisPerDay == 0 {
+		return time.UnixMilli(millis).UTC().Format(time.DateOnly)
+	}
+	return time.UnixMilli(millis).UTC().Format("2006-01-02T15:04:05.999")
+}
+
+// asDisplayed rounds a fraction to the 15 digits that a spreadsheet shows: it computes 1.1 * 3 as 3.3000000000000003.
+func asDisplayed(text string, mark byte) string {
+	const digits = 15
+	if len(text) <= digits || strings.IndexByte(text, mark) < 0 {
+		return text
+	}
+	number, err := strconv.ParseFloat(strings.Replace(text, string(mark), ".", 1), 64)
+	if err != nil || strings.Replace(strconv.FormatFloat(number, 'f', -1, 64), ".", string(mark), 1) != text {
+		return text
+	}
+	rounded := strconv.FormatFloat(number, 'g', digits, 64)
+	if len(rounded) > digits-3 { // no run of zeros or nines has ended, so the digits may be meant
+		return text
+	}
+	return strings.Replace(rounded, ".", string(mark), 1)
+}

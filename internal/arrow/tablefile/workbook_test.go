@@ -1,0 +1,112 @@
+package tablefile
+
+import (
+	"archive/zip"
+	"bytes"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/xuri/excelize/v2"
+)
+
+// workbookOf returns a workbook whose first sheet has the rows, after edit has changed it.
+func workbookOf(t *testing.T, rows [][]any, edit func(*excelize.File)) string {
+	f := excelize.NewFile()
+	for i, row := range rows {
+		require.NoError(t, f.SetSheetRow("Sheet1", fmt.Sprint("A", i+1), &row))
+	}
+	edit(f)
+	out, err := f.WriteToBuffer()
+	require.NoError(t, err)
+	require.NoError(t, f.Close())
+	return out.String()
+}
+
+func TestCellsKeepTheirValuesWhateverTheirFormat(t *testing.T) {
+	data := workbookOf(t, [][]any{
+		{"Prices"}, {},
+		{"code", "zip", "price", "ok", "day", "at", "time", "took", "note"},
+		{"007", 1067, 1234.567, true, 46085, time.Date(2026, 3, 4, 0, 0, 0, 0, time.UTC), 0.5, 1.5, "a\tb\n\"\\N\""},
+		{"8", 10115, 1e-7, false, 59, time.Date(2026, 3, 4, 22, 30, 15, 0, time.UTC), 0.25, 0.5},
+	}, func(f *excelize.File) {
+		for column, code := range map[string]string{"B": "00000", "C": `#,##0.0 "days"`, "E": "dd/mm/yy", "G": "h:mm AM/PM", "H": "[h]:mm"} {
+			style, err := f.NewStyle(&excelize.Style{CustomNumFmt: &code})
+			require.NoError(t, err)
+			require.NoError(t, f.SetCellStyle("Sheet1", column+"4", column+"5", style))
+		}
+	})
+	out, schema, err := convert(t, data, "", "csv", Options{})
+	require.NoError(t, err)
+	require.Equal(t, "code string, zip string, price float64, ok bool, day date, at timestamp(us), time time(us), took string, note string", schema)
+	require.Equal(t, `code,zip,price,ok,day,at,time,took,note
+007,01067,1234.567,true,2026-03-04,2026-03-04T00:00:00,12:00:00.000000,36:00:00,"a	b
+""\N"""
+8,10115,1e-07,false,1900-02-28,2026-03-04T22:30:15,06:00:00.000000,12:00:00,
+`, out)
+	_, _, err = convert(t, data, "zip int16, price int8", "csv", Options{IgnoreExtra: true})
+	require.ErrorContains(t, err, `line 4, column "price"`)
+}
+
+func TestAComputedAmountFitsADecimalColumn(t *testing.T) {
+	data := workbookOf(t, [][]any{{"a", "b"}, {3.3000000000000003, 3.3000000000000003}}, func(*excelize.File) {})
+	out, _, err := convert(t, data, "a decimal(9, 2), b float64", "csv", Options{})
+	require.NoError(t, err)
+	require.Equal(t, "a,b\n3.30,3.3000000000000003\n", out)
+}
+
+func TestASheetIsChosenAndWhatIsLeftOutIsReported(t *testing.T) {
+	data := workbookOf(t, nil, func(f *excelize.File) {
+		for _, name := range []string{"Hidden", "March", "April"} {
+			_, err := f.NewSheet(name)
+			require.NoError(t, err)
+			require.NoError(t, f.SetSheetCol(name, "B2", &[]any{"month", name}))
+		}
+		require.NoError(t, f.SetSheetVisible("Hidden", false))
+		require.NoError(t, f.SetCellFormula("March", "A3", "1+1"))
+		require.NoError(t, f.MergeCell("March", "B3", "B4"))
+	})
+	for sheet, want := range map[string]string{"": "March", "april": "April", "2": "Hidden"} {
+		var notes string
+		out, _, err := convert(t, data, "", "csv", Options{Sheet: sheet, Note: func(s string) { notes += s }})
+		require.NoError(t, err)
+		require.Equal(t, "month\n"+want+"\n", out)
+		if sheet == "" {
+			require.Regexp(t, `"B3:B4".*only the sheet "March" is read`, notes)
+		}
+	}
+	_, _, err := convert(t, data, "", "csv", Options{Sheet: "May"})
+	require.ErrorContains(t, err, `"March", "April"`)
+}
+
+func TestADamagedSheetIsRefusedAndAMissingResultReported(t *testing.T) {
+	data := workbookOf(t, [][]any{{"a", "b"}, {1, 2}, {3, 4}}, func(*excelize.File) {})
+	edited := func(edit func(string) string) string {
+		archive, err := zip.NewReader(strings.NewReader(data), int64(len(data)))
+		require.NoError(t, err)
+		var out bytes.Buffer
+		w := zip.NewWriter(&out)
+		for _, f := range archive.File {
+			r, _ := f.Open()
+			content, _ := io.ReadAll(r)
+			if strings.HasSuffix(f.Name, "sheet1.xml") {
+				content = []byte(edit(string(content)))
+			}
+			part, _ := w.Create(f.Name)
+			_, _ = part.Write(content)
+		}
+		require.NoError(t, w.Close())
+		return out.String()
+	}
+	_, _, err := convert(t, edited(func(s string) string { return strings.Split(s, `<row r="3"`)[0] }), "", "csv", Options{})
+	require.ErrorContains(t, err, "unexpected EOF")
+
+	var notes string
+	out, _, err := convert(t, edited(strings.NewReplacer("<v>4</v>", "<f>A3+1</f>").Replace), "", "csv", Options{Note: func(s string) { notes += s }})
+	require.NoError(t, err)
+	require.Equal(t, "a,b\n1,2\n3,\n", out)
+	require.Contains(t, notes, "cell B3")
+}
