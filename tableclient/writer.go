@@ -80,6 +80,7 @@ type bucketWriter struct {
 type sentBatch struct {
 	frame *flightrpc.Frame // without its sequence number
 	rows  int64
+	info  protocol.PutBatch // likewise
 }
 
 // NewWriter returns a writer for an existing table, in its current schema. ctx bounds the writer's whole life.
@@ -119,18 +120,28 @@ func (w *Writer) addBuckets(table *protocol.Table) {
 }
 
 // Write sends a copy of rows, which are durable after the next Flush or Close. Columns are matched by name. Missing ones
-// are null in a log table and keep their value in a primary-key table. Any error is final for the writer.
+// are null in a log table and keep their value in a primary-key table. There, a column [protocol.ChangeColumn] gives each
+// row a change type: -D deletes, -U is ignored, and +I and +U upsert. Any error is final for the writer.
 //
 // The writer keeps its version of the table's schema until rows do not fit it. Values for a column that was dropped
 // meanwhile are refused with the code Aborted.
-func (w *Writer) Write(rows arrow.RecordBatch) error {
+func (w *Writer) Write(rows arrow.RecordBatch) error { return w.WritePatches(rows, nil) }
+
+// WritePatches is Write for a primary-key table, with rows that each lack other columns. Where omitted[column][row] is
+// true, the stored value stays and the one in rows is ignored, though it must fit the column. Missing flags are false.
+func (w *Writer) WritePatches(rows arrow.RecordBatch, omitted map[string][]bool) error {
 	if w.err != nil {
 		return w.err
 	}
-	started, err := w.write(rows)
+	rows, types, err := w.cutChanges(rows)
+	if err != nil {
+		w.err = err
+		return err
+	}
+	started, err := w.write(rows, types, omitted)
 	if errors.Is(err, arrowcast.ErrMismatch) && !started {
 		if err = w.refreshSchema(rows.Schema()); err == nil {
-			_, err = w.write(rows)
+			_, err = w.write(rows, types, omitted)
 		}
 	}
 	if errors.Is(err, arrowcast.ErrMismatch) || errors.Is(err, arrowbatch.ErrTooLarge) {
@@ -141,13 +152,17 @@ func (w *Writer) Write(rows arrow.RecordBatch) error {
 }
 
 // write reports whether it has started to send the rows.
-func (w *Writer) write(rows arrow.RecordBatch) (started bool, err error) {
+func (w *Writer) write(rows arrow.RecordBatch, types []byte, omitted map[string][]bool) (started bool, err error) {
 	if err := w.adopt(rows.Schema()); err != nil {
+		return false, err
+	}
+	marks, err := w.newMarks(w.converter.Schema(), int(rows.NumRows()), types, omitted)
+	if err != nil {
 		return false, err
 	}
 	err = w.converter.Each(rows, func(part arrow.RecordBatch) error {
 		started = true
-		return w.route(part)
+		return w.route(part, marks)
 	})
 	return started, err
 }
@@ -167,10 +182,10 @@ func (w *Writer) adopt(input *arrow.Schema) error {
 	return err
 }
 
-func (w *Writer) route(rows arrow.RecordBatch) error {
-	groups, err := w.router.Route(rows)
-	if err == nil && w.options.Delete { // a delete creates no partition
-		groups, err = w.inExistingPartitions(groups)
+func (w *Writer) route(rows arrow.RecordBatch, marks *rowMarks) error {
+	groups, err := w.router.Route(marks.attach(rows))
+	if err == nil && (w.options.Delete || marks != nil) { // a delete creates no partition
+		groups, err = w.inExistingPartitions(groups, marks)
 	}
 	if err != nil {
 		return err
@@ -180,22 +195,25 @@ func (w *Writer) route(rows arrow.RecordBatch) error {
 		if err != nil {
 			return err
 		}
-		messages, err := w.router.Split(group.Rows, w.table.Schema())
+		rows, info := marks.detach(group.Rows)
+		messages, err := w.router.Split(rows, w.table.Schema())
 		if err != nil {
 			return err
 		}
+		var from int64
 		for _, m := range messages {
-			if err := w.send(b, m); err != nil {
+			if err := w.send(b, m, info.Slice(from, from+m.Rows, rows.NumRows())); err != nil {
 				return err
 			}
+			from += m.Rows
 		}
 	}
 	return nil
 }
 
 // inExistingPartitions leaves out the keys whose partition does not exist, and counts them as deleted.
-func (w *Writer) inExistingPartitions(groups []routing.Group) ([]routing.Group, error) {
-	unknown := func(g routing.Group) bool { return w.buckets[g.Target] == nil }
+func (w *Writer) inExistingPartitions(groups []routing.Group, marks *rowMarks) ([]routing.Group, error) {
+	unknown := func(g routing.Group) bool { return w.buckets[g.Target] == nil && !w.needsPartition(g.Rows, marks) }
 	if !slices.ContainsFunc(groups, unknown) {
 		return groups, nil
 	}
@@ -236,7 +254,7 @@ func (w *Writer) bucket(target routing.Target) (*bucketWriter, error) {
 	return w.buckets[target], nil
 }
 
-func (w *Writer) send(b *bucketWriter, m arrowbatch.Message) error {
+func (w *Writer) send(b *bucketWriter, m arrowbatch.Message, info protocol.PutBatch) error {
 	m, err := m.Recompress(w.codec)
 	switch {
 	case err != nil:
@@ -255,7 +273,7 @@ func (w *Writer) send(b *bucketWriter, m arrowbatch.Message) error {
 	if err := w.await(b, maxInFlight-1); err != nil {
 		return err
 	}
-	b.inFlight = append(b.inFlight, sentBatch{frame, m.Rows})
+	b.inFlight = append(b.inFlight, sentBatch{frame, m.Rows, info})
 	w.bytes += frame.Size()
 	b.transmit()
 	return nil
@@ -264,8 +282,9 @@ func (w *Writer) send(b *bucketWriter, m arrowbatch.Message) error {
 // transmit numbers and sends the batches that the stream lacks, as far as the server would recognise them in a retry.
 func (b *bucketWriter) transmit() {
 	for ; b.stream != nil && b.sent < min(len(b.inFlight), maxInFlight); b.sent++ {
-		frame := *b.inFlight[b.sent].frame
-		frame.Metadata = flightrpc.JSON(protocol.PutBatch{Sequence: new((b.sequence + int32(b.sent)) & math.MaxInt32)})
+		frame, info := *b.inFlight[b.sent].frame, b.inFlight[b.sent].info
+		info.Sequence = new((b.sequence + int32(b.sent)) & math.MaxInt32)
+		frame.Metadata = flightrpc.JSON(info)
 		b.stream.Send(&frame)
 	}
 }
@@ -280,11 +299,12 @@ func (w *Writer) halve(b *bucketWriter) error {
 	}
 	var halves [2]sentBatch
 	for i := range int64(2) {
-		m, err := arrowbatch.NewMessage(rows.NewSlice(whole.rows*i/2, whole.rows*(i+1)/2), w.codec)
+		from, to := whole.rows*i/2, whole.rows*(i+1)/2
+		m, err := arrowbatch.NewMessage(rows.NewSlice(from, to), w.codec)
 		if err != nil {
 			return err
 		}
-		halves[i] = sentBatch{flightrpc.BatchFrame(m, nil), m.Rows}
+		halves[i] = sentBatch{flightrpc.BatchFrame(m, nil), m.Rows, whole.info.Slice(from, to, whole.rows)}
 	}
 	b.inFlight = slices.Replace(b.inFlight, 0, 1, halves[:]...)
 	w.bytes += halves[0].frame.Size() + halves[1].frame.Size() - whole.frame.Size()

@@ -58,6 +58,24 @@ type PutBatch struct {
 	Sequence *int32 `json:"batch_sequence,omitempty"`
 	// Changes has one change type per row.
 	Changes []byte `json:"changes,omitempty"`
+	// Omitted has a bitmap of [OmittedBytes] bytes per row, least significant bit first. For a primary-key table, a set bit
+	// means that the row lacks that column of the batch, whose value is then ignored.
+	Omitted []byte `json:"omitted,omitempty"`
+}
+
+// OmittedBytes returns the size of one row's bitmap in PutBatch.Omitted.
+func OmittedBytes(columns int) int { return (columns + 7) / 8 }
+
+// Slice returns the metadata for the rows from one index up to another, of a batch of so many rows.
+func (b PutBatch) Slice(from, to, rows int64) PutBatch {
+	if b.Changes != nil {
+		b.Changes = b.Changes[from:to]
+	}
+	if b.Omitted != nil {
+		width := int64(len(b.Omitted)) / rows
+		b.Omitted = b.Omitted[from*width : to*width]
+	}
+	return b
 }
 
 // Appended acknowledges a batch of [OpAppend]. LastOffset is below FirstOffset if nothing changed.

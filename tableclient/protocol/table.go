@@ -67,6 +67,10 @@ type Options struct {
 	// Merge is the merge rule. If empty, it follows from VersionColumn and Aggregates, or is [MergeLast].
 	Merge         string `json:"merge,omitempty"`
 	VersionColumn string `json:"version_column,omitempty"`
+	// VersionedDeletes makes a delete compete by VersionColumn as a row does. Its version is remembered for DeleteRetentionMs, by
+	// default 7 days, so that a late row that is not newer stays deleted.
+	VersionedDeletes  bool  `json:"versioned_deletes,omitempty"`
+	DeleteRetentionMs int64 `json:"delete_retention_ms,omitempty"`
 	// Aggregates maps column names to "sum", "min" or "max".
 	Aggregates map[string]string `json:"aggregates,omitempty"`
 }

@@ -3,9 +3,9 @@ package rowcmd
 import (
 	"errors"
 	"io"
-	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,7 +18,7 @@ import (
 // inputFlags say how to read files.
 type inputFlags struct {
 	tablefile.Options
-	delimiter, decimal, dateOrder string
+	delimiter, decimal, dateOrder, escapes, epoch string
 }
 
 func addInputFlags(c *cobra.Command) *inputFlags {
@@ -32,10 +32,16 @@ func addInputFlags(c *cobra.Command) *inputFlags {
 	flags.Int64Var(&f.HeaderLine, "header-line", 0, "the column names are on line `N`; lines above it are skipped (default detected)")
 	flags.BoolVar(&f.NoHeader, "no-header", false, "there are no column names; fields are in the table's order")
 	flags.BoolVar(&f.NoQuotes, "no-quotes", false, "quotation marks are ordinary characters")
+	flags.BoolVar(&f.Quotes, "quotes", false, "in TSV, quotation marks enclose a value even if it looks like several rows")
+	flags.StringVar(&f.escapes, "escapes", "", "where a backslash escapes the next character (default nowhere, unless the file is malformed then)")
+	flags.StringVar(&f.epoch, "epoch", "", "numbers in timestamp and date columns count this unit from 1970")
+	flags.StringVar(&f.Sheet, "sheet", "", "the sheet of a workbook, by name or number (default the first visible one with values)")
+	flags.BoolVar(&f.NoFolderColumns, "no-folder-columns", false, "do not take columns from folders that are named like region=north")
 	flags.BoolVar(&f.KeepBlankRows, "keep-blank-rows", false, "store rows without any value as nulls")
 	flags.BoolVar(&f.IgnoreExtra, "ignore-extra", false, "leave out columns that the table lacks")
 	for flag, value := range map[string]string{
 		"format": "FORMAT", "null": "TEXT", "encoding": "NAME", "delimiter": "CHARACTER", "decimal": "point|comma", "date-order": "dmy|mdy",
+		"escapes": "none|quotes|all", "epoch": "s|ms|us|ns", "sheet": "NAME",
 	} {
 		cli.NameValue(flags, flag, value)
 	}
@@ -50,6 +56,8 @@ func formatName(word string) string {
 		return "jsonl"
 	case "ipc", "arrows", "feather":
 		return "arrow"
+	case "xlsm":
+		return "xlsx"
 	}
 	return word
 }
@@ -60,6 +68,8 @@ func (f *inputFlags) options(c *cobra.Command) (tablefile.Options, error) {
 	o.Note = func(text string) { c.PrintErrln(render.Text(text)) }
 	o.Style.Decimal = map[string]byte{"point": '.', ".": '.', "comma": ',', ",": ','}[f.decimal]
 	o.Style.DateOrder = map[string]arrowtext.DateOrder{"dmy": arrowtext.DayFirst, "mdy": arrowtext.MonthFirst}[strings.ToLower(f.dateOrder)]
+	o.Style.Epoch = map[string]time.Duration{"s": time.Second, "ms": time.Millisecond, "us": time.Microsecond, "ns": time.Nanosecond}[f.epoch]
+	o.Escapes = map[string]tablefile.Escapes{"none": tablefile.EscapesNone, "quotes": tablefile.EscapesQuotes, "all": tablefile.EscapesAll}[f.escapes]
 	if f.delimiter == `\t` || f.delimiter == "tab" {
 		o.Delimiter = '\t'
 	} else if len(f.delimiter) == 1 && !strings.ContainsAny(f.delimiter, "\"\r\n") {
@@ -72,18 +82,21 @@ func (f *inputFlags) options(c *cobra.Command) (tablefile.Options, error) {
 		return o, cli.Usagef(c, "--decimal is point or comma, not %q", f.decimal)
 	case f.dateOrder != "" && o.Style.DateOrder == 0:
 		return o, cli.Usagef(c, "--date-order is dmy or mdy, not %q", f.dateOrder)
+	case f.epoch != "" && o.Style.Epoch == 0:
+		return o, cli.Usagef(c, "--epoch is s, ms, us or ns, not %q", f.epoch)
+	case f.escapes != "" && o.Escapes == 0:
+		return o, cli.Usagef(c, "--escapes is none, quotes or all, not %q", f.escapes)
 	case f.delimiter != "" && o.Delimiter == 0:
 		return o, cli.Usagef(c, "--delimiter is one ASCII character or tab, not %q", f.delimiter)
 	case c.Flags().Changed("header-line") && o.HeaderLine < 1:
 		return o, cli.Usagef(c, "--header-line counts from 1")
 	}
-	return o, nil
+	return o, cli.Exclusive(c, "quotes", "no-quotes")
 }
 
 // inputs are examined files.
 type inputs struct {
-	files   []*tablefile.File
-	closers []io.Closer
+	files []*tablefile.File
 }
 
 // open examines every file before any is written, so that most mistakes store nothing. No path, or "-", is standard input.
@@ -92,30 +105,55 @@ func (in *inputs) open(c *cobra.Command, paths []string, opts tablefile.Options)
 		paths = []string{"-"}
 	}
 	for i, path := range paths {
-		name, r := "standard input", c.InOrStdin()
-		switch stdin, _ := r.(io.Writer); {
+		var err error
+		switch {
 		case path != "-":
-			f, err := os.Open(path)
-			if err != nil {
-				return err
-			}
-			name, r, in.closers = path, f, append(in.closers, f)
+			err = in.openPath(c, path, opts)
 		case slices.Index(paths, "-") < i:
-			return errors.New("standard input can be read only once")
-		case render.IsTerminal(stdin):
-			c.PrintErrln("reading rows from the terminal; end with Ctrl-D")
+			err = errors.New("standard input can be read only once")
+		default:
+			if stdin, _ := c.InOrStdin().(io.Writer); render.IsTerminal(stdin) {
+				c.PrintErrln("reading rows from the terminal; end with Ctrl-D")
+			}
+			err = in.add(tablefile.Open(c.Context(), "standard input", c.InOrStdin(), opts))
 		}
-		file, err := tablefile.Open(c.Context(), name, r, opts)
 		if err != nil {
 			return err
 		}
-		in.files, in.closers = append(in.files, file), append(in.closers, file)
 	}
 	return nil
 }
 
+// openPath opens a file, or those of a directory. What holds for several of them is noted for the first.
+func (in *inputs) openPath(c *cobra.Command, path string, opts tablefile.Options) error {
+	note, noted := opts.Note, map[string]bool{}
+	paths, err := tablefile.List(path, note)
+	if err != nil {
+		return err
+	}
+	for _, p := range paths {
+		opts.Note = func(text string) {
+			if about := strings.TrimPrefix(text, p.Name); !noted[about] || strings.ContainsAny(about, "0123456789") {
+				noted[about] = true
+				note(text)
+			}
+		}
+		if err := in.add(tablefile.OpenPath(c.Context(), p, opts)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (in *inputs) add(file *tablefile.File, err error) error {
+	if err == nil {
+		in.files = append(in.files, file)
+	}
+	return err
+}
+
 func (in *inputs) close() {
-	for _, c := range in.closers {
-		_ = c.Close() // they were only read
+	for _, f := range in.files {
+		_ = f.Close() // they were only read
 	}
 }

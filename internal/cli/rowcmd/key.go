@@ -81,7 +81,8 @@ func NewDelete() *cobra.Command {
 		Use:   "delete TABLE KEY...",
 		Short: "Delete rows by primary key",
 		Long: `Delete the row with a primary key, given as one value for each key column, or the rows whose keys are in a file. A key without a
-row is no error. The file is read as by 'tidemark write'; its other columns are ignored.`,
+row is no error. The file is read as by 'tidemark write'; its other columns are ignored, except the version column of a table
+with --versioned-deletes.`,
 		Example: "  tidemark delete users 42\n  tidemark delete users --keys closed-accounts.csv",
 		Args:    cli.AtLeastOne("TABLE"),
 	}
@@ -106,6 +107,10 @@ row is no error. The file is read as by 'tidemark write'; its other columns are 
 			opts.IgnoreExtra = true
 			for _, name := range table.Options.PrimaryKey {
 				fields, _ := table.Schema().FieldsByName(name)
+				opts.Declared = append(opts.Declared, fields...)
+			}
+			if table.Options.VersionedDeletes {
+				fields, _ := table.Schema().FieldsByName(table.Options.VersionColumn)
 				opts.Declared = append(opts.Declared, fields...)
 			}
 			w := &writing{Command: c, delete: true, client: client, meter: newMeter(c.ErrOrStderr())}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/tablefile"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
@@ -35,11 +36,11 @@ const trickleRows = 1000
 // NewWrite returns the command `tidemark write`.
 func NewWrite() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "write TABLE [FILE...]",
-		Short: "Write CSV, TSV, JSON, Parquet or Arrow files to a table",
-		Long: `Write files, or standard input, to a table. They may be compressed with gzip, zstd, bzip2 or zip. Format, delimiter, header line
-and the spelling of numbers and dates are detected; columns are matched by name. A table with a primary key updates the columns
-that the file has.
+		Use:   "write TABLE [FILE|DIRECTORY...]",
+		Short: "Write CSV, TSV, JSON, Parquet, Arrow or .xlsx files to a table",
+		Long: `Write files, directories or standard input to a table. Files may be compressed with gzip, zstd, bzip2 or zip. Format, delimiter,
+header line and the spelling of numbers and dates are detected; columns are matched by name, and folders such as region=north add
+one. A table with a primary key updates the columns that the file has, and applies a column _change as 'read --changes' writes it.
 
 Rows are durable when the command ends. At a bad row it stops and says how many rows were stored; --dry-run finds it beforehand.
 
@@ -47,6 +48,8 @@ Rows are durable when the command ends. At a bad row it stops and says how many 
 		Example: `  tidemark write flights flights.csv --create --null NA
   tidemark write prices prices.csv --create --schema 'zip string, price decimal(9, 2)'
   tidemark write users users.parquet --create --primary-key id
+  tidemark write sales sales/ --create --partition-by region
+  tidemark read users --changes --format arrow | tidemark write users_copy
   tail -f events.jsonl | tidemark write events`,
 		Args: cli.AtLeastOne("TABLE"),
 	}
@@ -54,6 +57,7 @@ Rows are durable when the command ends. At a bad row it stops and says how many 
 	w := &writing{Command: c, definition: tablecmd.AddDefinition(c, "with --create, use these columns' types instead of inferring them")}
 	c.Flags().BoolVar(&w.create, "create", false, "create the table if it is missing, with types inferred from all rows")
 	c.Flags().BoolVar(&w.dryRun, "dry-run", false, "check every row, but create and store nothing")
+	c.Flags().BoolVar(&input.Patch, "patch", false, "with a primary key, a key that a JSON line lacks keeps its stored value")
 	c.ValidArgsFunction = server.CompleteTable
 	c.RunE = func(c *cobra.Command, args []string) error {
 		opts, err := input.options(c)
@@ -67,7 +71,7 @@ Rows are durable when the command ends. At a bad row it stops and says how many 
 			return err
 		}
 		return server.With(c, func(ctx context.Context, client *tableclient.Client) error {
-			w.client, w.meter = client, newMeter(c.ErrOrStderr())
+			w.client, w.meter, w.epoch = client, newMeter(c.ErrOrStderr()), opts.Style.Epoch != 0
 			defer w.inputs.close()
 			table, err := w.prepare(ctx, args[0], args[1:], declared, opts)
 			if err == nil {
@@ -87,11 +91,15 @@ type writing struct {
 	client                 *tableclient.Client
 	inputs                 inputs
 	meter                  *meter
+	epoch                  bool                // --epoch was given
+	missing                bool                // the table is still to be created
+	created                string              // its name, if this run has created it
+	writer                 *tableclient.Writer // nil before the first row
 	stored                 int64
 	uncertain              bool // rows were in flight when the connection failed
 }
 
-// prepare examines the files and finds or creates the table.
+// prepare examines the files and returns the table, or the one to create.
 func (w *writing) prepare(ctx context.Context, name string, paths []string, declared *arrow.Schema, opts tablefile.Options) (*protocol.Table, error) {
 	if database, topic := protocol.SplitName(name); database == protocol.KafkaDatabase {
 		return nil, fmt.Errorf("%s is read-only; write to the topic with 'tidemark produce %s'", name, topic)
@@ -108,7 +116,7 @@ func (w *writing) prepare(ctx context.Context, name string, paths []string, decl
 			w.PrintErrf("%s exists; writing to it\n", render.Text(name))
 		}
 		opts.Declared = table.Schema().Fields()
-		return table, w.inputs.open(w.Command, paths, opts)
+		return table, w.openInputs(table.Options, paths, opts)
 	case status.Code(err) != codes.NotFound:
 		return nil, err
 	case !w.create:
@@ -117,27 +125,50 @@ func (w *writing) prepare(ctx context.Context, name string, paths []string, decl
 		opts.Declared = declared.Fields()
 	}
 	opts.Infer = true
-	if err := w.inputs.open(w.Command, paths, opts); err != nil {
+	if err := w.openInputs(w.definition.Options(), paths, opts); err != nil {
 		return nil, err
 	}
 	schema, err := tablefile.Schema(w.inputs.files...)
 	if err != nil {
 		return nil, err
 	}
+	w.missing = true
+	table = &protocol.Table{Name: name, Options: w.definition.Options(), Schemas: []protocol.Schema{{Schema: schema}}}
 	if w.dryRun {
-		table = &protocol.Table{Name: name, Options: w.definition.Options(), Schemas: []protocol.Schema{{Schema: schema}}}
 		return table, tablecmd.PrintSchema(w.OutOrStdout(), schema)
 	}
-	if table, err = w.definition.Create(ctx, w.client, name, schema); status.Code(err) == codes.AlreadyExists { // by another writer
-		if table, err = w.client.DescribeTable(ctx, name); err == nil {
-			return table, w.definition.Check(table, declared)
+	return table, nil
+}
+
+func (w *writing) openInputs(table protocol.Options, paths []string, opts tablefile.Options) error {
+	if opts.Patch && len(table.PrimaryKey) == 0 {
+		return cli.Usagef(w.Command, "--patch needs a table with a primary key")
+	}
+	opts.Key = table.PrimaryKey
+	return w.inputs.open(w.Command, paths, opts)
+}
+
+// createMissing is called only when there is a row to store, or no error is left to find, so that a refused input leaves no table.
+func (w *writing) createMissing(ctx context.Context, planned *protocol.Table) error {
+	if !w.missing || w.dryRun {
+		return nil
+	}
+	w.missing = false
+	table, err := w.definition.Create(ctx, w.client, planned.Name, planned.Schema())
+	if status.Code(err) == codes.AlreadyExists { // by another writer
+		if table, err = w.client.DescribeTable(ctx, planned.Name); err != nil {
+			return err
 		}
+		declared, _ := w.definition.Schema(w.Command) // it was parsed before
+		return w.definition.Check(table, declared)
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
-	w.Printf("created %s\n", render.Text(name))
-	return table, tablecmd.PrintSchema(w.OutOrStdout(), table.Schema())
+	w.created = planned.Name
+	w.meter.erase()
+	w.Printf("created %s\n", render.Text(planned.Name))
+	return tablecmd.PrintSchema(w.OutOrStdout(), table.Schema())
 }
 
 func fileExists(path string) bool {
@@ -145,64 +176,100 @@ func fileExists(path string) bool {
 	return err == nil
 }
 
-// target returns the columns that a file is converted to.
-func (w *writing) target(table *protocol.Table, file *tablefile.File) (*arrow.Schema, error) {
-	key := table.Options.PrimaryKey
-	missing, err := file.Missing(table.Schema())
-	if len(missing) > 0 && len(key) == 0 {
-		w.PrintErrf("columns that the input lacks are null: %s\n", render.Text(strings.Join(missing, ", ")))
+// target returns the columns that a file is converted to, and the table's that it lacks.
+func (w *writing) target(table *protocol.Table, file *tablefile.File) (*arrow.Schema, []string, error) {
+	key, schema := table.Options.PrimaryKey, w.inputSchema(table)
+	missing, err := file.Missing(schema)
+	fields := schema.Fields()
+	for i, f := range fields {
+		unsent := len(key) > 0 && slices.Contains(missing, f.Name)
+		fields[i].Nullable = (f.Nullable || unsent) && !slices.Contains(key, f.Name)
 	}
-	var fields []arrow.Field
-	for _, f := range table.Schema().Fields() {
-		inKey, unsent := slices.Contains(key, f.Name), len(key) > 0 && slices.Contains(missing, f.Name)
-		if f.Nullable = (f.Nullable || unsent) && !inKey; inKey || !w.delete {
-			fields = append(fields, f)
-		}
-	}
-	return arrow.NewSchema(fields, nil), err
+	return arrow.NewSchema(fields, nil), missing, err
 }
 
 func (w *writing) writeAll(ctx context.Context, table *protocol.Table) (err error) {
-	targets := make([]*arrow.Schema, len(w.inputs.files))
-	for i, file := range w.inputs.files {
-		if targets[i], err = w.target(table, file); err != nil {
+	noted := map[string]bool{"": true}
+	for _, file := range w.inputs.files {
+		_, missing, err := w.target(table, file)
+		if err != nil {
 			return err
 		}
+		if text := strings.Join(missing, ", "); !noted[text] && len(table.Options.PrimaryKey) == 0 {
+			noted[text] = true
+			w.PrintErrf("columns that the input lacks are null: %s\n", render.Text(text))
+		}
 		w.meter.total += file.Rows()
+	}
+	if w.epoch && !slices.ContainsFunc(table.Schema().Fields(), mayHoldTime) {
+		return cli.Usagef(w.Command, "--epoch needs a timestamp or date column; with --create, declare one as in --schema 'at timestamptz'")
 	}
 	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, cancel) })()
-	for i, file := range w.inputs.files {
-		if err := w.writeFile(sending, table, file, targets[i]); err != nil {
-			return err
-		}
+	for i := 0; i < len(w.inputs.files) && err == nil; i++ {
+		err = w.writeFile(sending, table, w.inputs.files[i])
 	}
-	return nil
-}
-
-func (w *writing) writeFile(ctx context.Context, table *protocol.Table, file *tablefile.File, target *arrow.Schema) error {
-	if w.dryRun {
-		return file.Read(target, func(rows arrow.RecordBatch) error { w.meter.add(rows.NumRows()); return nil })
+	if w.writer != nil {
+		return cmp.Or(w.closeWriter(), err)
 	}
-	writer, err := w.client.NewWriter(ctx, table.Name, tableclient.WriterOptions{Delete: w.delete})
 	if err != nil {
 		return err
 	}
-	err = file.Read(target, func(rows arrow.RecordBatch) error {
-		w.meter.add(rows.NumRows())
+	return w.createMissing(ctx, table)
+}
+
+func mayHoldTime(f arrow.Field) bool {
+	found := false
+	arrowtext.MapType(f.Type, func(t arrow.DataType) arrow.DataType {
+		found = found || t.ID() == arrow.TIMESTAMP || t.ID() == arrow.DATE32 || t.ID() == arrow.DATE64
+		return t
+	})
+	return found
+}
+
+func (w *writing) writeFile(ctx context.Context, table *protocol.Table, file *tablefile.File) error {
+	target, _, err := w.target(table, file)
+	if err != nil {
+		return err
+	}
+	return file.Read(target, func(rows arrow.RecordBatch) error {
 		if len(table.Options.PrimaryKey) > 0 { // the other columns keep their values
 			rows = file.Present(rows)
 		}
-		if err := writer.Write(rows); err != nil || file.Rows() > 0 || rows.NumRows() >= trickleRows {
+		if err := checkSums(table.Options, rows); err != nil {
 			return err
 		}
-		return writer.Flush()
+		w.meter.add(rows.NumRows())
+		if w.dryRun {
+			return nil
+		}
+		if err := w.openWriter(ctx, table); err != nil {
+			return err
+		}
+		if err := w.writer.WritePatches(rows, file.Omitted()); err != nil || file.Rows() > 0 || rows.NumRows() >= trickleRows {
+			return err
+		}
+		return w.writer.Flush()
 	})
-	closeErr := writer.Close()
-	w.stored += writer.Acknowledged()
-	w.uncertain = closeErr != nil && !slices.Contains([]codes.Code{codes.InvalidArgument, codes.PermissionDenied, codes.NotFound, codes.Aborted}, status.Code(closeErr))
-	return cmp.Or(closeErr, err)
+}
+
+func (w *writing) openWriter(ctx context.Context, table *protocol.Table) (err error) {
+	if w.writer != nil {
+		return nil
+	}
+	if err := w.createMissing(ctx, table); err != nil {
+		return err
+	}
+	w.writer, err = w.client.NewWriter(ctx, table.Name, tableclient.WriterOptions{Delete: w.delete})
+	return err
+}
+
+func (w *writing) closeWriter() error {
+	err := w.writer.Close()
+	w.stored = w.writer.Acknowledged()
+	w.uncertain = err != nil && !slices.Contains([]codes.Code{codes.InvalidArgument, codes.PermissionDenied, codes.NotFound, codes.Aborted}, status.Code(err))
+	return err
 }
 
 func (w *writing) report(err error, did, done string) error {
@@ -215,6 +282,8 @@ func (w *writing) report(err error, did, done string) error {
 		return err
 	case err != nil && w.uncertain:
 		return fmt.Errorf("%w\n%s %s, and up to %s more that were not acknowledged", err, render.Plural(w.stored, "row"), done, render.Count(w.meter.rows-w.stored))
+	case err != nil && w.created != "" && w.stored == 0: // it is not dropped, because another writer may have found it
+		return fmt.Errorf("%w\n0 rows stored; 'tidemark table drop %s' removes the new table", err, w.created)
 	case err != nil:
 		return fmt.Errorf("%w\n%s %s", err, render.Plural(w.stored, "row"), done)
 	case w.dryRun:

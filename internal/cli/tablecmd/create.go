@@ -28,10 +28,11 @@ const addColumnsDoc = "let writes add the columns and struct fields that the tab
 // Definition holds the flags that define a new table.
 type Definition struct {
 	// Flags are those of the command that belong to the definition.
-	Flags     *pflag.FlagSet
-	schema    string
-	options   protocol.Options
-	retention time.Duration
+	Flags           *pflag.FlagSet
+	schema          string
+	options         protocol.Options
+	retention       time.Duration
+	deleteRetention time.Duration
 }
 
 // AddDefinition adds the flags that define a new table.
@@ -45,6 +46,8 @@ func AddDefinition(c *cobra.Command, schemaDoc string) *Definition {
 	flags.StringSliceVar(&o.PrimaryKey, "primary-key", nil, "keep one row for each value of these columns")
 	flags.StringVar(&o.Merge, "merge", "", "which row of a primary key is kept (default last)")
 	flags.StringVar(&o.VersionColumn, "version-column", "", "keep the row of a primary key that is highest in this `COLUMN`")
+	flags.BoolVar(&o.VersionedDeletes, "versioned-deletes", false, "deletes respect --version-column, and late rows that are not newer stay deleted")
+	cli.DurationVar(flags, &d.deleteRetention, "delete-retention", 0, "how long --versioned-deletes remembers a delete (default 7d)")
 	flags.StringToStringVar(&o.Aggregates, "aggregate", nil, "combine a column of the rows of a primary key")
 	flags.Lookup("aggregate").DefValue = ""
 	flags.BoolVar(&o.AddColumns, "add-columns", false, addColumnsDoc)
@@ -86,6 +89,7 @@ func (d *Definition) Schema(c *cobra.Command) (*arrow.Schema, error) {
 func (d *Definition) Options() protocol.Options {
 	o := d.options
 	o.RetentionMs = d.retention.Milliseconds()
+	o.DeleteRetentionMs = d.deleteRetention.Milliseconds()
 	return o
 }
 

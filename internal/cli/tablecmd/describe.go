@@ -50,6 +50,13 @@ func settings(o protocol.Options) []setting {
 	if len(o.PrimaryKey) > 0 && o.VersionColumn == "" && len(o.Aggregates) == 0 {
 		merge = protocol.MergeLast
 	}
+	var versionedDeletes, deleteRetention string
+	if o.VersionedDeletes {
+		versionedDeletes = "true"
+	}
+	if o.DeleteRetentionMs > 0 {
+		deleteRetention = units.FormatDuration(time.Duration(o.DeleteRetentionMs) * time.Millisecond)
+	}
 	var aggregates []string
 	for column, function := range o.Aggregates {
 		aggregates = append(aggregates, column+"="+function)
@@ -58,6 +65,7 @@ func settings(o protocol.Options) []setting {
 	return []setting{
 		{"buckets", fmt.Sprint(o.Buckets)}, {"bucket-key", strings.Join(o.BucketKey, ",")}, {"partition-by", strings.Join(o.PartitionBy, ",")},
 		{"primary-key", strings.Join(o.PrimaryKey, ",")}, {"merge", cmp.Or(o.Merge, merge)}, {"version-column", o.VersionColumn},
+		{"versioned-deletes", versionedDeletes}, {"delete-retention", deleteRetention},
 		{"aggregate", strings.Join(aggregates, ",")}, {"retention", age}, {"retention-bytes", size}, {"compression", o.Compression},
 		{"add-columns", addColumns},
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/bitutil"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
@@ -22,23 +23,28 @@ type merger struct {
 	logBytes int
 	limit    int // of logBytes
 
-	input     arrow.RecordBatch
-	key       []string
-	keepFirst bool
-	requested []byte // change types of the write
-	columns   []mergeColumn
-	scratch   []byte
+	input        arrow.RecordBatch
+	key          []string
+	keepFirst    bool
+	requested    []byte // change types of the write
+	omitted      []byte // a bitmap of omittedBytes for each row, or nil
+	omittedBytes int
+	columns      []mergeColumn
+	scratch      []byte
 }
 
 type mergeColumn struct {
 	arrow.Field
 	value func(row int) []byte // nil if the write lacks the column
+	bit   int                  // its position in the write, if a row can omit it; otherwise -1
 	rule  string               // "", "version" or an aggregate
 }
 
 func newMerger(table protocol.Options, versions []arrowcast.Version, w Write, limit int) (*merger, error) {
 	m := &merger{rowSet: newRowSet(versions), limit: limit, input: w.Rows, key: table.PrimaryKey, keepFirst: table.Merge == protocol.MergeFirst, requested: w.Changes}
 	m.rows = make([][]byte, 0, 2*w.Rows.NumRows())
+	m.omitted, m.omittedBytes = w.Omitted, protocol.OmittedBytes(len(w.Columns.Fields))
+	bits := w.Columns.Positions(m.newest)
 	written := m.newest.At(m.newest.Shared(w.Columns))
 	convert := arrowcast.Lossless
 	if len(w.Changes) > 0 && slices.Min(w.Changes) == arrowbatch.Delete { // deletes store no values
@@ -49,7 +55,10 @@ func newMerger(table protocol.Options, versions []arrowcast.Version, w Write, li
 		return nil, err
 	}
 	for i, at := range written.Positions(m.newest) {
-		c := mergeColumn{Field: m.newest.Schema.Field(i)}
+		c := mergeColumn{Field: m.newest.Schema.Field(i), bit: bits[i]}
+		if slices.Contains(m.key, c.Name) {
+			c.bit = -1
+		}
 		if c.rule = table.Aggregates[c.Name]; c.Name == table.VersionColumn {
 			c.rule = protocol.MergeVersion
 		}
@@ -61,12 +70,29 @@ func newMerger(table protocol.Options, versions []arrowcast.Version, w Write, li
 	return m, nil
 }
 
+func (m *merger) change(row int) byte {
+	if m.requested == nil {
+		return arrowbatch.Insert
+	}
+	return m.requested[row]
+}
+
+// has reports whether a row of the write has a column, even if as null.
+func (m *merger) has(c *mergeColumn, row int) bool {
+	return c.value != nil && (m.omitted == nil || c.bit < 0 || !bitutil.BitIsSet(m.omitted[row*m.omittedBytes:], c.bit))
+}
+
+// given returns a row's value in a column, or nil if it is null or the row lacks it.
+func (m *merger) given(c *mergeColumn, row int) []byte {
+	if !m.has(c, row) {
+		return nil
+	}
+	return c.value(row)
+}
+
 // merge returns the value of a key after one row of the write. Values are nil for no row.
 func (m *merger) merge(old []byte, row int) ([]byte, error) {
-	change := arrowbatch.Insert
-	if m.requested != nil {
-		change = m.requested[row]
-	}
+	change := m.change(row)
 	if old != nil {
 		var err error
 		if old, err = m.upgrade(old); err != nil {
@@ -107,14 +133,14 @@ func (m *merger) combine(old []byte, row int) ([]byte, error) {
 		if old != nil {
 			stored, cells = rowcodec.NextCell(cells)
 		}
-		value := stored
-		if c.value != nil {
+		value, has := stored, m.has(c, row)
+		if has {
 			value = c.value(row)
 		}
 		switch {
-		case value == nil && !c.Nullable, c.value == nil && c.rule == protocol.MergeVersion:
+		case value == nil && !c.Nullable, !has && c.rule == protocol.MergeVersion:
 			return nil, fmt.Errorf("%w: the row with key %s needs column %q", tablet.ErrInvalid, m.describeKey(row), c.Name)
-		case c.rule == "" || c.value == nil || stored == nil:
+		case c.rule == "" || !has || stored == nil:
 		case c.rule == protocol.MergeVersion:
 			if value == nil || rowcodec.Compare(c.Type, value, stored) < 0 {
 				return nil, nil

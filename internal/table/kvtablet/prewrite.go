@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// entry is the stored value of a key, nil if it has no row.
+// entry is the stored value of a key, which may be a tombstone, or nil if it has none.
 type entry struct{ key, value []byte }
 
 // entryOverhead estimates the memory of an entry beside its bytes.
@@ -161,6 +161,9 @@ func (t *Tablet) apply(u *update) error {
 	}
 	batch := t.db.NewBatchWithSize(u.bytes + 12*len(u.entries) + 64)
 	defer func() { _ = batch.Close() }()
+	if err := t.expireTombstones(batch, u); err != nil { // first, so that the update overrides it
+		return err
+	}
 	for _, e := range u.entries {
 		var err error
 		if e.value == nil {

@@ -79,7 +79,7 @@ func (t *Tablet) lookupKeys(keys arrow.RecordBatch, limit int) (*rowSet, error) 
 	found := newRowSet(t.o.Versions())
 	found.rows = make([][]byte, 0, len(entryOf))
 	for _, at := range entryOf {
-		if value := entries[at].value; value != nil {
+		if value := entries[at].value; value != nil && !isTombstone(value) {
 			value, err := found.upgrade(value)
 			if err != nil {
 				return nil, err

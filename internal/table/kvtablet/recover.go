@@ -85,6 +85,10 @@ func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
 		e := &entries[entryOf[row]]
 		if change == arrowbatch.Delete || change == arrowbatch.UpdateBefore {
 			e.value = nil
+			if change == arrowbatch.Delete && t.o.Table.VersionedDeletes {
+				at := rows.Schema().FieldIndices(t.o.Table.VersionColumn)[0]
+				e.value = newTombstone(h.Timestamp, h.SchemaID, len(columns), at, columns[at](row))
+			}
 			continue
 		}
 		value = startValue(value[:0], h.SchemaID)

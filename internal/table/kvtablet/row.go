@@ -77,8 +77,11 @@ func (s *rowSet) upgrade(value []byte) ([]byte, error) {
 	return out, nil
 }
 
-// addCopy adds a value of any version.
+// addCopy adds a value of any version, unless it is a tombstone.
 func (s *rowSet) addCopy(value []byte) error {
+	if isTombstone(value) {
+		return nil
+	}
 	value, err := s.upgrade(value)
 	if err == nil {
 		s.add(s.copy(value))

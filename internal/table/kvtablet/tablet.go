@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -30,6 +31,8 @@ type Options struct {
 	// Log is the changelog. Only this tablet may append to it or trim it.
 	Log   *tablet.Tablet
 	Table protocol.Options
+	// Now dates and expires the tombstones of versioned deletes. It defaults to the system clock.
+	Now func() time.Time
 	// Versions returns the table's current schema versions, indexed by id.
 	Versions func() []arrowcast.Version
 	// Objects holds the snapshot's files under Prefix, and Store its manifest under ManifestKey.
@@ -64,6 +67,8 @@ type Tablet struct {
 	flushed   <-chan struct{} // closed when that is done
 	compacted chan struct{}   // holds a token after a compaction has ended
 
+	sweepFrom []byte // the next key to check for an expired tombstone; only the applier uses it
+
 	saving    sync.Mutex
 	manifest  manifest
 	uploaded  map[string]file // by name; a snapshot that follows a failed one does not upload them again
@@ -73,6 +78,9 @@ type Tablet struct {
 
 // Open recovers the tablet. A snapshot that is missing or corrupt is an error only if the changelog was trimmed.
 func Open(ctx context.Context, o Options) (*Tablet, error) {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
 	t := &Tablet{o: o, dir: o.Env.fs.PathJoin(o.Env.dir, o.Name), memtable: o.Env.reserveMemtable(o.Tablets), scans: map[*Scan]struct{}{}}
 	t.life, t.stop = context.WithCancelCause(context.Background())
 	t.prewrite.wake, t.compacted = make(chan struct{}, 1), make(chan struct{}, 1)

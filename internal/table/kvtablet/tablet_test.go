@@ -45,7 +45,7 @@ func newRig(t testing.TB, dir string, table protocol.Options) *rig {
 	r.fixture.Options.Changelog, table.PrimaryKey = true, []string{"k"}
 	r.options = Options{
 		Env: env, Name: "0", Log: r.fixture.Open(), Table: table, Versions: func() []arrowcast.Version { return []arrowcast.Version{version} },
-		Objects: mem.New(), Prefix: "kv/", Store: r.fixture.Options.Store, ManifestKey: "manifest",
+		Objects: mem.New(), Prefix: "kv/", Store: r.fixture.Options.Store, ManifestKey: "manifest", Now: r.fixture.Options.Now,
 	}
 	require.NoError(t, r.reopen())
 	t.Cleanup(func() {

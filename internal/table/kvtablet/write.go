@@ -23,6 +23,8 @@ type Write struct {
 	Columns arrowcast.Version
 	// Changes is nil, or has a change type per row: -D deletes, -U is ignored, the others upsert.
 	Changes []byte
+	// Omitted is nil, or has a bitmap per row of the Columns that it lacks, as in protocol.PutBatch.
+	Omitted []byte
 	// WriterID and Sequence are both -1 for a writer that is not idempotent.
 	WriterID int64
 	Sequence int32
@@ -129,10 +131,16 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 	if err != nil {
 		return nil, err
 	}
+	merge := m.merge
+	if t.o.Table.VersionedDeletes {
+		now := t.o.Now().UnixMilli()
+		versionAt := m.newest.Schema.FieldIndices(t.o.Table.VersionColumn)[0]
+		merge = (&versionedDeletes{merger: m, versionAt: versionAt, nowMs: now, expiry: now - t.o.Table.DeleteRetentionMs}).merge
+	}
 	changed := make([]bool, len(entries))
 	for row, at := range entryOf {
 		before := len(m.changes)
-		if entries[at].value, err = m.merge(entries[at].value, row); err != nil {
+		if entries[at].value, err = merge(entries[at].value, row); err != nil {
 			return nil, err
 		}
 		changed[at] = changed[at] || len(m.changes) > before

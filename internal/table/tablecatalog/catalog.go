@@ -139,7 +139,7 @@ func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema,
 	if err != nil {
 		return nil, err
 	}
-	if options.AddColumns {
+	if options.AddColumns || options.VersionedDeletes {
 		if err := c.checkUpgraded(); err != nil {
 			return nil, err
 		}

@@ -20,6 +20,8 @@ import (
 
 const optionsVersion = 1
 
+const defaultDeleteRetention = 7 * 24 * time.Hour
+
 type storedOptions struct {
 	Version int `json:"v"`
 	protocol.Options
@@ -62,6 +64,10 @@ func resolveOptions(o protocol.Options, schema *arrow.Schema) (protocol.Options,
 	switch {
 	case err != nil:
 		return o, err
+	case o.VersionedDeletes && o.VersionColumn == "":
+		return o, invalid("versioned deletes need a version column")
+	case o.DeleteRetentionMs < 0 || o.DeleteRetentionMs > 0 && !o.VersionedDeletes:
+		return o, invalid("the delete retention needs versioned deletes, and cannot be negative")
 	case len(o.PrimaryKey) > 0:
 		return resolveKeyed(o, schema)
 	case o.Merge != "" || o.VersionColumn != "" || len(o.Aggregates) > 0:
@@ -87,6 +93,9 @@ func resolveKeyed(o protocol.Options, schema *arrow.Schema) (protocol.Options, e
 		if err := checkColumns(schema, "the version", rowcodec.IsOrdered, o.VersionColumn); err != nil {
 			return o, err
 		}
+	}
+	if o.VersionedDeletes {
+		o.DeleteRetentionMs = min(cmp.Or(o.DeleteRetentionMs, defaultDeleteRetention.Milliseconds()), math.MaxInt64/int64(time.Millisecond))
 	}
 	for name, function := range o.Aggregates {
 		o.Merge = cmp.Or(o.Merge, protocol.MergeAggregate)

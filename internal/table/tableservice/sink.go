@@ -194,7 +194,7 @@ func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol
 		info.Changes = bytes.Repeat([]byte{arrowbatch.Delete}, int(n))
 	}
 	pending, err := s.local.KV.Submit(ctx, kvtablet.Write{
-		Rows: rows, Columns: s.columns, Changes: info.Changes, Codec: codec,
+		Rows: rows, Columns: s.columns, Changes: info.Changes, Omitted: info.Omitted, Codec: codec,
 		WriterID: valueOr(s.command.WriterID, -1), Sequence: valueOr(info.Sequence, -1),
 	})
 	if err == nil {
@@ -207,11 +207,8 @@ func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol
 	}
 	var halves [2]durable
 	for i := range int64(2) {
-		from, to, half := n*i/2, n*(i+1)/2, info
-		if info.Changes != nil {
-			half.Changes = info.Changes[from:to]
-		}
-		if halves[i], err = s.upsert(ctx, rows.NewSlice(from, to), half, codec); err != nil {
+		from, to := n*i/2, n*(i+1)/2
+		if halves[i], err = s.upsert(ctx, rows.NewSlice(from, to), info.Slice(from, to, n), codec); err != nil {
 			return nil, err
 		}
 	}

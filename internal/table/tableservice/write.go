@@ -156,6 +156,9 @@ func (w *Writer) appendBatch(ctx context.Context, to *sink, batch Input) error {
 		return invalid("writer_id and a batch_sequence that is not negative go together")
 	case batch.Rows.NumRows() == 0:
 		return invalid("the batch has no rows")
+	case info.Omitted != nil && (!w.table.Keyed() || w.command.SchemaID == nil ||
+		int64(len(info.Omitted)) != batch.Rows.NumRows()*int64(protocol.OmittedBytes(len(w.columns.Fields)))):
+		return invalid("omitted needs a primary key and schema_id, and has a bit for each column, in whole bytes for each row")
 	case info.Changes == nil:
 	case int64(len(info.Changes)) != batch.Rows.NumRows() || slices.Max(info.Changes) > arrowbatch.Delete || w.command.Delete:
 		return invalid("changes has one change type from 0 to 4 for each row, and does not go with delete")
@@ -198,8 +201,8 @@ func (w *Writer) checkRouting(rows arrow.RecordBatch, b protocol.Bucket) error {
 
 // route handles a batch for the table.
 func (w *Writer) route(ctx context.Context, batch Input) error {
-	if batch.Sequence != nil || batch.Changes != nil {
-		return invalid("batch_sequence and changes need the op %q", protocol.OpAppend)
+	if batch.Sequence != nil || batch.Changes != nil || batch.Omitted != nil {
+		return invalid("batch_sequence, changes and omitted need the op %q", protocol.OpAppend)
 	}
 	result := &protocol.Routed{Buckets: []protocol.RoutedRows{}}
 	err := w.converter.Each(batch.Rows, func(rows arrow.RecordBatch) error {
@@ -207,7 +210,7 @@ func (w *Writer) route(ctx context.Context, batch Input) error {
 			return err
 		}
 		groups, err := w.router.Route(rows)
-		if err == nil && w.command.Delete { // a delete creates no partition
+		if err == nil && w.command.Delete && !w.table.Options.VersionedDeletes { // it leaves nothing, so it creates no partition
 			groups, err = w.inExistingPartitions(ctx, groups)
 		}
 		for i := 0; i < len(groups) && err == nil; i++ {

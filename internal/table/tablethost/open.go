@@ -129,7 +129,7 @@ func (h *Host) openKV(ctx context.Context, o kvtablet.Options) (_ *kvtablet.Tabl
 	if h.kv == nil {
 		h.kv, err = kvtablet.NewEnv(h.o.KVDir, h.o.KVMemory, &h.kvCounters, h.o.Log)
 	}
-	o.Env = h.kv
+	o.Env, o.Now = h.kv, h.o.Now
 	h.mu.Unlock()
 	if err != nil {
 		return nil, err

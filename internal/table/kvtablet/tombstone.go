@@ -1,0 +1,94 @@
+package kvtablet
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+)
+
+// In a table with versioned deletes, a deleted key keeps a tombstone: tombstoneMark, which is no schema id, the time of the
+// delete in ms since 1970, and a value whose only cell that is not null is the version.
+const (
+	tombstoneMark       = "\xff\xff"
+	tombstoneHeaderSize = len(tombstoneMark) + 8
+)
+
+// sweepKeys is how many keys are checked for expiry for each new tombstone. Expired tombstones are then at most about that
+// fraction of the keys, and a table without deletes pays nothing.
+const sweepKeys = 8
+
+func isTombstone(value []byte) bool { return bytes.HasPrefix(value, []byte(tombstoneMark)) }
+
+func deletedAt(tombstone []byte) int64 {
+	return int64(binary.LittleEndian.Uint64(tombstone[len(tombstoneMark):]))
+}
+
+// newTombstone returns nil for a null version, which is below that of any later row.
+func newTombstone(nowMs int64, schemaID int16, columns, versionAt int, version []byte) []byte {
+	if version == nil {
+		return nil
+	}
+	value := startValue(binary.LittleEndian.AppendUint64([]byte(tombstoneMark), uint64(nowMs)), schemaID)
+	for i := range columns {
+		var cell []byte
+		if i == versionAt {
+			cell = version
+		}
+		value = rowcodec.AppendCell(value, cell)
+	}
+	return value
+}
+
+// expireTombstones adds to a batch the deletion of expired tombstones among the next keys. Only the applier calls
+// it, so no key changes between the check and the batch.
+func (t *Tablet) expireTombstones(batch *pebble.Batch, u *update) error {
+	if !t.o.Table.VersionedDeletes {
+		return nil
+	}
+	budget := 0
+	for _, e := range u.entries {
+		if isTombstone(e.value) {
+			budget += sweepKeys
+		}
+	}
+	if budget == 0 {
+		return nil
+	}
+	if t.sweepFrom == nil {
+		t.sweepFrom = t.randomKey()
+	}
+	expiry := t.o.Now().UnixMilli() - t.o.Table.DeleteRetentionMs
+	return t.iterate(t.db, func(it *pebble.Iterator) error {
+		ok := len(t.sweepFrom) > 0 && it.SeekGE(t.sweepFrom)
+		if !ok && it.Error() == nil {
+			ok = it.First()
+		}
+		for ; ok && budget > 0; ok, budget = it.Next(), budget-1 {
+			if value := it.Value(); isTombstone(value) && deletedAt(value) < expiry {
+				if err := batch.Delete(it.Key(), nil); err != nil {
+					return t.fail(err)
+				}
+			}
+		}
+		t.sweepFrom = []byte{}
+		if ok {
+			t.sweepFrom = bytes.Clone(it.Key())
+		}
+		return nil
+	})
+}
+
+// randomKey is where the sweep begins, so that it reaches the last keys of a tablet that is reopened often.
+func (t *Tablet) randomKey() []byte {
+	levels, _ := t.db.SSTables() // without them it begins at the first key
+	files := slices.Concat(levels...)
+	if len(files) == 0 {
+		return []byte{}
+	}
+	return bytes.Clone(files[rand.IntN(len(files))].Smallest.UserKey)
+}
