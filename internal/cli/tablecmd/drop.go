@@ -14,26 +14,28 @@ import (
 
 func newDrop(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
-		Use: "drop TABLE...", Aliases: []string{"delete"}, Short: "Delete tables, or one partition, with all rows", Args: cli.AtLeastOne("TABLE"),
+		Use: "drop TABLE...", Aliases: []string{"delete"}, Short: "Delete tables, or partitions, with all rows", Args: cli.AtLeastOne("TABLE"),
 		Example: "  tidemark table drop trips\n  tidemark table drop events --partition day=2026-01-31",
 	}
-	partition := c.Flags().String("partition", "", "drop only this partition, as 'table offsets' names it")
+	var partitions []string
+	c.Flags().StringArrayVar(&partitions, "partition", nil, "drop only this partition, as 'table offsets' names it; may be repeated")
 	cli.NameValue(c.Flags(), "partition", "COLUMN=VALUE")
 	ifExists := c.Flags().Bool("if-exists", false, "succeed if there is nothing to drop")
 	return connected(c, server, func(ctx context.Context, c call) (failed error) {
 		var done []cli.Action
-		for _, name := range c.args {
-			var err error
-			if c.Flags().Changed("partition") { // an empty variable in a script must not drop the table
-				err = c.client.DropPartition(ctx, name, *partition)
-				name += "/" + *partition
-			} else {
-				err = c.client.DropTable(ctx, name)
-			}
+		record := func(name string, err error) {
 			if err == nil {
 				done = append(done, action("dropped", name))
 			} else if !*ifExists || status.Code(err) != codes.NotFound {
 				failed = errors.Join(failed, err)
+			}
+		}
+		for _, name := range c.args {
+			if !c.Flags().Changed("partition") { // an empty variable in a script must not drop the table
+				record(name, c.client.DropTable(ctx, name))
+			}
+			for _, partition := range partitions {
+				record(name+"/"+partition, c.client.DropPartition(ctx, name, partition))
 			}
 		}
 		return errors.Join(failed, cli.ReportActions(c.Command, done, c.asJSON))
