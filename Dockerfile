@@ -25,11 +25,10 @@ USER 65532:65532
 VOLUME ["/data"]
 EXPOSE 9092 9123 9180
 STOPSIGNAL SIGTERM
+# The listeners stay unset, so that Flight and HTTP take the protocol of a secured Kafka listener.
 ENV TIDEMARK_DATA_DIR=/data \
-    TIDEMARK_KAFKA_LISTEN=0.0.0.0:9092 \
+    TIDEMARK_LISTEN_HOST=0.0.0.0 \
     TIDEMARK_KAFKA_ADVERTISE=localhost:9092 \
-    TIDEMARK_FLIGHT_LISTEN=0.0.0.0:9123 \
-    TIDEMARK_HTTP_LISTEN=0.0.0.0:9180 \
     TIDEMARK_INSECURE_LISTEN=true
 ENTRYPOINT ["/tidemark"]
 CMD ["serve"]

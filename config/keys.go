@@ -79,6 +79,8 @@ func serverKeys() []key {
 	return []key{
 		textKey("data-dir", Dir, func(s *Server) *string { return &s.DataDir }, "tidemark-data",
 			"The directory for logs and metadata."),
+		hostKey("listen-host", func(s *Server) *string { return &s.ListenHost },
+			"The host that replaces 127.0.0.1 in the defaults of kafka-listen, flight-listen and http-listen; 0.0.0.0 is all addresses."),
 		addressesKey("kafka-listen", func(s *Server) *[]string { return &s.KafkaListen }, "127.0.0.1:9092", false,
 			"Where Kafka clients connect, with SASL_SSL://, SSL:// or SASL_PLAINTEXT:// in front to secure it; port 0 picks a free one and prints it."),
 		addressesKey("kafka-advertise", func(s *Server) *[]string { return &s.KafkaAdvertise }, "", true,

@@ -6,6 +6,7 @@ import "time"
 // names.
 type Server struct {
 	DataDir         string   // data-dir
+	ListenHost      string   // listen-host: for the caller to put into the listeners whose source is the default; may be ""
 	KafkaListen     []string // kafka-listen, HOST:PORT each; at least one
 	KafkaAdvertise  []string // kafka-advertise, HOST:PORT for each of KafkaListen; "" or not there: what a client connected to
 	FlightListen    string   // flight-listen, HOST:PORT; "": none

@@ -13,7 +13,6 @@ x-node: &node
     TIDEMARK_META_URL: etcd://etcd:2379/local
     TIDEMARK_STORE: s3://tidemark?endpoint=http://seaweedfs:8333
     TIDEMARK_KAFKA_LISTEN: 0.0.0.0:9092,0.0.0.0:9093
-    TIDEMARK_FLIGHT_LISTEN: 0.0.0.0:9123
     AWS_REGION: us-east-1
     AWS_ACCESS_KEY_ID: example
     AWS_SECRET_ACCESS_KEY: example-secret

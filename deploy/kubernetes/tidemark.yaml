@@ -61,7 +61,6 @@ spec:
             - --meta-url=etcd://etcd:2379/prod
             - --store=s3://my-bucket
             - --kafka-advertise=tidemark-$(INDEX).tidemark-nodes.$(NAMESPACE).svc:9092
-            - --flight-listen=0.0.0.0:9123
             - --flight-advertise=tidemark-$(INDEX).tidemark-nodes.$(NAMESPACE).svc:9123
             - --topic-default=min.insync.replicas=2
           env:

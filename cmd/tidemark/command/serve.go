@@ -73,7 +73,7 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 	settings := serverconf.NodeSettings(server, allowed)
 	settings.Log, settings.LogLevel, settings.Progress = logger, level, manager.Progress
 	settings.Version = version
-	settings.Tables.FlightOptional = isDefault(loaded, "flight-listen")
+	settings.Tables.FlightOptional = isDefault(loaded, "flight-listen") && isDefault(loaded, "listen-host")
 	for open := node.Open; ; open = reopen {
 		n, err := open(ctx, settings)
 		if err != nil {

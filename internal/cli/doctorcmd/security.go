@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
+	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
 	"github.com/tidemark-io/tidemark/node"
@@ -18,6 +19,30 @@ import (
 
 // renewalTime is how long before its expiry a certificate gets a warning.
 const renewalTime = 14 * 24 * time.Hour
+
+// examineOpenListeners fails for each listener that gives everyone full access while another one asks for a login.
+func examineOpenListeners(s config.Server) (open []Finding) {
+	settings, secured := serverconf.Security(s), false
+	examine := func(key string, listeners ...string) {
+		for _, l := range listeners {
+			switch {
+			case l == "":
+			case settings.Authenticates(auth.ProtocolOf(l)):
+				secured = true
+			case settings.EnforceACLs != security.EnforceAll:
+				open = append(open, fail("open listener", "%s %s gives full access without a login, beside a listener that needs one; "+
+					"put a protocol such as SASL_SSL:// in front of it, or set enforce-acls to all", key, l))
+			}
+		}
+	}
+	examine("kafka-listen", s.KafkaListen...)
+	examine("flight-listen", s.FlightListen)
+	examine("http-listen", s.HTTPListen)
+	if !secured {
+		return nil
+	}
+	return open
+}
 
 // examineCertificates checks the TLS files, and that the running listeners serve them.
 func examineCertificates(ctx context.Context, s config.Server, now time.Time) []Finding {

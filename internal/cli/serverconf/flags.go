@@ -134,6 +134,7 @@ func (f *Flags) Load(c *cobra.Command) (*config.Loaded, error) {
 	}
 	loaded, err := config.Load(config.Sources{Flags: given, Environ: os.Environ()})
 	if err == nil {
+		applyListenHost(loaded)
 		inheritProtocol(loaded)
 		err = checkTogether(loaded.Server)
 	}

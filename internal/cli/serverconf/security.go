@@ -2,6 +2,8 @@ package serverconf
 
 import (
 	"fmt"
+	"net"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -31,20 +33,50 @@ func splitList(text, separator string) (items []string) {
 	return items
 }
 
+// applyListenHost moves the listeners that no source has set to listen-host. They remain defaults, so that a container image can
+// listen on all addresses without deciding how the listeners are secured.
+func applyListenHost(l *config.Loaded) {
+	s := &l.Server
+	if s.ListenHost == "" {
+		return
+	}
+	listeners := map[string]*string{"kafka-listen": &s.KafkaListen[0], "flight-listen": &s.FlightListen, "http-listen": &s.HTTPListen}
+	for i, v := range l.Values {
+		if listener := listeners[v.Key]; listener != nil && v.Source == config.DefaultSource {
+			_, port, _ := net.SplitHostPort(*listener) // a default parses
+			*listener = net.JoinHostPort(s.ListenHost, port)
+			l.Values[i].Value = *listener
+		}
+	}
+}
+
 // inheritProtocol gives Flight and HTTP listeners that were not configured the protocol of the first Kafka listener, if every Kafka
-// listener authenticates. Otherwise securing Kafka would leave the same records open on two ports that nobody asked for.
+// listener authenticates. Otherwise securing Kafka would leave the same records open on two ports that nobody asked for. An open
+// Kafka listener on loopback is no reason to open those ports to other machines, so it does not count if listen-host does that.
 func inheritProtocol(l *config.Loaded) {
-	security := Security(l.Server)
-	if slices.ContainsFunc(l.Server.KafkaListen, func(listener string) bool { return !security.Authenticates(auth.ProtocolOf(listener)) }) {
+	security, kafka := Security(l.Server), l.Server.KafkaListen
+	open := func(listener string) bool { return !security.Authenticates(auth.ProtocolOf(listener)) }
+	if host := l.Server.ListenHost; host != "" && !isLoopback(host) {
+		kafka = slices.DeleteFunc(slices.Clone(kafka), func(listener string) bool {
+			host, _, _ := net.SplitHostPort(auth.Address(listener))
+			return open(listener) && isLoopback(host)
+		})
+	}
+	if len(kafka) == 0 || slices.ContainsFunc(kafka, open) {
 		return
 	}
 	listeners := map[string]*string{"flight-listen": &l.Server.FlightListen, "http-listen": &l.Server.HTTPListen}
 	for i, v := range l.Values {
 		if listener := listeners[v.Key]; listener != nil && v.Source == config.DefaultSource {
-			*listener = fmt.Sprintf("%s://%s", auth.ProtocolOf(l.Server.KafkaListen[0]), *listener)
+			*listener = fmt.Sprintf("%s://%s", auth.ProtocolOf(kafka[0]), *listener)
 			l.Values[i].Value = *listener
 		}
 	}
+}
+
+func isLoopback(host string) bool {
+	ip, _ := netip.ParseAddr(host)
+	return ip.IsLoopback() || host == "localhost"
 }
 
 // checkAdvertisedProtocols refuses an advertised address that names another protocol than its listener has.
