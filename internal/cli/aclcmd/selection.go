@@ -65,13 +65,11 @@ func (f *selectionFlags) parse(args []string) (s selection, err error) {
 		}
 	}
 	for _, table := range f.tables {
-		if table == auth.Wildcard {
-			return s, errors.New("--table '*' is ambiguous: give --table 'DATABASE.*', or --topic '*' for all topics and tables")
+		name, err := tableResource(table)
+		if err != nil {
+			return s, err
 		}
-		if !strings.Contains(table, ".") {
-			table = protocol.DefaultDatabase + "." + table
-		}
-		s.add(auth.TopicResource, table)
+		s.add(auth.TopicResource, name)
 	}
 	s.add(auth.TopicResource, f.topics...)
 	s.add(auth.GroupResource, f.groups...)
@@ -81,6 +79,20 @@ func (f *selectionFlags) parse(args []string) (s selection, err error) {
 	}
 	s.hosts = f.hosts
 	return s, nil
+}
+
+// tableResource returns the topic resource that the server checks for a table, or for a prefix of tables.
+func tableResource(table string) (string, error) {
+	database, name := protocol.SplitName(table)
+	switch {
+	case table == auth.Wildcard:
+		return "", errors.New("--table '*' is ambiguous: give --table 'DATABASE.*', or --topic '*' for all topics and tables")
+	case database != protocol.KafkaDatabase:
+		return protocol.FullName(table), nil
+	case name == "" || name == auth.Wildcard:
+		return "", fmt.Errorf("--table %q stands for all topics, which no ACL can tell from tables: give --topic '*' for both", table)
+	}
+	return name, nil // a topic keeps its own name when it is read as a table
 }
 
 func (s *selection) add(resource auth.ResourceType, names ...string) {

@@ -76,13 +76,41 @@ func (f *Flags) resolve() (*Settings, error) {
 			f.command.PrintErrf("%s: not used by this command: %s\n", file, strings.Join(unused, ", "))
 		}
 	}
+	fromFile := *s
 	if err := f.applyTLS(s); err != nil {
 		return nil, err
 	}
 	if err := f.applyLogin(s); err != nil {
 		return nil, err
 	}
+	f.warnOfOverrides(&fromFile, s)
 	return s, s.validate()
+}
+
+// warnOfOverrides names the variables that change who logs in although --command-config was given. Whoever names a user's file
+// expects that user's rights, not those of credentials exported earlier.
+func (f *Flags) warnOfOverrides(fromFile, final *Settings) {
+	flags := f.command.PersistentFlags()
+	if !flags.Changed("command-config") {
+		return
+	}
+	var winners []string
+	note := func(variable string, overrides bool) {
+		if overrides && os.Getenv(envPrefix+variable) != "" {
+			winners = append(winners, envPrefix+variable)
+		}
+	}
+	byFlag := flags.Changed("user") || flags.Changed("token-file")
+	otherLogin := !byFlag && (final.user != fromFile.user || final.password != fromFile.password)
+	note("USER", otherLogin)
+	note("PASSWORD", otherLogin && final.user != "")
+	note("TOKEN", !byFlag)
+	note("TOKEN_FILE", !byFlag)
+	note("CERT", !flags.Changed("client-cert"))
+	if len(winners) > 0 {
+		cli.Warnf(f.command, "the credentials in %s override --command-config %s; unset them to use the file's",
+			strings.Join(winners, " and "), f.value("command-config", "CONFIG"))
+	}
 }
 
 func (f *Flags) applyTLS(s *Settings) (err error) {

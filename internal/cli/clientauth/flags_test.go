@@ -106,3 +106,21 @@ func TestWhatAFlagImpliesWinsOverVariablesAndTheFile(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, s.TLS)
 }
+
+func TestVariablesThatOverrideAnExplicitFileAreNamed(t *testing.T) {
+	warnings := func(args ...string) string {
+		var out strings.Builder
+		c := &cobra.Command{}
+		c.SetErr(&out)
+		f := AddFlags(c)
+		require.NoError(t, c.ParseFlags(append(args, "--command-config", file(t, javaLogin))))
+		_, err := f.Settings()
+		require.NoError(t, err)
+		return out.String()
+	}
+	require.Empty(t, warnings())
+	t.Setenv("TIDEMARK_CLIENT_USER", "admin:secret")
+	require.Contains(t, warnings(), "the credentials in TIDEMARK_CLIENT_USER override --command-config")
+	require.NotContains(t, warnings(), "secret")
+	require.Empty(t, warnings("--user", "bob:x"))
+}
