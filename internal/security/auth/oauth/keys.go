@@ -11,7 +11,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"sync"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -28,13 +28,16 @@ const (
 	maxRedirects = 5
 )
 
-// keySet caches the issuer's keys. While they cannot be fetched, the last ones stay in use.
+var errNoKeys = fmt.Errorf("%w: the server cannot fetch the issuer's keys", auth.ErrUnavailable)
+
+// keySet caches the issuer's keys. While they cannot be fetched, the last ones stay in use. A well-formed set replaces them,
+// also if it is empty: that is how an issuer withdraws its only key.
 type keySet struct {
 	location *url.URL
 	log      *slog.Logger
 	current  atomic.Pointer[[]jose.JSONWebKey]
 
-	fetching sync.Mutex
+	fetching chan struct{} // a lock of the following fields, for which a caller can stop waiting
 	tried    time.Time
 	failed   bool
 }
@@ -54,11 +57,19 @@ func (s *keySet) find(ctx context.Context, id string) ([]jose.JSONWebKey, error)
 	maxAge := maxKeyAge
 	if keys := s.cached(id); len(keys) == 0 {
 		maxAge = minFetchGap
-		s.fetching.Lock()
-	} else if !s.fetching.TryLock() {
-		return keys, nil
+		select {
+		case s.fetching <- struct{}{}:
+		case <-ctx.Done():
+			return nil, errNoKeys
+		}
+	} else {
+		select {
+		case s.fetching <- struct{}{}:
+		default:
+			return keys, nil
+		}
 	}
-	defer s.fetching.Unlock()
+	defer func() { <-s.fetching }()
 	if time.Since(s.tried) >= maxAge {
 		keys, err := s.fetch(context.WithoutCancel(ctx)) // other logins share the result
 		if s.tried, s.failed = time.Now(), err != nil; s.failed {
@@ -69,7 +80,7 @@ func (s *keySet) find(ctx context.Context, id string) ([]jose.JSONWebKey, error)
 	}
 	keys := s.cached(id)
 	if len(keys) == 0 && s.failed {
-		return nil, fmt.Errorf("%w: the server cannot fetch the issuer's keys", auth.ErrUnavailable)
+		return nil, errNoKeys
 	}
 	return keys, nil
 }
@@ -97,16 +108,48 @@ func (s *keySet) fetch(ctx context.Context) (keys []jose.JSONWebKey, err error) 
 	if err := json.NewDecoder(io.LimitReader(body, maxJWKSBytes)).Decode(&set); err != nil {
 		return nil, err
 	}
-	for _, raw := range set.Keys {
-		// RFC 7517 asks to skip keys of unknown types.
-		if k := (jose.JSONWebKey{}); k.UnmarshalJSON(raw) == nil && k.IsPublic() && k.Use != "enc" {
+	if set.Keys == nil {
+		return nil, errors.New(`it has no list "keys"`)
+	}
+	for i, raw := range set.Keys {
+		// RFC 7517 asks to skip keys that cannot be used.
+		switch k, err := parseKey(raw); {
+		case err != nil:
+			s.log.Warn("a key of the JWKS is skipped", "position", i+1, "kid", k.KeyID, "error", err)
+		case k.Use != "enc":
 			keys = append(keys, k)
 		}
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("it has no public signing key")
+		s.log.Warn("the JWKS has no public signing key, so every token is refused", "host", s.location.Host, "path", s.location.Path)
 	}
 	return keys, nil
+}
+
+// toBase64URL converts standard or padded base64, which some issuers publish against RFC 7518.
+var toBase64URL = strings.NewReplacer("+", "-", "/", "_", "=", "")
+
+// parseKey parses a public key. After an error the key has only its id.
+func parseKey(raw json.RawMessage) (key jose.JSONWebKey, err error) {
+	var fields map[string]any
+	if err := json.Unmarshal(raw, &fields); err != nil {
+		return key, err
+	}
+	for _, name := range []string{"n", "e", "x", "y", "x5t", "x5t#S256"} {
+		if text, ok := fields[name].(string); ok {
+			fields[name] = toBase64URL.Replace(text)
+		}
+	}
+	normalized, _ := json.Marshal(fields) // they came from JSON
+	err = key.UnmarshalJSON(normalized)
+	if err == nil && !key.IsPublic() {
+		err = errors.New("it is not a public key")
+	}
+	if err != nil {
+		id, _ := fields["kid"].(string)
+		return jose.JSONWebKey{KeyID: id}, err
+	}
+	return key, nil
 }
 
 func (s *keySet) open(ctx context.Context) (io.ReadCloser, error) {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+
+	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 )
 
 // Config says which tokens are accepted.
@@ -52,7 +54,7 @@ func New(c Config, log *slog.Logger) (*Validator, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys := &keySet{location: location, log: log}
+	keys := &keySet{location: location, log: ratelog.New(log), fetching: make(chan struct{}, 1)}
 	if location.Scheme == "file" {
 		if _, err := keys.fetch(context.Background()); err != nil {
 			return nil, fmt.Errorf("reading the JWKS: %w", err)
