@@ -48,17 +48,15 @@ type Console struct {
 	history *history.History
 	handler http.Handler
 	backend atomic.Pointer[Backend]
-	readers chan struct{} // a semaphore
+
+	views, downloads readers
 }
 
-const (
-	maxReaders     = 4 // requests that hold records or rows in memory
-	sampleInterval = 15 * time.Second
-)
+const sampleInterval = 15 * time.Second
 
 // New returns a console whose charts come from h.
 func New(status admin.Status, h *history.History, log *slog.Logger) *Console {
-	c := &Console{status: status, log: log, history: h, readers: make(chan struct{}, maxReaders)}
+	c := &Console{status: status, log: log, history: h}
 	mux := http.NewServeMux()
 	web.Register(mux)
 	for _, r := range routes {

@@ -82,12 +82,11 @@ func (r *request) run(route route) (_ any, err error) {
 		defer cancel()
 	}
 	if route.traits&readsData != 0 {
-		select {
-		case r.readers <- struct{}{}:
-			defer func() { <-r.readers }()
-		case <-r.ctx.Done():
-			return nil, refusal(http.StatusServiceUnavailable, "%d other searches or downloads are running", maxReaders)
+		release, err := r.admitReader(route)
+		if err != nil {
+			return nil, err
 		}
+		defer release()
 	}
 	if route.traits&usesKafka != 0 {
 		if r.kafka, err = r.node.kafkaClient(); err != nil {
