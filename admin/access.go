@@ -27,11 +27,12 @@ var (
 func onCluster(op auth.Operation) access { return access{cluster: op} }
 
 func (a access) guard(authenticator Authenticator, next http.Handler) http.Handler {
-	if authenticator == nil {
-		return next
-	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		session, err := authenticator.AuthenticateHTTP(r)
+		var session *auth.Session
+		var err error
+		if authenticator != nil {
+			session, err = authenticator.AuthenticateHTTP(r)
+		}
 		switch {
 		case err != nil && a.public:
 			session = auth.Nobody()
@@ -48,6 +49,9 @@ func (a access) guard(authenticator Authenticator, next http.Handler) http.Handl
 				return
 			}
 		}
+		if !a.public {
+			keepConnection(r)
+		}
 		next.ServeHTTP(w, r.WithContext(auth.NewContext(r.Context(), session)))
 	})
 }
@@ -56,3 +60,5 @@ func (a access) guard(authenticator Authenticator, next http.Handler) http.Handl
 func seesDetails(r *http.Request) bool {
 	return auth.Allowed(r.Context(), auth.Describe, auth.Cluster())
 }
+
+func userOf(r *http.Request) string { return auth.FromContext(r.Context()).UserName() }

@@ -34,7 +34,7 @@ func putLevel(level *slog.LevelVar, log *slog.Logger) http.Handler {
 		was := levelName(level)
 		level.Set(to)
 		if log != nil {
-			log.Log(r.Context(), max(to, slog.LevelInfo), "log level changed", "from", was, "to", wanted)
+			log.Log(r.Context(), max(to, slog.LevelInfo), "log level changed", "from", was, "to", wanted, "user", userOf(r))
 		}
 		answer(w, http.StatusOK, levelAnswer{wanted})
 	})

@@ -1,12 +1,15 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 )
 
 // Status is what the server asks of the node. The methods are safe for concurrent use, return at once, and may be called
@@ -60,6 +63,10 @@ type Options struct {
 
 	// Console replaces the status page for the callers that it admits; nil is none.
 	Console *Console
+
+	// MaxPendingConnections bounds the connections that are idle or have not logged in; 0 is 1024. Beyond it, the oldest of the
+	// host that has the most is closed.
+	MaxPendingConnections int
 }
 
 // Limits of the server. A scrape of a node with many partitions is some megabytes; a CPU profile takes thirty seconds, or
@@ -70,7 +77,7 @@ const (
 	answerTimeout  = 30 * time.Second
 	profileTimeout = 5 * time.Minute
 	idleTimeout    = time.Minute
-	maxHeaderBytes = 16 << 10
+	maxHeaderBytes = 64 << 10 // large JWTs fit
 )
 
 // Server answers administrators and their tools.
@@ -81,6 +88,7 @@ type Server struct {
 // New returns a server that serves nothing yet.
 func New(o Options) *Server {
 	s := &Server{}
+	conns := &connections{capacity: cmp.Or(o.MaxPendingConnections, defaultMaxPendingConnections)}
 	s.http = http.Server{
 		Handler:           handler(o),
 		ReadHeaderTimeout: headerTimeout,
@@ -88,9 +96,11 @@ func New(o Options) *Server {
 		WriteTimeout:      profileTimeout, // the longest of all; each handler but the profiles sets its own
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
+		ConnContext:       conns.context,
+		ConnState:         conns.changed,
 	}
 	if o.Log != nil {
-		s.http.ErrorLog = slog.NewLogLogger(o.Log.Handler(), slog.LevelWarn) // failed TLS handshakes
+		s.http.ErrorLog = slog.NewLogLogger(ratelog.New(o.Log).Handler(), slog.LevelWarn) // failed TLS handshakes
 	}
 	return s
 }

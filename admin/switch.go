@@ -54,7 +54,7 @@ func putSwitch(s *Switch, name string, log *slog.Logger) http.Handler {
 		was := s.Get()
 		s.Set(wanted)
 		if log != nil {
-			log.Info(name+" changed", "from", was, "to", wanted)
+			log.Info(name+" changed", "from", was, "to", wanted, "user", userOf(r))
 		}
 		answer(w, http.StatusOK, switchAnswer{wanted})
 	})

@@ -227,6 +227,9 @@ func (f *fetchAnswer) write(w *answerWriter) error {
 	if !ready && f.mayWait && f.code == codeNone {
 		f.park(w)
 		f.release()
+		if f.client.Deleted() {
+			return &hangUp{ClosedUnauthenticated, f.client.Check()}
+		}
 		f.authorize() // ACLs may have changed during the wait
 		f.readAll()
 	}

@@ -75,6 +75,7 @@ func (c *call) offsetCommit(req *kmsg.OffsetCommitRequest) (answer, error) {
 	if len(open) == 0 && len(req.Topics) > 0 {
 		return c.reply(resp), nil // nothing to commit
 	}
+	c.auditCommit(commit)
 	return laterAs(c, commit, func(a *coordinator.CommitAnswer) kmsg.Response {
 		for i, code := range open {
 			switch {

@@ -39,6 +39,9 @@ func (c *call) leaveGroup(req *kmsg.LeaveGroupRequest) (answer, error) {
 	}
 	for _, m := range req.Members {
 		leave.Members = append(leave.Members, coordinator.LeavingMember{ID: m.MemberID, InstanceID: known(m.InstanceID)})
+		if m.MemberID == "" { // a member knows its id; an administrator names the instance
+			c.audit("remove member", req.Group, known(m.InstanceID))
+		}
 	}
 	return laterAs(c, leave, func(a *coordinator.LeaveAnswer) kmsg.Response {
 		resp := kmsg.NewPtrLeaveGroupResponse()

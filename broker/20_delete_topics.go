@@ -129,6 +129,7 @@ func (c *call) deleteFound(asked []*oldTopic, timeoutMillis int32) {
 	var ids []TopicID
 	for _, t := range asked {
 		if t.err == nil {
+			c.audit("delete topic", *t.name, "")
 			good = append(good, t)
 			ids = append(ids, t.id)
 		}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -78,6 +79,7 @@ func (c *call) deleteBelow(ctx context.Context, t *Topic, rp kmsg.DeleteRecordsR
 	if err != nil {
 		return -1, err
 	}
+	c.audit("delete records", t.Name, fmt.Sprintf("partition %d below offset %d", rp.Partition, rp.Offset))
 	start, err := log.DeleteRecords(rp.Offset)
 	if err == nil && log.Replica() != nil {
 		err = log.Replica().AwaitLogStart(ctx, start)

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -47,6 +48,9 @@ func (c *call) writeTxnMarkers(req *kmsg.WriteTxnMarkersRequest) (answer, error)
 			for _, index := range rt.Partitions {
 				partitions = append(partitions, txn.Partition{Topic: rt.Topic, Partition: index})
 			}
+		}
+		if !c.session.ExemptFromQuotas(c.clientID) { // not a coordinator
+			c.audit("end transaction", fmt.Sprint("producer ", m.ProducerID), fmt.Sprintf("commit=%t partitions=%v", m.Committed, partitions))
 		}
 		errs := c.server.options.Transactions.WriteMarkers(ctx, partition.Marker{
 			ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, CoordinatorEpoch: m.CoordinatorEpoch,

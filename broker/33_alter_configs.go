@@ -53,6 +53,7 @@ func replacement(r kmsg.AlterConfigsRequestResource) configChange {
 			continue
 		}
 		overrides[s.Name] = *s.Value
+		ch.summary = append(ch.summary, s.Name+"="+*s.Value)
 	}
 	ch.checked = checkKeys(ch.keys, values)
 	switch {

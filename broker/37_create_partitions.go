@@ -154,6 +154,7 @@ func (c *call) grow(ctx context.Context, asked []*growth) (again bool) {
 	var creates []CreatePartitions
 	for _, g := range asked {
 		if g.err == nil && !g.done {
+			c.audit("add partitions", g.asked.Topic, fmt.Sprintf("from %d to %d", g.create.Expected, g.create.Total))
 			good = append(good, g)
 			creates = append(creates, g.create)
 		}

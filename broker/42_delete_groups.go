@@ -37,6 +37,9 @@ func (c *call) deleteGroups(req *kmsg.DeleteGroupsRequest) (answer, error) {
 	req.Groups = unique(req.Groups, func(g string) string { return g }) // as Kafka does
 	calls := make([]asked, len(req.Groups))
 	for i, g := range req.Groups {
+		if c.allowed(auth.Delete, auth.Group(g)) {
+			c.audit("delete group", g, "")
+		}
 		calls[i] = c.askFor(g, &coordinator.DeleteGroup{Group: g})
 	}
 	return c.later(calls, func(answers []coordinator.Answer) kmsg.Response {

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"fmt"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -51,6 +53,7 @@ func (c *call) electLeaders(req *kmsg.ElectLeadersRequest) (answer, error) {
 			id, _, err := findPartition(topics, rt.Topic, index)
 			out[j].Partition, out[j].ErrorCode = index, codeOf(err)
 			if err == nil {
+				c.audit("elect leader", rt.Topic, fmt.Sprintf("partition %d, unclean=%t", index, unclean))
 				ids, results = append(ids, id), append(results, &out[j])
 			}
 		}

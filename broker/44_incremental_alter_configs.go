@@ -72,6 +72,7 @@ func increment(r kmsg.IncrementalAlterConfigsRequestResource) configChange {
 	for _, s := range r.Configs {
 		ch.keys = append(ch.keys, s.Name)
 		values = append(values, s.Value)
+		ch.summary = append(ch.summary, summarizeSetting(s))
 		if s.Value == nil && int8(s.Op) != opDelete {
 			null = append(null, s.Name)
 		}
@@ -89,6 +90,18 @@ func increment(r kmsg.IncrementalAlterConfigsRequestResource) configChange {
 		return overrides, nil
 	}
 	return ch
+}
+
+func summarizeSetting(s kmsg.IncrementalAlterConfigsRequestResourceConfig) string {
+	switch int8(s.Op) {
+	case opDelete:
+		return s.Name + "=(default)"
+	case opAppend:
+		return s.Name + "+=" + known(s.Value)
+	case opSubtract:
+		return s.Name + "-=" + known(s.Value)
+	}
+	return s.Name + "=" + known(s.Value)
 }
 
 // mergeSetting applies one operation to overrides.

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"fmt"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -40,6 +42,7 @@ func (c *call) alterPartitionReassignments(req *kmsg.AlterPartitionAssignmentsRe
 			}
 			out[j].Partition, out[j].ErrorCode, out[j].ErrorMessage = rp.Partition, codeOf(err), message(err)
 			if err == nil {
+				c.audit("reassign partition", rt.Topic, fmt.Sprintf("partition %d to %v", rp.Partition, rp.Replicas))
 				moves, results = append(moves, Reassignment{id, rp.Replicas}), append(results, &out[j])
 			}
 		}

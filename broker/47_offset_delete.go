@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"fmt"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
@@ -48,6 +50,9 @@ func (c *call) offsetDelete(req *kmsg.OffsetDeleteRequest) (answer, error) {
 			open = append(open, code)
 			del.Offsets = append(del.Offsets, coordinator.TopicPartition{Topic: t.Name, Partition: rp.Partition})
 		}
+	}
+	if len(del.Offsets) > 0 {
+		c.audit("delete offsets", req.Group, fmt.Sprint(del.Offsets))
 	}
 	return laterAs(c, del, func(a *coordinator.DeleteAnswer) kmsg.Response {
 		if a.Err != nil {

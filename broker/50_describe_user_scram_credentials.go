@@ -11,7 +11,8 @@ import (
 
 // # DescribeUserScramCredentials (50): version 0
 //
-// Lists the mechanisms and iterations of the named users, or of all. Salts and keys are never returned.
+// Lists the mechanisms and iterations of the named users, or of all. Salts and keys are never returned. Super users have the
+// tagged field auth.SuperUserTag, which Kafka does not send.
 //
 // Errors: CLUSTER_AUTHORIZATION_FAILED. Errors of a user: DUPLICATE_RESOURCE, RESOURCE_NOT_FOUND.
 func describeUserSCRAMCredentialsAPI() api {
@@ -54,6 +55,9 @@ func (c *call) describeUserSCRAMCredentials(req *kmsg.DescribeUserSCRAMCredentia
 					Mechanism: int8(m), Iterations: int32(found.Iterations),
 				})
 			}
+		}
+		if isSuper := c.server.options.IsSuperUser; err == nil && isSuper != nil && isSuper(auth.User(user)) {
+			out.UnknownTags.Set(auth.SuperUserTag, nil)
 		}
 		resp.Results = append(resp.Results, out)
 	}

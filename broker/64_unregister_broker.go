@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"fmt"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -24,6 +26,7 @@ func (c *call) unregisterBroker(req *kmsg.UnregisterBrokerRequest) (answer, erro
 	const timeoutMillis = 30_000 // the request has none
 	ctx, cancel := c.adminContext(timeoutMillis)
 	defer cancel()
+	c.audit("unregister node", fmt.Sprint(req.BrokerID), "")
 	err := c.server.cluster().Unregister(ctx, req.BrokerID)
 	resp := kmsg.NewPtrUnregisterBrokerResponse()
 	resp.ErrorCode, resp.ErrorMessage = codeOf(err), message(err)

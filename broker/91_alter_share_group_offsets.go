@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"fmt"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
@@ -40,6 +42,7 @@ func (c *call) alterShareGroupOffsets(req *kmsg.AlterShareGroupOffsetsRequest) (
 	if len(reset) == 0 {
 		return c.reply(resp), nil
 	}
+	c.audit("set offsets", req.GroupID, fmt.Sprintf("%d partitions", len(reset)))
 	return c.askShare(req.GroupID, reset, func(a *coordinator.ShareAnswer) kmsg.Response {
 		if a.Err != nil {
 			return errorResponse(req, a.Err)

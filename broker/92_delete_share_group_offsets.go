@@ -29,6 +29,7 @@ func (c *call) deleteShareGroupOffsets(req *kmsg.DeleteShareGroupOffsetsRequest)
 		t, err := c.findTopic(topics, topicRef{name: rt.Topic})
 		out := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: rt.Topic, ErrorCode: codeOf(err), ErrorMessage: message(err)}
 		if err == nil {
+			c.audit("delete offsets", req.GroupID, t.Name)
 			out.TopicID, chosen[t.ID] = t.ID, true
 		}
 		resp.Topics = append(resp.Topics, out)

@@ -17,6 +17,7 @@ type configChange struct {
 	resource int8
 	name     string
 	keys     []string // of the settings that are changed, in order
+	summary  []string // of each change, for the log
 
 	// checked is the error of the request itself, whatever the settings are now.
 	checked error
@@ -47,7 +48,13 @@ func (c *call) alterConfigs(changes []configChange, validateOnly bool) []error {
 			errs[i] = &codedError{codeInvalidRequest, "Each resource must appear at most once."}
 			continue
 		}
+		if errs[i] = c.authorizeConfigs(auth.AlterConfigs, ch.resource, ch.name); errs[i] != nil {
+			continue
+		}
 		errs[i] = c.alterResource(ctx, &ch, validateOnly)
+		if !validateOnly && (errs[i] == nil || ctx.Err() != nil) {
+			c.auditConfigs(&ch, errs[i] == nil)
+		}
 	}
 	return errs
 }
@@ -58,9 +65,6 @@ const alterTimeout = 30 * time.Second
 func (ch *configChange) key() [2]string { return [2]string{string(rune(ch.resource)), ch.name} }
 
 func (c *call) alterResource(ctx context.Context, ch *configChange, validateOnly bool) error {
-	if err := c.authorizeConfigs(auth.AlterConfigs, ch.resource, ch.name); err != nil {
-		return err
-	}
 	if ch.checked != nil {
 		return ch.checked
 	}

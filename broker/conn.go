@@ -36,10 +36,12 @@ type conn struct {
 	ctx    context.Context // ends when the connection is abandoned: nothing can be written any more
 	giveUp context.CancelFunc
 
-	in       *bufio.Reader // the reader's
-	clientID string        // the reader's: from the last header
-	requests int64         // the reader's
+	in         *bufio.Reader // the reader's
+	clientID   string        // the reader's: from the last header
+	lastCommit lastCommit    // the reader's
+	requests   int64         // the reader's
 
+	counted    bool          // towards the limits of connections; guarded by Server.mu
 	login      loginState    // the reader's
 	session    *auth.Session // the reader's
 	mutedUntil atomic.Int64  // end of a pause for quotas, ns since opened; 0 if there is none

@@ -15,7 +15,8 @@ type Events struct {
 	// ConnectionClosed is called once for each ConnectionOpened, after the socket was closed.
 	ConnectionClosed func(ConnectionClosed)
 
-	// ConnectionRefused is called for a connection that was closed at once because of a limit.
+	// ConnectionRefused is called for a connection that is closed because of a limit: at once, or on a secured listener
+	// when it logs in. Only in the latter case was there a ConnectionOpened.
 	ConnectionRefused func(ConnectionRefused)
 
 	// AcceptFailed is called when a listener failed to accept, before the next try.
@@ -30,6 +31,9 @@ type Events struct {
 
 	// Panicked is called when serving a request panicked. The connection is closed; ConnectionClosed follows.
 	Panicked func(Panicked)
+
+	// AdminAction is called for an authorized request that deletes something, or changes settings, offsets or placement.
+	AdminAction func(AdminAction)
 }
 
 // Connection identifies a connection in events.
@@ -112,6 +116,16 @@ type Panicked struct {
 	Stack        []byte
 }
 
+// AdminAction says who asked for what. The action may still fail.
+type AdminAction struct {
+	Connection
+	User     string // ANONYMOUS without a login
+	ClientID string
+	Action   string // such as "delete topic"
+	Name     string // of the topic, group or node
+	Detail   string // for people; may be empty
+}
+
 func (e Events) withDefaults() Events {
 	setHook(&e.ConnectionOpened)
 	setHook(&e.ConnectionClosed)
@@ -119,6 +133,7 @@ func (e Events) withDefaults() Events {
 	setHook(&e.RequestDone)
 	setHook(&e.RequestRefused)
 	setHook(&e.Panicked)
+	setHook(&e.AdminAction)
 	if e.AcceptFailed == nil {
 		e.AcceptFailed = func(net.Addr, error) {}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/pending"
 )
 
 // Gate authenticates the clients of one listener. All methods are safe for concurrent use.
@@ -38,8 +39,9 @@ const (
 
 // loginState is the progress of authentication on a connection. It belongs to the reader.
 type loginState struct {
-	gate      Gate        // nil on a listener without security
-	timeout   *time.Timer // closes the connection unless the first login ends in time
+	gate      Gate           // nil on a listener without security
+	timeout   *time.Timer    // closes the connection unless the first login ends in time
+	pending   *pending.Entry // on a secured listener, until the first login
 	mechanism string
 	exchange  auth.Login // not nil during an exchange
 	unframed  bool       // after SaslHandshake v0, messages come without a request header
@@ -60,6 +62,9 @@ func (c *conn) secure() bool {
 		c.hangUp()
 	})
 	stream, session, err := c.login.gate.Handshake(c.nc)
+	if err == nil && session != auth.Nobody() {
+		err = c.admitSession(session)
+	}
 	if err != nil {
 		reason := ClosedUnauthenticated
 		if isGone(err) {
@@ -89,6 +94,8 @@ func (c *conn) checkLogin(a *api, size int) error {
 	switch {
 	case !c.loggedIn() && size > maxLoginFrame:
 		return fmt.Errorf("a request of %d bytes before authentication; the limit is %d", size, maxLoginFrame)
+	case a.key == saslAuthenticateKey && size > maxLoginFrame:
+		return fmt.Errorf("a SASL message of %d bytes; the limit is %d", size, maxLoginFrame)
 	case a.access.beforeLogin:
 		return nil
 	case !c.loggedIn() || c.login.exchange != nil:
@@ -102,6 +109,8 @@ func (c *conn) stepLogin(message []byte) (reply []byte, err error) {
 	reply, session, err := c.login.exchange(c.ctx, message)
 	if session != nil && c.loggedIn() && session.Principal != c.session.Principal {
 		err = errors.New("re-authentication cannot change the principal")
+	} else if session != nil {
+		err = c.admitSession(session)
 	}
 	if err != nil {
 		c.login.failure = err

@@ -28,6 +28,9 @@ type Options struct {
 	// Policy stores users, ACLs and quotas. If it is nil, there are none.
 	Policy Policy
 
+	// IsSuperUser reports whether a principal is exempt from ACLs, for lists of users. It may be nil.
+	IsSuperUser func(principal string) bool
+
 	// EnforcesACLs says that some listener of the node does. Otherwise the ACL APIs answer SECURITY_DISABLED.
 	EnforcesACLs bool
 
@@ -76,7 +79,8 @@ type Options struct {
 	ConnectionsMaxIdle time.Duration
 
 	// MaxConnections and MaxConnectionsPerIP bound how many connections are open at a time (max.connections,
-	// max.connections.per.ip). 0 is no limit, as in Kafka. A connection above a limit is closed at once. Values that
+	// max.connections.per.ip). 0 is no limit, as in Kafka. A connection above a limit is closed at once; on a secured
+	// listener it counts, and is closed, when it logs in. Nodes that prove their identity are exempt. Values that
 	// administrators set while the server runs ([NodeConfigs]) override these.
 	MaxConnections, MaxConnectionsPerIP int
 

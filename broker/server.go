@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/lazymem"
 	"github.com/tidemark-io/tidemark/internal/base/overdraft"
 	"github.com/tidemark-io/tidemark/internal/base/poison"
+	"github.com/tidemark-io/tidemark/internal/security/pending"
 )
 
 // Server serves Kafka clients. Create one with [New], give it listeners with [Server.Serve], end it with
@@ -35,13 +36,15 @@ type Server struct {
 	produceRequests sync.Pool // of *kmsg.ProduceRequest
 
 	conns    sync.WaitGroup
+	pending  pending.Set   // connections that have not logged in
 	stopping chan struct{} // closed by stop
 
 	mu struct {
 		sync.Mutex
 		listeners map[net.Listener]struct{}
 		open      map[*conn]struct{}
-		perIP     map[string]int
+		counted   int            // of open, towards max.connections
+		perIP     map[string]int // of counted
 		lastID    uint64
 		stopped   bool
 	}
@@ -166,18 +169,19 @@ func (s *Server) isStopped() bool {
 
 // accept starts serving a connection, or closes it when it is above a limit.
 func (s *Server) accept(nc net.Conn, listener net.Addr, gate Gate) {
-	c, refused := s.addConn(nc, listener)
+	c := s.addConn(nc, listener)
 	if c == nil {
-		if refused.Limit == "" {
-			resetOnClose(nc) // the server is stopped; see conn.hangUp
-		}
-		_ = nc.Close() // nothing was exchanged
-		if refused.Limit != "" {
-			s.events.ConnectionRefused(refused)
-		}
+		resetOnClose(nc) // the server is stopped; see conn.hangUp
+		_ = nc.Close()   // nothing was exchanged
 		return
 	}
 	c.login.gate = gate
+	if !s.admitConn(c) {
+		c.hangUp()
+		s.removeConn(c)
+		s.conns.Done()
+		return
+	}
 	unpace(nc)
 	go func() {
 		defer s.conns.Done()
@@ -187,48 +191,18 @@ func (s *Server) accept(nc net.Conn, listener net.Addr, gate Gate) {
 	}()
 }
 
-// addConn registers a connection. It returns nil when the server is stopped or a limit is reached; refused has a Limit
-// only in the latter case.
-func (s *Server) addConn(nc net.Conn, listener net.Addr) (c *conn, refused ConnectionRefused) {
-	ip := hostOf(nc.RemoteAddr())
-	nodes := s.backend.NodeConfigs()
+// addConn registers a connection. It returns nil when the server is stopped.
+func (s *Server) addConn(nc net.Conn, listener net.Addr) *conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.stopped {
-		return nil, ConnectionRefused{}
-	}
-	refused = ConnectionRefused{Local: nc.LocalAddr(), Remote: nc.RemoteAddr()}
-	if n := nodes.limit(maxConnections, s.options.MaxConnections); n > 0 && len(s.mu.open) >= n {
-		refused.Limit, refused.Open = maxConnections, len(s.mu.open)
-		return nil, refused
-	}
-	if n := nodes.limit(maxConnectionsPerIP, s.options.MaxConnectionsPerIP); n > 0 && s.mu.perIP[ip] >= n {
-		refused.Limit, refused.Open = maxConnectionsPerIP, s.mu.perIP[ip]
-		return nil, refused
+		return nil
 	}
 	s.mu.lastID++
-	c = newConn(s, nc, listener, s.mu.lastID)
+	c := newConn(s, nc, listener, s.mu.lastID)
 	s.mu.open[c] = struct{}{}
-	s.mu.perIP[ip]++
 	s.conns.Add(1)
-	return c, ConnectionRefused{}
-}
-
-func (s *Server) removeConn(c *conn) {
-	ip := hostOf(c.nc.RemoteAddr())
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.mu.open, c)
-	if s.mu.perIP[ip]--; s.mu.perIP[ip] == 0 {
-		delete(s.mu.perIP, ip)
-	}
-}
-
-func hostOf(a net.Addr) string {
-	if tcp, ok := a.(*net.TCPAddr); ok {
-		return tcp.IP.String()
-	}
-	return a.String()
+	return c
 }
 
 // Shutdown ends the server. It closes the listeners and reads no further request; requests that were read are executed

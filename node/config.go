@@ -79,6 +79,10 @@ type Config struct {
 	FetchMaxBytes         int32         // [fetch.max.bytes, 55 MiB]
 	FetchSessions         int           // [max.incremental.fetch.session.cache.slots, 1000]
 
+	// MaxPendingConnections bounds, for each of the Flight and HTTP listeners, the connections that have not logged in. On HTTP
+	// idle ones count too. 0 is 1024.
+	MaxPendingConnections int
+
 	// MaxPartitions is how many partitions the node holds at most; 0 is [DefaultMaxPartitions], negative is no limit. Existing
 	// ones are always opened.
 	MaxPartitions int

@@ -35,7 +35,7 @@ func (n *Node) openAdmin(ctx context.Context) error {
 		Authenticator: gate,
 		Status:        n.status,
 		Metrics:       promhttp.HandlerFor(n.env.Reg, promhttp.HandlerOpts{}), LogLevel: n.config.LogLevel, Log: n.log,
-		GroupMetrics: n.groupMetricsSwitch(), Console: n.newConsole(),
+		GroupMetrics: n.groupMetricsSwitch(), Console: n.newConsole(), MaxPendingConnections: n.config.MaxPendingConnections,
 	})
 	n.serve("the HTTP listener", func() error { return n.admin.Serve(gate.ListenHTTP(l)) }, n.admin.Shutdown)
 	n.show(func(s *shown) {
@@ -65,6 +65,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		Cluster:                     n.brokerCluster(),
 		Transactions:                n.txns,
 		Policy:                      clusterPolicy{n.security.Policy(), n},
+		IsSuperUser:                 n.security.IsSuperUser,
 		EnforcesACLs:                n.security.EnforcesACLs(),
 		Shares:                      n.openShares(),
 		Quotas:                      n.security.Quotas(),

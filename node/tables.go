@@ -101,9 +101,11 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 	if l == nil {
 		return nil
 	}
+	memory := cmp.Or(c.MemoryLimit, unlimitedMemory)
+	pending := grpcauth.Limits{Connections: c.MaxPendingConnections, Memory: memory / decodeShare}
 	server := flightserver.New(flightserver.Options{
-		Tables: n.tableService, Meta: n.meta, DecodeBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare,
-		ServerOptions: grpcauth.ServerOptions(n.gate(security.Flight, c.Tables.Flight.Listen, l.Addr()), n.security.Quotas()),
+		Tables: n.tableService, Meta: n.meta, Memory: memory, DecodeBytes: memory / decodeShare,
+		ServerOptions: grpcauth.ServerOptions(n.gate(security.Flight, c.Tables.Flight.Listen, l.Addr()), n.security.Quotas(), pending),
 		TLS:           auth.ProtocolOf(c.Tables.Flight.Listen).TLS(), Finished: finished, Log: n.log,
 	})
 	n.serve("the Flight listener", func() error { return server.Serve(l) }, server.Shutdown)
@@ -121,6 +123,7 @@ func (n *Node) openTableService() {
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, Topics: topictable.New(backend{n: n}),
 		NewWriterID: n.producerIDs.Take, Advertised: n.flightAdvertised, Address: n.flightAddressOf, Peers: peers,
 		DisableAutoCreate: c.Tables.DisableAutoCreate, LookupBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare, Now: c.Now,
+		Log: n.log,
 	}
 	if c.Store == "" {
 		options.CheckSpace = n.partitions.CheckSpace

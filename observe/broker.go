@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 )
 
 // Broker observes the connections and requests of Kafka clients.
@@ -29,6 +30,7 @@ func Broker(registry prometheus.Registerer, log *slog.Logger) broker.Events {
 		bad    = f.counters("requests_refused_total", "Requests answered by closing the connection, by API.", "api")
 		panics = f.counter("panics_total", "Requests whose handling panicked. The connection was closed.")
 	)
+	refusalLog, errorLog := ratelog.New(log), ratelog.New(log) // clients can cause these lines at will
 	return broker.Events{
 		ConnectionOpened: func(e broker.Connection) {
 			opened.Inc()
@@ -43,21 +45,24 @@ func Broker(registry prometheus.Registerer, log *slog.Logger) broker.Events {
 		},
 		ConnectionRefused: func(e broker.ConnectionRefused) {
 			refused.WithLabelValues(e.Limit).Inc()
-			log.Warn("connection refused", "remote", e.Remote, "limit", e.Limit, "open", e.Open)
+			refusalLog.Warn("connection refused", "remote", e.Remote, "limit", e.Limit, "open", e.Open)
 		},
 		AcceptFailed: func(listener net.Addr, err error) {
 			accept.Inc()
-			log.Error("a listener could not accept a connection", "listener", listener, "error", err)
+			errorLog.Error("a listener could not accept a connection", "listener", listener, "error", err)
 		},
 		RequestDone: requests.count,
 		RequestRefused: func(e broker.RequestRefused) {
 			bad.WithLabelValues(apiName(e.API)).Inc()
-			log.Warn("request refused", "connection", e.ID, "remote", e.Remote, "client", e.ClientID, "api", apiName(e.API),
+			refusalLog.Warn("request refused", "connection", e.ID, "remote", e.Remote, "client", e.ClientID, "api", apiName(e.API),
 				"key", e.Key, "version", e.Version, "bytes", e.Bytes, "error", e.Err)
+		},
+		AdminAction: func(e broker.AdminAction) {
+			log.Info("admin action", "action", e.Action, "name", e.Name, "detail", e.Detail, "user", e.User, "client", e.Remote)
 		},
 		Panicked: func(e broker.Panicked) {
 			panics.Inc()
-			log.Error("handling a request panicked; the connection is closed", "connection", e.ID, "remote", e.Remote,
+			errorLog.Error("handling a request panicked; the connection is closed", "connection", e.ID, "remote", e.Remote,
 				"client", e.ClientID, "api", apiName(e.API), "version", e.Version, "panic", e.Value, "stack", string(e.Stack))
 		},
 	}

@@ -3,12 +3,11 @@ package observe
 import (
 	"log/slog"
 	"net/netip"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/time/rate"
 
+	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/quota"
@@ -25,43 +24,20 @@ func Security(registry prometheus.Registerer, log *slog.Logger, certificateExpir
 	)
 	f.gaugeFunc("certificate_expiry_timestamp_seconds", "When the TLS certificate in use expires, in Unix time; 0 without TLS.",
 		func() float64 { return float64(max(certificateExpiry().Unix(), 0)) })
-	warnOfLogin, warnOfDenial := limitedWarnings(log, "authentication failed"), limitedWarnings(log, "access denied")
+	loginLog, denialLog := ratelog.New(log), ratelog.New(log)
 	return security.Events{
 		LoginFailed: func(listener security.Kind, method, user string, host netip.Addr, err error) {
 			failures.WithLabelValues(string(listener), method).Inc()
-			warnOfLogin("listener", listener, "method", method, "user", user, "host", host, "error", err)
+			loginLog.Warn("authentication failed", "listener", listener, "method", method, "user", user, "host", host, "error", err)
 		},
 		Denied: func(s *auth.Session, e *auth.DeniedError) {
 			resource, operation := e.Resource.Type.String(), e.Operation.String()
 			denials.WithLabelValues(resource, operation).Inc()
-			warnOfDenial("principal", e.Principal, "host", s.Host, "operation", operation, "resource", resource,
-				"name", e.Resource.Name[:min(len(e.Resource.Name), maxLoggedName)])
+			denialLog.Warn("access denied", "principal", e.Principal, "host", s.Host, "operation", operation, "resource", resource,
+				"name", e.Resource.Name)
 		},
 		Throttled: func(kind quota.Kind, pause time.Duration) {
 			throttled.WithLabelValues(kind.String()).Add(pause.Seconds())
 		},
-	}
-}
-
-// Limits that keep a refused client from filling the disk through the log.
-const (
-	warningsPerSecond = 10
-	warningsBurst     = 200
-	maxLoggedName     = 256
-)
-
-// limitedWarnings returns a function that logs a message at a bounded rate, with the number of lines that it dropped.
-func limitedWarnings(log *slog.Logger, message string) func(args ...any) {
-	limiter := rate.NewLimiter(warningsPerSecond, warningsBurst)
-	var dropped atomic.Int64
-	return func(args ...any) {
-		if !limiter.Allow() {
-			dropped.Add(1)
-			return
-		}
-		if n := dropped.Swap(0); n > 0 {
-			args = append(args, "suppressed", n)
-		}
-		log.Warn(message, args...)
 	}
 }

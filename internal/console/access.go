@@ -7,19 +7,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tidemark-io/tidemark/internal/security/userlist"
 )
 
 func (r *request) getAccess() (any, error) {
-	described, err := r.admin.DescribeUserSCRAMs(r.ctx)
+	users, err := userlist.Fetch(r.ctx, r.kafka)
 	r.tolerate("users", err)
-	users := []object{}
-	for _, u := range described.Sorted() {
-		mechanisms := []string{}
-		for _, c := range u.CredInfos {
-			mechanisms = append(mechanisms, c.Mechanism.String())
-		}
-		users = append(users, object{"name": u.User, "mechanisms": mechanisms})
-	}
 	everything := kadm.NewACLs().AnyResource().ResourcePatternType(kadm.ACLPatternAny).Operations().Allow().AllowHosts().Deny().DenyHosts()
 	results, err := r.admin.DescribeACLs(r.ctx, everything)
 	r.tolerate("ACLs", err)

@@ -21,10 +21,13 @@ type Gate struct {
 	options  *Options
 	kind     Kind
 	protocol auth.Protocol
+	guesses  guessLimiter
 }
 
 // Gate returns the gate of a listener whose protocol is in [Options.Listeners].
-func (s *Service) Gate(kind Kind, p auth.Protocol) *Gate { return &Gate{s, &s.options, kind, p} }
+func (s *Service) Gate(kind Kind, p auth.Protocol) *Gate {
+	return &Gate{service: s, options: &s.options, kind: kind, protocol: p}
+}
 
 // Secured reports whether the listener has TLS or SASL.
 func (g *Gate) Secured() bool { return g.protocol != auth.Plaintext }
@@ -40,13 +43,6 @@ func (g *Gate) session(user string, host netip.Addr, expires time.Time) *auth.Se
 	if g.EnforcesACLs() {
 		s.Authorizer = g.service.authorizer
 	}
-	return s
-}
-
-// userSession is the session of a stored user, which ends when the user is deleted.
-func (g *Gate) userSession(user string, host netip.Addr, expires time.Time) *auth.Session {
-	s := g.session(user, host, expires)
-	s.Revoked = func() bool { return !g.service.Policy().Credentials().HasUser(user) }
 	return s
 }
 
@@ -75,12 +71,13 @@ func (g *Gate) Mechanisms() []string { return g.options.mechanisms(g.protocol) }
 
 // Login starts a SASL exchange with one of [Gate.Mechanisms].
 func (g *Gate) Login(mechanism string, remote net.Addr) auth.Login {
-	exchange, host := sasl.New(mechanism, g.service.verifier), auth.HostOf(remote)
+	l := &login{gate: g, host: auth.HostOf(remote)}
+	exchange := sasl.New(mechanism, l)
 	var reported error
 	return func(ctx context.Context, message []byte) ([]byte, *auth.Session, error) {
 		r, err := exchange.Step(ctx, message)
 		if cause := cmp.Or(err, r.Rejected); cause != nil && reported == nil {
-			reported = g.failed(mechanism, r.User, host, cause)
+			reported = g.failed(mechanism, r.User, l.host, cause)
 		}
 		if err != nil || !r.Done {
 			return r.Reply, nil, err
@@ -88,15 +85,13 @@ func (g *Gate) Login(mechanism string, remote net.Addr) auth.Login {
 		if limit := time.Now().Add(g.options.MaxReauth); g.options.MaxReauth > 0 && (r.Expires.IsZero() || limit.Before(r.Expires)) {
 			r.Expires = limit
 		}
-		if mechanism == sasl.OAuthBearer {
-			return r.Reply, g.session(r.User, host, r.Expires), nil
-		}
-		return r.Reply, g.userSession(r.User, host, r.Expires), nil
+		return r.Reply, l.session(r.User, r.Expires), nil
 	}
 }
 
 // Authenticate returns the session of a Flight call or an HTTP request, given that of its connection and the value of its
-// Authorization header. On a SASL listener the header takes precedence over a client certificate.
+// Authorization header. On a SASL listener the header takes precedence over a client certificate. It may block for
+// some seconds, for a password hash, the issuer's keys or the limit on failed logins.
 func (g *Gate) Authenticate(ctx context.Context, conn *auth.Session, remote net.Addr, authorization string) (*auth.Session, error) {
 	if conn != nil && g.service.Policy() == nil {
 		return nil, auth.ErrUnavailable
@@ -125,22 +120,24 @@ func (g *Gate) basic(ctx context.Context, host netip.Addr, encoded string) (*aut
 		return nil, g.failed("Basic", "", host, errors.New("malformed Basic credentials"))
 	}
 	user = strings.Clone(user) // the session must not keep the password alive
-	if err := g.service.verifier.VerifyPassword(ctx, user, password); err != nil {
+	l := &login{gate: g, host: host}
+	if err := l.VerifyPassword(ctx, user, password); err != nil {
 		return nil, g.failed("Basic", user, host, err)
 	}
-	return g.userSession(user, host, time.Time{}), nil
+	return l.session(user, time.Time{}), nil
 }
 
 func (g *Gate) bearer(ctx context.Context, host netip.Addr, token string) (*auth.Session, error) {
-	verify, session := g.service.verifier.VerifyToken, g.session
+	l := &login{gate: g, host: host}
+	verify := l.VerifyToken
 	if strings.HasPrefix(token, tokenPrefix) && g.options.acceptsPasswords() {
-		verify, session = g.service.verifySessionToken, g.userSession
+		verify = l.verifySessionToken
 	}
 	user, expires, err := verify(ctx, token)
 	if err != nil {
 		return nil, g.failed("Bearer", "", host, err)
 	}
-	return session(user, host, expires), nil
+	return l.session(user, expires), nil
 }
 
 // AuthenticateHTTP returns the session of a request that came through [Gate.ListenHTTP].

@@ -179,8 +179,8 @@ func FuzzLoginWithoutASecretNeverSucceeds(f *testing.F) {
 	f.Add("n,a=admin,\x01auth=Bearer a.b.c\x01\x01", "\x01")
 	f.Add("Bearer tm1.a.b.c", "")
 	fixture := securitytest.New(f)
-	gate := fixture.Gate(security.Kafka, auth.SASLSSL)
 	f.Fuzz(func(t *testing.T, first, second string) {
+		gate := fixture.Gate(security.Kafka, auth.SASLSSL) // a new one has no failures to delay for
 		for _, mechanism := range sasl.Mechanisms() {
 			login := gate.Login(mechanism, remote)
 			_, session, err := login(t.Context(), []byte(first))

@@ -66,7 +66,7 @@ func New(o Options) (s *Service, err error) {
 	s.quotas = quota.NewLimiter(func() quota.Table { return s.Policy().Quotas() }, o.Events.Throttled)
 	s.authorizer = &auth.Authorizer{
 		ACLs:             func() *auth.Index { return s.Policy().ACLs() },
-		IsSuper:          func(p string) bool { return s.Policy().SuperUsers()[p] || slices.Contains(o.SuperUsers, p) },
+		IsSuper:          s.IsSuperUser,
 		AllowUnprotected: o.AllowUnprotected,
 		Denied:           o.Events.Denied,
 	}
@@ -136,6 +136,11 @@ func (s *Service) bootstrap(ctx context.Context) error {
 
 // Policy returns the users, ACLs and quotas. It is nil before [Service.Start].
 func (s *Service) Policy() *policy.Store { return s.store.Load() }
+
+// IsSuperUser reports whether a principal is exempt from ACLs.
+func (s *Service) IsSuperUser(principal string) bool {
+	return s.Policy().SuperUsers()[principal] || slices.Contains(s.options.SuperUsers, principal)
+}
 
 // Quotas returns the limiter that all listeners charge.
 func (s *Service) Quotas() *quota.Limiter { return s.quotas }

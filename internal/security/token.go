@@ -1,7 +1,6 @@
 package security
 
 import (
-	"context"
 	"crypto/ed25519"
 	"errors"
 	"slices"
@@ -48,20 +47,24 @@ func (g *Gate) Exchange(s *auth.Session, authorization string) (string, error) {
 	return "Bearer " + tokenPrefix + token, err
 }
 
-func (s *Service) verifySessionToken(_ context.Context, token string) (user string, expires time.Time, err error) {
-	var claims tokenClaims
+// parseSessionToken returns the claims of a token that a node has signed.
+func (s *Service) parseSessionToken(token string) (claims tokenClaims, err error) {
 	parsed, err := jwt.ParseSigned(strings.TrimPrefix(token, tokenPrefix), []jose.SignatureAlgorithm{jose.EdDSA})
 	if err == nil {
 		err = parsed.UnsafeClaimsWithoutVerification(&claims) // to find the key
 	}
-	expires = time.Unix(claims.Expiry, 0)
-	switch {
-	case err != nil || !slices.ContainsFunc(s.Policy().NodeKeys(claims.Node), func(k ed25519.PublicKey) bool { return parsed.Claims(k) == nil }):
-		return "", expires, errors.New("the session token is not valid: log in again")
-	case time.Now().After(expires):
-		return "", expires, errors.New("the session token has expired: log in again")
-	case claims.Password != s.verifier.fingerprint(claims.User) || !s.Policy().Credentials().HasUser(claims.User):
-		return "", expires, errors.New("the user was deleted or has a new password: log in again")
+	if err != nil || !slices.ContainsFunc(s.Policy().NodeKeys(claims.Node), func(k ed25519.PublicKey) bool { return parsed.Claims(k) == nil }) {
+		return tokenClaims{}, errors.New("the session token is not valid: log in again")
 	}
-	return claims.User, expires, nil
+	return claims, nil
+}
+
+func (s *Service) checkSessionToken(claims tokenClaims) error {
+	switch {
+	case time.Now().After(time.Unix(claims.Expiry, 0)):
+		return errors.New("the session token has expired: log in again")
+	case claims.Password != s.verifier.fingerprint(claims.User) || !s.Policy().Credentials().HasUser(claims.User):
+		return errors.New("the user was deleted or has a new password: log in again")
+	}
+	return nil
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/security/auth/sasl"
 )
 
-// verifier implements [sasl.Verifier]. Unknown users take the same path as known ones.
+// verifier checks passwords and tokens. Unknown users take the same path as known ones.
 type verifier struct {
 	credentials func() auth.Credentials
 	oauth       *oauth.Validator // may be nil
@@ -40,7 +40,7 @@ func (v *verifier) mac(text string) []byte {
 
 var saltEncoding = base32.StdEncoding.WithPadding(base32.NoPadding) // as rand.Text, which makes real salts
 
-// Credential implements [sasl.Verifier].
+// Credential returns a stored credential, or a stable decoy that no password matches.
 func (v *verifier) Credential(id auth.CredentialID) auth.Credential {
 	if c, ok := v.credentials()[id]; ok {
 		return c
@@ -59,17 +59,26 @@ func (v *verifier) fingerprint(user string) string {
 	return saltEncoding.EncodeToString(h.Sum(nil)[:10])
 }
 
-// VerifyPassword implements [sasl.Verifier].
-func (v *verifier) VerifyPassword(ctx context.Context, user, password string) error {
-	var credentials []auth.Credential
+// proof binds a password to the stored credentials of a user.
+func (v *verifier) proof(user, password string) []byte {
 	var keys []byte
+	all := v.credentials()
 	for _, m := range auth.SCRAMs() {
-		id := auth.CredentialID{User: user, Mechanism: m}
-		keys = append(append(keys, v.credentials()[id].StoredKey...), 0)
-		credentials = append(credentials, v.Credential(id))
+		keys = append(append(keys, all[auth.CredentialID{User: user, Mechanism: m}].StoredKey...), 0)
 	}
-	proof := v.mac(string(v.mac(string(keys))) + password)
-	if last, ok := v.verified.Load(user); ok && hmac.Equal(last.([]byte), proof) {
+	return v.mac(string(v.mac(string(keys))) + password)
+}
+
+// verifiedBefore reports, without hashing it, whether a password is known to be the user's.
+func (v *verifier) verifiedBefore(user, password string) bool {
+	proof := v.proof(user, password)
+	last, ok := v.verified.Load(user)
+	return ok && hmac.Equal(last.([]byte), proof)
+}
+
+// VerifyPassword returns [sasl.ErrInvalidCredentials] unless the password is the user's.
+func (v *verifier) VerifyPassword(ctx context.Context, user, password string) error {
+	if v.verifiedBefore(user, password) {
 		return nil
 	}
 	select {
@@ -78,8 +87,9 @@ func (v *verifier) VerifyPassword(ctx context.Context, user, password string) er
 	case <-ctx.Done():
 		return auth.ErrUnavailable
 	}
-	for _, c := range credentials {
-		if c.Matches(password) {
+	proof := v.proof(user, password) // before the credentials are read, so that a change in between voids it
+	for _, m := range auth.SCRAMs() {
+		if v.Credential(auth.CredentialID{User: user, Mechanism: m}).Matches(password) {
 			v.verified.Store(user, proof)
 			return nil
 		}
@@ -87,7 +97,7 @@ func (v *verifier) VerifyPassword(ctx context.Context, user, password string) er
 	return sasl.ErrInvalidCredentials
 }
 
-// VerifyToken implements [sasl.Verifier].
+// VerifyToken returns the user and the expiry of an OAuth access token.
 func (v *verifier) VerifyToken(ctx context.Context, token string) (string, time.Time, error) {
 	if v.oauth == nil {
 		return "", time.Time{}, errors.New("the token was not issued by this cluster")

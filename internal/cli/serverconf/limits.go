@@ -19,6 +19,7 @@ type Limits struct {
 	Memory       int64 // bytes, limit of the Go runtime; 0 for no limit
 	openFiles    int   // files kept open that are not being written; 0 for node's default
 	connections  int   // open at once; 0: no limit
+	pending      int   // connections without a login, on each of Flight and HTTP; 0 for node's default
 	requestBytes int64 // memory of requests in progress; 0 for the broker's default
 }
 
@@ -29,7 +30,9 @@ const (
 	maxRequestShare  = 1 << 30 // and no more than this
 	openFilesShare   = 2       // one in this many descriptors is for files that are not being written
 	connectionsShare = 4       // and one in this many for connections; the rest is for files that are being written
-	maxOpenFiles     = 16384   // more are of no use
+	pendingShare     = 16      // less one in this many each for Flight and HTTP connections without a login
+	maxPending       = 1024
+	maxOpenFiles     = 16384 // more are of no use
 	goMemoryVariable = "GOMEMLIMIT"
 )
 
@@ -38,7 +41,7 @@ const (
 func decideLimits(s config.Server, container, goLimit, descriptors int64) Limits {
 	l := Limits{
 		Memory: s.MemoryLimit, openFiles: int(s.MaxOpenFiles), connections: unlimited(s.MaxConnections),
-		requestBytes: s.QueuedMaxRequestBytes,
+		requestBytes: s.QueuedMaxRequestBytes, pending: int(min(descriptors/pendingShare, maxPending)),
 	}
 	switch {
 	case goLimit > 0:

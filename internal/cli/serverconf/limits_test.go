@@ -49,10 +49,10 @@ func TestLimitsComeFromTheConfigurationOrTheMachine(t *testing.T) {
 		want                            Limits
 	}{
 		"nothing known":       {want: Limits{}},
-		"descriptors":         {descriptors: 1024, want: Limits{openFiles: 512, connections: 256}},
-		"many descriptors":    {descriptors: 1 << 20, want: Limits{openFiles: 16384, connections: 262144}},
-		"files are set":       {func(s *config.Server) { s.MaxOpenFiles = 7 }, 0, 0, 1024, Limits{openFiles: 7, connections: 256}},
-		"connections are set": {func(s *config.Server) { s.MaxConnections = 9 }, 0, 0, 1024, Limits{openFiles: 512, connections: 9}},
+		"descriptors":         {descriptors: 1024, want: Limits{openFiles: 512, connections: 256, pending: 64}},
+		"many descriptors":    {descriptors: 1 << 20, want: Limits{openFiles: 16384, connections: 262144, pending: 1024}},
+		"files are set":       {func(s *config.Server) { s.MaxOpenFiles = 7 }, 0, 0, 1024, Limits{openFiles: 7, connections: 256, pending: 64}},
+		"connections are set": {func(s *config.Server) { s.MaxConnections = 9 }, 0, 0, 1024, Limits{openFiles: 512, connections: 9, pending: 64}},
 		"a container":         {container: 1000 << 20, want: Limits{Memory: 900 << 20, requestBytes: 225 << 20}},
 		"a large container":   {container: 100 << 30, want: Limits{Memory: 90 << 30, requestBytes: 1 << 30}},
 		"a small container":   {container: 100 << 20, want: Limits{Memory: 90 << 20, requestBytes: 200 << 20}},
@@ -73,6 +73,7 @@ func TestLimitsComeFromTheConfigurationOrTheMachine(t *testing.T) {
 func TestEveryKeyChangesWhatTheServerDoes(t *testing.T) {
 	// TestServeSaysWhereToConnectAndStopsWhenInterrupted covers these.
 	elsewhere := []string{"LogLevel", "LogFormat", "Store"}
+	elsewhere = append(elsewhere, "ListenHost") // applied to the listeners when they are loaded
 	settle := func(s config.Server) any {
 		l := decideLimits(s, 0, 0, 0)
 		return []any{NodeSettings(s, l), l.Memory}

@@ -37,6 +37,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		MaxPartitions:            noneForZero(int(s.MaxPartitions)),
 		DiskReserve:              swapped(s.DiskReserve),
 		MaxConnections:           l.connections,
+		MaxPendingConnections:    l.pending,
 		MaxConnectionsPerIP:      unlimited(s.MaxConnectionsPerIP),
 		ConnectionsMaxIdle:       idleTime(s.ConnectionsMaxIdle),
 		SocketRequestMaxBytes:    int32(s.SocketRequestMaxBytes),

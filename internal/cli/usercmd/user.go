@@ -6,8 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/security/userlist"
 )
 
 // New returns the command `tidemark user`.
@@ -35,34 +34,44 @@ A new user has no rights until 'tidemark acl allow' grants some.`,
 }
 
 func newList(client *kclient.Flags) *cobra.Command {
-	c := &cobra.Command{Use: "list", Short: "List users and their mechanisms", Example: "  tidemark user list", Args: cli.NoArguments}
-	c.RunE = client.Administers(cli.AddOutputFlag(c), func(c *cobra.Command, admin *kadm.Client, _ []string, asJSON bool) error {
-		users, err := admin.DescribeUserSCRAMs(c.Context())
+	c := &cobra.Command{
+		Use: "list", Short: "List users and their mechanisms, and mark super users", Example: "  tidemark user list", Args: cli.NoArguments,
+	}
+	output := cli.AddOutputFlag(c)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		asJSON, err := output.JSON(c)
 		if err != nil {
 			return err
 		}
-		type row struct {
-			Name       string   `json:"name"`
-			Mechanisms []string `json:"mechanisms"`
-		}
-		rows := []row{}
-		for _, name := range slices.Sorted(maps.Keys(users)) {
-			r := row{Name: name}
-			for _, credential := range users[name].CredInfos {
-				r.Mechanisms = append(r.Mechanisms, credential.Mechanism.String())
-			}
-			rows = append(rows, r)
+		users, err := fetchUsers(c.Context(), client)
+		if err != nil {
+			return err
 		}
 		if asJSON {
-			return render.WriteJSON(c.OutOrStdout(), rows)
+			return render.WriteJSON(c.OutOrStdout(), users)
 		}
-		table := render.NewTable(c.OutOrStdout(), "USER", "MECHANISMS")
-		for _, r := range rows {
-			table.Row(r.Name, strings.Join(r.Mechanisms, ", "))
+		table := render.NewTable(c.OutOrStdout(), "USER", "MECHANISMS", "ROLE")
+		for _, u := range users {
+			role := "-"
+			if u.Super {
+				role = "super user"
+			}
+			table.Row(u.Name, strings.Join(u.Mechanisms, ", "), role)
 		}
 		return table.Flush()
-	})
+	}
 	return c
+}
+
+func fetchUsers(ctx context.Context, flags *kclient.Flags) ([]userlist.User, error) {
+	client, err := flags.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, kclient.RequestTimeout)
+	defer cancel()
+	return userlist.Fetch(ctx, client)
 }
 
 func newDelete(client *kclient.Flags) *cobra.Command {

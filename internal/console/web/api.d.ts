@@ -44,7 +44,7 @@ declare namespace API {
   interface GroupDetail { group: Group; members: Member[]; partitions: Position[]; lag: Lag[]; now: number; may: { reset: boolean } }
   interface Move { partition: number; from: number; to: number; end: number }
   interface Transaction { id: string; state: string; producer: number; epoch: number; partitions: string[]; age_ms: number; timeout_ms: number }
-  interface User { name: string; mechanisms: string[] }
+  interface User { name: string; mechanisms: string[]; super: boolean }
   interface ACL { principal: string; host: string; permission: string; operation: string; resource: string; name: string; pattern: string }
 
   interface Answers {

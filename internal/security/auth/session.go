@@ -53,11 +53,14 @@ func (s *Session) Check() error {
 	case s == nil:
 	case !s.Expires.IsZero() && time.Now().After(s.Expires):
 		return fmt.Errorf("%w: it expired", ErrSessionEnded)
-	case s.Revoked != nil && s.Revoked():
+	case s.Deleted():
 		return fmt.Errorf("%w: the user was deleted", ErrSessionEnded)
 	}
 	return nil
 }
+
+// Deleted reports whether the session's user was deleted since the login.
+func (s *Session) Deleted() bool { return s != nil && s.Revoked != nil && s.Revoked() }
 
 // UserName returns the principal without its type.
 func (s *Session) UserName() string {

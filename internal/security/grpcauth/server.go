@@ -2,6 +2,7 @@
 package grpcauth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/pending"
 	"github.com/tidemark-io/tidemark/internal/security/quota"
 )
 
@@ -29,92 +31,125 @@ const (
 	maxHeaderBytes   = 64 << 10
 
 	healthCheck  = "/grpc.health.v1.Health/Check"
-	maxProbes    = 4
 	probeTimeout = 2 * time.Second
+
+	// maxPendingCalls bounds the health checks without a login and the calls whose credentials are being checked. Each holds its
+	// headers and a flow-control window.
+	maxPendingCalls = 256
+	// pendingConnectionBytes is the read buffer that gRPC gives a connection.
+	pendingConnectionBytes = 256 << 10
 )
+
+// Limits bound what clients can hold without a login.
+type Limits struct {
+	// Connections is how many may wait for their first call or login; 0 is 1024. Beyond it, the oldest of the host that has the
+	// most is closed.
+	Connections int
+	// Memory lowers Connections on a listener that authenticates, to as many as have buffers of this many bytes. 0 does not.
+	Memory int64
+}
 
 // ServerOptions returns the options with which a gRPC server authenticates every call, answers Flight's Handshake, throttles
 // streams and ends those that lose their rights. Handlers find the session with auth.FromContext.
-func ServerOptions(gate *security.Gate, quotas *quota.Limiter) []grpc.ServerOption {
-	s := &server{TransportCredentials: insecure.NewCredentials(), gate: gate, quotas: quotas, probes: make(chan struct{}, maxProbes)}
+//
+// Unary methods must be registered as streams, and are refused otherwise: a unary interceptor runs only after a stranger's whole
+// message is in memory.
+func ServerOptions(gate *security.Gate, quotas *quota.Limiter, limits Limits) []grpc.ServerOption {
+	s := &server{TransportCredentials: insecure.NewCredentials(), gate: gate, quotas: quotas, maxPending: cmp.Or(limits.Connections, 1024)}
+	if gate.Secured() && limits.Memory > 0 {
+		s.maxPending = min(s.maxPending, int(max(limits.Memory/pendingConnectionBytes, 64)))
+	}
 	return []grpc.ServerOption{
 		grpc.Creds(s),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
-		// A unary interceptor would run only after an unauthenticated client's whole message is in memory.
-		grpc.InTapHandle(s.authenticate),
-		grpc.ChainStreamInterceptor(s.intercept),
+		grpc.InTapHandle(s.admitProbe),
+		grpc.ChainStreamInterceptor(s.authenticate, s.intercept),
+		grpc.ChainUnaryInterceptor(func(context.Context, any, *grpc.UnaryServerInfo, grpc.UnaryHandler) (any, error) {
+			return nil, status.Error(codes.Internal, "the method is not registered as a stream")
+		}),
 	}
 }
 
 type server struct {
 	credentials.TransportCredentials // for the methods that only clients use
 
-	gate    *security.Gate
-	quotas  *quota.Limiter
-	probes  chan struct{}
-	pending pendingLogins
+	gate               *security.Gate
+	quotas             *quota.Limiter
+	maxPending         int // of connections
+	connections, calls pending.Set
 }
 
-// connectionInfo carries the session of a connection to its calls.
-type connectionInfo struct {
-	session  *auth.Session
-	loggedIn func()
+func connectionOf(ctx context.Context) (connectionInfo, net.Addr, error) {
+	if p, ok := peer.FromContext(ctx); ok {
+		if conn, ok := p.AuthInfo.(connectionInfo); ok {
+			return conn, p.Addr, nil
+		}
+	}
+	return connectionInfo{}, nil, status.Error(codes.Internal, "the connection did not pass the gate")
 }
 
-// AuthType implements credentials.AuthInfo.
-func (connectionInfo) AuthType() string { return "tidemark" }
-
-// ServerHandshake implements credentials.TransportCredentials.
-func (s *server) ServerHandshake(nc net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	conn, session, err := s.gate.Handshake(nc)
-	info := connectionInfo{session, func() {}}
-	if err == nil && session == auth.Nobody() {
-		info.loggedIn = s.pending.add(nc)
-	}
-	return conn, info, err
+func isProbe(conn connectionInfo, method string) bool {
+	return method == healthCheck && conn.session == auth.Nobody()
 }
 
-// Clone implements credentials.TransportCredentials.
-func (s *server) Clone() credentials.TransportCredentials { return s }
-
-func (s *server) authenticate(ctx context.Context, call *tap.Info) (context.Context, error) {
-	p, ok := peer.FromContext(ctx)
-	if !ok {
-		return ctx, status.Error(codes.Internal, "the call has no peer")
-	}
-	conn, ok := p.AuthInfo.(connectionInfo)
-	if !ok {
-		return ctx, status.Error(codes.Internal, "the connection did not pass the gate")
-	}
-	if call.FullMethodName == healthCheck && conn.session == auth.Nobody() {
-		return s.admitProbe(ctx)
-	}
-	session, err := s.gate.Authenticate(ctx, conn.session, p.Addr, last(call.Header["authorization"]))
-	if err == nil {
-		err = session.Check()
-	}
-	if err != nil {
-		return ctx, statusOf(err)
-	}
-	conn.loggedIn()
-	return auth.NewContext(ctx, session), nil
-}
-
-// admitProbe lets a health check in without a login. Its message may be as large as any, so few run at a time, and briefly.
-func (s *server) admitProbe(ctx context.Context) (context.Context, error) {
-	select {
-	case s.probes <- struct{}{}:
-	default:
-		return ctx, status.Error(codes.ResourceExhausted, "too many health checks at once")
+// admitProbe bounds the time and number of health checks without a login. Only here can a call get a context that interrupts its
+// reads. It runs on the goroutine that reads the whole connection, so it must not block.
+func (s *server) admitProbe(ctx context.Context, call *tap.Info) (context.Context, error) {
+	conn, remote, err := connectionOf(ctx)
+	if err != nil || !isProbe(conn, call.FullMethodName) {
+		return ctx, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	entry := s.calls.Add(auth.HostOf(remote), maxPendingCalls, cancel)
 	context.AfterFunc(ctx, func() {
 		cancel()
-		<-s.probes
+		entry.Remove()
 	})
-	return auth.NewContext(ctx, auth.Nobody()), nil
+	return ctx, nil
 }
+
+// authenticate runs on the goroutine of the call, before any of its messages is read.
+func (s *server) authenticate(service any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	ctx := ss.Context()
+	conn, remote, err := connectionOf(ctx)
+	if err != nil {
+		return err
+	}
+	session := conn.session
+	if !isProbe(conn, info.FullMethod) {
+		if session, err = s.logIn(ctx, conn, remote); err != nil {
+			return statusOf(err)
+		}
+		conn.pending.Remove()
+	}
+	return handle(service, sessionStream{ss, auth.NewContext(ctx, session)})
+}
+
+func (s *server) logIn(ctx context.Context, conn connectionInfo, remote net.Addr) (*auth.Session, error) {
+	authorization := last(metadata.ValueFromIncomingContext(ctx, "authorization"))
+	if authorization != "" { // checking it may take a while
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
+		entry := s.calls.Add(auth.HostOf(remote), maxPendingCalls, cancel)
+		defer entry.Remove()
+	}
+	session, err := s.gate.Authenticate(ctx, conn.session, remote, authorization)
+	if err != nil {
+		return nil, err
+	}
+	return session, session.Check()
+}
+
+// sessionStream is a call whose context has its session.
+type sessionStream struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+// Context implements grpc.ServerStream.
+func (s sessionStream) Context() context.Context { return s.ctx }
 
 func statusOf(err error) error {
 	code := codes.Unauthenticated
@@ -139,6 +174,8 @@ func (s *server) intercept(service any, ss grpc.ServerStream, info *grpc.StreamS
 	switch {
 	case info.FullMethod == flightService+"Handshake":
 		return s.handshake(ss, session)
+	case info.FullMethod == healthCheck:
+		return handle(service, ss)
 	case session.ExemptFromQuotas(last(metadata.ValueFromIncomingContext(ctx, "user-agent"))):
 		return handle(service, ss) // the node that forwards a call has checked and charged it
 	}

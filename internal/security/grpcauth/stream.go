@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/quota"
 )
@@ -19,38 +20,55 @@ type guardedStream struct {
 	client quota.Client
 	writes bool // data flows to the server, and what is sent back are acknowledgements
 	ended  atomic.Pointer[error]
+	resume time.Time // of receiving
 }
 
-// RecvMsg implements grpc.ServerStream.
+// RecvMsg implements grpc.ServerStream. The pause for a message comes before the next one, because a message that was received
+// holds memory for which other clients may wait.
 func (s *guardedStream) RecvMsg(m any) error {
-	if err := s.ServerStream.RecvMsg(m); err != nil || !s.writes {
+	if !s.writes {
+		return s.ServerStream.RecvMsg(m)
+	}
+	if err := s.pause(time.Until(s.resume)); err != nil {
 		return err
 	}
-	return s.admit(quota.Produce, m)
+	if err := s.ServerStream.RecvMsg(m); err != nil {
+		return err
+	}
+	s.resume = time.Now().Add(s.charge(quota.Produce, m))
+	return s.recheck()
 }
 
 // SendMsg implements grpc.ServerStream.
 func (s *guardedStream) SendMsg(m any) error {
-	if !s.writes {
-		if err := s.admit(quota.Fetch, m); err != nil {
-			return err
-		}
+	if s.writes {
+		return s.ServerStream.SendMsg(m)
+	}
+	if err := s.pause(s.charge(quota.Fetch, m)); err != nil {
+		return err
+	}
+	if err := s.recheck(); err != nil {
+		return err
 	}
 	return s.ServerStream.SendMsg(m)
 }
 
-func (s *guardedStream) admit(kind quota.Kind, m any) error {
-	ctx := s.Context()
-	if s.quotas.Active() {
-		if pause := s.quotas.Charge(kind, s.client, float64(sizeOf(m))); pause > 0 {
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-				return status.FromContextError(ctx.Err()).Err()
-			}
-		}
+func (s *guardedStream) charge(kind quota.Kind, m any) (pause time.Duration) {
+	if !s.quotas.Active() {
+		return 0
 	}
-	if err := auth.Recheck(ctx); err != nil {
+	return s.quotas.Charge(kind, s.client, float64(sizeOf(m)))
+}
+
+func (s *guardedStream) pause(d time.Duration) error {
+	if d > 0 && backoff.Sleep(s.Context(), d) != nil {
+		return status.FromContextError(s.Context().Err()).Err()
+	}
+	return nil
+}
+
+func (s *guardedStream) recheck() error {
+	if err := auth.Recheck(s.Context()); err != nil {
 		ended := statusOf(err)
 		s.ended.Store(&ended)
 		return ended

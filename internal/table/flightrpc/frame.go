@@ -96,6 +96,28 @@ func (Codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return encoding.GetCodecV2(grpcproto.Name).Unmarshal(data, v)
 }
 
+// bodyAlignment is that of Arrow's buffers.
+const bodyAlignment = 8
+
+// NewMessageBuffer returns a buffer for a received message of n bytes. Its end is aligned, and so is an Arrow body that ends there.
+func NewMessageBuffer(n int) []byte {
+	padding := -n & (bodyAlignment - 1)
+	return make([]byte, padding+n)[padding:]
+}
+
+// UnmarshalInPlace is [Codec.Unmarshal] for a message in a buffer from [NewMessageBuffer]. The body of FlightData may share it.
+func UnmarshalInPlace(message []byte, v any) error {
+	data := mem.BufferSlice{mem.SliceBuffer(message)}
+	if d, ok := v.(*flight.FlightData); ok {
+		if head, body, ok := cutBody(data); ok && len(body[0])%bodyAlignment == 0 {
+			err := proto.Unmarshal(head, d)
+			d.DataBody = body[0]
+			return err
+		}
+	}
+	return Codec{}.Unmarshal(data, v)
+}
+
 // cutBody splits a message whose body starts in the first buffer and is the last field, as is usual.
 func cutBody(data mem.BufferSlice) (head []byte, body [][]byte, ok bool) {
 	first := data[0].ReadOnlyData()

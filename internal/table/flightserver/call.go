@@ -23,14 +23,6 @@ const (
 	maxDocumentBytes = 8 << 20
 )
 
-func (s *service) interceptUnary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (reply any, err error) {
-	err = s.call(ctx, info.FullMethod, func() error {
-		reply, err = handler(ctx, request)
-		return err
-	})
-	return reply, err
-}
-
 func (s *service) interceptStream(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	return s.call(stream.Context(), info.FullMethod, func() error { return handler(server, stream) })
 }

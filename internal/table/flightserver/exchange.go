@@ -52,7 +52,7 @@ func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error
 	if err := lookup.MatchKeys(keys); err != nil {
 		return err
 	}
-	return in.each(ctx, func(batch input) error {
+	return in.each(ctx, command.Bucket != nil, func(batch input) error {
 		var asked flightrpc.LookupLimit
 		if command.Bucket != nil {
 			_ = json.Unmarshal(batch.metadata, &asked) // clients may send any metadata
@@ -61,6 +61,7 @@ func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error
 		if err != nil {
 			return err
 		}
+		batch.release()
 		return sendFound(ctx, stream, found)
 	})
 }

@@ -36,6 +36,7 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 		return err
 	}
 	write := func(batch input) error {
+		in.readAhead()
 		info, err := parse[protocol.PutBatch](batch.metadata)
 		if err != nil && command.Op == protocol.OpAppend {
 			return err
@@ -46,7 +47,7 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 		// Batches that were received are completed under the call's context, also during a shutdown.
 		return writer.Write(stream.Context(), tableservice.Input{Rows: batch.rows, Codec: batch.codec, PutBatch: info})
 	}
-	err = s.guarded(func() error { return in.each(ctx, write) })
+	err = s.guarded(func() error { return in.each(ctx, command.Op == protocol.OpAppend, write) })
 	go in.discard()
 	return cmp.Or(writer.Close(), err)
 }

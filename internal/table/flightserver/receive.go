@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/table/flightlimit"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 )
@@ -23,67 +25,101 @@ const firstMessageTimeout = 20 * time.Second
 
 var errNoMemory = status.Error(codes.ResourceExhausted, "no memory is free to decompress the batch; send smaller batches")
 
-// inbox receives a client's messages in a goroutine, so that waiting for one can be interrupted. The goroutine ends with
-// the call.
+// inbox receives a client's messages in a goroutine, so that waiting for one can be interrupted. The goroutine reads only
+// when it is asked to, and ends with the call.
 type inbox struct {
 	*service
-	messages chan *flight.FlightData
-	err      error // set before messages is closed
+	stream   grpc.ServerStream
+	receiver *flightlimit.Receiver
+	wanted   chan struct{}
+	messages chan message
+	asked    bool  // for a message that was not taken yet
+	err      error // that ended the messages
 	decoder  *arrowbatch.StreamDecoder
+}
+
+// message is the result of one read.
+type message struct {
+	*flight.FlightData
+	release func() // of its memory
+	err     error
 }
 
 // receive returns the inbox of a call and its first message.
 func (s *service) receive(ctx context.Context, stream grpc.ServerStream) (*inbox, *flight.FlightData, error) {
-	in := &inbox{service: s, messages: make(chan *flight.FlightData)}
-	go func() {
-		defer close(in.messages)
-		for in.err == nil {
-			data := new(flight.FlightData)
-			if in.err = stream.RecvMsg(data); in.err != nil {
-				return
-			}
-			select {
-			case in.messages <- data:
-			case <-stream.Context().Done():
-				in.err = context.Cause(stream.Context())
-			}
-		}
-	}()
+	in := &inbox{
+		service: s, stream: stream, receiver: flightlimit.FromContext(ctx), wanted: make(chan struct{}, 1), messages: make(chan message, 1),
+	}
+	go in.read()
 	ctx, cancel := context.WithTimeoutCause(ctx, firstMessageTimeout, status.Error(codes.DeadlineExceeded, "the client sent no descriptor"))
 	defer cancel()
 	first, err := in.next(ctx)
 	if errors.Is(err, io.EOF) {
 		err = invalid("the client sent no descriptor")
 	}
-	return in, first, err
+	return in, first.FlightData, err
 }
 
-func (in *inbox) next(ctx context.Context) (*flight.FlightData, error) {
-	select {
-	case data, ok := <-in.messages:
-		if !ok {
-			return nil, in.err
+func (in *inbox) read() {
+	for {
+		select {
+		case <-in.wanted:
+		case <-in.stream.Context().Done():
+			return
 		}
-		return data, nil
+		data := new(flight.FlightData)
+		err := in.stream.RecvMsg(data)
+		release := in.receiver.Last()
+		if err != nil {
+			release()
+		}
+		in.messages <- message{data, release, err} // there is space for the one that was asked for
+	}
+}
+
+// readAhead starts to receive the next message.
+func (in *inbox) readAhead() {
+	if !in.asked && in.err == nil {
+		in.asked = true
+		in.wanted <- struct{}{}
+	}
+}
+
+func (in *inbox) next(ctx context.Context) (message, error) {
+	if in.err != nil {
+		return message{}, in.err
+	}
+	in.readAhead()
+	select {
+	case m := <-in.messages:
+		in.asked, in.err = false, m.err
+		return m, m.err
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return message{}, context.Cause(ctx)
 	}
 }
 
 // discard drops all further messages, so that a client that only writes gets to read its error.
 func (in *inbox) discard() {
-	for range in.messages {
+	for {
+		m, err := in.next(in.stream.Context())
+		if err != nil {
+			return
+		}
+		m.release()
 	}
 }
 
 // schema reads the stream's schema, which is in its first message or follows it.
 func (in *inbox) schema(ctx context.Context, data *flight.FlightData) (_ *arrow.Schema, err error) {
 	for len(data.DataHeader) == 0 {
-		if data, err = in.next(ctx); errors.Is(err, io.EOF) {
+		m, err := in.next(ctx)
+		if errors.Is(err, io.EOF) {
 			return nil, invalid("the client sent no schema")
 		} else if err != nil {
 			return nil, err
 		}
+		data = m.FlightData
 	}
 	if in.decoder, err = arrowbatch.NewStreamDecoder(data.DataHeader); err != nil {
 		return nil, err
@@ -96,10 +132,17 @@ type input struct {
 	rows     arrow.RecordBatch
 	codec    arrowbatch.Codec
 	metadata []byte
+	release  func() // of its memory; a handler calls it early if it goes on to wait for the client
 }
 
-// each calls handle for every batch until the client has finished.
-func (in *inbox) each(ctx context.Context, handle func(input) error) error {
+// each calls handle for every batch until the client has finished. The call must be authorized. If its batches are for one
+// bucket, handle must not wait for another node.
+func (in *inbox) each(ctx context.Context, oneBucket bool, handle func(input) error) error {
+	scope := flightlimit.Table
+	if oneBucket {
+		scope = flightlimit.Bucket
+	}
+	in.receiver.AdmitBatches(scope)
 	for {
 		data, err := in.next(ctx)
 		if errors.Is(err, io.EOF) {
@@ -114,7 +157,9 @@ func (in *inbox) each(ctx context.Context, handle func(input) error) error {
 	}
 }
 
-func (in *inbox) decode(ctx context.Context, data *flight.FlightData, handle func(input) error) error {
+func (in *inbox) decode(ctx context.Context, data message, handle func(input) error) error {
+	defer data.release()
+	release := data.release
 	if len(data.DataHeader) == 0 {
 		return invalid("a message without a record batch")
 	}
@@ -130,11 +175,15 @@ func (in *inbox) decode(ctx context.Context, data *flight.FlightData, handle fun
 		if err := in.decoding.Acquire(wait, share); err != nil {
 			return err
 		}
-		defer in.decoding.Release(share)
+		release = sync.OnceFunc(func() {
+			in.decoding.Release(share)
+			data.release()
+		})
+		defer release()
 	}
 	rows, err := in.decoder.Decode(m)
 	if err != nil || rows == nil {
 		return err
 	}
-	return handle(input{rows, m.Codec, data.AppMetadata})
+	return handle(input{rows, m.Codec, data.AppMetadata, release})
 }

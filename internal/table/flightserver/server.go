@@ -11,16 +11,18 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow/flight"
+	flightpb "github.com/apache/arrow-go/v18/arrow/flight/gen/flight"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/base/ratelog"
+	"github.com/tidemark-io/tidemark/internal/table/flightlimit"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Options configure [New].
@@ -29,6 +31,8 @@ type Options struct {
 	Meta   *meta.Log
 	// TLS says that clients reach the nodes over TLS.
 	TLS bool
+	// Memory is the memory limit of the process in bytes, of which messages being received get shares.
+	Memory int64
 	// DecodeBytes bounds the decompressed size of the large batches in progress. A batch above it is handled alone.
 	DecodeBytes int64
 	// ServerOptions add credentials and interceptors, which put the caller's session into the context.
@@ -54,18 +58,20 @@ type service struct {
 
 // New returns a server that has no listener yet.
 func New(o Options) *Server {
+	o.Log = ratelog.New(o.Log) // clients can cause its lines at will
 	s := &service{Options: o, decoding: budget.New(o.DecodeBytes)}
 	server := &Server{service: s, health: health.NewServer(), grpc: grpc.NewServer(slices.Concat([]grpc.ServerOption{
-		grpc.ForceServerCodecV2(flightrpc.Codec{}), grpc.MaxRecvMsgSize(protocol.MaxMessageBytes), grpc.WaitForHandlers(true),
+		grpc.ForceServerCodecV2(flightrpc.Codec{}), grpc.WaitForHandlers(true),
 		grpc.ReadBufferSize(flightrpc.BufferBytes), grpc.WriteBufferSize(flightrpc.BufferBytes),
 		grpc.ConnectionTimeout(10 * time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 5 * time.Minute, Timeout: time.Minute}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
-	}, o.ServerOptions, []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(s.interceptUnary), grpc.ChainStreamInterceptor(s.interceptStream),
+	}, flightlimit.New(o.Memory).ServerOptions(), o.ServerOptions, []grpc.ServerOption{
+		grpc.ChainStreamInterceptor(s.interceptStream),
 	})...)}
-	flight.RegisterFlightServiceServer(server.grpc, s)
-	grpc_health_v1.RegisterHealthServer(server.grpc, server.health)
+	registrar := flightlimit.Registrar{Server: server.grpc}
+	flightpb.RegisterFlightServiceServer(registrar, s)
+	grpc_health_v1.RegisterHealthServer(registrar, server.health)
 	server.health.SetServingStatus("arrow.flight.protocol.FlightService", grpc_health_v1.HealthCheckResponse_SERVING)
 	return server
 }

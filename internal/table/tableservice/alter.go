@@ -40,6 +40,7 @@ func (s *Service) AlterTable(ctx context.Context, body protocol.AlterTable) (*pr
 	if err != nil {
 		return nil, err
 	}
+	s.audit(ctx, "alter table", t.Name, describeAlteration(body.Alteration))
 	altered, err := s.o.Catalog.Alter(ctx, t, body.Alteration, s.checkValues)
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package tableservice
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -60,10 +61,15 @@ func (s *Service) FindLeader(ctx context.Context, body protocol.OnBucket) (proto
 
 // Trim deletes the log below an offset of a bucket that this node leads.
 func (s *Service) Trim(ctx context.Context, body protocol.Trim) (protocol.BucketState, error) {
-	log, err := s.sourceFor(ctx, protocol.ActionTrim, body.Bucket)
+	t, err := s.tableOf(ctx, protocol.ActionTrim, body.Bucket)
 	if err != nil {
 		return protocol.BucketState{}, err
 	}
+	log, err := s.openSource(ctx, body.Bucket)
+	if err != nil {
+		return protocol.BucketState{}, err
+	}
+	s.audit(ctx, "trim table", t.Name, fmt.Sprintf("bucket %s below offset %d", body.Bucket, body.Offset))
 	err = log.(*bucketSource).use(ctx, func(open *tablethost.Bucket) error { return open.Trim(ctx, body.Offset) })
 	return log.State(), err
 }

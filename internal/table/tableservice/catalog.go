@@ -2,6 +2,7 @@ package tableservice
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -24,6 +25,7 @@ func (s *Service) DropDatabase(ctx context.Context, body protocol.Named) error {
 		return err
 	}
 	s.catchUp(ctx)
+	s.audit(ctx, "drop database", body.Name, "")
 	return s.o.Catalog.DropDatabase(ctx, body.Name)
 }
 
@@ -84,6 +86,7 @@ func (s *Service) DropTable(ctx context.Context, body protocol.Named) error {
 	if err != nil {
 		return err
 	}
+	s.audit(ctx, "drop table", t.Name, "")
 	return s.o.Catalog.Drop(ctx, t)
 }
 
@@ -103,6 +106,7 @@ func (s *Service) DropPartition(ctx context.Context, body protocol.NamedPartitio
 	if err != nil {
 		return err
 	}
+	s.audit(ctx, "drop partition", t.Name, fmt.Sprintf("%q", body.Key))
 	if err := s.tellFollowers(ctx, t, body.Key); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ package tableservice
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
@@ -41,6 +42,8 @@ type Options struct {
 	// LookupBytes bounds the results of the large lookups in tables. Those in single buckets get as much again.
 	LookupBytes int64
 	Now         func() time.Time
+	// Log gets a line for each action that can lose data. It may be nil.
+	Log *slog.Logger
 }
 
 // Service is safe for concurrent use.

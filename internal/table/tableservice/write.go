@@ -83,6 +83,9 @@ func (s *Service) OpenWriter(ctx context.Context, command protocol.Put, schema *
 		local.Release()
 		w.only = &sink{Writer: w, bucket: *command.Bucket, local: local}
 	}
+	if command.Delete {
+		s.audit(ctx, "delete rows", w.table.Name, "")
+	}
 	w.acks = startAcks(options.Failed)
 	return w, nil
 }

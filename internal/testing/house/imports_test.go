@@ -32,7 +32,8 @@ var allowedImports = map[string][]string{
 	"internal/table/kvtablet": {
 		"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/arrow/rowcodec", "internal/table/tablet", "objstore", "tableclient/protocol",
 	},
-	"tableclient": {"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/table/flightrpc", "internal/table/routing"},
+	"internal/table/flightlimit": {"internal/table/flightrpc", "tableclient/protocol"},
+	"tableclient":                {"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/table/flightrpc", "internal/table/routing"},
 
 	"coordinator":                  {"internal/group/assignor", "internal/group/consumergroup", "internal/group/share/sharegroup", "internal/group/share/sharestate"},
 	"internal/group/assignor":      nil,
@@ -42,6 +43,8 @@ var allowedImports = map[string][]string{
 	"internal/placement/isr":       nil,
 	"internal/placement":           {"internal/placement/isr", "meta"},
 
+	"internal/security/userlist":    {"internal/security/auth"},
+	"internal/security/pending":     nil,
 	"internal/security/quota":       nil,
 	"internal/security/auth":        {"internal/security/quota"},
 	"internal/security/auth/policy": {"internal/security/auth", "internal/security/quota", "meta"},
@@ -49,10 +52,10 @@ var allowedImports = map[string][]string{
 	"partition":           {"batch", "internal/placement/isr", "kafkalog", "topicconfig", "vfs"},
 	"partition/journal":   {"batch", "vfs"},
 	"internal/topic/tier": {"batch", "internal/base/readcache", "kafkalog", "meta", "objstore", "partition", "topicconfig", "vfs"},
-	"admin":               {"internal/security/auth"},
+	"admin":               {"internal/security/auth", "internal/security/pending"},
 	"broker": {
 		"batch", "coordinator", "internal/group/assignor", "internal/security/auth", "internal/group/consumergroup", "internal/group/groupconfig",
-		"internal/placement/isr", "internal/security/quota", "internal/group/share", "internal/group/txn", "partition", "topicconfig",
+		"internal/placement/isr", "internal/security/pending", "internal/security/quota", "internal/group/share", "internal/group/txn", "partition", "topicconfig",
 	},
 }
 

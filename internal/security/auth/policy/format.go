@@ -20,12 +20,14 @@ import (
 //	key                     value: {"version":1,"data":DATA}
 //	security/acl/ID         {"type":2,"name":"t","pattern":3,"principal":"User:a","host":"*","operation":3,"permission":3}
 //	security/credential/ID  {"user":"a","mechanism":1,"iterations":4096,"salt":B64,"stored_key":B64,"server_key":B64}
+//	security/user/ID        {"user":"a","id":TEXT}   random, and new each time the user is created; older versions ignore it
 //	security/super/ID       {"user":"a"}
 //	security/quota/ID       {"user":{"name":"a"},"client_id":{"default":true},"key":"producer_byte_rate","limit":1024}
 //	security/node/N         {"node":N,"keys":[B64,...]}   Ed25519 public keys, newest first
 const (
 	aclPrefix        = "security/acl/"
 	credentialPrefix = "security/credential/"
+	userPrefix       = "security/user/"
 	superPrefix      = "security/super/"
 	quotaPrefix      = "security/quota/"
 	nodePrefix       = "security/node/"
@@ -113,6 +115,14 @@ func (r credentialRecord) credential() auth.Credential {
 		Iterations:   r.Iterations, Salt: r.Salt, StoredKey: r.StoredKey, ServerKey: r.ServerKey,
 	}
 }
+
+type userRecord struct {
+	User string `json:"user"`
+	ID   string `json:"id"`
+}
+
+func (r userRecord) key() string   { return hashedKey(userPrefix, r.User) }
+func (userRecord) validate() error { return nil }
 
 type superRecord struct {
 	User string `json:"user"`

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/quota"
@@ -28,9 +29,12 @@ type Store struct {
 	refreshing  sync.Mutex
 	acls        section[aclRecord, *auth.Index]
 	credentials section[credentialRecord, auth.Credentials]
+	userIDs     section[userRecord, map[string]string]
 	supers      section[superRecord, map[string]bool]
 	quotas      section[quotaRecord, quota.Table]
 	nodes       section[nodeRecord, map[int32][]ed25519.PublicKey]
+
+	accounts atomic.Pointer[map[string]*account] // by user name
 }
 
 // Open reads the policy. Changes made through the store are logged to log.
@@ -63,18 +67,24 @@ func (s *Store) Refresh() error {
 	s.refreshing.Lock()
 	defer s.refreshing.Unlock()
 	view := s.meta.View()
-	return errors.Join(
+	credentials, ids := s.credentials.value.Load(), s.userIDs.value.Load()
+	err := errors.Join(
 		s.acls.refresh(view, aclPrefix, indexACLs),
 		s.quotas.refresh(view, quotaPrefix, tabulateQuotas),
 		s.credentials.refresh(view, credentialPrefix, mapOf[auth.Credentials](func(r credentialRecord) (auth.CredentialID, auth.Credential) {
 			c := r.credential()
 			return c.CredentialID, c
 		})),
+		s.userIDs.refresh(view, userPrefix, mapOf[map[string]string](func(r userRecord) (string, string) { return r.User, r.ID })),
 		s.supers.refresh(view, superPrefix, mapOf[map[string]bool](func(r superRecord) (string, bool) { return auth.User(r.User), true })),
 		s.nodes.refresh(view, nodePrefix, mapOf[map[int32][]ed25519.PublicKey](func(r nodeRecord) (int32, []ed25519.PublicKey) {
 			return r.Node, r.Keys
 		})),
 	)
+	if err == nil && (credentials != s.credentials.value.Load() || ids != s.userIDs.value.Load()) {
+		s.refreshAccounts()
+	}
+	return err
 }
 
 func mapOf[M ~map[K]V, R any, K comparable, V any](entry func(R) (K, V)) func([]R) M {
@@ -144,6 +154,10 @@ func (s *Store) Apply(ctx context.Context, by string, c auth.Change) error {
 	var b batch
 	for _, user := range s.deletedUsers(c) {
 		b.remove(superRecord{user}) // a later user of that name starts without rights
+		b.remove(userRecord{User: user})
+	}
+	for _, user := range s.createdUsers(c) {
+		b.put(user)
 	}
 	b.add(c)
 	err := s.commit(ctx, b)

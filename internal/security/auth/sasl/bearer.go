@@ -41,11 +41,12 @@ func (b *bearer) Step(ctx context.Context, message []byte) (Result, error) {
 
 var unescapeName = strings.NewReplacer("=2C", ",", "=3D", "=")
 
-// parseBearer parses "n,[a=authzid],^Aauth=Bearer TOKEN^A[key=value^A]^A". Other keys are ignored, as the RFC asks.
+// parseBearer parses "n,[a=authzid],^Aauth=Bearer TOKEN^A[key=value^A]^A". Other keys are ignored, as the RFC asks. In place of
+// "n" a client may send "y": it supports channel binding, and believes that the server does not.
 func parseBearer(message string) (authzid, token string, ok bool) {
 	header, pairs, _ := strings.Cut(message, ",\x01")
-	authzid, ok = strings.CutPrefix(header, "n,")
-	if !ok || !strings.HasSuffix(pairs, "\x01\x01") {
+	binding, authzid, ok := strings.Cut(header, ",")
+	if !ok || binding != "n" && binding != "y" || !strings.HasSuffix(pairs, "\x01\x01") {
 		return "", "", false
 	}
 	for pair := range strings.SplitSeq(pairs, "\x01") {

@@ -25,6 +25,9 @@ func Mechanisms() []string { return []string{SCRAMSHA512, SCRAMSHA256, Plain, OA
 type Verifier interface {
 	// Credential returns a stored credential. For an unknown user it returns a stable decoy that no password matches.
 	Credential(auth.CredentialID) auth.Credential
+	// Attempt runs a check of a user's secret when the limit on failed logins allows it, and returns its error or one that matches
+	// auth.ErrUnavailable.
+	Attempt(ctx context.Context, user string, check func(context.Context) error) error
 	// VerifyPassword returns [ErrInvalidCredentials] unless the password is the user's.
 	VerifyPassword(ctx context.Context, user, password string) error
 	// VerifyToken returns the user and the expiry of an OAuth access token.

@@ -14,13 +14,14 @@ import (
 
 // scramExchange is RFC 5802 without channel binding.
 type scramExchange struct {
+	verifier                 Verifier
 	conversation             *scram.ServerConversation
 	credential               auth.Credential
 	clientFirst, serverFirst string
 }
 
 func newSCRAM(mechanism auth.SCRAM, v Verifier) Exchange {
-	s := &scramExchange{}
+	s := &scramExchange{verifier: v}
 	server, _ := scram.HashGeneratorFcn(mechanism.Hash).NewServer(func(user string) (scram.StoredCredentials, error) { // never fails
 		c := v.Credential(auth.CredentialID{User: user, Mechanism: mechanism})
 		s.credential = c
@@ -33,7 +34,19 @@ func newSCRAM(mechanism auth.SCRAM, v Verifier) Exchange {
 }
 
 // Step implements [Exchange].
-func (s *scramExchange) Step(_ context.Context, message []byte) (Result, error) {
+func (s *scramExchange) Step(ctx context.Context, message []byte) (Result, error) {
+	if s.serverFirst == "" {
+		return s.step(message) // the first message has no proof
+	}
+	r := Result{User: s.conversation.Username()}
+	err := s.verifier.Attempt(ctx, r.User, func(context.Context) (err error) {
+		r, err = s.step(message)
+		return err
+	})
+	return r, err
+}
+
+func (s *scramExchange) step(message []byte) (Result, error) {
 	c := s.conversation
 	reply, err := c.Step(string(message))
 	r := Result{User: c.Username()}

@@ -9,6 +9,7 @@ export async function access(view) {
   const users = new List("Users", "No users. The command 'tidemark user' manages them.", [
     { title: "Name", value: (u) => u.name },
     { title: "Mechanisms", value: (u) => u.mechanisms.join(", ") },
+    { title: "Rights", value: (u) => (u.super ? "super user" : "by ACLs") },
   ]);
   /** @type {List<API.ACL>} */
   const acls = new List("ACLs", "No ACLs. The command 'tidemark acl' manages them.", [

@@ -1,0 +1,184 @@
+package flightlimit
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// transport is the part of gRPC's server stream below its message parser. gRPC promises no such methods, so every test of a Flight
+// call fails if an upgrade changes them.
+type transport interface {
+	ReadMessageHeader(header []byte) error
+	Read(n int) (mem.BufferSlice, error)
+	RecvCompress() string
+	WriteStatus(*status.Status) error
+}
+
+// chunkBytes is how much of a message is read at a time. A longer message is moved into one buffer as it arrives, so that it is
+// never in memory twice.
+const chunkBytes = 1 << 20
+
+// header precedes each gRPC message.
+type header struct {
+	compressed bool
+	size       int64
+}
+
+// RecvMsg implements grpc.ServerStream.
+func (r *Receiver) RecvMsg(m any) error {
+	budgets, limit, tooLarge := r.begin()
+	h, err := r.readHeader()
+	switch {
+	case errors.Is(err, io.EOF) && r.single:
+		return status.Error(codes.InvalidArgument, "the call has no request")
+	case err != nil:
+		return err
+	case h.size > int64(limit):
+		return status.Errorf(tooLarge, "a message of %d bytes, the limit is %d", h.size, limit)
+	}
+	size, b := int(h.size), budgets.small
+	if size > largeBytes {
+		b = budgets.large
+	}
+	if err := r.acquire(b, size); err != nil {
+		return err
+	}
+	if h.compressed || size > chunkBytes {
+		err = r.receiveWhole(m, h, budgets, limit, tooLarge)
+	} else {
+		err = r.receiveChunk(m, size)
+	}
+	if err != nil || !r.single {
+		return err
+	}
+	if _, err = r.readHeader(); err == nil {
+		return status.Error(codes.InvalidArgument, "the call has more than one request")
+	} else if !errors.Is(err, io.EOF) {
+		return err
+	}
+	return nil
+}
+
+// begin returns the budgets of the next message, its size limit and the code for exceeding that.
+func (r *Receiver) begin() (b *budgets, limit int, tooLarge codes.Code) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.batches == nil {
+		return &r.limiter.documents, r.maxDocument, codes.InvalidArgument
+	}
+	r.message++
+	return r.batches, protocol.MaxMessageBytes, codes.ResourceExhausted
+}
+
+// readHeader returns io.EOF when the client has finished.
+func (r *Receiver) readHeader() (header, error) {
+	defer r.watchStall()()
+	var b [5]byte
+	if err := r.transport.ReadMessageHeader(b[:]); errors.Is(err, io.EOF) {
+		return header{}, io.EOF
+	} else if err != nil {
+		return header{}, readError(err)
+	}
+	if b[0] > 1 {
+		return header{}, status.Errorf(codes.InvalidArgument, "unknown message format %d", b[0])
+	}
+	return header{b[0] == 1, int64(binary.BigEndian.Uint32(b[1:]))}, nil
+}
+
+// read returns n bytes, which the caller frees.
+func (r *Receiver) read(n int) (mem.BufferSlice, error) {
+	defer r.watchStall()()
+	data, err := r.transport.Read(n)
+	return data, readError(err)
+}
+
+func readError(err error) error {
+	if _, ok := status.FromError(err); ok {
+		return err
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return status.Error(codes.InvalidArgument, "the stream ends inside a message")
+	}
+	return status.Error(codes.Unavailable, err.Error())
+}
+
+func (r *Receiver) receiveChunk(m any, size int) error {
+	data, err := r.read(size)
+	if err != nil {
+		return err
+	}
+	defer data.Free()
+	return malformed(flightrpc.Codec{}.Unmarshal(data, m))
+}
+
+func (r *Receiver) receiveWhole(m any, h header, budgets *budgets, limit int, tooLarge codes.Code) error {
+	message := flightrpc.NewMessageBuffer(int(h.size))
+	for rest := message; len(rest) > 0; {
+		data, err := r.read(min(len(rest), chunkBytes))
+		if err != nil {
+			return err
+		}
+		rest = rest[data.CopyTo(rest):]
+		data.Free()
+	}
+	if !h.compressed {
+		return malformed(flightrpc.UnmarshalInPlace(message, m))
+	}
+	// The message is decompressed twice: first only to learn how much memory to wait for.
+	var size int64
+	err := r.decompress(message, func(from io.Reader) (err error) {
+		size, err = io.Copy(io.Discard, io.LimitReader(from, int64(limit)+1))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if size > int64(limit) {
+		return status.Errorf(tooLarge, "a message of more than %d bytes after decompression", limit)
+	}
+	if err := r.acquire(budgets.decompressed, int(size)); err != nil {
+		return err
+	}
+	plain := flightrpc.NewMessageBuffer(int(size))
+	err = r.decompress(message, func(from io.Reader) error {
+		_, err := io.ReadFull(from, plain)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return malformed(flightrpc.UnmarshalInPlace(plain, m))
+}
+
+// decompress passes the content of a compressed message to use.
+func (r *Receiver) decompress(message []byte, use func(io.Reader) error) error {
+	compressor := encoding.GetCompressor(r.transport.RecvCompress())
+	if compressor == nil {
+		return status.Error(codes.InvalidArgument, "a compressed message in a call without grpc-encoding")
+	}
+	from, err := compressor.Decompress(bytes.NewReader(message))
+	if err != nil {
+		return malformed(err)
+	}
+	if closer, ok := from.(io.Closer); ok {
+		defer func() { _ = closer.Close() }() // it only returns the decompressor to its pool
+	}
+	return malformed(use(from))
+}
+
+func malformed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return status.Errorf(codes.InvalidArgument, "malformed message: %v", err)
+}
