@@ -18,8 +18,9 @@ func Convert(a arrow.Array, to arrow.Field) (arrow.Array, error) {
 
 // Conversion holds the options of Convert.
 type Conversion struct {
-	// Epoch is as in Style.
-	Epoch time.Duration
+	// Epoch and IgnoreExtra are as in Style.
+	Epoch       time.Duration
+	IgnoreExtra bool
 	// Omitted, if set, reports the rows in which a null is Omitted.
 	Omitted func(row int) bool
 }
@@ -44,7 +45,7 @@ func Rebuild(a arrow.Array, to arrow.Field) (arrow.Array, error) {
 func (c Conversion) rebuild(a arrow.Array, to arrow.Field) (arrow.Array, error) {
 	b := array.NewBuilder(memory.DefaultAllocator, to.Type)
 	defer b.Release()
-	parse := NewParser(b, to.Nullable, Style{Decimal: '.', Epoch: c.Epoch})
+	parse := NewParser(b, to.Nullable, Style{Decimal: '.', Epoch: c.Epoch, IgnoreExtra: c.IgnoreExtra})
 	var text []byte
 	for i := range a.Len() {
 		var v Value

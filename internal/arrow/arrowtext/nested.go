@@ -45,8 +45,9 @@ func structParser(b *array.StructBuilder, style Style) Parser {
 		clear(values)
 		for key, member := range v.Members {
 			switch i, known := t.FieldIdx(key); {
+			case !known && style.IgnoreExtra:
 			case !known:
-				first = cmp.Or(first, fmt.Errorf("unknown field %s", Quote(key)))
+				first = cmp.Or(first, fmt.Errorf("unknown field %s; add it with 'tidemark table alter --widen', or leave it out with --ignore-extra", Quote(key)))
 			case values[i].Kind != Null:
 				first = cmp.Or(first, fmt.Errorf("field %s occurs twice", Quote(key)))
 			default:

@@ -95,6 +95,8 @@ type Style struct {
 	DateOrder DateOrder
 	// Epoch is the unit of a number in a timestamp or date column, counted from 1970 in UTC. If zero, numbers are refused.
 	Epoch time.Duration
+	// IgnoreExtra leaves out the keys of an object that its struct lacks, instead of refusing them.
+	IgnoreExtra bool
 }
 
 // Errors for values that an incomplete Style leaves open.

@@ -31,6 +31,9 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 			styles[positions[i]] = c.style
 		}
 	}
+	for i := range styles {
+		styles[i].IgnoreExtra = f.opts.IgnoreExtra
+	}
 	builder := arrowtext.NewBuilder(target, styles...)
 	changes, pending := f.in.changes, 0
 	flush := func() error {
@@ -43,7 +46,7 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 	if f.in.pipe != nil {
 		f.in.pipe.flush = flush
 	}
-	rows, err := f.rows(true)
+	rows, err := f.resume()
 	if err != nil {
 		return err
 	}
@@ -90,13 +93,15 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 		return flush()
 	}
 	for {
-		values, line, err := rows.next()
+		values, line, err := f.next(rows)
 		if errors.Is(err, io.EOF) {
 			f.noteSkipped(rows)
 			return flush()
 		}
 		if err == nil {
-			err = add(values, line)
+			if err = add(values, line); err != nil {
+				f.hold(rows, values, line)
+			}
 		}
 		if err != nil {
 			return cmp.Or(flush(), err)

@@ -47,7 +47,9 @@ type Options struct {
 	Declared []arrow.Field
 	// Infer asks for the types of the other columns, for Schema.
 	Infer bool
-	// IgnoreExtra drops columns that the target lacks instead of refusing them.
+	// Grow asks for the types of other columns and struct fields, for Columns. It does not wait for the end of a pipe.
+	Grow bool
+	// IgnoreExtra drops columns and struct fields that the target lacks instead of refusing them.
 	IgnoreExtra bool
 	// NoFolderColumns ignores folders that are named like region=north.
 	NoFolderColumns bool
@@ -203,7 +205,8 @@ func (f *File) Present(rows arrow.RecordBatch) arrow.RecordBatch {
 }
 
 // Read converts the file to the target schema, matching columns by name, and calls emit with batches that are valid until it
-// returns. Columns that the file lacks are null. At a bad row, exactly the rows before it have been emitted. Call it once.
+// returns. Columns that the file lacks are null. At a bad row, exactly the rows before it have been emitted. Call it once,
+// and again only while the file is Resumable.
 func (f *File) Read(target *arrow.Schema, emit func(arrow.RecordBatch) error) error {
 	if err := f.check(target); err != nil {
 		return fmt.Errorf("%s: %w", f.in.name, err)
@@ -219,6 +222,7 @@ func (f *File) Read(target *arrow.Schema, emit func(arrow.RecordBatch) error) er
 		return emitErr
 	})
 	if emitErr != nil || err == nil {
+		f.in.held = nil
 		return emitErr
 	}
 	return fmt.Errorf("%s: %w", f.in.name, err)

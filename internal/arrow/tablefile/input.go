@@ -36,6 +36,7 @@ type input struct {
 	added      []addedColumn
 	changes    *changeRules // during the final pass
 	cleanup    []func() error
+	held       *heldRow // see File.Resumable
 }
 
 type readerFunc func([]byte) (int, error)

@@ -83,7 +83,7 @@ func (f *textFile) addColumns(all []string) {
 	for _, name := range all[len(f.columns):] {
 		c := &column{Field: arrow.Field{Name: name, Nullable: true}, evidence: &evidence{}}
 		c.filler = f.layout != nil && f.layout.header[len(f.columns)] == ""
-		if at := locate(name, declared); at >= 0 {
+		if at := locate(name, declared); at >= 0 && !(f.opts.Grow && canGrow(f.opts.Declared[at].Type)) {
 			c.Type, c.profile.Declared, c.filler = f.opts.Declared[at].Type, true, false
 			c.skipped = arrowtext.IsText(c.Type)
 		}
@@ -192,7 +192,7 @@ func (f *textFile) settle() error {
 		c.style = overlay(overlay(f.opts.Style, p.Style()), common)
 		c.style.Decimal = cmp.Or(c.style.Decimal, f.usualDecimal(p.AmbiguousNumber.Text))
 		if !p.Declared {
-			if c.Type = p.Type(c.style); !f.opts.Infer {
+			if c.Type = p.Type(c.style); !f.opts.Infer && !f.opts.Grow {
 				continue
 			}
 		}

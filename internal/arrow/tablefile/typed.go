@@ -207,7 +207,7 @@ func validate(batch arrow.RecordBatch) error {
 	return nil
 }
 
-// withNullBuffers gives arrays of the null type the empty buffer that the validator expects and the IPC reader leaves out.
+// withNullBuffers gives null arrays and empty dense unions the empty buffer that the validator expects and the IPC reader leaves out.
 func withNullBuffers(d arrow.ArrayData) arrow.ArrayData {
 	if d.DataType().ID() == arrow.NULL {
 		return array.NewNull(d.Len()).Data()
@@ -215,11 +215,14 @@ func withNullBuffers(d arrow.ArrayData) arrow.ArrayData {
 	if len(d.Children()) == 0 {
 		return d
 	}
-	children := slices.Clone(d.Children())
+	children, buffers := slices.Clone(d.Children()), slices.Clone(d.Buffers())
+	if d.DataType().ID() == arrow.DENSE_UNION && d.Len() == 0 {
+		buffers[2] = memory.NewBufferBytes([]byte{})
+	}
 	for i := range children {
 		children[i] = withNullBuffers(children[i])
 	}
-	return array.NewData(d.DataType(), d.Len(), d.Buffers(), children, d.NullN(), d.Offset())
+	return array.NewData(d.DataType(), d.Len(), buffers, children, d.NullN(), d.Offset())
 }
 
 // convertBatch returns the rows before the first that does not fit the target, and the reason.
@@ -242,7 +245,7 @@ func (f *typedFile) convertBatch(batch arrow.RecordBatch, positions []int, targe
 		if columns[i] != nil {
 			continue
 		}
-		conversion := arrowtext.Conversion{Epoch: f.opts.Style.Epoch}
+		conversion := arrowtext.Conversion{Epoch: f.opts.Style.Epoch, IgnoreExtra: f.opts.IgnoreExtra}
 		if types != nil && !changes.key[i] {
 			conversion.Omitted = func(row int) bool {
 				if row >= types.Len() || !needsOnlyKey(types.Value(row)) {

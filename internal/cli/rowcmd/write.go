@@ -92,6 +92,7 @@ type writing struct {
 	inputs                 inputs
 	meter                  *meter
 	epoch                  bool                // --epoch was given
+	grow                   bool                // the input may add columns to the table
 	missing                bool                // the table is still to be created
 	created                string              // its name, if this run has created it
 	writer                 *tableclient.Writer // nil before the first row
@@ -116,6 +117,8 @@ func (w *writing) prepare(ctx context.Context, name string, paths []string, decl
 			w.PrintErrf("%s exists; writing to it\n", render.Text(name))
 		}
 		opts.Declared = table.Schema().Fields()
+		w.grow = table.Options.AddColumns && !opts.IgnoreExtra
+		opts.Grow = w.grow
 		return table, w.openInputs(table.Options, paths, opts)
 	case status.Code(err) != codes.NotFound:
 		return nil, err
@@ -189,6 +192,9 @@ func (w *writing) target(table *protocol.Table, file *tablefile.File) (*arrow.Sc
 }
 
 func (w *writing) writeAll(ctx context.Context, table *protocol.Table) (err error) {
+	if _, err := w.addColumns(ctx, table, w.inputs.files...); err != nil {
+		return err
+	}
 	noted := map[string]bool{"": true}
 	for _, file := range w.inputs.files {
 		_, missing, err := w.target(table, file)
@@ -208,7 +214,7 @@ func (w *writing) writeAll(ctx context.Context, table *protocol.Table) (err erro
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, cancel) })()
 	for i := 0; i < len(w.inputs.files) && err == nil; i++ {
-		err = w.writeFile(sending, table, w.inputs.files[i])
+		err = w.writeGrowing(sending, table, w.inputs.files[i])
 	}
 	if w.writer != nil {
 		return cmp.Or(w.closeWriter(), err)
