@@ -142,7 +142,7 @@ func describedPartition(index int32, p Partition) kmsg.DescribeTopicPartitionsRe
 	d := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
 	d.Partition, d.LeaderID, d.LeaderEpoch = index, p.Leader, p.LeaderEpoch
 	d.Replicas, d.ISR = p.Replicas, p.InSync
-	d.EligibleLeaderReplicas, d.LastKnownELR = []int32{}, []int32{}
+	d.EligibleLeaderReplicas, d.LastKnownELR = append([]int32{}, p.Eligible...), []int32{}
 	if p.Leader < 0 {
 		d.ErrorCode = codeLeaderNotAvailable
 	}

@@ -110,6 +110,8 @@ type Partition struct {
 	Offline     []int32 // replicas on nodes that are not running
 	// Adding and Removing are the replicas that a running reassignment adds and removes.
 	Adding, Removing []int32
+	// Eligible are replicas outside InSync that have every committed record, and may lead (KIP-966).
+	Eligible []int32
 }
 
 // CreateTopic asks for one topic.

@@ -68,7 +68,10 @@ type Assignment struct {
 	// Verified is the metadata index as of which InSync was established. A member with a higher [Broker.Epoch] has
 	// restarted since, so nobody has checked what its log holds.
 	Verified uint64
-	// Suspect are members of InSync that may have lost the end of their log.
+	// Eligible left InSync when it fell below min.insync.replicas. The leader commits nothing while there are any, so they
+	// still have every committed record and may lead (KIP-966). They exist from [LevelRecovery] on.
+	Eligible []int32
+	// Suspect are members of InSync or Eligible that may have lost the end of their log.
 	Suspect []int32
 	// Target is what Replicas will be after the running reassignment, and Adding the replicas that it added.
 	Target, Adding []int32

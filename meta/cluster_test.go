@@ -42,6 +42,27 @@ func TestClusterFormatsMatchTheirGoldens(t *testing.T) {
 	require.Equal(t, snapshot, restored.EncodeSnapshot())
 }
 
+func TestEligibleReplicasAndSkippedEpochsAreStoredFromTheirLevelOn(t *testing.T) {
+	change := ChangePartitions{ID: TopicID{9}, Changes: []PartitionChange{{SkipEpochs: 7, Assignment: Assignment{
+		Version: 1, Leader: 1, Replicas: []int32{1, 2}, InSync: []int32{1}, Eligible: []int32{2},
+	}}}}
+	state, _ := Empty().Apply(1, clusterEntry())
+	require.ErrorContains(t, state.checkLevel(change), "needs level 4")
+
+	entry := Entry{Commands: []Command{AnnounceLevel{Node: 1, Level: LevelRecovery}, RaiseLevel{Level: LevelRecovery, Nodes: []int32{1}}, change}}
+	encoded, err := entry.Encode()
+	require.NoError(t, err)
+	decoded, err := DecodeEntry(encoded)
+	require.NoError(t, err)
+	require.Equal(t, entry, decoded)
+	state, _ = state.Apply(2, decoded)
+	state, err = DecodeSnapshot(state.EncodeSnapshot())
+	require.NoError(t, err)
+	topic, _ := state.Topic("t")
+	require.Equal(t, []int32{2}, topic.Assignment(0).Eligible)
+	require.EqualValues(t, 7, topic.LeaderEpoch(0))
+}
+
 func TestStaleClusterCommandsChangeNothing(t *testing.T) {
 	state, _ := Empty().Apply(1, clusterEntry())
 	for _, c := range []Command{

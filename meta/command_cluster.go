@@ -14,6 +14,9 @@ const (
 	numChangePartitions = 116
 )
 
+// numChangePartitionsV2 is [ChangePartitions] with the fields of [LevelRecovery].
+const numChangePartitionsV2 = 117
+
 // RegisterBroker registers a process as an active broker; Broker.Epoch and Broker.State are ignored. Result: the broker
 // epoch in ID; rejected as [NodeEpochMismatch] or [InvalidArgument].
 type RegisterBroker struct {
@@ -56,6 +59,8 @@ type PartitionChange struct {
 	Partition int32
 	// NewEpoch raises the leader epoch even if the leader stays.
 	NewEpoch bool
+	// SkipEpochs is how many more leader epochs are left out, because logs may have used them. It needs [LevelRecovery].
+	SkipEpochs uint32
 	Assignment
 }
 
@@ -71,8 +76,15 @@ func (UnregisterBroker) Type() uint8 { return numUnregisterBroker }
 // Type returns 115.
 func (PlacePartitions) Type() uint8 { return numPlacePartitions }
 
-// Type returns 116.
-func (ChangePartitions) Type() uint8 { return numChangePartitions }
+// Type returns 116, or 117 if a change has eligible replicas or skips epochs.
+func (c ChangePartitions) Type() uint8 {
+	for _, change := range c.Changes {
+		if len(change.Eligible) > 0 || change.SkipEpochs > 0 {
+			return numChangePartitionsV2
+		}
+	}
+	return numChangePartitions
+}
 
 func (c RegisterBroker) apply(t *transition) Result {
 	b := c.Broker
@@ -128,7 +140,7 @@ func (c PlacePartitions) apply(t *transition) Result {
 	topic, _ := t.topic(c.ID)
 	placed := *topic
 	for i, a := range c.Assignments {
-		a.Version = 1
+		a.Version, a.Eligible = 1, nil
 		placed.assignments = placed.assignments.set(c.Existing+int32(i), &a)
 	}
 	t.putTopic(&placed)
@@ -144,7 +156,7 @@ func (c ChangePartitions) apply(t *transition) Result {
 	next.leaderEpochs = slices.Clone(topic.leaderEpochs)
 	for _, change := range c.Changes {
 		i, a := change.Partition, change.Assignment
-		if i < 0 || i >= next.Partitions() || !a.valid() || next.leaderEpochs[i] == math.MaxInt32 {
+		if i < 0 || i >= next.Partitions() || !a.valid() || int64(next.leaderEpochs[i])+int64(change.SkipEpochs) >= math.MaxInt32 {
 			return reject(InvalidArgument, "partition %d of topic %q cannot have the assignment %v", i, topic.Name, a)
 		}
 		old := next.Assignment(i)
@@ -154,6 +166,7 @@ func (c ChangePartitions) apply(t *transition) Result {
 		if change.NewEpoch || a.Leader != old.Leader {
 			next.leaderEpochs[i]++
 		}
+		next.leaderEpochs[i] += int32(change.SkipEpochs)
 		a.Version++
 		next.assignments = next.assignments.set(i, &a)
 		r.Count++
@@ -163,7 +176,7 @@ func (c ChangePartitions) apply(t *transition) Result {
 }
 
 func (a Assignment) valid() bool {
-	return len(a.Replicas) > 0 && distinctSubset(a.Replicas, a.Replicas) && distinctSubset(a.InSync, a.Replicas) &&
+	return len(a.Replicas) > 0 && distinctSubset(a.Replicas, a.Replicas) && distinctSubset(slices.Concat(a.InSync, a.Eligible), a.Replicas) &&
 		distinctSubset(a.Target, a.Replicas) && (a.Leader == -1 || slices.Contains(a.InSync, a.Leader))
 }
 

@@ -60,7 +60,7 @@
 //	 90 -  99   ACLs
 //	100 - 109   quotas
 //	110 - 119   cluster features and in-sync sets: AnnounceLevel 110, RaiseLevel 111, RegisterBroker 112,
-//	            SetBrokerState 113, UnregisterBroker 114, PlacePartitions 115, ChangePartitions 116
+//	            SetBrokerState 113, UnregisterBroker 114, PlacePartitions 115, ChangePartitions 116 and 117
 //	120         RaiseProducerIDs
 //	121 - 255   free
 package meta

@@ -16,7 +16,7 @@ const (
 	codecVersion = 1
 
 	snapshotMagic   = "TMMS"
-	snapshotVersion = 4 // the newest; see EncodeSnapshot
+	snapshotVersion = 5 // the newest; see EncodeSnapshot
 
 	entryHeaderSize = 38
 	crcSize         = 4

@@ -344,7 +344,7 @@ func TestML1_WhatANewerVersionWroteIsNamedAsSuch(t *testing.T) {
 		{"codec", entry, 33, 9, VersionError{What: "command codec version", Got: 9, Known: 1}},
 		{"command", entry, 38, 200, VersionError{What: "command type", Got: 200, Known: 120}},
 		{"command that this build does not have", entry, 38, 1, VersionError{What: "command type", Got: 1, Known: 120}},
-		{"snapshot", snapshot, 4, 5, VersionError{What: "snapshot version", Got: 5, Known: 4}},
+		{"snapshot", snapshot, 4, 6, VersionError{What: "snapshot version", Got: 6, Known: 5}},
 		{"users", snapshot, 61 + 8*11, 4, VersionError{What: "number of users in the snapshot", Got: 4}},
 		{"level of an entry", raise, 39, 7, VersionError{What: "level of the metadata", Got: 7, Known: 4}},
 		{"level of a snapshot", leveled, len(leveled) - 4 - 8 - 4, 7, VersionError{What: "level of the metadata", Got: 7, Known: 4}},

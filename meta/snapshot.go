@@ -40,7 +40,7 @@ package meta
 //
 // A section whose rows are to come has none yet. A snapshot with rows there was written by a newer version and is
 // refused as such. Version 1 is written as long as nobody has announced a level, so that an older build can continue
-// from it, and version 2 as long as there were no tables. Version 4 is described in wire_cluster.go.
+// from it, and version 2 as long as there were no tables. Versions 4 and 5 are described in wire_cluster.go.
 
 // section is one part of a snapshot after the counters.
 type section struct {
@@ -111,6 +111,9 @@ func (s *State) EncodeSnapshot() []byte {
 
 // snapshotVersion is the lowest that can hold the state.
 func (s *State) snapshotVersion() uint8 {
+	if s.Clustered() && s.level >= LevelRecovery {
+		return 5
+	}
 	if s.Clustered() {
 		return 4
 	}

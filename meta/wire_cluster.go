@@ -15,7 +15,10 @@ import (
 //	assignment  version u32, leader i32, wanted i16, verified u64, five lists of node i32 (replicas, in sync, suspect,
 //	            target, adding), list of (node i32, broker epoch u64, leader epoch i32, offset i64)
 //
-// Commands hold their fields in the order of their declaration.
+// Version 5, written from [LevelRecovery] on, has a list of eligible node i32 after each assignment.
+//
+// Commands hold their fields in the order of their declaration. Command 117 is 116 with skipped epochs u32 and a list of
+// eligible node i32 after each change.
 
 // The smallest encoded sizes, which bound the lengths of lists.
 const minBrokerSize, minAssignmentSize, logEndSize = 42, 42, 24
@@ -93,10 +96,15 @@ func (c PlacePartitions) encode(w *writer) {
 
 func (c ChangePartitions) encode(w *writer) {
 	w.raw(c.ID[:])
+	extended := c.Type() == numChangePartitionsV2
 	writeList(w, c.Changes, func(change PartitionChange) {
 		w.i32(change.Partition)
 		w.bool(change.NewEpoch)
 		w.assignment(change.Assignment)
+		if extended {
+			w.u32(change.SkipEpochs)
+			writeList(w, change.Eligible, w.i32)
+		}
 	})
 }
 
@@ -113,12 +121,24 @@ func decodeClusterCommand(r *reader, number uint8) Command {
 			ID: r.id(), Name: r.str(), Configs: decodeConfigs(r), Existing: r.i32(),
 			Assignments: readList(r, minAssignmentSize, r.assignment),
 		}
-	case numChangePartitions:
-		return ChangePartitions{ID: r.id(), Changes: readList(r, minAssignmentSize, func() PartitionChange {
-			return PartitionChange{Partition: r.i32(), NewEpoch: r.bool(), Assignment: r.assignment()}
-		})}
+	case numChangePartitions, numChangePartitionsV2:
+		return decodeChangePartitions(r, number)
 	}
 	return decodeStreamCommand(r, number)
+}
+
+func decodeChangePartitions(r *reader, number uint8) Command {
+	c := ChangePartitions{ID: r.id(), Changes: readList(r, minAssignmentSize, func() PartitionChange {
+		change := PartitionChange{Partition: r.i32(), NewEpoch: r.bool(), Assignment: r.assignment()}
+		if number == numChangePartitionsV2 {
+			change.SkipEpochs, change.Eligible = r.u32(), readList(r, 4, r.i32)
+		}
+		return change
+	})}
+	if c.Type() != number {
+		r.fail("command %d was not needed", number)
+	}
+	return c
 }
 
 func (s *State) writeCluster(w *writer) {
@@ -129,6 +149,9 @@ func (s *State) writeCluster(w *writer) {
 		for i, a := range t.Assignments() {
 			w.i32(i)
 			w.assignment(a)
+			if s.level >= LevelRecovery {
+				writeList(w, a.Eligible, w.i32)
+			}
 		}
 	}
 }
@@ -147,6 +170,9 @@ func (s *State) readCluster(r *reader) {
 		var assignments treeBuilder[int32, *Assignment]
 		for range r.count(minAssignmentSize) {
 			i, a := r.i32(), r.assignment()
+			if s.level >= LevelRecovery {
+				a.Eligible = readList(r, 4, r.i32)
+			}
 			if i < 0 || i >= t.Partitions() || !a.valid() || !assignments.add(i, &a) {
 				r.fail("invalid assignment of partition %d of topic %q", i, t.Name)
 			}

@@ -38,6 +38,8 @@ type Role struct {
 	Version             uint32 // of the assignment
 	Replicas, InSync    []int32
 	Adding              int // how many of the replicas a reassignment is still adding
+	// Eligible are replicas outside InSync that have every committed record. While there are any, no new record is committed.
+	Eligible []int32
 }
 
 // Replica is the replication side of a [Log]. It is safe for concurrent use.
@@ -113,9 +115,12 @@ func (r *Replica) SetRole(role Role) error {
 		}
 		r.tracker = isr.New(role.Leader, end, monotonic())
 	}
-	r.tracker.Update(role.Version, role.Replicas, role.InSync)
+	r.tracker.Update(role.Version, role.Replicas, role.InSync, role.Eligible)
 	r.complete = len(role.Replicas) - role.Adding
 	r.advanceLocked()
+	if r.tracker.Held() {
+		r.abortLocked(ErrNotEnoughReplicasAfterAppend)
+	}
 	r.leads.Store(true)
 	return nil
 }
@@ -198,6 +203,9 @@ func (r *Replica) replicate(a *Append, acks int16) *Append {
 		r.commits, a.Pending = append(r.commits, c), c
 		if err := r.log.syncer.failure(); err != nil {
 			r.abortLocked(err)
+		}
+		if r.tracker != nil && r.tracker.Held() {
+			r.abortLocked(ErrNotEnoughReplicasAfterAppend)
 		}
 	}
 	return a

@@ -29,17 +29,19 @@ func (m *Member) change(ctx context.Context, ids []broker.PartitionID, f edit) [
 			if done[i] {
 				continue
 			}
-			var next meta.Assignment
+			change := meta.PartitionChange{Partition: id.Index}
 			if t, ok := view.TopicByID(id.Topic); !ok {
 				errs[i] = broker.ErrUnknownTopicID
 			} else if seen[id] {
 				errs[i] = fmt.Errorf("%w: the partition is named twice", partition.ErrInvalidArgument)
 			} else {
-				next, errs[i] = f(view, i, t.Assignment(id.Index))
+				a := t.Assignment(id.Index)
+				change.Assignment, errs[i] = f(view, i, a)
+				change.SkipEpochs = placement.ElectionGap(view, a, change.Assignment)
 			}
 			if done[i], seen[id] = errs[i] != nil, true; !done[i] {
 				proposed = append(proposed, i)
-				commands = append(commands, meta.ChangePartitions{ID: id.Topic, Changes: []meta.PartitionChange{{Partition: id.Index, Assignment: next}}})
+				commands = append(commands, meta.ChangePartitions{ID: id.Topic, Changes: []meta.PartitionChange{change}})
 			}
 		}
 		if commands == nil {

@@ -109,7 +109,10 @@ func (m *Member) Join(ctx context.Context, kafka []string, flight string) error 
 		m.epoch = registered.ID
 	}
 	view := o.Meta.View()
-	if _, err := o.Meta.Propose(ctx, placement.Plan(view, placement.Policy{Drained: topicview.Drained(view), AwaitReplicas: true})...); err != nil {
+	policy := placement.Policy{
+		Drained: topicview.Drained(view), AwaitReplicas: true, MinInSync: func(t *meta.Topic) int { return o.Catalog.MinInSync(view, t) },
+	}
+	if _, err := o.Meta.Propose(ctx, placement.Plan(view, policy)...); err != nil {
 		return err
 	}
 	metrics := observe.NewCluster(o.Env.Reg, m.metrics)

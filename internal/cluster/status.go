@@ -20,7 +20,7 @@ func (m *Member) Status() clusterstatus.Status {
 		}
 	}
 	for t := range view.Topics() {
-		minInSync := int(m.o.Catalog.Topic(view, t).Config.MinInsyncReplicas)
+		minInSync := m.o.Catalog.MinInSync(view, t)
 		for _, a := range t.Assignments() {
 			inSync := 0
 			for _, node := range a.Replicas {
@@ -30,7 +30,7 @@ func (m *Member) Status() clusterstatus.Status {
 			leaders[view.Leader(a)]++
 			s.Partitions++
 			count(&s.UnderReplicated, inSync < len(a.Replicas)-len(a.Adding))
-			count(&s.UnderMinInSync, inSync < min(minInSync, len(a.Replicas)-len(a.Adding)))
+			count(&s.UnderMinInSync, inSync < placement.MinInSync(a, minInSync))
 			count(&s.Reassigning, len(a.Target) > 0)
 		}
 	}

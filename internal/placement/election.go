@@ -46,7 +46,7 @@ func elect(view *meta.State, t *meta.Topic, a meta.Assignment, p Policy) (next m
 	if b, ok := view.Broker(view.Leader(a)); ok && b.Alive() {
 		return a, false // drained or stopping, but there is nobody to take over
 	}
-	if next, ok := electRestarted(view, a, p.AwaitReplicas); ok {
+	if next, ok := electByLogs(view, a, p.AwaitReplicas, p.minInSync(t)); ok {
 		return next, true
 	}
 	if !p.AwaitReplicas && p.Unclean != nil && p.Unclean(t) {
@@ -57,27 +57,33 @@ func elect(view *meta.State, t *meta.Topic, a meta.Assignment, p Policy) (next m
 	return WithLeader(a, -1), a.Leader >= 0
 }
 
-// electRestarted elects the longest log among in-sync replicas that have all restarted. That log has every committed
-// record if any of those compared has.
-func electRestarted(view *meta.State, a meta.Assignment, await bool) (meta.Assignment, bool) {
-	if len(a.Replicas) == 1 && len(a.InSync) == 1 && active(view, a.InSync[0]) {
-		return WithLeader(WithInSync(view, a, a.InSync), a.InSync[0]), true
+// electByLogs elects the longest log among the candidates when none is electable as it is: they have restarted, or are only
+// eligible. That log has every committed record if any of those compared has.
+func electByLogs(view *meta.State, a meta.Assignment, await bool, minInSync int) (meta.Assignment, bool) {
+	if len(a.Replicas) == 1 && len(a.InSync) == 1 && len(a.Suspect) == 0 && active(view, a.InSync[0]) {
+		return WithLeader(WithInSync(view, a, a.InSync, minInSync), a.InSync[0]), true
 	}
-	all, ends := logEnds(view, a, a.Replicas), logEnds(view, a, a.InSync)
+	candidates := Candidates(a)
+	all, ends := logEnds(view, a, a.Replicas), logEnds(view, a, candidates)
 	intact := slices.ContainsFunc(ends, func(e meta.LogEnd) bool { return !slices.Contains(a.Suspect, e.Node) })
-	if await && len(all) < len(a.Replicas) || !intact && len(ends) < len(a.InSync) {
+	if await && len(all) < len(a.Replicas) || !intact && len(ends) < len(candidates) {
 		return a, false
 	}
-	// A log that continues an in-sync one contains it, and may hold what that one has lost unnoticed.
-	return electLongest(view, a, slices.DeleteFunc(all, func(e meta.LogEnd) bool {
-		return !slices.ContainsFunc(ends, func(in meta.LogEnd) bool { return e.LeaderEpoch == in.LeaderEpoch && e.Offset >= in.Offset })
-	}))
+	// A log that continues a candidate's contains it, and may hold what that one has lost unnoticed.
+	all = slices.DeleteFunc(all, func(e meta.LogEnd) bool {
+		return !slices.ContainsFunc(ends, func(candidate meta.LogEnd) bool { return continues(e, candidate) })
+	})
+	return electLongest(view, a, all, minInSync)
+}
+
+func continues(log, prefix meta.LogEnd) bool {
+	return prefix.Offset == 0 || log.LeaderEpoch == prefix.LeaderEpoch && log.Offset >= prefix.Offset
 }
 
 // ElectUnclean elects the running replica with the longest log, which may lack committed records. It reports false if
 // no replica has reported its log.
 func ElectUnclean(view *meta.State, a meta.Assignment) (meta.Assignment, bool) {
-	return electLongest(view, a, logEnds(view, a, a.Replicas))
+	return electLongest(view, a, logEnds(view, a, a.Replicas), 1) // the former candidates may diverge from it
 }
 
 // logEnds returns what the running processes of some replicas reported, in order of preference.
@@ -93,7 +99,7 @@ func logEnds(view *meta.State, a meta.Assignment, among []int32) (ends []meta.Lo
 	return ends
 }
 
-func electLongest(view *meta.State, a meta.Assignment, ends []meta.LogEnd) (meta.Assignment, bool) {
+func electLongest(view *meta.State, a meta.Assignment, ends []meta.LogEnd, minInSync int) (meta.Assignment, bool) {
 	if len(ends) == 0 {
 		return a, false
 	}
@@ -112,13 +118,7 @@ func electLongest(view *meta.State, a meta.Assignment, ends []meta.LogEnd) (meta
 			inSync = append(inSync, e.Node)
 		}
 	}
-	return WithLeader(WithInSync(view, a, inSync), longest.Node), true
-}
-
-// WithInSync returns the assignment with an in-sync set that holds for the processes registered in view.
-func WithInSync(view *meta.State, a meta.Assignment, inSync []int32) meta.Assignment {
-	a.InSync, a.Verified, a.Suspect = inSync, view.Index(), nil
-	return a
+	return WithLeader(WithInSync(view, a, inSync, minInSync), longest.Node), true
 }
 
 // WithLogEnd adds a replica's report to a partition without a leader.
@@ -137,22 +137,22 @@ type Loss int
 const (
 	NoLoss       Loss = iota
 	PossibleLoss      // it leads only after its log was compared with the others
-	CertainLoss       // it leaves the in-sync set
+	CertainLoss       // it is no longer in sync or eligible
 )
 
 // WithLoss records a replica's loss. A starting node does so before it registers.
 func WithLoss(a meta.Assignment, node int32, loss Loss) (next meta.Assignment, changed bool) {
 	switch {
-	case loss == NoLoss || !slices.Contains(a.InSync, node):
+	case loss == NoLoss || !slices.Contains(Candidates(a), node):
 		return a, false
 	case loss == PossibleLoss:
-		changed = len(a.InSync) > 1 && !slices.Contains(a.Suspect, node)
+		changed = len(a.Replicas) > 1 && !slices.Contains(a.Suspect, node)
 		a.Suspect = append(without(a.Suspect, node), node)
 		return a, changed
 	case a.Leader == node:
 		a = WithLeader(a, -1)
 	}
-	a.InSync = without(a.InSync, node)
+	a.InSync, a.Eligible = without(a.InSync, node), without(a.Eligible, node)
 	return a, true
 }
 

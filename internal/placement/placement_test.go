@@ -22,6 +22,7 @@ func newMetadata(nodes, racks int32) *metadata {
 			meta.RaiseLevel{Level: meta.LevelCluster, Nodes: []int32{id}})
 		m.register(id, fmt.Sprint(id%racks))
 	}
+	m.apply(meta.AnnounceLevel{Node: 1, Level: meta.LevelRecovery}, meta.RaiseLevel{Level: meta.LevelRecovery, Nodes: []int32{1}})
 	return m
 }
 

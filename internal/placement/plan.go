@@ -14,10 +14,19 @@ type Policy struct {
 	Drained []int32
 	// Unclean reports whether a topic may elect a replica that lacks committed records. Nil means that none may.
 	Unclean func(*meta.Topic) bool
+	// MinInSync returns a topic's min.insync.replicas. Nil means 1.
+	MinInSync func(*meta.Topic) int
 	// PreferLeaders moves leadership back to the first replica.
 	PreferLeaders bool
 	// AwaitReplicas delays elections among restarted replicas until all have reported their logs.
 	AwaitReplicas bool
+}
+
+func (p Policy) minInSync(t *meta.Topic) int {
+	if p.MinInSync == nil {
+		return 1
+	}
+	return p.MinInSync(t)
 }
 
 // Liveness fences active brokers without a liveness key, and unfences those that have it again. live must have been read
@@ -54,7 +63,7 @@ func Plan(view *meta.State, p Policy) []meta.Command {
 				next, changed = finishReassignment(view, a)
 			}
 			if changed {
-				changes.AddEpoch(t.ID, i, next)
+				changes.AddEpoch(t.ID, i, next, ElectionGap(view, a, next))
 			} else if target := nodes.repair(a); target != nil {
 				changes.Add(t.ID, i, retarget(a, target))
 			}
@@ -74,9 +83,9 @@ func (c *Changes) Add(topic meta.TopicID, partition int32, next meta.Assignment)
 	c.add(topic, meta.PartitionChange{Partition: partition, Assignment: next})
 }
 
-// AddEpoch is [Changes.Add] with a new leader epoch.
-func (c *Changes) AddEpoch(topic meta.TopicID, partition int32, next meta.Assignment) {
-	c.add(topic, meta.PartitionChange{Partition: partition, Assignment: next, NewEpoch: true})
+// AddEpoch is [Changes.Add] with a new leader epoch, before which skip epochs are left out.
+func (c *Changes) AddEpoch(topic meta.TopicID, partition int32, next meta.Assignment, skip uint32) {
+	c.add(topic, meta.PartitionChange{Partition: partition, Assignment: next, NewEpoch: true, SkipEpochs: skip})
 }
 
 func (c *Changes) add(topic meta.TopicID, change meta.PartitionChange) {

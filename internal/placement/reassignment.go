@@ -44,7 +44,7 @@ func finishReassignment(view *meta.State, a meta.Assignment) (meta.Assignment, b
 	if good == 0 || good < min(len(a.Target), len(without(a.InSync, a.Adding...))) {
 		return a, false
 	}
-	a.InSync = without(a.InSync, Removing(a)...)
+	a.InSync, a.Eligible = without(a.InSync, Removing(a)...), without(a.Eligible, Removing(a)...)
 	a.Replicas, a.Target, a.Adding = a.Target, nil, nil
 	if !slices.Contains(a.InSync, a.Leader) {
 		a = WithLeader(a, Successor(view, a))

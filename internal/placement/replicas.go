@@ -155,5 +155,5 @@ func Initial(view *meta.State, replicas []int32, wanted int16) (meta.Assignment,
 	if len(inSync) == 0 {
 		return meta.Assignment{}, ErrNoBrokers
 	}
-	return WithInSync(view, meta.Assignment{Leader: inSync[0], Replicas: replicas, Wanted: wanted}, inSync), nil
+	return WithInSync(view, meta.Assignment{Leader: inSync[0], Replicas: replicas, Wanted: wanted}, inSync, 1), nil
 }

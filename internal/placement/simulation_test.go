@@ -50,21 +50,23 @@ type simNode struct {
 }
 
 // defects switch safeguards off, to show that the simulation notices.
-type defects struct{ noEpochFencing, noVersionFencing, hideLoss bool }
+type defects struct{ noEpochFencing, noVersionFencing, hideLoss, noHold bool }
 
 type simulation struct {
 	defects
 	*metadata
-	rng      *rand.Rand
-	now      time.Time
-	nodes    []*simNode
-	inFlight []func()
-	acked    []ack
-	written  int
+	rng       *rand.Rand
+	now       time.Time
+	nodes     []*simNode
+	inFlight  []func()
+	acked     []ack
+	written   int
+	minInSync int
 }
 
 func newSimulation(seed uint64, d defects) *simulation {
 	s := &simulation{defects: d, metadata: newMetadata(4, 1), rng: rand.New(rand.NewPCG(seed, 0)), now: time.Unix(0, 0)}
+	s.minInSync = 1 + int(seed%2)
 	s.createTopic(1, 1, 3)
 	for b := range s.Brokers() {
 		n := &simNode{id: b.ID, process: &process{brokerEpoch: b.Epoch}}
@@ -103,7 +105,10 @@ func (s *simulation) learn(n *simNode) {
 		if n.tracker == nil {
 			n.tracker = isr.New(n.id, int64(len(n.log)), s.now)
 		}
-		n.tracker.Update(a.Version, a.Replicas, a.InSync)
+		if s.noHold {
+			a.Eligible = nil
+		}
+		n.tracker.Update(a.Version, a.Replicas, a.InSync, a.Eligible)
 	}
 }
 
@@ -131,10 +136,12 @@ func (s *simulation) work(n *simNode) {
 	case !slices.Contains(a.Replicas, n.id):
 	case n.tracker != nil:
 		for ; int64(n.hw) < n.tracker.Committed(int64(n.synced)); n.hw++ {
-			s.acked = append(s.acked, ack{record{n.epoch, n.log[n.hw].id}, n.hw})
+			if !n.tracker.Held() || n.log[n.hw].epoch == n.epoch { // otherwise it was inherited, and is acknowledged to nobody
+				s.acked = append(s.acked, ack{record{n.epoch, n.log[n.hw].id}, n.hw})
+			}
 		}
 		if next := n.tracker.Propose(placement.Review(n.view, a, s.now, time.Second), int64(n.hw), int64(len(n.log))); next != nil {
-			s.propose(change(placement.WithInSync(n.view, a, next)))
+			s.propose(change(placement.WithInSync(n.view, a, next, s.minInSync)))
 		}
 	case leader >= 0:
 		s.fetch(n, s.nodes[leader-1])
@@ -190,7 +197,7 @@ func (s *simulation) control(n *simNode, suspect int32) {
 		}
 	}
 	s.propose(placement.Liveness(n.view, live)...)
-	s.propose(placement.Plan(n.view, placement.Policy{PreferLeaders: s.rng.IntN(2) == 0})...)
+	s.propose(placement.Plan(n.view, placement.Policy{PreferLeaders: s.rng.IntN(2) == 0, MinInSync: func(*meta.Topic) int { return s.minInSync }})...)
 }
 
 func (s *simulation) write(n *simNode) {
@@ -253,7 +260,7 @@ func (s *simulation) check() error {
 	return nil
 }
 
-// heal ends the faults. The partition must then converge, unless the last in-sync replica was wiped.
+// heal ends the faults. The partition must then converge, unless the last candidate was wiped.
 func (s *simulation) heal() error {
 	for range 30 {
 		for _, n := range s.nodes {
@@ -267,7 +274,7 @@ func (s *simulation) heal() error {
 			}
 		}
 		a := first(s.State)
-		if err := s.check(); err != nil || len(a.InSync) == 0 {
+		if err := s.check(); err != nil || len(placement.Candidates(a)) == 0 {
 			return err
 		}
 		if leader := s.Leader(a); leader >= 0 && a.Target == nil && !slices.ContainsFunc(a.Replicas, func(id int32) bool {
@@ -303,7 +310,7 @@ func TestSimulatedFaultsLoseNoCommittedRecord(t *testing.T) {
 }
 
 func TestSimulationFailsWithoutEachSafeguard(t *testing.T) {
-	for _, d := range []defects{{noEpochFencing: true}, {noVersionFencing: true}, {hideLoss: true}} {
+	for _, d := range []defects{{noEpochFencing: true}, {noVersionFencing: true}, {hideLoss: true}, {noHold: true}} {
 		var err error
 		for seed := uint64(0); seed < 20000 && (err == nil || !strings.Contains(err.Error(), "without")); seed++ {
 			err = newSimulation(seed, d).run()

@@ -82,6 +82,7 @@ func (c *controller) step(now time.Time) error {
 	policy := placement.Policy{
 		Drained:       topicview.Drained(view),
 		Unclean:       func(t *meta.Topic) bool { return c.Catalog.Topic(view, t).Config.UncleanLeaderElectionEnable },
+		MinInSync:     func(t *meta.Topic) int { return c.Catalog.MinInSync(view, t) },
 		PreferLeaders: c.BalanceInterval > 0 && now.Sub(c.balanced) >= c.BalanceInterval,
 		AwaitReplicas: now.Sub(c.brokersChanged) < c.SessionTimeout,
 	}

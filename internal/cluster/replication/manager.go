@@ -91,12 +91,12 @@ func (m *manager) review() error {
 			}
 			next, changed := a, false
 			switch leader := view.Leader(a); {
-			case errors.Is(err, partition.ErrStorage) && len(a.InSync) > 1,
+			case errors.Is(err, partition.ErrStorage) && len(placement.Candidates(a)) > 1,
 				err == nil && l.Replica().WriteFailed() && slices.Contains(a.InSync, self) && placement.Successor(view, a, self) >= 0:
 				next, changed = placement.WithLoss(a, self, placement.CertainLoss)
 			case err != nil || l.Offsets().LeaderEpoch != t.LeaderEpoch(i):
 			case leader == self:
-				next, changed = m.reviewInSync(view, l, a)
+				next, changed = m.reviewInSync(view, l, a, m.Catalog.MinInSync(view, t))
 			case leader >= 0:
 				from := source{leader, m.rate(view, t, i, a)}
 				if followed[from] == nil {
@@ -104,7 +104,10 @@ func (m *manager) review() error {
 				}
 				followed[from][broker.PartitionID{Topic: t.ID, Index: i}] = term{l, t.LeaderEpoch(i)}
 			default:
-				if at, err := l.Replica().Position(ctx); err == nil {
+				at, err := l.Replica().Position(ctx)
+				if err == nil && at.LastEpoch > t.LeaderEpoch(i) { // the metadata is older than the log
+					changes.AddEpoch(t.ID, i, a, placement.EpochsBehind(view, t.LeaderEpoch(i), at.LastEpoch))
+				} else if err == nil {
 					next, changed = placement.WithLogEnd(a, meta.LogEnd{
 						Node: self, BrokerEpoch: m.BrokerEpoch, LeaderEpoch: at.LastEpoch, Offset: at.LogEnd,
 					})
@@ -120,10 +123,10 @@ func (m *manager) review() error {
 	return err
 }
 
-func (m *manager) reviewInSync(view *meta.State, l *partition.Log, a meta.Assignment) (meta.Assignment, bool) {
+func (m *manager) reviewInSync(view *meta.State, l *partition.Log, a meta.Assignment, minInSync int) (meta.Assignment, bool) {
 	inSync := l.Replica().ProposeInSync(placement.Review(view, a, time.Now(), m.MaxLag))
 	if inSync == nil {
-		return a, false
+		return placement.WithoutEligible(a, minInSync)
 	}
 	level := slog.LevelDebug
 	for _, node := range a.Replicas {
@@ -138,7 +141,7 @@ func (m *manager) reviewInSync(view *meta.State, l *partition.Log, a meta.Assign
 		}
 	}
 	m.Env.Log.Log(m.Env.Life, level, "changing the in-sync replicas", "partition", l.String(), "from", a.InSync, "to", inSync)
-	return placement.WithInSync(view, a, inSync), true
+	return placement.WithInSync(view, a, inSync, minInSync), true
 }
 
 // follow starts, updates and stops fetchers.

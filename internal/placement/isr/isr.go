@@ -30,6 +30,7 @@ type Tracker struct {
 	elected    time.Time
 	version    uint32
 	inSync     []int32
+	held       bool // replicas outside the in-sync set are eligible, and must stay complete
 	// joining were proposed for the in-sync set. The proposal may commit at any time until the version changes, so they
 	// already hold back the high watermark.
 	joining   []int32
@@ -42,11 +43,12 @@ func New(self int32, logEnd int64, now time.Time) *Tracker {
 }
 
 // Update applies a version of the partition's assignment. It keeps inSync.
-func (t *Tracker) Update(version uint32, replicas, inSync []int32) {
+func (t *Tracker) Update(version uint32, replicas, inSync, eligible []int32) {
 	if version <= t.version {
 		return
 	}
 	t.version, t.inSync, t.joining = version, inSync, nil
+	t.held = len(eligible) > 0
 	t.followers = slices.DeleteFunc(t.followers, func(f follower) bool { return !slices.Contains(replicas, f.Node) })
 	for _, node := range replicas {
 		if node != t.self && t.follower(node) == nil {
@@ -67,9 +69,13 @@ func (t *Tracker) follower(node int32) *follower {
 // EpochStart is the log end at the election. The previous leader may have committed everything below it.
 func (t *Tracker) EpochStart() int64 { return t.epochStart }
 
-// Enough reports whether the in-sync set meets min.insync.replicas, which is capped at the number of replicas.
+// Held reports whether no new record is committed, because eligible replicas would lack it.
+func (t *Tracker) Held() bool { return t.held }
+
+// Enough reports whether the in-sync set meets min.insync.replicas, which is capped at the number of replicas. It does not
+// while replicas are eligible, whatever the setting says on this node.
 func (t *Tracker) Enough(minInSync int) bool {
-	return len(t.inSync) >= min(minInSync, len(t.followers)+1)
+	return !t.held && len(t.inSync) >= min(minInSync, len(t.followers)+1)
 }
 
 // Fetched records a follower's progress. It returns false if the sender is not a replica, or was replaced by a newer process.
@@ -93,8 +99,11 @@ func (t *Tracker) counts(node int32) bool {
 }
 
 // Committed returns the offset below which every in-sync replica has the log, given the leader's own. It is -1 until all
-// have fetched.
+// have fetched. While [Tracker.Held] it is at most the start of the epoch, so that what the previous leader committed can be read.
 func (t *Tracker) Committed(local int64) int64 {
+	if t.held {
+		local = min(local, t.epochStart)
+	}
 	for i := range t.followers {
 		if f := &t.followers[i]; t.counts(f.Node) {
 			local = min(local, f.Offset)

@@ -127,9 +127,10 @@ func (s *Set) applyReplicas(h *hosted, t *meta.Topic, want *broker.Topic) {
 		if h.logs[i] == nil && h.errs[i] == nil {
 			h.errs[i] = errNoReplica
 		}
+		candidate := slices.Contains(placement.Candidates(t.Assignment(int32(i))), s.env.NodeID)
 		assigned := slices.Contains(p.Replicas, s.env.NodeID)
 		// A copy is given up only while another node leads without it.
-		if !h.absent(i) && p.Leader >= 0 && !slices.Contains(p.InSync, s.env.NodeID) && (!assigned || isDamage(h.errs[i])) {
+		if !h.absent(i) && p.Leader >= 0 && !candidate && (!assigned || isDamage(h.errs[i])) {
 			s.removeReplica(h, i, want.Config)
 		}
 		if assigned && h.absent(i) {
@@ -152,6 +153,7 @@ func (s *Set) applyReplicas(h *hosted, t *meta.Topic, want *broker.Topic) {
 		}
 		if err := l.Replica().SetRole(partition.Role{
 			Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Version: a.Version, Replicas: p.Replicas, InSync: p.InSync, Adding: len(a.Adding),
+			Eligible: a.Eligible,
 		}); err != nil {
 			s.env.Log.Error("a replica cannot become the leader", "partition", l.String(), "error", err)
 		}

@@ -15,6 +15,7 @@ func placeOnBrokers(s *meta.State, from *meta.Topic, to *broker.Topic) {
 		if to.Config.Storage.OnDisk() {
 			a := from.Assignment(int32(i))
 			p.Leader, p.Replicas, p.InSync, p.Adding = s.Leader(a), a.Replicas, a.InSync, a.Adding
+			p.Eligible = a.Eligible
 			if len(a.Target) > 0 {
 				p.Removing = placement.Removing(a)
 			}
@@ -28,6 +29,11 @@ func placeOnBrokers(s *meta.State, from *meta.Topic, to *broker.Topic) {
 			p.Leader = -1
 		}
 	}
+}
+
+// MinInSync returns a topic's min.insync.replicas.
+func (c *Catalog) MinInSync(s *meta.State, t *meta.Topic) int {
+	return int(c.Topic(s, t).Config.MinInsyncReplicas)
 }
 
 // Drained returns the nodes that administrators have drained.
