@@ -196,12 +196,7 @@ func TestMP9_ALeadIsConfirmedByAllThatIsInTheLog(t *testing.T) {
 		pass(tick)
 		require.Equal(t, meta.Coordinator{Epoch: 2, Node: 2}, second.View().Coordinator())
 		require.True(t, first.Leads(), "as far as it knows")
-		confirmed := make(chan error, 1)
-		go func() { confirmed <- first.ConfirmLead(t.Context()) }()
-		pass(time.Minute)
-		require.Empty(t, confirmed)
-		hints <- struct{}{}
-		require.ErrorIs(t, <-confirmed, meta.ErrNotLeading)
+		require.ErrorIs(t, first.ConfirmLead(t.Context()), meta.ErrNotLeading, "without a hint from the backend")
 	})
 }
 

@@ -52,6 +52,7 @@ type Log struct {
 	backend  Backend
 	o        Options
 	requests chan *request
+	behind   chan struct{} // wakes the applier when a caller has seen another head
 	lease    *lease
 
 	view    atomic.Pointer[State]
@@ -73,7 +74,7 @@ type Log struct {
 // backend after it.
 func Open(ctx context.Context, backend Backend, o Options) (*Log, error) {
 	o = o.withDefaults()
-	l := &Log{backend: backend, o: o, requests: make(chan *request), done: make(chan struct{})}
+	l := &Log{backend: backend, o: o, requests: make(chan *request), behind: make(chan struct{}, 1), done: make(chan struct{})}
 	l.lease = &lease{backend: backend, node: o.Node}
 	l.publish.changed = make(chan struct{})
 	p := &proposer{log: l, state: Empty(), nonce: o.FirstNonce}

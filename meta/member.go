@@ -463,10 +463,7 @@ func (m *Member) reportLiveness(err error) {
 // catchUp waits until all that is in the log now is applied here.
 func (m *Member) catchUp(life context.Context) error {
 	for {
-		head, err := m.log.backend.Head(life)
-		if err == nil {
-			_, err = m.log.WaitApplied(life, head)
-		}
+		err := m.log.CatchUp(life)
 		if err == nil || !transient(err) {
 			return err
 		}

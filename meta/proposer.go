@@ -131,6 +131,10 @@ func (p *proposer) serve(ctx context.Context) error {
 			if err := p.catchUp(ctx); err != nil {
 				return err
 			}
+		case <-p.log.behind:
+			if err := p.catchUp(ctx); err != nil {
+				return err
+			}
 		case done := <-p.asideDone():
 			if err := p.settleAside(ctx, done); err != nil {
 				return err

@@ -23,7 +23,8 @@ func (b *Backend) watch(revision int64) {
 	defer close(b.watched)
 	for b.life.Err() == nil {
 		wait := retryAfter
-		options := []clientv3.OpOption{clientv3.WithKeysOnly()}
+		// The notice that the watch exists wakes them for what was appended while there was none.
+		options := []clientv3.OpOption{clientv3.WithKeysOnly(), clientv3.WithCreatedNotify()}
 		if revision > 0 {
 			options = append(options, clientv3.WithRev(revision+1))
 		}
