@@ -36,7 +36,7 @@ spec:
   serviceName: tidemark-nodes
   replicas: 3
   podManagementPolicy: Parallel
-  minReadySeconds: 60 # time for a restarted node's replicas to catch up before the next node stops
+  minReadySeconds: 10 # time for clients to find a restarted node before the next one stops
   selector:
     matchLabels: {app: tidemark}
   template:
@@ -45,7 +45,11 @@ spec:
     spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
-      securityContext: {runAsNonRoot: true, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch}
+      securityContext: # with that of the container, what the restricted Pod Security Standard requires
+        runAsNonRoot: true
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -72,8 +76,12 @@ spec:
                 fieldRef: {fieldPath: metadata.namespace}
           envFrom:
             - secretRef: {name: tidemark-store, optional: true}
-          readinessProbe:
-            httpGet: {path: /readyz, port: 9180}
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          readinessProbe: # a rollout or an eviction waits while this node's replicas are out of sync
+            httpGet: {path: /insync, port: 9180}
+            periodSeconds: 5
           livenessProbe:
             httpGet: {path: /healthz, port: 9180}
             failureThreshold: 6

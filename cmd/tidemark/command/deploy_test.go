@@ -75,3 +75,26 @@ func TestTheFirstPodAdvertisesItsStableName(t *testing.T) {
 	require.Regexp(t, `(?m)^kafka-advertise +`+host+`:9092 `, settings)
 	require.Regexp(t, `(?m)^flight-advertise +`+host+`:9123 `, settings)
 }
+
+func TestKubernetesPodsAreRestrictedAndReadyOnlyInSync(t *testing.T) {
+	var set struct {
+		Kind string
+		Spec struct {
+			Template struct{ Spec map[string]any }
+		}
+	}
+	for documents := yaml.NewDecoder(bytes.NewReader(repositoryFile(t, "deploy/kubernetes/tidemark.yaml"))); set.Kind != "StatefulSet"; {
+		require.NoError(t, documents.Decode(&set))
+	}
+	type object = map[string]any
+	pod := set.Spec.Template.Spec
+	require.Subset(t, pod["securityContext"], object{"runAsNonRoot": true, "seccompProfile": object{"type": "RuntimeDefault"}})
+	for _, forbidden := range []string{"hostNetwork", "hostPID", "hostIPC", "volumes", "initContainers"} {
+		require.NotContains(t, pod, forbidden)
+	}
+	for _, container := range pod["containers"].([]any) {
+		c := container.(object)
+		require.Equal(t, object{"allowPrivilegeEscalation": false, "capabilities": object{"drop": []any{"ALL"}}}, c["securityContext"])
+		require.Subset(t, c["readinessProbe"], object{"httpGet": object{"path": "/insync", "port": 9180}})
+	}
+}
