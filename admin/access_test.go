@@ -49,7 +49,7 @@ func TestEveryRouteRefusesAnonymousAndRightlessCallers(t *testing.T) {
 			withoutRights = append(withoutRights, r.pattern)
 		}
 	}
-	require.Equal(t, []string{"GET /healthz", "GET /readyz"}, open)
+	require.Equal(t, []string{"GET /healthz", "GET /readyz", "GET /insync"}, open)
 	require.Equal(t, []string{"GET /{$}"}, withoutRights)
 
 	f.Allow(auth.Describe, auth.Cluster())

@@ -2,6 +2,7 @@
 //
 //	GET /healthz       200 while the process can do its work, 503 with the reason when it cannot
 //	GET /readyz        200 when clients are served, 503 with what start-up waits for, and how far it is
+//	GET /insync        the same, and 503 whenever a replica on the node is out of sync: do not stop another node then
 //	GET /              a page for people: what the node is, what it holds, how much is written
 //	GET /status        what the page shows, as JSON
 //	GET /metrics       Prometheus text

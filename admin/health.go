@@ -26,8 +26,20 @@ func health(status Status) http.Handler {
 }
 
 func ready(status Status) http.Handler {
+	return probe(status, func(r Readiness) bool { return r.CatchingUp })
+}
+
+// inSync is ready while the node could stand in for another, so that the next one may be stopped.
+func inSync(status Status) http.Handler {
+	return probe(status, func(r Readiness) bool { return r.ReplicasBehind > 0 })
+}
+
+func probe(status Status, behind func(Readiness) bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		readiness := status.Readiness()
+		if readiness.Ready && behind(readiness) {
+			readiness.Ready, readiness.Phase = false, "replicas are catching up"
+		}
 		if !seesDetails(r) {
 			readiness.Opening, readiness.Failed, readiness.Warnings = nil, nil, nil
 		}

@@ -23,6 +23,7 @@ func routes(o Options) []route {
 	all := []route{
 		{"GET /healthz", public, soon(health(o.Status))},
 		{"GET /readyz", public, soon(ready(o.Status))},
+		{"GET /insync", public, soon(inSync(o.Status))},
 		{"GET /status", onCluster(auth.Describe), soon(overview(o.Status))},
 		{"GET /{$}", signedIn, o.Console.or(soon(page()))},
 		profile("", pprof.Index),

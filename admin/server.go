@@ -38,6 +38,10 @@ type Readiness struct {
 	Opening []string `json:"opening,omitempty"`
 	// Failed names the partitions that accept no records because their disk failed.
 	Failed []string `json:"failed,omitempty"`
+	// ReplicasBehind counts the node's replicas that are not in sync with their leaders. CatchingUp says that there have been
+	// some ever since the node started.
+	ReplicasBehind int  `json:"replicas_behind,omitempty"`
+	CatchingUp     bool `json:"catching_up,omitempty"`
 	// Warnings are sentences about what clients are refused although the node is ready, such as a disk that is nearly
 	// full.
 	Warnings []string `json:"warnings,omitempty"`

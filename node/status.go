@@ -27,6 +27,7 @@ type status struct {
 	opens  map[string]int  // when the opening of each partition began
 	begun  int
 	warns  []func() []string
+	behind func() (replicas int, sinceStart bool) // nil outside a cluster
 
 	overview func() admin.Overview
 }
@@ -42,7 +43,7 @@ func (s *status) Health() error {
 func (s *status) Readiness() admin.Readiness {
 	s.mu.Lock()
 	r := admin.Readiness{Ready: s.ready, Phase: s.phase, Done: s.done, Total: s.total, Node: s.node}
-	failed, warns := s.failed, s.warns
+	failed, warns, behind := s.failed, s.warns, s.behind
 	r.Opening = s.longest()
 	if s.lease != nil {
 		r.Warnings = append(r.Warnings, "the lease in etcd is lost: "+s.lease.Error())
@@ -54,6 +55,9 @@ func (s *status) Readiness() admin.Readiness {
 	s.mu.Unlock()
 	if failed != nil {
 		r.Failed = failed()
+	}
+	if behind != nil {
+		r.ReplicasBehind, r.CatchingUp = behind()
 	}
 	for _, warn := range warns {
 		r.Warnings = append(r.Warnings, warn()...)
@@ -110,6 +114,13 @@ func (s *status) watch(failed func() []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.failed = failed
+}
+
+// watchReplicas sets the source of replicas that are not in sync.
+func (s *status) watchReplicas(behind func() (replicas int, sinceStart bool)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.behind = behind
 }
 
 // Step counts one step of the phase, and returns how many are done.

@@ -140,6 +140,9 @@ func (r *Replica) Truncate(at Position, epoch int32, end int64) (int64, error) {
 		if _, own := r.log.store.EndOffsetForEpoch(epoch); own >= 0 {
 			end = min(end, own)
 		}
+		if err := r.truncating(end); err != nil {
+			return err
+		}
 		return r.cutLocked(func(files *kafkalog.Log) error { return files.TruncateTo(end) })
 	})
 	return end, err
@@ -148,8 +151,21 @@ func (r *Replica) Truncate(at Position, epoch int32, end int64) (int64, error) {
 // Reset durably empties the log and restarts it at offset. Errors are those of [Replica.Append].
 func (r *Replica) Reset(at Position, offset int64) error {
 	return r.change(at, func() error {
+		if err := r.truncating(offset); err != nil {
+			return err
+		}
 		return r.cutLocked(func(files *kafkalog.Log) error { return files.ResetTo(offset) })
 	})
+}
+
+// truncating announces that the records from an offset on are about to be removed, if there are any.
+func (r *Replica) truncating(from int64) error {
+	files := r.log.files()
+	from = max(from, files.LocalLogStart())
+	if r.options.Truncating == nil || from >= files.LogEnd() {
+		return nil
+	}
+	return r.options.Truncating(files, from, from < r.log.hw.Load())
 }
 
 func (r *Replica) cutLocked(cut func(*kafkalog.Log) error) error {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/internal/placement/isr"
+	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
 // Errors of replicated logs; match them with errors.Is. Clients retry all of them.
@@ -28,6 +29,9 @@ type ReplicaOptions struct {
 	Node int32
 	// CaughtUp is called when a follower may join the in-sync set. It must not block.
 	CaughtUp func()
+	// Truncating, if set, is called before a follower removes the records from an offset on because its leader lacks them.
+	// committed says that some are below the high watermark. It may read files. After an error nothing is removed.
+	Truncating func(files *kafkalog.Log, from int64, committed bool) error
 	// Truncated is called after a truncation and before the next append, to lower the checkpoints durably.
 	Truncated func() error
 }

@@ -51,8 +51,9 @@ func unplaced(view *meta.State) map[meta.TopicID]*meta.Topic {
 }
 
 // Prepare updates the metadata before the node opens its partitions: the previous process no longer leads, a replaced data
-// directory is no longer in sync, and topics from before the cluster belong to this node. The caller has checked
-// [RecordsElsewhere]. The error is a [*meta.LevelError] while a node of an older version runs.
+// directory is no longer in sync, topics from before the cluster belong to this node, and metadata that is older than the data
+// directory decides nothing about its logs. The caller has checked [RecordsElsewhere].
+// The error is a [*meta.LevelError] while a node of an older version runs.
 func Prepare(ctx context.Context, o Options) (*Member, error) {
 	self := o.Env.NodeID
 	if err := checkStores(o.Meta.View(), self, o.Store); err != nil {
@@ -61,17 +62,30 @@ func Prepare(ctx context.Context, o Options) (*Member, error) {
 	if err := raiseLevel(ctx, o); err != nil {
 		return nil, err
 	}
+	if err := o.Member.Upgrade(ctx); err != nil && !errors.As(err, new(*meta.LevelError)) {
+		return nil, err
+	}
+	if err := replacePrevious(ctx, o); err != nil {
+		return nil, err
+	}
+	m := &Member{o: o}
+	return m, m.checkRegression(ctx)
+}
+
+// replacePrevious ends what the node's previous process was in the cluster, or places what it held outside one.
+func replacePrevious(ctx context.Context, o Options) error {
+	self := o.Env.NodeID
 	previous, known := o.Meta.View().Broker(self)
 	if known {
 		if _, err := o.Meta.Do(ctx, meta.SetBrokerState{Node: self, Epoch: previous.Epoch, State: meta.BrokerStopped}); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	replaced := known && previous.Directory != o.Data.Identity.DirectoryID
 	if replaced {
 		o.Env.Log.Warn("the node has a new data directory: its replicas are copied from the other nodes")
 	}
-	return &Member{o: o}, reconcile.Settle(ctx, o.Meta, func(view *meta.State) []meta.Command {
+	return reconcile.Settle(ctx, o.Meta, func(view *meta.State) []meta.Command {
 		var changes placement.Changes
 		for t := range view.Topics() {
 			for i, a := range t.Assignments() {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -74,6 +75,8 @@ type Options struct {
 
 	// RefreshPolicy puts the users and ACLs of the current metadata in force.
 	RefreshPolicy func()
+	// OfflineBuckets returns how many buckets the node leads and has failed to open. It is called from [Member.Join] on.
+	OfflineBuckets func() int
 }
 
 // Member is a node's part in a cluster. Once [Member.Host] was called it is safe for concurrent use.
@@ -82,6 +85,8 @@ type Member struct {
 	partitions *hosting.Set
 	reconciled *reconcile.Loop
 	epoch      uint64
+	position   position
+	caughtUp   atomic.Bool // its replicas were all in sync at some time
 }
 
 var _ broker.Cluster = (*Member)(nil)
@@ -129,12 +134,17 @@ func (m *Member) Join(ctx context.Context, kafka []string, flight string) error 
 		})
 	})
 	o.Env.Go(m.watchIsolation)
+	o.Env.Go(m.reportRegularly)
 	return m.reconciled.Sync(ctx)
 }
 
 // Leave hands over what other nodes can take. If that fails they take it when the liveness key is gone, so it is no error.
 func (m *Member) Leave(ctx context.Context) error {
-	if m.o.Member.Err() != nil || m.disconnected() || len(m.peers(m.o.Meta.View())) == 0 {
+	if m.o.Member.Err() != nil || m.disconnected() {
+		return nil
+	}
+	m.recordStop(ctx)
+	if len(m.peers(m.o.Meta.View())) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)

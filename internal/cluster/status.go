@@ -35,13 +35,19 @@ func (m *Member) Status() clusterstatus.Status {
 		}
 	}
 	s.Offline = leaders[-1]
+	unserved := map[int32]int{}
 	for id, b := range placement.AllBuckets(view) {
 		owner, known := view.Broker(b.Node)
 		stream, _ := view.Stream(b.Stream)
 		buckets[b.Node]++
 		s.Buckets++
 		served := stream.Opened && int32(stream.Node) == b.Node || !stream.Opened && view.OpensOnDemand(id.Table)
-		count(&s.OfflineBuckets, !known || !owner.Alive() || !served)
+		if !known || !owner.Alive() || !served {
+			unserved[b.Node]++
+		}
+	}
+	for node, led := range buckets {
+		s.OfflineBuckets += max(unserved[node], min(reportedOffline(view, node), led))
 	}
 	drained := topicview.Drained(view)
 	for b := range view.Brokers() {

@@ -11,6 +11,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
@@ -31,6 +32,9 @@ type Dir struct {
 	now    func() time.Time
 	kept   func() // called for each file that is kept aside
 	aside  setAside
+
+	regressed atomic.Bool // as in the last Position
+
 	// MetaFile is nil when the metadata log is not in the directory.
 	MetaFile checkedFile
 	Clean    bool // the last stop was clean
@@ -360,6 +364,9 @@ func (d *Dir) restoreStrays(view *meta.State) error {
 		topic, known := view.TopicByID(stray.Topic)
 		if stray.Err != nil || !known || stray.Name.Partition.Index >= topic.Partitions() {
 			continue
+		}
+		if replicas := topic.Assignment(stray.Name.Partition.Index).Replicas; len(replicas) > 0 && !slices.Contains(replicas, d.Node) {
+			continue // in its place it would be deleted as a replica that has moved
 		}
 		p := logdir.Partition{Topic: topic.Name, Index: stray.Name.Partition.Index}
 		if there, err := d.Exists(d.Root.PartitionPath(p)); err != nil || there {

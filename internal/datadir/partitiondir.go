@@ -100,10 +100,19 @@ func (d *Dir) Retire(topic string, index int32) (logdir.DirName, error) {
 }
 
 // RetireLog closes a log for good and renames its directory for removal.
-func (d *Dir) RetireLog(l *partition.Log) (name logdir.DirName, err error) {
+func (d *Dir) RetireLog(l *partition.Log) (logdir.DirName, error) {
+	return d.retireLog(l, logdir.Delete)
+}
+
+// SetLogAside closes a log for good and renames its directory to a stray one.
+func (d *Dir) SetLogAside(l *partition.Log) (logdir.DirName, error) {
+	return d.retireLog(l, logdir.Stray)
+}
+
+func (d *Dir) retireLog(l *partition.Log, role logdir.Role) (name logdir.DirName, err error) {
 	err = l.Remove(func() (string, error) {
 		var err error
-		name, err = d.Retire(l.Topic(), l.Index())
+		name, err = d.Root.Retire(logdir.DirName{Partition: logdir.Partition{Topic: l.Topic(), Index: l.Index()}}, role)
 		return path.Join(d.Path, name.String()), err
 	})
 	return name, err

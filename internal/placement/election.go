@@ -70,14 +70,20 @@ func electByLogs(view *meta.State, a meta.Assignment, await bool, minInSync int)
 		return a, false
 	}
 	// A log that continues a candidate's contains it, and may hold what that one has lost unnoticed.
-	all = slices.DeleteFunc(all, func(e meta.LogEnd) bool {
-		return !slices.ContainsFunc(ends, func(candidate meta.LogEnd) bool { return continues(e, candidate) })
-	})
+	all = slices.DeleteFunc(all, func(e meta.LogEnd) bool { return !continuesOne(e, ends) })
 	return electLongest(view, a, all, minInSync)
 }
 
-func continues(log, prefix meta.LogEnd) bool {
-	return prefix.Offset == 0 || log.LeaderEpoch == prefix.LeaderEpoch && log.Offset >= prefix.Offset
+// continuesOne reports whether a log contains one of the others. Empty ones count only if all are empty.
+func continuesOne(log meta.LogEnd, others []meta.LogEnd) bool {
+	allEmpty := len(others) > 0
+	for _, other := range others {
+		if log.LeaderEpoch == other.LeaderEpoch && log.Offset >= other.Offset {
+			return true
+		}
+		allEmpty = allEmpty && other.Offset == 0
+	}
+	return allEmpty
 }
 
 // ElectUnclean elects the running replica with the longest log, which may lack committed records. It reports false if

@@ -199,13 +199,9 @@ func (f *fetcher) apply(c *cursor, p *kmsg.FetchResponseTopicPartition) error {
 	case p.ErrorCode != 0:
 		return kerr.ErrorForCode(p.ErrorCode)
 	case p.DivergingEpoch.Epoch >= 0:
-		committed := c.log.Offsets().HighWatermark
 		end, err := replica.Truncate(c.at, p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset)
 		if err == nil {
 			f.Metrics.Truncations.Inc()
-			if end < committed {
-				f.Env.Log.Error("committed records are lost: the leader does not have them", "partition", c.log.String(), "from", end, "to", committed)
-			}
 			f.Env.Log.Info("truncated records that the leader does not have", "partition", c.log.String(), "from", c.at.LogEnd, "to", end)
 		}
 		return err

@@ -258,7 +258,7 @@ func (s *Set) logOptions(p logPlan) partition.Options {
 		Env: s.logEnv, Flusher: s.flusher, Maintainer: s.maintainer, Now: s.env.Now,
 		Dir: p.dir, Topic: p.topic, Index: p.index, TopicID: p.id, Config: p.config, LeaderEpoch: p.epoch,
 		Clean: p.clean, Summary: p.summary, RecoveryPoint: p.recovered, HighWatermark: p.watermark, LogStart: p.start,
-		PageCached: p.cached, Replica: s.replicaOptions(), Tier: s.config.Tier,
+		PageCached: p.cached, Replica: s.replicaOptions(p), Tier: s.config.Tier,
 		Changed: s.checkpoints.moved, Room: s.roomFor(p.topic), Events: s.logEvents,
 	}
 }

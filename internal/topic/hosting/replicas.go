@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
+	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
@@ -42,13 +43,33 @@ func (s *Set) notifyReplication() {
 
 func (s *Set) clustered() bool { return s.meta.View().Clustered() }
 
-func (s *Set) replicaOptions() *partition.ReplicaOptions {
+func (s *Set) replicaOptions(p logPlan) *partition.ReplicaOptions {
 	if !s.clustered() {
 		return nil
 	}
-	return &partition.ReplicaOptions{Node: s.env.NodeID, CaughtUp: s.notifyReplication, Truncated: func() error {
-		return errors.Join(s.writeRecoveryPoints(), s.writeWatermarks())
-	}}
+	name := logdir.Partition{Topic: p.topic, Index: p.index}
+	return &partition.ReplicaOptions{
+		Node: s.env.NodeID, CaughtUp: s.notifyReplication,
+		Truncating: func(files *kafkalog.Log, from int64, committed bool) error {
+			return s.keepRecords(name, files, from, committed)
+		},
+		Truncated: func() error { return errors.Join(s.writeRecoveryPoints(), s.writeWatermarks()) },
+	}
+}
+
+// keepRecords copies what a replica is about to truncate, if it may have been acknowledged. After a regression of the metadata
+// any record may have been: the checkpointed high watermark lags.
+func (s *Set) keepRecords(p logdir.Partition, files *kafkalog.Log, from int64, committed bool) error {
+	if !committed && !s.data.Regressed() {
+		return nil
+	}
+	to, err := s.data.KeepRecords(p, files, from)
+	if err != nil {
+		return fmt.Errorf("%s: records that the leader does not have cannot be set aside: %w", p, err)
+	}
+	s.env.Metrics.StrayDirectories.Inc()
+	s.env.Log.Error("records that the leader does not have were set aside", "partition", p, "from", from, "to", files.LogEnd(), "dir", to)
+	return nil
 }
 
 // openReplicas opens the replicas that have a directory, and records in the metadata which of them have lost records. It
@@ -188,12 +209,18 @@ func (s *Set) createReplicas(h *hosted, plans []logPlan) {
 	s.reopenLater(failed)
 }
 
-// removeReplica deletes a replica that has moved to another node. One that could not be opened is kept aside instead.
+// removeReplica deletes a replica that has moved to another node. One that could not be opened, or may hold what
+// the leader has never seen, is kept aside instead.
 func (s *Set) removeReplica(h *hosted, i int, config topicconfig.Config) {
 	name := logdir.DirName{Partition: logdir.Partition{Topic: h.name, Index: int32(i)}}
 	var to logdir.DirName
 	var err error
-	if l := h.logs[i]; l != nil {
+	if l := h.logs[i]; l != nil && s.data.Regressed() {
+		if to, err = s.data.SetLogAside(l); err == nil {
+			s.env.Metrics.StrayDirectories.Inc()
+			s.env.Log.Warn("a replica that moved before its log was compared was set aside", "from", name, "to", to)
+		}
+	} else if l != nil {
 		if to, err = s.data.RetireLog(l); err == nil {
 			s.removeLater([]logdir.DirName{to}, nil, time.Duration(config.FileDeleteDelayMs)*time.Millisecond)
 		}
