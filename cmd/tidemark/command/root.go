@@ -24,6 +24,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/recordcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/rowcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/cli/tablecmd"
 	"github.com/tidemark-io/tidemark/internal/cli/topiccmd"
 	"github.com/tidemark-io/tidemark/internal/cli/txncmd"
@@ -51,6 +52,7 @@ type Streams struct {
 // ctx is done: commands stop cleanly and report what they had done.
 func Main(ctx context.Context, args []string, s Streams) int {
 	root := newRoot(s)
+	args = serverconf.CompleteSwitches(args)
 	root.SetArgs(args)
 	err := checkRepeatedFlags(root, args)
 	if err == nil {
