@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"strings"
 	"sync"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -260,9 +261,18 @@ func (s *Store) List(ctx context.Context, request objstore.ListRequest) (objstor
 	}
 	page := objstore.Page{Next: string(next)}
 	for _, o := range objects {
+		if isFileSystemRemnant(o.Key) {
+			continue
+		}
 		page.Objects = append(page.Objects, objstore.Info{Key: o.Key, Size: o.Size, Modified: o.ModTime})
 	}
 	return page, nil
+}
+
+// isFileSystemRemnant reports whether a key is what copying a directory store leaves beside the objects: a hidden file, or a
+// placeholder of a directory. No object has such a key.
+func isFileSystemRemnant(key string) bool {
+	return strings.HasPrefix(key, ".") || strings.Contains(key, "/.") || key == "" || strings.HasSuffix(key, "/")
 }
 
 // Close implements [objstore.Store].
