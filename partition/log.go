@@ -64,6 +64,10 @@ type Options struct {
 	Replica *ReplicaOptions
 
 	Events Events
+
+	// TierStart and TierEnd are the offsets that the tier holds, from the first up to the second. A log without local records
+	// that ends before TierEnd continues there. Both are 0 for a replica that can copy from a leader instead.
+	TierStart, TierEnd int64
 }
 
 // Log is one topic partition: it appends, reads, and knows how far readers may read. All methods are safe for
@@ -127,6 +131,9 @@ func Open(o Options) (*Log, error) {
 		LogStart:      o.LogStart,
 		Contiguous:    true,
 	})
+	if err == nil {
+		err = continueTier(under, o.TierStart, o.TierEnd)
+	}
 	if err != nil {
 		return nil, &StorageError{Topic: o.Topic, Partition: o.Index, Doing: "open", Final: true, Err: err}
 	}

@@ -125,3 +125,19 @@ func (r *Replica) SkipTiered(ctx context.Context, at Position, logStart int64) e
 		return r.cutLocked(func(files *kafkalog.Log) error { return files.ResetToTier(logStart, state) })
 	})
 }
+
+// continueTier moves a log whose local records are lost to the end of the tier, so that the copies are readable and their
+// offsets are not assigned again. It closes the log if that fails.
+func continueTier(files *kafkalog.Log, start, end int64) (err error) {
+	switch {
+	case files.LogEnd() >= end || files.LogEnd() > files.LocalLogStart():
+	case start < end:
+		err = files.ResetToTier(start, kafkalog.TierState{End: end})
+	default:
+		err = files.ResetTo(end)
+	}
+	if err != nil {
+		return errors.Join(err, files.Close())
+	}
+	return nil
+}

@@ -1,0 +1,57 @@
+package tier
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
+)
+
+// RecoverCheckpoints returns the commands that extend the checkpoints of a recovered state over the segments that were
+// uploaded after it.
+func RecoverCheckpoints(ctx context.Context, store objstore.Store, cluster string, s *meta.State) ([]meta.Command, error) {
+	var commands []meta.Command
+	for key, pair := range s.List(keyPrefix) {
+		c, err := decodeCheckpoint(pair.Value)
+		if err != nil {
+			return nil, fmt.Errorf("metadata key %s: %w", key, err)
+		}
+		end, err := reachInStore(ctx, store, keyPrefix+cluster+"/"+strings.TrimPrefix(key, keyPrefix)+"/", max(c.start, c.end))
+		if err != nil {
+			return nil, err
+		}
+		if end > max(c.start, c.end) {
+			c.end = end
+			commands = append(commands, meta.PutKv{Key: key, Value: c.encode()})
+		}
+	}
+	return commands, nil
+}
+
+// reachInStore returns the first offset, at or after end, that no segment under a prefix holds.
+func reachInStore(ctx context.Context, store objstore.Store, prefix string, end int64) (int64, error) {
+	for request := (objstore.ListRequest{Prefix: prefix}); ; {
+		page, err := store.List(ctx, request)
+		for _, o := range page.Objects {
+			if s, ok := parseSegment(o); ok && s.base <= end {
+				end = max(end, s.end)
+			}
+		}
+		if err != nil || page.Next == "" {
+			return end, err
+		}
+		request.Token = page.Next
+	}
+}
+
+// Stored returns the offsets of a partition's records in the store, from start up to end. They are equal if there are none.
+func Stored(s *meta.State, topic meta.TopicID, index int32) (start, end int64) {
+	pair, ok := s.Get(fmt.Sprintf("%s%x/%d", keyPrefix, topic[:], index))
+	if !ok {
+		return 0, 0
+	}
+	c, _ := decodeCheckpoint(pair.Value) // maintenance reports a corrupt checkpoint
+	return c.start, max(c.start, c.end)
+}
