@@ -54,6 +54,7 @@ type Log struct {
 	requests chan *request
 	behind   chan struct{} // wakes the applier when a caller has seen another head
 	lease    *lease
+	hook     atomic.Pointer[ProposalHook]
 
 	view    atomic.Pointer[State]
 	publish struct {
@@ -131,6 +132,7 @@ func (l *Log) Propose(ctx context.Context, commands ...Command) ([]Result, error
 	if len(commands) == 0 || ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
+	before := l.View()
 	r, err := l.newRequest(commands)
 	if err != nil {
 		return nil, err
@@ -150,7 +152,13 @@ func (l *Log) Propose(ctx context.Context, commands ...Command) ([]Result, error
 		}
 		return nil, fmt.Errorf("%w: %w", ctx.Err(), ErrOutcomeUnknown)
 	}
-	return r.results, r.err
+	if r.err != nil {
+		return r.results, r.err
+	}
+	if err := l.runHook(ctx, before, commands); err != nil {
+		return nil, err
+	}
+	return r.results, nil
 }
 
 // Do proposes one command. The error is that of [Log.Propose], or a [*Rejection] when the command was rejected.

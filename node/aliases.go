@@ -5,6 +5,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/offline"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
@@ -93,6 +94,9 @@ type RecoverOptions = offline.RecoverOptions
 // show; besides, no object says which table or topic a stream belongs to, or what keys of the metadata held.
 type RecoveredStreams = offline.RecoveredStreams
 
+// RecoveredCatalog describes the catalog that was read from an object store.
+type RecoveredCatalog = offline.RecoveredCatalog
+
 // RecoveredStream is a stream as found in objects and logs.
 type RecoveredStream = offline.RecoveredStream
 
@@ -112,6 +116,12 @@ type ChangeFailedError = hosting.ChangeFailedError
 
 // WrongStoreError says that an object store is not the one that holds the cluster's streams.
 type WrongStoreError = streamhost.WrongStoreError
+
+// ForeignStoreError says that an object store belongs to another cluster.
+type ForeignStoreError = streamhost.ForeignStoreError
+
+// StaleMetadataError says that the metadata is older than the catalog in the object store. [RecoverMeta] brings it up to date.
+type StaleMetadataError = storecatalog.StaleError
 
 // StreamConfig are the settings of streams, named in their comments. A zero value is the default.
 type StreamConfig = streamhost.StreamConfig

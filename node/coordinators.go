@@ -24,7 +24,7 @@ func (n *Node) openGroups(context.Context) error {
 	if err := n.config.Groups.Validate(); err != nil {
 		return err
 	}
-	n.groups = grouphost.Open(grouphost.Options{Cluster: n.coordinatorCluster(), Meta: n.meta, Groups: n.config.Groups})
+	n.groups = grouphost.Open(grouphost.Options{Cluster: n.coordinatorCluster(), Meta: n.meta, Groups: n.config.Groups, Backups: n.streams})
 	n.undo("the group coordinator", n.groups.Close)
 	n.partitions.OnDelete(n.groups.Runner().TopicsDeleted)
 	n.followLeadership("group shards", n.groups.Reconcile)

@@ -49,14 +49,14 @@ func ReadObject(ctx context.Context, objectURL string) (store objstore.Store, ke
 	return streamhost.ReadObject(ctx, objectURL)
 }
 
-// RecoverMeta rebuilds the metadata file of a data directory from what is in it: topic names and ids from directories,
-// leader epochs from the logs, and streams from the bucket that holds them. Settings of topics and whatever else was only
-// in the metadata are lost; [RecoveredStreams] says what is lost of streams.
+// RecoverMeta rebuilds a lost metadata log, in the data directory or in etcd. If the object store has a catalog, everything in
+// it comes back. Otherwise topic names and ids come from directories, leader epochs from the logs, and streams from the
+// objects; settings and whatever else was only in the metadata are then lost, as [RecoveredStreams] describes.
 //
-// A crash leaves the whole file or none. The bucket is only read unless Execute is set: then records that only a write-ahead
-// log holds are first written to objects, and no server may use the bucket. Errors to match: [fs.ErrExist] when there is a
-// metadata file, [*StreamsLostError], with the plan, vfs.ErrLocked when a server is using the directory, and
-// [ErrNothingToRecover].
+// An existing log is replaced only if it is empty or older than the store; a backup of it stays in the data directory. A crash
+// leaves the whole log or none. No server may use the store. It is written only with Execute, and only if streams are rebuilt
+// from their objects. Errors to match: [fs.ErrExist] when there is a log that is not replaced, [*StreamsLostError], with the
+// plan, vfs.ErrLocked when a server is using the directory, and [ErrNothingToRecover].
 func RecoverMeta(ctx context.Context, name string, o RecoverOptions) (*RecoverPlan, error) {
 	return offline.RecoverMeta(ctx, name, o)
 }

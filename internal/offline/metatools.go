@@ -7,10 +7,12 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"slices"
 	"syscall"
 
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/embedded"
@@ -76,6 +78,12 @@ type RestorePlan struct {
 	Problems []string `json:"problems"`
 	// LeaderEpochsRaised is how far the leader epochs of all partitions are above the backup's.
 	LeaderEpochsRaised int32 `json:"leader_epochs_raised"`
+	// Catalog is the newer copy of the metadata in the object store that is restored in place of the backup; nil if there is none.
+	Catalog *RecoveredCatalog `json:"catalog,omitempty"`
+	// Streams are those that are rebuilt from their objects; nil if none are.
+	Streams *RecoveredStreams `json:"streams,omitempty"`
+	// StoreUnchecked says that the cluster uses an object store which was not found. A node refuses to start if it is newer.
+	StoreUnchecked bool `json:"store_unchecked,omitempty"`
 }
 
 // RestoreOptions say how a backup is restored.
@@ -85,13 +93,18 @@ type RestoreOptions struct {
 	// SkipProducerIDs is how many producer ids to skip, because servers may have assigned them after the backup was
 	// taken. Leader epochs that began since, according to the logs, are then skipped too. 0 restores the state exactly.
 	SkipProducerIDs uint64
+	// Store is the URL of the cluster's object store, from which an older backup catches up, whatever SkipProducerIDs says. If
+	// it is empty, the store in the data directory or the one that the backup names is used. No server may use the store.
+	Store string
+	// LeaveOut continues without objects of the store that are damaged.
+	LeaveOut bool
 }
 
 // RestoreMeta restores a metadata log from a backup. It never replaces an existing log. A crash leaves the whole log or none.
 // When it returns nil after executing, the log is durable. Errors to match: [fs.ErrExist], [*datadir.IdentityError] when the data
 // directory belongs to another cluster, vfs.ErrLocked when a server is using it.
 func RestoreMeta(ctx context.Context, target MetaSource, b meta.Backup, o RestoreOptions) (*RestorePlan, error) {
-	d, err := lockDataDir(ctx, target.DataDir, o.Execute && target.URL == "", target.URL == "")
+	d, err := lockDataDir(ctx, target.DataDir, o.Execute && (target.URL == "" || o.Store != ""), target.URL == "")
 	if err != nil {
 		return nil, err
 	}
@@ -101,21 +114,29 @@ func RestoreMeta(ctx context.Context, target MetaSource, b meta.Backup, o Restor
 			File: path.Join(target.DataDir, "meta.properties"), What: "cluster id", Got: got, Expected: b.ClusterID,
 		}
 	}
-	d.takeByName(b.State)
-	state, err := skipProducerIDs(b.State, o.SkipProducerIDs)
+	r, err := d.openBackupsStore(ctx, b, o)
 	if err != nil {
 		return nil, err
 	}
-	raised := int32(0)
-	if o.SkipProducerIDs > 0 {
-		if state, raised, err = d.skipLeaderEpochs(ctx, state); err != nil {
-			return nil, err
-		}
+	defer r.close()
+	state, stale, err := r.catchUp(ctx, b.State, o.SkipProducerIDs == 0)
+	if err != nil {
+		return nil, err
+	}
+	if stale {
+		o.SkipProducerIDs = max(o.SkipProducerIDs, skippedProducerIDs)
+	}
+	d.takeByName(state)
+	state, raised, err := d.skipAhead(ctx, state, o.SkipProducerIDs)
+	if err != nil {
+		return nil, err
 	}
 	plan := &RestorePlan{
 		LeaderEpochsRaised: raised, Target: target.String(), ClusterID: b.ClusterID, Topics: state.TopicCount(), Partitions: state.PartitionCount(),
-		NextProducerID: state.NextProducerID(), Problems: d.problems,
+		NextProducerID: state.NextProducerID(), StoreUnchecked: r == nil && streamhost.StoreInUse(state),
 	}
+	plan.Catalog, plan.Streams, plan.Problems = r.report(state)
+	plan.Problems = append(plan.Problems, d.problems...)
 	plan.Missing, plan.Unknown, plan.Left = d.compare(state)
 	if there, err := target.exists(ctx); err != nil || there {
 		return plan, errors.Join(err, existsError(there, target))
@@ -123,7 +144,24 @@ func RestoreMeta(ctx context.Context, target MetaSource, b meta.Backup, o Restor
 	if !o.Execute {
 		return plan, nil
 	}
+	state, err = r.execute(ctx, state, d.Path)
+	if err != nil {
+		return plan, err
+	}
 	return plan, target.install(ctx, b.ClusterID, state)
+}
+
+// skipAhead returns a state that may be older than the logs without the producer ids and leader epochs that may have been used
+// since, and by how much the epochs were raised. With no ids to skip it returns the state itself.
+func (d *dataDir) skipAhead(ctx context.Context, state *meta.State, producerIDs uint64) (*meta.State, int32, error) {
+	if producerIDs == 0 {
+		return state, 0, nil
+	}
+	state, err := skipProducerIDs(state, producerIDs)
+	if err != nil {
+		return nil, 0, err
+	}
+	return d.skipLeaderEpochs(ctx, state)
 }
 
 func existsError(there bool, s MetaSource) error {
@@ -197,7 +235,9 @@ func lockDataDir(ctx context.Context, name string, change, alone bool) (*dataDir
 
 // problem records a fault of the directory that does not keep a tool from working.
 func (d *dataDir) problem(format string, args ...any) {
-	d.problems = append(d.problems, fmt.Sprintf(format, args...))
+	if text := fmt.Sprintf(format, args...); !slices.Contains(d.problems, text) {
+		d.problems = append(d.problems, text)
+	}
 }
 
 // skipProducerIDs returns the state with the next producer ids skipped.

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
 	"github.com/tidemark-io/tidemark/internal/group/txnhost"
@@ -39,8 +41,12 @@ type RecoverPlan struct {
 	// NextProducerID is the next producer id to be assigned. It is above all that earlier servers assigned, as long as
 	// they assigned fewer than a thousand a second since 1970.
 	NextProducerID uint64 `json:"next_producer_id"`
-	// Streams is what the named bucket holds; nil if it holds no streams.
+	// Catalog is the store's copy of the metadata; nil if it has none.
+	Catalog *RecoveredCatalog `json:"catalog,omitempty"`
+	// Streams are those that are rebuilt from their objects; nil if there are none, or the catalog is complete.
 	Streams *RecoveredStreams `json:"streams"`
+	// Replaced is the file that keeps a backup of the stale log which is replaced; empty if there is none.
+	Replaced string `json:"replaced,omitempty"`
 
 	identity string // the cluster's id by the directory; empty if it has none
 }
@@ -97,7 +103,7 @@ var ErrNothingToRecover = errors.New("node: there is nothing to recover")
 type RecoverOptions struct {
 	// Execute carries the recovery out; without it nothing changes.
 	Execute bool
-	// Store is the URL of the bucket that held the cluster's streams; empty if there were none.
+	// Store is the URL of the cluster's object store; empty for the one in the data directory, or none.
 	Store string
 	// NodeID is the node id to use for a directory that does not record one.
 	NodeID int32
@@ -107,59 +113,117 @@ type RecoverOptions struct {
 	Progress func(done, total int)
 	// ObjectProgress is called with how many of the bucket's objects have been read. It may be nil.
 	ObjectProgress func(done, total int)
+	// MetaStore is where the log is rebuilt; the zero value is the data directory.
+	MetaStore metastore.MetaStore
+	// ClusterID chooses among clusters that share the store. It may be empty.
+	ClusterID string
 }
 
-// RecoverMeta rebuilds the metadata file of a data directory from what is in it: topic names and ids from directories,
-// leader epochs from the logs, and streams from the bucket that holds them. Settings of topics and whatever else was only
-// in the metadata are lost; [RecoveredStreams] says what is lost of streams.
+// RecoverMeta rebuilds a lost metadata log, in the data directory or in etcd. If the object store has a catalog, everything in
+// it comes back. Otherwise topic names and ids come from directories, leader epochs from the logs, and streams from the
+// objects; settings and whatever else was only in the metadata are then lost, as [RecoveredStreams] describes.
 //
-// A crash leaves the whole file or none. The bucket is only read unless Execute is set: then records that only a write-ahead
-// log holds are first written to objects, and no server may use the bucket. Errors to match: [fs.ErrExist] when there is a
-// metadata file, [*StreamsLostError], with the plan, vfs.ErrLocked when a server is using the directory, and
-// [ErrNothingToRecover].
+// An existing log is replaced only if it is empty or older than the store; a backup of it stays in the data directory. A crash
+// leaves the whole log or none. No server may use the store. It is written only with Execute, and only if streams are rebuilt
+// from their objects. Errors to match: [fs.ErrExist] when there is a log that is not replaced, [*StreamsLostError], with the
+// plan, vfs.ErrLocked when a server is using the directory, and [ErrNothingToRecover].
 func RecoverMeta(ctx context.Context, name string, o RecoverOptions) (*RecoverPlan, error) {
-	target := MetaSource{DataDir: name}
+	target := MetaSource{DataDir: name, MetaStore: o.MetaStore}
 	d, err := lockDataDir(ctx, name, o.Execute, true)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = d.Root.Close() }()
-	if there, err := target.exists(ctx); err != nil || there {
-		return nil, errors.Join(err, existsError(there, target))
-	}
 	if d.Identity.ClusterID == "" {
 		d.Node = o.NodeID
 	}
-	now := time.Now()
-	plan := &RecoverPlan{
-		Target: target.String(), ClusterID: d.ClusterID(""), NodeID: d.Node, Left: d.unused(), identity: d.Identity.ClusterID,
+	o.Store, o.NodeID = storeURL(o.Store, name), d.Node
+	old, err := target.existing(ctx)
+	if err != nil {
+		return nil, err
 	}
+	cluster, known := cmp.Or(d.Identity.ClusterID, o.ClusterID), (*meta.State)(nil)
+	if old != nil && old.State.Index() > 0 {
+		cluster, known = cmp.Or(cluster, old.ClusterID), old.State
+		if cluster != old.ClusterID {
+			return nil, existsError(true, target)
+		}
+	}
+	if o.ClusterID != "" && o.ClusterID != cluster {
+		return nil, &datadir.IdentityError{File: path.Join(name, "meta.properties"), What: "cluster id", Got: cluster, Expected: o.ClusterID}
+	}
+	r, err := openStore(ctx, o, cluster)
+	if err != nil {
+		return nil, err
+	}
+	defer r.close()
+	if known != nil {
+		if stale, err := r.isStale(ctx, known); err != nil || !stale {
+			return nil, cmp.Or(err, existsError(true, target))
+		}
+	}
+	if old != nil && o.Execute {
+		if err := target.awaitStopped(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if r != nil {
+		cluster = r.cluster
+	}
+	plan := &RecoverPlan{Target: target.String(), ClusterID: d.ClusterID(cluster), NodeID: d.Node, Left: d.unused(), identity: cluster}
+	if known != nil {
+		plan.Replaced = replacedFile(name, old)
+	}
+	state, err := d.recoverState(ctx, r, o, plan, known)
+	if err != nil || !o.Execute {
+		return plan, err
+	}
+	if old != nil {
+		if err := target.remove(ctx, old); err != nil {
+			return plan, err
+		}
+	}
+	return plan, target.install(ctx, plan.ClusterID, state)
+}
+
+// recoverState completes the plan and returns the state to install. known is a stale state, or nil.
+func (d *dataDir) recoverState(
+	ctx context.Context, r *storeRecovery, o RecoverOptions, plan *RecoverPlan, known *meta.State,
+) (*meta.State, error) {
 	plan.Topics, plan.Left = d.recoverTopics(plan.Left, true)
 	if err := d.readLogs(ctx, plan.Topics, o.Progress); err != nil {
 		return nil, err
 	}
-	plan.Problems = d.problems
-	state, err := plan.state(now.UnixMilli())
+	state, err := r.newest(ctx, known)
+	if err != nil {
+		return nil, err
+	}
+	if state != nil {
+		return d.recoverFromStore(ctx, r, plan, state)
+	}
+	if r != nil && len(r.owners) > 1 {
+		return nil, fmt.Errorf("the object store %s is shared and has no catalog of cluster %s, so its objects cannot be told from "+
+			"the others': restore a backup", r.store, r.cluster)
+	}
+	_, _, plan.Problems = r.report(nil)
+	plan.Problems = append(plan.Problems, d.problems...)
+	now := time.Now()
+	state, err = plan.state(now.UnixMilli())
 	if err != nil {
 		return nil, err
 	}
 	plan.NextProducerID = state.NextProducerID()
 	streams, err := plan.recoverStreams(ctx, o, now)
 	if err != nil {
-		return plan, err
+		return nil, err
 	}
 	if len(plan.Topics) == 0 && streams.isEmpty() && d.Identity.ClusterID == "" {
-		return plan, fmt.Errorf("%w in %s", ErrNothingToRecover, name)
+		return nil, fmt.Errorf("%w in %s", ErrNothingToRecover, d.Path)
 	}
-	if !o.Execute {
-		return plan, nil
+	if !o.Execute || streams.isEmpty() {
+		return state, nil
 	}
-	if !streams.isEmpty() {
-		if state, err = streams.execute(ctx, o.Store, plan.ClusterID, state, scratchFile(name)); err != nil {
-			return plan, err
-		}
-	}
-	return plan, target.install(ctx, plan.ClusterID, state)
+	return streams.execute(ctx, o.Store, plan.ClusterID, state, scratchFile(d.Path))
 }
 
 // unused lists directories that certainly belong to no partition.

@@ -152,7 +152,7 @@ func (r *streamRecovery) tell() *RecoveredStreams {
 
 // add adds the streams to a state.
 func (r *streamRecovery) add(s *meta.State) (*meta.State, error) {
-	return s.WithStreams(meta.StreamTables{
+	return s.WithRebuiltStreams(meta.StreamTables{
 		Streams: r.made.Streams, Nodes: r.made.Nodes, Sets: r.made.Sets, Objects: r.made.Objects, NextStream: r.made.NextStream,
 		NextObject: r.made.NextObject, Reserved: r.made.Replaced, ReservedUntilMs: r.now.Add(replacedKept).UnixMilli(),
 	})

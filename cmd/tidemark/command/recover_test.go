@@ -44,7 +44,7 @@ STREAM  START  OBJECTS-END  END   EPOCH
   log of node 5, epoch 12: recovered
   records that only a log holds: 1, 4 B; written to objects
   objects that hold only what others hold too: 1; removed after 168h0m0s
-  a bucket does not say which table or topic a stream belongs to, where it was trimmed, or whether it was deleted
+  objects do not say which table or topic a stream belongs to, where it was trimmed, or whether it was deleted
 
 would rebuild `+dir+`/metadata.db: cluster tm-1, node 5, 0 topics, 0 partitions; topics keep every record until their settings are set again
 nothing was changed; add --execute to do it

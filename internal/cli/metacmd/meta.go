@@ -29,8 +29,8 @@ func New() *cobra.Command {
 
 // addMetaFlags adds the flags of the server's configuration that locate the metadata log; all others come from the
 // environment and the file, as for the server.
-func addMetaFlags(c *cobra.Command) *serverconf.Flags {
-	return serverconf.AddSettingFlags(c, "data-dir", "meta-url", "meta-cacert", "meta-cert", "meta-key", "meta-user")
+func addMetaFlags(c *cobra.Command, more ...string) *serverconf.Flags {
+	return serverconf.AddSettingFlags(c, append([]string{"data-dir", "meta-url", "meta-cacert", "meta-cert", "meta-key", "meta-user"}, more...)...)
 }
 
 // MetaSource returns the metadata log that the settings name.

@@ -21,39 +21,35 @@ import (
 func NewRecover() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "Rebuild lost metadata from the data directory and the bucket",
-		Long: `Rebuild the metadata file of a data directory when it is lost and there is no backup. The names and ids of topics, their
-partitions and leader epochs come from the partitions' directories; every log is opened as a start would open it, without
-changing its files. The committed offsets of groups are records, so they survive.
+		Short: "Rebuild lost metadata from the object store and the data directory",
+		Long: `Rebuild the metadata of a node or cluster without a backup, in the data directory or in etcd (--meta-url). Stop every node
+first. Metadata that exists is replaced only if it is older than the object store, and a backup of it stays in the data
+directory.
 
-Streams are rebuilt from the bucket that --store names, into an empty data directory too: their offsets and epochs come
-from the indexes of all objects and from the write-ahead logs of all nodes. Records that only a log holds are written to
-objects. The servers that used the bucket must be stopped for good.
+A store that is in use holds a catalog. From it come back all tables, topics and settings, every acknowledged row of tables and
+object topics, and the segments of tiered topics; also users, ACLs and committed offsets, at most a minute old. The data
+directory may be new. Disk topics whose directories are lost start empty.
 
-Topic settings are lost. Until they are set again ('tidemark topic alter'), recovered topics keep every record: nothing is
-compacted and nothing expires. Producer ids start above all that were handed out. A bucket does not say which table or
-topic a stream belongs to, where it was trimmed, or whether it was deleted: trimmed or deleted records that were not yet
-removed reappear. A stream starts where objects reach its end without a gap; what lies below a gap is reported and left
-alone. Where several objects hold the same records, the newest are used and the others are removed after a week.
+Without a catalog, topics come from the partitions' directories. Their settings are lost, and they keep every record until these
+are set again. Streams are rebuilt from the objects in the store, without the names of their tables.
 
-An object or log that is damaged, ambiguous or of an unknown version stops the recovery. --leave-out-damaged continues
-without it and lists what it left out. Of a damaged log, the records that can be read and that follow on in their stream
-are kept; the whole log is kept under tidemark-salvaged/ in the bucket until 'tidemark wal drop-salvaged', and the next start
-removes the original.
+An object that is damaged, ambiguous or of an unknown version stops the recovery. --leave-out-damaged continues without it and
+lists what it left out. A damaged write-ahead log is kept under tidemark-salvaged/ until 'tidemark wal drop-salvaged'.
 
-Without --execute nothing changes: the command shows what would be rebuilt. Metadata in etcd is not rebuilt: restore etcd.`,
+Without --execute nothing changes: the command shows what would be rebuilt.`,
 		Example: `  tidemark recover --data-dir /var/lib/tidemark
-  tidemark recover --data-dir /var/lib/tidemark --execute
-  tidemark recover --data-dir /var/lib/tidemark --store 's3://bucket?region=eu-central-1' --node.id 1 --execute`,
+  tidemark recover --store s3://bucket --data-dir /var/lib/tidemark --execute
+  tidemark recover --store s3://bucket --data-dir /var/lib/tidemark --meta-url etcd://10.0.0.1:2379/prod --execute`,
 		Args: cli.NoArguments,
 	}
 	var o node.RecoverOptions
 	c.Flags().BoolVar(&o.Execute, "execute", false, cli.ExecuteHelp)
 	c.Flags().BoolVar(&o.LeaveOut, "leave-out-damaged", false, "rebuild streams without the objects and logs that are damaged or ambiguous")
 	output := cli.AddOutputFlag(c)
-	settings := serverconf.AddSettingFlags(c, "data-dir", "store", "node.id")
-	settings.Say(c, "store", "the bucket that holds the cluster's streams, as a URL; without it no streams are rebuilt. "+
-		"It is written to only with --execute")
+	c.Flags().StringVar(&o.ClusterID, "cluster-id", "", "the cluster to recover, if several share the store")
+	cli.NameValue(c.Flags(), "cluster-id", "ID")
+	settings := addMetaFlags(c, "store", "node.id")
+	settings.Say(c, "store", "the cluster's object store, as a URL; the default is the one in the data directory")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		asJSON, err := output.JSON(c)
 		if err != nil {
@@ -66,11 +62,12 @@ Without --execute nothing changes: the command shows what would be rebuilt. Meta
 		logs := &recoverBar{w: c.ErrOrStderr(), what: "reading logs"}
 		objects := &recoverBar{w: c.ErrOrStderr(), what: "reading objects"}
 		o.Store, o.NodeID, o.Progress, o.ObjectProgress = loaded.Server.Store, loaded.Server.NodeID, logs.set, objects.set
+		o.MetaStore = serverconf.MetaStore(loaded.Server)
 		plan, err := node.RecoverMeta(c.Context(), loaded.Server.DataDir, o)
 		logs.finish()
 		objects.finish()
 		if errors.Is(err, fs.ErrExist) {
-			return explainMetadata(c, loaded.Server.DataDir, err)
+			return explainMetadata(c, node.MetaSource{DataDir: loaded.Server.DataDir, MetaStore: o.MetaStore}, err)
 		}
 		if errors.Is(err, node.ErrNothingToRecover) {
 			fmt.Fprint(c.ErrOrStderr(), toldDirectories(plan.Left, plan.Problems))
@@ -98,15 +95,18 @@ Without --execute nothing changes: the command shows what would be rebuilt. Meta
 
 // explainMetadata says what to do when there is metadata already. Damaged metadata is not replaced either: it may still
 // be needed to check a backup against.
-func explainMetadata(c *cobra.Command, dataDir string, err error) error {
-	found, broken := node.InspectMeta(c.Context(), node.MetaSource{DataDir: dataDir})
+func explainMetadata(c *cobra.Command, source node.MetaSource, err error) error {
+	found, broken := node.InspectMeta(c.Context(), source)
 	if broken == nil && len(found.Findings) > 0 {
 		broken = found.Findings[0]
 	}
 	if broken == nil {
 		return fmt.Errorf("%w: the metadata exists and is intact, so there is nothing to recover", err)
 	}
-	file := filepath.Join(dataDir, "metadata.db")
+	if source.URL != "" {
+		return fmt.Errorf("the metadata is damaged, and recover does not replace it: %w. Recover under another name in --meta-url", broken)
+	}
+	file := filepath.Join(source.DataDir, "metadata.db")
 	return fmt.Errorf("the metadata is damaged, and recover does not replace it: %w. Move it away first ('mv %s %s.damaged'); "+
 		"then restore a backup with 'tidemark restore', which keeps settings, or recover without one", broken, file, file)
 }
@@ -160,23 +160,35 @@ func (r RecoverReport) print(w io.Writer) error {
 			}
 		}
 	}
-	if err := rows.Flush(); err != nil {
-		return err
+	if r.Catalog == nil || partitions > 0 {
+		if err := rows.Flush(); err != nil {
+			return err
+		}
 	}
 	text := ""
 	for _, problem := range problems {
 		text += problem
 	}
 	text += toldDirectories(r.Left, r.Problems)
-	if err := r.printStreams(w); err != nil {
+	if err := printStreams(w, r.Streams, r.leaveOut); err != nil {
 		return err
 	}
 	did := "would rebuild"
 	if r.Executed {
 		did = "rebuilt"
 	}
-	text += fmt.Sprintf("\n%s %s: cluster %s, node %d, %s, %s; topics keep every record until their settings are set again\n",
-		did, r.Target, r.ClusterID, r.NodeID, render.Plural(len(r.Topics), "topic"), render.Plural(partitions, "partition"))
+	switch {
+	case r.Catalog != nil:
+		text += fmt.Sprintf("%s %s: cluster %s\n%s", did, r.Target, r.ClusterID, describeCatalog(r.Catalog))
+	case r.Replaced != "":
+		text += fmt.Sprintf("\n%s %s: cluster %s\n", did, r.Target, r.ClusterID)
+	default:
+		text += fmt.Sprintf("\n%s %s: cluster %s, node %d, %s, %s; topics keep every record until their settings are set again\n",
+			did, r.Target, r.ClusterID, r.NodeID, render.Plural(len(r.Topics), "topic"), render.Plural(partitions, "partition"))
+	}
+	if r.Replaced != "" {
+		text += fmt.Sprintf("  the existing metadata is older than the store; its backup is %s\n", r.Replaced)
+	}
 	if !r.Executed {
 		text += cli.NothingChanged + "\n"
 	}
@@ -195,9 +207,14 @@ func toldDirectories(left []node.LeftDirectory, problems []string) (text string)
 	return text
 }
 
-// printStreams prints what was found in the bucket.
-func (r RecoverReport) printStreams(w io.Writer) error {
-	s := r.Streams
+// describeCatalog returns a line about the catalog that metadata comes from.
+func describeCatalog(c *node.RecoveredCatalog) string {
+	return fmt.Sprintf("  from the catalog in %s, saved at %s: %s, %s\n", c.Store, time.UnixMilli(c.SavedMs).UTC().Format(time.RFC3339),
+		render.Plural(len(c.Tables), "table"), render.Plural(len(c.Topics), "topic"))
+}
+
+// printStreams prints the streams that are rebuilt from their objects.
+func printStreams(w io.Writer, s *node.RecoveredStreams, leaveOut bool) error {
 	if s == nil {
 		return nil
 	}
@@ -229,14 +246,14 @@ func (r RecoverReport) printStreams(w io.Writer) error {
 	for _, f := range s.Findings {
 		kind := "note"
 		switch {
-		case f.Stops && r.leaveOut:
+		case f.Stops && leaveOut:
 			kind = "left out"
 		case f.Stops:
 			kind = "stops the recovery"
 		}
 		text += fmt.Sprintf("  %s: %s\n", kind, f.Detail)
 	}
-	text += "  a bucket does not say which table or topic a stream belongs to, where it was trimmed, or whether it was deleted\n"
+	text += "  objects do not say which table or topic a stream belongs to, where it was trimmed, or whether it was deleted\n"
 	_, err := io.WriteString(w, text)
 	return err
 }

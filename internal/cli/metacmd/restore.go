@@ -31,9 +31,10 @@ etcd (--meta-url). An existing log is never replaced, and a failed restore leave
 Without --execute nothing changes: the command shows what would be restored, which partitions in the backup have no
 directory and would start empty, and which directories the backup does not know and the next start would move aside.
 
-Changes made after the backup are lost. Producer ids that servers may have handed out since are skipped, and so are leader
-epochs that the logs in the data directory show to have begun since. A server with streams in a bucket refuses to start if
-a node epoch would be used twice.`,
+A backup that is older than the object store catches up from it, as 'tidemark recover' would; stop every node first. Without
+--store, that is the store in the data directory, or the one that the backup names. In a cluster that uses no store, changes
+made after the backup are lost. Producer ids that servers may have handed out since are skipped, and so are leader epochs that
+the logs in the data directory show to have begun since.`,
 		Example: `  tidemark restore /backup/tidemark.meta --data-dir /var/lib/tidemark
   tidemark restore /backup/tidemark.meta --data-dir /var/lib/tidemark --execute
   tidemark restore /backup/tidemark.meta --data-dir /var/lib/tidemark --meta-url etcd://10.0.0.1:2379/prod --execute`,
@@ -45,13 +46,15 @@ a node epoch would be used twice.`,
 		"how many producer ids to skip; 0 restores exactly what was backed up, leader epochs included")
 	cli.NameValue(c.Flags(), "skip-producer-ids", "N")
 	output := cli.AddOutputFlag(c)
-	settings := addMetaFlags(c)
+	c.Flags().BoolVar(&o.LeaveOut, "leave-out-damaged", false, "catch up without the objects of the store that are damaged")
+	settings := addMetaFlags(c, "store")
+	settings.Say(c, "store", "the object store to catch up from, as a URL")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		asJSON, err := output.JSON(c)
 		if err != nil {
 			return err
 		}
-		target, _, err := MetaSource(c, settings)
+		target, server, err := MetaSource(c, settings)
 		if err != nil {
 			return err
 		}
@@ -59,6 +62,7 @@ a node epoch would be used twice.`,
 		if err != nil {
 			return err
 		}
+		o.Store = server.Store
 		plan, err := node.RestoreMeta(c.Context(), target, b, o)
 		if errors.Is(err, fs.ErrExist) {
 			return fmt.Errorf("%s exists already, and restore replaces nothing: move it away first", target)
@@ -66,7 +70,7 @@ a node epoch would be used twice.`,
 		if err != nil {
 			return serverconf.ExplainTaking(target.DataDir, err)
 		}
-		report := RestoreReport{RestorePlan: plan, Executed: o.Execute}
+		report := RestoreReport{RestorePlan: plan, Executed: o.Execute, leaveOut: o.LeaveOut}
 		if asJSON {
 			return render.WriteJSON(c.OutOrStdout(), report)
 		}
@@ -92,15 +96,26 @@ func readBackup(name string) (meta.Backup, error) {
 type RestoreReport struct {
 	*node.RestorePlan
 	Executed bool `json:"executed"`
+
+	leaveOut bool
 }
 
 func (r RestoreReport) print(w io.Writer) error {
+	if err := printStreams(w, r.Streams, r.leaveOut); err != nil {
+		return err
+	}
 	did := "would restore"
 	if r.Executed {
 		did = "restored"
 	}
 	text := fmt.Sprintf("%s %s: cluster %s, %s, %s, producer ids from %d\n", did, r.Target, r.ClusterID, render.Plural(r.Topics, "topic"),
 		render.Plural(r.Partitions, "partition"), r.NextProducerID)
+	if r.Catalog != nil {
+		text += "  the backup is older than the object store, and catches up\n" + describeCatalog(r.Catalog)
+	}
+	if r.StoreUnchecked {
+		text += "  the cluster's object store was not found; name it with --store, since no node starts if it is newer than the backup\n"
+	}
 	text += someOf("in the backup but without a directory, will start empty", r.Missing)
 	text += someOf("with a directory but not in the backup, will be moved aside by the next start", r.Unknown)
 	text += toldDirectories(r.Left, r.Problems)

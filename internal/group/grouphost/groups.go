@@ -2,6 +2,7 @@ package grouphost
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/broker"
@@ -60,6 +61,8 @@ type Options struct {
 	statetopic.Cluster
 	Meta   *meta.Log
 	Groups GroupConfig
+	// Backups may be nil.
+	Backups Backups
 }
 
 // Host is the node's group coordinator. It is safe for concurrent use.
@@ -68,6 +71,9 @@ type Host struct {
 	topic    *statetopic.Topic
 	groups   *runner.Runner
 	settings *groupconfig.Store
+
+	stopBackups context.CancelFunc
+	backups     sync.WaitGroup
 }
 
 var _ broker.Groups = (*Host)(nil)
@@ -94,13 +100,27 @@ func Open(o Options) *Host {
 		SweepMs:          c.OffsetsRetentionCheck.Milliseconds(),
 		MetadataMaxBytes: c.OffsetMetadataMax,
 	}
+	options.Open = func(index int32) (runner.Log, error) {
+		log, err := h.topic.Open(index)
+		return recoveringLog{log, o.Meta, attachmentName(index)}, err
+	}
 	h.groups = runner.New(options)
+	var life context.Context
+	life, h.stopBackups = context.WithCancel(context.Background())
+	if o.Backups != nil {
+		h.backups.Go(func() { h.keepBackups(life) })
+	}
 	h.groups.StartAll()
 	return h
 }
 
 // Close stops every shard.
-func (h *Host) Close(ctx context.Context) error { return h.groups.Close(ctx) }
+func (h *Host) Close(ctx context.Context) error {
+	err := h.groups.Close(ctx)
+	h.stopBackups()
+	h.backups.Wait()
+	return err
+}
 
 // Reconcile loads and unloads shards after a change of leadership.
 func (h *Host) Reconcile() { h.groups.StartAll() }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/coordinator"
@@ -24,10 +25,32 @@ const replayAtOnce = 1 << 20
 
 // Replay reads the whole log.
 func (l Log) Replay(ctx context.Context, visit func(runner.Entry) error) error {
-	o, err := l.awaitHighWatermark(ctx)
+	o, err := l.awaitHighWatermark(ctx, math.MaxInt64)
 	if err != nil {
 		return err
 	}
+	return l.replay(ctx, o, visit)
+}
+
+// AwaitCommitted waits until the high watermark has passed the records that are in the log now.
+func (l Log) AwaitCommitted(ctx context.Context) error {
+	_, err := l.awaitHighWatermark(ctx, l.End())
+	return err
+}
+
+// ReplayFrom reads from an offset up to the current high watermark, and returns the offset to continue from.
+func (l Log) ReplayFrom(ctx context.Context, from int64, visit func(runner.Entry) error) (int64, error) {
+	o := l.log.Offsets()
+	o.LogStart = max(o.LogStart, from)
+	return max(from, o.HighWatermark), l.replay(ctx, o, func(e runner.Entry) error {
+		if e.Offset >= o.HighWatermark { // a read may return what was committed since
+			return nil
+		}
+		return visit(e)
+	})
+}
+
+func (l Log) replay(ctx context.Context, o partition.Offsets, visit func(runner.Entry) error) error {
 	var buf []byte
 	for next := o.LogStart; next < o.HighWatermark; {
 		if err := ctx.Err(); err != nil {
@@ -54,16 +77,16 @@ func (l Log) Replay(ctx context.Context, visit func(runner.Entry) error) error {
 	return nil
 }
 
-// awaitHighWatermark waits until the high watermark reaches the log end. A new leader's is behind records that its
+// awaitHighWatermark waits until the high watermark reaches an offset or the log end. A new leader's is behind records that its
 // predecessor has acknowledged.
-func (l Log) awaitHighWatermark(ctx context.Context) (partition.Offsets, error) {
+func (l Log) awaitHighWatermark(ctx context.Context, offset int64) (partition.Offsets, error) {
 	w := partition.NewWaker()
 	l.log.Watch(w)
 	defer l.log.Unwatch(w)
 	for {
 		o := l.log.Offsets()
 		switch {
-		case o.HighWatermark == o.LogEnd:
+		case o.HighWatermark >= min(offset, o.LogEnd):
 			return o, nil
 		case !l.Leading():
 			return o, partition.ErrNotLeader

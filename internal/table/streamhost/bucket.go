@@ -40,10 +40,39 @@ func (e *WrongStoreError) Error() string {
 	return s
 }
 
-// checkBucket makes sure that the open store is the one that metadata names, if it names one.
-func (s *Host) checkBucket(ctx context.Context) error { return s.checkMark(ctx, s.store) }
+// checkBucket makes sure that the open store is the one that metadata names, or no other cluster's if it names none, and that
+// the metadata is not older than the catalog in it.
+func (s *Host) checkBucket(ctx context.Context) error {
+	view, store := s.log.View(), s.store
+	if err := s.checkMark(ctx, store); err != nil || s.owned.Load() != nil {
+		return err
+	}
+	if err := s.checkCurrent(ctx, store); err != nil {
+		return err
+	}
+	others, err := otherOwners(ctx, store, s.log.ClusterID())
+	switch {
+	case err != nil:
+		return err
+	case StoreInUse(view):
+		s.noteSharing(store, others)
+		s.owned.Store(&store)
+	case len(others) > 0 && !hasRecords(view):
+		return &ForeignStoreError{Store: store.String(), Owner: others[0]}
+	}
+	return nil
+}
 
-// checkMark does that for a store.
+// hasRecords reports whether streams may have records in a store.
+func hasRecords(view *meta.State) bool {
+	_, _, known := anyObject(view)
+	for node := range view.Nodes() {
+		known = known || node.WALEpoch >= 0
+	}
+	return known
+}
+
+// checkMark makes sure that a store is the one that metadata names, if it names one.
 func (s *Host) checkMark(ctx context.Context, store objstore.Store) error {
 	mark, known := s.log.View().Get(bucketKey)
 	if !known {
@@ -71,6 +100,14 @@ func (s *Host) markBucket(ctx context.Context) error {
 		}
 		if err := s.checkUnmarked(ctx); err != nil {
 			return err
+		}
+		if err := s.checkBucket(ctx); err != nil {
+			return err
+		}
+		if !hasRecords(s.log.View()) {
+			if err := claim(ctx, s.store, s.log.ClusterID()); err != nil {
+				return err
+			}
 		}
 		mark, err := PutMark(ctx, s.store, s.log.ClusterID())
 		if err != nil {

@@ -75,9 +75,14 @@ func (s *Host) watchDead(life context.Context) {
 
 // awaitStreams waits until the metadata can have streams, and returns false if life ends first.
 func (s *Host) awaitStreams(life context.Context) bool {
+	return s.await(life, func(view *meta.State) bool { return view.Level() >= meta.LevelStreams })
+}
+
+// await waits for a state of the metadata, and returns false if life ends first.
+func (s *Host) await(life context.Context, reached func(*meta.State) bool) bool {
 	for {
 		changed := s.log.Changes()
-		if s.log.View().Level() >= meta.LevelStreams {
+		if reached(s.log.View()) {
 			return true
 		}
 		select {

@@ -59,6 +59,7 @@ func Open(ctx context.Context, env *service.Env, log *meta.Log, member *meta.Mem
 	partBytes, parts := uploadBuffers(c.MemoryLimit)
 	o := &opener{config: c, env: env, partBytes: partBytes}
 	o.streams = newStreams(log, member, streamOptions{
+		url: PublicURL(c.Store), fail: env.Fail, logger: env.Log,
 		open: o.openBucket, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
 		uploadParts: parts,
 		observe: func(state func() observe.StreamState) observe.StreamEvents {
@@ -71,16 +72,22 @@ func Open(ctx context.Context, env *service.Env, log *meta.Log, member *meta.Mem
 			return nil, errors.Join(err, o.streams.Close(ctx))
 		}
 	}
+	log.AfterPropose(o.streams.saveProposed)
 	o.streams.watch()
 	return o.streams, nil
 }
 
 // Warnings says why the object store cannot be used, for the readiness report.
-func (s *Host) Warnings() []string {
+func (s *Host) Warnings() (warnings []string) {
 	if problem := s.storeProblem.get(); problem != "" {
-		return []string{problem + "; streams wait for it"}
+		warnings = append(warnings, problem+"; streams wait for it")
+	} else if problem := s.catalogProblem.get(); problem != "" {
+		warnings = append(warnings, problem)
 	}
-	return nil
+	if shared := s.shared.Load(); shared != nil {
+		warnings = append(warnings, shared.warning)
+	}
+	return warnings
 }
 
 // opener opens the configured object store.
@@ -98,6 +105,11 @@ func (o *opener) reachStore(ctx context.Context) error {
 	soon, cancel := context.WithTimeout(ctx, startTime)
 	defer cancel()
 	err := o.streams.reach(soon)
+	if _, foreign := errors.AsType[*ForeignStoreError](err); foreign { // a new cluster was refused by CheckFirstStart
+		o.streams.storeProblem.set(err.Error())
+		o.env.Log.Warn("only topics on disk are served", "error", err)
+		return nil
+	}
 	if err == nil || ctx.Err() != nil || !isSilent(err) {
 		return err
 	}
@@ -133,23 +145,25 @@ func (o *opener) keepReaching(life context.Context) {
 
 // openBucket opens the object store that the configuration names, or the one in the data directory. Metrics tell of it from
 // then on.
-func (o *opener) openBucket(ctx context.Context) (store objstore.Store, err error) {
-	name, local := path.Join(o.config.DataDir, datadir.ObjectsDir), true
-	if o.config.Store != "" {
-		if name, local, err = localPath(o.config.Store); err != nil {
-			return nil, err
-		}
-	}
-	if local {
-		store, err = dir.Open(o.config.FS, name)
-	} else {
-		store, err = cloud.Open(ctx, o.config.Store, cloud.Options{PartBytes: o.partBytes, Replaces: o.warnOfReplacing})
-	}
+func (o *opener) openBucket(ctx context.Context) (objstore.Store, error) {
+	store, err := o.config.openStore(ctx, cloud.Options{PartBytes: o.partBytes, Replaces: o.warnOfReplacing})
 	if err != nil {
 		return nil, err
 	}
 	o.storeEvents.Do(func() { o.storeCalled = observe.ObjectStore(o.env.Reg, o.env.Log) })
 	return objstore.Observed(store, o.storeCalled), nil
+}
+
+// openStore opens the configured store.
+func (c Config) openStore(ctx context.Context, o cloud.Options) (objstore.Store, error) {
+	name, local, err := localPath(cmp.Or(c.Store, path.Join(c.DataDir, datadir.ObjectsDir)))
+	if err != nil {
+		return nil, err
+	}
+	if local {
+		return dir.Open(c.FS, name)
+	}
+	return cloud.Open(ctx, c.Store, o)
 }
 
 // warnOfReplacing logs that the store lacks the feature that keeps two clusters from replacing each other's large

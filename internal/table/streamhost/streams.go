@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/service"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/observe"
@@ -44,6 +46,12 @@ type Host struct {
 
 	// storeProblem is why the object store could not be reached so far; empty: it was, or there is none.
 	storeProblem atomicText
+
+	owned          atomic.Pointer[objstore.Store] // is store, once it is known to be the cluster's
+	shared         atomic.Pointer[sharing]        // nil unless other clusters use the store too
+	catalog        *storecatalog.Keeper
+	catalogNeeded  chan struct{} // wakes keepCatalog
+	catalogProblem atomicText
 }
 
 // streamOptions configure the engine.
@@ -52,6 +60,11 @@ type streamOptions struct {
 	open func(ctx context.Context) (objstore.Store, error)
 	// check may refuse the first use of the bucket. It may be nil.
 	check func() error
+	// url names the bucket in the metadata, without secrets. It may be empty.
+	url string
+	// fail stops the node, and logger takes warnings. Both may be nil.
+	fail   func(error)
+	logger *slog.Logger
 	// config has the settings; the zero value is [stream.DefaultConfig].
 	config stream.Config
 	// storeCalls is how many calls of the bucket may be in flight, beside the puts of the log, which config bounds; 0 is
@@ -78,6 +91,14 @@ func newStreams(log *meta.Log, member *meta.Member, o streamOptions) *Host {
 		calls:   objstore.NewLimit(cmp.Or(o.storeCalls, objstore.DefaultCalls())),
 		parts:   objstore.NewLimit(cmp.Or(o.uploadParts, maxUploadParts)),
 	}
+	if s.logger == nil {
+		s.logger = slog.New(slog.DiscardHandler)
+	}
+	if s.fail == nil {
+		s.fail = func(error) {}
+	}
+	s.catalog = storecatalog.NewKeeper(storecatalog.Options{Log: log, Store: s.ownStore, URL: o.url, Stale: s.fail})
+	s.catalogNeeded = make(chan struct{}, 1)
 	s.turn <- struct{}{}
 	return s
 }
@@ -118,8 +139,8 @@ func (s *Host) take(ctx context.Context) (done func(), err error) {
 }
 
 // reach opens the bucket, if it is not open, and makes sure that it has every required feature and is the cluster's.
-// While it cannot be reached, or asks clients to slow down, reach retries for storeTime. The error is a [*StoreError] or
-// a [*WrongStoreError].
+// While it cannot be reached, or asks clients to slow down, reach retries for storeTime. The error is a [*StoreError], a
+// [*WrongStoreError], a [*ForeignStoreError] or a [*storecatalog.StaleError].
 func (s *Host) reach(ctx context.Context) error {
 	done, err := s.take(ctx)
 	if err != nil {
@@ -184,6 +205,7 @@ func (s *Host) start(ctx context.Context) error {
 func (s *Host) watch() {
 	s.loops.begin("dead logs", s.watchDead)
 	s.loops.begin("the lease", s.keepLease)
+	s.loops.begin("the catalog", s.keepCatalog)
 }
 
 // tell returns the events for metrics and the log.
@@ -200,7 +222,7 @@ func (s *Host) tell() observe.StreamEvents {
 func (s *Host) CompactInterval() time.Duration { return s.config.CompactInterval }
 
 // Bucket opens the bucket, if it is not open, and returns it, within store.inflight and the memory for uploads. It stays
-// open until close.
+// open until close. A deletion waits until the catalog has the metadata that this node has applied.
 func (s *Host) Bucket(ctx context.Context) (objstore.Store, error) {
 	if err := s.reach(ctx); err != nil {
 		return nil, err
@@ -210,7 +232,7 @@ func (s *Host) Bucket(ctx context.Context) (objstore.Store, error) {
 		return nil, err
 	}
 	defer done()
-	return objstore.LimitedUploads(s.store, s.calls, s.parts), nil
+	return guardedStore{Store: objstore.LimitedUploads(s.store, s.calls, s.parts), host: s}, nil
 }
 
 // isNeeded reports whether an engine should run here that does not: because the log of an earlier process or engine of this node
@@ -252,10 +274,10 @@ func (s *Host) state() observe.StreamState {
 // its epoch; the proof of that epoch; and the lease.
 func (s *Host) options() stream.Options {
 	return stream.Options{
-		Catalog: meta.NewCatalog(s.log), Node: streamcatalog.NodeID(s.member.Node()), Cluster: s.log.ClusterID(),
+		Catalog: engineCatalog{meta.NewCatalog(s.log), s}, Node: streamcatalog.NodeID(s.member.Node()), Cluster: s.log.ClusterID(),
 		Incarnation: s.member.Incarnation(), Registered: s.begun, Slots: 1, Proof: s.member.Proved,
-		WAL:   objstore.Limited(s.store, s.logPuts, s.calls),
-		Data:  objstore.Limited(s.store, s.calls, s.calls),
+		WAL:   guardedStore{objstore.Limited(s.store, s.logPuts, s.calls), s, s.catalog.SaveForAppend},
+		Data:  guardedStore{objstore.Limited(s.store, s.calls, s.calls), s, s.catalog.Save},
 		Leads: s.log.Leads, Adopts: func(id streamcatalog.NodeID) bool { return s.member.Buried(int32(id)) },
 		Events: s.tell().Engine, Config: s.config,
 	}
@@ -284,10 +306,12 @@ func (s *Host) Close(ctx context.Context) error {
 		}
 		errs = append(errs, err)
 	}
+	s.saveLast(ctx)
 	if s.store != nil {
 		errs = append(errs, s.store.Close())
 	}
 	s.engine, s.store = nil, nil
 	s.reached.Store(nil)
+	s.owned.Store(nil)
 	return errors.Join(errs...)
 }

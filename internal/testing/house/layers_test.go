@@ -28,7 +28,7 @@ var layers = []struct{ name, packages string }{
 		internal/group/groupconfig internal/group/grouphost internal/group/statetopic internal/group/txnhost
 		internal/offline
 		internal/placement/reconcile
-		internal/table/flightserver internal/table/streamhost internal/table/tablecatalog internal/table/tablethost
+		internal/table/flightserver internal/table/storecatalog internal/table/streamhost internal/table/tablecatalog internal/table/tablethost
 		internal/table/tableservice
 		internal/topic/cleaner internal/topic/hosting internal/topic/objecttopic internal/topic/topicadmin
 		internal/topic/topictable internal/topic/topicview`},

@@ -1,0 +1,232 @@
+package offline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/topic/tier"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/stream"
+	"github.com/tidemark-io/tidemark/vfs"
+)
+
+// RecoveredCatalog describes the catalog that was read from an object store.
+type RecoveredCatalog struct {
+	Store string `json:"store"`
+	// SavedMs is the time of its last save, in ms since 1970.
+	SavedMs int64 `json:"saved_ms"`
+	// Tables and Topics are names, in order. Topics include those on disk, whose records are not in the store.
+	Tables []string `json:"tables"`
+	Topics []string `json:"topics"`
+}
+
+// storeRecovery brings metadata up to date from an object store. It only reads, until execute.
+type storeRecovery struct {
+	RecoverOptions // with the store's URL
+	store          objstore.Store
+	cluster        string
+	owners         []string
+	named          bool // by the operator, so that it may be written
+
+	catalog  *RecoveredCatalog // nil unless the state comes from it
+	streams  *streamRecovery   // nil unless streams are rebuilt from their objects
+	problems []string
+}
+
+// storeURL returns the configured store, or the one in the data directory if there is one.
+func storeURL(configured, dataDir string) string {
+	own := path.Join(dataDir, datadir.ObjectsDir)
+	if _, err := vfs.OS().Stat(own); configured == "" && err == nil {
+		return own
+	}
+	return configured
+}
+
+// openStore opens the store of a cluster, or of its only owner if cluster is empty. It returns nil if there is no store. The
+// caller closes it.
+func openStore(ctx context.Context, o RecoverOptions, cluster string) (*storeRecovery, error) {
+	if o.Store == "" {
+		return nil, nil
+	}
+	store, err := streamhost.ReadObjects(ctx, o.Store)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	r := &storeRecovery{RecoverOptions: o, store: store, cluster: cluster, named: true}
+	if err := r.chooseCluster(ctx); err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	return r, nil
+}
+
+func (r *storeRecovery) close() {
+	if r != nil {
+		_ = r.store.Close() // it was only read
+	}
+}
+
+func (r *storeRecovery) chooseCluster(ctx context.Context) (err error) {
+	r.owners, err = streamhost.Owners(ctx, r.store)
+	switch {
+	case err != nil || len(r.owners) == 0 || slices.Contains(r.owners, r.cluster):
+		return err
+	case r.cluster != "":
+		return fmt.Errorf("the object store %s belongs to cluster %s, not to %s: name another store, or use an empty data directory",
+			r.store, r.owners[0], r.cluster)
+	case len(r.owners) > 1:
+		return fmt.Errorf("the object store %s is shared by the clusters %s: choose one with --cluster-id",
+			r.store, strings.Join(r.owners, " and "))
+	}
+	r.cluster = r.owners[0]
+	return nil
+}
+
+// isStale reports whether the store shows that the cluster has gone on after a state.
+func (r *storeRecovery) isStale(ctx context.Context, state *meta.State) (bool, error) {
+	if r == nil {
+		return false, nil
+	}
+	err := streamhost.CheckCurrent(ctx, r.store, r.cluster, state)
+	if storecatalog.IsStale(err) {
+		return true, nil
+	}
+	return false, err
+}
+
+// newest returns the catalog's state, or known if there is no catalog. Both may be nil.
+func (r *storeRecovery) newest(ctx context.Context, known *meta.State) (*meta.State, error) {
+	if r == nil || r.cluster == "" {
+		return known, nil
+	}
+	loaded, err := storecatalog.Load(ctx, r.store, r.cluster)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.leaveOut(loaded.Damage); err != nil {
+		return nil, err
+	}
+	if loaded.State == nil {
+		return known, nil
+	}
+	r.catalog = &RecoveredCatalog{Store: r.store.String(), SavedMs: loaded.Saved.UnixMilli(), Tables: []string{}, Topics: []string{}}
+	for t := range loaded.State.Tables() {
+		if !strings.HasPrefix(t.Name, "kafka.") {
+			r.catalog.Tables = append(r.catalog.Tables, t.Name)
+		}
+	}
+	slices.Sort(r.catalog.Tables)
+	for t := range loaded.State.Topics() {
+		r.catalog.Topics = append(r.catalog.Topics, t.Name)
+	}
+	return loaded.State, nil
+}
+
+// leaveOut returns damage as an error, or notes it if the operator has accepted the loss.
+func (r *storeRecovery) leaveOut(damage error) error {
+	if damage == nil {
+		return nil
+	}
+	if !r.LeaveOut {
+		return fmt.Errorf("%s: %w; restore the objects from the bucket's versions, or accept the loss with --leave-out-damaged", r.store, damage)
+	}
+	r.problems = append(r.problems, "left out: "+damage.Error())
+	return nil
+}
+
+// complete adds what the store holds beside the metadata, and decides whether the state's streams can be used as they are.
+// They can if every node has kept the catalog ahead of the objects, and the objects are intact.
+func (r *storeRecovery) complete(ctx context.Context, state *meta.State) (*meta.State, error) {
+	if r == nil || r.catalog == nil && !slices.Contains(r.owners, r.cluster) {
+		return state, nil
+	}
+	state, damage, err := storecatalog.WithAttachments(ctx, r.store, r.cluster, state)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.leaveOut(damage); err != nil {
+		return nil, err
+	}
+	checkpoints, err := tier.RecoverCheckpoints(ctx, r.store, r.cluster, state)
+	if err != nil {
+		return nil, err
+	}
+	state, err = storecatalog.Apply(state, checkpoints...)
+	if err != nil {
+		return nil, err
+	}
+	newer, damage, err := r.compare(ctx, state)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(r.owners) > 1: // a rebuild could not tell whose the objects are
+		return state, r.leaveOut(damage)
+	case !newer && damage == nil && len(r.problems) == 0 && state.Level() >= meta.LevelRecovery:
+		return state, nil
+	case !newer: // otherwise what is missing may have been compacted since
+		if err := r.leaveOut(damage); err != nil {
+			return nil, err
+		}
+	}
+	if !r.named {
+		return nil, errStoreNotNamed
+	}
+	r.streams = &streamRecovery{store: r.store, node: r.NodeID, now: time.Now()}
+	return state, r.streams.look(ctx, &RecoverPlan{identity: r.cluster}, r.RecoverOptions)
+}
+
+// compare reports whether the store has objects that are newer than a state, and the first that the state needs in vain.
+func (r *storeRecovery) compare(ctx context.Context, state *meta.State) (newer bool, damage, err error) {
+	for f, err := range stream.Check(ctx, stream.CheckOptions{Catalog: state, WAL: r.store, Data: r.store, Cluster: r.cluster}) {
+		switch {
+		case err != nil:
+			return false, nil, err
+		case f.Kind == stream.FoundFutureObject, f.Kind == stream.FoundFutureEpoch, f.Kind == stream.FoundForeignLog:
+			newer = true
+		case f.Severity == stream.Damage:
+			damage = cmp.Or(damage, errors.New(f.String()))
+		}
+	}
+	return newer, damage, nil
+}
+
+// report returns what a plan says about the store.
+func (r *storeRecovery) report(state *meta.State) (catalog *RecoveredCatalog, streams *RecoveredStreams, problems []string) {
+	if r == nil {
+		return nil, nil, nil
+	}
+	if r.streams == nil || r.streams.made == nil {
+		return r.catalog, nil, r.problems
+	}
+	unnamed := 0
+	for _, s := range r.streams.made.Streams {
+		if _, known := state.Stream(s.ID); !known {
+			unnamed++
+		}
+	}
+	if unnamed > 0 {
+		r.problems = append(r.problems, fmt.Sprintf("streams of no known table: %d; those created after the metadata are kept, but not served", unnamed))
+	}
+	return r.catalog, r.streams.tell(), r.problems
+}
+
+// execute rebuilds the streams, if that is needed. Only then is the store written.
+func (r *storeRecovery) execute(ctx context.Context, state *meta.State, dataDir string) (*meta.State, error) {
+	if r == nil || r.streams == nil {
+		return state, nil
+	}
+	return r.streams.execute(ctx, r.Store, r.cluster, state, scratchFile(dataDir))
+}

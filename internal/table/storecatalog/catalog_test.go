@@ -1,0 +1,184 @@
+package storecatalog
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/meta/metatest"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/faultstore"
+	"github.com/tidemark-io/tidemark/objstore/mem"
+)
+
+type testNode struct {
+	*Keeper
+	t     *testing.T
+	log   *meta.Log
+	stale []error
+}
+
+func newTestNode(t *testing.T, storage *metatest.Memory, store objstore.Store) *testNode {
+	backend := storage.Join()
+	log, err := meta.Open(t.Context(), backend, meta.Options{SnapshotEvery: 50})
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		require.NoError(t, log.Close())
+		require.NoError(t, backend.Close())
+	})
+	n := &testNode{t: t, log: log}
+	n.Keeper = NewKeeper(Options{
+		Log: log, URL: "mem://", Stale: func(err error) { n.stale = append(n.stale, err) },
+		Store: func(context.Context) (objstore.Store, error) { return store, nil },
+	})
+	return n
+}
+
+func (n *testNode) put(key string, value any) {
+	_, err := n.log.Do(n.t.Context(), meta.PutKv{Key: key, Value: fmt.Append(nil, value)})
+	require.NoError(n.t, err)
+}
+
+func (n *testNode) putAndSave(key string, value any) {
+	n.put(key, value)
+	require.NoError(n.t, n.Save(n.t.Context()))
+}
+
+func loadValue(t *testing.T, store objstore.Store, key string) (string, Loaded) {
+	loaded, err := Load(t.Context(), store, "c")
+	require.NoError(t, err)
+	pair, _ := loaded.State.Get(key)
+	return string(pair.Value), loaded
+}
+
+func TestEverySaveCanBeLoadedAndTheCatalogStaysSmall(t *testing.T) {
+	store := mem.New()
+	n := newTestNode(t, metatest.NewMemory("c"), store)
+	for i := range 4 * maxSegments {
+		n.putAndSave("key", i)
+		if i%13 == 0 {
+			value, loaded := loadValue(t, store, "key")
+			require.NoError(t, loaded.Damage)
+			require.Equal(t, fmt.Sprint(i), value)
+		}
+		l, err := list(t.Context(), store, "c")
+		require.NoError(t, err)
+		require.LessOrEqual(t, len(l), 2*(maxSegments+1))
+	}
+}
+
+func TestNodesSaveConcurrently(t *testing.T) {
+	storage, store := metatest.NewMemory("c"), mem.New()
+	var all sync.WaitGroup
+	for id := range 3 {
+		n := newTestNode(t, storage, store)
+		all.Go(func() {
+			for i := range 60 {
+				n.putAndSave(fmt.Sprint(id), i)
+			}
+		})
+	}
+	all.Wait()
+	for id := range 3 {
+		value, loaded := loadValue(t, store, fmt.Sprint(id))
+		require.NoError(t, loaded.Damage)
+		require.Equal(t, "59", value)
+	}
+}
+
+func TestNothingIsSavedUnlessItIsNeeded(t *testing.T) {
+	store := faultstore.New(mem.New(), nil)
+	n := newTestNode(t, metatest.NewMemory("c"), store)
+	n.putAndSave("key", 1)
+	store.SetInjector(faultstore.Always(faultstore.Fault{Err: objstore.ErrDenied}))
+	require.NoError(t, n.Save(t.Context()), "the marker is no change")
+	n.put("key", 2)
+	require.NoError(t, n.SaveForAppend(t.Context()), "rows do not depend on pairs")
+	n.RequireForAppend()
+	require.ErrorIs(t, n.SaveForAppend(t.Context()), objstore.ErrDenied)
+}
+
+func TestMetadataThatWentBackNeverCatchesUpByItself(t *testing.T) {
+	store := mem.New()
+	newTestNode(t, metatest.NewMemory("c"), store).putAndSave("key", "new")
+	old := newTestNode(t, metatest.NewMemory("c"), store)
+	for i := range 20 {
+		old.put("key", i)
+		require.True(t, IsStale(old.Save(t.Context())))
+	}
+	require.ErrorContains(t, old.stale[0], "tidemark recover")
+	value, _ := loadValue(t, store, "key")
+	require.Equal(t, "new", value)
+}
+
+func TestARecoveredStateIsStaleIfTheClusterWentOn(t *testing.T) {
+	store := mem.New()
+	n := newTestNode(t, metatest.NewMemory("c"), store)
+	n.putAndSave("key", 1)
+	_, loaded := loadValue(t, store, "key")
+	require.NoError(t, Check(t.Context(), store, "c", loaded.State))
+	n.putAndSave("key", 2)
+	require.True(t, IsStale(Check(t.Context(), store, "c", loaded.State)))
+}
+
+func TestDamageIsReportedWithWhatCanBeRead(t *testing.T) {
+	for name, damage := range map[string]func(objstore.Store, string) error{
+		"missing": func(s objstore.Store, key string) error { return s.Delete(t.Context(), key) },
+		"changed": func(s objstore.Store, key string) error {
+			data, err := s.Get(t.Context(), key)
+			require.NoError(t, err)
+			data[len(data)/2]++
+			return s.Put(t.Context(), key, data)
+		},
+	} {
+		store := mem.New()
+		n := newTestNode(t, metatest.NewMemory("c"), store)
+		for i := range 4 {
+			n.putAndSave("key", i)
+		}
+		l, err := list(t.Context(), store, "c")
+		require.NoError(t, err)
+		require.NoError(t, damage(store, l[2].info.Key))
+		value, loaded := loadValue(t, store, "key")
+		require.ErrorIs(t, loaded.Damage, ErrCorrupt, name)
+		require.Equal(t, "1", value, name)
+	}
+}
+
+func TestAnObjectOfANewerVersionIsRefused(t *testing.T) {
+	_, err := decodeObject("name", []byte(magic+"\x02"), 1)
+	require.ErrorContains(t, err, "version 2")
+	require.NotErrorIs(t, err, ErrCorrupt)
+}
+
+func TestAnAttachmentComesBackInTheMetadata(t *testing.T) {
+	store, value := mem.New(), bytes.Repeat([]byte("abc"), meta.MaxValueBytes)
+	n := newTestNode(t, metatest.NewMemory("c"), store)
+	require.NoError(t, n.Attach(t.Context(), "a", value))
+	state, damage, err := WithAttachments(t.Context(), store, "c", meta.Empty())
+	require.NoError(t, err)
+	require.NoError(t, damage)
+	require.Equal(t, value, Recovered(state, "a"))
+	state, err = Apply(state, Forget(state, "a")...)
+	require.NoError(t, err)
+	require.Nil(t, Recovered(state, "a"))
+}
+
+func TestOnlyChangesOfTheStoresDataWaitForIt(t *testing.T) {
+	onStore := map[string]string{"tidemark.storage": "object"}
+	state, err := Apply(meta.Empty(),
+		meta.CreateTopic{ID: meta.TopicID{1}, Name: "disk", Partitions: 1},
+		meta.CreateTopic{ID: meta.TopicID{2}, Name: "object", Partitions: 1, Configs: onStore})
+	require.NoError(t, err)
+	for _, c := range []meta.Command{meta.DropTable{}, meta.DeleteTopic{ID: meta.TopicID{2}}, meta.CasKv{Key: "tables/options/1"}} {
+		require.True(t, MustSave(state, []meta.Command{c}), "%+v", c)
+	}
+	for _, c := range []meta.Command{meta.DeleteTopic{ID: meta.TopicID{1}}, meta.PutKv{Key: "security/users/a"}, marker{}.put()} {
+		require.False(t, MustSave(state, []meta.Command{c}), "%+v", c)
+	}
+}

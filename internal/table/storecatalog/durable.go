@@ -1,0 +1,65 @@
+package storecatalog
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/topicconfig"
+)
+
+// durablePrefixes begin the metadata keys whose changes are saved before they are acknowledged. Add the prefix of a feature
+// whose state must never go back, such as ids that were handed out. Its changes then fail while the store is unavailable.
+var durablePrefixes = []string{"tables/"}
+
+// objectTopicTables begins the names of the tables behind object topics, which nodes create again from the topics.
+const objectTopicTables = "kafka."
+
+// MustSave reports whether commands, proposed in a state, may be acknowledged only once the catalog has them. Nothing about
+// disk topics, users or ACLs does: they keep working while the store is unavailable.
+func MustSave(before *meta.State, commands []meta.Command) bool {
+	return slices.ContainsFunc(commands, func(c meta.Command) bool { return mustSave(before, c) })
+}
+
+func mustSave(before *meta.State, command meta.Command) bool {
+	switch c := command.(type) {
+	case meta.CreateTable:
+		return !strings.HasPrefix(c.Name, objectTopicTables)
+	case meta.DropTable, meta.AddSchema, meta.AddBuckets, meta.DropPartition: // a new partition is saved with its first row
+		return true
+	case meta.CreateTopic:
+		return c.Configs[topicconfig.StorageName] == string(topicconfig.StorageObject)
+	case meta.PlacePartitions:
+		return c.Configs[topicconfig.StorageName] == string(topicconfig.StorageObject) || isObjectTopic(before, c.ID)
+	case meta.DeleteTopic:
+		return isObjectTopic(before, c.ID)
+	case meta.CreatePartitions:
+		return isObjectTopic(before, c.ID)
+	case meta.SetTopicConfigs:
+		return isObjectTopic(before, c.ID)
+	case meta.PutKv:
+		return isDurableKey(c.Key)
+	case meta.PutKvIfAbsent:
+		return isDurableKey(c.Key)
+	case meta.CasKv:
+		return isDurableKey(c.Key)
+	case meta.DeleteKv:
+		return isDurableKey(c.Key)
+	case meta.DeleteKvIfMatches:
+		return isDurableKey(c.Key)
+	}
+	return false
+}
+
+func isObjectTopic(s *meta.State, id meta.TopicID) bool {
+	t, ok := s.TopicByID(id)
+	if !ok {
+		return false
+	}
+	storage, _ := t.Config(topicconfig.StorageName)
+	return storage == string(topicconfig.StorageObject)
+}
+
+func isDurableKey(key string) bool {
+	return slices.ContainsFunc(durablePrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+}

@@ -1,0 +1,202 @@
+package storecatalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
+)
+
+const (
+	// saveTimeout bounds a save with its retries.
+	saveTimeout = 30 * time.Second
+	retryPause  = 200 * time.Millisecond
+
+	// A snapshot replaces the entries when there are maxSegments objects of them, when they are larger than both the last
+	// snapshot and minEntryBytes, or when more than maxEntries are unsaved. So a catalog is at most two such chains.
+	maxSegments   = 64
+	minEntryBytes = 1 << 20
+	maxEntries    = 1024
+)
+
+// Options configure a [Keeper].
+type Options struct {
+	Log *meta.Log
+	// Store returns the cluster's object store.
+	Store func(context.Context) (objstore.Store, error)
+	// URL names the store, without secrets, so that a restore finds it. It may be empty.
+	URL string
+	// Stale is called when the metadata turns out to be older than the catalog. The node must stop.
+	Stale func(error)
+}
+
+// Keeper saves one node's view of the metadata. It has no goroutine, and is safe for concurrent use: callers that arrive
+// during a save share the next one.
+type Keeper struct {
+	o        Options
+	turn     chan struct{}              // held during a save
+	saved    atomic.Pointer[meta.State] // the newest state known to be in the catalog; nil before the first save
+	required atomic.Uint64              // the index that appends wait for
+}
+
+// NewKeeper returns a keeper that has not looked at the store yet.
+func NewKeeper(o Options) *Keeper { return &Keeper{o: o, turn: make(chan struct{}, 1)} }
+
+// Save returns when the catalog has everything that this node had applied before the call. If nothing has changed it does no
+// I/O. It retries temporary failures for 30 s. The error may be a [*StaleError].
+func (k *Keeper) Save(ctx context.Context) error {
+	want := k.o.Log.View()
+	if k.has(want) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	select {
+	case k.turn <- struct{}{}:
+		defer func() { <-k.turn }()
+	case <-ctx.Done():
+		return fmt.Errorf("saving the catalog in the object store: %w", ctx.Err())
+	}
+	for !k.has(want) {
+		err := k.save(ctx)
+		temporary := objstore.Retriable(err) || errors.Is(err, meta.ErrUnavailable)
+		if err != nil && (!temporary || backoff.Sleep(ctx, retryPause) != nil) {
+			return fmt.Errorf("saving the catalog in the object store: %w", err)
+		}
+	}
+	return nil
+}
+
+func (k *Keeper) has(want *meta.State) bool {
+	saved := k.saved.Load()
+	if saved == nil || saved.Index() >= want.Index() {
+		return saved != nil
+	}
+	if !saved.SameContent(want, markerKey) {
+		return false
+	}
+	k.saved.CompareAndSwap(saved, want) // so that they are not compared again
+	return true
+}
+
+// RequireForAppend makes later appends wait until the current state is saved.
+func (k *Keeper) RequireForAppend() {
+	index := k.o.Log.View().Index()
+	for {
+		old := k.required.Load()
+		if old >= index || k.required.CompareAndSwap(old, index) {
+			return
+		}
+	}
+}
+
+// SaveForAppend is [Keeper.Save] for what is needed to read rows that are written now: the tables, and what
+// [Keeper.RequireForAppend] asked for. Unless these have just changed, it costs a few loads from memory.
+func (k *Keeper) SaveForAppend(ctx context.Context) error {
+	saved := k.saved.Load()
+	if saved != nil && saved.Index() >= k.required.Load() && saved.SameTables(k.o.Log.View()) {
+		return nil
+	}
+	return k.Save(ctx)
+}
+
+// Verify returns a [*StaleError] if the catalog in a store has changes that the metadata log lacks.
+func (k *Keeper) Verify(ctx context.Context, store objstore.Store) error {
+	_, err := k.verifiedListing(ctx, store)
+	return err
+}
+
+func (k *Keeper) verifiedListing(ctx context.Context, store objstore.Store) (listing, error) {
+	l, err := list(ctx, store, k.o.Log.ClusterID())
+	if err != nil || check(store, l, k.o.Log.View()) == nil {
+		return l, err
+	}
+	if err := k.o.Log.CatchUp(ctx); err != nil { // another node may just have saved
+		return nil, err
+	}
+	err = check(store, l, k.o.Log.View())
+	if IsStale(err) {
+		k.o.Stale(err)
+	}
+	return l, err
+}
+
+// save makes one attempt. The listing comes before the marker, so that stale metadata never catches up in versions, and the
+// state before the marker, so that metadata which has the marker has all that was saved under it.
+func (k *Keeper) save(ctx context.Context) error {
+	store, err := k.o.Store(ctx)
+	if err != nil {
+		return err
+	}
+	l, err := k.verifiedListing(ctx, store)
+	if err != nil {
+		return err
+	}
+	state := k.o.Log.View()
+	m, err := markerOf(state)
+	if err != nil {
+		return err
+	}
+	chain := l.chain(m.Generation)
+	if len(chain) > 0 && chain.newest().to >= state.Index() {
+		k.saved.Store(state)
+		return nil
+	}
+	m.Store = k.o.URL
+	marked, err := k.o.Log.Do(ctx, m.put())
+	if err != nil {
+		return err
+	}
+	next := segment{position: position{m.Generation, marked.Version}, to: state.Index()}
+	items := k.entriesAfter(ctx, chain, state.Index())
+	if items != nil {
+		next.from = chain.newest().to + 1
+	} else {
+		items = [][]byte{state.EncodeSnapshot()}
+	}
+	data, err := encodeObject(next.name(), items...)
+	if err != nil {
+		return err
+	}
+	if err := store.Put(ctx, clusterPrefix(k.o.Log.ClusterID())+next.name(), data); err != nil {
+		return err
+	}
+	k.saved.Store(state)
+	if next.isSnapshot() {
+		_ = store.Delete(ctx, l.obsolete()...) // what stays is obsolete at the next snapshot too
+	}
+	return nil
+}
+
+// entriesAfter returns the entries that continue a chain up to an index, or nil if a snapshot is to be saved instead.
+func (k *Keeper) entriesAfter(ctx context.Context, chain listing, to uint64) [][]byte {
+	if len(chain) == 0 || len(chain) > maxSegments || to-chain.newest().to > maxEntries {
+		return nil
+	}
+	budget := max(chain[0].info.Size, minEntryBytes)
+	for _, s := range chain[1:] {
+		budget -= s.info.Size
+	}
+	var entries [][]byte
+	for next := chain.newest().to + 1; next <= to; {
+		const readAtOnce = 64
+		read, err := k.o.Log.Entries(ctx, next, int(min(to-next+1, readAtOnce)))
+		if err != nil || len(read) == 0 {
+			return nil // usually truncated; a snapshot needs no backend
+		}
+		for _, entry := range read {
+			budget -= int64(len(entry))
+		}
+		if budget < 0 {
+			return nil
+		}
+		entries = append(entries, read...)
+		next += uint64(len(read))
+	}
+	return entries
+}

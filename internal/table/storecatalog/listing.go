@@ -1,0 +1,124 @@
+package storecatalog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/objstore"
+)
+
+// position orders saves. Each recovery begins a generation; within one, the sequence is the version of the marker pair.
+type position struct {
+	Generation uint64 `json:"generation"`
+	Sequence   uint64 `json:"sequence"`
+}
+
+func (p position) compare(other position) int {
+	return cmp.Or(cmp.Compare(p.Generation, other.Generation), cmp.Compare(p.Sequence, other.Sequence))
+}
+
+// segment is one saved object: entries from an index to another, both inclusive, or a snapshot.
+type segment struct {
+	position
+	from, to uint64
+	info     objstore.Info
+}
+
+func (s segment) isSnapshot() bool { return s.from == 0 }
+
+func (s segment) name() string {
+	return fmt.Sprintf("%s%020d-%020d-%020d-%020d", logDir, s.Generation, s.Sequence, s.from, s.to)
+}
+
+// listing is the segments of one cluster, oldest save first.
+type listing []segment
+
+func list(ctx context.Context, store objstore.Store, cluster string) (listing, error) {
+	objects, err := ListAll(ctx, store, clusterPrefix(cluster)+logDir)
+	if err != nil {
+		return nil, err
+	}
+	var all listing
+	for _, info := range objects {
+		s, name := segment{info: info}, strings.TrimPrefix(info.Key, clusterPrefix(cluster))
+		_, err := fmt.Sscanf(name, logDir+"%d-%d-%d-%d", &s.Generation, &s.Sequence, &s.from, &s.to)
+		if err == nil && s.name() == name && s.from <= s.to {
+			all = append(all, s)
+		}
+	}
+	slices.SortFunc(all, func(a, b segment) int { return a.compare(b.position) })
+	return all, nil
+}
+
+// ListAll returns the objects under a prefix.
+func ListAll(ctx context.Context, store objstore.Store, prefix string) ([]objstore.Info, error) {
+	var all []objstore.Info
+	request := objstore.ListRequest{Prefix: prefix}
+	for {
+		page, err := store.List(ctx, request)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, page.Objects...)
+		if page.Next == "" {
+			return all, nil
+		}
+		request.Token = page.Next
+	}
+}
+
+// newest returns the last save, or the zero segment.
+func (l listing) newest() segment {
+	if len(l) == 0 {
+		return segment{}
+	}
+	return l[len(l)-1]
+}
+
+// chain returns the snapshot of a generation that reaches furthest, and the segments that continue it. They may overlap,
+// because nodes save concurrently. It is empty if the generation has no snapshot.
+func (l listing) chain(generation uint64) listing {
+	var base *segment
+	var rest listing
+	for _, s := range l {
+		switch {
+		case s.Generation != generation:
+		case !s.isSnapshot():
+			rest = append(rest, s)
+		case base == nil || s.to >= base.to:
+			base = &s
+		}
+	}
+	if base == nil {
+		return nil
+	}
+	slices.SortStableFunc(rest, func(a, b segment) int { return cmp.Compare(a.from, b.from) })
+	chain := listing{*base}
+	for _, s := range rest {
+		reach := chain.newest().to
+		if s.from <= reach+1 && s.to > reach {
+			chain = append(chain, s)
+		}
+	}
+	return chain
+}
+
+// obsolete returns the keys to delete once another snapshot was saved: all that the newest listed snapshot replaces. That one
+// stays, in case the next is damaged.
+func (l listing) obsolete() []string {
+	chain := l.chain(l.newest().Generation)
+	if len(chain) == 0 {
+		return nil
+	}
+	var keys []string
+	kept := chain[0]
+	for _, s := range l {
+		if s.Generation < kept.Generation || s.Sequence < kept.Sequence && s.to <= kept.to {
+			keys = append(keys, s.info.Key)
+		}
+	}
+	return keys
+}

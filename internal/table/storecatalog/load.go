@@ -1,0 +1,131 @@
+package storecatalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
+)
+
+// Clusters returns the ids of the clusters that have a catalog in a store, in order.
+func Clusters(ctx context.Context, store objstore.Store) ([]string, error) {
+	objects, err := ListAll(ctx, store, Prefix)
+	var clusters []string
+	for _, o := range objects {
+		cluster, name, _ := strings.Cut(strings.TrimPrefix(o.Key, Prefix), "/")
+		if strings.HasPrefix(name, logDir) {
+			clusters = append(clusters, cluster)
+		}
+	}
+	slices.Sort(clusters)
+	return slices.Compact(clusters), err
+}
+
+// Loaded is a catalog that was read from a store.
+type Loaded struct {
+	// State begins a new generation: once a node has saved it, all other metadata of the cluster is stale. It is nil if the
+	// store has no catalog of the cluster, or none that can be read.
+	State *meta.State
+	// Saved is the time of the last save, by the store's clock.
+	Saved time.Time
+	// Damage matches [ErrCorrupt] if objects are damaged or missing. State then lacks the changes from the first of them on.
+	Damage error
+}
+
+// Load reads the catalog of a cluster and changes nothing. No node may be saving. An object that a newer version wrote is an
+// error.
+func Load(ctx context.Context, store objstore.Store, cluster string) (Loaded, error) {
+	l, err := list(ctx, store, cluster)
+	if err != nil || len(l) == 0 {
+		return Loaded{}, err
+	}
+	newest := l.newest()
+	loaded := Loaded{Saved: newest.info.Modified}
+	state, damage, err := replayNewest(ctx, store, l)
+	if err != nil {
+		return Loaded{}, err
+	}
+	for _, s := range l {
+		if s.Generation == newest.Generation && (state == nil || s.to > state.Index()) {
+			loaded.Damage = errors.Join(damage, fmt.Errorf("%w: the changes up to %s cannot be read", ErrCorrupt, s.info.Key))
+		}
+	}
+	if state == nil {
+		return loaded, nil
+	}
+	next := marker{Version: markerVersion, Generation: newest.Generation + 1, RecoveredFrom: newest.position, Store: StoreOf(state)}
+	loaded.State, err = Apply(state, next.put())
+	return loaded, err
+}
+
+// replayNewest replays the last generation as far as it can, leaving out one damaged object after the other.
+func replayNewest(ctx context.Context, store objstore.Store, l listing) (state *meta.State, damage, err error) {
+	generation := l.newest().Generation
+	for {
+		state = nil
+		var failed segment
+		for _, s := range l.chain(generation) {
+			state, err = replay(ctx, store, state, s)
+			if err != nil {
+				failed = s
+				break
+			}
+		}
+		if !errors.Is(err, ErrCorrupt) {
+			return state, damage, err
+		}
+		damage, err = errors.Join(damage, err), nil
+		l = slices.DeleteFunc(slices.Clone(l), func(s segment) bool { return s.info.Key == failed.info.Key })
+	}
+}
+
+// replay returns the state after a segment. The state before a snapshot is nil.
+func replay(ctx context.Context, store objstore.Store, state *meta.State, s segment) (*meta.State, error) {
+	data, err := store.Get(ctx, s.info.Key)
+	if err != nil {
+		return nil, err
+	}
+	count := s.to - s.from + 1
+	if s.isSnapshot() {
+		count = 1
+	}
+	items, err := decodeObject(s.name(), data, count)
+	if err != nil {
+		return nil, err
+	}
+	if s.isSnapshot() {
+		state, err = meta.DecodeSnapshot(items[0])
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", s.info.Key, err)
+		}
+		return state, nil
+	}
+	for _, item := range items[state.Index()+1-s.from:] {
+		entry, err := meta.DecodeEntry(item)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", s.info.Key, err)
+		}
+		state, _ = state.Apply(state.Index()+1, entry)
+	}
+	return state, nil
+}
+
+// Apply returns a state that belongs to no running log with commands applied as its next entry. The error is the first
+// rejection.
+func Apply(s *meta.State, commands ...meta.Command) (*meta.State, error) {
+	if len(commands) == 0 {
+		return s, nil
+	}
+	next, results := s.Apply(s.Index()+1, meta.Entry{NowMs: s.ClockMs(), Commands: commands})
+	for _, r := range results {
+		if err := r.Err(); err != nil {
+			return nil, err
+		}
+	}
+	return next, nil
+}

@@ -1,0 +1,167 @@
+package streamhost
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
+	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
+)
+
+const (
+	// catalogInterval is how often the lease holder saves changes that nothing has waited for, such as users and ACLs.
+	catalogInterval = 5 * time.Second
+	// lastSaveTime is how long a stopping node tries to save them.
+	lastSaveTime = 2 * time.Second
+)
+
+// ownStore returns the store once it is known to be the cluster's, and the metadata not to be stale.
+func (s *Host) ownStore(ctx context.Context) (objstore.Store, error) {
+	if store := s.owned.Load(); store != nil {
+		return *store, nil
+	}
+	if err := s.reach(ctx); err != nil {
+		return nil, err
+	}
+	if store := s.owned.Load(); store != nil {
+		return *store, nil
+	}
+	return nil, errors.New("the cluster does not use its object store")
+}
+
+// saveProposed is the hook of the metadata log that holds up acknowledgements until the catalog has the change.
+func (s *Host) saveProposed(ctx context.Context, before *meta.State, commands []meta.Command) error {
+	if !StoreInUse(before) || !storecatalog.MustSave(before, commands) {
+		return nil
+	}
+	return s.catalog.Save(ctx)
+}
+
+// InUse reports whether the cluster keeps anything in its object store.
+func (s *Host) InUse() bool { return StoreInUse(s.log.View()) }
+
+// Attach saves state that lives outside the metadata log with the catalog; see [storecatalog.Keeper.Attach]. It fails unless
+// [Host.InUse].
+func (s *Host) Attach(ctx context.Context, name string, value []byte) error {
+	return s.catalog.Attach(ctx, name, value)
+}
+
+// keepCatalog saves the catalog as soon as the store is in use, then whenever appends are about to need it, and periodically
+// on the holder of the metadata lease.
+func (s *Host) keepCatalog(life context.Context) {
+	if !s.await(life, StoreInUse) {
+		return
+	}
+	tick := time.NewTicker(catalogInterval)
+	defer tick.Stop()
+	for due := true; ; {
+		if due {
+			s.reportCatalog(life, s.catalog.Save(life))
+		}
+		select {
+		case <-s.catalogNeeded:
+			due = true
+		case <-tick.C:
+			due = s.log.Leads() || s.catalogProblem.get() != ""
+		case <-life.Done():
+			return
+		}
+	}
+}
+
+func (s *Host) reportCatalog(life context.Context, err error) {
+	if err == nil || life.Err() != nil {
+		s.catalogProblem.set("")
+		return
+	}
+	if s.catalogProblem.get() == "" {
+		s.logger.Warn("the catalog in the object store is behind; retrying", "error", err)
+	}
+	s.catalogProblem.set("the catalog in the object store is behind; the server's log has the cause")
+}
+
+// saveLast saves what a stopping node has changed. Nothing acknowledged depends on it.
+func (s *Host) saveLast(ctx context.Context) {
+	if s.owned.Load() == nil || s.log.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastSaveTime)
+	defer cancel()
+	if err := s.catalog.Save(ctx); err != nil {
+		s.logger.Warn("the last changes of the metadata are not in the object store's catalog", "error", err)
+	}
+}
+
+// engineCatalog is the metadata as the stream engine uses it, with the catalog kept ahead of the write-ahead log.
+type engineCatalog struct {
+	streamcatalog.Catalog
+	host *Host
+}
+
+// requireForAppend makes the next write to a log wait for the catalog, and starts the save. Openings do not wait themselves,
+// so that thousands share a save.
+func (c engineCatalog) requireForAppend() {
+	c.host.catalog.RequireForAppend()
+	select {
+	case c.host.catalogNeeded <- struct{}{}:
+	default:
+	}
+}
+
+// RegisterNode implements [streamcatalog.Catalog].
+func (c engineCatalog) RegisterNode(ctx context.Context, r streamcatalog.Registration) (int64, error) {
+	defer c.requireForAppend()
+	return c.Catalog.RegisterNode(ctx, r)
+}
+
+// OpenWAL implements [streamcatalog.Catalog].
+func (c engineCatalog) OpenWAL(ctx context.Context, n streamcatalog.Node, start int64) error {
+	defer c.requireForAppend()
+	return c.Catalog.OpenWAL(ctx, n, start)
+}
+
+// OpenStream implements [streamcatalog.Catalog].
+func (c engineCatalog) OpenStream(
+	ctx context.Context, n streamcatalog.Node, id streamcatalog.StreamID, epoch int64,
+) (streamcatalog.Stream, error) {
+	defer c.requireForAppend()
+	return c.Catalog.OpenStream(ctx, n, id, epoch)
+}
+
+// TrimStream implements [streamcatalog.Catalog]. Trimmed rows stay gone after a recovery.
+func (c engineCatalog) TrimStream(ctx context.Context, n streamcatalog.Node, id streamcatalog.StreamID, epoch, start int64) error {
+	return c.saved(ctx, c.Catalog.TrimStream(ctx, n, id, epoch, start))
+}
+
+// Commit implements [streamcatalog.Catalog]. The log is trimmed after it.
+func (c engineCatalog) Commit(ctx context.Context, n streamcatalog.Node, commit streamcatalog.Commit) error {
+	return c.saved(ctx, c.Catalog.Commit(ctx, n, commit))
+}
+
+// saved returns the outcome of a command once the catalog has it. A failed save makes the outcome unknown: the engine would
+// take any other error for a rejection, and delete the objects that it has committed.
+func (c engineCatalog) saved(ctx context.Context, outcome error) error {
+	if outcome != nil && !errors.Is(outcome, streamcatalog.ErrRedundant) {
+		return outcome
+	}
+	if err := c.host.catalog.Save(ctx); err != nil {
+		return fmt.Errorf("%w: %w", streamcatalog.ErrUnavailable, err)
+	}
+	return outcome
+}
+
+// ExpirePrepared implements [streamcatalog.Catalog].
+func (c engineCatalog) ExpirePrepared(ctx context.Context) (int, error) {
+	may, err := c.host.mayExpire(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if !may {
+		return c.CleanDestroyed(ctx) // changes nothing but the log's clock, by which garbage ages
+	}
+	return c.Catalog.ExpirePrepared(ctx)
+}
