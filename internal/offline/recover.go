@@ -220,8 +220,12 @@ func (d *dataDir) recoverState(
 	if len(plan.Topics) == 0 && streams.isEmpty() && d.Identity.ClusterID == "" {
 		return nil, fmt.Errorf("%w in %s", ErrNothingToRecover, d.Path)
 	}
-	if !o.Execute || streams.isEmpty() {
+	if !o.Execute {
 		return state, nil
+	}
+	state, err = r.execute(ctx, state, d.Path)
+	if err != nil || streams.isEmpty() {
+		return state, err
 	}
 	return streams.execute(ctx, o.Store, plan.ClusterID, state, scratchFile(d.Path))
 }

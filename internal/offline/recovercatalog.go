@@ -1,12 +1,14 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -24,10 +26,13 @@ func (d *dataDir) recoverFromStore(ctx context.Context, r *storeRecovery, plan *
 		return nil, err
 	}
 	d.takeByName(state)
-	if state.Clustered() && r.MetaStore.URL == "" && !d.Used() {
-		state, err = onOneNode(state, d.Node)
-	} else if !state.Clustered() {
+	switch {
+	case !state.Clustered():
 		state, err = d.adoptNewer(state, plan)
+	case !d.Used() && (r.MetaStore.URL == "" || state.BrokerCount() == 1):
+		state, err = onOneNode(state, d.Node)
+	default:
+		state, err = storecatalog.Apply(state, stopBrokers(state)...)
 	}
 	if err != nil {
 		return nil, err
@@ -73,11 +78,19 @@ func (d *dataDir) adoptNewer(state *meta.State, plan *RecoverPlan) (*meta.State,
 	return storecatalog.Apply(state, commands...)
 }
 
+// stopBrokers returns the commands that record the end of every process, so that none keeps a leadership or an address.
+func stopBrokers(state *meta.State) (commands []meta.Command) {
+	for b := range state.Brokers() {
+		commands = append(commands, meta.SetBrokerState{Node: b.ID, Epoch: b.Epoch, State: meta.BrokerStopped})
+	}
+	return commands
+}
+
 // onOneNode turns the state of a cluster into that of one node which is to hold every partition.
 func onOneNode(state *meta.State, node int32) (*meta.State, error) {
-	var commands []meta.Command
+	commands := stopBrokers(state)
 	for b := range state.Brokers() {
-		commands = append(commands, meta.SetBrokerState{Node: b.ID, Epoch: b.Epoch, State: meta.BrokerStopped}, meta.UnregisterBroker{Node: b.ID})
+		commands = append(commands, meta.UnregisterBroker{Node: b.ID})
 	}
 	for t := range state.Topics() {
 		change := meta.ChangePartitions{ID: t.ID}
@@ -127,27 +140,32 @@ func (r *storeRecovery) catchUp(ctx context.Context, state *meta.State, exact bo
 	return state, stale, err
 }
 
-// lookTime is how long a restore waits for a store that only the backup names.
+// lookTime is how long a restore waits for a store that it can do without.
 const lookTime = 15 * time.Second
 
 // openBackupsStore opens the store that a backup catches up from: the configured one, or else the one that the backup names.
-// That one may be out of reach from here, which is no error, since a node checks again when it starts.
+// That one, or one that the backup does not use, may be out of reach, which is no error: a node checks again when it starts.
 func (d *dataDir) openBackupsStore(ctx context.Context, b meta.Backup, o RestoreOptions) (*storeRecovery, error) {
-	options := RecoverOptions{Store: storeURL(o.Store, d.Path), NodeID: d.Node, LeaveOut: o.LeaveOut}
+	implied := storecatalog.StoreOf(b.State)
+	named := o.Store != "" || implied == ""
+	options := RecoverOptions{Store: storeURL(cmp.Or(o.Store, implied), d.Path), NodeID: d.Node, LeaveOut: o.LeaveOut}
 	for n := range b.State.Nodes() {
 		options.NodeID = n.ID
 	}
-	r, err := openStore(ctx, options, b.ClusterID)
-	if options.Store == "" {
-		soon, cancel := context.WithTimeout(ctx, lookTime)
+	optional := !named || !streamhost.StoreInUse(b.State)
+	if optional {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, lookTime)
 		defer cancel()
-		options.Store = storecatalog.StoreOf(b.State)
-		r, _ = openStore(soon, options, b.ClusterID)
+	}
+	r, err := openStore(ctx, options, b.ClusterID)
+	if err != nil && !optional {
+		return nil, err
 	}
 	if r != nil {
-		r.named = o.Store != "" || options.Store == storeURL("", d.Path)
+		r.named = named
 	}
-	return r, err
+	return r, nil
 }
 
 var errStoreNotNamed = errors.New("streams must be rebuilt from their objects, which writes to the object store: stop all nodes, " +

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/internal/topic/tier"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -42,6 +43,7 @@ type storeRecovery struct {
 	catalog  *RecoveredCatalog // nil unless the state comes from it
 	streams  *streamRecovery   // nil unless streams are rebuilt from their objects
 	problems []string
+	succeed  []meta.Command // for a state that takes the place of an unreadable catalog
 }
 
 // storeURL returns the configured store, or the one in the data directory if there is one.
@@ -120,6 +122,9 @@ func (r *storeRecovery) newest(ctx context.Context, known *meta.State) (*meta.St
 		return nil, err
 	}
 	if loaded.State == nil {
+		if loaded.Succeed != nil {
+			r.succeed = []meta.Command{loaded.Succeed}
+		}
 		return known, nil
 	}
 	r.catalog = &RecoveredCatalog{Store: r.store.String(), SavedMs: loaded.Saved.UnixMilli(), Tables: []string{}, Topics: []string{}}
@@ -225,8 +230,16 @@ func (r *storeRecovery) report(state *meta.State) (catalog *RecoveredCatalog, st
 
 // execute rebuilds the streams, if that is needed. Only then is the store written.
 func (r *storeRecovery) execute(ctx context.Context, state *meta.State, dataDir string) (*meta.State, error) {
-	if r == nil || r.streams == nil {
+	if r == nil {
 		return state, nil
 	}
-	return r.streams.execute(ctx, r.Store, r.cluster, state, scratchFile(dataDir))
+	state, err := storecatalog.Apply(state, r.succeed...)
+	if err != nil || r.streams == nil {
+		return state, err
+	}
+	state, err = r.streams.execute(ctx, r.Store, r.cluster, state, scratchFile(dataDir))
+	if err != nil {
+		return nil, err
+	}
+	return storecatalog.Apply(state, tablethost.ForgetSnapshots(state)...)
 }

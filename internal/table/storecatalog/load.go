@@ -31,6 +31,8 @@ type Loaded struct {
 	// State begins a new generation: once a node has saved it, all other metadata of the cluster is stale. It is nil if the
 	// store has no catalog of the cluster, or none that can be read.
 	State *meta.State
+	// Succeed makes another state begin that generation, for when State is nil. It is nil if there is no catalog.
+	Succeed meta.Command
 	// Saved is the time of the last save, by the store's clock.
 	Saved time.Time
 	// Damage matches [ErrCorrupt] if objects are damaged or missing. State then lacks the changes from the first of them on.
@@ -55,10 +57,12 @@ func Load(ctx context.Context, store objstore.Store, cluster string) (Loaded, er
 			loaded.Damage = errors.Join(damage, fmt.Errorf("%w: the changes up to %s cannot be read", ErrCorrupt, s.info.Key))
 		}
 	}
+	next := marker{Version: markerVersion, Generation: newest.Generation + 1, RecoveredFrom: newest.position}
+	loaded.Succeed = next.put()
 	if state == nil {
 		return loaded, nil
 	}
-	next := marker{Version: markerVersion, Generation: newest.Generation + 1, RecoveredFrom: newest.position, Store: StoreOf(state)}
+	next.Store = StoreOf(state)
 	loaded.State, err = Apply(state, next.put())
 	return loaded, err
 }
