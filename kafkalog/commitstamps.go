@@ -112,6 +112,10 @@ func (l *Log) checkCommitStamp(b *staged) error {
 func (l *Log) writeStamps(b *staged) (entries []stamps.Entry, err error) {
 	switch h := &b.header; {
 	case b.closed && !b.done.Aborted:
+		// The records first: a marker that is retried after a crash must find its transaction.
+		if err := l.syncForStamps(l.view.Load().active()); err != nil {
+			return nil, err
+		}
 		entries, err = l.transactionRanges(h.ProducerID, b.done.FirstOffset)
 	case !h.IsControl() && !h.IsTransactional():
 		entries = []stamps.Entry{{First: h.BaseOffset, Last: h.LastOffset()}}
@@ -133,10 +137,7 @@ func (l *Log) writeStamps(b *staged) (entries []stamps.Entry, err error) {
 // has seen must not be withdrawn by a crash.
 func (l *Log) finishStamps(b *staged, entries []stamps.Entry, active *segment) error {
 	if len(entries) > 0 {
-		if err := errors.Join(l.awaitSealed(), active.syncRecords(), l.syncNames()); err != nil {
-			if !passing(err) {
-				l.fail(err)
-			}
+		if err := l.syncForStamps(active); err != nil {
 			return err
 		}
 	}
@@ -144,6 +145,15 @@ func (l *Log) finishStamps(b *staged, entries []stamps.Entry, active *segment) e
 		l.mu.stamps.source.Observe(*b.item.commitStamp)
 	}
 	return nil
+}
+
+// syncForStamps makes the written records durable. The writer's lock is held.
+func (l *Log) syncForStamps(active *segment) error {
+	err := errors.Join(l.awaitSealed(), active.syncRecords(), l.syncNames())
+	if err != nil && !passing(err) {
+		l.fail(err)
+	}
+	return err
 }
 
 // dropStamps removes the stamps of an append that was rolled back.

@@ -104,3 +104,15 @@ func TestARetryAfterAPowerCutAtAnyWriteLeavesItsStamp(t *testing.T) {
 		require.Equal(t, []uint64{50, 1}, stampsOf(t, l)[:2], "image %d", i)
 	}
 }
+
+func TestATransactionIsDurableBeforeItsStamp(t *testing.T) {
+	disk := memfs.New()
+	faulty := faultfs.New(disk, nil)
+	l := newBenchOn(t, faulty).open(Options{})
+	require.NoError(t, l.SetStampSource(&counter{}))
+	putInTxn(t, l, 1, "a=1")
+	faulty.SetInjector(faultfs.FailMatching(faultfs.OpWriteAt, "*.stampindex.tmp", syscall.ENOSPC))
+	_, err := l.AppendWithCommitStamp(marker(1, 0, true), AppendOptions{}, 50)
+	require.ErrorIs(t, err, syscall.ENOSPC)
+	require.True(t, newBenchOn(t, disk.CrashClean()).open(Options{}).HasOngoingTransaction(1, 0))
+}

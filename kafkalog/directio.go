@@ -47,6 +47,9 @@ func (l *Log) prepareWrite(c *Config, s *segment) error {
 		}
 		if err != nil {
 			l.env.events.Fallback(FallbackEvent{File: s.file.Path(), Feature: "direct I/O", Err: err})
+			if err := t.queue.Drain(); err != nil { // its padding would overwrite the next append
+				return err
+			}
 			s.space.buffered = true
 			s.cache.Store(nil)
 			return nil
