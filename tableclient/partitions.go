@@ -29,7 +29,7 @@ func (w *Writer) createPartition(target routing.Target) (bucket protocol.Bucket,
 // partition; deletes are done if there is none. It returns cause if the partition was not dropped.
 func (w *Writer) replaceBucket(b *bucketWriter, cause error) (exists bool, err error) {
 	var successor protocol.Bucket
-	if w.options.Delete {
+	if w.options.Delete && !w.table.Options.VersionedDeletes {
 		successor, exists, err = w.findPartition(b.target)
 	} else {
 		successor, err = w.createPartition(b.target)

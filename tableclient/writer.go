@@ -36,7 +36,7 @@ type WriterOptions struct {
 	// Compression is "none", "lz4" or "zstd". It defaults to the table's.
 	Compression string
 	// Delete removes the written keys from a primary-key table. Keys of a partition that does not exist count as
-	// acknowledged, without a call of OnAck.
+	// acknowledged, without a call of OnAck, unless the table has versioned deletes.
 	Delete bool
 	// RetryTimeout defaults to [DefaultRetryTimeout].
 	RetryTimeout time.Duration

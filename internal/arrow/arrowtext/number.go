@@ -148,6 +148,9 @@ func (n number) float(bits int) (float64, error) {
 
 // survivesFloat reports whether a float64 gives n back with the same digits.
 func (n number) survivesFloat() bool {
+	if len(n.whole)+len(n.fraction) <= floatDigits {
+		return true
+	}
 	digits := strings.Trim(n.whole+n.fraction, "0")
 	if len(digits) <= floatDigits {
 		return true

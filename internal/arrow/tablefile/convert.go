@@ -58,7 +58,7 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 	numbered := f.rowNumbers() != ""
 	var exact []int // columns for which a workbook's binary fractions have too many digits
 	for i, field := range target.Fields() {
-		if f.fromWorkbook && (arrow.IsInteger(field.Type.ID()) || arrow.IsDecimal(field.Type.ID())) {
+		if f.opts.Escapes == escapesSheet && (arrow.IsInteger(field.Type.ID()) || arrow.IsDecimal(field.Type.ID())) {
 			exact = append(exact, i)
 		}
 	}
@@ -81,7 +81,9 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 			}
 		}
 		for _, i := range exact {
-			row[i].Text = asDisplayed(row[i].Text, f.opts.Style.Decimal)
+			if row[i].Kind == arrowtext.JSON {
+				row[i].Text = asDisplayed(row[i].Text)
+			}
 		}
 		if err := changes.appendRow(builder, row, pending); err != nil {
 			return fmt.Errorf("line %d, %w", line, err)

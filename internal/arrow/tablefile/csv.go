@@ -14,6 +14,7 @@ import (
 type field struct {
 	text   string
 	quoted bool
+	number bool // see numberMark
 	null   bool // \N, which unlike an empty field does not make a row blank
 }
 
@@ -135,16 +136,14 @@ func (s *csvScanner) split() (int, error) {
 		if !f.quoted {
 			start := i
 			for i < len(data) && data[i] != delimiter && data[i] != '\n' && data[i] != '\r' {
-				if data[i] == '\\' && s.escapes == EscapesAll && i+1 < len(data) {
+				if data[i] == '\\' && s.escapes >= EscapesAll && i+1 < len(data) {
 					i++
 				}
 				i++
 			}
 			f.text = data[start:i]
-			if s.escapes == EscapesAll && f.text == escapedNull {
-				f = field{null: true}
-			} else if s.escapes == EscapesAll {
-				f.text = s.unescape(f.text, false)
+			if s.escapes >= EscapesAll {
+				f = s.unquotedField(f.text)
 			}
 		}
 		s.fields = append(s.fields, f)

@@ -12,9 +12,24 @@ const (
 	EscapesNone   Escapes = iota + 1
 	EscapesQuotes         // \" and \\ within quotation marks, as Spark and PHP write them
 	EscapesAll            // also outside them, with \n, \t and \N for null, as MySQL and PostgreSQL write them
+	escapesSheet          // those, and numberMark
 )
 
-const escapedNull = `\N`
+const (
+	escapedNull = `\N`
+	numberMark  = `\#` // begins a number cell of a workbook, which has a decimal point whatever the text cells have
+)
+
+// unquotedField interprets the escapes of a field without quotation marks.
+func (d dialect) unquotedField(raw string) field {
+	switch {
+	case raw == escapedNull:
+		return field{null: true}
+	case d.escapes == escapesSheet && strings.HasPrefix(raw, numberMark):
+		return field{text: raw[len(numberMark):], number: true}
+	}
+	return field{text: d.unescape(raw, false)}
+}
 
 // unescape returns the text of a field without its quotation marks.
 func (d dialect) unescape(raw string, quoted bool) string {
@@ -36,7 +51,7 @@ func (d dialect) unescape(raw string, quoted bool) string {
 		case raw[i+1] == '"' || raw[i+1] == '\\':
 			i++
 			c = raw[i]
-		case d.escapes != EscapesAll:
+		case d.escapes < EscapesAll:
 		case raw[i+1] == d.delimiter || strings.IndexByte("\r\n'", raw[i+1]) >= 0:
 			i++
 			c = raw[i]

@@ -58,6 +58,9 @@ func (r *csvRows) next() ([]arrowtext.Value, int64, error) {
 		for i, f := range fields[:min(len(fields), len(r.values))] {
 			if f.quoted && !r.layout.allQuoted || f.text != "" && !slices.Contains(r.opts.Nulls, f.text) {
 				r.values[i] = arrowtext.Value{Text: f.text, Kind: arrowtext.Untyped}
+				if f.number {
+					r.values[i].Kind = arrowtext.JSON
+				}
 			}
 		}
 		return r.values, line, nil

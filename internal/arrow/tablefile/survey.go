@@ -22,8 +22,7 @@ type textFile struct {
 	layout  *layout // nil for JSON
 	columns []*column
 
-	fromWorkbook bool
-	strayLine    int64 // see csvScanner
+	strayLine int64 // see csvScanner
 }
 
 type column struct {

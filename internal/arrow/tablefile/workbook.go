@@ -46,16 +46,11 @@ func openWorkbook(in *input, opts Options) (*textFile, error) {
 	if opts.Delimiter != 0 || opts.Encoding != "" || opts.NoQuotes || opts.Quotes || opts.Escapes != 0 {
 		opts.Note("the flags for delimiters, quotes, escapes and encodings do not apply to xlsx")
 	}
-	opts.Delimiter, opts.Encoding, opts.NoQuotes, opts.Quotes, opts.Escapes = '\t', "utf-8", true, false, EscapesAll
-	opts.Style.Decimal = cmp.Or(opts.Style.Decimal, '.')
+	opts.Delimiter, opts.Encoding, opts.NoQuotes, opts.Quotes, opts.Escapes = '\t', "utf-8", true, false, escapesSheet
 	if err := convertWorkbook(in, opts); err != nil {
 		return nil, err
 	}
-	f, err := openText(in, "tsv", opts)
-	if err == nil {
-		f.fromWorkbook = true
-	}
-	return f, err
+	return openText(in, "tsv", opts)
 }
 
 func convertWorkbook(in *input, opts Options) (err error) {
@@ -65,7 +60,6 @@ func convertWorkbook(in *input, opts Options) (err error) {
 		return fmt.Errorf("corrupt, truncated or unsupported xlsx data: %w", err)
 	}
 	defer func() { err = errors.Join(err, book.file.Close()) }()
-	book.formats.decimal = opts.Style.Decimal
 	candidates, err := book.choose(opts.Sheet)
 	if err != nil {
 		return err

@@ -21,7 +21,6 @@ type cellFormat struct {
 type cellFormats struct {
 	byStyle  []cellFormat
 	from1904 bool
-	decimal  byte
 }
 
 func readCellFormats(f *excelize.File) (cellFormats, error) {
@@ -91,13 +90,16 @@ func customFormat(code string) (format cellFormat) {
 	return format
 }
 
+var escapeCell = strings.NewReplacer(`\`, `\\`, "\t", `\t`, "\n", `\n`, "\r", `\r`)
+
+// text returns a cell as a field of the dialect escapesSheet.
 func (f cellFormats) text(c cell, raw string) string {
 	if c.kind == "b" {
 		return strconv.FormatBool(raw == "1" || raw == "true")
 	}
 	number, err := strconv.ParseFloat(raw, 64)
-	if c.kind != "" && c.kind != "n" || err != nil {
-		return raw
+	if c.kind != "" && c.kind != "n" || err != nil || math.IsNaN(number) || math.IsInf(number, 0) {
+		return escapeCell.Replace(raw)
 	}
 	var format cellFormat
 	if c.style >= 0 && c.style < len(f.byStyle) {
@@ -119,7 +121,7 @@ func (f cellFormats) text(c cell, raw string) string {
 	default:
 		raw = strconv.FormatFloat(number, 'f', -1, 64)
 	}
-	return strings.Replace(raw, ".", string(f.decimal), 1)
+	return numberMark + raw
 }
 
 const millisPerDay = 24 * 60 * 60 * 1000 // spreadsheets resolve no finer time
@@ -150,18 +152,12 @@ func (f cellFormats) dateText(days float64, clock bool) string {
 }
 
 // asDisplayed rounds a fraction to the 15 digits that a spreadsheet shows: it computes 1.1 * 3 as 3.3000000000000003.
-func asDisplayed(text string, mark byte) string {
+func asDisplayed(text string) string {
 	const digits = 15
-	if len(text) <= digits || strings.IndexByte(text, mark) < 0 {
-		return text
-	}
-	number, err := strconv.ParseFloat(strings.Replace(text, string(mark), ".", 1), 64)
-	if err != nil || strings.Replace(strconv.FormatFloat(number, 'f', -1, 64), ".", string(mark), 1) != text {
-		return text
-	}
+	number, err := strconv.ParseFloat(text, 64)
 	rounded := strconv.FormatFloat(number, 'g', digits, 64)
-	if len(rounded) > digits-3 { // no run of zeros or nines has ended, so the digits may be meant
+	if err != nil || len(rounded) > digits-3 { // no run of zeros or nines has ended, so the digits may be meant
 		return text
 	}
-	return strings.Replace(rounded, ".", string(mark), 1)
+	return rounded
 }

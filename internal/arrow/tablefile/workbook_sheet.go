@@ -112,7 +112,7 @@ func (b *workbook) writeSheet(ctx context.Context, s sheet, out *bufio.Writer, n
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
-	scanner, escape := cellScanner{decoder: xml.NewDecoder(part)}, strings.NewReplacer(`\`, `\\`, "\t", `\t`, "\n", `\n`, "\r", `\r`)
+	scanner := cellScanner{decoder: xml.NewDecoder(part)}
 	var read, written int // rows
 	var uncomputed string
 	for ctx.Err() == nil {
@@ -134,7 +134,7 @@ func (b *workbook) writeSheet(ctx context.Context, s sheet, out *bufio.Writer, n
 		for i, raw := range values {
 			c := scanner.cells[i]
 			if raw != "" {
-				values[i], filled = escape.Replace(b.formats.text(c, raw)), i+1
+				values[i], filled = b.formats.text(c, raw), i+1
 			} else if c.formula && c.kind != "str" && uncomputed == "" {
 				uncomputed, _ = excelize.CoordinatesToCellName(i+1, scanner.row) // the scanner has checked both
 			}

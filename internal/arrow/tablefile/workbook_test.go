@@ -51,6 +51,13 @@ func TestCellsKeepTheirValuesWhateverTheirFormat(t *testing.T) {
 	require.ErrorContains(t, err, `line 4, column "price"`)
 }
 
+func TestDecimalCommasInTextCellsLeaveNumberCellsAlone(t *testing.T) {
+	data := workbookOf(t, [][]any{{"a", "b", "c"}, {"1.234,5", 1.234, `\#1`}, {2.125, 2, "x"}}, func(*excelize.File) {})
+	out, _, err := convert(t, data, "", "csv", Options{})
+	require.NoError(t, err)
+	require.Equal(t, "a,b,c\n1234.5,1.234,\\#1\n2.125,2.0,x\n", out)
+}
+
 func TestAComputedAmountFitsADecimalColumn(t *testing.T) {
 	data := workbookOf(t, [][]any{{"a", "b"}, {3.3000000000000003, 3.3000000000000003}}, func(*excelize.File) {})
 	out, _, err := convert(t, data, "a decimal(9, 2), b float64", "csv", Options{})
