@@ -69,6 +69,7 @@ func Reference() []Metric {
 	StreamsHeld(l, func() StreamState { return StreamState{} })
 	ObjectStore(l, quiet)
 	Tables(l, func() TableState { return TableState{} })
+	TableUsage(l, nil)
 	Flight(l)
 	Tier(l, quiet)
 	TierUsage(l, nil)

@@ -155,8 +155,12 @@ type BucketState struct {
 	LogStart      int64 `json:"log_start"`
 	HighWatermark int64 `json:"high_watermark"`
 	LeaderEpoch   int32 `json:"leader_epoch"`
-	// Bytes estimates the stored size.
+	// Bytes estimates the size of the retained log.
 	Bytes int64 `json:"bytes"`
+	// LiveBytes adds the snapshot of a primary-key bucket, and StoredBytes also the trimmed rows that compaction has yet to
+	// remove from the object store. Both are 0 for a partition of a topic.
+	LiveBytes   int64 `json:"live_bytes,omitempty"`
+	StoredBytes int64 `json:"stored_bytes,omitempty"`
 }
 
 // Alteration changes a table. Its column changes make one schema version, in the order drop, rename, widen, add.

@@ -105,6 +105,14 @@ func TestTableWriteCountsTheRowsBeforeABadOne(t *testing.T) {
 	s.fails("write t --buckets 2", "", ExitUsage, "needs --create")
 }
 
+func TestTableDescribeShowsLiveAndStoredBytes(t *testing.T) {
+	s := newTableShell(t)
+	s.run("write t --create", "n\n1\n2\n")
+	require.Regexp(t, `live bytes +[1-9]\d* B\nstored bytes +[1-9]\d* B\n`, s.run("table describe t", ""))
+	s.run("table trim t --before end --execute", "")
+	require.Regexp(t, `"live_bytes": 0,\s+"stored_bytes": [1-9]`, s.run("table describe t -o json", ""))
+}
+
 func TestTableLifecycle(t *testing.T) {
 	s := newTableShell(t)
 	s.run("table create shop.t --schema n:int8,day:date,old:bool --partition-by day --retention 7d", "")

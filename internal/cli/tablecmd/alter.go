@@ -74,6 +74,6 @@ when its type changes; to let it take nulls, give its present type without 'not 
 		if err != nil {
 			return err
 		}
-		return c.printTable(table)
+		return c.printTable(table, nil)
 	})
 }

@@ -27,10 +27,11 @@ type description struct {
 	Columns  []arrowtext.Column `json:"columns"`
 	Buckets  int                `json:"buckets"` // of all partitions
 	Options  protocol.Options   `json:"options"`
+	*usage
 }
 
 func describe(t *protocol.Table) description {
-	return description{t.Name, len(t.Schemas) - 1, arrowtext.FormatFields(t.Schema().Fields()), arrowtext.Columns(t.Schema()), len(t.Buckets), t.Options}
+	return description{t.Name, len(t.Schemas) - 1, arrowtext.FormatFields(t.Schema().Fields()), arrowtext.Columns(t.Schema()), len(t.Buckets), t.Options, nil}
 }
 
 // setting is an option as its flag takes it; the value is empty if it is not set.
@@ -83,9 +84,11 @@ func PrintSchema(w io.Writer, schema *arrow.Schema) error {
 	return out.Flush()
 }
 
-func (c call) printTable(table *protocol.Table) error {
+func (c call) printTable(table *protocol.Table, size *usage) error {
 	if c.asJSON {
-		return render.WriteJSON(c.OutOrStdout(), describe(table))
+		d := describe(table)
+		d.usage = size
+		return render.WriteJSON(c.OutOrStdout(), d)
 	}
 	out := render.NewTable(c.OutOrStdout(), "table", fclient.ShortName(table.Name))
 	out.Row("schema version", len(table.Schemas)-1)
@@ -94,13 +97,17 @@ func (c call) printTable(table *protocol.Table) error {
 			out.Row(s.flag, s.value)
 		}
 	}
+	if size != nil {
+		out.Row("live bytes", render.Size(size.LiveBytes))
+		out.Row("stored bytes", render.Size(size.StoredBytes))
+	}
 	out.Row()
 	return cmp.Or(out.Flush(), PrintSchema(c.OutOrStdout(), table.Schema()))
 }
 
 func newDescribe(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
-		Use: "describe TABLE", Short: "Show a table's columns and settings", Args: cli.Exactly("TABLE"),
+		Use: "describe TABLE", Short: "Show a table's columns, settings and size", Args: cli.Exactly("TABLE"),
 		Example: "  tidemark table describe trips\n  tidemark table describe trips --output json",
 	}
 	return connected(c, server, func(ctx context.Context, c call) error {
@@ -108,6 +115,6 @@ func newDescribe(server *fclient.Flags) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return c.printTable(table)
+		return c.printTable(table, c.usageOf(ctx, table))
 	})
 }

@@ -33,7 +33,10 @@ declare namespace API {
     merge?: string; version_column?: string; aggregates?: Record<string, string>;
   }
   interface Column { name: string; type: string; nullable: boolean }
-  interface Bucket { partition: string; bucket: number; leader: number; log_start?: number; high_watermark?: number; bytes?: number }
+  interface Bucket {
+    partition: string; bucket: number; leader: number; log_start?: number; high_watermark?: number;
+    bytes?: number; live_bytes?: number; stored_bytes?: number;
+  }
   interface TableSummary { name: string; columns: number; buckets: number; options: TableOptions; created: number }
   interface Table { name: string; options: TableOptions; schemas: Column[][]; buckets: Bucket[] }
   interface Rows { columns: Column[]; rows: (string | null)[][]; from: number; start: number; end: number; more: boolean }

@@ -86,6 +86,8 @@ type StoredSnapshot struct {
 	Empty  bool
 	// Bytes is what the next open downloads.
 	Bytes int64
+	// Purged is the offset below which no change has left a replaced row in it, see [Tablet.Purge].
+	Purged int64
 }
 
 // DescribeSnapshot reads the manifest under a key. Without a readable one, the result is the empty bucket at offset 0.
@@ -95,7 +97,7 @@ func DescribeSnapshot(store tablet.Store, manifestKey string) StoredSnapshot {
 	if json.Unmarshal(text, &m) != nil || m.Offset == 0 {
 		return StoredSnapshot{Empty: true}
 	}
-	s := StoredSnapshot{Offset: m.Offset, Empty: m.Empty}
+	s := StoredSnapshot{Offset: m.Offset, Empty: m.Empty, Purged: m.Purged}
 	for _, f := range m.Files {
 		s.Bytes += f.Size
 	}
@@ -229,25 +231,4 @@ func (t *Tablet) uploadCheckpoint(ctx context.Context) (files []file, err error)
 		files = append(files, f)
 	}
 	return files, nil
-}
-
-// SnapshotInfo describes a stored snapshot.
-type SnapshotInfo struct {
-	// Bytes is the size of its files.
-	Bytes int64
-	// Purged is the offset below which no change has left a replaced row in them, see [Tablet.Purge].
-	Purged int64
-}
-
-// StatSnapshot describes the snapshot of a stored manifest. One that cannot be read is empty; opening the tablet reports it.
-func StatSnapshot(stored []byte) SnapshotInfo {
-	var m manifest
-	if json.Unmarshal(stored, &m) != nil {
-		return SnapshotInfo{}
-	}
-	info := SnapshotInfo{Purged: m.Purged}
-	for _, f := range m.Files {
-		info.Bytes += f.Size
-	}
-	return info
 }

@@ -47,7 +47,16 @@ func (s *Service) DescribeBucket(ctx context.Context, body protocol.OnBucket) (p
 	if err != nil {
 		return protocol.BucketState{}, err
 	}
-	return log.State(), nil
+	return s.stateWithUsage(body.Bucket, log), nil
+}
+
+// stateWithUsage returns the state of a bucket that this node leads, with its size in the object store.
+func (s *Service) stateWithUsage(b protocol.Bucket, source Source) protocol.BucketState {
+	state := source.State()
+	if b.Topic == "" {
+		state.LiveBytes, state.StoredBytes = s.o.Tablets.Usage(bucketID(b), state.Bytes)
+	}
+	return state
 }
 
 // FindLeader returns a bucket's leader.
@@ -71,7 +80,7 @@ func (s *Service) Trim(ctx context.Context, body protocol.Trim) (protocol.Bucket
 	}
 	s.audit(ctx, "trim table", t.Name, fmt.Sprintf("bucket %s below offset %d", body.Bucket, body.Offset))
 	err = log.(*bucketSource).use(ctx, func(open *tablethost.Bucket) error { return open.Trim(ctx, body.Offset) })
-	return log.State(), err
+	return s.stateWithUsage(body.Bucket, log), err
 }
 
 // BucketState is [Service.DescribeBucket] for a bucket that any node leads.
@@ -95,5 +104,5 @@ func (s *Service) stateAt(ctx context.Context, peer Peer, b protocol.Bucket) (pr
 	if err != nil {
 		return protocol.BucketState{}, err
 	}
-	return source.State(), nil
+	return s.stateWithUsage(b, source), nil
 }

@@ -40,9 +40,12 @@ func (t *Tablet) Trim(ctx context.Context, offset int64) error {
 	return nil
 }
 
-// Retain trims what the retention no longer keeps.
+// Retain trims what the retention no longer keeps, as far as [Tablet.SnapshotPast] allows.
 func (t *Tablet) Retain(ctx context.Context, r Retention) error {
 	offset, err := t.RetentionOffset(ctx, r)
+	if err == nil && offset > t.LogStart() {
+		offset, err = t.SnapshotPast(ctx, offset)
+	}
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // awaitsErasure reports whether objects of a bucket's own may hold trimmed rows. Only an open bucket rewrites them.
-func awaitsErasure(view *meta.State, id meta.BucketID) bool {
+func (h *Host) awaitsErasure(view *meta.State, id meta.BucketID) bool {
 	b, _ := view.Bucket(id)
 	s, exists := view.Stream(b.Stream)
 	if !exists || s.Start == 0 {
@@ -15,6 +15,6 @@ func awaitsErasure(view *meta.State, id meta.BucketID) bool {
 	if objects := view.StreamObjects(b.Stream); len(objects) > 0 && objects[0].Start < s.Start {
 		return true
 	}
-	manifest, keyed := view.Get(manifestKey(id))
-	return keyed && kvtablet.StatSnapshot(manifest.Value).Purged < s.Start
+	_, keyed := view.Get(manifestKey(id))
+	return keyed && kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id)).Purged < s.Start
 }

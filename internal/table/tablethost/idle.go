@@ -88,7 +88,7 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 // opensForErasure reports whether a bucket must be open to erase trimmed rows. Removing its partition would do that sooner.
 func (h *Host) opensForErasure(id meta.BucketID, r tablet.Retention) bool {
 	view := h.o.Meta.View()
-	if !awaitsErasure(view, id) {
+	if !h.awaitsErasure(view, id) {
 		return false
 	}
 	table, _ := view.TableByID(id.Table)

@@ -202,7 +202,10 @@ func (b *backend) retain(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if c.RetentionMs == 0 || c.RetentionBytes == 0 { // which a tablet takes for no limit
-		return b.tablet.Trim(ctx, b.tablet.HighWatermark())
+		if end := b.tablet.HighWatermark(); end > b.tablet.LogStart() { // any trim costs a write
+			return b.tablet.Trim(ctx, end)
+		}
+		return nil
 	}
 	r := tablet.Retention{Bytes: c.RetentionBytes}
 	if c.RetentionMs < b.now().UnixMilli() { // a longer one expires nothing, and may overflow

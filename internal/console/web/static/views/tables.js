@@ -68,7 +68,8 @@ async function bucketsTab(view) {
     { title: "Leader", value: (b) => offset(b.leader) },
     numeric("Start", (b) => b.log_start, offset),
     numeric("End", (b) => b.high_watermark, offset),
-    numeric("Size", (b) => b.bytes ?? 0, size),
+    numeric("Live size", (b) => b.live_bytes ?? b.bytes ?? 0, size),
+    numeric("Stored size", (b) => b.stored_bytes ?? b.bytes ?? 0, size),
   ]);
   await view.watch("GET table/buckets", ({ buckets }) => list.show(buckets));
   return [list.element];
