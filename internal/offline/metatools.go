@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
+	"github.com/tidemark-io/tidemark/internal/placement/regression"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
@@ -152,12 +153,17 @@ func RestoreMeta(ctx context.Context, target MetaSource, b meta.Backup, o Restor
 }
 
 // skipAhead returns a state that may be older than the logs without the producer ids and leader epochs that may have been used
-// since, and by how much the epochs were raised. With no ids to skip it returns the state itself.
+// since, and by how much the epochs were raised. Nodes compare their logs when they start from it. With no ids to skip it
+// returns the state itself.
 func (d *dataDir) skipAhead(ctx context.Context, state *meta.State, producerIDs uint64) (*meta.State, int32, error) {
 	if producerIDs == 0 {
 		return state, 0, nil
 	}
 	state, err := skipProducerIDs(state, producerIDs)
+	if err != nil {
+		return nil, 0, err
+	}
+	state, err = regression.Mark(state)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
 	"github.com/tidemark-io/tidemark/internal/group/txnhost"
+	"github.com/tidemark-io/tidemark/internal/placement/regression"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
@@ -209,6 +210,10 @@ func (d *dataDir) recoverState(
 	plan.Problems = append(plan.Problems, d.problems...)
 	now := time.Now()
 	state, err = plan.state(now.UnixMilli())
+	if err != nil {
+		return nil, err
+	}
+	state, err = regression.Mark(state)
 	if err != nil {
 		return nil, err
 	}
