@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -95,7 +96,9 @@ func TestTheNodeIsGoneTheBucketIsNot(t *testing.T) {
 		require.Equal(t, "id\n1\n2\n", f.cli("", "read", "kept", "--format=csv", flight))
 		require.NotContains(t, f.cli("", "table", "list", flight), "dropped")
 		require.Equal(t, "b\nc\n", f.cli("", "consume", "objects", "--from=start", "-n", "2", kafka))
-		require.Contains(t, f.cli("", "topic", "describe", "objects", kafka), "123456789")
+		configs, err := kadm.NewClient(f.client(kgo.SeedBrokers(s.Addr()))).DescribeTopicConfigs(f.ctx, "objects")
+		f.must(err)
+		require.True(t, slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool { return c.MaybeValue() == "123456789" }))
 		require.Equal(t, "x\ny\n", f.cli("", "consume", "tiered", "--from=start", "-n", "2", kafka))
 		require.Contains(t, f.cli("", "user", "list", kafka), "reader")
 		require.Equal(t, "c\n", f.cli("", "consume", "objects", "--group=readers", "-n", "1", kafka))
@@ -200,7 +203,7 @@ func TestAnOldEtcdStopsTheNodesUntilItIsRecovered(t *testing.T) {
 // A store of the last release has no catalog: the backup names the tables, and the objects give their ends.
 func TestAnOldBackupCatchesUpFromTheStore(t *testing.T) {
 	for _, withCatalog := range []bool{true, false} {
-		t.Run(fmt.Sprint("catalog=", withCatalog), func(t *testing.T) {
+		t.Run(fmt.Sprint("catalog ", withCatalog), func(t *testing.T) {
 			f := prepare(t, Options{})
 			store, backup := t.TempDir(), filepath.Join(t.TempDir(), "backup")
 			s, err := server.NewTidemark(server.TidemarkOptions{Dir: t.TempDir(), Binary: program, Args: []string{"--store", "file://" + store}})
