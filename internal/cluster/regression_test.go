@@ -87,9 +87,10 @@ func unawareLeader(t *testing.T) *testCluster {
 	c.produce("t", "a")
 	old := c.node(2).FS.CrashClean()
 	restore := c.snapshotMetadata()
-	c.kill(2)
 	c.stop(1) // advances its position without a wait
-	c.start(1).produce("t", "only on 1")
+	c.start(1).awaitHealthy()
+	c.kill(2)
+	c.produce("t", "only on 1")
 	c.kill(1)
 	restore()
 	c.node(2).FS = old
