@@ -38,6 +38,9 @@ type WriterOptions struct {
 	// Delete removes the written keys from a primary-key table. Keys of a partition that does not exist count as
 	// acknowledged, without a call of OnAck, unless the table has versioned deletes.
 	Delete bool
+	// Gather lets Write hold up to 128 MiB of rows back, until later ones or Flush, so that rows which spread over many
+	// buckets are stored in large batches. It suits bulk loads.
+	Gather bool
 	// RetryTimeout defaults to [DefaultRetryTimeout].
 	RetryTimeout time.Duration
 	// OnAck, if set, is called from Write, Flush or Close for each durable batch, in order within a bucket.
@@ -58,6 +61,7 @@ type Writer struct {
 	input     *arrow.Schema
 	converter *arrowcast.Converter
 	buckets   map[routing.Target]*bucketWriter
+	gathered  gathered
 	streams   int
 	bytes     int // in flight
 	rows      atomic.Int64
@@ -162,7 +166,7 @@ func (w *Writer) write(rows arrow.RecordBatch, types []byte, omitted map[string]
 	}
 	err = w.converter.Each(rows, func(part arrow.RecordBatch) error {
 		started = true
-		return w.route(part, marks)
+		return w.accept(part, marks)
 	})
 	return started, err
 }
@@ -184,6 +188,7 @@ func (w *Writer) adopt(input *arrow.Schema) error {
 
 func (w *Writer) route(rows arrow.RecordBatch, marks *rowMarks) error {
 	groups, err := w.router.Route(marks.attach(rows))
+	w.gathered.buckets = int64(len(groups))
 	if err == nil && (w.options.Delete || marks != nil) { // a delete creates no partition
 		groups, err = w.inExistingPartitions(groups, marks)
 	}
@@ -392,6 +397,9 @@ func (w *Writer) connect(b *bucketWriter) error {
 // Flush waits until everything written is durable. After an error it still collects the other buckets'
 // acknowledgements. If the server stayed unavailable, rows that were not acknowledged may or may not be stored.
 func (w *Writer) Flush() error {
+	if err := w.routeGathered(); w.err == nil {
+		w.err = err
+	}
 	for _, b := range w.buckets {
 		if len(b.inFlight) > 0 {
 			if err := w.await(b, 0); w.err == nil {

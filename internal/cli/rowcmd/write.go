@@ -97,6 +97,7 @@ type writing struct {
 	created                string              // its name, if this run has created it
 	writer                 *tableclient.Writer // nil before the first row
 	stored                 int64
+	fromFiles              bool // no input can pause, as a pipe does
 	uncertain              bool // rows were in flight when the connection failed
 }
 
@@ -107,6 +108,7 @@ func (w *writing) prepare(ctx context.Context, name string, paths []string, decl
 	} else if len(paths) == 0 && slices.Contains(tablefile.Formats, formatName(topic)) && database != protocol.DefaultDatabase && fileExists(name) {
 		return nil, cli.Usagef(w.Command, "the table comes before the file, as in 'tidemark write TABLE %s'", name)
 	}
+	w.fromFiles = len(paths) > 0 && !slices.ContainsFunc(paths, mayPause)
 	table, err := w.client.DescribeTable(ctx, name)
 	switch {
 	case err == nil:
@@ -172,6 +174,11 @@ func (w *writing) createMissing(ctx context.Context, planned *protocol.Table) er
 	w.meter.erase()
 	w.Printf("created %s\n", render.Text(planned.Name))
 	return tablecmd.PrintSchema(w.OutOrStdout(), table.Schema())
+}
+
+func mayPause(path string) bool {
+	info, err := os.Stat(path)
+	return err != nil || !info.Mode().IsRegular() && !info.IsDir()
 }
 
 func fileExists(path string) bool {
@@ -267,7 +274,7 @@ func (w *writing) openWriter(ctx context.Context, table *protocol.Table) (err er
 	if err := w.createMissing(ctx, table); err != nil {
 		return err
 	}
-	w.writer, err = w.client.NewWriter(ctx, table.Name, tableclient.WriterOptions{Delete: w.delete})
+	w.writer, err = w.client.NewWriter(ctx, table.Name, tableclient.WriterOptions{Delete: w.delete, Gather: w.fromFiles})
 	return err
 }
 

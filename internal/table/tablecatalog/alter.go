@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/tableschema"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -32,6 +34,8 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 	switch options, err = resolveOptions(options, next.Schema); {
 	case err != nil:
 		return nil, err
+	case !slices.Equal(t.PartitionColumns(), routing.PartitionColumns(options.PartitionBy, next.Schema)):
+		return nil, invalid("a column cannot be named like an entry of the partitioning %q", options.PartitionBy)
 	case options.Buckets < t.Buckets:
 		return nil, invalid("the table has %d buckets, and their number cannot shrink", t.Buckets)
 	case options.Buckets > t.Buckets && len(options.BucketKey) > 0:

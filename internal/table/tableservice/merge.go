@@ -1,10 +1,13 @@
 package tableservice
 
 import (
+	"fmt"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -20,7 +23,7 @@ func isSmall(m arrowbatch.Message) bool {
 
 // merging holds consecutive small batches of one schema version, which are sent as one.
 type merging struct {
-	parts       []arrow.RecordBatch
+	parts       []arrowbatch.Message
 	changes     []byte
 	rows, bytes int64
 	last        arrowbatch.Header
@@ -30,9 +33,9 @@ func (m *merging) takes(h arrowbatch.Header) bool {
 	return h.SchemaID == m.last.SchemaID && m.bytes < mergedBytes && m.rows < mergedRows
 }
 
-func (m *merging) add(b arrowbatch.Batch, rows arrow.RecordBatch, size int64) {
-	m.parts, m.changes = append(m.parts, rows), append(m.changes, b.Changes()...)
-	m.rows, m.bytes, m.last = m.rows+rows.NumRows(), m.bytes+size, b.Header()
+func (m *merging) add(b arrowbatch.Batch, projected arrowbatch.Message) {
+	m.parts, m.changes = append(m.parts, projected), append(m.changes, b.Changes()...)
+	m.rows, m.bytes, m.last = m.rows+projected.Rows, m.bytes+projected.DecodedSize(), b.Header()
 }
 
 // sendMerged sends the batches that were kept, and moves past them.
@@ -47,7 +50,11 @@ func (sc *scanner) sendMerged() error {
 		return err
 	}
 	first := sc.next
-	return arrowcast.ByID(p.result, sc.selected).Each(arrowbatch.Concatenate(p.result.Schema, m.parts), func(rows arrow.RecordBatch) error {
+	joined, err := arrowbatch.DecodeAll(p.result.Schema, m.parts)
+	if err != nil {
+		return fmt.Errorf("%w: bucket %s at or after offset %d: %w", tablet.ErrDataLoss, sc.ticket.Bucket, first, err)
+	}
+	return arrowcast.ByID(p.result, sc.selected).Each(joined, func(rows arrow.RecordBatch) error {
 		info := protocol.Batch{BaseOffset: sc.next, LastOffset: sc.next + rows.NumRows() - 1, CommitTimestamp: m.last.Timestamp, SchemaID: m.last.SchemaID}
 		if len(m.changes) > 0 {
 			info.Changes = m.changes[sc.next-first:][:rows.NumRows()]

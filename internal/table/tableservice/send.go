@@ -96,11 +96,7 @@ func (sc *scanner) sendBatch(b arrowbatch.Batch, to int64, alone bool) error {
 		}
 	}
 	if mergeable {
-		rows, err := m.DecodeTrusted(p.result.Schema)
-		if err != nil {
-			return cmp.Or(sc.sendMerged(), corrupt(err))
-		}
-		sc.merging.add(b, rows, m.DecodedSize())
+		sc.merging.add(b, m)
 		return nil
 	}
 	advance := func(rows int64) protocol.Batch {

@@ -1,0 +1,117 @@
+// Package hosttest runs the tablets of a single node over metadata and an object store in memory. Use it in a bubble of
+// testing/synctest.
+package hosttest
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/meta/metatest"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/mem"
+	"github.com/tidemark-io/tidemark/stream"
+)
+
+// NodeID is the id of the node.
+const NodeID = 1
+
+// Node is a running host and what it depends on. It is closed when the test ends.
+type Node struct {
+	Meta    *meta.Log
+	Catalog *tablecatalog.Catalog
+	Host    *tablethost.Host
+
+	t       *testing.T
+	member  *meta.Member
+	streams streams
+	clock   atomic.Int64 // ms since 1970
+	stop    func()
+}
+
+type streams struct {
+	engine  *stream.Engine
+	objects objstore.Store
+}
+
+func (s streams) Engine(context.Context) (*stream.Engine, error) { return s.engine, nil }
+func (s streams) Bucket(context.Context) (objstore.Store, error) { return s.objects, nil }
+
+// Start returns a node without tables whose metadata is at a level.
+func Start(t *testing.T, level meta.Level) *Node {
+	n := &Node{t: t, streams: streams{objects: mem.New()}}
+	n.clock.Store(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
+	var err error
+	n.Meta, err = meta.Open(t.Context(), metatest.NewMemory("test").Join(), meta.Options{Node: NodeID})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = n.Meta.Close() })
+	n.member, err = meta.Join(t.Context(), n.Meta, meta.MemberOptions{Node: NodeID, Announce: true, Tick: time.Minute})
+	require.NoError(t, err)
+	t.Cleanup(n.member.Close)
+	require.NoError(t, n.member.RaiseLevel(t.Context(), level))
+	config := stream.DefaultConfig()
+	config.WALBatchInterval = time.Millisecond
+	n.streams.engine, err = stream.Open(t.Context(), stream.Options{
+		Catalog: meta.NewCatalog(n.Meta), Node: NodeID, Cluster: "test", Incarnation: n.member.Incarnation(), Registered: n.member.Epoch(),
+		WAL: n.streams.objects, Data: n.streams.objects, Proof: time.Now, Config: config,
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, n.streams.engine.Close(context.Background())) })
+	n.Catalog = tablecatalog.New(n.Meta, func(context.Context) error { return nil })
+	n.startHost()
+	t.Cleanup(func() { n.stop() })
+	return n
+}
+
+func (n *Node) startHost() {
+	host := tablethost.New(tablethost.Options{
+		NodeID: NodeID, NodeEpoch: n.member.Epoch, Meta: n.Meta, Catalog: n.Catalog, Streams: n.streams, Standalone: true,
+		KVMemory: 64 << 20, Now: n.Now, Log: slog.New(slog.NewTextHandler(n.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	var following sync.WaitGroup
+	following.Go(func() {
+		for ctx.Err() == nil {
+			changed, view := n.Meta.Changes(), n.Meta.View()
+			_, _ = host.Reconcile(ctx, view), host.DestroyDropped(ctx, view) // the next change repeats them
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+	})
+	n.Host, n.stop = host, func() {
+		cancel()
+		following.Wait()
+		require.NoError(n.t, host.Close(context.Background()))
+	}
+}
+
+// Restart replaces Host, after a clean stop.
+func (n *Node) Restart() {
+	n.stop()
+	n.startHost()
+}
+
+// Now is the clock of commit times and retention. Only Pass and Jump move it.
+func (n *Node) Now() time.Time { return time.UnixMilli(n.clock.Load()) }
+
+// Jump moves the clock without running the host's timers.
+func (n *Node) Jump(d time.Duration) { n.clock.Add(d.Milliseconds()) }
+
+// Pass moves the clock, runs the host's timers for as long, and waits until it has nothing to do.
+func (n *Node) Pass(d time.Duration) {
+	n.Jump(d)
+	require.NoError(n.t, backoff.Sleep(n.t.Context(), d))
+	synctest.Wait()
+}

@@ -1,0 +1,78 @@
+package tableclient_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func TestWritersAndFollowersOutliveADroppedPartitionInACluster(t *testing.T) {
+	nodes := startCluster(t)
+	f, schema := nodes[0], "day int64, k int64"
+	f.create(schema, protocol.Options{Buckets: 3, PartitionBy: []string{"day"}, PrimaryKey: []string{"day", "k"}})
+	w, deleter := f.writer(tableclient.WriterOptions{}), f.writer(tableclient.WriterOptions{Delete: true})
+	require.NoError(t, errors.Join(w.Write(f.rows(schema, "[1,1] [1,2] [1,3] [2,1] [2,2]")), w.Flush()))
+	require.NoError(t, errors.Join(deleter.Write(f.rows(schema, "[2,2]")), deleter.Flush()))
+	follower := f.reader(tableclient.ReadOptions{Follow: true})
+	f.next(follower, 4)
+
+	require.NoError(t, nodes[1].DropPartition(f.ctx, "t", "day=1"))
+	require.NoError(t, nodes[2].DropPartition(f.ctx, "t", "day=2"))
+	require.Equal(t, `[1,1,"-D"] [1,2,"-D"] [1,3,"-D"] [2,1,"-D"]`, sorted(f.next(follower, 4)))
+	require.NoError(t, errors.Join(deleter.Write(f.rows(schema, "[2,1] [2,2]")), deleter.Close()))
+	require.EqualValues(t, 3, deleter.Acknowledged())
+	require.NoError(t, errors.Join(w.Write(f.rows(schema, "[1,2]")), w.Close()))
+	require.Equal(t, `[1,2,"+I"]`, f.next(follower, 1))
+
+	info, err := f.plain.GetFlightInfo(f.ctx, path("t"))
+	require.NoError(t, err)
+	require.Len(t, info.Endpoint, 3)
+	for _, e := range info.Endpoint {
+		require.Len(t, e.Location, 2)
+		require.NotEqual(t, e.Location[0].Uri, e.Location[1].Uri)
+	}
+}
+
+func TestAKeyedTableIsPartitionedByTheDayOfAKeyColumn(t *testing.T) {
+	f, schema := start(t), "ts timestamp, n int64"
+	for text, options := range map[string]protocol.Options{
+		"use hour(ts)":       {PartitionBy: []string{"ts"}},
+		"cannot be used":     {PartitionBy: []string{"day(n)"}},
+		"in the primary key": {PartitionBy: []string{"day(ts)"}, PrimaryKey: []string{"n"}},
+	} {
+		_, err := f.CreateTable(f.ctx, "t", arrowtest.Schema(schema), options)
+		requireStatus(t, err, codes.InvalidArgument, text)
+	}
+	f.create(schema, protocol.Options{PartitionBy: []string{"day(ts)"}, PrimaryKey: []string{"ts"}})
+	f.write(schema, `["2026-01-01T23:00:00",1] ["2026-01-02T00:00:00",2]`)
+	require.NoError(t, f.DropPartition(f.ctx, "t", "ts_day=2026-01-01"))
+	require.Equal(t, f.all(), f.lookup("ts timestamp", `["2026-01-01T23:00:00"] ["2026-01-02T00:00:00"]`))
+	require.Equal(t, "[2]", f.read(tableclient.ReadOptions{Columns: []string{"n"}}))
+
+	_, err := f.CreateTable(f.ctx, "log", arrowtest.Schema(schema), protocol.Options{PartitionBy: []string{"day(ts)"}})
+	require.NoError(t, err)
+	for _, change := range []protocol.Alteration{{Drop: []string{"ts"}}, {Rename: map[string]string{"n": "day(ts)"}}} {
+		_, err = f.AlterTable(f.ctx, "log", change)
+		requireStatus(t, err, codes.InvalidArgument, "partition")
+	}
+}
+
+func TestGatheredRowsMakeFewBatchesAndKeepTheirOrder(t *testing.T) {
+	f, schema := start(t), "day int64, n int64"
+	f.create(schema, protocol.Options{PartitionBy: []string{"day"}})
+	batches := 0
+	w := f.writer(tableclient.WriterOptions{Gather: true, OnAck: func(protocol.RoutedRows) { batches++ }})
+	for n := range 4 {
+		require.NoError(t, w.Write(f.rows(schema, fmt.Sprintf("[1,%d] [2,%[1]d]", n))))
+	}
+	require.NoError(t, w.Close())
+	require.Equal(t, 4, batches)
+	require.Equal(t, "[1,0] [1,1] [1,2] [1,3] [2,0] [2,1] [2,2] [2,3]", f.read(tableclient.ReadOptions{Merge: true}))
+}
