@@ -37,7 +37,7 @@ var layers = []struct{ name, packages string }{
 		internal/cluster/clusterstatus
 		internal/group/share/sharefetch
 		internal/security/...
-		internal/table/flightrpc`},
+		internal/table/flightlimit internal/table/flightrpc`},
 	{"logs", `
 		kafkalog/... partition/... stream/...
 		internal/table/kvtablet internal/table/tablet
