@@ -5,8 +5,8 @@ go 1.26.0
 replace github.com/tidemark-io/tidemark => ..
 
 require (
-	github.com/apache/arrow-go/v18 v18.8.0
 	github.com/IBM/sarama v1.61.1
+	github.com/apache/arrow-go/v18 v18.8.0
 	github.com/aws/aws-sdk-go-v2/credentials v1.20.9
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.114.3
 	github.com/segmentio/kafka-go v0.4.51
