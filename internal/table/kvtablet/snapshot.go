@@ -30,6 +30,8 @@ type manifest struct {
 	Purged int64 `json:"purged,omitempty"`
 	// Empty means that the bucket has no rows at Offset.
 	Empty bool `json:"empty,omitempty"`
+	// TombstonesExpireMs is when the last tombstone of an empty bucket stops counting, in ms since 1970.
+	TombstonesExpireMs int64 `json:"tombstones_expire_ms,omitempty"`
 }
 
 type file struct {
@@ -84,6 +86,8 @@ type StoredSnapshot struct {
 	// Offset is the first change that it does not reflect, and Empty says that the bucket had no rows there.
 	Offset int64
 	Empty  bool
+	// TombstonesExpireMs is the time, in ms since 1970, until which an empty bucket still keeps late rows deleted.
+	TombstonesExpireMs int64
 	// Bytes is what the next open downloads.
 	Bytes int64
 	// Purged is the offset below which no change has left a replaced row in it, see [Tablet.Purge].
@@ -97,7 +101,7 @@ func DescribeSnapshot(store tablet.Store, manifestKey string) StoredSnapshot {
 	if json.Unmarshal(text, &m) != nil || m.Offset == 0 {
 		return StoredSnapshot{Empty: true}
 	}
-	s := StoredSnapshot{Offset: m.Offset, Empty: m.Empty, Purged: m.Purged}
+	s := StoredSnapshot{Offset: m.Offset, Empty: m.Empty, TombstonesExpireMs: m.TombstonesExpireMs, Purged: m.Purged}
 	for _, f := range m.Files {
 		s.Bytes += f.Size
 	}
@@ -155,7 +159,7 @@ func (t *Tablet) snapshot(ctx context.Context) (err error) {
 	rows := t.db.NewSnapshot()
 	t.applying.Unlock()
 	err = t.iterate(rows, func(it *pebble.Iterator) error {
-		next.Empty = !it.First()
+		next.Empty, next.TombstonesExpireMs = t.onlyTombstones(it)
 		return nil
 	})
 	if err := cmp.Or(err, t.fail(rows.Close())); err != nil {

@@ -83,6 +83,19 @@ func (t *Tablet) expireTombstones(batch *pebble.Batch, u *update) error {
 	})
 }
 
+// onlyTombstones reports whether a bucket has no rows and, if so, when its last tombstone expires. No later delete may come
+// to sweep such a bucket, so its host removes it as a whole.
+func (t *Tablet) onlyTombstones(it *pebble.Iterator) (empty bool, expireMs int64) {
+	for ok := it.First(); ok; ok = it.Next() {
+		value := it.Value()
+		if !isTombstone(value) {
+			return false, 0
+		}
+		expireMs = max(expireMs, deletedAt(value)+t.o.Table.DeleteRetentionMs)
+	}
+	return true, expireMs
+}
+
 // randomKey is where the sweep begins, so that it reaches the last keys of a tablet that is reopened often.
 func (t *Tablet) randomKey() []byte {
 	levels, _ := t.db.SSTables() // without them it begins at the first key

@@ -154,6 +154,12 @@ func (h *Host) HasNoRows(id meta.BucketID, offset int64) bool {
 	return snapshot.Empty && snapshot.Offset == offset
 }
 
+// isDisposable is [Host.HasNoRows] for a bucket whose versioned deletes, if any, have expired too.
+func (h *Host) isDisposable(id meta.BucketID, offset int64) bool {
+	snapshot := kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id))
+	return snapshot.Empty && snapshot.Offset == offset && snapshot.TombstonesExpireMs < h.o.Now().UnixMilli()
+}
+
 // Peek returns a bucket that is open on this node, or else a channel that is closed when that may have changed. It
 // neither opens the bucket nor counts as its use.
 func (h *Host) Peek(id meta.BucketID) (*Bucket, <-chan struct{}) {

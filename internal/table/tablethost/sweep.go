@@ -216,7 +216,7 @@ func (h *Host) emptiedRows(view *meta.State, table *meta.Table, p *meta.Partitio
 		if s.Start < s.End {
 			return 0
 		}
-		if table.Kind == meta.PrimaryKeyTable && !h.HasNoRows(meta.BucketID{Table: table.ID, Partition: p.ID, Bucket: n}, s.End) {
+		if table.Kind == meta.PrimaryKeyTable && !h.isDisposable(meta.BucketID{Table: table.ID, Partition: p.ID, Bucket: n}, s.End) {
 			return 0
 		}
 		appended += s.End
