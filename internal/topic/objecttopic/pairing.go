@@ -54,6 +54,9 @@ func (h *Host) plan(view *meta.State) (commands []meta.Command) {
 				commands = append(commands, meta.DeleteTopic{ID: t.ID})
 			} else if total := changelogPartitions(table); count < total {
 				commands = append(commands, meta.CreatePartitions{ID: t.ID, Expected: count, Total: total})
+				if total == meta.MaxPartitions {
+					h.o.Env.Log.Warn("the changelog topic has reached the most partitions of a topic; read the changes of later buckets over Flight", "table", table.Name)
+				}
 			}
 		}
 	}
@@ -72,12 +75,17 @@ func (h *Host) plan(view *meta.State) (commands []meta.Command) {
 	return commands
 }
 
+// changelogPartitions returns the size of a table's topic: a partition for each bucket that it ever had, as far as a topic can.
 func changelogPartitions(table *meta.Table) int32 {
+	return int32(min(bucketsEver(table), meta.MaxPartitions))
+}
+
+func bucketsEver(table *meta.Table) int64 {
 	var last meta.PartitionID
 	for p := range table.Partitions() {
 		last = max(last, p.ID)
 	}
-	return int32(last+1) * table.Buckets
+	return int64(last+1) * int64(table.Buckets)
 }
 
 // nameIsFree reports whether the table's changelog can have a topic. It has the table's name, and so the table's ACLs.

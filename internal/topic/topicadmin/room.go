@@ -6,7 +6,9 @@ import (
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // partitionRoom counts the partitions being created, so that concurrent requests do not pass the limit together.
@@ -34,7 +36,7 @@ func (a *Admin) admitPartitions(topic string, count int32) (done func(), err err
 	r := &a.room
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	have := int(a.meta.View().PartitionCount()) + r.coming
+	have := limitedPartitions(a.meta.View()) + r.coming
 	if have+int(count) > limit {
 		a.env.Metrics.PartitionsRefused.Inc()
 		err := fmt.Errorf("%w: it has %d, %d more were requested, and max-partitions is %d",
@@ -48,4 +50,16 @@ func (a *Admin) admitPartitions(topic string, count int32) (done func(), err err
 		defer r.mu.Unlock()
 		r.coming -= int(count)
 	}, nil
+}
+
+// limitedPartitions counts the partitions to which max-partitions applies. Those of a table's changelog topic hold nothing of
+// their own and outlive the table's partitions, so they would use up any limit.
+func limitedPartitions(view *meta.State) int {
+	count := 0
+	for topic := range view.Topics() {
+		if storage, _ := topic.Config(topicconfig.StorageName); storage != string(topicconfig.StorageChangelog) {
+			count += int(topic.Partitions())
+		}
+	}
+	return count
 }
