@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/embedded"
 	"github.com/tidemark-io/tidemark/meta/etcd"
+	"github.com/tidemark-io/tidemark/topicconfig"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/overlay"
 )
@@ -325,6 +326,9 @@ func (d *dataDir) compare(s *meta.State) (missing, unknown []string, left []Left
 		found[p] = true
 	}
 	for topic := range s.Topics() {
+		if storage, set := topic.Config(topicconfig.StorageName); set && !topicconfig.Storage(storage).OnDisk() {
+			continue // its records are in the object store
+		}
 		for i := range topic.Partitions() {
 			if !found[logdir.Partition{Topic: topic.Name, Index: i}] {
 				missing = append(missing, fmt.Sprintf("%s-%d", topic.Name, i))
