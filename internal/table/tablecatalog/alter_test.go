@@ -113,6 +113,22 @@ func TestNewKindsOfChangeWaitForTheUpgradeOfEveryNode(t *testing.T) {
 	require.ErrorIs(t, err, meta.SchemaIncompatible)
 }
 
+func TestNewOptionsWaitForTheUpgradeOfEveryNode(t *testing.T) {
+	schema := arrowtest.Schema("k int64, ts timestamp")
+	for _, options := range []protocol.Options{
+		{PrimaryKey: []string{"k"}, VersionColumn: "ts", VersionedDeletes: true},
+		{PartitionBy: []string{"day(ts)"}},
+	} {
+		a := newAltered(t, meta.LevelTables, "k int8")
+		_, err := a.Create(t.Context(), "new.t", schema, options)
+		require.ErrorIs(t, err, meta.LevelTooLow)
+		require.ErrorIs(t, a.CheckDatabase("new"), ErrNotFound)
+		a.raise(meta.LevelRecovery)
+		_, err = a.Create(t.Context(), "new.t", schema, options)
+		require.NoError(t, err)
+	}
+}
+
 func TestAChangeThatWouldLoseValuesIsRefused(t *testing.T) {
 	const schema = "n int64, u struct<a int16, b struct<c bool>>"
 	a := newAltered(t, meta.LevelRecovery, schema)
