@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -24,6 +26,9 @@ func (w *Writer) refreshSchema(input *arrow.Schema) error {
 	return retry(w.ctx, w.options.RetryTimeout, func() error {
 		table, err := w.client.DescribeTable(w.ctx, w.table.Name)
 		if err == nil && table.ID == w.table.ID && table.Options.AddColumns && !w.options.Delete {
+			if path := arrowcast.Removed(w.table.Schema(), table.Schema(), input.Fields()...); path != "" {
+				return plain(status.Errorf(codes.Aborted, "column %q was renamed or dropped since this write began", path))
+			}
 			table, err = w.client.AddColumns(w.ctx, table.Name, input)
 		}
 		if err != nil {

@@ -141,6 +141,20 @@ func TestWritesAddColumnsOnlyWithTheOption(t *testing.T) {
 	})
 }
 
+func TestAnOpenWriterDoesNotAddARenamedColumnAgain(t *testing.T) {
+	for old, renamed := range map[string]string{"a": "b", "l.x": "z"} {
+		f := start(t)
+		const schema = "a int64, l list<struct<x int64, y int64>>"
+		f.create(schema, protocol.Options{AddColumns: true})
+		w := f.writer(tableclient.WriterOptions{})
+		f.alter(protocol.Alteration{Rename: map[string]string{old: renamed}})
+		require.NoError(t, w.Write(f.rows(schema, `[1,[{"x":2,"y":3}]]`)))
+		requireStatus(t, w.Write(f.rows(schema+", more bool", `[4,[{"x":5,"y":6}],true]`)), codes.Aborted, fmt.Sprintf("%q was renamed", old))
+		require.EqualValues(t, 1, w.Acknowledged())
+		require.NotContains(t, f.schemaText(), "more")
+	}
+}
+
 func TestConcurrentWritersEachAddTheirColumn(t *testing.T) {
 	f := start(t)
 	f.create("k int64", protocol.Options{AddColumns: true})

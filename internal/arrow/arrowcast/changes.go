@@ -83,3 +83,33 @@ func (v Version) eachUnit(id int32, t arrow.DataType, visit func(int32, arrow.Ti
 		v.eachUnit(child, children[i].Type, visit)
 	}
 }
+
+// Removed returns the path of the first column or struct field of input that before has and after lacks, or "". Adding it for
+// a writer that knew before would undo a drop, or split the values of a renamed column between two.
+func Removed(before, after *arrow.Schema, input ...arrow.Field) string {
+	return removed(arrow.StructOf(before.Fields()...), arrow.StructOf(after.Fields()...), arrow.StructOf(PlainSchema(arrow.NewSchema(input, nil)).Fields()...), "")
+}
+
+func removed(before, after, input arrow.DataType, prefix string) string {
+	if !sameKind(input, before) || !sameKind(input, after) {
+		return ""
+	}
+	old, kept := Children(before), Children(after)
+	for i, f := range Children(input) {
+		was, is, within := i, i, prefix
+		if input.ID() == arrow.STRUCT {
+			named := func(c arrow.Field) bool { return sameName(c, f) }
+			was, is, within = slices.IndexFunc(old, named), slices.IndexFunc(kept, named), prefix+f.Name+"."
+		}
+		if was < 0 {
+			continue
+		}
+		if is < 0 {
+			return prefix + f.Name
+		}
+		if path := removed(old[was].Type, kept[is].Type, f.Type, within); path != "" {
+			return path
+		}
+	}
+	return ""
+}

@@ -50,6 +50,7 @@ type Profile struct {
 	classes      class
 	depth        int
 	hasValues    bool
+	hasStrings   bool // of JSON
 	nonFinite    bool
 	signed       bool // a non-finite value has a sign
 	wordLike     bool // one could be a word: INF, Infinity, NAN
@@ -81,6 +82,7 @@ func (p *Profile) Add(v Value, line int64) {
 		return
 	}
 	p.hasValues = p.hasValues || v.Text != ""
+	p.hasStrings = p.hasStrings || v.Kind == String
 	before := p.classes
 	p.classes |= p.classify(v, line)
 	if before != 0 && p.classes != before {
@@ -267,6 +269,7 @@ func (p *Profile) Type(style Style) arrow.DataType {
 	case c == 0 && p.wordLike && !p.signed: // without a number beside it, INF is a log level or a code
 	case c == classNumber || c == 0 && p.nonFinite:
 		return p.point.dataType(p.nonFinite)
+	case c == 0 && p.hasStrings && style.KeepStrings:
 	case c == 0:
 		return arrow.Null
 	case p.nonFinite || p.times.nanos && p.times.distant:

@@ -97,6 +97,8 @@ type Style struct {
 	Epoch time.Duration
 	// IgnoreExtra leaves out the keys of an object that its struct lacks, instead of refusing them.
 	IgnoreExtra bool
+	// KeepStrings infers string instead of null for JSON strings such as "" and "NA", which a null column would not keep.
+	KeepStrings bool
 }
 
 // Errors for values that an incomplete Style leaves open.

@@ -14,7 +14,7 @@ import (
 
 // read is the second pass over a text file.
 func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error) error {
-	bound, err := bind(f, target, f.opts)
+	bound, err := bind(f, target, f.in.bindOptions(f.opts))
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 			}
 			if at := positions[i]; at >= 0 {
 				row[at] = v
-			} else if strings.TrimSpace(v.Text) != "" && !f.opts.IgnoreExtra && (i > 0 || !numbered) {
+			} else if (v.Kind == arrowtext.String && f.opts.Grow || strings.TrimSpace(v.Text) != "") && !f.opts.IgnoreExtra && (i > 0 || !numbered) {
 				return fmt.Errorf("line %d: %w", line, extraColumn(rows.columns()[i], known))
 			}
 		}

@@ -145,7 +145,7 @@ func (f *File) fields() []arrow.Field {
 
 // check returns the error of Read that does not depend on the rows.
 func (f *File) check(target *arrow.Schema) error {
-	if _, err := bind(f.reader, target, f.opts); err != nil {
+	if _, err := bind(f.reader, target, f.in.bindOptions(f.opts)); err != nil {
 		return err
 	}
 	known := names(target.Fields())
@@ -212,7 +212,9 @@ func (f *File) Read(target *arrow.Schema, emit func(arrow.RecordBatch) error) er
 		return fmt.Errorf("%s: %w", f.in.name, err)
 	}
 	defer func() { _ = f.in.file.release() }() // it was only read
-	f.noteIgnored(target)
+	if !f.Resumable() {
+		f.noteIgnored(target)
+	}
 	f.in.changes = newChangeRules(target, f.opts.Key)
 	var emitErr error
 	err := f.readWithAdded(target, func(rows arrow.RecordBatch) error {

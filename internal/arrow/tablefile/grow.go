@@ -45,6 +45,13 @@ func (f *File) Columns(table *arrow.Schema) *arrow.Schema {
 // types of that row, and the next Read starts with it.
 func (f *File) Resumable() bool { return f.in.held != nil }
 
+// bindOptions returns the options for matching columns. A pipe that resumes may have had columns that its table has lost since,
+// so only a value for one of them is an error.
+func (in *input) bindOptions(opts Options) Options {
+	opts.IgnoreExtra = opts.IgnoreExtra || in.held != nil
+	return opts
+}
+
 // heldRow is a row that was read and not converted. Its values are valid until the next one is read.
 type heldRow struct {
 	rows   rowSource
@@ -65,6 +72,7 @@ func (f *textFile) hold(rows rowSource, values []arrowtext.Value, line int64) {
 			p.Add(values[i], line)
 		}
 		c.style = overlay(overlay(f.opts.Style, c.style), p.Style())
+		c.style.KeepStrings = f.opts.Grow
 		c.Type = p.Type(c.style)
 	}
 }

@@ -112,6 +112,9 @@ func (s sample) namedHeader(known []string) (index, matches int) {
 // guessHeader returns the first record that is not a title or description. In doubt it is the first record, because an
 // error about field counts is better than a lost row.
 func (s sample) guessHeader() int {
+	if s.hasUnnamedIndex() {
+		return 0
+	}
 	full := 0
 	for _, r := range s.records {
 		if len(r.fields) == s.width {
@@ -146,6 +149,20 @@ func (s sample) guessHeader() int {
 		return 1
 	}
 	return 0
+}
+
+// hasUnnamedIndex reports whether the first record is the header that pandas writes for an index of several levels without
+// names. Unlike a centred title it reaches the last column, and has a first row number right below it.
+func (s sample) hasUnnamedIndex() bool {
+	if len(s.records) < 2 {
+		return false
+	}
+	header, row := s.records[0], s.records[1]
+	levels := slices.IndexFunc(header.fields, func(f field) bool { return !f.empty() })
+	if levels < 2 || levels+header.filled != s.width || len(header.fields) != s.width || len(row.fields) != s.width || header.next != row.line {
+		return false
+	}
+	return slices.ContainsFunc(row.texts()[:levels], func(text string) bool { return text == "0" || text == "1" })
 }
 
 func (r sampled) isProse() bool { return strings.ContainsAny(r.fields[0].text, " #") }

@@ -14,6 +14,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
+	"github.com/apache/arrow-go/v18/parquet/schema"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 )
@@ -63,6 +64,11 @@ func (f *typedFile) openParquet() error {
 	}
 	for _, name := range p.footer.unknown {
 		f.opts.Note(fmt.Sprintf("column %s has a logical type that arrow-go does not know, and is read as it is stored", arrowtext.Quote(name)))
+	}
+	for i := range p.footer.Schema.NumColumns() {
+		if c := p.footer.Schema.Column(i); c.ConvertedType() == schema.ConvertedTypes.Interval {
+			f.opts.Note(fmt.Sprintf("column %s is an INTERVAL, and is read as its 12 bytes: months, days and milliseconds", arrowtext.Quote(c.Path())))
+		}
 	}
 	int96 := map[int]int96Column{}
 	for _, leaf := range p.footer.int96 {

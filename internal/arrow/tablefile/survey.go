@@ -190,6 +190,7 @@ func (f *textFile) settle() error {
 		c.filler = c.filler && !p.HasValues()
 		c.style = overlay(overlay(f.opts.Style, p.Style()), common)
 		c.style.Decimal = cmp.Or(c.style.Decimal, f.usualDecimal(p.AmbiguousNumber.Text))
+		c.style.KeepStrings = f.opts.Grow
 		if !p.Declared {
 			if c.Type = p.Type(c.style); !f.opts.Infer && !f.opts.Grow {
 				continue

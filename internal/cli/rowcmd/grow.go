@@ -3,6 +3,7 @@ package rowcmd
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -40,6 +41,7 @@ func (w *writing) refresh(ctx context.Context, table *protocol.Table) bool {
 	if err != nil || current.ID != table.ID || current.Schema().Equal(table.Schema()) { // the row's own error says more
 		return false
 	}
+	w.earlier = append(w.earlier, table.Schema())
 	table.Schemas = current.Schemas
 	return true
 }
@@ -54,6 +56,10 @@ func (w *writing) addColumns(ctx context.Context, table *protocol.Table, files .
 	var input []arrow.Field
 	for _, file := range files {
 		input = arrowtext.UnifyFields(input, file.Columns(extended(table.Schema(), input)).Fields())
+	}
+	input, err := w.withoutRemoved(table, input)
+	if err != nil {
+		return false, err
 	}
 	changed, added := arrowcast.Additions(table.Schema(), arrow.NewSchema(input, nil))
 	if len(changed)+len(added) == 0 {
@@ -71,6 +77,24 @@ func (w *writing) addColumns(ctx context.Context, table *protocol.Table, files .
 	w.meter.erase()
 	w.PrintErrf("%s %s %s\n", render.Text(table.Name), did, render.Text(arrowtext.FormatFields(slices.Concat(changed, added))))
 	return true, nil
+}
+
+// withoutRemoved keeps a pipe from adding again what was renamed or dropped while it ran. It leaves out such a column if it has no
+// value, and refuses it otherwise.
+func (w *writing) withoutRemoved(table *protocol.Table, input []arrow.Field) ([]arrow.Field, error) {
+	var kept []arrow.Field
+	for _, f := range input {
+		path := ""
+		for _, before := range w.earlier {
+			path = cmp.Or(path, arrowcast.Removed(before, table.Schema(), f))
+		}
+		if path == "" {
+			kept = append(kept, f)
+		} else if f.Type.ID() != arrow.NULL {
+			return nil, fmt.Errorf("column %q was renamed or dropped since this write began", path)
+		}
+	}
+	return kept, nil
 }
 
 // extended returns the schema that a table gets for some input.

@@ -22,6 +22,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/tablecmd"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -93,6 +94,7 @@ type writing struct {
 	meter                  *meter
 	epoch                  bool                // --epoch was given
 	grow                   bool                // the input may add columns to the table
+	earlier                []*arrow.Schema     // that the table has had during this run
 	missing                bool                // the table is still to be created
 	created                string              // its name, if this run has created it
 	writer                 *tableclient.Writer // nil before the first row
@@ -137,8 +139,12 @@ func (w *writing) prepare(ctx context.Context, name string, paths []string, decl
 	if err != nil {
 		return nil, err
 	}
+	options, err := tablecatalog.ResolveOptions(w.definition.Options(), schema)
+	if err != nil {
+		return nil, err
+	}
 	w.missing = true
-	table = &protocol.Table{Name: name, Options: w.definition.Options(), Schemas: []protocol.Schema{{Schema: schema}}}
+	table = &protocol.Table{Name: name, Options: options, Schemas: []protocol.Schema{{Schema: schema}}}
 	if w.dryRun {
 		return table, tablecmd.PrintSchema(w.OutOrStdout(), schema)
 	}
@@ -252,6 +258,11 @@ func (w *writing) writeFile(ctx context.Context, table *protocol.Table, file *ta
 		}
 		if err := checkSums(table.Options, rows); err != nil {
 			return err
+		}
+		if w.missing && w.meter.rows == 0 {
+			if err := checkFirstRows(table, rows); err != nil {
+				return err
+			}
 		}
 		w.meter.add(rows.NumRows())
 		if w.dryRun {

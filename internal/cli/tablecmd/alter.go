@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
@@ -74,6 +75,18 @@ when its type changes; to let it take nulls, give its present type without 'not 
 		if err != nil {
 			return err
 		}
+		if change.Add.Schema != nil {
+			for _, f := range change.Add.Fields() {
+				if parent, _, dotted := strings.Cut(f.Name, "."); dotted && isNested(table.Schema(), parent) {
+					c.PrintErrf("%q is a new column, not a field of %q; to add a field, drop it and --widen %[2]q with the whole new type\n", f.Name, parent)
+				}
+			}
+		}
 		return c.printTable(table, nil)
 	})
+}
+
+func isNested(schema *arrow.Schema, column string) bool {
+	fields, found := schema.FieldsByName(column)
+	return found && arrow.IsNested(fields[0].Type.ID())
 }

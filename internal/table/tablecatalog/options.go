@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/meta"
@@ -46,6 +47,11 @@ func decodeOptions(text []byte) (protocol.Options, error) {
 		err = fmt.Errorf("options of version %d, this build reads %d", stored.Version, optionsVersion)
 	}
 	return stored.Options, err
+}
+
+// ResolveOptions returns the options that a new table would get, or the [ErrInvalid] that [Catalog.Create] would return for them.
+func ResolveOptions(o protocol.Options, schema *arrow.Schema) (protocol.Options, error) {
+	return resolveOptions(o, arrowcast.PlainSchema(schema))
 }
 
 // resolveOptions checks options against a schema and fills in their defaults.

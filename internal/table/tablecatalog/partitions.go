@@ -29,7 +29,11 @@ func checkPartitioning(schema *arrow.Schema, partitionBy []string) error {
 		if columns, _ := schema.FieldsByName(text); len(columns) > 0 && columns[0].Type.ID() == arrow.TIMESTAMP {
 			return invalid("column %q of type %s cannot be used for partitioning; use hour(%[1]s), day(%[1]s) or month(%[1]s)", text, columns[0].Type)
 		}
-		if err := checkColumns(schema, "partitioning", field.Accepts, field.Column); err != nil {
+		use := "partitioning"
+		if field.Period != "" {
+			use += " by " + field.Period
+		}
+		if err := checkColumns(schema, use, field.Accepts, field.Column); err != nil {
 			return err
 		}
 		if slices.Contains(names, field.Name()) {
