@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 )
 
 // Switch is a setting with a few possible words that can be changed while the node runs. Get and Set are safe for
@@ -54,7 +56,7 @@ func putSwitch(s *Switch, name string, log *slog.Logger) http.Handler {
 		was := s.Get()
 		s.Set(wanted)
 		if log != nil {
-			log.Info(name+" changed", "from", was, "to", wanted, "user", userOf(r))
+			auditlog.Write(log, name+" changed", "from", was, "to", wanted, "user", userOf(r))
 		}
 		answer(w, http.StatusOK, switchAnswer{wanted})
 	})

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 )
 
@@ -58,7 +59,7 @@ func Broker(registry prometheus.Registerer, log *slog.Logger) broker.Events {
 				"key", e.Key, "version", e.Version, "bytes", e.Bytes, "error", e.Err)
 		},
 		AdminAction: func(e broker.AdminAction) {
-			log.Info("admin action", "action", e.Action, "name", e.Name, "detail", e.Detail, "user", e.User, "client", e.Remote)
+			auditlog.Write(log, "admin action", "action", e.Action, "name", e.Name, "detail", e.Detail, "user", e.User, "client", e.Remote)
 		},
 		Panicked: func(e broker.Panicked) {
 			panics.Inc()

@@ -120,6 +120,6 @@ func (r *request) produce() (any, error) {
 	if err := producer.ProduceSync(r.ctx, record).FirstErr(); err != nil {
 		return nil, err
 	}
-	r.audit("produce")
+	r.audit("produce", fmt.Sprintf("partition %d offset %d", record.Partition, record.Offset))
 	return object{"partition": record.Partition, "offset": record.Offset}, nil
 }

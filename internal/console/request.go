@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
@@ -138,8 +139,11 @@ func (r *request) confirmed() error {
 	return nil
 }
 
-func (r *request) audit(action string) {
-	r.log.Info("console action", "action", action, "name", r.name, "user", r.session.UserName(), "client", r.http.RemoteAddr)
+// audit logs an authorized action. One that can lose data is logged whatever its outcome: a browser that hangs up, or a timeout,
+// hides the outcome but does not stop the action.
+func (r *request) audit(action, detail string) {
+	auditlog.Write(r.log, "console action", "action", action, "name", r.name, "detail", detail,
+		"user", r.session.UserName(), "client", r.http.RemoteAddr)
 }
 
 // tolerate turns a failure into a warning: a view is needed most when a part of the cluster is down.

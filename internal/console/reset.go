@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -53,6 +54,7 @@ func (r *request) resetGroup() (any, error) {
 	for _, m := range moves {
 		offsets.AddOffset(body.Topic, m.Partition, m.To, -1)
 	}
+	r.audit("reset group", fmt.Sprintf("%d partitions of %s to %s", len(moves), body.Topic, body.To))
 	if g.Type == "share" {
 		altered, alterErr := r.admin.AlterShareGroupOffsets(r.ctx, r.name, offsets)
 		err = cmp.Or(alterErr, altered.Error())
@@ -62,7 +64,6 @@ func (r *request) resetGroup() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.audit("reset group")
 	return object{"moves": moves, "applied": true}, nil
 }
 

@@ -141,7 +141,7 @@ func (r *request) createTopic() (any, error) {
 	if err != nil {
 		return nil, explained(err, created.ErrMessage)
 	}
-	r.audit("create topic")
+	r.audit("create topic", "")
 	return object{"name": r.name, "partitions": created.NumPartitions}, nil
 }
 
@@ -149,11 +149,11 @@ func (r *request) deleteTopic() (any, error) {
 	if err := r.confirmed(); err != nil {
 		return nil, err
 	}
+	r.audit("delete topic", "")
 	deleted, err := r.admin.DeleteTopic(r.ctx, r.name)
 	if err = cmp.Or(err, deleted.Err); err != nil {
 		return nil, explained(err, deleted.ErrMessage)
 	}
-	r.audit("delete topic")
 	return object{"name": r.name}, nil
 }
 
@@ -196,12 +196,29 @@ func (r *request) alterSettings() (any, error) {
 	}
 	all, err := r.admin.AlterTopicConfigs(r.ctx, changes, r.name)
 	altered, missing := all.On(r.name, nil)
-	if err = cmp.Or(err, missing, altered.Err); err != nil {
+	err = cmp.Or(err, missing, altered.Err)
+	r.audit("configure topic", describeChanges(changes, err == nil))
+	if err != nil {
 		return nil, explained(err, altered.ErrMessage)
 	}
-	r.audit("configure topic")
 	if !r.session.Allowed(auth.DescribeConfigs, auth.Topic(r.name)) {
 		return object{"settings": []object{}}, nil
 	}
 	return r.getSettings()
+}
+
+// describeChanges shows values only if they were accepted, because a refused one may be a secret typed into the wrong field.
+func describeChanges(changes []kadm.AlterConfig, accepted bool) string {
+	var words []string
+	for _, c := range sorted(changes, func(c kadm.AlterConfig) string { return c.Name }) {
+		switch {
+		case !accepted:
+			words = append(words, c.Name)
+		case c.Value == nil:
+			words = append(words, c.Name+" unset")
+		default:
+			words = append(words, c.Name+"="+*c.Value)
+		}
+	}
+	return strings.Join(words, " ")
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 )
 
 // NewLogger creates the server's logger, and the level that can be changed while the server runs.
@@ -16,7 +17,7 @@ func NewLogger(w io.Writer, server config.Server) (*slog.Logger, *slog.LevelVar,
 	}
 	options := &slog.HandlerOptions{Level: level}
 	if server.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(w, options)), level, nil
+		return slog.New(auditlog.Keep(slog.NewJSONHandler(w, options))), level, nil
 	}
-	return slog.New(slog.NewTextHandler(w, options)), level, nil
+	return slog.New(auditlog.Keep(slog.NewTextHandler(w, options))), level, nil
 }

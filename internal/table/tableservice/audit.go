@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -21,7 +22,7 @@ func (s *Service) audit(ctx context.Context, action, name, detail string) {
 	if session != nil {
 		log = log.With("client", session.Host)
 	}
-	log.Info("admin action", "action", action, "name", name, "detail", detail, "user", session.UserName())
+	auditlog.Write(log, "admin action", "action", action, "name", name, "detail", detail, "user", session.UserName())
 }
 
 // describeAlteration returns the JSON document of an alteration, with the names of columns in place of encoded schemas.

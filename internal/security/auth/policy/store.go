@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/quota"
 	"github.com/tidemark-io/tidemark/meta"
@@ -208,21 +209,21 @@ func (s *Store) commit(ctx context.Context, b batch) error {
 
 func audit(log *slog.Logger, c auth.Change) {
 	for _, a := range c.CreateACLs {
-		log.Info("ACL created", "acl", a.String())
+		auditlog.Write(log, "ACL created", "acl", a.String())
 	}
 	for _, a := range c.DeleteACLs {
-		log.Info("ACL deleted", "acl", a.String())
+		auditlog.Write(log, "ACL deleted", "acl", a.String())
 	}
 	for _, v := range c.SetCredentials {
-		log.Info("credential set", "user", v.User, "mechanism", v.Mechanism.String())
+		auditlog.Write(log, "credential set", "user", v.User, "mechanism", v.Mechanism.String())
 	}
 	for _, id := range c.DeleteCredentials {
-		log.Info("credential deleted", "user", id.User, "mechanism", id.Mechanism.String())
+		auditlog.Write(log, "credential deleted", "user", id.User, "mechanism", id.Mechanism.String())
 	}
 	for _, user := range c.SuperUsers {
-		log.Info("super user added", "user", user)
+		auditlog.Write(log, "super user added", "user", user)
 	}
 	for _, q := range c.Quotas {
-		log.Info("quota changed", "entity", q.Entity.String(), "quota", q.Kind.String(), "limit", q.Limit)
+		auditlog.Write(log, "quota changed", "entity", q.Entity.String(), "quota", q.Kind.String(), "limit", q.Limit)
 	}
 }
