@@ -227,8 +227,8 @@ func (f *fetchAnswer) write(w *answerWriter) error {
 	if !ready && f.mayWait && f.code == codeNone {
 		f.park(w)
 		f.release()
-		if f.client.Deleted() {
-			return &hangUp{ClosedUnauthenticated, f.client.Check()}
+		if err := f.client.CheckRevoked(); err != nil {
+			return &hangUp{ClosedUnauthenticated, err}
 		}
 		f.authorize() // ACLs may have changed during the wait
 		f.readAll()

@@ -21,7 +21,9 @@ type Gate struct {
 	options  *Options
 	kind     Kind
 	protocol auth.Protocol
-	guesses  guessLimiter
+
+	guesses    guessLimiter
+	handshakes handshakeLimiter
 }
 
 // Gate returns the gate of a listener whose protocol is in [Options.Listeners].
@@ -38,7 +40,9 @@ func (g *Gate) EnforcesACLs() bool { return g.options.enforces(g.protocol) }
 // String says who may enter.
 func (g *Gate) String() string { return g.options.Describe(g.kind, g.protocol) }
 
+// session returns the session of a user who has just logged in.
 func (g *Gate) session(user string, host netip.Addr, expires time.Time) *auth.Session {
+	g.handshakes.loggedIn(host)
 	s := &auth.Session{Principal: auth.User(user), Host: host, Expires: expires}
 	if g.EnforcesACLs() {
 		s.Authorizer = g.service.authorizer

@@ -64,7 +64,11 @@ func (g *Gate) negotiate(nc *peekedConn, host netip.Addr) (net.Conn, *auth.Sessi
 	return conn, session, err
 }
 
+// tlsConfig runs before the expensive part of a handshake, and waits for the limit on those.
 func (g *Gate) tlsConfig(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	if err := g.handshakes.wait(hello.Context(), auth.HostOf(hello.Conn.RemoteAddr())); err != nil {
+		return nil, err
+	}
 	if g.kind != HTTP && slices.Contains(hello.SupportedProtos, nodeProtocol) {
 		return g.service.nodeTLSConfig(anyNode), nil
 	}
@@ -96,6 +100,7 @@ func (g *Gate) tlsConfig(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 func (g *Gate) connectionSession(state *tls.ConnectionState, host netip.Addr) (*auth.Session, error) {
 	switch {
 	case state != nil && state.NegotiatedProtocol == nodeProtocol:
+		g.handshakes.loggedIn(host)
 		return &auth.Session{Principal: "Node:" + state.PeerCertificates[0].Subject.CommonName, Host: host, Node: true}, nil
 	case state != nil && len(state.VerifiedChains) > 0:
 		user, err := g.service.mapping.User(certs.Subject(state.PeerCertificates[0]))

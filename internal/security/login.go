@@ -17,7 +17,14 @@ type login struct {
 	// deleted watches the stored user whose credentials are checked. It is set before they are read, so that the old password
 	// cannot open a session of a new user of the same name.
 	deleted func() bool
+	// withdrawn watches the key that signed an accepted OAuth token.
+	withdrawn func() bool
 }
+
+var (
+	errUserDeleted  = errors.New("the user was deleted")
+	errKeyWithdrawn = errors.New("the issuer has withdrawn the key of the token")
+)
 
 // Credential implements sasl.Verifier.
 func (l *login) Credential(id auth.CredentialID) auth.Credential {
@@ -42,8 +49,9 @@ func (l *login) VerifyPassword(ctx context.Context, user, password string) error
 
 // VerifyToken implements sasl.Verifier.
 func (l *login) VerifyToken(ctx context.Context, token string) (user string, expires time.Time, err error) {
-	user, expires, err = l.gate.service.verifier.VerifyToken(ctx, token)
-	return user, expires, l.delayRefusal(ctx, err)
+	grant, err := l.gate.service.verifier.VerifyToken(ctx, token)
+	l.withdrawn = grant.Withdrawn
+	return grant.User, grant.Expires, l.delayRefusal(ctx, err)
 }
 
 func (l *login) verifySessionToken(ctx context.Context, token string) (user string, expires time.Time, err error) {
@@ -63,9 +71,19 @@ func (l *login) delayRefusal(ctx context.Context, err error) error {
 	return err
 }
 
-// session returns the session of a user whose credentials were accepted. That of a stored user ends when the user is deleted.
+// session returns the session of a user whose credentials were accepted.
 func (l *login) session(user string, expires time.Time) *auth.Session {
 	s := l.gate.session(user, l.host, expires)
-	s.Revoked = l.deleted
+	s.Revoked = l.revoked
 	return s
+}
+
+func (l *login) revoked() error {
+	switch {
+	case l.deleted != nil && l.deleted():
+		return errUserDeleted
+	case l.withdrawn != nil && l.withdrawn():
+		return errKeyWithdrawn
+	}
+	return nil
 }

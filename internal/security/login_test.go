@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -128,4 +130,24 @@ func TestOAuthBearerTakesEitherHeaderWithoutChannelBinding(t *testing.T) {
 		_, session, _ := f.Gate(security.Kafka, auth.SASLSSL).Login(sasl.OAuthBearer, remote)(t.Context(), []byte(message))
 		require.Equal(t, accepted, session != nil, header)
 	}
+}
+
+func TestASessionEndsWhenTheKeyOfItsTokenIsWithdrawn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := securitytest.New(t)
+		session, err := f.Gate(security.Flight, auth.SASLSSL).Authenticate(t.Context(), auth.Nobody(), remote, "Bearer "+f.Issuer.Token("svc", nil))
+		require.NoError(t, err)
+		checkAfterPublishing := func(jwks string) error {
+			require.NoError(t, os.WriteFile(strings.TrimPrefix(f.Issuer.Config.JWKSURL, "file://"), []byte(jwks), 0o600))
+			<-time.After(5 * time.Minute)
+			_ = session.Check() // starts the fetch
+			synctest.Wait()
+			return session.Check()
+		}
+		require.NoError(t, checkAfterPublishing(string(f.Issuer.JWKS)))
+		require.NoError(t, checkAfterPublishing("the issuer is down"))
+		err = checkAfterPublishing(`{"keys":[]}`)
+		require.ErrorIs(t, err, auth.ErrSessionEnded)
+		require.ErrorContains(t, err, "withdrawn")
+	})
 }

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"runtime"
 	"sync"
-	"time"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/auth/oauth"
@@ -97,10 +96,10 @@ func (v *verifier) VerifyPassword(ctx context.Context, user, password string) er
 	return sasl.ErrInvalidCredentials
 }
 
-// VerifyToken returns the user and the expiry of an OAuth access token.
-func (v *verifier) VerifyToken(ctx context.Context, token string) (string, time.Time, error) {
+// VerifyToken returns the grant of an OAuth access token.
+func (v *verifier) VerifyToken(ctx context.Context, token string) (oauth.Grant, error) {
 	if v.oauth == nil {
-		return "", time.Time{}, errors.New("the token was not issued by this cluster")
+		return oauth.Grant{}, errors.New("the token was not issued by this cluster")
 	}
 	return v.oauth.Verify(ctx, token)
 }

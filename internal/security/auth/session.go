@@ -26,10 +26,10 @@ type Authorizer struct {
 type Session struct {
 	Principal  string
 	Host       netip.Addr
-	Node       bool        // another node of the cluster: exempt from quotas
-	Expires    time.Time   // zero: never
-	Revoked    func() bool // reports that the user was deleted; may be nil
-	Authorizer *Authorizer // nil: ACLs do not apply
+	Node       bool         // another node of the cluster: exempt from quotas
+	Expires    time.Time    // zero: never
+	Revoked    func() error // says why the credentials were revoked, if they were; may be nil
+	Authorizer *Authorizer  // nil: ACLs do not apply
 }
 
 // Nobody returns a session without any right.
@@ -49,18 +49,22 @@ var ErrSessionEnded = errors.New("the session has ended")
 
 // Check returns an error once the client must authenticate again.
 func (s *Session) Check() error {
-	switch {
-	case s == nil:
-	case !s.Expires.IsZero() && time.Now().After(s.Expires):
+	if s != nil && !s.Expires.IsZero() && time.Now().After(s.Expires) {
 		return fmt.Errorf("%w: it expired", ErrSessionEnded)
-	case s.Deleted():
-		return fmt.Errorf("%w: the user was deleted", ErrSessionEnded)
+	}
+	return s.CheckRevoked()
+}
+
+// CheckRevoked is [Session.Check] without the expiry: it fails once the user is deleted, or the key of the token withdrawn.
+func (s *Session) CheckRevoked() error {
+	if s == nil || s.Revoked == nil {
+		return nil
+	}
+	if cause := s.Revoked(); cause != nil {
+		return fmt.Errorf("%w: %w", ErrSessionEnded, cause)
 	}
 	return nil
 }
-
-// Deleted reports whether the session's user was deleted since the login.
-func (s *Session) Deleted() bool { return s != nil && s.Revoked != nil && s.Revoked() }
 
 // UserName returns the principal without its type.
 func (s *Session) UserName() string {

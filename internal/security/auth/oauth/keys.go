@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"context"
+	"crypto"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -30,15 +32,21 @@ const (
 
 var errNoKeys = fmt.Errorf("%w: the server cannot fetch the issuer's keys", auth.ErrUnavailable)
 
+// signingKey is a public key of the issuer.
+type signingKey struct {
+	jose.JSONWebKey
+	thumbprint string // identifies it across fetches, even if its id is missing or used again
+}
+
 // keySet caches the issuer's keys. While they cannot be fetched, the last ones stay in use. A well-formed set replaces them,
 // also if it is empty: that is how an issuer withdraws its only key.
 type keySet struct {
 	location *url.URL
 	log      *slog.Logger
-	current  atomic.Pointer[[]jose.JSONWebKey]
+	current  atomic.Pointer[[]signingKey]
+	tried    atomic.Pointer[time.Time] // when the last fetch ended; nil before the first
 
-	fetching chan struct{} // a lock of the following fields, for which a caller can stop waiting
-	tried    time.Time
+	fetching chan struct{} // a lock of fetches and of failed, for which a caller can stop waiting
 	failed   bool
 }
 
@@ -53,7 +61,7 @@ func parseLocation(text string) (*url.URL, error) {
 }
 
 // find returns the keys that may have signed a token. A token with a known key never waits for another's fetch.
-func (s *keySet) find(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
+func (s *keySet) find(ctx context.Context, id string) ([]signingKey, error) {
 	maxAge := maxKeyAge
 	if keys := s.cached(id); len(keys) == 0 {
 		maxAge = minFetchGap
@@ -70,14 +78,7 @@ func (s *keySet) find(ctx context.Context, id string) ([]jose.JSONWebKey, error)
 		}
 	}
 	defer func() { <-s.fetching }()
-	if time.Since(s.tried) >= maxAge {
-		keys, err := s.fetch(context.WithoutCancel(ctx)) // other logins share the result
-		if s.tried, s.failed = time.Now(), err != nil; s.failed {
-			s.log.Error("cannot fetch the JWKS", "host", s.location.Host, "path", s.location.Path, "error", err)
-		} else {
-			s.current.Store(&keys)
-		}
-	}
+	s.refresh(maxAge)
 	keys := s.cached(id)
 	if len(keys) == 0 && s.failed {
 		return nil, errNoKeys
@@ -85,7 +86,43 @@ func (s *keySet) find(ctx context.Context, id string) ([]jose.JSONWebKey, error)
 	return keys, nil
 }
 
-func (s *keySet) cached(id string) (keys []jose.JSONWebKey) {
+// withdrawn reports whether a key that was in the set has left it. It does not block: keys that are too old are fetched in the
+// background, since there may be no login to do it.
+func (s *keySet) withdrawn(thumbprint string) bool {
+	if s.olderThan(maxKeyAge) {
+		select {
+		case s.fetching <- struct{}{}:
+			go func() {
+				defer func() { <-s.fetching }()
+				s.refresh(maxKeyAge)
+			}()
+		default:
+		}
+	}
+	return !slices.ContainsFunc(*s.current.Load(), func(k signingKey) bool { return k.thumbprint == thumbprint })
+}
+
+func (s *keySet) olderThan(age time.Duration) bool {
+	tried := s.tried.Load()
+	return tried == nil || time.Since(*tried) >= age
+}
+
+// refresh fetches the keys unless that was tried within maxAge. The caller holds s.fetching.
+func (s *keySet) refresh(maxAge time.Duration) {
+	if !s.olderThan(maxAge) {
+		return
+	}
+	keys, err := s.fetch(context.Background()) // other logins share the result
+	s.tried.Store(new(time.Now()))
+	s.failed = err != nil
+	if s.failed {
+		s.log.Error("cannot fetch the JWKS", "host", s.location.Host, "path", s.location.Path, "error", err)
+		return
+	}
+	s.current.Store(&keys)
+}
+
+func (s *keySet) cached(id string) (keys []signingKey) {
 	if all := s.current.Load(); all != nil {
 		for _, k := range *all {
 			if id == "" || k.KeyID == id {
@@ -96,7 +133,7 @@ func (s *keySet) cached(id string) (keys []jose.JSONWebKey) {
 	return keys
 }
 
-func (s *keySet) fetch(ctx context.Context) (keys []jose.JSONWebKey, err error) {
+func (s *keySet) fetch(ctx context.Context) (keys []signingKey, err error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	body, err := s.open(ctx)
@@ -130,7 +167,7 @@ func (s *keySet) fetch(ctx context.Context) (keys []jose.JSONWebKey, err error) 
 var toBase64URL = strings.NewReplacer("+", "-", "/", "_", "=", "")
 
 // parseKey parses a public key. After an error the key has only its id.
-func parseKey(raw json.RawMessage) (key jose.JSONWebKey, err error) {
+func parseKey(raw json.RawMessage) (key signingKey, err error) {
 	var fields map[string]any
 	if err := json.Unmarshal(raw, &fields); err != nil {
 		return key, err
@@ -145,10 +182,15 @@ func parseKey(raw json.RawMessage) (key jose.JSONWebKey, err error) {
 	if err == nil && !key.IsPublic() {
 		err = errors.New("it is not a public key")
 	}
+	var thumbprint []byte
+	if err == nil {
+		thumbprint, err = key.Thumbprint(crypto.SHA256)
+	}
 	if err != nil {
 		id, _ := fields["kid"].(string)
-		return jose.JSONWebKey{KeyID: id}, err
+		return signingKey{JSONWebKey: jose.JSONWebKey{KeyID: id}}, err
 	}
+	key.thumbprint = string(thumbprint)
 	return key, nil
 }
 

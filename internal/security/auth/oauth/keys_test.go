@@ -43,7 +43,7 @@ func TestPaddedKeysAreReadAndUnusableOnesLogged(t *testing.T) {
 	var log strings.Builder
 	v, err := oauth.New(issuer.Config, slog.New(slog.NewTextHandler(&log, nil)))
 	require.NoError(t, err)
-	_, _, err = v.Verify(t.Context(), issuer.Token("a", nil))
+	_, err = v.Verify(t.Context(), issuer.Token("a", nil))
 	require.NoError(t, err)
 	require.Contains(t, log.String(), `skipped" position=1 kid=odd`)
 }

@@ -72,23 +72,33 @@ var algorithms = []jose.SignatureAlgorithm{
 // clockSkew is how far the issuer's clock may be ahead.
 const clockSkew = 30 * time.Second
 
-// Verify returns the user and the expiry of a valid token. Errors are fit for the client and never quote the token; they match
+// Grant is what a valid token proves.
+type Grant struct {
+	User    string
+	Expires time.Time
+	// Withdrawn reports whether the issuer has withdrawn the key that signed the token. It does not block, and learns of a
+	// withdrawal shortly after the first call that finds the keys five minutes old.
+	Withdrawn func() bool
+}
+
+// Verify returns the grant of a valid token. Errors are fit for the client and never quote the token; they match
 // auth.ErrUnavailable if the keys could not be fetched.
-func (v *Validator) Verify(ctx context.Context, token string) (user string, expires time.Time, err error) {
+func (v *Validator) Verify(ctx context.Context, token string) (Grant, error) {
 	parsed, err := jwt.ParseSigned(token, algorithms)
 	if err != nil {
-		return "", expires, errors.New("the token is not a JWT signed with a public-key algorithm")
+		return Grant{}, errors.New("the token is not a JWT signed with a public-key algorithm")
 	}
 	keys, err := v.keys.find(ctx, parsed.Headers[0].KeyID)
 	if err != nil {
-		return "", expires, err
+		return Grant{}, err
 	}
 	var claims jwt.Claims
 	var all map[string]any
-	if !slices.ContainsFunc(keys, func(k jose.JSONWebKey) bool { return parsed.Claims(k.Key, &claims, &all) == nil }) {
-		return "", expires, errors.New("the token's signature matches no key of the issuer")
+	signer := slices.IndexFunc(keys, func(k signingKey) bool { return parsed.Claims(k.Key, &claims, &all) == nil })
+	if signer < 0 {
+		return Grant{}, errors.New("the token's signature matches no key of the issuer")
 	}
-	user, _ = all[v.config.UserClaim].(string)
+	user, _ := all[v.config.UserClaim].(string)
 	switch now := time.Now(); {
 	case claims.Expiry == nil:
 		err = errors.New("the token has no expiry")
@@ -103,7 +113,8 @@ func (v *Validator) Verify(ctx context.Context, token string) (user string, expi
 	case user == "":
 		err = fmt.Errorf("the token has no claim %q", v.config.UserClaim)
 	default:
-		return user, claims.Expiry.Time(), nil
+		thumbprint := keys[signer].thumbprint
+		return Grant{user, claims.Expiry.Time(), func() bool { return v.keys.withdrawn(thumbprint) }}, nil
 	}
-	return "", expires, err
+	return Grant{}, err
 }

@@ -20,7 +20,7 @@ func verifier(t *testing.T, c oauth.Config) func(token string) error {
 	v, err := oauth.New(c, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	return func(token string) error {
-		_, _, err := v.Verify(t.Context(), token)
+		_, err := v.Verify(t.Context(), token)
 		return err
 	}
 }
