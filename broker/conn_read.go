@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
 // readRequests is the reader goroutine: it reads and executes requests until the connection ends, and records why.
@@ -184,6 +185,10 @@ func (c *conn) readAndExecute(a *api, size int) (*outgoing, error) {
 	bytes, decoded := c.server.budgetsOf(a, size)
 	if !c.loggedIn() {
 		bytes, decoded = c.server.login.bytes, c.server.login.decoded
+		if size > readBuffer {
+			entry := c.server.largeLogins.Add(auth.HostOf(c.info.Remote), maxLargeLogins, c.evict)
+			defer entry.Remove()
+		}
 	}
 	body := bodyReader{conn: c, share: share{intake: bytes}, size: size}
 	defer body.close()
@@ -212,7 +217,11 @@ func (c *conn) newCall(a *api, frame []byte) (*call, error) {
 
 // execute runs the handler of a request once there is memory for it.
 func (c *conn) execute(call *call, size int, decoded *budget.Budget) (*outgoing, error) {
-	cost, err := call.cost(decoded.Capacity())
+	limit := decoded.Capacity()
+	if !c.loggedIn() {
+		limit = maxLoginCost
+	}
+	cost, err := call.cost(limit)
 	if err != nil {
 		return nil, c.reportRefused(call.requestHeader, call.api, int64(size), err)
 	}

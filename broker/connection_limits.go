@@ -28,11 +28,14 @@ func (s *Server) admitConn(c *conn) bool {
 	if c.login.gate == nil || !c.login.gate.Secured() {
 		return s.countConn(c)
 	}
-	c.login.pending = s.pending.Add(auth.HostOf(c.info.Remote), s.pendingCapacity(), func() {
-		c.end(ClosedUnauthenticated, errEvicted)
-		c.hangUp()
-	})
+	c.login.pending = s.pending.Add(auth.HostOf(c.info.Remote), s.pendingCapacity(), c.evict)
 	return true
+}
+
+// evict closes a connection that has not logged in, to make room for another.
+func (c *conn) evict() {
+	c.end(ClosedUnauthenticated, errEvicted)
+	c.hangUp()
 }
 
 func (s *Server) pendingCapacity() int {

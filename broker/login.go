@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/pending"
 )
@@ -31,8 +32,11 @@ type Gate interface {
 const (
 	// maxLoginFrame bounds the requests of a client that has not logged in. Large JWTs fit.
 	maxLoginFrame = 64 << 10
-	// loginBudget bounds those of all such clients together. It is separate so that they cannot hold up the others.
-	loginBudget = 4 << 20
+	// maxLargeLogins bounds how many of those that exceed a connection's own buffer are in progress. A further one evicts another
+	// instead of waiting, since strangers would hold up the wait.
+	maxLargeLogins = 256
+	// maxLoginCost bounds what such a request takes when decoded, beyond its bytes.
+	maxLoginCost = 4 << 10
 	// failedLoginDelay slows down the guessing of passwords (connection.failed.authentication.delay.ms).
 	failedLoginDelay = 100 * time.Millisecond
 )
@@ -88,6 +92,11 @@ func (l *loginState) stopTimeout() {
 }
 
 func (c *conn) loggedIn() bool { return c.session != auth.Nobody() }
+
+// loginBudgets returns budgets that the limits above cannot exhaust, so that no login waits for memory that a stranger holds.
+func loginBudgets() budgets {
+	return budgets{newIntake(maxLargeLogins * maxLoginFrame), budget.New(maxPendingConnections * maxLoginCost)}
+}
 
 // checkLogin refuses a request that the state of authentication does not admit.
 func (c *conn) checkLogin(a *api, size int) error {

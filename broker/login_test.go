@@ -3,6 +3,7 @@ package broker
 import (
 	"encoding/binary"
 	"net"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -185,5 +186,34 @@ func TestStalledAndOversizedLoginsAreCutOffAndHoldUpNobody(t *testing.T) {
 		require.Equal(t, 10*time.Second, time.Since(began))
 		<-time.After(time.Minute)
 		c.requireServed()
+	})
+}
+
+func TestLargeMessagesOfStrangersDoNotDelayALargeToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newSecuredRig(t)
+		stalled := frameOf(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: make([]byte, 63<<10)}, 1)[:40<<10]
+		for range 2 * maxLargeLogins {
+			c := r.anonymous()
+			go func() { _, _ = c.conn.Write(stalled) }()
+		}
+		synctest.Wait()
+		began := time.Now()
+		token := r.Issuer.Token("svc", map[string]any{"groups": strings.Repeat("g", 20<<10)})
+		require.Zero(t, r.anonymous().logIn(oauth.Auth{Token: token}.AsMechanism()).ErrorCode)
+		require.Zero(t, time.Since(began))
+	})
+}
+
+func TestALoginThatIsLargeOnceDecodedIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSecuredRig(t).anonymous()
+		require.Zero(t, c.chooseMechanism(1, "PLAIN"))
+		req := &kmsg.SASLAuthenticateRequest{Version: 2, SASLAuthBytes: []byte("\x00alice\x00guess")}
+		for tag := range uint32(500) {
+			req.UnknownTags.Set(tag, nil)
+		}
+		c.send(req)
+		c.requireClosed()
 	})
 }

@@ -35,9 +35,10 @@ type Server struct {
 
 	produceRequests sync.Pool // of *kmsg.ProduceRequest
 
-	conns    sync.WaitGroup
-	pending  pending.Set   // connections that have not logged in
-	stopping chan struct{} // closed by stop
+	conns       sync.WaitGroup
+	pending     pending.Set   // connections that have not logged in
+	largeLogins pending.Set   // see maxLargeLogins
+	stopping    chan struct{} // closed by stop
 
 	mu struct {
 		sync.Mutex
@@ -70,7 +71,7 @@ func New(o Options) (*Server, error) {
 		large:    newIntake(o.QueuedMaxRequestBytes / 2),
 		produce:  budgets{newIntake(o.QueuedMaxRequestBytes / 8), budget.New(o.QueuedMaxRequestBytes / 8)},
 		control:  budgets{newIntake(o.QueuedMaxRequestBytes / 8), budget.New(o.QueuedMaxRequestBytes / 8)},
-		login:    budgets{newIntake(loginBudget), budget.New(loginBudget)},
+		login:    loginBudgets(),
 		answers:  budget.New(o.QueuedMaxRequestBytes / 8),
 		stopping: make(chan struct{}),
 	}
