@@ -112,6 +112,8 @@ func (r RestoreReport) print(w io.Writer) error {
 		render.Plural(r.Partitions, "partition"), r.NextProducerID)
 	if r.Catalog != nil {
 		text += "  the backup is older than the object store, and catches up\n" + describeCatalog(r.Catalog)
+	} else {
+		text += "  users, passwords and ACLs are those of the backup: repeat any revocation made since\n"
 	}
 	if r.StoreUnchecked {
 		text += "  the cluster's object store was not found; name it with --store, since no node starts if it is newer than the backup\n"

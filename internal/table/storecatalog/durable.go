@@ -21,6 +21,23 @@ func MustSave(before *meta.State, commands []meta.Command) bool {
 	return slices.ContainsFunc(commands, func(c meta.Command) bool { return mustSave(before, c) })
 }
 
+// accessPrefixes begin the metadata keys that decide who may do what.
+var accessPrefixes = []string{"security/acl/", "security/credential/"}
+
+// ChangesAccess reports whether commands change users or ACLs. They should be saved before they are acknowledged, so that a
+// recovery does not undo a revocation, but must succeed without the store.
+func ChangesAccess(commands []meta.Command) bool {
+	return slices.ContainsFunc(commands, func(command meta.Command) bool {
+		switch c := command.(type) {
+		case meta.PutKv:
+			return hasPrefix(c.Key, accessPrefixes)
+		case meta.DeleteKv:
+			return hasPrefix(c.Key, accessPrefixes)
+		}
+		return false
+	})
+}
+
 func mustSave(before *meta.State, command meta.Command) bool {
 	switch c := command.(type) {
 	case meta.CreateTable:
@@ -60,6 +77,8 @@ func isObjectTopic(s *meta.State, id meta.TopicID) bool {
 	return storage == string(topicconfig.StorageObject)
 }
 
-func isDurableKey(key string) bool {
-	return slices.ContainsFunc(durablePrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+func isDurableKey(key string) bool { return hasPrefix(key, durablePrefixes) }
+
+func hasPrefix(key string, prefixes []string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }

@@ -13,10 +13,12 @@ import (
 )
 
 const (
-	// catalogInterval is how often the lease holder saves changes that nothing has waited for, such as users and ACLs.
+	// catalogInterval is how often the lease holder saves changes that nothing has waited for, such as quotas.
 	catalogInterval = 5 * time.Second
 	// lastSaveTime is how long a stopping node tries to save them.
 	lastSaveTime = 2 * time.Second
+	// accessSaveTime is how long a change of users or ACLs waits for the catalog.
+	accessSaveTime = 2 * time.Second
 )
 
 // ownStore returns the store once it is known to be the cluster's, and the metadata not to be stale.
@@ -35,10 +37,16 @@ func (s *Host) ownStore(ctx context.Context) (objstore.Store, error) {
 
 // saveProposed is the hook of the metadata log that holds up acknowledgements until the catalog has the change.
 func (s *Host) saveProposed(ctx context.Context, before *meta.State, commands []meta.Command) error {
-	if !StoreInUse(before) || !storecatalog.MustSave(before, commands) {
-		return nil
+	switch {
+	case !StoreInUse(before):
+	case storecatalog.MustSave(before, commands):
+		return s.catalog.Save(ctx)
+	case storecatalog.ChangesAccess(commands) && s.catalogProblem.get() == "":
+		ctx, cancel := context.WithTimeout(ctx, accessSaveTime)
+		defer cancel()
+		_ = s.catalog.Save(ctx) // keepCatalog tries again, and reports a failure
 	}
-	return s.catalog.Save(ctx)
+	return nil
 }
 
 // InUse reports whether the cluster keeps anything in its object store.

@@ -1,11 +1,14 @@
 package streamhost
 
 import (
+	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/policy"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
@@ -96,6 +99,33 @@ func TestTheCatalogIsAheadOfAppendsUploadsAndTrims(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, s.Trim(t.Context(), 2))
 	require.EqualValues(t, 2, saved(id).Start)
+}
+
+func TestARevocationIsInTheCatalogWhenItIsAcknowledged(t *testing.T) {
+	bucket := mem.NewBucket(time.Now)
+	n := newStreamNode(t, metatest.NewMemory("c"), func() objstore.Store { return bucket.Open() })
+	n.loops.end() // nothing saves in the background
+	n.log.AfterPropose(n.saveProposed)
+	e, err := n.Engine(t.Context())
+	require.NoError(t, err)
+	write(t, e)
+	users, err := policy.Open(n.log, slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+	acls := []auth.ACL{{
+		Type: auth.TopicResource, Name: "t", Pattern: auth.Literal, Principal: "User:a", Host: "*", Operation: auth.Read, Permission: auth.Allow,
+	}}
+	id := auth.CredentialID{User: "a", Mechanism: auth.SHA256}
+	credential, err := auth.NewCredential(id, "secret")
+	require.NoError(t, err)
+	for _, change := range []auth.Change{
+		{CreateACLs: acls}, {DeleteACLs: acls}, {SetCredentials: []auth.Credential{credential}}, {DeleteCredentials: []auth.CredentialID{id}},
+	} {
+		before := n.log.View().Index()
+		require.NoError(t, users.Apply(t.Context(), "test", change))
+		loaded, err := storecatalog.Load(t.Context(), bucket.Open(), "c")
+		require.NoError(t, err)
+		require.Greater(t, loaded.State.Index(), before, "%+v", change)
+	}
 }
 
 func TestThePublicURLHasNoSecrets(t *testing.T) {
