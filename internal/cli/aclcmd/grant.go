@@ -27,6 +27,9 @@ func newGrant(client *kclient.Flags, permission auth.Permission) *cobra.Command 
 		if err != nil {
 			return nil, cli.Usagef(c, "%v", err)
 		}
+		if user := strings.TrimPrefix(s.principal, "User:"); looksMistyped(user) {
+			cli.Warnf(c, "this applies only to a user whose name is exactly %q", user)
+		}
 		req := kmsg.NewPtrCreateACLsRequest()
 		for _, a := range acls {
 			req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
@@ -40,4 +43,10 @@ func newGrant(client *kclient.Flags, permission auth.Permission) *cobra.Command 
 		}
 		return succeeded(acls, resp.Results, func(r kmsg.CreateACLsResponseResult) error { return kclient.CodeError(r.ErrorCode, r.ErrorMessage) })
 	})
+}
+
+// looksMistyped reports whether a user name, though possible, was more likely meant as another name, a group or a prefix.
+func looksMistyped(user string) bool {
+	kind, _, typed := strings.Cut(strings.ToLower(user), ":")
+	return typed && (kind == "user" || kind == "group") || user != strings.TrimSpace(user) || user != auth.Wildcard && strings.HasSuffix(user, "*")
 }

@@ -3,6 +3,7 @@ package aclcmd
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -26,6 +27,23 @@ type pattern struct {
 	name     string
 	kind     auth.PatternType
 }
+
+// check refuses a pattern that no topic or table can match, because a deny with it would protect nothing.
+func (p pattern) check() error {
+	if p.resource != auth.TopicResource || p.name == auth.Wildcard {
+		return nil
+	}
+	switch illegal := notInNames.FindString(p.name); illegal {
+	case "":
+		return nil
+	case auth.Wildcard:
+		return fmt.Errorf("%q matches nothing: * may only end a name", p.name)
+	default:
+		return fmt.Errorf("%q matches nothing: no topic or table has %q in its name", p.name, illegal)
+	}
+}
+
+var notInNames = regexp.MustCompile(`[^a-zA-Z0-9._-]`)
 
 type selectionFlags struct {
 	topics, tables, groups, transactionalIDs, hosts []string
@@ -136,8 +154,8 @@ func (s selection) expand(permission auth.Permission) (acls []auth.ACL, err erro
 		s.hosts = []string{auth.Wildcard}
 	}
 	for _, p := range s.patterns {
-		if p.resource == auth.TopicResource && p.name != auth.Wildcard && strings.Contains(p.name, "*") {
-			return nil, fmt.Errorf("%q matches nothing: * may only end a name", p.name)
+		if err := p.check(); err != nil {
+			return nil, err
 		}
 		applicable := slices.DeleteFunc(slices.Clone(s.operations), func(op auth.Operation) bool {
 			return op != auth.All && !slices.Contains(p.resource.Operations(), op)

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
 func TestATableIsNamedAsTheServerChecksIt(t *testing.T) {
@@ -17,5 +19,27 @@ func TestATableIsNamedAsTheServerChecksIt(t *testing.T) {
 	for _, table := range []string{"*", "kafka.*", "kafka."} {
 		_, err := tableResource(table)
 		require.ErrorContains(t, err, "--topic '*'")
+	}
+}
+
+func TestNoACLIsCreatedForANameThatCannotExist(t *testing.T) {
+	deny := func(f selectionFlags) error {
+		s, err := f.parse([]string{"bob", "read"})
+		require.NoError(t, err, "existing ones can still be listed and deleted")
+		_, err = s.expand(auth.Deny)
+		return err
+	}
+	for _, name := range []string{" payroll", "payroll\r", "a;b", "pay?", "p*y", "sales/*"} {
+		require.ErrorContains(t, deny(selectionFlags{topics: []string{name}}), "matches nothing", name)
+		require.ErrorContains(t, deny(selectionFlags{tables: []string{name}}), "matches nothing", name)
+	}
+	require.NoError(t, deny(selectionFlags{topics: []string{"*", "a-B_1.*"}, tables: []string{"sales.*"}, groups: []string{"a b"}}))
+}
+
+func TestUserNamesThatAreProbablyMistakesAreNoticed(t *testing.T) {
+	for user, want := range map[string]bool{
+		"user:bob": true, "Group:ops": true, "bob ": true, "svc-*": true, "bob": false, "*": false, "user": false, "CN=a b,O=c": false,
+	} {
+		require.Equal(t, want, looksMistyped(user), user)
 	}
 }
