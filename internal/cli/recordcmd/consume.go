@@ -151,7 +151,9 @@ func (f *consumeFlags) run(c *cobra.Command, client *kclient.Flags, topic string
 	}
 	// Control records are requested so that the end of a partition that ends in one is noticed; they are not printed.
 	opts := []kgo.Opt{kgo.FetchIsolationLevel(isolation), kgo.FetchMaxWait(500 * time.Millisecond), kgo.KeepControlRecords()}
-	kc, err := client.Connect(ctx, opts...)
+	reading, stopReading := context.WithCancelCause(ctx)
+	defer stopReading(nil)
+	kc, err := client.Connect(ctx, append(opts, kclient.OnRefusedLogin(stopReading))...)
 	if err != nil {
 		return err
 	}
@@ -172,8 +174,11 @@ func (f *consumeFlags) run(c *cobra.Command, client *kclient.Flags, topic string
 	}
 	out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
 	r.Print = printer(out, format, asJSON)
-	err = r.Run(ctx, out)
-	if errors.Is(err, context.Canceled) {
+	err = r.Run(reading, out)
+	switch canceled := errors.Is(err, context.Canceled); {
+	case canceled && ctx.Err() == nil && reading.Err() != nil:
+		err = context.Cause(reading)
+	case canceled:
 		err = nil // the user ended it
 	}
 	return errors.Join(cmp.Or(f.wrongGroupType(err), kclient.Explain("topic", topic, err)), out.Flush())

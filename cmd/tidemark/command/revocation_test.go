@@ -1,0 +1,31 @@
+package command
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/node"
+)
+
+func TestConsumeFailsWhenItsUserIsDeleted(t *testing.T) {
+	n, err := node.Open(within(t), node.Config{
+		DataDir: t.TempDir(), NodeID: 1, Kafka: []node.Listener{{Listen: "SASL_PLAINTEXT://127.0.0.1:0"}},
+		Security: node.SecurityConfig{BootstrapUser: "admin:secret"},
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, n.Close(context.Background())) })
+	as := func(user string, args ...string) []string {
+		return append(args, "--server", n.Addrs().Kafka.String(), "--user", user+":secret")
+	}
+	done(t, "secret\n", as("admin", "user", "create", "alice")...)
+	done(t, "", as("admin", "acl", "allow", "alice", "read", "--topic", "t")...)
+	done(t, "", as("admin", "topic", "create", "t")...)
+	done(t, "first\n", as("admin", "produce", "t")...)
+	out, errs, stop := background(t, as("alice", "consume", "t")...)
+	out.waitFor(t, "first\n")
+	done(t, "", as("admin", "user", "delete", "alice")...)
+	errs.waitFor(t, "SASL_AUTHENTICATION_FAILED")
+	require.NotZero(t, stop())
+}
