@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"io"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,7 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/node"
 )
 
-func TestConsumeFailsWhenItsUserIsDeleted(t *testing.T) {
+func TestConsumeAndProduceFailWhenTheirUserIsDeleted(t *testing.T) {
 	n, err := node.Open(within(t), node.Config{
 		DataDir: t.TempDir(), NodeID: 1, Kafka: []node.Listener{{Listen: "SASL_PLAINTEXT://127.0.0.1:0"}},
 		Security: node.SecurityConfig{BootstrapUser: "admin:secret"},
@@ -20,12 +21,23 @@ func TestConsumeFailsWhenItsUserIsDeleted(t *testing.T) {
 		return append(args, "--server", n.Addrs().Kafka.String(), "--user", user+":secret")
 	}
 	done(t, "secret\n", as("admin", "user", "create", "alice")...)
-	done(t, "", as("admin", "acl", "allow", "alice", "read", "--topic", "t")...)
+	done(t, "", as("admin", "acl", "allow", "alice", "read,write", "--topic", "t")...)
 	done(t, "", as("admin", "topic", "create", "t")...)
-	done(t, "first\n", as("admin", "produce", "t")...)
+	input, typed := io.Pipe()
+	defer func() { _ = typed.Close() }()
+	producerErrs, produced := newLockedBuffer(), make(chan int, 1)
+	go func() {
+		produced <- Main(within(t), as("alice", "produce", "t"), Streams{In: input, Out: io.Discard, Err: producerErrs})
+	}()
+	_, err = io.WriteString(typed, "first\n")
+	require.NoError(t, err)
 	out, errs, stop := background(t, as("alice", "consume", "t")...)
 	out.waitFor(t, "first\n")
 	done(t, "", as("admin", "user", "delete", "alice")...)
 	errs.waitFor(t, "SASL_AUTHENTICATION_FAILED")
 	require.NotZero(t, stop())
+	_, err = io.WriteString(typed, "second\n")
+	require.NoError(t, err)
+	producerErrs.waitFor(t, "SASL_AUTHENTICATION_FAILED")
+	require.NotZero(t, <-produced)
 }

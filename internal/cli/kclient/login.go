@@ -11,7 +11,7 @@ import (
 )
 
 // OnRefusedLogin returns an option that cancels a command, with the refusal as the cause, when a server refuses the client's
-// credentials. Outside a group the client would retry its fetches for ever without reporting it.
+// credentials. The client would retry its records, and fetches outside a group, without reporting it.
 func OnRefusedLogin(cancel context.CancelCauseFunc) kgo.Opt { return kgo.WithHooks(loginHook(cancel)) }
 
 type loginHook context.CancelCauseFunc

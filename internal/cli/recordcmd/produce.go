@@ -1,6 +1,7 @@
 package recordcmd
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
@@ -85,6 +86,9 @@ the input is text: a byte order mark is dropped, and UTF-16 with one is converte
 		if err != nil {
 			return err
 		}
+		sending, stopSending := context.WithCancelCause(c.Context())
+		defer stopSending(nil)
+		opts = append(opts, kclient.OnRefusedLogin(stopSending))
 		kc, err := client.Connect(c.Context(), append(opts, kgo.MaxBufferedBytes(max(64<<20, 2*int(f.maxBytes))))...)
 		if err != nil {
 			return err
@@ -94,7 +98,7 @@ the input is text: a byte order mark is dropped, and UTF-16 with one is converte
 			return err
 		}
 		s := &sender{kc: kc, maxBytes: int(f.maxBytes)}
-		err = s.sendAll(c.Context(), records)
+		err = s.sendAll(sending, records)
 		if render.IsTerminal(c.ErrOrStderr()) || err != nil {
 			fmt.Fprintln(c.ErrOrStderr(), s.summary())
 		}

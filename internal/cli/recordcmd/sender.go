@@ -35,7 +35,13 @@ type sender struct {
 func (s *sender) sendAll(ctx context.Context, records iter.Seq2[inputRecord, error]) error {
 	delivery, abandon := context.WithCancel(context.WithoutCancel(ctx))
 	defer abandon()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(kclient.RequestTimeout, abandon) })()
+	defer context.AfterFunc(ctx, func() {
+		if errors.Is(context.Cause(ctx), kerr.SaslAuthenticationFailed) {
+			abandon() // nothing more can be delivered
+			return
+		}
+		time.AfterFunc(kclient.RequestTimeout, abandon)
+	})()
 	reading, stop := context.WithCancelCause(ctx)
 	go func() { // not waited for: a read of standard input cannot be interrupted
 		defer stop(io.EOF)
