@@ -232,7 +232,8 @@ func (h *Host) Bucket(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 	}
 }
 
-// Tablet returns the log of a bucket of a table without partitions, which is never closed for being idle.
+// Tablet is [Host.Bucket] for callers that need only the log, and do not hold it: one that opens on demand is closed
+// unless they keep asking for it.
 func (h *Host) Tablet(ctx context.Context, id meta.BucketID) (*tablet.Tablet, error) {
 	b, err := h.Bucket(ctx, id)
 	if err != nil {

@@ -104,8 +104,10 @@ func (s *slot) untilIdle(limit time.Duration) time.Duration {
 	switch {
 	case s.holders > 0:
 		return limit
-	case s.used.IsZero() || s.evicting():
+	case s.used.IsZero():
 		return 0
+	case s.evicting(): // a bucket that is polled stays open
+		limit = minInterval
 	}
 	return limit - time.Since(s.used)
 }

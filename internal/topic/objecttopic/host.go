@@ -87,6 +87,11 @@ func (h *Host) Close(ctx context.Context) error {
 // Find returns the log of a partition whose bucket is open on this node. It does not wait. The errors are those of
 // [broker.Backend].
 func (h *Host) Find(id meta.TopicID, index int32) (*partition.Log, error) {
+	return h.find(id, index, true)
+}
+
+// find keeps a bucket that opens on demand open only for a client. Other callers do not find one that is idle.
+func (h *Host) find(id meta.TopicID, index int32, forClient bool) (*partition.Log, error) {
 	view := h.o.Meta.View()
 	t, ok := h.o.Catalog.View(view).ByID(id)
 	switch {
@@ -96,6 +101,15 @@ func (h *Host) Find(id meta.TopicID, index int32) (*partition.Log, error) {
 		return nil, broker.ErrUnknownPartition
 	case t.Partitions[index].Leader != h.o.Env.NodeID:
 		return nil, broker.ErrNotLeader
+	}
+	if table := topicview.TableOf(view, t); table != nil && view.OpensOnDemand(table.ID) {
+		bucketID := topicview.BucketOf(table, index)
+		bucket, exists := view.Bucket(bucketID)
+		if s, _ := view.Stream(bucket.Stream); forClient {
+			_, _ = h.o.Tablet(h.noWait, bucketID) // counts as a use
+		} else if exists && !s.Opened {
+			return nil, broker.ErrNotLeader
+		}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -144,12 +158,12 @@ func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32) (*pa
 	return b.log, nil
 }
 
-// All yields the logs that this node leads.
+// All yields the logs that this node leads, except those of idle buckets.
 func (h *Host) All() iter.Seq[*partition.Log] {
 	return func(yield func(*partition.Log) bool) {
 		for t := range h.o.Catalog.View(h.o.Meta.View()).All() {
 			for i := 0; !t.Config.Storage.OnDisk() && i < len(t.Partitions); i++ {
-				if l, err := h.Find(t.ID, int32(i)); err == nil && !yield(l) {
+				if l, err := h.find(t.ID, int32(i), false); err == nil && !yield(l) {
 					return
 				}
 			}
