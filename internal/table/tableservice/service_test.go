@@ -234,6 +234,26 @@ func TestWritersTailsAndLookupsOutliveTheClosingOfAnIdleBucket(t *testing.T) {
 	})
 }
 
+func TestTailsDoNotOpenABucketThatIsBeingClosed(t *testing.T) {
+	run(t, logByDay, func(t *testing.T, r *rig) {
+		r.write(r.tableWriter(), "[1,1]")
+		id := bucketID(r.pinned(protocol.Selection{}).Tickets[0].Bucket)
+		before, _ := r.node.Meta.View().Bucket(id)
+		var waits []func() error
+		for range 8 {
+			waits = append(waits, r.tail(protocol.Selection{}, &collected{}))
+		}
+		r.node.Pass(2 * time.Minute)
+		after, _ := r.node.Meta.View().Bucket(id)
+		require.Equal(t, before.LeaderEpoch, after.LeaderEpoch)
+		require.Zero(t, r.openBuckets())
+		r.Stop()
+		for _, wait := range waits {
+			require.ErrorIs(t, wait(), ErrShutdown)
+		}
+	})
+}
+
 func TestALateRowCreatesItsPartitionAgain(t *testing.T) {
 	options := logByDay
 	options.RetentionMs = 10_000

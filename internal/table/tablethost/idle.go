@@ -137,12 +137,19 @@ func (h *Host) evict() {
 	}
 }
 
-// Idle describes a bucket that is closed because it is idle, whichever node leads it, as of this node's metadata. It
-// returns false for a bucket that is open, or must be opened to tell.
+// Idle describes a bucket that is closed because it is idle, whichever node leads it, as of this node's metadata, or that this
+// node is closing for that reason. It returns false for a bucket that is open, or must be opened to tell.
 func (h *Host) Idle(id meta.BucketID) (summary tablet.Summary, leaderEpoch int32, ok bool) {
+	h.mu.Lock()
+	known, stopped := h.idle[id]
+	closing := stopped && h.slots[id] != nil
+	h.mu.Unlock()
 	view := h.o.Meta.View()
 	b, exists := view.Bucket(id)
 	s, _ := view.Stream(b.Stream)
+	if exists && closing { // closing wakes the bucket's tails before the metadata shows it, and they must not open it again
+		return known.Summary, int32(max(s.Epoch, 0)), true
+	}
 	if !exists || s.Opened || !view.OpensOnDemand(id.Table) {
 		return summary, 0, false
 	}
