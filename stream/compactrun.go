@@ -141,20 +141,3 @@ func (o openedStreams) since(by time.Time) []catalog.StreamID {
 	slices.Sort(ids)
 	return ids
 }
-
-// roundNow compacts everything now: stream-set rounds until nothing remains, and a major pass over every stream that the
-// node leads.
-func (c *compactor) roundNow(ctx context.Context) error {
-	for more := true; more; {
-		var err error
-		if more, err = c.setRound(ctx); err != nil {
-			return err
-		}
-	}
-	for s := range c.catalog.View().Streams() {
-		if err := c.streamRound(ctx, s.ID, true, true); err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -171,11 +171,6 @@ func DefaultConfig() Config {
 	}
 }
 
-// uploadThreshold is the threshold in force (LC-8).
-func (c Config) uploadThreshold() int64 {
-	return c.logCache().BlockCost()
-}
-
 func (c Config) logCache() cache.LogLimits {
 	return cache.LogLimits{Capacity: c.CacheWALSize, Threshold: c.UploadThreshold, MaxStreams: c.CacheMaxStreams}
 }

@@ -62,7 +62,7 @@ type uploaderOptions struct {
 	node      catalog.Node
 	namespace string
 	cfg       Config
-	// cache is where blocks come from; nil for an uploader of [uploader.uploadRecords] only.
+	// cache is where blocks come from; nil for an uploader of recovered records only.
 	cache  *cache.LogCache
 	events Events
 	// committed is called for each block, in the order in which they were sealed, one at a time, after the catalog's view

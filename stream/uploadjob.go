@@ -50,17 +50,6 @@ func (u *uploader) upload(j *uploadJob) {
 	})
 }
 
-// uploadRecords commits records that come from a log alone: those of each stream in order. It returns when the catalog's
-// view has them. The error matches [ErrFenced] or [ErrEngineFailed], or is the context's or a [*DiscontinuityError]; it
-// does not fail the uploader.
-func (u *uploader) uploadRecords(ctx context.Context, records []Record) error {
-	j, err := u.newRecordsJob(&uploadJob{prepared: u.now, committed: u.now}, records)
-	if err != nil {
-		return err
-	}
-	return u.uploadJob(ctx, j)
-}
-
 // newRecordsJob returns an upload of records that is committed after another one.
 func (u *uploader) newRecordsJob(after *uploadJob, records []Record) (*uploadJob, error) {
 	b, err := cache.NewSealedBlock(time.Now(), records)

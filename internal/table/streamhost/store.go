@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/meta"
@@ -135,9 +136,7 @@ func (o *opener) keepReaching(life context.Context) {
 			o.streams.storeProblem.set(err.Error())
 			o.env.Log.Error("the object store cannot be used; it is tried on", "error", err)
 		}
-		select {
-		case <-time.After(reachAgain):
-		case <-life.Done():
+		if backoff.Sleep(life, reachAgain) != nil {
 			return
 		}
 	}
@@ -190,9 +189,7 @@ func probeStore(ctx context.Context, store objstore.Store, patience time.Duratio
 			return err
 		}
 		failed = err
-		select {
-		case <-time.After(probeAgain):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, probeAgain) != nil {
 			return failed
 		}
 	}

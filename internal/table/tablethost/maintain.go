@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -60,15 +61,16 @@ func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
 		}
 	}
 	u := upkeep{snapshotted: time.Now(), purged: time.Now()}
-	for pause := minInterval / 4; ctx.Err() == nil && b.Err() == nil; {
+	pauses := backoff.Policy{Min: minInterval / 4, Max: maxBackoff}
+	for failures := 0; ctx.Err() == nil && b.Err() == nil; {
 		if err := h.maintainOnce(ctx, s.id, b, &u); err == nil {
-			pause = minInterval / 4
+			failures = 0
 		} else if ctx.Err() == nil && b.Err() == nil {
 			h.o.Log.Warn("snapshot or retention of a bucket failed; retrying", "bucket", s.id, "error", err)
-			pause = min(2*pause, maxBackoff)
+			failures++
 		}
 		untilIdle := h.stopIfIdle(ctx, s, b, u.retention)
-		wait(pause, nil) // every append pokes
+		wait(pauses.Delay(failures), nil) // every append pokes
 		wait(min(interval(u.retention), h.purgeInterval(), untilIdle), s.wake)
 	}
 	return b.Err()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -75,7 +76,7 @@ func (h *Host) publish(s *slot, state slotState) {
 }
 
 func (h *Host) run(ctx context.Context, s *slot) {
-	for backoff := minBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxBackoff) {
+	for failures := 0; ctx.Err() == nil; failures++ {
 		b, err := h.open(ctx, s.id)
 		if err == nil {
 			opened := time.Now()
@@ -86,7 +87,7 @@ func (h *Host) run(ctx context.Context, s *slot) {
 			h.publish(s, slotState{})
 			h.close(s.id, b)
 			if time.Since(opened) > maxBackoff {
-				backoff = minBackoff
+				failures = 0
 			}
 		} else if ctx.Err() == nil {
 			h.publish(s, slotState{err: err})
@@ -97,10 +98,7 @@ func (h *Host) run(ctx context.Context, s *slot) {
 		if ctx.Err() == nil {
 			h.o.Log.Warn("bucket is offline; opening it again", "bucket", s.id, "error", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(backoff):
-		}
+		_ = backoff.Sleep(ctx, backoff.Policy{Min: minBackoff, Max: maxBackoff}.Delay(failures))
 	}
 }
 
