@@ -47,6 +47,7 @@ const (
 	numCasKv               = 21
 	numOpenWAL             = 22
 	numCloseWAL            = 23
+	numRaiseObjectIDs      = 24
 	numCreateTable         = 30
 	numDropTable           = 31
 	numAddSchema           = 32
@@ -130,6 +131,8 @@ func decodeStreamCommand(r *reader, number uint8) Command {
 		return decodeDeleteStream(r)
 	case numPrepareObjects:
 		return decodePrepareObjects(r)
+	case numRaiseObjectIDs:
+		return RaiseObjectIDs{Next: r.u64()}
 	case numCommitObjects:
 		return decodeCommitObjects(r)
 	case numCompactStream:

@@ -75,7 +75,7 @@ type Entry struct {
 // OpenWAL 22        N, start                        ExpirePrepared 9   nothing
 // CloseWAL 23       N, start                        CleanDestroyed 11  list of object
 // PlaceStream 18    stream                          TransferStream 15  stream, from i32, to i32
-//                                                   CompleteTransfer 16  stream, epoch
+// RaiseObjectIDs 24 next u64                        CompleteTransfer 16  stream, epoch
 //
 // A bucket is drawn in snapshot_tables.go.
 //

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
 	"github.com/tidemark-io/tidemark/stream"
@@ -152,4 +154,25 @@ func (s *Host) ownKeys(keys []string) []string {
 		id, err := stream.ParseDataKey(stream.DefaultNamespace, key)
 		return err == nil && (shared.doubtful[id] || view.IsPrepared(id))
 	})
+}
+
+// objectIDGap is the least distance that a cluster puts between its object ids and those in a shared store.
+const objectIDGap = 1 << 24
+
+// avoidSharedIDs moves the cluster's object ids past all that a shared store holds, if its uploads could collide. The distance
+// is random, so that clusters which do this at the same time part too. A collision fails the engine, whose next start comes here.
+func (s *Host) avoidSharedIDs(ctx context.Context) error {
+	if s.shared.Load() == nil || s.log.View().Level() < meta.LevelRecovery {
+		return nil
+	}
+	highest, _, err := highestObject(ctx, s.store)
+	if err != nil {
+		return err
+	}
+	next := s.log.View().NextObject()
+	if next > highest && next >= objectIDGap {
+		return nil
+	}
+	_, err = s.log.Do(ctx, meta.RaiseObjectIDs{Next: uint64(max(highest, next)) + objectIDGap + rand.Uint64N(objectIDGap)})
+	return err
 }

@@ -64,6 +64,29 @@ func TestAClusterThatSharesAStoreAlreadyWarnsAndKeepsTheOthersObjects(t *testing
 	require.NoError(t, err)
 }
 
+func TestClustersThatShareAStoreUploadWithoutCollisions(t *testing.T) {
+	open := usedBucket(t)
+	var engines []*stream.Engine
+	for _, cluster := range []string{"second", "third"} {
+		n := newStreamNode(t, metatest.NewMemory(cluster), open)
+		require.NoError(t, n.member.RaiseLevel(t.Context(), meta.LevelRecovery))
+		mark, err := PutMark(t.Context(), open(), cluster)
+		require.NoError(t, err)
+		_, err = n.log.Do(t.Context(), mark)
+		require.NoError(t, err)
+		e, err := n.Engine(t.Context())
+		require.NoError(t, err)
+		engines = append(engines, e)
+	}
+	for _, e := range engines {
+		write(t, e)
+		require.NoError(t, e.Upload(t.Context()))
+	}
+	highest, _, err := highestObject(t.Context(), open())
+	require.NoError(t, err)
+	require.Greater(t, int64(highest), int64(objectIDGap))
+}
+
 func TestMetadataOlderThanTheStoreStopsTheNode(t *testing.T) {
 	for _, withCatalog := range []bool{true, false} {
 		open := usedBucket(t)

@@ -3,6 +3,7 @@ package streamhost
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -32,21 +33,27 @@ func checkObjectIDs(ctx context.Context, store objstore.Store, cluster string, v
 	if err != nil || !slices.Equal(owners, []string{cluster}) {
 		return err
 	}
-	objects, err := storecatalog.ListAll(ctx, store, "")
+	highest, written, err := highestObject(ctx, store)
 	if err != nil {
 		return err
-	}
-	highest, stale := streamcatalog.NoObject, &storecatalog.StaleError{Store: store.String()}
-	for _, o := range objects {
-		if id, err := stream.ParseDataKey(stream.DefaultNamespace, o.Key); err == nil && id > highest {
-			highest, stale.Saved = id, o.Modified
-		}
 	}
 	state, err := view()
 	if err != nil || highest < state.NextObject() {
 		return err
 	}
-	return stale
+	return &storecatalog.StaleError{Store: store.String(), Saved: written}
+}
+
+// highestObject lists a whole store, and returns the highest id of a data object, or [streamcatalog.NoObject].
+func highestObject(ctx context.Context, store objstore.Store) (highest streamcatalog.ObjectID, written time.Time, err error) {
+	objects, err := storecatalog.ListAll(ctx, store, "")
+	highest = streamcatalog.NoObject
+	for _, o := range objects {
+		if id, err := stream.ParseDataKey(stream.DefaultNamespace, o.Key); err == nil && id > highest {
+			highest, written = id, o.Modified
+		}
+	}
+	return highest, written, err
 }
 
 // checkCurrent is [CheckCurrent] for this node, which it stops if the metadata is stale.

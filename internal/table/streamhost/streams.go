@@ -185,6 +185,9 @@ func (s *Host) start(ctx context.Context) error {
 	if err := s.markBucket(ctx); err != nil {
 		return err
 	}
+	if err := s.avoidSharedIDs(ctx); err != nil {
+		return err
+	}
 	if s.begun == s.member.Epoch() {
 		if _, err := s.member.Renew(ctx); err != nil {
 			return err
