@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/txn"
 	"github.com/tidemark-io/tidemark/internal/group/txnhost"
 	"github.com/tidemark-io/tidemark/internal/placement/regression"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
@@ -48,6 +49,8 @@ type RecoverPlan struct {
 	Streams *RecoveredStreams `json:"streams"`
 	// Replaced is the file that keeps a backup of the stale log which is replaced; empty if there is none.
 	Replaced string `json:"replaced,omitempty"`
+	// EmptyStore is the store that was named, if it is missing or holds no cluster's data.
+	EmptyStore string `json:"empty_store,omitempty"`
 
 	identity string // the cluster's id by the directory; empty if it has none
 }
@@ -223,7 +226,10 @@ func (d *dataDir) recoverState(
 		return nil, err
 	}
 	if len(plan.Topics) == 0 && streams.isEmpty() && d.Identity.ClusterID == "" {
-		return nil, fmt.Errorf("%w in %s", ErrNothingToRecover, d.Path)
+		return nil, nothingToRecover(d.Path, o.Store)
+	}
+	if o.Store != "" && streams.isEmpty() && (r == nil || len(r.owners) == 0) {
+		plan.EmptyStore = streamhost.PublicURL(o.Store)
 	}
 	if !o.Execute {
 		return state, nil
@@ -233,6 +239,14 @@ func (d *dataDir) recoverState(
 		return state, err
 	}
 	return streams.execute(ctx, o.Store, plan.ClusterID, state, scratchFile(d.Path))
+}
+
+func nothingToRecover(dataDir, store string) error {
+	if store == "" {
+		return fmt.Errorf("%w in %s", ErrNothingToRecover, dataDir)
+	}
+	return fmt.Errorf("%w in %s, and the object store %s is missing or holds no cluster's data", ErrNothingToRecover, dataDir,
+		streamhost.PublicURL(store))
 }
 
 // unused lists directories that certainly belong to no partition.

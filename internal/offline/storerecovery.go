@@ -42,6 +42,7 @@ type storeRecovery struct {
 
 	catalog  *RecoveredCatalog // nil unless the state comes from it
 	streams  *streamRecovery   // nil unless streams are rebuilt from their objects
+	behind   bool              // the state lacks changes that a damaged catalog had
 	problems []string
 	succeed  []meta.Command // for a state that takes the place of an unreadable catalog
 }
@@ -109,17 +110,21 @@ func (r *storeRecovery) isStale(ctx context.Context, state *meta.State) (bool, e
 	return false, err
 }
 
-// newest returns the catalog's state, or known if there is no catalog. Both may be nil.
+// newest returns the catalog's state, or known if there is no catalog or less of it can be read. Both may be nil.
 func (r *storeRecovery) newest(ctx context.Context, known *meta.State) (*meta.State, error) {
 	if r == nil || r.cluster == "" {
 		return known, nil
 	}
-	loaded, err := storecatalog.Load(ctx, r.store, r.cluster)
+	loaded, err := storecatalog.LoadOr(ctx, r.store, r.cluster, known)
 	if err != nil {
 		return nil, err
 	}
 	if err := r.leaveOut(loaded.Damage); err != nil {
 		return nil, err
+	}
+	r.behind = loaded.Damage != nil
+	if loaded.FromKnown {
+		return loaded.State, nil
 	}
 	if loaded.State == nil {
 		if loaded.Succeed != nil {
@@ -179,7 +184,7 @@ func (r *storeRecovery) complete(ctx context.Context, state *meta.State) (*meta.
 		return nil, err
 	case len(r.owners) > 1: // a rebuild could not tell whose the objects are
 		return state, r.leaveOut(damage)
-	case !newer && damage == nil && len(r.problems) == 0 && state.Level() >= meta.LevelRecovery:
+	case !newer && damage == nil && !r.behind && state.Level() >= meta.LevelRecovery:
 		return state, nil
 	case !newer: // otherwise what is missing may have been compacted since
 		if err := r.leaveOut(damage); err != nil {

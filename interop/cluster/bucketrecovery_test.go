@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -16,11 +17,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/interop/docsteps"
 	"github.com/tidemark-io/tidemark/interop/server"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/node"
-	"github.com/tidemark-io/tidemark/objstore"
 )
 
 // busyStore makes uploads, compactions and deletions happen within a test.
@@ -68,8 +70,11 @@ func (f *fixture) writeRows(s *server.Server, table, csv string, flags ...string
 }
 
 func TestTheNodeIsGoneTheBucketIsNot(t *testing.T) {
-	f := prepare(t, Options{Store: true, Args: busyStore}).startAll()
+	withACLs := []string{"--enforce-acls=all", "--super.users=User:ANONYMOUS"}
+	f := prepare(t, Options{Store: true, Args: slices.Concat(busyStore, withACLs)}).startAll()
 	first := f.Nodes[0]
+	// The names have the same hash, so the offsets of both groups are saved together.
+	const workers, readers = "groupAa", "groupBB"
 	f.cli("", "topic", "create", "objects", "--partitions=1", "--config", "tidemark.storage=object", "--config", "retention.ms=123456789")
 	f.cli("", "topic", "create", "tiered", "--partitions=1", "--config", "remote.storage.enable=true", "--config", "local.retention.ms=1")
 	f.cli("a\nb\nc\n", "produce", "objects")
@@ -78,12 +83,23 @@ func TestTheNodeIsGoneTheBucketIsNot(t *testing.T) {
 		starts, _ := f.admin.ListLocalLogStartOffsets(f.ctx, "tiered")
 		return starts["tiered"][0].Offset == 2
 	})
+	f.cli("", "topic", "create", "jobs", "--partitions=1", "--config", "tidemark.storage=object")
+	f.cli("1\n2\n3\n4\n5\n", "produce", "jobs")
+	f.cli("", "group", "config", workers, "--config", "share.auto.offset.reset=earliest")
+	f.cli("", "consume", "jobs", "--group", workers, "--group-protocol=share", "--max=2")
 	committed := kadm.Offsets{}
 	committed.AddOffset("objects", 0, 2, -1)
-	f.eventually("the offset is committed", func() bool { return f.admin.CommitAllOffsets(f.ctx, "readers", committed) == nil })
+	f.eventually("the offset is committed", func() bool { return f.admin.CommitAllOffsets(f.ctx, readers, committed) == nil })
 	_, err := f.admin.AlterUserSCRAMs(f.ctx, nil, []kadm.UpsertSCRAM{{User: "reader", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "a long password"}})
 	f.must(err)
-	f.eventually("the offset is in the store", func() bool { return f.storeHas("/attachments/") })
+	f.eventually("the offset is in the store", func() bool { return f.storeHasOffsets(readers) })
+	f.cli("", "acl", "allow", "reader", "read", "--topic=objects")
+	at := "--flight=" + first.FlightAddr()
+	f.cli("", "table", "create", "sales", "--schema=day string, price int32", "--partition-by=day", at)
+	f.writeRows(first.Server, "sales", "day,price\nmon,1\ntue,2\n")
+	f.cli("", "table", "alter", "sales", "--rename=price=amount", "--add=note string", at)
+	f.writeRows(first.Server, "sales", "day,amount,note\nwed,3,new\n")
+	f.cli("", "table", "drop", "sales", "--partition=day=tue", at)
 	f.writeRows(first.Server, "dropped", "id\n1\n", "--create")
 	f.writeRows(first.Server, "kept", "id\n1\n2\n", "--create")
 	_, err = f.admin.DeleteRecords(f.ctx, kadm.Offsets{"objects": {0: {Topic: "objects", At: 1}}})
@@ -94,6 +110,8 @@ func TestTheNodeIsGoneTheBucketIsNot(t *testing.T) {
 	holdsEverything := func(s *server.Server) {
 		flight, kafka := "--flight="+s.FlightAddr(), "--server="+s.Addr()
 		require.Equal(t, "id\n1\n2\n", f.cli("", "read", "kept", "--format=csv", flight))
+		require.ElementsMatch(t, []string{"day,amount,note", "mon,1,", "wed,3,new"},
+			strings.Fields(f.cli("", "read", "sales", "--format=csv", flight)))
 		require.NotContains(t, f.cli("", "table", "list", flight), "dropped")
 		require.Equal(t, "b\nc\n", f.cli("", "consume", "objects", "--from=start", "-n", "2", kafka))
 		configs, err := kadm.NewClient(f.client(kgo.SeedBrokers(s.Addr()))).DescribeTopicConfigs(f.ctx, "objects")
@@ -101,18 +119,20 @@ func TestTheNodeIsGoneTheBucketIsNot(t *testing.T) {
 		require.True(t, slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool { return c.MaybeValue() == "123456789" }))
 		require.Equal(t, "x\ny\n", f.cli("", "consume", "tiered", "--from=start", "-n", "2", kafka))
 		require.Contains(t, f.cli("", "user", "list", kafka), "reader")
-		require.Equal(t, "c\n", f.cli("", "consume", "objects", "--group=readers", "-n", "1", kafka))
+		require.Contains(t, f.cli("", "acl", "list", "reader", kafka), "objects")
+		require.Regexp(t, `jobs +0 +2 +0 +5 +3\b`, f.cli("", "group", "describe", workers, kafka), "committed, start, end and lag")
+		require.Equal(t, "c\n", f.cli("", "consume", "objects", "--group", readers, "-n", "1", kafka))
 	}
 	f.followManual(1, first.DataDir())
 	f.must(f.Start(f.ctx, f.Nodes...))
 	holdsEverything(first.Server)
-	f.eventually("the offset is committed again", func() bool { return f.admin.CommitAllOffsets(f.ctx, "readers", committed) == nil })
+	f.eventually("the offset is committed again", func() bool { return f.admin.CommitAllOffsets(f.ctx, readers, committed) == nil })
 	for _, n := range f.Nodes {
 		f.must(n.Stop(f.ctx))
 	}
 	f.loseAllButTheStore()
 
-	alone, err := server.NewTidemark(server.TidemarkOptions{Dir: t.TempDir(), Binary: program, Args: []string{"--store", f.StoreURL}})
+	alone, err := server.NewTidemark(server.TidemarkOptions{Dir: t.TempDir(), Binary: program, Args: append(withACLs, "--store", f.StoreURL)})
 	f.must(err)
 	require.ErrorContains(t, alone.Start(f.ctx), "tidemark recover")
 	f.followManual(0, alone.DataDir())
@@ -121,12 +141,29 @@ func TestTheNodeIsGoneTheBucketIsNot(t *testing.T) {
 	holdsEverything(alone)
 }
 
-func (f *fixture) storeHas(text string) bool {
+// storeHasOffsets reports whether the catalog holds offsets of a group.
+func (f *fixture) storeHasOffsets(group string) bool {
 	store, err := node.ReadObjects(f.ctx, f.StoreURL)
 	f.must(err)
 	defer func() { _ = store.Close() }()
-	page, _ := store.List(f.ctx, objstore.ListRequest{Prefix: "tidemark-catalog/"})
-	return slices.ContainsFunc(page.Objects, func(o objstore.Info) bool { return strings.Contains(o.Key, text) })
+	clusters, err := storecatalog.Clusters(f.ctx, store)
+	if err != nil || len(clusters) == 0 {
+		return false
+	}
+	state, _, err := storecatalog.WithAttachments(f.ctx, store, clusters[0], meta.Empty())
+	if err != nil {
+		return false
+	}
+	for _, attachment := range state.List("catalog/recovered/") {
+		var saved struct{ Records []struct{ K []byte } }
+		f.must(json.Unmarshal(attachment.Value, &saved))
+		for _, r := range saved.Records {
+			if strings.Contains(string(r.K), group) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func prepareOnDirectory(t *testing.T) *fixture {
@@ -229,4 +266,33 @@ func TestAnOldBackupCatchesUpFromTheStore(t *testing.T) {
 			require.Equal(t, "id\n1\n2\n3\n", f.cli("", "read", "rows", "--format=csv", "--flight", s.FlightAddr()))
 		})
 	}
+}
+
+func TestDamageInTheCatalogCostsNoMoreThanItHeld(t *testing.T) {
+	f := prepare(t, Options{})
+	store, backup := t.TempDir(), filepath.Join(t.TempDir(), "backup")
+	s, err := server.NewTidemark(server.TidemarkOptions{Dir: t.TempDir(), Binary: program, Args: []string{"--store", "file://" + store}})
+	f.must(err)
+	f.must(s.Start(f.ctx))
+	defer func() { f.must(s.Kill()) }()
+	f.writeRows(s, "rows", "id\n1\n", "--create")
+	f.cli("", "backup", backup, "--data-dir", s.DataDir())
+	f.writeRows(s, "rows", "id\n2\n")
+	f.must(s.Stop(f.ctx))
+	f.must(os.RemoveAll(s.DataDir()))
+	saves, err := filepath.Glob(filepath.Join(store, "tidemark-catalog", "*", "log", "0*"))
+	f.must(err)
+	leaveOut := []string{"--store", "file://" + store, "--data-dir", s.DataDir(), "--leave-out-damaged"}
+
+	attachments := filepath.Join(filepath.Dir(filepath.Dir(saves[0])), "attachments")
+	f.must(os.MkdirAll(attachments, 0o700))
+	f.must(os.WriteFile(filepath.Join(attachments, "offsets-0"), []byte("damaged"), 0o600))
+	plan := f.cli("", append([]string{"recover"}, leaveOut...)...)
+	require.Contains(t, plan, "offsets-0")
+	require.NotContains(t, plan, "STREAM", "a rebuild from the objects would bring trimmed rows back")
+
+	f.must(os.Remove(saves[1]))
+	f.cli("", append([]string{"restore", backup, "--execute"}, leaveOut...)...)
+	f.must(s.Start(f.ctx))
+	require.Equal(t, "id\n1\n2\n", f.cli("", "read", "rows", "--format=csv", "--flight", s.FlightAddr()))
 }

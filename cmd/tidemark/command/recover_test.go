@@ -47,6 +47,7 @@ STREAM  START  OBJECTS-END  END   EPOCH
   objects do not say which table or topic a stream belongs to, where it was trimmed, or whether it was deleted
 
 would rebuild `+dir+`/metadata.db: cluster tm-1, node 5, 0 topics, 0 partitions; topics keep every record until their settings are set again
+  no table or object topic comes back without a catalog: if there is a backup, use 'tidemark restore' instead
 nothing was changed; add --execute to do it
 `, done(t, "", "recover", "--data-dir", dir, "--node.id", "5", "--store", "file://"+bucket))
 	var plan metacmd.RecoverReport
@@ -74,4 +75,12 @@ func TestRecoverStopsAtDamageAndLeavesItOutWhenTold(t *testing.T) {
 	require.Contains(t, told, ": 1 stream in 1 object")
 	require.Contains(t, told, "  left out: ")
 	require.FileExists(t, metadataFile(dir))
+}
+
+func TestRecoverNamesAStoreThatHoldsNothing(t *testing.T) {
+	for _, store := range []string{t.TempDir(), filepath.Join(t.TempDir(), "missing")} {
+		got := tidemark(t, "", "recover", "--data-dir", t.TempDir(), "--store", "file://"+store)
+		require.Equal(t, ExitFailed, got.Code)
+		require.Contains(t, got.Err, "the object store "+store+" is missing or holds no cluster's data")
+	}
 }

@@ -71,6 +71,9 @@ Without --execute nothing changes: the command shows what would be rebuilt.`,
 		}
 		if errors.Is(err, node.ErrNothingToRecover) {
 			fmt.Fprint(c.ErrOrStderr(), toldDirectories(plan.Left, plan.Problems))
+			if o.Store != "" {
+				return fmt.Errorf("%w; --store must be the servers' own, with its prefix", err)
+			}
 			return fmt.Errorf("%w; name the data directory with --data-dir, or the bucket of streams with --store", err)
 		}
 		var lost *node.StreamsLostError
@@ -185,6 +188,12 @@ func (r RecoverReport) print(w io.Writer) error {
 	default:
 		text += fmt.Sprintf("\n%s %s: cluster %s, node %d, %s, %s; topics keep every record until their settings are set again\n",
 			did, r.Target, r.ClusterID, r.NodeID, render.Plural(len(r.Topics), "topic"), render.Plural(partitions, "partition"))
+	}
+	if r.EmptyStore != "" {
+		text += fmt.Sprintf("  the object store %s is missing or holds no cluster's data: if there were tables, check --store\n", r.EmptyStore)
+	}
+	if r.Catalog == nil && r.Replaced == "" && r.Streams != nil {
+		text += "  no table or object topic comes back without a catalog: if there is a backup, use 'tidemark restore' instead\n"
 	}
 	if r.Replaced != "" {
 		text += fmt.Sprintf("  the existing metadata is older than the store; its backup is %s\n", r.Replaced)

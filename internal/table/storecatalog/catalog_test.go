@@ -3,6 +3,7 @@ package storecatalog
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -40,7 +41,10 @@ func newTestNode(t *testing.T, storage *metatest.Memory, store objstore.Store) *
 }
 
 func (n *testNode) put(key string, value any) {
-	_, err := n.log.Do(n.t.Context(), meta.PutKv{Key: key, Value: fmt.Append(nil, value)})
+	err := meta.ErrOutcomeUnknown
+	for errors.Is(err, meta.ErrOutcomeUnknown) { // another node's snapshot may replace the entry before this one reads it
+		_, err = n.log.Do(n.t.Context(), meta.PutKv{Key: key, Value: fmt.Append(nil, value)})
+	}
 	require.NoError(n.t, err)
 }
 
@@ -148,6 +152,51 @@ func TestDamageIsReportedWithWhatCanBeRead(t *testing.T) {
 		require.ErrorIs(t, loaded.Damage, ErrCorrupt, name)
 		require.Equal(t, "1", value, name)
 	}
+}
+
+func TestAKnownStateIsUsedIfLessOfTheCatalogCanBeRead(t *testing.T) {
+	store := mem.New()
+	n := newTestNode(t, metatest.NewMemory("c"), store)
+	var states []*meta.State
+	for i := range 5 {
+		n.putAndSave("key", i)
+		states = append(states, n.log.View())
+	}
+	l, err := list(t.Context(), store, "c")
+	require.NoError(t, err)
+	require.NoError(t, store.Delete(t.Context(), l[2].info.Key))
+	for known, want := range map[int]string{0: "1", 3: "3"} {
+		loaded, err := LoadOr(t.Context(), store, "c", states[known])
+		require.NoError(t, err)
+		require.ErrorContains(t, loaded.Damage, "the object before "+l[3].name()+" is missing")
+		pair, _ := loaded.State.Get("key")
+		require.Equal(t, want, string(pair.Value))
+		require.NoError(t, Check(t.Context(), store, "c", loaded.State))
+	}
+}
+
+func TestTwoRenewalsEraseWhatWasRemoved(t *testing.T) {
+	store := faultstore.New(mem.New(), nil)
+	n := newTestNode(t, metatest.NewMemory("c"), store)
+	n.putAndSave("key", "secret")
+	n.putAndSave("other", "secret")
+	n.putAndSave("key", "public")
+	n.put("other", "public")
+	require.NoError(t, n.Renew(t.Context()))
+	require.NoError(t, n.Renew(t.Context()))
+	l, err := list(t.Context(), store, "c")
+	require.NoError(t, err)
+	require.Len(t, l, 2)
+	for _, s := range l {
+		require.True(t, s.isSnapshot())
+		state, err := replay(t.Context(), store, nil, s)
+		require.NoError(t, err)
+		require.NotContains(t, string(state.EncodeSnapshot()), "secret")
+	}
+	store.SetInjector(faultstore.Always(faultstore.Fault{Err: objstore.ErrDenied}))
+	require.NoError(t, n.Renew(t.Context()), "an idle cluster saves nothing")
+	n.put("key", "changed")
+	require.ErrorIs(t, n.Renew(t.Context()), objstore.ErrDenied)
 }
 
 func TestAnObjectOfANewerVersionIsRefused(t *testing.T) {

@@ -42,6 +42,9 @@ type Keeper struct {
 	turn     chan struct{}              // held during a save
 	saved    atomic.Pointer[meta.State] // the newest state known to be in the catalog; nil before the first save
 	required atomic.Uint64              // the index that appends wait for
+
+	renewed  *meta.State // what the last renewal saved; guarded by turn
+	renewals int         // how many in a row have saved that content; guarded by turn
 }
 
 // NewKeeper returns a keeper that has not looked at the store yet.
@@ -56,20 +59,52 @@ func (k *Keeper) Save(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
-	select {
-	case k.turn <- struct{}{}:
-		defer func() { <-k.turn }()
-	case <-ctx.Done():
-		return fmt.Errorf("saving the catalog in the object store: %w", ctx.Err())
+	if err := k.takeTurn(ctx); err != nil {
+		return err
 	}
+	defer func() { <-k.turn }()
 	for !k.has(want) {
-		err := k.save(ctx)
-		temporary := objstore.Retriable(err) || errors.Is(err, meta.ErrUnavailable)
+		err := k.save(ctx, false)
+		temporary := objstore.Retriable(err) || errors.Is(err, meta.ErrUnavailable) || errors.Is(err, meta.ErrOutcomeUnknown)
 		if err != nil && (!temporary || backoff.Sleep(ctx, retryPause) != nil) {
 			return fmt.Errorf("saving the catalog in the object store: %w", err)
 		}
 	}
 	return nil
+}
+
+// Renew saves a snapshot, unless the last two calls have saved the current metadata already. After two calls, the catalog
+// holds nothing that was removed before the first, such as a partition's key or a user's password hash, and a damaged object
+// costs no older change. It makes one attempt.
+func (k *Keeper) Renew(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	if err := k.takeTurn(ctx); err != nil {
+		return err
+	}
+	defer func() { <-k.turn }()
+	state := k.o.Log.View()
+	if k.renewed == nil || !k.renewed.SameContent(state, markerKey) {
+		k.renewed, k.renewals = state, 0
+	}
+	const keptSnapshots = 2
+	if k.renewals == keptSnapshots {
+		return nil
+	}
+	if err := k.save(ctx, true); err != nil {
+		return fmt.Errorf("saving a snapshot of the catalog in the object store: %w", err)
+	}
+	k.renewals++
+	return nil
+}
+
+func (k *Keeper) takeTurn(ctx context.Context) error {
+	select {
+	case k.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("saving the catalog in the object store: %w", ctx.Err())
+	}
 }
 
 func (k *Keeper) has(want *meta.State) bool {
@@ -128,7 +163,7 @@ func (k *Keeper) verifiedListing(ctx context.Context, store objstore.Store) (lis
 
 // save makes one attempt. The listing comes before the marker, so that stale metadata never catches up in versions, and the
 // state before the marker, so that metadata which has the marker has all that was saved under it.
-func (k *Keeper) save(ctx context.Context) error {
+func (k *Keeper) save(ctx context.Context, asSnapshot bool) error {
 	store, err := k.o.Store(ctx)
 	if err != nil {
 		return err
@@ -143,6 +178,9 @@ func (k *Keeper) save(ctx context.Context) error {
 		return err
 	}
 	chain := l.chain(m.Generation)
+	if asSnapshot {
+		chain = nil
+	}
 	if len(chain) > 0 && chain.newest().to >= state.Index() {
 		k.saved.Store(state)
 		return nil

@@ -29,7 +29,7 @@ func Clusters(ctx context.Context, store objstore.Store) ([]string, error) {
 // Loaded is a catalog that was read from a store.
 type Loaded struct {
 	// State begins a new generation: once a node has saved it, all other metadata of the cluster is stale. It is nil if the
-	// store has no catalog of the cluster, or none that can be read.
+	// store has no catalog of the cluster, or none that can be read and no state is known.
 	State *meta.State
 	// Succeed makes another state begin that generation, for when State is nil. It is nil if there is no catalog.
 	Succeed meta.Command
@@ -37,11 +37,19 @@ type Loaded struct {
 	Saved time.Time
 	// Damage matches [ErrCorrupt] if objects are damaged or missing. State then lacks the changes from the first of them on.
 	Damage error
+	// FromKnown says that State continues the known state, which has more than the readable part of a damaged catalog.
+	FromKnown bool
 }
 
 // Load reads the catalog of a cluster and changes nothing. No node may be saving. An object that a newer version wrote is an
 // error.
 func Load(ctx context.Context, store objstore.Store, cluster string) (Loaded, error) {
+	return LoadOr(ctx, store, cluster, nil)
+}
+
+// LoadOr is [Load] with a known state of the cluster, such as a backup's, to fall back on if the catalog is damaged. known may be
+// nil.
+func LoadOr(ctx context.Context, store objstore.Store, cluster string, known *meta.State) (Loaded, error) {
 	l, err := list(ctx, store, cluster)
 	if err != nil || len(l) == 0 {
 		return Loaded{}, err
@@ -52,10 +60,9 @@ func Load(ctx context.Context, store objstore.Store, cluster string) (Loaded, er
 	if err != nil {
 		return Loaded{}, err
 	}
-	for _, s := range l {
-		if s.Generation == newest.Generation && (state == nil || s.to > state.Index()) {
-			loaded.Damage = errors.Join(damage, fmt.Errorf("%w: the changes up to %s cannot be read", ErrCorrupt, s.info.Key))
-		}
+	loaded.Damage = l.unread(cluster, state, damage)
+	if loaded.Damage != nil && isFurther(known, state, newest.Generation) {
+		state, loaded.FromKnown = known, true
 	}
 	next := marker{Version: markerVersion, Generation: newest.Generation + 1, RecoveredFrom: newest.position}
 	loaded.Succeed = next.put()
@@ -65,6 +72,41 @@ func Load(ctx context.Context, store objstore.Store, cluster string) (Loaded, er
 	next.Store = StoreOf(state)
 	loaded.State, err = Apply(state, next.put())
 	return loaded, err
+}
+
+// unread returns an error about the saved changes that a replayed state lacks, or nil. damage names corrupt objects.
+func (l listing) unread(cluster string, state *meta.State, damage error) error {
+	newest, read := l.newest(), uint64(0)
+	if state != nil {
+		read = state.Index()
+	}
+	var lost listing
+	extent := "nothing of it can be read"
+	for _, s := range l {
+		switch {
+		case s.Generation != newest.Generation:
+		case state == nil || s.to > read:
+			lost = append(lost, s)
+		default:
+			extent = "it lacks every change after " + s.info.Modified.UTC().Format(time.RFC3339) + ", new tables and users included"
+		}
+	}
+	if len(lost) == 0 {
+		return nil
+	}
+	if damage == nil {
+		damage = fmt.Errorf("%w: the object before %s is missing", ErrCorrupt, lost[0].name())
+	}
+	return fmt.Errorf("%w (under %s), so %s", damage, clusterPrefix(cluster), extent)
+}
+
+// isFurther reports whether a known state has more of a generation's changes than a replayed one. Either may be nil.
+func isFurther(known, replayed *meta.State, generation uint64) bool {
+	if known == nil || replayed == nil {
+		return known != nil
+	}
+	m, err := markerOf(known)
+	return err == nil && m.Generation == generation && known.Index() > replayed.Index()
 }
 
 // replayNewest replays the last generation as far as it can, leaving out one damaged object after the other.

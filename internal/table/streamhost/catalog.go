@@ -1,6 +1,7 @@
 package streamhost
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/stream"
 	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
 )
 
@@ -59,13 +61,15 @@ func (s *Host) Attach(ctx context.Context, name string, value []byte) error {
 }
 
 // keepCatalog saves the catalog as soon as the store is in use, then whenever appends are about to need it, and periodically
-// on the holder of the metadata lease.
+// on the holder of the metadata lease, which also renews it as often as small objects are compacted.
 func (s *Host) keepCatalog(life context.Context) {
 	if !s.await(life, StoreInUse) {
 		return
 	}
 	tick := time.NewTicker(catalogInterval)
 	defer tick.Stop()
+	renewal := time.NewTicker(cmp.Or(s.config.CompactMinorInterval, stream.DefaultConfig().CompactMinorInterval))
+	defer renewal.Stop()
 	for due := true; ; {
 		if due {
 			s.reportCatalog(life, s.catalog.Save(life))
@@ -75,6 +79,11 @@ func (s *Host) keepCatalog(life context.Context) {
 			due = true
 		case <-tick.C:
 			due = s.log.Leads() || s.catalogProblem.get() != ""
+		case <-renewal.C:
+			due = false
+			if s.log.Leads() {
+				s.reportCatalog(life, s.catalog.Renew(life))
+			}
 		case <-life.Done():
 			return
 		}
