@@ -220,20 +220,28 @@ func (b Batch) Verify() error {
 
 // Message parses the Arrow message of a batch that has rows. Its buffers alias b.
 func (b Batch) Message() (Message, error) {
-	metadata, body, err := decapsulate(b[HeaderSize+len(b.Changes()):])
-	if err != nil {
+	var m Message
+	if err := b.parseInto(&m); err != nil {
 		return Message{}, err
-	}
-	m, err := ParseMessage(metadata, body)
-	switch {
-	case err != nil:
-		return Message{}, err
-	case !m.plain():
-		return Message{}, corrupt("not a V5 record batch of plain types")
-	case m.Rows != int64(b.Header().Rows):
-		return Message{}, corrupt("record count is %d, but the message has %d rows", b.Header().Rows, m.Rows)
 	}
 	return m, nil
+}
+
+func (b Batch) parseInto(m *Message) error {
+	metadata, body, err := decapsulate(b[HeaderSize+len(b.Changes()):])
+	if err != nil {
+		return err
+	}
+	err = m.parseContiguous(metadata, body)
+	switch {
+	case err != nil:
+		return err
+	case !m.plain():
+		return corrupt("not a V5 record batch of plain types")
+	case m.Rows != int64(b.Header().Rows):
+		return corrupt("record count is %d, but the message has %d rows", b.Header().Rows, m.Rows)
+	}
+	return nil
 }
 
 // Decode returns the validated rows, which may alias b. schema is the version that the header names.

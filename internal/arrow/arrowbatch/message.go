@@ -48,7 +48,7 @@ func NewMessage(rows arrow.RecordBatch, codec Codec) (m Message, err error) {
 	if err := payload.SerializeBody(&body); err != nil {
 		return Message{}, err
 	}
-	m, err = parseMessage(payload.Meta().Bytes(), body.size, func(offset, length int64) []byte { return body.at[offset][:length] })
+	err = m.parse(payload.Meta().Bytes(), body.size, func(offset, length int64) []byte { return body.at[offset][:length] })
 	if err != nil {
 		return Message{}, err
 	}
@@ -69,22 +69,29 @@ func (p *bodyParts) Write(b []byte) (int, error) {
 
 // ParseMessage checks that the buffers of a message lie inside its body, which they alias, and that they decompress
 // to at most [MaxDecodedBytes].
-func ParseMessage(metadata, body []byte) (Message, error) {
-	return parseMessage(metadata, int64(len(body)), func(offset, length int64) []byte { return body[offset:][:length:length] })
+func ParseMessage(metadata, body []byte) (m Message, err error) {
+	err = m.parseContiguous(metadata, body)
+	return m, err
 }
 
-func parseMessage(metadata []byte, bodySize int64, buffer func(offset, length int64) []byte) (m Message, err error) {
+func (m *Message) parseContiguous(metadata, body []byte) error {
+	return m.parse(metadata, int64(len(body)), func(offset, length int64) []byte { return body[offset:][:length:length] })
+}
+
+// parse replaces m, and reuses its lists of nodes and buffers.
+func (m *Message) parse(metadata []byte, bodySize int64, buffer func(offset, length int64) []byte) (err error) {
 	defer recoverCorrupt(&err)
+	*m = Message{nodes: m.nodes[:0], buffers: m.buffers[:0]}
 	if len(metadata) > maxMetadataBytes {
-		return m, fmt.Errorf("%w: %d bytes of message metadata, the limit is %d", ErrTooLarge, len(metadata), maxMetadataBytes)
+		return fmt.Errorf("%w: %d bytes of message metadata, the limit is %d", ErrTooLarge, len(metadata), maxMetadataBytes)
 	}
 	root := rootTable(metadata)
 	if m.version = root.GetInt16Slot(slot(messageVersion), 0); m.version != metadataV4 && m.version != metadataV5 {
-		return m, corrupt("Arrow metadata version V%d is not supported", m.version+1)
+		return corrupt("Arrow metadata version V%d is not supported", m.version+1)
 	}
 	// Some Flight clients leave out the padding after the last buffer.
 	if declared := root.GetInt64Slot(slot(messageBodyLength), 0); (declared+7)&^7 != (bodySize+7)&^7 {
-		return m, corrupt("the message declares a body of %d bytes and has %d", declared, bodySize)
+		return corrupt("the message declares a body of %d bytes and has %d", declared, bodySize)
 	}
 	batch := root.child(messageHeader)
 	switch kind := root.GetByteSlot(slot(messageHeaderType), 0); kind {
@@ -93,18 +100,18 @@ func parseMessage(metadata []byte, bodySize int64, buffer func(offset, length in
 		m.dictionary = &dictionary{batch.GetInt64Slot(slot(dictionaryID), 0), batch.GetBoolSlot(slot(dictionaryIsDelta), false)}
 		batch = batch.child(dictionaryData)
 	default:
-		return m, corrupt("Arrow message of type %d where a record batch is expected", kind)
+		return corrupt("Arrow message of type %d where a record batch is expected", kind)
 	}
 	if c := batch.child(batchCompression); c != nil {
 		codec := c.GetByteSlot(slot(compressionCodec), 0)
 		if codec > byte(Zstd-LZ4) || c.GetByteSlot(slot(compressionMethod), 0) != 0 {
-			return m, corrupt("unknown compression %d", codec)
+			return corrupt("unknown compression %d", codec)
 		}
 		m.Codec = LZ4 + Codec(codec)
 	}
 	m.Rows = batch.GetInt64Slot(slot(batchLength), 0)
 	nodes, buffers := batch.vector(batchNodes, 16), batch.vector(batchBuffers, 16)
-	m.nodes, m.buffers = make([]node, 0, len(nodes)/16), make([][]byte, 0, len(buffers)/16)
+	m.nodes, m.buffers = slices.Grow(m.nodes, len(nodes)/16), slices.Grow(m.buffers, len(buffers)/16)
 	for v := range slices.Chunk(nodes, 16) {
 		m.nodes = append(m.nodes, node{int64(le.Uint64(v)), int64(le.Uint64(v[8:]))})
 	}
@@ -114,17 +121,17 @@ func parseMessage(metadata []byte, bodySize int64, buffer func(offset, length in
 			offset = 0
 		}
 		if offset < 0 || length < 0 || length > bodySize-offset {
-			return m, corrupt("a buffer of %d bytes at %d is outside the body of %d", length, offset, bodySize)
+			return corrupt("a buffer of %d bytes at %d is outside the body of %d", length, offset, bodySize)
 		}
 		m.buffers = append(m.buffers, buffer(offset, length))
 	}
 	for v := range slices.Chunk(batch.vector(batchVariadic, 8), 8) {
 		if le.Uint64(v) > uint64(len(m.buffers)) {
-			return m, corrupt("a view array has more buffers than the message")
+			return corrupt("a view array has more buffers than the message")
 		}
 		m.variadic = append(m.variadic, int64(le.Uint64(v)))
 	}
-	return m, m.checkLimits()
+	return m.checkLimits()
 }
 
 func (m Message) checkLimits() error {

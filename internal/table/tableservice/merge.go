@@ -1,6 +1,7 @@
 package tableservice
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -17,40 +18,60 @@ const (
 	mergedBytes, mergedRows         = 1 << 20, 64 << 10
 )
 
-func isSmall(m arrowbatch.Message) bool {
-	return m.Rows <= smallBatchRows && m.DecodedSize() <= smallBatchBytes
-}
-
 // merging holds consecutive small batches of one schema version, which are sent as one.
 type merging struct {
-	parts       []arrowbatch.Message
-	changes     []byte
-	rows, bytes int64
-	last        arrowbatch.Header
+	joiner  *arrowbatch.Joiner // nil before the first batch
+	changes []byte
+	last    arrowbatch.Header
 }
 
 func (m *merging) takes(h arrowbatch.Header) bool {
-	return h.SchemaID == m.last.SchemaID && m.bytes < mergedBytes && m.rows < mergedRows
+	if m.joiner == nil {
+		return false
+	}
+	rows, bytes := m.joiner.Size()
+	return h.SchemaID == m.last.SchemaID && bytes < mergedBytes && rows < mergedRows
 }
 
-func (m *merging) add(b arrowbatch.Batch, projected arrowbatch.Message) {
-	m.parts, m.changes = append(m.parts, projected), append(m.changes, b.Changes()...)
-	m.rows, m.bytes, m.last = m.rows+projected.Rows, m.bytes+projected.DecodedSize(), b.Header()
+// merge keeps a whole batch to be sent with its neighbours, unless it is too large.
+func (sc *scanner) merge(b arrowbatch.Batch, h arrowbatch.Header) (kept bool, err error) {
+	if h.Rows > smallBatchRows {
+		return false, nil
+	}
+	m := &sc.merging
+	if !m.takes(h) {
+		if err := sc.sendMerged(); err != nil {
+			return false, err
+		}
+		p, err := sc.projection(h.SchemaID)
+		if err != nil {
+			return false, err
+		}
+		m.joiner = arrowbatch.NewJoiner(p.stored, p.positions)
+	}
+	kept, err = m.joiner.Add(b, smallBatchBytes)
+	if err != nil {
+		return false, cmp.Or(sc.sendMerged(), sc.dataLoss(h.BaseOffset, err))
+	}
+	if kept {
+		m.changes, m.last = append(m.changes, b.Changes()...), h
+	}
+	return kept, nil
 }
 
 // sendMerged sends the batches that were kept, and moves past them.
 func (sc *scanner) sendMerged() error {
 	m := sc.merging
-	if len(m.parts) == 0 {
+	sc.merging = merging{}
+	if m.last.Rows == 0 {
 		return nil
 	}
-	sc.merging = merging{}
 	p, err := sc.projection(m.last.SchemaID)
 	if err != nil {
 		return err
 	}
 	first := sc.next
-	joined, err := arrowbatch.DecodeAll(p.result.Schema, m.parts)
+	joined, err := m.joiner.Rows(p.result.Schema)
 	if err != nil {
 		return fmt.Errorf("%w: bucket %s at or after offset %d: %w", tablet.ErrDataLoss, sc.ticket.Bucket, first, err)
 	}

@@ -2,7 +2,6 @@ package tableservice
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -75,29 +74,25 @@ func (sc *scanner) read(ctx context.Context, to int64) error {
 // sendBatch sends the rows of a stored batch below an offset, or keeps them to be merged unless the batch is alone.
 func (sc *scanner) sendBatch(b arrowbatch.Batch, to int64, alone bool) error {
 	h := b.Header()
+	if sc.ticket.Merge && !alone && h.BaseOffset >= sc.next && h.End() <= to {
+		kept, err := sc.merge(b, h)
+		if kept || err != nil {
+			return err
+		}
+	}
+	if err := sc.sendMerged(); err != nil {
+		return err
+	}
 	p, err := sc.projection(h.SchemaID)
 	if err != nil {
 		return err
-	}
-	corrupt := func(err error) error {
-		return fmt.Errorf("%w: bucket %s at offset %d: %w", tablet.ErrDataLoss, sc.ticket.Bucket, h.BaseOffset, err)
 	}
 	m, err := b.Message()
 	if err == nil {
 		m, err = m.Project(p.stored, p.positions)
 	}
 	if err != nil {
-		return cmp.Or(sc.sendMerged(), corrupt(err))
-	}
-	mergeable := sc.ticket.Merge && !alone && isSmall(m) && h.BaseOffset >= sc.next && h.End() <= to
-	if !mergeable || !sc.merging.takes(h) {
-		if err := sc.sendMerged(); err != nil {
-			return err
-		}
-	}
-	if mergeable {
-		sc.merging.add(b, m)
-		return nil
+		return sc.dataLoss(h.BaseOffset, err)
 	}
 	advance := func(rows int64) protocol.Batch {
 		info := protocol.Batch{BaseOffset: sc.next, LastOffset: sc.next + rows - 1, CommitTimestamp: h.Timestamp, SchemaID: h.SchemaID}
@@ -112,12 +107,16 @@ func (sc *scanner) sendBatch(b arrowbatch.Batch, to int64, alone bool) error {
 	}
 	rows, err := m.DecodeTrusted(p.result.Schema)
 	if err != nil {
-		return corrupt(err)
+		return sc.dataLoss(h.BaseOffset, err)
 	}
 	rows = rows.NewSlice(sc.next-h.BaseOffset, min(to, h.End())-h.BaseOffset)
 	return arrowcast.ByID(p.result, sc.selected).Each(rows, func(rows arrow.RecordBatch) error {
 		return sc.sendRows(rows, advance(rows.NumRows()))
 	})
+}
+
+func (sc *scanner) dataLoss(offset int64, cause error) error {
+	return fmt.Errorf("%w: bucket %s at offset %d: %w", tablet.ErrDataLoss, sc.ticket.Bucket, offset, cause)
 }
 
 // sendCurrentRows sends a consistent scan of a primary-key bucket, and moves to the changes after it.

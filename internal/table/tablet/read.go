@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
@@ -61,6 +62,7 @@ func (t *Tablet) Read(ctx context.Context, r ReadRequest) (ReadResult, error) {
 	if err != nil {
 		return result, translate(err)
 	}
+	result.Batches = slices.Grow(result.Batches, len(fetched.Records))
 	for i, record := range fetched.Records {
 		b, err := t.load(record, r.Projection)
 		if err != nil && i == 0 {
