@@ -234,6 +234,30 @@ func TestWritersTailsAndLookupsOutliveTheClosingOfAnIdleBucket(t *testing.T) {
 	})
 }
 
+func TestLogBucketsStayOpenWhileTheirBatchIsRouted(t *testing.T) {
+	run(t, logByDay, func(t *testing.T, r *rig) {
+		proceed := make(chan struct{})
+		w, err := r.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}, dayAndN, WriterOptions{
+			Routed: func(protocol.Routed) { <-proceed },
+		})
+		require.NoError(t, err)
+		require.NoError(t, w.Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, "[1,2]")}))
+		r.node.Pass(2 * time.Minute)
+
+		// Opening day 1 again waits for the result of the first batch.
+		written := make(chan error)
+		second := Input{Rows: arrowtest.Rows(t, dayAndN, "[2,3] [1,4]")}
+		go func() { written <- w.Write(r.ctx, second) }()
+		r.node.Pass(2 * time.Minute)
+		openMeanwhile := r.openBuckets()
+		close(proceed)
+		require.NoError(t, errors.Join(<-written, w.Close()))
+		require.EqualValues(t, 1, openMeanwhile)
+		r.node.Pass(2 * time.Minute)
+		require.Zero(t, r.openBuckets())
+	})
+}
+
 func TestTailsDoNotOpenABucketThatIsBeingClosed(t *testing.T) {
 	run(t, logByDay, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1]")

@@ -91,6 +91,22 @@ func (s *sink) hold(ctx context.Context) error {
 	return err
 }
 
+// keepOpen holds a local log bucket until the whole batch is routed. Opening thousands takes longer than one may be idle, so
+// the first would be closed meanwhile, and every later batch would open them all again. Primary-key buckets take too much
+// memory to be kept.
+func (w *Writer) keepOpen(s *sink) {
+	if s.local != nil && s.local.KV == nil && s.local.Hold() {
+		w.kept = append(w.kept, s.local)
+	}
+}
+
+func (w *Writer) releaseKept() {
+	for _, bucket := range w.kept {
+		bucket.Release()
+	}
+	w.kept = nil
+}
+
 // close ends the stream to another node: in an orderly way if all its batches are acknowledged.
 func (s *sink) close(acknowledged bool) {
 	switch {

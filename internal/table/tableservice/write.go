@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -43,6 +44,7 @@ type Writer struct {
 	acks       *acks
 	only       *sink // of a write to one bucket
 	sinks      map[routing.Target]*sink
+	kept       []*tablethost.Bucket // held until the current batch is routed
 	caughtUpAt time.Time
 }
 
@@ -207,6 +209,7 @@ func (w *Writer) route(ctx context.Context, batch Input) error {
 	if batch.Sequence != nil || batch.Changes != nil || batch.Omitted != nil {
 		return invalid("batch_sequence, changes and omitted need the op %q", protocol.OpAppend)
 	}
+	defer w.releaseKept()
 	result := &protocol.Routed{Buckets: []protocol.RoutedRows{}}
 	err := w.converter.Each(batch.Rows, func(rows arrow.RecordBatch) error {
 		if err := w.checkReadable(rows, nil); err != nil {
@@ -255,6 +258,7 @@ func (w *Writer) routeGroup(ctx context.Context, group routing.Group, codec arro
 		if err != nil {
 			return err
 		}
+		w.keepOpen(to)
 		rows := m.Rows
 		err = w.acks.add(func() error {
 			a, err := durable()
