@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -35,6 +36,10 @@ func randomDays(rows, days int) arrow.RecordBatch {
 
 func processCPU(b *testing.B) time.Duration {
 	runtime.GC()
+	return usedCPU(b)
+}
+
+func usedCPU(b *testing.B) time.Duration {
 	var usage syscall.Rusage
 	require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
@@ -66,6 +71,30 @@ func BenchmarkPartitionedWrite(b *testing.B) {
 	}
 }
 
+// BenchmarkPartitionedPut sends the rows of [BenchmarkPartitionedWrite] with a plain DoPut, as pyarrow does, so that the server
+// routes them batch by batch.
+func BenchmarkPartitionedPut(b *testing.B) {
+	const rowsPerDay, batchRows = 1000, 10_000
+	for _, days := range []int{365, 3650} {
+		b.Run(fmt.Sprint(days, "days"), func(b *testing.B) {
+			f := newBench(b)
+			client, err := tableclient.Dial(f.address)
+			require.NoError(b, err)
+			defer func() { _ = client.Close() }()
+			batches := slices.Repeat([]arrow.RecordBatch{randomDays(batchRows, days)}, days*rowsPerDay/batchRows)
+			tables, began := 0, processCPU(b)
+			for b.Loop() {
+				tables++
+				name := fmt.Sprint("t", tables)
+				_, err := client.CreateTable(b.Context(), name, fourNumbers, protocol.Options{PartitionBy: []string{"day"}})
+				require.NoError(b, err)
+				require.NoError(b, put(b.Context(), f.ours, path(name), "", batches...))
+			}
+			b.ReportMetric(float64((processCPU(b)-began).Microseconds())/float64(tables*days), "cpu-µs/partition")
+		})
+	}
+}
+
 // BenchmarkSmallWritesReadBack reads 50,000 rows that were written one at a time, as stored and merged, beside the same rows
 // in one batch.
 func BenchmarkSmallWritesReadBack(b *testing.B) {
@@ -89,5 +118,13 @@ func BenchmarkSmallWritesReadBack(b *testing.B) {
 	seconds := alternate(b, read("large", false), read("small", false), read("small", true))
 	for i, unit := range []string{"large-ms", "merged-ms", "stored-ms"} {
 		b.ReportMetric(seconds[i]*1000, unit)
+	}
+	const rounds = 50
+	for _, table := range []string{"large", "small"} {
+		began := processCPU(b)
+		for range rounds {
+			require.NoError(b, read(table, false)())
+		}
+		b.ReportMetric((usedCPU(b)-began).Seconds()*1000/rounds, table+"-cpu-ms")
 	}
 }
