@@ -63,7 +63,7 @@ func Bounded(t *testing.T, command *exec.Cmd, limit time.Duration) (stdout, stde
 	if err := command.Start(); err != nil {
 		return nil, nil, err
 	}
-	timer := time.AfterFunc(limit, func() { command.Process.Kill() })
+	timer := time.AfterFunc(limit, func() { _ = command.Process.Kill() })
 	defer timer.Stop()
 	err = command.Wait()
 	return out.Bytes(), errs.Bytes(), err
