@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -19,13 +20,12 @@ import (
 
 // mixed is a log under random operations, calls of the disk that fail now and then, and power cuts, and what has to be in it.
 type mixed struct {
-	t       *testing.T
-	rand    *rand.Rand
-	disk    *memfs.FS
-	faults  *faultfs.FS
-	bench   *bench
-	log     *Log
-	history []string
+	t      *testing.T
+	rand   *rand.Rand
+	disk   *memfs.FS
+	faults *faultfs.FS
+	bench  *bench
+	log    *Log
 
 	seed    int
 	must    map[int64]batch.Batch     // synced, and nobody asked for its removal since
@@ -33,7 +33,11 @@ type mixed struct {
 	ever    map[int64]map[string]bool // everything that was ever appended at an offset
 	sent    map[int64]sentBatch       // the last batch of each producer that the log took, and has
 	aborted []abortedPair
-	likely  int // one call in so many fails; 0: none
+
+	mu      sync.Mutex // queued direct writes meet their faults in another goroutine
+	history []string
+	likely  int        // one call in so many fails; 0: none
+	dice    *rand.Rand // decides the faults
 }
 
 // sentBatch is a batch of an idempotent producer and where it is.
@@ -139,33 +143,44 @@ func (m *mixed) forgetSent() {
 }
 
 func (m *mixed) note(format string, args ...any) {
-	m.history = append(m.history, fmt.Sprintf(format, args...))
+	line := fmt.Sprintf(format, args...)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.history = append(m.history, line)
+}
+
+// failOneIn sets how often calls fail, and returns how often they did.
+func (m *mixed) failOneIn(likely int) (before int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	before, m.likely = m.likely, likely
+	return before
 }
 
 func (m *mixed) fault(op faultfs.Op) faultfs.Fault {
-	if m.likely == 0 || op.Kind == faultfs.OpClose || m.rand.IntN(m.likely) > 0 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.likely == 0 || op.Kind == faultfs.OpClose || m.dice.IntN(m.likely) > 0 {
 		return faultfs.Fault{}
 	}
-	f := faultfs.Fault{Err: []error{syscall.EIO, syscall.ENOSPC, syscall.EMFILE}[m.rand.IntN(3)]}
-	switch m.rand.IntN(3) {
+	f := faultfs.Fault{Err: []error{syscall.EIO, syscall.ENOSPC, syscall.EMFILE}[m.dice.IntN(3)]}
+	switch m.dice.IntN(3) {
 	case 0:
 		f.After = true
 	case 1:
 		if op.Len > 1 {
-			f.Short = m.rand.Int64N(op.Len)
+			f.Short = m.dice.Int64N(op.Len)
 		}
 	}
 	if op.Kind == faultfs.OpSync {
-		f = faultfs.Fault{Err: syscall.EIO, Drop: m.rand.IntN(2) == 0}
+		f = faultfs.Fault{Err: syscall.EIO, Drop: m.dice.IntN(2) == 0}
 	}
-	m.note("    fault: %s: %v, after %v, short %d, drop %v", op, f.Err, f.After, f.Short, f.Drop)
+	m.history = append(m.history, fmt.Sprintf("    fault: %s: %v, after %v, short %d, drop %v", op, f.Err, f.After, f.Short, f.Drop))
 	return f
 }
 
 func (m *mixed) open(o Options) {
-	likely := m.likely
-	m.likely = 0
-	defer func() { m.likely = likely }()
+	defer m.failOneIn(m.failOneIn(0))
 	m.faults = faultfs.New(m.disk, m.fault)
 	m.bench = makeBench(m.t, m.faults)
 	m.bench.env.roll.manual = true
@@ -183,9 +198,7 @@ func (m *mixed) open(o Options) {
 // check holds the log against what has to be in it.
 func (m *mixed) check(what string) {
 	m.note("  %s: %s", what, m.log)
-	likely := m.likely
-	m.likely = 0
-	defer func() { m.likely = likely }()
+	defer m.failOneIn(m.failOneIn(0))
 	read, err := m.log.Read(m.log.LogStart(), 1<<30)
 	require.NoError(m.t, err, what)
 	stored := map[int64]batch.Batch{}
@@ -354,21 +367,21 @@ func (m *mixed) end() {
 	default:
 		left := m.disk.Crash(memfs.CrashOptions{Seed: m.rand.Uint64(), KeepUnsynced: []float64{0, 0.5, 0.9, 1}[m.rand.IntN(4)], Torn: true})
 		m.note("power cut")
-		m.likely = 0
+		m.failOneIn(0)
 		_ = m.bench.env.Close()
 		m.disk = left
 	}
 	clear(m.pending)
 	m.open(Options{Clean: clean, RecoveryPoint: synced})
 	m.check("after the open")
-	m.likely = 0
+	m.failOneIn(0)
 	read, err := m.log.Read(m.log.LogStart(), 1<<30)
 	require.NoError(m.t, err)
 	for _, b := range read.Batches {
 		m.must[b.BaseOffset()] = b // an open makes it so
 	}
 	m.forgetSent()
-	m.likely = []int{0, 20, 60}[m.rand.IntN(3)]
+	m.failOneIn([]int{0, 20, 60}[m.rand.IntN(3)])
 }
 
 // TestF10_WhatWasSyncedIsThereAfterAnyFailuresAndPowerCuts does random things to logs on disks of which some calls fail. More of them:
@@ -380,15 +393,16 @@ func TestF10_WhatWasSyncedIsThereAfterAnyFailuresAndPowerCuts(t *testing.T) {
 			m := &mixed{
 				t: t, rand: rand.New(rand.NewPCG(uint64(seed), 0)), disk: memfs.New(), must: map[int64]batch.Batch{},
 				pending: map[int64]batch.Batch{}, ever: map[int64]map[string]bool{}, sent: map[int64]sentBatch{},
+				dice: rand.New(rand.NewPCG(uint64(seed), 1)),
 			}
 			defer m.tell()
 			m.open(Options{})
-			m.likely = 40
+			m.failOneIn(40)
 			for range 80 {
 				m.step()
 				m.check("then")
 			}
-			m.likely = 0
+			m.failOneIn(0)
 			_ = m.bench.env.Close() // a failed log has said so
 		})
 	}
@@ -396,6 +410,8 @@ func TestF10_WhatWasSyncedIsThereAfterAnyFailuresAndPowerCuts(t *testing.T) {
 
 // tell prints what led to a failure.
 func (m *mixed) tell() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for _, line := range m.history {
 		if m.t.Failed() {
 			m.t.Log(line)
