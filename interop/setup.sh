@@ -159,6 +159,7 @@ install_kafka
 install_java_clients
 install_python venv requirements.txt
 install_python venv-older requirements-older.txt
+install_python venv-lake requirements-lake.txt
 install_node kafkajs package.json
 install_node kafkajs-older older/package.json
 install_node browser browser/package.json
