@@ -51,6 +51,7 @@ var layers = []struct{ name, packages string }{
 		batch logdir objstore/... topicconfig vfs/... meta/tableschema stream/catalog tableclient/protocol
 		internal/arrow/...
 		internal/datadir/quarantine
+		internal/schema
 		internal/table/routing
 		internal/topic/inflate`},
 	{"helpers", `
