@@ -27,6 +27,10 @@ var (
 func onCluster(op auth.Operation) access { return access{cluster: op} }
 
 func (a access) guard(authenticator Authenticator, next http.Handler) http.Handler {
+	return a.guardWith(authenticator, next, func(w http.ResponseWriter, status int, message string) { http.Error(w, message, status) })
+}
+
+func (a access) guardWith(authenticator Authenticator, next http.Handler, refuse func(w http.ResponseWriter, status int, message string)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var session *auth.Session
 		var err error
@@ -37,15 +41,15 @@ func (a access) guard(authenticator Authenticator, next http.Handler) http.Handl
 		case err != nil && a.public:
 			session = auth.Nobody()
 		case errors.Is(err, auth.ErrUnavailable):
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			refuse(w, http.StatusServiceUnavailable, err.Error())
 			return
 		case err != nil:
 			w.Header().Set("WWW-Authenticate", `Basic realm="Tidemark", charset="UTF-8"`)
-			http.Error(w, err.Error(), http.StatusUnauthorized)
+			refuse(w, http.StatusUnauthorized, err.Error())
 			return
 		case a.cluster != 0:
 			if err := session.Authorize(a.cluster, auth.Cluster()); err != nil {
-				http.Error(w, err.Error(), http.StatusForbidden)
+				refuse(w, http.StatusForbidden, err.Error())
 				return
 			}
 		}

@@ -33,10 +33,16 @@ func (c Config) checkConsole() error {
 	return nil
 }
 
+// admitsLocalCallers reports whether callers on this machine need no login: they could do anything over the other listeners too.
+func (n *Node) admitsLocalCallers() bool {
+	c := n.config
+	return isLocal(n.httpAddr) && !n.security.EnforcesACLs() && !slices.ContainsFunc(c.protocols(), c.Security.Authenticates)
+}
+
 // newConsole returns the console for the HTTP listener, or nil.
 func (n *Node) newConsole() *admin.Console {
 	c := n.config
-	local := isLocal(n.httpAddr) && !n.security.EnforcesACLs() && !slices.ContainsFunc(c.protocols(), c.Security.Authenticates)
+	local := n.admitsLocalCallers()
 	switch login := c.Security.Authenticates(auth.ProtocolOf(c.HTTP)); {
 	case c.Console.Disabled:
 		return nil
