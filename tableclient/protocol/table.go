@@ -62,6 +62,13 @@ type Options struct {
 	// AddColumns lets a write add the columns and struct fields that the table lacks, and give a type to those of type null.
 	AddColumns bool `json:"add_columns,omitempty"`
 
+	// Lake keeps the table as an Iceberg table too. New rows are committed to it every LakeFreshnessMs, by default 1 minute.
+	Lake            bool  `json:"lake,omitempty"`
+	LakeFreshnessMs int64 `json:"lake_freshness_ms,omitempty"`
+	// LogRetentionMs, by default 1 day, is the age at which a log table's rows leave the log if the lake has them. They are
+	// then read from the lake.
+	LogRetentionMs int64 `json:"log_retention_ms,omitempty"`
+
 	// PrimaryKey makes the table keep one row per key. It includes BucketKey and PartitionBy.
 	PrimaryKey []string `json:"primary_key,omitempty"`
 	// Merge is the merge rule. If empty, it follows from VersionColumn and Aggregates, or is [MergeLast].
@@ -180,9 +187,14 @@ type Alteration struct {
 	RetentionBytes *int64  `json:"retention_bytes,omitempty"`
 	Compression    *string `json:"compression,omitempty"`
 	AddColumns     *bool   `json:"add_columns,omitempty"`
+
+	Lake            *bool  `json:"lake,omitempty"`
+	LakeFreshnessMs *int64 `json:"lake_freshness_ms,omitempty"`
+	LogRetentionMs  *int64 `json:"log_retention_ms,omitempty"`
 }
 
 // ChangesOptions reports whether the alteration sets an option other than the number of buckets.
 func (a Alteration) ChangesOptions() bool {
-	return a.RetentionMs != nil || a.RetentionBytes != nil || a.Compression != nil || a.AddColumns != nil
+	return a.RetentionMs != nil || a.RetentionBytes != nil || a.Compression != nil || a.AddColumns != nil ||
+		a.Lake != nil || a.LakeFreshnessMs != nil || a.LogRetentionMs != nil
 }

@@ -46,6 +46,7 @@ var layers = []struct{ name, packages string }{
 		coordinator/... meta/...
 		internal/group/assignor internal/group/consumergroup internal/group/lag internal/group/share/sharegroup
 		internal/group/share/sharepartition internal/group/share/sharestate internal/group/txn
+		internal/lake/lakestate
 		internal/placement/...`},
 	{"formats and I/O", `
 		batch logdir objstore/... topicconfig vfs/... meta/tableschema stream/catalog tableclient/protocol

@@ -1,0 +1,107 @@
+// Package lakestate keeps what the metadata log knows of each table's Iceberg copy:
+//
+//	lake/tables/ID          the table's [State]; replacing it is the commit
+//	lake/errors/ID/SOURCE   why some work on the table fails, until it succeeds
+//	lake/dropped/PREFIX     a lake whose files are being deleted
+//
+// The buckets' offsets are in the immutable files that a state names, so one compare-and-swap moves them with the pointer,
+// and a state is small however many buckets a table has.
+package lakestate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"strconv"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+const (
+	formatVersion = 1
+	tablePrefix   = "lake/tables/"
+)
+
+// ErrConflict means that another commit came first.
+var ErrConflict = errors.New("the lake was changed concurrently")
+
+// State is the committed state of a table's lake.
+type State struct {
+	// Prefix begins the keys of all the lake's objects, and ends with a slash. No other lake ever has it.
+	Prefix string `json:"prefix"`
+	// MetadataKey and MetadataLocation are the object key and the URI of the current Iceberg metadata file. They are empty
+	// before the first commit.
+	MetadataKey      string `json:"metadata_key,omitempty"`
+	MetadataLocation string `json:"metadata_location,omitempty"`
+	// CommittedMs is the time of the commit. All rows acknowledged before CompleteMs are in the lake. Both are in ms since 1970.
+	CommittedMs int64 `json:"committed_ms,omitempty"`
+	CompleteMs  int64 `json:"complete_ms,omitempty"`
+	// Files and Bytes count the data and delete files of the current snapshot.
+	Files int64 `json:"files,omitempty"`
+	Bytes int64 `json:"bytes,omitempty"`
+	// Dropped means that the lake is about to be deleted, and takes no more commits.
+	Dropped bool `json:"dropped,omitempty"`
+
+	// Version is that of the key-value pair, 0 if the table has no lake.
+	Version uint64 `json:"-"`
+}
+
+type storedState struct {
+	Format int `json:"v"`
+	State
+}
+
+func tableKey(id meta.TableID) string { return tablePrefix + strconv.FormatUint(uint64(id), 10) }
+
+// Get returns a table's state, which is the zero value if it has no lake.
+func Get(view *meta.State, id meta.TableID) (State, error) {
+	kv, exists := view.Get(tableKey(id))
+	if !exists {
+		return State{}, nil
+	}
+	var stored storedState
+	if err := json.Unmarshal(kv.Value, &stored); err != nil {
+		return State{}, fmt.Errorf("lake state of table %d: %w", id, err)
+	}
+	if stored.Format > formatVersion {
+		return State{}, fmt.Errorf("lake state of table %d has version %d, this build reads %d", id, stored.Format, formatVersion)
+	}
+	stored.Version = kv.Version
+	return stored.State, nil
+}
+
+// Published reports whether the state names a metadata file that engines may read.
+func (s State) Published() bool { return s.MetadataKey != "" && !s.Dropped }
+
+// Tables yields the ids of the tables that have a state, dropped tables included.
+func Tables(view *meta.State) iter.Seq[meta.TableID] {
+	return func(yield func(meta.TableID) bool) {
+		for key := range view.List(tablePrefix) {
+			id, err := strconv.ParseUint(strings.TrimPrefix(key, tablePrefix), 10, 64)
+			if err == nil && !yield(meta.TableID(id)) {
+				return
+			}
+		}
+	}
+}
+
+// Swap durably stores s if the table's state still has s.Version, and returns it with its new version. Otherwise the error is
+// [ErrConflict]. After any other error the outcome is unknown.
+func Swap(ctx context.Context, log *meta.Log, id meta.TableID, s State) (State, error) {
+	value, err := json.Marshal(storedState{formatVersion, s})
+	if err != nil {
+		return State{}, err
+	}
+	result, err := log.Do(ctx, meta.CasKv{Key: tableKey(id), Expected: s.Version, Value: value})
+	if err != nil {
+		return State{}, err
+	}
+	if !result.Swapped {
+		return State{}, ErrConflict
+	}
+	s.Version = result.Version
+	return s, nil
+}
