@@ -61,6 +61,8 @@ type PutBatch struct {
 	// Omitted has a bitmap of [OmittedBytes] bytes per row, least significant bit first. For a primary-key table, a set bit
 	// means that the row lacks that column of the batch, whose value is then ignored.
 	Omitted []byte `json:"omitted,omitempty"`
+	// Source is opaque. Nodes send it with the rows of an ingestion.
+	Source string `json:"source,omitempty"`
 }
 
 // OmittedBytes returns the size of one row's bitmap in PutBatch.Omitted.
@@ -83,6 +85,8 @@ type Appended struct {
 	FirstOffset int64 `json:"first_offset"`
 	LastOffset  int64 `json:"last_offset"`
 	Duplicated  bool  `json:"duplicated"`
+	// Overlap is opaque. It answers a batch with a source that was not stored.
+	Overlap string `json:"overlap,omitempty"`
 }
 
 // Routed acknowledges a batch that was written to a table. A bucket appears once for each batch of its log.

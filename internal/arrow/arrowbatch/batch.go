@@ -2,7 +2,7 @@
 // within fixed limits.
 //
 // A batch is a 52-byte little-endian header, a change vector of one byte per row unless the batch is append-only, and
-// one encapsulated Arrow IPC record batch message:
+// one encapsulated Arrow IPC record batch message. An attribute says whether a trailer with a [Source] follows.
 //
 //	 0 base_offset       i64     29 schema_id          i16  -+
 //	 8 length            i32     31 attributes         u8    |
@@ -41,7 +41,7 @@ const (
 	lengthAt, magicAt, timestampAt, epochAt, crcAt, schemaAt = 8, 12, 13, 21, 25, 29
 	attributesAt, deltaAt, writerAt, sequenceAt, rowsAt      = 31, 32, 36, 44, 48
 
-	appendOnly, rowSequenced = 1, 2
+	appendOnly, rowSequenced, hasSource = 1, 2, 4
 )
 
 // Errors to match with [errors.Is].
@@ -197,7 +197,7 @@ func (b Batch) Verify() error {
 	}
 	h, delta := b.Header(), int32(le.Uint32(b[deltaAt:]))
 	switch {
-	case b[attributesAt]&^(appendOnly|rowSequenced) != 0:
+	case b[attributesAt]&^(appendOnly|rowSequenced|hasSource) != 0:
 		return corrupt("unknown attributes %#02x", b[attributesAt])
 	case h.SchemaID < 0:
 		return corrupt("schema id %d", h.SchemaID)
@@ -215,7 +215,8 @@ func (b Batch) Verify() error {
 			return corrupt("unknown change type %d in row %d", change, row)
 		}
 	}
-	return nil
+	_, err := b.encapsulated()
+	return err
 }
 
 // Message parses the Arrow message of a batch that has rows. Its buffers alias b.
@@ -228,7 +229,11 @@ func (b Batch) Message() (Message, error) {
 }
 
 func (b Batch) parseInto(m *Message) error {
-	metadata, body, err := decapsulate(b[HeaderSize+len(b.Changes()):])
+	encapsulated, err := b.encapsulated()
+	if err != nil {
+		return err
+	}
+	metadata, body, err := decapsulate(encapsulated)
 	if err != nil {
 		return err
 	}
@@ -269,5 +274,7 @@ func (b Batch) Project(schema *arrow.Schema, columns []int) (Batch, error) {
 	if m, err = m.Project(schema, columns); err != nil {
 		return nil, err
 	}
-	return join(b[:HeaderSize], b.Changes(), m)
+	header := bytes.Clone(b[:HeaderSize])
+	header[attributesAt] &^= hasSource
+	return join(header, b.Changes(), m)
 }

@@ -28,6 +28,11 @@ func NewContext(ctx context.Context, s *Session) context.Context {
 	return context.WithValue(ctx, contextKey{}, &request{session: s, granted: map[grant]struct{}{}})
 }
 
+// WithoutSession returns a context for work that was authorized and goes on with the rights of the node.
+func WithoutSession(ctx context.Context) context.Context {
+	return context.WithValue(ctx, contextKey{}, nil)
+}
+
 // FromContext returns the session of a call. It is nil on a listener without access control.
 func FromContext(ctx context.Context) *Session {
 	if r, ok := ctx.Value(contextKey{}).(*request); ok {

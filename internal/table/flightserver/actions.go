@@ -61,9 +61,19 @@ var actions = map[string]action{
 	protocol.ActionDropPartition:   newAction("Drop a partition: {name, key}", withoutResult((*tableservice.Service).DropPartition)),
 }
 
+// Action is an action of another subsystem.
+type Action = action
+
+// NewAction returns an action whose body and result are JSON documents. run checks the caller's rights.
+func NewAction[Body, Result any](description string, run func(context.Context, Body) (Result, error)) Action {
+	return newAction(description, func(_ *tableservice.Service, ctx context.Context, body Body) (Result, error) { return run(ctx, body) })
+}
+
 func (s *service) ListActions(_ *flight.Empty, stream flight.FlightService_ListActionsServer) error {
-	for _, name := range slices.Sorted(maps.Keys(actions)) {
-		if err := stream.Send(&flight.ActionType{Type: name, Description: actions[name].description}); err != nil {
+	all := maps.Clone(actions)
+	maps.Copy(all, s.Actions)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if err := stream.Send(&flight.ActionType{Type: name, Description: all[name].description}); err != nil {
 			return err
 		}
 	}
@@ -72,6 +82,9 @@ func (s *service) ListActions(_ *flight.Empty, stream flight.FlightService_ListA
 
 func (s *service) DoAction(request *flight.Action, stream flight.FlightService_DoActionServer) error {
 	a, ok := actions[request.Type]
+	if !ok {
+		a, ok = s.Actions[request.Type]
+	}
 	if !ok {
 		return invalid("unknown action %q", request.Type)
 	}

@@ -117,6 +117,10 @@ type peerWriter struct{ *flightrpc.PutStream }
 
 func (w peerWriter) Send(m arrowbatch.Message) { w.PutStream.Send(flightrpc.BatchFrame(m, nil)) }
 
+func (w peerWriter) SendWith(m arrowbatch.Message, info protocol.PutBatch) {
+	w.PutStream.Send(flightrpc.BatchFrame(m, flightrpc.JSON(info)))
+}
+
 func (w peerWriter) Ack() (protocol.Appended, error) {
 	ack, err := w.PutStream.Ack()
 	return ack, fromStatus(err)

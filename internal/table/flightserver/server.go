@@ -37,6 +37,8 @@ type Options struct {
 	DecodeBytes int64
 	// ServerOptions add credentials and interceptors, which put the caller's session into the context.
 	ServerOptions []grpc.ServerOption
+	// Actions are served beside those of the table service.
+	Actions map[string]Action
 	// Finished is told of each call: its method and its gRPC code. It may be nil.
 	Finished func(call, code string, took time.Duration)
 	Log      *slog.Logger

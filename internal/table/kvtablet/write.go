@@ -29,6 +29,8 @@ type Write struct {
 	WriterID int64
 	Sequence int32
 	Codec    arrowbatch.Codec
+	// Source, unless nil, is stored with the changes. A write that changes nothing does not move its positions.
+	Source *arrowbatch.Source
 }
 
 // Pending is a write that is in the changelog.
@@ -60,6 +62,9 @@ func (t *Tablet) Submit(ctx context.Context, w Write) (p *Pending, err error) {
 	defer t.writing.Unlock()
 	err = t.use(func() error {
 		log, err := t.o.Log.Duplicate(w.WriterID, w.Sequence)
+		if log == nil && err == nil {
+			log, err = t.o.Log.Overlap(w.Source)
+		}
 		if log == nil && err == nil {
 			log, err = t.write(ctx, w, entries, entryOf)
 		}
@@ -153,6 +158,9 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 	batch, err := arrowbatch.Encode(header, rows, m.changes, w.Codec)
 	if errors.Is(err, arrowbatch.ErrTooLarge) && w.Codec != arrowbatch.Zstd {
 		batch, err = arrowbatch.Encode(header, rows, m.changes, arrowbatch.Zstd)
+	}
+	if err == nil {
+		batch, err = batch.WithSource(w.Source)
 	}
 	if err != nil {
 		return nil, err

@@ -63,6 +63,15 @@ func checkName(kind, name string) error {
 	return nil
 }
 
+// CheckName returns an [ErrInvalid] unless a table may have the name.
+func CheckName(name string) error {
+	if IsTopic(name) {
+		return errTopic
+	}
+	database, table := protocol.SplitName(name)
+	return errors.Join(checkName("database", database), checkName("table", table))
+}
+
 // Databases returns the names of all databases in order.
 func (c *Catalog) Databases() []string {
 	names := []string{protocol.DefaultDatabase, protocol.KafkaDatabase}
@@ -124,13 +133,10 @@ func (c *Catalog) Names(database string) (names []string) {
 
 // Create creates a table, and its database if needed.
 func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema, options protocol.Options) (*Table, error) {
-	database, table := protocol.SplitName(name)
-	if IsTopic(name) {
-		return nil, errTopic
-	}
-	if err := errors.Join(checkName("database", database), checkName("table", table)); err != nil {
+	if err := CheckName(name); err != nil {
 		return nil, err
 	}
+	database, _ := protocol.SplitName(name)
 	if schema == nil {
 		return nil, invalid("a table needs a schema")
 	}

@@ -40,6 +40,8 @@ type PeerScan interface {
 type PeerWriter interface {
 	// Send reports a failure through Ack.
 	Send(arrowbatch.Message)
+	// SendWith is Send for a batch with metadata.
+	SendWith(arrowbatch.Message, protocol.PutBatch)
 	// Ack waits for the oldest batch that is not acknowledged yet.
 	Ack() (protocol.Appended, error)
 	// Finish ends a write whose batches are all acknowledged, and Close abandons one.

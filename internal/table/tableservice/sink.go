@@ -148,7 +148,7 @@ func (s *sink) submitMessage(ctx context.Context, m arrowbatch.Message, codec ar
 	}
 	defer s.local.Release()
 	if s.local.KV == nil {
-		return s.append(ctx, nil, codec, m)
+		return s.append(ctx, protocol.PutBatch{}, codec, m)
 	}
 	rows, err := m.DecodeTrusted(s.columns.Schema)
 	if err != nil {
@@ -157,7 +157,7 @@ func (s *sink) submitMessage(ctx context.Context, m arrowbatch.Message, codec ar
 	return s.upsert(ctx, rows, protocol.PutBatch{}, codec)
 }
 
-// submit takes a batch for a local bucket. It stays whole if it fits a tablet batch or has a sequence number.
+// submit takes a batch for a local bucket. It stays whole if it fits a tablet batch or is atomic.
 func (s *sink) submit(ctx context.Context, rows arrow.RecordBatch, info protocol.PutBatch, codec arrowbatch.Codec) (durable, error) {
 	if err := s.hold(ctx); err != nil {
 		return nil, err
@@ -168,21 +168,25 @@ func (s *sink) submit(ctx context.Context, rows arrow.RecordBatch, info protocol
 	}
 	const headroom = 1 << 20 // for the header and the message metadata
 	maxBytes := arrowbatch.MaxBytes - headroom
-	if info.Sequence != nil {
+	if isAtomic(info) {
 		maxBytes = math.MaxInt32
 	}
 	messages, err := arrowbatch.Split(rows, maxBytes, arrowbatch.MaxValues)
 	if err != nil {
 		return nil, err
 	}
-	if info.Sequence != nil && len(messages) > 1 {
+	if isAtomic(info) && len(messages) > 1 {
 		return nil, arrowbatch.ErrTooLarge
 	}
-	return s.append(ctx, info.Sequence, codec, messages...)
+	return s.append(ctx, info, codec, messages...)
 }
 
-func (s *sink) append(ctx context.Context, sequence *int32, codec arrowbatch.Codec, messages ...arrowbatch.Message) (durable, error) {
-	header := arrowbatch.Header{SchemaID: s.columns.ID, WriterID: valueOr(s.command.WriterID, -1), Sequence: valueOr(sequence, -1)}
+func (s *sink) append(ctx context.Context, info protocol.PutBatch, codec arrowbatch.Codec, messages ...arrowbatch.Message) (durable, error) {
+	source, err := arrowbatch.ParseSource(info.Source)
+	if err != nil {
+		return nil, err
+	}
+	header := arrowbatch.Header{SchemaID: s.columns.ID, WriterID: valueOr(s.command.WriterID, -1), Sequence: valueOr(info.Sequence, -1)}
 	batches := make([]arrowbatch.Batch, len(messages))
 	for i, m := range messages {
 		m, err := m.Recompress(codec)
@@ -192,33 +196,42 @@ func (s *sink) append(ctx context.Context, sequence *int32, codec arrowbatch.Cod
 		if batches[i], err = arrowbatch.Assemble(header, m, nil); err != nil {
 			return nil, err
 		}
+		if batches[i], err = batches[i].WithSource(source); err != nil {
+			return nil, err
+		}
 	}
 	pending, err := s.local.Log.Submit(ctx, batches...)
 	if err != nil {
 		return nil, s.redirect(s.bucket, err)
 	}
+	s.overlapped = pending.Batches[0].Overlap != nil
 	return func() (protocol.Appended, error) {
 		first, last := pending.Batches[0], pending.Batches[len(pending.Batches)-1]
-		return protocol.Appended{FirstOffset: first.First, LastOffset: last.Last, Duplicated: first.Duplicate}, pending.Wait(ctx)
+		return protocol.Appended{FirstOffset: first.First, LastOffset: last.Last, Duplicated: first.Duplicate, Overlap: first.Overlap.Text()}, pending.Wait(ctx)
 	}, nil
 }
 
-// upsert halves a batch without a sequence number until its changes fit a changelog batch.
+// upsert halves a batch that is not atomic until its changes fit a changelog batch.
 func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol.PutBatch, codec arrowbatch.Codec) (durable, error) {
+	source, err := arrowbatch.ParseSource(info.Source)
+	if err != nil {
+		return nil, err
+	}
 	n := rows.NumRows()
 	if s.command.Delete {
 		info.Changes = bytes.Repeat([]byte{arrowbatch.Delete}, int(n))
 	}
 	pending, err := s.local.KV.Submit(ctx, kvtablet.Write{
-		Rows: rows, Columns: s.columns, Changes: info.Changes, Omitted: info.Omitted, Codec: codec,
+		Rows: rows, Columns: s.columns, Changes: info.Changes, Omitted: info.Omitted, Codec: codec, Source: source,
 		WriterID: valueOr(s.command.WriterID, -1), Sequence: valueOr(info.Sequence, -1),
 	})
 	if err == nil {
+		s.overlapped = pending.Overlap != nil
 		return func() (protocol.Appended, error) {
-			return protocol.Appended{FirstOffset: pending.First, LastOffset: pending.Last, Duplicated: pending.Duplicate}, pending.Wait(ctx)
+			return protocol.Appended{FirstOffset: pending.First, LastOffset: pending.Last, Duplicated: pending.Duplicate, Overlap: pending.Overlap.Text()}, pending.Wait(ctx)
 		}, nil
 	}
-	if !errors.Is(err, arrowbatch.ErrTooLarge) || info.Sequence != nil || n == 1 {
+	if !errors.Is(err, arrowbatch.ErrTooLarge) || isAtomic(info) || n == 1 {
 		return nil, s.redirect(s.bucket, err)
 	}
 	var halves [2]durable

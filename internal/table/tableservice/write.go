@@ -46,6 +46,7 @@ type Writer struct {
 	sinks      map[routing.Target]*sink
 	kept       []*tablethost.Bucket // held until the current batch is routed
 	caughtUpAt time.Time
+	overlapped bool // a batch with a source was not stored
 }
 
 // CheckPut returns an error unless the fields of a command go together.
@@ -156,6 +157,9 @@ func (w *Writer) codec(sent arrowbatch.Codec) arrowbatch.Codec {
 // appendBatch handles a batch for one bucket.
 func (w *Writer) appendBatch(ctx context.Context, to *sink, batch Input) error {
 	info := batch.PutBatch
+	if err := w.checkSource(ctx, info); err != nil {
+		return err
+	}
 	switch {
 	case (w.command.WriterID == nil) != (info.Sequence == nil) || valueOr(info.Sequence, 0) < 0:
 		return invalid("writer_id and a batch_sequence that is not negative go together")
@@ -206,8 +210,8 @@ func (w *Writer) checkRouting(rows arrow.RecordBatch, b protocol.Bucket) error {
 
 // route handles a batch for the table.
 func (w *Writer) route(ctx context.Context, batch Input) error {
-	if batch.Sequence != nil || batch.Changes != nil || batch.Omitted != nil {
-		return invalid("batch_sequence, changes and omitted need the op %q", protocol.OpAppend)
+	if batch.Sequence != nil || batch.Changes != nil || batch.Omitted != nil || batch.Source != "" {
+		return invalid("batch_sequence, changes, omitted and source need the op %q", protocol.OpAppend)
 	}
 	defer w.releaseKept()
 	result := &protocol.Routed{Buckets: []protocol.RoutedRows{}}

@@ -17,6 +17,8 @@ type Appended struct {
 	Timestamp int64
 	// Duplicate means that nothing was appended: the other fields are those of the first time.
 	Duplicate bool
+	// Overlap is set, with Duplicate, for a batch that does not begin after these stored positions of its source.
+	Overlap *arrowbatch.Source
 }
 
 // Pending is an append whose offsets are assigned but which may not be durable yet.
@@ -109,7 +111,7 @@ func (t *Tablet) Submit(ctx context.Context, batches ...arrowbatch.Batch) (*Pend
 		last = ack
 		t.last = weak.Make(ack)
 		t.verified.add(h.BaseOffset, b)
-		t.record(h, len(b))
+		t.record(b)
 		t.o.Counters.AppendedRows.Add(int64(h.Rows))
 		t.o.Counters.AppendedBytes.Add(int64(len(b)))
 	}
@@ -157,6 +159,17 @@ func (t *Tablet) plan(batches []arrowbatch.Batch) ([]Appended, error) {
 	for i, b := range batches {
 		h := b.Header()
 		h.BaseOffset, h.Timestamp = next, now
+		source := b.Source()
+		if source != nil && len(batches) > 1 {
+			return nil, fmt.Errorf("%w: a batch with a source is submitted alone", ErrInvalid)
+		}
+		overlap, err := t.overlapLocked(source)
+		if err != nil {
+			return nil, err
+		}
+		if overlap != nil {
+			return []Appended{overlapping(next, overlap)}, nil
+		}
 		if h.WriterID >= 0 {
 			w, ok := planned[producerOf(h.WriterID)]
 			if !ok {
@@ -181,12 +194,14 @@ func (t *Tablet) plan(batches []arrowbatch.Batch) ([]Appended, error) {
 func (t *Tablet) clock() int64 { return max(t.maxTimestamp, t.o.Now().UnixMilli()) }
 
 // record accounts for a batch that is in the log.
-func (t *Tablet) record(h arrowbatch.Header, size int) {
+func (t *Tablet) record(b arrowbatch.Batch) {
+	h := b.Header()
 	t.maxTimestamp = max(t.maxTimestamp, h.Timestamp)
 	if h.BaseOffset == 0 {
 		t.oldest.timestamp = h.Timestamp
 	}
-	t.sizes.add(h.End(), size)
+	t.sizes.add(h.End(), len(b))
+	t.sources.advance(b.Source())
 	t.remember(h)
 }
 

@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 )
 
 // Store is the part of the metadata key-value store that holds writer snapshots. Reads see this process's writes.
@@ -39,6 +41,7 @@ type snapshot struct {
 	MinTimestamp int64         `json:"min_timestamp,omitempty"` // no retained batch is older
 	LeaderEpoch  int32         `json:"leader_epoch"`
 	Writers      []savedWriter `json:"writers,omitempty"`
+	Sources      []savedSource `json:"sources,omitempty"`
 	Sizes        sizes         `json:"sizes,omitempty"`
 	Pieces       int           `json:"pieces,omitempty"`
 }
@@ -116,6 +119,9 @@ func (t *Tablet) loadSnapshot() error {
 		}
 		t.writers[producerOf(w.id)] = w
 	}
+	for _, saved := range s.Sources {
+		t.sources.advance(&arrowbatch.Source{ID: saved.ID, Ranges: saved.Positions})
+	}
 	if len(s.Sizes) > 0 {
 		t.sizes = s.Sizes
 		t.sizes.trim(t.LogStart())
@@ -166,7 +172,7 @@ func (t *Tablet) capture() (snapshot, *Pending) {
 	defer t.mu.Unlock()
 	s := snapshot{
 		Version: snapshotVersion, Offset: t.LogEnd(), MaxTimestamp: t.maxTimestamp, LeaderEpoch: t.o.LeaderEpoch, Sizes: slices.Clone(t.sizes),
-		MinTimestamp: t.oldest.timestamp,
+		MinTimestamp: t.oldest.timestamp, Sources: t.saveSourcesLocked(),
 	}
 	for id, w := range t.writers {
 		if t.expired(w, t.maxTimestamp) {
@@ -229,7 +235,7 @@ func (t *Tablet) storePieces(ctx context.Context, s snapshot) ([]byte, error) {
 		}
 		s.Pieces++
 	}
-	s.Writers = nil
+	s.Writers, s.Sources = nil, nil
 	return s.encode()
 }
 

@@ -42,6 +42,8 @@ type Options struct {
 	// WriterTTL defaults to [DefaultWriterTTL], Now to the system clock.
 	WriterTTL time.Duration
 	Now       func() time.Time
+	// SourceExists reports whether batches of a source are taken, and its positions kept. Nil means that none is.
+	SourceExists func(id uint64) bool
 	// Counters may be nil, or shared between tablets.
 	Counters *Counters
 }
@@ -61,6 +63,7 @@ type Tablet struct {
 	mu           sync.Mutex
 	closed       bool
 	writers      map[int64]window // by producer id, batches in flight included
+	sources      sources          // batches in flight included
 	maxTimestamp int64
 	sizes        sizes
 	last         weak.Pointer[stream.Ack] // of the newest batch, which it must not keep in memory
@@ -85,7 +88,7 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Tablet{o: o, stream: s, writers: map[int64]window{}, sizes: sizes{{s.Start(), 0}}}
+	t := &Tablet{o: o, stream: s, writers: map[int64]window{}, sources: sources{}, sizes: sizes{{s.Start(), 0}}}
 	t.oldest.offset = -1
 	if err := t.recover(ctx); err != nil {
 		return nil, errors.Join(err, s.Close(ctx))
@@ -103,7 +106,7 @@ func (t *Tablet) recover(ctx context.Context) error {
 			return err
 		}
 		for _, b := range read.Batches {
-			t.record(b.Header(), len(b))
+			t.record(b)
 			t.o.Counters.ReplayedBytes.Add(int64(len(b)))
 		}
 		at = read.Next

@@ -36,6 +36,10 @@ func (h *Host) open(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 			Engine: engine, Stream: placed.Stream, LeaderEpoch: int32(placed.LeaderEpoch),
 			Store: store{h.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
 			WriterTTL: h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters, SnapshotRate: h.snapshotRate,
+			SourceExists: func(id uint64) bool {
+				_, exists := h.o.Meta.View().Get(tablecatalog.SourceKey(id))
+				return exists
+			},
 			Schema: func(id int16) *arrow.Schema {
 				if all := versions(); int(id) < len(all) {
 					return all[id].Schema

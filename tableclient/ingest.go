@@ -1,0 +1,48 @@
+package tableclient
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// CreateIngestion makes the server copy a topic into a table, which it creates from the first records if needed.
+func (c *Client) CreateIngestion(ctx context.Context, body protocol.CreateIngestion) (*protocol.Ingestion, error) {
+	return c.ingestion(ctx, protocol.ActionCreateIngestion, body)
+}
+
+// ListIngestions returns the ingestions that the caller may describe, ordered by name.
+func (c *Client) ListIngestions(ctx context.Context) ([]protocol.Ingestion, error) {
+	var result protocol.Ingestions
+	_, err := c.action(ctx, protocol.ActionListIngestions, struct{}{}, &result)
+	return result.Ingestions, err
+}
+
+// DescribeIngestion returns the definition, state and progress of an ingestion.
+func (c *Client) DescribeIngestion(ctx context.Context, name string) (*protocol.Ingestion, error) {
+	return c.ingestion(ctx, protocol.ActionDescribeIngestion, protocol.Named{Name: name})
+}
+
+// PauseIngestion stops an ingestion until it is resumed. Rows that are being written may still arrive.
+func (c *Client) PauseIngestion(ctx context.Context, name string) (*protocol.Ingestion, error) {
+	return c.ingestion(ctx, protocol.ActionPauseIngestion, protocol.Named{Name: name})
+}
+
+// ResumeIngestion continues an ingestion, or starts it again at another place.
+func (c *Client) ResumeIngestion(ctx context.Context, body protocol.ResumeIngestion) (*protocol.Ingestion, error) {
+	return c.ingestion(ctx, protocol.ActionResumeIngestion, body)
+}
+
+// DeleteIngestion removes an ingestion and its position. The topic and the tables stay.
+func (c *Client) DeleteIngestion(ctx context.Context, name string) error {
+	_, err := c.action(ctx, protocol.ActionDeleteIngestion, protocol.Named{Name: name}, nil)
+	return err
+}
+
+func (c *Client) ingestion(ctx context.Context, action string, body any) (*protocol.Ingestion, error) {
+	var result protocol.Ingestion
+	if _, err := c.action(ctx, action, body, &result); err != nil {
+		return nil, err
+	}
+	return &result, nil
+}

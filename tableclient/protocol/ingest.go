@@ -1,0 +1,113 @@
+package protocol
+
+// The actions on ingestions, which copy topics into tables.
+const (
+	ActionCreateIngestion   = "create_ingestion"
+	ActionListIngestions    = "list_ingestions"
+	ActionDescribeIngestion = "describe_ingestion"
+	ActionPauseIngestion    = "pause_ingestion"
+	ActionResumeIngestion   = "resume_ingestion"
+	ActionDeleteIngestion   = "delete_ingestion"
+)
+
+// FormatDebezium is the format of change events, in whatever encoding.
+const FormatDebezium = "debezium"
+
+// What an ingestion does with a record that does not fit.
+const (
+	OnErrorTable = "table" // stores it in the errors table
+	OnErrorPause = "pause"
+)
+
+// The states of an ingestion.
+const (
+	IngestionRunning = "running"
+	IngestionPaused  = "paused"
+	IngestionFailing = "failing" // it keeps trying
+)
+
+// IngestionSpec defines an ingestion.
+type IngestionSpec struct {
+	Name  string `json:"name"`
+	Topic string `json:"topic"`
+	Table string `json:"table"`
+	// Format is "json", "avro", "protobuf", "json-schema" or [FormatDebezium]. If empty, it is detected.
+	Format string `json:"format,omitempty"`
+	// Subject has the schema of records that carry no schema id.
+	Subject string `json:"subject,omitempty"`
+	// Include adds columns for parts of the record: "key", "headers", "timestamp", "partition" or "offset".
+	Include []string `json:"include,omitempty"`
+	// OnError defaults to [OnErrorTable].
+	OnError string `json:"on_error,omitempty"`
+	// IgnoreExtra leaves out the fields that the table lacks, instead of adding them.
+	IgnoreExtra bool `json:"ignore_extra,omitempty"`
+	// Schema and Options are used if the table has to be created. Columns that Schema lacks come from the records.
+	Schema  Schema  `json:"schema,omitzero"`
+	Options Options `json:"options,omitzero"`
+}
+
+// CreateIngestion is the body of create_ingestion.
+type CreateIngestion struct {
+	IngestionSpec
+	From Place `json:"from,omitzero"`
+}
+
+// Place is a position in each partition of a topic. At most one field is set; the zero value is the start.
+type Place struct {
+	Offset *int64 `json:"offset,omitempty"`
+	// BeforeEnd counts offsets back from the end.
+	BeforeEnd *int64 `json:"before_end,omitempty"`
+	// Timestamp, in ms since 1970, stands for the first record that is not older.
+	Timestamp *int64 `json:"timestamp,omitempty"`
+}
+
+// ResumeIngestion is the body of resume_ingestion.
+type ResumeIngestion struct {
+	Named
+	// Skip sends the record that paused the ingestion to the errors table.
+	Skip bool `json:"skip,omitempty"`
+	// From starts again at a place, with the topic and table that now have the names. Records that were stored are stored again.
+	From *Place `json:"from,omitempty"`
+}
+
+// Ingestion is the result of describe_ingestion and of the actions that change one. Its progress may be seconds old.
+type Ingestion struct {
+	IngestionSpec
+	Creator   string `json:"creator,omitempty"`
+	CreatedMs int64  `json:"created_ms"`
+	// Node runs it; -1 if none can.
+	Node  int32  `json:"node"`
+	State string `json:"state"`
+	// Reason says why it is failing, or has paused itself.
+	Reason      string `json:"reason,omitempty"`
+	ErrorsTable string `json:"errors_table"`
+	IngestionCounts
+	// Lag is the sum over the partitions whose end is known.
+	Lag        int64                `json:"lag"`
+	Partitions []IngestionPartition `json:"partitions"`
+}
+
+// IngestionCounts says what became of the records since an ingestion began.
+type IngestionCounts struct {
+	// Records were applied to the table, and Errors went to the errors table.
+	Records int64 `json:"records"`
+	Errors  int64 `json:"errors"`
+	// Tombstones were skipped, because the table has no primary key.
+	Tombstones int64 `json:"tombstones"`
+	// Missed offsets were deleted from the topic before they were read.
+	Missed    int64  `json:"missed"`
+	LastError string `json:"last_error,omitempty"`
+}
+
+// IngestionPartition is the progress in one partition.
+type IngestionPartition struct {
+	Partition int32 `json:"partition"`
+	// Offset is the next to be stored. End is that of the committed records, or -1 if the partition is unavailable.
+	Offset int64 `json:"offset"`
+	End    int64 `json:"end"`
+}
+
+// Ingestions is the result of list_ingestions.
+type Ingestions struct {
+	Ingestions []Ingestion `json:"ingestions"`
+}
