@@ -19,7 +19,7 @@ func TestJSONColumnsGrowWithTheKeys(t *testing.T) {
 	out = decodeAll(t, d, plain(`{"id":3,"id":4}`, `{"user":{"at":"2026-01-02T03:04:05Z"},"tags":[[true],null],"day":"25/03/2026"}`)...)
 	require.Equal(t, []string{`{"id":4.0,"user":null}`,
 		`{"id":null,"user":{"name":null,"at":"2026-01-02T03:04:05Z"},"tags":[[true],null],"day":"25/03/2026"}`}, out.records)
-	require.Equal(t, "id float64, user struct<name string, at timestamp[us, UTC]>, tags list<list<bool>>, day string", out.columns[1])
+	require.Equal(t, "id float64, user struct<name string, at timestamp(us, UTC)>, tags list<list<bool>>, day string", out.columns[1])
 }
 
 func TestJSONIsReadAsTheExpectedColumns(t *testing.T) {
