@@ -2,11 +2,12 @@
 package etcdserver
 
 import (
-	"net"
 	"net/url"
 
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
+
+	"github.com/tidemark-io/tidemark/interop/server"
 )
 
 // Server is a running etcd. The caller closes it.
@@ -23,14 +24,11 @@ func Start(dir string) (Server, error) {
 	config.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
 	config.UnsafeNoFsync = true
 	for _, urls := range []*[]url.URL{&config.ListenClientUrls, &config.ListenPeerUrls} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		addr, err := server.FreeAddr()
 		if err != nil {
 			return Server{}, err
 		}
-		*urls = []url.URL{{Scheme: "http", Host: l.Addr().String()}}
-		if err := l.Close(); err != nil {
-			return Server{}, err
-		}
+		*urls = []url.URL{{Scheme: "http", Host: addr}}
 	}
 	config.AdvertiseClientUrls, config.AdvertisePeerUrls = config.ListenClientUrls, config.ListenPeerUrls
 	config.InitialCluster = config.Name + "=" + config.ListenPeerUrls[0].String()

@@ -30,11 +30,11 @@ const clusterID = "dGlkZW1hcmstaW50ZXJvcA"
 
 // NewKafka prepares a single-node Apache Kafka, broker and controller in one. It does not start it.
 func NewKafka(in Install, o KafkaOptions) (*Server, error) {
-	addr, err := freeAddr()
+	addr, err := FreeAddr()
 	if err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
-	controller, err := freeAddr()
+	controller, err := FreeAddr()
 	if err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}

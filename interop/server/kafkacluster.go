@@ -13,7 +13,7 @@ import (
 func StartKafkaCluster(ctx context.Context, in Install, dir string, size int) (nodes []*Server, err error) {
 	controllers, voters := make([]string, size), make([]string, size)
 	for i := range controllers {
-		if controllers[i], err = freeAddr(); err != nil {
+		if controllers[i], err = FreeAddr(); err != nil {
 			return nil, err
 		}
 		voters[i] = fmt.Sprintf("%d@%s", i+1, controllers[i])

@@ -13,8 +13,8 @@ const firstPort, ports = 12000, 8000
 // reservations holds a UDP socket for each port given out. It keeps other test processes from choosing the same number.
 var reservations sync.Map
 
-// freeAddr returns a free loopback HOST:PORT, reserved until the process ends.
-func freeAddr() (addr string, err error) {
+// FreeAddr returns a free loopback HOST:PORT, reserved until the process ends.
+func FreeAddr() (addr string, err error) {
 	for range 100 {
 		addr = fmt.Sprint("127.0.0.1:", firstPort+rand.IntN(ports))
 		if err = reserve(addr); err == nil {

@@ -35,7 +35,7 @@ func NewSeaweed(in Install, dir string) (*Server, error) {
 		"s3.port", "s3.port.grpc", "filer.port", "filer.port.grpc", "volume.port", "volume.port.grpc", "master.port",
 		"master.port.grpc",
 	} {
-		addr, err := freeAddr()
+		addr, err := FreeAddr()
 		if err != nil {
 			return nil, fmt.Errorf("seaweedfs: %w", err)
 		}

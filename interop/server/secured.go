@@ -32,7 +32,7 @@ func newSecured(dir string) (s *Secured, err error) {
 	s.pem = s.CA.Issue("server", authtest.Year).File
 	for _, address := range []*string{&s.SSL, &s.SASLSSL, &s.SASLPlaintext, &s.Flight} {
 		var failed error
-		*address, failed = freeAddr()
+		*address, failed = FreeAddr()
 		err = errors.Join(err, failed)
 	}
 	return s, err

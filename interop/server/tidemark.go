@@ -38,15 +38,15 @@ func BuildTidemark(in Install, dir string) (string, error) {
 
 // NewTidemark prepares a tidemark server. It does not start it.
 func NewTidemark(o TidemarkOptions) (*Server, error) {
-	addr, err := freeAddr()
+	addr, err := FreeAddr()
 	if err != nil {
 		return nil, fmt.Errorf("tidemark: %w", err)
 	}
-	web, err := freeAddr()
+	web, err := FreeAddr()
 	if err != nil {
 		return nil, fmt.Errorf("tidemark: %w", err)
 	}
-	flight, err := freeAddr()
+	flight, err := FreeAddr()
 	if err != nil {
 		return nil, fmt.Errorf("tidemark: %w", err)
 	}
