@@ -16,6 +16,7 @@ func (l *loader) environment(environ []string) layer {
 	for i := range table {
 		byEnv[table[i].Env] = table[i].Key
 	}
+	l.warnOfKafkaVariables(environ)
 	out := l.openTelemetry(environ)
 	for _, kv := range slices.Sorted(slices.Values(environ)) {
 		env, text, _ := strings.Cut(kv, "=")
@@ -25,7 +26,7 @@ func (l *loader) environment(environ []string) layer {
 		source := envSource(env)
 		switch name, known := byEnv[env]; {
 		case !known:
-			l.unknownVariable(env, slices.Sorted(maps.Keys(byEnv)))
+			l.unknownVariable(env, text, slices.Sorted(maps.Keys(byEnv)))
 		case name == FileKey:
 		case name == TopicDefault:
 			pairs := strings.FieldsFunc(text, func(r rune) bool { return r == ';' || r == '\n' })
@@ -73,9 +74,9 @@ var foreignVariable = regexp.MustCompile(
 
 // unknownVariable handles a TIDEMARK_ variable that is no key. Other programs share the environment, so it is an error only if it
 // is one of ours with misplaced underscores.
-func (l *loader) unknownVariable(env string, known []string) {
+func (l *loader) unknownVariable(env, value string, known []string) {
 	unknown := &UnknownKeyError{Key: env, Nearest: nearest.Name(env, known), Source: "environment"}
-	if ours := FromKafka(strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(env, envPrefix), "_", "."))); ours != "" {
+	if ours := FromKafkaValue(settingOfVariable(strings.TrimPrefix(env, envPrefix)), value); ours != "" {
 		key, setting, _ := strings.Cut(ours, " ")
 		unknown.Nearest = strings.TrimSuffix(envName(key)+"="+setting, "=")
 	}

@@ -44,7 +44,7 @@ func (l *loader) file(path string) layer {
 			}
 			out[name] = given{text, source}
 		default:
-			near := cmp.Or(FromKafka(name), nearest.Name(name, append(keyNames(), TopicDefault, TopicPatterns)))
+			near := cmp.Or(FromKafkaValue(name, shown(flat[name])), nearest.Name(name, append(keyNames(), TopicDefault, TopicPatterns)))
 			l.fileProblems = append(l.fileProblems, &UnknownKeyError{Key: name, Nearest: near, Source: source})
 		}
 	}
@@ -136,7 +136,8 @@ func readYAML(path string) (map[string]any, error) {
 		}
 		root := document.Content[0]
 		if root.Kind != yaml.MappingNode && root.Tag != "!!null" {
-			return nil, fmt.Errorf("line %d: expected YAML with lines of KEY: VALUE, not a list or KEY=VALUE", root.Line)
+			return nil, fmt.Errorf("line %d: expected YAML with lines of KEY: VALUE, not a list or KEY=VALUE; "+
+				"'tidemark config convert' translates Kafka's server.properties", root.Line)
 		}
 		keepText(root, "")
 		var fields map[string]any

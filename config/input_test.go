@@ -57,7 +57,7 @@ func TestAFileThatCannotBeUsedWholeIsRefusedWithTheCause(t *testing.T) {
 		"node.id\u00a0: 1":                   `unknown key node.id\u00a0`,
 		"log.dirs: /d":                       "did you mean data-dir?",
 		"advertised.listeners: a:1":          "did you mean kafka-advertise?",
-		"log.retention.hours: 1":             "did you mean topic-default retention.ms=VALUE?",
+		"log.retention.hours: 1":             "did you mean topic-default retention.ms=1h?",
 		"offsets.retention.minutes: 90s":     "expected a multiple of 1m",
 	} {
 		_, err := config.Load(fromFile(t, text))
@@ -79,4 +79,12 @@ func TestImplausibleValuesAreQuestioned(t *testing.T) {
 	} {
 		require.Equal(t, []string{want}, load(t, fromFile(t, text)).Warnings)
 	}
+}
+
+func TestKafkasVariablesGetOneWarning(t *testing.T) {
+	environ := []string{"KAFKA_NODE_ID=1", "KAFKA_CFG_LOG_RETENTION_HOURS=2", "KAFKA_HOME=/opt/kafka", "KAFKA_SERVICE_PORT=9092"}
+	loaded, err := config.Load(config.Sources{Environ: environ})
+	require.NoError(t, err)
+	require.Len(t, loaded.Warnings, 1)
+	require.Contains(t, loaded.Warnings[0], "ignored (KAFKA_CFG_LOG_RETENTION_HOURS, KAFKA_NODE_ID)")
 }

@@ -1,8 +1,13 @@
 package config
 
 import (
+	"math"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/units"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -21,4 +26,70 @@ func FromKafka(name string) string {
 		}
 	}
 	return kafkaNames[name]
+}
+
+// FromKafkaValue is [FromKafka] for a setting whose value is known: log.retention.hours and 2 give "topic-default retention.ms=2h".
+func FromKafkaValue(name, value string) string {
+	ours := FromKafka(name)
+	setting, isTopicDefault := strings.CutSuffix(ours, "=VALUE")
+	if !isTopicDefault || value == "" {
+		return ours
+	}
+	return setting + "=" + TopicDefaultValue(name, value)
+}
+
+// TopicDefaultValue converts the value of a broker setting of Apache Kafka to that of the topic default that it sets, with a
+// unit where that has one: log.retention.hours and 2 give "2h". Other values are returned unchanged.
+func TopicDefaultValue(name, value string) string {
+	n, err := strconv.ParseInt(value, 10, 64)
+	if err != nil {
+		return value
+	}
+	for _, d := range topicconfig.Definitions() {
+		i := slices.IndexFunc(d.Synonyms, func(s topicconfig.Synonym) bool { return s.Name == name })
+		if i < 0 {
+			continue
+		}
+		scale := d.Synonyms[i].Scale
+		switch {
+		case n < 0 && scale > 1:
+			return "-1" // no limit
+		case n <= 0:
+			return value
+		case n > math.MaxInt64/scale:
+			return strconv.FormatInt(math.MaxInt64, 10)
+		case strings.HasSuffix(d.Name, ".ms") && n*scale < math.MaxInt64/int64(time.Millisecond):
+			return units.FormatDuration(time.Duration(n*scale) * time.Millisecond)
+		case strings.HasSuffix(d.Name, ".bytes"):
+			return units.FormatSize(n)
+		}
+		return strconv.FormatInt(n*scale, 10)
+	}
+	return value
+}
+
+// warnOfKafkaVariables names the variables by which Kafka's container images take the settings that this server also has.
+func (l *loader) warnOfKafkaVariables(environ []string) {
+	var names []string
+	for _, kv := range environ {
+		env, _, _ := strings.Cut(kv, "=")
+		setting, isKafkas := strings.CutPrefix(env, "KAFKA_")
+		if !isKafkas {
+			continue
+		}
+		name := settingOfVariable(strings.TrimPrefix(setting, "CFG_"))
+		if find(name) != nil || FromKafka(name) != "" {
+			names = append(names, env)
+		}
+	}
+	if len(names) > 0 {
+		slices.Sort(names)
+		l.warnings = append(l.warnings, "KAFKA_* variables are ignored ("+strings.Join(names, ", ")+
+			"): settings come from TIDEMARK_* variables, and 'tidemark config convert' translates Kafka's")
+	}
+}
+
+// settingOfVariable returns the dotted name for a variable without its prefix.
+func settingOfVariable(name string) string {
+	return strings.ToLower(strings.ReplaceAll(name, "_", "."))
 }

@@ -26,7 +26,7 @@ var foreignFlags = map[string][]string{
 var foreignArguments = map[string]string{"t": "TOPIC", "topic": "TOPIC", "g": "GROUP", "group": "GROUP"}
 
 // flagError explains a flag error, and suggests a name for an unknown flag.
-func flagError(c *cobra.Command, err error) error {
+func flagError(c *cobra.Command, args []string, err error) error {
 	var unknown *pflag.NotExistError
 	var invalid *pflag.InvalidValueError
 	var number *strconv.NumError
@@ -42,7 +42,7 @@ func flagError(c *cobra.Command, err error) error {
 		return cli.Usagef(c, "--%s is a number, not %q", invalid.GetFlag().Name, invalid.GetValue())
 	}
 	name := unknown.GetSpecifiedName()
-	for _, ours := range append(foreignFlags[name], config.FromKafka(name)) {
+	for _, ours := range append(foreignFlags[name], config.FromKafkaValue(name, valueOf(name, args))) {
 		if flag, _, _ := strings.Cut(ours, " "); c.Flags().Lookup(flag) != nil {
 			return cli.Usagef(c, "%v; it is --%s here", err, ours)
 		}
@@ -56,4 +56,19 @@ func flagError(c *cobra.Command, err error) error {
 		return cli.Usagef(c, "%v; did you mean --%s?", err, near)
 	}
 	return cli.Usagef(c, "%v", err)
+}
+
+// valueOf returns the value that a command line gives an unknown flag, or "".
+func valueOf(flag string, args []string) string {
+	for i, arg := range args {
+		name, value, attached := strings.Cut(arg, "=")
+		switch {
+		case name != "--"+flag:
+		case attached:
+			return value
+		case i+1 < len(args) && !strings.HasPrefix(args[i+1], "--"):
+			return args[i+1]
+		}
+	}
+	return ""
 }

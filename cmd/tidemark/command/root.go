@@ -54,6 +54,7 @@ func Main(ctx context.Context, args []string, s Streams) int {
 	root := newRoot(s)
 	args = serverconf.CompleteSwitches(args)
 	root.SetArgs(args)
+	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return flagError(c, args, err) })
 	err := checkRepeatedFlags(root, args)
 	if err == nil {
 		err = root.ExecuteContext(ctx)
@@ -101,7 +102,6 @@ func newRoot(s Streams) *cobra.Command {
 	root.SetOut(s.Out)
 	root.SetErr(s.Err)
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", helpWidth)))
-	root.SetFlagErrorFunc(flagError)
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetHelpCommand(&cobra.Command{Use: "no-help", Hidden: true, GroupID: helpGroup})
 	for _, g := range commandGroups() {

@@ -40,7 +40,8 @@ func (p propertySet) take(names ...string) (value string) {
 
 var propertyName = regexp.MustCompile(`^[A-Za-z][\w.-]*$`)
 
-func parseProperties(text []byte) (propertySet, error) {
+// ParseProperties reads a Java properties file, in UTF-8, UTF-16 with a byte order mark, or Latin-1. Its errors show no values.
+func ParseProperties(text []byte) (map[string]string, error) {
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text)
 	if err != nil {
 		return nil, err
@@ -68,10 +69,11 @@ func (s *Settings) readProperties(file string) (unused []string, err error) {
 	if err != nil {
 		return nil, errors.Unwrap(err) // the caller names the file
 	}
-	p, err := parseProperties(text)
+	parsed, err := ParseProperties(text)
 	if err != nil {
 		return nil, err
 	}
+	p := propertySet(parsed)
 	for server := range strings.FieldsSeq(strings.ReplaceAll(p.take("bootstrap.servers", "metadata.broker.list"), ",", " ")) {
 		s.Servers = append(s.Servers, auth.Address(server))
 	}
