@@ -38,6 +38,8 @@ type Server struct {
 	Security Security
 	Console  Console
 
+	LakeCatalog string // lake-catalog. It may hold secrets
+
 	NodeID             int32 // node.id
 	MemoryLimit        int64 // memory-limit; 0: GOMEMLIMIT, or most of what the container allows
 	MaxOpenFiles       int32 // max-open-files; 0: half of what the process may open

@@ -1,9 +1,14 @@
 package node
 
-import "github.com/tidemark-io/tidemark/admin"
+import (
+	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/lake/lakecatalog"
+)
 
 // newAPIs returns the REST services of the HTTP listener. Each gets its handler from the step that opens its subsystem.
 func (n *Node) newAPIs() []*admin.API {
 	var apis []*admin.API
+	n.icebergAPI = &admin.API{Path: lakecatalog.Path, WriteError: lakecatalog.WriteError, Credentials: lakecatalog.Credentials}
+	apis = append(apis, n.icebergAPI)
 	return apis
 }

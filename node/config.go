@@ -260,7 +260,7 @@ func (c Config) validate() error {
 	if err := metastore.Check(c.MetaStore); err != nil {
 		wrong = append(wrong, err)
 	}
-	if err := errors.Join(c.CheckSecurity(), c.checkConsole()); err != nil {
+	if err := errors.Join(c.CheckSecurity(), c.checkConsole(), c.checkLakeCatalog()); err != nil {
 		wrong = append(wrong, err)
 	}
 	if err := c.CheckStreams(); err != nil {

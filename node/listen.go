@@ -31,6 +31,7 @@ func (n *Node) openAdmin(ctx context.Context) error {
 	}
 	n.httpAddr = l.Addr()
 	gate := n.gate(security.HTTP, n.config.HTTP, l.Addr())
+	n.httpGate = gate
 	n.admin = admin.New(admin.Options{
 		Authenticator: gate,
 		Status:        n.status,

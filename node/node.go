@@ -49,6 +49,8 @@ type Node struct {
 	data        *datadir.Dir
 	security    *security.Service
 	admin       *admin.Server
+	httpGate    *security.Gate // nil without an HTTP listener
+	icebergAPI  *admin.API
 	console     *console.Console // nil if nobody may use it
 	clusterID   string
 	meta        *meta.Log
@@ -189,6 +191,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"starting the transaction coordinator", n.openTransactions},
 		{"opening the Kafka listeners", n.openBroker},
 		{"opening the Flight listener", n.openFlight},
+		{"opening the Iceberg catalog", n.openLakeCatalog},
 		{"starting the console", n.startConsole},
 		{"joining the cluster", n.joinCluster},
 	} {

@@ -33,6 +33,8 @@ type TableConfig struct {
 	DisableAutoCreate bool
 	// WriterTTL [writer.ttl, 7 days] is how long a bucket remembers an idle idempotent writer.
 	WriterTTL time.Duration
+	// LakeCatalog [lake-catalog] is the URL of an external Iceberg REST catalog to publish to, or empty.
+	LakeCatalog string
 }
 
 // Shares of the memory limit, which is taken as unlimitedMemory if there is none.

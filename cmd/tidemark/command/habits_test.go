@@ -17,7 +17,7 @@ func TestFlagsOfOtherToolsPointToOurs(t *testing.T) {
 		"consume t -o beginning": "where to start is --from", "produce -t t": "TOPIC is an argument here",
 		"config --log.dirs x": "it is --data-dir here", "config --log.retention.ms 1": "it is --topic-default retention.ms=1ms here",
 		"config --log.retention.hours=72": "it is --topic-default retention.ms=72h here",
-		"consume t --from @1700000000": "looks like seconds",
+		"consume t --from @1700000000":    "looks like seconds",
 	} {
 		got := tidemark(t, "", strings.Fields(line)...)
 		require.Equal(t, ExitUsage, got.Code, line)

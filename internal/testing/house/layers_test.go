@@ -26,6 +26,7 @@ var layers = []struct{ name, packages string }{
 		internal/console/...
 		internal/datadir internal/datadir/metastore
 		internal/group/groupconfig internal/group/grouphost internal/group/statetopic internal/group/txnhost
+		internal/lake/lakecatalog internal/lake/lakepublish
 		internal/offline
 		internal/placement/reconcile
 		internal/table/flightserver internal/table/storecatalog internal/table/streamhost internal/table/tablecatalog internal/table/tablethost

@@ -1,0 +1,12 @@
+package config
+
+func lakeKeys() []key {
+	k := newKey("lake-catalog", URL, "An external Iceberg REST catalog to which the tables with a lake are also published, as "+
+		"http[s]://[CLIENT:SECRET@]HOST/PATH[?warehouse=NAME]; the same on every node.",
+		func(s *Server, text string) error {
+			s.LakeCatalog = text
+			return nil
+		}, func(s *Server) string { return hideInURL(s.LakeCatalog) }, "")
+	k.secret = true
+	return []key{k}
+}

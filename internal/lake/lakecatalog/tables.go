@@ -1,0 +1,87 @@
+package lakecatalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
+)
+
+// ErrNoTable means that a name is not that of an Iceberg table.
+var ErrNoTable = errors.New("no such Iceberg table")
+
+// Tables finds the Iceberg tables of a cluster. It checks no rights, and is safe for concurrent use.
+type Tables struct {
+	Meta    *meta.Log
+	Catalog *tablecatalog.Catalog
+	Store   func(context.Context) (objstore.Store, error)
+}
+
+// Table is the current version of an Iceberg table.
+type Table struct {
+	ID meta.TableID
+	// Name is DATABASE.TABLE.
+	Name string
+	// Key and Location are the object key and the URI of its metadata file.
+	Key, Location string
+}
+
+// CatchUp lets this node see the commits of the others. If the metadata store is slow, it answers from what it has.
+func (ts Tables) CatchUp(ctx context.Context) {
+	if ts.Meta.View().Clustered() {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_ = ts.Meta.CatchUp(ctx)
+	}
+}
+
+// Databases returns the names of all databases in order.
+func (ts Tables) Databases() []string { return ts.Catalog.Databases() }
+
+// List returns the Iceberg tables of a database, or of all for "", in the order of their names.
+func (ts Tables) List(database string) []Table {
+	var tables []Table
+	for _, name := range ts.Catalog.Names(database) {
+		t, err := ts.Find(name)
+		if err == nil {
+			tables = append(tables, t)
+		}
+	}
+	return tables
+}
+
+// Find returns a table, or an error that wraps [ErrNoTable] and says why.
+func (ts Tables) Find(name string) (Table, error) {
+	t, err := ts.Catalog.Table(name)
+	if errors.Is(err, tablecatalog.ErrNotFound) || tablecatalog.IsTopic(name) {
+		return Table{}, fmt.Errorf("%w: %s", ErrNoTable, name)
+	}
+	if err != nil {
+		return Table{}, err
+	}
+	if !t.Options.Lake {
+		return Table{}, fmt.Errorf("%w: %s needs 'tidemark table alter %s --lake'", ErrNoTable, name, name)
+	}
+	state, err := lakestate.Get(ts.Meta.View(), t.ID)
+	if err != nil {
+		return Table{}, err
+	}
+	if !state.Published() {
+		return Table{}, fmt.Errorf("%w: %s has no commit yet; 'tidemark table sync %s' waits for one", ErrNoTable, name, name)
+	}
+	return Table{ID: t.ID, Name: t.Name, Key: state.MetadataKey, Location: state.MetadataLocation}, nil
+}
+
+// Metadata reads a table's metadata file, which is JSON.
+func (ts Tables) Metadata(ctx context.Context, t Table) ([]byte, error) {
+	store, err := ts.Store(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return store.Get(ctx, t.Key)
+}

@@ -1,0 +1,258 @@
+package lakepublish
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/apache/iceberg-go"
+
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Properties that mark an external table as a copy: the cluster that publishes it, and the UUID of the table there.
+const (
+	clusterProperty = "tidemark.cluster"
+	uuidProperty    = "tidemark.table-uuid"
+)
+
+var errForeign = errors.New("it has a table of this name that this cluster did not create")
+
+type object = map[string]any
+
+// metadata is what publishing needs of an Iceberg metadata file.
+type metadata struct {
+	UUID            string            `json:"table-uuid"`
+	LastSequence    int64             `json:"last-sequence-number"`
+	LastUpdatedMs   int64             `json:"last-updated-ms"`
+	LastColumnID    int               `json:"last-column-id"`
+	CurrentSchemaID int               `json:"current-schema-id"`
+	Schemas         []*iceberg.Schema `json:"schemas"`
+	DefaultSpecID   int               `json:"default-spec-id"`
+	Specs           []spec            `json:"partition-specs"`
+	Properties      map[string]string `json:"properties"`
+	CurrentSnapshot *int64            `json:"current-snapshot-id"`
+	Snapshots       []snapshot        `json:"snapshots"`
+}
+
+type spec struct {
+	ID     int              `json:"spec-id"`
+	Fields []partitionField `json:"fields"`
+}
+
+type partitionField struct {
+	SourceID  int    `json:"source-id"`
+	FieldID   int    `json:"field-id"`
+	Name      string `json:"name"`
+	Transform string `json:"transform"`
+}
+
+type snapshot struct {
+	ID           int64             `json:"snapshot-id"`
+	ParentID     *int64            `json:"parent-snapshot-id,omitempty"`
+	Sequence     int64             `json:"sequence-number"`
+	TimestampMs  int64             `json:"timestamp-ms"`
+	ManifestList string            `json:"manifest-list"`
+	Summary      map[string]string `json:"summary"`
+	SchemaID     int               `json:"schema-id"`
+}
+
+func (m *metadata) schema() *iceberg.Schema {
+	for _, s := range m.Schemas {
+		if s != nil && s.ID == m.CurrentSchemaID {
+			return s
+		}
+	}
+	return iceberg.NewSchema(0)
+}
+
+func (m *metadata) spec() spec {
+	i := slices.IndexFunc(m.Specs, func(s spec) bool { return s.ID == m.DefaultSpecID })
+	if i < 0 {
+		return spec{ID: m.DefaultSpecID, Fields: []partitionField{}}
+	}
+	return m.Specs[i]
+}
+
+func (m *metadata) snapshot(id *int64) *snapshot {
+	i := slices.IndexFunc(m.Snapshots, func(s snapshot) bool { return id != nil && s.ID == *id })
+	if i < 0 {
+		return nil
+	}
+	return &m.Snapshots[i]
+}
+
+// external is a table of the external catalog. It has a location of its own, where the catalog keeps its metadata files, and
+// its snapshots refer to our manifests. Some catalogs delete a table's location with the table, so they never get ours.
+type external struct {
+	*client
+	cluster, name string
+}
+
+func (e external) path() string {
+	database, table := protocol.SplitName(e.name)
+	return "/namespaces/" + database + "/tables/" + table
+}
+
+// load returns nil if there is no such table, and errForeign if it is not ours.
+func (e external) load(ctx context.Context) (*metadata, error) {
+	var result struct{ Metadata metadata }
+	err := e.call(ctx, http.MethodGet, e.path(), nil, &result)
+	switch {
+	case hasStatus(err, http.StatusNotFound):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case result.Metadata.Properties[clusterProperty] != e.cluster:
+		return nil, errForeign
+	}
+	return &result.Metadata, nil
+}
+
+// drop removes the table if it is ours.
+func (e external) drop(ctx context.Context) error {
+	theirs, err := e.load(ctx)
+	if errors.Is(err, errForeign) {
+		return nil
+	}
+	if theirs == nil {
+		return err
+	}
+	return e.call(ctx, http.MethodDelete, e.path()+"?purgeRequested=false", nil, nil)
+}
+
+// publish makes the table equal to a metadata file. It starts from what the catalog has, so it may be repeated after any error.
+func (e external) publish(ctx context.Context, file []byte) error {
+	ours := new(metadata)
+	err := json.Unmarshal(file, ours)
+	if err != nil {
+		return err
+	}
+	theirs, err := e.load(ctx)
+	if err != nil {
+		return err
+	}
+	if theirs != nil && !ours.continues(theirs) {
+		err = e.drop(ctx)
+		if err != nil {
+			return err
+		}
+		theirs = nil
+	}
+	if theirs == nil {
+		theirs, err = e.create(ctx, ours)
+		if err != nil {
+			return fmt.Errorf("creating the table: %w", err)
+		}
+	}
+	if !theirs.schema().Equals(ours.schema()) {
+		theirs, err = e.commit(ctx, theirs,
+			object{"action": "add-schema", "schema": withNextID(ours.schema(), theirs), "last-column-id": max(ours.LastColumnID, theirs.LastColumnID)},
+			object{"action": "set-current-schema", "schema-id": -1})
+		if err != nil {
+			return fmt.Errorf("setting the schema: %w", err)
+		}
+	}
+	// Manifests and data files name these ids.
+	if !theirs.schema().Equals(ours.schema()) || theirs.DefaultSpecID != ours.DefaultSpecID || !slices.Equal(theirs.spec().Fields, ours.spec().Fields) {
+		return errors.New("it gave the columns or partition fields other ids")
+	}
+	return e.setSnapshot(ctx, ours, theirs)
+}
+
+// continues reports whether m is a later version of the same table. It is not after the table was made anew, or restored to
+// an earlier state: a catalog accepts only rising sequence numbers.
+func (m *metadata) continues(theirs *metadata) bool {
+	if theirs.Properties[uuidProperty] != m.UUID {
+		return false
+	}
+	published, current := theirs.snapshot(theirs.CurrentSnapshot), m.snapshot(m.CurrentSnapshot)
+	return published == nil || current != nil && (current.ID == published.ID || current.Sequence > theirs.LastSequence)
+}
+
+func withNextID(s *iceberg.Schema, theirs *metadata) *iceberg.Schema {
+	id := 0
+	for _, known := range theirs.Schemas {
+		if known != nil {
+			id = max(id, known.ID+1)
+		}
+	}
+	return iceberg.NewSchemaWithIdentifiers(id, s.IdentifierFieldIDs, s.Fields()...)
+}
+
+// create makes the table with a provisional schema. A catalog numbers the columns of a new table from 1, so each partition
+// column is put at the position of its id.
+func (e external) create(ctx context.Context, ours *metadata) (*metadata, error) {
+	database, table := protocol.SplitName(e.name)
+	err := e.call(ctx, http.MethodGet, "/namespaces/"+database, nil, nil)
+	if hasStatus(err, http.StatusNotFound) {
+		err = e.call(ctx, http.MethodPost, "/namespaces", object{"namespace": []string{database}, "properties": object{}}, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	last := 1
+	for _, f := range ours.spec().Fields {
+		last = max(last, f.SourceID)
+	}
+	var fields []iceberg.NestedField
+	for id := 1; id <= last; id++ {
+		field := iceberg.NestedField{ID: id, Name: fmt.Sprint("_provisional_", id), Type: iceberg.PrimitiveTypes.Int32}
+		if slices.ContainsFunc(ours.spec().Fields, func(f partitionField) bool { return f.SourceID == id }) {
+			field, _ = ours.schema().FindFieldByID(id)
+		}
+		fields = append(fields, field)
+	}
+	var result struct{ Metadata metadata }
+	err = e.call(ctx, http.MethodPost, strings.TrimSuffix(e.path(), "/"+table), object{
+		"name": table, "schema": iceberg.NewSchema(0, fields...), "partition-spec": ours.spec(),
+		// gc.enabled keeps the catalog's users from deleting files that are ours.
+		"properties": object{clusterProperty: e.cluster, uuidProperty: ours.UUID, "format-version": "2", "gc.enabled": "false",
+			"write.metadata.delete-after-commit.enabled": "true", "write.metadata.previous-versions-max": "10"},
+	}, &result)
+	return &result.Metadata, err
+}
+
+// setSnapshot adds our current snapshot, and removes those that have expired here.
+func (e external) setSnapshot(ctx context.Context, ours, theirs *metadata) error {
+	var updates []object
+	current := ours.snapshot(ours.CurrentSnapshot)
+	if current != nil && theirs.snapshot(&current.ID) == nil {
+		added := *current
+		added.SchemaID = theirs.CurrentSchemaID
+		added.TimestampMs = max(added.TimestampMs, theirs.LastUpdatedMs) // catalogs refuse a snapshot older than their last change
+		updates = append(updates, object{"action": "add-snapshot", "snapshot": added})
+	}
+	if current != nil && theirs.snapshot(theirs.CurrentSnapshot) != theirs.snapshot(&current.ID) || len(updates) > 0 {
+		updates = append(updates, object{"action": "set-snapshot-ref", "ref-name": "main", "type": "branch", "snapshot-id": current.ID})
+	}
+	for _, s := range theirs.Snapshots {
+		if ours.snapshot(&s.ID) == nil {
+			updates = append(updates, object{"action": "remove-snapshots", "snapshot-ids": []int64{s.ID}}) // older catalogs take one at a time
+		}
+	}
+	if len(updates) == 0 {
+		return nil
+	}
+	_, err := e.commit(ctx, theirs, updates...)
+	return err
+}
+
+// commit applies updates if the table is still as it was loaded, and returns the result.
+func (e external) commit(ctx context.Context, theirs *metadata, updates ...object) (*metadata, error) {
+	var main *int64
+	if theirs.snapshot(theirs.CurrentSnapshot) != nil { // some catalogs write -1 for none
+		main = theirs.CurrentSnapshot
+	}
+	requirements := []object{
+		{"type": "assert-table-uuid", "uuid": theirs.UUID},
+		{"type": "assert-ref-snapshot-id", "ref": "main", "snapshot-id": main},
+	}
+	var result struct{ Metadata metadata }
+	err := e.call(ctx, http.MethodPost, e.path(), object{"requirements": requirements, "updates": updates}, &result)
+	return &result.Metadata, err
+}
