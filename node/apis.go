@@ -3,6 +3,7 @@ package node
 import (
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/internal/lake/lakecatalog"
+	"github.com/tidemark-io/tidemark/internal/schema/registryapi"
 )
 
 // newAPIs returns the REST services of the HTTP listener. Each gets its handler from the step that opens its subsystem.
@@ -10,5 +11,7 @@ func (n *Node) newAPIs() []*admin.API {
 	var apis []*admin.API
 	n.icebergAPI = &admin.API{Path: lakecatalog.Path, WriteError: lakecatalog.WriteError, Credentials: lakecatalog.Credentials}
 	apis = append(apis, n.icebergAPI)
+	n.registryAPI = &admin.API{Path: registryapi.Path, WriteError: registryapi.WriteError}
+	apis = append(apis, n.registryAPI)
 	return apis
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/group/txnhost"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
+	"github.com/tidemark-io/tidemark/internal/schema/registry"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -62,6 +63,8 @@ type Node struct {
 	peers       *peer.Client
 	cluster     *cluster.Member // nil unless clustered
 	streams     *streamhost.Host
+	schemas     *registry.Registry
+	registryAPI *admin.API
 	tables      *tablecatalog.Catalog
 	tablets     *tablethost.Host
 	partitions  *hosting.Set
@@ -181,6 +184,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"opening the metadata log", n.openMeta},
 		{"loading users and ACLs", n.startSecurity},
 		{"opening the object store", n.openStreams},
+		{"opening the schema registry", n.openSchemas},
 		{"opening tables", n.openTables},
 		{"opening tiered storage", n.openTier},
 		{"opening partitions", n.openPartitions},

@@ -3,6 +3,7 @@ package schema
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 
 	"github.com/google/uuid"
@@ -34,6 +35,8 @@ type Definition struct {
 	// Text is the source. For Protobuf it may also be a FileDescriptorProto in base64.
 	Text       string
 	References []Reference
+	// Metadata and RuleSet are JSON objects, or nil, that clients interpret. The registry only stores them.
+	Metadata, RuleSet json.RawMessage
 }
 
 // Schema is a parsed schema with its references resolved. It is immutable and safe for concurrent use.
@@ -47,6 +50,21 @@ type Schema struct {
 	Avro     *avro.Schema
 	Protobuf protoreflect.FileDescriptor
 	JSON     *jsonschema.Schema
+
+	imports     []*Schema // of References, in their order
+	normal      string
+	fingerprint Fingerprint
+}
+
+// Version is a version of a subject.
+type Version struct {
+	Subject string
+	Version int32
+	ID      int32
+	GUID    uuid.UUID
+	Definition
+	// Deleted says that the version is soft-deleted.
+	Deleted bool
 }
 
 // ErrNotFound matches the error of a [Source] for an id, GUID or subject that the registry does not have. Any other error

@@ -29,6 +29,7 @@ var layers = []struct{ name, packages string }{
 		internal/lake/lakecatalog internal/lake/lakepublish
 		internal/offline
 		internal/placement/reconcile
+		internal/schema/registry internal/schema/registryapi
 		internal/table/flightserver internal/table/storecatalog internal/table/streamhost internal/table/tablecatalog internal/table/tablethost
 		internal/table/tableservice
 		internal/topic/cleaner internal/topic/hosting internal/topic/objecttopic internal/topic/topicadmin
@@ -53,7 +54,7 @@ var layers = []struct{ name, packages string }{
 		batch logdir objstore/... topicconfig vfs/... meta/tableschema stream/catalog tableclient/protocol
 		internal/arrow/...
 		internal/datadir/quarantine
-		internal/schema
+		internal/schema/...
 		internal/table/routing
 		internal/topic/inflate`},
 	{"helpers", `

@@ -1,0 +1,300 @@
+package registry
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/google/uuid"
+
+	"github.com/tidemark-io/tidemark/internal/schema"
+	"github.com/tidemark-io/tidemark/internal/schema/wire"
+)
+
+// Limits. Every node holds the whole registry in memory.
+const (
+	maxSubjectBytes  = 480
+	maxVersions      = 2000 // of a subject; deleting them all is one commit
+	maxContractBytes = 64 << 10
+	maxStoredBytes   = 64 << 20
+)
+
+// ErrConflict matches the error for an import whose id, GUID or version means another schema here.
+var ErrConflict error = &wire.Error{Code: wire.NotPermitted, Message: "the import conflicts with the registry"}
+
+func checkSubject(name string) error {
+	switch {
+	case name == "" || name == "." || name == ".." || len(name) > maxSubjectBytes || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
+		return wire.Errorf(wire.InvalidSubject, "a subject's name is 1 to %d bytes of UTF-8 without control characters, and not . or ..", maxSubjectBytes)
+	case strings.HasPrefix(name, ":."):
+		return wire.Errorf(wire.InvalidSubject, "the subject %q names a context, and this registry has only the default one", name)
+	}
+	return nil
+}
+
+// parse parses a caller's definition. With deleted, it may refer to soft-deleted versions.
+func (r *Registry) parse(s *State, d schema.Definition, deleted bool) (*schema.Schema, error) {
+	if len(d.Metadata)+len(d.RuleSet) > maxContractBytes {
+		return nil, fmt.Errorf("%w: metadata and ruleSet may have %d bytes", schema.ErrTooLarge, maxContractBytes)
+	}
+	d.References = slices.Clone(d.References)
+	for i, ref := range d.References {
+		if e, err := s.Entry(ref.Subject, ref.Version, deleted); err == nil {
+			d.References[i].Version = e.Version // in place of "latest"
+		}
+	}
+	r.parsing <- struct{}{}
+	defer func() { <-r.parsing }()
+	return schema.Parse(d, s.resolver(deleted))
+}
+
+// match returns the newest version of a subject that has the schema. One without metadata and rules matches any.
+func (s *State) match(subject string, wanted *schema.Schema, deleted bool) (Entry, bool) {
+	digest, bare := digestOf(wanted), wanted.Metadata == nil && wanted.RuleSet == nil
+	for _, e := range slices.Backward(s.entries(subject, deleted)) {
+		record := s.schemas[e.ID]
+		if record.Digest == digest || bare && record.Fingerprint == uuid.UUID(wanted.Fingerprint()) {
+			return e, true
+		}
+	}
+	return Entry{}, false
+}
+
+// Lookup returns the version of a subject that has a schema, in any spelling.
+func (r *Registry) Lookup(s *State, subject string, d schema.Definition, deleted bool) (Entry, error) {
+	if _, err := s.Entries(subject, deleted); err != nil {
+		return Entry{}, err
+	}
+	parsed, err := r.parse(s, d, deleted)
+	if err != nil {
+		return Entry{}, err
+	}
+	e, found := s.match(subject, parsed, deleted)
+	if !found {
+		return e, wire.Errorf(wire.SchemaNotFound, "Schema not found")
+	}
+	return e, nil
+}
+
+// Check returns why a schema may not follow one version of a subject, at the subject's level of compatibility. With version 0 it
+// is compared as a registration would be.
+func (r *Registry) Check(s *State, subject string, version int32, d schema.Definition) ([]string, error) {
+	parsed, err := r.parse(s, d, false)
+	if err != nil {
+		return nil, err
+	}
+	if version == 0 || version == wire.Latest && len(s.entries(subject, false)) == 0 {
+		if _, registered := s.match(subject, parsed, false); registered {
+			return nil, nil
+		}
+		return s.problems(subject, parsed, s.predecessors(subject))
+	}
+	e, err := s.Entry(subject, version, false)
+	if err != nil {
+		return nil, err
+	}
+	return s.problems(subject, parsed, []Entry{e})
+}
+
+// predecessors returns the versions that a new one must be compatible with.
+func (s *State) predecessors(subject string) []Entry {
+	entries := s.entries(subject, false)
+	if len(entries) == 0 || s.Effective(subject).Compatibility.Transitive() {
+		return entries
+	}
+	return entries[len(entries)-1:]
+}
+
+// problems returns those with the newest of the earlier versions that has any.
+func (s *State) problems(subject string, next *schema.Schema, earlier []Entry) ([]string, error) {
+	level := s.Effective(subject).Compatibility
+	for _, e := range slices.Backward(earlier) {
+		old, err := s.Schema(e.ID)
+		if err != nil {
+			return nil, err
+		}
+		problems := level.Check(next, old)
+		for i, p := range problems {
+			problems[i] = fmt.Sprintf("version %d, %s: %s", e.Version, level, p)
+		}
+		if len(problems) > 0 {
+			return problems, nil
+		}
+	}
+	return nil, nil
+}
+
+// Register makes v.Definition a version of v.Subject unless it is one, and returns that version and whether it is new. v.ID and
+// v.GUID are for a subject in import mode. v.Version, if positive, must otherwise be the next.
+func (r *Registry) Register(ctx context.Context, v schema.Version, normalize bool) (e Entry, added bool, err error) {
+	if err := checkSubject(v.Subject); err != nil {
+		return e, false, err
+	}
+	// Most calls come from producers that start. They must not queue behind a change that waits for the object store.
+	s, err := r.State(ctx)
+	if err != nil {
+		return e, false, err
+	}
+	if v.ID <= 0 && v.Version <= 0 {
+		if known, err := r.Lookup(s, v.Subject, v.Definition, false); err == nil {
+			return known, false, nil
+		}
+	}
+	err = r.change(ctx, func(s *State) (writes []write, err error) {
+		switch mode := s.Effective(v.Subject).Mode; {
+		case mode == Import && v.ID > 0:
+			e, writes, err = r.planImport(s, v)
+		case mode == ReadWrite && v.ID <= 0:
+			e, writes, err = r.planRegister(s, v, normalize)
+		case v.ID > 0:
+			err = wire.Errorf(wire.NotPermitted, "Subject %s is not in import mode, so the registry chooses the id", v.Subject)
+		default:
+			err = wire.Errorf(wire.NotPermitted, "Subject %s is in %s mode, not in read-write mode", v.Subject, mode)
+		}
+		added = len(writes) > 0
+		return writes, err
+	})
+	return e, added, err
+}
+
+func (r *Registry) planRegister(s *State, v schema.Version, normalize bool) (Entry, []write, error) {
+	parsed, err := r.parse(s, v.Definition, false)
+	if err != nil {
+		return Entry{}, nil, err
+	}
+	if err := s.inheritContract(v.Subject, parsed); err != nil {
+		return Entry{}, nil, err
+	}
+	e, found := s.match(v.Subject, parsed, false)
+	if found && (v.Version <= 0 || v.Version == e.Version) {
+		return e, nil, nil
+	}
+	e = Entry{Version: s.subjects[v.Subject].nextVersion(), ID: s.byDigest[digestOf(parsed)]}
+	if v.Version > 0 && v.Version != e.Version {
+		return e, nil, wire.Errorf(wire.InvalidSchema, "the next version of subject %q is %d, not %d", v.Subject, e.Version, v.Version)
+	}
+	problems, err := s.problems(v.Subject, parsed, s.predecessors(v.Subject))
+	if err != nil {
+		return e, nil, err
+	}
+	if len(problems) > 0 {
+		return e, nil, wire.Errorf(wire.Incompatible, "Schema being registered is incompatible with an earlier schema for subject %q: %s",
+			v.Subject, strings.Join(problems, "; "))
+	}
+	var record *schemaRecord
+	if e.ID == 0 {
+		if s.lastID == math.MaxInt32 {
+			return e, nil, wire.Errorf(wire.NotPermitted, "the largest schema id is taken")
+		}
+		definition := parsed.Definition
+		if normal := parsed.Normalized(); (normalize || *s.Effective(v.Subject).Normalize) && len(normal.Text) <= schema.MaxTextBytes {
+			definition = normal
+		}
+		e.ID = s.lastID + 1
+		record = newSchemaRecord(parsed, definition)
+	}
+	writes, err := s.planVersion(v.Subject, e, record)
+	return e, writes, err
+}
+
+// inheritContract gives a new schema the metadata and rules of the latest version unless it has its own, so that a producer which
+// knows of no rules does not remove them.
+func (s *State) inheritContract(subject string, next *schema.Schema) error {
+	entries := s.entries(subject, false)
+	if len(entries) == 0 {
+		return nil
+	}
+	latest, err := s.Schema(entries[len(entries)-1].ID)
+	if err != nil {
+		return err
+	}
+	if next.Metadata == nil {
+		next.Metadata = latest.Metadata
+	}
+	if next.RuleSet == nil {
+		next.RuleSet = latest.RuleSet
+	}
+	return nil
+}
+
+// planVersion returns the writes that add a version, and its schema unless that is nil.
+func (s *State) planVersion(subject string, e Entry, record *schemaRecord) ([]write, error) {
+	next := s.subjects[subject].with(e)
+	if len(next.Versions) > maxVersions || e.Version <= 0 {
+		return nil, wire.Errorf(wire.NotPermitted, "subject %q has too many versions (the limit is %d); delete some permanently", subject, maxVersions)
+	}
+	if err := s.checkCapacity(); err != nil {
+		return nil, err
+	}
+	var writes []write
+	if record != nil {
+		writes = append(writes, newWrite(idKey(e.ID), record))
+	}
+	return append(writes, newWrite(subjectPrefix+subject, next)), nil
+}
+
+func (s *State) checkCapacity() error {
+	if s.bytes > maxStoredBytes {
+		return wire.Errorf(wire.NotPermitted, "the registry holds its limit of %d MiB; delete subjects permanently", maxStoredBytes>>20)
+	}
+	return nil
+}
+
+// Import adds a version of another registry with its id, whatever the mode and the level of compatibility. Repeating it changes
+// at most whether the version is soft-deleted. The error matches [schema.ErrNotFound] if a reference is not here yet, and
+// [ErrConflict].
+func (r *Registry) Import(ctx context.Context, v schema.Version) error {
+	if err := checkSubject(v.Subject); err != nil {
+		return err
+	}
+	if v.ID <= 0 {
+		return wire.Errorf(wire.InvalidSchema, "a schema id is positive, not %d", v.ID)
+	}
+	return r.change(ctx, func(s *State) ([]write, error) {
+		_, writes, err := r.planImport(s, v)
+		return writes, err
+	})
+}
+
+func (r *Registry) planImport(s *State, v schema.Version) (Entry, []write, error) {
+	e := Entry{Version: v.Version, ID: v.ID, Deleted: v.Deleted}
+	parsed, err := r.parse(s, v.Definition, true)
+	if err != nil {
+		return e, nil, err
+	}
+	present := s.schemas[v.ID]
+	if present != nil && present.Digest != digestOf(parsed) {
+		return e, nil, fmt.Errorf("%w: id %d means or meant another schema", ErrConflict, v.ID)
+	}
+	if other, taken := s.byGUID[v.GUID]; taken && s.schemas[other].Fingerprint != uuid.UUID(parsed.Fingerprint()) {
+		return e, nil, fmt.Errorf("%w: GUID %s means another schema", ErrConflict, v.GUID)
+	}
+	subject := s.subjects[v.Subject]
+	if e.Version <= 0 {
+		e.Version = subject.nextVersion()
+		if i := slices.IndexFunc(subject.Versions, func(old Entry) bool { return old.ID == e.ID && !old.Deleted }); i >= 0 {
+			e.Version = subject.Versions[i].Version
+		}
+	}
+	old, err := s.Entry(v.Subject, e.Version, true)
+	switch {
+	case err != nil:
+	case old == e:
+		return e, nil, nil
+	case old.ID != e.ID:
+		return e, nil, fmt.Errorf("%w: version %d of subject %q has id %d, not %d", ErrConflict, e.Version, v.Subject, old.ID, e.ID)
+	}
+	var record *schemaRecord
+	if !present.stored() {
+		record = newSchemaRecord(parsed, parsed.Definition)
+		if v.GUID != uuid.Nil {
+			record.GUID = v.GUID
+		}
+	}
+	writes, err := s.planVersion(v.Subject, e, record)
+	return e, writes, err
+}

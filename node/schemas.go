@@ -1,0 +1,19 @@
+package node
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/internal/schema/registry"
+	"github.com/tidemark-io/tidemark/internal/schema/registryapi"
+)
+
+// openSchemas serves the schema registry. It follows the object store, whose catalog must have each change before it is used.
+func (n *Node) openSchemas(context.Context) error {
+	n.schemas = registry.New(n.meta)
+	n.registryAPI.Serve(registryapi.New(n.schemas, n.log))
+	n.undo("the schema registry", func(context.Context) error {
+		n.registryAPI.Serve(nil)
+		return nil
+	})
+	return nil
+}
