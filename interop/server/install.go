@@ -107,6 +107,11 @@ func (in Install) OlderPython(script string, args ...string) *exec.Cmd {
 	return in.python("venv-older", script, args)
 }
 
+// LakePython is [Install.Python] with the engines that read Iceberg.
+func (in Install) LakePython(script string, args ...string) *exec.Cmd {
+	return in.python("venv-lake", script, args)
+}
+
 func (in Install) python(venv, script string, args []string) *exec.Cmd {
 	return exec.Command(filepath.Join(in.cache, venv, "bin", "python"),
 		append([]string{filepath.Join(in.module, "peers", script)}, args...)...)

@@ -1,16 +1,22 @@
 package server
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
@@ -29,6 +35,20 @@ func SeaweedClient() SeaweedUser { return SeaweedUser{"tidemark", "tidemark-secr
 // NewSeaweed prepares SeaweedFS, an object store that speaks S3, as one process with all its data under dir, which must
 // exist. It does not start it. Its Addr is the S3 port, over plain HTTP.
 func NewSeaweed(in Install, dir string) (*Server, error) {
+	return newSeaweed(in, dir, "0") // the catalog's fixed default port would keep a second server from starting
+}
+
+// NewSeaweedWithCatalog is [NewSeaweed] with an Iceberg REST catalog, whose HOST:PORT it returns.
+func NewSeaweedWithCatalog(in Install, dir string) (s *Server, catalog string, err error) {
+	catalog, err = FreeAddr()
+	if err != nil {
+		return nil, "", fmt.Errorf("seaweedfs: %w", err)
+	}
+	s, err = newSeaweed(in, dir, (&url.URL{Host: catalog}).Port())
+	return s, catalog, err
+}
+
+func newSeaweed(in Install, dir, catalogPort string) (*Server, error) {
 	ports := map[string]string{}
 	addrs := map[string]string{}
 	for _, flag := range []string{
@@ -53,7 +73,7 @@ func NewSeaweed(in Install, dir string) (*Server, error) {
 	args := []string{
 		"-logtostderr", "server", "-s3", "-dir=" + data, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3.config=" + users,
 		"-master.volumeSizeLimitMB=64", "-volume.max=" + strconv.Itoa(seaweedVolumes), "-master.telemetry=false",
-		"-s3.port.iceberg=0", // its fixed default would keep a second server from starting
+		"-s3.port.iceberg=" + catalogPort,
 	}
 	for flag, port := range ports {
 		args = append(args, "-"+flag+"="+port)
@@ -80,6 +100,31 @@ func MakeSeaweedBucket(ctx context.Context, addr, name string) (bucket string, e
 		return "", fmt.Errorf("seaweedfs: bucket %s: %w", name, err)
 	}
 	return SeaweedBucket(addr, name), nil
+}
+
+// MakeSeaweedWarehouse creates a table bucket, which is a warehouse of the Iceberg catalog, by the S3 Tables API at addr.
+func MakeSeaweedWarehouse(ctx context.Context, addr, name string) error {
+	body := fmt.Appendf(nil, `{"name":%q}`, name)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+addr+"/buckets", bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	keys := aws.Credentials{AccessKeyID: SeaweedAdmin().AccessKey, SecretAccessKey: SeaweedAdmin().SecretKey}
+	err = v4.NewSigner().SignHTTP(ctx, keys, request, fmt.Sprintf("%x", sha256.Sum256(body)), "s3tables", "us-east-1", time.Now())
+	if err != nil {
+		return err
+	}
+	answer, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(answer.Body) // the status says enough
+		return fmt.Errorf("seaweedfs: table bucket %s: %s: %s", name, answer.Status, text)
+	}
+	return nil
 }
 
 // SeaweedBucket returns the URL of a bucket, whether it exists or not.

@@ -1,0 +1,95 @@
+package lake
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/interop/server"
+)
+
+var (
+	install server.Install
+	binary  string
+)
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "tidemark-lake-")
+	if err == nil {
+		install, err = server.Installed()
+	}
+	if err == nil {
+		binary, err = server.BuildTidemark(install, dir)
+	}
+	// With static keys no library looks for credentials elsewhere.
+	for name, value := range map[string]string{
+		"AWS_ACCESS_KEY_ID": server.SeaweedAdmin().AccessKey, "AWS_SECRET_ACCESS_KEY": server.SeaweedAdmin().SecretKey,
+		"AWS_REGION": "us-east-1", "AWS_EC2_METADATA_DISABLED": "true",
+	} {
+		if err == nil {
+			err = os.Setenv(name, value)
+		}
+	}
+	code := 1
+	if err == nil {
+		code = m.Run()
+	} else {
+		fmt.Fprintln(os.Stderr, err)
+	}
+	_ = os.RemoveAll(dir)
+	os.Exit(code)
+}
+
+func start(t *testing.T, s *server.Server) {
+	require.NoError(t, s.Start(t.Context()))
+	t.Cleanup(func() { require.NoError(t, s.Kill()) })
+}
+
+func startTidemark(t *testing.T, args ...string) *server.Server {
+	s, err := server.NewTidemark(server.TidemarkOptions{Dir: t.TempDir(), Binary: binary, Args: args})
+	require.NoError(t, err)
+	start(t, s)
+	return s
+}
+
+// run runs steps of lake_engines.py. env holds further variables as NAME=VALUE.
+func run(t *testing.T, s *server.Server, env []string, steps ...string) {
+	c := install.LakePython("lake_engines.py", steps...)
+	c.Dir = t.TempDir()
+	c.Env = append(os.Environ(), "TIDEMARK_SERVER="+s.Addr(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "LAKE_CATALOG=http://"+s.HTTPAddr()+"/iceberg",
+		"PATH="+filepath.Dir(binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
+	c.Env = append(c.Env, env...)
+	out, err := c.CombinedOutput()
+	require.NoError(t, err, "%s\n%s", out, s.Output())
+}
+
+func TestEnginesReadWhatFlightReadsOnTheDefaultStore(t *testing.T) {
+	s := startTidemark(t)
+	for _, step := range []string{"flights", "types", "partitions", "changes", "rounds"} {
+		t.Run(step, func(t *testing.T) { run(t, s, nil, step) })
+	}
+}
+
+func TestEnginesReadFromS3AndThroughAnExternalCatalog(t *testing.T) {
+	s3, catalog, err := server.NewSeaweedWithCatalog(install, t.TempDir())
+	require.NoError(t, err)
+	start(t, s3)
+	bucket, err := server.MakeSeaweedBucket(t.Context(), s3.Addr(), "tidemark")
+	require.NoError(t, err)
+	require.NoError(t, server.MakeSeaweedWarehouse(t.Context(), s3.Addr(), "warehouse"))
+	admin := server.SeaweedAdmin()
+	s := startTidemark(t, "--store", strings.Replace(bucket, "?", "/some/folder?", 1), "--wal.batch_interval=10ms",
+		"--lake-catalog", fmt.Sprintf("http://%s:%s@%s?warehouse=s3://warehouse", admin.AccessKey, admin.SecretKey, catalog))
+	run(t, s, []string{"LAKE_S3=" + s3.Addr(), "LAKE_EXTERNAL=http://" + catalog, "LAKE_WAREHOUSE=s3://warehouse"}, "changes", "external")
+}
+
+func TestEnginesLogInAndSeeOnlyTheirTables(t *testing.T) {
+	web, err := server.FreeAddr()
+	require.NoError(t, err)
+	s := startTidemark(t, "--http-listen", "SASL_PLAINTEXT://"+web)
+	run(t, s, []string{"LAKE_CATALOG=http://" + web + "/iceberg"}, "logins")
+}
