@@ -203,7 +203,10 @@ func TestAPrimaryKeyTableHasAChangelogTopic(t *testing.T) {
 	require.ErrorIs(t, err, kerr.PolicyViolation)
 	require.ErrorIs(t, u.alter(topic, "retention.ms=1"), kerr.InvalidConfig)
 
+	following := u.consumer(topic)
+	following.poll(3)
 	require.NoError(t, tables.DropPartition(u.ctx, "users", "region=eu"))
+	require.Contains(t, following.poll(1)[0], `"name":"b"},"after":null,"op":"d"`)
 	u.await(u.admin.ListEndOffsets, topic, 0)
 	require.Equal(t, []string{"c >c"}, events(1))
 	require.NoError(t, tables.DropTable(u.ctx, "users"))

@@ -126,7 +126,7 @@ func (n *Node) openTableService() {
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, Topics: topictable.New(backend{n: n}),
 		NewWriterID: n.producerIDs.Take, Advertised: n.flightAdvertised, Address: n.flightAddressOf, Peers: peers,
 		DisableAutoCreate: c.Tables.DisableAutoCreate, LookupBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare, Now: c.Now,
-		Log: n.log,
+		Log: n.log, LastConsumed: n.objectTopics.LastConsumed,
 	}
 	if c.Store == "" {
 		options.CheckSpace = n.partitions.CheckSpace

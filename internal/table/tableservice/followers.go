@@ -27,6 +27,10 @@ const (
 	followerWait = 10 * time.Second
 	followerPoll = 10 * time.Millisecond
 	deleteRows   = 4096
+	// A Kafka consumer has no call that lasts. It counts as following if it asked within consumerIdle, and as having read the
+	// deletes once nothing was read for consumerQuiet.
+	consumerIdle  = time.Minute
+	consumerQuiet = 2 * time.Second
 )
 
 // follower is a tail of the changelog of a partition's bucket.
@@ -121,7 +125,7 @@ func (s *Service) tellFollowers(ctx context.Context, t *tablecatalog.Table, key 
 }
 
 // PrepareDrop deletes the rows of a primary-key bucket whose changelog is being followed on this node, and waits until the
-// tails have read the deletes.
+// tails and Kafka consumers have read the deletes.
 func (s *Service) PrepareDrop(ctx context.Context, body protocol.OnBucket) error {
 	if _, err := s.tableOf(ctx, protocol.ActionPrepareDrop, body.Bucket); err != nil {
 		return err
@@ -130,7 +134,9 @@ func (s *Service) PrepareDrop(ctx context.Context, body protocol.OnBucket) error
 }
 
 func (s *Service) prepareDrop(ctx context.Context, id meta.BucketID) error {
-	if len(s.followers.of(id)) == 0 {
+	asked, _ := s.lastConsumed(id)
+	consumed := time.Since(asked) < consumerIdle
+	if len(s.followers.of(id)) == 0 && !consumed {
 		return nil
 	}
 	open, err := s.o.Tablets.Bucket(ctx, id)
@@ -142,19 +148,27 @@ func (s *Service) prepareDrop(ctx context.Context, id meta.BucketID) error {
 	if err != nil {
 		return err
 	}
-	for deadline := time.Now().Add(followerWait); ; {
-		behind := false
+	for deleted := time.Now(); ; {
+		_, read := s.lastConsumed(id)
+		behind := consumed && min(time.Since(deleted), time.Since(read)) < consumerQuiet
 		for _, f := range s.followers.of(id) {
 			f.emptyAt.Store(emptyAt)
 			behind = behind || f.next.Load() < emptyAt
 		}
-		if !behind || time.Now().After(deadline) {
+		if !behind || time.Since(deleted) > followerWait {
 			return nil
 		}
 		if err := backoff.Sleep(ctx, followerPoll); err != nil {
 			return err
 		}
 	}
+}
+
+func (s *Service) lastConsumed(id meta.BucketID) (asked, read time.Time) {
+	if s.o.LastConsumed == nil {
+		return asked, read
+	}
+	return s.o.LastConsumed(id)
 }
 
 // deleteCurrentRows returns an offset at which the bucket has no rows, or -1 if writers keep adding some.

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -49,6 +50,7 @@ type format interface {
 // backend is a [partition.Backend] over a tablet, for one leader epoch. It does not own the tablet.
 type backend struct {
 	log        *partition.Log
+	bucket     meta.BucketID
 	tablet     *tablet.Tablet
 	format     format
 	stream     func() catalog.Stream // as metadata has it now
@@ -62,6 +64,8 @@ type backend struct {
 	ceilingKnown bool
 
 	lastRead atomic.Pointer[weak.Pointer[converted]]
+	// When a client last asked for the log, and last read records of it, in ns since 1970. Only a changelog has them.
+	askedAt, readAt atomic.Int64
 }
 
 // open puts a log in front of the backend.

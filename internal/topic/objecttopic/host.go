@@ -118,6 +118,9 @@ func (h *Host) find(id meta.TopicID, index int32, forClient bool) (*partition.Lo
 			l.topic = t
 			l.log.SetConfig(t.Config)
 		}
+		if forClient {
+			l.stamp(&l.askedAt)
+		}
 		return l.log, nil
 	}
 	return h.attachLocked(view, t, index)
@@ -140,7 +143,7 @@ func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32) (*pa
 	} else if err != nil {
 		return nil, broker.ErrNotLeader
 	}
-	b := &backend{tablet: opened, format: recordFormat{}, cache: h.cache, stream: func() catalog.Stream {
+	b := &backend{bucket: id, tablet: opened, format: recordFormat{}, cache: h.cache, stream: func() catalog.Stream {
 		s, _ := h.o.Meta.View().Stream(bucket.Stream)
 		return s
 	}}

@@ -33,6 +33,7 @@ type converted struct {
 
 func (b *backend) Read(ctx context.Context, from, to int64, _ partition.Isolation, maxBytes int,
 ) (partition.Records, []partition.AbortedTxn, error) {
+	b.stamp(&b.readAt)
 	r, uploaded := readRange{from, to, min(max(maxBytes, 1), maxReadBytes)}, b.stream().End
 	var read *converted
 	var err error
