@@ -65,7 +65,7 @@ lint: ## formatting and vet; linters and type checkers on files newer than 58bf6
 	if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) vet -tags disable_grpc_modules,ext4 ./node/
-	cd interop && $(GO) vet ./...
+	cd interop && $(GO) vet -tags disable_grpc_modules,peers ./...
 	cd interop/peers/older/go && CGO_ENABLED=1 $(GO) vet ./...
 	./scripts/lint.sh
 
@@ -79,6 +79,7 @@ peers: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
 peers: build ## tests against peers that take too long to install for CI
 	./interop/setup.sh peers
 	cd interop && INTEROP_SEAWEEDFS=pinned $(GO) test -count=1 -timeout 60m ./s3/
+	cd interop && $(GO) test -tags disable_grpc_modules,peers -count=1 -timeout 60m ./heavy/
 
 bench: ## benchmarks of the parts; compare two runs with benchstat
 	$(GO) test -run '^$$' -bench . -benchmem ./batch/ ./kafkalog/ ./partition/ ./broker/

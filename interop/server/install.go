@@ -112,6 +112,16 @@ func (in Install) LakePython(script string, args ...string) *exec.Cmd {
 	return in.python("venv-lake", script, args)
 }
 
+// SparkPython is [Install.Python] with Spark, which `setup.sh peers` installs.
+func (in Install) SparkPython(script string, args ...string) *exec.Cmd {
+	return in.python("venv-spark", script, args)
+}
+
+// Path returns where setup.sh has put a directory or file.
+func (in Install) Path(elements ...string) string {
+	return filepath.Join(append([]string{in.cache}, elements...)...)
+}
+
 func (in Install) python(venv, script string, args []string) *exec.Cmd {
 	return exec.Command(filepath.Join(in.cache, venv, "bin", "python"),
 		append([]string{filepath.Join(in.module, "peers", script)}, args...)...)

@@ -1,0 +1,2 @@
+// Package heavy tests against peers that take too long to install and start for CI. `make peers` runs it with the build tag peers.
+package heavy
