@@ -45,23 +45,33 @@ func NewKeys(rows arrow.RecordBatch, names []string) Keys {
 // Append appends the key of a row. A null adds nothing.
 func (k Keys) Append(key []byte, row int) []byte {
 	for _, c := range k {
-		switch value := c.value(row); {
-		case value == nil:
-		case c.bytes:
-			for _, b := range value {
-				if key = append(key, b); b == 0 {
-					key = append(key, 0xFF)
-				}
-			}
-			key = append(key, 0, 1)
-		default:
-			start := len(key)
-			key = append(key, value...)
-			slices.Reverse(key[start:])
-			if c.signed {
-				key[start] ^= 0x80
+		if value := c.value(row); value != nil {
+			key = c.append(key, value)
+		}
+	}
+	return key
+}
+
+// AppendKeyValue appends one column of a key. The value is as in Arrow's data buffer, or one byte for a boolean.
+func AppendKeyValue(key []byte, t arrow.DataType, value []byte) []byte {
+	return keyColumn{bytes: isBytes(t.ID()), signed: isSigned(t.ID())}.append(key, value)
+}
+
+func (c keyColumn) append(key, value []byte) []byte {
+	if c.bytes {
+		for _, b := range value {
+			key = append(key, b)
+			if b == 0 {
+				key = append(key, 0xFF)
 			}
 		}
+		return append(key, 0, 1)
+	}
+	start := len(key)
+	key = append(key, value...)
+	slices.Reverse(key[start:])
+	if c.signed {
+		key[start] ^= 0x80
 	}
 	return key
 }

@@ -1,0 +1,87 @@
+package filter
+
+import (
+	"sync"
+
+	"github.com/alecthomas/participle/v2"
+	"github.com/alecthomas/participle/v2/lexer"
+)
+
+var tokens = sync.OnceValue(func() lexer.Definition {
+	return lexer.MustSimple([]lexer.SimpleRule{
+		{Name: "Space", Pattern: `\s+|--[^\n]*|/\*(?s:.*?)(?:\*/|$)`},
+		{Name: "Number", Pattern: `(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?`},
+		{Name: "String", Pattern: `'(?:[^']|'')*'`},
+		{Name: "Bytes", Pattern: `[xX]'[^']*'`},
+		{Name: "Ident", Pattern: `[\pL_][\pL\pM\pN_$]*`},
+		{Name: "Quoted", Pattern: `"(?:[^"]|"")*"|` + "`(?:[^`]|``)*`"},
+		{Name: "Symbol", Pattern: `<=|>=|<>|!=|==|(?s:.)`},
+	})
+})
+
+// ParserOptions returns what a grammar needs to have a field of type *[Expr]. The tokens are Ident, Quoted, String,
+// Bytes, Number and Symbol; see [Unquote]. The caller checks its text against [MaxBytes].
+func ParserOptions() []participle.Option {
+	return []participle.Option{participle.Lexer(tokens()), participle.Elide("Space"), participle.CaseInsensitive("Ident")}
+}
+
+// The next token decides each choice. So nothing is parsed twice, and an error is at the token that is wrong.
+var parser = sync.OnceValue(func() *participle.Parser[orSyntax] {
+	return participle.MustBuild[orSyntax](append(ParserOptions(), participle.UseLookahead(0))...)
+})
+
+type orSyntax struct {
+	Terms []*andSyntax `parser:"@@ ('OR' @@)*"`
+}
+
+type andSyntax struct {
+	Terms []*notSyntax `parser:"@@ ('AND' @@)*"`
+}
+
+type notSyntax struct {
+	Nots  []string    `parser:"@'NOT'*"`
+	Group *orSyntax   `parser:"( '(' @@ ')'"`
+	Test  *testSyntax `parser:"| @@ )"`
+}
+
+type testSyntax struct {
+	Left       *operandSyntax `parser:"@@"`
+	Comparison string         `parser:"( @('=' | '==' | '!=' | '<>' | '<' | '<=' | '>' | '>=')"`
+	Right      *operandSyntax `parser:"  @@"`
+	Is         bool           `parser:"| @'IS'"`
+	IsNot      bool           `parser:"  @'NOT'? 'NULL'"`
+	NotMatch   *matchSyntax   `parser:"| 'NOT' @@"`
+	Match      *matchSyntax   `parser:"| @@ )?"`
+}
+
+type matchSyntax struct {
+	In      []*operandSyntax `parser:"  'IN' '(' @@ (',' @@)* ')'"`
+	Between []*operandSyntax `parser:"| 'BETWEEN' @@ 'AND' @@"`
+	Like    string           `parser:"| @('LIKE' | 'ILIKE')"`
+	Pattern []*operandSyntax `parser:"  @@ ('ESCAPE' @@)?"`
+}
+
+type operandSyntax struct {
+	Pos       lexer.Position
+	Number    string         `parser:"( @Number | @('-' | '+') @Number"`
+	String    string         `parser:"| @String"`
+	Bytes     string         `parser:"| @Bytes"`
+	Parameter bool           `parser:"| @'?'"`
+	Name      *nameSyntax    `parser:"| @@ )"`
+	Shifts    []*shiftSyntax `parser:"@@*"`
+}
+
+// nameSyntax is a column, a keyword, a constant such as DATE '2013-03-01', or a call.
+type nameSyntax struct {
+	First  string   `parser:"@(Ident | Quoted)"`
+	Text   string   `parser:"( @String"`
+	Call   bool     `parser:"| @'('"`
+	Within []string `parser:"  (@~')')* ')'"`
+	Fields []string `parser:"| '.' @(Ident | Quoted) ('.' @(Ident | Quoted))* )?"`
+}
+
+type shiftSyntax struct {
+	Pos      lexer.Position
+	Sign     string `parser:"@('+' | '-')"`
+	Interval string `parser:"('INTERVAL' @String)?"`
+}

@@ -1,0 +1,108 @@
+package filter
+
+import (
+	"regexp"
+	"strings"
+	"unicode/utf8"
+)
+
+const maxPatternBytes = 4096
+
+// pattern is what LIKE matches: texts, with one of the wildcards between each two.
+type pattern struct {
+	texts     []string
+	wildcards string
+}
+
+// parsePattern reports false if the pattern ends with the escape character.
+func parsePattern(text, escape string) (p pattern, ok bool) {
+	var literal strings.Builder
+	escaped := false
+	for _, r := range text {
+		switch {
+		case !escaped && string(r) == escape:
+			escaped = true
+		case !escaped && (r == '%' || r == '_'):
+			p.texts, p.wildcards = append(p.texts, literal.String()), p.wildcards+string(r)
+			literal.Reset()
+		default:
+			literal.WriteRune(r)
+			escaped = false
+		}
+	}
+	p.texts = append(p.texts, literal.String())
+	return p, !escaped
+}
+
+func (p pattern) matcher(anyCase bool) func(string) bool {
+	if !anyCase && strings.Trim(p.wildcards, "%") == "" {
+		return p.matchesInOrder
+	}
+	expression := "(?s)^"
+	if anyCase {
+		expression = "(?is)^"
+	}
+	expression += regexp.QuoteMeta(p.texts[0])
+	for i, wildcard := range p.wildcards {
+		expression += map[rune]string{'%': ".*", '_': "."}[wildcard] + regexp.QuoteMeta(p.texts[i+1])
+	}
+	return regexp.MustCompile(expression + "$").MatchString
+}
+
+// matchesInOrder matches a pattern whose wildcards are all %.
+func (p pattern) matchesInOrder(text string) bool {
+	last := len(p.texts) - 1
+	text, ok := strings.CutPrefix(text, p.texts[0])
+	if last == 0 {
+		return ok && text == ""
+	}
+	for i := 1; ok && i < last; i++ {
+		_, text, ok = strings.Cut(text, p.texts[i])
+	}
+	return ok && strings.HasSuffix(text, p.texts[last])
+}
+
+// withPrefix returns the texts that start with a prefix.
+func withPrefix(prefix string) set[string] {
+	if end := prefixEnd([]byte(prefix)); end != nil {
+		return set[string]{edges: []string{prefix, string(end)}}
+	}
+	return from(prefix)
+}
+
+func (c *compiler) like(n node, negated bool) condition {
+	if n.operands[0].kind != columnOperand {
+		return c.fail(n.operands[0], "expected a column before %s", n.op)
+	}
+	tested, ok := c.comparable(n.operands[0])
+	if !ok {
+		return never
+	}
+	if tested.class != texts {
+		return c.fail(n.operands[0], "%s needs text, but column %q is of type %s", n.op, tested.name(), tested.dataType)
+	}
+	for _, o := range n.operands[1:] {
+		if o.kind == nullOperand {
+			return never
+		}
+		if o.kind != stringOperand || len(o.text) > maxPatternBytes {
+			return c.fail(o, "expected a pattern in single quotes, of at most %d bytes", maxPatternBytes)
+		}
+	}
+	escape := ""
+	if len(n.operands) == 3 {
+		escape = n.operands[2].text
+	}
+	if utf8.RuneCountInString(escape) > 1 {
+		return c.fail(n.operands[2], "ESCAPE takes one character")
+	}
+	p, ok := parsePattern(n.operands[1].text, escape)
+	if !ok {
+		return c.fail(n.operands[1], "the pattern ends with its escape character")
+	}
+	matches := textMatches{tested, p.matcher(n.op == opILike), negated}
+	if negated || n.op == opILike || p.texts[0] == "" {
+		return matches
+	}
+	return allOf{matches, stringIn{tested, withPrefix(p.texts[0])}} // statistics and keys can use the prefix
+}
