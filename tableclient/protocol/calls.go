@@ -17,6 +17,7 @@ const (
 	ActionDescribeBucket  = "describe_bucket"
 	ActionFindLeader      = "find_leader"
 	ActionTrim            = "trim"
+	ActionCountRows       = "count_rows"
 	ActionCreateDatabase  = "create_database"
 	ActionListDatabases   = "list_databases"
 	ActionDropDatabase    = "drop_database"
@@ -113,6 +114,8 @@ type Selection struct {
 	Limit       *int64   `json:"limit,omitempty"`
 	// Changes adds [ChangeColumn].
 	Changes bool `json:"changes,omitempty"`
+	// Filter keeps the rows for which a condition is true; see docs/filters.md. Limit counts those rows.
+	Filter string `json:"filter,omitempty"`
 }
 
 // HasRange reports whether a start or an end is set.
@@ -151,9 +154,14 @@ type Scan struct {
 	Pinned bool `json:"pinned,omitempty"`
 	// Ranges makes a ticket of GetFlightInfo read several buckets of the table that Bucket names. It is opaque.
 	Ranges []byte `json:"ranges,omitempty"`
+	// Explain adds [Batch.Counted] to each batch.
+	Explain bool `json:"explain,omitempty"`
+	// Count makes a scan send no rows, only one batch with [Batch.Counted]. Its Columns default to none.
+	Count bool `json:"count,omitempty"`
 }
 
-// Batch is the application metadata of a batch that was read. A read resumes at LastOffset + 1.
+// Batch is the application metadata of a batch that was read. A read resumes at LastOffset + 1. With a filter, the batch has
+// only some of the rows between its offsets.
 type Batch struct {
 	BaseOffset int64 `json:"base_offset"`
 	LastOffset int64 `json:"last_offset"`
@@ -166,6 +174,8 @@ type Batch struct {
 	Snapshot bool `json:"snapshot,omitempty"`
 	// Bucket is set if the ticket reads several.
 	Bucket *Bucket `json:"bucket,omitempty"`
+	// Counted is the work since the batch before, if the ticket asks for it.
+	Counted *Counted `json:"counted,omitempty"`
 }
 
 // Lookup is the command of a lookup, in a table or in one bucket.

@@ -7,6 +7,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -38,12 +40,24 @@ type Source interface {
 type ReadRequest struct {
 	From, To, MaxRows int64
 	MaxBytes          int
+	// Columns are those that the reader needs, which may be none. A source may return more.
+	Columns arrowcast.Version
+	// Filter, if not nil, lets a source skip ranges in which no row matches. The reader filters the rows.
+	Filter *filter.Predicate
+	// Counters is not nil. A source adds what it skips, and the bytes that it reads other than as stored batches.
+	Counters *protocol.ScanCounters
 }
 
-// ReadResult has the rows in [From, Next), as stored batches or decoded. It has neither if no record there is visible.
+// ReadResult has the rows in [From, Next), as stored batches or decoded. It has neither if no record there is
+// visible, or if the range was skipped.
 type ReadResult struct {
 	// Stored may begin before From and end after Next.
 	Stored []arrowbatch.Batch
-	Rows   arrow.RecordBatch
-	Next   int64
+	// Rows of a table have the consecutive offsets that end before Next.
+	Rows arrow.RecordBatch
+	// Version has the field ids of Rows. If nil, they are the columns' positions.
+	Version *arrowcast.Version
+	// Changes has the change type of each of the Rows of a changelog.
+	Changes []byte
+	Next    int64
 }
