@@ -52,6 +52,11 @@ type ReadOptions struct {
 	From, Until Position
 	// Columns defaults to all.
 	Columns []string
+	// Filter keeps the rows for which a condition such as "month = 3 and carrier in ('UA', 'AA')" is true; see
+	// docs/filters.md. The server filters, and one of release 0.2.0 makes the read fail. now() is the time of the call.
+	Filter string
+	// Explain makes the server report its work to [Reader.Counted].
+	Explain bool
 	// Limit, if positive, is the most rows to return.
 	Limit int64
 	// Follow waits for new rows, also in new buckets. On a primary-key table without Changes it returns the current rows
@@ -71,6 +76,7 @@ type ReadOptions struct {
 // repeating a row.
 type Reader struct {
 	schema  *arrow.Schema
+	counted *tally
 	chunks  <-chan chunk
 	cancel  context.CancelFunc
 	refs    atomic.Int64
@@ -96,7 +102,7 @@ func (c *Client) Read(ctx context.Context, name string, options ReadOptions) (*R
 	if err != nil {
 		return nil, err
 	}
-	r := &Reader{schema: s.schema, chunks: s.chunks, left: s.limit}
+	r := &Reader{schema: s.schema, counted: &s.counted, chunks: s.chunks, left: s.limit}
 	r.refs.Store(1)
 	ctx, r.cancel = context.WithCancel(ctx)
 	go func() {
@@ -139,7 +145,10 @@ func (r *Reader) Record() arrow.RecordBatch { return r.current.rows }
 // Bucket returns the bucket of the current batch.
 func (r *Reader) Bucket() protocol.Bucket { return r.current.bucket }
 
-// Batch returns the offsets and commit time of the current batch.
+// Counted returns what a read with Explain has read and skipped so far.
+func (r *Reader) Counted() protocol.Counted { return r.counted.total() }
+
+// Batch returns the offsets and commit time of the current batch. With a filter it has only some of the rows between them.
 func (r *Reader) Batch() protocol.Batch { return r.current.batch }
 
 // Err returns the error that ended the read, if any.

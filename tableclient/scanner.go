@@ -39,6 +39,8 @@ type scanner struct {
 	wholeTable bool
 	limit      int64
 	chunks     chan chunk
+	pruner     *routing.Pruner
+	counted    tally
 }
 
 func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOptions) (*scanner, error) {
@@ -59,6 +61,7 @@ func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOpt
 		wholeTable: o.Buckets == nil, discover: o.Follow && o.Buckets == nil && o.Until == Position{},
 		template: protocol.Scan{
 			Op: protocol.OpScan, SchemaID: new(int16(len(table.Schemas) - 1)), Snapshot: keyed && !o.Changes, MaxBytes: -1, Merge: o.Merge,
+			Explain:   o.Explain,
 			Selection: protocol.Selection{Columns: o.Columns, Changes: o.Changes || keyed && o.Follow},
 		},
 	}
@@ -77,12 +80,10 @@ func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOpt
 	if s.template.Changes {
 		s.schema = flightrpc.WithChangeColumn(s.schema)
 	}
-	if o.Buckets == nil {
-		for _, p := range table.Buckets {
-			o.Buckets = append(o.Buckets, p.Bucket)
-		}
+	if err := s.setFilter(o.Filter); err != nil {
+		return nil, err
 	}
-	for _, bucket := range o.Buckets {
+	for _, bucket := range s.chooseBuckets(o.Buckets) {
 		if bucket.Table != table.ID {
 			return nil, invalid("bucket " + bucket.String() + " is not in table " + table.Name)
 		}
@@ -137,7 +138,8 @@ func (s *scanner) run(ctx context.Context) error {
 func (s *scanner) watchBuckets(ctx context.Context, ended map[string]chan struct{}, start func(protocol.Scan, <-chan struct{})) error {
 	newest := map[routing.Target]chan struct{}{}
 	for table := s.table; ; {
-		for _, p := range table.Buckets {
+		buckets, _ := s.pruner.Prune(table.Buckets)
+		for _, p := range buckets {
 			ticket, target := s.template, routing.Target{Partition: p.PartitionKey, Bucket: p.Bucket.Bucket}
 			ticket.Bucket, ticket.Snapshot = p.Bucket, false
 			start(ticket, newest[target])
@@ -168,6 +170,9 @@ func (s *scanner) scan(ctx context.Context, ticket protocol.Scan) error {
 		if ticket.Merge && status.Code(err) == codes.InvalidArgument && strings.Contains(err.Error(), `unknown field "merge"`) {
 			ticket.Merge = false // the server is of release 0.2.0
 			continue
+		}
+		if lacksFilters(err) {
+			return errNoFilters
 		}
 		if status.Code(err) == codes.InvalidArgument && s.pinSchema(ctx, &ticket) {
 			continue
@@ -216,6 +221,9 @@ func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *pro
 		}
 		if c.rows, err = flightrpc.Rows(data, schema); err != nil {
 			return err
+		}
+		if c.batch.Counted != nil {
+			s.counted.add(*c.batch.Counted)
 		}
 		if inSnapshot = c.batch.Snapshot; !inSnapshot {
 			ticket.Offset, ticket.Timestamp, ticket.Snapshot = new(c.batch.LastOffset+1), nil, false

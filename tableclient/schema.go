@@ -42,10 +42,10 @@ func (w *Writer) refreshSchema(input *arrow.Schema) error {
 	})
 }
 
-// pinSchema makes a ticket for the newest schema, in which a selected column no longer has its name, ask for the last version
+// pinSchema makes a ticket for the newest schema, in which a selected or filtered column no longer has its name, ask for the last version
 // that has them all. It reports whether that changed the ticket.
 func (s *scanner) pinSchema(ctx context.Context, ticket *protocol.Scan) bool {
-	if ticket.SchemaID != nil || len(ticket.Columns) == 0 {
+	if ticket.SchemaID != nil || len(ticket.Columns) == 0 && ticket.Filter == "" {
 		return false
 	}
 	table, err := s.client.DescribeTable(ctx, s.table.Name)
@@ -53,7 +53,8 @@ func (s *scanner) pinSchema(ctx context.Context, ticket *protocol.Scan) bool {
 		return false
 	}
 	for id, schema := range slices.Backward(table.Schemas) {
-		if _, err := arrowcast.Positional(schema.Schema).Select(ticket.Columns); err == nil {
+		_, selectErr := arrowcast.Positional(schema.Schema).Select(ticket.Columns)
+		if _, err := compileFilter(ticket.Selection, schema.Schema); err == nil && selectErr == nil {
 			ticket.SchemaID = new(int16(id))
 			return true
 		}

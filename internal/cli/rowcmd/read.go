@@ -41,6 +41,9 @@ func NewRead() *cobra.Command {
 		Long: `Print the rows of a table, bucket by bucket, or export them. A table with a primary key gives its current rows, and with
 --changes its changelog, whose column _change is +I, -U, +U or -D.
 
+--where keeps the rows for which a condition is true, as in SQL: = != < <= > >=, in, between, like, is null, and, or, not,
+and now() - interval '1 hour'. Text goes in single quotes. The server skips what cannot match, and --explain shows how much.
+
 With --follow, the formats table and jsonl show columns as they are added, renamed or widened. The others keep the columns of the
 start. Either way, standard error says when rows of a new schema version arrive.
 
@@ -49,6 +52,7 @@ _key, _timestamp, _partition, _offset and _headers.
 
 ` + kclient.PlaceHelp + "\nOffsets count within each bucket, and the time of a table's row is when it was stored.",
 		Example: `  tidemark read flights --limit 10
+  tidemark read flights --where "month = 3 and carrier in ('UA', 'AA') and dep_delay > 60"
   tidemark read flights --columns carrier,dep_delay --format parquet > out.parquet
   tidemark read events --from -1h --follow --format jsonl
   tidemark read users --changes --follow
@@ -60,6 +64,8 @@ _key, _timestamp, _partition, _offset and _headers.
 	from := flags.String("from", "start", "begin at this `PLACE`")
 	until := flags.String("until", "end", "stop before this `PLACE`")
 	flags.StringSliceVarP(&r.options.Columns, "columns", "c", nil, "only these columns, in this order")
+	flags.StringVarP(&r.options.Filter, "where", "w", "", "only the rows that match this `FILTER`")
+	flags.BoolVar(&r.options.Explain, "explain", false, "instead of the rows, print what was read and what was skipped")
 	flags.Int64VarP(&r.limit, "limit", "n", 0, "stop after `N` rows")
 	flags.BoolVarP(&r.options.Follow, "follow", "f", false, "wait for new rows until interrupted")
 	flags.BoolVar(&r.options.Changes, "changes", false, "read the changelog of a table with a primary key")
@@ -91,6 +97,10 @@ func (r *reading) check(name, schema string) error {
 		return cli.Usagef(r.Command, "--limit cannot be negative; --from %d gives the last rows of each bucket", r.limit)
 	case r.options.Follow && r.Flags().Changed("until"):
 		return cli.Usagef(r.Command, "--follow and --until exclude each other")
+	case r.options.Explain && (r.options.Follow || r.json):
+		return cli.Usagef(r.Command, "--explain excludes --follow and --json")
+	case r.Flags().Changed("where") && r.options.Filter == "":
+		return cli.Usagef(r.Command, "--where needs a condition, such as \"month = 3\"")
 	case r.json && database != protocol.KafkaDatabase:
 		return cli.Usagef(r.Command, "--json decodes the values of kafka.TOPIC; for output as JSON, use --format jsonl")
 	case !r.json && (schema != "" || r.decoder.SkipInvalid):
@@ -132,6 +142,9 @@ func (r *reading) run(ctx context.Context, client *tableclient.Client, table *pr
 		return err
 	}
 	defer rows.close()
+	if r.options.Explain {
+		return r.explain(rows)
+	}
 	if r.options.Follow {
 		rows.onVersion = r.versionReporter()
 	}

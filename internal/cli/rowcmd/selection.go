@@ -83,6 +83,8 @@ type rangeReader struct {
 	rest   []bucketRange
 	// onVersion, if set, is called before each batch is emitted, with the schema version that it was stored in.
 	onVersion func(int16)
+	// counted is the sum of the readers that have ended.
+	counted protocol.Counted
 }
 
 func (s selection) open(ctx context.Context, ranges []bucketRange) (r *rangeReader, err error) {
@@ -134,6 +136,9 @@ func (r *rangeReader) each(emit emitFunc) error {
 				return err
 			}
 		}
+		mu.Lock()
+		defer mu.Unlock()
+		r.counted.Add(reader.Counted())
 		return reader.Err()
 	}
 	if !r.options.Follow {

@@ -32,7 +32,7 @@ const (
 
 // ActionTimeout bounds an action. That of alter_table is long, because it may have to read a whole table.
 func ActionTimeout(name string) time.Duration {
-	if name == protocol.ActionAlterTable {
+	if name == protocol.ActionAlterTable || name == protocol.ActionCountRows {
 		return time.Hour
 	}
 	return CallTimeout

@@ -47,6 +47,7 @@ var actions = map[string]action{
 	protocol.ActionDescribeBucket:  newAction("Get a bucket's offsets and size: {bucket}", (*tableservice.Service).DescribeBucket),
 	protocol.ActionFindLeader:      newAction("Get a bucket's leader: {bucket}", (*tableservice.Service).FindLeader),
 	protocol.ActionTrim:            newAction("Delete a bucket's log below an offset: {bucket, offset}", (*tableservice.Service).Trim),
+	protocol.ActionCountRows:       newAction("Count the rows of a table or topic: {name, filter}", (*tableservice.Service).CountRows),
 	protocol.ActionCreateDatabase:  newAction("Create a database: {name}", withoutResult((*tableservice.Service).CreateDatabase)),
 	protocol.ActionListDatabases:   newAction("List the databases: {}", withoutBody((*tableservice.Service).ListDatabases)),
 	protocol.ActionDropDatabase:    newAction("Drop an empty database: {name}", withoutResult((*tableservice.Service).DropDatabase)),

@@ -3,11 +3,13 @@ package kvtablet
 import (
 	"bytes"
 	"cmp"
+	"context"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 )
 
@@ -121,7 +123,7 @@ type Scan struct {
 	tablet   *Tablet
 	versions []arrowcast.Version
 	snapshot *pebble.Snapshot
-	next     []byte // nil at the end
+	ranges   []filter.KeyRange // that are still to be read
 }
 
 // Scan starts a scan, which the caller must close.
@@ -129,36 +131,64 @@ func (t *Tablet) Scan() (s *Scan, err error) {
 	err = t.use(func() error {
 		t.applying.Lock()
 		defer t.applying.Unlock()
-		s = &Scan{Offset: t.applied, tablet: t, versions: t.o.Versions(), snapshot: t.db.NewSnapshot(), next: []byte{}}
+		s = &Scan{Offset: t.applied, tablet: t, versions: t.o.Versions(), snapshot: t.db.NewSnapshot(), ranges: []filter.KeyRange{{}}}
 		t.scans[s] = struct{}{}
 		return nil
 	})
 	return s, err
 }
 
-// Next returns up to limit further rows, and none at the end.
-func (s *Scan) Next(limit int64) (Rows, error) {
+// Restrict makes the scan read only some ascending, disjoint ranges of keys, and takes the slice. Call it before Next.
+func (s *Scan) Restrict(ranges []filter.KeyRange) { s.ranges = ranges }
+
+// each passes the next stored values to add for as long as more reports true.
+func (s *Scan) each(more func() bool, add func(value []byte) error) error {
 	t := s.tablet
-	found := newRowSet(s.versions)
-	err := t.use(func() error {
+	return t.use(func() error {
 		return t.iterate(s.snapshot, func(it *pebble.Iterator) error {
-			var ok bool
-			if len(s.next) > 0 {
-				ok = it.SeekGE(s.next)
-			} else if s.next != nil { // with the race detector, Pebble panics on a seek to the empty key
-				ok = it.First()
-			}
-			for ; ok && found.bytes() < scanBytes && int64(len(found.rows)) < limit; ok = it.Next() {
-				if err := found.addCopy(it.Value()); err != nil {
-					return err
+			for ; len(s.ranges) > 0 && it.Error() == nil; s.ranges = s.ranges[1:] {
+				r := &s.ranges[0]
+				var ok bool
+				if len(r.From) > 0 {
+					ok = it.SeekGE(r.From)
+				} else { // with the race detector, Pebble panics on a seek to the empty key
+					ok = it.First()
 				}
-			}
-			if s.next = nil; ok {
-				s.next = bytes.Clone(it.Key())
+				for ; ok && (r.To == nil || bytes.Compare(it.Key(), r.To) < 0); ok = it.Next() {
+					if !more() {
+						r.From = bytes.Clone(it.Key())
+						return nil
+					}
+					if err := add(it.Value()); err != nil {
+						return err
+					}
+				}
 			}
 			return nil
 		})
 	})
+}
+
+// Count returns the number of the remaining rows, without decoding them.
+func (s *Scan) Count(ctx context.Context) (rows int64, err error) {
+	const step = 1 << 16 // so that the tablet can close in between
+	for len(s.ranges) > 0 && err == nil {
+		seen := 0
+		err = cmp.Or(ctx.Err(), s.each(func() bool { return seen < step }, func(value []byte) error {
+			seen++
+			if !isTombstone(value) {
+				rows++
+			}
+			return nil
+		}))
+	}
+	return rows, err
+}
+
+// Next returns up to limit further rows, and none at the end.
+func (s *Scan) Next(limit int64) (Rows, error) {
+	found := newRowSet(s.versions)
+	err := s.each(func() bool { return found.bytes() < scanBytes && int64(len(found.rows)) < limit }, found.addCopy)
 	return Rows{found.decode(), found.newest}, err
 }
 

@@ -70,6 +70,8 @@ func (r *Router) Split(rows arrow.RecordBatch, table *arrow.Schema) ([]arrowbatc
 	return arrowbatch.Split(rows, BatchBytes, keyedBatchRows)
 }
 
+func bucketOf(key []byte, buckets int32) int32 { return int32(xxhash.Sum64(key) % uint64(buckets)) }
+
 // Route groups rows that have the table's partition and bucket key columns, with the table's types.
 func (r *Router) Route(rows arrow.RecordBatch) ([]Group, error) {
 	o := &r.options
@@ -91,7 +93,7 @@ func (r *Router) Route(rows arrow.RecordBatch) ([]Group, error) {
 		target := Target{partitions.key(row), r.turn}
 		if hashed {
 			key = keys.Append(key[:0], row)
-			target.Bucket = int32(xxhash.Sum64(key) % uint64(o.Buckets))
+			target.Bucket = bucketOf(key, o.Buckets)
 		}
 		g, ok := groupOf[target]
 		if !ok {

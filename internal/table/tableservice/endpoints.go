@@ -19,6 +19,8 @@ const (
 	endpointOverhead = 250
 	// groupedEndpoints is about how many endpoints there are when each has several buckets.
 	groupedEndpoints = 128
+	// A bucket is split into parts of at least splitRows, until a plan has about splitEndpoints.
+	splitRows, splitEndpoints = 1 << 19, 32
 )
 
 // Endpoint is a part of a plan that a client fetches with one call.
@@ -30,11 +32,11 @@ type Endpoint struct {
 	Addresses []string
 }
 
-// Endpoints returns one endpoint for each bucket of a plan, or for several buckets of one leader if that would be more
-// than a client accepts.
+// Endpoints returns one endpoint for each bucket of a plan, or for each part of a large one, so that clients can read in
+// parallel. If that would be more than a client accepts, an endpoint has several buckets of one leader.
 func (s *Service) Endpoints(p *Plan) []Endpoint {
 	endpoints, size := make([]Endpoint, len(p.Tickets)), 0
-	for i, placement := range p.Table.Buckets {
+	for i, placement := range p.buckets {
 		placement.Leader, _ = s.leader(placement.Bucket) // without a leader, any node takes the ticket
 		endpoints[i] = Endpoint{Ticket: p.Tickets[i], Placement: &placement}
 		if size <= maxEndpointBytes {
@@ -45,6 +47,8 @@ func (s *Service) Endpoints(p *Plan) []Endpoint {
 	grouped := size > maxEndpointBytes && p.Table.ID != 0 && s.upgraded()
 	if grouped {
 		endpoints = groupEndpoints(endpoints)
+	} else {
+		endpoints = splitLarge(endpoints)
 	}
 	nodes := s.liveAddresses()
 	for i := range endpoints {
@@ -57,6 +61,31 @@ func (s *Service) Endpoints(p *Plan) []Endpoint {
 		}
 	}
 	return endpoints
+}
+
+// splitLarge divides the ranges of pinned tickets. One with a limit or of stored batches stays whole.
+func splitLarge(whole []Endpoint) (split []Endpoint) {
+	rowsOf := func(t protocol.Scan) int64 {
+		if !t.Pinned || !t.Merge || t.Limit != nil {
+			return 0
+		}
+		return *t.To - *t.Offset
+	}
+	var total int64
+	for _, e := range whole {
+		total += rowsOf(e.Ticket)
+	}
+	for _, e := range whole {
+		rows := rowsOf(e.Ticket)
+		for parts := rows / max(splitRows, total/splitEndpoints); parts > 1; parts-- {
+			first, from, to := e, *e.Ticket.Offset, *e.Ticket.To
+			setRange(&first.Ticket, from, from+(to-from)/parts)
+			setRange(&e.Ticket, *first.Ticket.To, to)
+			split = append(split, first)
+		}
+		split = append(split, e)
+	}
+	return split
 }
 
 func (s *Service) liveAddresses() (addresses []string) {
@@ -130,7 +159,7 @@ func nextRange(grouped *protocol.Scan) (protocol.Scan, error) {
 
 // scanRanges reads the buckets of a grouped ticket one after the other.
 func (s *Service) scanRanges(ctx context.Context, grouped protocol.Scan, out Output) error {
-	if grouped.Op != protocol.OpScan || grouped.SchemaID == nil || grouped.HasRange() {
+	if grouped.Op != protocol.OpScan || grouped.SchemaID == nil || grouped.HasRange() || grouped.Count || grouped.Explain {
 		return invalid("ranges is only for the tickets of GetFlightInfo")
 	}
 	joined := &joinedOutput{out: out}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -89,7 +90,7 @@ var kinds = []struct {
 	{Exhausted, []error{stream.ErrOverCapacity, meta.ErrNoSpace}},
 	{Invalid, []error{
 		arrowbatch.ErrCorrupt, arrowbatch.ErrTooLarge, arrowbatch.ErrSchema, arrowcast.ErrMismatch, tablecatalog.ErrInvalid,
-		tablet.ErrInvalid, tablet.ErrInvalidTimestamp, meta.InvalidArgument, meta.SchemaIncompatible,
+		tablet.ErrInvalid, tablet.ErrInvalidTimestamp, meta.InvalidArgument, meta.SchemaIncompatible, filter.ErrInvalid,
 	}},
 	{Canceled, []error{context.Canceled}},
 	{TimedOut, []error{context.DeadlineExceeded}},

@@ -9,13 +9,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// Plan is a read of a table or topic, as one ticket for each bucket.
+// Plan is a read of a table or topic, as one ticket for each bucket that may have rows that match.
 type Plan struct {
 	Table *protocol.Table
 	// Schema has the columns of the result.
@@ -26,6 +27,8 @@ type Plan struct {
 	Rows int64
 
 	snapshot bool
+	buckets  []protocol.Placement // of the tickets
+	counters protocol.ScanCounters
 }
 
 // KeepStoredBatches makes the tickets return each stored batch by itself instead of merging small ones.
@@ -70,6 +73,13 @@ func (s *Service) plan(name string, selection protocol.Selection) (*Plan, error)
 	if err != nil {
 		return nil, err
 	}
+	predicate, err := s.compileFilter(selection, table.Schema())
+	if err != nil {
+		return nil, err
+	}
+	if selection.Filter, err = s.fixFilter(selection.Filter); err != nil {
+		return nil, err
+	}
 	keyed := len(table.Options.PrimaryKey) > 0
 	ticket := protocol.Scan{
 		Op: protocol.OpScan, Selection: selection, SchemaID: new(int16(len(table.Schemas) - 1)),
@@ -80,7 +90,12 @@ func (s *Service) plan(name string, selection protocol.Selection) (*Plan, error)
 		return nil, err
 	}
 	p := &Plan{Table: table, Schema: schema, Rows: -1, snapshot: ticket.Snapshot}
-	for _, placement := range table.Buckets {
+	p.buckets, p.counters = routing.NewPruner(table, predicate).Prune(table.Buckets)
+	if len(p.buckets) == 0 && len(table.Buckets) > 0 { // many clients cannot make a result of no endpoints
+		p.buckets = table.Buckets[:1]
+		ticket.Selection = protocol.Selection{Columns: selection.Columns, Changes: selection.Changes, Limit: new(int64(0))}
+	}
+	for _, placement := range p.buckets {
 		ticket.Bucket = placement.Bucket
 		p.Tickets = append(p.Tickets, ticket)
 	}
@@ -113,7 +128,7 @@ func (s *Service) Pin(ctx context.Context, p *Plan) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	if p.Table.ID == 0 { // the offsets of a topic have gaps
+	if p.Table.ID == 0 || len(p.Tickets) > 0 && p.Tickets[0].Filter != "" { // the offsets of a topic have gaps
 		return nil
 	}
 	p.Rows = 0

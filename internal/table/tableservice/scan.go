@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -41,8 +42,13 @@ type Output interface {
 // checkScan returns the selected columns and the schema of the stream.
 func checkScan(t protocol.Scan, version arrowcast.Version, keyed bool) (arrowcast.Version, *arrow.Schema, error) {
 	selected, err := version.Select(t.Columns)
+	if t.Count && len(t.Columns) == 0 {
+		selected = version.At(nil)
+	}
 	switch {
 	case err != nil:
+	case t.Count && t.Op != protocol.OpScan:
+		err = invalid("only a scan can count")
 	case t.Offset != nil && t.Timestamp != nil, t.To != nil && t.ToTimestamp != nil:
 		err = invalid("each end of a range is an offset or a timestamp, not both")
 	case valueOr(t.To, math.MaxInt64) < valueOr(t.Offset, 0):
@@ -139,9 +145,15 @@ type scanner struct {
 	table  *tablecatalog.Table // nil for a topic
 	log    Source
 
+	// selected has the columns that are read: first those of the stream's schema, then those that only the filter needs.
 	selected    arrowcast.Version
 	schema      *arrow.Schema
 	projections map[int16]projection
+	filter      *filter.Predicate
+	// counted is the work since the last batch that reported it.
+	counted protocol.Counted
+	// sentTo is the offset after the last batch that was sent.
+	sentTo int64
 
 	next, to, highWatermark int64
 	rowsLeft, bytesLeft     int64
@@ -163,10 +175,26 @@ func (sc *scanner) run(ctx context.Context) error {
 	}
 	if sc.ticket.Snapshot {
 		if err := sc.sendCurrentRows(ctx); err != nil || sc.ticket.Op == protocol.OpScan {
-			return cmp.Or(err, sc.flush())
+			return sc.finish(err)
 		}
 	}
-	return cmp.Or(sc.sendLog(ctx), sc.flush())
+	if sc.ticket.Count && sc.filter == nil && sc.table != nil && sc.ticket.ToTimestamp == nil {
+		sc.count(sc.to - sc.next)
+		return sc.finish(nil)
+	}
+	return sc.finish(sc.sendLog(ctx))
+}
+
+// finish sends what is held back, and after a success what the batches so far have not told.
+func (sc *scanner) finish(err error) error {
+	if sc.rowsLeft == 0 || sc.bytesLeft < 0 { // the rows that were read last may not have been sent
+		sc.next = sc.sentTo
+	}
+	passedRows := sc.filter != nil && !sc.ticket.Snapshot && sc.sentTo < sc.next
+	if err == nil && (passedRows || sc.ticket.Explain || sc.ticket.Count) {
+		err = sc.sendPosition(sc.ticket.Snapshot && sc.ticket.Op == protocol.OpScan)
+	}
+	return cmp.Or(err, sc.flush())
 }
 
 func (sc *scanner) selectColumns(ctx context.Context) (err error) {
@@ -177,8 +205,14 @@ func (sc *scanner) selectColumns(ctx context.Context) (err error) {
 	} else if version, err = sc.version(ctx, sc.table, t.SchemaID); err != nil {
 		return err
 	}
-	sc.selected, sc.schema, err = checkScan(t, version, sc.table != nil && sc.table.Keyed())
-	return err
+	if sc.selected, sc.schema, err = checkScan(t, version, sc.table != nil && sc.table.Keyed()); err != nil {
+		return err
+	}
+	if sc.filter, err = sc.compileFilter(t.Selection, version.Schema); err != nil {
+		return err
+	}
+	sc.selected = withFilterColumns(version, sc.selected, sc.filter)
+	return nil
 }
 
 func (sc *scanner) prepare(ctx context.Context) (err error) {
@@ -206,6 +240,7 @@ func (sc *scanner) prepare(ctx context.Context) (err error) {
 	if sc.next < state.LogStart || sc.next > state.HighWatermark {
 		return tablet.OutOfRange(sc.next, state.LogStart, state.HighWatermark)
 	}
+	sc.sentTo = sc.next
 	sc.rowsLeft, sc.bytesLeft = valueOr(t.Limit, math.MaxInt64), math.MaxInt64
 	if t.Op == protocol.OpScan {
 		sc.to = min(sc.to, state.HighWatermark)
@@ -236,6 +271,7 @@ func (sc *scanner) sendLog(ctx context.Context) (err error) {
 	maxWait := time.Duration(min(cmp.Or(sc.ticket.MaxWaitMs, defaultMaxWaitMs), maxMaxWaitMs)) * time.Millisecond
 	for due := time.Now().Add(maxWait); sc.more(); {
 		sc.reportPosition()
+		sentBefore := sc.sentTo
 		if sc.highWatermark, err = sc.log.WaitPast(ctx, sc.next, time.Until(due)); err != nil {
 			return err
 		}
@@ -248,16 +284,26 @@ func (sc *scanner) sendLog(ctx context.Context) (err error) {
 			err = sc.sendPosition(false)
 		}
 		if err == nil && !time.Now().Before(due) {
-			err = sc.flush()
+			err = sc.sendProgress()
 		}
 		if err != nil {
 			return err
 		}
-		if len(sc.held) == 0 {
+		if len(sc.held) == 0 && (sc.sentTo > sentBefore || !time.Now().Before(due)) {
 			due = time.Now().Add(maxWait)
 		}
 	}
 	return nil
+}
+
+// sendProgress sends what is held back, and the position if no row has matched since the last batch.
+func (sc *scanner) sendProgress() error {
+	if sc.filter != nil && !sc.ticket.Count && sc.sentTo < sc.next && sc.more() {
+		if err := sc.sendPosition(false); err != nil {
+			return err
+		}
+	}
+	return sc.flush()
 }
 
 // refresh learns the schemas below the high watermark, and the end offset once the end time has come.

@@ -37,7 +37,7 @@ func (sc *scanner) projection(schemaID int16) (projection, error) {
 	}
 	p := projection{stored: stored.Schema, positions: stored.Shared(sc.selected)}
 	p.result = stored.At(p.positions)
-	p.exact = !sc.ticket.Changes && p.result.Identical(sc.selected)
+	p.exact = !sc.ticket.Changes && !sc.ticket.Count && sc.filter == nil && p.result.Identical(sc.selected)
 	if sc.projections == nil {
 		sc.projections = map[int16]projection{}
 	}
@@ -47,11 +47,16 @@ func (sc *scanner) projection(schemaID int16) (projection, error) {
 
 // read sends the next batches below an offset.
 func (sc *scanner) read(ctx context.Context, to int64) error {
-	read, err := sc.log.Read(ctx, ReadRequest{From: sc.next, To: to, MaxRows: sc.rowsLeft, MaxBytes: int(min(readBytes, sc.bytesLeft))})
+	request := ReadRequest{
+		From: sc.next, To: to, MaxRows: sc.maxRows(), MaxBytes: int(min(readBytes, sc.bytesLeft)),
+		Columns: sc.selected, Filter: sc.filter, Counters: &sc.counted.ScanCounters,
+	}
+	read, err := sc.readSource(ctx, request)
 	if err != nil {
 		return err
 	}
 	for _, b := range read.Stored {
+		sc.counted.BytesRead += int64(len(b))
 		if err := sc.sendBatch(b, read.Next, len(read.Stored) == 1); err != nil {
 			return err
 		}
@@ -59,16 +64,33 @@ func (sc *scanner) read(ctx context.Context, to int64) error {
 	if err := sc.sendMerged(); err != nil {
 		return err
 	}
-	info := protocol.Batch{BaseOffset: sc.next, LastOffset: read.Next - 1, CommitTimestamp: -1}
+	info := protocol.Batch{BaseOffset: sc.next, LastOffset: read.Next - 1, CommitTimestamp: -1, Changes: read.Changes}
 	sc.next = read.Next
-	rows := read.Rows
-	if rows == nil {
+	if read.Rows == nil {
 		return nil
 	}
-	if rows, err = arrowcast.ByID(arrowcast.Positional(rows.Schema()), sc.selected).Convert(rows); err != nil {
-		return err
+	if sc.table != nil {
+		info.BaseOffset, info.SchemaID = read.Next-read.Rows.NumRows(), sc.selected.ID
 	}
-	return sc.sendRows(rows, info)
+	return sc.sendRows(read.Rows, info)
+}
+
+// readSource returns a result whose decoded rows have the selected columns.
+func (sc *scanner) readSource(ctx context.Context, request ReadRequest) (ReadResult, error) {
+	for {
+		read, err := sc.log.Read(ctx, request)
+		if err != nil || read.Rows == nil {
+			return read, err
+		}
+		version := valueOr(read.Version, arrowcast.Positional(read.Rows.Schema()))
+		if read.Rows, err = arrowcast.ByID(version, sc.selected).Convert(read.Rows); err != nil {
+			return read, err
+		}
+		// The offsets of a topic have gaps, so only the source can tell at which one the limit is reached.
+		if request.MaxRows = sc.rowsBeforeLimit(read.Rows); request.MaxRows < 0 {
+			return read, nil
+		}
+	}
 }
 
 // sendBatch sends the rows of a stored batch below an offset, or keeps them to be merged unless the batch is alone.
@@ -103,6 +125,7 @@ func (sc *scanner) sendBatch(b arrowbatch.Batch, to int64, alone bool) error {
 		return info
 	}
 	if p.exact && h.BaseOffset == sc.next && h.End() <= to {
+		sc.counted.RowsRead += m.Rows
 		return sc.send(m, advance(m.Rows))
 	}
 	rows, err := m.DecodeTrusted(p.result.Schema)
@@ -124,24 +147,36 @@ func (sc *scanner) sendCurrentRows(ctx context.Context) error {
 	source := sc.log.(*bucketSource)
 	if source.idleWithoutRows() {
 		sc.next, sc.highWatermark = source.state.HighWatermark, source.state.HighWatermark
-	} else if err := source.use(ctx, sc.sendRowsOf); err != nil {
+	} else if err := source.use(ctx, func(open *tablethost.Bucket) error { return sc.sendRowsOf(ctx, open) }); err != nil {
 		return err
 	}
-	if tail := sc.ticket.Op == protocol.OpTail; tail || !sc.sentRows {
+	sc.sentTo = sc.next
+	if tail := sc.ticket.Op == protocol.OpTail; tail || !sc.sentRows && !sc.ticket.Count {
 		return sc.sendPosition(!tail)
 	}
 	return nil
 }
 
-func (sc *scanner) sendRowsOf(open *tablethost.Bucket) error {
+func (sc *scanner) sendRowsOf(ctx context.Context, open *tablethost.Bucket) error {
 	scan, err := open.KV.Scan()
 	if err != nil {
 		return err
 	}
 	defer scan.Close()
 	sc.next, sc.highWatermark = scan.Offset, open.Log.HighWatermark()
-	for {
-		rows, err := scan.Next(sc.rowsLeft)
+	if sc.filter != nil {
+		ranges := sc.filter.KeyRanges(sc.table.Newest().Schema, sc.table.Options.PrimaryKey)
+		if len(ranges) != 1 || len(ranges[0].From)+len(ranges[0].To) > 0 {
+			sc.counted.KeyRanges += int64(len(ranges))
+		}
+		scan.Restrict(ranges)
+	} else if sc.ticket.Count && sc.rowsLeft > 0 {
+		rows, err := scan.Count(ctx)
+		sc.count(rows)
+		return err
+	}
+	for sc.rowsLeft > 0 && ctx.Err() == nil {
+		rows, err := scan.Next(sc.maxRows())
 		if err != nil {
 			return err
 		}
@@ -163,6 +198,7 @@ func (sc *scanner) sendRowsOf(open *tablethost.Bucket) error {
 			return err
 		}
 	}
+	return ctx.Err()
 }
 
 func (sc *scanner) position(snapshot bool) protocol.Batch {
@@ -171,17 +207,48 @@ func (sc *scanner) position(snapshot bool) protocol.Batch {
 
 // sendPosition sends a batch without rows.
 func (sc *scanner) sendPosition(snapshot bool) error {
-	return sc.sendRows(arrowbatch.Empty(sc.selected.Schema), sc.position(snapshot))
+	return sc.encode(arrowbatch.Empty(sc.schema), sc.position(snapshot))
 }
 
-func (sc *scanner) sendRows(rows arrow.RecordBatch, info protocol.Batch) error {
-	if sc.ticket.Changes {
-		names := array.NewStringBuilder(memory.DefaultAllocator)
-		for _, change := range info.Changes {
-			names.Append(arrowbatch.ChangeName(change))
-		}
-		rows = array.NewRecordBatch(sc.schema, append(slices.Clone(rows.Columns()), names.NewArray()), rows.NumRows())
+// sendRows sends those of the rows that match. They have the selected columns.
+func (sc *scanner) sendRows(rows arrow.RecordBatch, info protocol.Batch) (err error) {
+	if sc.rowsLeft == 0 {
+		return nil
 	}
+	sc.counted.RowsRead += rows.NumRows()
+	columns := rows.Columns()[:min(sc.schema.NumFields(), int(rows.NumCols()))]
+	if sc.ticket.Changes {
+		names := changeNames(info.Changes)
+		columns = append(slices.Clone(columns[:sc.schema.NumFields()-1]), names)
+		rows = array.NewRecordBatch(withChangeColumn(rows.Schema()), append(slices.Clone(rows.Columns()), names), rows.NumRows())
+	}
+	result := arrow.RecordBatch(array.NewRecordBatch(sc.schema, columns, rows.NumRows()))
+	if sc.filter == nil && sc.ticket.Count {
+		sc.count(rows.NumRows())
+		return nil
+	}
+	if sc.filter != nil {
+		matches := sc.match(rows, &info)
+		if sc.ticket.Count || len(matches) == 0 {
+			sc.count(int64(len(matches)))
+			return nil
+		}
+		if result, err = take(result, matches, &info); err != nil {
+			return err
+		}
+	}
+	return sc.encode(result, info)
+}
+
+func changeNames(changes []byte) arrow.Array {
+	names := array.NewStringBuilder(memory.DefaultAllocator)
+	for _, change := range changes {
+		names.Append(arrowbatch.ChangeName(change))
+	}
+	return names.NewArray()
+}
+
+func (sc *scanner) encode(rows arrow.RecordBatch, info protocol.Batch) error {
 	m, err := arrowbatch.NewMessage(rows, arrowbatch.None)
 	if err != nil {
 		return err
@@ -201,6 +268,11 @@ func (sc *scanner) send(m arrowbatch.Message, info protocol.Batch) error {
 			return nil
 		}
 		sc.rowsLeft, sc.sentRows = sc.rowsLeft-m.Rows, true
+	}
+	sc.sentTo = info.LastOffset + 1
+	if sc.ticket.Explain || sc.ticket.Count {
+		sc.counted.Rows += m.Rows
+		info.Counted, sc.counted = new(sc.counted), protocol.Counted{}
 	}
 	sc.held, sc.heldBytes = append(sc.held, Batch{m, info}), sc.heldBytes+size
 	// A projected batch keeps the whole stored one in memory, so their number is bounded too.

@@ -1,0 +1,84 @@
+package tableservice
+
+import (
+	"context"
+	"math"
+	"sync"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// concurrentCounts is how many buckets a count reads at once.
+const concurrentCounts = 4
+
+// CountRows is [Service.Count] as an action.
+func (s *Service) CountRows(ctx context.Context, body protocol.CountRows) (protocol.Counted, error) {
+	return s.Count(ctx, body.Name, body.Selection)
+}
+
+// Count returns the number of rows that a read would return. The leaders of the buckets count them, and without a filter
+// the offsets of a table's log tell the number. It needs the right to read.
+func (s *Service) Count(ctx context.Context, name string, selection protocol.Selection) (protocol.Counted, error) {
+	if err := authorize(ctx, protocol.OpScan, name); err != nil {
+		return protocol.Counted{}, err
+	}
+	p, err := s.Plan(ctx, name, selection)
+	if err != nil {
+		return protocol.Counted{}, err
+	}
+	if err := s.Pin(ctx, p); err != nil {
+		return protocol.Counted{}, err
+	}
+	total := protocol.Counted{ScanCounters: p.counters}
+	if p.Rows >= 0 {
+		total.Rows = p.Rows
+		return total, nil
+	}
+	var mu sync.Mutex
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(concurrentCounts)
+	for _, ticket := range p.Tickets {
+		group.Go(func() error {
+			counted, err := s.countTicket(ctx, ticket)
+			mu.Lock()
+			defer mu.Unlock()
+			total.Add(counted)
+			return err
+		})
+	}
+	err = group.Wait()
+	total.Rows = min(total.Rows, valueOr(selection.Limit, math.MaxInt64))
+	return total, err
+}
+
+func (s *Service) countTicket(ctx context.Context, ticket protocol.Scan) (protocol.Counted, error) {
+	ticket.Count = s.upgraded() // an older node sends its rows, which are counted here
+	var out countingOutput
+	err := s.atLeader(ctx, ticket.Bucket, func(Peer) error {
+		out = countingOutput{}
+		return s.Scan(ctx, ticket, &out)
+	})
+	if ticket.To == nil && s.partitionGone(ctx, ticket.Bucket, err) {
+		return protocol.Counted{}, nil
+	}
+	return out.Counted, err
+}
+
+type countingOutput struct{ protocol.Counted }
+
+func (*countingOutput) Begin(*arrow.Schema) error { return nil }
+
+func (o *countingOutput) Send(b Batch) error {
+	o.Add(valueOr(b.Info.Counted, protocol.Counted{Rows: b.Rows}))
+	return nil
+}
+
+// count notes rows instead of sending them.
+func (sc *scanner) count(rows int64) {
+	rows = min(rows, sc.rowsLeft)
+	sc.counted.Rows += rows
+	sc.rowsLeft -= rows
+}
