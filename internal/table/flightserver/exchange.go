@@ -16,7 +16,7 @@ import (
 // unreadTimeout is how long a client that does not read its rows can keep other lookups waiting.
 const unreadTimeout = 10 * time.Second
 
-// DoExchange is a tail or a lookup. A path descriptor is a lookup.
+// DoExchange is a tail, a lookup or a routing. A path descriptor is a lookup.
 func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error {
 	ctx, cancel := s.Tables.UntilStopped(stream.Context())
 	defer cancel()
@@ -31,7 +31,11 @@ func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error
 			text = first.AppMetadata
 		}
 		var tagged struct{ Op string }
-		if json.Unmarshal(text, &tagged) != nil || tagged.Op != protocol.OpLookup {
+		_ = json.Unmarshal(text, &tagged) // the scan reports a bad document
+		if tagged.Op == protocol.OpRoute {
+			return s.route(ctx, stream, in, first, text)
+		}
+		if tagged.Op != protocol.OpLookup {
 			return s.scan(stream, text)
 		}
 		if command, err = parse[protocol.Lookup](text); err != nil {

@@ -1,0 +1,40 @@
+"""Tidemark's tables for pyarrow, DuckDB, Polars and pandas. Start with `connect`."""
+
+from ._database import Database, connect
+from ._errors import (
+    AbortedError,
+    AlreadyExistsError,
+    AuthenticationError,
+    DataLossError,
+    Error,
+    InvalidError,
+    NotFoundError,
+    OutOfRangeError,
+    PermissionDeniedError,
+    ResourceExhaustedError,
+    UnavailableError,
+)
+from ._follow import Follower
+from ._scan import Scan
+from ._table import Table
+
+__version__ = "0.3.0"
+
+__all__ = [
+    "AbortedError",
+    "AlreadyExistsError",
+    "AuthenticationError",
+    "DataLossError",
+    "Database",
+    "Error",
+    "Follower",
+    "InvalidError",
+    "NotFoundError",
+    "OutOfRangeError",
+    "PermissionDeniedError",
+    "ResourceExhaustedError",
+    "Scan",
+    "Table",
+    "UnavailableError",
+    "connect",
+]

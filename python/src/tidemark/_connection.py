@@ -1,0 +1,181 @@
+"""Flight calls to a server or cluster: logins, the choice of a node, and retries."""
+
+import base64
+import json
+import threading
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+import pyarrow as pa
+from pyarrow import flight
+
+from ._errors import UnavailableError, translated
+
+T = TypeVar("T")
+Document = dict[str, Any]
+
+# Streams have no deadline, so pings find a peer that is gone.
+_CHANNEL_OPTIONS = [
+    ("grpc.keepalive_time_ms", 20_000),
+    ("grpc.keepalive_timeout_ms", 20_000),
+    ("grpc.http2.max_pings_without_data", 0),
+    ("grpc.initial_reconnect_backoff_ms", 100),
+    ("grpc.max_reconnect_backoff_ms", 1000),
+]
+CALL_SECONDS = 120.0
+
+
+def encode(document: Document) -> bytes:
+    """Returns the JSON of a document without its fields that are None."""
+    return json.dumps({key: value for key, value in document.items() if value is not None}).encode()
+
+
+def command(**document: Any) -> flight.FlightDescriptor:
+    return flight.FlightDescriptor.for_command(encode(document))
+
+
+def encode_schema(schema: pa.Schema) -> str:
+    return base64.b64encode(schema.serialize()).decode()
+
+
+@dataclass(frozen=True)
+class Description:
+    """A table as the action describe_table returns it."""
+
+    name: str
+    id: int
+    options: Document
+    schema: pa.Schema
+    schema_id: int
+    placements: list[Document]
+
+    @property
+    def path(self) -> list[str]:
+        return self.name.split(".", 1)
+
+    @property
+    def primary_key(self) -> list[str]:
+        return list(self.options.get("primary_key", []))
+
+
+class Backoff:
+    """Paces the attempts of one operation, and ends them when they have failed for some time."""
+
+    def __init__(self, seconds: float) -> None:
+        self._seconds = seconds
+        self.reset()
+
+    def reset(self) -> None:
+        """Records progress."""
+        self._deadline: float | None = None
+        self._delay = 0.01
+
+    def wait(self, error: UnavailableError) -> None:
+        """Sleeps before the next attempt, or raises the error."""
+        if self._deadline is None:
+            self._deadline = time.monotonic() + self._seconds
+        if time.monotonic() >= self._deadline:
+            raise error
+        time.sleep(self._delay)
+        self._delay = min(2 * self._delay, 0.5)
+
+
+class Connection:
+    """Safe for concurrent use."""
+
+    def __init__(
+        self,
+        scheme: str,
+        addresses: Sequence[str],
+        tls: dict[str, bytes],
+        authorization: Callable[[], str] | None,
+        retry_seconds: float,
+    ) -> None:
+        self.uri = f"{scheme}://{','.join(addresses)}"
+        self.retry_seconds = retry_seconds
+        self._scheme = scheme
+        self._tls = tls
+        self._authorization = authorization
+        self._lock = threading.Lock()
+        self._nodes = list(addresses)  # the one that answered last comes first
+        self._clients: dict[str, flight.FlightClient] = {}
+
+    def close(self) -> None:
+        # A client closes its socket when its last stream is gone. Closing it under a running call is not safe.
+        with self._lock:
+            self._clients.clear()
+
+    def options(self, timeout: float | None = CALL_SECONDS) -> flight.FlightCallOptions:
+        headers = [(b"authorization", self._authorization().encode())] if self._authorization else []
+        return flight.FlightCallOptions(timeout=timeout, headers=headers)
+
+    def client(self, address: str) -> flight.FlightClient:
+        with self._lock:
+            if address not in self._clients:
+                uri = f"{self._scheme}://{address}"
+                self._clients[address] = flight.FlightClient(uri, generic_options=_CHANNEL_OPTIONS, **self._tls)
+            return self._clients[address]
+
+    def on_any_node(self, call: Callable[[flight.FlightClient], T], preferred: Sequence[str] = ()) -> T:
+        """Tries each node once, until one is available."""
+        with self._lock:
+            addresses = list(dict.fromkeys([*preferred, *self._nodes]))
+        for address in addresses:
+            try:
+                with translated():
+                    result = call(self.client(address))
+            except UnavailableError as error:
+                failure = error
+                continue
+            if address not in preferred:
+                with self._lock:
+                    self._nodes.sort(key=address.__ne__)
+            return result
+        raise failure
+
+    def retrying(self, attempt: Callable[[], T]) -> T:
+        """Repeats an idempotent attempt while the server is unavailable."""
+        backoff = Backoff(self.retry_seconds)
+        while True:
+            try:
+                return attempt()
+            except UnavailableError as error:
+                backoff.wait(error)
+
+    def action_once(self, action: str, /, timeout: float = CALL_SECONDS, **body: Any) -> Document:
+        """Runs an action without waiting for a server, since a repetition could fail on its own effect."""
+
+        def call(client: flight.FlightClient) -> Document:
+            results = list(client.do_action(flight.Action(action, encode(body)), self.options(timeout)))
+            return dict(json.loads(results[0].body.to_pybytes()))
+
+        return self.on_any_node(call)
+
+    def action(self, action: str, /, **body: Any) -> Document:
+        """Runs an idempotent action."""
+        return self.retrying(lambda: self.action_once(action, **body))
+
+    def exchange(self, descriptor: flight.FlightDescriptor, question: pa.RecordBatch) -> pa.Table:
+        """Returns the answer to one batch of an idempotent DoExchange."""
+
+        def call(client: flight.FlightClient) -> pa.Table:
+            writer, reader = client.do_exchange(descriptor, self.options())
+            with writer:
+                writer.begin(question.schema)
+                writer.write_batch(question)
+                writer.done_writing()
+                return reader.read_all()
+
+        return self.retrying(lambda: self.on_any_node(call))
+
+    def describe(self, name: str) -> Description:
+        table = self.action("describe_table", name=name)
+        leaders = {placement["leader"].get("address") for placement in table["buckets"]}
+        with self._lock:
+            self._nodes += [address for address in leaders if address and address not in self._nodes]
+        schema = pa.ipc.read_schema(pa.py_buffer(base64.b64decode(table["schemas"][-1])))
+        return Description(
+            table["name"], table["id"], table["options"], schema, len(table["schemas"]) - 1, table["buckets"]
+        )

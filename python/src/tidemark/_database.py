@@ -1,0 +1,331 @@
+"""The entry point of the package."""
+
+import base64
+import os
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from datetime import datetime
+from pathlib import Path
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, Self
+
+import pyarrow as pa
+from pyarrow import flight
+
+from ._connection import Connection, Description, Document, command, encode_schema
+from ._errors import AlreadyExistsError, InvalidError, NotFoundError, UnavailableError
+from ._follow import Follower
+from ._frames import gather, to_reader
+from ._options import check_options, encode_options
+from ._progress import Progress, is_interactive
+from ._scan import Source
+from ._sql import Engine, mentions
+from ._table import Table
+from ._write import Writer
+
+if TYPE_CHECKING:
+    import duckdb
+
+_CONNECT_SECONDS = 20.0
+_ALTER_SECONDS = 3600.0  # a finer time unit takes a scan of the table
+_LOOKUP_BYTES = 1 << 20
+
+
+def connect(
+    uri: str | None = None,
+    *,
+    user: str | None = None,
+    password: str | None = None,
+    token: str | Callable[[], str] | None = None,
+    ca: str | os.PathLike[str] | None = None,
+    cert: str | os.PathLike[str] | None = None,
+    key: str | os.PathLike[str] | None = None,
+    retry_seconds: float = 60.0,
+    progress: bool | None = None,
+) -> "Database":
+    """Connects to a server, and checks the login.
+
+    uri is grpc://HOST:PORT or grpc+tls://HOST:PORT, with further nodes after commas. It defaults to $TIDEMARK_FLIGHT,
+    then to 127.0.0.1:9123. Without a scheme, TLS is used if a login or certificate is given.
+    token is an OAuth token, or a function that returns a valid one for each call.
+    ca, cert and key are PEM files; key defaults to cert.
+    retry_seconds is how long a call waits for a server that has become unavailable.
+    progress shows long transfers on standard error; by default on a terminal and in a notebook.
+    """
+    scheme, _, hosts = (uri or os.environ.get("TIDEMARK_FLIGHT") or "127.0.0.1:9123").rpartition("://")
+    if "@" in hosts:
+        raise InvalidError("pass the login as user= and password=, not in the address")
+    authorization = _authorization(user, password, token)
+    files = {"tls_root_certs": ca, "cert_chain": cert, "private_key": key or cert}
+    tls = {name: Path(file).read_bytes() for name, file in files.items() if file}
+    scheme = {"": "grpc+tls" if tls or authorization else "grpc", "grpc+tcp": "grpc"}.get(scheme, scheme)
+    if scheme not in ("grpc", "grpc+tls"):
+        raise InvalidError(f"the address starts with grpc:// or grpc+tls://, not {scheme}://")
+    if tls and scheme == "grpc":
+        raise InvalidError("ca, cert and key need an address that starts with grpc+tls://")
+    addresses = [host.strip() for host in hosts.rstrip("/").split(",")]
+    connection = Connection(scheme, addresses, tls, authorization, retry_seconds)
+    try:
+        connection.action_once("list_databases", timeout=_CONNECT_SECONDS)
+    except UnavailableError as error:
+        advice = "Check that `tidemark serve` runs, that this is its Flight port, and whether that uses TLS."
+        raise UnavailableError(f"cannot reach {connection.uri}: {error}. {advice}") from None
+    return Database(connection, is_interactive() if progress is None else progress)
+
+
+def _authorization(
+    user: str | None, password: str | None, token: str | Callable[[], str] | None
+) -> Callable[[], str] | None:
+    if (user is None) != (password is None) or (user is not None and token is not None):
+        raise InvalidError("a login is user and password, or a token")
+    if token is not None:
+        return lambda: "Bearer " + (token if isinstance(token, str) else token())
+    if user is not None:
+        # Unlike a session token, this does not expire.
+        return lambda: "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
+    return None
+
+
+class Database:
+    """A server or cluster. Tables are named "table", "database.table" or "kafka.TOPIC". Safe for concurrent use."""
+
+    def __init__(self, connection: Connection, progress: bool) -> None:
+        self._connection = connection
+        self._progress = progress
+        self._engine = Engine()
+
+    def close(self) -> None:
+        """Releases the connections, each once the reads and followers on it have ended."""
+        self._connection.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"tidemark.Database at {self._connection.uri}"
+
+    def table(
+        self,
+        name: str,
+        *,
+        columns: Sequence[str] | None = None,
+        where: str | None = None,
+        changes: bool = False,
+        start: int | datetime | None = None,
+        end: int | datetime | None = None,
+    ) -> Table:
+        """Returns a table for DuckDB, Polars, pandas or pyarrow, without reading rows.
+
+        changes selects the changelog of a primary-key table. start and the exclusive end are offsets in each bucket,
+        or times at which rows were stored.
+        """
+        selection: Document = {"changes": True} if changes else {}
+        selection |= _bound(start, "offset", "timestamp") | _bound(end, "to", "to_timestamp")
+        description = self._describe(name)
+        table = Table(self._source(description, where, selection), description.options)
+        return table if columns is None else table.select(*columns)
+
+    def sql(self, query: str, parameters: Any = None, /, **frames: Any) -> "duckdb.DuckDBPyRelation":
+        """Runs a query in DuckDB, in this process. The server selects the columns and rows that it needs.
+
+        parameters is a sequence for ?, or a mapping for $name. Keyword arguments name local data frames.
+        """
+        names = self.tables() + (self.tables("kafka") if mentions(query, "kafka") else [])
+        mentioned = [name for name in names if all(mentions(query, part) for part in name.split(".", 1))]
+        # DuckDB ignores case, so of tables that differ only in that, the one spelt as in the query comes last.
+        mentioned.sort(key=lambda name: name.split(".", 1)[-1] in query)
+        sources = [self._source(self._connection.describe(name), None, {}) for name in mentioned]
+        return self._engine.query(query, parameters, sources, frames)
+
+    def write(self, name: str, data: Any, *, index: bool = True, **options: Any) -> int:
+        """Appends rows, or upserts them by primary key. Returns their number once all are durable.
+
+        Each row is stored once, also if the server restarts meanwhile. After an error some may be stored.
+        data is a frame of pandas, Polars, DuckDB or pyarrow, any Arrow stream, a dict of columns or a list of dicts.
+        A missing table is created with the options, such as primary_key="id"; an existing one must have them.
+        A pandas index other than 0, 1, 2... becomes columns, unless index is False.
+        """
+        wanted = encode_options(options)
+        table = None
+        with suppress(NotFoundError):
+            table = self._connection.describe(name)
+
+        def takes_column(column: str) -> bool:
+            return table is None or column in table.schema.names or table.options.get("add_columns", False)
+
+        reader, rows = to_reader(data, takes_column, index)
+        if table is None:
+            table = self._create_for(name, reader.schema, wanted)
+        check_options(table, wanted)
+        progress = Progress(f"writing {table.name}", rows, self._progress)
+        return Writer(self._connection, table, False, progress).write(reader)
+
+    def get(self, name: str, *key: Any) -> dict[str, Any] | None:
+        """Returns the row with a primary key, given as one value for each of its columns, or None."""
+        table = self._keyed(name)
+        if len(key) != len(table.primary_key):
+            raise InvalidError(f"the key of {table.name} is ({', '.join(table.primary_key)}); lookup() takes a prefix")
+        rows = self._lookup(table, [key]).to_pylist()
+        return dict(rows[0]) if rows else None
+
+    def lookup(self, name: str, keys: Any) -> pa.Table:
+        """Returns the rows of many keys: a list of values or tuples, or a frame. They may lack the key's last columns."""
+        return self._lookup(self._keyed(name), keys)
+
+    def delete(self, name: str, keys: Any) -> int:
+        """Deletes by primary key: one value or tuple, a list of them, or a frame. Returns the number of keys."""
+        table = self._keyed(name)
+        progress = Progress(f"deleting from {table.name}", None, self._progress)
+        return Writer(self._connection, table, True, progress).write(_key_reader(table, keys))
+
+    def follow(
+        self,
+        name: str,
+        *,
+        columns: Sequence[str] | None = None,
+        where: str | None = None,
+        start: str | Mapping[str, int] = "earliest",
+        timeout: float | None = None,
+    ) -> Follower:
+        """Returns the rows of a table and then new ones as they come, without gap or repetition through restarts.
+
+        A primary-key table gives its current rows and then its changes, with the column _change.
+        start is "earliest", "latest" or the position of an earlier follower.
+        timeout ends the iteration after so many seconds without a row.
+        """
+        selection = {"columns": None if columns is None else list(columns), "filter": where}
+        return Follower(self._connection, self._describe(name), selection, start, timeout)
+
+    def databases(self) -> list[str]:
+        return list(self._connection.action("list_databases")["names"])
+
+    def tables(self, database: str | None = None) -> list[str]:
+        """Returns the tables that the user may describe. Topics are listed only for the database "kafka"."""
+        names = self._connection.action("list_tables", database=database)["names"]
+        return [name.removeprefix("default.") for name in names]
+
+    def create_database(self, name: str) -> None:
+        self._connection.action_once("create_database", name=name)
+
+    def drop_database(self, name: str) -> None:
+        """Drops a database that has no tables."""
+        self._connection.action_once("drop_database", name=name)
+
+    def create_table(self, name: str, schema: Any, **options: Any) -> Table:
+        """Creates a table, and its database if needed. schema is anything that pyarrow.schema() takes."""
+        encoded = encode_schema(pa.schema(schema))
+        self._connection.action_once("create_table", name=name, schema=encoded, options=encode_options(options))
+        return self.table(name)
+
+    def alter_table(
+        self,
+        name: str,
+        *,
+        add: Any = None,
+        widen: Any = None,
+        rename: Mapping[str, str] | None = None,
+        drop: Sequence[str] | str = (),
+        **options: Any,
+    ) -> Table:
+        """Changes columns and options. add and widen are schemas; rename maps old names to new ones."""
+        body = encode_options(options)
+        for field, schema in (("add", add), ("widen", widen)):
+            if schema is not None:
+                body[field] = encode_schema(pa.schema(schema))
+        body["rename"] = dict(rename or {})
+        body["drop"] = [drop] if isinstance(drop, str) else list(drop)
+        self._connection.action_once("alter_table", timeout=_ALTER_SECONDS, name=name, **body)
+        return self.table(name)
+
+    def drop_table(self, name: str, *, missing_ok: bool = False) -> None:
+        """Drops a table and its rows."""
+        try:
+            self._connection.action_once("drop_table", name=name)
+        except NotFoundError:
+            if not missing_ok:
+                raise
+
+    def drop_partition(self, name: str, key: str) -> None:
+        """Drops the rows of a partition, such as "day=2026-01-31"."""
+        self._connection.action_once("drop_partition", name=name, key=key)
+
+    def _describe(self, name: str) -> Description:
+        try:
+            return self._connection.describe(name)
+        except NotFoundError as error:
+            raise NotFoundError(f"{error}. db.tables() lists the tables, and db.write() creates one.") from None
+
+    def _keyed(self, name: str) -> Description:
+        table = self._describe(name)
+        if not table.primary_key:
+            raise InvalidError(f"table {table.name} has no primary key; find its rows with db.table(where=...)")
+        return table
+
+    def _source(self, table: Description, where: str | None, selection: Document) -> Source:
+        schema = table.schema
+        if selection.get("changes"):
+            schema = schema.append(pa.field("_change", pa.string(), nullable=False))
+        return Source(self._connection, table.name, schema, where, selection, self._progress)
+
+    def _create_for(self, name: str, schema: pa.Schema, options: Document) -> Description:
+        connection = self._connection
+        if options.get("primary_key") and "_change" in schema.names:
+            schema = schema.remove(schema.get_field_index("_change"))
+
+        def put_nothing(client: flight.FlightClient) -> None:
+            writer, _ = client.do_put(flight.FlightDescriptor.for_path(name), schema, connection.options())
+            writer.close()
+
+        if options:
+            with suppress(AlreadyExistsError):
+                connection.action("create_table", name=name, schema=encode_schema(schema), options=options)
+        else:  # the server's setting auto.create.tables.enable decides
+            connection.retrying(lambda: connection.on_any_node(put_nothing))
+        return connection.describe(name)
+
+    def _lookup(self, table: Description, keys: Any) -> pa.Table:
+        descriptor = command(op="lookup", path=table.path)
+        found = [
+            self._connection.exchange(descriptor, part.combine_chunks().to_batches()[0])
+            for part in gather(_key_reader(table, keys), _LOOKUP_BYTES)
+        ]
+        return pa.concat_tables(found) if found else table.schema.empty_table()
+
+
+def _bound(value: int | datetime | None, offset_field: str, time_field: str) -> Document:
+    if isinstance(value, datetime):
+        return {time_field: int(value.timestamp() * 1000)}
+    return {} if value is None else {offset_field: value}
+
+
+def _key_reader(table: Description, keys: Any) -> pa.RecordBatchReader:
+    """Returns keys as the first columns of the primary key."""
+    is_records = isinstance(keys, list) and bool(keys) and isinstance(keys[0], Mapping)
+    is_frame = isinstance(keys, Mapping) or (hasattr(keys, "__arrow_c_stream__") and hasattr(keys, "columns"))
+    if is_records or is_frame or isinstance(keys, Table | pa.RecordBatchReader):
+        reader, _ = to_reader(keys, lambda column: True, index=True)
+        needed = [*table.primary_key, table.options.get("version_column")]
+        names = [name for name in reader.schema.names if name in needed]
+        if not names:
+            raise InvalidError(f"the keys lack the columns ({', '.join(table.primary_key)})")
+        schema = pa.schema([reader.schema.field(name) for name in names])
+        return pa.RecordBatchReader.from_batches(schema, (batch.select(names) for batch in reader))
+    is_single = isinstance(keys, str | bytes | tuple) or not hasattr(keys, "__iter__")
+    rows = [key if isinstance(key, tuple) else (key,) for key in ([keys] if is_single else keys)]
+    widths = {len(row) for row in rows}
+    if len(widths) > 1 or not widths <= set(range(1, len(table.primary_key) + 1)):
+        raise InvalidError(f"a key of {table.name} is ({', '.join(table.primary_key)}); pass several in a list")
+    columns = {}
+    for name, values in zip(table.primary_key, zip(*rows, strict=True), strict=False):
+        kind = table.schema.field(name).type
+        try:
+            # Inferred first, because a direct conversion would cut 1.5 to the key 1.
+            columns[name] = pa.array(values, kind if pa.types.is_uint64(kind) else None).cast(kind)
+        except (pa.ArrowException, OverflowError) as error:
+            raise InvalidError(f"a key does not fit the column {name} of type {kind}: {error}") from None
+    return pa.table(columns).to_reader()

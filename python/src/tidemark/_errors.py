@@ -1,0 +1,100 @@
+"""The package's exceptions, and their translation from pyarrow's."""
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pyarrow as pa
+from pyarrow import flight
+
+
+class Error(Exception):
+    """The base of all errors of this package."""
+
+
+class InvalidError(Error, ValueError):
+    """A filter, option, schema or value was refused."""
+
+
+class NotFoundError(Error, LookupError):
+    """The database, table or partition does not exist."""
+
+
+class AlreadyExistsError(Error):
+    """The database or table exists."""
+
+
+class OutOfRangeError(Error):
+    """The rows to read were removed by retention or a trim."""
+
+
+class AbortedError(Error):
+    """A concurrent change or an interruption ended the call. It must start again from its beginning."""
+
+
+class ResourceExhaustedError(Error):
+    """The server has no free memory or disk space for the call."""
+
+
+class DataLossError(Error):
+    """Stored data is corrupt."""
+
+
+class AuthenticationError(Error):
+    """The login is missing, wrong or expired."""
+
+
+class PermissionDeniedError(Error):
+    """No ACL allows the call."""
+
+
+class UnavailableError(Error, ConnectionError):
+    """The server or a bucket's leader could not be reached in time."""
+
+
+_ADVICE: dict[type[Error], str] = {
+    AuthenticationError: "Pass user and password, a token or a certificate to tidemark.connect().",
+    PermissionDeniedError: "An administrator can grant the right with `tidemark acl allow`.",
+    OutOfRangeError: "The rows were removed; read again from the start.",
+}
+
+# pyarrow has no class for some gRPC codes, and names them only in its text.
+_BY_STATUS: dict[str, type[Error]] = {
+    "aborted": AbortedError,
+    "already exists": AlreadyExistsError,
+    "data loss": DataLossError,
+    "out-of-range": OutOfRangeError,
+    "resource exhausted": ResourceExhaustedError,
+}
+_BY_CLASS: list[tuple[type[Exception], type[Error]]] = [
+    (flight.FlightUnavailableError, UnavailableError),
+    (flight.FlightTimedOutError, UnavailableError),
+    (flight.FlightCancelledError, UnavailableError),
+    (flight.FlightUnauthenticatedError, AuthenticationError),
+    (flight.FlightUnauthorizedError, PermissionDeniedError),
+    (pa.ArrowKeyError, NotFoundError),
+    (pa.ArrowInvalid, InvalidError),
+]
+_PREFIX = re.compile(r"^.{0,40}?(?:Flight|gRPC) returned ([a-z -]+?)(?: error)?,? (?:with|and) message: ")
+_SUFFIX = re.compile(r"\. (?:gRPC client debug context|Client context|Detail): .*", re.DOTALL)
+
+
+def _translate(cause: Exception) -> Error:
+    text = str(cause.args[0]) if cause.args else ""
+    prefix = _PREFIX.match(text)
+    message = _SUFFIX.sub("", text[prefix.end() :] if prefix else text)
+    if message.startswith(("not_leader: ", "schema_changed: ")):
+        return UnavailableError(message)
+    kind = next((ours for theirs, ours in _BY_CLASS if isinstance(cause, theirs)), Error)
+    if prefix:
+        kind = _BY_STATUS.get(prefix[1], kind)
+    return kind(f"{message}. {_ADVICE[kind]}" if kind in _ADVICE else message)
+
+
+@contextmanager
+def translated() -> Iterator[None]:
+    """Raises the errors of Flight calls as those of this package."""
+    try:
+        yield
+    except (pa.ArrowException, flight.FlightError) as cause:
+        raise _translate(cause) from None

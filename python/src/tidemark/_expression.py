@@ -1,0 +1,94 @@
+"""Decodes a pyarrow expression into a tree.
+
+pyarrow has no accessors for the parts of an expression. It pickles one as an IPC file, whose schema metadata lists the
+nodes in prefix order and whose columns hold the literals and options.
+"""
+
+import struct
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+
+@dataclass(frozen=True)
+class Column:
+    path: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Literal:
+    value: pa.Scalar
+
+
+@dataclass(frozen=True)
+class Call:
+    function: str
+    arguments: "tuple[Node, ...]"
+    options: Any  # a struct scalar, or None
+
+
+Node = Column | Literal | Call
+
+
+def decode(expression: pc.Expression) -> Node | None:
+    """Returns None for an expression that pyarrow cannot serialise, such as one with a column's position."""
+    try:
+        file = pa.ipc.open_file(expression.__reduce__()[1][0])
+        return _node(_metadata(file.schema), file.get_batch(0))
+    except (pa.ArrowException, ValueError, RecursionError):
+        return None
+
+
+def columns_of(node: Node) -> set[str]:
+    if isinstance(node, Call):
+        return {name for argument in node.arguments for name in columns_of(argument)}
+    return {node.path[0]} if isinstance(node, Column) else set()
+
+
+def _node(entries: Iterator[tuple[str, str]], values: pa.RecordBatch, entry: tuple[str, str] | None = None) -> Node:
+    kind, text = entry or next(entries)
+    if kind == "literal":
+        return Literal(values.column(int(text))[0])
+    if kind == "field_ref":
+        return Column((text,))
+    if kind == "nested_field_ref":
+        return Column(tuple(next(entries)[1] for _ in range(int(text))))
+    if kind != "call":
+        raise ValueError(f"unknown node {kind}")
+    arguments = []
+    options = None
+    for inner in entries:
+        if inner[0] == "end":
+            break
+        if inner[0] == "options":
+            options = values.column(int(inner[1]))[0]
+        else:
+            arguments.append(_node(entries, values, inner))
+    return Call(text, tuple(arguments), options)
+
+
+def _metadata(schema: pa.Schema) -> Iterator[tuple[str, str]]:
+    """Reads the pairs from the schema's FlatBuffers message, since Schema.metadata drops repeated keys."""
+    data = pa.ipc.read_message(schema.serialize()).metadata.to_pybytes()
+
+    def number(layout: str, at: int) -> int:
+        return int(struct.unpack_from(layout, data, at)[0])
+
+    def follow(at: int) -> int:
+        return at + number("<I", at)
+
+    def field(table: int, index: int) -> int:
+        vtable = table - number("<i", table)
+        return follow(table + number("<H", vtable + 4 + 2 * index))
+
+    def string(at: int) -> str:
+        return str(data[at + 4 : at + 4 + number("<I", at)], "utf-8")
+
+    header = field(follow(0), 2)
+    pairs = field(header, 2)
+    for i in range(number("<I", pairs)):
+        pair = follow(pairs + 4 + 4 * i)
+        yield string(field(pair, 0)), string(field(pair, 1))

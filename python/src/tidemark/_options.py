@@ -1,0 +1,32 @@
+"""Table options as Python callers give them."""
+
+from datetime import timedelta
+from typing import Any
+
+from ._connection import Description, Document
+from ._errors import InvalidError
+
+_COLUMN_LISTS = {"primary_key", "bucket_key", "partition_by"}
+
+
+def encode_options(options: dict[str, Any]) -> Document:
+    """Takes one name for a list of columns, and retention=timedelta(...) for retention_ms. The server checks the rest."""
+    encoded: Document = {}
+    for key, value in options.items():
+        if isinstance(value, timedelta):
+            encoded[key.removesuffix("_ms") + "_ms"] = value // timedelta(milliseconds=1)
+        elif key in _COLUMN_LISTS and value is not None:
+            encoded[key] = [value] if isinstance(value, str) else list(value)
+        elif value is not None:
+            encoded[key] = value
+    return encoded
+
+
+def check_options(table: Description, wanted: Document) -> None:
+    """Refuses options that an existing table does not have. The server leaves out those that are false or empty."""
+    for key, value in wanted.items():
+        actual = table.options.get(key)
+        if actual != value and (actual or value):
+            raise InvalidError(
+                f"table {table.name} exists with {key}={actual!r}, not {value!r}; leave the option out, or alter the table"
+            )

@@ -1,0 +1,206 @@
+"""Reads the rows of a table that match a filter."""
+
+from collections import deque
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from itertools import islice
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyarrow import flight
+
+from ._connection import Connection, Document, command
+from ._errors import AbortedError, InvalidError, UnavailableError, translated
+from ._progress import Progress
+from ._pushdown import both, translate
+
+_OPEN_STREAMS = 4  # the server fills those that are not read yet, as far as flow control lets it
+
+
+@dataclass(frozen=True)
+class Source:
+    """The rows and columns that a `Table` stands for."""
+
+    connection: Connection
+    name: str
+    schema: pa.Schema
+    where: str | None
+    selection: Document  # further fields of the read command
+    progress: bool
+
+
+def select(schema: pa.Schema, columns: Sequence[str]) -> pa.Schema:
+    for name in columns:
+        if name not in schema.names:
+            raise InvalidError(f"no column {name!r}; the columns are {', '.join(schema.names)}")
+    return pa.schema([schema.field(name) for name in columns])
+
+
+class Scan:
+    """A read with some columns and a filter. Each of its methods reads the table again."""
+
+    def __init__(
+        self,
+        source: Source,
+        columns: Sequence[str] | None = None,
+        filter: pc.Expression | None = None,
+        limit: int | None = None,
+    ) -> None:
+        self.projected_schema: pa.Schema = source.schema if columns is None else select(source.schema, columns)
+        self._source = source
+        self._filter = filter
+        self._limit = limit
+        self._pushdown = None if filter is None else translate(filter)
+
+    @property
+    def where(self) -> str | None:
+        """The filter that is sent to the server."""
+        return both(self._source.where, self._pushdown.where if self._pushdown else None)
+
+    def to_batches(self) -> Iterator[pa.RecordBatch]:
+        return self._batches(self._plan())
+
+    def to_reader(self) -> pa.RecordBatchReader:
+        return pa.RecordBatchReader.from_batches(self.projected_schema, self.to_batches())
+
+    def to_table(self) -> pa.Table:
+        return pa.Table.from_batches(self.to_batches(), self.projected_schema)
+
+    def count_rows(self) -> int:
+        """Counts on the server, unless the filter needs the client."""
+        source = self._source
+        if not source.selection and self._limit is None and (self._pushdown is None or self._pushdown.complete):
+            try:
+                return int(source.connection.action("count_rows", name=source.name, filter=self.where)["rows"])
+            except InvalidError:
+                pass  # a read either gets by without the server's filter, or raises the same
+        return sum(batch.num_rows for batch in Scan(source, [], self._filter, self._limit).to_batches())
+
+    def _plan(self) -> "_Plan":
+        pushdown = self._pushdown
+        if pushdown is None or pushdown.where is None:
+            return self._request(self._source.where, self._filter)
+        try:
+            return self._request(self.where, None if pushdown.complete else self._filter)
+        except InvalidError:  # such as a comparison of types that only pyarrow has
+            return self._request(self._source.where, self._filter)
+
+    def _request(self, where: str | None, local: pc.Expression | None) -> "_Plan":
+        source = self._source
+        wanted = set(self.projected_schema.names)
+        if local is not None:
+            read = self._pushdown.columns if self._pushdown else None
+            wanted |= set(source.schema.names) if read is None else read
+        columns = [name for name in source.schema.names if name in wanted]
+        if source.selection.get("changes"):
+            columns = [name for name in columns if name != "_change"]
+        descriptor = command(
+            op="read",
+            path=source.name.split(".", 1),
+            columns=columns or source.schema.names[:1],
+            filter=where,
+            limit=self._limit if local is None else None,
+            **source.selection,
+        )
+        connection = source.connection
+        info = connection.retrying(
+            lambda: connection.on_any_node(lambda client: client.get_flight_info(descriptor, connection.options()))
+        )
+        return _Plan(info, local)
+
+    def _batches(self, plan: "_Plan") -> Iterator[pa.RecordBatch]:
+        total = plan.info.total_records
+        progress = Progress(f"reading {self._source.name}", total if total > 0 else None, self._source.progress)
+        left = self._limit
+        try:
+            with closing(_fetch(self._source.connection, plan.info.endpoints)) as batches:
+                for received in batches:
+                    progress.add(received.num_rows)
+                    batch = self._conform(received if plan.local is None else _filter(received, plan.local))
+                    if left is not None:
+                        batch = batch.slice(0, left)
+                        left -= batch.num_rows
+                    if batch.num_rows:
+                        yield batch
+                    if left == 0:
+                        return
+        finally:
+            progress.finish()
+
+    def _conform(self, batch: pa.RecordBatch) -> pa.RecordBatch:
+        """Gives a batch the schema that the caller was told, which the table may have left since."""
+        batch = batch.select(self.projected_schema.names)
+        if batch.schema.equals(self.projected_schema):
+            return batch
+        try:
+            return batch.cast(self.projected_schema)
+        except (pa.ArrowException, ValueError) as error:
+            raise AbortedError(f"the columns of {self._source.name} have changed; call db.table() again") from error
+
+
+@dataclass(frozen=True)
+class _Plan:
+    info: flight.FlightInfo
+    local: pc.Expression | None  # the filter that the client applies
+
+
+def _filter(batch: pa.RecordBatch, expression: pc.Expression) -> pa.RecordBatch:
+    # The copy aligns the buffers, which Flight does not and pyarrow's filters expect.
+    aligned = pa.Table.from_batches([batch.copy_to(pa.default_cpu_memory_manager())])
+    kept = aligned.filter(expression).combine_chunks().to_batches()
+    return kept[0] if kept else batch.slice(0, 0)
+
+
+def _fetch(connection: Connection, endpoints: Sequence[flight.FlightEndpoint]) -> Generator[pa.RecordBatch, None, None]:
+    """Yields the batches of the endpoints in order."""
+    waiting = iter(endpoints)
+    streams: deque[_Stream] = deque()
+    try:
+        while True:
+            for endpoint in islice(waiting, _OPEN_STREAMS - len(streams)):
+                streams.append(_Stream(connection, endpoint))
+            if not streams:
+                return
+            yield from streams[0].batches()
+            streams.popleft()
+    finally:
+        for stream in streams:
+            stream.cancel()
+
+
+class _Stream:
+    """The DoGet of one endpoint, which is repeated until it has delivered a row."""
+
+    def __init__(self, connection: Connection, endpoint: flight.FlightEndpoint) -> None:
+        self._connection = connection
+        self._ticket = endpoint.ticket
+        self._addresses = [location.uri.decode().partition("://")[2] for location in endpoint.locations]
+        self._reader = connection.retrying(self._open)
+
+    def _open(self) -> flight.FlightStreamReader:
+        options = self._connection.options(timeout=None)
+        return self._connection.on_any_node(lambda client: client.do_get(self._ticket, options), self._addresses)
+
+    def _next(self) -> pa.RecordBatch | None:
+        with translated():
+            return next((chunk.data for chunk in self._reader if chunk.data is not None and chunk.data.num_rows), None)
+
+    def _reopen(self) -> pa.RecordBatch | None:
+        self._reader = self._open()
+        return self._next()
+
+    def batches(self) -> Iterator[pa.RecordBatch]:
+        try:
+            batch = self._next()
+        except UnavailableError:
+            batch = self._connection.retrying(self._reopen)
+        while batch is not None:
+            yield batch
+            try:
+                batch = self._next()
+            except UnavailableError as error:
+                raise UnavailableError(f"the read was interrupted; run it again: {error}") from None
+
+    def cancel(self) -> None:
+        self._reader.cancel()

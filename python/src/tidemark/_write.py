@@ -1,0 +1,199 @@
+"""Writes rows exactly once: batches are numbered for each bucket, and sent again until they are acknowledged."""
+
+import base64
+import random
+import threading
+from collections import deque
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import chain
+
+import pyarrow as pa
+from pyarrow import flight
+
+from ._connection import Backoff, Connection, Description, Document, command, encode
+from ._errors import Error, InvalidError, NotFoundError, UnavailableError, translated
+from ._frames import gather, split
+from ._progress import Progress
+
+_GATHER_BYTES = 64 << 20  # so that rows which spread over many buckets still make large batches
+_BATCH_BYTES = 3 << 20
+_KEYED_BATCH_ROWS = 8192
+_ROUTE_ROWS = 1 << 20
+_WINDOW = 5  # the batches that the server recognises in a retry
+_CONCURRENT_BUCKETS = 16
+_EPOCH = 1 << 48  # added to a writer id, it fences the batches sent before
+_CHANGE = "_change"
+_CHANGE_TYPES = {None: 1, "+A": 0, "+I": 1, "-U": 2, "+U": 3, "-D": 4}
+
+_Target = tuple[str, int]  # a partition key and a bucket number
+
+
+@dataclass
+class _Bucket:
+    """What the writer knows of a bucket. One thread uses it at a time."""
+
+    target: _Target
+    writer_id: int
+    id: Document | None = None  # None until its partition is known to exist
+    leader: str | None = None
+    sequence: int = 0  # of the first pending batch
+    pending: deque[pa.RecordBatch] = field(default_factory=deque)
+
+
+class Writer:
+    """One write or delete."""
+
+    def __init__(self, connection: Connection, table: Description, delete: bool, progress: Progress) -> None:
+        if table.id == 0:
+            raise InvalidError(f"{table.name} is a topic: write to it with a Kafka producer")
+        self._connection = connection
+        self._table = table
+        self._delete = delete
+        self._id = int(connection.action("init_writer")["writer_id"])
+        self._turn = random.randrange(table.options["buckets"])
+        self._stopped = threading.Event()
+        self._progress_lock = threading.Lock()
+        self._progress = progress
+        self._buckets: dict[_Target, _Bucket] = {}
+        for placement in table.placements:
+            target = (placement.get("partition_key", ""), placement["bucket"]["bucket"])
+            self._buckets[target] = _Bucket(target, self._id, placement["bucket"], placement["leader"].get("address"))
+
+    def write(self, reader: pa.RecordBatchReader) -> int:
+        """Returns the number of rows once all are durable."""
+        try:
+            with ThreadPoolExecutor(_CONCURRENT_BUCKETS, "tidemark-write") as pool:
+                try:
+                    for rows in gather(reader, _GATHER_BYTES):
+                        self._enqueue(rows)
+                        list(pool.map(self._flush, [bucket for bucket in self._buckets.values() if bucket.pending]))
+                finally:
+                    self._stopped.set()
+        except Error as error:
+            if self._progress.rows or isinstance(error, UnavailableError):
+                error.add_note(f"{self._progress.rows:,} rows were acknowledged, and others may have been stored.")
+            raise
+        finally:
+            self._progress.finish()
+        return self._progress.rows
+
+    def _enqueue(self, rows: pa.Table) -> None:
+        if self._has_changes(rows.schema):
+            unknown = set(rows[_CHANGE].unique().to_pylist()) - _CHANGE_TYPES.keys()
+            if unknown:
+                raise InvalidError(f"column {_CHANGE!r} has {unknown.pop()!r} instead of +I, -U, +U or -D")
+        parts = rows.combine_chunks().to_batches(max_chunksize=_ROUTE_ROWS)
+        for target, batch in chain.from_iterable(map(self._route, parts)):
+            if target not in self._buckets:
+                if self._delete and not self._table.options.get("versioned_deletes"):
+                    self._acknowledge(batch.num_rows)  # a partition that does not exist has none of the keys
+                    continue
+                self._buckets[target] = _Bucket(target, self._id)
+            self._buckets[target].pending.append(batch)
+
+    def _route(self, rows: pa.RecordBatch) -> Iterator[tuple[_Target, pa.RecordBatch]]:
+        options = self._table.options
+        if not options.get("partition_by") and (options["buckets"] == 1 or not options.get("bucket_key")):
+            for batch in self._split(rows):
+                self._turn = (self._turn + 1) % options["buckets"]
+                yield ("", self._turn), batch
+            return
+        # The server routes, so that its casts, hashes and partition keys exist once.
+        keys = [*options.get("bucket_key", []), *options.get("partition_by", [])]
+        names = [name for name in rows.schema.names if any(key == name or key.endswith(f"({name})") for key in keys)]
+        descriptor = command(op="route", path=self._table.path)
+        groups = self._connection.exchange(descriptor, rows.select(names or [0]))
+        for partition, bucket, indices in zip(groups["partition"], groups["bucket"], groups["rows"], strict=True):
+            for batch in self._split(rows if groups.num_rows == 1 else rows.take(indices.values)):
+                yield (partition.as_py(), bucket.as_py()), batch
+
+    def _split(self, rows: pa.RecordBatch) -> Iterator[pa.RecordBatch]:
+        return split(rows, _BATCH_BYTES, _KEYED_BATCH_ROWS if self._table.primary_key else _BATCH_BYTES)
+
+    def _has_changes(self, schema: pa.Schema) -> bool:
+        return bool(self._table.primary_key) and not self._delete and _CHANGE in schema.names
+
+    def _acknowledge(self, rows: int) -> None:
+        with self._progress_lock:
+            self._progress.add(rows)
+
+    def _flush(self, bucket: _Bucket) -> None:
+        backoff = Backoff(self._connection.retry_seconds)
+        interrupted = False
+        while bucket.pending and not self._stopped.is_set():
+            sequence = bucket.sequence
+            try:
+                self._put(bucket, find_leader=interrupted)
+            except UnavailableError as error:
+                interrupted = True
+                if bucket.sequence != sequence:
+                    backoff.reset()
+                backoff.wait(error)
+            except NotFoundError as error:
+                if not bucket.target[0] or bucket.id is None:
+                    raise
+                bucket.id = None  # its partition was dropped or has expired
+                backoff.wait(UnavailableError(str(error)))
+            except InvalidError as error:
+                if not str(error).startswith("batch is too large") or bucket.pending[0].num_rows == 1:
+                    raise
+                # Only the server knows the size of the rows that a batch replaces.
+                whole = bucket.pending.popleft()
+                half = whole.num_rows // 2
+                bucket.pending.extendleft([whole.slice(half), whole.slice(0, half)])
+                if interrupted:
+                    bucket.writer_id += _EPOCH
+                    interrupted = False
+
+    def _put(self, bucket: _Bucket, find_leader: bool) -> None:
+        connection = self._connection
+        if bucket.id is None:
+            first = connection.action("create_partition", name=self._table.name, key=bucket.target[0])
+            if first["table"] != self._table.id:
+                raise NotFoundError(f"table {self._table.name} was dropped and created again")
+            bucket.id = {**first, "bucket": bucket.target[1]}
+            find_leader = True
+        if find_leader:
+            bucket.leader = connection.action_once("find_leader", bucket=bucket.id).get("address")
+        if bucket.leader:
+            with translated():
+                self._send(connection.client(bucket.leader), bucket)
+        else:
+            connection.on_any_node(lambda client: self._send(client, bucket))
+
+    def _send(self, client: flight.FlightClient, bucket: _Bucket) -> None:
+        """Sends the pending batches in one call, and removes those that are acknowledged."""
+        if not bucket.pending:
+            return
+        descriptor = command(op="append", bucket=bucket.id, writer_id=bucket.writer_id, delete=self._delete)
+        schema = self._message(bucket.pending[0], 0)[0].schema
+        writer, results = client.do_put(descriptor, schema, self._connection.options())
+        unacknowledged = 0
+        try:
+            while bucket.pending and not self._stopped.is_set():
+                while unacknowledged < min(_WINDOW, len(bucket.pending)):
+                    message = self._message(bucket.pending[unacknowledged], bucket.sequence + unacknowledged)
+                    # After a refusal, the results that precede it must still be read. The error comes from close.
+                    with suppress(pa.ArrowException, flight.FlightError):
+                        writer.write_with_metadata(*message)
+                    unacknowledged += 1
+                if results.read() is None:
+                    break
+                unacknowledged -= 1
+                bucket.sequence += 1
+                self._acknowledge(bucket.pending.popleft().num_rows)
+        finally:
+            writer.close()
+        if bucket.pending and not self._stopped.is_set():
+            raise UnavailableError("the server ended the write early")
+
+    def _message(self, batch: pa.RecordBatch, sequence: int) -> tuple[pa.RecordBatch, pa.Buffer]:
+        metadata: Document = {"batch_sequence": sequence % (1 << 31)}
+        if self._has_changes(batch.schema):
+            changes = bytes(_CHANGE_TYPES[change] for change in batch[_CHANGE].to_pylist())
+            metadata["changes"] = base64.b64encode(changes).decode()
+            batch = batch.drop_columns(_CHANGE)
+        return batch, pa.py_buffer(encode(metadata))

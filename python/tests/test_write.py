@@ -1,0 +1,147 @@
+import datetime as dt
+import warnings
+from collections.abc import Iterator
+from decimal import Decimal
+from typing import Any
+from unittest import mock
+
+import duckdb
+import pandas as pd
+import polars as pl
+import pyarrow as pa
+from support import ServerTest, restart
+
+import tidemark
+from tidemark import _write
+
+
+class WriteTest(ServerTest):
+    def rows(self, order: str) -> list[dict[str, Any]]:
+        return list(self.db.table(self.name).to_arrow().sort_by(order).to_pylist())
+
+    def test_takes_the_frames_of_every_library(self) -> None:
+        frames = [
+            pa.table({"n": [0], "s": ["0"]}),
+            pa.record_batch({"n": [1], "s": pa.array(["1"], pa.string_view())}),
+            pd.DataFrame({"n": [2], "s": pd.Categorical(["2"])}),
+            pl.DataFrame({"s": ["3"], "n": [3]}, schema_overrides={"s": pl.Categorical}),
+            pl.LazyFrame({"n": [4], "s": ["4"]}),
+            duckdb.sql("select 5 as n, '5' as s"),
+            {"n": [6], "s": ["6"]},
+            [{"n": 7, "s": "7"}],
+            self.db.sql("select 8 as n, '8' as s"),
+        ]
+        self.assertEqual([self.db.write(self.name, frame) for frame in frames], [1] * 9)
+        self.assertEqual(self.db.write(self.name, frames[0].slice(0, 0)), 0)
+        self.assertEqual(self.rows("n"), [{"n": n, "s": str(n)} for n in range(9)])
+        self.assertEqual(self.db.write(self.name + "_copy", self.db.table(self.name, where="n > 6")), 2)
+        with self.assertRaisesRegex(TypeError, "cannot write a str"):
+            self.db.write(self.name, "text")
+        with self.assertRaisesRegex(tidemark.InvalidError, 'no column "other"'):
+            self.db.write(self.name, {"other": [1]})
+
+    def test_a_key_that_only_later_dicts_have_is_kept(self) -> None:
+        self.db.write(self.name, [{"a": 1}, {"a": 2, "b": "x"}])
+        self.assertEqual(self.rows("a"), [{"a": 1, "b": None}, {"a": 2, "b": "x"}])
+
+    def test_a_pandas_index_becomes_columns_or_a_warning(self) -> None:
+        frame = pd.DataFrame({"k": ["a", "b"], "j": [1, 2], "v": [3, 4]})
+        cases = {
+            "plain": (frame, ["k", "j", "v"]),
+            "named": (frame.set_index("j"), ["j", "k", "v"]),
+            "multi": (frame.set_index(["v", "j"]), ["v", "j", "k"]),
+            "kept": (frame.set_index("j", drop=False), ["k", "j", "v"]),
+            "filtered": (frame[frame.j > 1], ["index", "k", "j", "v"]),
+        }
+        with warnings.catch_warnings(action="error"):
+            for case, (data, columns) in cases.items():
+                self.db.write(self.name + case, data)
+                self.assertEqual(self.db.table(self.name + case).to_arrow().column_names, columns)
+            self.db.write(self.name + "plain", frame[frame.j > 1], index=False)
+        with self.assertWarnsRegex(UserWarning, "the table has no column 'index'") as caught:
+            self.db.write(self.name + "plain", frame[frame.j > 1])
+        self.assertEqual(caught.filename, __file__)
+        self.assertEqual(self.db.table(self.name + "plain").count_rows(), 4)
+
+    def test_options_create_a_table_and_must_match_an_existing_one(self) -> None:
+        options: dict[str, Any] = {"primary_key": "id", "buckets": 3, "retention": dt.timedelta(days=1)}
+        self.db.write(self.name, {"id": [1]}, **options)
+        self.db.write(self.name, {"id": [1]}, **options)
+        self.assertEqual(self.db.table(self.name).options["retention_ms"], 86_400_000)
+        with self.assertRaisesRegex(tidemark.InvalidError, "exists with buckets=3, not 4"):
+            self.db.write(self.name, {"id": [2]}, buckets=4)
+        with self.assertRaisesRegex(tidemark.InvalidError, "primary_keys"):
+            self.db.write(self.name + "x", {"id": [2]}, primary_keys="id")
+
+    def test_rows_reach_the_buckets_in_which_lookups_find_them(self) -> None:
+        schema = {"at": pa.timestamp("ms", "UTC"), "who": pa.string(), "n": pa.int16(), "v": pa.decimal128(9, 2)}
+        key = ["at", "who", "n"]
+        self.db.create_table(self.name, schema, primary_key=key, partition_by="day(at)", buckets=2)
+        times = [dt.datetime(2026, 1, 1 + n % 3, tzinfo=dt.UTC) for n in range(50)]
+        data = pa.table({"n": range(50), "at": times, "who": [f"w/{n}" for n in range(50)], "v": range(50)})
+        self.db.write(self.name, data)
+        self.assertEqual(self.db.lookup(self.name, data).num_rows, 50)
+        self.assertEqual((self.db.get(self.name, times[7], "w/7", 7) or {})["v"], Decimal(7))
+        self.assertEqual(self.db.lookup(self.name, [times[0]]).num_rows, 17)
+        self.assertEqual(self.db.delete(self.name, [(times[7], "w/7", 7), (times[0].replace(year=2000), "", 1)]), 2)
+        self.assertIsNone(self.db.get(self.name, times[7], "w/7", 7))
+        self.db.delete(self.name, data.slice(10))
+        self.assertEqual([row["n"] for row in self.rows("n")], [0, 1, 2, 3, 4, 5, 6, 8, 9])
+
+    def test_keys_are_checked(self) -> None:
+        self.db.write(self.name, {"id": [1], "v": ["a"]}, primary_key="id")
+        for keys in (1.5, (1, 2), [None], {"v": ["a"]}):
+            with self.subTest(keys), self.assertRaises(tidemark.InvalidError):
+                self.db.delete(self.name, keys)
+        self.assertEqual(self.db.delete(self.name, []), 0)
+        self.assertEqual(self.db.lookup(self.name, []).num_rows, 0)
+        self.assertEqual(self.db.get(self.name, 1), {"id": 1, "v": "a"})
+
+    def test_a_changelog_is_applied(self) -> None:
+        source = self.name + "_source"
+        self.db.write(source, {"id": [1, 2, 1], "v": ["a", "b", "c"]}, primary_key="id")
+        self.db.delete(source, 2)
+        self.db.write(self.name, self.db.table(source, changes=True), primary_key="id", buckets=2)
+        self.assertEqual(self.rows("id"), [{"id": 1, "v": "c"}])
+
+    def test_a_batch_whose_changes_are_too_large_is_halved(self) -> None:
+        self.db.write(self.name, {"id": range(40), "n": [1] * 40, "v": [b"x" * (1 << 20)] * 40}, primary_key="id")
+        self.assertEqual(self.db.write(self.name, {"id": range(40), "n": [2] * 40}), 40)
+        self.assertEqual(self.db.table(self.name).to_arrow(["n"])["n"].to_pylist(), [2] * 40)
+
+    def test_rows_are_stored_once_when_acknowledgements_are_lost_in_a_restart(self) -> None:
+        self.db.create_table(self.name, {"n": pa.int64(), "p": pa.int64()}, partition_by="p", buckets=2, bucket_key="n")
+        send = _write.Writer._send
+        kills = [restart]
+
+        def lose_acknowledgements(writer: _write.Writer, client: Any, bucket: Any) -> None:
+            if bucket.sequence == 1 and bucket.target == ("p=0", 0) and kills:
+                copy = _write._Bucket(bucket.target, bucket.writer_id, bucket.id, None, 1, bucket.pending.copy())
+                send(writer, client, copy)
+                kills.pop()()
+            send(writer, client, bucket)
+
+        def batches() -> Iterator[pa.RecordBatch]:
+            for start in range(0, 3000, 1000):
+                numbers = range(start, start + 1000)
+                yield pa.record_batch({"n": numbers, "p": [n % 3 for n in numbers]})
+
+        with (
+            mock.patch.object(_write, "_GATHER_BYTES", 16_000),
+            mock.patch.object(_write.Writer, "_send", lose_acknowledgements),
+        ):
+            self.db.write(self.name, pa.RecordBatchReader.from_batches(self.db.table(self.name).schema, batches()))
+        self.assertEqual(kills, [])
+        self.assertEqual([row["n"] for row in self.rows("n")], list(range(3000)))
+
+    def test_a_partition_that_is_dropped_during_a_write_is_created_again(self) -> None:
+        table = self.db.create_table(self.name, {"p": pa.int64(), "n": pa.int64()}, partition_by="p")
+
+        def batches() -> Iterator[pa.RecordBatch]:
+            yield pa.record_batch({"p": [1], "n": [1]})
+            self.db.drop_partition(self.name, "p=1")
+            yield pa.record_batch({"p": [1], "n": [2]})
+
+        with mock.patch.object(_write, "_GATHER_BYTES", 1):
+            self.db.write(self.name, pa.RecordBatchReader.from_batches(table.schema, batches()))
+        self.assertEqual(self.rows("n"), [{"p": 1, "n": 2}])
