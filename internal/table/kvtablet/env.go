@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/base/scratchfs"
 )
 
 const (
@@ -51,9 +52,9 @@ type Env struct {
 
 // NewEnv empties dir and returns an environment with memory bytes. An empty dir keeps the files in memory, for tests.
 func NewEnv(dir string, memory int64, counters *Counters, log *slog.Logger) (*Env, error) {
-	e := &Env{fs: newScratchFS(vfs.Default), dir: dir, log: log, counters: counters, prewrite: budget.New(memory / 4), memtables: memory / 2, freeMemtable: memory / 2}
+	e := &Env{fs: scratchfs.New(vfs.Default), dir: dir, log: log, counters: counters, prewrite: budget.New(memory / 4), memtables: memory / 2, freeMemtable: memory / 2}
 	if dir == "" {
-		e.fs, e.dir = newScratchFS(vfs.NewMem()), "kv"
+		e.fs, e.dir = scratchfs.New(vfs.NewMem()), "kv"
 	} else if abs, err := filepath.Abs(dir); err == nil {
 		e.dir = filepath.ToSlash(abs) // the file system in memory knows no ".."
 	}

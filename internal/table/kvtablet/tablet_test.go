@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/scratchfs"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablet/tablettest"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -292,7 +293,7 @@ func TestAFullDiskFailsOnlyTheTabletAndLosesNothing(t *testing.T) {
 	r := newRig(t, t.TempDir(), protocol.Options{})
 	r.close()
 	var writesLeft atomic.Int64
-	r.options.Env.fs = newScratchFS(errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
+	r.options.Env.fs = scratchfs.New(errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpCreate) && writesLeft.Add(-1) < 0 {
 			return syscall.ENOSPC
 		}
@@ -320,7 +321,7 @@ func TestReplayOnAFullDiskFails(t *testing.T) {
 	}
 	r.close()
 	r.options.Tablets = 10_000 // the smallest memtable
-	r.options.Env.fs = newScratchFS(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+	r.options.Env.fs = scratchfs.New(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpCreate {
 			return syscall.ENOSPC
 		}

@@ -12,6 +12,7 @@ import (
 // in "/..." also stands for the packages below it, unless they are listed themselves.
 var layers = []struct{ name, packages string }{
 	{"test support", `
+		internal/lake/laketest
 		internal/testing/... node/nodetest meta/metatest objstore/objstoretest vfs/vfstest stream/catalog/catalogtest
 		kafkalog/internal/logtest internal/arrow/arrowbatch/arrowtest internal/table/tablet/tablettest
 		internal/table/tablethost/hosttest internal/security/securitytest internal/security/auth/authtest`},
@@ -42,6 +43,7 @@ var layers = []struct{ name, packages string }{
 		internal/table/flightlimit internal/table/flightrpc`},
 	{"logs", `
 		kafkalog/... partition/... stream/...
+		internal/lake/lakefile internal/lake/laketable internal/lake/laketypes
 		internal/table/kvtablet internal/table/tablet
 		internal/topic/tier`},
 	{"state machines", `

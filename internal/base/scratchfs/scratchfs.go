@@ -1,4 +1,5 @@
-package kvtablet
+// Package scratchfs is a file system for Pebble databases that are only caches.
+package scratchfs
 
 import (
 	"errors"
@@ -17,7 +18,8 @@ type scratchFS struct {
 	tables vfs.FS
 }
 
-func newScratchFS(tables vfs.FS) scratchFS { return scratchFS{vfs.NewMem(), tables} }
+// New returns a file system that keeps table files on tables.
+func New(tables vfs.FS) vfs.FS { return scratchFS{vfs.NewMem(), tables} }
 
 func (fs scratchFS) holder(name string) vfs.FS {
 	if strings.HasSuffix(name, ".sst") {

@@ -1,0 +1,144 @@
+// Package lakefile writes and reads the Parquet files of an Iceberg table on an object store. It knows stored columns
+// and their field ids; package laketypes relates them to a table's columns.
+package lakefile
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/parquet"
+	"github.com/apache/arrow-go/v18/parquet/compress"
+	"github.com/apache/arrow-go/v18/parquet/pqarrow"
+
+	"github.com/tidemark-io/tidemark/objstore"
+)
+
+// The keys of a file's footer.
+const (
+	formatKey   = "tidemark.format"
+	schemaIDKey = "tidemark.schema-id"
+)
+
+const formatVersion = 1
+
+// The limits of a row group, which writers and readers hold in memory, compressed.
+const (
+	rowGroupRows  = 256 << 10
+	rowGroupBytes = 32 << 20 // in Arrow's format
+)
+
+// Layout describes the files of a [Writer].
+type Layout struct {
+	// Fields are stored columns with field ids.
+	Fields []arrow.Field
+	// SchemaID is kept for [Reader.SchemaID].
+	SchemaID int16
+	// Ascending names an int64 column whose values are in order.
+	Ascending string
+}
+
+// Writer writes one file. End it with [Writer.Finish] or [Writer.Abort].
+type Writer struct {
+	key    string
+	upload objstore.Upload
+	sink   *sink
+	out    *bufio.Writer
+	file   *pqarrow.FileWriter
+	schema *arrow.Schema
+	nans   map[int]int64
+
+	groupRows, groupBytes int64
+}
+
+// sink counts bytes. It keeps an error to itself, because the Parquet writer turns some into panics.
+type sink struct {
+	to   io.Writer
+	size int64
+	err  error
+}
+
+func (s *sink) Write(p []byte) (int, error) {
+	if s.err == nil {
+		_, s.err = s.to.Write(p)
+	}
+	s.size += int64(len(p))
+	return len(p), nil
+}
+
+// Create starts a file under a free key. ctx spans the whole upload.
+func Create(ctx context.Context, store objstore.Store, key string, layout Layout) (*Writer, error) {
+	upload, err := store.Create(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	footer := arrow.NewMetadata([]string{formatKey, schemaIDKey}, []string{strconv.Itoa(formatVersion), strconv.Itoa(int(layout.SchemaID))})
+	w := &Writer{key: key, upload: upload, sink: &sink{to: upload}, schema: arrow.NewSchema(layout.Fields, &footer), nans: map[int]int64{}}
+	w.out = bufio.NewWriterSize(w.sink, 64<<10)
+	w.file, err = pqarrow.NewFileWriter(w.schema, w.out, properties(layout), pqarrow.DefaultWriterProps())
+	if err != nil {
+		w.Abort()
+		return nil, fmt.Errorf("%s: %w", key, err)
+	}
+	return w, nil
+}
+
+// properties keeps the columns of a table to the plain and dictionary encodings, which every engine reads.
+func properties(layout Layout) *parquet.WriterProperties {
+	return parquet.NewWriterProperties(
+		parquet.WithCompression(compress.Codecs.Zstd),
+		parquet.WithStoreDecimalAsInteger(true), // as Iceberg specifies
+		parquet.WithRootRepetition(parquet.Repetitions.Required),
+		parquet.WithDictionaryPageSizeLimit(256<<10),
+		parquet.WithDictionaryFor(layout.Ascending, false),
+		parquet.WithEncodingFor(layout.Ascending, parquet.Encodings.DeltaBinaryPacked),
+	)
+}
+
+// Write appends rows. arrowBytes is about their size in memory.
+func (w *Writer) Write(columns []arrow.Array, rows, arrowBytes int64) error {
+	if w.groupRows >= rowGroupRows || w.groupBytes >= rowGroupBytes {
+		if err := w.file.NewBufferedRowGroupChecked(); err != nil {
+			return fmt.Errorf("%s: %w", w.key, err)
+		}
+		w.groupRows, w.groupBytes = 0, 0
+	}
+	w.groupRows += rows
+	w.groupBytes += arrowBytes
+	for i, column := range columns {
+		countNaNs(w.nans, w.schema.Field(i), column)
+	}
+	if err := w.file.WriteBuffered(array.NewRecordBatch(w.schema, columns, rows)); err != nil {
+		return fmt.Errorf("%s: %w", w.key, err)
+	}
+	return w.sink.err
+}
+
+// Size returns about the number of bytes that the file has so far.
+func (w *Writer) Size() int64 { return w.sink.size + w.file.RowGroupTotalBytesWritten() }
+
+// Finish makes the file durable and describes it.
+func (w *Writer) Finish() (Summary, error) {
+	defer w.Abort()
+	if err := w.file.Close(); err != nil {
+		return Summary{}, fmt.Errorf("%s: %w", w.key, err)
+	}
+	_ = w.out.Flush() // the sink has the error
+	if w.sink.err != nil {
+		return Summary{}, w.sink.err
+	}
+	footer, err := w.file.FileMetadata()
+	if err != nil {
+		return Summary{}, fmt.Errorf("%s: %w", w.key, err)
+	}
+	summary := summarize(footer, w.nans)
+	summary.Bytes = w.sink.size
+	return summary, w.upload.Finish()
+}
+
+// Abort discards an unfinished file.
+func (w *Writer) Abort() { _ = w.upload.Abort() }

@@ -1,0 +1,304 @@
+package laketable
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/apache/iceberg-go"
+	"github.com/google/uuid"
+)
+
+const (
+	// maxManifestEntries bounds what the removal of one file rewrites. A manifest with less than half is small.
+	maxManifestEntries = 1000
+	// maxSmallManifests is the number of small manifests of one kind at which they are merged.
+	maxSmallManifests = 6
+)
+
+// Change is what a round does to one bucket. It can be sent to another node as JSON.
+type Change struct {
+	Bucket Bucket `json:"bucket"`
+	// Base is the version that the change was made from.
+	Base int64 `json:"base"`
+	// From and To are the bucket's [Table.Offset] before and after.
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+	// SchemaID is that of the added files.
+	SchemaID int16    `json:"schema_id"`
+	Added    []File   `json:"added,omitempty"`
+	Removed  []string `json:"removed,omitempty"`
+	// SameRows is set if the change only rewrites files.
+	SameRows bool `json:"same_rows,omitempty"`
+	// Dropped is set if the bucket no longer exists.
+	Dropped bool `json:"dropped,omitempty"`
+}
+
+// Empty reports whether there is nothing to commit.
+func (c Change) Empty() bool { return c.From == c.To && len(c.Added)+len(c.Removed) == 0 && !c.Dropped }
+
+func (t *Table) newChange(def Definition, b Bucket) Change {
+	return Change{Bucket: b, Base: t.version, From: t.Offset(b), To: t.Offset(b), SchemaID: def.newest().ID}
+}
+
+// commit builds the version after base.
+type commit struct {
+	base, next *Table
+	layout     layout
+	snapshotID int64
+	changes    []Change
+	added      []*entry
+	removed    map[string]*entry
+}
+
+// Commit writes the next version, which takes effect when the caller stores its pointer in place of t's. It also creates
+// the table, follows a schema change or a move of the store, and expires snapshots. If there is nothing to do it returns t
+// without any I/O. A bucket has at most one change, which was made from t; otherwise the error is [ErrStale].
+func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, policy Policy) (*Table, error) {
+	policy = policy.withDefaults()
+	now := max(policy.Now().UnixMilli(), t.metadata.LastUpdatedMs+1)
+	changes = slices.DeleteFunc(slices.Clone(changes), Change.Empty)
+	needsSnapshot := len(changes) > 0 || t.moved() || t.pointer == "" || t.metadata.CurrentSchemaID != int(def.newest().ID)
+	if !needsSnapshot && expired(t.metadata.Snapshots, now, policy) == 0 {
+		return t, nil
+	}
+	next := &Table{storage: t.storage, version: t.version + 1, metadata: t.metadata.clone(), manifests: t.manifests, files: t.files, latest: true}
+	next.metadata.LastUpdatedMs = now
+	c := &commit{base: t, next: next, snapshotID: 1 + rand.Int64N(math.MaxInt64), changes: changes, removed: map[string]*entry{}}
+	if err := c.skipLaterVersions(ctx); err != nil {
+		return nil, err
+	}
+	if needsSnapshot {
+		if err := c.addSnapshot(ctx, def); err != nil {
+			return nil, err
+		}
+	}
+	m := &next.metadata
+	m.Snapshots = m.Snapshots[expired(m.Snapshots, now, policy):]
+	if t.moved() { // earlier snapshots name files that are no longer there
+		m.Snapshots, m.MetadataLog = m.Snapshots[len(m.Snapshots)-1:], nil
+	} else if t.pointer != "" {
+		m.MetadataLog = append(m.MetadataLog, metadataLogEntry{t.MetadataURL(), t.metadata.LastUpdatedMs})
+	}
+	var err error
+	if next.json, err = m.encode(); err != nil {
+		return nil, err
+	}
+	next.pointer = metadataName(next.version, metadataSuffix)
+	if err := c.put(ctx, next.pointer, next.json); err != nil {
+		return nil, err
+	}
+	return next, nil
+}
+
+// moved reports whether the files name another place than the one where they are, as after a restore elsewhere.
+func (t *Table) moved() bool { return t.pointer != "" && t.metadata.Location != t.storage.URL }
+
+// expired returns how many of the oldest snapshots are to go.
+func expired(snapshots []snapshot, nowMs int64, policy Policy) int {
+	count := max(len(snapshots)-policy.MaxSnapshots, 0)
+	for count+1 < len(snapshots) && time.Duration(nowMs-snapshots[count+1].TimestampMs)*time.Millisecond >= policy.SnapshotRetention {
+		count++
+	}
+	return count
+}
+
+func (c *commit) put(ctx context.Context, name string, data []byte) error {
+	return c.next.storage.Store.PutIfAbsent(ctx, c.next.storage.key(name), data)
+}
+
+// skipLaterVersions continues after the versions that were committed before the pointer was restored to an older one.
+// Their files are not orphans: they may be all that is left of some rows. A failed round leaves only the next version.
+func (c *commit) skipLaterVersions(ctx context.Context) error {
+	if c.base.latest {
+		return nil
+	}
+	highest := int64(0)
+	err := listFiles(ctx, c.base.storage, "metadata/", func(_ string, version int64) { highest = max(highest, version) })
+	if err == nil && highest > c.next.version {
+		c.next.metadata.skipped = append(c.next.metadata.skipped, [2]int64{c.next.version, highest})
+		c.next.version = highest + 1
+	}
+	return err
+}
+
+func (c *commit) addSnapshot(ctx context.Context, def Definition) error {
+	if err := c.followSchema(def); err != nil {
+		return err
+	}
+	if err := c.applyChanges(def); err != nil {
+		return err
+	}
+	if c.base.moved() {
+		if err := c.moveDeletes(ctx); err != nil {
+			return err
+		}
+	}
+	c.next.manifests = nil
+	for _, deletes := range []bool{false, true} {
+		if err := c.updateManifests(ctx, deletes); err != nil {
+			return err
+		}
+	}
+	if err := c.next.groupFiles(); err != nil {
+		return err
+	}
+	m := &c.next.metadata
+	s := snapshot{ID: c.snapshotID, SequenceNumber: c.next.version, TimestampMs: m.LastUpdatedMs, Summary: c.summary(), SchemaID: m.CurrentSchemaID}
+	if len(m.Snapshots) > 0 {
+		s.ParentID = new(m.current().ID)
+	}
+	list, err := c.writeList(ctx, s.ParentID)
+	s.ManifestList = c.next.storage.url(list)
+	m.Snapshots = append(m.Snapshots, s)
+	return err
+}
+
+func (c *commit) followSchema(def Definition) (err error) {
+	if c.layout, err = newLayout(def); err != nil {
+		return err
+	}
+	m := &c.next.metadata
+	m.Location, m.Specs = c.next.storage.URL, []iceberg.PartitionSpec{c.layout.spec}
+	m.LastPartitionID = iceberg.PartitionDataIDStart + len(def.PartitionBy) - 1
+	switch {
+	case c.base.pointer == "":
+		m.UUID = uuid.NewString()
+	case m.CurrentSchemaID == c.layout.schema.ID:
+		return nil
+	default:
+		if err := checkFollows(def, int16(m.CurrentSchemaID)); err != nil {
+			return err
+		}
+	}
+	schema, err := json.Marshal(c.layout.schema)
+	m.Schemas, m.CurrentSchemaID = append(m.Schemas, schema), c.layout.schema.ID
+	m.LastColumnID = max(m.LastColumnID, int(def.LastFieldID), c.layout.schema.HighestFieldID())
+	return err
+}
+
+// checkFollows returns an error unless files of a schema can be read under the newest.
+func checkFollows(def Definition, schemaID int16) error {
+	if schemaID == def.newest().ID {
+		return nil
+	}
+	version, err := def.version(schemaID)
+	if err != nil {
+		return err
+	}
+	return CheckChange(version, def.newest())
+}
+
+func (c *commit) applyChanges(def Definition) error {
+	seen := map[Bucket]bool{}
+	for _, change := range c.changes {
+		b := change.Bucket
+		if change.Base != c.base.version || change.From != c.base.Offset(b) || change.To < change.From || seen[b] {
+			return fmt.Errorf("%w: a change of bucket %s starts at version %d and offset %d, not once at %d and %d",
+				ErrStale, b, change.Base, change.From, c.base.version, c.base.Offset(b))
+		}
+		seen[b] = true
+		if err := checkFollows(def, change.SchemaID); err != nil {
+			return err
+		}
+		if err := c.remove(b, change.Removed); err != nil {
+			return err
+		}
+		for _, f := range change.Added {
+			if err := c.add(f); err != nil {
+				return err
+			}
+		}
+		c.next.metadata.offsets[b] = change.To
+		if change.Dropped {
+			delete(c.next.metadata.offsets, b)
+		}
+	}
+	return nil
+}
+
+func (c *commit) add(f File) error {
+	name, err := parseFileName(f.Name)
+	c.added = append(c.added, &entry{File: f, fileName: name, snapshotID: c.snapshotID, sequence: c.next.version})
+	return err
+}
+
+func (c *commit) remove(b Bucket, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	entries := map[string]*entry{}
+	for _, f := range c.base.files[b] {
+		entries[f.Name] = f.entry
+		for _, d := range f.deletes {
+			entries[d.Name] = d
+		}
+	}
+	for _, name := range names {
+		if entries[name] == nil {
+			return fmt.Errorf("%w: bucket %s has no file %.200q", ErrStale, b, name)
+		}
+		c.removed[name] = entries[name]
+	}
+	return nil
+}
+
+// moveDeletes rewrites the delete files, which have the URLs of their data files.
+func (c *commit) moveDeletes(ctx context.Context) error {
+	for _, files := range c.base.files {
+		for _, f := range files {
+			kept := slices.DeleteFunc(slices.Clone(f.deletes), func(d *entry) bool { return c.removed[d.Name] != nil })
+			if len(kept) == 0 {
+				continue
+			}
+			merged, err := c.base.mergeDeletes(ctx, f, kept)
+			if err != nil {
+				return err
+			}
+			for _, d := range kept {
+				c.removed[d.Name] = d
+			}
+			if err := c.add(merged); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// updateManifests keeps the manifests of one kind that do not change, and writes all other entries anew.
+func (c *commit) updateManifests(ctx context.Context, deletes bool) error {
+	pending := slices.DeleteFunc(slices.Clone(c.added), func(e *entry) bool { return e.isDeletes != deletes })
+	var small []*manifest
+	for _, m := range c.base.manifests {
+		switch {
+		case len(m.entries) == 0 || m.entries[0].isDeletes != deletes:
+		case c.base.moved() || slices.ContainsFunc(m.entries, func(e *entry) bool { return c.removed[e.Name] != nil }):
+			pending = append(pending, m.entries...)
+		case len(m.entries) < maxManifestEntries/2:
+			small = append(small, m)
+		default:
+			c.next.manifests = append(c.next.manifests, m)
+		}
+	}
+	for _, m := range small {
+		if len(small) >= maxSmallManifests {
+			pending = append(pending, m.entries...)
+		} else {
+			c.next.manifests = append(c.next.manifests, m)
+		}
+	}
+	slices.SortFunc(pending, compareEntries) // so that a manifest spans few partitions
+	for entries := range slices.Chunk(pending, maxManifestEntries) {
+		m, err := c.writeManifest(ctx, entries)
+		if err != nil {
+			return err
+		}
+		c.next.manifests = append(c.next.manifests, m)
+	}
+	return nil
+}

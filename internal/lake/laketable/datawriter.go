@@ -1,0 +1,183 @@
+package laketable
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/lake/lakefile"
+	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
+)
+
+// Small batches are joined up to these limits, because converting and encoding cost much per batch.
+const (
+	joinedRows  = 4 << 10
+	joinedBytes = 1 << 20
+	maxJoined   = 512 // batches
+)
+
+// sliceRows bounds how far one batch overfills a row group.
+const sliceRows = 32 << 10
+
+// timeField has the commit time of each row of a log table, in ms since 1970. Engines do not see it.
+var timeField = laketypes.StoredField(laketypes.HiddenPrefix+"commit_time", arrow.PrimitiveTypes.Int64, false, laketypes.HiddenIDs)
+
+// dataWriter writes the rows of one bucket as data files in the newest schema.
+type dataWriter struct {
+	table     *Table
+	def       Definition
+	bucket    Bucket
+	mapping   *laketypes.Mapping
+	fileBytes int64
+
+	// The rows that are not encoded yet. In a log table they start at offset and have times.
+	pending                   []arrow.RecordBatch
+	pendingSchema             int16
+	pendingRows, pendingBytes int64
+	offset                    int64
+	times                     []int64
+
+	open  *lakefile.Writer
+	file  File // the open one
+	files []File
+}
+
+func (t *Table) newDataWriter(def Definition, b Bucket, fileBytes int64) (*dataWriter, error) {
+	mapping, err := laketypes.New(def.newest())
+	return &dataWriter{table: t, def: def, bucket: b, mapping: mapping, fileBytes: fileBytes}, err
+}
+
+// write adds rows. offset and times are for a log table.
+func (w *dataWriter) write(ctx context.Context, rows arrow.RecordBatch, schemaID int16, offset int64, times []int64) error {
+	size := sizeOf(rows)
+	large := rows.NumRows() >= joinedRows || size >= joinedBytes
+	gap := !w.def.keyed() && offset != w.offset+w.pendingRows
+	if large || gap || schemaID != w.pendingSchema {
+		if err := w.flush(ctx); err != nil {
+			return err
+		}
+	}
+	if gap {
+		if err := w.endFile(); err != nil {
+			return err
+		}
+		w.offset = offset
+	}
+	w.pending, w.pendingSchema, w.times = append(w.pending, rows), schemaID, append(w.times, times...)
+	w.pendingRows += rows.NumRows()
+	w.pendingBytes += size
+	if w.pendingRows >= joinedRows || w.pendingBytes >= joinedBytes || len(w.pending) >= maxJoined {
+		return w.flush(ctx)
+	}
+	return nil
+}
+
+func (w *dataWriter) flush(ctx context.Context) error {
+	if w.pendingRows == 0 {
+		return nil
+	}
+	version, err := w.def.version(w.pendingSchema)
+	if err != nil {
+		return err
+	}
+	rows := arrowbatch.Concatenate(version.Schema, w.pending)
+	if version.ID != w.def.newest().ID {
+		if rows, err = laketypes.Convert(rows, version, w.def.newest()); err != nil {
+			return err
+		}
+	}
+	for from := int64(0); from < w.pendingRows; {
+		slice := rows.NewSlice(from, min(from+sliceRows, w.pendingRows))
+		partition, length, err := leadingPartition(slice, w.def.PartitionBy)
+		if err != nil {
+			return err
+		}
+		if err := w.encode(ctx, slice.NewSlice(0, length), partition, from); err != nil {
+			return err
+		}
+		from += length
+	}
+	w.offset += w.pendingRows
+	w.pending, w.times, w.pendingRows, w.pendingBytes = nil, nil, 0, 0
+	return ctx.Err()
+}
+
+// encode writes rows of one partition, which are the pending ones from a position on.
+func (w *dataWriter) encode(ctx context.Context, rows arrow.RecordBatch, partition Partition, from int64) error {
+	columns, err := w.mapping.Encode(rows)
+	if err != nil {
+		return err
+	}
+	name := fileName{bucket: w.bucket, dataID: rand.Uint64()}
+	if !w.def.keyed() {
+		times := w.times[from:][:rows.NumRows()]
+		name.offset, name.time = w.offset+from, times[0]
+		columns = append(columns, int64Array(times))
+	}
+	if w.open != nil && (w.open.Size() >= w.fileBytes || !partition.equal(w.file.Partition)) {
+		if err := w.endFile(); err != nil {
+			return err
+		}
+	}
+	if w.open == nil {
+		if err := w.startFile(ctx, name, partition); err != nil {
+			return err
+		}
+	}
+	return w.open.Write(columns, rows.NumRows(), w.pendingBytes*rows.NumRows()/w.pendingRows)
+}
+
+func (w *dataWriter) startFile(ctx context.Context, name fileName, partition Partition) (err error) {
+	layout := lakefile.Layout{Fields: w.mapping.Stored(), SchemaID: w.def.newest().ID, Ascending: timeField.Name}
+	if !w.def.keyed() {
+		layout.Fields = append(layout.Fields, timeField)
+	}
+	w.file = File{Name: name.format(w.table.version + 1), Partition: partition}
+	w.open, err = lakefile.Create(ctx, w.table.storage.Store, w.table.storage.key(w.file.Name), layout)
+	return err
+}
+
+func (w *dataWriter) endFile() (err error) {
+	if w.open == nil {
+		return nil
+	}
+	w.file.Summary, err = w.open.Finish()
+	w.open, w.files = nil, append(w.files, w.file)
+	return err
+}
+
+// finish returns the files, which are durable.
+func (w *dataWriter) finish(ctx context.Context) ([]File, error) {
+	if err := w.flush(ctx); err != nil {
+		return nil, err
+	}
+	if err := w.endFile(); err != nil {
+		return nil, err
+	}
+	return slices.Clip(w.files), nil
+}
+
+// abort discards the open file, if any.
+func (w *dataWriter) abort() {
+	if w.open != nil {
+		w.open.Abort()
+	}
+}
+
+func int64Array(values []int64) arrow.Array {
+	buffers := []*memory.Buffer{nil, memory.NewBufferBytes(arrow.GetBytes(values))}
+	return array.MakeFromData(array.NewData(arrow.PrimitiveTypes.Int64, len(values), buffers, nil, 0, 0))
+}
+
+// sizeOf returns the bytes that rows keep in memory.
+func sizeOf(rows arrow.RecordBatch) (bytes int64) {
+	for _, column := range rows.Columns() {
+		bytes += int64(column.Data().SizeInBytes())
+	}
+	return bytes
+}

@@ -1,0 +1,132 @@
+package laketable
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"iter"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/bitutil"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/tidemark-io/tidemark/internal/lake/lakefile"
+	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
+)
+
+// The field ids that Iceberg reserves for position delete files.
+const (
+	pathID     = 2147483546
+	positionID = 2147483545
+)
+
+const deleteBatchRows = 4096
+
+var deletesLayout = lakefile.Layout{
+	Fields: []arrow.Field{
+		laketypes.StoredField("file_path", arrow.BinaryTypes.String, false, pathID),
+		laketypes.StoredField("pos", arrow.PrimitiveTypes.Int64, false, positionID),
+	},
+	Ascending: "pos",
+}
+
+// rowSet has a bit for each row of a data file. The nil set is empty.
+type rowSet []byte
+
+func newRowSet(f *dataFile) rowSet { return make(rowSet, bitutil.BytesForBits(f.Rows)) }
+
+func (s rowSet) has(position int64) bool { return s != nil && bitutil.BitIsSet(s, int(position)) }
+
+func (s rowSet) all(yield func(int64) bool) {
+	for position := range int64(8 * len(s)) {
+		if s.has(position) && !yield(position) {
+			return
+		}
+	}
+}
+
+// writeDeletes writes a delete file for one data file. positions ascend, and none is deleted yet.
+func (t *Table) writeDeletes(ctx context.Context, f *dataFile, positions iter.Seq[int64]) (File, error) {
+	name := fileName{bucket: f.bucket, isDeletes: true, dataID: f.dataID}
+	file := File{Name: name.format(t.version + 1), Partition: f.Partition}
+	w, err := lakefile.Create(ctx, t.storage.Store, t.storage.key(file.Name), deletesLayout)
+	if err != nil {
+		return File{}, err
+	}
+	defer w.Abort()
+	url, paths := t.storage.url(f.Name), array.NewStringBuilder(memory.DefaultAllocator)
+	var batch []int64
+	flush := func() error {
+		columns, rows := []arrow.Array{paths.NewArray(), int64Array(batch)}, int64(len(batch))
+		batch = nil
+		return w.Write(columns, rows, 8*rows)
+	}
+	for position := range positions {
+		if len(batch) == deleteBatchRows {
+			if err := flush(); err != nil {
+				return File{}, err
+			}
+		}
+		paths.Append(url)
+		batch = append(batch, position)
+	}
+	if err := flush(); err != nil {
+		return File{}, err
+	}
+	file.Summary, err = w.Finish()
+	// With the whole path as both bounds, engines apply the file to this data file alone.
+	file.Columns = map[int]lakefile.Metrics{pathID: {NaNs: -1, Lower: []byte(url), Upper: []byte(url)}}
+	return file, err
+}
+
+// readDeletes adds the positions of delete files to the set of their data file.
+func (t *Table) readDeletes(ctx context.Context, f *dataFile, deletes []*entry, into rowSet) error {
+	for _, d := range deletes {
+		r, err := lakefile.Open(ctx, t.storage.Store, t.storage.key(d.Name), d.Bytes)
+		if err != nil {
+			return err
+		}
+		for g := range r.Groups() {
+			group, err := r.Read(ctx, g, []int32{positionID})
+			if err != nil {
+				return err
+			}
+			if err := addPositions(group, f.Rows, into); err != nil {
+				return fmt.Errorf("deletes of %s: %w", t.storage.key(f.Name), err)
+			}
+		}
+	}
+	return nil
+}
+
+func addPositions(group *lakefile.Group, rows int64, into rowSet) error {
+	for {
+		columns, _, err := group.Next()
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		positions, ok := columns[0].(*array.Int64)
+		if !ok {
+			return fmt.Errorf("the positions have the type %s", columns[0].DataType())
+		}
+		for _, position := range positions.Int64Values() {
+			if position < 0 || position >= rows {
+				return fmt.Errorf("position %d is outside the file", position)
+			}
+			bitutil.SetBit(into, int(position))
+		}
+	}
+}
+
+// mergeDeletes writes one delete file in place of some of a data file's.
+func (t *Table) mergeDeletes(ctx context.Context, f *dataFile, deletes []*entry) (File, error) {
+	positions := newRowSet(f)
+	if err := t.readDeletes(ctx, f, deletes, positions); err != nil {
+		return File{}, err
+	}
+	return t.writeDeletes(ctx, f, positions.all)
+}

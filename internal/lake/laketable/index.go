@@ -1,0 +1,286 @@
+package laketable
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+)
+
+const (
+	// A bucket's entries are built anew when so many more were written than it has rows, which frees those of deleted keys.
+	rebuildFactor, rebuildSlack = 4, 1 << 20
+	// unusedFor is the time after which the entries of a bucket are freed. It may have been dropped, or be led elsewhere.
+	unusedFor = 24 * time.Hour
+)
+
+// Index finds the row that a key has in a primary-key table. One serves all tables of a process, concurrently.
+//
+// It is a cache of committed files, and learns nothing from a round directly, so a round that fails or ran elsewhere needs
+// no care. Before a lookup it reads the keys of the data files that it has not seen, and the new delete files. An entry counts
+// only if its file is still in the table and its row is not deleted.
+//
+// The keys are on disk. Beyond the memory that it is given, it holds one bit for each row of a file that has deletes.
+type Index struct {
+	dir    string
+	memory int64
+
+	// The order of locks is using, a bucket's mutex, mu.
+	using sync.RWMutex // shared while db is in use
+	db    *indexDB     // nil if closed, or if it could not be opened again
+	ended bool
+
+	mu         sync.Mutex
+	buckets    map[indexKey]*bucketIndex
+	lastPrefix uint64
+	pruned     time.Time
+}
+
+type indexKey struct {
+	table  string // its prefix in the store
+	bucket Bucket
+}
+
+// bucketIndex says which files of a bucket the entries under a prefix reflect.
+type bucketIndex struct {
+	// Guarded by Index.mu.
+	users int
+	used  time.Time
+
+	mu      sync.Mutex
+	prefix  uint64
+	version int64
+	written int64 // entries
+	files   map[uint64]*indexedFile
+}
+
+type indexedFile struct {
+	keysRead    bool
+	deletesRead map[string]bool
+	deleted     rowSet
+}
+
+// OpenIndex empties dir and returns an index that uses about so many bytes of memory. With an empty dir it keeps its
+// files in memory too.
+func OpenIndex(dir string, memoryBytes int64) (*Index, error) {
+	db, err := openIndexDB(dir, memoryBytes)
+	if err != nil {
+		return nil, err
+	}
+	return &Index{dir: dir, memory: memoryBytes, db: db, buckets: map[indexKey]*bucketIndex{}}, nil
+}
+
+// Close waits for the calls that use the index, and removes its directory.
+func (x *Index) Close() error {
+	x.using.Lock()
+	defer x.using.Unlock()
+	db := x.db
+	x.db, x.ended = nil, true
+	if db == nil {
+		return nil
+	}
+	return db.close()
+}
+
+// Forget frees the entries of a table that is not in use.
+func (x *Index) Forget(storage Storage) {
+	x.using.RLock()
+	defer x.using.RUnlock()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.free(func(key indexKey, _ *bucketIndex) bool { return key.table == storage.Prefix })
+}
+
+// free needs x.using and x.mu.
+func (x *Index) free(matches func(indexKey, *bucketIndex) bool) {
+	for key, b := range x.buckets {
+		if b.users == 0 && matches(key, b) {
+			x.deletePrefix(b.prefix)
+			delete(x.buckets, key)
+		}
+	}
+}
+
+func (x *Index) deletePrefix(prefix uint64) {
+	if x.db != nil {
+		start, end := binary.BigEndian.AppendUint64(nil, prefix), binary.BigEndian.AppendUint64(nil, prefix+1)
+		_ = x.db.check(x.db.DeleteRange(start, end, pebble.NoSync)) // the next lookup starts anew
+	}
+}
+
+// recoverFromFailure replaces a database that has had an error, such as a full disk.
+func (x *Index) recoverFromFailure() (err error) {
+	healthy := func() bool { return x.ended || x.db != nil && x.db.check(nil) == nil }
+	x.using.RLock()
+	ok := healthy()
+	x.using.RUnlock()
+	if ok {
+		return nil
+	}
+	x.using.Lock()
+	defer x.using.Unlock()
+	if healthy() {
+		return nil
+	}
+	if x.db != nil {
+		_ = x.db.close() // opening empties the directory too
+	}
+	x.db, x.buckets = nil, map[indexKey]*bucketIndex{}
+	db, err := openIndexDB(x.dir, x.memory)
+	if err == nil {
+		x.db = db
+	}
+	return err
+}
+
+func (x *Index) acquire(key indexKey) (b *bucketIndex, release func()) {
+	x.mu.Lock()
+	if now := time.Now(); now.Sub(x.pruned) > unusedFor/24 {
+		x.pruned = now
+		x.free(func(_ indexKey, b *bucketIndex) bool { return now.Sub(b.used) > unusedFor })
+	}
+	if x.buckets[key] == nil {
+		x.buckets[key] = &bucketIndex{}
+	}
+	b = x.buckets[key]
+	b.users++
+	x.mu.Unlock()
+	b.mu.Lock()
+	return b, func() {
+		b.mu.Unlock()
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		b.users--
+		b.used = time.Now()
+	}
+}
+
+// locate returns the positions of the rows that sorted keys have in a committed table, by the id of their data file.
+func (x *Index) locate(ctx context.Context, t *Table, def Definition, bucket Bucket, keys []string) (map[uint64][]int64, error) {
+	if len(t.files[bucket]) == 0 {
+		return nil, nil
+	}
+	if err := x.recoverFromFailure(); err != nil {
+		return nil, err
+	}
+	x.using.RLock()
+	defer x.using.RUnlock()
+	if x.db == nil {
+		return nil, errors.New("the index of row positions is closed")
+	}
+	b, release := x.acquire(indexKey{t.storage.Prefix, bucket})
+	defer release()
+	if err := x.catchUp(ctx, b, t, def, t.files[bucket]); err != nil {
+		return nil, err
+	}
+	it, err := x.db.NewIter(&pebble.IterOptions{UseL6Filters: true})
+	if err != nil {
+		return nil, x.db.check(err)
+	}
+	positions, entry := map[uint64][]int64{}, binary.BigEndian.AppendUint64(nil, b.prefix)
+	for _, key := range keys {
+		entry = append(entry[:8], key...)
+		if it.SeekPrefixGE(entry) {
+			id := binary.BigEndian.Uint64(it.Value())
+			position, _ := binary.Varint(it.Value()[8:])
+			if f := b.files[id]; f != nil && !f.deleted.has(position) {
+				positions[id] = append(positions[id], position)
+			}
+		}
+		if it.Error() != nil { // the next seek would clear it
+			break
+		}
+	}
+	return positions, x.db.check(it.Close())
+}
+
+// catchUp makes b reflect the files of a bucket.
+func (x *Index) catchUp(ctx context.Context, b *bucketIndex, t *Table, def Definition, files []*dataFile) error {
+	rows, present := int64(0), map[uint64]bool{}
+	for _, f := range files {
+		rows += f.Rows - f.dead
+		present[f.dataID] = true
+	}
+	if b.files == nil || t.version < b.version || b.written > rebuildFactor*rows+rebuildSlack {
+		x.reset(b)
+	}
+	b.version = t.version
+	maps.DeleteFunc(b.files, func(id uint64, _ *indexedFile) bool { return !present[id] })
+	for _, f := range files {
+		if b.files[f.dataID] == nil {
+			b.files[f.dataID] = &indexedFile{}
+		}
+		indexed := b.files[f.dataID]
+		if err := indexed.readDeletes(ctx, t, f); err != nil {
+			return err
+		}
+		if !indexed.keysRead {
+			if err := x.readKeys(ctx, b, t, def, f); err != nil {
+				return err
+			}
+			indexed.keysRead = true
+		}
+	}
+	return nil
+}
+
+func (x *Index) reset(b *bucketIndex) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if b.files != nil {
+		x.deletePrefix(b.prefix)
+	}
+	x.lastPrefix++
+	b.prefix, b.written, b.files = x.lastPrefix, 0, map[uint64]*indexedFile{}
+}
+
+func (i *indexedFile) readDeletes(ctx context.Context, t *Table, f *dataFile) error {
+	var unread []*entry
+	names := make(map[string]bool, len(f.deletes))
+	for _, d := range f.deletes {
+		names[d.Name] = true
+		if !i.deletesRead[d.Name] {
+			unread = append(unread, d)
+		}
+	}
+	if len(unread) > 0 && i.deleted == nil {
+		i.deleted = newRowSet(f)
+	}
+	if err := t.readDeletes(ctx, f, unread, i.deleted); err != nil {
+		return err
+	}
+	i.deletesRead = names
+	return nil
+}
+
+// readKeys writes an entry for each row of a file that is not deleted.
+func (x *Index) readKeys(ctx context.Context, b *bucketIndex, t *Table, def Definition, f *dataFile) error {
+	columns, err := def.newest().Select(def.PrimaryKey)
+	if err != nil {
+		return err
+	}
+	s, err := t.openScan(ctx, def, f, columns, false)
+	if err != nil {
+		return err
+	}
+	deleted := b.files[f.dataID].deleted
+	key, value := binary.BigEndian.AppendUint64(nil, b.prefix), binary.BigEndian.AppendUint64(nil, f.dataID)
+	return s.each(ctx, func(rows scanned) error {
+		batch, keys := x.db.NewBatch(), rowcodec.NewKeys(rows, def.PrimaryKey)
+		defer batch.Close()
+		for row := range rows.NumRows() {
+			if position := rows.position + row; !deleted.has(position) {
+				key, value = keys.Append(key[:8], int(row)), binary.AppendVarint(value[:8], position)
+				_ = batch.Set(key, value, nil) // only an indexed batch can fail
+				b.written++
+			}
+		}
+		return x.db.commit(ctx, batch)
+	})
+}

@@ -1,0 +1,191 @@
+package laketable
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/apache/iceberg-go"
+
+	"github.com/tidemark-io/tidemark/internal/lake/lakefile"
+)
+
+// File is a data or delete file.
+type File struct {
+	// Name is the key below [Storage.Prefix].
+	Name      string    `json:"name"`
+	Partition Partition `json:"partition"`
+	lakefile.Summary
+}
+
+// entry is a file in a manifest.
+type entry struct {
+	File
+	fileName
+	snapshotID, sequence int64 // of the commit that added it
+}
+
+// manifest lists either data files or delete files. It is immutable.
+type manifest struct {
+	name    string
+	file    iceberg.ManifestFile
+	entries []*entry // without the removed ones
+}
+
+func (t *Table) readManifests(ctx context.Context, s snapshot) ([]*manifest, error) {
+	key := t.storage.key(nameOf(s.ManifestList))
+	list, err := t.storage.Store.Get(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	files, err := iceberg.ReadManifestList(bytes.NewReader(list))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", key, err)
+	}
+	known := map[string]*manifest{}
+	for _, m := range t.manifests {
+		known[m.name] = m
+	}
+	manifests := make([]*manifest, len(files))
+	for i, file := range files {
+		if manifests[i] = known[nameOf(file.FilePath())]; manifests[i] != nil {
+			continue
+		}
+		if manifests[i], err = readManifest(ctx, t.storage, file); err != nil {
+			return nil, err
+		}
+	}
+	return manifests, nil
+}
+
+func readManifest(ctx context.Context, storage Storage, file iceberg.ManifestFile) (*manifest, error) {
+	m := &manifest{name: nameOf(file.FilePath()), file: file}
+	data, err := storage.Store.Get(ctx, storage.key(m.name))
+	if err != nil {
+		return nil, err
+	}
+	stored, err := iceberg.ReadManifest(file, bytes.NewReader(data), true)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", storage.key(m.name), err)
+	}
+	for _, s := range stored {
+		e := &entry{File: fileOf(s.DataFile()), snapshotID: s.SnapshotID(), sequence: s.SequenceNum()}
+		if e.fileName, err = parseFileName(e.Name); err != nil {
+			return nil, err
+		}
+		m.entries = append(m.entries, e)
+	}
+	return m, nil
+}
+
+func fileOf(d iceberg.DataFile) File {
+	f := File{Name: nameOf(d.FilePath()), Partition: partitionOf(d.Partition())}
+	f.Summary = lakefile.Summary{Rows: d.Count(), Bytes: d.FileSizeBytes(), Splits: d.SplitOffsets(), Columns: map[int]lakefile.Metrics{}}
+	sizes, nans, lower, upper := d.ColumnSizes(), d.NaNValueCounts(), d.LowerBoundValues(), d.UpperBoundValues()
+	for id, nulls := range d.NullValueCounts() {
+		m := lakefile.Metrics{Bytes: sizes[id], Nulls: nulls, NaNs: -1, Lower: lower[id], Upper: upper[id]}
+		if count, known := nans[id]; known {
+			m.NaNs = count
+		}
+		f.Columns[id] = m
+	}
+	return f
+}
+
+func (l layout) dataFile(storage Storage, e *entry) (iceberg.DataFile, error) {
+	partition, err := e.Partition.values(l.partitions)
+	if err != nil {
+		return nil, err
+	}
+	content := iceberg.EntryContentData
+	if e.isDeletes {
+		content = iceberg.EntryContentPosDeletes
+	}
+	b, err := iceberg.NewDataFileBuilder(l.spec, content, storage.url(e.Name), iceberg.ParquetFile, partition, nil, nil, e.Rows, e.Bytes)
+	if err != nil {
+		return nil, err
+	}
+	sizes, values, nulls, nans := map[int]int64{}, map[int]int64{}, map[int]int64{}, map[int]int64{}
+	lower, upper := map[int][]byte{}, map[int][]byte{}
+	for id, m := range e.Columns {
+		if m.Nulls < 0 {
+			continue
+		}
+		sizes[id], values[id], nulls[id] = m.Bytes, e.Rows, m.Nulls
+		if m.NaNs >= 0 {
+			nans[id] = m.NaNs
+		}
+		if m.Lower != nil && m.Upper != nil {
+			lower[id], upper[id] = m.Lower, m.Upper
+		}
+	}
+	b.ColumnSizes(sizes).ValueCounts(values).NullValueCounts(nulls).NaNValueCounts(nans)
+	return b.LowerBoundValues(lower).UpperBoundValues(upper).SplitOffsets(e.Splits).Build(), nil
+}
+
+// writeManifest writes entries of one kind. Those that the commit removes are marked as deleted.
+func (c *commit) writeManifest(ctx context.Context, entries []*entry) (*manifest, error) {
+	m := &manifest{name: metadataName(c.next.version, manifestSuffix)}
+	content := iceberg.ManifestContentData
+	if entries[0].isDeletes {
+		content = iceberg.ManifestContentDeletes
+	}
+	var data bytes.Buffer
+	w, err := iceberg.NewManifestWriter(2, &data, c.layout.spec, c.layout.schema, c.snapshotID, iceberg.WithManifestWriterContent(content))
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		file, err := c.layout.dataFile(c.next.storage, e)
+		if err != nil {
+			return nil, err
+		}
+		write := w.Existing
+		switch {
+		case c.removed[e.Name] != nil:
+			write = w.Delete
+		case e.snapshotID == c.snapshotID:
+			write = w.Add
+		}
+		if err := write(iceberg.NewManifestEntry(iceberg.EntryStatusEXISTING, &e.snapshotID, &e.sequence, &e.sequence, file)); err != nil {
+			return nil, err
+		}
+		if c.removed[e.Name] == nil {
+			m.entries = append(m.entries, e)
+		}
+	}
+	if err := w.Close(); err != nil {
+		return nil, err
+	}
+	if m.file, err = w.ToManifestFile(c.next.storage.url(m.name), int64(data.Len())); err != nil {
+		return nil, err
+	}
+	return m, c.put(ctx, m.name, data.Bytes())
+}
+
+// writeList writes the manifest list of the new snapshot and returns its name.
+func (c *commit) writeList(ctx context.Context, parent *int64) (string, error) {
+	files := make([]iceberg.ManifestFile, len(c.next.manifests))
+	for i, m := range c.next.manifests {
+		files[i] = m.file
+	}
+	var data bytes.Buffer
+	if err := iceberg.WriteManifestList(2, &data, c.snapshotID, parent, &c.next.version, 0, files); err != nil {
+		return "", err
+	}
+	// The library assigns the sequence numbers of new manifests only in what it writes.
+	files, err := iceberg.ReadManifestList(bytes.NewReader(data.Bytes()))
+	if err != nil {
+		return "", err
+	}
+	for i, m := range c.next.manifests {
+		c.next.manifests[i] = &manifest{name: m.name, file: files[i], entries: m.entries}
+	}
+	name := metadataName(c.next.version, listSuffix)
+	return name, c.put(ctx, name, data.Bytes())
+}
+
+func compareEntries(a, b *entry) int {
+	return cmp.Or(a.bucket.compare(b.bucket), cmp.Compare(a.Name, b.Name))
+}

@@ -1,0 +1,81 @@
+package laketable
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"path"
+	"regexp"
+	"strconv"
+)
+
+// The names of a table's files, below its prefix:
+//
+//	metadata/VERSION-RANDOM.metadata.json
+//	metadata/VERSION-RANDOM.list.avro
+//	metadata/VERSION-RANDOM.manifest.avro
+//	data/VERSION-PARTITION-BUCKET-OFFSET-TIME-ID.parquet
+//	data/VERSION-PARTITION-BUCKET-ID-RANDOM.deletes.parquet
+//
+// VERSION is the one that the file was written for. A log table's data file has consecutive offsets from OFFSET on, the
+// first committed at TIME; both are 0 in a primary-key table. A delete file has the ID of its data file.
+const (
+	metadataSuffix = ".metadata.json"
+	listSuffix     = ".list.avro"
+	manifestSuffix = ".manifest.avro"
+)
+
+// fileName is what the name of a data or delete file says.
+type fileName struct {
+	bucket       Bucket
+	isDeletes    bool
+	dataID       uint64
+	offset, time int64
+}
+
+var (
+	metadataPattern = regexp.MustCompile(`^metadata/(\d+)-[0-9a-f]{16}\.(?:metadata\.json|list\.avro|manifest\.avro)$`)
+	dataPattern     = regexp.MustCompile(`^data/(\d+)-(\d+)-(\d+)-(?:(\d+)-(\d+)-([0-9a-f]{16})|([0-9a-f]{16})-[0-9a-f]{16}\.deletes)\.parquet$`)
+)
+
+func metadataName(version int64, suffix string) string {
+	return fmt.Sprintf("metadata/%08d-%016x%s", version, rand.Uint64(), suffix)
+}
+
+func (n fileName) format(version int64) string {
+	prefix := fmt.Sprintf("data/%08d-%d-%d", version, n.bucket.Partition, n.bucket.Number)
+	if n.isDeletes {
+		return fmt.Sprintf("%s-%016x-%016x.deletes.parquet", prefix, n.dataID, rand.Uint64())
+	}
+	return fmt.Sprintf("%s-%d-%d-%016x.parquet", prefix, n.offset, max(n.time, 0), n.dataID)
+}
+
+func parseFileName(name string) (fileName, error) {
+	parts := dataPattern.FindStringSubmatch(name)
+	if parts == nil {
+		return fileName{}, fmt.Errorf("the Iceberg table lists %.200q, which Tidemark did not write", name)
+	}
+	number := func(text string) int64 {
+		n, _ := strconv.ParseInt(text, 10, 64)
+		return n
+	}
+	id, err := strconv.ParseUint(cmp.Or(parts[6], parts[7]), 16, 64)
+	bucket := Bucket{number(parts[2]), int32(number(parts[3]))}
+	return fileName{bucket: bucket, isDeletes: parts[7] != "", dataID: id, offset: number(parts[4]), time: number(parts[5])}, err
+}
+
+// writtenFor returns the version in a name, and whether the name is one that this package gives.
+func writtenFor(name string) (version int64, ours bool) {
+	parts := metadataPattern.FindStringSubmatch(name)
+	if parts == nil {
+		parts = dataPattern.FindStringSubmatch(name)
+	}
+	if parts == nil {
+		return 0, false
+	}
+	version, err := strconv.ParseInt(parts[1], 10, 64)
+	return version, err == nil
+}
+
+// nameOf returns the name of the file with a URL, wherever the table was when that was recorded.
+func nameOf(url string) string { return path.Base(path.Dir(url)) + "/" + path.Base(url) }

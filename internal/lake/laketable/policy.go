@@ -1,0 +1,37 @@
+package laketable
+
+import (
+	"cmp"
+	"context"
+	"time"
+)
+
+const defaultFileBytes = 128 << 20
+
+// Policy sets how a table is maintained. A field that is zero has its default.
+type Policy struct {
+	// SnapshotRetention is how long a snapshot is kept after the next one was committed. The default is an hour.
+	SnapshotRetention time.Duration
+	// MaxSnapshots is the most that are kept, however young. The default is 100.
+	MaxSnapshots int
+	// Grace is how long a file stays after it was found to be unreferenced. The default is 10 minutes.
+	Grace time.Duration
+	// TargetFileBytes is the size that compaction aims at. The default is 128 MiB. One call of [Table.Maintain] rewrites
+	// about twice as much.
+	TargetFileBytes int64
+	// BeforeDelete, if set, is called by [Sweeper.Sweep] between listing and deleting. An error prevents the deletion.
+	BeforeDelete func(context.Context) error
+	// Now is the clock.
+	Now func() time.Time
+}
+
+func (p Policy) withDefaults() Policy {
+	p.SnapshotRetention = cmp.Or(p.SnapshotRetention, time.Hour)
+	p.MaxSnapshots = cmp.Or(p.MaxSnapshots, 100)
+	p.Grace = cmp.Or(p.Grace, 10*time.Minute)
+	p.TargetFileBytes = cmp.Or(p.TargetFileBytes, defaultFileBytes)
+	if p.Now == nil {
+		p.Now = time.Now
+	}
+	return p
+}

@@ -1,0 +1,186 @@
+package laketable
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"slices"
+	"sort"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/lake/lakefile"
+	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
+)
+
+// ReadOptions selects what a [Reader] returns.
+type ReadOptions struct {
+	// From and To are a range of offsets. To is clamped to [Table.Offset].
+	From, To int64
+	// Columns is some columns of any version of the schema, or none.
+	Columns arrowcast.Version
+	// Times asks for the commit times.
+	Times bool
+}
+
+// Rows is the offsets [Offset, Next) of a bucket.
+type Rows struct {
+	// RecordBatch is nil if the range was skipped.
+	arrow.RecordBatch
+	Offset, Next int64
+	// Times has each row's commit time in ms since 1970, if that was asked for.
+	Times []int64
+}
+
+// Counters says what a [Reader] has done. Files and RowGroups include the skipped ones.
+type Counters struct {
+	Files, FilesSkipped, RowGroups, RowGroupsSkipped, RowsSkipped, BytesRead int64
+}
+
+// Reader reads a bucket of a log table in the order of its offsets. It holds one row group, and is not safe for
+// concurrent use.
+type Reader struct {
+	table    *Table
+	def      Definition
+	options  ReadOptions // From is the next offset
+	start    int64
+	files    []*dataFile // from the current one on
+	scan     *scan       // of files[0], or nil
+	newest   *laketypes.Mapping
+	counters Counters
+}
+
+// Read returns a reader. It does no I/O.
+func (t *Table) Read(def Definition, b Bucket, o ReadOptions) *Reader {
+	o.To = min(o.To, t.Offset(b))
+	if o.Columns.Schema == nil {
+		o.Columns = def.newest().At(nil)
+	}
+	return &Reader{table: t, def: def, options: o, start: t.Start(b), files: t.files[b]}
+}
+
+// Next returns the rows that follow, or io.EOF. An offset below [Table.Start] is an [ErrTrimmed]. After another error
+// Next may be called again.
+func (r *Reader) Next(ctx context.Context) (Rows, error) {
+	from, to := r.options.From, r.options.To
+	if from >= to {
+		return Rows{}, io.EOF
+	}
+	if from < r.start {
+		return Rows{}, fmt.Errorf("%w: %d is below %d", ErrTrimmed, from, r.start)
+	}
+	for len(r.files) > 0 && r.files[0].end() <= from {
+		r.files, r.scan = r.files[1:], nil
+	}
+	switch {
+	case len(r.files) == 0:
+		return r.skipTo(to), nil
+	case r.files[0].offset > from: // rows were trimmed before they reached the lake
+		return r.skipTo(r.files[0].offset), nil
+	}
+	rows, err := r.readFile(ctx, r.files[0])
+	if r.scan != nil {
+		r.counters.BytesRead += r.scan.file.TakeBytesRead()
+	}
+	if err != nil {
+		r.scan = nil
+	}
+	return rows, err
+}
+
+func (r *Reader) readFile(ctx context.Context, f *dataFile) (_ Rows, err error) {
+	if r.scan == nil {
+		if err := r.prepareFilter(); err != nil {
+			return Rows{}, err
+		}
+		r.counters.Files++
+		if !r.mayMatch(f, f.Rows, func(id int32) (lakefile.Metrics, bool) { m, ok := f.Columns[int(id)]; return m, ok }) {
+			r.counters.FilesSkipped++
+			return r.skipTo(f.end()), nil
+		}
+		if r.scan, err = r.table.openScan(ctx, r.def, f, r.options.Columns, r.options.Times); err != nil {
+			return Rows{}, err
+		}
+	}
+	s, position := r.scan, r.options.From-f.offset
+	s.seek(position)
+	if rows := s.atGroup(); rows > 0 {
+		r.counters.RowGroups++
+		if !r.mayMatch(f, rows, func(id int32) (lakefile.Metrics, bool) { return s.file.Metrics(s.nextGroup, id) }) {
+			r.counters.RowGroupsSkipped++
+			s.skipGroup()
+			return r.skipTo(f.offset + s.position), nil
+		}
+	}
+	var part scanned
+	for part.RecordBatch == nil || s.position <= position {
+		if part, err = s.next(ctx); err != nil {
+			return Rows{}, err
+		}
+	}
+	part = part.slice(position, r.options.To-f.offset)
+	rows := Rows{RecordBatch: part.RecordBatch, Offset: r.options.From, Next: r.options.From + part.NumRows(), Times: part.times}
+	r.options.From = rows.Next
+	return rows, nil
+}
+
+func (r *Reader) skipTo(offset int64) Rows {
+	rows := Rows{Offset: r.options.From, Next: min(offset, r.options.To)}
+	r.counters.RowsSkipped += rows.Next - rows.Offset
+	r.options.From = rows.Next
+	return rows
+}
+
+// Counters returns what the reader has done since the last call.
+func (r *Reader) Counters() Counters {
+	counters := r.counters
+	r.counters = Counters{}
+	return counters
+}
+
+// Close releases the row group.
+func (r *Reader) Close() { r.scan = nil }
+
+// OffsetForTime returns the first offset of a log table's bucket that was committed at or after a time in ms since 1970,
+// if the table has one. It reads the commit times of at most one row group.
+func (t *Table) OffsetForTime(ctx context.Context, def Definition, b Bucket, ms int64) (offset int64, found bool, err error) {
+	files := t.files[b]
+	later := sort.Search(len(files), func(i int) bool { return files[i].time >= ms })
+	if later > 0 {
+		f := files[later-1]
+		position, err := t.positionForTime(ctx, def, f, ms)
+		if err != nil || position < f.Rows {
+			return f.offset + max(position, f.dead), err == nil, err
+		}
+	}
+	if later == len(files) {
+		return t.Offset(b), false, nil
+	}
+	return files[later].offset + files[later].dead, true, nil
+}
+
+func (t *Table) positionForTime(ctx context.Context, def Definition, f *dataFile, ms int64) (int64, error) {
+	s, err := t.openScan(ctx, def, f, def.newest().At(nil), true)
+	if err != nil {
+		return 0, err
+	}
+	for s.atGroup() > 0 {
+		m, _ := s.file.Metrics(s.nextGroup, laketypes.FieldID(timeField))
+		if len(m.Upper) != 8 || int64(binary.LittleEndian.Uint64(m.Upper)) >= ms {
+			break
+		}
+		s.skipGroup()
+	}
+	for s.position < f.Rows {
+		part, err := s.next(ctx)
+		if err != nil {
+			return 0, err
+		}
+		if at, _ := slices.BinarySearch(part.times, ms); at < len(part.times) {
+			return part.position + int64(at), nil
+		}
+	}
+	return f.Rows, nil
+}

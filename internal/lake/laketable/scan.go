@@ -1,0 +1,151 @@
+package laketable
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/lake/lakefile"
+	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
+)
+
+// scan reads some columns of a data file in order, deleted rows included.
+type scan struct {
+	key     string
+	file    *lakefile.Reader
+	mapping *laketypes.Mapping // of the wanted columns that the file has
+	columns arrowcast.Version
+	times   bool
+
+	position  int64 // of the next row
+	nextGroup int
+	group     *lakefile.Group // nil between row groups
+	groupEnd  int64
+}
+
+// scanned is consecutive rows of a file.
+type scanned struct {
+	arrow.RecordBatch
+	position int64
+	times    []int64
+}
+
+func (t *Table) openScan(ctx context.Context, def Definition, f *dataFile, columns arrowcast.Version, times bool) (*scan, error) {
+	s := &scan{key: t.storage.key(f.Name), columns: columns, times: times}
+	var err error
+	if s.file, err = lakefile.Open(ctx, t.storage.Store, s.key, f.Bytes); err != nil {
+		return nil, err
+	}
+	rows := int64(0)
+	for g := range s.file.Groups() {
+		rows += s.file.GroupRows(g)
+	}
+	if rows != f.Rows {
+		return nil, fmt.Errorf("%s has %d rows, but its manifest says %d", s.key, rows, f.Rows)
+	}
+	stored, err := def.version(s.file.SchemaID)
+	if err != nil {
+		return nil, err
+	}
+	s.mapping, err = laketypes.New(stored.At(stored.Shared(columns)))
+	return s, err
+}
+
+// atGroup returns the number of rows of the row group that starts at the position, or 0 if none does.
+func (s *scan) atGroup() int64 {
+	if s.group != nil || s.nextGroup == s.file.Groups() {
+		return 0
+	}
+	return s.file.GroupRows(s.nextGroup)
+}
+
+func (s *scan) skipGroup() {
+	s.position += s.atGroup()
+	s.nextGroup++
+}
+
+// seek skips the row groups that end at or before a position.
+func (s *scan) seek(position int64) {
+	for s.atGroup() > 0 && s.position+s.atGroup() <= position {
+		s.skipGroup()
+	}
+}
+
+// next returns further rows of one row group, or io.EOF.
+func (s *scan) next(ctx context.Context) (scanned, error) {
+	if s.group == nil {
+		if err := s.fetchGroup(ctx); err != nil {
+			return scanned{}, err
+		}
+	}
+	stored, count, err := s.group.Next()
+	if err != nil {
+		return scanned{}, err
+	}
+	result := scanned{position: s.position}
+	if s.times {
+		times, ok := stored[len(stored)-1].(*array.Int64)
+		if !ok {
+			return scanned{}, fmt.Errorf("%s: the commit times are not numbers", s.key)
+		}
+		result.times, stored = times.Int64Values(), stored[:len(stored)-1]
+	}
+	rows, err := s.mapping.Decode(stored, count)
+	if err == nil {
+		result.RecordBatch, err = laketypes.Convert(rows, s.mapping.Version(), s.columns)
+	}
+	if err != nil {
+		return scanned{}, fmt.Errorf("%s: %w", s.key, err)
+	}
+	s.position += count
+	if s.position == s.groupEnd {
+		s.group = nil
+	}
+	return result, nil
+}
+
+func (s *scan) fetchGroup(ctx context.Context) (err error) {
+	rows := s.atGroup()
+	if rows == 0 {
+		return io.EOF
+	}
+	ids := s.mapping.Sources()
+	if s.times {
+		ids = append(ids, laketypes.FieldID(timeField))
+	}
+	if s.group, err = s.file.Read(ctx, s.nextGroup, ids); err != nil {
+		return err
+	}
+	s.nextGroup++
+	s.groupEnd = s.position + rows
+	return nil
+}
+
+// each passes the remaining rows to use.
+func (s *scan) each(ctx context.Context, use func(scanned) error) error {
+	for {
+		rows, err := s.next(ctx)
+		if err == io.EOF {
+			return nil
+		}
+		if err == nil {
+			err = use(rows)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// slice returns the rows at the positions [from, to) of the file, which overlap these.
+func (s scanned) slice(from, to int64) scanned {
+	first, end := max(from-s.position, 0), min(to-s.position, s.NumRows())
+	if s.times != nil {
+		s.times = s.times[first:end]
+	}
+	return scanned{s.NewSlice(first, end), s.position + first, s.times}
+}

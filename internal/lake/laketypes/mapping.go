@@ -1,0 +1,201 @@
+// Package laketypes maps a table's Arrow types to those of Iceberg's format 2, and converts rows both ways without loss.
+//
+// A column is converted in two steps. Package arrowcast casts it to a type that holds the same values, such as int8 to
+// int32 or a large list to a list. A rule then rewrites what no cast reaches, such as a duration or a union.
+//
+// Iceberg cannot hold nanoseconds. A column that has them is stored twice: rounded down for engines, and exactly under
+// field ids that the Iceberg schema does not name.
+package laketypes
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/iceberg-go"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+)
+
+// ErrUnsupported is returned for a schema, schema change or value that Iceberg cannot represent.
+var ErrUnsupported = errors.New("not supported in an Iceberg table")
+
+func unsupported(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrUnsupported, fmt.Sprintf(format, args...))
+}
+
+// HiddenPrefix starts the names of the Parquet columns that engines do not see.
+const HiddenPrefix = "_tidemark_"
+
+// Field ids beyond a table's own. They are stored, so they must not change.
+const (
+	maxFieldID = 1 << 26
+	// derivedIDs is the first id of the fields that a rule adds, four for each field of the table.
+	derivedIDs = 1 << 28
+	// HiddenIDs is added to each id of a column's exact copy. It is itself free for one more hidden column.
+	HiddenIDs = 1 << 30
+)
+
+// Mapping converts the rows of one version of a schema. It is immutable.
+type Mapping struct {
+	version arrowcast.Version
+	cast    arrowcast.Version // without the columns of type null
+	visible []*node           // one for each column of cast
+	exact   []*node           // likewise; the visible node unless that one rounds
+
+	toCast, fromCast *arrowcast.Converter
+}
+
+// New returns the mapping of a version, or of some of its columns. It fails with [ErrUnsupported].
+func New(version arrowcast.Version) (*Mapping, error) {
+	m := &Mapping{version: version, cast: arrowcast.Version{ID: version.ID, Nested: map[int32][]int32{}}}
+	var fields []arrow.Field
+	for i, f := range version.Schema.Fields() {
+		if strings.HasPrefix(f.Name, HiddenPrefix) {
+			return nil, unsupported("column %q: names that start with %s are reserved", f.Name, HiddenPrefix)
+		}
+		if f.Type.ID() == arrow.NULL {
+			continue
+		}
+		b := builder{ids: version.Nested, castIDs: m.cast.Nested}
+		visible, err := b.build(f, version.Fields[i], f.Name)
+		if err != nil {
+			return nil, err
+		}
+		exact := visible
+		if visible.rounds() {
+			b.exact = true
+			exact, _ = b.build(f, version.Fields[i], f.Name) // it has just been accepted
+			exact.stored.Name = fmt.Sprintf("%sexact_%d", HiddenPrefix, visible.id)
+		}
+		m.visible, m.exact = append(m.visible, visible), append(m.exact, exact)
+		fields, m.cast.Fields = append(fields, visible.cast), append(m.cast.Fields, visible.id)
+	}
+	m.cast.Schema = arrow.NewSchema(fields, nil)
+	m.toCast, m.fromCast = arrowcast.ByID(version, m.cast), arrowcast.ByID(m.cast, version)
+	return m, nil
+}
+
+// Version returns the version whose rows are converted.
+func (m *Mapping) Version() arrowcast.Version { return m.version }
+
+// Stored returns the columns of a Parquet file with their field ids: those of [Mapping.Iceberg], then the exact copies.
+func (m *Mapping) Stored() []arrow.Field {
+	var visible, copies []arrow.Field
+	for i, n := range m.visible {
+		visible = append(visible, n.stored)
+		if m.exact[i] != n {
+			copies = append(copies, m.exact[i].stored)
+		}
+	}
+	return append(visible, copies...)
+}
+
+// Iceberg returns the columns that engines see.
+func (m *Mapping) Iceberg() []iceberg.NestedField {
+	fields := make([]iceberg.NestedField, len(m.visible))
+	for i, n := range m.visible {
+		fields[i] = icebergField(n.stored)
+		fields[i].Doc = strings.Join(n.notes(), "; ")
+	}
+	return fields
+}
+
+// Notes describes each column whose values engines see in another form.
+func (m *Mapping) Notes() (notes []string) {
+	for _, n := range m.visible {
+		for _, note := range n.notes() {
+			notes = append(notes, fmt.Sprintf("column %q: %s", n.cast.Name, note))
+		}
+	}
+	return notes
+}
+
+// Encode returns the columns of [Mapping.Stored]. A value that Iceberg cannot hold is an [ErrUnsupported].
+func (m *Mapping) Encode(rows arrow.RecordBatch) ([]arrow.Array, error) {
+	cast, err := convert(m.toCast, rows)
+	if errors.Is(err, arrowcast.ErrMismatch) {
+		return nil, unsupported("%v", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var visible, copies []arrow.Array
+	for i, n := range m.visible {
+		column, err := compact(cast, i)
+		if err != nil {
+			return nil, err
+		}
+		data, err := n.encode(column)
+		if err != nil {
+			return nil, unsupported("column %q: %v", n.cast.Name, err)
+		}
+		visible = append(visible, array.MakeFromData(data))
+		if m.exact[i] != n {
+			data, _ = m.exact[i].encode(column) // it refuses no more than the visible node
+			copies = append(copies, array.MakeFromData(data))
+		}
+	}
+	return append(visible, copies...), nil
+}
+
+// compact returns a column in which no null list has elements, which Arrow allows and the Parquet writer does not.
+func compact(rows arrow.RecordBatch, at int) (arrow.Array, error) {
+	column := rows.Column(at)
+	if !arrow.IsNested(column.DataType().ID()) {
+		return column, nil
+	}
+	all := make([]int32, column.Len())
+	for i := range all {
+		all[i] = int32(i)
+	}
+	schema := arrow.NewSchema([]arrow.Field{rows.Schema().Field(at)}, nil)
+	taken, err := arrowcast.Take(array.NewRecordBatch(schema, []arrow.Array{column}, rows.NumRows()), all)
+	if err != nil {
+		return nil, err
+	}
+	return taken.Column(0), nil
+}
+
+// Sources returns the field ids of the stored columns that [Mapping.Decode] takes.
+func (m *Mapping) Sources() []int32 {
+	ids := make([]int32, len(m.exact))
+	for i, n := range m.exact {
+		ids[i] = FieldID(n.stored)
+	}
+	return ids
+}
+
+// Decode returns the original rows, given the columns of [Mapping.Sources] as read from Parquet.
+func (m *Mapping) Decode(columns []arrow.Array, rows int64) (arrow.RecordBatch, error) {
+	cast := make([]arrow.Array, len(columns))
+	for i, n := range m.exact {
+		data, err := n.decode(columns[i])
+		if err != nil {
+			return nil, fmt.Errorf("column %q: %w", n.cast.Name, err)
+		}
+		cast[i] = array.MakeFromData(data)
+	}
+	return convert(m.fromCast, array.NewRecordBatch(m.cast.Schema, cast, rows))
+}
+
+// Convert converts rows of any size from one version to another by field ids.
+func Convert(rows arrow.RecordBatch, from, to arrowcast.Version) (arrow.RecordBatch, error) {
+	return convert(arrowcast.ByID(from, to), rows)
+}
+
+func convert(c *arrowcast.Converter, rows arrow.RecordBatch) (arrow.RecordBatch, error) {
+	var parts []arrow.RecordBatch
+	err := c.Each(rows, func(part arrow.RecordBatch) error {
+		part.Retain()
+		parts = append(parts, part)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return arrowbatch.Concatenate(c.Schema(), parts), nil
+}
