@@ -145,7 +145,7 @@ func (s *Schema) computeFingerprint() Fingerprint {
 // Source returns the text for people to read. Protobuf that was given as a descriptor is printed.
 func (s *Schema) Source() (string, error) {
 	if s.Format == Protobuf && isBase64(s.Text) {
-		return printProtobuf(s.Protobuf)
+		return s.printProtobuf()
 	}
 	return s.Text, nil
 }

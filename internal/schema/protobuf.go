@@ -11,7 +11,6 @@ import (
 	"github.com/bufbuild/protocompile"
 	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/reporter"
-	"github.com/jhump/protoreflect/v2/protoprint"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -23,17 +22,11 @@ import (
 const protobufRoot = "default"
 
 func (s *Schema) parseProtobuf(dependencies []dependency) error {
-	var files protoFiles
-	for _, d := range dependencies {
-		if _, err := files.FindFileByPath(d.name); err == nil {
-			continue // a built-in import of an earlier one
-		}
-		if err := files.add(d.name, protodesc.ToFileDescriptorProto(d.Protobuf)); err != nil {
-			return fmt.Errorf("reference %q: %w", d.name, err)
-		}
+	files, err := newProtoFiles(dependencies)
+	if err != nil {
+		return err
 	}
 	var file *descriptorpb.FileDescriptorProto
-	var err error
 	if isBase64(s.Text) {
 		file, err = decodeDescriptor(s.Text)
 	} else {
@@ -46,7 +39,10 @@ func (s *Schema) parseProtobuf(dependencies []dependency) error {
 	if err != nil {
 		return err
 	}
-	s.normal, err = normalizeProtobuf(s.Protobuf)
+	if err := files.RegisterFile(s.Protobuf); err != nil {
+		return err
+	}
+	s.normal, err = normalizeProtobuf(s.Protobuf, &files.Files)
 	return err
 }
 
@@ -62,11 +58,25 @@ func decodeDescriptor(text string) (*descriptorpb.FileDescriptorProto, error) {
 	if err != nil {
 		return nil, fmt.Errorf("it is neither Protobuf source nor a descriptor in base64: %w", err)
 	}
+	file.SourceCodeInfo = nil
 	return file, nil
 }
 
 // protoFiles are the files that a schema can import.
 type protoFiles struct{ protoregistry.Files }
+
+func newProtoFiles(dependencies []dependency) (*protoFiles, error) {
+	files := &protoFiles{}
+	for _, d := range dependencies {
+		if _, err := files.FindFileByPath(d.name); err == nil {
+			continue // a built-in import of an earlier one
+		}
+		if err := files.add(d.name, protodesc.ToFileDescriptorProto(d.Protobuf)); err != nil {
+			return nil, fmt.Errorf("reference %q: %w", d.name, err)
+		}
+	}
+	return files, nil
+}
 
 // find returns a file that was added, or a built-in one.
 func (f *protoFiles) find(name string) (protoreflect.FileDescriptor, error) {
@@ -99,7 +109,6 @@ func (f *protoFiles) link(name string, file *descriptorpb.FileDescriptorProto) (
 		}
 	}
 	file.Name = &name
-	file.SourceCodeInfo = nil
 	return protodesc.NewFile(file, f)
 }
 
@@ -183,50 +192,4 @@ func acceptMapEntries(messages []*descriptorpb.DescriptorProto) (found bool) {
 		}
 	}
 	return found
-}
-
-// normalizeProtobuf returns a descriptor in base64, without what depends on the compiler. Messages keep their order, because
-// records name their type by its position.
-func normalizeProtobuf(descriptor protoreflect.FileDescriptor) (string, error) {
-	file := protodesc.ToFileDescriptorProto(descriptor)
-	dropDefaultJSONNames(file.Extension)
-	normalizeMessages(file.MessageType)
-	// Custom options are extensions after compiling, and unknown fields after decoding. A round trip makes them all unknown.
-	deterministic := proto.MarshalOptions{Deterministic: true}
-	data, err := deterministic.Marshal(file)
-	if err != nil {
-		return "", err
-	}
-	if err := (proto.UnmarshalOptions{Resolver: &protoregistry.Types{}}).Unmarshal(data, file); err != nil {
-		return "", err
-	}
-	data, err = deterministic.Marshal(file)
-	return base64.StdEncoding.EncodeToString(data), err
-}
-
-func normalizeMessages(messages []*descriptorpb.DescriptorProto) {
-	for _, m := range messages {
-		dropDefaultJSONNames(m.Field)
-		dropDefaultJSONNames(m.Extension)
-		normalizeMessages(m.NestedType)
-	}
-}
-
-func dropDefaultJSONNames(fields []*descriptorpb.FieldDescriptorProto) {
-	for _, field := range fields {
-		words := strings.Split(field.GetName(), "_")
-		for i, word := range words {
-			if i > 0 && word != "" {
-				words[i] = strings.ToUpper(word[:1]) + word[1:]
-			}
-		}
-		if field.GetJsonName() == strings.Join(words, "") {
-			field.JsonName = nil
-		}
-	}
-}
-
-func printProtobuf(file protoreflect.FileDescriptor) (string, error) {
-	printer := protoprint.Printer{Compact: true}
-	return printer.PrintProtoToString(file)
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/recordcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/rowcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/schemacmd"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/cli/tablecmd"
 	"github.com/tidemark-io/tidemark/internal/cli/topiccmd"
@@ -134,7 +135,7 @@ func commandGroups() []commandGroup {
 	return []commandGroup{
 		{"A server:", []*cobra.Command{newServe(), newDemo(), newConfig(), doctorcmd.New()}},
 		{"Topics, records and groups of a running server:", []*cobra.Command{
-			topiccmd.New(), recordcmd.NewProduce(), recordcmd.NewConsume(), groupcmd.New(), txncmd.New(), clustercmd.New(), benchcmd.New(),
+			topiccmd.New(), recordcmd.NewProduce(), recordcmd.NewConsume(), schemacmd.New(), groupcmd.New(), txncmd.New(), clustercmd.New(), benchcmd.New(),
 		}},
 		{"Tables of a running server:", []*cobra.Command{
 			tablecmd.New(), rowcmd.NewWrite(), rowcmd.NewRead(), rowcmd.NewGet(), rowcmd.NewDelete(),

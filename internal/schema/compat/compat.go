@@ -2,12 +2,9 @@
 package compat
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/twmb/avro"
 
 	"github.com/tidemark-io/tidemark/internal/schema"
 )
@@ -74,15 +71,4 @@ func reads(reader, writer *schema.Schema) []string {
 		problems = readsJSON(reader.JSON, writer.JSON)
 	}
 	return problems[:min(len(problems), maxProblems)]
-}
-
-func readsAvro(reader, writer *avro.Schema) []string {
-	err := avro.CheckCompatibility(writer, reader)
-	if err == nil {
-		return nil
-	}
-	if e, ok := errors.AsType[*avro.CompatibilityError](err); ok {
-		return []string{fmt.Sprintf("%s: %s (reader %s, writer %s)", e.Path, e.Detail, e.ReaderType, e.WriterType)}
-	}
-	return []string{err.Error()}
 }

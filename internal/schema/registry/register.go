@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math"
@@ -52,12 +53,16 @@ func (r *Registry) parse(s *State, d schema.Definition, deleted bool) (*schema.S
 	return schema.Parse(d, s.resolver(deleted))
 }
 
-// match returns the newest version of a subject that has the schema. One without metadata and rules matches any.
+// match returns the newest version of a subject that has the schema. Metadata and rules are compared only if wanted has them.
 func (s *State) match(subject string, wanted *schema.Schema, deleted bool) (Entry, bool) {
-	digest, bare := digestOf(wanted), wanted.Metadata == nil && wanted.RuleSet == nil
+	agrees := func(wanted, stored []byte) bool { return wanted == nil || bytes.Equal(wanted, stored) }
 	for _, e := range slices.Backward(s.entries(subject, deleted)) {
 		record := s.schemas[e.ID]
-		if record.Digest == digest || bare && record.Fingerprint == uuid.UUID(wanted.Fingerprint()) {
+		if record.Fingerprint != uuid.UUID(wanted.Fingerprint()) {
+			continue
+		}
+		stored, err := record.definition()
+		if err == nil && agrees(wanted.Metadata, stored.Metadata) && agrees(wanted.RuleSet, stored.RuleSet) {
 			return e, true
 		}
 	}
