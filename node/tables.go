@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/grpcauth"
 	"github.com/tidemark-io/tidemark/internal/table/flightserver"
+	"github.com/tidemark-io/tidemark/internal/table/logstats"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
@@ -40,7 +41,9 @@ type TableConfig struct {
 // Shares of the memory limit, which is taken as unlimitedMemory if there is none.
 const (
 	kvShare, decodeShare = 8, 16
-	unlimitedMemory      = 4 << 30
+	// The statistics by which filters skip rows get a share of the memory too.
+	statisticsShare, statisticsDiskBytes = 128, 1 << 30
+	unlimitedMemory                      = 4 << 30
 )
 
 func (c Config) checkFlight() error {
@@ -131,9 +134,13 @@ func (n *Node) openTableService() {
 	if c.Store == "" {
 		options.CheckSpace = n.partitions.CheckSpace
 	}
+	options.Statistics = logstats.Options{MemoryBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / statisticsShare, DiskBytes: statisticsDiskBytes, Log: n.log}
+	if datadir.OnHost(c.FS, c.DataDir) {
+		options.Statistics.Dir = filepath.Join(c.DataDir, datadir.StatisticsDir)
+	}
 	n.tableService = tableservice.New(options)
 	n.undo("the table service", func(context.Context) error {
-		n.tableService.Stop()
+		n.tableService.Close()
 		return peers.Close()
 	})
 }

@@ -21,7 +21,7 @@ const (
 )
 
 // grid is a page of rows as text, which keeps every digit in JavaScript. In a log, From, Start and End are offsets; among
-// current rows, From counts the rows skipped.
+// current rows and those of a filter, From counts the rows skipped.
 type grid struct {
 	Columns []arrowtext.Column `json:"columns"`
 	Rows    [][]*string        `json:"rows"`
@@ -53,7 +53,7 @@ func (g *grid) add(rows arrow.RecordBatch) {
 }
 
 func (r *request) selection() protocol.Selection {
-	return protocol.Selection{Columns: r.query["column"], Changes: r.query.Get("changes") == "true"}
+	return protocol.Selection{Columns: r.query["column"], Changes: r.query.Get("changes") == "true", Filter: r.query.Get("filter")}
 }
 
 func (r *request) getRows() (any, error) {
@@ -64,10 +64,13 @@ func (r *request) getRows() (any, error) {
 	}
 	g, selection := &grid{Rows: [][]*string{}, From: max(from, 0), skip: max(from, 0)}, r.selection()
 	if key := r.query["key"]; key != nil {
+		if selection.Filter != "" {
+			return nil, invalid("a lookup by key takes no filter")
+		}
 		return g, r.lookup(t, key, g)
 	}
 	var only *protocol.Bucket
-	if isLog := selection.Changes || len(t.Options.PrimaryKey) == 0; isLog && len(t.Buckets) > 0 {
+	if isLog := selection.Changes || len(t.Options.PrimaryKey) == 0; isLog && selection.Filter == "" && len(t.Buckets) > 0 {
 		index, err := r.number("bucket", 0, int64(len(t.Buckets)-1))
 		if err != nil {
 			return nil, err

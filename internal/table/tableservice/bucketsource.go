@@ -111,12 +111,18 @@ func (b *bucketSource) WaitPast(ctx context.Context, offset int64, timeout time.
 }
 
 func (b *bucketSource) Read(ctx context.Context, r ReadRequest) (ReadResult, error) {
-	result := ReadResult{Next: r.From}
-	err := b.use(ctx, func(open *tablethost.Bucket) error {
-		to := r.From + min(r.To-r.From, r.MaxRows)
-		read, err := open.Log.Read(ctx, tablet.ReadRequest{From: r.From, To: to, MaxBytes: r.MaxBytes})
-		result = ReadResult{Stored: read.Batches, Next: min(to, read.Next)}
+	if r.Filter != nil && b.statistics != nil {
+		return b.readMatching(ctx, r)
+	}
+	to := r.From + min(r.To-r.From, r.MaxRows)
+	read, err := b.readLog(ctx, r.From, to, r.MaxBytes)
+	return ReadResult{Stored: read.Batches, Next: min(to, read.Next)}, err
+}
+
+func (b *bucketSource) readLog(ctx context.Context, from, to int64, maxBytes int) (read tablet.ReadResult, err error) {
+	err = b.use(ctx, func(open *tablethost.Bucket) (err error) {
+		read, err = open.Log.Read(ctx, tablet.ReadRequest{From: from, To: to, MaxBytes: maxBytes})
 		return err
 	})
-	return result, err
+	return read, err
 }

@@ -3,12 +3,14 @@ package tableservice
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/table/logstats"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -102,6 +104,21 @@ func TestBusyTailWithoutMatchesTellsItsPosition(t *testing.T) {
 		require.ErrorIs(t, <-ended, context.Canceled)
 		require.Equal(t, `[1,0]`, out.String())
 		require.Greater(t, out.last, int64(10))
+	})
+}
+
+func TestFilterSkipsRangesOfTheLog(t *testing.T) {
+	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
+		w := r.tableWriter()
+		for day := range 5 {
+			r.write(w, strings.Repeat(fmt.Sprintf(`[%d, 1] `, day), logstats.ZoneRows-1)+fmt.Sprintf(`[%d, 2]`, day))
+		}
+		r.write(w, `[3, 2]`)
+		time.Sleep(time.Second)
+		counted := r.counted("day = 3")
+		require.Equal(t, []int64{logstats.ZoneRows + 1, 4 * logstats.ZoneRows}, []int64{counted.Rows, counted.RowsSkipped})
+		require.Equal(t, `[1,2] [3,2] [3,2]`, r.where("day in (1, 3) and n = 2"))
+		require.Equal(t, protocol.Counted{Rows: 5*logstats.ZoneRows + 1, ScanCounters: protocol.ScanCounters{Buckets: 1}}, r.counted(""))
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/table/logstats"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
@@ -44,6 +45,8 @@ type Options struct {
 	// LookupBytes bounds the results of the large lookups in tables. Those in single buckets get as much again.
 	LookupBytes int64
 	Now         func() time.Time
+	// Statistics let filters skip ranges of logs. Without MemoryBytes there are none.
+	Statistics logstats.Options
 	// Log gets a line for each action that can lose data. It may be nil.
 	Log *slog.Logger
 }
@@ -56,6 +59,7 @@ type Service struct {
 	// A lookup in a table holds memory while other nodes look in their buckets. With one workspace, two nodes could deadlock.
 	tableLookups, bucketLookups *kvtablet.Workspace
 	followers                   followers
+	statistics                  *logstats.Cache // may be nil
 }
 
 // New returns the table service of a node.
@@ -66,7 +70,18 @@ func New(o Options) *Service {
 		bucketLookups: kvtablet.NewWorkspace(o.LookupBytes, smallLookupBytes),
 	}
 	s.life, s.stop = context.WithCancel(context.Background())
+	if o.Statistics.MemoryBytes > 0 {
+		s.statistics = logstats.New(statisticsLogs{s}, o.Statistics)
+	}
 	return s
+}
+
+// Close stops the service and saves its statistics. Call it once, after the last call and before the tablets close.
+func (s *Service) Close() {
+	s.Stop()
+	if s.statistics != nil {
+		s.statistics.Close()
+	}
 }
 
 // Stop ends tails and waits for a leader with [ErrShutdown]. Other calls go on. It may be repeated.

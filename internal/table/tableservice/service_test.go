@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/logstats"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -39,8 +41,9 @@ func run(t *testing.T, options protocol.Options, test func(*testing.T, *rig)) {
 		n := hosttest.Start(t, meta.NewestLevel)
 		r := &rig{node: n, t: t, ctx: t.Context(), Service: New(Options{
 			NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
-			Address: func(int32) string { return "" },
+			Address: func(int32) string { return "" }, Statistics: logstats.Options{MemoryBytes: 1 << 20, Log: slog.New(slog.DiscardHandler)},
 		})}
+		t.Cleanup(r.Close)
 		_, err := n.Catalog.Create(r.ctx, "t", dayAndN, options)
 		require.NoError(t, err)
 		test(t, r)

@@ -207,7 +207,11 @@ func (s *sink) append(ctx context.Context, info protocol.PutBatch, codec arrowba
 	s.overlapped = pending.Batches[0].Overlap != nil
 	return func() (protocol.Appended, error) {
 		first, last := pending.Batches[0], pending.Batches[len(pending.Batches)-1]
-		return protocol.Appended{FirstOffset: first.First, LastOffset: last.Last, Duplicated: first.Duplicate, Overlap: first.Overlap.Text()}, pending.Wait(ctx)
+		err := pending.Wait(ctx)
+		if err == nil && s.statistics != nil {
+			s.statistics.Written(bucketID(s.bucket), first.First, last.Last+1)
+		}
+		return protocol.Appended{FirstOffset: first.First, LastOffset: last.Last, Duplicated: first.Duplicate, Overlap: first.Overlap.Text()}, err
 	}, nil
 }
 

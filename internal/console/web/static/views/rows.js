@@ -28,8 +28,14 @@ function columnChoice(view, columns) {
 /** Fields left empty at the end make a lookup by prefix. @param {View} view @param {string[]} key */
 function lookupForm(view, key) {
   const inputs = key.map((_, i) => h("input", { type: "search", value: view.params.getAll("key")[i] ?? "" }));
-  const submit = () => go(view.with({ from: null, key: inputs.slice(0, inputs.findLastIndex((input) => input.value) + 1).map((input) => input.value) }));
+  const submit = () => go(view.with({ from: null, filter: null, key: inputs.slice(0, inputs.findLastIndex((input) => input.value) + 1).map((input) => input.value) }));
   return form("row fields", submit, key.map((name, i) => field(name, inputs[i])), h("button", {}, "Look up"));
+}
+
+/** A filter covers all buckets, and the downloads too. @param {View} view */
+function filterForm(view) {
+  const filter = h("input", { type: "search", spellcheck: false, placeholder: "price > 10 and city in ('Oslo', 'Rome')", value: view.param("filter") });
+  return form("row fields", () => go(view.with({ from: null, key: null, filter: filter.value.trim() || null })), field("Where", filter, "grow"), h("button", {}, "Filter"));
 }
 
 /** @param {View} view @param {API.Bucket[]} buckets */
@@ -54,7 +60,7 @@ function grid(view, { columns, rows, from, start, end, more }, isLog, changes, b
   }
   if (isLog) cells.unshift({ title: "Offset", cell: (i) => h("span", "soft", from + i) });
   const empty = isLog && buckets > 1 && start === end ? "This bucket has no rows. Choose another above." : "There are no rows here.";
-  const list = new List("Rows", view.params.has("key") ? "No row has this key." : empty, cells);
+  const list = new List("Rows", view.params.has("key") ? "No row has this key." : view.param("filter") ? "No row matches the filter." : empty, cells);
   /** @param {string} label @param {number} to @param {boolean} enabled */
   const step = (label, to, enabled) => Object.assign(button(label, () => go(view.with({ from: to }))), { disabled: !enabled });
   const range = `Rows ${count(from - start + 1)} to ${count(from - start + rows.length)}${isLog ? ` of ${count(end - start)} in this bucket` : ""}`;
@@ -68,14 +74,16 @@ function grid(view, { columns, rows, from, start, end, more }, isLog, changes, b
 /** The rows or the changelog of a table. @param {View} view @param {API.Table} t */
 export async function rowsTab(view, t) {
   const changes = view.param("tab") === "changelog", key = changes ? undefined : t.options.primary_key;
-  const selection = { name: t.name, column: view.params.getAll("column"), changes: changes ? "true" : null };
+  const filter = view.param("filter") || null;
+  const selection = { name: t.name, column: view.params.getAll("column"), changes: changes ? "true" : null, filter };
   const download = (/** @type {string} */ format) =>
     h("a", { className: "button", href: apiURL("table/download", { ...selection, format: format.toLowerCase() }), download: "" }, `Download ${format}`);
   const content = await view.load("GET table/rows", { ...selection, key: view.params.getAll("key"), bucket: view.param("bucket"), from: view.param("from") })
-    .then((page) => grid(view, page, !key, changes, t.buckets.length), (error) => [notice("error", message(error))]);
+    .then((page) => grid(view, page, !key && !filter, changes, t.buckets.length), (error) => [notice("error", message(error))]);
   return [
-    h("div", "row fields", key ? lookupForm(view, key) : offsetForm(view, t.buckets), h("span", "grow"),
+    h("div", "row fields", key ? lookupForm(view, key) : !filter && offsetForm(view, t.buckets), h("span", "grow"),
       columnChoice(view, t.schemas.at(-1) ?? []), download("Parquet"), download("CSV")),
+    filterForm(view),
     ...content,
   ];
 }

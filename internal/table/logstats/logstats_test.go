@@ -1,0 +1,176 @@
+package logstats
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+var bucket = meta.BucketID{Table: 7, Partition: meta.NoPartition}
+
+// fakeLogs gives every bucket the same batches.
+type fakeLogs struct {
+	table   *tablecatalog.Table
+	batches []arrowbatch.Batch
+	end     int64
+	start   atomic.Int64 // -1 after a drop
+}
+
+func (l *fakeLogs) Read(_ context.Context, _ meta.BucketID, from, _ int64, _ int) ([]arrowbatch.Batch, error) {
+	for i, b := range l.batches {
+		if b.Header().End() > from {
+			return l.batches[i : i+1], nil
+		}
+	}
+	return nil, nil
+}
+
+func (l *fakeLogs) Start(meta.BucketID) (int64, bool) { return l.start.Load(), l.start.Load() >= 0 }
+
+func (l *fakeLogs) Table(meta.TableID) (*tablecatalog.Table, error) { return l.table, nil }
+
+func (l *fakeLogs) addVersion(columns string, ids ...int32) {
+	l.table.Versions = append(l.table.Versions, arrowcast.Version{ID: int16(len(l.table.Versions)), Schema: arrowtest.Schema(columns), Fields: ids})
+}
+
+func (l *fakeLogs) append(t *testing.T, rows int, row string) {
+	v := l.table.Newest()
+	b, err := arrowbatch.Encode(arrowbatch.Header{SchemaID: v.ID, WriterID: -1, Sequence: -1}, arrowtest.Rows(t, v.Schema, strings.Repeat(row, rows)), nil, arrowbatch.LZ4)
+	require.NoError(t, err)
+	b.Stamp(l.end, 1, 0)
+	l.batches, l.end = append(l.batches, b), l.end+int64(rows)
+}
+
+// threeZones has n = first, first+1 and first+2, in batches that do not end with the zones, and 4 more rows.
+func threeZones(t *testing.T, first int) *fakeLogs {
+	l := &fakeLogs{table: &tablecatalog.Table{}}
+	l.addVersion("n int32, s string", 0, 1)
+	for n := first; n < first+3; n++ {
+		l.append(t, ZoneRows-100, fmt.Sprintf(`[%d, "secret%[1]d"]`, n))
+		l.append(t, 100, fmt.Sprintf(`[%d, null]`, n))
+	}
+	l.append(t, 4, `[0, ""]`)
+	return l
+}
+
+func open(l *fakeLogs, dir string) *Cache {
+	return New(l, Options{Dir: dir, MemoryBytes: 2000, DiskBytes: 3 * 4096, Log: slog.New(slog.DiscardHandler)})
+}
+
+// needed returns the zones of the whole log that a filter has to read.
+func needed(t *testing.T, c *Cache, l *fakeLogs, text string) (zones string) {
+	synctest.Wait()
+	newest := l.table.Newest()
+	predicate, err := filter.Compile(text, newest.Schema, time.Now())
+	require.NoError(t, err)
+	for from := int64(0); from < l.end; {
+		n, err := c.Narrow(t.Context(), Query{Bucket: bucket, From: from, To: l.end, Filter: predicate, Columns: newest})
+		require.NoError(t, err)
+		for offset := n.From; offset < n.To; offset += ZoneRows {
+			zones += fmt.Sprint(offset / ZoneRows)
+		}
+		from = n.To
+	}
+	return zones
+}
+
+func TestStatisticsOutliveARestartButNotARestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, dir := threeZones(t, 10), t.TempDir()
+		c := open(l, dir)
+		require.Equal(t, "0123", needed(t, c, l, "n = 11"))
+		c.Written(bucket, 0, l.end)
+		c.Close()
+
+		c = open(l, dir)
+		require.Equal(t, "13", needed(t, c, l, "n = 11"))
+		require.Equal(t, "023", needed(t, c, l, "n = 10 or s > 'secret11'"))
+		c.Close()
+
+		other := threeZones(t, 11)
+		c = open(other, dir)
+		defer c.Close()
+		require.Equal(t, "0123", needed(t, c, other, "n = 11"))
+		c.Summarize(bucket, 0, other.end)
+		require.Equal(t, "03", needed(t, c, other, "n = 11"))
+	})
+}
+
+func TestDamagedFileCountsAsMissing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, dir := threeZones(t, 10), t.TempDir()
+		c := open(l, dir)
+		c.Written(bucket, 0, l.end)
+		c.Close()
+		require.NoError(t, os.Truncate(c.path(pageOf(bucket, 0)), fileHeaderSize+5))
+		c = open(l, dir)
+		defer c.Close()
+		require.Equal(t, "0123", needed(t, c, l, "n = 11"))
+	})
+}
+
+func TestStatisticsFollowSchemaChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := threeZones(t, 10)
+		c := open(l, "")
+		defer c.Close()
+		c.Written(bucket, 0, l.end)
+		synctest.Wait()
+		l.addVersion("renamed int64, n string", 0, 2)
+		require.Equal(t, "23", needed(t, c, l, "renamed > 11"))
+		require.Equal(t, "3", needed(t, c, l, "n is not null"))
+		require.Equal(t, "0123", needed(t, c, l, "n is null"))
+	})
+}
+
+func TestValuesOfDeletedRowsLeaveTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, dir := threeZones(t, 10), t.TempDir()
+		c := open(l, dir)
+		defer c.Close()
+		c.Written(bucket, 0, l.end)
+		synctest.Wait()
+		l.start.Store(1)
+		time.Sleep(sweepInterval + time.Second)
+		saved, err := os.ReadFile(c.path(pageOf(bucket, 0)))
+		require.NoError(t, err)
+		require.NotContains(t, string(saved), "secret10")
+		require.Equal(t, "023", needed(t, c, l, "n = 12"))
+
+		l.start.Store(-1)
+		time.Sleep(sweepInterval)
+		require.NoFileExists(t, c.path(pageOf(bucket, 0)))
+	})
+}
+
+func TestMemoryAndDiskAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, dir := threeZones(t, 10), t.TempDir()
+		c := open(l, dir)
+		for n := range int32(20) {
+			c.Written(meta.BucketID{Table: 1, Bucket: n}, 0, l.end)
+		}
+		time.Sleep(sweepInterval + time.Second)
+		c.Close()
+		require.LessOrEqual(t, c.bytes, c.o.MemoryBytes)
+		files, err := filepath.Glob(filepath.Join(dir, "*"))
+		require.NoError(t, err)
+		require.Len(t, files, 3)
+	})
+}
