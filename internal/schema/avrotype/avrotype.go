@@ -32,8 +32,6 @@ type Field struct {
 	Name       string
 	Type       *Type
 	HasDefault bool
-	// Default has the Go types of [avro.SchemaField].
-	Default any
 }
 
 // Resolve returns the type of a schema's values.
@@ -107,7 +105,7 @@ func (r *resolver) resolve(n *avro.SchemaNode, namespace string) *Type {
 	if n.Type == "record" || n.Type == "error" {
 		t.Kind = "record"
 		for i, f := range n.Fields {
-			t.Fields = append(t.Fields, Field{f.Name, r.resolve(&n.Fields[i].Type, namespace), f.HasDefault, f.Default})
+			t.Fields = append(t.Fields, Field{f.Name, r.resolve(&n.Fields[i].Type, namespace), f.HasDefault})
 		}
 	}
 	return t
@@ -157,16 +155,26 @@ func (t *Type) BranchName(i int) string {
 	return short
 }
 
-// TimestampUnit returns the unit of a timestamp, and whether it is local, that is, without a time zone.
-func (t *Type) TimestampUnit() (unit arrow.TimeUnit, local, ok bool) {
+// TemporalType returns the Arrow type that counts as a date, time or timestamp does, and nil for any other type.
+func (t *Type) TemporalType() arrow.FixedWidthDataType {
 	logical, local := strings.CutPrefix(t.Logical, "local-")
-	switch logical {
-	case "timestamp-millis":
-		return arrow.Millisecond, local, true
-	case "timestamp-micros":
-		return arrow.Microsecond, local, true
-	case "timestamp-nanos":
-		return arrow.Nanosecond, local, true
+	zone := "UTC"
+	if local {
+		zone = ""
 	}
-	return 0, false, false
+	switch logical {
+	case "date":
+		return arrow.FixedWidthTypes.Date32
+	case "time-millis":
+		return arrow.FixedWidthTypes.Time32ms
+	case "time-micros":
+		return arrow.FixedWidthTypes.Time64us
+	case "timestamp-millis":
+		return &arrow.TimestampType{Unit: arrow.Millisecond, TimeZone: zone}
+	case "timestamp-micros":
+		return &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: zone}
+	case "timestamp-nanos":
+		return &arrow.TimestampType{Unit: arrow.Nanosecond, TimeZone: zone}
+	}
+	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/avro"
 
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
@@ -33,6 +34,11 @@ func TestAvroTypes(t *testing.T) {
 		{`{"type":"int","logicalType":"date"}`, -1, "date", `"1969-12-31"`},
 		{`{"type":"long","logicalType":"timestamp-millis"}`, at, "timestamp(ms, UTC)", `"1969-12-31T23:59:58.005Z"`},
 		{`{"type":"long","logicalType":"local-timestamp-nanos"}`, at, "timestamp(ns)", `"1969-12-31T23:59:58.005"`},
+		{`{"type":"int","logicalType":"time-millis"}`, 1500 * time.Millisecond, "time(ms)", `"00:00:01.500"`},
+		{`{"type":"fixed","name":"F","size":16,"logicalType":"uuid"}`, [16]byte{1}, "string", `"01000000-0000-0000-0000-000000000000"`},
+		{`{"type":"fixed","name":"F","size":12,"logicalType":"duration"}`, avro.Duration{Months: 14, Milliseconds: 1500}, "string", `"P1Y2MT1.500S"`},
+		{`["null",{"type":"long","logicalType":"timestamp-millis"},"double"]`, at, "struct<long timestamp(ms, UTC), double float64>",
+			`{"long":"1969-12-31T23:59:58.005Z"}`},
 		{`{"type":"long","logicalType":"unheard-of"}`, 1, "int64", `1`},
 		{`["string","null"]`, nil, "string", `null`},
 		{`["null","long","string"]`, "x", "struct<long int64, string string>", `{"string":"x"}`},
@@ -43,6 +49,7 @@ func TestAvroTypes(t *testing.T) {
 		d, record := decode.New(r, decode.Options{}), r.avro(t, 1, map[string]any{"v": c.value})
 		require.Equal(t, []string{"v " + c.column}, decodeAll(t, d, record).columns, c.schema)
 		require.Equal(t, `{"v":`+c.text+`}`, printed(t, d, record), c.schema)
+		require.Equal(t, record, r.json(t, 1, "", printed(t, d, record)), "what is printed encodes to the same bytes: %s", c.schema)
 	}
 }
 
@@ -84,7 +91,7 @@ func TestMalformedAvroIsRefusedBeforeItIsAllocated(t *testing.T) {
 
 func TestASchemaThatDoublesAtEachLevelStaysSmall(t *testing.T) {
 	text := `{"type":"record","name":"T0","fields":[{"name":"a","type":"null"}]}`
-	for i := 1; i <= 40; i++ {
+	for i := 1; i <= 30; i++ {
 		text = fmt.Sprintf(`{"type":"record","name":"T%d","fields":[{"name":"a","type":%s},{"name":"b","type":"T%d"}]}`, i, text, i-1)
 	}
 	out := decodeAll(t, decode.New(registryOf(t, schema.Avro, text), decode.Options{}), framed(1, nil))

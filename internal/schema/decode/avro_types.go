@@ -141,23 +141,19 @@ func (c *avroCompiler) text(t *avrotype.Type) *textReaders[*avroNode] {
 }
 
 func avroScalar(t *avrotype.Type) (avroKind, arrow.DataType) {
-	if unit, local, ok := t.TimestampUnit(); ok {
-		if local {
-			return avroLong, &arrow.TimestampType{Unit: unit}
-		}
-		return avroLong, &arrow.TimestampType{Unit: unit, TimeZone: "UTC"}
-	}
 	switch {
 	case t.Logical == "decimal" && t.Precision <= maxDecimal128Digits:
 		return avroDecimal, &arrow.Decimal128Type{Precision: int32(t.Precision), Scale: int32(t.Scale)}
 	case t.Logical == "decimal" && t.Precision <= maxDecimalDigits:
 		return avroLongDecimal, arrow.BinaryTypes.String
 	case t.Logical == "date":
-		return avroInt, arrow.FixedWidthTypes.Date32
+		return avroInt, t.TemporalType()
 	case t.Logical == "time-millis":
-		return avroTimeMillis, arrow.FixedWidthTypes.Time32ms
+		return avroTimeMillis, t.TemporalType()
 	case t.Logical == "time-micros":
-		return avroTimeMicros, arrow.FixedWidthTypes.Time64us
+		return avroTimeMicros, t.TemporalType()
+	case t.TemporalType() != nil:
+		return avroLong, t.TemporalType()
 	case t.Logical == "uuid" && t.Kind == "fixed":
 		return avroFixedUUID, arrow.BinaryTypes.String
 	case t.Logical == "duration":

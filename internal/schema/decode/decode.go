@@ -237,6 +237,7 @@ type plan struct {
 	root    *column
 	read    func(payload []byte, a *allowance) error // adds one row to root
 	json    *jsonNode                                // if the format is JSON
+	message string                                   // if the format is Protobuf
 	columns *arrow.Schema
 	left    allowance
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/avro"
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
@@ -30,7 +29,8 @@ type registry struct {
 func registryOf(t testing.TB, format schema.Format, texts ...string) *registry {
 	r := &registry{}
 	for _, text := range texts {
-		s := &schema.Schema{Definition: schema.Definition{Format: format, Text: text}, Avro: avro.MustParse(text)}
+		s, err := schema.Parse(schema.Definition{Format: format, Text: text}, nil)
+		require.NoError(t, err)
 		s.ID, s.GUID = int32(len(r.schemas)+1), uuid.UUID{15: byte(len(r.schemas) + 1)}
 		r.schemas = append(r.schemas, s)
 	}
@@ -56,7 +56,9 @@ func (r *registry) Latest(ctx context.Context, _ string) (*schema.Schema, error)
 	return r.ByID(ctx, int32(len(r.schemas)))
 }
 
-func (r *registry) InSubject(context.Context, string, int32) (bool, error) { return true, nil }
+func (r *registry) InSubject(_ context.Context, subject string, _ int32) (bool, error) {
+	return subject == "s", nil
+}
 
 func framed(id int32, payload []byte) decode.Record {
 	return decode.Record{Data: append(binary.BigEndian.AppendUint32([]byte{0}, uint32(id)), payload...)}

@@ -29,10 +29,10 @@ const (
 	jsonString
 	jsonText // a string keeps its quotes
 	jsonBinary
+	jsonFixedBinary
 	jsonList
 	jsonMap
 	jsonStruct
-	jsonUnsupported
 )
 
 var jsonStyle = arrowtext.Style{Decimal: '.', KeepStrings: true}
@@ -48,8 +48,14 @@ type jsonNode struct {
 	index    map[string]int // of a struct's children
 	key      string         // the field's name as JSON
 	parse    arrowtext.FixedParser
-	// truncates says that a timestamp drops digits below its unit, because a schema has chosen the type and no value can change it.
-	truncates bool
+	jsonRules
+}
+
+type jsonRules struct {
+	// declared says that a schema has chosen the types. As no value can change them, timestamps drop digits below a microsecond.
+	declared bool
+	// fixed leaves out the keys that have no column.
+	fixed bool
 }
 
 // parseJSON checks data. The result shares its memory.
@@ -64,9 +70,14 @@ func parseJSON(data []byte) (arrowtext.Value, error) {
 }
 
 func newJSONPlan(root arrow.Field, s *schema.Schema) *plan {
-	node := newJSONNode(root, s != nil)
+	return jsonPlanInto(jsonColumn(root), s, jsonRules{declared: s != nil})
+}
+
+// jsonPlanInto returns a plan that adds to existing columns.
+func jsonPlanInto(root *column, s *schema.Schema, rules jsonRules) *plan {
+	node := newJSONNode(root, rules)
 	var in jsonInput
-	p := newPlan(s, node.column, func(payload []byte, a *allowance) error {
+	p := newPlan(s, root, func(payload []byte, a *allowance) error {
 		if _, err := parseJSON(payload); err != nil {
 			return err
 		}
@@ -80,43 +91,55 @@ func newJSONPlan(root arrow.Field, s *schema.Schema) *plan {
 	return p
 }
 
-func newJSONNode(f arrow.Field, declared bool) *jsonNode {
+// jsonColumn returns a column of the field's type, or of the nearest one that JSON can fill.
+func jsonColumn(f arrow.Field) *column {
 	f.Nullable = true
-	n := &jsonNode{key: string(arrowtext.AppendJSONString(nil, f.Name))}
 	switch t := f.Type.(type) {
 	case *arrow.StructType:
-		n.kind, n.index = jsonStruct, map[string]int{}
 		var columns []*column
-		for i, field := range t.Fields() {
-			n.index[field.Name] = i
-			n.children = append(n.children, newJSONNode(field, declared))
-			columns = append(columns, n.children[i].column)
+		for _, field := range t.Fields() {
+			columns = append(columns, jsonColumn(field))
 		}
-		n.column = structColumn(f.Name, f.Metadata, columns)
-		return n
+		return structColumn(f.Name, f.Metadata, columns)
 	case *arrow.MapType:
-		n.kind, n.children = jsonMap, []*jsonNode{newJSONNode(t.KeyField(), declared), newJSONNode(t.ItemField(), declared)}
-		n.column = mapColumn(f.Name, f.Metadata, n.children[0].column, n.children[1].column)
-		return n
+		return mapColumn(f.Name, f.Metadata, jsonColumn(t.KeyField()), jsonColumn(t.ItemField()))
 	case arrow.ListLikeType:
-		n.kind, n.children = jsonList, []*jsonNode{newJSONNode(t.ElemField(), declared)}
-		n.column = listColumn(f.Name, f.Metadata, n.children[0].column)
-		return n
-	case *arrow.NullType:
-	case *arrow.StringType, *arrow.LargeStringType:
-		n.kind, f.Type = jsonString, arrow.BinaryTypes.String
-		if declared && hasMark(f, MetaJSON) {
+		return listColumn(f.Name, f.Metadata, jsonColumn(t.ElemField()))
+	case *arrow.NullType, *arrow.BinaryType, arrow.FixedWidthDataType:
+	case *arrow.LargeBinaryType:
+		f.Type = arrow.BinaryTypes.Binary
+	default:
+		f.Type = arrow.BinaryTypes.String
+	}
+	return newColumn(f)
+}
+
+func newJSONNode(c *column, rules jsonRules) *jsonNode {
+	n := &jsonNode{column: c, key: string(arrowtext.AppendJSONString(nil, c.field.Name)), jsonRules: rules}
+	children := c.children
+	switch t := c.field.Type.(type) {
+	case *arrow.StructType:
+		n.kind, n.index = jsonStruct, map[string]int{}
+		for i, child := range children {
+			n.index[child.field.Name] = i
+		}
+	case *arrow.MapType:
+		n.kind, children = jsonMap, children[0].children
+	case *arrow.ListType:
+		n.kind = jsonList
+	case *arrow.StringType:
+		n.kind = jsonString
+		if rules.declared && hasMark(c.field, MetaJSON) {
 			n.kind = jsonText
 		}
-	case *arrow.BinaryType, *arrow.LargeBinaryType:
-		n.kind, f.Type = jsonBinary, arrow.BinaryTypes.Binary
+	case *arrow.BinaryType:
+		n.kind = jsonBinary
 	case arrow.FixedWidthDataType:
 		n.kind, n.parse = fixedKind(t), arrowtext.NewFixedParser(t, jsonStyle)
-		n.truncates = declared && t.ID() == arrow.TIMESTAMP
-	default:
-		n.kind, f.Type = jsonUnsupported, arrow.Null
 	}
-	n.column = newColumn(f)
+	for _, child := range children {
+		n.children = append(n.children, newJSONNode(child, rules))
+	}
 	return n
 }
 
@@ -124,6 +147,8 @@ func fixedKind(t arrow.DataType) jsonKind {
 	switch t.ID() {
 	case arrow.BOOL:
 		return jsonBool
+	case arrow.FIXED_SIZE_BINARY:
+		return jsonFixedBinary
 	case arrow.INT64:
 		return jsonInt64
 	case arrow.FLOAT64:
@@ -224,7 +249,7 @@ func (n *jsonNode) readStruct(in *jsonInput) error {
 		} else {
 			key := in.value().Text
 			at, known := n.index[key]
-			if !known && !isEmpty(in.value()) {
+			if !known && !isEmpty(in.value()) && !n.fixed {
 				return inField(strings.Clone(key), errNewKey)
 			}
 			if !known {
@@ -298,7 +323,7 @@ func isEmpty(v arrowtext.Value) bool {
 func (n *jsonNode) add(v arrowtext.Value) error {
 	c := n.column
 	switch {
-	case v.Kind == arrowtext.Null, n.kind == jsonUnknown && isEmpty(v):
+	case v.Kind == arrowtext.Null, n.kind == jsonUnknown && (n.fixed || isEmpty(v)):
 		c.addNull()
 	case n.kind == jsonString, n.kind == jsonText:
 		addBytes(c, v.Text)
@@ -313,8 +338,6 @@ func (n *jsonNode) add(v arrowtext.Value) error {
 		}
 		c.data = data
 		c.endBytes()
-	case n.kind == jsonUnsupported:
-		return errors.New("the column's type cannot be read from JSON")
 	default:
 		return fmt.Errorf("%s is not a valid %s", arrowtext.Quote(v.Text), arrowtext.FormatType(c.field.Type))
 	}
@@ -324,6 +347,11 @@ func (n *jsonNode) add(v arrowtext.Value) error {
 func (n *jsonNode) addFixed(v arrowtext.Value) error {
 	c := n.column
 	switch {
+	case n.kind == jsonFixedBinary:
+		if data, err := base64.StdEncoding.DecodeString(v.Text); err == nil && len(data) == c.width {
+			c.addFixed(data)
+			return nil
+		}
 	case v.Kind != arrowtext.JSON:
 	case n.kind == jsonBool && (v.Text == "true" || v.Text == "false"):
 		c.addBool(v.Text == "true")
@@ -342,7 +370,7 @@ func (n *jsonNode) addFixed(v arrowtext.Value) error {
 	}
 	data, null, err := n.parse(c.data, v)
 	switch {
-	case err != nil && n.truncates:
+	case err != nil && n.declared && arrow.TypeEqual(c.field.Type, arrow.FixedWidthTypes.Timestamp_us):
 		t, parseErr := time.Parse(time.RFC3339Nano, strings.ToUpper(v.Text))
 		if parseErr != nil {
 			return err

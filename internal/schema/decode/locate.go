@@ -12,17 +12,20 @@ import (
 	"github.com/tidemark-io/tidemark/internal/schema"
 )
 
-// A schema id is a zero and 4 bytes in big-endian order, or a one and a GUID. It precedes the data, or is the value of one of these
-// headers. For Protobuf, the indexes of the message within its file follow.
+// The headers that may hold a schema id, which otherwise precedes the data.
 const (
-	keyHeader   = "__key_schema_id"
-	valueHeader = "__value_schema_id"
+	KeyHeader   = "__key_schema_id"
+	ValueHeader = "__value_schema_id"
+)
 
+// A schema id is a zero and 4 bytes in big-endian order, or a one and a GUID. For Protobuf, the indexes of the message within its
+// file follow.
+const (
 	magicID   = 0
 	magicGUID = 1
 )
 
-// reference names a schema by exactly one of its fields.
+// reference names a schema.
 type reference struct {
 	id      int32
 	guid    uuid.UUID
@@ -57,9 +60,11 @@ type lookups struct {
 	known      map[reference]*schema.Schema
 	changeable bool // known has an entry that forget drops
 	recent     *schema.Schema
+	versions   map[reference]bool // whether the id is one of the subject's
 }
 
 func (l *lookups) forget() {
+	clear(l.versions)
 	if l.changeable {
 		l.known, l.changeable = nil, false
 	}
@@ -89,6 +94,26 @@ func (l *lookups) find(ctx context.Context, ref reference) (*schema.Schema, erro
 	return s, nil
 }
 
+func (l *lookups) checkSubject(ctx context.Context, subject string, id int32) error {
+	ref := reference{subject: subject, id: id}
+	member, known := l.versions[ref]
+	if !known {
+		var err error
+		member, err = l.source.InSubject(ctx, subject, id)
+		if err != nil && !errors.Is(err, schema.ErrNotFound) {
+			return fmt.Errorf("%w: %s: %w", ErrRegistry, ref, err)
+		}
+		if l.versions == nil {
+			l.versions = map[reference]bool{}
+		}
+		l.versions[ref] = member
+	}
+	if !member {
+		return fmt.Errorf("schema %d is not a version of the subject", id)
+	}
+	return nil
+}
+
 func (l *lookups) ask(ctx context.Context, ref reference) (*schema.Schema, error) {
 	switch {
 	case l.source == nil:
@@ -104,14 +129,14 @@ func (l *lookups) ask(ctx context.Context, ref reference) (*schema.Schema, error
 // frame is a record without its schema id.
 type frame struct {
 	schema  *schema.Schema // nil if the record names none
-	message []byte         // Protobuf's indexes, as they were encoded; empty for the first message
+	message []byte         // Protobuf's indexes, as they were encoded; empty if the record has none
 	payload []byte
 }
 
 func (d *Decoder) idHeader(r Record) (value []byte) {
-	name := valueHeader
+	name := ValueHeader
 	if d.opts.Key {
-		name = keyHeader
+		name = KeyHeader
 	}
 	for _, h := range r.Headers {
 		if h.Key == name {
@@ -157,6 +182,9 @@ func cutMessageIndexes(data []byte) (indexes, rest []byte, err error) {
 	if start <= 0 || count < 0 || count > maxRecursion {
 		return nil, nil, errors.New("the Protobuf message indexes after the schema id are invalid")
 	}
+	if count == 0 { // short for the first message, and also the encoding of the index 0
+		return data[:start], data[start:], nil
+	}
 	end := start
 	for range count {
 		_, n := binary.Varint(data[end:])
@@ -166,13 +194,6 @@ func cutMessageIndexes(data []byte) (indexes, rest []byte, err error) {
 		end += n
 	}
 	return data[start:end], data[end:], nil
-}
-
-// Schema returns the schema that a record names, or nil if it names none. An error matches [schema.ErrNotFound] or [ErrRegistry],
-// or says that the id is malformed.
-func (d *Decoder) Schema(ctx context.Context, r Record) (*schema.Schema, error) {
-	f, err := d.unframe(ctx, r)
-	return f.schema, err
 }
 
 type planKey struct {

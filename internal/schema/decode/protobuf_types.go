@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tidemark-io/tidemark/internal/schema"
+	"github.com/tidemark-io/tidemark/internal/schema/protomessage"
 )
 
 // newProtobufPlan reads the message at the encoded indexes. With exact, times are strings with all their digits.
@@ -20,12 +21,14 @@ func newProtobufPlan(s *schema.Schema, indexes []byte, name string, exact bool) 
 	}
 	compiler := protoCompiler{texts: map[protoreflect.FullName]*textReaders[*protoNode]{}, exact: exact}
 	node := compiler.message(name, message, 0)
-	return newPlan(s, node.column, func(payload []byte, a *allowance) error { return node.add(protoValue{bytes: payload}, a) }), nil
+	p := newPlan(s, node.column, func(payload []byte, a *allowance) error { return node.add(protoValue{bytes: payload}, a) })
+	p.message = string(message.Name())
+	return p, nil
 }
 
 func messageAt(file protoreflect.FileDescriptor, indexes []byte) (protoreflect.MessageDescriptor, error) {
 	if len(indexes) == 0 {
-		indexes = []byte{0}
+		return protomessage.Main(file)
 	}
 	var message protoreflect.MessageDescriptor
 	for messages := file.Messages(); len(indexes) > 0; messages = message.Messages() {

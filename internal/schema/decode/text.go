@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/schema"
 )
 
 // AppendJSON appends a record as one line of JSON. Bytes are base64, times ISO 8601, and an Avro union of several types is an object
@@ -40,6 +41,17 @@ func (d *Decoder) AppendJSON(ctx context.Context, dst []byte, r Record) ([]byte,
 		return dst, p.explain(err)
 	}
 	return printed, nil
+}
+
+// Text returns the JSON of a record that has a schema, and that schema. For a record that names none it returns nothing at all. An
+// error may match [schema.ErrNotFound] or [ErrRegistry].
+func (d *Decoder) Text(ctx context.Context, r Record) ([]byte, *schema.Schema, error) {
+	f, err := d.unframe(ctx, r)
+	if err != nil || f.schema == nil {
+		return nil, nil, err
+	}
+	text, err := d.AppendJSON(ctx, nil, r)
+	return text, f.schema, err
 }
 
 func hasMark(f arrow.Field, key string) bool { return f.Metadata.FindKey(key) >= 0 }
