@@ -43,6 +43,7 @@ import (
 // came without a transactional id; UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION; INVALID_RECORD for no batch, more than
 // one, or an old format; UNSUPPORTED_COMPRESSION_TYPE; INVALID_REQUIRED_ACKS; INVALID_TOPIC_EXCEPTION for an internal topic;
 // NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR; what the transaction coordinator finds (produce_verify.go);
+// INVALID_RECORD for a record that does not fit its subject (produce_schemas.go);
 // and what the log's checks find: INVALID_RECORD, MESSAGE_TOO_LARGE, CORRUPT_MESSAGE, INVALID_TIMESTAMP,
 // RECORD_LIST_TOO_LARGE, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH; REQUEST_TIMED_OUT.
 func produceAPI() api {
@@ -242,6 +243,9 @@ func (p *appender) appendOne(t *Topic, req *kmsg.ProduceRequestTopicPartition, e
 	var done *partition.Append
 	v, transactional := p.verified[req]
 	if log, err = p.logOf(t, req, cmp.Or(err, v.err)); err == nil {
+		err = p.checkSchemas(t, req.Records)
+	}
+	if err == nil {
 		done, err = log.Append(&p.ctx, req.Records, partition.AppendOptions{
 			Acks: p.req.Acks, ProduceVersion: p.version, Verify: transactional, Guard: v.guard,
 		})

@@ -25,6 +25,9 @@ type Options struct {
 	// Shares serves share groups. If it is nil, their records cannot be fetched.
 	Shares *Shares
 
+	// CheckSchemas checks the batches of topics with schema validation. If it is nil, those topics take no records.
+	CheckSchemas SchemaCheck
+
 	// Policy stores users, ACLs and quotas. If it is nil, there are none.
 	Policy Policy
 

@@ -65,6 +65,7 @@ func (n *Node) startConsole(context.Context) error {
 		Node: n.config.NodeID, View: n.meta.View, DialPeer: n.peers.Dial, FlightProtocol: auth.ProtocolOf(n.config.Tables.Flight.Listen),
 		Kafka: console.NewListener(n.kafka[0].Addr), Tables: n.tableService, TieredBytes: n.tieredBytes,
 	}
+	b.Schemas = n.schemas
 	if !n.clustered {
 		b.Lags = func() map[string]int64 {
 			lags := map[string]int64{}

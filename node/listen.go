@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/topic/schemacheck"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
@@ -66,6 +67,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		GroupConfigs:                n.groups.Settings(),
 		Cluster:                     n.brokerCluster(),
 		Transactions:                n.txns,
+		CheckSchemas:                schemacheck.New(n.schemas),
 		Policy:                      clusterPolicy{n.security.Policy(), n},
 		IsSuperUser:                 n.security.IsSuperUser,
 		EnforcesACLs:                n.security.EnforcesACLs(),

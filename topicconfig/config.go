@@ -132,6 +132,9 @@ type Config struct {
 
 	DirectIO bool // tidemark.direct.io
 
+	KeySchemaValidation   bool // tidemark.key.schema.validation
+	ValueSchemaValidation bool // tidemark.value.schema.validation
+
 	DeliveryMode               DeliveryMode
 	DeliveryClockUncertaintyMs int64
 	DeliveryMaxDelayMs         int64 // -1: no limit

@@ -104,7 +104,7 @@ var table = sortedTable()
 
 func sortedTable() []setting {
 	rows := slices.Concat(retentionSettings(), segmentSettings(), messageSettings(), compactionSettings(),
-		replicationSettings(), remoteSettings(), deliverySettings(), tidemarkSettings())
+		replicationSettings(), remoteSettings(), deliverySettings(), schemaSettings(), tidemarkSettings())
 	slices.SortFunc(rows, func(a, b setting) int { return strings.Compare(a.Name, b.Name) })
 	return rows
 }

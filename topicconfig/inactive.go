@@ -20,7 +20,7 @@ var inactiveRules = []struct {
 		func(c *Config) bool { return !c.Storage.OnDisk() }, "the topic is not stored on local disk",
 	},
 	{
-		"retention.* cleanup.policy compression.* max.*message.bytes message.timestamp.*",
+		"retention.* cleanup.policy compression.* max.*message.bytes message.timestamp.* *.schema.validation",
 		func(c *Config) bool { return c.Storage == StorageChangelog }, "the topic is a read-only view of a table",
 	},
 	{"retention.*", func(c *Config) bool { return !c.CleanupPolicy.Deletes() }, "cleanup.policy does not include delete"},

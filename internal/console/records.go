@@ -27,6 +27,7 @@ func (r *request) searchRecords() (any, error) {
 	if err := query.Check(topic); err != nil {
 		return nil, invalid("%v", err)
 	}
+	query.Schemas = r.node.Schemas
 	r.w.Header().Set("Content-Type", "application/x-ndjson")
 	r.w.Header().Set("X-Accel-Buffering", "no") // for nginx
 	encoder := json.NewEncoder(r.w)
@@ -58,7 +59,7 @@ func (r *request) getRecord() (answer any, _ error) {
 	}
 	found, err := browse.One(r.ctx, r.kafka, topic, int32(partition), offset, func(record *batch.Record) {
 		if part == "" {
-			answer = browse.Show(int32(partition), record, detailBytes)
+			answer = browse.Show(int32(partition), browse.NewDecoder(r.node.Schemas).Decode(r.ctx, record), detailBytes)
 			return
 		}
 		r.attachment(fmt.Sprintf("%s-%d-%d.%s", r.name, partition, offset, part))

@@ -32,6 +32,7 @@ type consumeFlags struct {
 	committed  bool
 	group      string
 	protocol   string
+	schemas    schemaFlags
 }
 
 // NewConsume returns the command `tidemark consume`.
@@ -45,6 +46,9 @@ once everything before that PLACE has been read. The end is where it was when th
 
 With --group it reads as a member of a consumer group and commits what it has printed. --from then applies to partitions
 without a committed offset.
+
+Avro, Protobuf and JSON Schema records are printed as JSON if the registry has their schema. For a server other than the
+default one, name its registry with --registry.
 
 ` + kclient.PlaceHelp + `
 
@@ -73,6 +77,7 @@ without a committed offset.
 	c.Flags().BoolVar(&f.committed, "read-committed", false, "read only records of committed transactions")
 	c.Flags().StringVarP(&f.group, "group", "g", "", "read as a member of this consumer `GROUP`")
 	cli.AddWordFlag(c, &f.protocol, "group-protocol", "", "the protocol of --group", "classic", "consumer", "share")
+	f.schemas.addToConsume(c)
 	output := cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		asJSON, err := output.JSON(c)
@@ -162,6 +167,10 @@ func (f *consumeFlags) run(c *cobra.Command, client *kclient.Flags, topic string
 	if err != nil {
 		return err
 	}
+	out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
+	if r.Print, err = f.schemas.decoding(c, client, asJSON || f.format != "", printer(out, format, asJSON)); err != nil {
+		return err
+	}
 	if f.group != "" {
 		if f.protocol == "consumer" {
 			opts = append(opts, kgo.ServerSideBalancer(), kgo.Balancers(kgo.CooperativeStickyBalancer())) // asks for "uniform"
@@ -172,8 +181,6 @@ func (f *consumeFlags) run(c *cobra.Command, client *kclient.Flags, topic string
 		}
 		defer leave()
 	}
-	out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
-	r.Print = printer(out, format, asJSON)
 	err = r.Run(reading, out)
 	switch canceled := errors.Is(err, context.Canceled); {
 	case canceled && ctx.Err() == nil && reading.Err() != nil:

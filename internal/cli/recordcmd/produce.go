@@ -28,6 +28,7 @@ type produceFlags struct {
 	acks           string
 	compression    string
 	maxBytes       int32
+	schemas        schemaFlags
 }
 
 // NewProduce returns the command `tidemark produce`.
@@ -48,6 +49,7 @@ the input is text: a byte order mark is dropped, and UTF-16 with one is converte
 		Example: `  echo hello | tidemark produce greetings
   printf 'k1:v1\nk2:v2\n' | tidemark produce pairs --key-delimiter :
   tidemark produce logs --compression zstd < app.log
+  echo '{"id": 1}' | tidemark produce orders --subject orders-value
   tidemark produce users --key alice --tombstone
   echo wake up | tidemark produce reminders --deliver-at +10m
   tidemark consume orders -e -o json | tidemark produce copy --input json`,
@@ -74,6 +76,7 @@ the input is text: a byte order mark is dropped, and UTF-16 with one is converte
 	c.Flags().StringVar(&f.deliverAt, "deliver-at", "", "deliver at this `TIME`, such as +10m or 08:00Z; the topic needs delivery.mode=scheduled")
 	kclient.AddProducerFlags(c, &f.acks, &f.compression)
 	cli.SizeVar(c.Flags(), &f.maxBytes, "max-bytes", kclient.MaxBatchBytes, "the largest batch; a larger record is refused")
+	f.schemas.addToProduce(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		opts, err := kclient.ProducerOptions(c, args[0], f.acks, f.compression, f.maxBytes)
 		if err != nil {
@@ -84,6 +87,9 @@ the input is text: a byte order mark is dropped, and UTF-16 with one is converte
 		}
 		records, err := f.records(c, args[1:])
 		if err != nil {
+			return err
+		}
+		if records, err = f.schemas.encoded(c, client, records); err != nil {
 			return err
 		}
 		sending, stopSending := context.WithCancelCause(c.Context())

@@ -130,7 +130,7 @@ func (s *sender) explain(err error, large bool) error {
 	switch {
 	case errors.Is(err, kerr.InvalidRecord):
 		return errors.New("the server refused its batch; on a compacted topic every record needs a key, " +
-			"and a table's changelog is read-only (INVALID_RECORD)")
+			"a table's changelog is read-only, and a topic with schema validation needs --subject (INVALID_RECORD)")
 	case !errors.Is(err, kerr.MessageTooLarge):
 		return err
 	case large:

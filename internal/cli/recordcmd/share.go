@@ -40,7 +40,10 @@ func (f *consumeFlags) runShared(c *cobra.Command, client *kclient.Flags, topic 
 		return kclient.Explain("topic", topic, err)
 	}
 	out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
-	write := printer(out, format, asJSON)
+	write, err := f.schemas.decoding(c, client, asJSON || f.format != "", printer(out, format, asJSON))
+	if err != nil {
+		return err
+	}
 	member := newShareMember(kc, f.group, topic)
 	defer func() {
 		ctx, cancel := finishing(ctx)

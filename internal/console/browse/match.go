@@ -7,15 +7,13 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
-
-	"github.com/tidemark-io/tidemark/batch"
 )
 
 // matcher finds a text in keys, values and headers, ignoring case. It also finds text that JSON holds as escapes.
 type matcher struct{ lower []byte }
 
-func (m matcher) matches(r *batch.Record) bool {
-	if len(m.lower) == 0 || m.in(r.Key) || m.in(r.Value) {
+func (m matcher) matches(r Decoded) bool {
+	if len(m.lower) == 0 || m.in(r.key.text()) || m.in(r.value.text()) {
 		return true
 	}
 	for _, h := range r.Headers {

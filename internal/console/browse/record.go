@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"encoding/hex"
 	"unicode/utf8"
-
-	"github.com/tidemark-io/tidemark/batch"
 )
 
 // Record is a record for display.
@@ -31,11 +29,16 @@ type Bytes struct {
 	Hex       bool   `json:"hex,omitempty"`
 	Size      int    `json:"size"`
 	Truncated bool   `json:"truncated,omitempty"`
+	// SchemaID and Format are set if Data is the JSON of what a schema has decoded. Size is still that of the stored bytes.
+	SchemaID int32  `json:"schema_id,omitempty"`
+	Format   string `json:"format,omitempty"`
+	// Error says why the bytes do not fit the schema that they name.
+	Error string `json:"error,omitempty"`
 }
 
 // Show copies about limit bytes each of a record's key, value and headers.
-func Show(partition int32, r *batch.Record, limit int) *Record {
-	shown := &Record{partition, r.Offset, r.Timestamp, show(r.Key, limit), show(r.Value, limit), []Header{}, len(r.Headers)}
+func Show(partition int32, r Decoded, limit int) *Record {
+	shown := &Record{partition, r.Offset, r.Timestamp, r.key.show(limit), r.value.show(limit), []Header{}, len(r.Headers)}
 	for i := 0; i < len(r.Headers) && limit > 0; i++ {
 		h := r.Headers[i]
 		shown.Headers = append(shown.Headers, Header{show([]byte(h.Key), limit), show(h.Value, limit)})

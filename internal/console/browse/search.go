@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/schema"
 )
 
 const (
@@ -43,6 +44,8 @@ type Query struct {
 	// Rest continues an earlier search, and Since leaves out what an earlier one covered; see Result.
 	Rest  map[int32]Range `json:"rest"`
 	Since map[int32]int64 `json:"since"`
+	// Schemas, if set, decodes keys and values before they are searched and shown.
+	Schemas schema.Source `json:"-"`
 }
 
 // Check returns why a query does not suit a topic.
@@ -101,6 +104,7 @@ type search struct {
 	Query
 	fetcher fetcher
 	matcher matcher
+	decoder *Decoder
 	cursors map[int32]*cursor
 	result  Result
 }
@@ -114,7 +118,9 @@ func run(ctx context.Context, admin *kadm.Client, broker brokers, topic kadm.Top
 	q.Limit, q.Oldest = cmp.Or(q.Limit, defaultLimit), q.Oldest || q.Offset != nil || q.Time != nil
 	s := &search{Query: q, matcher: matcher{bytes.ToLower([]byte(q.Text))}, cursors: map[int32]*cursor{}}
 	s.result = Result{Rest: map[int32]Range{}, Ends: map[int32]int64{}}
-	s.fetcher = fetcher{broker, topic, q.Uncommitted, s.visit, s.skip}
+	s.decoder = NewDecoder(q.Schemas)
+	visit := func(partition int32, r *batch.Record) { s.visit(ctx, partition, r) }
+	s.fetcher = fetcher{broker, topic, q.Uncommitted, visit, s.skip}
 	active := s.position(ctx, admin, topic)
 	began, reported := time.Now(), time.Time{}
 	spent := func() bool { return s.result.Bytes >= maxBytes || time.Since(began) >= maxScanTime }
@@ -162,6 +168,9 @@ func run(ctx context.Context, admin *kadm.Client, broker brokers, topic kadm.Top
 		if c.unread.From < c.unread.To {
 			s.result.Rest[c.partition] = c.unread
 		}
+	}
+	if err := s.decoder.unavailable; err != nil {
+		s.warn("records were not decoded: %v", err)
 	}
 	return emit(Event{Done: &s.result})
 }
@@ -291,14 +300,18 @@ func (s *search) advance(ctx context.Context, cursors ...*cursor) error {
 	return nil
 }
 
-func (s *search) visit(partition int32, r *batch.Record) {
+func (s *search) visit(ctx context.Context, partition int32, r *batch.Record) {
 	c, size := s.cursors[partition], len(r.Key)+len(r.Value)
 	if s.Oldest || c.bytes == 0 {
 		c.frontier = r.Timestamp
 	}
 	c.bytes += size + 16
 	s.result.Records, s.result.Bytes = s.result.Records+1, s.result.Bytes+int64(size)
-	if s.Time != nil && r.Timestamp < *s.Time || !s.matcher.matches(r) {
+	if s.Time != nil && r.Timestamp < *s.Time {
+		return
+	}
+	decoded := s.decoder.Decode(ctx, r)
+	if !s.matcher.matches(decoded) {
 		return
 	}
 	if len(c.matches) >= s.Limit {
@@ -307,5 +320,5 @@ func (s *search) visit(partition int32, r *batch.Record) {
 		}
 		c.matches = c.matches[1:]
 	}
-	c.matches = append(c.matches, Show(partition, r, previewBytes))
+	c.matches = append(c.matches, Show(partition, decoded, previewBytes))
 }

@@ -20,7 +20,7 @@ declare namespace API {
     partition: number; leader: number; replicas: number[]; in_sync: number[]; start: number; end: number; bytes: number; tiered_bytes: number;
   }
   interface Setting { name: string; value: string; source: "topic" | "server" | "default"; destructive: boolean }
-  type Bytes = { data: string; hex?: boolean; size: number; truncated?: boolean } | null;
+  type Bytes = { data: string; hex?: boolean; size: number; truncated?: boolean; schema_id?: number; format?: string; error?: string } | null;
   interface KafkaRecord {
     partition: number; offset: number; timestamp: number; key: Bytes; value: Bytes; headers: { key: Bytes; value: Bytes }[]; header_count: number;
   }

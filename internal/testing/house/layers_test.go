@@ -35,7 +35,7 @@ var layers = []struct{ name, packages string }{
 		internal/table/flightserver internal/table/storecatalog internal/table/streamhost internal/table/tablecatalog internal/table/tablethost
 		internal/table/logstats internal/table/tableservice
 		internal/topic/cleaner internal/topic/hosting internal/topic/objecttopic internal/topic/topicadmin
-		internal/topic/topictable internal/topic/topicview`},
+		internal/topic/schemacheck internal/topic/topictable internal/topic/topicview`},
 	{"protocols and access", `
 		admin broker tableclient
 		internal/cluster/clusterstatus

@@ -16,6 +16,9 @@ func (a *Admin) createTopic(t broker.CreateTopic) error {
 	if err := creatable(a.meta.View(), t.Name); err != nil {
 		return err
 	}
+	if err := checkLevel(a.meta.View(), t.Overrides); err != nil {
+		return err
+	}
 	config, err := a.catalog.Resolve(t.Name, t.Overrides)
 	if err != nil {
 		return err

@@ -13,6 +13,9 @@ func (a *Admin) setTopicConfigs(c broker.SetTopicConfigs) error {
 	if !ok {
 		return broker.ErrUnknownTopicID
 	}
+	if err := checkLevel(a.meta.View(), c.Overrides); err != nil {
+		return err
+	}
 	if err := a.awaitUntiered(t, c.Overrides); err != nil {
 		return err
 	}
@@ -26,6 +29,17 @@ func (a *Admin) setTopicConfigs(c broker.SetTopicConfigs) error {
 		_, err := a.meta.Do(a.env.Life, meta.SetTopicConfigs{ID: c.Topic, ExpectedVersion: c.Version, Configs: c.Overrides})
 		return rejected(err)
 	})
+}
+
+// checkLevel refuses settings that a node of the cluster may not know.
+func checkLevel(view *meta.State, overrides map[string]string) error {
+	for _, name := range []string{topicconfig.KeySchemaValidationName, topicconfig.ValueSchemaValidationName} {
+		if value, set := overrides[name]; set && view.Level() < meta.LevelRecovery {
+			reason := "every node of the cluster must run release 0.3.0 or later"
+			return &topicconfig.InvalidError{Violations: []error{&topicconfig.ValueError{Name: name, Value: value, Reason: reason}}}
+		}
+	}
+	return nil
 }
 
 func (a *Admin) warnInactive(topic string, config topicconfig.Config) {

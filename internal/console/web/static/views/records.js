@@ -132,8 +132,10 @@ export async function record(view) {
   /** @param {string} title @param {API.Bytes} bytes @param {Node} absent */
   const part = (title, bytes, absent) => h("section", { className: "card stack", ariaLabel: title },
     h("div", "row", h("h2", "grow", title), bytes ? [
-      h("span", "soft", size(bytes.size)), h("a", { href: apiURL("topic/record", { ...where, download: title.toLowerCase() }), download: "" }, "Download"),
+      h("span", "soft", (bytes.schema_id ? `${bytes.format}, schema ${bytes.schema_id}, ` : "") + size(bytes.size)),
+      h("a", { href: apiURL("topic/record", { ...where, download: title.toLowerCase() }), download: "" }, "Download"),
     ] : absent),
+    bytes?.error ? notice("warning", `Not decoded: ${bytes.error}`) : null,
     bytes?.truncated && notice("warning", "Only the beginning is shown. The download has all of it."),
     bytes && h("pre", {}, payload(bytes)));
   /** @type {List<API.KafkaRecord["headers"][0]>} */
