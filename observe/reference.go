@@ -70,6 +70,7 @@ func Reference() []Metric {
 	ObjectStore(l, quiet)
 	Tables(l, func() TableState { return TableState{} })
 	TableUsage(l, nil)
+	Lakes(l, nil)
 	Flight(l)
 	Tier(l, quiet)
 	TierUsage(l, nil)

@@ -223,6 +223,14 @@ groups:
           summary: "the TLS certificate of {{ $labels.instance }} expires within 14 days"
           runbook: docs/security.md#certificates
 
+      - alert: TidemarkLakeIsBehind
+        expr: tidemark_lake_lag_seconds - tidemark_lake_freshness_seconds > 900 or tidemark_lake_failing > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the Iceberg copy of {{ $labels.table }} is behind or its rounds fail; 'tidemark table describe' says why"
+          runbook: docs/iceberg.md#monitoring
+
       - alert: TidemarkTieringFails
         expr: rate(tidemark_tier_failures_total[10m]) > 0
         for: 30m

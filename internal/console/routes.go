@@ -40,6 +40,7 @@ var routes = []route{
 	{"GET", "tables", filtered, 0, (*request).listTables},
 	{"GET", "table", on(tableResource, auth.Describe), 0, (*request).getTable},
 	{"GET", "table/buckets", on(tableResource, auth.Describe), 0, (*request).getBuckets},
+	{"GET", "table/lake", on(tableResource, auth.Describe), 0, (*request).getLake},
 	{"GET", "table/rows", on(tableResource, auth.Read), readsData, (*request).getRows},
 	{"GET", "table/download", on(tableResource, auth.Read), readsData | unbounded, (*request).download},
 

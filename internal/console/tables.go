@@ -77,3 +77,10 @@ func (r *request) getBuckets() (any, error) {
 	r.tolerate("buckets", group.Wait())
 	return object{"buckets": buckets}, nil
 }
+
+func (r *request) getLake() (any, error) {
+	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
+	defer cancel()
+	status, err := r.node.Tables.DescribeLake(ctx, protocol.OnLake{Named: protocol.Named{Name: r.name}})
+	return object{"lake": status}, err
+}

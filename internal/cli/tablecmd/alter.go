@@ -43,6 +43,8 @@ when its type changes; to let it take nulls, give its present type without 'not 
 	flags.Int32Var(&change.Buckets, "buckets", 0, "raise the number of buckets to `N`, if the table has no bucket key")
 	addColumns := flags.Bool("add-columns", false, addColumnsDoc+"; --add-columns=false ends that")
 	addStorageFlags(flags, &age, &bytes, &compression)
+	var lake lakeFlags
+	lake.add(flags, "; --lake=false ends that")
 	for flag, value := range map[string]string{"add": "COLUMNS", "widen": "COLUMNS", "drop": "COLUMN,...", "rename": "OLD=NEW"} {
 		cli.NameValue(flags, flag, value)
 	}
@@ -65,6 +67,7 @@ when its type changes; to let it take nulls, give its present type without 'not 
 		if flags.Changed("add-columns") {
 			change.AddColumns = addColumns
 		}
+		lake.alter(flags, &change)
 		if reflect.ValueOf(change).IsZero() {
 			return cli.Usagef(c, "nothing to change; give --add, --drop, --rename, --widen or a setting")
 		}
@@ -82,7 +85,7 @@ when its type changes; to let it take nulls, give its present type without 'not 
 				}
 			}
 		}
-		return c.printTable(table, nil)
+		return c.printTable(table, nil, nil)
 	})
 }
 

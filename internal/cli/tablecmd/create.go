@@ -33,6 +33,7 @@ type Definition struct {
 	options         protocol.Options
 	retention       time.Duration
 	deleteRetention time.Duration
+	lake            lakeFlags
 }
 
 // AddDefinition adds the flags that define a new table.
@@ -52,6 +53,7 @@ func AddDefinition(c *cobra.Command, schemaDoc string) *Definition {
 	flags.Lookup("aggregate").DefValue = ""
 	flags.BoolVar(&o.AddColumns, "add-columns", false, addColumnsDoc)
 	addStorageFlags(flags, &d.retention, &o.RetentionBytes, &o.Compression)
+	d.lake.add(flags, "")
 	for flag, value := range map[string]string{
 		"schema": "COLUMNS", "bucket-key": "COLUMN,...", "partition-by": "COLUMN,...", "primary-key": "COLUMN,...",
 		"merge": "last|first", "aggregate": "COLUMN=sum|min|max",
@@ -90,6 +92,7 @@ func (d *Definition) Options() protocol.Options {
 	o := d.options
 	o.RetentionMs = d.retention.Milliseconds()
 	o.DeleteRetentionMs = d.deleteRetention.Milliseconds()
+	d.lake.define(&o)
 	return o
 }
 

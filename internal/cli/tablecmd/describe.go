@@ -28,10 +28,11 @@ type description struct {
 	Buckets  int                `json:"buckets"` // of all partitions
 	Options  protocol.Options   `json:"options"`
 	*usage
+	Lake *protocol.LakeStatus `json:"lake,omitempty"`
 }
 
 func describe(t *protocol.Table) description {
-	return description{t.Name, len(t.Schemas) - 1, arrowtext.FormatFields(t.Schema().Fields()), arrowtext.Columns(t.Schema()), len(t.Buckets), t.Options, nil}
+	return description{t.Name, len(t.Schemas) - 1, arrowtext.FormatFields(t.Schema().Fields()), arrowtext.Columns(t.Schema()), len(t.Buckets), t.Options, nil, nil}
 }
 
 // setting is an option as its flag takes it; the value is empty if it is not set.
@@ -63,13 +64,13 @@ func settings(o protocol.Options) []setting {
 		aggregates = append(aggregates, column+"="+function)
 	}
 	slices.Sort(aggregates)
-	return []setting{
+	return append([]setting{
 		{"buckets", fmt.Sprint(o.Buckets)}, {"bucket-key", strings.Join(o.BucketKey, ",")}, {"partition-by", strings.Join(o.PartitionBy, ",")},
 		{"primary-key", strings.Join(o.PrimaryKey, ",")}, {"merge", cmp.Or(o.Merge, merge)}, {"version-column", o.VersionColumn},
 		{"versioned-deletes", versionedDeletes}, {"delete-retention", deleteRetention},
 		{"aggregate", strings.Join(aggregates, ",")}, {"retention", age}, {"retention-bytes", size}, {"compression", o.Compression},
 		{"add-columns", addColumns},
-	}
+	}, lakeSettings(o)...)
 }
 
 // PrintSchema prints a line for each column.
@@ -84,10 +85,10 @@ func PrintSchema(w io.Writer, schema *arrow.Schema) error {
 	return out.Flush()
 }
 
-func (c call) printTable(table *protocol.Table, size *usage) error {
+func (c call) printTable(table *protocol.Table, size *usage, lake *protocol.LakeStatus) error {
 	if c.asJSON {
 		d := describe(table)
-		d.usage = size
+		d.usage, d.Lake = size, lake
 		return render.WriteJSON(c.OutOrStdout(), d)
 	}
 	out := render.NewTable(c.OutOrStdout(), "table", fclient.ShortName(table.Name))
@@ -100,6 +101,11 @@ func (c call) printTable(table *protocol.Table, size *usage) error {
 	if size != nil {
 		out.Row("live bytes", render.Size(size.LiveBytes))
 		out.Row("stored bytes", render.Size(size.StoredBytes))
+	}
+	for _, s := range lakeFacts(lake) {
+		if s.value != "" {
+			out.Row(s.flag, s.value)
+		}
 	}
 	out.Row()
 	return cmp.Or(out.Flush(), PrintSchema(c.OutOrStdout(), table.Schema()))
@@ -115,6 +121,6 @@ func newDescribe(server *fclient.Flags) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return c.printTable(table, c.usageOf(ctx, table))
+		return c.printTable(table, c.usageOf(ctx, table), c.lakeOf(ctx, table))
 	})
 }

@@ -25,7 +25,7 @@ func New() *cobra.Command {
 	}
 	server := fclient.AddFlags(c)
 	c.AddCommand(newCreate(server), newList(server))
-	for _, sub := range []*cobra.Command{newDescribe(server), newAlter(server), newDrop(server), newOffsets(server), newTrim(server)} {
+	for _, sub := range []*cobra.Command{newDescribe(server), newAlter(server), newDrop(server), newOffsets(server), newTrim(server), newSync(server)} {
 		sub.ValidArgsFunction = server.CompleteTable
 		c.AddCommand(sub)
 	}

@@ -31,6 +31,11 @@ declare namespace API {
   interface TableOptions {
     bucket_key?: string[]; partition_by?: string[]; primary_key?: string[]; retention_ms?: number; retention_bytes?: number;
     merge?: string; version_column?: string; aggregates?: Record<string, string>;
+    lake?: boolean; lake_freshness_ms?: number; log_retention_ms?: number;
+  }
+  interface Lake {
+    owner: number; metadata_location?: string; committed_ms?: number; lag_rows: number; lag_ms: number; files: number; bytes: number;
+    error?: string; catalog_error?: string;
   }
   interface Column { name: string; type: string; nullable: boolean }
   interface Bucket {
@@ -64,6 +69,7 @@ declare namespace API {
     "GET tables": { tables: TableSummary[] };
     "GET table": Table;
     "GET table/buckets": { buckets: Bucket[] };
+    "GET table/lake": { lake: Lake };
     "GET table/rows": Rows;
     "GET groups": { groups: Group[] };
     "GET group": GroupDetail;

@@ -30,9 +30,10 @@ const (
 	BufferBytes = 256 << 10
 )
 
-// ActionTimeout bounds an action. That of alter_table is long, because it may have to read a whole table.
+// ActionTimeout bounds an action. It is long for those that may have to read a whole table or bucket.
 func ActionTimeout(name string) time.Duration {
-	if name == protocol.ActionAlterTable || name == protocol.ActionCountRows {
+	switch name {
+	case protocol.ActionAlterTable, protocol.ActionCountRows, protocol.ActionSyncTable, protocol.ActionWriteLake:
 		return time.Hour
 	}
 	return CallTimeout

@@ -54,12 +54,16 @@ var actions = map[string]action{
 	protocol.ActionCreateTable:     newAction("Create a table: {name, schema, options}", (*tableservice.Service).CreateTable),
 	protocol.ActionListTables:      newAction("List tables: {database}", (*tableservice.Service).ListTables),
 	protocol.ActionDescribeTable:   newAction("Get a table's options, schemas and buckets: {name}", (*tableservice.Service).DescribeTable),
-	protocol.ActionAlterTable:      newAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, add_columns}", (*tableservice.Service).AlterTable),
+	protocol.ActionAlterTable:      newAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, add_columns, lake, lake_freshness_ms, log_retention_ms}", (*tableservice.Service).AlterTable),
 	protocol.ActionAddColumns:      newAction("Add the columns that a write needs, if the table allows it: {name, schema}", (*tableservice.Service).AddColumns),
 	protocol.ActionDropTable:       newAction("Drop a table: {name}", withoutResult((*tableservice.Service).DropTable)),
 	protocol.ActionCreatePartition: newAction("Create a partition unless it exists: {name, key}", (*tableservice.Service).CreatePartition),
 	protocol.ActionPrepareDrop:     newAction("Send deletes to the tails of a primary-key bucket, as drop_partition does: {bucket}", withoutResult((*tableservice.Service).PrepareDrop)),
 	protocol.ActionDropPartition:   newAction("Drop a partition: {name, key}", withoutResult((*tableservice.Service).DropPartition)),
+
+	protocol.ActionSyncTable:    newAction("Wait until a table's Iceberg copy has all rows so far: {name}", (*tableservice.Service).SyncTable),
+	protocol.ActionDescribeLake: newAction("Get the lag, size and last error of a table's Iceberg copy: {name}", (*tableservice.Service).DescribeLake),
+	protocol.ActionWriteLake:    newAction("Write a bucket's Parquet files for another node: {bucket, task}", (*tableservice.Service).WriteLake),
 }
 
 // Action is an action of another subsystem.

@@ -62,6 +62,10 @@ func (p peer) PrepareDrop(ctx context.Context, b protocol.Bucket) error {
 	return fromStatus(p.conn.Action(ctx, protocol.ActionPrepareDrop, protocol.OnBucket{Bucket: b}, nil))
 }
 
+func (p peer) Action(ctx context.Context, name string, body, result any) error {
+	return fromStatus(p.conn.Action(ctx, name, body, result))
+}
+
 func (p peer) Lookup(ctx context.Context, b protocol.Bucket, keys arrow.RecordBatch, maxBytes int) (arrow.RecordBatch, error) {
 	rows, err := p.conn.Lookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Bucket: &b}, keys, maxBytes)
 	if flightrpc.TooLarge(err) {

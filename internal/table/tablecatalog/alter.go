@@ -25,7 +25,7 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 	if err != nil {
 		return nil, err
 	}
-	options := t.Options
+	options := alterLake(t.Options, a)
 	options.Buckets = cmp.Or(a.Buckets, options.Buckets)
 	options.RetentionMs = *cmp.Or(a.RetentionMs, &options.RetentionMs)
 	options.RetentionBytes = *cmp.Or(a.RetentionBytes, &options.RetentionBytes)
@@ -45,6 +45,9 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 		if err := c.checkUpgraded(); err != nil {
 			return nil, err
 		}
+	}
+	if err := c.checkLake(t, t.proposed(next, options)); err != nil {
+		return nil, err
 	}
 	if finer := next.At(arrowcast.FinerUnits(t.Newest(), next.Version)); len(finer.Fields) > 0 {
 		if err := checkValues(ctx, t, t.Newest().At(t.Newest().Shared(finer)), finer); err != nil {
@@ -91,7 +94,8 @@ func (c *Catalog) storeOptions(ctx context.Context, t *Table, options protocol.O
 type proposal struct {
 	arrowcast.Version
 	message      []byte // nil if the schema does not change
-	needsUpgrade bool   // nodes below metadata level 4 would refuse or misread it
+	fieldIDs     tableschema.FieldIDs
+	needsUpgrade bool // nodes below metadata level 4 would refuse or misread it
 }
 
 func (c *Catalog) addSchema(ctx context.Context, t *Table, next proposal) error {
@@ -137,6 +141,7 @@ func (t *Table) nextSchema(a protocol.Alteration) (next proposal, err error) {
 		}
 	}
 	ids := t.fieldIDs.Next(decoded)
+	next.fieldIDs = ids
 	next.Version = arrowcast.Version{ID: newest.ID + 1, Schema: arrowcast.PlainSchema(schema), Fields: ids.Columns, Nested: ids.Nested}
 	return next, nil
 }

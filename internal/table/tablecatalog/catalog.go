@@ -40,8 +40,9 @@ var namePattern = regexp.MustCompile(`^[A-Za-z0-9_-]{1,120}$`)
 
 // Catalog is safe for concurrent use. Changes are durable and visible on this node when they return.
 type Catalog struct {
-	log     *meta.Log
-	prepare func(context.Context) error
+	log       *meta.Log
+	prepare   func(context.Context) error
+	lakeCheck LakeCheck
 
 	mu     sync.Mutex
 	tables map[meta.TableID]*Table
@@ -165,6 +166,9 @@ func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema,
 		return nil, err
 	}
 	if err := c.checkPeriods(schema, options.PartitionBy); err != nil {
+		return nil, err
+	}
+	if err := c.checkLake(nil, proposedTable(arrow.NewSchema(fields, nil), command.Schema, options)); err != nil {
 		return nil, err
 	}
 	if err := c.prepare(ctx); err != nil {

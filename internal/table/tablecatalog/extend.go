@@ -35,6 +35,9 @@ func (c *Catalog) Extend(ctx context.Context, t *Table, input *arrow.Schema) (*T
 		if _, err := arrowcast.ByName(input, routing.WriteSchema(t.Options, next.Schema, input)); err != nil {
 			return nil, err
 		}
+		if err := c.checkLake(t, t.proposed(next, t.Options)); err != nil {
+			return nil, err
+		}
 		err = c.addSchema(ctx, t, next)
 		if err == nil {
 			return c.ByID(t.ID)

@@ -64,7 +64,8 @@ func resolveOptions(o protocol.Options, schema *arrow.Schema) (protocol.Options,
 	}
 	o.RetentionMs = min(max(o.RetentionMs, 0), math.MaxInt64/int64(time.Millisecond))
 	o.RetentionBytes = max(o.RetentionBytes, 0)
-	err := cmp.Or(checkColumns(schema, "the primary key", rowcodec.IsKeyType, o.PrimaryKey...),
+	o, err := resolveLake(o)
+	err = cmp.Or(err, checkColumns(schema, "the primary key", rowcodec.IsKeyType, o.PrimaryKey...),
 		checkColumns(schema, "the bucket key", rowcodec.IsKeyType, o.BucketKey...),
 		checkPartitioning(schema, o.PartitionBy))
 	switch {

@@ -41,6 +41,12 @@ var access = map[string]func(ctx context.Context, name string) error{
 	protocol.ActionCreatePartition: onTable(auth.Write),
 	protocol.ActionPrepareDrop:     onTable(auth.Delete),
 	protocol.ActionDropPartition:   onTable(auth.Delete),
+
+	protocol.ActionSyncTable:    onTable(auth.Write),
+	protocol.ActionDescribeLake: onTable(auth.Describe),
+	protocol.ActionWriteLake: func(ctx context.Context, _ string) error {
+		return auth.Authorize(ctx, auth.ClusterAction, auth.Cluster())
+	},
 }
 
 // authorize is called before a name is looked up, so that a refusal does not tell whether it exists.

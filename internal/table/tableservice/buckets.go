@@ -74,13 +74,13 @@ func (s *Service) Trim(ctx context.Context, body protocol.Trim) (protocol.Bucket
 	if err != nil {
 		return protocol.BucketState{}, err
 	}
-	log, err := s.openSource(ctx, body.Bucket)
-	if err != nil {
-		return protocol.BucketState{}, err
+	log := &bucketSource{Service: s, id: bucketID(body.Bucket)}
+	if err := log.refresh(ctx); err != nil {
+		return protocol.BucketState{}, s.redirect(body.Bucket, err)
 	}
 	s.audit(ctx, "trim table", t.Name, fmt.Sprintf("bucket %s below offset %d", body.Bucket, body.Offset))
-	err = log.(*bucketSource).use(ctx, func(open *tablethost.Bucket) error { return open.Trim(ctx, body.Offset) })
-	return s.stateWithUsage(body.Bucket, log), err
+	err = log.use(ctx, func(open *tablethost.Bucket) error { return open.Trim(ctx, body.Offset) })
+	return s.stateWithUsage(body.Bucket, s.withHistory(log)), err
 }
 
 // BucketState is [Service.DescribeBucket] for a bucket that any node leads.

@@ -21,6 +21,8 @@ type Peer interface {
 	DescribeBucket(ctx context.Context, b protocol.Bucket) (protocol.BucketState, error)
 	OffsetForTimestamp(ctx context.Context, b protocol.Bucket, ms int64) (int64, error)
 	PrepareDrop(ctx context.Context, b protocol.Bucket) error
+	// Action runs an action of package protocol and decodes its result.
+	Action(ctx context.Context, name string, body, result any) error
 	// Scan returns once the node has accepted the ticket. The scan ends with ctx.
 	Scan(ctx context.Context, ticket protocol.Scan) (PeerScan, error)
 	// Lookup fails with kvtablet.ErrResultTooLarge if the rows exceed maxBytes.

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -145,12 +146,16 @@ var errNeedsLeader = errors.New("only the leader can resolve the time")
 func (s *Service) pinIdle(t *protocol.Scan) bool {
 	summary, epoch, idle := s.o.Tablets.Idle(bucketID(t.Bucket))
 	offsetAt := func(ms int64) (int64, error) {
-		if offset, known := summary.OffsetForTimestamp(ms); known && ms <= s.o.Now().UnixMilli() {
+		extent, err := tablethost.ExtentOf(s.o.Meta.View(), bucketID(t.Bucket))
+		inLog := err == nil && extent.Start == summary.LogStart
+		if offset, known := summary.OffsetForTimestamp(ms); known && inLog && ms <= s.o.Now().UnixMilli() {
 			return offset, nil
 		}
 		return 0, errNeedsLeader
 	}
-	return idle && s.pin(t, offsetAt, func() (protocol.BucketState, error) { return stateOf(summary, epoch), nil }) == nil
+	return idle && s.pin(t, offsetAt, func() (protocol.BucketState, error) {
+		return s.withExtent(bucketID(t.Bucket), stateOf(summary, epoch)), nil
+	}) == nil
 }
 
 // pinAt pins a ticket with the help of a peer, or of this node if that is nil.

@@ -164,7 +164,7 @@ func (s *Service) openBucket(ctx context.Context, b protocol.Bucket) (*tablethos
 func (s *Service) openSource(ctx context.Context, b protocol.Bucket) (Source, error) {
 	if b.Topic == "" {
 		source := &bucketSource{Service: s, id: bucketID(b)}
-		return source, s.redirect(b, source.refresh(ctx))
+		return s.withHistory(source), s.redirect(b, source.refresh(ctx))
 	}
 	switch leader, err := s.leader(b); {
 	case err != nil:

@@ -83,6 +83,7 @@ func (s *Service) Scan(ctx context.Context, ticket protocol.Scan, out Output) (e
 		return invalid("unknown op %q: a ticket has %q or %q", ticket.Op, protocol.OpScan, protocol.OpTail)
 	}
 	sc := &scanner{Service: s, out: out, ticket: ticket}
+	defer sc.closeHistory()
 	if sc.table, err = s.tableOf(ctx, ticket.Op, ticket.Bucket); err != nil {
 		return err
 	}

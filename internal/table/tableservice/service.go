@@ -30,6 +30,8 @@ type Options struct {
 	Topics Topics
 	// LastConsumed returns when a Kafka client last asked for a bucket's changelog topic, and last read changes. It may be nil.
 	LastConsumed func(meta.BucketID) (asked, read time.Time)
+	// Lake may be nil.
+	Lake Lake
 	// NewWriterID draws from the allocator of Kafka producer ids.
 	NewWriterID func(context.Context) (int64, error)
 	// Advertised is this node's HOST:PORT; if empty, clients keep the address that they used.

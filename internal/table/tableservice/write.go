@@ -181,6 +181,9 @@ func (w *Writer) appendBatch(ctx context.Context, to *sink, batch Input) error {
 	if err := w.checkReadable(rows, info.Sequence); err != nil {
 		return err
 	}
+	if err := w.checkLakeRows(rows); err != nil {
+		return err
+	}
 	if err := w.checkRouting(rows, to.bucket); err != nil {
 		return err
 	}
@@ -217,6 +220,9 @@ func (w *Writer) route(ctx context.Context, batch Input) error {
 	result := &protocol.Routed{Buckets: []protocol.RoutedRows{}}
 	err := w.converter.Each(batch.Rows, func(rows arrow.RecordBatch) error {
 		if err := w.checkReadable(rows, nil); err != nil {
+			return err
+		}
+		if err := w.checkLakeRows(rows); err != nil {
 			return err
 		}
 		groups, err := w.router.Route(rows)

@@ -11,6 +11,8 @@ type Retention struct {
 	Age time.Duration
 	// Bytes is how much of the newest data is kept at least.
 	Bytes int64
+	// CopyAge is Age for the rows that are also stored elsewhere. Only the tablet's owner knows those, so it applies this bound.
+	CopyAge time.Duration
 }
 
 // Trim moves the log start up to offset, durably. An offset above the high watermark is an [ErrOffsetOutOfRange].

@@ -52,6 +52,8 @@ type Options struct {
 	Meta      *meta.Log
 	Catalog   *tablecatalog.Catalog
 	Streams   Streams
+	// Lake may be nil.
+	Lake Lake
 	// Standalone makes this node lead every bucket. Otherwise it leads those that the controller assigns to it.
 	Standalone bool
 	// KVDir and KVMemory are passed to [kvtablet.NewEnv] when the first primary-key bucket opens.
@@ -186,7 +188,7 @@ func (b *Bucket) Trim(ctx context.Context, offset int64) error {
 	if b.KV != nil {
 		return b.KV.Trim(ctx, offset)
 	}
-	return b.Log.Trim(ctx, offset)
+	return b.host.trimLog(ctx, b.slot.id, b.Log, offset)
 }
 
 // Bucket returns a bucket that this node leads, and opens it if it is idle. It waits up to 30 s for one that has no leader

@@ -26,7 +26,10 @@ func (h *Host) retention(id meta.TableID) tablet.Retention {
 	if err != nil {
 		return tablet.Retention{} // opening the bucket reports it
 	}
-	return tablet.Retention{Age: time.Duration(t.Options.RetentionMs) * time.Millisecond, Bytes: t.Options.RetentionBytes}
+	return tablet.Retention{
+		Age: time.Duration(t.Options.RetentionMs) * time.Millisecond, Bytes: t.Options.RetentionBytes,
+		CopyAge: time.Duration(t.Options.LogRetentionMs) * time.Millisecond,
+	}
 }
 
 // upkeep remembers when a bucket was last snapshotted and trimmed.
@@ -37,10 +40,13 @@ type upkeep struct {
 
 // interval returns the time between two checks of a retention.
 func interval(r tablet.Retention) time.Duration {
-	if r.Age <= 0 {
-		return maxInterval
+	shortest := maxInterval
+	for _, age := range []time.Duration{r.Age, r.CopyAge} {
+		if age > 0 {
+			shortest = min(shortest, max(age/10, minInterval))
+		}
 	}
-	return min(max(r.Age/10, minInterval), maxInterval)
+	return shortest
 }
 
 func (h *Host) purgeInterval() time.Duration { return cmp.Or(h.o.PurgeInterval, snapshotInterval) }
@@ -102,13 +108,15 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 	}
 	u.retention, u.retained = r, time.Now()
 	offset, trimErr := b.Log.RetentionOffset(ctx, r)
+	extent, extentErr := ExtentOf(h.o.Meta.View(), id)
+	offset = max(offset, extent.Start) // a trim may have been interrupted
 	if offset > b.Log.LogStart() {
 		offset, trimErr = b.Log.SnapshotPast(ctx, offset)
 	}
 	if trimErr == nil && offset > b.Log.LogStart() {
 		trimErr = b.Trim(ctx, offset)
 	}
-	return errors.Join(err, trimErr)
+	return errors.Join(err, trimErr, extentErr, h.evictCopied(ctx, id, b.Log, r))
 }
 
 func oversized(r tablet.Retention, bytes int64) bool { return r.Bytes > 0 && bytes-r.Bytes > r.Bytes/8 }

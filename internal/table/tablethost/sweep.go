@@ -103,7 +103,7 @@ func (h *Host) sweepTable(ctx context.Context, id meta.TableID, t *tableSweep) e
 	for p := range table.Partitions() {
 		for n, b := range p.Buckets() {
 			bucket := meta.BucketID{Table: id, Partition: p.ID, Bucket: n}
-			if ctx.Err() == nil && h.Leader(b) == h.o.NodeID && h.needsVisit(bucket, t.retention) {
+			if ctx.Err() == nil && h.Leader(b) == h.o.NodeID && h.needsVisit(ctx, bucket, t.retention) {
 				visits.Go(func() error { return h.visit(ctx, bucket) })
 			}
 		}
@@ -115,7 +115,7 @@ func (h *Host) sweepTable(ctx context.Context, id meta.TableID, t *tableSweep) e
 }
 
 // needsVisit reports whether a closed bucket has rows to trim or erase, or was not closed cleanly.
-func (h *Host) needsVisit(id meta.BucketID, r tablet.Retention) bool {
+func (h *Host) needsVisit(ctx context.Context, id meta.BucketID, r tablet.Retention) bool {
 	view := h.o.Meta.View()
 	b, _ := view.Bucket(id)
 	s, _ := view.Stream(b.Stream)
@@ -147,7 +147,7 @@ func (h *Host) needsVisit(id meta.BucketID, r tablet.Retention) bool {
 		h.mu.Unlock()
 	}
 	expired := r.Age > 0 && known.MinTimestamp < h.o.Now().Add(-r.Age).UnixMilli()
-	return expired || known.retained != r && oversized(r, known.Bytes)
+	return expired || known.retained != r && oversized(r, known.Bytes) || h.hasCopiedRows(ctx, id, known.Summary, r)
 }
 
 // visit opens a bucket, which applies its retention and closes again unless a caller uses it.
@@ -214,6 +214,9 @@ func (h *Host) emptiedRows(view *meta.State, table *meta.Table, p *meta.Partitio
 	for n, b := range p.Buckets() {
 		s, _ := view.Stream(b.Stream)
 		if s.Start < s.End {
+			return 0
+		}
+		if e, err := ExtentOf(view, meta.BucketID{Table: table.ID, Partition: p.ID, Bucket: n}); err != nil || e.NeedsLake() {
 			return 0
 		}
 		if table.Kind == meta.PrimaryKeyTable && !h.isDisposable(meta.BucketID{Table: table.ID, Partition: p.ID, Bucket: n}, s.End) {

@@ -3,6 +3,7 @@ import { duration, message, offset, size, time } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
 import { go, link } from "../lib/view.js";
 import { badge, facts, field, heading, notice, select, snippet } from "../lib/widgets.js";
+import { lakeTab } from "./lake.js";
 import { rowsTab } from "./rows.js";
 import { firstTable } from "./welcome.js";
 
@@ -98,6 +99,7 @@ export async function table(view) {
     switch (view.param("tab")) {
       case "schema": return schemaTab(view, t);
       case "buckets": return bucketsTab(view);
+      case "lake": return lakeTab(view, t);
       case "connect": return connectTab(view, t);
       default: return rowsTab(view, t);
     }
@@ -109,7 +111,7 @@ export async function table(view) {
       "Columns": t.schemas.at(-1)?.length, "Buckets": t.buckets.length,
       "Bucket key": options.bucket_key?.join(", "), "Partitioned by": options.partition_by?.join(", "), "Retention": retention(options),
     }),
-    view.tabs("Rows", ...(options.primary_key ? ["Changelog"] : []), "Schema", "Buckets", "Connect"),
+    view.tabs("Rows", ...(options.primary_key ? ["Changelog"] : []), "Schema", "Buckets", ...(t.name.startsWith("kafka.") ? [] : ["Lake"]), "Connect"),
     ...(await content().catch((error) => [notice("error", message(error))])),
   ];
 }

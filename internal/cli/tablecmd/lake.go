@@ -1,0 +1,113 @@
+package tablecmd
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/tidemark-io/tidemark/internal/base/units"
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// lakeFlags holds the flags of a table's Iceberg copy.
+type lakeFlags struct {
+	on                      bool
+	freshness, logRetention time.Duration
+}
+
+func (l *lakeFlags) add(flags *pflag.FlagSet, more string) {
+	flags.BoolVar(&l.on, "lake", false, "keep the table as an Iceberg table too"+more)
+	cli.DurationVar(flags, &l.freshness, "lake-freshness", 0, "with --lake, commit new rows to Iceberg this often (default 1m)")
+	cli.DurationVar(flags, &l.logRetention, "log-retention", 0, "with --lake, keep older rows only as Parquet (default 1d)")
+}
+
+func (l *lakeFlags) define(o *protocol.Options) {
+	o.Lake, o.LakeFreshnessMs, o.LogRetentionMs = l.on, l.freshness.Milliseconds(), l.logRetention.Milliseconds()
+}
+
+func (l *lakeFlags) alter(flags *pflag.FlagSet, change *protocol.Alteration) {
+	if flags.Changed("lake") {
+		change.Lake = &l.on
+	}
+	if flags.Changed("lake-freshness") {
+		change.LakeFreshnessMs = new(l.freshness.Milliseconds())
+	}
+	if flags.Changed("log-retention") {
+		change.LogRetentionMs = new(l.logRetention.Milliseconds())
+	}
+}
+
+func lakeSettings(o protocol.Options) []setting {
+	var on string
+	if o.Lake {
+		on = "true"
+	}
+	return []setting{{"lake", on}, {"lake-freshness", formatMs(o.LakeFreshnessMs)}, {"log-retention", formatMs(o.LogRetentionMs)}}
+}
+
+// formatMs returns "" for 0.
+func formatMs(ms int64) string {
+	if ms == 0 {
+		return ""
+	}
+	return units.FormatDuration(time.Duration(ms) * time.Millisecond)
+}
+
+// lakeOf returns the status of a table's lake. It returns nil if there is none, or with a warning if its owner does not answer.
+func (c call) lakeOf(ctx context.Context, table *protocol.Table) *protocol.LakeStatus {
+	if !table.Options.Lake {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
+	defer cancel()
+	status, err := c.client.DescribeLake(ctx, table.Name)
+	if err != nil {
+		_, _ = fmt.Fprintf(c.ErrOrStderr(), "warning: the state of the lake is unknown: %v\n", err)
+		return nil
+	}
+	return &status
+}
+
+// lakeFacts returns the lines that describe a lake. Those without a value are left out.
+func lakeFacts(s *protocol.LakeStatus) []setting {
+	if s == nil {
+		return nil
+	}
+	age := (time.Duration(s.LagMs) * time.Millisecond).Truncate(time.Second) + time.Second
+	lag := "none"
+	if s.LagRows != 0 {
+		lag = "under " + units.FormatDuration(age)
+	}
+	if s.LagRows > 0 {
+		lag = render.Plural(int(s.LagRows), "row") + ", " + lag
+	}
+	return []setting{
+		{"lake lag", lag}, {"lake files", render.Count(s.Files)}, {"lake bytes", render.Size(s.Bytes)},
+		{"lake metadata", s.MetadataLocation}, {"lake error", s.Error}, {"lake catalog error", s.CatalogError},
+	}
+}
+
+func newSync(server *fclient.Flags) *cobra.Command {
+	c := &cobra.Command{
+		Use: "sync TABLE", Short: "Commit all rows so far to the table's Iceberg copy", Args: cli.Exactly("TABLE"),
+		Long:    "Return once Iceberg readers see every row that was written before. The table needs --lake, which otherwise commits every\n--lake-freshness.",
+		Example: "  tidemark table sync flights",
+	}
+	return connected(c, server, func(ctx context.Context, c call) error {
+		status, err := c.client.SyncTable(ctx, c.args[0])
+		if err != nil {
+			return err
+		}
+		if c.asJSON {
+			return render.WriteJSON(c.OutOrStdout(), status)
+		}
+		_, err = fmt.Fprintf(c.OutOrStdout(), "synced %s: %s, %s\n", render.Text(c.args[0]), render.Plural(int(status.Files), "file"), render.Size(status.Bytes))
+		return err
+	})
+}

@@ -1,0 +1,69 @@
+package lakestate
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+const droppedPrefix = "lake/dropped/"
+
+// Dropped is a lake that no table has any more.
+type Dropped struct {
+	Prefix string `json:"-"`
+	// DroppedMs is in ms since 1970.
+	DroppedMs int64 `json:"dropped_ms"`
+}
+
+type storedDropped struct {
+	Format int `json:"v"`
+	Dropped
+}
+
+// Retire moves a table's state, which is stored with Dropped set, to the lakes whose files are to be deleted. The table may
+// then get a new lake.
+func Retire(ctx context.Context, log *meta.Log, id meta.TableID, s State, nowMs int64) error {
+	view := log.View()
+	kv, _ := view.Get(tableKey(id))
+	if kv.Version != s.Version || !s.Dropped {
+		return ErrConflict
+	}
+	value, _ := json.Marshal(storedDropped{formatVersion, Dropped{DroppedMs: nowMs}}) // which cannot fail
+	commands := []meta.Command{meta.PutKvIfAbsent{Key: droppedPrefix + s.Prefix, Value: value}}
+	for key := range view.List(errorsOf(id)) {
+		commands = append(commands, meta.DeleteKv{Key: key})
+	}
+	for _, command := range append(commands, meta.DeleteKvIfMatches{Key: tableKey(id), Value: kv.Value}) {
+		if _, err := log.Do(ctx, command); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// DroppedLakes yields the lakes that were retired and not forgotten yet.
+func DroppedLakes(view *meta.State) iter.Seq2[Dropped, error] {
+	return func(yield func(Dropped, error) bool) {
+		for key, kv := range view.List(droppedPrefix) {
+			var stored storedDropped
+			err := json.Unmarshal(kv.Value, &stored)
+			if err == nil && stored.Format > formatVersion {
+				err = fmt.Errorf("%s has version %d, this build reads %d", key, stored.Format, formatVersion)
+			}
+			stored.Prefix = strings.TrimPrefix(key, droppedPrefix)
+			if !yield(stored.Dropped, err) {
+				return
+			}
+		}
+	}
+}
+
+// Forget removes a dropped lake whose files are gone.
+func Forget(ctx context.Context, log *meta.Log, d Dropped) error {
+	_, err := log.Do(ctx, meta.DeleteKv{Key: droppedPrefix + d.Prefix})
+	return err
+}

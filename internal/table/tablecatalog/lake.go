@@ -1,0 +1,89 @@
+package tablecatalog
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/meta/tableschema"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	defaultLakeFreshness = time.Minute
+	defaultLogRetention  = 24 * time.Hour
+	maxDurationMs        = math.MaxInt64 / int64(time.Millisecond)
+)
+
+// LakeCheck returns an error if a table's Iceberg copy cannot represent it after a change. before is nil for a new table. Of
+// after, only the options and the schemas are set.
+type LakeCheck func(before, after *Table) error
+
+// CheckLakesWith makes the catalog refuse the changes that check refuses. Call it before any other method.
+func (c *Catalog) CheckLakesWith(check LakeCheck) { c.lakeCheck = check }
+
+// checkLake is called before a table gets new options or a new schema.
+func (c *Catalog) checkLake(before, after *Table) error {
+	if after.Options.Lake {
+		if err := c.checkUpgraded(); err != nil {
+			return err
+		}
+	}
+	if c.lakeCheck == nil {
+		return nil
+	}
+	if err := c.lakeCheck(before, after); err != nil {
+		return invalid("%v", err)
+	}
+	return nil
+}
+
+// proposedTable returns the options and schema of a table that is to be created.
+func proposedTable(schema *arrow.Schema, encoded []byte, options protocol.Options) *Table {
+	decoded, _ := tableschema.Decode(encoded) // encodeSchema has read it
+	ids := tableschema.FieldIDs{}.Next(decoded)
+	return &Table{Options: options, Versions: []arrowcast.Version{{Schema: schema, Fields: ids.Columns, Nested: ids.Nested}}, fieldIDs: ids}
+}
+
+// proposed returns the options and schemas that the table has once a proposal is stored.
+func (t *Table) proposed(next proposal, options protocol.Options) *Table {
+	if next.message == nil {
+		return &Table{Options: options, Versions: t.Versions, fieldIDs: t.fieldIDs}
+	}
+	return &Table{Options: options, Versions: append(slices.Clip(t.Versions), next.Version), fieldIDs: next.fieldIDs}
+}
+
+// alterLake applies an alteration to the lake's options. Switching the lake off forgets its settings.
+func alterLake(o protocol.Options, a protocol.Alteration) protocol.Options {
+	o.Lake = *cmp.Or(a.Lake, &o.Lake)
+	if !o.Lake {
+		o.LakeFreshnessMs, o.LogRetentionMs = 0, 0
+	}
+	o.LakeFreshnessMs = *cmp.Or(a.LakeFreshnessMs, &o.LakeFreshnessMs)
+	o.LogRetentionMs = *cmp.Or(a.LogRetentionMs, &o.LogRetentionMs)
+	return o
+}
+
+// resolveLake checks the lake's options and fills in their defaults.
+func resolveLake(o protocol.Options) (protocol.Options, error) {
+	keyed := len(o.PrimaryKey) > 0
+	switch {
+	case o.LakeFreshnessMs < 0 || o.LogRetentionMs < 0:
+		return o, invalid("the lake freshness and the log retention cannot be negative")
+	case !o.Lake && (o.LakeFreshnessMs > 0 || o.LogRetentionMs > 0):
+		return o, invalid("the lake freshness and the log retention need the option lake")
+	case !o.Lake:
+		return o, nil
+	case keyed && o.LogRetentionMs > 0:
+		return o, invalid("the lake has no changelog, so a primary-key table takes no log retention: bound its changelog with the retention")
+	}
+	o.LakeFreshnessMs = min(cmp.Or(o.LakeFreshnessMs, defaultLakeFreshness.Milliseconds()), maxDurationMs)
+	if !keyed {
+		o.LogRetentionMs = min(cmp.Or(o.LogRetentionMs, defaultLogRetention.Milliseconds()), maxDurationMs)
+	}
+	return o, nil
+}

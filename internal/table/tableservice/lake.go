@@ -1,0 +1,161 @@
+package tableservice
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Lake keeps tables as Iceberg tables too. Its errors are ones that [KindOf] knows.
+type Lake interface {
+	// Owner returns the node that commits to a table's lake, or -1.
+	Owner(*meta.Table) int32
+	// Sync and Status are for the tables that this node owns. Sync returns once the lake has all rows acknowledged so far.
+	Sync(ctx context.Context, id meta.TableID) error
+	Status(ctx context.Context, id meta.TableID) (protocol.LakeStatus, error)
+	// WriteBucket does a task of the owner for a bucket that this node leads.
+	WriteBucket(ctx context.Context, id meta.BucketID, task json.RawMessage) (json.RawMessage, error)
+	// CheckRows returns an error for values that a lake cannot hold.
+	CheckRows(rows arrow.RecordBatch) error
+	// History returns the rows that the lake has of a log table's bucket.
+	History(id meta.BucketID) History
+}
+
+// History is the older part of a log. It is for one goroutine.
+type History interface {
+	// OffsetForTimestamp returns the first offset at or after a time in ms, or the end of the history.
+	OffsetForTimestamp(ctx context.Context, ms int64) (int64, error)
+	// Read is [Source.Read].
+	Read(ctx context.Context, r ReadRequest) (ReadResult, error)
+	// Close releases what Read holds.
+	Close()
+}
+
+// SyncTable returns once a table's lake has every row that was acknowledged before the call.
+func (s *Service) SyncTable(ctx context.Context, body protocol.OnLake) (protocol.LakeStatus, error) {
+	ctx, cancel := s.UntilStopped(ctx)
+	defer cancel()
+	return s.atOwner(ctx, protocol.ActionSyncTable, body, func(id meta.TableID) (protocol.LakeStatus, error) {
+		if err := s.o.Lake.Sync(ctx, id); err != nil {
+			return protocol.LakeStatus{}, err
+		}
+		return s.o.Lake.Status(ctx, id)
+	})
+}
+
+// DescribeLake returns the lag, size and last error of a table's lake.
+func (s *Service) DescribeLake(ctx context.Context, body protocol.OnLake) (protocol.LakeStatus, error) {
+	return s.atOwner(ctx, protocol.ActionDescribeLake, body, func(id meta.TableID) (protocol.LakeStatus, error) {
+		return s.o.Lake.Status(ctx, id)
+	})
+}
+
+// atOwner runs an action on the node that owns a table's lake, and repeats it while the owner changes.
+func (s *Service) atOwner(
+	ctx context.Context, action string, body protocol.OnLake, local func(meta.TableID) (protocol.LakeStatus, error),
+) (status protocol.LakeStatus, err error) {
+	var deadline time.Time // from the first failure, since one attempt can take long
+	for {
+		t, err := s.lakeTable(ctx, action, body.Name)
+		if err != nil {
+			return status, err
+		}
+		switch owner := s.node(s.o.Lake.Owner(t.Table)); {
+		case owner.ID == s.o.NodeID:
+			status, err = local(t.ID)
+		case owner.ID < 0 || body.Forwarded:
+			err = Errorf(Unavailable, "the lake of table %q has no owner with a Flight listener", t.Name)
+		default:
+			status, err = s.forwardToOwner(ctx, owner, action, body)
+		}
+		if deadline.IsZero() {
+			deadline = time.Now().Add(leaderWait)
+		}
+		if err == nil || !retriable(err) || body.Forwarded || time.Now().After(deadline) {
+			return status, err
+		}
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-ctx.Done():
+			return status, context.Cause(ctx)
+		}
+	}
+}
+
+func (s *Service) lakeTable(ctx context.Context, action, name string) (*tablecatalog.Table, error) {
+	t, err := s.table(ctx, action, name)
+	if err == nil && (!t.Options.Lake || s.o.Lake == nil) {
+		return nil, Errorf(Precondition, "table %q does not have the option lake", t.Name)
+	}
+	return t, err
+}
+
+func (s *Service) forwardToOwner(ctx context.Context, owner protocol.Node, action string, body protocol.OnLake) (status protocol.LakeStatus, err error) {
+	peer, err := s.o.Peers.Peer(owner, s.o.Meta.View().Index())
+	if err != nil {
+		return status, err
+	}
+	body.Forwarded = true
+	err = peer.Action(ctx, action, body, &status)
+	return status, err
+}
+
+// WriteLake does a task of a lake's owner for a bucket that this node leads.
+func (s *Service) WriteLake(ctx context.Context, body protocol.WriteLake) (json.RawMessage, error) {
+	t, err := s.tableOf(ctx, protocol.ActionWriteLake, body.Bucket)
+	if err != nil {
+		return nil, err
+	}
+	if t == nil || s.o.Lake == nil {
+		return nil, invalid("bucket %s has no lake", body.Bucket)
+	}
+	ctx, cancel := s.UntilStopped(ctx)
+	defer cancel()
+	result, err := s.o.Lake.WriteBucket(ctx, bucketID(body.Bucket), body.Task)
+	if err != nil && ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	return result, s.redirect(body.Bucket, err)
+}
+
+// WriteLakeAtLeader is [Service.WriteLake] for a bucket that any node leads.
+func (s *Service) WriteLakeAtLeader(ctx context.Context, id meta.BucketID, task json.RawMessage) (result json.RawMessage, err error) {
+	body := protocol.WriteLake{OnBucket: protocol.OnBucket{Bucket: wireBucket(id)}, Task: task}
+	err = s.atLeader(ctx, body.Bucket, func(peer Peer) (err error) {
+		if peer != nil {
+			return peer.Action(ctx, protocol.ActionWriteLake, body, &result)
+		}
+		result, err = s.WriteLake(ctx, body)
+		return err
+	})
+	return result, err
+}
+
+// HighWatermark returns the end of a bucket that any node leads. It does not open an idle one, whose end is as of this node's
+// metadata.
+func (s *Service) HighWatermark(ctx context.Context, id meta.BucketID) (int64, error) {
+	view := s.o.Meta.View()
+	b, exists := view.Bucket(id)
+	if stream, _ := view.Stream(b.Stream); exists && !stream.Opened {
+		return stream.End, nil
+	}
+	state, err := s.BucketState(ctx, wireBucket(id))
+	return state.HighWatermark, err
+}
+
+// checkLakeRows refuses values that would stop the rounds of the table's lake.
+func (w *Writer) checkLakeRows(rows arrow.RecordBatch) error {
+	if !w.table.Options.Lake || w.o.Lake == nil || w.command.Delete {
+		return nil
+	}
+	if err := w.o.Lake.CheckRows(rows); err != nil {
+		return invalid("%v", err)
+	}
+	return nil
+}

@@ -1,0 +1,129 @@
+package tablethost
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// Lake holds a copy of the rows of log tables.
+type Lake interface {
+	// End returns the offset below which the lake has all retained rows of a bucket, as of this node's metadata.
+	End(ctx context.Context, id meta.BucketID) (int64, error)
+}
+
+const extentVersion = 1
+
+// Extent says where the rows of a log table's bucket begin, once that can be below the start of its log. It is stored before
+// the log is trimmed, so a crash in between leaves only a trim to be repeated.
+type Extent struct {
+	// Start is the first retained offset.
+	Start int64 `json:"start"`
+	// Evicted is the offset below which the log may lack rows that the lake has.
+	Evicted int64 `json:"evicted"`
+}
+
+type storedExtent struct {
+	Version int `json:"v"`
+	Extent
+}
+
+// NeedsLake reports whether some retained rows may be only in the lake.
+func (e Extent) NeedsLake() bool { return e.Start < e.Evicted }
+
+// extentKey lies below the writer snapshot's key, so it is deleted with its bucket.
+func extentKey(id meta.BucketID) string { return id.WriterSnapshotKey() + "/lake" }
+
+// ExtentOf returns a bucket's extent as of a state of the metadata.
+func ExtentOf(view *meta.State, id meta.BucketID) (Extent, error) {
+	e, _, err := loadExtent(view, id)
+	return e, err
+}
+
+// loadExtent also returns the version of the stored extent. Without one, the rows begin where the log does.
+func loadExtent(view *meta.State, id meta.BucketID) (Extent, uint64, error) {
+	kv, exists := view.Get(extentKey(id))
+	if !exists {
+		b, _ := view.Bucket(id)
+		s, _ := view.Stream(b.Stream)
+		return Extent{Start: s.Start}, 0, nil
+	}
+	var stored storedExtent
+	if err := json.Unmarshal(kv.Value, &stored); err != nil {
+		return Extent{}, 0, fmt.Errorf("extent of bucket %s: %w", id, err)
+	}
+	if stored.Version > extentVersion {
+		return Extent{}, 0, fmt.Errorf("extent of bucket %s has version %d, this build reads %d", id, stored.Version, extentVersion)
+	}
+	return stored.Extent, kv.Version, nil
+}
+
+// RaiseExtent durably raises each field of a bucket's extent to at least that of to. Any node may call it.
+func RaiseExtent(ctx context.Context, log *meta.Log, id meta.BucketID, to Extent) error {
+	for {
+		e, version, err := loadExtent(log.View(), id)
+		raised := Extent{Start: max(e.Start, to.Start), Evicted: max(e.Evicted, to.Evicted)}
+		if err != nil || raised == e {
+			return err
+		}
+		value, _ := json.Marshal(storedExtent{extentVersion, raised}) // which cannot fail
+		result, err := log.Do(ctx, meta.CasKv{Key: extentKey(id), Expected: version, Value: value})
+		if err != nil || result.Swapped {
+			return err
+		}
+	}
+}
+
+// trimLog deletes the rows of a log table below an offset, also those that are only in the lake.
+func (h *Host) trimLog(ctx context.Context, id meta.BucketID, log *tablet.Tablet, offset int64) error {
+	_, hasExtent := h.o.Meta.View().Get(extentKey(id))
+	if offset <= log.HighWatermark() && (hasExtent || h.retention(id.Table).CopyAge > 0) {
+		if err := RaiseExtent(ctx, h.o.Meta, id, Extent{Start: offset}); err != nil {
+			return err
+		}
+	}
+	return log.Trim(ctx, offset)
+}
+
+// evictCopied trims the log of rows that the lake has and that are older than the log retention.
+func (h *Host) evictCopied(ctx context.Context, id meta.BucketID, log *tablet.Tablet, r tablet.Retention) error {
+	if r.CopyAge <= 0 || h.o.Lake == nil {
+		return nil
+	}
+	offset, err := log.RetentionOffset(ctx, tablet.Retention{Age: r.CopyAge})
+	if err != nil || offset <= log.LogStart() {
+		return err
+	}
+	end, err := h.o.Lake.End(ctx, id)
+	if err != nil || end <= log.LogStart() {
+		return err
+	}
+	offset, err = log.SnapshotPast(ctx, min(offset, end))
+	if err != nil || offset <= log.LogStart() {
+		return err
+	}
+	if err := RaiseExtent(ctx, h.o.Meta, id, Extent{Evicted: offset}); err != nil {
+		return err
+	}
+	// A lake is marked as dropped before the extents are checked, so either this sees the mark or the lake is kept.
+	end, err = h.o.Lake.End(ctx, id)
+	if err != nil || end < offset {
+		return err
+	}
+	return log.Trim(ctx, offset)
+}
+
+// hasCopiedRows reports whether a closed bucket's log has rows that evictCopied would trim, or that its extent has left behind.
+func (h *Host) hasCopiedRows(ctx context.Context, id meta.BucketID, s tablet.Summary, r tablet.Retention) bool {
+	if e, err := ExtentOf(h.o.Meta.View(), id); err == nil && e.Start > s.LogStart {
+		return true
+	}
+	if r.CopyAge <= 0 || h.o.Lake == nil || s.MinTimestamp >= h.o.Now().Add(-r.CopyAge).UnixMilli() {
+		return false
+	}
+	end, err := h.o.Lake.End(ctx, id) // the lake's rounds report the error
+	return err == nil && end > s.LogStart
+}

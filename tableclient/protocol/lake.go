@@ -1,0 +1,42 @@
+package protocol
+
+import "encoding/json"
+
+// The actions on a table's Iceberg copy.
+const (
+	ActionSyncTable    = "sync_table"
+	ActionDescribeLake = "describe_lake"
+	ActionWriteLake    = "write_lake" // between nodes, as a part of a round
+)
+
+// OnLake is the body of sync_table and describe_lake, which both return a [LakeStatus].
+type OnLake struct {
+	Named
+	// Forwarded is set between nodes. It makes a node that does not own the lake fail instead of forwarding the call.
+	Forwarded bool `json:"forwarded,omitempty"`
+}
+
+// LakeStatus describes a table's Iceberg copy.
+type LakeStatus struct {
+	// Owner is the node that commits to it.
+	Owner int32 `json:"owner"`
+	// MetadataLocation is the URI of the current metadata file, and CommittedMs its time in ms since 1970. Both are unset before
+	// the first commit.
+	MetadataLocation string `json:"metadata_location,omitempty"`
+	CommittedMs      int64  `json:"committed_ms,omitempty"`
+	// LagRows counts the rows, or changes, that the lake lacks, and is -1 if that is unknown. None is older than LagMs.
+	LagRows int64 `json:"lag_rows"`
+	LagMs   int64 `json:"lag_ms"`
+	// Files and Bytes count the data and delete files of the current snapshot.
+	Files int64 `json:"files"`
+	Bytes int64 `json:"bytes"`
+	// Error says why the last round failed, and CatalogError why the external catalog is behind.
+	Error        string `json:"error,omitempty"`
+	CatalogError string `json:"catalog_error,omitempty"`
+}
+
+// WriteLake is the body of write_lake. Task and the result are opaque.
+type WriteLake struct {
+	OnBucket
+	Task json.RawMessage `json:"task"`
+}
