@@ -1,0 +1,40 @@
+package lakehost
+
+import (
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
+	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+)
+
+func definitionOf(t *tablecatalog.Table) laketable.Definition {
+	d := laketable.Definition{Versions: t.Versions, LastFieldID: t.LastFieldID(), PrimaryKey: t.Options.PrimaryKey}
+	for _, text := range t.Options.PartitionBy {
+		d.PartitionBy = append(d.PartitionBy, laketable.PartitionField(routing.ParsePartitionField(text, t.Versions[0].Schema)))
+	}
+	return d
+}
+
+// CheckTable is a [tablecatalog.LakeCheck]. It also holds for a lake that is switched off but still has rows of the table.
+func (h *Host) CheckTable(before, after *tablecatalog.Table) error {
+	var state lakestate.State
+	if before != nil {
+		state, _ = lakestate.Get(h.o.Meta.View(), before.ID) // its rounds report the error
+	}
+	hasLake := state.Version != 0 && !state.Dropped
+	changed := before != nil && after.Newest().ID != before.Newest().ID
+	if !after.Options.Lake && (!hasLake || !changed) {
+		return nil
+	}
+	if changed && (hasLake || before.Options.Lake) {
+		if err := laketable.CheckChange(before.Newest(), after.Newest()); err != nil {
+			return err
+		}
+	}
+	return laketable.Check(definitionOf(after))
+}
+
+// CheckRows returns an error for values that a lake cannot hold.
+func (h *Host) CheckRows(rows arrow.RecordBatch) error { return laketable.CheckRows(rows) }

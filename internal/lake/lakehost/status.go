@@ -1,0 +1,84 @@
+package lakehost
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
+	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/observe"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// lagTimeout keeps a store or leader that does not answer from hiding the error of the last round.
+const lagTimeout = 2 * time.Second
+
+// Status describes the lake of a table that this node owns.
+func (h *Host) Status(ctx context.Context, id meta.TableID) (protocol.LakeStatus, error) {
+	o, err := h.ownerOf(ctx, id)
+	if err != nil {
+		return protocol.LakeStatus{}, err
+	}
+	t, err := h.o.Catalog.ByID(id)
+	if err != nil {
+		return protocol.LakeStatus{}, err
+	}
+	lagRows := h.lagRows(ctx, t.Table)
+	view := h.o.Meta.View()
+	s, err := lakestate.Get(view, id)
+	status := protocol.LakeStatus{
+		Owner: h.o.NodeID, MetadataLocation: s.MetadataLocation, CommittedMs: s.CommittedMs, Files: s.Files, Bytes: s.Bytes,
+		LagRows: lagRows, CatalogError: lakestate.Error(view, id, lakestate.SourceCatalog), Notes: laketable.Notes(definitionOf(t)),
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if lagRows != 0 {
+		status.LagMs = max(h.o.Now().Sub(o.complete), 0).Milliseconds()
+	}
+	if o.failure != nil {
+		status.Error = o.failure.Error()
+	}
+	return status, err
+}
+
+// lagRows returns how many rows or changes a table's lake lacks, or -1.
+func (h *Host) lagRows(ctx context.Context, t *meta.Table) (rows int64) {
+	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+	defer cancel()
+	lake, err := h.current(ctx, t.ID)
+	if err != nil {
+		return -1
+	}
+	targets, err := h.targets(ctx, t, lake)
+	if err != nil {
+		return -1
+	}
+	for _, target := range targets {
+		from, _ := h.missingFrom(t, lake, target.id) // targets has read the extent
+		rows += max(target.end-from, 0)
+	}
+	return rows
+}
+
+// States returns the metrics of the lakes that this node owns.
+func (h *Host) States() (states []observe.LakeState) {
+	h.mu.Lock()
+	owners := slices.Collect(maps.Values(h.owners))
+	h.mu.Unlock()
+	view := h.o.Meta.View()
+	for _, o := range owners {
+		s, _ := lakestate.Get(view, o.id) // its rounds fail with the error
+		o.mu.Lock()
+		if o.freshness > 0 {
+			states = append(states, observe.LakeState{
+				Table: o.name, Lag: max(h.o.Now().Sub(o.complete), 0), Freshness: o.freshness, Files: s.Files, Bytes: s.Bytes, Commits: o.commits,
+				Failing: o.failure != nil || lakestate.Error(view, o.id, lakestate.SourceCatalog) != "",
+			})
+		}
+		o.mu.Unlock()
+	}
+	return states
+}

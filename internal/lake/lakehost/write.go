@@ -1,0 +1,216 @@
+package lakehost
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
+	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+const (
+	readBytes    = 2 << 20
+	minTaskBytes = 8 << 20
+	// Estimates of the memory that one stored byte takes while it is rewritten.
+	logExpansion, parquetExpansion = 8, 32
+)
+
+// task asks a bucket's leader for the rows that a lake lacks, at least those below End. The reply is a [laketable.Change], or
+// null if they were trimmed.
+type task struct {
+	Prefix      string `json:"prefix"`
+	MetadataKey string `json:"metadata_key"`
+	End         int64  `json:"end"`
+}
+
+// WriteBucket writes the next rows of a bucket that this node leads. The files mean nothing until the owner commits them.
+func (h *Host) WriteBucket(ctx context.Context, id meta.BucketID, request json.RawMessage) (json.RawMessage, error) {
+	var t task
+	if err := json.Unmarshal(request, &t); err != nil {
+		return nil, tableservice.Errorf(tableservice.Invalid, "bad task: %v", err)
+	}
+	ctx, done, err := h.enter(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	state, err := lakestate.Get(h.o.Meta.View(), id.Table)
+	if err != nil {
+		return nil, err
+	}
+	if state.Version == 0 || state.Dropped || state.Prefix != t.Prefix || state.MetadataKey != t.MetadataKey {
+		return nil, tableservice.Errorf(tableservice.Aborted, "%v", lakestate.ErrConflict)
+	}
+	w := &bucketWriter{Host: h, id: id, end: t.End}
+	if w.lake, err = h.load(ctx, id.Table, state); err != nil {
+		return nil, err
+	}
+	if w.bucket, err = h.tablets.Bucket(ctx, id); err != nil {
+		return nil, err
+	}
+	defer w.bucket.Release()
+	var change *laketable.Change
+	err = h.admitted(ctx, w.memory(), func() error {
+		return h.guarded(func() (err error) {
+			change, err = w.write(ctx)
+			return err
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(change)
+}
+
+// enter makes Close interrupt a call and wait until it calls done.
+func (h *Host) enter(ctx context.Context) (_ context.Context, done func(), err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.life.Err() != nil {
+		return nil, nil, tableservice.ErrShutdown
+	}
+	h.running.Add(1)
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(h.life, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+		h.running.Done()
+	}, nil
+}
+
+func (h *Host) keyIndex() (_ *laketable.Index, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.index == nil {
+		h.index, err = laketable.OpenIndex(h.o.IndexDir, h.o.Memory/4)
+	}
+	return h.index, err
+}
+
+// bucketWriter does one task.
+type bucketWriter struct {
+	*Host
+	id     meta.BucketID
+	bucket *tablethost.Bucket
+	lake   *laketable.Table
+	table  *tablecatalog.Table
+
+	next, end int64
+	unread    []arrowbatch.Batch
+}
+
+// memory estimates what the task takes, so that many small ones can wait for the object store together.
+func (w *bucketWriter) memory() int64 {
+	log, from := w.bucket.Log.Summary(), w.lake.Offset(bucketOf(w.id))
+	if w.bucket.KV != nil && from < log.LogStart {
+		return taskBytes
+	}
+	share := float64(w.end-max(from, log.LogStart)) / float64(max(log.HighWatermark-log.LogStart, 1))
+	return min(minTaskBytes+int64(max(share, 0)*float64(log.Bytes))*logExpansion, taskBytes)
+}
+
+func (w *bucketWriter) write(ctx context.Context) (_ *laketable.Change, err error) {
+	if hw := w.bucket.Log.HighWatermark(); hw < w.end {
+		return nil, tableservice.Errorf(tableservice.Unavailable, "the log has reached offset %d, not %d", hw, w.end)
+	}
+	if w.table, err = w.o.Catalog.ByID(w.id.Table); err != nil {
+		return nil, err
+	}
+	for {
+		start := w.bucket.Log.LogStart()
+		change, err := w.writeFrom(ctx, start)
+		if tableservice.KindOf(err) != tableservice.OutOfRange || w.bucket.Log.LogStart() == start { // else trimmed meanwhile
+			return change, err
+		}
+	}
+}
+
+func (w *bucketWriter) writeFrom(ctx context.Context, logStart int64) (_ *laketable.Change, err error) {
+	w.unread = nil
+	if w.next, err = w.missingFrom(w.table.Table, w.lake, w.id); err != nil || w.next >= w.end {
+		return nil, err
+	}
+	var options laketable.AppendOptions
+	if w.bucket.KV != nil {
+		if w.next == 0 || w.next < logStart {
+			return w.writeCurrentRows(ctx)
+		}
+		if options.Index, err = w.keyIndex(); err != nil {
+			return nil, err
+		}
+	}
+	change, err := w.lake.Append(ctx, definitionOf(w.table), bucketOf(w.id), w.nextBatch, options)
+	if err == nil && change.Empty() {
+		err = fmt.Errorf("no rows were written from offset %d", w.next)
+	}
+	return &change, err
+}
+
+// nextBatch is a [laketable.Source] of the log.
+func (w *bucketWriter) nextBatch(ctx context.Context) (laketable.Batch, error) {
+	if w.next >= w.end {
+		return laketable.Batch{}, io.EOF
+	}
+	if len(w.unread) == 0 {
+		read, err := w.bucket.Log.Read(ctx, tablet.ReadRequest{From: w.next, To: w.end, MaxBytes: readBytes})
+		if err != nil {
+			return laketable.Batch{}, err
+		}
+		w.unread = read.Batches
+	}
+	stored := w.unread[0]
+	w.unread = w.unread[1:]
+	header := stored.Header()
+	version, err := w.table.Version(header.SchemaID)
+	if err != nil {
+		return laketable.Batch{}, err
+	}
+	message, err := stored.Message()
+	if err != nil {
+		return laketable.Batch{}, err
+	}
+	rows, err := message.DecodeTrusted(version.Schema)
+	if err != nil {
+		return laketable.Batch{}, err
+	}
+	skipped := w.next - header.BaseOffset // by a trim inside the batch
+	batch := laketable.Batch{Rows: rows.NewSlice(skipped, rows.NumRows()), SchemaID: header.SchemaID, Offset: w.next, Time: header.Timestamp}
+	if !stored.AppendOnly() {
+		batch.Changes = stored.Changes()[skipped:]
+	}
+	w.next = header.End()
+	return batch, nil
+}
+
+// writeCurrentRows replaces what the lake has of a primary-key bucket, whose changelog cannot or need not be followed.
+func (w *bucketWriter) writeCurrentRows(ctx context.Context) (*laketable.Change, error) {
+	scan, err := w.bucket.KV.Scan()
+	if err != nil {
+		return nil, err
+	}
+	defer scan.Close()
+	if scan.Offset <= w.next {
+		return nil, tableservice.Errorf(tableservice.Unavailable, "the current rows have not reached offset %d", w.end)
+	}
+	if w.table, err = w.o.Catalog.ByID(w.id.Table); err != nil { // which has every schema that the scan knows
+		return nil, err
+	}
+	change, err := w.lake.Replace(ctx, definitionOf(w.table), bucketOf(w.id), func(context.Context) (laketable.Batch, error) {
+		rows, err := scan.Next(math.MaxInt64)
+		if err == nil && rows.NumRows() == 0 {
+			err = io.EOF
+		}
+		return laketable.Batch{Rows: rows.RecordBatch, SchemaID: rows.Version.ID}, err
+	}, scan.Offset)
+	return &change, err
+}

@@ -1,0 +1,37 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+
+	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/lake/lakehost"
+	"github.com/tidemark-io/tidemark/observe"
+)
+
+// lakeShare is the share of the memory limit that the rounds of lakes get.
+const lakeShare = 8
+
+// openLakes makes lakes readable, for the tablets and the table service.
+func (n *Node) openLakes() {
+	c := n.config
+	options := lakehost.Options{
+		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Standalone: !n.clustered, Store: n.streams.Bucket, Location: c.streams().Location,
+		Memory: cmp.Or(c.MemoryLimit, unlimitedMemory) / lakeShare, Now: c.Now, Log: n.log,
+	}
+	if datadir.OnHost(c.FS, c.DataDir) {
+		options.IndexDir = filepath.Join(c.DataDir, datadir.LakeIndexDir)
+	}
+	n.lakes = lakehost.New(options)
+	n.undo("lakes", n.lakes.Close)
+	n.tables.CheckLakesWith(n.lakes.CheckTable)
+	observe.Lakes(n.env.Reg, n.lakes.States)
+}
+
+// startLakes starts the rounds of the lakes that this node owns. They end before the listeners and tablets that they use.
+func (n *Node) startLakes(context.Context) error {
+	n.undo("the rounds of lakes", n.lakes.Close)
+	n.undo("the reconciler of lakes", n.reconciler.Add("lakes", n.lakes.Reconcile).Stop)
+	return nil
+}
