@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/group/txnhost"
+	"github.com/tidemark-io/tidemark/internal/lake/lakehost"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
 	"github.com/tidemark-io/tidemark/internal/schema/registry"
 	"github.com/tidemark-io/tidemark/internal/security"
@@ -67,6 +68,7 @@ type Node struct {
 	registryAPI *admin.API
 	tables      *tablecatalog.Catalog
 	tablets     *tablethost.Host
+	lakes       *lakehost.Host
 	partitions  *hosting.Set
 	tier        *tier.Manager
 	topics      *topicadmin.Admin
@@ -196,6 +198,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"opening the Kafka listeners", n.openBroker},
 		{"opening the Flight listener", n.openFlight},
 		{"opening the Iceberg catalog", n.openLakeCatalog},
+		{"starting the lakes of tables", n.startLakes},
 		{"starting the console", n.startConsole},
 		{"joining the cluster", n.joinCluster},
 	} {

@@ -70,10 +70,11 @@ func (n *Node) openTables(context.Context) error {
 		}
 		return n.member.RaiseLevel(ctx, meta.LevelTables)
 	})
+	n.openLakes()
 	options := tablethost.Options{
 		NodeID: c.NodeID, NodeEpoch: n.member.Epoch, Meta: n.meta, Catalog: n.tables, Streams: n.streams, Standalone: !n.clustered,
 		KVMemory: cmp.Or(c.MemoryLimit, unlimitedMemory) / kvShare, WriterTTL: c.Tables.WriterTTL, Now: c.Now, Log: n.log,
-		PurgeInterval: n.streams.CompactInterval(),
+		PurgeInterval: n.streams.CompactInterval(), Lake: n.lakes,
 	}
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.KVDir = filepath.Join(c.DataDir, datadir.KVDir)
@@ -129,7 +130,7 @@ func (n *Node) openTableService() {
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, Topics: topictable.New(backend{n: n}),
 		NewWriterID: n.producerIDs.Take, Advertised: n.flightAdvertised, Address: n.flightAddressOf, Peers: peers,
 		DisableAutoCreate: c.Tables.DisableAutoCreate, LookupBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare, Now: c.Now,
-		Log: n.log, LastConsumed: n.objectTopics.LastConsumed,
+		Log: n.log, LastConsumed: n.objectTopics.LastConsumed, Lake: n.lakes,
 	}
 	if c.Store == "" {
 		options.CheckSpace = n.partitions.CheckSpace
@@ -139,6 +140,7 @@ func (n *Node) openTableService() {
 		options.Statistics.Dir = filepath.Join(c.DataDir, datadir.StatisticsDir)
 	}
 	n.tableService = tableservice.New(options)
+	n.lakes.Connect(n.tablets, n.tableService)
 	n.undo("the table service", func(context.Context) error {
 		n.tableService.Close()
 		return peers.Close()

@@ -33,6 +33,8 @@ type LakeStatus struct {
 	// Error says why the last round failed, and CatalogError why the external catalog is behind.
 	Error        string `json:"error,omitempty"`
 	CatalogError string `json:"catalog_error,omitempty"`
+	// Notes has a line for each column that Iceberg readers see with another type or precision.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // WriteLake is the body of write_lake. Task and the result are opaque.

@@ -85,6 +85,7 @@ when its type changes; to let it take nulls, give its present type without 'not 
 				}
 			}
 		}
+		printLakeNotes(ctx, c.Command, c.client, table)
 		return c.printTable(table, nil, nil)
 	})
 }

@@ -29,6 +29,7 @@ const addColumnsDoc = "let writes add the columns and struct fields that the tab
 type Definition struct {
 	// Flags are those of the command that belong to the definition.
 	Flags           *pflag.FlagSet
+	command         *cobra.Command
 	schema          string
 	options         protocol.Options
 	retention       time.Duration
@@ -38,7 +39,7 @@ type Definition struct {
 
 // AddDefinition adds the flags that define a new table.
 func AddDefinition(c *cobra.Command, schemaDoc string) *Definition {
-	d := &Definition{Flags: pflag.NewFlagSet("", pflag.ContinueOnError)}
+	d := &Definition{Flags: pflag.NewFlagSet("", pflag.ContinueOnError), command: c}
 	flags, o := d.Flags, &d.options
 	flags.StringVar(&d.schema, "schema", "", schemaDoc)
 	flags.Int32Var(&o.Buckets, "buckets", 1, "spread the rows over `N` logs; order is kept within each")
@@ -98,6 +99,14 @@ func (d *Definition) Options() protocol.Options {
 
 // Create creates the table, and its database if that is missing.
 func (d *Definition) Create(ctx context.Context, client *tableclient.Client, name string, schema *arrow.Schema) (*protocol.Table, error) {
+	table, err := d.create(ctx, client, name, schema)
+	if err == nil {
+		printLakeNotes(ctx, d.command, client, table)
+	}
+	return table, err
+}
+
+func (d *Definition) create(ctx context.Context, client *tableclient.Client, name string, schema *arrow.Schema) (*protocol.Table, error) {
 	table, err := client.CreateTable(ctx, name, schema, d.Options())
 	if status.Code(err) != codes.NotFound {
 		return table, err

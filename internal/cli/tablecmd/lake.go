@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -87,9 +88,22 @@ func lakeFacts(s *protocol.LakeStatus) []setting {
 	if s.LagRows > 0 {
 		lag = render.Plural(int(s.LagRows), "row") + ", " + lag
 	}
-	return []setting{
+	facts := []setting{
 		{"lake lag", lag}, {"lake files", render.Count(s.Files)}, {"lake bytes", render.Size(s.Bytes)},
 		{"lake metadata", s.MetadataLocation}, {"lake error", s.Error}, {"lake catalog error", s.CatalogError},
+	}
+	for _, note := range s.Notes {
+		facts = append(facts, setting{"lake note", note})
+	}
+	return facts
+}
+
+// printLakeNotes says which columns of a table Iceberg readers see differently. 'table describe' repeats it.
+func printLakeNotes(ctx context.Context, c *cobra.Command, client *tableclient.Client, table *protocol.Table) {
+	if status := (call{Command: c, client: client}).lakeOf(ctx, table); status != nil {
+		for _, note := range status.Notes {
+			c.PrintErrf("note: %s\n", render.Text(note))
+		}
 	}
 }
 

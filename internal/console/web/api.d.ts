@@ -35,7 +35,7 @@ declare namespace API {
   }
   interface Lake {
     owner: number; metadata_location?: string; committed_ms?: number; lag_rows: number; lag_ms: number; files: number; bytes: number;
-    error?: string; catalog_error?: string;
+    error?: string; catalog_error?: string; notes?: string[];
   }
   interface Column { name: string; type: string; nullable: boolean }
   interface Bucket {

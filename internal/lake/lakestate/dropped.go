@@ -37,12 +37,11 @@ func Retire(ctx context.Context, log *meta.Log, id meta.TableID, s State, nowMs 
 	for key := range view.List(errorsOf(id)) {
 		commands = append(commands, meta.DeleteKv{Key: key})
 	}
-	for _, command := range append(commands, meta.DeleteKvIfMatches{Key: tableKey(id), Value: kv.Value}) {
-		if _, err := log.Do(ctx, command); err != nil {
-			return err
-		}
+	results, err := log.Propose(ctx, append(commands, meta.DeleteKvIfMatches{Key: tableKey(id), Value: kv.Value})...)
+	if err == nil && results[len(results)-1].Err() != nil {
+		return ErrConflict
 	}
-	return nil
+	return err
 }
 
 // DroppedLakes yields the lakes that were retired and not forgotten yet.

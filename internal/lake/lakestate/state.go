@@ -73,6 +73,12 @@ func Get(view *meta.State, id meta.TableID) (State, error) {
 	return stored.State, nil
 }
 
+// Exists reports whether a table has a state.
+func Exists(view *meta.State, id meta.TableID) bool {
+	_, exists := view.Get(tableKey(id))
+	return exists
+}
+
 // Published reports whether the state names a metadata file that engines may read.
 func (s State) Published() bool { return s.MetadataKey != "" && !s.Dropped }
 

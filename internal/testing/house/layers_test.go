@@ -29,6 +29,7 @@ var layers = []struct{ name, packages string }{
 		internal/datadir internal/datadir/metastore
 		internal/group/groupconfig internal/group/grouphost internal/group/statetopic internal/group/txnhost
 		internal/lake/lakecatalog internal/lake/lakepublish
+		internal/lake/lakehost
 		internal/offline
 		internal/placement/reconcile
 		internal/schema/registry internal/schema/registryapi

@@ -1,5 +1,5 @@
 import { fill, h } from "../lib/dom.js";
-import { count, duration, plural, size, time } from "../lib/format.js";
+import { count, duration, plural, size, time, visible } from "../lib/format.js";
 import { facts, notice, snippet } from "../lib/widgets.js";
 
 /** @import { View } from "../lib/view.js" */
@@ -41,6 +41,7 @@ export async function lakeTab(view, { name, options }) {
       "Lag": lag(lake), "Files": count(lake.files), "Size": size(lake.bytes), "Last commit": lake.committed_ms ? time(lake.committed_ms) : "none",
       "Freshness": duration(options.lake_freshness_ms ?? 0), "Log retention": options.log_retention_ms ? duration(options.log_retention_ms) : undefined,
       "Owner": String(lake.owner),
-    })));
+    }),
+    (lake.notes ?? []).map((note) => h("p", "soft", visible(note)))));
   return [status, snippets(view, name)];
 }
