@@ -210,6 +210,8 @@ func logKeys() []key {
 			"How often to checkpoint high watermarks."),
 		durationKey("writer.ttl", func(s *Server) *time.Duration { return &s.WriterTTL },
 			7*24*time.Hour, time.Millisecond, "How long a table or object topic remembers an idempotent writer after its last batch."),
+		durationKey("lake.snapshot_retention", func(s *Server) *time.Duration { return &s.LakeSnapshotRetention },
+			time.Hour, time.Millisecond, "How long engines can read an Iceberg snapshot after a newer one was committed."),
 		durationKey("producer.id.expiration.ms", func(s *Server) *time.Duration { return &s.ProducerIDExpiration },
 			24*time.Hour, time.Millisecond, "How long an idempotent producer is remembered after its last batch."),
 		durationKey("producer.id.expiration.check.interval.ms",

@@ -102,6 +102,8 @@ type Server struct {
 	AutoCreateTables bool          // auto.create.tables.enable
 	WriterTTL        time.Duration // writer.ttl
 
+	LakeSnapshotRetention time.Duration // lake.snapshot_retention
+
 	StoreInflight        int32         // store.inflight; 0: by the number of cores
 	WALBatchBytes        int64         // wal.batch_bytes; -1: by cache.wal_size
 	WALBatchInterval     time.Duration // wal.batch_interval; -1: by the kind of the store

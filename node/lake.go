@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/lake/lakehost"
+	"github.com/tidemark-io/tidemark/internal/lake/laketable"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
@@ -19,6 +20,7 @@ func (n *Node) openLakes() {
 	options := lakehost.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Standalone: !n.clustered, Store: n.streams.Bucket, Location: c.streams().Location,
 		Memory: cmp.Or(c.MemoryLimit, unlimitedMemory) / lakeShare, Now: c.Now, Log: n.log,
+		Policy: laketable.Policy{SnapshotRetention: c.Tables.LakeSnapshotRetention, Grace: c.Streams.GCGrace},
 	}
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.IndexDir = filepath.Join(c.DataDir, datadir.LakeIndexDir)

@@ -36,6 +36,8 @@ type TableConfig struct {
 	WriterTTL time.Duration
 	// LakeCatalog [lake-catalog] is the URL of an external Iceberg REST catalog to publish to, or empty.
 	LakeCatalog string
+	// LakeSnapshotRetention [lake.snapshot_retention, 1 h] is how long an Iceberg snapshot is kept once there is a newer one.
+	LakeSnapshotRetention time.Duration
 }
 
 // Shares of the memory limit, which is taken as unlimitedMemory if there is none.

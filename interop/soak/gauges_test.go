@@ -31,6 +31,9 @@ var gauges = []gauge{
 		s.eachObject(func(string, fs.FileInfo) { objects++ })
 		return objects
 	}},
+	{"lake data files", 20, lakeFiles(".parquet", count)},
+	{"lake manifests", 20, lakeFiles(".avro", count)},
+	{"lake metadata bytes", 32 << 10, lakeFiles(".metadata.json", fs.FileInfo.Size)},
 	{"metadata bytes", 1 << 10, (*soak).metadataBytes},
 	{"streams", 2, metric("tidemark_stream_streams")},
 	{"stored bytes of tables", 0, metric("tidemark_tablet_stored_bytes")},
@@ -39,6 +42,20 @@ var gauges = []gauge{
 	{"resident bytes", 32 << 20, metric("process_resident_memory_bytes")},
 	{"goroutines", 10, metric("go_goroutines")},
 	{"descriptors", 10, metric("process_open_fds")},
+}
+
+func count(fs.FileInfo) int64 { return 1 }
+
+// lakeFiles sums a measure of the files of lakes that have a suffix.
+func lakeFiles(suffix string, measure func(fs.FileInfo) int64) func(*soak) float64 {
+	return func(s *soak) (sum float64) {
+		s.eachObject(func(path string, info fs.FileInfo) {
+			if strings.HasSuffix(path, suffix) {
+				sum += float64(measure(info))
+			}
+		})
+		return sum
+	}
 }
 
 // eachObject visits the files of the store, except those that are deleted meanwhile.

@@ -33,7 +33,7 @@ const (
 var settings = []string{
 	"--upload.interval=500ms", "--compact.interval=2s", "--compact.minor_interval=1s", "--compact.major_interval=3s",
 	"--gc.interval=500ms", "--gc.grace=2s", "--remote.log.manager.task.interval.ms=250",
-	"--log.retention.check.interval.ms=500", "--writer.ttl=2s", "--log-level=warn",
+	"--log.retention.check.interval.ms=500", "--writer.ttl=2s", "--lake.snapshot_retention=1s", "--log-level=warn",
 	"--memory-limit=512MiB", "--cache.wal_size=4MiB", "--cache.block_size=1MiB", "--cache.index_size=1MiB",
 }
 
@@ -112,6 +112,7 @@ func TestEverythingLevelsOffAndExpiredRowsLeaveTheStore(t *testing.T) {
 	}
 	require.EventuallyWithT(t, func(t *assert.CollectT) {
 		assert.Empty(t, s.objectsWithRows(), "objects that hold deleted rows")
+		assert.Zero(t, lakeFiles(".parquet", count)(s), "Parquet files of empty tables")
 	}, patience, time.Second)
 	require.NoError(t, s.server.Alive())
 	require.NotContains(t, s.server.Output(), "ERROR")

@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	retentionMs  = 2000
-	rowsPerRound = 20
+	retentionMs     = 2000
+	lakeFreshnessMs = 500
+	rowsPerRound    = 20
 	// liveRounds is for how many rounds a key of the primary-key table lives.
 	liveRounds = 10
 )
@@ -41,7 +42,9 @@ var workloads = []workload{
 	logTable("sized", protocol.Options{RetentionBytes: 64 << 10}),
 	logTable("partitioned", protocol.Options{PartitionBy: []string{"shard"}, RetentionMs: retentionMs}),
 	logTable("hourly", protocol.Options{PartitionBy: []string{"hour(ts)"}, RetentionMs: retentionMs}),
-	primaryKeyTable,
+	logTable("lake", protocol.Options{RetentionMs: 2 * retentionMs, Lake: true, LakeFreshnessMs: lakeFreshnessMs, LogRetentionMs: lakeFreshnessMs}),
+	primaryKeyTable("keyed", protocol.Options{}),
+	primaryKeyTable("keyed_lake", protocol.Options{Lake: true, LakeFreshnessMs: lakeFreshnessMs}),
 	topic("object", map[string]string{"tidemark.storage": "object"}),
 	topic("tiered", map[string]string{
 		"remote.storage.enable": "true", "segment.ms": "500", "local.retention.ms": "500", "file.delete.delay.ms": "500",
@@ -110,10 +113,16 @@ func logTable(name string, options protocol.Options) workload {
 }
 
 // primaryKeyTable inserts new keys and deletes old ones.
-func primaryKeyTable(s *soak) writer {
-	_, err := s.tables.CreateTable(s.ctx, "keyed", schema, protocol.Options{PrimaryKey: []string{"id"}, RetentionMs: retentionMs})
-	require.NoError(s, err)
-	upserts, deletes := s.newWriter("keyed", false), s.newWriter("keyed", true)
+func primaryKeyTable(name string, options protocol.Options) workload {
+	options.PrimaryKey, options.RetentionMs = []string{"id"}, retentionMs
+	return func(s *soak) writer {
+		_, err := s.tables.CreateTable(s.ctx, name, schema, options)
+		require.NoError(s, err)
+		return keyWriter(s.newWriter(name, false), s.newWriter(name, true))
+	}
+}
+
+func keyWriter(upserts, deletes *tableclient.Writer) writer {
 	return writer{
 		write: func(round int) error {
 			if err := writeRound(upserts, round); err != nil {

@@ -124,7 +124,8 @@ func cleanerSettings(s config.Server) node.CleanerConfig {
 func tableSettings(s config.Server) node.TableConfig {
 	return node.TableConfig{
 		Flight: node.Listener{Listen: s.FlightListen, Advertise: auth.Address(s.FlightAdvertise)}, DisableAutoCreate: !s.AutoCreateTables, WriterTTL: s.WriterTTL,
-		LakeCatalog: s.LakeCatalog,
+		LakeCatalog:           s.LakeCatalog,
+		LakeSnapshotRetention: s.LakeSnapshotRetention,
 	}
 }
 

@@ -39,6 +39,7 @@ type owner struct {
 
 	mu        sync.Mutex
 	freshness time.Duration // 0 if the lake is switched off
+	altered   bool          // the owner or the freshness is new
 	waiters   []chan<- error
 	complete  time.Time // the lake has all rows that were acknowledged before it
 	failure   error     // of the last round
@@ -50,7 +51,7 @@ func (h *Host) startOwner(t *tablecatalog.Table) *owner {
 	ctx, stop := context.WithCancel(h.life)
 	o := &owner{
 		host: h, id: t.ID, name: t.Name, stop: stop, wake: make(chan struct{}, 1), done: make(chan struct{}),
-		freshness: freshnessOf(t), complete: h.o.Now(),
+		freshness: freshnessOf(t), altered: true, complete: h.o.Now(),
 	}
 	if s, _ := lakestate.Get(h.o.Meta.View(), t.ID); s.CompleteMs > 0 {
 		o.complete = time.UnixMilli(s.CompleteMs)
@@ -71,29 +72,34 @@ func (o *owner) follow(t *tablecatalog.Table) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.freshness != freshnessOf(t) {
-		o.freshness = freshnessOf(t)
+		o.freshness, o.altered = freshnessOf(t), true
 		signal(o.wake)
 	}
+}
+
+// plan takes the waiters of the next round. It returns the time until the round after it, and whether new rows are due.
+func (o *owner) plan() (waiters []chan<- error, pause time.Duration, due bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	waiters, due = o.waiters, o.altered || len(o.waiters) > 0 || o.failure != nil
+	o.waiters, o.altered = nil, false
+	if o.freshness > 0 && o.freshness <= maxPause {
+		return waiters, o.freshness, true
+	}
+	return waiters, maxPause, due || o.host.o.Now().Sub(o.complete) > o.freshness-maxPause
 }
 
 func (o *owner) run(ctx context.Context) {
 	for failures := 0; ; {
 		began := time.Now()
-		o.mu.Lock()
-		waiters, pause := o.waiters, o.freshness
-		o.waiters = nil
-		if pause == 0 || pause > maxPause {
-			pause = maxPause
-		}
-		due := len(waiters) > 0 || o.failure != nil || o.freshness <= maxPause || o.host.o.Now().Sub(o.complete) > o.freshness-maxPause
-		o.mu.Unlock()
+		waiters, pause, due := o.plan()
 		commitErr, sweepErr := o.runRound(ctx, due)
 		if ctx.Err() != nil {
 			return
 		}
 		err := errors.Join(commitErr, sweepErr)
 		o.report(err)
-		if errors.Is(commitErr, lakestate.ErrConflict) {
+		if errors.Is(commitErr, lakestate.ErrConflict) || tableservice.KindOf(commitErr) == tableservice.Aborted {
 			commitErr = errMoved
 		}
 		for _, w := range waiters {

@@ -49,11 +49,18 @@ func (r *round) run(ctx context.Context, copyRows bool) error {
 	if err := r.open(ctx); err != nil || r.lake == nil {
 		return err
 	}
+	if !r.state.Published() { // so that engines find the table during its backfill
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		if err := r.commit(ctx, nil, time.Time{}); err != nil {
+			return err
+		}
+	}
 	var copyErr error
-	if r.table.Options.Lake && (copyRows || !r.state.Published()) {
+	if r.table.Options.Lake && copyRows {
 		copyErr = r.copyRows(ctx, began)
 	}
-	if errors.Is(copyErr, lakestate.ErrConflict) || !r.state.Published() {
+	if errors.Is(copyErr, lakestate.ErrConflict) {
 		return copyErr
 	}
 	return errors.Join(copyErr, r.maintain(ctx)) // a bucket that is offline holds up no trim

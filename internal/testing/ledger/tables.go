@@ -25,6 +25,8 @@ type TableOptions struct {
 	Table   string   // is created, as is Table + "_sums"
 	Buckets int32
 	Writers int
+	// Lake gives both tables a lake with frequent rounds, and lets rows leave the log as soon as it has them.
+	Lake bool
 }
 
 // Tables is a load of retrying writers and the record of what they were told. Each appends numbered rows to a log table
@@ -52,6 +54,8 @@ type tableRow struct{ writer, key, n int64 }
 
 const tableBatchRows, tableKeys = 10, 16
 
+const lakeFreshnessMs = 200
+
 var tableSchema = arrow.NewSchema([]arrow.Field{
 	{Name: "writer", Type: arrow.PrimitiveTypes.Int64}, {Name: "key", Type: arrow.PrimitiveTypes.Int64}, {Name: "n", Type: arrow.PrimitiveTypes.Int64},
 }, nil)
@@ -72,9 +76,14 @@ func StartTables(ctx context.Context, o TableOptions) (_ *Tables, err error) {
 
 func (t *Tables) start(ctx context.Context) error {
 	o := t.options
-	_, logErr := t.client.CreateTable(ctx, o.Table, tableSchema, protocol.Options{Buckets: o.Buckets, BucketKey: []string{"key"}})
-	_, sumsErr := t.client.CreateTable(ctx, o.Table+"_sums", tableSchema,
-		protocol.Options{Buckets: o.Buckets, PrimaryKey: []string{"writer", "key"}, Aggregates: map[string]string{"n": "sum"}})
+	log := protocol.Options{Buckets: o.Buckets, BucketKey: []string{"key"}}
+	sums := protocol.Options{Buckets: o.Buckets, PrimaryKey: []string{"writer", "key"}, Aggregates: map[string]string{"n": "sum"}}
+	if o.Lake {
+		log.Lake, log.LakeFreshnessMs, log.LogRetentionMs = true, lakeFreshnessMs, 1
+		sums.Lake, sums.LakeFreshnessMs = true, lakeFreshnessMs
+	}
+	_, logErr := t.client.CreateTable(ctx, o.Table, tableSchema, log)
+	_, sumsErr := t.client.CreateTable(ctx, o.Table+"_sums", tableSchema, sums)
 	if err := errors.Join(logErr, sumsErr); err != nil {
 		return err
 	}

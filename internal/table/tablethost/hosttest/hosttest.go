@@ -31,6 +31,8 @@ type Node struct {
 	Meta    *meta.Log
 	Catalog *tablecatalog.Catalog
 	Host    *tablethost.Host
+	// Lake takes effect with the next Restart.
+	Lake tablethost.Lake
 
 	t       *testing.T
 	member  *meta.Member
@@ -76,7 +78,7 @@ func Start(t *testing.T, level meta.Level) *Node {
 func (n *Node) startHost() {
 	host := tablethost.New(tablethost.Options{
 		NodeID: NodeID, NodeEpoch: n.member.Epoch, Meta: n.Meta, Catalog: n.Catalog, Streams: n.streams, Standalone: true,
-		KVMemory: 64 << 20, Now: n.Now, Log: slog.New(slog.NewTextHandler(n.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Lake: n.Lake, KVMemory: 64 << 20, Now: n.Now, Log: slog.New(slog.NewTextHandler(n.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
