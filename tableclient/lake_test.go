@@ -81,8 +81,8 @@ func TestEachSnapshotIsAPrefixOfTheLogWhereverARoundIsKilled(t *testing.T) {
 	require.NoError(t, err)
 	defer load.Stop()
 	for _, step := range []trap{
-		{table: "t", name: "*.parquet"}, {table: "t", name: "*m*.avro"}, {table: "t", name: "snap-*"}, {table: "t", name: "*.metadata.json"},
-		{table: "t_sums", name: "*deletes*.parquet"}, {table: "t_sums", name: "*.metadata.json"},
+		{table: "t", name: "*.parquet"}, {table: "t", name: "*.manifest.avro"}, {table: "t", name: "*.list.avro"}, {table: "t", name: "*.metadata.json"},
+		{table: "t_sums", name: "*.deletes.parquet"}, {table: "t_sums", name: "*.metadata.json"},
 	} {
 		require.NoError(t, load.WaitAcks(f.ctx, 100))
 		step.caught = make(chan int, 1)

@@ -97,7 +97,7 @@ func (h *history) fetch(ctx context.Context, r tableservice.ReadRequest) (err er
 				return err
 			}
 			h.reader = h.lake.Read(definition, bucketOf(h.id), laketable.ReadOptions{
-				From: r.From, To: min(r.To, h.lake.Offset(bucketOf(h.id))), Columns: r.Columns, Times: true, Filter: r.Filter,
+				From: r.From, To: r.To, Columns: r.Columns, Times: true, Filter: r.Filter,
 			})
 		}
 		h.rows, err = h.reader.Next(ctx)
@@ -108,10 +108,12 @@ func (h *history) fetch(ctx context.Context, r tableservice.ReadRequest) (err er
 			continue
 		case missing:
 			return fmt.Errorf("%w: the lake lacks offset %d of bucket %s: %w", tablet.ErrDataLoss, r.From, h.id, err)
+		case errors.Is(err, laketable.ErrTrimmed):
+			return tablet.OutOfRange(r.From, h.lake.Start(bucketOf(h.id)), h.lake.Offset(bucketOf(h.id)))
 		case err != nil:
 			return err
-		case h.rows.Offset != r.From: // trimmed meanwhile
-			return tablet.OutOfRange(r.From, h.rows.Offset, h.lake.Offset(bucketOf(h.id)))
+		case h.rows.RecordBatch == nil && r.Filter == nil: // a gap that a trim has left
+			return tablet.OutOfRange(r.From, h.rows.Next, h.lake.Offset(bucketOf(h.id)))
 		}
 		if h.rows.RecordBatch != nil {
 			h.rowBytes = max(util.TotalRecordSize(h.rows.RecordBatch)/max(h.rows.NumRows(), 1), 1)

@@ -113,10 +113,7 @@ func (r *round) sweep(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	policy := r.o.Policy
-	// A new version of the state proves that the lake is current, and fails every commit that could name a listed file.
-	policy.BeforeDelete = func(ctx context.Context) error { return r.swap(ctx, r.state) }
-	_, err := r.owner.sweeper.Sweep(ctx, r.lake, policy)
+	_, err := r.owner.sweeper.Sweep(ctx, r.lake, r.o.Policy)
 	return err
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost/hosttest"
@@ -163,7 +164,9 @@ func (r *rig) state() lakestate.State {
 // inLake returns the sorted rows that an Iceberg reader sees.
 func (r *rig) inLake() string {
 	r.Helper()
-	return snapshotText(r, r.store, "s3://bucket/", r.state().MetadataKey)
+	metadata, err := r.store.Get(r.ctx, r.state().MetadataKey)
+	require.NoError(r, err)
+	return laketest.Text(r, r.store, "s3://bucket/", metadata)
 }
 
 // inLogs returns the number of rows that the buckets' logs have.
