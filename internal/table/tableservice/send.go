@@ -49,7 +49,7 @@ func (sc *scanner) projection(schemaID int16) (projection, error) {
 func (sc *scanner) read(ctx context.Context, to int64) error {
 	request := ReadRequest{
 		From: sc.next, To: to, MaxRows: sc.maxRows(), MaxBytes: int(min(readBytes, sc.bytesLeft)),
-		Columns: sc.selected, Filter: sc.filter, Counters: &sc.counted.ScanCounters,
+		Columns: sc.selected, Filter: sc.filter, Counters: &sc.counted.ScanCounters, Merge: sc.ticket.Merge,
 	}
 	read, err := sc.readSource(ctx, request)
 	if err != nil {
@@ -64,7 +64,7 @@ func (sc *scanner) read(ctx context.Context, to int64) error {
 	if err := sc.sendMerged(); err != nil {
 		return err
 	}
-	info := protocol.Batch{BaseOffset: sc.next, LastOffset: read.Next - 1, CommitTimestamp: -1, Changes: read.Changes}
+	info := protocol.Batch{BaseOffset: sc.next, LastOffset: read.Next - 1, CommitTimestamp: valueOr(read.CommitTimestamp, -1), Changes: read.Changes}
 	sc.next = read.Next
 	if read.Rows == nil {
 		return nil

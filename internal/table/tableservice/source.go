@@ -46,6 +46,8 @@ type ReadRequest struct {
 	Filter *filter.Predicate
 	// Counters is not nil. A source adds what it skips, and the bytes that it reads other than as stored batches.
 	Counters *protocol.ScanCounters
+	// Merge allows decoded rows of several commits in one result.
+	Merge bool
 }
 
 // ReadResult has the rows in [From, Next), as stored batches or decoded. It has neither if no record there is
@@ -59,5 +61,7 @@ type ReadResult struct {
 	Version *arrowcast.Version
 	// Changes has the change type of each of the Rows of a changelog.
 	Changes []byte
-	Next    int64
+	// CommitTimestamp, if known, is that of the last of the Rows, in ms since 1970.
+	CommitTimestamp *int64
+	Next            int64
 }
