@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/apache/arrow-go/v18/arrow/util"
+	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -116,10 +116,18 @@ func (h *history) fetch(ctx context.Context, r tableservice.ReadRequest) (err er
 			return tablet.OutOfRange(r.From, h.rows.Next, h.lake.Offset(bucketOf(h.id)))
 		}
 		if h.rows.RecordBatch != nil {
-			h.rowBytes = max(util.TotalRecordSize(h.rows.RecordBatch)/max(h.rows.NumRows(), 1), 1)
+			h.rowBytes = bytesPerRow(h.rows.RecordBatch)
 		}
 		return nil
 	}
+}
+
+func bytesPerRow(rows arrow.RecordBatch) int64 {
+	var bytes int64
+	for _, column := range rows.Columns() {
+		bytes += int64(column.Data().SizeInBytes())
+	}
+	return max(bytes/max(rows.NumRows(), 1), 1)
 }
 
 func (h *history) count(r tableservice.ReadRequest) {
