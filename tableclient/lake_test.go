@@ -1,8 +1,7 @@
 package tableclient_test
 
 import (
-	"context"
-	"encoding/json"
+	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -15,9 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
-	"github.com/tidemark-io/tidemark/internal/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/node/nodetest"
@@ -72,7 +69,6 @@ func TestEachSnapshotIsAPrefixOfTheLogWhereverARoundIsKilled(t *testing.T) {
 		addresses = append(addresses, nodes[i].address)
 	}
 	f := nodes[0]
-	var load *ledger.Tables
 	require.EventuallyWithT(t, func(t *assert.CollectT) { // until the metadata has the level for it
 		_, err := f.CreateTable(f.ctx, "empty", arrowtest.Schema("n int64"), protocol.Options{Lake: true})
 		assert.NoError(t, err)
@@ -109,8 +105,8 @@ func TestEachSnapshotIsAPrefixOfTheLogWhereverARoundIsKilled(t *testing.T) {
 
 // change is a row of a log or changelog.
 type change struct {
-	row  string
-	kind byte
+	row     string
+	removes bool
 }
 
 func (f *fixture) changes(table string, keyed bool) map[int32][]change {
@@ -120,12 +116,9 @@ func (f *fixture) changes(table string, keyed bool) map[int32][]change {
 	logs := map[int32][]change{}
 	for r.Next() {
 		for _, line := range arrowtest.Lines(r.RecordBatch()) {
-			c := change{row: line, kind: arrowbatch.Append}
+			c := change{row: line}
 			if row, kind, found := strings.Cut(line, `,"`); found {
-				c.row = row + "]"
-				if kind[0] == '-' {
-					c.kind = arrowbatch.Delete
-				}
+				c = change{row + "]", kind[0] == '-'}
 			}
 			logs[r.Bucket().Bucket] = append(logs[r.Bucket().Bucket], c)
 		}
@@ -134,50 +127,34 @@ func (f *fixture) changes(table string, keyed bool) map[int32][]change {
 	return logs
 }
 
-// checkSnapshots compares every version that a table's lake has had with its logs up to that version's offsets.
+// checkSnapshots compares each snapshot of a table's lake with its logs up to that snapshot's offsets.
 func (f *fixture) checkSnapshots(store objstore.Store, table string, keyed bool) {
 	status, err := f.SyncTable(f.ctx, table)
 	require.NoError(f.t, err)
-	require.Zero(f.t, status.LagRows)
-	url, _, _ := strings.Cut(status.MetadataLocation, "/metadata/")
-	storage := laketable.Storage{Store: store, URL: url, Prefix: url[strings.LastIndex(url, "lake/default/"):]}
-	logs, versions := f.changes(table, keyed), 0
-	for location := status.MetadataLocation; location != ""; versions++ {
-		lake, err := laketable.Load(f.ctx, storage, strings.TrimPrefix(location, url+"/"))
-		require.NoError(f.t, err)
+	lake := laketest.Open(f.t, store, status.MetadataLocation[strings.LastIndex(status.MetadataLocation, "lake/default/"):])
+	require.Greater(f.t, len(lake.Snapshots), 5)
+	logs := f.changes(table, keyed)
+	for _, snapshot := range lake.Snapshots {
 		want := map[string]bool{}
 		for n, log := range logs {
-			end := lake.Offset(laketable.Bucket{Number: n})
-			require.True(f.t, versions > 0 || end == int64(len(log)))
+			end := lake.Offsets(snapshot)[fmt.Sprint("0/", n)]
+			if snapshot.ID == lake.Current().ID {
+				require.Len(f.t, log, int(end))
+			}
 			for _, c := range log[:end] {
 				want[c.row] = true
-				if c.kind == arrowbatch.Delete {
+				if c.removes {
 					delete(want, c.row)
 				}
 			}
 		}
-		require.Equal(f.t, strings.Join(slices.Sorted(maps.Keys(want)), " "), laketest.Text(f.t, store, strings.TrimSuffix(url, storage.Prefix), lake.Metadata()), location)
-		location = previousMetadata(f.t, lake.Metadata())
+		require.Equal(f.t, slices.Sorted(maps.Keys(want)), slices.Sorted(slices.Values(lake.Lines(snapshot))), snapshot.ManifestList)
 	}
-	require.Greater(f.t, versions, 5)
-}
-
-func previousMetadata(t *testing.T, metadata []byte) string {
-	var parsed struct {
-		Log []struct {
-			File string `json:"metadata-file"`
-		} `json:"metadata-log"`
-	}
-	require.NoError(t, json.Unmarshal(metadata, &parsed))
-	if len(parsed.Log) == 0 {
-		return ""
-	}
-	return parsed.Log[len(parsed.Log)-1].File
 }
 
 func TestSyncNeedsALake(t *testing.T) {
 	f := start(t)
 	f.create("n int64", protocol.Options{})
-	_, err := f.SyncTable(context.Background(), "t")
+	_, err := f.SyncTable(f.ctx, "t")
 	requireStatus(t, err, codes.FailedPrecondition, "does not have the option lake")
 }

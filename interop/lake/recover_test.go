@@ -60,8 +60,8 @@ func TestRecoveryFromAMovedStoreBringsTheLakeBack(t *testing.T) {
 	for table, want := range map[string]string{"log": "[1] [2] [3]", "keyed": "[1,3] [2,4]"} {
 		status, err := client.SyncTable(t.Context(), table)
 		require.NoError(t, err)
-		metadata, err := os.ReadFile(strings.TrimPrefix(status.MetadataLocation, "file://"))
-		require.NoError(t, err)
-		require.Equal(t, want, laketest.Text(t, objects, "file://"+moved+"/", metadata))
+		lake := laketest.Open(t, objects, strings.TrimPrefix(status.MetadataLocation, "file://"+moved+"/"))
+		require.Contains(t, lake.Location, moved)
+		require.ElementsMatch(t, strings.Fields(want), lake.Lines(lake.Current()))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -164,9 +165,8 @@ func (r *rig) state() lakestate.State {
 // inLake returns the sorted rows that an Iceberg reader sees.
 func (r *rig) inLake() string {
 	r.Helper()
-	metadata, err := r.store.Get(r.ctx, r.state().MetadataKey)
-	require.NoError(r, err)
-	return laketest.Text(r, r.store, "s3://bucket/", metadata)
+	lake := laketest.Open(r, r.store, r.state().MetadataKey)
+	return strings.Join(slices.Sorted(slices.Values(lake.Lines(lake.Current()))), " ")
 }
 
 // inLogs returns the number of rows that the buckets' logs have.

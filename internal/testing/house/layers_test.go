@@ -12,7 +12,6 @@ import (
 // in "/..." also stands for the packages below it, unless they are listed themselves.
 var layers = []struct{ name, packages string }{
 	{"test support", `
-		internal/lake/laketest
 		internal/testing/... node/nodetest meta/metatest objstore/objstoretest vfs/vfstest stream/catalog/catalogtest
 		kafkalog/internal/logtest internal/arrow/arrowbatch/arrowtest internal/table/tablet/tablettest
 		internal/schema/registry/registrytest
