@@ -97,7 +97,7 @@ func (h *history) fetch(ctx context.Context, r tableservice.ReadRequest) (err er
 				return err
 			}
 			h.reader = h.lake.Read(definition, bucketOf(h.id), laketable.ReadOptions{
-				From: r.From, To: r.To, Columns: r.Columns, Times: true, Filter: r.Filter,
+				From: r.From, To: r.To, Columns: r.Columns, Times: true,
 			})
 		}
 		h.rows, err = h.reader.Next(ctx)
@@ -132,9 +132,9 @@ func bytesPerRow(rows arrow.RecordBatch) int64 {
 
 func (h *history) count(r tableservice.ReadRequest) {
 	read := h.reader.Counters()
-	r.Counters.Files += read.Files
+	r.Counters.Files += read.Files - read.FilesSkipped
 	r.Counters.FilesSkipped += read.FilesSkipped
-	r.Counters.RowGroups += read.RowGroups
+	r.Counters.RowGroups += read.RowGroups - read.RowGroupsSkipped
 	r.Counters.RowGroupsSkipped += read.RowGroupsSkipped
 	r.Counters.RowsSkipped += read.RowsSkipped
 	r.Counters.BytesRead += read.BytesRead
