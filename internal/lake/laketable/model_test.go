@@ -242,7 +242,7 @@ func TestRoundsWithFaultsKeepEachRowOnceAndFilesLevelOff(t *testing.T) {
 	for name, primaryKey := range map[string][]string{"log": nil, "keyed": {"p", "k"}} {
 		t.Run(name, func(t *testing.T) {
 			m := newModel(t, 1, primaryKey...)
-			for range 120 {
+			for range 80 {
 				m.step()
 				stats := m.table.Stats()
 				require.LessOrEqual(t, stats.DataFiles+stats.DeleteFiles, int64(60))

@@ -2,7 +2,6 @@ package laketable
 
 import (
 	"cmp"
-	"context"
 	"time"
 )
 
@@ -19,8 +18,6 @@ type Policy struct {
 	// TargetFileBytes is the size that compaction aims at. The default is 128 MiB. One call of [Table.Maintain] rewrites
 	// about twice as much.
 	TargetFileBytes int64
-	// BeforeDelete, if set, is called by [Sweeper.Sweep] between listing and deleting. An error prevents the deletion.
-	BeforeDelete func(context.Context) error
 	// Now is the clock.
 	Now func() time.Time
 }

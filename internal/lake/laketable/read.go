@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/lake/lakefile"
 	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
 )
@@ -23,6 +24,8 @@ type ReadOptions struct {
 	Columns arrowcast.Version
 	// Times asks for the commit times.
 	Times bool
+	// Filter, if set, skips files and row groups in which no row matches. Its paths are names of Columns.
+	Filter *filter.Predicate
 }
 
 // Rows is the offsets [Offset, Next) of a bucket.

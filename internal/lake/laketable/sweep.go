@@ -40,11 +40,6 @@ func (s *Sweeper) Sweep(ctx context.Context, t *Table, policy Policy) (deleted i
 			marked[name] = true
 		}
 	}
-	if len(due) > 0 && policy.BeforeDelete != nil {
-		if err := policy.BeforeDelete(ctx); err != nil {
-			return 0, err
-		}
-	}
 	if err := deleteFiles(ctx, t.storage, due); err != nil {
 		return 0, err
 	}

@@ -133,31 +133,13 @@ func (m *Mapping) Encode(rows arrow.RecordBatch) ([]arrow.Array, error) {
 		if err != nil {
 			return nil, unsupported("column %q: %v", n.cast.Name, err)
 		}
-		visible = append(visible, array.MakeFromData(data))
+		visible = append(visible, array.MakeFromData(spreadNulls(data)))
 		if m.exact[i] != n {
 			data, _ = m.exact[i].encode(column) // it refuses no more than the visible node
-			copies = append(copies, array.MakeFromData(data))
+			copies = append(copies, array.MakeFromData(spreadNulls(data)))
 		}
 	}
 	return append(visible, copies...), nil
-}
-
-// compact returns a column in which no null list has elements, which Arrow allows and the Parquet writer does not.
-func compact(rows arrow.RecordBatch, at int) (arrow.Array, error) {
-	column := rows.Column(at)
-	if !arrow.IsNested(column.DataType().ID()) {
-		return column, nil
-	}
-	all := make([]int32, column.Len())
-	for i := range all {
-		all[i] = int32(i)
-	}
-	schema := arrow.NewSchema([]arrow.Field{rows.Schema().Field(at)}, nil)
-	taken, err := arrowcast.Take(array.NewRecordBatch(schema, []arrow.Array{column}, rows.NumRows()), all)
-	if err != nil {
-		return nil, err
-	}
-	return taken.Column(0), nil
 }
 
 // Sources returns the field ids of the stored columns that [Mapping.Decode] takes.

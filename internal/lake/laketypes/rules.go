@@ -170,13 +170,7 @@ func (n *node) encodeUnion(a arrow.Array, to arrow.DataType) (arrow.ArrayData, e
 		if err != nil {
 			return nil, err
 		}
-		values, valid := array.MakeFromData(member), make([]byte, bitutil.BytesForBits(int64(len(tags))))
-		for i, tag := range tags {
-			bitutil.SetBitTo(valid, i, int(tag) == position && values.IsValid(i))
-		}
-		buffers := append([]*memory.Buffer{memory.NewBufferBytes(valid)}, member.Buffers()[1:]...)
-		nulls := len(tags) - bitutil.CountSetBits(valid, 0, len(tags))
-		fields = append(fields, array.NewData(member.DataType(), len(tags), buffers, member.Children(), nulls, 0))
+		fields = append(fields, nullUnless(member, func(row int) bool { return int(tags[row]) == position }))
 	}
 	return array.NewData(to, len(tags), []*memory.Buffer{nil}, fields, 0, 0), nil
 }
