@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/userlist"
 )
 
@@ -19,8 +20,11 @@ func (r *request) getAccess() (any, error) {
 	r.tolerate("ACLs", err)
 	acls := []object{}
 	word := func(s fmt.Stringer) string { return strings.ReplaceAll(strings.ToLower(s.String()), "_", "-") }
+	enforced := true
 	for _, result := range results {
-		if !errors.Is(result.Err, kerr.SecurityDisabled) {
+		if errors.Is(result.Err, kerr.SecurityDisabled) {
+			enforced = false
+		} else {
 			r.tolerate("ACLs", result.Err)
 		}
 		for _, a := range sorted(result.Described, func(a kadm.DescribedACL) string { return a.Principal + " " + a.Name + " " + a.Operation.String() }) {
@@ -30,5 +34,6 @@ func (r *request) getAccess() (any, error) {
 			})
 		}
 	}
-	return object{"users": users, "acls": acls}, nil
+	mayChange := hasLogin(r.session) && r.session.Allowed(auth.Alter, auth.Cluster())
+	return object{"users": users, "acls": acls, "may": object{"users": mayChange, "acls": mayChange && enforced}}, nil
 }

@@ -208,10 +208,13 @@ func TestAShareGroupOnAnObjectTopicIsShownAndReset(t *testing.T) {
 	member := c.kafka(kgo.ShareGroup("g"), kgo.ConsumeTopics("t"), kgo.FetchMaxWait(100*time.Millisecond))
 	await("[group.type,members.#.partitions]", `["share",[1]]`)
 	c.expect(409, "POST group/reset?name=g&confirm=g", `{"topic":"t","to":"start"}`)
+	c.expect(409, "DELETE group?name=g&confirm=g", "")
 	member.Close()
 	await("group.members", "0")
 	c.expect(200, "POST group/reset?name=g&confirm=g", `{"topic":"t","to":"start"}`)
 	await("group.lag", "1")
+	c.expect(200, "DELETE group?name=g&confirm=g", "")
+	c.expect(404, "GET group?name=g", "")
 }
 
 func TestOtherSitesAndHostNamesAreRefused(t *testing.T) {

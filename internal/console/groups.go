@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tidemark-io/tidemark/internal/group/lag"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -247,6 +249,22 @@ func (r *request) getGroup() (any, error) {
 	return object{
 		"group": g, "members": sorted(g.members, func(m *member) string { return m.ID }),
 		"partitions": sorted(positions, func(p *position) string { return p.Topic }),
-		"lag":        r.history.Lag(r.name), "now": time.Now().UnixMilli(), "may": object{"reset": r.session.Allowed(auth.Read, auth.Group(r.name))},
+		"lag":        r.history.Lag(r.name), "now": time.Now().UnixMilli(),
+		"may": object{"reset": r.session.Allowed(auth.Read, auth.Group(r.name)), "delete": r.session.Allowed(auth.Delete, auth.Group(r.name))},
 	}, nil
+}
+
+func (r *request) deleteGroup() (any, error) {
+	if err := r.confirmed(); err != nil {
+		return nil, err
+	}
+	r.audit("delete group", "")
+	deleted, err := r.admin.DeleteGroup(r.ctx, r.name)
+	switch err = cmp.Or(err, deleted.Err); {
+	case errors.Is(err, kerr.NonEmptyGroup):
+		return nil, refusal(http.StatusConflict, "group %q has members; stop its consumers first", r.name)
+	case errors.Is(err, kerr.GroupIDNotFound):
+		return nil, refusal(http.StatusNotFound, "there is no group %q", r.name)
+	}
+	return object{"name": r.name}, err
 }

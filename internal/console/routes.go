@@ -31,6 +31,7 @@ var routes = []route{
 	{"GET", "topic", on(auth.Topic, auth.Describe), usesKafka, (*request).getTopic},
 	{"POST", "topic", (*auth.Session).AuthorizeCreate, usesKafka, (*request).createTopic},
 	{"DELETE", "topic", on(auth.Topic, auth.Delete), usesKafka, (*request).deleteTopic},
+	{"POST", "topic/partitions", on(auth.Topic, auth.Alter), usesKafka, (*request).addPartitions},
 	{"GET", "topic/settings", on(auth.Topic, auth.DescribeConfigs), usesKafka, (*request).getSettings},
 	{"PATCH", "topic/settings", on(auth.Topic, auth.AlterConfigs), usesKafka, (*request).alterSettings},
 	{"POST", "topic/search", on(auth.Topic, auth.Read), usesKafka | readsData, (*request).searchRecords},
@@ -46,9 +47,15 @@ var routes = []route{
 
 	{"GET", "groups", filtered, usesKafka, (*request).listGroups},
 	{"GET", "group", on(auth.Group, auth.Describe), usesKafka, (*request).getGroup},
+	{"DELETE", "group", on(auth.Group, auth.Delete), usesKafka, (*request).deleteGroup},
 	{"POST", "group/reset", on(auth.Group, auth.Read), usesKafka, (*request).resetGroup},
 	{"GET", "transactions", filtered, usesKafka, (*request).listTransactions},
 	{"GET", "access", onCluster(auth.Describe), usesKafka, (*request).getAccess},
+	{"POST", "user", changesAccess, usesKafka, (*request).createUser},
+	{"PATCH", "user", changesAccess, usesKafka, (*request).changePassword},
+	{"DELETE", "user", changesAccess, usesKafka, (*request).deleteUser},
+	{"POST", "acl", changesAccess, usesKafka, (*request).createACL},
+	{"DELETE", "acl", changesAccess, usesKafka, (*request).deleteACL},
 }
 
 // filtered admits everyone; the handler leaves out what the caller may not describe.

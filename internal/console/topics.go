@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"strings"
@@ -111,7 +112,7 @@ func (r *request) getTopic() (any, error) {
 	may := func(op auth.Operation) bool { return !readOnly && r.session.Allowed(op, auth.Topic(r.name)) }
 	return object{
 		"topic": s, "partitions": s.states,
-		"may": object{"write": may(auth.Write), "configure": may(auth.AlterConfigs), "delete": may(auth.Delete)},
+		"may": object{"write": may(auth.Write), "configure": may(auth.AlterConfigs), "alter": may(auth.Alter), "delete": may(auth.Delete)},
 	}, nil
 }
 
@@ -221,4 +222,20 @@ func describeChanges(changes []kadm.AlterConfig, accepted bool) string {
 		}
 	}
 	return strings.Join(words, " ")
+}
+
+// addPartitions takes the new total, so that a repeated call adds none.
+func (r *request) addPartitions() (any, error) {
+	var body struct {
+		Partitions int32 `json:"partitions"`
+	}
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	all, err := r.admin.UpdatePartitions(r.ctx, int(body.Partitions), r.name)
+	if err = cmp.Or(err, all[r.name].Err); err != nil {
+		return nil, explained(err, all[r.name].ErrMessage)
+	}
+	r.audit("add partitions", fmt.Sprint(body.Partitions, " in all"))
+	return object{"name": r.name, "partitions": body.Partitions}, nil
 }

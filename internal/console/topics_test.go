@@ -22,7 +22,7 @@ func TestAChangelogTopicOffersNoActions(t *testing.T) {
 		code, _ := c.send("GET topic?name=default.t", "")
 		return code == 200
 	}, time.Minute, 20*time.Millisecond)
-	c.has("GET topic?name=default.t", "", "may", `{"configure":false,"delete":false,"write":false}`)
+	c.has("GET topic?name=default.t", "", "may", `{"alter":false,"configure":false,"delete":false,"write":false}`)
 }
 
 func TestSettingsTakeUnitsAsOnTheCommandLine(t *testing.T) {

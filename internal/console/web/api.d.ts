@@ -49,9 +49,12 @@ declare namespace API {
   interface Group { name: string; type: string; state: string; coordinator: number; members: number; topics: string[]; lag: number }
   interface Member { id: string; client: string; host: string; partitions: number; lag: number }
   interface Position { topic: string; partition: number; committed: number; end: number; lag: number; member: string }
-  interface GroupDetail { group: Group; members: Member[]; partitions: Position[]; lag: Lag[]; now: number; may: { reset: boolean } }
+  interface GroupDetail { group: Group; members: Member[]; partitions: Position[]; lag: Lag[]; now: number; may: { reset: boolean; delete: boolean } }
   interface Move { partition: number; from: number; to: number; end: number }
   interface Transaction { id: string; state: string; producer: number; epoch: number; partitions: string[]; age_ms: number; timeout_ms: number }
+  /** The schema registry's documents. */
+  interface Reference { name: string; subject: string; version: number }
+  interface Schema { subject: string; version: number; id: number; guid: string; schemaType: "AVRO" | "PROTOBUF" | "JSON"; schema: string; references?: Reference[] }
   interface User { name: string; mechanisms: string[]; super: boolean }
   interface ACL { principal: string; host: string; permission: string; operation: string; resource: string; name: string; pattern: string }
 
@@ -59,8 +62,9 @@ declare namespace API {
     "GET session": Session;
     "GET overview": Overview;
     "GET topics": { topics: Topic[] };
-    "GET topic": { topic: Topic; partitions: Partition[]; may: { write: boolean; configure: boolean; delete: boolean } };
+    "GET topic": { topic: Topic; partitions: Partition[]; may: { write: boolean; configure: boolean; alter: boolean; delete: boolean } };
     "POST topic": { name: string; partitions: number };
+    "POST topic/partitions": { name: string; partitions: number };
     "DELETE topic": { name: string };
     "GET topic/settings": { settings: Setting[] };
     "PATCH topic/settings": { settings: Setting[] };
@@ -74,7 +78,13 @@ declare namespace API {
     "GET groups": { groups: Group[] };
     "GET group": GroupDetail;
     "POST group/reset": { moves: Move[]; applied: boolean };
+    "DELETE group": { name: string };
     "GET transactions": { transactions: Transaction[] };
-    "GET access": { users: User[]; acls: ACL[] };
+    "GET access": { users: User[]; acls: ACL[]; may: { users: boolean; acls: boolean } };
+    "POST user": { name: string };
+    "PATCH user": { name: string };
+    "DELETE user": { name: string };
+    "POST acl": {};
+    "DELETE acl": {};
   }
 }

@@ -250,6 +250,83 @@ async function appearance() {
   await look("narrow");
 }
 
+async function schemas() {
+  const closed = (properties) => JSON.stringify({ type: "object", title: markup, additionalProperties: false, properties });
+  await visit("schemas");
+  await see("No schemas.");
+  await click("Register a schema");
+  await type("Subject", markup);
+  await role("combobox", "Type").selectOption("JSON");
+  await role("textbox", "Schema").fill(closed({ id: { type: "integer" } }));
+  await submit("Register");
+  await click("New version");
+  await role("textbox", "Schema").fill(closed({ id: { type: "string" } }));
+  await click("Register");
+  await see("#/properties/id");
+  await look("schema-refused");
+  await click("Cancel");
+  await click("Compatibility");
+  await role("combobox", "Level").selectOption("NONE");
+  await submit("Save");
+  await click("New version");
+  await role("textbox", "Schema").fill(closed({ id: { type: "string" } }));
+  await submit("Register");
+  await loading(() => role("combobox", "Version").selectOption("1"));
+  await see('"integer"');
+  await look("subject");
+  await follow("Schemas");
+  assert.deepEqual([await cells("Subjects", 1), await cells("Subjects", 3)], [[markup], ["2"]]);
+  await look("schemas");
+  await follow(markup);
+  await deleteNamed("Delete subject", markup);
+  await see("No schemas.");
+}
+
+async function deleteNamed(button, name) {
+  await click(button);
+  await type(`Type ${name} to confirm`, name);
+  await submit("Delete");
+}
+
+async function administration() {
+  await visit("topic?name=odd&tab=partitions");
+  await click("Add partitions");
+  await type("Partitions in all", "3");
+  await submit("Add");
+  assert.deepEqual(await cells("Partitions", 1), ["0", "1", "2"]);
+
+  await visit(`group?name=${encodeURIComponent(markup)}`);
+  await deleteNamed("Delete group", markup);
+  assert.deepEqual(await cells("Groups", 1), ["billing", "never-commits"]);
+
+  await visit("access");
+  await click("Create user");
+  await type("Name", "carol");
+  await type("Password", password);
+  await type("Password again", "another");
+  await click("Create");
+  await see("The passwords differ.");
+  await type("Password again", password);
+  await submit("Create");
+  await click("Add ACL");
+  await type("User", "carol");
+  await role("combobox", "Resource").selectOption("cluster");
+  await look("acl");
+  await submit("Add");
+  assert.deepEqual(await cells("ACLs", 5), ["kafka-cluster", "orders"]);
+  await look("access-editable");
+  await signIn("carol");
+  await visit("access");
+  assert.deepEqual(await cells("Users", 1), ["admin", "carol", "guest"]);
+  assert.equal(await page.getByRole("button", { name: /Create|Add|Delete/ }).count(), 0);
+  await signIn("admin");
+  await visit("access");
+  await click("Delete: allow User:carol to describe cluster kafka-cluster");
+  await submit("Delete");
+  await deleteNamed("Delete carol", "carol");
+  assert.deepEqual([await cells("Users", 1), await cells("ACLs", 5)], [["admin", "guest"], ["orders"]]);
+}
+
 async function withoutRights() {
   await signIn("guest");
   await visit("");
@@ -267,7 +344,7 @@ async function withoutRights() {
 const scenarios = {
   async flows() {
     await signIn("admin");
-    for (const flow of [firstSteps, records, groups, tables, problems, appearance, withoutRights]) await flow();
+    for (const flow of [firstSteps, records, groups, tables, problems, appearance, schemas, administration, withoutRights]) await flow();
   },
 
   /** Prints the median time from a change of the URL to the first frame with the complete view. */

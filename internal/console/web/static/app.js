@@ -7,6 +7,7 @@ import { access } from "./views/access.js";
 import { group, groups } from "./views/groups.js";
 import { overview } from "./views/overview.js";
 import { record } from "./views/records.js";
+import { schemas, subject as subjectPage } from "./views/schemas.js";
 import { table, tables } from "./views/tables.js";
 import { topic, topics } from "./views/topics.js";
 import { transactions } from "./views/transactions.js";
@@ -21,6 +22,7 @@ const sections = [
   { label: "Overview", pages: { "": overview }, needsCluster: true },
   { label: "Topics", pages: { topics, topic, record } },
   { label: "Tables", pages: { tables, table } },
+  { label: "Schemas", pages: { schemas, subject: subjectPage } },
   { label: "Groups", pages: { groups, group } },
   { label: "Transactions", pages: { transactions } },
   { label: "Access", pages: { access }, needsCluster: true },

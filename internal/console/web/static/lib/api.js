@@ -22,15 +22,20 @@ export class APIError extends Error {
 }
 
 /** @param {string} route @param {Query} query @param {object} [body] @param {AbortSignal} [signal] */
-async function send(route, query, body, signal) {
+function send(route, query, body, signal) {
   const [method, path] = route.split(" ");
+  return request(method, apiURL(path, query), body, signal);
+}
+
+/** @param {string} method @param {string} url @param {object} [body] @param {AbortSignal} [signal] */
+async function request(method, url, body, signal) {
   const headers = { "Content-Type": "application/json" };
-  const response = await fetch(apiURL(path, query), { method, headers, body: JSON.stringify(body), signal }).catch(() => {
+  const response = await fetch(url, { method, headers, body: JSON.stringify(body), signal }).catch(() => {
     throw new APIError(0, "The server does not answer.");
   });
   if (response.ok) return response;
-  const isJSON = response.headers.get("Content-Type") === "application/json";
-  throw new APIError(response.status, isJSON ? (await response.json()).error : await response.text());
+  const refusal = response.headers.get("Content-Type")?.endsWith("json") ? await response.json() : { error: await response.text() };
+  throw new APIError(response.status, refusal.error ?? refusal.message);
 }
 
 /**
@@ -65,4 +70,17 @@ export async function search(name, query, signal, report) {
     if (done) return done;
   }
   throw new Error("The connection ended during the search.");
+}
+
+/**
+ * Calls the schema registry, which has Confluent's API.
+ * @param {string} method
+ * @param {string[]} path its segments
+ * @param {Query} [query]
+ * @param {object} [body]
+ * @param {AbortSignal} [signal]
+ */
+export async function registry(method, path, query = {}, body, signal) {
+  const url = new URL(`registry/${path.map(encodeURIComponent).join("/")}${queryString(query)}`, location.origin + location.pathname);
+  return (await request(method, url.href, body, signal)).json();
 }

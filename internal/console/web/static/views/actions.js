@@ -74,3 +74,15 @@ export function produce(name, partitions) {
   dialog({ title: `Produce to ${name}`, action: "Produce", submit }, h("div", "row", field("Key", key, "grow"), field("Partition", partition)),
     field("Value", value), check("Tombstone", tombstone), field("Headers, one per line", headers));
 }
+
+/** @param {string} name @param {number} present */
+export function addPartitions(name, present) {
+  const total = h("input", { type: "number", required: true, min: String(present + 1), value: String(present + 1) });
+  const submit = async () => {
+    const { partitions } = await call("POST topic/partitions", { name }, { partitions: Number(total.value) });
+    toast(`${name} has ${partitions} partitions`);
+    go();
+  };
+  dialog({ title: `Add partitions to ${name}`, action: "Add", submit }, field("Partitions in all", total),
+    notice("warning", "Keys move to other partitions, so their order across the change is not kept. Partitions cannot be removed."));
+}

@@ -1,9 +1,10 @@
+import { call } from "../lib/api.js";
 import { lagChart } from "../lib/chart.js";
 import { fill, h } from "../lib/dom.js";
 import { count, offset, plural } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
-import { href, link } from "../lib/view.js";
-import { badge, button, facts, heading, notice } from "../lib/widgets.js";
+import { go, href, link } from "../lib/view.js";
+import { badge, button, dialog, facts, heading, notice, toast } from "../lib/widgets.js";
 import { resetOffsets } from "./reset.js";
 
 /** @import { View } from "../lib/view.js" */
@@ -60,9 +61,20 @@ function bar(share) {
   return element;
 }
 
+/** @param {string} name */
+function deleteGroup(name) {
+  const submit = async () => {
+    await call("DELETE group", { name, confirm: name });
+    toast(`Deleted ${name}`);
+    go(href("groups"));
+  };
+  dialog({ title: `Delete ${name}`, action: "Delete", confirm: name, submit },
+    notice("error", "Its offsets are deleted. Consumers that join it later start as a new group does."));
+}
+
 /** @param {View} view */
 export async function group(view) {
-  const summary = h("div", "stack"), reset = button("Reset offsets", () => {});
+  const summary = h("div", "stack"), reset = button("Reset offsets", () => {}), remove = button("Delete group", () => deleteGroup(view.name), "danger");
   let worst = 1;
   /** @type {List<API.Member>} */
   const members = new List("Members", "No consumer is connected.", [
@@ -90,11 +102,12 @@ export async function group(view) {
     const { group: g, now } = detail;
     worst = detail.partitions.reduce((most, p) => Math.max(most, p.lag), 1);
     Object.assign(reset, { onclick: () => resetOffsets(g), hidden: !detail.may.reset || !g.topics.length });
+    remove.hidden = !detail.may.delete;
     fill(summary, [...uncommitted(detail), ...findings(detail)].map((text) => notice("warning", text)),
       facts({ Lag: g.lag < 0 ? "unknown" : count(g.lag), Members: g.members, Type: g.type, Coordinator: `node ${g.coordinator}`, State: state(g) }),
       g.lag >= 0 && lagChart("Lag", now, [...detail.lag, { time: now, lag: g.lag }]));
     members.show(detail.members);
     partitions.show(detail.partitions);
   });
-  return [heading(view.name, reset), summary, h("h2", {}, "Partitions"), partitions.element, h("h2", {}, "Members"), members.element];
+  return [heading(view.name, reset, remove), summary, h("h2", {}, "Partitions"), partitions.element, h("h2", {}, "Members"), members.element];
 }

@@ -3,7 +3,7 @@ import { count, duration, message, offset, size } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
 import { href, link } from "../lib/view.js";
 import { badge, button, check, facts, heading, notice } from "../lib/widgets.js";
-import { createTopic, deleteTopic, editSetting, produce } from "./actions.js";
+import { addPartitions, createTopic, deleteTopic, editSetting, produce } from "./actions.js";
 import { groupList } from "./groups.js";
 import { browser } from "./records.js";
 import { firstRecord } from "./welcome.js";
@@ -105,6 +105,7 @@ export async function topic(view) {
   };
   return [
     heading(name, may.write && button("Produce a record", () => produce(name, partitions.length)),
+      may.alter && button("Add partitions", () => addPartitions(name, list.rows.length)),
       may.delete && button("Delete topic", () => deleteTopic(name), "danger")),
     summary,
     view.tabs("Records", "Partitions", "Settings", "Groups"),
