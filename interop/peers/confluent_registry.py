@@ -1,6 +1,6 @@
 """Sends records of all three formats through confluent-kafka's serialisers, a topic and a registry, and reads them back.
 
-Arguments: the Kafka address and the registry's URL. Writers and readers share no client, so every schema is fetched.
+Arguments: the Kafka address and the registry's URL.
 """
 
 import json
@@ -20,22 +20,27 @@ from google.longrunning.operations_proto_pb2 import Operation
 
 KAFKA, URL = sys.argv[1:]
 ORDER: dict[str, Any] = {"type": "record", "name": "Order", "namespace": "shop", "fields": [{"name": "id", "type": "long"}]}
-producer = Producer({"bootstrap.servers": KAFKA})
+producer = Producer({"bootstrap.servers": KAFKA, "linger.ms": 0})
 consumer = Consumer({"bootstrap.servers": KAFKA, "group.id": "registry", "enable.auto.commit": False, "fetch.wait.max.ms": 10})
+client = SchemaRegistryClient({"url": URL})
 
 
 def registry() -> SchemaRegistryClient:
-    return SchemaRegistryClient({"url": URL})
+    """Returns the client without what it has cached. A new one would load the system's certificates each time."""
+    client.clear_caches()
+    return client
 
 
 def round_trip(topic: str, serializer: Callable[..., Any], deserializer: Callable[..., Any], value: object) -> Any:
     context = SerializationContext(topic, MessageField.VALUE, [])
     data = serializer(value, context)
     delivered: list[Any] = []
+    producer.list_topics(topic, 60)  # creates it, which produce would do only after a second
     producer.produce(topic, data, partition=0, headers=context.headers, on_delivery=lambda _, m: delivered.append(m))
     assert producer.flush(60) == 0
     consumer.assign([TopicPartition(topic, 0, delivered[0].offset())])
     message: Any = consumer.poll(60)
+    client.clear_caches()
     decoded = deserializer(message.value(), SerializationContext(topic, MessageField.VALUE, message.headers()))
     assert decoded == value, (decoded, value)
     return message

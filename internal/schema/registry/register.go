@@ -134,20 +134,11 @@ func (s *State) problems(subject string, next *schema.Schema, earlier []Entry) (
 }
 
 // Register makes v.Definition a version of v.Subject unless it is one, and returns that version and whether it is new. v.ID and
-// v.GUID are for a subject in import mode. v.Version, if positive, must otherwise be the next.
+// v.GUID are for a subject in import mode. v.Version, if positive, must otherwise be the next. It waits for other changes, which
+// [Registry.Lookup] does not.
 func (r *Registry) Register(ctx context.Context, v schema.Version, normalize bool) (e Entry, added bool, err error) {
 	if err := checkSubject(v.Subject); err != nil {
 		return e, false, err
-	}
-	// Most calls come from producers that start. They must not queue behind a change that waits for the object store.
-	s, err := r.State(ctx)
-	if err != nil {
-		return e, false, err
-	}
-	if v.ID <= 0 && v.Version <= 0 {
-		if known, err := r.Lookup(s, v.Subject, v.Definition, false); err == nil {
-			return known, false, nil
-		}
 	}
 	err = r.change(ctx, func(s *State) (writes []write, err error) {
 		switch mode := s.Effective(v.Subject).Mode; {

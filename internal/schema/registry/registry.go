@@ -52,8 +52,8 @@ func New(log Log) *Registry {
 	return r
 }
 
-// local returns the state as far as this node has applied the log.
-func (r *Registry) local() (*State, error) {
+// Local returns the state as far as this node has applied the log. It does not wait.
+func (r *Registry) Local() (*State, error) {
 	if s := r.state.Load(); s.describes(r.log.View()) {
 		return s, nil
 	}
@@ -75,7 +75,7 @@ func (r *Registry) caughtUp(ctx context.Context) (*State, error) {
 	if err := r.log.CatchUp(ctx); err != nil {
 		return nil, err
 	}
-	return r.local()
+	return r.Local()
 }
 
 // State returns a state with every change that any node acknowledged before the call.
@@ -93,7 +93,7 @@ func (r *Registry) State(ctx context.Context) (*State, error) {
 	if err := r.finish(help, s); err != nil {
 		r.nextHelp.Store(time.Now().Add(helpPause).UnixNano())
 	}
-	return r.local()
+	return r.Local()
 }
 
 // helpFailed reports whether a reader has recently failed to apply a pending commit.

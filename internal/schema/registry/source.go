@@ -17,7 +17,7 @@ var errPending = errors.New("the latest change of the schema registry waits for 
 
 // find answers from this node's state, and asks the metadata log only before it reports that something is absent.
 func (r *Registry) find(ctx context.Context, get func(*State) (*schema.Schema, error)) (*schema.Schema, error) {
-	s, err := r.local()
+	s, err := r.Local()
 	if err != nil {
 		return nil, err
 	}

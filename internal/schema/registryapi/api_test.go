@@ -1,7 +1,9 @@
 package registryapi
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -272,4 +274,22 @@ func TestASubjectHasTheACLsOfItsTopic(t *testing.T) {
 	}
 	writer.has("POST /subjects/orders/versions", record(), "id", "1")
 	reader.has("GET /schemas/ids/1/versions", "", "#.subject", `["orders"]`)
+}
+
+// cutOff is the log of a node that cannot reach the metadata store.
+type cutOff struct{ *meta.Log }
+
+func (cutOff) CatchUp(context.Context) error { return errors.New("no answer") }
+
+func TestWithoutTheMetadataStoreClientsOfKnownSchemasStart(t *testing.T) {
+	log, discard := registrytest.Log(t, meta.NewestLevel), slog.New(slog.DiscardHandler)
+	caller{t: t, handler: New(registry.New(log), discard)}.has("POST /subjects/s/versions", request(`"int"`), "id", "1")
+	c := caller{t: t, handler: New(registry.New(cutOff{log}), discard)}
+	c.has("GET /associations/resources/-/s", "", whole, "[]")
+	c.has("POST /subjects/s/versions", request(`"int"`), "id", "1")
+	c.has("GET /schemas/ids/1", "", "schema", `"int"`)
+	c.has("GET /subjects/s/versions/1", "", "id", "1")
+	for _, route := range []string{"GET /schemas/ids/2", "GET /subjects/s/versions/latest", "GET /subjects", "POST /subjects/s", "POST /subjects/s/versions"} {
+		c.fails(route, request(`"long"`), 50001)
+	}
 }

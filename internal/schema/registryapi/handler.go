@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 	"github.com/tidemark-io/tidemark/internal/schema"
@@ -28,8 +29,24 @@ const maxRequestBytes = 3 * schema.MaxTextBytes
 type route struct {
 	pattern string
 	needs   auth.Operation
+	reads   freshness
 	answer  func(*call) (any, error)
 }
+
+// freshness says which state a route can answer from.
+type freshness uint8
+
+const (
+	current freshness = iota // one with every acknowledged change
+	// stable routes tell what an id means, which never changes. While the metadata log is unreachable they answer from what the
+	// node has, so that producers and consumers can start.
+	stable
+)
+
+// catchUpTime is how long a stable route waits for the metadata log before it tries without.
+const catchUpTime = time.Second
+
+var errStale = errors.New("the answer needs the current state")
 
 // filtered marks a route that anyone may call, and that shows only what the caller may describe.
 const filtered auth.Operation = 0
@@ -37,45 +54,45 @@ const filtered auth.Operation = 0
 func routes() []route {
 	constant := func(v any) func(*call) (any, error) { return func(*call) (any, error) { return v, nil } }
 	return []route{
-		{"GET ", filtered, constant(struct{}{})},
-		{"GET /contexts", filtered, constant([]string{"."})},
-		{"GET /schemas/types", filtered, constant([]schema.Format{schema.JSON, schema.Protobuf, schema.Avro})},
-		{"GET /schemas", filtered, (*call).listSchemas},
-		{"GET /schemas/ids/{id}", filtered, (*call).getSchema},
-		{"GET /schemas/ids/{id}/schema", filtered, textOf((*call).getSchema)},
-		{"GET /schemas/ids/{id}/subjects", filtered, (*call).listSubjectsOfSchema},
-		{"GET /schemas/ids/{id}/versions", filtered, (*call).listVersionsOfSchema},
-		{"GET /schemas/guids/{guid}", filtered, (*call).getSchema},
-		{"GET /schemas/guids/{guid}/ids", filtered, (*call).listIDsOfGUID},
+		{"GET ", filtered, stable, constant(struct{}{})},
+		{"GET /contexts", filtered, stable, constant([]string{"."})},
+		{"GET /schemas/types", filtered, stable, constant([]schema.Format{schema.JSON, schema.Protobuf, schema.Avro})},
+		{"GET /schemas", filtered, current, (*call).listSchemas},
+		{"GET /schemas/ids/{id}", filtered, stable, (*call).getSchema},
+		{"GET /schemas/ids/{id}/schema", filtered, stable, textOf((*call).getSchema)},
+		{"GET /schemas/ids/{id}/subjects", filtered, current, (*call).listSubjectsOfSchema},
+		{"GET /schemas/ids/{id}/versions", filtered, current, (*call).listVersionsOfSchema},
+		{"GET /schemas/guids/{guid}", filtered, stable, (*call).getSchema},
+		{"GET /schemas/guids/{guid}/ids", filtered, current, (*call).listIDsOfGUID},
 
-		{"GET /subjects", filtered, (*call).listSubjects},
-		{"POST /subjects/{subject}", auth.Describe, (*call).lookup},
-		{"DELETE /subjects/{subject}", auth.Delete, (*call).deleteSubject},
-		{"GET /subjects/{subject}/metadata", auth.Describe, (*call).getVersionByMetadata},
-		{"GET /subjects/{subject}/versions", auth.Describe, (*call).listVersions},
-		{"POST /subjects/{subject}/versions", auth.Write, (*call).register},
-		{"GET /subjects/{subject}/versions/{version}", auth.Describe, (*call).getVersion},
-		{"DELETE /subjects/{subject}/versions/{version}", auth.Delete, (*call).deleteVersion},
-		{"GET /subjects/{subject}/versions/{version}/schema", auth.Describe, textOf((*call).getVersion)},
-		{"GET /subjects/{subject}/versions/{version}/referencedby", auth.Describe, (*call).listReferrers},
-		{"POST /compatibility/subjects/{subject}/versions", auth.Describe, (*call).check},
-		{"POST /compatibility/subjects/{subject}/versions/{version}", auth.Describe, (*call).check},
+		{"GET /subjects", filtered, current, (*call).listSubjects},
+		{"POST /subjects/{subject}", auth.Describe, stable, (*call).lookup},
+		{"DELETE /subjects/{subject}", auth.Delete, current, (*call).deleteSubject},
+		{"GET /subjects/{subject}/metadata", auth.Describe, current, (*call).getVersionByMetadata},
+		{"GET /subjects/{subject}/versions", auth.Describe, current, (*call).listVersions},
+		{"POST /subjects/{subject}/versions", auth.Write, stable, (*call).register},
+		{"GET /subjects/{subject}/versions/{version}", auth.Describe, stable, (*call).getVersion},
+		{"DELETE /subjects/{subject}/versions/{version}", auth.Delete, current, (*call).deleteVersion},
+		{"GET /subjects/{subject}/versions/{version}/schema", auth.Describe, stable, textOf((*call).getVersion)},
+		{"GET /subjects/{subject}/versions/{version}/referencedby", auth.Describe, current, (*call).listReferrers},
+		{"POST /compatibility/subjects/{subject}/versions", auth.Describe, current, (*call).check},
+		{"POST /compatibility/subjects/{subject}/versions/{version}", auth.Describe, current, (*call).check},
 
-		{"GET /config", filtered, (*call).getConfig},
-		{"PUT /config", auth.AlterConfigs, (*call).setConfig},
-		{"DELETE /config", auth.AlterConfigs, (*call).deleteConfig},
-		{"GET /config/{subject}", auth.Describe, (*call).getConfig},
-		{"PUT /config/{subject}", auth.AlterConfigs, (*call).setConfig},
-		{"DELETE /config/{subject}", auth.AlterConfigs, (*call).deleteConfig},
-		{"GET /mode", filtered, (*call).getMode},
-		{"PUT /mode", auth.AlterConfigs, (*call).setMode},
-		{"DELETE /mode", auth.AlterConfigs, (*call).deleteMode},
-		{"GET /mode/{subject}", auth.Describe, (*call).getMode},
-		{"PUT /mode/{subject}", auth.AlterConfigs, (*call).setMode},
-		{"DELETE /mode/{subject}", auth.AlterConfigs, (*call).deleteMode},
+		{"GET /config", filtered, current, (*call).getConfig},
+		{"PUT /config", auth.AlterConfigs, current, (*call).setConfig},
+		{"DELETE /config", auth.AlterConfigs, current, (*call).deleteConfig},
+		{"GET /config/{subject}", auth.Describe, current, (*call).getConfig},
+		{"PUT /config/{subject}", auth.AlterConfigs, current, (*call).setConfig},
+		{"DELETE /config/{subject}", auth.AlterConfigs, current, (*call).deleteConfig},
+		{"GET /mode", filtered, current, (*call).getMode},
+		{"PUT /mode", auth.AlterConfigs, current, (*call).setMode},
+		{"DELETE /mode", auth.AlterConfigs, current, (*call).deleteMode},
+		{"GET /mode/{subject}", auth.Describe, current, (*call).getMode},
+		{"PUT /mode/{subject}", auth.AlterConfigs, current, (*call).setMode},
+		{"DELETE /mode/{subject}", auth.AlterConfigs, current, (*call).deleteMode},
 
 		// Serialisers ask whether a topic is bound to a subject of another name. None is.
-		{"GET /associations/resources/", filtered, constant([]struct{}{})},
+		{"GET /associations/resources/", filtered, stable, constant([]struct{}{})},
 	}
 }
 
@@ -123,8 +140,10 @@ type call struct {
 	*http.Request
 	registry *registry.Registry
 	log      *slog.Logger
-	subject  string          // from the path, or registry.Global
-	state    *registry.State // with every change that was acknowledged before the request
+	subject  string // from the path, or registry.Global
+	state    *registry.State
+	stale    bool // state may lack acknowledged changes
+	body     []byte
 }
 
 func (c *call) run(r route) (answer any, err error) {
@@ -132,12 +151,38 @@ func (c *call) run(r route) (answer any, err error) {
 		if err := auth.Authorize(c.Context(), r.needs, resourceOf(c.subject)); err != nil {
 			return nil, err
 		}
+		c.body, err = readBody(c.Body)
+		if err != nil {
+			return nil, err
+		}
 	}
+	if r.reads == stable {
+		if err := c.loadStateSoon(); err != nil {
+			return nil, err
+		}
+		answer, err = r.answer(c)
+		if err == nil || !c.stale {
+			return answer, err
+		}
+	}
+	c.stale = false
 	c.state, err = c.registry.State(c.Context())
 	if err != nil {
 		return nil, err
 	}
 	return r.answer(c)
+}
+
+// loadStateSoon loads the current state, or failing that the node's own.
+func (c *call) loadStateSoon() (err error) {
+	ctx, cancel := context.WithTimeout(c.Context(), catchUpTime)
+	defer cancel()
+	c.state, err = c.registry.State(ctx)
+	if err != nil {
+		c.stale = true
+		c.state, err = c.registry.Local()
+	}
+	return err
 }
 
 // resourceOf returns whose ACLs a subject has.
@@ -194,16 +239,20 @@ func (c *call) audit(message string, args ...any) {
 	auditlog.Write(c.log, message, append([]any{"subject", c.subject, "user", auth.FromContext(c.Context()).UserName()}, args...)...)
 }
 
-// decode reads the request's document. Unknown fields are ignored, since clients keep adding some.
+func readBody(r io.Reader) ([]byte, error) {
+	body, err := io.ReadAll(io.LimitReader(r, maxRequestBytes+1))
+	switch {
+	case err != nil:
+		return nil, wire.Errorf(wire.BadRequest, "the request's body: %v", err)
+	case len(body) > maxRequestBytes:
+		return nil, wire.Errorf(wire.SchemaTooLarge, "a request has at most %d bytes, and a schema %d", maxRequestBytes, schema.MaxTextBytes)
+	}
+	return body, nil
+}
+
+// decode ignores unknown fields of the request, since clients keep adding some.
 func (c *call) decode(document any) error {
-	body, err := io.ReadAll(io.LimitReader(c.Body, maxRequestBytes+1))
-	if len(body) > maxRequestBytes {
-		return wire.Errorf(wire.SchemaTooLarge, "a request has at most %d bytes, and a schema %d", maxRequestBytes, schema.MaxTextBytes)
-	}
-	if err == nil {
-		err = json.Unmarshal(body, document)
-	}
-	if err != nil {
+	if err := json.Unmarshal(c.body, document); err != nil {
 		return wire.Errorf(wire.BadRequest, "the request's body: %v", err)
 	}
 	return nil

@@ -37,16 +37,12 @@ var unsupportedSettings = []string{
 }
 
 func (c *call) setConfig() (any, error) {
-	var body json.RawMessage
-	if err := c.decode(&body); err != nil {
-		return nil, err
-	}
 	var fields map[string]json.RawMessage
 	var request struct {
 		Compatibility compat.Level `json:"compatibility,omitempty"`
 		Normalize     *bool        `json:"normalize,omitempty"`
 	}
-	if json.Unmarshal(body, &fields) != nil || json.Unmarshal(body, &request) != nil {
+	if c.decode(&fields) != nil || c.decode(&request) != nil {
 		return nil, wire.Errorf(wire.BadRequest, `the request's body is an object such as {"compatibility": "FULL", "normalize": true}`)
 	}
 	for _, name := range unsupportedSettings {

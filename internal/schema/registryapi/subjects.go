@@ -48,6 +48,9 @@ func (c *call) entry(deleted bool) (registry.Entry, error) {
 }
 
 func (c *call) getVersion() (any, error) {
+	if version, _ := c.version(); version == wire.Latest && c.stale {
+		return nil, errStale
+	}
 	e, err := c.entry(c.flag("deleted"))
 	if err != nil {
 		return nil, err
@@ -124,6 +127,15 @@ func (c *call) register() (any, error) {
 			return nil, err
 		}
 	}
+	// Most calls come from producers that start. They must not queue behind a change that waits for the object store.
+	if v.ID <= 0 && v.Version <= 0 {
+		if known, err := c.registry.Lookup(c.state, c.subject, v.Definition, false); err == nil {
+			return c.document(c.subject, known)
+		}
+	}
+	if c.stale {
+		return nil, errStale
+	}
 	e, added, err := c.registry.Register(c.Context(), v, c.flag("normalize"))
 	if err != nil {
 		return nil, err
@@ -131,7 +143,7 @@ func (c *call) register() (any, error) {
 	if added {
 		c.audit("schema registered", "version", e.Version, "id", e.ID)
 	}
-	c.state, err = c.registry.State(c.Context())
+	c.state, err = c.registry.Local()
 	if err != nil {
 		return nil, err
 	}
