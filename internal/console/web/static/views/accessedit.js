@@ -47,7 +47,7 @@ export function createACL() {
   const permission = choice(["allow", "deny"]), resource = choice(Object.keys(operations)), pattern = choice(["literal", "prefixed"]);
   const operation = choice(operations.topic);
   resource.onchange = () => {
-    fill(operation, [...choice(operations[resource.value]).options]);
+    fill(operation, operations[resource.value].map((word) => h("option", { value: word }, word)));
     name.disabled = pattern.disabled = resource.value === "cluster";
   };
   const submit = async () => {
