@@ -113,7 +113,7 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 	memory := cmp.Or(c.MemoryLimit, unlimitedMemory)
 	pending := grpcauth.Limits{Connections: c.MaxPendingConnections, Memory: memory / decodeShare}
 	server := flightserver.New(flightserver.Options{
-		Tables: n.tableService, Meta: n.meta, Memory: memory, DecodeBytes: memory / decodeShare,
+		Tables: n.tableService, Meta: n.meta, Memory: memory, DecodeBytes: memory / decodeShare, Version: c.Version,
 		ServerOptions: grpcauth.ServerOptions(n.gate(security.Flight, c.Tables.Flight.Listen, l.Addr()), n.security.Quotas(), pending),
 		TLS:           auth.ProtocolOf(c.Tables.Flight.Listen).TLS(), Finished: finished, Log: n.log,
 	})

@@ -77,6 +77,9 @@ func NewAction[Body, Result any](description string, run func(context.Context, B
 func (s *service) ListActions(_ *flight.Empty, stream flight.FlightService_ListActionsServer) error {
 	all := maps.Clone(actions)
 	maps.Copy(all, s.Actions)
+	for name, description := range sqlActions {
+		all[name] = action{description: description}
+	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if err := stream.Send(&flight.ActionType{Type: name, Description: all[name].description}); err != nil {
 			return err
@@ -86,6 +89,9 @@ func (s *service) ListActions(_ *flight.Empty, stream flight.FlightService_ListA
 }
 
 func (s *service) DoAction(request *flight.Action, stream flight.FlightService_DoActionServer) error {
+	if sqlActions[request.Type] != "" || slices.Contains(unimplementedSQLActions, request.Type) {
+		return s.sql.Calls().DoAction(request, stream)
+	}
 	a, ok := actions[request.Type]
 	if !ok {
 		a, ok = s.Actions[request.Type]

@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -34,6 +35,9 @@ func (s *service) plan(ctx context.Context, descriptor *flight.FlightDescriptor)
 }
 
 func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.SchemaResult, error) {
+	if sqlserver.IsCommand(descriptor.Cmd) {
+		return s.sql.Calls().GetSchema(ctx, descriptor)
+	}
 	p, err := s.plan(ctx, descriptor)
 	if err != nil {
 		return nil, err
@@ -42,6 +46,9 @@ func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescri
 }
 
 func (s *service) GetFlightInfo(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.FlightInfo, error) {
+	if sqlserver.IsCommand(descriptor.Cmd) {
+		return s.sql.Calls().GetFlightInfo(ctx, descriptor)
+	}
 	p, err := s.plan(ctx, descriptor)
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/flight"
 
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -16,6 +17,9 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 	in, first, err := s.receive(ctx, stream)
 	if err != nil {
 		return err
+	}
+	if sqlserver.IsCommand(first.FlightDescriptor.GetCmd()) {
+		return s.putSQL(ctx, cancel, stream, in, first)
 	}
 	command, err := parsePut(first.FlightDescriptor)
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 	"github.com/tidemark-io/tidemark/internal/table/flightlimit"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -29,6 +30,8 @@ import (
 type Options struct {
 	Tables *tableservice.Service
 	Meta   *meta.Log
+	// Version is what Flight SQL reports.
+	Version string
 	// TLS says that clients reach the nodes over TLS.
 	TLS bool
 	// Memory is the memory limit of the process in bytes, of which messages being received get shares.
@@ -56,12 +59,13 @@ type service struct {
 	flight.BaseFlightServer
 	Options
 	decoding *budget.Budget
+	sql      *sqlserver.Server
 }
 
 // New returns a server that has no listener yet.
 func New(o Options) *Server {
 	o.Log = ratelog.New(o.Log) // clients can cause its lines at will
-	s := &service{Options: o, decoding: budget.New(o.DecodeBytes)}
+	s := &service{Options: o, decoding: budget.New(o.DecodeBytes), sql: sqlserver.New(o.Tables, o.Version)}
 	server := &Server{service: s, health: health.NewServer(), grpc: grpc.NewServer(slices.Concat([]grpc.ServerOption{
 		grpc.ForceServerCodecV2(flightrpc.Codec{}), grpc.WaitForHandlers(true),
 		grpc.ReadBufferSize(flightrpc.BufferBytes), grpc.WriteBufferSize(flightrpc.BufferBytes),

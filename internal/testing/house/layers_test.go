@@ -34,6 +34,7 @@ var layers = []struct{ name, packages string }{
 		internal/schema/registry internal/schema/registryapi
 		internal/table/flightserver internal/table/storecatalog internal/table/streamhost internal/table/tablecatalog internal/table/tablethost
 		internal/table/logstats internal/table/tableservice
+		internal/table/sqlserver
 		internal/topic/cleaner internal/topic/hosting internal/topic/objecttopic internal/topic/topicadmin
 		internal/topic/schemacheck internal/topic/topictable internal/topic/topicview`},
 	{"protocols and access", `

@@ -1,0 +1,121 @@
+// Package sqlquery parses the SELECT statements of Flight SQL, and gives their results the selected columns.
+package sqlquery
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/alecthomas/participle/v2"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+)
+
+// Catalog is the name of the only catalog. Its schemas are the databases.
+const Catalog = "tidemark"
+
+// Supported tells users what a statement can be, and where to go for more.
+const Supported = "Flight SQL runs only SELECT columns | count(*) FROM table [WHERE filter] [LIMIT n], and bulk ingest. " +
+	"For joins, aggregates and sorting, use db.sql in the Python package, or query the table as Iceberg"
+
+// ErrInvalid is wrapped by every error of this package that does not wrap [filter.ErrInvalid].
+var ErrInvalid = errors.New("invalid query")
+
+func invalid(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
+}
+
+type selectSyntax struct {
+	Items []itemSyntax `parser:"'SELECT' @@ (',' @@)*"`
+	From  *fromSyntax  `parser:"('FROM' @@)?"`
+	Limit string       `parser:"('LIMIT' @Number)? ';'?"`
+}
+
+type itemSyntax struct {
+	Count  bool        `parser:"( @('COUNT' '(' ('*' | '1') ')')"`
+	Number string      `parser:"| @Number"`
+	Path   []string    `parser:"| @'*' | (?! 'DISTINCT' | 'FROM') @(Ident | Quoted) ('.' @(Ident | Quoted | '*'))* )"`
+	Alias  aliasSyntax `parser:"@@?"`
+}
+
+type fromSyntax struct {
+	Path  []string     `parser:"@(Ident | Quoted) ('.' @(Ident | Quoted))*"`
+	Alias aliasSyntax  `parser:"@@?"`
+	Where *filter.Expr `parser:"('WHERE' @@)?"`
+}
+
+type aliasSyntax struct {
+	Name string `parser:"'AS'? (?! 'FROM' | 'WHERE' | 'LIMIT' | 'OFFSET' | 'FETCH' | 'ORDER' | 'GROUP' | 'HAVING' | 'UNION' | 'JOIN' | 'LEFT' | 'INNER') @(Ident | Quoted)"`
+}
+
+var parser = sync.OnceValue(func() *participle.Parser[selectSyntax] {
+	return participle.MustBuild[selectSyntax](filter.ParserOptions()...)
+})
+
+// Statement is a parsed SELECT.
+type Statement struct {
+	// Table is "table" or "database.table". It is empty in a statement without FROM, such as a pool's SELECT 1.
+	Table string
+	// Where and Limit are nil if the statement has none.
+	Where *filter.Expr
+	Limit *int64
+
+	items      []itemSyntax
+	qualifiers []string // by which columns may name their table
+}
+
+// Parse reads a statement of at most [filter.MaxBytes].
+func Parse(text string) (*Statement, error) {
+	if len(text) > filter.MaxBytes {
+		return nil, invalid("it has %d bytes, the limit is %d", len(text), filter.MaxBytes)
+	}
+	if !utf8.ValidString(text) {
+		return nil, invalid("it is not UTF-8")
+	}
+	syntax, err := parser().ParseString("", text)
+	if err != nil {
+		return nil, refusal(err)
+	}
+	s := &Statement{items: syntax.Items}
+	if syntax.Limit != "" {
+		limit, err := strconv.ParseInt(syntax.Limit, 10, 64)
+		if err != nil || limit < 0 {
+			return nil, invalid("LIMIT takes a whole number, not %.40s", syntax.Limit)
+		}
+		s.Limit = &limit
+	}
+	if syntax.From != nil {
+		s.setSource(syntax.From)
+	}
+	return s, nil
+}
+
+func refusal(err error) error {
+	if unexpected, ok := errors.AsType[*participle.UnexpectedTokenError](err); ok {
+		token := unexpected.Unexpected
+		if token.EOF() {
+			return invalid("it ends too early. %s", Supported)
+		}
+		return invalid("unexpected %.40q at line %d, column %d. %s", token.Value, token.Pos.Line, token.Pos.Column, Supported)
+	}
+	return invalid("%.300v. %s", err, Supported)
+}
+
+func (s *Statement) setSource(from *fromSyntax) {
+	path := make([]string, len(from.Path))
+	for i, token := range from.Path {
+		path[i] = filter.Unquote(token)
+	}
+	if len(path) > 2 && path[0] == Catalog {
+		path = path[1:]
+	}
+	s.Table = strings.Join(path, ".") // a topic's name may have dots
+	s.qualifiers = []string{path[len(path)-1]}
+	if from.Alias.Name != "" {
+		s.qualifiers = []string{filter.Unquote(from.Alias.Name)}
+	}
+	s.Where = from.Where
+}

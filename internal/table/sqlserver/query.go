@@ -1,0 +1,74 @@
+package sqlserver
+
+import (
+	"context"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Output receives the result of a query. Its errors end the query.
+type Output interface {
+	// Begin is called once, before the rows.
+	Begin(schema *arrow.Schema) error
+	Send(rows arrow.RecordBatch) error
+}
+
+// Query runs the statement of a ticket, given by the ticket's handle.
+func (s *Server) Query(ctx context.Context, ticket []byte, out Output) error {
+	h, err := parseHandle(ticket)
+	if err != nil {
+		return err
+	}
+	st, err := s.executable(ctx, h)
+	if err != nil {
+		return err
+	}
+	var selection protocol.Selection
+	if st.where != nil {
+		selection.Filter = st.where.String()
+	}
+	if st.Table == "" || st.projection.Counts {
+		return s.sendRow(ctx, st, selection, out)
+	}
+	return s.sendRows(ctx, st, selection, out)
+}
+
+func (s *Server) sendRow(ctx context.Context, st *statement, selection protocol.Selection, out Output) error {
+	count := int64(1)
+	if st.Table != "" {
+		counted, err := s.tables.Count(ctx, st.Table, selection)
+		if err != nil {
+			return err
+		}
+		count = counted.Rows
+	}
+	if err := out.Begin(st.projection.Schema); err != nil || st.Limit != nil && *st.Limit == 0 {
+		return err
+	}
+	return out.Send(st.projection.Row(count))
+}
+
+func (s *Server) sendRows(ctx context.Context, st *statement, selection protocol.Selection, out Output) error {
+	selection.Columns, selection.Limit = st.projection.Columns, st.Limit
+	if len(selection.Columns) == 0 { // constants, as in Spark's SELECT 1
+		selection.Columns = []string{st.table.Field(0).Name}
+	}
+	plan, err := s.tables.Plan(ctx, st.Table, selection)
+	if err != nil {
+		return err
+	}
+	if !plan.Table.Schema().Equal(st.table) {
+		return tableservice.Errorf(tableservice.Aborted, "the columns of %s have changed; run the query again", st.Table)
+	}
+	send, err := toClientTypes(ctx, plan.Schema, func(rows arrow.RecordBatch) error { return out.Send(st.projection.Apply(rows)) })
+	if err != nil {
+		return err
+	}
+	if err := out.Begin(announced(ctx, st.projection.Schema)); err != nil {
+		return err
+	}
+	return s.tables.Read(ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error { return send(rows) })
+}
