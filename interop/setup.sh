@@ -141,6 +141,8 @@ install_jar() {
 
 peer_seaweedfs() { build_seaweedfs seaweedfs-pinned; }
 
+peer_jdbc() { install_jar flight-jdbc org.apache.arrow:flight-sql-jdbc-driver:18.3.0; }
+
 peer_spark() {
 	install_python venv-spark requirements-spark.txt
 	install_jar iceberg-spark org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0

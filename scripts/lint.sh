@@ -37,9 +37,11 @@ lint_python() {
 		python3 -m venv "$venv"
 		"$venv/bin/pip" install --quiet --disable-pip-version-check "ruff==$ruff" "mypy==$mypy"
 	fi
-	mapfile -t files < <(new_files '*.py')
+	mapfile -t files < <(new_files '*.py' ':!python/')
 	"$venv/bin/ruff" check --no-cache "${files[@]}"
 	"$venv/bin/mypy" --cache-dir "$tools/mypy" --ignore-missing-imports --explicit-package-bases "${files[@]}"
+	"$venv/bin/ruff" check --no-cache python
+	(cd python && "$venv/bin/mypy" --cache-dir "$tools/mypy-package" src tests)
 }
 
 lint_javascript() {

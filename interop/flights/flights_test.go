@@ -16,6 +16,7 @@ import (
 var (
 	install server.Install
 	binary  string
+	site    string // has the Python package
 )
 
 func TestMain(m *testing.M) {
@@ -25,6 +26,9 @@ func TestMain(m *testing.M) {
 	}
 	if err == nil {
 		binary, err = server.BuildTidemark(install, dir)
+	}
+	if err == nil {
+		site, err = install.InstallPythonPackage(dir)
 	}
 	code := 1
 	if err == nil {
@@ -61,7 +65,7 @@ func (w workspace) run(c *exec.Cmd) []byte {
 	if c.Dir, c.Stderr = w.dir, &errs; c.Stdout == nil {
 		c.Stdout = &out
 	}
-	c.Env = append(os.Environ(), "TIDEMARK_SERVER="+w.Addr(), "TIDEMARK_FLIGHT="+w.FlightAddr(), "TZ=UTC",
+	c.Env = append(os.Environ(), "TIDEMARK_SERVER="+w.Addr(), "TIDEMARK_FLIGHT="+w.FlightAddr(), "TZ=UTC", "PYTHONPATH="+site,
 		"PATH="+filepath.Dir(binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
 	require.NoError(w.t, c.Run(), "%s\n%s", &out, &errs)
 	return out.Bytes()

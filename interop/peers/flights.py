@@ -76,9 +76,10 @@ def verify() -> None:
     assert read("carriers")["carrier"].equals(want["carrier"])
 
 
-def recipes(page: str) -> None:
+def recipes(*pages: str) -> None:
     unpack()
-    blocks = re.findall(r"^```(sh|python)\n(.*?)^```", Path(page).read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE)
+    text = "".join(Path(page).read_text(encoding="utf-8") for page in pages)
+    blocks = re.findall(r"^```(sh|python)\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
     assert {language for language, _ in blocks} == {"sh", "python"}
     scope: dict[str, object] = {}
     for language, code in blocks:

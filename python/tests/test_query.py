@@ -24,7 +24,7 @@ DATA = pa.table(
         "x": [0.5, float("nan"), None, float("-inf")],
         "at": pa.array([-1, 1_000, 86_400_000, None], pa.timestamp("ms", "Europe/Oslo")),
         "day": [dt.date(2026, 1, d) for d in (1, 2, 3, 4)],
-        "price": pa.array([Decimal("1.50"), Decimal("-2"), None, Decimal("0")], pa.decimal128(9, 2)),
+        "price": pa.array([Decimal("1.50"), Decimal(-2), None, Decimal(0)], pa.decimal128(9, 2)),
         "raw": [b"\x00", b"\xff", None, b""],
         "ok": [True, False, None, True],
         "user": [{"id": 1}, {"id": None}, None, {"id": 4}],
@@ -104,7 +104,7 @@ class QueryTest(ServerTest):
         self.assertEqual(seen, [])
         with requests() as seen:
             self.assertEqual(lazy.collect().rows(), pl.DataFrame(DATA).filter(pl.col("x") > 0).select("n").rows())
-        self.assertEqual([(request["columns"], request["filter"]) for request in seen], [(["n", "x"], '"x" > 0')])
+        self.assertEqual([(request["columns"], request["filter"]) for request in seen], [(["n", "x"], '"x" > 0.0')])
 
     def test_what_the_server_cannot_evaluate_is_filtered_in_the_client(self) -> None:
         n = pc.field("n")

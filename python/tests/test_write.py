@@ -20,7 +20,7 @@ class WriteTest(ServerTest):
         return list(self.db.table(self.name).to_arrow().sort_by(order).to_pylist())
 
     def test_takes_the_frames_of_every_library(self) -> None:
-        frames = [
+        frames: list[Any] = [
             pa.table({"n": [0], "s": ["0"]}),
             pa.record_batch({"n": [1], "s": pa.array(["1"], pa.string_view())}),
             pd.DataFrame({"n": [2], "s": pd.Categorical(["2"])}),

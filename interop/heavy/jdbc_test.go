@@ -1,0 +1,32 @@
+//go:build peers
+
+package heavy
+
+import (
+	"os/exec"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestFlightSQLThroughJDBC(t *testing.T) {
+	site, err := install.InstallPythonPackage(t.TempDir())
+	require.NoError(t, err)
+	t.Setenv("PYTHONPATH", site)
+	t.Setenv("SPARK_LOCAL_IP", "127.0.0.1")
+	run := func(t *testing.T, command *exec.Cmd) {
+		command.Dir = t.TempDir()
+		out, err := command.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+	}
+	s := startTidemark(t)
+	run(t, install.Python("flight_sql_jdbc.py", "write", s.FlightAddr()))
+	url := "jdbc:arrow-flight-sql://" + s.FlightAddr() + "?useEncryption=false"
+	jar := install.Path("flight-jdbc", "flight-sql-jdbc-driver-18.3.0.jar")
+
+	t.Run("driver", func(t *testing.T) {
+		run(t, exec.Command("java", "--add-opens=java.base/java.nio=ALL-UNNAMED", "-Duser.timezone=UTC", "-XX:TieredStopAtLevel=1",
+			"-cp", jar, install.Peer("FlightSql.java"), url))
+	})
+	t.Run("Spark", func(t *testing.T) { run(t, install.SparkPython("flight_sql_jdbc.py", "spark", url, jar)) })
+}

@@ -1,0 +1,80 @@
+import java.math.BigDecimal;
+import java.sql.*;
+import java.time.Instant;
+import java.util.*;
+
+/** Reads the table that flight_sql_jdbc.py has written with the Flight SQL JDBC driver. Its argument is the URL. */
+public class FlightSql {
+    static void equal(Object want, Object got) {
+        if (!Objects.equals(want, got)) {
+            throw new AssertionError("want " + want + ", got " + got);
+        }
+    }
+
+    static List<String> column(ResultSet rows, String name) throws SQLException {
+        List<String> values = new ArrayList<>();
+        try (rows) {
+            while (rows.next()) {
+                values.add(rows.getString(name));
+            }
+        }
+        return values;
+    }
+
+    static void types(Statement statement) throws SQLException {
+        try (ResultSet rows = statement.executeQuery("select * from shop.kinds where id = 1")) {
+            equal(true, rows.next());
+            for (int i = 1; i <= rows.getMetaData().getColumnCount(); i++) {
+                Objects.requireNonNull(rows.getObject(i), rows.getMetaData().getColumnName(i));
+            }
+            equal(200, rows.getInt("u8"));
+            equal(new BigDecimal("18446744073709551615"), rows.getObject("u64"));
+            equal(1.5f, rows.getObject("f16"));
+            equal("a", rows.getString("name"));
+            Calendar utc = Calendar.getInstance(TimeZone.getTimeZone("UTC"));
+            equal(Instant.parse("2026-01-31T08:00:00Z"), rows.getTimestamp("at", utc).toInstant());
+            equal(false, rows.next());
+        }
+    }
+
+    static void parameters(Connection connection) throws SQLException {
+        try (PreparedStatement query = connection.prepareStatement("select name from shop.kinds where id = ? or name = ?")) {
+            query.setLong(1, 1);
+            query.setString(2, "it's");
+            equal(List.of("a", "it's"), column(query.executeQuery(), "name"));
+            query.setLong(1, 9);
+            equal(List.of("it's"), column(query.executeQuery(), "name"));
+        }
+        try (PreparedStatement query = connection.prepareStatement("select count(*) from shop.kinds where u8 = ? and at = ?")) {
+            query.setInt(1, 200);
+            query.setTimestamp(2, Timestamp.from(Instant.parse("2026-01-31T08:00:00Z")));
+            equal(List.of("1"), column(query.executeQuery(), "count"));
+        }
+    }
+
+    static void catalog(DatabaseMetaData catalog) throws SQLException {
+        equal("Tidemark", catalog.getDatabaseProductName());
+        equal("\"", catalog.getIdentifierQuoteString());
+        equal(false, catalog.supportsTransactions());
+        equal(List.of("tidemark"), column(catalog.getCatalogs(), "TABLE_CAT"));
+        equal(List.of("shop"), column(catalog.getSchemas(null, "sh%"), "TABLE_SCHEM"));
+        equal(List.of("kinds"), column(catalog.getTables("tidemark", "shop", "k%", null), "TABLE_NAME"));
+        equal(List.of("u8", "u64"), column(catalog.getColumns(null, "shop", "kinds", "u%"), "COLUMN_NAME"));
+        equal(List.of("id"), column(catalog.getPrimaryKeys(null, "shop", "kinds"), "COLUMN_NAME"));
+        equal(List.of(), column(catalog.getImportedKeys(null, "shop", "kinds"), "FK_NAME"));
+    }
+
+    public static void main(String[] args) throws SQLException {
+        try (Connection connection = DriverManager.getConnection(args[0]); Statement statement = connection.createStatement()) {
+            types(statement);
+            parameters(connection);
+            catalog(connection.getMetaData());
+            try {
+                statement.executeUpdate("delete from shop.kinds");
+                throw new AssertionError("an update ran");
+            } catch (SQLException refusal) {
+                equal(true, refusal.getMessage().contains("db.sql"));
+            }
+        }
+    }
+}
