@@ -60,6 +60,24 @@ func clientTypes(ctx context.Context, schema *arrow.Schema) *arrow.Schema {
 	return arrow.NewSchema(mapTypes(mapTypes(schema.Fields(), widened), withoutZone), nil)
 }
 
+// parameterTypes is [clientTypes] for parameters. The driver puts a number of milliseconds into a time of any unit.
+func parameterTypes(ctx context.Context, parameters []arrow.Field) *arrow.Schema {
+	if isJDBC(ctx) {
+		parameters = mapTypes(parameters, inMilliseconds)
+	}
+	return clientTypes(ctx, arrow.NewSchema(parameters, nil))
+}
+
+func inMilliseconds(t arrow.DataType) arrow.DataType {
+	switch t.ID() {
+	case arrow.TIMESTAMP:
+		return &arrow.TimestampType{Unit: arrow.Millisecond}
+	case arrow.TIME32, arrow.TIME64:
+		return arrow.FixedWidthTypes.Time32ms
+	}
+	return t
+}
+
 // toClientTypes returns a function that passes rows of a schema to send, in the types of [clientTypes].
 func toClientTypes(ctx context.Context, schema *arrow.Schema, send func(arrow.RecordBatch) error) (func(arrow.RecordBatch) error, error) {
 	if !isJDBC(ctx) {

@@ -147,7 +147,7 @@ func (s *Server) CreatePreparedStatement(
 	}
 	result.Handle = flightrpc.JSON(handle{Query: request.GetQuery()})
 	result.DatasetSchema = announced(ctx, st.projection.Schema)
-	result.ParameterSchema = clientTypes(ctx, arrow.NewSchema(parameters, nil))
+	result.ParameterSchema = parameterTypes(ctx, parameters)
 	return result, nil
 }
 
