@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
@@ -50,6 +51,11 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 			}
 		})
 	}
+	req.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag == mirrorapi.Tag && c.server.options.Mirrors != nil {
+			resp.UnknownTags.Set(tag, c.mirrorRequest(value))
+		}
+	})
 	for _, n := range b.Nodes(c.conn.info.Via) {
 		node := kmsg.DescribeClusterResponseBroker{NodeID: n.ID, Host: n.Host, Port: n.Port}
 		if n.Rack != "" {

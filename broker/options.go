@@ -28,6 +28,9 @@ type Options struct {
 	// CheckSchemas checks the batches of topics with schema validation. If it is nil, those topics take no records.
 	CheckSchemas SchemaCheck
 
+	// Mirrors executes requests about mirrors. If it is nil, there are none.
+	Mirrors MirrorHandler
+
 	// Policy stores users, ACLs and quotas. If it is nil, there are none.
 	Policy Policy
 

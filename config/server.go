@@ -35,6 +35,8 @@ type Server struct {
 	TraceEndpoint  string            // trace-endpoint, a URL; "": no traces. It may hold secrets
 	TraceRatio     float64           // trace-sample-ratio, 0 to 1
 
+	MirrorSecret string // mirror-secret: a secret
+
 	Security Security
 	Console  Console
 

@@ -63,6 +63,7 @@ const (
 	numAdoptTopic          = 53
 	numSetTopicConfigs     = 60
 	numRaiseLeaderEpochs   = 70
+	numRaiseLeaderEpochsTo = 71
 	numAnnounceLevel       = 110
 	numRaiseLevel          = 111
 	numRaiseProducerIDs    = 120
@@ -105,6 +106,8 @@ func decodeCommand(r *reader) Command {
 		return decodeAdoptTopic(r)
 	case numRaiseLeaderEpochs:
 		return decodeRaiseLeaderEpochs(r)
+	case numRaiseLeaderEpochsTo:
+		return RaiseLeaderEpochsTo{ID: r.id(), Epoch: r.i32()}
 	case numAnnounceLevel:
 		return decodeAnnounceLevel(r)
 	case numRaiseLevel:

@@ -55,7 +55,7 @@
 //	 46 -  48   consumer group offsets
 //	 50 -  59   topics: CreateTopic 50, DeleteTopic 51, CreatePartitions 52, AdoptTopic 53
 //	 60 -  69   configs: SetTopicConfigs 60
-//	 70 -  79   leader epochs: RaiseLeaderEpochs 70
+//	 70 -  79   leader epochs: RaiseLeaderEpochs 70, RaiseLeaderEpochsTo 71
 //	 80 -  89   users and their credentials
 //	 90 -  99   ACLs
 //	100 - 109   quotas

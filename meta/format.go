@@ -60,6 +60,7 @@ type Entry struct {
 //                  slots u32                                             order of the names, each once
 // AllocateProducerIDs 20  N, count u32
 // AdoptTopic 53           id, name str, list of leader epoch i32, configs
+// RaiseLeaderEpochsTo 71  id, epoch i32
 // RaiseProducerIDs 120    next u64
 // AnnounceLevel 110       node i32, incarnation id, level u32, build str
 // RaiseLevel 111          level u32, list of node i32

@@ -92,7 +92,7 @@ func levelOf(c Command) Level {
 		return LevelTables
 	case numRegisterBroker, numSetBrokerState, numUnregisterBroker, numPlacePartitions, numChangePartitions:
 		return LevelCluster
-	case numRaiseObjectIDs, numDropEmptyPartition, numChangePartitionsV2:
+	case numRaiseObjectIDs, numRaiseLeaderEpochsTo, numDropEmptyPartition, numChangePartitionsV2:
 		return LevelRecovery
 	}
 	return LevelTopics

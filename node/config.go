@@ -52,6 +52,10 @@ type Config struct {
 	// Security applies to the listeners whose address starts with a protocol, as in SASL_SSL://0.0.0.0:9093.
 	Security SecurityConfig
 
+	// MirrorSecret encrypts the credentials of mirrors in the metadata. It is long, random, and the same on every node. If it is
+	// empty, a node without peers keeps a key of its own in the data directory.
+	MirrorSecret string
+
 	// Console says who may use the web console.
 	Console ConsoleConfig
 

@@ -72,6 +72,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		IsSuperUser:                 n.security.IsSuperUser,
 		EnforcesACLs:                n.security.EnforcesACLs(),
 		Shares:                      n.openShares(),
+		Mirrors:                     n.newMirrors(),
 		Quotas:                      n.security.Quotas(),
 		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(observe.Broker(n.history.Tap(n.env.Reg), n.log)), n.log),
 		Details:                     n.env.Traces != nil,

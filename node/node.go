@@ -76,6 +76,7 @@ type Node struct {
 	txns        *txnhost.Host
 
 	broker      *broker.Server
+	mirrors     mirrors
 	history     *history.History
 	shown       shown
 	groupDetail observe.DetailVar // of the metrics
@@ -200,6 +201,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"opening the Iceberg catalog", n.openLakeCatalog},
 		{"starting the lakes of tables", n.startLakes},
 		{"starting the console", n.startConsole},
+		{"starting mirrors", n.startMirrors},
 		{"joining the cluster", n.joinCluster},
 	} {
 		if err := ctx.Err(); err != nil {

@@ -111,6 +111,9 @@ func (l *Log) EndOffsetForEpoch(requested int32) (epoch int32, end int64) {
 }
 
 func (l diskBackend) EndOffsetForEpoch(requested int32) (epoch int32, end int64) {
+	if end, ok := l.sourceEpochEnd(requested); ok {
+		return requested, end
+	}
 	return l.store.EndOffsetForEpoch(requested)
 }
 

@@ -63,6 +63,9 @@ type Options struct {
 	// Replica is nil for the only copy of a partition outside a cluster.
 	Replica *ReplicaOptions
 
+	// Mirror returns the newest state of a log that may be mirrored. It must be quick and must not call the log. May be nil.
+	Mirror func() Mirror
+
 	Events Events
 
 	// TierStart and TierEnd are the offsets that the tier holds, from the first up to the second. A log without local records
@@ -90,6 +93,7 @@ type Log struct {
 	events     *Events
 	changed    func()
 	room       func(bytes int) error
+	mirror     func() Mirror
 	watchers   watchers
 
 	settings atomic.Pointer[settings]
@@ -156,6 +160,10 @@ func newFront(o Options, s *settings) *Log {
 		events:     o.Events.withDefaults(),
 		changed:    o.Changed,
 		room:       o.Room,
+		mirror:     o.Mirror,
+	}
+	if l.mirror == nil {
+		l.mirror = func() Mirror { return Mirror{} }
 	}
 	if l.room == nil {
 		l.room = func(int) error { return nil }

@@ -26,6 +26,9 @@ func (l *Log) StartVerification(h batch.Header, epochBump bool) (Guard, error) {
 	if !ok {
 		return 0, nil // other backends refuse transactional batches
 	}
+	if err := l.mirror().refusal(); err != nil {
+		return 0, err
+	}
 	return files.MaybeStartTransactionVerification(h, epochBump, l.now(), guardExpiration)
 }
 
@@ -43,6 +46,9 @@ type Marker struct {
 func (l *Log) AppendMarker(ctx context.Context, m Marker, leaderEpoch int32) (*Append, error) {
 	if !l.OnDisk() {
 		return nil, fmt.Errorf("%w: %s does not support transactions", ErrInvalidArgument, l)
+	}
+	if l.mirror().readOnly() { // the transaction has no records here, and a marker would take an offset of the source
+		return &Append{BaseOffset: -1, LastOffset: -1, AppendTime: -1, log: l}, nil
 	}
 	l.store.LastStable(l.hw.Load()) // releases completed transactions even if nobody reads
 	b := batch.EndMarker(batch.EndMarkerOptions{
@@ -64,5 +70,5 @@ func (l *Log) storeOptions(o AppendOptions) (kafkalog.AppendOptions, error) {
 			return options, ErrNotLeader
 		}
 	}
-	return options, cmp.Or(l.refusal(), l.replica.admit(o.Acks))
+	return options, cmp.Or(l.refusal(), l.mirror().refusal(), l.replica.admit(o.Acks))
 }

@@ -46,7 +46,8 @@ func (localConn) RemoteAddr() net.Addr {
 // localAddress is never dialled: any address but another node's leads to this node.
 const localAddress = "127.0.0.1:1"
 
-func (b *Backend) dial(ctx context.Context, address string) (net.Conn, error) {
+// Dial connects to the node that has the Kafka address, or else to this one, with the rights of a node.
+func (b *Backend) Dial(ctx context.Context, address string) (net.Conn, error) {
 	for peer := range b.View().Brokers() {
 		if peer.ID != b.Node && slices.Contains(peer.Kafka, address) {
 			ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
@@ -61,6 +62,6 @@ func (b *Backend) dial(ctx context.Context, address string) (net.Conn, error) {
 func (b *Backend) kafkaClient(options ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(options,
 		kgo.SeedBrokers(localAddress), kgo.ClientID(auth.NodeClientID+"console"), kgo.DisableClientMetrics(), kgo.RetryTimeout(2*time.Second),
-		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return b.dial(ctx, address) }),
+		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return b.Dial(ctx, address) }),
 	)...)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/logcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
+	"github.com/tidemark-io/tidemark/internal/cli/mirrorcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/objectcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/quotacmd"
 	"github.com/tidemark-io/tidemark/internal/cli/recordcmd"
@@ -136,6 +137,7 @@ func commandGroups() []commandGroup {
 		{"A server:", []*cobra.Command{newServe(), newDemo(), newConfig(), doctorcmd.New()}},
 		{"Topics, records and groups of a running server:", []*cobra.Command{
 			topiccmd.New(), recordcmd.NewProduce(), recordcmd.NewConsume(), schemacmd.New(), groupcmd.New(), txncmd.New(), clustercmd.New(), benchcmd.New(),
+			mirrorcmd.New(),
 		}},
 		{"Tables of a running server:", []*cobra.Command{
 			tablecmd.New(), rowcmd.NewWrite(), rowcmd.NewRead(), rowcmd.NewGet(), rowcmd.NewDelete(),

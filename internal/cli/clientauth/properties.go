@@ -151,6 +151,7 @@ func (s *Settings) takeLogin(p propertySet) {
 		ClientSecret: cmp.Or(p.take("sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"), jaas["clientSecret"]),
 		Scopes:       strings.Fields(cmp.Or(p.take("sasl.oauthbearer.scope"), jaas["scope"])),
 	}
+	s.grant = &grant
 	source := grant.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{Timeout: tokenTimeout}))
 	s.token = func() (string, error) {
 		token, err := source.Token()

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+	"golang.org/x/oauth2/clientcredentials"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
@@ -37,6 +38,7 @@ type Settings struct {
 	mechanism      string // empty: the strongest that the server offers
 	user, password string
 	token          func() (string, error)
+	grant          *clientcredentials.Config // where token comes from, unless it is a file
 }
 
 // tokenFrom reads a file, if one is named, for each login, because platforms renew such files in place.

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/tidemark-io/tidemark/config"
@@ -20,6 +21,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		HTTP:                     s.HTTPListen,
 		InsecureListen:           s.InsecureListen,
 		Security:                 Security(s),
+		MirrorSecret:             strings.TrimSpace(s.MirrorSecret),
 		Console:                  console(s.Console),
 		MetaStore:                MetaStore(s),
 		Cluster:                  clusterSettings(s),

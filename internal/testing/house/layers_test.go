@@ -29,6 +29,7 @@ var layers = []struct{ name, packages string }{
 		internal/group/groupconfig internal/group/grouphost internal/group/statetopic internal/group/txnhost
 		internal/lake/lakecatalog internal/lake/lakepublish
 		internal/lake/lakehost
+		internal/mirror/mirrorfetch internal/mirror/mirrorhost internal/mirror/mirrorstate
 		internal/offline
 		internal/placement/reconcile
 		internal/schema/registry internal/schema/registryapi
@@ -41,6 +42,7 @@ var layers = []struct{ name, packages string }{
 		admin broker tableclient
 		internal/cluster/clusterstatus
 		internal/group/share/sharefetch
+		internal/mirror/mirrorapi
 		internal/security/...
 		internal/table/flightlimit internal/table/flightrpc`},
 	{"logs", `

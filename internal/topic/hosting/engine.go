@@ -255,8 +255,12 @@ func (s *Set) prepare(p logPlan) (logPlan, error) {
 
 func (s *Set) logOptions(p logPlan) partition.Options {
 	tierStart, tierEnd := s.tierToContinue(p)
+	var mirror func() partition.Mirror
+	if s.config.Mirror != nil {
+		mirror = s.config.Mirror(p.topic, p.id, p.index)
+	}
 	return partition.Options{
-		TierStart: tierStart, TierEnd: tierEnd,
+		TierStart: tierStart, TierEnd: tierEnd, Mirror: mirror,
 		Env: s.logEnv, Flusher: s.flusher, Maintainer: s.maintainer, Now: s.env.Now,
 		Dir: p.dir, Topic: p.topic, Index: p.index, TopicID: p.id, Config: p.config, LeaderEpoch: p.epoch,
 		Clean: p.clean, Summary: p.summary, RecoveryPoint: p.recovered, HighWatermark: p.watermark, LogStart: p.start,

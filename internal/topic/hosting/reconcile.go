@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -83,9 +84,23 @@ func (s *Set) Apply(id meta.TopicID) {
 	if view.Clustered() {
 		s.applyReplicas(h, t, want)
 		defer s.notifyReplication()
+	} else {
+		s.raiseEpochs(h, want)
 	}
 	h.applied, h.stale = want, false
 	s.partitions.add(id, h)
+}
+
+// raiseEpochs gives the logs of a node without peers the leader epochs of the metadata.
+func (s *Set) raiseEpochs(h *hosted, want *broker.Topic) {
+	for i, l := range h.logs {
+		if l == nil || i >= len(want.Partitions) {
+			continue
+		}
+		if err := l.RaiseLeaderEpoch(want.Partitions[i].LeaderEpoch); err != nil {
+			s.env.Log.Error("a leader epoch cannot begin", "partition", l.String(), "error", err)
+		}
+	}
 }
 
 // drop closes the logs of a deleted topic and schedules the removal of their directories.

@@ -29,6 +29,8 @@ type Options struct {
 	Catalog  *topicview.Catalog
 	Progress Progress
 	Tier     partition.Tier
+	// Mirror returns [partition.Options].Mirror for a log. It may be nil.
+	Mirror func(topic string, id meta.TopicID, index int32) func() partition.Mirror
 
 	RecoveryThreads, SyncWorkers, MaxOpenFiles, JournalFrom int
 	MaxUnsyncedBytes, DiskReserve                           int64

@@ -1,0 +1,108 @@
+package mirrorcmd
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
+	"github.com/tidemark-io/tidemark/internal/cli/kclient"
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
+)
+
+// sourceFlags are those that create and resume share.
+type sourceFlags struct {
+	req    mirrorapi.Request
+	config string
+}
+
+func addSourceFlags(c *cobra.Command, action mirrorapi.Action) *sourceFlags {
+	s := &sourceFlags{req: mirrorapi.Request{Action: action}}
+	f := c.Flags()
+	f.StringSliceVar(&s.req.Spec.Servers, "from", nil, "brokers of the source, separated by commas, as the servers reach them")
+	cli.NameValue(f, "from", "HOST:PORT")
+	f.StringVar(&s.config, "source-config", "", "read the source's TLS and SASL settings from a Kafka client.properties file")
+	cli.NameValue(f, "source-config", "FILE")
+	cli.SizeVar(f, &s.req.Spec.BytesPerSecond, "rate", 0, "copy at most this many bytes a second; 0 is no limit")
+	return s
+}
+
+// request reads the file. Its bootstrap.servers stand in for --from when a mirror is created.
+func (s *sourceFlags) request(c *cobra.Command, name string) (*mirrorapi.Request, error) {
+	s.req.Name = name
+	if s.config == "" {
+		return &s.req, nil
+	}
+	secrets, servers, unused, err := clientauth.ReadSource(s.config)
+	if err != nil {
+		return nil, err
+	}
+	if len(unused) > 0 {
+		c.PrintErrf("%s: not used by a mirror: %s\n", s.config, strings.Join(unused, ", "))
+	}
+	s.req.Secrets = secrets
+	if s.req.Spec.Servers == nil && s.req.Action == mirrorapi.Create {
+		s.req.Spec.Servers = servers
+	}
+	return &s.req, nil
+}
+
+func newCreate(flags *kclient.Flags) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "create NAME",
+		Short: "Start copying topics of another cluster",
+		Long: `Copy the matching topics, also those created later, with their settings and the offsets that groups have committed. A topic
+whose name is taken here is left out. Regular expressions must match a whole name.`,
+		Example: `  tidemark mirror create prod --from kafka1:9092 --topics 'orders.*'
+  tidemark mirror create prod --source-config client.properties --topics '.*' --exclude '_.*' --acls --rate 50MiB`,
+		Args: cli.Exactly("NAME"),
+	}
+	source := addSourceFlags(c, mirrorapi.Create)
+	spec, f := &source.req.Spec, c.Flags()
+	var topics, exclude []string
+	f.StringArrayVar(&topics, "topics", nil, "the topics to copy; may be repeated")
+	f.StringArrayVar(&exclude, "exclude", nil, "topics to leave out; may be repeated")
+	f.StringVar(&spec.Groups, "groups", ".*", "the groups whose offsets to copy; '' is none")
+	for _, name := range []string{"topics", "exclude", "groups"} {
+		cli.NameValue(f, name, "REGEXP")
+	}
+	f.BoolVar(&spec.ACLs, "acls", false, "also copy the ACLs on topics, groups and transactional ids")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		req, err := source.request(c, args[0])
+		switch {
+		case err != nil:
+			return err
+		case len(spec.Servers) == 0:
+			return cli.Usagef(c, "name the source with --from")
+		case len(topics) == 0:
+			return cli.Usagef(c, "name the topics with --topics; '.*' is all")
+		}
+		spec.Topics, spec.Exclude = strings.Join(topics, "|"), strings.Join(exclude, "|")
+		return change(c, flags, req, "created")
+	}
+	return c
+}
+
+func newResume(flags *kclient.Flags) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "resume NAME",
+		Short: "Go on copying, also with new credentials, addresses or another rate",
+		Long: `Go on copying, and compare paused partitions with the source again. The flags replace what the mirror has; it need not be
+paused for that.`,
+		Example: "  tidemark mirror resume prod\n  tidemark mirror resume prod --source-config client.properties --rate 0",
+		Args:    cli.Exactly("NAME"),
+	}
+	source := addSourceFlags(c, mirrorapi.Resume)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		req, err := source.request(c, args[0])
+		if err != nil {
+			return err
+		}
+		if c.Flags().Changed("rate") && req.Spec.BytesPerSecond == 0 {
+			req.Spec.BytesPerSecond = -1
+		}
+		return change(c, flags, req, "resumed")
+	}
+	return c
+}

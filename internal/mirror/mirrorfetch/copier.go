@@ -1,0 +1,237 @@
+// Package mirrorfetch copies partitions of another cluster into the logs that this node leads, at the same offsets.
+package mirrorfetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+const (
+	// The source's leaders are looked up after an error or a new assignment, and otherwise now and then.
+	minRefresh, maxRefresh = 100 * time.Millisecond, 10 * time.Second
+	metadataTimeout        = 5 * time.Second
+)
+
+// Partition is a log that this node leads in an epoch.
+type Partition struct {
+	Log         *partition.Log
+	LeaderEpoch int32
+	// SourceID is the id that the topic had in the source when it was first mirrored, or zero.
+	SourceID [16]byte
+}
+
+// Options are the dependencies of a [Copier]. The functions are called from several goroutines.
+type Options struct {
+	Source *kgo.Client
+	// SourceCluster is the id that the source must have, unless it is empty.
+	SourceCluster string
+	// Diverged durably pauses a partition. The caller then leaves it out of the next assignment.
+	Diverged func(ctx context.Context, p Partition, reason string) error
+	Failed   func(Partition, error)
+	Fetched  func(bytes int)
+}
+
+// Copier copies the partitions of one mirror. It is safe for concurrent use.
+type Copier struct {
+	o     Options
+	limit limiter
+	wake  chan struct{}
+
+	mu       sync.Mutex
+	assigned map[Partition]*status // replaced, never changed
+}
+
+// New returns a copier without partitions.
+func New(o Options) *Copier { return &Copier{o: o, wake: make(chan struct{}, 1)} }
+
+// Assign sets the partitions to copy, and how many bytes a second they may fetch together; 0 is no limit.
+func (c *Copier) Assign(partitions []Partition, rate int64) {
+	c.limit.set(rate)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	next := make(map[Partition]*status, len(partitions))
+	for _, p := range partitions {
+		next[p] = c.assigned[p]
+		if next[p] == nil {
+			next[p] = &status{}
+		}
+	}
+	if !maps.Equal(next, c.assigned) {
+		c.assigned = next
+		c.refresh()
+	}
+}
+
+// Report adds what is known of the source to the description of a partition, if it is assigned.
+func (c *Copier) Report(p Partition, to *mirrorapi.Partition) {
+	if s := c.assignment()[p]; s != nil {
+		s.report(to)
+	}
+}
+
+func (c *Copier) assignment() map[Partition]*status {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.assigned
+}
+
+func (c *Copier) refresh() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run copies until ctx ends, and returns when nothing more is appended.
+func (c *Copier) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	fetchers, cursors := map[int32]*fetcher{}, map[route]*cursor{}
+	for troubled := 0; ctx.Err() == nil; {
+		assigned := c.assignment()
+		routes := c.routes(ctx, assigned, cursors)
+		next, byBroker := map[route]*cursor{}, map[int32][]*cursor{}
+		for _, r := range routes {
+			next[r] = cursors[r]
+			if next[r] == nil || next[r].status != assigned[r.Partition] {
+				next[r] = &cursor{route: r, status: assigned[r.Partition]}
+			}
+			byBroker[r.broker] = append(byBroker[r.broker], next[r])
+		}
+		cursors = next
+		for broker, f := range fetchers {
+			if byBroker[broker] == nil {
+				f.stop()
+				delete(fetchers, broker)
+			}
+		}
+		for broker, list := range byBroker {
+			if f := fetchers[broker]; f != nil {
+				f.cursors.Store(&list)
+				continue
+			}
+			life, stop := context.WithCancel(ctx)
+			f := &fetcher{Copier: c, broker: broker, stop: stop}
+			f.cursors.Store(&list)
+			fetchers[broker] = f
+			running.Go(func() { f.run(life) })
+		}
+		wait := maxRefresh
+		if len(routes) < len(assigned) {
+			wait = retryPolicy.Delay(troubled)
+			troubled++
+		} else {
+			troubled = 0
+		}
+		_ = backoff.Sleep(ctx, minRefresh)
+		select {
+		case <-c.wake:
+		case <-time.After(wait):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// routes finds the source's leader of each partition. Those without one get an error in their status. While the source does not
+// answer, the previous routes stay.
+func (c *Copier) routes(ctx context.Context, assigned map[Partition]*status, previous map[route]*cursor) (routes []route) {
+	if len(assigned) == 0 {
+		return nil
+	}
+	names := map[string]bool{}
+	for p := range assigned {
+		names[p.Log.Topic()] = true
+	}
+	topics, err := Topics(ctx, c.o.Source, c.o.SourceCluster, slices.Collect(maps.Keys(names)))
+	kept := map[Partition]route{}
+	if err != nil && !errors.Is(err, errOtherCluster) {
+		for r := range previous {
+			kept[r.Partition] = r
+		}
+	}
+	for p, s := range assigned {
+		if r, ok := kept[p]; ok {
+			routes = append(routes, r)
+			continue
+		}
+		r, failure := route{}, err
+		if err == nil {
+			r, failure = locate(p, topics[p.Log.Topic()])
+		}
+		if failure == nil {
+			routes = append(routes, r)
+			continue
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		s.failed(failure)
+		c.o.Failed(p, failure)
+		if reason, ok := errors.AsType[divergence](failure); ok {
+			_ = c.o.Diverged(ctx, p, string(reason)) // found again at the next refresh
+		}
+	}
+	return routes
+}
+
+func locate(p Partition, t *kmsg.MetadataResponseTopic) (route, error) {
+	switch {
+	case t == nil || t.ErrorCode == kerr.UnknownTopicOrPartition.Code:
+		return route{}, errors.New("the source no longer has the topic")
+	case t.ErrorCode != 0:
+		return route{}, fmt.Errorf("the source answers %w", kerr.ErrorForCode(t.ErrorCode))
+	case p.SourceID != [16]byte{} && t.TopicID != p.SourceID:
+		return route{}, diverged("the topic was deleted and re-created in the source")
+	case int(p.Log.Index()) >= len(t.Partitions):
+		return route{}, errors.New("the source has no such partition")
+	}
+	source := t.Partitions[p.Log.Index()]
+	if source.Leader < 0 || source.Partition != p.Log.Index() {
+		return route{}, errors.New("the partition has no leader in the source")
+	}
+	return route{Partition: p, broker: source.Leader, sourceEpoch: source.LeaderEpoch, topicID: t.TopicID}, nil
+}
+
+var errOtherCluster = errors.New("another cluster answers at the source's address")
+
+// Topics describes the named topics of a source, or all of them for nil, with their partitions in order. It creates none. The
+// source must have the id cluster, unless that is empty.
+func Topics(ctx context.Context, source *kgo.Client, cluster string, names []string) (map[string]*kmsg.MetadataResponseTopic, error) {
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	defer cancel()
+	req := kmsg.NewPtrMetadataRequest()
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	resp, err := req.RequestWith(ctx, source)
+	if err != nil {
+		return nil, fmt.Errorf("the source does not answer: %w", err)
+	}
+	if cluster != "" && resp.ClusterID != nil && *resp.ClusterID != cluster {
+		return nil, fmt.Errorf("%w: its id is %q, not %q", errOtherCluster, *resp.ClusterID, cluster)
+	}
+	topics := map[string]*kmsg.MetadataResponseTopic{}
+	for _, t := range resp.Topics {
+		if t.Topic == nil {
+			continue
+		}
+		t.Partitions = slices.SortedFunc(slices.Values(t.Partitions), func(a, b kmsg.MetadataResponseTopicPartition) int {
+			return int(a.Partition) - int(b.Partition)
+		})
+		topics[*t.Topic] = &t
+	}
+	return topics, nil
+}

@@ -1,0 +1,209 @@
+package mirrorhost
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
+	"github.com/tidemark-io/tidemark/observe"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+const (
+	statusTimeout = 3 * time.Second
+	maxProblems   = 50
+)
+
+// report describes the partitions that this node leads.
+func (h *Host) report(m *mirrorstate.Mirror) (*mirrorapi.NodeReport, error) {
+	topics, err := mirrorstate.Topics(h.Meta.View(), m.Name)
+	r := &mirrorapi.NodeReport{Partitions: map[string][]mirrorapi.Partition{}}
+	w := h.worker(m.Name)
+	if w != nil {
+		r.Problems = *w.problems.Load()
+	}
+	for _, t := range topics {
+		if t.State == partition.Promoted {
+			continue
+		}
+		h.eachLed(t, func(log *partition.Log) {
+			at := log.Offsets()
+			p := mirrorapi.Partition{Index: log.Index(), State: mirrorapi.Starting, End: at.HighWatermark, SourceEnd: -1}
+			p.Copied = at.HighWatermark - at.LogStart
+			if at.LastStable < at.HighWatermark {
+				p.OpenTransactions = openTransactions(log)
+			}
+			if w != nil && w.copier != nil {
+				w.copier.Report(copied(t, log), &p)
+			} else if w != nil {
+				p.State = mirrorapi.Failing
+			}
+			r.Partitions[t.Name] = append(r.Partitions[t.Name], withStoredState(p, m, t))
+		})
+	}
+	return r, err
+}
+
+func openTransactions(log *partition.Log) (open int) {
+	producers, _ := log.Producers() // a closed log has none
+	for _, p := range producers {
+		if p.TxnStart >= 0 {
+			open++
+		}
+	}
+	return open
+}
+
+// withStoredState lets what the metadata says override what the leader has seen.
+func withStoredState(p mirrorapi.Partition, m *mirrorstate.Mirror, t *mirrorstate.Topic) mirrorapi.Partition {
+	switch {
+	case t.State == partition.Promoted:
+		p.State, p.Reason = mirrorapi.Promoted, ""
+		if int(p.Index) < len(t.Ends) {
+			p.End = t.Ends[p.Index]
+		}
+	case t.State == partition.Promoting:
+		p.State, p.Reason = mirrorapi.Promoting, "run promote again if it was interrupted"
+	case t.Paused[p.Index] != "":
+		p.State, p.Reason = mirrorapi.Paused, t.Paused[p.Index]
+	case m.Paused:
+		p.State, p.Reason = mirrorapi.Paused, ""
+	}
+	return p
+}
+
+// peer sends requests to one node.
+type peer struct {
+	host *Host
+	node int32
+}
+
+func (p peer) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return p.host.Request(ctx, p.node, req)
+}
+
+// gather merges the answers of all running nodes to NodeStatus or NodeSeal. A node that fails adds a problem.
+func (h *Host) gather(ctx context.Context, action mirrorapi.Action, name string) *mirrorapi.NodeReport {
+	view := h.Meta.View()
+	req := &mirrorapi.Request{Action: action, Name: name, Index: view.Index()}
+	nodes := []int32{h.Env.NodeID}
+	for b := range view.Brokers() {
+		if b.Alive() && b.ID != h.Env.NodeID {
+			nodes = append(nodes, b.ID)
+		}
+	}
+	answers, errs := make([]*mirrorapi.Response, len(nodes)), make([]error, len(nodes))
+	var asking sync.WaitGroup
+	for i, node := range nodes {
+		asking.Go(func() { answers[i], errs[i] = h.ask(ctx, node, req) })
+	}
+	asking.Wait()
+	all := &mirrorapi.NodeReport{Partitions: map[string][]mirrorapi.Partition{}}
+	for i, answer := range answers {
+		if errs[i] != nil || answer.Node == nil {
+			all.Problems = append(all.Problems, fmt.Sprintf("node %d: %v", nodes[i], errs[i]))
+			continue
+		}
+		for _, problem := range answer.Node.Problems {
+			if !slices.Contains(all.Problems, problem) {
+				all.Problems = append(all.Problems, problem)
+			}
+		}
+		for topic, partitions := range answer.Node.Partitions {
+			all.Partitions[topic] = append(all.Partitions[topic], partitions...)
+		}
+	}
+	return all
+}
+
+func (h *Host) ask(ctx context.Context, node int32, req *mirrorapi.Request) (*mirrorapi.Response, error) {
+	if node == h.Env.NodeID {
+		return h.Handle(ctx, req)
+	}
+	return mirrorapi.Call(ctx, peer{h, node}, req)
+}
+
+func (h *Host) describeAll(ctx context.Context) (*mirrorapi.Response, error) {
+	mirrors, err := mirrorstate.Mirrors(h.Meta.View())
+	if err != nil {
+		return nil, err
+	}
+	resp := &mirrorapi.Response{Mirrors: make([]mirrorapi.Mirror, len(mirrors))}
+	for i, m := range mirrors {
+		if resp.Mirrors[i], err = h.describe(ctx, m); err != nil {
+			return nil, err
+		}
+	}
+	return resp, nil
+}
+
+func (h *Host) describe(ctx context.Context, m *mirrorstate.Mirror) (mirrorapi.Mirror, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	view := h.Meta.View()
+	topics, err := mirrorstate.Topics(view, m.Name)
+	reported := h.gather(ctx, mirrorapi.NodeStatus, m.Name)
+	d := mirrorapi.Mirror{Name: m.Name, Spec: m.Spec, State: mirrorapi.Mirroring, Mirrored: []mirrorapi.Topic{}, Problems: reported.Problems}
+	if more := len(d.Problems) - maxProblems; more > 0 {
+		d.Problems = append(d.Problems[:maxProblems], fmt.Sprintf("and %d more", more))
+	}
+	for _, t := range topics {
+		topic := mirrorapi.Topic{Name: t.Name, State: mirrorapi.Promoted, Partitions: make([]mirrorapi.Partition, t.Partitions(view))}
+		for i := range topic.Partitions {
+			unknown := mirrorapi.Partition{Index: int32(i), State: mirrorapi.Starting, SourceEnd: -1, Reason: "it has no leader here yet"}
+			topic.Partitions[i] = withStoredState(unknown, m, t)
+		}
+		for _, p := range reported.Partitions[t.Name] {
+			if int(p.Index) < len(topic.Partitions) {
+				topic.Partitions[p.Index] = p
+			}
+		}
+		for _, p := range topic.Partitions {
+			topic.Add(p.Progress)
+			topic.State = worse(topic.State, p.State)
+		}
+		d.Add(topic.Progress)
+		d.State = worse(d.State, topic.State)
+		d.Mirrored = append(d.Mirrored, topic)
+	}
+	switch {
+	case m.Promoted:
+		d.State = mirrorapi.Promoted
+	case m.Paused:
+		d.State = mirrorapi.Paused
+	case d.State == mirrorapi.Paused: // only some partitions are
+		d.State = mirrorapi.Failing
+	}
+	return d, err
+}
+
+var byUrgency = []string{mirrorapi.Promoted, mirrorapi.Mirroring, mirrorapi.Starting, mirrorapi.Promoting, mirrorapi.Failing, mirrorapi.Paused}
+
+func worse(a, b string) string {
+	return byUrgency[max(slices.Index(byUrgency, a), slices.Index(byUrgency, b))]
+}
+
+// states is for the metrics.
+func (h *Host) states() (all []observe.MirrorState) {
+	mirrors, _ := mirrorstate.Mirrors(h.Meta.View()) // Reconcile logs the error
+	for _, m := range mirrors {
+		r, _ := h.report(m)
+		s := observe.MirrorState{Name: m.Name, Problems: len(r.Problems), Lags: map[string]int64{}}
+		for topic, partitions := range r.Partitions {
+			for _, p := range partitions {
+				s.Lags[topic] += p.Lag
+				if p.State == mirrorapi.Failing || p.State == mirrorapi.Paused && p.Reason != "" {
+					s.Failing++
+				}
+			}
+		}
+		all = append(all, s)
+	}
+	return all
+}

@@ -1,0 +1,243 @@
+package mirrorhost
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorfetch"
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+// creationWait is how long a creation waits for the mirror's first topics.
+const creationWait = 5 * time.Second
+
+var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`)
+
+// Handle executes an authorized request. It is a broker.MirrorHandler.
+func (h *Host) Handle(ctx context.Context, req *mirrorapi.Request) (resp *mirrorapi.Response, err error) {
+	if _, err := h.Meta.WaitApplied(ctx, req.Index); err != nil {
+		return nil, err
+	}
+	switch {
+	case req.Action == mirrorapi.Create:
+		return h.create(ctx, req)
+	case req.Action == mirrorapi.Describe && req.Name == "":
+		return h.describeAll(ctx)
+	}
+	m, err := mirrorstate.GetMirror(h.Meta.View(), req.Name)
+	if err != nil {
+		return nil, err
+	}
+	if m == nil {
+		return nil, fmt.Errorf("there is no mirror %q", req.Name)
+	}
+	resp = &mirrorapi.Response{}
+	switch req.Action {
+	case mirrorapi.Describe:
+		resp.Mirrors = make([]mirrorapi.Mirror, 1)
+		resp.Mirrors[0], err = h.describe(ctx, m)
+	case mirrorapi.NodeStatus:
+		resp.Node, err = h.report(m)
+	case mirrorapi.NodeSeal:
+		resp.Node, err = h.seal(ctx, m)
+	case mirrorapi.Pause:
+		m.Paused = true
+		err = m.Save(ctx, h.Meta)
+	case mirrorapi.Resume:
+		err = h.resume(ctx, m, req)
+	case mirrorapi.Promote:
+		resp, err = h.promote(ctx, m, req)
+	case mirrorapi.Delete:
+		err = h.delete(ctx, m)
+	default:
+		err = fmt.Errorf("unknown action %q", req.Action)
+	}
+	if err == nil && !req.ReadsOnly() && req.Action != mirrorapi.NodeSeal {
+		h.Propagate(ctx)
+	}
+	return resp, err
+}
+
+func checkSpec(spec mirrorapi.Spec) error {
+	switch {
+	case len(spec.Servers) == 0:
+		return errors.New("a mirror needs the address of its source")
+	case slices.ContainsFunc(spec.Servers, func(s string) bool { return strings.ContainsAny(s, "@/") }):
+		return errors.New("the source's addresses are HOST:PORT; a login belongs in --source-config")
+	case spec.Topics == "":
+		return errors.New("a mirror needs an expression for its topics")
+	case spec.BytesPerSecond < 0:
+		return errors.New("the rate limit is negative")
+	case spec.Registry == "":
+		return nil
+	}
+	u, err := url.Parse(spec.Registry)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" {
+		return errors.New("the source's registry is an http:// or https:// URL without a login or a query")
+	}
+	return nil
+}
+
+func (h *Host) create(ctx context.Context, req *mirrorapi.Request) (*mirrorapi.Response, error) {
+	view := h.Meta.View()
+	if view.Level() < meta.LevelRecovery {
+		return nil, errors.New("mirrors need release 0.3.0 or later on every node of the cluster")
+	}
+	if !validName.MatchString(req.Name) {
+		return nil, fmt.Errorf("the name of a mirror has up to 100 letters, digits, '.', '_' and '-'; %q is not valid", req.Name)
+	}
+	if m, err := mirrorstate.GetMirror(view, req.Name); m != nil || err != nil {
+		return nil, errors.Join(fmt.Errorf("mirror %q exists", req.Name), err)
+	}
+	patterns, err := compile(req.Spec)
+	if err != nil {
+		return nil, err
+	}
+	m := &mirrorstate.Mirror{Record: mirrorstate.Record{Name: req.Name}, Spec: req.Spec}
+	source, err := h.setSource(ctx, m, req.Secrets)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := mirrorstate.ReserveProducerIDs(ctx, h.Meta); err != nil {
+		return nil, err
+	}
+	resp := &mirrorapi.Response{}
+	var expected []string
+	for _, name := range patterns.selected(source) {
+		record, _ := mirrorstate.GetTopic(view, name) // the manager reports an error
+		if reason := conflict(view, m.Name, name, record); reason != "" {
+			resp.Warnings = append(resp.Warnings, reason)
+		} else {
+			expected = append(expected, name)
+		}
+	}
+	if expected == nil && resp.Warnings == nil {
+		resp.Warnings = []string{fmt.Sprintf("no topic that the source shows matches the regular expression %q yet", m.Spec.Topics)}
+	}
+	if err := m.Save(ctx, h.Meta); err != nil {
+		return nil, err
+	}
+	if missing := h.awaitTopics(ctx, expected); missing > 0 {
+		resp.Warnings = append(resp.Warnings, fmt.Sprintf("%d of %d topics are not created yet", missing, len(expected)))
+	}
+	h.Propagate(ctx)
+	return resp, nil
+}
+
+// awaitTopics waits briefly for topics, and returns how many do not exist.
+func (h *Host) awaitTopics(ctx context.Context, names []string) (missing int) {
+	ctx, cancel := context.WithTimeout(ctx, creationWait)
+	defer cancel()
+	for view := h.Meta.View(); ; {
+		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+			_, exists := view.Topic(name)
+			return exists
+		})
+		if len(names) == 0 {
+			return 0
+		}
+		var err error
+		if view, err = h.Meta.WaitApplied(ctx, view.Index()+1); err != nil {
+			return len(names)
+		}
+	}
+}
+
+// setSource checks that the source answers, and puts its id and the secrets, which may be nil, into m.
+func (h *Host) setSource(ctx context.Context, m *mirrorstate.Mirror, secrets *mirrorapi.Secrets) (sourceTopics, error) {
+	if secrets == nil {
+		secrets = &mirrorapi.Secrets{}
+	}
+	if err := checkSpec(m.Spec); err != nil {
+		return nil, err
+	}
+	if err := m.SetSecrets(secrets, func() (string, error) { return h.Keys.current(h.Meta.View().Clustered()) }); err != nil {
+		return nil, err
+	}
+	client, err := newSourceClient(m.Spec, secrets)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	topics, err := mirrorfetch.Topics(ctx, client, m.SourceCluster, nil)
+	if err != nil {
+		return nil, fmt.Errorf("%s, as the server sees it: %w; a secured source needs --source-config", strings.Join(m.Spec.Servers, ","), err)
+	}
+	cluster, err := kadm.NewClient(client).BrokerMetadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if cluster.Cluster == h.Backend.ClusterID() {
+		return nil, errors.New("the source has the id of this cluster, and a cluster cannot mirror itself")
+	}
+	m.SourceCluster = cluster.Cluster
+	return topics, nil
+}
+
+// resume also has the paused partitions compared with the source again.
+func (h *Host) resume(ctx context.Context, m *mirrorstate.Mirror, req *mirrorapi.Request) error {
+	if m.Promoted {
+		return fmt.Errorf("mirror %q was promoted, which cannot be undone", m.Name)
+	}
+	if req.Spec.Servers != nil {
+		if m.Sealed != nil && req.Secrets == nil {
+			return errors.New("stored credentials are not sent to a new address: give --source-config again")
+		}
+		m.Spec.Servers = req.Spec.Servers
+	}
+	if req.Spec.BytesPerSecond != 0 {
+		m.Spec.BytesPerSecond = max(req.Spec.BytesPerSecond, 0)
+	}
+	if req.Spec.Servers != nil || req.Secrets != nil {
+		if _, err := h.setSource(ctx, m, cmp.Or(req.Secrets, &m.Public)); err != nil {
+			return err
+		}
+	}
+	topics, err := mirrorstate.Topics(h.Meta.View(), m.Name)
+	for _, t := range topics {
+		err = errors.Join(err, mirrorstate.UpdateTopic(ctx, h.Meta, t.Name, t.ID, func(t *mirrorstate.Topic) bool {
+			paused := len(t.Paused) > 0
+			t.Paused = nil
+			return paused
+		}))
+	}
+	if err != nil {
+		return err
+	}
+	m.Paused = false
+	return m.Save(ctx, h.Meta)
+}
+
+// delete removes a mirror and its credentials. It leaves topics, offsets, ACLs and schemas.
+func (h *Host) delete(ctx context.Context, m *mirrorstate.Mirror) error {
+	view := h.Meta.View()
+	topics, err := mirrorstate.Topics(view, m.Name)
+	if err != nil {
+		return err
+	}
+	for _, t := range topics {
+		if t.State != partition.Promoted {
+			return fmt.Errorf("mirror %q still has read-only topics, such as %q: promote it, or pause it and delete them", m.Name, t.Name)
+		}
+	}
+	acls, err := mirrorstate.ACLs(view, m.Name)
+	if err != nil {
+		return err
+	}
+	if err := mirrorstate.ForgetACLs(ctx, h.Meta, m.Name, acls); err != nil {
+		return err
+	}
+	return m.Delete(ctx, h.Meta)
+}

@@ -1,0 +1,5 @@
+package mirrorhost
+
+import "context"
+
+func (w *worker) syncSchemas(context.Context) error { return nil }

@@ -1,0 +1,227 @@
+// Package mirrorstate keeps mirrors and their topics in the metadata, as JSON under the keys "mirror/…".
+package mirrorstate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+const (
+	mirrorPrefix = "mirror/mirrors/"
+	topicPrefix  = "mirror/topics/"
+
+	formatVersion = 1
+)
+
+// ErrChanged says that a record was changed by somebody else since it was read.
+var ErrChanged = errors.New("the mirror was changed in the meantime; try again")
+
+// Record is what all stored records have.
+type Record struct {
+	Format int `json:"v"`
+	// Name is the end of the key, and Version that of its value: 0 if it is not stored yet.
+	Name    string `json:"-"`
+	Version uint64 `json:"-"`
+}
+
+func (r *Record) record() *Record { return r }
+
+// Mirror is a stored mirror.
+type Mirror struct {
+	Record
+	Spec mirrorapi.Spec `json:"spec"`
+	// SourceCluster is the id of the source, if it has one.
+	SourceCluster string `json:"source_cluster,omitempty"`
+	// Sealed are the encrypted secrets. Without any that are confidential, Public has the rest.
+	Sealed []byte            `json:"sealed,omitempty"`
+	Public mirrorapi.Secrets `json:"public,omitzero"`
+	Paused bool              `json:"paused,omitempty"`
+	// Promoted says that the whole mirror was, so that it no longer contacts the source.
+	Promoted bool `json:"promoted,omitempty"`
+}
+
+// Topic ties a topic to a mirror. It is stored before the topic is created, so that no producer comes first, and stays after a
+// promotion, for clients that still know the source's leader epochs.
+type Topic struct {
+	Record
+	Mirror     string                `json:"mirror"`
+	ID         meta.TopicID          `json:"id"`
+	SourceID   [16]byte              `json:"source_id"` // zero if the source has no topic ids
+	State      partition.MirrorState `json:"state"`
+	FirstEpoch int32                 `json:"first_epoch"`
+	// Paused has the reason for each partition that no longer continues the source's log.
+	Paused map[int32]string `json:"paused,omitempty"`
+	// Ends are the log ends at the promotion, by partition.
+	Ends []int64 `json:"ends,omitempty"`
+}
+
+type stored[T any] interface {
+	*T
+	record() *Record
+}
+
+func decode[T any, P stored[T]](key, name string, kv meta.KV) (*T, error) {
+	value := P(new(T))
+	err := json.Unmarshal(kv.Value, value)
+	r := value.record()
+	if r.Format > formatVersion {
+		err = fmt.Errorf("it has version %d, and this build reads version %d", r.Format, formatVersion)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the metadata key %s: %w", key, err)
+	}
+	r.Name, r.Version = name, kv.Version
+	return value, nil
+}
+
+func get[T any, P stored[T]](view *meta.State, prefix, name string) (*T, error) {
+	kv, ok := view.Get(prefix + name)
+	if !ok {
+		return nil, nil
+	}
+	return decode[T, P](prefix+name, name, kv)
+}
+
+func list[T any, P stored[T]](view *meta.State, prefix string) (all []*T, err error) {
+	for key, kv := range view.List(prefix) {
+		value, err := decode[T, P](key, strings.TrimPrefix(key, prefix), kv)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, value)
+	}
+	return all, nil
+}
+
+func put(ctx context.Context, log *meta.Log, prefix string, value interface{ record() *Record }) error {
+	r := value.record()
+	r.Format = formatVersion
+	encoded, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	result, err := log.Do(ctx, meta.CasKv{Key: prefix + r.Name, Expected: r.Version, Value: encoded})
+	if err != nil {
+		return err
+	}
+	if !result.Swapped {
+		return ErrChanged
+	}
+	r.Version = result.Version
+	return nil
+}
+
+func remove(ctx context.Context, log *meta.Log, prefix string, r *Record) error {
+	kv, ok := log.View().Get(prefix + r.Name)
+	if !ok || kv.Version != r.Version {
+		return ErrChanged
+	}
+	_, err := log.Do(ctx, meta.DeleteKvIfMatches{Key: prefix + r.Name, Value: kv.Value})
+	if errors.Is(err, meta.Redundant) {
+		return ErrChanged
+	}
+	return err
+}
+
+// GetMirror returns the caller's own copy of a mirror, or nil.
+func GetMirror(view *meta.State, name string) (*Mirror, error) {
+	return get[Mirror](view, mirrorPrefix, name)
+}
+
+// Mirrors returns all mirrors in the order of their names.
+func Mirrors(view *meta.State) ([]*Mirror, error) { return list[Mirror](view, mirrorPrefix) }
+
+// Save stores the mirror durably, unless that fails with [ErrChanged].
+func (m *Mirror) Save(ctx context.Context, log *meta.Log) error {
+	return put(ctx, log, mirrorPrefix, m)
+}
+
+// Delete removes the mirror durably, unless that fails with [ErrChanged].
+func (m *Mirror) Delete(ctx context.Context, log *meta.Log) error {
+	return remove(ctx, log, mirrorPrefix, &m.Record)
+}
+
+// GetTopic returns the caller's own copy of a topic's record, or nil. The topic need not exist.
+func GetTopic(view *meta.State, name string) (*Topic, error) {
+	return get[Topic](view, topicPrefix, name)
+}
+
+// AllTopics returns every record of a topic, in the order of their names.
+func AllTopics(view *meta.State) ([]*Topic, error) { return list[Topic](view, topicPrefix) }
+
+// Topics returns the records of a mirror's topics that exist, in the order of their names.
+func Topics(view *meta.State, mirror string) ([]*Topic, error) {
+	all, err := AllTopics(view)
+	return slices.DeleteFunc(all, func(t *Topic) bool { return t.Mirror != mirror || t.Partitions(view) == 0 }), err
+}
+
+// Partitions returns how many partitions the topic has, or 0 if it does not exist.
+func (t *Topic) Partitions(view *meta.State) int32 {
+	topic, ok := view.TopicByID(t.ID)
+	if !ok {
+		return 0
+	}
+	return topic.Partitions()
+}
+
+// Save stores the record durably, unless that fails with [ErrChanged].
+func (t *Topic) Save(ctx context.Context, log *meta.Log) error { return put(ctx, log, topicPrefix, t) }
+
+// Delete removes the record durably, unless that fails with [ErrChanged].
+func (t *Topic) Delete(ctx context.Context, log *meta.Log) error {
+	return remove(ctx, log, topicPrefix, &t.Record)
+}
+
+// UpdateTopic applies change to the newest record of the topic with this id, and stores it if change returns true.
+func UpdateTopic(ctx context.Context, log *meta.Log, name string, id meta.TopicID, change func(*Topic) bool) error {
+	for {
+		t, err := GetTopic(log.View(), name)
+		if err != nil || t == nil || t.ID != id || !change(t) {
+			return err
+		}
+		if err := t.Save(ctx, log); !errors.Is(err, ErrChanged) {
+			return err
+		}
+	}
+}
+
+// Watch returns [partition.Options].Mirror for one log. For an ordinary topic a call costs one lookup in the metadata.
+func Watch(view func() *meta.State, topic string, id meta.TopicID, index int32) func() partition.Mirror {
+	type decoded struct {
+		version uint64
+		mirror  partition.Mirror
+	}
+	var last atomic.Pointer[decoded]
+	key := topicPrefix + topic
+	return func() partition.Mirror {
+		kv, ok := view().Get(key)
+		if !ok {
+			return partition.Mirror{}
+		}
+		if d := last.Load(); d != nil && d.version == kv.Version {
+			return d.mirror
+		}
+		d := &decoded{version: kv.Version}
+		t, err := decode[Topic](key, topic, kv)
+		switch {
+		case err != nil: // nobody may append
+			d.mirror = partition.Mirror{Name: "(unreadable)", State: partition.Promoting}
+		case t.ID == id:
+			d.mirror = partition.Mirror{Name: t.Mirror, State: t.State, FirstEpoch: t.FirstEpoch}
+			if int(index) < len(t.Ends) {
+				d.mirror.End = t.Ends[index]
+			}
+		}
+		last.Store(d)
+		return d.mirror
+	}
+}

@@ -1,0 +1,46 @@
+package node
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/console"
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorhost"
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/partition"
+)
+
+// mirrors is the node's mirrors, and their in-process way to its Kafka server.
+type mirrors struct {
+	host  *mirrorhost.Host
+	local *console.Backend
+}
+
+func (n *Node) watchMirror(topic string, id meta.TopicID, index int32) func() partition.Mirror {
+	return mirrorstate.Watch(n.meta.View, topic, id, index)
+}
+
+// newMirrors comes before the Kafka server, which passes requests on to it.
+func (n *Node) newMirrors() broker.MirrorHandler {
+	c := n.config
+	local := &console.Backend{Node: c.NodeID, View: n.meta.View, DialPeer: n.peers.Dial, Kafka: console.NewListener(n.kafka[0].Addr)}
+	n.mirrors = mirrors{local: local, host: mirrorhost.New(mirrorhost.Options{
+		Env: n.env, Meta: n.meta, Backend: backend{n, n.topics}, Policy: clusterPolicy{n.security.Policy(), n},
+		Keys: mirrorhost.Keys{Secret: c.MirrorSecret, FS: c.FS, DataDir: c.DataDir}, Replicas: c.DefaultReplicationFactor,
+		Request: n.peers.Request, Dial: local.Dial,
+		Propagate: func(ctx context.Context) {
+			if n.cluster != nil {
+				n.cluster.Propagate(ctx)
+			}
+		},
+	})}
+	return n.mirrors.host.Handle
+}
+
+func (n *Node) startMirrors(context.Context) error {
+	n.serve("the mirrors' Kafka listener", func() error { return n.broker.Serve(n.mirrors.local.Kafka) }, n.broker.Shutdown)
+	n.undo("mirrors", n.mirrors.host.Close)
+	n.undo("following mirrors", n.reconciler.Add("mirrors", n.mirrors.host.Reconcile).Stop)
+	return nil
+}
