@@ -132,6 +132,8 @@ func refusalReason(err error) string {
 		return "invalid transaction state"
 	case errors.Is(err, ErrNotLeader), errors.Is(err, ErrClosed), errors.Is(err, ErrDeleted):
 		return "not served here"
+	case errors.As(err, new(*MirroredError)):
+		return "mirrored topic"
 	}
 	if errors.Is(err, ErrLowDisk) {
 		return "low disk"

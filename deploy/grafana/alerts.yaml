@@ -238,3 +238,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot copy or expire tiered segments, so its disk may fill; the log says why"
           runbook: docs/tiered-storage.md#when-the-store-is-unavailable
+
+      - alert: TidemarkMirrorFails
+        expr: tidemark_mirror_partitions_failing + tidemark_mirror_problems > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "mirror {{ $labels.mirror }} does not copy everything; tidemark mirror describe says why"
+          runbook: docs/import.md#when-a-mirror-stops
+
+      - alert: TidemarkMirrorFallsBehind
+        expr: tidemark_mirror_lag_records > 10000 and deriv(tidemark_mirror_lag_records[15m]) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "mirror {{ $labels.mirror }} copies {{ $labels.topic }} more slowly than it is written"
+          runbook: docs/import.md#when-a-mirror-stops

@@ -4,6 +4,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
@@ -14,14 +16,16 @@ import (
 // bootstrap.servers and the names of properties that have no effect.
 func ReadSource(file string) (secrets *mirrorapi.Secrets, servers, unused []string, err error) {
 	s := &Settings{}
-	unused, err = s.readProperties(file)
+	rest, err := s.takeProperties(file)
 	if err == nil {
 		secrets, err = s.secrets()
 	}
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("%s: %w", file, err)
 	}
-	return secrets, s.Servers, unused, nil
+	rest.take("basic.auth.credentials.source", "schema.registry.basic.auth.credentials.source")
+	secrets.RegistryLogin = rest.take("basic.auth.user.info", "schema.registry.basic.auth.user.info")
+	return secrets, s.Servers, slices.Sorted(maps.Keys(rest)), nil
 }
 
 func (s *Settings) secrets() (_ *mirrorapi.Secrets, err error) {

@@ -65,6 +65,12 @@ func ParseProperties(text []byte) (map[string]string, error) {
 
 // readProperties applies the file of a Java or librdkafka client, and returns the names of properties that have no effect.
 func (s *Settings) readProperties(file string) (unused []string, err error) {
+	rest, err := s.takeProperties(file)
+	return slices.Sorted(maps.Keys(rest)), err
+}
+
+// takeProperties applies a file and returns the properties that are left.
+func (s *Settings) takeProperties(file string) (propertySet, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, errors.Unwrap(err) // the caller names the file
@@ -84,7 +90,7 @@ func (s *Settings) readProperties(file string) (unused []string, err error) {
 	if protocol.SASL() {
 		s.takeLogin(p)
 	}
-	return slices.Sorted(maps.Keys(p)), err
+	return p, err
 }
 
 func (s *Settings) takeTrust(p propertySet) (err error) {

@@ -68,6 +68,8 @@ whose name is taken here is left out. Regular expressions must match a whole nam
 		cli.NameValue(f, name, "REGEXP")
 	}
 	f.BoolVar(&spec.ACLs, "acls", false, "also copy the ACLs on topics, groups and transactional ids")
+	f.StringVar(&spec.Registry, "schemas-from", "", "also copy this registry's schemas with their ids; its login is basic.auth.user.info in --source-config")
+	cli.NameValue(f, "schemas-from", "URL")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		req, err := source.request(c, args[0])
 		switch {

@@ -128,6 +128,8 @@ func batchSize(r *kgo.Record) int {
 // explain names the limit that a record hit: the client reports its own with the server's error code.
 func (s *sender) explain(err error, large bool) error {
 	switch {
+	case errors.Is(err, kerr.PolicyViolation): // the client drops the server's message
+		return fmt.Errorf("%w A mirrored topic is read-only until it is promoted; see 'tidemark mirror list'", err)
 	case errors.Is(err, kerr.InvalidRecord):
 		return errors.New("the server refused its batch; on a compacted topic every record needs a key, " +
 			"a table's changelog is read-only, and a topic with schema validation needs --subject (INVALID_RECORD)")

@@ -55,6 +55,10 @@ declare namespace API {
   /** The schema registry's documents. */
   interface Reference { name: string; subject: string; version: number }
   interface Schema { subject: string; version: number; id: number; guid: string; schemaType: "AVRO" | "PROTOBUF" | "JSON"; schema: string; references?: Reference[] }
+  interface MirroredTopic {
+    name: string; state: string; copied: number; lag: number; catch_up_rate: number; partitions: { source_end: number; reason?: string }[];
+  }
+  interface Mirror { name: string; state: string; topics: string; servers: string[]; mirrored_topics: MirroredTopic[]; problems?: string[] }
   interface User { name: string; mechanisms: string[]; super: boolean }
   interface ACL { principal: string; host: string; permission: string; operation: string; resource: string; name: string; pattern: string }
 
@@ -86,5 +90,6 @@ declare namespace API {
     "DELETE user": { name: string };
     "POST acl": {};
     "DELETE acl": {};
+    "GET mirrors": { mirrors: Mirror[] };
   }
 }

@@ -49,12 +49,8 @@ func (s *Secrets) TLSConfig() (*tls.Config, error) {
 	if len(s.CAs) > 0 {
 		config.RootCAs = x509.NewCertPool()
 	}
-	for _, der := range s.CAs {
-		ca, err := x509.ParseCertificate(der)
-		if err != nil {
-			return nil, fmt.Errorf("the source's certificate authority: %w", err)
-		}
-		config.RootCAs.AddCert(ca)
+	if err := s.addCAs(config.RootCAs); err != nil {
+		return nil, err
 	}
 	if len(s.Certificate) > 0 {
 		key, err := x509.ParsePKCS8PrivateKey(s.Key)
@@ -75,6 +71,30 @@ func (s *Secrets) TLSConfig() (*tls.Config, error) {
 		}
 	}
 	return config, nil
+}
+
+// RegistryTLSConfig trusts the system's authorities and the source's: a registry often has a public certificate.
+func (s *Secrets) RegistryTLSConfig() (*tls.Config, error) {
+	strict := Secrets{Certificate: s.Certificate, Key: s.Key}
+	config, err := strict.TLSConfig()
+	if err != nil {
+		return nil, err
+	}
+	if config.RootCAs, err = x509.SystemCertPool(); err != nil {
+		config.RootCAs = x509.NewCertPool()
+	}
+	return config, s.addCAs(config.RootCAs)
+}
+
+func (s *Secrets) addCAs(pool *x509.CertPool) error {
+	for _, der := range s.CAs {
+		ca, err := x509.ParseCertificate(der)
+		if err != nil {
+			return fmt.Errorf("the source's certificate authority: %w", err)
+		}
+		pool.AddCert(ca)
+	}
+	return nil
 }
 
 // Kafka returns the options of a client of the source.

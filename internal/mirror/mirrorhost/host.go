@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
+	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/partition"
@@ -25,6 +26,8 @@ type Options struct {
 	Backend broker.Backend
 	Policy  broker.Policy
 	Keys    Keys
+	// ImportSchema adds a version to this cluster's registry, with its id. It may be repeated.
+	ImportSchema func(context.Context, schema.Version) error
 	// Replicas is the default replication factor. A mirrored topic gets the source's if that is higher.
 	Replicas int16
 	// Request sends a request to another node.

@@ -144,7 +144,7 @@ func (p *promotion) catchUp(ctx context.Context, w *worker) error {
 	if _, err := w.syncGroups(ctx, topics, true); err != nil {
 		return notYet{err}
 	}
-	if err := w.syncExtras(ctx); err != nil {
+	if err := errors.Join(w.syncACLs(ctx), w.syncSchemas(ctx, true)); err != nil {
 		return notYet{err}
 	}
 	if err := backoff.Sleep(ctx, quietTime); err != nil {

@@ -2,7 +2,6 @@ package mirrorhost
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"slices"
@@ -43,6 +42,7 @@ type worker struct {
 
 	// turn is held by a pass of the manager or a promotion, so that older offsets are never committed after the last ones.
 	turn     chan struct{}
+	schemas  schemaSync
 	problems atomic.Pointer[[]string]
 
 	cancel  context.CancelFunc
@@ -227,16 +227,11 @@ func (w *worker) pass(ctx context.Context) (problems []string) {
 	problems, topicsErr := w.syncTopics(ctx, source)
 	topics, listErr := mirrorstate.Topics(w.host.Meta.View(), w.Name)
 	_, groupsErr := w.syncGroups(ctx, topics, false)
-	for _, err := range []error{topicsErr, listErr, groupsErr, w.syncExtras(ctx)} {
+	for _, err := range []error{topicsErr, listErr, groupsErr, w.syncACLs(ctx), w.syncSchemas(ctx, false)} {
 		if err != nil {
 			w.host.metrics.Errors.Inc()
 			problems = append(problems, err.Error())
 		}
 	}
 	return problems
-}
-
-// syncExtras copies what is mirrored on request.
-func (w *worker) syncExtras(ctx context.Context) error {
-	return errors.Join(w.syncACLs(ctx), w.syncSchemas(ctx))
 }

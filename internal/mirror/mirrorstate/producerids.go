@@ -24,15 +24,15 @@ type ProducerIDs struct {
 // MayCollide reports whether a producer of this cluster may have the id.
 func (p *ProducerIDs) MayCollide(id int64) bool { return id < p.From || id >= p.To }
 
-// ReserveProducerIDs returns the reserved ids, which the first call sets aside.
+// ReserveProducerIDs returns the reserved ids, which the first call sets aside. There are none if this cluster's ids are above
+// Kafka's already, since nothing says which lower ones it has used.
 func ReserveProducerIDs(ctx context.Context, log *meta.Log) (*ProducerIDs, error) {
 	for {
-		view := log.View()
-		if ids, err := get[ProducerIDs](view, producerIDsKey, ""); ids != nil || err != nil {
+		if ids, err := get[ProducerIDs](log.View(), producerIDsKey, ""); ids != nil || err != nil {
 			return ids, err
 		}
 		// The first command changes nothing, and returns the first id that no node has taken.
-		results, err := log.Propose(ctx, meta.RaiseProducerIDs{}, meta.RaiseProducerIDs{Next: view.NextProducerID() + reservedIDs})
+		results, err := log.Propose(ctx, meta.RaiseProducerIDs{}, meta.RaiseProducerIDs{Next: reservedIDs})
 		if err != nil {
 			return nil, err
 		}

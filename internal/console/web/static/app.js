@@ -5,6 +5,7 @@ import { href, View } from "./lib/view.js";
 import { heading, notice, select, toasts } from "./lib/widgets.js";
 import { access } from "./views/access.js";
 import { group, groups } from "./views/groups.js";
+import { mirrors } from "./views/mirrors.js";
 import { overview } from "./views/overview.js";
 import { record } from "./views/records.js";
 import { schemas, subject as subjectPage } from "./views/schemas.js";
@@ -25,6 +26,7 @@ const sections = [
   { label: "Schemas", pages: { schemas, subject: subjectPage } },
   { label: "Groups", pages: { groups, group } },
   { label: "Transactions", pages: { transactions } },
+  { label: "Mirrors", pages: { mirrors }, needsCluster: true },
   { label: "Access", pages: { access }, needsCluster: true },
 ];
 
