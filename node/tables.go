@@ -129,7 +129,7 @@ func (n *Node) openTableService() {
 	c := n.config
 	peers := flightserver.NewPeers(c.NodeID, n.peers.DialWhileAlive)
 	options := tableservice.Options{
-		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, Topics: topictable.New(backend{n: n}),
+		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, Topics: topictable.New(backend{n: n}, n.schemas),
 		NewWriterID: n.producerIDs.Take, Advertised: n.flightAdvertised, Address: n.flightAddressOf, Peers: peers,
 		DisableAutoCreate: c.Tables.DisableAutoCreate, LookupBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / decodeShare, Now: c.Now,
 		Log: n.log, LastConsumed: n.objectTopics.LastConsumed, Lake: n.lakes,

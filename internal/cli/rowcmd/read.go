@@ -48,7 +48,7 @@ With --follow, the formats table and jsonl show columns as they are added, renam
 start. Either way, standard error says when rows of a new schema version arrive.
 
 kafka.TOPIC reads a topic. With --json, the keys of its JSON values become columns with inferred types, and --columns can add
-_key, _timestamp, _partition, _offset and _headers.
+_key, _timestamp, _partition, _offset and _headers. kafka.TOPIC@typed has the columns of the topic's registered schema.
 
 ` + kclient.PlaceHelp + "\nOffsets count within each bucket, and the time of a table's row is when it was stored.",
 		Example: `  tidemark read flights --limit 10
@@ -56,6 +56,7 @@ _key, _timestamp, _partition, _offset and _headers.
   tidemark read flights --columns carrier,dep_delay --format parquet > out.parquet
   tidemark read events --from -1h --follow --format jsonl
   tidemark read users --changes --follow
+  tidemark read kafka.orders@typed --limit 10
   tidemark read kafka.orders --json --format csv`,
 		Args: cli.Exactly("TABLE"),
 	}

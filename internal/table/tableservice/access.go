@@ -60,7 +60,11 @@ func authorize(ctx context.Context, call, name string) error {
 
 // resourceName returns the topic resource of a table: "database.table", or the topic's own name.
 func resourceName(table string) string {
-	return strings.TrimPrefix(protocol.FullName(table), protocol.KafkaDatabase+".")
+	name, isTopic := strings.CutPrefix(protocol.FullName(table), protocol.KafkaDatabase+".")
+	if isTopic {
+		name, _, _ = CutView(name)
+	}
+	return name
 }
 
 func onTable(operation auth.Operation) func(context.Context, string) error {

@@ -202,7 +202,11 @@ func (sc *scanner) selectColumns(ctx context.Context) (err error) {
 	t := sc.ticket
 	var version arrowcast.Version
 	if sc.table == nil {
-		version = arrowcast.Positional(sc.o.Topics.Schema())
+		_, columns, err := sc.o.Topics.Describe(ctx, t.Bucket.Topic)
+		if err != nil {
+			return err
+		}
+		version = arrowcast.Positional(columns)
 	} else if version, err = sc.version(ctx, sc.table, t.SchemaID); err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package tableservice
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -16,13 +17,17 @@ import (
 type Topics interface {
 	// Names returns the topics in order.
 	Names() []string
-	// Schema returns the columns that every topic has, among them the int64 "offset".
-	Schema() *arrow.Schema
+	// Describe returns the columns of a topic, and the name under which its buckets keep them. Here and below, a topic's
+	// name may have a view; see [CutView].
+	Describe(ctx context.Context, topic string) (name string, columns *arrow.Schema, err error)
 	// Leaders returns the leader's node id for each partition, -1 for none, or false if there is no such topic.
 	Leaders(topic string) ([]int32, bool)
 	// Open returns a partition that this node leads. It needs no closing.
 	Open(ctx context.Context, topic string, partition int32) (Source, error)
 }
+
+// CutView splits TOPIC@VIEW, which names a topic with decoded columns. It has the rights of the topic.
+func CutView(name string) (topic, view string, found bool) { return strings.Cut(name, "@") }
 
 // Source is a log that can be read as rows: a bucket of a log table, a changelog or a topic partition.
 type Source interface {

@@ -30,6 +30,14 @@ var schema = arrow.NewSchema([]arrow.Field{
 	{Name: "offset", Type: arrow.PrimitiveTypes.Int64},
 }, nil)
 
+// Positions in schema.
+const (
+	keyColumn     = 0
+	valueColumn   = 1
+	headersColumn = 2
+	offsetColumn  = 5
+)
+
 const (
 	// maxFetchBytes is how much of the log one Read looks at.
 	maxFetchBytes = 1 << 20
@@ -90,7 +98,7 @@ func (l topicLog) WaitPast(ctx context.Context, offset int64, timeout time.Durat
 func (l topicLog) Read(ctx context.Context, r tableservice.ReadRequest) (tableservice.ReadResult, error) {
 	rows, next, err := l.read(ctx, r.From, r.To, r.MaxBytes)
 	if rows != nil && rows.NumRows() > r.MaxRows { // offsets have gaps, so a limit gives no end offset beforehand
-		next = rows.Column(schema.FieldIndices("offset")[0]).(*array.Int64).Value(int(r.MaxRows))
+		next = rows.Column(offsetColumn).(*array.Int64).Value(int(r.MaxRows))
 		rows = rows.NewSlice(0, r.MaxRows)
 	}
 	return tableservice.ReadResult{Rows: rows, Next: next}, err

@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/broker"
+	registered "github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/partition"
@@ -21,11 +23,30 @@ type Source interface {
 }
 
 // New returns the topics of a node.
-func New(source Source) tableservice.Topics { return topics{source} }
+func New(source Source, schemas registered.Source) tableservice.Topics {
+	return topics{source, schemas}
+}
 
-type topics struct{ source Source }
+type topics struct {
+	source  Source
+	schemas registered.Source
+}
 
-func (topics) Schema() *arrow.Schema { return schema }
+const registryTimeout = 10 * time.Second
+
+func (s topics) Describe(ctx context.Context, name string) (string, *arrow.Schema, error) {
+	topic, view, typed := tableservice.CutView(name)
+	if !typed {
+		return name, schema, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
+	defer cancel()
+	v, err := s.typedView(ctx, topic, view)
+	if err != nil {
+		return "", nil, err
+	}
+	return v.name, v.columns, nil
+}
 
 func (s topics) Names() (names []string) {
 	for t := range s.source.Topics().All() {
@@ -36,7 +57,8 @@ func (s topics) Names() (names []string) {
 	return names
 }
 
-func (s topics) Leaders(topic string) ([]int32, bool) {
+func (s topics) Leaders(name string) ([]int32, bool) {
+	topic, _, _ := tableservice.CutView(name)
 	t, ok := s.source.Topics().ByName(topic)
 	if !ok {
 		return nil, false
@@ -48,7 +70,11 @@ func (s topics) Leaders(topic string) ([]int32, bool) {
 	return leaders, true
 }
 
-func (s topics) Open(_ context.Context, topic string, index int32) (tableservice.Source, error) {
+func (s topics) Open(ctx context.Context, name string, index int32) (tableservice.Source, error) {
+	topic, view, typed := tableservice.CutView(name)
+	if view == latestView { // which could change between two lookups of one scan
+		return nil, tableservice.Errorf(tableservice.Invalid, "a bucket has a schema id in place of @typed; describe_table lists the buckets")
+	}
 	t, ok := s.source.Topics().ByName(topic)
 	if !ok {
 		return nil, tableservice.Errorf(tableservice.NotFound, "topic %q does not exist", topic)
@@ -57,7 +83,16 @@ func (s topics) Open(_ context.Context, topic string, index int32) (tableservice
 	if err != nil {
 		return nil, translate(err)
 	}
-	return topicLog{l}, nil
+	if !typed {
+		return topicLog{l}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
+	defer cancel()
+	v, err := s.typedView(ctx, topic, view)
+	if err != nil {
+		return nil, err
+	}
+	return typedLog{topicLog{l}, v}, nil
 }
 
 func corrupt(err error) error { return fmt.Errorf("%w: %w", tablet.ErrDataLoss, err) }
