@@ -61,3 +61,9 @@ func TestAWriterAddsColumnsOnlyAfterSomeoneWhoMayAlterAllowsIt(t *testing.T) {
 		require.Equal(t, Denied, KindOf(err))
 	})
 }
+
+func TestATypedTopicHasTheRightsOfItsTopic(t *testing.T) {
+	for table, resource := range map[string]string{"kafka.a.b@typed": "a.b", "kafka.a@1-2": "a", "kafka.a": "a", "t@typed": "default.t@typed"} {
+		require.Equal(t, resource, resourceName(table))
+	}
+}
