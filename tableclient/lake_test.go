@@ -3,7 +3,7 @@ package tableclient_test
 import (
 	"fmt"
 	"maps"
-	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -46,7 +46,7 @@ func (f trapped) after(name string, err error) error {
 	if t == nil || !strings.Contains(name, "/lake/default/"+t.table+"-") {
 		return err
 	}
-	if matches, _ := path.Match(t.name, path.Base(name)); !matches || !f.armed.CompareAndSwap(t, nil) {
+	if matches, _ := filepath.Match(t.name, filepath.Base(name)); !matches || !f.armed.CompareAndSwap(t, nil) {
 		return err
 	}
 	t.caught <- f.index

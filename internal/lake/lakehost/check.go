@@ -1,6 +1,8 @@
 package lakehost
 
 import (
+	"fmt"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
@@ -29,7 +31,11 @@ func (h *Host) CheckTable(before, after *tablecatalog.Table) error {
 		return nil
 	}
 	if changed && (hasLake || before.Options.Lake) {
-		if err := laketable.CheckChange(before.Newest(), after.Newest()); err != nil {
+		err := laketable.CheckChange(before.Newest(), after.Newest())
+		if err != nil && !before.Options.Lake {
+			return fmt.Errorf("the lake is off, but stays while it has the only copy of some rows: %w", err)
+		}
+		if err != nil {
 			return err
 		}
 	}

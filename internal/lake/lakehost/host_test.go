@@ -11,10 +11,13 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
+	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -22,6 +25,9 @@ import (
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
+
+// toDecimal is a change that Iceberg cannot follow.
+var toDecimal = protocol.Alteration{Widen: protocol.Schema{Schema: arrowtest.Schema("n decimal(20, 0)")}}
 
 func TestRowsReachTheLakeWithinItsFreshness(t *testing.T) {
 	run(t, logOptions(), func(r *rig) {
@@ -42,12 +48,12 @@ func TestIdleTableCommitsNothingAndOpensNoBucket(t *testing.T) {
 	run(t, logOptions("day"), func(r *rig) {
 		r.write("[1,1] [2,2]")
 		r.pass(2 * settle)
-		index, writes := r.node.Meta.View().Index(), r.store.Count(objstore.OpPut, objstore.OpPutIfAbsent, objstore.OpCreate)
+		version, writes := r.state().Version, r.store.Count(objstore.OpPut, objstore.OpPutIfAbsent, objstore.OpCreate)
 		r.pass(settle)
 		r.sync()
 		require.Equal(r, "[1,1] [2,2]", r.all())
 		require.Zero(r, r.node.Host.State().OpenBuckets)
-		require.Equal(r, index, r.node.Meta.View().Index())
+		require.Equal(r, version, r.state().Version)
 		require.Equal(r, writes, r.store.Count(objstore.OpPut, objstore.OpPutIfAbsent, objstore.OpCreate))
 	})
 }
@@ -74,7 +80,7 @@ func TestRowsThatLeftTheLogAreReadUnchanged(t *testing.T) {
 			r.write(`[1,4,18446744073709551615,"1969-12-31 23:59:59.999999999"]`)
 			selections := []protocol.Selection{
 				{}, {Offset: new(int64(1)), To: new(int64(3))}, {Timestamp: &second}, {ToTimestamp: &second}, {Timestamp: new(second + 1)},
-				{Columns: []string{"at", "n"}}, {Limit: new(int64(1))},
+				{Columns: []string{"at", "n"}}, {Limit: new(int64(1))}, {Filter: "n = 2 or big > 5"}, {Filter: "n > 100"}, {Filter: "n > 1", Limit: new(int64(2))},
 			}
 			readAll := func() (results []string) {
 				for _, selection := range selections {
@@ -94,9 +100,9 @@ func TestRowsThatLeftTheLogAreReadUnchanged(t *testing.T) {
 
 func TestScanGoesOnWhenItsRowsLeaveTheLog(t *testing.T) {
 	run(t, protocol.Options{}, func(r *rig) {
-		big := strings.Repeat("[1,1] ", 1<<16)
-		for range 3 {
-			r.write(big)
+		zeros := array.NewInt64Data(array.NewData(arrow.PrimitiveTypes.Int64, 1<<16, []*memory.Buffer{nil, memory.NewBufferBytes(make([]byte, 8<<16))}, nil, 0, 0))
+		for range 3 { // more than one read takes
+			require.NoError(r, r.put(protocol.Put{}, array.NewRecordBatch(dayAndN, []arrow.Array{zeros, zeros}, 1<<16)))
 		}
 		var count int64
 		require.NoError(r, r.Read(r.ctx, r.plan(protocol.Selection{}), func(rows arrow.RecordBatch, _ protocol.Batch) error {
@@ -284,6 +290,7 @@ func TestLakeThatIsSwitchedOffStaysWhileItHasTheOnlyCopy(t *testing.T) {
 		r.pass(settle)
 		require.Equal(r, "[1,1] [1,2]", r.all())
 		require.Equal(r, "[1,1]", r.inLake())
+		require.ErrorContains(r, r.alter(toDecimal), "only copy")
 
 		r.trim(1)
 		r.node.Pass(maxPause)
@@ -322,11 +329,11 @@ func TestLakeOfPrimaryKeyTableHasItsCurrentRows(t *testing.T) {
 
 func TestWhatTheLakeCannotHoldIsRefused(t *testing.T) {
 	run(t, logOptions(), func(r *rig) {
-		union := arrow.SparseUnionOf(dayAndN.Fields(), []arrow.UnionTypeCode{0, 1})
-		unfit := arrow.NewSchema([]arrow.Field{{Name: "u", Type: union, Nullable: true}}, nil)
+		unfit := arrowtest.Schema(laketypes.HiddenPrefix + "x int64")
 		_, err := r.node.Catalog.Create(r.ctx, "other", unfit, logOptions())
 		require.ErrorIs(r, err, tablecatalog.ErrInvalid)
 		require.ErrorIs(r, r.alter(protocol.Alteration{Add: protocol.Schema{Schema: unfit}}), tablecatalog.ErrInvalid)
+		require.ErrorContains(r, r.alter(toDecimal), "Iceberg")
 
 		for _, options := range []protocol.Options{
 			{LogRetentionMs: 1}, {LakeFreshnessMs: 1}, {Lake: true, LakeFreshnessMs: -1}, {Lake: true, LogRetentionMs: 1, PrimaryKey: []string{"n"}},

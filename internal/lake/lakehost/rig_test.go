@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/parquet/compress"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
@@ -54,7 +56,18 @@ type rig struct {
 	host  *Host
 }
 
+// resetZstd keeps arrow-go from using the channels of one bubble in the next: it makes its shared decoder outside of any, and
+// empties its pools of encoders.
+func resetZstd(t *testing.T) {
+	codec, err := compress.GetCodec(compress.Codecs.Zstd)
+	require.NoError(t, err)
+	runtime.GC()
+	runtime.GC()
+	require.Equal(t, []byte("a"), codec.Decode(nil, codec.Encode(nil, []byte("a"))))
+}
+
 func run(t *testing.T, options protocol.Options, test func(*rig)) {
+	resetZstd(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{T: t, ctx: t.Context(), node: hosttest.Start(t, meta.NewestLevel), store: faultstore.New(mem.New(), nil)}
 		r.host = r.newHost()

@@ -127,7 +127,7 @@ func (t *Tables) write(id int64, w *tableWriter, log, sums *tableclient.Writer) 
 	for pace := time.Tick(5 * time.Millisecond); err == nil && !t.stopping.Load(); <-pace {
 		for range tableBatchRows {
 			n++
-			for c, value := range []int64{id, n % tableKeys, n} {
+			for c, value := range []int64{id, t.key(n), n} {
 				b.Field(c).(*array.Int64Builder).Append(value)
 			}
 		}
@@ -138,6 +138,14 @@ func (t *Tables) write(id int64, w *tableWriter, log, sums *tableclient.Writer) 
 	err = errors.Join(log.Close(), sums.Close())
 	w.rows.Store(n)
 	return err
+}
+
+// key returns the key of a writer's nth row. With a lake some keys never change, so that files outlive the changes of the others.
+func (t *Tables) key(n int64) int64 {
+	if t.options.Lake && n%tableBatchRows == 0 {
+		return -n
+	}
+	return n % tableKeys
 }
 
 func (t *Tables) read(ctx context.Context, table string, follow bool, visit func(bucket int32, row tableRow)) error {
