@@ -97,7 +97,7 @@ func (h *history) fetch(ctx context.Context, r tableservice.ReadRequest) (err er
 				return err
 			}
 			h.reader = h.lake.Read(definition, bucketOf(h.id), laketable.ReadOptions{
-				From: r.From, To: r.To, Columns: r.Columns, Times: true,
+				From: r.From, To: r.To, Columns: r.Columns, Times: true, Filter: r.Filter,
 			})
 		}
 		h.rows, err = h.reader.Next(ctx)

@@ -98,6 +98,20 @@ func TestRowsThatLeftTheLogAreReadUnchanged(t *testing.T) {
 	}
 }
 
+func TestFilterSkipsFilesOfTheLake(t *testing.T) {
+	run(t, logOptions(), func(r *rig) {
+		r.write("[1,1] [1,2]")
+		r.pass(settle)
+		counted, err := r.Count(r.ctx, "t", protocol.Selection{Filter: "n > 2"})
+		require.NoError(r, err)
+		require.Zero(r, counted.Rows)
+		require.EqualValues(r, 1, counted.FilesSkipped)
+		counted, err = r.Count(r.ctx, "t", protocol.Selection{Filter: "n > 1"})
+		require.NoError(r, err)
+		require.EqualValues(r, 1, counted.Rows)
+	})
+}
+
 func TestScanGoesOnWhenItsRowsLeaveTheLog(t *testing.T) {
 	run(t, protocol.Options{}, func(r *rig) {
 		zeros := array.NewInt64Data(array.NewData(arrow.PrimitiveTypes.Int64, 1<<16, []*memory.Buffer{nil, memory.NewBufferBytes(make([]byte, 8<<16))}, nil, 0, 0))
