@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/group/txnhost"
+	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/internal/lake/lakehost"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
 	"github.com/tidemark-io/tidemark/internal/schema/registry"
@@ -85,6 +86,7 @@ type Node struct {
 	httpAddr net.Addr
 
 	tableService     *tableservice.Service
+	ingestions       *ingest.Service
 	flightAddr       net.Addr
 	flightAdvertised string
 	objectTopics     *objecttopic.Host

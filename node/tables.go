@@ -63,15 +63,7 @@ func (c Config) checkFlight() error {
 // openTables starts following the buckets in the metadata log. They open in the background.
 func (n *Node) openTables(context.Context) error {
 	c := n.config
-	n.tables = tablecatalog.New(n.meta, func(ctx context.Context) error {
-		if err := n.streams.CheckStore(); err != nil {
-			return fmt.Errorf("%w: %w", tablecatalog.ErrInvalid, err)
-		}
-		if _, err := n.streams.Engine(ctx); err != nil { // no table is created that could not be written
-			return fmt.Errorf("%w: %w", tablethost.ErrUnavailable, err)
-		}
-		return n.member.RaiseLevel(ctx, meta.LevelTables)
-	})
+	n.tables = tablecatalog.New(n.meta, n.prepareTables)
 	n.openLakes()
 	options := tablethost.Options{
 		NodeID: c.NodeID, NodeEpoch: n.member.Epoch, Meta: n.meta, Catalog: n.tables, Streams: n.streams, Standalone: !n.clustered,
@@ -91,6 +83,17 @@ func (n *Node) openTables(context.Context) error {
 	return nil
 }
 
+// prepareTables runs before a table is created.
+func (n *Node) prepareTables(ctx context.Context) error {
+	if err := n.streams.CheckStore(); err != nil {
+		return fmt.Errorf("%w: %w", tablecatalog.ErrInvalid, err)
+	}
+	if _, err := n.streams.Engine(ctx); err != nil { // no table is created that could not be written
+		return fmt.Errorf("%w: %w", tablethost.ErrUnavailable, err)
+	}
+	return n.member.RaiseLevel(ctx, meta.LevelTables)
+}
+
 // openFlight starts the table service, and its Flight listener if there is one.
 func (n *Node) openFlight(ctx context.Context) (err error) {
 	c := n.config
@@ -106,6 +109,8 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 		}
 	}
 	n.openTableService()
+	actions := map[string]flightserver.Action{}
+	n.openIngestion(actions)
 	finished := observe.Flight(n.env.Reg)
 	if l == nil {
 		return nil
@@ -113,7 +118,7 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 	memory := cmp.Or(c.MemoryLimit, unlimitedMemory)
 	pending := grpcauth.Limits{Connections: c.MaxPendingConnections, Memory: memory / decodeShare}
 	server := flightserver.New(flightserver.Options{
-		Tables: n.tableService, Meta: n.meta, Memory: memory, DecodeBytes: memory / decodeShare, Version: c.Version,
+		Tables: n.tableService, Meta: n.meta, Memory: memory, DecodeBytes: memory / decodeShare, Version: c.Version, Actions: actions,
 		ServerOptions: grpcauth.ServerOptions(n.gate(security.Flight, c.Tables.Flight.Listen, l.Addr()), n.security.Quotas(), pending),
 		TLS:           auth.ProtocolOf(c.Tables.Flight.Listen).TLS(), Finished: finished, Log: n.log,
 	})

@@ -73,6 +73,7 @@ func Reference() []Metric {
 	TableUsage(l, nil)
 	Lakes(l, nil)
 	Flight(l)
+	Ingestions(l, func() []IngestionState { return nil })
 	Tier(l, quiet)
 	TierUsage(l, nil)
 	slices.SortFunc(l.metrics, func(a, b Metric) int { return cmp.Compare(a.Name, b.Name) })

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/groupcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/importcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/ingestcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/logcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
@@ -140,7 +141,7 @@ func commandGroups() []commandGroup {
 			mirrorcmd.New(),
 		}},
 		{"Tables of a running server:", []*cobra.Command{
-			tablecmd.New(), rowcmd.NewWrite(), rowcmd.NewRead(), rowcmd.NewGet(), rowcmd.NewDelete(),
+			tablecmd.New(), rowcmd.NewWrite(), rowcmd.NewRead(), rowcmd.NewGet(), rowcmd.NewDelete(), ingestcmd.New(),
 		}},
 		{"Security of a running server:", []*cobra.Command{usercmd.New(), aclcmd.New(), quotacmd.New()}},
 		{"Files, objects and metadata, offline:", []*cobra.Command{

@@ -106,3 +106,22 @@ func (s *Service) stateAt(ctx context.Context, peer Peer, b protocol.Bucket) (pr
 	}
 	return s.stateWithUsage(b, source), nil
 }
+
+// OffsetForTimestamp returns the first offset that is not older than a time in ms since 1970, in a bucket that any node leads.
+func (s *Service) OffsetForTimestamp(ctx context.Context, b protocol.Bucket, ms int64) (offset int64, err error) {
+	if _, err := s.tableOf(ctx, protocol.ActionListOffsets, b); err != nil {
+		return 0, err
+	}
+	err = s.atLeader(ctx, b, func(peer Peer) (err error) {
+		if peer != nil {
+			offset, err = peer.OffsetForTimestamp(ctx, b, ms)
+			return err
+		}
+		source, err := s.openSource(ctx, b)
+		if err == nil {
+			offset, err = source.OffsetForTimestamp(ctx, ms)
+		}
+		return err
+	})
+	return offset, err
+}

@@ -28,6 +28,7 @@ var layers = []struct{ name, packages string }{
 		internal/datadir internal/datadir/metastore
 		internal/group/groupconfig internal/group/grouphost internal/group/statetopic internal/group/txnhost
 		internal/lake/lakecatalog internal/lake/lakepublish
+		internal/ingest/...
 		internal/lake/lakehost
 		internal/mirror/mirrorfetch internal/mirror/mirrorhost internal/mirror/mirrorstate
 		internal/offline

@@ -1,0 +1,128 @@
+package ingestcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func newList(server *fclient.Flags) *cobra.Command {
+	c := &cobra.Command{Use: "list", Short: "List ingestions with their state and lag", Args: cli.NoArguments, Example: "  tidemark ingest list"}
+	return connected(c, server, func(ctx context.Context, c call) error {
+		all, err := c.client.ListIngestions(ctx)
+		if err != nil {
+			return err
+		}
+		if c.asJSON {
+			return render.WriteJSON(c.OutOrStdout(), all)
+		}
+		out := render.NewTable(c.OutOrStdout(), "INGESTION", "TOPIC", "TABLE", "STATE", "LAG", "RECORDS", "ERRORS")
+		for _, i := range all {
+			out.Row(i.Name, i.Topic, fclient.ShortName(i.Table), i.State, i.Lag, i.Records, i.Errors)
+		}
+		return out.Flush()
+	})
+}
+
+func newDescribe(server *fclient.Flags) *cobra.Command {
+	c := &cobra.Command{
+		Use: "describe NAME", Short: "Show an ingestion's settings, state, lag and errors", Args: cli.Exactly("NAME"),
+		Example: "  tidemark ingest describe orders\n  tidemark ingest describe orders --wait --output json",
+	}
+	wait := addWaitFlag(c)
+	return connected(c, server, func(ctx context.Context, c call) error {
+		describe := c.client.DescribeIngestion
+		if *wait {
+			describe = c.catchUp
+		}
+		i, err := describe(ctx, c.args[0])
+		if err != nil {
+			return err
+		}
+		if c.asJSON {
+			return render.WriteJSON(c.OutOrStdout(), i)
+		}
+		return c.print(i)
+	})
+}
+
+func (c call) print(i *protocol.Ingestion) error {
+	out := render.NewTable(c.OutOrStdout(), "ingestion", i.Name)
+	optional := func(name string, value any, shown bool) {
+		if shown {
+			out.Row(name, value)
+		}
+	}
+	out.Row("topic", i.Topic)
+	out.Row("table", fclient.ShortName(i.Table))
+	out.Row("format", cmp.Or(i.Format, "auto"))
+	optional("subject", i.Subject, i.Subject != "")
+	optional("include", strings.Join(i.Include, ","), len(i.Include) > 0)
+	optional("ignore-extra", true, i.IgnoreExtra)
+	out.Row("on-error", i.OnError)
+	optional("creator", i.Creator, i.Creator != "")
+	optional("node", i.Node, i.Node >= 0)
+	out.Row("state", i.State)
+	optional("reason", i.Reason, i.Reason != "")
+	out.Row("lag", i.Lag)
+	out.Row("records", i.Records)
+	optional("tombstones", fmt.Sprintf("%d skipped, as the table has no primary key", i.Tombstones), i.Tombstones > 0)
+	optional("errors", 0, i.Errors == 0)
+	optional("errors", fmt.Sprintf("%d, in %s", i.Errors, fclient.ShortName(i.ErrorsTable)), i.Errors > 0)
+	optional("missed", fmt.Sprintf("%d, deleted from the topic before they were read", i.Missed), i.Missed > 0)
+	optional("last error", i.LastError, i.LastError != "")
+	out.Row()
+	partitions := render.NewTable(c.OutOrStdout(), "PARTITION", "OFFSET", "END", "LAG")
+	for _, p := range i.Partitions {
+		if p.End < 0 {
+			partitions.Row(p.Partition, p.Offset, "-", "-")
+		} else {
+			partitions.Row(p.Partition, p.Offset, p.End, max(p.End-p.Offset, 0))
+		}
+	}
+	return cmp.Or(out.Flush(), partitions.Flush())
+}
+
+func addWaitFlag(c *cobra.Command) *bool {
+	return c.Flags().Bool("wait", false, "wait until the records that the topic has now are stored; fail if the ingestion pauses or is failing")
+}
+
+// catchUp waits until an ingestion has passed the ends that its partitions first report.
+func (c call) catchUp(ctx context.Context, name string) (*protocol.Ingestion, error) {
+	ends := map[int32]int64{}
+	behind := func(p protocol.IngestionPartition) bool {
+		end, known := ends[p.Partition]
+		return !known || p.Offset < end
+	}
+	for try := 0; ; try++ {
+		i, err := c.client.DescribeIngestion(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range i.Partitions {
+			if _, known := ends[p.Partition]; !known && p.End >= 0 {
+				ends[p.Partition] = p.End
+			}
+		}
+		if len(i.Partitions) > 0 && !slices.ContainsFunc(i.Partitions, behind) {
+			return i, nil
+		}
+		if i.State != protocol.IngestionRunning {
+			return nil, fmt.Errorf("ingestion %s is %s", name, strings.TrimSuffix(i.State+": "+i.Reason, ": "))
+		}
+		if err := backoff.Sleep(ctx, backoff.Policy{Min: 10 * time.Millisecond, Max: 200 * time.Millisecond}.Delay(try)); err != nil {
+			return nil, err
+		}
+	}
+}

@@ -1,0 +1,131 @@
+// Package convert turns the records of a topic into the rows and deletes of a table, and says how the table must change to take
+// them. It adds what package decode does not know: Kafka Connect's wrapper and logical types, Debezium's change events, and
+// keys. It does no I/O except to look up schemas.
+package convert
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/schema"
+	"github.com/tidemark-io/tidemark/internal/schema/decode"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Record is a committed record of a topic.
+type Record struct {
+	Partition  int32
+	Offset     int64
+	Timestamp  int64 // in ms since 1970, or -1
+	Key, Value []byte
+	Headers    []batch.RecordHeader
+}
+
+// Failure is a record that does not fit. Like every index in this package, Index is its position among the records of the call.
+type Failure struct {
+	Index int32
+	Err   error
+}
+
+// ErrSplit means that the records must be converted in smaller groups. It is never returned for a single record.
+var ErrSplit = errors.New("the records cannot be converted together")
+
+// Part is rows of one schema.
+type Part struct {
+	Rows arrow.RecordBatch
+	// Index has the record of each row.
+	Index []int32
+	// Inferred means that the columns come from the values, so that other records may not need them all.
+	Inferred bool
+}
+
+// Changes is what records say, before it is matched to a table.
+type Changes struct {
+	Rows []Part
+	// Deletes has rows whose keys are to be deleted.
+	Deletes               []Part
+	Tombstones, Truncates []int32
+	Failures              []Failure
+}
+
+// Converter converts the records of one ingestion. It is not safe for concurrent use.
+type Converter struct {
+	spec         protocol.IngestionSpec
+	values, keys *reader
+	maxBytes     int64
+}
+
+// CheckSpec returns an error unless the format and the included columns of a definition are known and go together.
+func CheckSpec(spec protocol.IngestionSpec) error {
+	switch format, err := decode.ParseFormat(spec.Format); {
+	case err != nil && spec.Format != protocol.FormatDebezium:
+		return fmt.Errorf("unknown format %.100q: use auto, json, avro, protobuf, json-schema or debezium", spec.Format)
+	case format == decode.JSON && spec.Subject != "":
+		return errors.New("the format json uses no schema, so it takes no subject")
+	}
+	return checkInclude(spec.Include)
+}
+
+// New returns the converter of a definition that passes [CheckSpec]. The rows of one call take about maxBytes at most.
+func New(spec protocol.IngestionSpec, schemas schema.Source, maxBytes int64) *Converter {
+	format, _ := decode.ParseFormat(spec.Format) // Debezium's encoding is detected
+	return &Converter{
+		spec: spec, maxBytes: maxBytes,
+		values: newReader(schemas, decode.Options{Format: format, Subject: spec.Subject, MaxBytes: int(maxBytes)}),
+		keys:   newReader(schemas, decode.Options{Key: true, MaxBytes: int(maxBytes)}),
+	}
+}
+
+func (c *Converter) debezium() bool { return c.spec.Format == protocol.FormatDebezium }
+
+// take returns the rows at some positions.
+func (p Part) take(positions []int32) (Part, error) {
+	rows, err := arrowcast.Take(p.Rows, positions)
+	index := make([]int32, len(positions))
+	for i, at := range positions {
+		index[i] = p.Index[at]
+	}
+	return Part{rows, index, p.Inferred}, err
+}
+
+func (p Part) fail(err error) []Failure {
+	failures := make([]Failure, len(p.Index))
+	for i, index := range p.Index {
+		failures[i] = Failure{index, err}
+	}
+	return failures
+}
+
+// salvage converts the rows of a part that can be converted, and finds the others by halving.
+func (p Part) salvage(convert func(arrow.RecordBatch) (arrow.RecordBatch, error)) (parts []Part, failures []Failure) {
+	rows, err := convert(p.Rows)
+	if err == nil {
+		return []Part{{rows, p.Index, p.Inferred}}, nil
+	}
+	n := len(p.Index)
+	if n == 1 {
+		return nil, p.fail(err)
+	}
+	all := sequence(n)
+	for _, positions := range [][]int32{all[:n/2], all[n/2:]} {
+		half, err := p.take(positions) // a slice would still hold the other half's list elements
+		if err != nil {
+			return nil, p.fail(err)
+		}
+		converted, failed := half.salvage(convert)
+		parts, failures = append(parts, converted...), append(failures, failed...)
+	}
+	return parts, failures
+}
+
+func sequence(n int) []int32 {
+	all := make([]int32, n)
+	for i := range all {
+		all[i] = int32(i)
+	}
+	return all
+}

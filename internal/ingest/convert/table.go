@@ -1,0 +1,135 @@
+package convert
+
+import (
+	"context"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Declared returns the columns that the definition gives for a new table, or nil.
+func (c *Converter) Declared() *arrow.Schema { return c.spec.Schema.Schema }
+
+// NewTable returns the schema and options of a table for decoded records. The schema is nil if they have no columns.
+func (c *Converter) NewTable(ctx context.Context, records []Record, changes *Changes) (_ *arrow.Schema, options protocol.Options, err error) {
+	options = c.spec.Options
+	options.AddColumns = options.AddColumns || !c.spec.IgnoreExtra
+	if len(changes.Rows) == 0 {
+		return nil, options, nil
+	}
+	if c.debezium() && len(options.PrimaryKey) == 0 {
+		if options.PrimaryKey, err = c.keyNames(ctx, records, changes.Rows[0].Index[0]); err != nil {
+			return nil, options, err
+		}
+	}
+	schema := c.Declared()
+	if schema == nil {
+		schema = arrow.NewSchema(nil, nil)
+	}
+	if !c.spec.IgnoreExtra || schema.NumFields() == 0 {
+		for _, part := range changes.Rows {
+			schema = extended(schema, part.Rows.Schema())
+		}
+	}
+	schema = extended(schema, arrow.NewSchema(c.includedFields(schema), nil))
+	if schema.NumFields() == 0 {
+		return nil, options, nil
+	}
+	return schema, options, nil
+}
+
+// extended adds the columns and struct fields of input that a schema lacks.
+func extended(schema, input *arrow.Schema) *arrow.Schema {
+	changed, added := arrowcast.Additions(schema, input)
+	return arrow.NewSchema(append(replaced(schema, changed), added...), nil)
+}
+
+func replaced(schema *arrow.Schema, columns []arrow.Field) []arrow.Field {
+	fields := schema.Fields()
+	for _, f := range columns {
+		fields[schema.FieldIndices(f.Name)[0]] = f
+	}
+	return fields
+}
+
+// Growth is how a table changes for a part.
+type Growth struct {
+	// Input is the schema of the part, with the included columns.
+	Input *arrow.Schema
+	protocol.Alteration
+	// Widens means that a type changes, so that adding is not enough.
+	Widens bool
+}
+
+// Grow returns the change that lets a table take a part, or nil if none is needed. Key columns keep their types.
+func (c *Converter) Grow(table *arrow.Schema, options protocol.Options, part Part) *Growth {
+	fields := c.includedFields(table)
+	if !c.spec.IgnoreExtra {
+		fields = append(part.Rows.Schema().Fields(), fields...)
+	}
+	g := &Growth{Input: arrow.NewSchema(fields, nil)}
+	changed, added := arrowcast.Additions(table, g.Input)
+	fixed := slices.Concat(options.PrimaryKey, options.BucketKey, routing.PartitionColumns(options.PartitionBy, table))
+	var widen []arrow.Field
+	for i, f := range replaced(table, changed) {
+		if input, ok := g.Input.FieldsByName(f.Name); ok && !slices.Contains(fixed, f.Name) {
+			wider := widest(f.Type, input[0].Type)
+			g.Widens = g.Widens || !arrow.TypeEqual(wider, f.Type)
+			f.Type = wider
+		}
+		if !arrow.TypeEqual(f.Type, table.Field(i).Type) {
+			widen = append(widen, f)
+		}
+	}
+	if len(widen)+len(added) == 0 {
+		return nil
+	}
+	if len(widen) > 0 {
+		g.Widen.Schema = arrow.NewSchema(widen, nil)
+	}
+	if len(added) > 0 {
+		g.Add.Schema = arrow.NewSchema(added, nil)
+	}
+	return g
+}
+
+// widest returns a table's type with the parts replaced that the input has in a wider form of the same kind.
+func widest(have, input arrow.DataType) arrow.DataType {
+	switch a, b := have.ID(), input.ID(); {
+	case arrow.IsSignedInteger(a) && arrow.IsSignedInteger(b), arrow.IsUnsignedInteger(a) && arrow.IsInteger(b), arrow.IsFloating(a) && arrow.IsFloating(b),
+		arrow.IsInteger(a) && arrow.IsFloating(b):
+		if input.(arrow.FixedWidthDataType).BitWidth() > have.(arrow.FixedWidthDataType).BitWidth() {
+			return input
+		}
+	case a == arrow.TIME32 && b == arrow.TIME64:
+		return input
+	case a != b:
+	case a == arrow.DECIMAL128:
+		h, i := have.(*arrow.Decimal128Type), input.(*arrow.Decimal128Type)
+		scale := max(h.Scale, i.Scale)
+		if precision := max(h.Precision-h.Scale, i.Precision-i.Scale) + scale; precision <= decimal128.MaxPrecision {
+			return &arrow.Decimal128Type{Precision: precision, Scale: scale}
+		}
+	case a == arrow.TIMESTAMP:
+		h, i := have.(*arrow.TimestampType), input.(*arrow.TimestampType)
+		return &arrow.TimestampType{Unit: max(h.Unit, i.Unit), TimeZone: h.TimeZone}
+	case a == arrow.STRUCT, a == arrow.LIST, a == arrow.MAP:
+		children := arrowcast.Children(have)
+		for i, f := range arrowcast.Children(input) {
+			at := i
+			if a == arrow.STRUCT {
+				at = slices.IndexFunc(children, func(c arrow.Field) bool { return c.Name == f.Name })
+			}
+			if at >= 0 {
+				children[at].Type = widest(children[at].Type, f.Type)
+			}
+		}
+		return arrowcast.WithChildren(have, children)
+	}
+	return have
+}

@@ -1,0 +1,88 @@
+package convert
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/schema/decode"
+)
+
+var errNoObject = errors.New("not a JSON object")
+
+// Decode reads the values of records. JSON without a schema gets the types of the table's columns; table may be nil. An error is
+// [ErrSplit], or says that a schema could not be looked up.
+func (c *Converter) Decode(ctx context.Context, records []Record, table *arrow.Schema) (*Changes, error) {
+	c.values.decoder.Expect(c.expected(table)) // this forgets what was inferred for records that failed
+	changes := &Changes{}
+	var all groups
+	for i, record := range records {
+		value, index := decode.Record{Data: record.Value, Headers: record.Headers}, int32(i)
+		var schema []byte
+		if c.values.takesText() {
+			schema, value.Data = unwrap(value.Data)
+		}
+		switch {
+		case value.Data == nil || schema != nil && isNull(value.Data):
+			changes.Tombstones = append(changes.Tombstones, index)
+		case c.debezium() && c.values.takesText() && isObject(value.Data):
+			changes.addEvent(&all, index, schema, value.Data)
+		default:
+			all.add(index, value, schema, "")
+		}
+	}
+	allowance := c.maxBytes
+	for _, g := range all.all {
+		result, err := c.values.read(ctx, g, &allowance)
+		if err != nil {
+			return nil, err
+		}
+		changes.Tombstones = append(changes.Tombstones, result.nulls...)
+		changes.Failures = append(changes.Failures, result.failures...)
+		for _, part := range result.parts {
+			if c.debezium() && g.member == "" {
+				changes.addEvents(part)
+			} else {
+				changes.add(part, g.member == memberBefore)
+			}
+		}
+	}
+	return changes, nil
+}
+
+func isObject(data []byte) bool {
+	_, is := cutByte(data, '{')
+	return is
+}
+
+// expected returns the columns of a table that values fill.
+func (c *Converter) expected(table *arrow.Schema) []arrow.Field {
+	if table == nil {
+		return nil
+	}
+	return c.asWritten(slices.DeleteFunc(table.Fields(), c.isIncluded))
+}
+
+// asWritten returns the types in which JSON without a schema has the values of columns.
+func (c *Converter) asWritten(columns []arrow.Field) []arrow.Field {
+	for i := range columns {
+		columns[i].Nullable = true
+		if c.debezium() {
+			columns[i] = untypedField(columns[i])
+		}
+	}
+	return columns
+}
+
+// add gives decoded rows their logical types.
+func (c *Changes) add(part Part, deletes bool) {
+	parts, failures := part.salvage(logicalRows)
+	c.Failures = append(c.Failures, failures...)
+	if deletes {
+		c.Deletes = append(c.Deletes, parts...)
+	} else {
+		c.Rows = append(c.Rows, parts...)
+	}
+}

@@ -1,0 +1,151 @@
+package ingest
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/security"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// definitionPrefix is among the prefixes that are saved in the object store before a change is acknowledged.
+const definitionPrefix = "ingestions/"
+
+const formatVersion = 1
+
+// definition is the value of ingestions/NAME. Any change restarts the ingestion.
+type definition struct {
+	Version int `json:"v"`
+	protocol.IngestionSpec
+	Creator   security.Identity `json:"creator"`
+	CreatedMs int64             `json:"created_ms"`
+	// Source names the positions in the table's buckets, and the key of the progress. Starting at another place changes it.
+	Source  uint64       `json:"source"`
+	TopicID meta.TopicID `json:"topic_id"`
+	// TableID and Buckets are set before the first row is written. Without a bucket key, a partition's rows go to the bucket
+	// with its number modulo Buckets, also after the table has grown: a record must always go to the same one.
+	TableID meta.TableID `json:"table_id,omitempty"`
+	Buckets int32        `json:"buckets,omitempty"`
+
+	Paused bool `json:"paused,omitempty"`
+	// Obstacle is the record at which the ingestion has paused itself.
+	Obstacle *obstacle `json:"obstacle,omitempty"`
+
+	stored uint64 // the version of the key
+}
+
+type obstacle struct {
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+	Reason    string `json:"reason"`
+	// Skip sends it to the errors table.
+	Skip bool `json:"skip,omitempty"`
+}
+
+func (d *definition) key() string         { return definitionPrefix + d.Name }
+func (d *definition) progressKey() string { return tablecatalog.SourceKey(d.Source) }
+func (d *definition) errorsTable() string { return d.Table + "_errors" }
+
+// progress is the value of the source's key. It is saved every few seconds, so the buckets can be ahead of it.
+type progress struct {
+	Version int `json:"v"`
+	// Positions is indexed by partition. One that it lacks starts at offset 0.
+	Positions []position `json:"positions"`
+	protocol.IngestionCounts
+	// Failure says why the definition of the version Failed makes no progress.
+	Failure string `json:"failure,omitempty"`
+	Failed  uint64 `json:"failed,omitempty"`
+}
+
+// position says that all records of a partition below Next are durable in the table or the errors table.
+type position struct {
+	Next int64 `json:"next"`
+	// Last and Sum are the offset and the checksum of the newest of them, unless Sum is 0.
+	Last int64  `json:"last,omitempty"`
+	Sum  uint32 `json:"sum,omitempty"`
+}
+
+func (p *progress) position(partition int32) position {
+	if int(partition) < len(p.Positions) {
+		return p.Positions[partition]
+	}
+	return position{}
+}
+
+// at returns a partition's position for a change.
+func (p *progress) at(partition int32) *position {
+	for len(p.Positions) <= int(partition) {
+		p.Positions = append(p.Positions, position{})
+	}
+	return &p.Positions[partition]
+}
+
+// isAhead reports whether p is further than other in some partition, and behind it in none.
+func (p *progress) isAhead(other progress) (ahead bool) {
+	for partition := range int32(max(len(p.Positions), len(other.Positions))) {
+		own, others := p.position(partition).Next, other.position(partition).Next
+		if own < others {
+			return false
+		}
+		ahead = ahead || own > others
+	}
+	return ahead
+}
+
+func (p *progress) clone() progress {
+	c := *p
+	c.Positions = slices.Clone(p.Positions)
+	return c
+}
+
+func encode(document any) []byte {
+	text, _ := json.Marshal(document) // plain structs
+	return text
+}
+
+func decodeVersioned(key string, value []byte, document any) error {
+	var head struct {
+		Version int `json:"v"`
+	}
+	err := json.Unmarshal(value, &head)
+	if err == nil && head.Version != formatVersion {
+		err = fmt.Errorf("version %d, this build reads %d", head.Version, formatVersion)
+	}
+	if err = cmp.Or(err, json.Unmarshal(value, document)); err != nil {
+		return fmt.Errorf("metadata key %s: %w", key, err)
+	}
+	return nil
+}
+
+func loadDefinition(view *meta.State, name string) (*definition, error) {
+	kv, ok := view.Get(definitionPrefix + name)
+	if !ok {
+		return nil, fmt.Errorf("ingestion %.200q %w", name, tablecatalog.ErrNotFound)
+	}
+	d := &definition{stored: kv.Version}
+	return d, decodeVersioned(definitionPrefix+name, kv.Value, d)
+}
+
+func loadProgress(view *meta.State, d *definition) (progress, error) {
+	kv, ok := view.Get(d.progressKey())
+	if !ok {
+		return progress{}, fmt.Errorf("the progress of ingestion %q %w", d.Name, tablecatalog.ErrNotFound)
+	}
+	var p progress
+	err := decodeVersioned(d.progressKey(), kv.Value, &p)
+	return p, err
+}
+
+// versions returns the version of each definition by name.
+func versions(view *meta.State) map[string]uint64 {
+	all := map[string]uint64{}
+	for key, kv := range view.List(definitionPrefix) {
+		all[strings.TrimPrefix(key, definitionPrefix)] = kv.Version
+	}
+	return all
+}

@@ -1,0 +1,68 @@
+// Package ingest copies topics into tables, exactly once.
+//
+// An ingestion is a definition and a progress in the metadata. One node runs it in rounds: it reads committed records, writes those
+// that do not fit to the errors table, and then the others to their buckets, each batch with the offsets that it was made of.
+// The next round begins when all that is durable. Three rules make a record appear once:
+//
+//   - a record always goes to the same bucket;
+//   - a bucket refuses a batch that does not begin after its stored offsets, and the sender leaves out the rows up to them;
+//   - the errors table is keyed by the record's position.
+//
+// So the progress may lag and two nodes may run an ingestion at once: they only repeat work. Nothing is fenced, and no clock matters.
+package ingest
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/tidemark-io/tidemark/internal/schema"
+	"github.com/tidemark-io/tidemark/internal/security"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// Identities lets an ingestion keep the rights of its creator.
+type Identities interface {
+	Identify(*auth.Session) security.Identity
+	SessionOf(security.Identity) *auth.Session
+}
+
+// Options configure [New].
+type Options struct {
+	NodeID     int32
+	Meta       *meta.Log
+	Catalog    *tablecatalog.Catalog
+	Tables     *tableservice.Service
+	Schemas    schema.Source
+	Identities Identities
+	// Prepare runs before an ingestion is created. It checks the object store and raises the metadata to meta.LevelRecovery.
+	Prepare func(context.Context) error
+	// MemoryBytes bounds the records that all ingestions of the node have read and not stored yet. Their rows take about as much again.
+	MemoryBytes int64
+	Now         func() time.Time
+	Log         *slog.Logger
+}
+
+// Service manages the ingestions of a cluster and runs those of one node. It is safe for concurrent use. The caller's session
+// comes from the context, and tableservice.KindOf classifies errors.
+type Service struct {
+	o      Options
+	memory *semaphore.Weighted
+
+	mu      sync.Mutex // taken before that of a worker
+	closed  bool
+	workers map[string]*worker
+	running sync.WaitGroup // also the workers that were replaced
+}
+
+// New returns a service that runs nothing until [Service.Reconcile] is called.
+func New(o Options) *Service {
+	o.MemoryBytes = max(o.MemoryBytes, 4*readReservation)
+	return &Service{o: o, memory: semaphore.NewWeighted(o.MemoryBytes), workers: map[string]*worker{}}
+}

@@ -1,0 +1,48 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+
+	"github.com/tidemark-io/tidemark/internal/ingest"
+	"github.com/tidemark-io/tidemark/internal/table/flightserver"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/observe"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// ingestShare is the share of the memory limit for records on their way into tables.
+const ingestShare = 32
+
+// openIngestion runs this node's ingestions in the background, and adds the Flight actions that manage them.
+func (n *Node) openIngestion(actions map[string]flightserver.Action) {
+	c := n.config
+	s := ingest.New(ingest.Options{
+		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Schemas: n.schemas, Identities: n.security,
+		Prepare: n.prepareIngestion, MemoryBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / ingestShare, Now: c.Now, Log: n.log,
+	})
+	n.ingestions = s
+	n.undo("ingestions", s.Close)
+	n.undo("the reconciler of ingestions", n.reconciler.Add("ingestions", s.Reconcile).Stop)
+	observe.Ingestions(n.env.Reg, s.States)
+	maps.Copy(actions, map[string]flightserver.Action{
+		protocol.ActionCreateIngestion:   flightserver.NewAction("Start to fill a table from a topic: {name, topic, table, format, from, ...}", s.Create),
+		protocol.ActionListIngestions:    flightserver.NewAction("List the ingestions: {}", s.List),
+		protocol.ActionDescribeIngestion: flightserver.NewAction("Get an ingestion's state, lag and errors: {name}", s.Describe),
+		protocol.ActionPauseIngestion:    flightserver.NewAction("Pause an ingestion: {name}", s.Pause),
+		protocol.ActionResumeIngestion:   flightserver.NewAction("Resume an ingestion: {name, skip, from}", s.Resume),
+		protocol.ActionDeleteIngestion:   flightserver.NewAction("Delete an ingestion: {name}", s.Delete),
+	})
+}
+
+func (n *Node) prepareIngestion(ctx context.Context) error {
+	if err := n.prepareTables(ctx); err != nil {
+		return err
+	}
+	if n.meta.View().Level() < meta.LevelRecovery {
+		return fmt.Errorf("%w: ingestion needs every node of the cluster to run release 0.3.0 or later", meta.LevelTooLow)
+	}
+	return nil
+}
