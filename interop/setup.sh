@@ -143,6 +143,17 @@ peer_seaweedfs() { build_seaweedfs seaweedfs-pinned; }
 
 peer_jdbc() { install_jar flight-jdbc org.apache.arrow:flight-sql-jdbc-driver:18.3.0; }
 
+peer_debezium() {
+	local postgresql=$cache/postgresql version=postgresql=17.10
+	install_jar debezium io.debezium:debezium-connector-postgres:3.7.1.Final:tar.gz:plugin
+	tar -xzf "$cache"/debezium/*.tar.gz -C "$cache/debezium"
+	fresh "$postgresql.stamp" <(echo "$version") && return
+	echo "interop setup: $version, with micromamba"
+	rm -rf "$postgresql" "$postgresql.stamp"
+	persistently micromamba create -y -p "$postgresql" -c conda-forge "$version"
+	stamp "$postgresql.stamp" <(echo "$version")
+}
+
 peer_spark() {
 	install_python venv-spark requirements-spark.txt
 	install_jar iceberg-spark org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0

@@ -63,7 +63,7 @@ func (n *Node) startConsole(context.Context) error {
 	}
 	b := &console.Backend{
 		Node: n.config.NodeID, View: n.meta.View, DialPeer: n.peers.Dial, FlightProtocol: auth.ProtocolOf(n.config.Tables.Flight.Listen),
-		Kafka: console.NewListener(n.kafka[0].Addr), Tables: n.tableService, TieredBytes: n.tieredBytes,
+		Kafka: console.NewListener(n.kafka[0].Addr), Tables: n.tableService, Ingestions: n.ingestions, TieredBytes: n.tieredBytes,
 	}
 	b.Schemas = n.schemas
 	if !n.clustered {

@@ -254,3 +254,26 @@ groups:
         annotations:
           summary: "mirror {{ $labels.mirror }} copies {{ $labels.topic }} more slowly than it is written"
           runbook: docs/import.md#when-a-mirror-stops
+
+      - alert: TidemarkIngestionStalled
+        expr: tidemark_ingest_stalled > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "ingestion {{ $labels.ingestion }} is failing or was paused by a record; tidemark ingest describe says why"
+          runbook: docs/ingest.md#when-an-ingestion-stalls
+
+      - alert: TidemarkIngestionFallsBehind
+        expr: tidemark_ingest_lag_records > 100000 and deriv(tidemark_ingest_lag_records[15m]) > 0 and tidemark_ingest_paused == 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "ingestion {{ $labels.ingestion }} is {{ $value }} records behind, and the lag grows"
+          runbook: docs/ingest.md#guarantees-and-limits
+
+      - alert: TidemarkIngestionLeavesOutRecords
+        expr: increase(tidemark_ingest_errors_total[15m]) > 0 or increase(tidemark_ingest_missed_records_total[15m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "records of ingestion {{ $labels.ingestion }} did not fit, or expired before they were read; its errors table lists them"
+          runbook: docs/ingest.md#records-that-do-not-fit

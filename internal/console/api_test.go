@@ -270,12 +270,19 @@ func TestEveryCallObeysACLs(t *testing.T) {
 	_, err = tables.CreateTable(t.Context(), "secret", sampledata.TripSchema, protocol.Options{})
 	require.NoError(t, err)
 
+	admin.has("POST ingestion?name=secret", `{"topic":"secret","table":"rows"}`, "state", `"running"`)
+	admin.has("POST ingestion/pause?name=secret", `{}`, "state", `"paused"`)
+
 	for _, route := range console.Routes() {
 		anonymous.expect(401, route, "")
 		switch route {
 		case "GET session":
 			guest.has(route, "", "[user,describe_cluster]", `["guest",false]`)
-		case "GET topics", "GET tables", "GET groups", "GET transactions":
+		case "POST ingestion":
+			guest.expect(403, route+"?name=other", `{"topic":"secret","table":"rows"}`)
+		case "GET ingestion", "POST ingestion/pause", "POST ingestion/resume", "DELETE ingestion":
+			guest.expect(404, route+"?name=secret&confirm=secret", `{}`)
+		case "GET ingestions", "GET topics", "GET tables", "GET groups", "GET transactions":
 			require.Contains(t, admin.expect(200, route, ""), "secret")
 			require.NotContains(t, guest.expect(200, route, ""), "secret")
 		default:

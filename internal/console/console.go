@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/internal/console/history"
 	"github.com/tidemark-io/tidemark/internal/console/web"
+	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -33,7 +34,8 @@ type Backend struct {
 	Kafka  *Listener
 	Tables *tableservice.Service
 	// Schemas decodes records. It may be nil.
-	Schemas schema.Source
+	Schemas    schema.Source
+	Ingestions *ingest.Service
 	// FlightProtocol is that of the Flight listener for clients.
 	FlightProtocol auth.Protocol
 	// DialPeer connects to another node.

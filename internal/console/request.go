@@ -196,7 +196,7 @@ func statusOf(err error) int {
 		return http.StatusForbidden
 	case errors.Is(err, kerr.UnknownTopicOrPartition), kind == tableservice.NotFound:
 		return http.StatusNotFound
-	case errors.Is(err, kerr.TopicAlreadyExists):
+	case errors.Is(err, kerr.TopicAlreadyExists), kind == tableservice.Exists:
 		return http.StatusConflict
 	case errors.As(err, &kafka) && !kafka.Retriable, kind == tableservice.Invalid, kind == tableservice.OutOfRange:
 		return http.StatusBadRequest

@@ -45,6 +45,13 @@ var routes = []route{
 	{"GET", "table/rows", on(tableResource, auth.Read), readsData, (*request).getRows},
 	{"GET", "table/download", on(tableResource, auth.Read), readsData | unbounded, (*request).download},
 
+	{"GET", "ingestions", filtered, 0, (*request).listIngestions},
+	{"GET", "ingestion", filtered, 0, (*request).getIngestion},
+	{"POST", "ingestion", filtered, 0, (*request).createIngestion},
+	{"POST", "ingestion/pause", filtered, 0, (*request).pauseIngestion},
+	{"POST", "ingestion/resume", filtered, 0, (*request).resumeIngestion},
+	{"DELETE", "ingestion", filtered, 0, (*request).deleteIngestion},
+
 	{"GET", "groups", filtered, usesKafka, (*request).listGroups},
 	{"GET", "group", on(auth.Group, auth.Describe), usesKafka, (*request).getGroup},
 	{"DELETE", "group", on(auth.Group, auth.Delete), usesKafka, (*request).deleteGroup},

@@ -49,10 +49,10 @@ var errEnough = errors.New("the scan has served")
 // read queues chunks until it fails. It may be called again, and continues after them.
 func (r *reader) read(ctx context.Context) error {
 	defer r.release(&r.reserved)
-	if stored := r.position(r.bucket.Bucket); stored.Sum != 0 {
-		if err := r.verify(ctx, r.bucket.Bucket, stored.Last, stored.Sum); err != nil {
-			return err
-		}
+	// This also waits for the partition to have a leader, without holding memory that the others need.
+	stored := r.position(r.bucket.Bucket)
+	if err := r.verify(ctx, r.bucket.Bucket, stored.Last, stored.Sum); err != nil {
+		return err
 	}
 	for {
 		if err := r.acquire(ctx, readReservation); err != nil {
@@ -144,7 +144,7 @@ func (w *worker) verify(ctx context.Context, partition int32, offset int64, sum 
 	}
 	state, err := w.o.Tables.BucketState(ctx, bucket)
 	switch {
-	case err != nil || offset < state.LogStart:
+	case err != nil || sum == 0 || offset < state.LogStart:
 		return err
 	case offset >= state.HighWatermark:
 		return w.endsEarly(partition, state.HighWatermark, offset+1)

@@ -37,23 +37,34 @@ func (r *run) bind(ctx context.Context, records []convert.Record) (*convert.Batc
 	if err != nil {
 		return nil, err
 	}
-	if schema == nil { // deletes have nothing to delete
-		b := &convert.Batch{Failures: changes.Failures}
-		if r.Format != protocol.FormatDebezium && len(options.PrimaryKey) == 0 {
-			b.Tombstones = int64(len(changes.Tombstones))
-		}
-		for _, part := range changes.Rows {
-			for _, index := range part.Index {
-				b.Failures = append(b.Failures, convert.Failure{Index: index, Err: errNoColumns})
-			}
-		}
-		return b, nil
+	if schema == nil {
+		return r.withoutTable(changes, errNoColumns), nil
+	}
+	if _, err := tablecatalog.ResolveOptions(options, schema); err != nil {
+		return nil, fmt.Errorf("the first records do not go with the options of table %q: %w", r.Table, err)
 	}
 	_, err = r.o.Tables.CreateTable(ctx, protocol.CreateTable{Named: protocol.Named{Name: r.Table}, Schema: protocol.Schema{Schema: schema}, Options: options})
-	if err != nil && !errors.Is(err, tablecatalog.ErrExists) {
-		return nil, fmt.Errorf("creating table %q from the first records: %w", r.Table, err)
+	switch {
+	case err == nil, errors.Is(err, tablecatalog.ErrExists):
+		return r.bind(ctx, records)
+	case tableservice.KindOf(err) != tableservice.Invalid:
+		return nil, fmt.Errorf("creating table %q: %w", r.Table, err)
+	case len(records) > 1:
+		return nil, convert.ErrSplit
 	}
-	return r.bind(ctx, records)
+	return r.withoutTable(changes, fmt.Errorf("no table can have its columns: %w", err)), nil
+}
+
+// withoutTable returns what becomes of records while there is no table: rows fail, and deletes have nothing to delete.
+func (r *run) withoutTable(changes *convert.Changes, reason error) *convert.Batch {
+	b := &convert.Batch{Failures: changes.Failures}
+	if r.Format != protocol.FormatDebezium && len(r.Options.PrimaryKey) == 0 {
+		b.Tombstones = int64(len(changes.Tombstones))
+	}
+	for _, part := range changes.Rows {
+		b.Failures = append(b.Failures, part.Fail(reason)...)
+	}
+	return b
 }
 
 // detect makes Debezium the format, if none was given and the first records are its events.
@@ -85,9 +96,7 @@ func (r *run) grow(ctx context.Context, table *tablecatalog.Table, records []con
 		case part.Inferred && len(records) > 1:
 			return nil, convert.ErrSplit
 		default:
-			for _, index := range part.Index {
-				changes.Failures = append(changes.Failures, convert.Failure{Index: index, Err: fmt.Errorf("the table cannot change for it: %w", err)})
-			}
+			changes.Failures = append(changes.Failures, part.Fail(fmt.Errorf("the table cannot change for it: %w", err))...)
 		}
 		var err error
 		if table, err = r.table(); err != nil {

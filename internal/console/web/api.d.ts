@@ -46,6 +46,12 @@ declare namespace API {
   interface Table { name: string; options: TableOptions; schemas: Column[][]; buckets: Bucket[] }
   interface Rows { columns: Column[]; rows: (string | null)[][]; from: number; start: number; end: number; more: boolean }
 
+  interface IngestionPartition { partition: number; offset: number; end: number }
+  interface Ingestion {
+    name: string; topic: string; table: string; errors_table: string; format?: string; node: number; state: "running" | "paused" | "failing"; reason?: string;
+    lag: number; records: number; errors: number; tombstones: number; missed: number; last_error?: string; partitions: IngestionPartition[];
+  }
+
   interface Group { name: string; type: string; state: string; coordinator: number; members: number; topics: string[]; lag: number }
   interface Member { id: string; client: string; host: string; partitions: number; lag: number }
   interface Position { topic: string; partition: number; committed: number; end: number; lag: number; member: string }
@@ -79,6 +85,12 @@ declare namespace API {
     "GET table/buckets": { buckets: Bucket[] };
     "GET table/lake": { lake: Lake };
     "GET table/rows": Rows;
+    "GET ingestions": { ingestions: Ingestion[] };
+    "GET ingestion": Ingestion;
+    "POST ingestion": Ingestion;
+    "POST ingestion/pause": Ingestion;
+    "POST ingestion/resume": Ingestion;
+    "DELETE ingestion": object;
     "GET groups": { groups: Group[] };
     "GET group": GroupDetail;
     "POST group/reset": { moves: Move[]; applied: boolean };

@@ -107,7 +107,7 @@ func (a *assembly) addRows(part Part) error {
 	case part.Inferred && len(a.records) > 1: // the column may be that of one record
 		return ErrSplit
 	default:
-		a.add(nil, part.fail(err))
+		a.add(nil, part.Fail(err))
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func (a *assembly) addKeys(part Part) {
 		err = fmt.Errorf("it has none of the columns %q", arrowcast.Names(a.key))
 	}
 	if err != nil {
-		a.add(nil, part.fail(err))
+		a.add(nil, part.Fail(err))
 		return
 	}
 	a.add(part.salvage(func(rows arrow.RecordBatch) (arrow.RecordBatch, error) {

@@ -92,7 +92,8 @@ func (p Part) take(positions []int32) (Part, error) {
 	return Part{rows, index, p.Inferred}, err
 }
 
-func (p Part) fail(err error) []Failure {
+// Fail returns a failure for each of the part's records.
+func (p Part) Fail(err error) []Failure {
 	failures := make([]Failure, len(p.Index))
 	for i, index := range p.Index {
 		failures[i] = Failure{index, err}
@@ -108,13 +109,13 @@ func (p Part) salvage(convert func(arrow.RecordBatch) (arrow.RecordBatch, error)
 	}
 	n := len(p.Index)
 	if n == 1 {
-		return nil, p.fail(err)
+		return nil, p.Fail(err)
 	}
 	all := sequence(n)
 	for _, positions := range [][]int32{all[:n/2], all[n/2:]} {
 		half, err := p.take(positions) // a slice would still hold the other half's list elements
 		if err != nil {
-			return nil, p.fail(err)
+			return nil, p.Fail(err)
 		}
 		converted, failed := half.salvage(convert)
 		parts, failures = append(parts, converted...), append(failures, failed...)

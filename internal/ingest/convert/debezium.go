@@ -71,7 +71,7 @@ func (c *Changes) addEvent(all *groups, index int32, schema, event []byte) {
 func (c *Changes) addEvents(events Part) {
 	ops, ok := column(events.Rows, memberOp).(*array.String)
 	if !ok {
-		c.Failures = append(c.Failures, events.fail(errNoEvent)...)
+		c.Failures = append(c.Failures, events.Fail(errNoEvent)...)
 		return
 	}
 	rows, positions := map[string]*array.Struct{}, map[string][]int32{}
@@ -88,7 +88,7 @@ func (c *Changes) addEvents(events Part) {
 		}
 		part, err := Part{array.RecordFromStructArray(rows[member], nil), events.Index, events.Inferred}.take(positions[member])
 		if err != nil {
-			c.Failures = append(c.Failures, part.fail(err)...)
+			c.Failures = append(c.Failures, part.Fail(err)...)
 			continue
 		}
 		c.add(part, member == memberBefore)

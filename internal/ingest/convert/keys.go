@@ -36,7 +36,7 @@ func (c *Converter) readKeys(ctx context.Context, records []Record, index []int3
 		if err != nil {
 			return nil, err
 		}
-		keys.Failures = slices.Concat(keys.Failures, result.failures, Part{Index: result.nulls}.fail(errNoKey))
+		keys.Failures = slices.Concat(keys.Failures, result.failures, Part{Index: result.nulls}.Fail(errNoKey))
 		for _, part := range result.parts {
 			keys.add(part, false)
 		}

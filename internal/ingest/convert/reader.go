@@ -110,7 +110,7 @@ func (r *reader) decoderOf(key groupKey) (*decode.Decoder, error) {
 func (r *reader) read(ctx context.Context, g *group, allowance *int64) (result decoded, err error) {
 	d, err := r.decoderOf(g.groupKey)
 	if err != nil {
-		return decoded{failures: Part{Index: g.index}.fail(err)}, nil
+		return decoded{failures: Part{Index: g.index}.Fail(err)}, nil
 	}
 	for records, index := g.records, g.index; len(records) > 0; {
 		if *allowance < 0 {
@@ -160,7 +160,7 @@ func (d *decoded) add(run decode.Run, index []int32, inferred bool) {
 	switch {
 	case run.Rows == nil:
 	case run.Wrapped && inferred:
-		d.failures = append(d.failures, part.fail(errNoObject)...)
+		d.failures = append(d.failures, part.Fail(errNoObject)...)
 	default:
 		d.parts = append(d.parts, part)
 	}

@@ -105,6 +105,20 @@ async function firstSteps() {
   await see("7200000 (2 h)");
   await look("settings");
 
+  await follow("Ingestions");
+  await click("Create ingestion");
+  await type("Name", "greetings");
+  await type("Topic", "hello");
+  await look("create-ingestion");
+  await submit("Create");
+  await submit("Pause");
+  await role("button", "Resume").waitFor();
+  await look("ingestion");
+  await click("Delete ingestion");
+  await type("Type greetings to confirm", "greetings");
+  await submit("Delete");
+  await visit("topic?name=hello", emptyURL);
+
   await click("Delete topic");
   await type("Type hello to confirm", "hell");
   assert.ok(await role("button", "Delete").isDisabled());

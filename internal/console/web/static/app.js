@@ -5,6 +5,7 @@ import { href, View } from "./lib/view.js";
 import { heading, notice, select, toasts } from "./lib/widgets.js";
 import { access } from "./views/access.js";
 import { group, groups } from "./views/groups.js";
+import { ingestion, ingestions } from "./views/ingestions.js";
 import { mirrors } from "./views/mirrors.js";
 import { overview } from "./views/overview.js";
 import { record } from "./views/records.js";
@@ -24,6 +25,7 @@ const sections = [
   { label: "Topics", pages: { topics, topic, record } },
   { label: "Tables", pages: { tables, table } },
   { label: "Schemas", pages: { schemas, subject: subjectPage } },
+  { label: "Ingestions", pages: { ingestions, ingestion } },
   { label: "Groups", pages: { groups, group } },
   { label: "Transactions", pages: { transactions } },
   { label: "Mirrors", pages: { mirrors }, needsCluster: true },

@@ -29,6 +29,8 @@ type Fixture struct {
 	Catalog catalog.Catalog
 	// Clock is the tablet's time in ms since 1970.
 	Clock atomic.Int64
+	// SourcesGone makes every source of batches count as deleted.
+	SourcesGone atomic.Bool
 
 	t testing.TB
 }
@@ -39,7 +41,8 @@ func New(t testing.TB, schemas ...*arrow.Schema) *Fixture {
 	f.Clock.Store(1_760_000_000_000)
 	f.Options = tablet.Options{
 		Store: &store{values: map[string]value{}}, SnapshotKey: "mink/writers/1/-/0", Counters: &tablet.Counters{},
-		Now: func() time.Time { return time.UnixMilli(f.Clock.Load()) },
+		Now:          func() time.Time { return time.UnixMilli(f.Clock.Load()) },
+		SourceExists: func(uint64) bool { return !f.SourcesGone.Load() },
 		Schema: func(id int16) *arrow.Schema {
 			if int(id) >= len(schemas) {
 				return nil

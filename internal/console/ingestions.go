@@ -1,0 +1,46 @@
+package console
+
+import (
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// The service checks the rights on an ingestion's topic and table, which its name does not tell, and writes the audit log.
+
+func (r *request) listIngestions() (any, error) { return r.node.Ingestions.List(r.ctx, struct{}{}) }
+
+func (r *request) getIngestion() (any, error) {
+	return r.node.Ingestions.Describe(r.ctx, protocol.Named{Name: r.name})
+}
+
+func (r *request) createIngestion() (any, error) {
+	var body protocol.CreateIngestion
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	body.Name = r.name
+	return r.node.Ingestions.Create(r.ctx, body)
+}
+
+func (r *request) pauseIngestion() (any, error) {
+	if err := r.decode(&struct{}{}); err != nil {
+		return nil, err
+	}
+	return r.node.Ingestions.Pause(r.ctx, protocol.Named{Name: r.name})
+}
+
+func (r *request) resumeIngestion() (any, error) {
+	var body struct {
+		Skip bool `json:"skip"`
+	}
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	return r.node.Ingestions.Resume(r.ctx, protocol.ResumeIngestion{Named: protocol.Named{Name: r.name}, Skip: body.Skip})
+}
+
+func (r *request) deleteIngestion() (any, error) {
+	if err := r.confirmed(); err != nil {
+		return nil, err
+	}
+	return r.node.Ingestions.Delete(r.ctx, protocol.Named{Name: r.name})
+}

@@ -1,0 +1,302 @@
+package ingest_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const patience = 2 * time.Minute
+
+// rig is a node with the topic "t", which the ingestion "i" copies into the table "rows".
+type rig struct {
+	*nodetest.Machine
+	t      *testing.T
+	ctx    context.Context
+	kafka  *kgo.Client
+	admin  *kadm.Client
+	tables *tableclient.Client
+}
+
+func open(t *testing.T, partitions int32, configure ...func(*node.Config)) *rig {
+	t.Parallel()
+	r := &rig{Machine: nodetest.New(t), t: t, ctx: t.Context()}
+	r.Config.Tables.Flight.Listen = nodetest.FreePort()
+	for _, f := range configure {
+		f(&r.Config)
+	}
+	r.start()
+	var err error
+	r.kafka, err = kgo.NewClient(kgo.SeedBrokers(r.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond))
+	require.NoError(t, err)
+	t.Cleanup(r.kafka.Close)
+	r.admin = kadm.NewClient(r.kafka)
+	r.must(r.admin.CreateTopic(r.ctx, partitions, 1, nil, "t"))
+	return r
+}
+
+func (r *rig) start() {
+	tables, err := tableclient.Dial(r.Start().Addrs().Flight.String())
+	require.NoError(r.t, err)
+	r.t.Cleanup(func() { _ = tables.Close() })
+	r.tables = tables
+}
+
+func (r *rig) must(_ any, err error) {
+	r.t.Helper()
+	require.NoError(r.t, err)
+}
+
+// produce takes values, or KEY= for a tombstone.
+func (r *rig) produce(partition int32, values ...string) {
+	var records []*kgo.Record
+	for _, value := range values {
+		record := &kgo.Record{Topic: "t", Partition: partition, Value: []byte(value)}
+		if key, tombstone := strings.CutSuffix(value, "="); tombstone {
+			record.Key, record.Value = []byte(key), nil
+		}
+		records = append(records, record)
+	}
+	require.NoError(r.t, r.kafka.ProduceSync(r.ctx, records...).FirstErr())
+}
+
+func (r *rig) create(spec protocol.IngestionSpec) {
+	spec.Name, spec.Topic, spec.Table = "i", "t", "rows"
+	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec}))
+}
+
+func (r *rig) resume(body protocol.ResumeIngestion) {
+	body.Name = "i"
+	r.must(r.tables.ResumeIngestion(r.ctx, body))
+}
+
+func (r *rig) await(holds func(*protocol.Ingestion) bool) (i *protocol.Ingestion) {
+	r.t.Helper()
+	require.EventuallyWithT(r.t, func(t *assert.CollectT) {
+		var err error
+		i, err = r.tables.DescribeIngestion(r.ctx, "i")
+		require.NoError(t, err)
+		require.True(t, holds(i), "%+v", i)
+	}, patience, 10*time.Millisecond)
+	return i
+}
+
+func (r *rig) caughtUp() *protocol.Ingestion {
+	r.t.Helper()
+	return r.await(func(i *protocol.Ingestion) bool {
+		return i.Lag == 0 && !slices.ContainsFunc(i.Partitions, func(p protocol.IngestionPartition) bool { return p.End < 0 })
+	})
+}
+
+func (r *rig) stopped(state, reason string) {
+	r.t.Helper()
+	r.await(func(i *protocol.Ingestion) bool { return i.State == state && strings.Contains(i.Reason, reason) })
+}
+
+func (r *rig) read(table string, columns ...string) []string {
+	reader, err := r.tables.Read(r.ctx, table, tableclient.ReadOptions{Columns: columns})
+	require.NoError(r.t, err)
+	defer func() { _ = reader.Close() }()
+	var text bytes.Buffer
+	for reader.Next() {
+		require.NoError(r.t, array.RecordToJSON(reader.RecordBatch(), &text))
+	}
+	require.NoError(r.t, reader.Err())
+	return strings.Fields(text.String())
+}
+
+func (r *rig) metrics() string {
+	response, err := (&http.Client{Timeout: patience}).Get("http://" + r.HTTPAddr() + "/metrics")
+	require.NoError(r.t, err)
+	defer func() { _ = response.Body.Close() }()
+	text, err := io.ReadAll(response.Body)
+	require.NoError(r.t, err)
+	return string(text)
+}
+
+func columns(t *testing.T, text string) protocol.Schema {
+	schema, err := arrowtext.ParseSchema(text)
+	require.NoError(t, err)
+	return protocol.Schema{Schema: schema}
+}
+
+func TestPowerCutsRepeatNoRowOfAnyPartitionOrBucket(t *testing.T) {
+	r := open(t, 3)
+	r.create(protocol.IngestionSpec{Options: protocol.Options{Buckets: 2, PartitionBy: []string{"p"}}})
+	var want []string
+	for round := range 4 {
+		for partition := range int32(3) {
+			values := []string{"garbage"}
+			for range 20 {
+				want = append(want, fmt.Sprintf(`{"n":%d,"p":%d}`, len(want), len(want)%3))
+				values = append(values, want[len(want)-1])
+			}
+			r.produce(partition, values...)
+		}
+		if round%2 == 0 { // the rows are stored, and the progress is behind
+			r.caughtUp()
+			r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Buckets: int32(3 + round)}))
+		}
+		r.CutPower(nodetest.Cut{Seed: uint64(round), Keep: 0.5})
+		r.start()
+	}
+	i := r.caughtUp()
+	require.ElementsMatch(t, want, r.read("rows"))
+	require.Len(t, r.read("rows_errors", "offset"), 12)
+	require.Equal(t, [2]int64{240, 12}, [2]int64{i.Records, i.Errors})
+}
+
+func TestABacklogOfManyPartitionsPassesThroughLittleMemory(t *testing.T) {
+	r := open(t, 40, func(c *node.Config) { c.MemoryLimit = 256 << 20 })
+	padding := strings.Repeat("x", 2000)
+	for partition := range int32(40) {
+		r.produce(partition, slices.Repeat([]string{`{"k":1,"n":1,"padding":"` + padding + `"}`}, 200)...)
+	}
+	r.create(protocol.IngestionSpec{
+		Schema: columns(t, "k int64, n int64"), IgnoreExtra: true, Options: protocol.Options{PrimaryKey: []string{"k"}, Aggregates: map[string]string{"n": "sum"}},
+	})
+	r.caughtUp()
+	require.Equal(t, []string{`{"k":1,"n":8000}`}, r.read("rows"))
+}
+
+func TestUpsertsKeepTheirOrderAndARowThatTheBucketRefusesIsAnError(t *testing.T) {
+	r := open(t, 1)
+	r.produce(0, `{"k":"a","n":100}`, `{"k":"b","n":1}`, `{"k":"a","n":100}`, "b=", `{"k":"a","n":1,"new":true}`, `{"k":"b","n":2}`, "a2=")
+	r.create(protocol.IngestionSpec{Schema: columns(t, "n int8"), Options: protocol.Options{PrimaryKey: []string{"k"}, Aggregates: map[string]string{"n": "sum"}}})
+	require.Contains(t, r.caughtUp().LastError, "overflows")
+	require.Equal(t, []string{`{"k":"a","n":101,"new":true}`, `{"k":"b","n":2,"new":null}`}, r.read("rows"))
+	require.Equal(t, []string{`{"offset":2}`}, r.read("rows_errors", "offset"))
+}
+
+func TestARecordThatDoesNotFitPausesUntilItIsSkipped(t *testing.T) {
+	r := open(t, 1)
+	r.produce(0, `{"n":1}`, `{"n":"x"}`, `{"n":3}`)
+	r.create(protocol.IngestionSpec{OnError: protocol.OnErrorPause, Schema: columns(t, "n int64")})
+	r.stopped(protocol.IngestionPaused, "offset 1")
+	r.resume(protocol.ResumeIngestion{})
+	r.stopped(protocol.IngestionPaused, "offset 1")
+	require.Equal(t, []string{`{"n":1}`}, r.read("rows"))
+	require.Eventually(t, func() bool { return strings.Contains(r.metrics(), `tidemark_ingest_stalled{ingestion="i"} 1`) }, patience, 10*time.Millisecond)
+	r.resume(protocol.ResumeIngestion{Skip: true})
+	r.caughtUp()
+	require.Equal(t, []string{`{"n":1}`, `{"n":3}`}, r.read("rows"))
+	require.Equal(t, []string{`{"offset":1}`}, r.read("rows_errors", "offset"))
+}
+
+func TestRecordsThatRetentionOvertookAreReported(t *testing.T) {
+	r := open(t, 1)
+	r.create(protocol.IngestionSpec{})
+	r.must(r.tables.PauseIngestion(r.ctx, "i"))
+	require.Eventually(t, func() bool { return strings.Contains(r.metrics(), `tidemark_ingest_paused{ingestion="i"} 1`) }, patience, 10*time.Millisecond)
+	r.produce(0, `{"n":1}`, `{"n":2}`, `{"n":3}`)
+	r.must(r.admin.DeleteRecords(r.ctx, kadm.OffsetsList{{Topic: "t", At: 2}}.Offsets()))
+	r.resume(protocol.ResumeIngestion{})
+	require.EqualValues(t, 2, r.caughtUp().Missed)
+	require.Equal(t, []string{`{"n":3}`}, r.read("rows"))
+	require.Contains(t, strings.Join(r.read("rows_errors", "reason"), " "), "offsets 0 to 1 were deleted")
+}
+
+func TestADroppedTableOrAnotherTopicOfTheNameNeedsANewStart(t *testing.T) {
+	r := open(t, 1)
+	r.produce(0, `{"n":1}`)
+	r.create(protocol.IngestionSpec{})
+	r.caughtUp()
+	require.NoError(t, r.tables.DropTable(r.ctx, "rows"))
+	r.stopped(protocol.IngestionFailing, "was dropped")
+	r.resume(protocol.ResumeIngestion{From: &protocol.Place{}})
+	r.caughtUp()
+
+	r.must(r.admin.DeleteTopic(r.ctx, "t"))
+	r.must(r.admin.CreateTopic(r.ctx, 1, 1, nil, "t"))
+	r.kafka.PurgeTopicsFromClient("t")
+	r.produce(0, `{"n":2}`, `{"n":3}`, `{"n":4}`)
+	r.stopped(protocol.IngestionFailing, "was deleted")
+	r.resume(protocol.ResumeIngestion{From: &protocol.Place{BeforeEnd: new(int64(2))}})
+	r.caughtUp()
+	require.Equal(t, []string{`{"n":1}`, `{"n":3}`, `{"n":4}`}, r.read("rows"))
+
+	r.must(r.admin.UpdatePartitions(r.ctx, 2, "t"))
+	r.kafka.PurgeTopicsFromClient("t")
+	r.produce(1, `{"n":5}`)
+	r.caughtUp()
+	require.Len(t, r.read("rows"), 4)
+	require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
+	_, err := r.tables.DescribeIngestion(r.ctx, "i")
+	require.Equal(t, codes.NotFound, status.Code(err))
+}
+
+func TestARepeatedTruncationKeepsLaterRows(t *testing.T) {
+	r := open(t, 1)
+	event := func(op string, id int) string {
+		return fmt.Sprintf(`{"op":%q,"source":{},"before":null,"after":{"id":%d}}`, op, id)
+	}
+	r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}, Buckets: 2}})
+	r.produce(0, event("r", 1), event("c", 2), event("c", 3), event("t", 0), event("c", 4))
+	require.Equal(t, protocol.FormatDebezium, r.caughtUp().Format)
+	r.CutPower(nodetest.Cut{})
+	r.start()
+	r.caughtUp()
+	require.Equal(t, []string{`{"id":4}`}, r.read("rows"))
+}
+
+func TestAnIngestionHasTheCurrentRightsOfItsCreator(t *testing.T) {
+	r := open(t, 1, func(c *node.Config) { c.Security = node.SecurityConfig{EnforceACLs: "all", AllowUnprotected: true} })
+	deny := func(name string, op kadm.ACLOperation) *kadm.ACLBuilder {
+		all := kadm.NewACLs().Topics(name).ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:ANONYMOUS").Operations(kadm.OpAll)
+		r.must(r.admin.CreateACLs(r.ctx, all))
+		acl := kadm.NewACLs().Topics(name).ResourcePatternType(kadm.ACLPatternLiteral).Deny("User:ANONYMOUS").DenyHosts("*").Operations(op)
+		r.must(r.admin.CreateACLs(r.ctx, acl))
+		return acl
+	}
+	r.create(protocol.IngestionSpec{})
+	acl := deny("default.rows", kadm.OpWrite)
+	r.stopped(protocol.IngestionFailing, "not authorized")
+	r.produce(0, `{"n":1}`)
+	require.Equal(t, codes.PermissionDenied, status.Code(r.tables.DeleteIngestion(r.ctx, "i")))
+	r.must(r.admin.DeleteACLs(r.ctx, acl))
+	r.caughtUp()
+	require.Equal(t, []string{`{"n":1}`}, r.read("rows"))
+
+	deny("t", kadm.OpRead)
+	r.stopped(protocol.IngestionFailing, "")
+	_, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "other", Topic: "t", Table: "other"}})
+	require.Equal(t, codes.PermissionDenied, status.Code(err))
+}
+
+func TestADefinitionThatCannotWorkIsRefused(t *testing.T) {
+	r := open(t, 1)
+	r.must(r.tables.CreateTable(r.ctx, "log", columns(t, "n int64").Schema, protocol.Options{}))
+	for want, spec := range map[string]protocol.IngestionSpec{
+		"does not exist":         {Topic: "absent", Table: "rows"},
+		"holds topics":           {Topic: "t", Table: "kafka.t"},
+		"unknown format":         {Topic: "t", Table: "rows", Format: "xml"},
+		"cannot include":         {Topic: "t", Table: "rows", Include: []string{"value"}},
+		`subject "s"`:            {Topic: "t", Table: "rows", Subject: "s"},
+		"has no primary key":     {Topic: "t", Table: "log", Format: protocol.FormatDebezium},
+		"its option primary_key": {Topic: "t", Table: "log", Options: protocol.Options{PrimaryKey: []string{"n"}}},
+	} {
+		spec.Name = "i"
+		_, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec})
+		require.ErrorContains(t, err, want)
+	}
+}

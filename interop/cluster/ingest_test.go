@@ -1,0 +1,275 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// event is a record of the ingestion tests. N is unique.
+type event struct {
+	N, Key    int64
+	Extra     *int64 `json:",omitempty"`
+	Partition int32  `json:"_partition,omitempty"`
+	Offset    int64  `json:"_offset,omitempty"`
+}
+
+// eventSchemas are two versions of an Avro schema: the second widens Key and adds Extra.
+var eventSchemas = []string{
+	`{"type":"record","name":"E","fields":[{"name":"N","type":"long"},{"name":"Key","type":"int"}]}`,
+	`{"type":"record","name":"E","fields":[{"name":"N","type":"long"},{"name":"Key","type":"long"},{"name":"Extra","type":"long","default":0}]}`,
+}
+
+func (f *fixture) register(subject, schema string) uint32 {
+	body, _ := json.Marshal(map[string]string{"schema": schema})
+	url := "http://" + f.Nodes[0].HTTPAddr() + "/registry/subjects/" + subject + "/versions"
+	response, err := (&http.Client{Timeout: time.Minute}).Post(url, "application/json", strings.NewReader(string(body)))
+	f.must(err)
+	defer func() { _ = response.Body.Close() }()
+	require.Equal(f.t, http.StatusOK, response.StatusCode)
+	var answer struct{ ID uint32 }
+	f.must(json.NewDecoder(response.Body).Decode(&answer))
+	return answer.ID
+}
+
+// tables runs a command at the Flight listeners of some nodes.
+func (f *fixture) tables(nodes []*Node, args ...string) string {
+	f.t.Helper()
+	var addresses []string
+	for _, n := range nodes {
+		addresses = append(addresses, n.FlightAddr())
+	}
+	return f.cli("", append(args, "--flight", strings.Join(addresses, ","))...)
+}
+
+func (f *fixture) ingestion(nodes []*Node, name string) (i protocol.Ingestion) {
+	f.must(json.Unmarshal([]byte(f.tables(nodes, "ingest", "describe", name, "--output", "json")), &i))
+	return i
+}
+
+func (f *fixture) awaitIngested(names ...string) {
+	for _, name := range names {
+		f.eventually(name+" catches up", func() bool {
+			i := f.ingestion(f.Nodes, name)
+			return i.Lag == 0 && !slices.ContainsFunc(i.Partitions, func(p protocol.IngestionPartition) bool { return p.End < 0 })
+		})
+	}
+}
+
+func readRows[T any](f *fixture, table string) (rows []T) {
+	for line := range strings.Lines(f.tables(f.Nodes, "read", table, "--format", "jsonl")) {
+		var row T
+		f.must(json.Unmarshal([]byte(line), &row))
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// eventLedger is what transactional producers were told about their events.
+type eventLedger struct {
+	next, commits atomic.Int64
+	evolved       atomic.Bool
+
+	mu                 sync.Mutex
+	committed, aborted []int64
+}
+
+// produce commits and aborts transactions of Avro, JSON and a few records of neither, until ctx ends.
+func (l *eventLedger) produce(ctx context.Context, f *fixture, id string, schemas []uint32) {
+	for ctx.Err() == nil {
+		client, err := kgo.NewClient(append(f.options(), kgo.TransactionalID(id), kgo.DefaultProduceTopic("events"))...)
+		for err == nil && ctx.Err() == nil {
+			err = l.transact(f.ctx, client, schemas)
+			time.Sleep(20 * time.Millisecond) // paces the load
+		}
+		client.Close()
+	}
+}
+
+func (l *eventLedger) transact(ctx context.Context, client *kgo.Client, schemas []uint32) error {
+	var records []*kgo.Record
+	var numbers []int64
+	for range 1 + rand.N(30) {
+		e := event{N: l.next.Add(1), Key: rand.Int64N(20)}
+		version := 0
+		if l.evolved.Load() && rand.N(2) == 0 {
+			version, e.Extra = 1, new(-e.N)
+		}
+		value, _ := json.Marshal(e)
+		record := &kgo.Record{Key: fmt.Append(nil, e.Key), Headers: []kgo.RecordHeader{{Key: "event", Value: value}}}
+		switch {
+		case e.N%50 == 0:
+			record.Value = []byte("garbage")
+		case e.N%3 == 0:
+			record.Value = value
+		default:
+			record.Value = binary.AppendVarint(binary.AppendVarint(binary.BigEndian.AppendUint32([]byte{0}, schemas[version]), e.N), e.Key)
+			if e.Extra != nil {
+				record.Value = binary.AppendVarint(record.Value, *e.Extra)
+			}
+		}
+		records, numbers = append(records, record), append(numbers, e.N)
+	}
+	if err := client.BeginTransaction(); err != nil {
+		return err
+	}
+	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return err
+	}
+	commit := rand.N(4) > 0
+	if err := client.EndTransaction(ctx, kgo.TransactionEndTry(commit)); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if commit {
+		l.committed = append(l.committed, numbers...)
+		l.commits.Add(1)
+	} else {
+		l.aborted = append(l.aborted, numbers...)
+	}
+	return nil
+}
+
+// committedEvents reads a topic as a consumer does, after ending each partition with a record of its own.
+func (f *fixture) committedEvents(partitions int32) (events []event) {
+	producer := f.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	for p := range partitions {
+		f.must(producer.ProduceSync(f.ctx, &kgo.Record{Topic: "events", Partition: p, Key: []byte("-1")}).FirstErr())
+	}
+	consumer := f.client(kgo.ConsumeTopics("events"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	for partitions > 0 {
+		fetches := consumer.PollFetches(f.ctx)
+		f.must(f.ctx.Err())
+		for _, r := range fetches.Records() {
+			if r.Value == nil {
+				partitions--
+				continue
+			}
+			e := event{Partition: r.Partition, Offset: r.Offset}
+			f.must(json.Unmarshal(r.Headers[0].Value, &e))
+			events = append(events, e)
+		}
+	}
+	return events
+}
+
+func TestIngestionStoresEachCommittedRecordOnceThroughKillsAndAStaleOwner(t *testing.T) {
+	f := prepare(t, Options{Store: true}).startAll()
+	f.cli("", "topic", "create", "events", "--partitions=4")
+	schemas := []uint32{f.register("events-value", eventSchemas[0]), f.register("events-value", eventSchemas[1])}
+	f.tables(f.Nodes, "ingest", "create", "log", "--topic=events", "--buckets=3", "--include=partition,offset", "--schema=N int64, Key int32")
+	f.tables(f.Nodes, "ingest", "create", "sums", "--topic=events", "--buckets=3", "--primary-key=Key", "--aggregate=N=sum", "--schema=N int64, Key int64")
+
+	var l eventLedger
+	var producers sync.WaitGroup
+	ctx, stop := context.WithCancel(f.ctx)
+	defer producers.Wait()
+	defer stop()
+	for _, id := range []string{"a", "b"} {
+		producers.Go(func() { l.produce(ctx, f, id, schemas) })
+	}
+	progress := func(nodes []*Node, name string) {
+		commits, records := l.commits.Load(), f.ingestion(nodes, name).Records
+		f.eventually("records are ingested", func() bool { return l.commits.Load() > commits+5 && f.ingestion(nodes, name).Records > records })
+	}
+	owner := func(name string) (*Node, []*Node) {
+		n := f.Nodes[f.ingestion(f.Nodes, name).Node-1]
+		return n, slices.DeleteFunc(slices.Clone(f.Nodes), func(other *Node) bool { return other == n })
+	}
+
+	progress(f.Nodes, "log")
+	killed, others := owner("log")
+	f.must(killed.Kill())
+	l.evolved.Store(true)
+	f.awaitFailover(killed)
+	progress(others, "log")
+	f.must(f.Start(f.ctx, killed))
+
+	progress(f.Nodes, "sums")
+	frozen, others := owner("sums")
+	f.must(syscall.Kill(frozen.PID(), syscall.SIGSTOP))
+	f.awaitFailover(frozen)
+	progress(others, "sums")
+	f.must(syscall.Kill(frozen.PID(), syscall.SIGCONT))
+	f.must(f.AwaitHealthy(f.ctx))
+	progress(f.Nodes, "sums")
+	stop()
+	producers.Wait()
+	for _, id := range []string{"a", "b"} { // ends what a failed producer left open
+		_, _, err := f.client(kgo.TransactionalID(id)).ProducerID(f.ctx)
+		f.must(err)
+	}
+
+	events := f.committedEvents(4)
+	f.awaitIngested("log", "sums")
+	type position struct{ Partition, Offset int64 }
+	good, bad, sums, seen := map[int32][]event{}, []position{}, map[int64]int64{}, map[int64]bool{}
+	for _, e := range events {
+		seen[e.N] = true
+		if e.N%50 == 0 {
+			bad = append(bad, position{int64(e.Partition), e.Offset})
+			continue
+		}
+		good[e.Partition] = append(good[e.Partition], e)
+		sums[e.Key] += e.N
+	}
+	require.False(t, slices.ContainsFunc(l.committed, func(n int64) bool { return !seen[n] }), "a committed event is missing")
+	require.False(t, slices.ContainsFunc(l.aborted, func(n int64) bool { return seen[n] }), "an aborted event is visible")
+	logged, summed := map[int32][]event{}, map[int64]int64{}
+	for _, e := range readRows[event](f, "log") {
+		if e.N != 0 { // not the tombstone that ends its partition
+			logged[e.Partition] = append(logged[e.Partition], e)
+		}
+	}
+	for _, e := range readRows[event](f, "sums") {
+		summed[e.Key] = e.N
+	}
+	require.Equal(t, good, logged)
+	require.Equal(t, sums, summed)
+	require.ElementsMatch(t, bad, readRows[position](f, "log_errors"))
+	require.ElementsMatch(t, bad, readRows[position](f, "sums_errors"))
+	t.Logf("%d events, %d aborted", len(events), len(l.aborted))
+}
+
+func TestIngestionGoesOnAfterRecoveryFromTheStoreAndNoticesALostTopic(t *testing.T) {
+	f := prepare(t, Options{Store: true}).startAll()
+	f.cli("", "topic", "create", "kept", "--partitions=1", "--config", "tidemark.storage=object")
+	f.cli("", "topic", "create", "lost", "--partitions=1")
+	for _, name := range []string{"kept", "lost"} {
+		f.cli(`{"N":1}`+"\n", "produce", name)
+		f.tables(f.Nodes, "ingest", "create", name, "--wait")
+	}
+	for _, name := range []string{"kept", "lost"} { // the rows are stored, and most likely not the progress
+		f.cli(`{"N":2}`+"\n", "produce", name)
+		f.eventually("the row is stored", func() bool { return len(readRows[event](f, name)) == 2 })
+	}
+	f.loseAllButTheStore()
+	f.followManual(1, f.Nodes[0].DataDir())
+	f.must(f.Start(f.ctx, f.Nodes...))
+
+	f.cli(`{"N":3}`+"\n", "produce", "kept")
+	f.awaitIngested("kept")
+	require.Equal(t, []event{{N: 1}, {N: 2}, {N: 3}}, readRows[event](f, "kept"))
+
+	f.cli(`{"N":3}`+"\n"+`{"N":4}`+"\n"+`{"N":5}`+"\n", "produce", "lost")
+	f.eventually("the loss is reported", func() bool { return strings.Contains(f.ingestion(f.Nodes, "lost").Reason, "has lost records") })
+	f.tables(f.Nodes, "ingest", "resume", "lost", "--from=start")
+	f.awaitIngested("lost")
+	require.Equal(t, []event{{N: 1}, {N: 2}, {N: 3}, {N: 4}, {N: 5}}, readRows[event](f, "lost"))
+}
