@@ -97,7 +97,7 @@ func (t *Table) applyChangelog(ctx context.Context, def Definition, b Bucket, so
 			change.Removed = append(change.Removed, f.names()...)
 		default:
 			slices.Sort(positions)
-			deletes, err := t.writeDeletes(ctx, f, slices.Values(positions))
+			deletes, err := t.writeDeletes(ctx, f, slices.Values(positions), changes.batches[0].Time)
 			if err != nil {
 				return Change{}, err
 			}

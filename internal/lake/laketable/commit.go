@@ -164,7 +164,7 @@ func (c *commit) followSchema(def Definition) (err error) {
 	}
 	m := &c.next.metadata
 	m.Location, m.Specs = c.next.storage.URL, []iceberg.PartitionSpec{c.layout.spec}
-	m.LastPartitionID = iceberg.PartitionDataIDStart + len(def.PartitionBy) - 1
+	m.LastPartitionID = iceberg.PartitionDataIDStart + len(c.layout.partitions) - 1
 	switch {
 	case c.base.pointer == "":
 		m.UUID = uuid.NewString()

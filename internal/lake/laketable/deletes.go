@@ -1,10 +1,12 @@
 package laketable
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -46,9 +48,9 @@ func (s rowSet) all(yield func(int64) bool) {
 	}
 }
 
-// writeDeletes writes a delete file for one data file. positions ascend, and none is deleted yet.
-func (t *Table) writeDeletes(ctx context.Context, f *dataFile, positions iter.Seq[int64]) (File, error) {
-	name := fileName{bucket: f.bucket, isDeletes: true, dataID: f.dataID}
+// writeDeletes writes a delete file for one data file. positions ascend, and the oldest of them was deleted at a time in ms.
+func (t *Table) writeDeletes(ctx context.Context, f *dataFile, positions iter.Seq[int64], time int64) (File, error) {
+	name := fileName{bucket: f.bucket, isDeletes: true, dataID: f.dataID, time: time}
 	file := File{Name: name.format(t.version + 1), Partition: f.Partition}
 	w, err := lakefile.Create(ctx, t.storage.Store, t.storage.key(file.Name), deletesLayout)
 	if err != nil {
@@ -128,5 +130,10 @@ func (t *Table) mergeDeletes(ctx context.Context, f *dataFile, deletes []*entry)
 	if err := t.readDeletes(ctx, f, deletes, positions); err != nil {
 		return File{}, err
 	}
-	return t.writeDeletes(ctx, f, positions.all)
+	return t.writeDeletes(ctx, f, positions.all, oldestDelete(deletes))
+}
+
+// oldestDelete returns the earliest time of delete files, of which there is at least one.
+func oldestDelete(deletes []*entry) int64 {
+	return slices.MinFunc(deletes, func(a, b *entry) int { return cmp.Compare(a.time, b.time) }).time
 }

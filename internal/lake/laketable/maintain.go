@@ -17,7 +17,7 @@ type Retained func(Bucket) (start int64, exists bool)
 // leaves compaction beyond [Policy.TargetFileBytes] to later calls, and does no I/O if there is nothing to do.
 func (t *Table) Maintain(ctx context.Context, def Definition, retained Retained, policy Policy) ([]Change, error) {
 	policy = policy.withDefaults()
-	m := maintenance{Table: t, def: def, target: policy.TargetFileBytes, budget: 2 * policy.TargetFileBytes}
+	m := maintenance{Table: t, def: def, now: policy.Now().UnixMilli(), target: policy.TargetFileBytes, budget: 2 * policy.TargetFileBytes}
 	var changes []Change
 	for b := range t.metadata.offsets { // in random order, so that no bucket always misses the budget
 		change := t.newChange(def, b)
@@ -40,6 +40,7 @@ func (t *Table) Maintain(ctx context.Context, def Definition, retained Retained,
 type maintenance struct {
 	*Table
 	def            Definition
+	now            int64 // ms
 	target, budget int64 // bytes
 }
 
@@ -122,7 +123,8 @@ func (m *maintenance) adjacent(a, b candidate) bool {
 // wasteful reports whether a file is worth rewriting for its dead rows alone.
 func (m *maintenance) wasteful(f candidate) bool {
 	tiny := !m.def.keyed() && f.Bytes <= dataRule(m.target).floor
-	return f.willBeDead > 0 && tiny || float64(f.willBeDead) >= maxDeadShare*float64(f.Rows)
+	due := len(f.deletes) > 0 && m.now-oldestDelete(f.deletes) >= purgeAfter.Milliseconds()
+	return due || f.willBeDead > 0 && tiny || float64(f.willBeDead) >= maxDeadShare*float64(f.Rows)
 }
 
 // spend counts at least a fixed share for each file, which stands for its requests.
@@ -200,9 +202,12 @@ func (m *maintenance) copyLive(ctx context.Context, w *dataWriter, f candidate) 
 func (m *maintenance) updateDeletes(ctx context.Context, change *Change, f candidate) error {
 	if f.willBeDead > f.dead {
 		trimmed, err := m.writeDeletes(ctx, f.dataFile, func(yield func(int64) bool) {
-			for position := f.dead; position < f.willBeDead && yield(position); position++ {
+			for position := f.dead; position < f.willBeDead; position++ {
+				if !yield(position) {
+					return
+				}
 			}
-		})
+		}, m.now)
 		if err != nil {
 			return err
 		}

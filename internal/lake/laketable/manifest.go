@@ -168,22 +168,32 @@ func (c *commit) writeManifest(ctx context.Context, entries []*entry) (*manifest
 func (c *commit) writeList(ctx context.Context, parent *int64) (string, error) {
 	files := make([]iceberg.ManifestFile, len(c.next.manifests))
 	for i, m := range c.next.manifests {
-		files[i] = m.file
+		files[i] = m.listed(c.next.version)
+		c.next.manifests[i] = &manifest{name: m.name, file: files[i], entries: m.entries}
 	}
 	var data bytes.Buffer
 	if err := iceberg.WriteManifestList(2, &data, c.snapshotID, parent, &c.next.version, 0, files); err != nil {
 		return "", err
 	}
-	// The library assigns the sequence numbers of new manifests only in what it writes.
-	files, err := iceberg.ReadManifestList(bytes.NewReader(data.Bytes()))
-	if err != nil {
-		return "", err
-	}
-	for i, m := range c.next.manifests {
-		c.next.manifests[i] = &manifest{name: m.name, file: files[i], entries: m.entries}
-	}
 	name := metadataName(c.next.version, listSuffix)
 	return name, c.put(ctx, name, data.Bytes())
+}
+
+// listed returns a manifest's entry in the list of a version, with the sequence numbers that a new manifest inherits.
+func (m *manifest) listed(version int64) iceberg.ManifestFile {
+	f, summaries := m.file, m.file.Partitions()
+	for _, summary := range summaries {
+		for _, bound := range []*[]byte{summary.LowerBound, summary.UpperBound} {
+			if bound != nil && *bound == nil { // iceberg-go would write the empty string as null, and engines would skip the manifest
+				*bound = []byte{}
+			}
+		}
+	}
+	inherit := func(sequence int64) int64 { return cmp.Or(max(sequence, 0), version) }
+	return iceberg.NewManifestFile(2, f.FilePath(), f.Length(), f.PartitionSpecID(), f.SnapshotID()).
+		Content(f.ManifestContent()).SequenceNum(inherit(f.SequenceNum()), inherit(f.MinSequenceNum())).Partitions(summaries).
+		AddedFiles(f.AddedDataFiles()).ExistingFiles(f.ExistingDataFiles()).DeletedFiles(f.DeletedDataFiles()).
+		AddedRows(f.AddedRows()).ExistingRows(f.ExistingRows()).DeletedRows(f.DeletedRows()).Build()
 }
 
 func compareEntries(a, b *entry) int {

@@ -1,12 +1,17 @@
 package laketable
 
-import "math"
+import (
+	"math"
+	"time"
+)
 
 const (
 	// maxMerged is the most files that are merged at once.
 	maxMerged = 100
 	// maxDeadShare is the share of deleted rows at which a data file is rewritten.
 	maxDeadShare = 0.3
+	// purgeAfter is how long a deleted row may stay in its file, however few others are deleted.
+	purgeAfter = 7 * 24 * time.Hour
 )
 
 // mergeRule decides which files to merge. A merge at least triples the size of the file that a row is in, so a row is

@@ -24,8 +24,8 @@ const (
 	maxPreviousMetadata = 10
 )
 
-// metadata is Iceberg's table metadata. iceberg-go has it in its table package, whose start-up time every command of the
-// binary would pay.
+// metadata is Iceberg's table metadata. iceberg-go has it in its table package, which would link Substrait and more into
+// the binary, and slow the start of every command.
 type metadata struct {
 	FormatVersion      int                     `json:"format-version"`
 	UUID               string                  `json:"table-uuid"`

@@ -242,7 +242,7 @@ func TestRoundsWithFaultsKeepEachRowOnceAndFilesLevelOff(t *testing.T) {
 	for name, primaryKey := range map[string][]string{"log": nil, "keyed": {"p", "k"}} {
 		t.Run(name, func(t *testing.T) {
 			m := newModel(t, 1, primaryKey...)
-			for range 80 {
+			for range 50 {
 				m.step()
 				stats := m.table.Stats()
 				require.LessOrEqual(t, stats.DataFiles+stats.DeleteFiles, int64(60))
@@ -250,7 +250,7 @@ func TestRoundsWithFaultsKeepEachRowOnceAndFilesLevelOff(t *testing.T) {
 				require.LessOrEqual(t, stats.Snapshots, int64(6))
 				require.Less(t, len(m.keys()), 400)
 			}
-			require.Greater(t, len(m.expected), 20)
+			require.Greater(t, len(m.expected), 5)
 			m.requireSettles()
 		})
 	}

@@ -1,7 +1,6 @@
 package laketable
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"path"
@@ -15,10 +14,11 @@ import (
 //	metadata/VERSION-RANDOM.list.avro
 //	metadata/VERSION-RANDOM.manifest.avro
 //	data/VERSION-PARTITION-BUCKET-OFFSET-TIME-ID.parquet
-//	data/VERSION-PARTITION-BUCKET-ID-RANDOM.deletes.parquet
+//	data/VERSION-PARTITION-BUCKET-RANDOM-TIME-ID.deletes.parquet
 //
 // VERSION is the one that the file was written for. A log table's data file has consecutive offsets from OFFSET on, the
-// first committed at TIME; both are 0 in a primary-key table. A delete file has the ID of its data file.
+// first committed at TIME; both are 0 in a primary-key table. A delete file has the ID of its data file, and
+// the TIME of its oldest delete. Times are in ms since 1970.
 const (
 	metadataSuffix = ".metadata.json"
 	listSuffix     = ".list.avro"
@@ -35,7 +35,7 @@ type fileName struct {
 
 var (
 	metadataPattern = regexp.MustCompile(`^metadata/(\d+)-[0-9a-f]{16}\.(?:metadata\.json|list\.avro|manifest\.avro)$`)
-	dataPattern     = regexp.MustCompile(`^data/(\d+)-(\d+)-(\d+)-(?:(\d+)-(\d+)-([0-9a-f]{16})|([0-9a-f]{16})-[0-9a-f]{16}\.deletes)\.parquet$`)
+	dataPattern     = regexp.MustCompile(`^data/(\d+)-(\d+)-(\d+)-(\d+)-(\d+)-([0-9a-f]{16})(\.deletes)?\.parquet$`)
 )
 
 func metadataName(version int64, suffix string) string {
@@ -45,7 +45,7 @@ func metadataName(version int64, suffix string) string {
 func (n fileName) format(version int64) string {
 	prefix := fmt.Sprintf("data/%08d-%d-%d", version, n.bucket.Partition, n.bucket.Number)
 	if n.isDeletes {
-		return fmt.Sprintf("%s-%016x-%016x.deletes.parquet", prefix, n.dataID, rand.Uint64())
+		return fmt.Sprintf("%s-%d-%d-%016x.deletes.parquet", prefix, rand.Int64(), max(n.time, 0), n.dataID)
 	}
 	return fmt.Sprintf("%s-%d-%d-%016x.parquet", prefix, n.offset, max(n.time, 0), n.dataID)
 }
@@ -59,7 +59,7 @@ func parseFileName(name string) (fileName, error) {
 		n, _ := strconv.ParseInt(text, 10, 64)
 		return n
 	}
-	id, err := strconv.ParseUint(cmp.Or(parts[6], parts[7]), 16, 64)
+	id, err := strconv.ParseUint(parts[6], 16, 64)
 	bucket := Bucket{number(parts[2]), int32(number(parts[3]))}
 	return fileName{bucket: bucket, isDeletes: parts[7] != "", dataID: id, offset: number(parts[4]), time: number(parts[5])}, err
 }

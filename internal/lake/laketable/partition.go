@@ -11,7 +11,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/iceberg-go"
 
 	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
@@ -38,11 +37,20 @@ var (
 	notInAvroNames = regexp.MustCompile(`^[0-9]|[^A-Za-z0-9_]`)
 )
 
+// declaredPartitions leaves out uint64 columns, which are decimals in Iceberg: engines misread such partition values as
+// iceberg-go writes them. The bounds of each file, which has one value, let engines skip as much.
+func (d Definition) declaredPartitions() []PartitionField {
+	return slices.DeleteFunc(slices.Clone(d.PartitionBy), func(by PartitionField) bool {
+		fields, ok := d.newest().Schema.FieldsByName(by.Column)
+		return ok && fields[0].Type.ID() == arrow.UINT64
+	})
+}
+
 // partitionSpec names each field so that Avro accepts it, and no column but its own source has the same name.
 func partitionSpec(def Definition) (iceberg.PartitionSpec, error) {
 	version, taken := def.newest(), map[string]bool{}
 	var fields []iceberg.PartitionField
-	for i, by := range def.PartitionBy {
+	for i, by := range def.declaredPartitions() {
 		source, err := version.Select([]string{by.Column})
 		if err != nil {
 			return iceberg.PartitionSpec{}, err
@@ -136,9 +144,6 @@ func parsePartitionValue(text string, t iceberg.Type) (any, error) {
 		return strconv.ParseBool(text)
 	case iceberg.Int64Type:
 		return strconv.ParseInt(text, 10, 64)
-	case iceberg.DecimalType: // a uint64
-		n, err := strconv.ParseUint(text, 10, 64)
-		return iceberg.Decimal{Val: decimal128.FromU64(n)}, err
 	case iceberg.DateType:
 		n, err := strconv.ParseInt(text, 10, 32)
 		return iceberg.Date(n), err
@@ -153,10 +158,6 @@ func partitionOf(values map[int]any) Partition {
 	for i := range partition {
 		switch value := values[iceberg.PartitionDataIDStart+i].(type) {
 		case nil:
-		case iceberg.Decimal:
-			partition[i] = new(value.Val.BigInt().String())
-		case iceberg.DecimalLiteral:
-			partition[i] = new(value.Val.BigInt().String())
 		case iceberg.Date:
 			partition[i] = new(strconv.Itoa(int(value)))
 		default:

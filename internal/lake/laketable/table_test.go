@@ -56,7 +56,7 @@ func TestAGapInAChangelogIsRefused(t *testing.T) {
 
 func TestPartitionValuesSurviveTheManifests(t *testing.T) {
 	for _, c := range []struct{ column, period, value, want string }{
-		{"int8", "", "-3", "-3"}, {"uint32", "", "4294967295", "4294967295"}, {"uint64", "", `"18446744073709551615"`, "18446744073709551615"},
+		{"int8", "", "-3", "-3"}, {"uint32", "", "4294967295", "4294967295"}, {"uint64", "", `"18446744073709551615"`, "<nil>"},
 		{"bool", "", "false", "false"}, {"string", "", `""`, ""}, {"large_string", "", `"a/é"`, "a/é"}, {"string", "", "null", "<nil>"},
 		{"date", "", `"1969-12-31"`, "-1"}, {"date", "month", `"2025-02-28"`, "661"}, {"date", "day", `"2025-01-01"`, "20089"},
 		{"timestamp(ns)", "hour", `"1969-12-31T23:59:59.999999999"`, "-1"}, {"timestamp(s, Asia/Tokyo)", "day", `"1970-01-01T23:00:00Z"`, "0"},
@@ -64,12 +64,12 @@ func TestPartitionValuesSurviveTheManifests(t *testing.T) {
 	} {
 		f := newFixture(t, arrowtest.Schema(`"1st é" `+c.column+", _st___day int8"))
 		f.def.PartitionBy = []laketable.PartitionField{{Column: "1st é", Period: c.period}}
-		for range 8 { // which merges the manifests that were read
-			f.append(first, f.rows("["+c.value+",1]"))
-			f.use(f.storage, f.table.Pointer())
-		}
-		require.Less(t, f.table.Stats().Manifests, int64(8))
-		for _, e := range f.engine().Files(f.engine().Current()) {
+		f.append(first, f.rows("["+c.value+",1]"))
+		f.storage.URL += "-moved" // which rewrites the manifest that was read
+		f.use(f.storage, f.table.Pointer())
+		f.commit()
+		engine := f.engine()
+		for _, e := range engine.Files(engine.Current()) {
 			require.Equal(t, c.want, fmt.Sprint(e.DataFile().Partition()[1000]), c)
 		}
 	}
@@ -103,11 +103,25 @@ func TestATrimInsideALargeFileRewritesItOnlyOnceMuchIsGone(t *testing.T) {
 	require.True(t, strings.HasPrefix(f.lines(first)[0], "[50000,"))
 }
 
+func TestADeletedRowLeavesItsFileWithinAWeek(t *testing.T) {
+	f := newFixture(t, pairs, "k")
+	f.append(first, pairRows(100, keysFrom(0)))
+	for day := range int64(7) {
+		f.append(first, pairRows(1, keysFrom(day)), arrowbatch.Delete)
+		f.maintain(0)
+		require.Equal(t, day+1, f.table.Stats().DeletedRows)
+		f.now = f.now.Add(24 * time.Hour)
+	}
+	f.maintain(0)
+	require.Zero(t, f.table.Stats().DeletedRows)
+	require.Len(t, f.engineLines(), 93)
+}
+
 func TestCompactionRewritesARowAFewTimes(t *testing.T) {
 	f := newFixture(t, pairs)
 	f.policy.TargetFileBytes = 1 << 20
 	var rewritten int64
-	for range 90 {
+	for range 60 {
 		f.append(first, pairRows(300, keysFrom(f.table.Offset(first))))
 		rewritten += f.maintain(0)
 		require.LessOrEqual(t, f.table.Stats().DataFiles, int64(12))

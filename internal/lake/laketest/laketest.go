@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"path"
 	"strconv"
+	"sync"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -69,10 +70,25 @@ func (t *Table) Files(s Snapshot) (entries []iceberg.ManifestEntry) {
 	manifests, err := iceberg.ReadManifestList(t.get(s.ManifestList))
 	require.NoError(t.t, err)
 	for _, m := range manifests {
-		some, err := iceberg.ReadManifest(m, t.get(m.FilePath()), true)
-		require.NoError(t.t, err)
-		entries = append(entries, some...)
+		for _, summary := range m.Partitions() { // without bounds, engines take every value to be null
+			require.True(t.t, summary.ContainsNull || summary.LowerBound != nil && summary.UpperBound != nil)
+		}
+		entries = append(entries, t.manifest(m)...)
 	}
+	return entries
+}
+
+// decoded has the entries of manifests by URL. Parsing the Avro schema of each takes milliseconds.
+var decoded sync.Map
+
+func (t *Table) manifest(m iceberg.ManifestFile) []iceberg.ManifestEntry {
+	data := t.get(m.FilePath()) // it must still be there
+	if entries, ok := decoded.Load(m.FilePath()); ok {
+		return entries.([]iceberg.ManifestEntry)
+	}
+	entries, err := iceberg.ReadManifest(m, data, true)
+	require.NoError(t.t, err)
+	decoded.Store(m.FilePath(), entries)
 	return entries
 }
 

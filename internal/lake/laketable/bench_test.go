@@ -1,0 +1,171 @@
+//go:build unix
+
+package laketable_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/ipc"
+	"github.com/apache/arrow-go/v18/parquet"
+	"github.com/apache/arrow-go/v18/parquet/compress"
+	"github.com/apache/arrow-go/v18/parquet/pqarrow"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/objstore/dir"
+	"github.com/tidemark-io/tidemark/vfs"
+)
+
+// cpuTime returns the processor time that run takes, in all goroutines.
+func cpuTime(run func()) time.Duration {
+	used := func() time.Duration {
+		var usage syscall.Rusage
+		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
+		return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+	}
+	before := used()
+	run()
+	return used() - before
+}
+
+// python runs a function of testdata/peers.py in one of the environments of interop/setup.sh.
+func python(b *testing.B, environment string, args ...string) string {
+	cache := os.Getenv("INTEROP_CACHE")
+	if cache == "" {
+		b.Skip("set INTEROP_CACHE to the directory that interop/setup.sh has filled")
+	}
+	command := exec.Command(filepath.Join(cache, environment, "bin", "python"), append([]string{"testdata/peers.py"}, args...)...)
+	command.Stderr = os.Stderr
+	out, err := command.Output()
+	require.NoError(b, err)
+	return strings.TrimSpace(string(out))
+}
+
+// flights returns the 336,776 flights in 50 batches, their size, and the Arrow file that has them.
+func flights(b *testing.B) (batches []arrow.RecordBatch, bytes int64, path string) {
+	path = filepath.Join(b.TempDir(), "flights.arrow")
+	python(b, "venv", "flights", path)
+	file, err := os.Open(path)
+	require.NoError(b, err)
+	defer file.Close()
+	reader, err := ipc.NewReader(file)
+	require.NoError(b, err)
+	for reader.Next() {
+		reader.RecordBatch().Retain()
+		batches = append(batches, reader.RecordBatch())
+	}
+	info, err := file.Stat()
+	require.NoError(b, err)
+	return batches, info.Size(), path
+}
+
+func BenchmarkFlightsOnOneCore(b *testing.B) {
+	batches, bytes, _ := flights(b)
+	rate := func(b *testing.B, run func()) {
+		b.SetBytes(bytes)
+		cpu := cpuTime(func() {
+			for b.Loop() {
+				run()
+			}
+		})
+		b.ReportMetric(float64(bytes)*float64(b.N)/1e6/cpu.Seconds(), "MB/cpu-s")
+	}
+	f := newFixture(b, batches[0].Schema())
+	var log []laketable.Batch
+	offset := int64(0)
+	for _, rows := range batches {
+		log = append(log, laketable.Batch{Rows: rows, Offset: offset, Time: offset})
+		offset += rows.NumRows()
+	}
+	b.Run("arrow-go alone", func(b *testing.B) {
+		rate(b, func() {
+			zstd := parquet.NewWriterProperties(parquet.WithCompression(compress.Codecs.Zstd))
+			w, err := pqarrow.NewFileWriter(batches[0].Schema(), io.Discard, zstd, pqarrow.DefaultWriterProps())
+			require.NoError(b, err)
+			for _, rows := range batches {
+				require.NoError(b, w.WriteBuffered(rows))
+			}
+			require.NoError(b, w.Close())
+		})
+	})
+	b.Run("append", func(b *testing.B) { rate(b, func() { f.write(first, log...) }) })
+	f.commit(f.write(first, log...))
+	b.Run("read", func(b *testing.B) {
+		rate(b, func() { f.read(first, laketable.ReadOptions{To: offset, Columns: f.newest(), Times: true}) })
+	})
+}
+
+// BenchmarkFlightsIn500Rounds compares the table with DuckDB's zstd Parquet file of the same rows.
+func BenchmarkFlightsIn500Rounds(b *testing.B) {
+	batches, _, path := flights(b)
+	for b.Loop() {
+		root := b.TempDir()
+		store, err := dir.Open(vfs.OS(), root)
+		require.NoError(b, err)
+		f := newFixture(b, batches[0].Schema())
+		f.use(laketable.Storage{Store: store, Prefix: "t", URL: "file://" + root + "/t"}, "")
+		var rewritten int64
+		cpu := cpuTime(func() {
+			for round := range 500 {
+				f.now = f.now.Add(time.Minute)
+				f.append(first, batches[round%len(batches)])
+				rewritten += f.maintain(0)
+			}
+		})
+		var fileBytes, tableSeconds, fileSeconds float64
+		_, err = fmt.Sscan(python(b, "venv-lake", "compare", path, f.table.MetadataURL()), &fileBytes, &tableSeconds, &fileSeconds)
+		require.NoError(b, err)
+		stats := f.table.Stats()
+		b.ReportMetric(cpu.Seconds(), "cpu-s")
+		b.ReportMetric(float64(stats.DataFiles), "files")
+		b.ReportMetric(float64(stats.Bytes)/1e6, "MB")
+		b.ReportMetric(float64(rewritten)/float64(stats.Bytes), "rewrites/byte")
+		b.ReportMetric(float64(stats.Bytes)/fileBytes, "bytes/duckdb")
+		b.ReportMetric(tableSeconds*1000, "query-cpu-ms")
+		b.ReportMetric(tableSeconds/fileSeconds, "query/one-file")
+	}
+}
+
+// BenchmarkKeyedRound updates 10,000 random keys in each round, which includes its maintenance.
+func BenchmarkKeyedRound(b *testing.B) {
+	for _, keys := range []int64{1_000_000, 10_000_000} {
+		b.Run(fmt.Sprint(keys), func(b *testing.B) {
+			f, r := newFixture(b, pairs, "k"), rand.New(rand.NewPCG(7, 7))
+			f.newIndex(b.TempDir())
+			next := int64(0)
+			change, err := f.table.Replace(f.ctx, f.def, first, func(context.Context) (laketable.Batch, error) {
+				if next == keys {
+					return laketable.Batch{}, io.EOF
+				}
+				next += 10_000
+				return laketable.Batch{Rows: pairRows(10_000, keysFrom(next-10_000))}, nil
+			}, keys)
+			require.NoError(b, err)
+			f.commit(change)
+			round := func() {
+				f.append(first, pairRows(10_000, func(int) int64 { return r.Int64N(keys) }))
+				f.maintain(0)
+			}
+			indexing := cpuTime(round)
+			cpu := cpuTime(func() {
+				for b.Loop() {
+					round()
+				}
+			})
+			require.Equal(b, keys, f.table.Stats().Rows)
+			b.ReportMetric(indexing.Seconds(), "index-cpu-s")
+			b.ReportMetric(cpu.Seconds()*1000/float64(b.N), "cpu-ms/round")
+		})
+	}
+}
