@@ -28,12 +28,13 @@ CATALOG = os.environ["LAKE_CATALOG"]
 S3 = os.environ.get("LAKE_S3", "")
 KEY, SECRET = os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"]
 UTC = datetime.UTC
+os.environ["POLARS_ICEBERG_PLANNER"] = "pyiceberg"
 
 client = flight.connect("grpc://" + os.environ["TIDEMARK_FLIGHT"])
 
 
 def shell(script: str) -> None:
-    subprocess.run(["bash", "-euo", "pipefail", "-c", script], check=True)
+    subprocess.run(["bash", "-euo", "pipefail", "-c", script], check=True, stdout=subprocess.DEVNULL)
 
 
 def action(kind: str, **body: Any) -> None:

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/stretchr/testify/require"
@@ -45,6 +46,22 @@ func TestParquetLeavesOutElementsOfNullLists(t *testing.T) {
 	require.NoError(t, w.Write(b.NewRecordBatch()))
 	require.NoError(t, w.Close())
 	require.Equal(t, export(t, "l list<int8>", `[{"l":[0]},{},{"l":[2]}]`, "parquet", Options{}), out.String())
+}
+
+func TestParquetLeavesOutDecimalsOfNullStructs(t *testing.T) {
+	const columns = "s struct<d decimal(30, 0)>"
+	schema, err := arrowtext.ParseSchema(columns)
+	require.NoError(t, err)
+	decimals, _, err := array.FromJSON(memory.DefaultAllocator, &arrow.Decimal128Type{Precision: 30}, strings.NewReader(`["1", "2", "3"]`))
+	require.NoError(t, err)
+	structs, err := array.NewStructArrayWithNulls([]arrow.Array{decimals}, []string{"d"}, memory.NewBufferBytes([]byte{0b101}), 1, 0)
+	require.NoError(t, err)
+	var out strings.Builder
+	w, err := New(&out, "parquet", schema, Options{})
+	require.NoError(t, err)
+	require.NoError(t, w.Write(array.NewRecordBatch(schema, []arrow.Array{structs}, 3)))
+	require.NoError(t, w.Close())
+	require.Equal(t, export(t, columns, `[{"s":{"d":"1"}},{},{"s":{"d":"3"}}]`, "parquet", Options{}), out.String())
 }
 
 func TestTextThatEqualsTheNullTextIsQuoted(t *testing.T) {

@@ -39,13 +39,20 @@ func parquetType(t arrow.DataType) arrow.DataType {
 	return t
 }
 
-// hidesElements reports whether a list that is null, or within a null, has elements. Arrow allows it; the Parquet writer does not.
+// hidesElements reports whether a list that is null, or within a null, has elements, or a decimal within a null has a value.
+// Arrow allows both. The Parquet writer refuses the first, and takes such decimals for those of later rows.
 func hidesElements(a arrow.Array, parentNull func(row int) bool) bool {
 	null := func(row int) bool { return a.IsNull(row) || parentNull(row) }
 	switch a := a.(type) {
 	case *array.Struct:
 		for i := range a.NumField() {
 			if hidesElements(a.Field(i), null) {
+				return true
+			}
+		}
+	case *array.Decimal128, *array.Decimal256:
+		for row := range a.Len() {
+			if a.IsValid(row) && parentNull(row) {
 				return true
 			}
 		}
