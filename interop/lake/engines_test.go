@@ -81,9 +81,8 @@ func TestEnginesReadFromS3AndThroughAnExternalCatalog(t *testing.T) {
 	bucket, err := server.MakeSeaweedBucket(t.Context(), s3.Addr(), "tidemark")
 	require.NoError(t, err)
 	require.NoError(t, server.MakeSeaweedWarehouse(t.Context(), s3.Addr(), "warehouse"))
-	admin := server.SeaweedAdmin()
 	s := startTidemark(t, "--store", strings.Replace(bucket, "?", "/some/folder?", 1), "--wal.batch_interval=10ms",
-		"--lake-catalog", fmt.Sprintf("http://%s:%s@%s?warehouse=s3://warehouse", admin.AccessKey, admin.SecretKey, catalog))
+		"--lake-catalog", "http://"+catalog+"?warehouse=s3://warehouse")
 	run(t, s, []string{"LAKE_S3=" + s3.Addr(), "LAKE_EXTERNAL=http://" + catalog, "LAKE_WAREHOUSE=s3://warehouse"}, "changes", "external")
 }
 

@@ -230,8 +230,7 @@ def eventually(condition: Callable[[], bool]) -> None:
 
 def external() -> None:
     """LAKE_EXTERNAL is the catalog that the server publishes to."""
-    catalog = open_catalog(os.environ["LAKE_EXTERNAL"], warehouse=os.environ["LAKE_WAREHOUSE"], credential=f"{KEY}:{SECRET}",
-                           **{"s3.endpoint": f"http://{S3}"})
+    catalog = open_catalog(os.environ["LAKE_EXTERNAL"], warehouse=os.environ["LAKE_WAREHOUSE"], **{"s3.endpoint": f"http://{S3}"})
 
     def follows() -> bool:
         try:

@@ -38,7 +38,8 @@ func NewSeaweed(in Install, dir string) (*Server, error) {
 	return newSeaweed(in, dir, "0") // the catalog's fixed default port would keep a second server from starting
 }
 
-// NewSeaweedWithCatalog is [NewSeaweed] with an Iceberg REST catalog, whose HOST:PORT it returns.
+// NewSeaweedWithCatalog is [NewSeaweed] with an Iceberg REST catalog, whose HOST:PORT it returns. It needs no login:
+// older versions of the catalog take only signed requests.
 func NewSeaweedWithCatalog(in Install, dir string) (s *Server, catalog string, err error) {
 	catalog, err = FreeAddr()
 	if err != nil {
@@ -62,7 +63,7 @@ func newSeaweed(in Install, dir, catalogPort string) (*Server, error) {
 		u := url.URL{Host: addr}
 		ports[flag], addrs[flag] = u.Port(), addr
 	}
-	users, err := writeSeaweedUsers(dir)
+	users, err := writeSeaweedUsers(dir, catalogPort != "0")
 	if err != nil {
 		return nil, fmt.Errorf("seaweedfs: %w", err)
 	}
@@ -146,7 +147,7 @@ func (in Install) seaweed() string {
 	return filepath.Join(in.cache, "seaweedfs", "weed")
 }
 
-func writeSeaweedUsers(dir string) (path string, err error) {
+func writeSeaweedUsers(dir string, anonymous bool) (path string, err error) {
 	type credential struct {
 		AccessKey string `json:"accessKey"`
 		SecretKey string `json:"secretKey"`
@@ -160,9 +161,11 @@ func writeSeaweedUsers(dir string) (path string, err error) {
 	of := func(u SeaweedUser, actions ...string) identity {
 		return identity{u.AccessKey, []credential{{u.AccessKey, u.SecretKey}}, actions}
 	}
-	users, err := json.Marshal(map[string][]identity{
-		"identities": {of(SeaweedAdmin(), append(use, "Admin")...), of(SeaweedClient(), use...)},
-	})
+	identities := []identity{of(SeaweedAdmin(), append(use, "Admin")...), of(SeaweedClient(), use...)}
+	if anonymous {
+		identities = append(identities, identity{Name: "anonymous", Actions: []string{"Admin"}})
+	}
+	users, err := json.Marshal(map[string][]identity{"identities": identities})
 	if err != nil {
 		return "", err
 	}

@@ -34,6 +34,11 @@ func (m *mockCatalog) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.Lock()
 	defer m.Unlock()
 	m.calls++
+	if r.URL.Path == "/v1/oauth/tokens" && r.PostFormValue("client_id")+":"+r.PostFormValue("client_secret") == "id:pass/word" {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"access_token": "secret", "token_type": "bearer"}`)
+		return
+	}
 	var body struct {
 		Schema     *iceberg.Schema
 		Spec       spec `json:"partition-spec"`
@@ -118,7 +123,8 @@ func newFixture(t *testing.T) *fixture {
 	server := httptest.NewServer(f.catalog)
 	t.Cleanup(server.Close)
 	f.Publisher, err = New(Options{
-		URL: server.URL + "?token=secret", Meta: log, Tables: f, Now: func() time.Time { return f.now }, Log: slog.New(slog.DiscardHandler),
+		URL:  strings.Replace(server.URL, "//", "//id:pass%2Fword@", 1),
+		Meta: log, Tables: f, Now: func() time.Time { return f.now }, Log: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
 	return f
