@@ -23,6 +23,7 @@ const graceTime = time.Second
 
 // openAdmin starts the HTTP listener, which answers while everything else is still being opened.
 func (n *Node) openAdmin(ctx context.Context) error {
+	apis := n.newAPIs()
 	if n.config.HTTP == "" {
 		return nil
 	}
@@ -38,7 +39,7 @@ func (n *Node) openAdmin(ctx context.Context) error {
 		Status:        n.status,
 		Metrics:       promhttp.HandlerFor(n.env.Reg, promhttp.HandlerOpts{}), LogLevel: n.config.LogLevel, Log: n.log,
 		GroupMetrics: n.groupMetricsSwitch(), Console: n.newConsole(), MaxPendingConnections: n.config.MaxPendingConnections,
-		APIs: n.newAPIs(), APIAccess: &admin.Console{Local: n.admitsLocalCallers(), Hosts: n.config.Console.Hosts},
+		APIs: apis, APIAccess: &admin.Console{Local: n.admitsLocalCallers(), Hosts: n.config.Console.Hosts},
 	})
 	n.serve("the HTTP listener", func() error { return n.admin.Serve(gate.ListenHTTP(l)) }, n.admin.Shutdown)
 	n.show(func(s *shown) {

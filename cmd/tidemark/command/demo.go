@@ -37,7 +37,8 @@ func newDemo() *cobra.Command {
 		Use:   "demo",
 		Short: "Start a throw-away server, fill it, read everything back and verify it",
 		Long: `Start a server in a temporary directory on a free port, write records to it with a real Kafka client that waits for
-every acknowledgement, read them all back, verify every byte, do the same with a table over Arrow Flight, and clean up.`,
+every acknowledgement, read them all back, verify every byte, do the same with a table over Arrow Flight, ingest a topic of
+JSON into an Iceberg table and query that, and clean up.`,
 		Example: `  tidemark demo
   tidemark demo --records 1000000
   tidemark demo --console`,
@@ -94,7 +95,10 @@ func demoIn(ctx context.Context, out io.Writer, dir string, records int64, conso
 	}
 	fmt.Fprintf(out, "%s came back exactly once, in order and unchanged\n", render.Plural(records, "record"))
 	addrs := server.node.Addrs()
-	if err := demo.Table(ctx, out, addrs.Flight.String(), records); err != nil || !console {
+	if err := demo.Table(ctx, out, addrs.Flight.String(), records); err != nil {
+		return err
+	}
+	if err := demo.Ingest(ctx, out, server.address, addrs.Flight.String(), records); err != nil || !console {
 		return err
 	}
 	fmt.Fprintf(out, "\nconsole on http://%s with live sample data; Ctrl-C ends it\n", addrs.HTTP)

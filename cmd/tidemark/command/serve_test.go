@@ -149,6 +149,7 @@ topic-patterns:
 func TestDemoVerifiesEverythingAndLeavesNothingBehind(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	out := done(t, "", "demo", "--records", "2000")
+	require.Contains(t, out, "it is also an Iceberg table, with 2,000 rows")
 	require.Contains(t, out, "2,000 records came back exactly once, in order and unchanged")
 	require.Contains(t, out, "one record at a time: acknowledged in p50 ")
 	left, err := os.ReadDir(os.TempDir())
