@@ -26,6 +26,7 @@ const (
 	jsonBool
 	jsonInt64
 	jsonFloat64
+	jsonMicros // a timestamp in microseconds
 	jsonString
 	jsonText // a string keeps its quotes
 	jsonBinary
@@ -144,6 +145,9 @@ func newJSONNode(c *column, rules jsonRules) *jsonNode {
 }
 
 func fixedKind(t arrow.DataType) jsonKind {
+	if arrow.TypeEqual(t, arrow.FixedWidthTypes.Timestamp_us) {
+		return jsonMicros
+	}
 	switch t.ID() {
 	case arrow.BOOL:
 		return jsonBool
@@ -347,6 +351,11 @@ func (n *jsonNode) add(v arrowtext.Value) error {
 func (n *jsonNode) addFixed(v arrowtext.Value) error {
 	c := n.column
 	switch {
+	case n.kind == jsonMicros && len(v.Text) <= len("2006-01-02T15:04:05.999999Z") && strings.HasSuffix(v.Text, "Z"):
+		if t, err := time.Parse(time.RFC3339, v.Text); err == nil { // the usual form, and faster than arrowtext's search
+			c.add64(uint64(t.UnixMicro()))
+			return nil
+		}
 	case n.kind == jsonFixedBinary:
 		if data, err := base64.StdEncoding.DecodeString(v.Text); err == nil && len(data) == c.width {
 			c.addFixed(data)
@@ -370,7 +379,7 @@ func (n *jsonNode) addFixed(v arrowtext.Value) error {
 	}
 	data, null, err := n.parse(c.data, v)
 	switch {
-	case err != nil && n.declared && arrow.TypeEqual(c.field.Type, arrow.FixedWidthTypes.Timestamp_us):
+	case err != nil && n.declared && n.kind == jsonMicros:
 		t, parseErr := time.Parse(time.RFC3339Nano, strings.ToUpper(v.Text))
 		if parseErr != nil {
 			return err
