@@ -3,6 +3,7 @@ package arrowbatch
 import (
 	"fmt"
 	"slices"
+	"runtime"
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -116,7 +117,22 @@ func (m Message) Decode(schema *arrow.Schema) (arrow.RecordBatch, error) {
 }
 
 // DecodeTrusted is [Message.Decode] for rows that were validated before: it does not read their values.
-func (m Message) DecodeTrusted(schema *arrow.Schema) (rows arrow.RecordBatch, err error) {
+func (m Message) DecodeTrusted(schema *arrow.Schema) (arrow.RecordBatch, error) {
+	return m.decode(schema, aligned)
+}
+
+// View is [Message.DecodeTrusted] without copying buffers that are not aligned, on processors that can read those. The rows
+// are for Go code of this program, and not for libraries that rely on Arrow's alignment.
+func (m Message) View(schema *arrow.Schema) (arrow.RecordBatch, error) {
+	return m.decode(schema, func(b []byte) []byte {
+		if len(b) > 0 && (runtime.GOARCH == "amd64" || runtime.GOARCH == "arm64") {
+			return b
+		}
+		return aligned(b)
+	})
+}
+
+func (m Message) decode(schema *arrow.Schema, align func([]byte) []byte) (rows arrow.RecordBatch, err error) {
 	defer recoverCorrupt(&err)
 	if err := m.Check(schema); err != nil {
 		return nil, err
@@ -126,20 +142,20 @@ func (m Message) DecodeTrusted(schema *arrow.Schema) (rows arrow.RecordBatch, er
 	}
 	columns := make([]arrow.Array, schema.NumFields())
 	for i := range columns {
-		columns[i] = array.MakeFromData(m.take(schema.Field(i).Type))
+		columns[i] = array.MakeFromData(m.take(schema.Field(i).Type, align))
 	}
 	return array.NewRecordBatch(schema, columns, m.Rows), nil
 }
 
 // take removes the first array from the message.
-func (m *Message) take(t arrow.DataType) arrow.ArrayData {
+func (m *Message) take(t arrow.DataType, align func([]byte) []byte) arrow.ArrayData {
 	n, count := m.nodes[0], bufferCount(t)
 	buffers := make([]*memory.Buffer, 0, 3)
 	if t.ID() == arrow.NULL || arrow.IsUnion(t.ID()) {
 		buffers = append(buffers, nil) // arrow-go has a slot for the validity bitmap that IPC leaves out
 	}
 	for _, b := range m.buffers[:count] {
-		buffers = append(buffers, memory.NewBufferBytes(aligned(b)))
+		buffers = append(buffers, memory.NewBufferBytes(align(b)))
 	}
 	if n.nulls == 0 {
 		buffers[0] = nil
@@ -151,7 +167,7 @@ func (m *Message) take(t arrow.DataType) arrow.ArrayData {
 	m.nodes, m.buffers = m.nodes[1:], m.buffers[count:]
 	var nested []arrow.ArrayData
 	for _, child := range children(t) {
-		nested = append(nested, m.take(child.Type))
+		nested = append(nested, m.take(child.Type, align))
 	}
 	return array.NewData(t, int(n.length), buffers, nested, int(n.nulls), 0)
 }

@@ -234,5 +234,5 @@ func decode(b arrowbatch.Batch, schema *arrow.Schema) (arrow.RecordBatch, error)
 	if err != nil {
 		return nil, err
 	}
-	return m.DecodeTrusted(schema)
+	return m.View(schema)
 }

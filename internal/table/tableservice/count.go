@@ -11,7 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// concurrentCounts is how many buckets a count reads at once.
+// concurrentCounts is how many buckets, or parts of large ones, a count reads at once.
 const concurrentCounts = 4
 
 // CountRows is [Service.Count] as an action.
@@ -37,12 +37,16 @@ func (s *Service) Count(ctx context.Context, name string, selection protocol.Sel
 		total.Rows = p.Rows
 		return total, nil
 	}
+	whole := make([]Endpoint, len(p.Tickets))
+	for i, ticket := range p.Tickets {
+		whole[i].Ticket = ticket
+	}
 	var mu sync.Mutex
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(concurrentCounts)
-	for _, ticket := range p.Tickets {
+	for _, e := range splitLarge(whole) {
 		group.Go(func() error {
-			counted, err := s.countTicket(ctx, ticket)
+			counted, err := s.countTicket(ctx, e.Ticket)
 			mu.Lock()
 			defer mu.Unlock()
 			total.Add(counted)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -73,6 +74,28 @@ func (sc *scanner) rowsBeforeLimit(rows arrow.RecordBatch) int64 {
 		return int64(matches[sc.rowsLeft])
 	}
 	return -1
+}
+
+// noneMatch tries a compressed batch on the filter's columns alone, if that may spare the decompression of many others.
+func (sc *scanner) noneMatch(m arrowbatch.Message, p projection) bool {
+	names := sc.filter.Columns()
+	if len(names) == 0 || m.Codec == arrowbatch.None || len(p.positions) < 4*len(names) {
+		return false
+	}
+	tested, err := sc.selected.Select(names) // fails for the change type
+	if err != nil {
+		return false
+	}
+	positions := p.result.Shared(tested)
+	stored := p.result.At(positions)
+	var rows arrow.RecordBatch
+	if m, err = m.Project(p.result.Schema, positions); err == nil {
+		rows, err = m.View(stored.Schema)
+	}
+	if err == nil {
+		rows, err = arrowcast.ByID(stored, tested).Convert(rows)
+	}
+	return err == nil && len(sc.filter.Select(rows)) == 0 // the full decoding reports an error
 }
 
 // take returns some of the rows, and reduces the change types to theirs.

@@ -151,6 +151,8 @@ type scanner struct {
 	schema      *arrow.Schema
 	projections map[int16]projection
 	filter      *filter.Predicate
+	// placeColumns names the partition and the offset of a topic's records.
+	placeColumns []string
 	// counted is the work since the last batch that reported it.
 	counted protocol.Counted
 	// sentTo is the offset after the last batch that was sent.
@@ -215,6 +217,9 @@ func (sc *scanner) selectColumns(ctx context.Context) (err error) {
 	}
 	if sc.filter, err = sc.compileFilter(t.Selection, version.Schema); err != nil {
 		return err
+	}
+	if sc.table == nil {
+		sc.placeColumns = arrowcast.Names(version.Schema)[version.Schema.NumFields()-2:]
 	}
 	sc.selected = withFilterColumns(version, sc.selected, sc.filter)
 	return nil

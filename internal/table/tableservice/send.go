@@ -77,6 +77,10 @@ func (sc *scanner) read(ctx context.Context, to int64) error {
 
 // readSource returns a result whose decoded rows have the selected columns.
 func (sc *scanner) readSource(ctx context.Context, request ReadRequest) (ReadResult, error) {
+	if next := sc.firstPossibleRecord(request.From, request.To); next > request.From {
+		sc.counted.RowsSkipped += next - request.From
+		return ReadResult{Next: next}, nil
+	}
 	for {
 		read, err := sc.log.Read(ctx, request)
 		if err != nil || read.Rows == nil {
@@ -128,7 +132,16 @@ func (sc *scanner) sendBatch(b arrowbatch.Batch, to int64, alone bool) error {
 		sc.counted.RowsRead += m.Rows
 		return sc.send(m, advance(m.Rows))
 	}
-	rows, err := m.DecodeTrusted(p.result.Schema)
+	decode := m.DecodeTrusted
+	if sc.filter != nil { // which copies the rows that it keeps
+		decode = m.View
+	}
+	if sc.noneMatch(m, p) {
+		sc.counted.RowsRead += min(to, h.End()) - sc.next
+		sc.next = min(to, h.End())
+		return nil
+	}
+	rows, err := decode(p.result.Schema)
 	if err != nil {
 		return sc.dataLoss(h.BaseOffset, err)
 	}

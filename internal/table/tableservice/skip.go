@@ -2,8 +2,11 @@ package tableservice
 
 import (
 	"context"
+	"math"
+	"sort"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/table/logstats"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -29,6 +32,25 @@ func (b *bucketSource) readMatching(ctx context.Context, r ReadRequest) (ReadRes
 	}
 	// The last batch is used up even beyond n.To, or a later match in it would read it again.
 	return ReadResult{Stored: read.Batches, Next: min(r.To, read.Next)}, nil
+}
+
+// firstPossibleRecord returns the first offset of [from, to) that a filter on a topic's partition and offset allows, or to.
+func (sc *scanner) firstPossibleRecord(from, to int64) int64 {
+	mayMatch := func(last int64) bool {
+		return sc.filter.MayMatch(func(path []string) filter.Stats {
+			switch path[0] {
+			case sc.placeColumns[0]:
+				return filter.Stats{Min: int64(sc.ticket.Bucket.Bucket), Max: int64(sc.ticket.Bucket.Bucket), NoNulls: true}
+			case sc.placeColumns[1]:
+				return filter.Stats{Min: from, Max: last, NoNulls: true}
+			}
+			return filter.Stats{}
+		})
+	}
+	if sc.placeColumns == nil || mayMatch(from) {
+		return from
+	}
+	return from + int64(sort.Search(int(min(to-from, math.MaxInt)), func(n int) bool { return mayMatch(from + int64(n)) }))
 }
 
 // statisticsLogs is what the statistics are made from.
