@@ -142,7 +142,8 @@ func TestRightsAreCheckedBeforeANameIsLookedUp(t *testing.T) {
 			_, planErr := r.Plan(stranger, name, protocol.Selection{})
 			_, writeErr := r.OpenWriter(stranger, protocol.Put{Op: protocol.OpAppendTable, Path: []string{name}}, dayAndN, WriterOptions{})
 			_, lookupErr := r.OpenLookup(stranger, protocol.Lookup{Path: []string{name}})
-			for _, err := range []error{planErr, writeErr, lookupErr} {
+			_, countErr := r.Count(stranger, name, protocol.Selection{})
+			for _, err := range []error{planErr, writeErr, lookupErr, countErr} {
 				require.Equal(t, Denied, KindOf(err))
 			}
 		}

@@ -211,6 +211,16 @@ async function tables() {
   assert.equal((await cells("Rows", 2))[0], "20");
 
   await visit("table?name=users");
+  await type("Where", "idd > 1");
+  await submit("Filter");
+  await see("position 1");
+  await type("Where", "id = 1");
+  await submit("Filter");
+  assert.deepEqual(await cells("Rows", 1), ["1"]);
+  assert.doesNotMatch(String(await download("Download CSV")), /9007199254740993/);
+  await look("filter");
+
+  await visit("table?name=users");
   assert.deepEqual(await cells("Rows", 2), ["=1+1", markup]);
   await page.locator("summary").click();
   await page.getByLabel("city").uncheck();
