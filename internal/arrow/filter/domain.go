@@ -8,7 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/float16"
+	"github.com/x448/float16"
 )
 
 // domain says how the values of a type become keys. Text and wide decimals have string keys, and the others int64 keys.
@@ -166,7 +166,7 @@ func (d domain) round(c constant) float64 {
 		f, _ := c.number.Float32()
 		narrow = float64(f)
 	case arrow.FLOAT16:
-		narrow = float64(float16.New(float32(wide)).Float32())
+		narrow = float64(float16.Fromfloat32(float32(wide)).Float32())
 	}
 	if math.IsInf(narrow, 0) || math.IsNaN(narrow) {
 		return max(-math.MaxFloat64, min(wide, math.MaxFloat64))
@@ -209,8 +209,8 @@ func (d domain) intKeys(a arrow.Array) []int64 {
 			}
 		}
 		return keys
-	case *array.Float16:
-		return keysOf(a.Values(), func(f float16.Num) int64 { return floatKey(float64(f.Float32())) })
+	case *array.Float16: // arrow-go misreads subnormal values
+		return keysOf(stored[uint16](a), func(bits uint16) int64 { return floatKey(float64(float16.Frombits(bits).Float32())) })
 	case *array.Float32:
 		return keysOf(a.Float32Values(), func(f float32) int64 { return floatKey(float64(f)) })
 	case *array.Float64:

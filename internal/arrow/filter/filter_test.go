@@ -204,6 +204,15 @@ func TestBoundsOfLongTextAreShort(t *testing.T) {
 	require.Equal(t, []any{long[:32], long[:31] + "y"}, []any{stats.Min, stats.Max})
 }
 
+func TestSubnormalHalfFloatsKeepTheirValue(t *testing.T) {
+	bits := memory.NewBufferBytes([]byte{0xA8, 0x80, 0, 0}) // about -0.00001, and 0
+	values := array.MakeFromData(array.NewData(arrow.FixedWidthTypes.Float16, 2, []*memory.Buffer{nil, bits}, nil, 0, 0))
+	rows := array.NewRecordBatch(arrow.NewSchema([]arrow.Field{{Name: "h", Type: values.DataType()}}, nil), []arrow.Array{values}, 2)
+	p, err := Compile("h = -0.00001 and h < -0.000009", rows.Schema(), now)
+	require.NoError(t, err)
+	require.Equal(t, "0", digits(p.Select(rows)))
+}
+
 func TestKeyRangesNarrowToAPrefixAndARange(t *testing.T) {
 	schema := sample(t).Schema()
 	p, err := Compile("carrier in ('A', 'B') and small > 100 and n != 0", schema, now)

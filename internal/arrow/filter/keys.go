@@ -17,7 +17,7 @@ const maxKeys = 1 << 16
 type KeyRange struct{ From, To []byte }
 
 // KeyRanges returns ascending, disjoint ranges that hold the key of every row that matches. The key consists of the
-// named columns of the predicate's schema, which are not null.
+// named columns of the predicate's schema.
 func (p *Predicate) KeyRanges(schema *arrow.Schema, columns []string) (ranges []KeyRange) {
 	prefixes, used := p.keyPrefixes(schema, columns)
 	within := []KeyRange{{}}
@@ -122,7 +122,9 @@ func (d domain) textRanges(keys set[string]) (ranges []KeyRange, single bool) {
 }
 
 func (d domain) intRanges(keys set[int64]) (ranges []KeyRange, single bool) {
-	const listed = 64 // a range up to this size counts as its values, as IN (1, 2, 3) makes one range
+	// A range up to this size counts as its values, as IN (1, 2, 3) makes one range. It is below the size of any type: a
+	// column without a test must not count as listed, because it can be null.
+	const listed = 64
 	id, bits := d.dataType.ID(), 8*d.width()
 	least, most := int64(math.MinInt64)>>(64-bits), int64(math.MaxInt64)>>(64-bits)
 	if id == arrow.BOOL || arrow.IsUnsignedInteger(id) && bits < 64 {
