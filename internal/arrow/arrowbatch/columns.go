@@ -2,8 +2,8 @@ package arrowbatch
 
 import (
 	"fmt"
-	"slices"
 	"runtime"
+	"slices"
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
