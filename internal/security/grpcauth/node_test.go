@@ -193,10 +193,11 @@ func TestEveryFlightCallRefusesAnonymousAndRightlessClients(t *testing.T) {
 
 	actions, err := flight.NewClientFromConn(conn, nil).ListActions(alice, &flight.Empty{})
 	require.NoError(t, err)
+	const ingestion = `{"name":"i","topic":"secret","table":"secret"}`
 	var open []string
 	for action, err := actions.Recv(); err == nil; action, err = actions.Recv() {
 		var got []codes.Code
-		for _, body := range []string{`{}`, `{"name":"secret"}`, `{"database":"kafka"}`, `{"bucket":` + table + `}`, `{"bucket":` + topic + `}`} {
+		for _, body := range []string{`{}`, `{"name":"secret"}`, `{"database":"kafka"}`, `{"bucket":` + table + `}`, `{"bucket":` + topic + `}`, ingestion} {
 			answers, err := call(alice, conn, "DoAction", &flight.Action{Type: action.Type, Body: []byte(body)})
 			require.NotContains(t, answers, "secret")
 			got = append(got, status.Code(err))
@@ -205,7 +206,11 @@ func TestEveryFlightCallRefusesAnonymousAndRightlessClients(t *testing.T) {
 			open = append(open, action.Type)
 		}
 	}
-	require.Equal(t, []string{protocol.ActionListDatabases, protocol.ActionListTables}, open)
+	// An ingestion whose topic or table the caller may not describe is not found, which the console's tests check.
+	require.ElementsMatch(t, []string{
+		protocol.ActionListDatabases, protocol.ActionListTables, protocol.ActionListIngestions,
+		protocol.ActionDescribeIngestion, protocol.ActionPauseIngestion, protocol.ActionResumeIngestion, protocol.ActionDeleteIngestion,
+	}, open)
 	_, err = grpc_health_v1.NewHealthClient(conn).Check(s.ctx, &grpc_health_v1.HealthCheckRequest{})
 	require.NoError(t, err)
 }
