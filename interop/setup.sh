@@ -139,6 +139,20 @@ install_jar() {
 	stamp "$lib.stamp" <(echo "$2")
 }
 
+peer_flink() {
+	local lib=$cache/flink pom=$here/kafka/flink-pom.xml
+	fresh "$lib.stamp" "$pom" && return
+	echo "interop setup: Flink"
+	rm -rf "$lib" "$lib.stamp"
+	persistently mvn -B -q -f "$pom" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$lib"
+	stamp "$lib.stamp" "$pom"
+}
+
+peer_mirrormaker() {
+	install_jar connect-mirror org.apache.kafka:connect-mirror:4.3.2
+	install_jar connect-mirror-client org.apache.kafka:connect-mirror-client:4.3.2
+}
+
 peer_seaweedfs() { build_seaweedfs seaweedfs-pinned; }
 
 peer_jdbc() { install_jar flight-jdbc org.apache.arrow:flight-sql-jdbc-driver:18.3.0; }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -81,7 +82,8 @@ func start(t *testing.T) *move {
 
 func (m *move) client(addrs []string, opts ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addrs...), kgo.MetadataMinAge(100*time.Millisecond),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 200 * time.Millisecond }), kgo.RequestRetries(1000), kgo.RetryTimeout(limit))...)
+		kgo.RetryBackoffFn(func(int) time.Duration { return 200 * time.Millisecond }), kgo.RequestRetries(1000), kgo.RetryTimeout(limit),
+		kgo.UnknownTopicRetries(-1))...)
 	require.NoError(m.t, err)
 	m.t.Cleanup(client.Close)
 	return client
@@ -271,9 +273,11 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 	}
 	// Each side compacts at its own pace.
 	require.Equal(t, latest(m.readTopic(m.source(), "state", kgo.ReadCommitted(), "last")), latest(m.readTopic(here, "state", kgo.ReadCommitted(), "last")))
-	out, err = m.tidemark("topic", "describe", "orders")
-	require.NoError(t, err, out)
-	require.Contains(t, out, "3600000000", "the retention that the source has from its brokers")
+	configs, err := kadm.NewClient(m.client(here)).DescribeTopicConfigs(m.ctx, "orders")
+	require.NoError(t, err)
+	require.True(t, slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool {
+		return c.Key == "retention.ms" && c.MaybeValue() == "3600000000" // the default of the source's brokers
+	}))
 
 	m.writeLast(here, "moved")
 	read = append(read, m.read(m.member(here), "moved")...)

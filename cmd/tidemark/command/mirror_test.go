@@ -2,6 +2,7 @@ package command
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,7 +32,9 @@ func TestMirrorCopiesBatchesAndOffsetsAndIsPromoted(t *testing.T) {
 	target.run("mirror", "create", "m", "--from", source.Addr(), "--topics", "ord.*")
 	target.awaitEnd(mirrorapi.Mirroring, 6)
 	require.Equal(t, source.batches("orders", 0), target.batches("orders", 0))
-	require.Contains(t, target.run("topic", "describe", "orders").Out, "999999999")
+	configs, err := target.admin().DescribeTopicConfigs(within(t), "orders")
+	require.NoError(t, err)
+	require.True(t, slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == "retention.ms" && c.MaybeValue() == "999999999" }))
 	require.NotContains(t, target.run("topic", "list").Out, "other")
 	require.Regexp(t, `orders +mirroring +2 +6 +0 +100% +0s`, target.run("mirror", "describe", "m").Out)
 	require.Regexp(t, `m +mirroring`, target.run("mirror", "list").Out)
@@ -43,8 +46,7 @@ func TestMirrorCopiesBatchesAndOffsetsAndIsPromoted(t *testing.T) {
 	target.CutPower(nodetest.Cut{Seed: 1})
 	write(t, plain, "orders", 0, "d")
 	source.run("topic", "create", "orders2")
-	source.run("topic", "create", "unused")
-	_, err := source.admin().UpdatePartitions(within(t), 3, "orders")
+	_, err = source.admin().UpdatePartitions(within(t), 3, "orders")
 	require.NoError(t, err)
 	write(t, source.client(), "orders", 2, "third")
 	source.commit("g", "orders", 6)
@@ -242,6 +244,33 @@ func TestMirrorKeepsTheGapsOfACompactedTopicThroughAPowerCut(t *testing.T) {
 	require.Equal(t, want, target.readUntil("state", kgo.NewOffset().AtStart(), "d"))
 	target.run("mirror", "resume", "m")
 	target.awaitEnd(mirrorapi.Mirroring, 8)
+}
+
+func TestAMirroredTopicIsTieredAndGoesOnFromTheTier(t *testing.T) {
+	t.Parallel()
+	source, machine := newMirrorSource(t), nodetest.New(t)
+	machine.Config.TierInterval = 10 * time.Millisecond
+	machine.Config.TopicDefaults = map[string]string{"remote.storage.enable": "true", "local.retention.ms": "1"}
+	target := newMirrorSide(t, machine)
+	source.run("topic", "create", "orders")
+	inTxn := source.client(kgo.TransactionalID("app"))
+	write(t, source.client(), "orders", 0, "deleted")
+	transact(t, inTxn, "orders", kgo.TryAbort, "aborted")
+	write(t, source.client(), "orders", 0, "a")
+	var start kadm.Offsets
+	start.AddOffset("orders", 0, 1, -1)
+	_, err := source.admin().DeleteRecords(within(t), start)
+	require.NoError(t, err)
+	target.run("mirror", "create", "m", "--from", source.Addr(), "--topics", "orders")
+	admin := target.admin()
+	target.eventually(func(c *assert.CollectT) {
+		local, _ := admin.ListLocalLogStartOffsets(within(t), "orders")
+		require.EqualValues(c, 4, local["orders"][0].Offset)
+	})
+	target.CutPower(nodetest.Cut{Seed: 5})
+	write(t, source.client(), "orders", 0, "b")
+	target.Start()
+	require.Equal(t, []string{"3=a", "4=b"}, target.readUntil("orders", kgo.NewOffset().AtStart(), "b"))
 }
 
 func TestMirrorKeepsToItsRate(t *testing.T) {
