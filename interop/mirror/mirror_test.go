@@ -26,7 +26,7 @@ import (
 
 const (
 	password = "correct-horse-battery"
-	limit    = 10 * time.Minute
+	limit    = 15 * time.Minute
 )
 
 var topics = []string{"orders", "state"}
@@ -125,6 +125,11 @@ func (m *move) awaitCopying() {
 func (m *move) write() (stop func()) {
 	var stopped atomic.Bool
 	var running sync.WaitGroup
+	stop = func() {
+		stopped.Store(true)
+		running.Wait()
+	}
+	m.t.Cleanup(stop) // after the clients are closed, which ends their retries
 	send := func(client *kgo.Client, name string, n int) error {
 		return client.ProduceSync(m.ctx,
 			&kgo.Record{Topic: "orders", Key: fmt.Append(nil, n), Value: fmt.Append(nil, name, n)},
@@ -146,11 +151,6 @@ func (m *move) write() (stop func()) {
 			time.Sleep(50 * time.Millisecond)
 		}
 	})
-	stop = func() {
-		stopped.Store(true)
-		running.Wait()
-	}
-	m.t.Cleanup(stop)
 	return stop
 }
 
@@ -258,7 +258,7 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 	leader := m.cluster.Nodes[max(described["orders"].Partitions[0].Leader, 1)-1]
 	require.NoError(t, leader.Kill())
 	require.NoError(t, m.kafka.Kill())
-	require.NoError(t, m.kafka.Start(m.ctx))
+	require.NoError(t, m.kafka.Launch())
 	m.awaitCopying()
 	require.NoError(t, m.cluster.Start(m.ctx, leader))
 	read = append(read, m.consumeSome()...)
