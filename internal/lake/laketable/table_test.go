@@ -68,6 +68,8 @@ func TestPartitionValuesSurviveTheManifests(t *testing.T) {
 		f.storage.URL += "-moved" // which rewrites the manifest that was read
 		f.use(f.storage, f.table.Pointer())
 		f.commit()
+		f.use(f.storage, f.table.Pointer())
+		f.append(first, f.rows("["+c.value+",2]")) // which lists that manifest again
 		engine := f.engine()
 		for _, e := range engine.Files(engine.Current()) {
 			require.Equal(t, c.want, fmt.Sprint(e.DataFile().Partition()[1000]), c)
