@@ -45,8 +45,8 @@ class Server:
         self.kafka, flight_address, self.http = (re.findall(rf"(?im)^\s*{name}\s.*?(127\.0\.0\.1:\d+)", banner)[0] for name in ("kafka", "flight", "http"))
         self.flight = flight.connect(f"grpc://{flight_address}")
 
-    def act(self, name: str, **body: Any) -> Any:
-        return json.loads(list(self.flight.do_action((name, json.dumps(body).encode())))[0].body.to_pybytes())
+    def act(self, action: str, **body: Any) -> Any:
+        return json.loads(list(self.flight.do_action((action, json.dumps(body).encode())))[0].body.to_pybytes())
 
     def create_topic(self, name: str) -> None:
         subprocess.run([TIDEMARK, "topic", "create", name, "-p", str(PARTITIONS)], env={"TIDEMARK_SERVER": self.kafka}, check=True, stdout=subprocess.DEVNULL)
@@ -54,7 +54,7 @@ class Server:
     def await_records(self, name: str, count: int) -> None:
         while (state := self.act("describe_ingestion", name=name))["records"] < count:
             assert state["state"] == "running" and state["errors"] == 0, state
-            time.sleep(0.02)
+            time.sleep(0.05)
 
     def cpu(self) -> float:
         """Seconds of the server and of this process."""
