@@ -15,6 +15,14 @@ func (s *Schema) parseAvro(dependencies []dependency) error {
 	if err != nil {
 		return err
 	}
+	sizes := avroSizes{}
+	for _, d := range dependencies {
+		imported, _ := decodeJSON(d.Text) // it was parsed before
+		sizes.of(imported)
+	}
+	if sizes.of(value) > maxAvroTypes {
+		return fmt.Errorf("it has more than %d types, with each use of a record counted in full", maxAvroTypes)
+	}
 	normal := normalizeAvro(value, "")
 	s.normal = encodeJSON(normal)
 	s.Text = compactJSON(s.Text)

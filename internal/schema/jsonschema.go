@@ -2,6 +2,7 @@ package schema
 
 import (
 	"errors"
+	"fmt"
 	"net/url"
 	"path"
 	"strings"
@@ -12,8 +13,12 @@ import (
 // jsonBase is the base of relative references in a JSON Schema without $id.
 const jsonBase = "registry:///"
 
+// maxSubschemas bounds a JSON Schema with its references. The time to compile grows with the square of their number.
+const maxSubschemas = 5000
+
 func (s *Schema) parseJSON(dependencies []dependency) error {
-	document, err := decodeJSON(s.Text)
+	loader := &referenceLoader{dependencies: dependencies}
+	document, err := loader.decode(s.Text)
 	if err != nil {
 		return err
 	}
@@ -22,7 +27,7 @@ func (s *Schema) parseJSON(dependencies []dependency) error {
 
 	compiler := jsonschema.NewCompiler()
 	compiler.DefaultDraft(jsonschema.Draft7)
-	compiler.UseLoader(&referenceLoader{dependencies: dependencies})
+	compiler.UseLoader(loader)
 	const root = jsonBase + "-"
 	if err := compiler.AddResource(root, document); err != nil {
 		return err
@@ -38,6 +43,16 @@ func (s *Schema) parseJSON(dependencies []dependency) error {
 type referenceLoader struct {
 	dependencies []dependency
 	loads        int
+	subschemas   int
+}
+
+func (l *referenceLoader) decode(text string) (any, error) {
+	document, err := decodeJSON(text)
+	l.subschemas += countObjects(document)
+	if l.subschemas > maxSubschemas {
+		return nil, fmt.Errorf("it has more than %d objects and booleans, with its references", maxSubschemas)
+	}
+	return document, err
 }
 
 // Load implements jsonschema.URLLoader. A relative name matches the end of the URL, which the library has resolved against $id.
@@ -53,7 +68,7 @@ func (l *referenceLoader) Load(location string) (any, error) {
 	for _, d := range l.dependencies {
 		name, _, _ := strings.Cut(d.name, "#")
 		if name == location {
-			return decodeJSON(d.Text)
+			return l.decode(d.Text)
 		}
 		suffix := path.Clean("/" + name)
 		if len(suffix) > longest && (strings.HasSuffix(location, suffix) || strings.HasSuffix(unescaped, suffix)) {
@@ -63,5 +78,5 @@ func (l *referenceLoader) Load(location string) (any, error) {
 	if best == nil {
 		return nil, errors.New("no reference has this name, and the registry fetches no URL")
 	}
-	return decodeJSON(best.Text)
+	return l.decode(best.Text)
 }

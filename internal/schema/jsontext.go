@@ -10,8 +10,6 @@ import (
 )
 
 const (
-	// maxJSONObjects bounds the time to compile, which grows faster than the number of subschemas.
-	maxJSONObjects = 20_000
 	// Numbers become exact fractions, so their digits and exponents cost memory.
 	maxNumberBytes   = 400
 	maxExponentBytes = len("e+308")
@@ -37,17 +35,14 @@ func decodeJSON(text string) (any, error) {
 func checkJSONLimits(text string) error {
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.UseNumber()
-	depth, objects := 0, 0
+	depth := 0
 	for {
 		token, err := decoder.Token()
 		if err != nil {
 			return nil // decoding reports it
 		}
 		switch token {
-		case json.Delim('{'):
-			depth++
-			objects++
-		case json.Delim('['):
+		case json.Delim('{'), json.Delim('['):
 			depth++
 		case json.Delim('}'), json.Delim(']'):
 			depth--
@@ -57,8 +52,6 @@ func checkJSONLimits(text string) error {
 		switch {
 		case depth > maxDepth:
 			return fmt.Errorf("it nests deeper than %d levels", maxDepth)
-		case objects > maxJSONObjects:
-			return fmt.Errorf("it has more than %d JSON objects", maxJSONObjects)
 		case len(number) > maxNumberBytes, exponent >= 0 && len(number)-exponent > maxExponentBytes:
 			return fmt.Errorf("the number %.20s is out of range", number)
 		}
@@ -79,4 +72,22 @@ func compactJSON(text string) string {
 	var compact bytes.Buffer
 	_ = json.Compact(&compact, []byte(text))
 	return compact.String()
+}
+
+// countObjects returns how many objects and booleans a decoded value holds. Each may be a JSON Schema.
+func countObjects(value any) (count int) {
+	switch value := value.(type) {
+	case bool:
+		return 1
+	case []any:
+		for _, item := range value {
+			count += countObjects(item)
+		}
+	case map[string]any:
+		count = 1
+		for _, member := range value {
+			count += countObjects(member)
+		}
+	}
+	return count
 }

@@ -125,6 +125,13 @@ func TestASchemaReadsNoFileAndFetchesNoURL(t *testing.T) {
 }
 
 func TestBadSchemasAreRefusedWithTheReason(t *testing.T) {
+	doubling := func(fields string) string {
+		text := `[{"type":"record","name":"R0","fields":[]}`
+		for i := range 60 {
+			text += fmt.Sprintf(`,{"type":"record","name":"R%d","fields":[%s]}`, i+1, strings.ReplaceAll(fields, "?", fmt.Sprint(i)))
+		}
+		return text + "]"
+	}
 	for _, c := range []struct {
 		format     Format
 		text, want string
@@ -136,9 +143,11 @@ func TestBadSchemasAreRefusedWithTheReason(t *testing.T) {
 		{Avro, `{"type":"record","name":"a b","fields":[]}`, "only letters"},
 		{Avro, `"` + strings.Repeat("a", MaxTextBytes) + `"`, "too large"},
 		{Avro, strings.Repeat("[", 200_000), "deeper"},
+		{Avro, doubling(`{"name":"a","type":"R?","default":{}},{"name":"b","type":"R?","default":{}}`), "counted in full"},
+		{Avro, doubling(`{"name":"a","type":{"type":"array","items":"R?"},"default":[{},{}]}`), "counted in full"},
 		{JSON, `{"type":"record"}`, "type"},
 		{JSON, `{"maximum":1e999999}`, "out of range"},
-		{JSON, `{"anyOf":[{}` + strings.Repeat(",{}", maxJSONObjects) + `]}`, "objects"},
+		{JSON, `{"anyOf":[{}` + strings.Repeat(",true", maxSubschemas) + `]}`, "objects"},
 		{Protobuf, `"string"`, "neither"},
 		{Protobuf, strings.Repeat("message A {", 10_000), "deeper"},
 		{Protobuf, "message A { optional B b = 1; }", "unknown type B"},
