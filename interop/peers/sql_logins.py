@@ -58,7 +58,7 @@ for login in (
         names = [
             table["table_name"] for schema in catalog["catalog_db_schemas"] for table in schema["db_schema_tables"]
         ]
-        assert names == ["listed", "open_keyed", "open_log"], names
+        assert names == ["listed", "open_keyed", "open_log", "default.open_keyed"], names  # the last is a topic
 assert admin.table("listed").to_arrow() == ROWS
 with (
     check.assertRaisesRegex(adbc.Error, "authentication required"),

@@ -98,6 +98,12 @@ class QueryTest(ServerTest):
         self.assertEqual(self.db.sql(query, mine=pd.DataFrame({"n": [2]})).fetchall(), [("two",)])
         self.assertEqual(self.db.sql(f"from {self.name}").columns, DATA.column_names)
 
+    def test_sql_does_not_pretend_to_store(self) -> None:
+        with self.assertRaisesRegex(tidemark.InvalidError, "db.write"):
+            self.db.sql(f"create table copy as from {self.name}")
+        with self.assertRaises(duckdb.Error):
+            self.db.sql(f"delete from {self.name}")
+
     def test_polars_reads_lazily(self) -> None:
         with requests() as seen:
             lazy = self.table.to_polars().filter(pl.col("x") > 0).select("n")

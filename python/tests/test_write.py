@@ -9,7 +9,7 @@ import duckdb
 import pandas as pd
 import polars as pl
 import pyarrow as pa
-from support import ServerTest, restart
+from support import ServerTest, restart, shell
 
 import tidemark
 from tidemark import _write
@@ -72,6 +72,12 @@ class WriteTest(ServerTest):
             self.db.write(self.name, {"id": [2]}, buckets=4)
         with self.assertRaisesRegex(tidemark.InvalidError, "primary_keys"):
             self.db.write(self.name + "x", {"id": [2]}, primary_keys="id")
+
+    def test_a_table_is_created_with_a_lake(self) -> None:
+        self.db.write(self.name, {"n": [1, 2]}, lake=True, lake_freshness=dt.timedelta(minutes=1))
+        shell(f"tidemark table sync {self.name}")
+        self.db.write(self.name, {"n": [3]}, lake=True)
+        self.assertEqual(self.db.sql(f"select sum(n) from {self.name} where n > 1").fetchall(), [(5,)])
 
     def test_rows_reach_the_buckets_in_which_lookups_find_them(self) -> None:
         schema = {"at": pa.timestamp("ms", "UTC"), "who": pa.string(), "n": pa.int16(), "v": pa.decimal128(9, 2)}

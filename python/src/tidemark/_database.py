@@ -135,7 +135,9 @@ class Database:
 
         parameters is a sequence for ?, or a mapping for $name. Keyword arguments name local data frames.
         """
-        names = self.tables() + (self.tables("kafka") if mentions(query, "kafka") else [])
+        names = self.tables()
+        if mentions(query, "kafka"):
+            names += [topic + form for topic in self.tables("kafka") for form in ("", "@typed")]
         mentioned = [name for name in names if all(mentions(query, part) for part in name.split(".", 1))]
         # DuckDB ignores case, so of tables that differ only in that, the one spelt as in the query comes last.
         mentioned.sort(key=lambda name: name.split(".", 1)[-1] in query)

@@ -26,9 +26,14 @@ class _Delivery:
     next_offset: int | None  # None within the current rows of a primary-key table
 
 
+def _topic(name: str) -> str:
+    """Removes the suffix of a topic that is read with a schema, whose offsets are the same."""
+    return name.partition("@")[0]
+
+
 def _key(bucket: Document) -> str:
     if "topic" in bucket:
-        return f"{bucket['topic']}/{bucket['bucket']}"
+        return f"{_topic(bucket['topic'])}/{bucket['bucket']}"
     partition = bucket["partition"]
     return f"{bucket['table']}/{'-' if partition is None else partition}/{bucket['bucket']}"
 
@@ -108,7 +113,7 @@ class Follower:
             }
         if isinstance(start, str):
             raise InvalidError(f'start is "earliest", "latest" or the position of a follower, not {start!r}')
-        owner = f"{self._table.id or self._table.path[1]}/"
+        owner = f"{self._table.id or _topic(self._table.path[1])}/"
         if not all(key.startswith(owner) for key in start):
             raise InvalidError(f"the position is of another table, or {self._table.name} was created again")
         return dict(start)

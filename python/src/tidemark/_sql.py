@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ._errors import InvalidError
 from ._pushdown import quote_name
 from ._scan import Scan, Source
 from ._table import Table
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 # DuckDB reads a table's first column when it needs none, as for count(*). This hidden one costs no transfer.
 _ROW = "__tidemark_row"
 _COUNT_BATCH_ROWS = 1 << 20
+_CREATE_TABLE = re.compile(r"\s*create\s+(or\s+replace\s+)?table\b", re.IGNORECASE)
 
 
 def mentions(query: str, name: str) -> bool:
@@ -36,6 +38,8 @@ class Engine:
     def query(
         self, query: str, parameters: Any, sources: Sequence[Source], frames: Mapping[str, Any]
     ) -> "duckdb.DuckDBPyRelation":
+        if _CREATE_TABLE.match(query):
+            raise InvalidError("that table would exist only in this process; use db.write(name, db.sql(...))")
         with self._lock:
             cursor = self._cursor()
             for source in sources:

@@ -1,0 +1,66 @@
+package sqlserver
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/flight/flightsql"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+)
+
+func TestNoJSONDocumentIsTakenForACommand(t *testing.T) {
+	ticket, err := flightsql.CreateStatementQueryTicket([]byte("{}"))
+	require.NoError(t, err)
+	require.True(t, IsCommand(ticket))
+	for _, document := range []string{"", "\n", "\n" + `{"op": "read", "path": ["type.googleapis.com/arrow.flight.protocol.sql."]}`} {
+		require.False(t, IsCommand([]byte(document)), document)
+	}
+}
+
+func TestPatternsHaveWildcardsAndAnEscape(t *testing.T) {
+	for pattern, want := range map[string][]string{
+		"%": {"a_b", "a.b", "ab"}, "a_b": {"a_b", "a.b"}, `a\_b`: {"a_b"}, "a.b": {"a.b"}, "a": nil, "": nil, "(": nil,
+	} {
+		matches, err := namePattern(&pattern)
+		require.NoError(t, err)
+		var got []string
+		for _, name := range []string{"a_b", "a.b", "ab"} {
+			if matches(name) {
+				got = append(got, name)
+			}
+		}
+		require.Equal(t, want, got, pattern)
+	}
+}
+
+func TestOnlyJavaClientsGetOtherTypesWithTheSameValues(t *testing.T) {
+	rows := func(schema *arrow.Schema) arrow.RecordBatch {
+		const text = `[{}, {"n": 200, "in": [{"big": "18446744073709551615", "at": 1000}, null]}]`
+		batch, _, err := array.RecordFromJSON(memory.DefaultAllocator, schema, strings.NewReader(text))
+		require.NoError(t, err)
+		return batch.NewSlice(1, 2)
+	}
+	stored := arrowtest.Schema("n uint8, in list<struct<big uint64, at timestamp(ms, Europe/Oslo)>>")
+	for agent, want := range map[string]*arrow.Schema{
+		"grpc-go/1.70":         stored,
+		"grpc-java-netty/1.71": arrowtest.Schema("n int16, in list<struct<big decimal(20, 0), at timestamp(ms)>>"),
+	} {
+		var got arrow.RecordBatch
+		ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs("user-agent", agent))
+		send, err := toClientTypes(ctx, stored, func(sent arrow.RecordBatch) error {
+			sent.Retain()
+			got = sent
+			return nil
+		})
+		require.NoError(t, err)
+		require.NoError(t, send(rows(stored)))
+		require.Equal(t, fmt.Sprint(rows(want)), fmt.Sprint(got), agent)
+	}
+}
