@@ -214,7 +214,7 @@ def check(seed: str, filters: str) -> None:
         local.sql(f"create table {name} as from written {newest}")
         r, skipped = random.Random(seed + name), set[str]()
         favoured = {"parts": ["ok", "zoned", "s"], "keyed": ["k", "s"]}.get(name, [])
-        certain = ["id >= 0", "id = 5 and k = 0 and s = 'a' and ok and zoned < timestamptz '2024-02-28 00:00:00+00'"]
+        certain = ["id >= 0", "id < 0", "k = 0 and s = 'a' and ok and zoned < timestamptz '2024-02-28 00:00:00+00'"]
         for where in certain + [random_filter(r, favoured, r.randrange(3)) for _ in range(int(filters))]:
             want = local.sql(f"select id from {name} where {where} order by id").to_arrow_table()["id"]
             for read in (through_documents, through_flight_sql, through_package, through_pushdown):
