@@ -13,10 +13,11 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from contextlib import ExitStack
 from decimal import Decimal
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 
 from pyarrow import flight
 
@@ -83,7 +84,7 @@ class Postgres:
                        check=True, user=user, cwd=directory, stdout=subprocess.DEVNULL)
         settings = ["wal_level=logical", "fsync=off", "listen_addresses=127.0.0.1", "unix_socket_directories=", "log_min_messages=fatal"]
         run_until_exit(stack, [self.bin / "postgres", "-D", data, "-p", self.port, *(f"--{s}" for s in settings)], user=user, cwd=directory)
-        until("PostgreSQL starts", lambda: subprocess.run([self.bin / "pg_isready", "-q", "-U", "postgres", "-h", "127.0.0.1", "-p", self.port]).returncode == 0)
+        until("PostgreSQL starts", lambda: subprocess.run([self.bin / "pg_isready", "-q", "-U", "postgres", "-h", "127.0.0.1", "-p", self.port], check=False).returncode == 0)
 
     def sql(self, text: str) -> str:
         command = [self.bin / "psql", "-h", "127.0.0.1", "-p", self.port, "-U", "postgres", "-qAt", "-v", "ON_ERROR_STOP=1"]
@@ -145,7 +146,7 @@ def compare(db: Postgres, debezium: subprocess.Popen[bytes], marker: int) -> Non
     db.sql(insert(marker))
     want = db.rows()
     for name in "typed", "bare":
-        def arrived() -> bool:
+        def arrived(name: str = name) -> bool:
             assert debezium.poll() is None, "Kafka Connect has ended"
             state = json.loads(tidemark("ingest", "describe", name, "--wait", "--output", "json"))
             assert state["errors"] == 0, state

@@ -12,7 +12,8 @@ import sys
 import tempfile
 import threading
 import time
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 import fastavro
 import numpy as np
@@ -46,7 +47,7 @@ class Server:
         self.flight = flight.connect(f"grpc://{flight_address}")
 
     def act(self, action: str, **body: Any) -> Any:
-        return json.loads(list(self.flight.do_action((action, json.dumps(body).encode())))[0].body.to_pybytes())
+        return json.loads(next(iter(self.flight.do_action((action, json.dumps(body).encode())))).body.to_pybytes())
 
     def create_topic(self, name: str) -> None:
         subprocess.run([TIDEMARK, "topic", "create", name, "-p", str(PARTITIONS)], env={"TIDEMARK_SERVER": self.kafka}, check=True, stdout=subprocess.DEVNULL)

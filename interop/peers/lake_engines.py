@@ -22,7 +22,12 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import flight
 from pyiceberg.catalog import load_catalog
-from pyiceberg.exceptions import ForbiddenError, NoSuchTableError, OAuthError, UnauthorizedError
+from pyiceberg.exceptions import (
+    ForbiddenError,
+    NoSuchTableError,
+    OAuthError,
+    UnauthorizedError,
+)
 
 CATALOG = os.environ["LAKE_CATALOG"]
 S3 = os.environ.get("LAKE_S3", "")

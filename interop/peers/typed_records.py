@@ -18,12 +18,23 @@ from typing import Any
 import fastavro
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from confluent_kafka.schema_registry import Schema, SchemaRegistryClient, header_schema_id_serializer
+from confluent_kafka.schema_registry import (
+    Schema,
+    SchemaRegistryClient,
+    header_schema_id_serializer,
+)
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
-from google.protobuf import descriptor_pb2, descriptor_pool, duration_pb2, message_factory, timestamp_pb2, wrappers_pb2
+from google.protobuf import (
+    descriptor_pb2,
+    descriptor_pool,
+    duration_pb2,
+    message_factory,
+    timestamp_pb2,
+    wrappers_pb2,
+)
 from pyarrow import flight
 
 KAFKA, FLIGHT, HTTP, BINARY = sys.argv[1:]
@@ -260,7 +271,7 @@ def assert_protobuf_value(field: Any, got: Any, want: Any) -> None:
         assert_protobuf(got, want)
         return
     if kind == "Timestamp":
-        want = want.ToDatetime(datetime.timezone.utc)
+        want = want.ToDatetime(datetime.UTC)
     elif kind == "Duration":
         want = want.ToTimedelta()
     elif kind:

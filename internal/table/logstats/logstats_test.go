@@ -147,14 +147,14 @@ func TestValuesOfDeletedRowsLeaveTheDisk(t *testing.T) {
 		c.Written(bucket, 0, l.end)
 		synctest.Wait()
 		l.start.Store(1)
-		time.Sleep(sweepInterval + time.Second)
+		<-time.After(sweepInterval + time.Second)
 		saved, err := os.ReadFile(c.path(pageOf(bucket, 0)))
 		require.NoError(t, err)
 		require.NotContains(t, string(saved), "secret10")
 		require.Equal(t, "023", needed(t, c, l, "n = 12"))
 
 		l.start.Store(-1)
-		time.Sleep(sweepInterval)
+		<-time.After(sweepInterval)
 		require.NoFileExists(t, c.path(pageOf(bucket, 0)))
 	})
 }
@@ -166,7 +166,7 @@ func TestMemoryAndDiskAreBounded(t *testing.T) {
 		for n := range int32(20) {
 			c.Written(meta.BucketID{Table: 1, Bucket: n}, 0, l.end)
 		}
-		time.Sleep(sweepInterval + time.Second)
+		<-time.After(sweepInterval + time.Second)
 		c.Close()
 		require.LessOrEqual(t, c.bytes, c.o.MemoryBytes)
 		files, err := filepath.Glob(filepath.Join(dir, "*"))

@@ -97,7 +97,7 @@ func TestBusyTailWithoutMatchesTellsItsPosition(t *testing.T) {
 		go func() { ended <- r.Scan(ctx, ticket, out) }()
 		for range 20 {
 			r.write(w, `[2, 0]`)
-			time.Sleep(100 * time.Millisecond)
+			<-time.After(100 * time.Millisecond)
 		}
 		synctest.Wait()
 		cancel()
@@ -114,7 +114,7 @@ func TestFilterSkipsRangesOfTheLog(t *testing.T) {
 			r.write(w, strings.Repeat(fmt.Sprintf(`[%d, 1] `, day), logstats.ZoneRows-1)+fmt.Sprintf(`[%d, 2]`, day))
 		}
 		r.write(w, `[3, 2]`)
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		counted := r.counted("day = 3")
 		require.Equal(t, []int64{logstats.ZoneRows + 1, 4 * logstats.ZoneRows}, []int64{counted.Rows, counted.RowsSkipped})
 		require.Equal(t, `[1,2] [3,2] [3,2]`, r.where("day in (1, 3) and n = 2"))

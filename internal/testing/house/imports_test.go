@@ -30,10 +30,11 @@ var allowedImports = map[string][]string{
 	"internal/arrow/arrowbatch/arrowtest": {"internal/arrow/arrowtext"},
 	"internal/table/tablet":               {"internal/arrow/arrowbatch", "objstore", "stream"},
 	"internal/table/kvtablet": {
-		"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/arrow/rowcodec", "internal/table/tablet", "objstore", "tableclient/protocol",
+		"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/arrow/filter", "internal/arrow/rowcodec", "internal/table/tablet",
+		"objstore", "tableclient/protocol",
 	},
 	"internal/table/flightlimit": {"internal/table/flightrpc", "tableclient/protocol"},
-	"tableclient":                {"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/table/flightrpc", "internal/table/routing"},
+	"tableclient":                {"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/arrow/filter", "internal/table/flightrpc", "internal/table/routing"},
 
 	"coordinator":                  {"internal/group/assignor", "internal/group/consumergroup", "internal/group/share/sharegroup", "internal/group/share/sharestate"},
 	"internal/group/assignor":      nil,
