@@ -87,7 +87,7 @@ class Postgres:
         until("PostgreSQL starts", lambda: subprocess.run([self.bin / "pg_isready", "-q", "-U", "postgres", "-h", "127.0.0.1", "-p", self.port], check=False).returncode == 0)
 
     def sql(self, text: str) -> str:
-        command = [self.bin / "psql", "-h", "127.0.0.1", "-p", self.port, "-U", "postgres", "-qAt", "-v", "ON_ERROR_STOP=1"]
+        command = [str(self.bin / "psql"), "-h", "127.0.0.1", "-p", self.port, "-U", "postgres", "-qAt", "-v", "ON_ERROR_STOP=1"]
         return subprocess.run(command, input=text, check=True, stdout=subprocess.PIPE, encoding="utf-8", env={"PGCLIENTENCODING": "UTF8"}).stdout
 
     def rows(self) -> list[Row]:

@@ -61,9 +61,9 @@ class FlightSQLTest(unittest.TestCase):
                     self.query("select count(*) from {t} where " + condition, *values)[0][0].as_py(), count
                 )
         self.assertEqual(self.cursor.adbc_prepare(f"select 1 from {self.name} where id = ?").types, [pa.uint64()])
-        for values in ((), (1, 2), ("text",)):
-            with self.subTest(values), self.assertRaises(adbc.ProgrammingError):
-                self.query("select id from {t} where id = ?", *values)
+        for wrong in ((), (1, 2), ("text",)):
+            with self.subTest(wrong), self.assertRaises(adbc.ProgrammingError):
+                self.query("select id from {t} where id = ?", *wrong)
 
     def test_other_statements_are_refused_with_where_to_run_them(self) -> None:
         for text in ("select name, count(*) from {t} group by 1", "select * from {t} order by 1", "drop table {t}"):
