@@ -70,7 +70,7 @@ func isHTTPURL(text string) bool {
 // foreignVariable matches what Kubernetes and Docker set for a service whose name begins with "tidemark", and the variables of the
 // client commands.
 var foreignVariable = regexp.MustCompile(
-	`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)\w*)?)$|^TIDEMARK_(NAME|ENV_\w+|SERVER|FLIGHT|CLIENT_\w+)$`)
+	`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)\w*)?)$|^TIDEMARK_(NAME|ENV_\w+|SERVER|FLIGHT|REGISTRY|CLIENT_\w+)$`)
 
 // unknownVariable handles a TIDEMARK_ variable that is no key. Other programs share the environment, so it is an error only if it
 // is one of ours with misplaced underscores.

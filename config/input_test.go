@@ -18,6 +18,7 @@ func TestVariablesOfOtherProgramsNeverStopAStart(t *testing.T) {
 	l := load(t, config.Sources{Environ: []string{
 		"TIDEMARK_SERVICE_HOST=127.0.0.1", "TIDEMARK_PORT=tcp://127.0.0.1:1", "TIDEMARK_PORT_9092_TCP_PROTO=tcp",
 		"TIDEMARK_HTTP_SERVICE_PORT_WEB=1", "TIDEMARK_SERVER=a:1", "TIDEMARK_NODE_IP=127.0.0.1", "TIDEMARK_LOG_DIRS=/d",
+		"TIDEMARK_REGISTRY=http://127.0.0.1:1/registry",
 	}})
 	require.Equal(t, load(t, config.Sources{}).Server, l.Server)
 	require.Equal(t, []string{
