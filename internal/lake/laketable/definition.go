@@ -2,6 +2,7 @@ package laketable
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -32,8 +33,30 @@ func (d Definition) version(id int16) (arrowcast.Version, error) {
 
 // Check returns an [ErrUnsupported] if Iceberg cannot represent a table's newest schema.
 func Check(def Definition) error {
-	_, err := laketypes.New(def.newest())
-	return err
+	if _, err := laketypes.New(def.newest()); err != nil {
+		return err
+	}
+	return checkCase(def.newest().Schema.Fields(), "")
+}
+
+// checkCase refuses names that differ only in case: an engine that ignores case cannot open such a table at all.
+func checkCase(fields []arrow.Field, prefix string) error {
+	seen := make(map[string]string, len(fields))
+	for _, f := range fields {
+		folded := strings.ToLower(f.Name)
+		if other, ok := seen[folded]; ok {
+			return fmt.Errorf("%w: %q and %q differ only in case, which engines ignore", ErrUnsupported, prefix+other, prefix+f.Name)
+		}
+		seen[folded] = f.Name
+		nested, ok := f.Type.(arrow.NestedType)
+		if !ok {
+			continue
+		}
+		if err := checkCase(nested.Fields(), prefix+f.Name+"."); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // CheckChange returns an [ErrUnsupported] for a schema change that an Iceberg table cannot follow.
