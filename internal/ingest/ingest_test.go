@@ -3,8 +3,11 @@ package ingest_test
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -283,15 +286,67 @@ func TestAnIngestionHasTheCurrentRightsOfItsCreator(t *testing.T) {
 	require.Equal(t, codes.PermissionDenied, status.Code(err))
 }
 
+// register adds an Avro record with some fields to a subject, and returns what precedes its data in a record.
+func (r *rig) register(subject, fields string) string {
+	body := fmt.Sprintf(`{"schema":%q}`, `{"type":"record","name":"R","fields":[`+fields+`]}`)
+	url := "http://" + r.HTTPAddr() + "/registry/subjects/" + subject + "/versions"
+	response, err := (&http.Client{Timeout: patience}).Post(url, "application/json", strings.NewReader(body))
+	require.NoError(r.t, err)
+	defer func() { _ = response.Body.Close() }()
+	require.Equal(r.t, http.StatusOK, response.StatusCode)
+	var answer struct{ ID uint32 }
+	require.NoError(r.t, json.NewDecoder(response.Body).Decode(&answer))
+	return string(binary.BigEndian.AppendUint32([]byte{0}, answer.ID))
+}
+
+func TestALakeKeepsATypeThatIcebergCannotWidenAndTakesTheValuesThatFit(t *testing.T) {
+	r := open(t, 1)
+	const decimal = `{"name":"d","type":{"type":"bytes","logicalType":"decimal","precision":6,"scale":2}}`
+	id := r.register("s", `{"name":"n","type":"long"},`+decimal+`,{"name":"q","type":"double"}`)
+	record := func(q float64) string { // n is 2^31, and d 1.2
+		return id + "\x80\x80\x80\x80\x10" + "\x02\x78" + string(binary.LittleEndian.AppendUint64(nil, math.Float64bits(q)))
+	}
+	r.produce(0, record(2), record(2.5))
+	r.create(protocol.IngestionSpec{Schema: columns(t, "n int32, d decimal(3, 1), q int32"), Options: protocol.Options{Lake: true}})
+	r.caughtUp()
+	require.Equal(t, []string{`{"d":"1.2","n":2147483648,"q":2}`}, r.read("rows"))
+	require.Equal(t, []string{`{"offset":1}`}, r.read("rows_errors", "offset"))
+}
+
+func TestALakeGainsNoNameThatDiffersOnlyInCase(t *testing.T) {
+	r := open(t, 1)
+	r.produce(0, `{"id":1,"s":{"a":1}}`, `{"ID":2}`, `{"s":{"A":3}}`, `{"id":4}`)
+	r.create(protocol.IngestionSpec{Options: protocol.Options{Lake: true}})
+	require.Contains(t, r.caughtUp().LastError, "differ only in case")
+	require.Equal(t, []string{`{"id":1,"s":{"a":1}}`, `{"id":4,"s":null}`}, r.read("rows"))
+}
+
+func TestUntidyFirstRecordsDoNotStopTheCreationOfATable(t *testing.T) {
+	r := open(t, 1)
+	r.produce(0, `{"x":1}`, `{"id":1,"_change":"-D"}`, `{"id":2}`)
+	r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}}})
+	require.EqualValues(t, 2, r.caughtUp().Errors)
+	require.Equal(t, []string{`{"id":2}`}, r.read("rows", "id"))
+}
+
+func TestAPrimaryKeyThatAllRecordsLackStopsTheIngestion(t *testing.T) {
+	r := open(t, 1)
+	r.produce(0, `{"id":1}`, `{"id":2}`)
+	r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"di"}}})
+	r.stopped(protocol.IngestionFailing, "do not go with the options")
+}
+
 func TestADefinitionThatCannotWorkIsRefused(t *testing.T) {
 	r := open(t, 1)
 	r.must(r.tables.CreateTable(r.ctx, "log", columns(t, "n int64").Schema, protocol.Options{}))
+	r.register("avro", `{"name":"n","type":"long"}`)
 	for want, spec := range map[string]protocol.IngestionSpec{
 		"does not exist":         {Topic: "absent", Table: "rows"},
 		"holds topics":           {Topic: "t", Table: "kafka.t"},
 		"unknown format":         {Topic: "t", Table: "rows", Format: "xml"},
 		"cannot include":         {Topic: "t", Table: "rows", Include: []string{"value"}},
 		`subject "s"`:            {Topic: "t", Table: "rows", Subject: "s"},
+		"avro, not protobuf":     {Topic: "t", Table: "rows", Subject: "avro", Format: "protobuf"},
 		"has no primary key":     {Topic: "t", Table: "log", Format: protocol.FormatDebezium},
 		"its option primary_key": {Topic: "t", Table: "log", Options: protocol.Options{PrimaryKey: []string{"n"}}},
 	} {

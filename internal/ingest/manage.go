@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/schema"
+	"github.com/tidemark-io/tidemark/internal/schema/decode"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -137,7 +138,7 @@ func (d *definition) checkUnused(t *tablecatalog.Table) error {
 	return nil
 }
 
-// checkSubject requires the subject to exist, and the right to read its topic.
+// checkSubject requires the subject to exist and have the format, and the right to read its topic.
 func (s *Service) checkSubject(ctx context.Context, d *definition) error {
 	topic := strings.TrimSuffix(d.Subject, "-value")
 	if topic == d.Subject {
@@ -146,11 +147,18 @@ func (s *Service) checkSubject(ctx context.Context, d *definition) error {
 	if err := auth.Authorize(ctx, auth.Describe, auth.Topic(topic)); err != nil {
 		return err
 	}
-	_, err := s.o.Schemas.Latest(ctx, d.Subject)
+	latest, err := s.o.Schemas.Latest(ctx, d.Subject)
 	if errors.Is(err, schema.ErrNotFound) {
 		return fmt.Errorf("subject %.300q %w", d.Subject, tablecatalog.ErrNotFound)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	format := string(decode.FormatOf(latest))
+	if d.Format != "" && d.Format != protocol.FormatDebezium && d.Format != format {
+		return invalid("subject %.300q has the format %s, not %s", d.Subject, format, d.Format)
+	}
+	return nil
 }
 
 // startAt stores a definition with a new source, which starts at a place of the topic that now has the name.

@@ -37,6 +37,8 @@ type run struct {
 	roundBytes int64
 	readers    sync.WaitGroup
 	partitions int32 // that have a reader
+	// optionsFit means that the first records, taken together, go with the options of a new table.
+	optionsFit bool
 }
 
 func (w *worker) runOnce(ctx context.Context) error {

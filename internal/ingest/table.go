@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -40,8 +43,8 @@ func (r *run) bind(ctx context.Context, records []convert.Record) (*convert.Batc
 	if schema == nil {
 		return r.withoutTable(changes, errNoColumns), nil
 	}
-	if _, err := tablecatalog.ResolveOptions(options, schema); err != nil {
-		return nil, fmt.Errorf("the first records do not go with the options of table %q: %w", r.Table, err)
+	if err := r.checkOptions(options, schema); err != nil {
+		return nil, err
 	}
 	_, err = r.o.Tables.CreateTable(ctx, protocol.CreateTable{Named: protocol.Named{Name: r.Table}, Schema: protocol.Schema{Schema: schema}, Options: options})
 	switch {
@@ -53,6 +56,23 @@ func (r *run) bind(ctx context.Context, records []convert.Record) (*convert.Batc
 		return nil, convert.ErrSplit
 	}
 	return r.withoutTable(changes, fmt.Errorf("no table can have its columns: %w", err)), nil
+}
+
+// checkOptions fails if the definition is to blame that no table can be made of the first records. Once they have passed together,
+// what goes wrong with some of them is the fault of single records, which must not stop the ingestion.
+func (r *run) checkOptions(options protocol.Options, schema *arrow.Schema) error {
+	if r.optionsFit {
+		return nil
+	}
+	fields := schema.Fields()
+	if declared := r.converter.Declared(); declared == nil || !declared.HasField(protocol.ChangeColumn) {
+		fields = slices.DeleteFunc(fields, func(f arrow.Field) bool { return f.Name == protocol.ChangeColumn && len(options.PrimaryKey) > 0 })
+	}
+	if _, err := tablecatalog.ResolveOptions(options, arrow.NewSchema(fields, nil)); err != nil {
+		return fmt.Errorf("the first records do not go with the options of table %q: %w", r.Table, err)
+	}
+	r.optionsFit = true
+	return nil
 }
 
 // withoutTable returns what becomes of records while there is no table: rows fail, and deletes have nothing to delete.

@@ -78,7 +78,7 @@ func (c *Converter) Grow(table *arrow.Schema, options protocol.Options, part Par
 	var widen []arrow.Field
 	for i, f := range replaced(table, changed) {
 		if input, ok := g.Input.FieldsByName(f.Name); ok && !slices.Contains(fixed, f.Name) {
-			wider := widest(f.Type, input[0].Type)
+			wider := widest(f.Type, input[0].Type, options.Lake)
 			g.Widens = g.Widens || !arrow.TypeEqual(wider, f.Type)
 			f.Type = wider
 		}
@@ -98,9 +98,11 @@ func (c *Converter) Grow(table *arrow.Schema, options protocol.Options, part Par
 	return g
 }
 
-// widest returns a table's type with the parts replaced that the input has in a wider form of the same kind.
-func widest(have, input arrow.DataType) arrow.DataType {
+// widest returns a table's type with the parts replaced that the input has in a wider form of the same kind. With a lake it leaves
+// out the changes that Iceberg cannot follow, so that the values which convert exactly are still stored.
+func widest(have, input arrow.DataType, lake bool) arrow.DataType {
 	switch a, b := have.ID(), input.ID(); {
+	case lake && arrow.IsInteger(a) && (arrow.IsFloating(b) || b == arrow.UINT64):
 	case arrow.IsSignedInteger(a) && arrow.IsSignedInteger(b), arrow.IsUnsignedInteger(a) && arrow.IsInteger(b), arrow.IsFloating(a) && arrow.IsFloating(b),
 		arrow.IsInteger(a) && arrow.IsFloating(b):
 		if input.(arrow.FixedWidthDataType).BitWidth() > have.(arrow.FixedWidthDataType).BitWidth() {
@@ -111,7 +113,10 @@ func widest(have, input arrow.DataType) arrow.DataType {
 	case a != b:
 	case a == arrow.DECIMAL128:
 		h, i := have.(*arrow.Decimal128Type), input.(*arrow.Decimal128Type)
-		scale := max(h.Scale, i.Scale)
+		scale := h.Scale
+		if !lake {
+			scale = max(h.Scale, i.Scale)
+		}
 		if precision := max(h.Precision-h.Scale, i.Precision-i.Scale) + scale; precision <= decimal128.MaxPrecision {
 			return &arrow.Decimal128Type{Precision: precision, Scale: scale}
 		}
@@ -126,7 +131,7 @@ func widest(have, input arrow.DataType) arrow.DataType {
 				at = slices.IndexFunc(children, func(c arrow.Field) bool { return c.Name == f.Name })
 			}
 			if at >= 0 {
-				children[at].Type = widest(children[at].Type, f.Type)
+				children[at].Type = widest(children[at].Type, f.Type, lake)
 			}
 		}
 		return arrowcast.WithChildren(have, children)
