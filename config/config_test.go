@@ -131,6 +131,9 @@ func TestEveryKeyFillsAFieldOfItsOwn(t *testing.T) {
 		if d.Kind == config.Choice {
 			text = d.Choices[len(d.Choices)-1]
 		}
+		if d.Key == "mirror-secret" {
+			text = "a secret that is long enough"
+		}
 		if d.Default == text {
 			text = "false"
 		}
