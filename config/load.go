@@ -190,7 +190,7 @@ func (l *loader) read(row *key, s *Server, all layer) Value {
 		err = row.set(s, text)
 	}
 	if err != nil {
-		if row.Kind == User {
+		if row.secret && row.Kind != URL {
 			g.text = hidden
 		} else if row.secret {
 			g.text = hideInURL(g.text)
