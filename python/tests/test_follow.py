@@ -1,4 +1,5 @@
 import json
+import threading
 from typing import Any
 
 from support import ServerTest, restart, shell
@@ -46,6 +47,44 @@ class FollowTest(ServerTest):
             self.db.drop_table(self.name)
             with self.assertRaises(tidemark.NotFoundError):
                 next(follower)
+
+    def test_a_position_resumes_after_the_current_rows_but_not_within_them(self) -> None:
+        self.db.write(self.name, {"id": range(8), "v": ["x" * 1_000_000] * 8}, primary_key="id")
+        with self.db.follow(self.name, timeout=120) as follower:
+            first = next(follower).num_rows
+            within = follower.position
+            take(follower, 8 - first)
+            after = follower.position
+        with self.assertRaisesRegex(tidemark.AbortedError, "within the current rows"):
+            self.db.follow(self.name, start=within)
+        self.db.delete(self.name, 0)
+        with self.db.follow(self.name, columns="id", start=after, timeout=120) as follower:
+            self.assertEqual(take(follower, 1), [(0, "-D")])
+
+    def test_a_position_is_refused_if_it_missed_the_deletes_of_a_dropped_partition(self) -> None:
+        self.db.write(self.name, {"p": [1]}, primary_key="p", partition_by="p")
+        with self.db.follow(self.name, timeout=120) as follower:
+            take(follower, 1)
+            before = follower.position
+            self.db.drop_partition(self.name, "p=1")
+            self.db.write(self.name, {"p": [1]})
+            self.assertEqual(take(follower, 2), [(1, "-D"), (1, "+I")])
+            after = follower.position
+        with self.assertRaisesRegex(tidemark.AbortedError, "partition was dropped"):
+            self.db.follow(self.name, start=before)
+        self.assertEqual(len(after), 1)
+        self.db.follow(self.name, start=after).close()
+
+    def test_an_abandoned_follower_ends_its_threads(self) -> None:
+        self.db.write(self.name, {"n": [1]}, buckets=2)
+        follower = self.db.follow(self.name, timeout=120)
+        next(follower)
+        threads = [thread for thread in threading.enumerate() if thread.name == "tidemark-follow"]
+        self.assertEqual(len(threads), 2)
+        del follower
+        for thread in threads:
+            thread.join(120)
+            self.assertFalse(thread.is_alive())
 
     def test_follows_a_topic(self) -> None:
         shell(f"tidemark topic create {self.name}.a; echo hello | tidemark produce {self.name}.a")

@@ -141,6 +141,18 @@ class QueryTest(ServerTest):
         with self.assertRaisesRegex(tidemark.AbortedError, r"call db.table\(\) again"):
             table.to_arrow()
 
+    def test_a_string_is_one_column_or_a_filter(self) -> None:
+        self.db.write(self.name + "s", {"id": [1, 2], "i": [0, 0], "d": [0, 0]})
+        self.assertEqual(self.db.table(self.name + "s", columns="id").schema.names, ["id"])
+        self.assertEqual(self.db.table(self.name + "s").to_arrow("id", "id = 2").to_pydict(), {"id": [2]})
+
+    def test_a_further_filter_cannot_widen_a_handle(self) -> None:
+        self.db.write(self.name + "n", {")": [")", "b"]})
+        narrow = self.db.table(self.name + "n", where="\")\" = ')' /* ) */ -- )")
+        self.assertEqual(narrow.where("(1 = 1)").count_rows(), 1)
+        with self.assertRaisesRegex(tidemark.InvalidError, "position 6"):
+            narrow.where("1 = 1) or (1 = 1")
+
     def test_errors_have_a_class_and_a_plain_message(self) -> None:
         with self.assertRaisesRegex(tidemark.NotFoundError, r'^table "default.absent"[^.]*\. db.tables\(\)'):
             self.db.table("absent")

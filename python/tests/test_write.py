@@ -19,6 +19,10 @@ class WriteTest(ServerTest):
     def rows(self, order: str) -> list[dict[str, Any]]:
         return list(self.db.table(self.name).to_arrow().sort_by(order).to_pylist())
 
+    def test_a_dict_of_strings_is_not_split_into_characters(self) -> None:
+        with self.assertRaisesRegex(tidemark.InvalidError, "for one row"):
+            self.db.write(self.name, {"from": "OSL", "to": "KIX"})
+
     def test_takes_the_frames_of_every_library(self) -> None:
         frames: list[Any] = [
             pa.table({"n": [0], "s": ["0"]}),

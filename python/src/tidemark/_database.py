@@ -18,7 +18,7 @@ from ._follow import Follower
 from ._frames import gather, to_reader
 from ._options import check_options, encode_options
 from ._progress import Progress, is_interactive
-from ._scan import Source
+from ._scan import Source, names_of
 from ._sql import Engine, mentions
 from ._table import Table
 from ._write import Writer
@@ -79,7 +79,8 @@ def _authorization(
     if (user is None) != (password is None) or (user is not None and token is not None):
         raise InvalidError("a login is user and password, or a token")
     if token is not None:
-        return lambda: "Bearer " + (token if isinstance(token, str) else token())
+        # A token that was read from a file ends in a line break, which a header cannot hold.
+        return lambda: "Bearer " + (token if isinstance(token, str) else token()).strip()
     if user is not None:
         # Unlike a session token, this does not expire.
         return lambda: "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
@@ -127,8 +128,10 @@ class Database:
         selection: Document = {"changes": True} if changes else {}
         selection |= _bound(start, "offset", "timestamp") | _bound(end, "to", "to_timestamp")
         description = self._describe(name)
-        table = Table(self._source(description, where, selection), description.options)
-        return table if columns is None else table.select(*columns)
+        table = Table(self._source(description, selection), description.options)
+        if where is not None:
+            table = table.filter(where)
+        return table if columns is None else table.select(*names_of(columns))
 
     def sql(self, query: str, parameters: Any = None, /, **frames: Any) -> "duckdb.DuckDBPyRelation":
         """Runs a query in DuckDB, in this process. The server selects the columns and rows that it needs.
@@ -141,7 +144,7 @@ class Database:
         mentioned = [name for name in names if all(mentions(query, part) for part in name.split(".", 1))]
         # DuckDB ignores case, so of tables that differ only in that, the one spelt as in the query comes last.
         mentioned.sort(key=lambda name: name.split(".", 1)[-1] in query)
-        sources = [self._source(self._connection.describe(name), None, {}) for name in mentioned]
+        sources = [self._source(self._connection.describe(name), {}) for name in mentioned]
         return self._engine.query(query, parameters, sources, frames)
 
     def write(self, name: str, data: Any, *, index: bool = True, **options: Any) -> int:
@@ -200,7 +203,7 @@ class Database:
         start is "earliest", "latest" or the position of an earlier follower.
         timeout ends the iteration after so many seconds without a row.
         """
-        selection = {"columns": None if columns is None else list(columns), "filter": where}
+        selection = {"columns": None if columns is None else names_of(columns), "filter": where}
         return Follower(self._connection, self._describe(name), selection, start, timeout)
 
     def databases(self) -> list[str]:
@@ -240,7 +243,7 @@ class Database:
             if schema is not None:
                 body[field] = encode_schema(pa.schema(schema))
         body["rename"] = dict(rename or {})
-        body["drop"] = [drop] if isinstance(drop, str) else list(drop)
+        body["drop"] = names_of(drop)
         self._connection.action_once("alter_table", timeout=_ALTER_SECONDS, name=name, **body)
         return self.table(name)
 
@@ -268,11 +271,11 @@ class Database:
             raise InvalidError(f"table {table.name} has no primary key; find its rows with db.table(where=...)")
         return table
 
-    def _source(self, table: Description, where: str | None, selection: Document) -> Source:
+    def _source(self, table: Description, selection: Document) -> Source:
         schema = table.schema
         if selection.get("changes"):
             schema = schema.append(pa.field("_change", pa.string(), nullable=False))
-        return Source(self._connection, table.name, schema, where, selection, self._progress)
+        return Source(self._connection, table.name, schema, None, selection, self._progress)
 
     def _create_for(self, name: str, schema: pa.Schema, options: Document) -> Description:
         connection = self._connection

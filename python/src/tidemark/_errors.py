@@ -55,7 +55,7 @@ class UnavailableError(Error, ConnectionError):
 _ADVICE: dict[type[Error], str] = {
     AuthenticationError: "Pass user and password, a token or a certificate to tidemark.connect().",
     PermissionDeniedError: "An administrator can grant the right with `tidemark acl allow`.",
-    OutOfRangeError: "The rows were removed; read again from the start.",
+    OutOfRangeError: "Start between these offsets; earlier rows were removed.",
 }
 
 # pyarrow has no class for some gRPC codes, and names them only in its text.

@@ -4,7 +4,8 @@ import json
 import queue
 import threading
 import time
-from collections.abc import Mapping
+import weakref
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from types import TracebackType
 from typing import Self
@@ -17,13 +18,14 @@ from ._errors import AbortedError, InvalidError, NotFoundError, UnavailableError
 
 _DISCOVER_SECONDS = 1.0
 _POLL_SECONDS = 0.1
+_IN_SNAPSHOT = -1  # the offset within the current rows of a primary-key table
 
 
 @dataclass(frozen=True)
 class _Delivery:
     bucket: str
-    rows: pa.RecordBatch
-    next_offset: int | None  # None within the current rows of a primary-key table
+    rows: pa.RecordBatch | None
+    next_offset: int | None  # None once the partition is dropped
 
 
 def _topic(name: str) -> str:
@@ -51,16 +53,12 @@ class Follower:
     ) -> None:
         self._connection = connection
         self._table = table
-        self._selection = selection
         self._timeout = timeout
         self._position = self._resolve(start)
-        self._deliveries: queue.Queue[_Delivery | Exception] = queue.Queue(maxsize=8)
-        self._closed = threading.Event()
-        self._readers: dict[str, flight.FlightStreamReader] = {}
-        self._threads: dict[str, threading.Thread] = {}  # by bucket
-        self._newest: dict[tuple[str, int], threading.Thread] = {}  # by partition key and bucket number
         self._discover_at = time.monotonic() + _DISCOVER_SECONDS
-        self._start_tails(table)
+        self._tails = _Tails(connection, table, selection)
+        weakref.finalize(self, self._tails.stop).atexit = False
+        self._tails.start(table, self._position)
 
     @property
     def position(self) -> dict[str, int]:
@@ -68,11 +66,8 @@ class Follower:
         return dict(self._position)
 
     def close(self) -> None:
-        self._closed.set()
-        for reader in list(self._readers.values()):
-            reader.cancel()
-        for thread in self._threads.values():
-            thread.join()
+        self._tails.stop()
+        self._tails.join()
 
     def __enter__(self) -> Self:
         return self
@@ -87,7 +82,7 @@ class Follower:
 
     def __next__(self) -> pa.RecordBatch:
         began = time.monotonic()
-        while not self._closed.is_set():
+        while not self._tails.stopped.is_set():
             try:
                 rows = self._poll()
             except Exception:
@@ -111,76 +106,111 @@ class Follower:
                 _key(bucket): self._connection.action("list_offsets", bucket=bucket, spec={"kind": "latest"})["offset"]
                 for bucket in buckets
             }
-        if isinstance(start, str):
+        if not isinstance(start, Mapping):
             raise InvalidError(f'start is "earliest", "latest" or the position of a follower, not {start!r}')
         owner = f"{self._table.id or _topic(self._table.path[1])}/"
         if not all(key.startswith(owner) for key in start):
             raise InvalidError(f"the position is of another table, or {self._table.name} was created again")
-        return dict(start)
+        if _IN_SNAPSHOT in start.values():
+            raise AbortedError("the position is within the current rows, whose read cannot resume; follow again")
+        existing = {_key(placement["bucket"]) for placement in self._table.placements}
+        if self._table.primary_key and not existing.issuperset(start):
+            raise AbortedError("a partition was dropped since the position, and its deletes are gone; follow again")
+        return {key: offset for key, offset in start.items() if key in existing}
 
     def _poll(self) -> pa.RecordBatch | None:
         if time.monotonic() >= self._discover_at:
             table = self._connection.describe(self._table.name)
             if table.id != self._table.id:
                 raise NotFoundError(f"table {table.name} was dropped and created again")
-            self._start_tails(table)
+            self._tails.start(table, self._position)
             self._discover_at = time.monotonic() + _DISCOVER_SECONDS
         try:
-            delivery = self._deliveries.get(timeout=_POLL_SECONDS)
+            delivery = self._tails.deliveries.get(timeout=_POLL_SECONDS)
         except queue.Empty:
             return None
         if isinstance(delivery, Exception):
             raise delivery
-        if delivery.next_offset is not None:
+        if delivery.next_offset is None:
+            self._position.pop(delivery.bucket, None)
+        else:
             self._position[delivery.bucket] = delivery.next_offset
         return delivery.rows
 
-    def _start_tails(self, table: Description) -> None:
-        for placement in table.placements:
-            key = _key(placement["bucket"])
+
+class _Tails:
+    """The threads of a follower. They do not refer to it, so that one that is abandoned is collected and stops them."""
+
+    def __init__(self, connection: Connection, table: Description, selection: Document) -> None:
+        self.deliveries: queue.Queue[_Delivery | Exception] = queue.Queue(maxsize=8)
+        self.stopped = threading.Event()
+        self._connection = connection
+        self._table = table
+        self._selection = selection
+        self._readers: dict[str, flight.FlightStreamReader] = {}
+        self._threads: dict[str, threading.Thread] = {}  # by bucket
+        self._newest: dict[tuple[str, int], threading.Thread] = {}  # by partition key and bucket number
+
+    def start(self, table: Description, position: Mapping[str, int]) -> None:
+        """Starts a thread for each new bucket, and forgets those of dropped partitions that have ended."""
+        placements = {_key(placement["bucket"]): placement for placement in table.placements}
+        self._threads = {key: thread for key, thread in self._threads.items() if key in placements or thread.is_alive()}
+        self._newest = {target: thread for target, thread in self._newest.items() if thread.is_alive()}
+        for key, placement in placements.items():
             if key in self._threads:
                 continue
             # The rows of a partition that was dropped and created again follow the deletes of the old one.
             target = (placement.get("partition_key", ""), placement["bucket"]["bucket"])
-            arguments = (placement["bucket"], self._position.get(key), self._newest.get(target))
+            arguments = (placement["bucket"], position.get(key), self._newest.get(target))
             thread = threading.Thread(target=self._run, args=arguments, name="tidemark-follow", daemon=True)
             self._threads[key] = thread
             self._newest[target] = thread
             thread.start()
 
+    def stop(self) -> None:
+        self.stopped.set()
+        for reader in list(self._readers.values()):
+            reader.cancel()
+
+    def join(self) -> None:
+        for thread in self._threads.values():
+            thread.join()
+
     def _run(self, bucket: Document, offset: int | None, previous: threading.Thread | None) -> None:
         if previous:
             previous.join()
+        dropped = _Delivery(_key(bucket), None, None)
         try:
             self._tail(bucket, offset)
+            self._deliver(dropped)
         except NotFoundError as error:
-            if bucket["partition"] is None or self._table.primary_key:  # whose deletes were missed
-                self._deliver(error)
+            is_fatal = bucket["partition"] is None or self._table.primary_key  # whose deletes were missed
+            self._deliver(error if is_fatal else dropped)
         except Exception as error:  # noqa: BLE001 - the consumer raises it
             self._deliver(error)
         finally:
             self._readers.pop(_key(bucket), None)
 
     def _tail(self, bucket: Document, offset: int | None) -> None:
+        """Delivers the rows of a bucket until the follower stops or the partition is dropped."""
         key = _key(bucket)
         keyed = bool(self._table.primary_key)
         backoff = Backoff(self._connection.retry_seconds)
         in_snapshot = False
-        while not self._closed.is_set():
+        while not self.stopped.is_set():
             try:
                 reader = self._open(bucket=bucket, offset=offset, changes=keyed, snapshot=keyed and offset is None)
                 self._readers[key] = reader
                 with translated():
-                    for chunk in reader:
-                        info = json.loads(chunk.app_metadata.to_pybytes())
-                        in_snapshot = info.get("snapshot", False)
+                    for rows, next_offset in _with_offsets(reader):
+                        in_snapshot = next_offset == _IN_SNAPSHOT
                         if not in_snapshot:
-                            offset = info["last_offset"] + 1
-                        if not self._deliver(_Delivery(key, chunk.data, offset)):
+                            offset = next_offset
+                        if not self._deliver(_Delivery(key, rows, next_offset)):
                             reader.cancel()
                             return
                         backoff.reset()
-                return  # its partition was dropped
+                return
             except UnavailableError as error:
                 if in_snapshot:
                     raise AbortedError(f"the read of current rows was interrupted; follow again: {error}") from None
@@ -192,10 +222,29 @@ class Follower:
         return self._connection.on_any_node(lambda client: client.do_get(ticket, self._connection.options(None)))
 
     def _deliver(self, delivery: _Delivery | Exception) -> bool:
-        while not self._closed.is_set():
+        while not self.stopped.is_set():
             try:
-                self._deliveries.put(delivery, timeout=_POLL_SECONDS)
+                self.deliveries.put(delivery, timeout=_POLL_SECONDS)
             except queue.Full:
                 continue
             return True
         return False
+
+
+def _with_offsets(reader: flight.FlightStreamReader) -> Iterator[tuple[pa.RecordBatch, int]]:
+    """Yields the batches of a tail, each with the offset after it.
+
+    Current rows are held back by one batch, so that the last gets the offset of the empty batch that ends them.
+    """
+    held = None
+    for chunk in reader:
+        info = json.loads(chunk.app_metadata.to_pybytes())
+        if not info.get("snapshot"):
+            if held is not None:
+                yield held, info["base_offset"]
+                held = None
+            yield chunk.data, info["last_offset"] + 1
+        elif chunk.data.num_rows:
+            if held is not None:
+                yield held, _IN_SNAPSHOT
+            held = chunk.data

@@ -20,11 +20,14 @@ def to_reader(data: Any, takes_column: Callable[[str], bool], index: bool) -> tu
         elif polars and isinstance(data, polars.DataFrame | polars.LazyFrame):
             data = data.lazy().collect().to_arrow()
         elif isinstance(data, Mapping):
+            for name, values in data.items():
+                if isinstance(values, str | bytes):  # pyarrow would make a row of each character
+                    raise InvalidError(f"column {name!r} is one value, not a list; for one row, pass [row]")
             data = pa.table(dict(data))
         elif isinstance(data, list) and all(isinstance(row, Mapping) for row in data):
             names = dict.fromkeys(name for row in data for name in row)
             data = pa.table({name: [row.get(name) for row in data] for name in names})
-    except (pa.ArrowInvalid, pa.ArrowTypeError) as error:
+    except (pa.ArrowInvalid, pa.ArrowTypeError, OverflowError) as error:
         raise InvalidError(f"the data has no Arrow form: {error}") from error
     if isinstance(data, pa.RecordBatchReader):
         return data, None

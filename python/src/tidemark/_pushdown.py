@@ -1,12 +1,14 @@
 """Translates the filters that DuckDB and Polars push down into the server's filter language."""
 
 import math
+import re
 from dataclasses import dataclass
 from decimal import Decimal
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ._errors import InvalidError
 from ._expression import Call, Column, Literal, Node, columns_of, decode
 
 _MAX_BYTES = 200_000  # below the server's limit
@@ -21,6 +23,7 @@ _COMPARISONS = {
 _CONNECTIVES = {"and_kleene": " AND ", "or_kleene": " OR "}
 _UNIT_DIGITS = {"s": 0, "ms": 3, "us": 6, "ns": 9}
 _MATCH_NULLS = 0  # of Arrow's SetLookupOptions::NullMatchingBehavior
+_PARENTHESIS_OR_QUOTED = re.compile(r"""[()]|'[^']*'|"[^"]*"|`[^`]*`|--[^\n]*|/\*.*?(?:\*/|$)""", re.DOTALL)
 
 
 class _UntranslatableError(Exception):
@@ -58,6 +61,15 @@ def translate(expression: pc.Expression) -> Pushdown:
 def both(first: str | None, second: str | None) -> str | None:
     """Returns the conjunction of two filters. The line break ends a comment."""
     return f"({first}\n) AND ({second}\n)" if first and second else first or second
+
+
+def check_parentheses(filter: str) -> None:
+    """Refuses a filter that closes more than it opens, which in `both` would select rows that the other rules out."""
+    depth = 0
+    for token in _PARENTHESIS_OR_QUOTED.finditer(filter):
+        depth += {"(": 1, ")": -1}.get(token[0], 0)
+        if depth < 0:
+            raise InvalidError(f'invalid filter at position {token.start() + 1}: unexpected ")"')
 
 
 def quote_name(name: str) -> str:

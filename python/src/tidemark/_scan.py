@@ -30,7 +30,13 @@ class Source:
     progress: bool
 
 
+def names_of(columns: Sequence[str]) -> list[str]:
+    """Takes a string as one name, not as its letters."""
+    return [columns] if isinstance(columns, str) else list(columns)
+
+
 def select(schema: pa.Schema, columns: Sequence[str]) -> pa.Schema:
+    columns = names_of(columns)
     for name in columns:
         if name not in schema.names:
             raise InvalidError(f"no column {name!r}; the columns are {', '.join(schema.names)}")

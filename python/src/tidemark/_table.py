@@ -11,7 +11,7 @@ import pyarrow.dataset as ds
 from pyarrow import fs
 
 from ._connection import Document
-from ._pushdown import both, translate
+from ._pushdown import both, check_parentheses, translate
 from ._scan import Scan, Source, select
 
 if TYPE_CHECKING:
@@ -39,6 +39,7 @@ class Table(ds.FileSystemDataset):
 
     def where(self, filter: str) -> "Table":
         """Returns the rows that also match a filter, such as "month = 3 and carrier in ('UA', 'AA')"."""
+        check_parentheses(filter)
         return Table(replace(self._source, where=both(self._source.where, filter)), self.options)
 
     def select(self, *columns: str) -> "Table":
@@ -58,7 +59,7 @@ class Table(ds.FileSystemDataset):
         """Prepares a read. pyarrow's options for batch sizes and threads do not apply."""
         if isinstance(columns, dict):
             raise NotImplementedError("columns takes names, not expressions")
-        return Scan(self._source, columns, filter)
+        return self._scan(columns, filter, None)
 
     def to_arrow(self, columns: Sequence[str] | None = None, filter: pc.Expression | None = None) -> pa.Table:
         return self.scanner(columns, filter).to_table()
@@ -91,10 +92,15 @@ class Table(ds.FileSystemDataset):
         filter: pc.Expression | None = None,
         **tuning: Any,
     ) -> pa.Table:
-        return Scan(self._source, columns, filter, num_rows).to_table()
+        return self._scan(columns, filter, num_rows).to_table()
 
     def count_rows(self, filter: pc.Expression | None = None, **tuning: Any) -> int:
         return self.scanner(filter=filter).count_rows()
+
+    def _scan(self, columns: Sequence[str] | None, filter: pc.Expression | str | None, limit: int | None) -> Scan:
+        if isinstance(filter, str):
+            return Scan(self.where(filter)._source, columns, None, limit)
+        return Scan(self._source, columns, filter, limit)
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         return self.to_reader().__arrow_c_stream__(requested_schema)
