@@ -204,8 +204,14 @@ func TestMirrorInAClusterSurvivesTheLossOfItsLeader(t *testing.T) {
 	produce(5)
 	require.NoError(t, source.MoveTopicPartition("orders", 0, (source.LeaderFor("orders", 0)+1)%3))
 	produce(5)
-	trim(12)
 	survivor.awaitEnd(mirrorapi.Mirroring, 20)
+	trim(12)
+	admin := survivor.admin()
+	survivor.eventually(func(c *assert.CollectT) {
+		starts, err := admin.ListStartOffsets(within(t), "orders")
+		require.NoError(c, err)
+		require.EqualValues(c, 12, starts["orders"][0].Offset)
+	})
 	nodes[leader].Start()
 
 	nodes[2].run("mirror", "promote", "m", "orders")
