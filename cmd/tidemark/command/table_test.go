@@ -171,6 +171,8 @@ func TestTableOfATopicsJSONValues(t *testing.T) {
 	require.NoError(t, client.ProduceSync(within(t), &kgo.Record{Topic: "o", Key: []byte("gone")}).FirstErr())
 	s.csv("read kafka.o --json", "id,n,tags\n9007199254740993,1.0,\n,1.5,\"[\"\"a\"\"]\"\n,2.0,\n")
 	s.csv("read kafka.o --json --bucket 0 --columns _offset,_key,n", "_offset,_key,n\n0,,1\n1,gone,\n")
+	s.csv("read kafka.o --json --where partition=1 --columns n", "n\n1.5\n2.0\n")
+	s.fails("read kafka.o --json --where n=1", "", ExitFailed, "not the keys of its JSON")
 
 	write(t, client, "o", 1, "plain")
 	s.fails("read kafka.o --json", "", ExitFailed, `partition 1, offset 2: the value "plain" is not a JSON object`)

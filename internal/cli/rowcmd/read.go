@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/arrow/jsoncolumns"
 	"github.com/tidemark-io/tidemark/internal/arrow/tableexport"
 	"github.com/tidemark-io/tidemark/internal/cli"
@@ -220,6 +222,11 @@ const recentRecords = "-1000"
 
 // runJSON reads the range twice: for the types, then for the rows.
 func (r *reading) runJSON(ctx context.Context) error {
+	if r.options.Filter != "" {
+		if _, err := filter.Compile(r.options.Filter, r.table.Schema(), time.Now()); err != nil {
+			return fmt.Errorf("%w; --where sees a record's columns, such as key and value, not the keys of its JSON", err)
+		}
+	}
 	d := &r.decoder
 	d.Columns, r.options.Columns = r.options.Columns, nil
 	ranges, err := r.ranges(ctx, true)
