@@ -91,7 +91,7 @@ func TestMalformedAvroIsRefusedBeforeItIsAllocated(t *testing.T) {
 
 func TestASchemaThatDoublesAtEachLevelStaysSmall(t *testing.T) {
 	text := `{"type":"record","name":"T0","fields":[{"name":"a","type":"null"}]}`
-	for i := 1; i <= 30; i++ {
+	for i := 1; i <= 15; i++ { // the registry refuses much more
 		text = fmt.Sprintf(`{"type":"record","name":"T%d","fields":[{"name":"a","type":%s},{"name":"b","type":"T%d"}]}`, i, text, i-1)
 	}
 	out := decodeAll(t, decode.New(registryOf(t, schema.Avro, text), decode.Options{}), framed(1, nil))

@@ -13,6 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/flight"
+	"github.com/apache/arrow-go/v18/arrow/flight/flightsql"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/stretchr/testify/require"
@@ -210,7 +211,11 @@ func TestEveryFlightCallRefusesAnonymousAndRightlessClients(t *testing.T) {
 	require.ElementsMatch(t, []string{
 		protocol.ActionListDatabases, protocol.ActionListTables, protocol.ActionListIngestions,
 		protocol.ActionDescribeIngestion, protocol.ActionPauseIngestion, protocol.ActionResumeIngestion, protocol.ActionDeleteIngestion,
+		"CreatePreparedStatement", "ClosePreparedStatement", "CloseSession", // their bodies are not JSON, and closing frees nothing
 	}, open)
+	sql := flightsql.Client{Client: flight.NewClientFromConn(conn, nil)}
+	_, err = sql.Prepare(alice, "select * from secret")
+	require.Equal(t, codes.PermissionDenied, status.Code(err), err)
 	_, err = grpc_health_v1.NewHealthClient(conn).Check(s.ctx, &grpc_health_v1.HealthCheckRequest{})
 	require.NoError(t, err)
 }

@@ -109,6 +109,7 @@ async function firstSteps() {
   await click("Create ingestion");
   await type("Name", "greetings");
   await type("Topic", "hello");
+  await page.getByLabel("Start at").selectOption("end");
   await look("create-ingestion");
   await submit("Create");
   await submit("Pause");
