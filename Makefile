@@ -60,12 +60,14 @@ ext4: ## power cuts of a real ext4; needs root and a loop device
 starts: ## a start after kill -9 with 128 GiB of records, of which it reads the active segments; takes 2 GiB of a disk
 	./scripts/starts.sh
 
+# One set of tags: vet analyses every dependency again for another.
+VET_TAGS := -tags disable_grpc_modules,ext4
+
 lint: ## formatting and vet; linters and type checkers on files newer than 58bf6dd
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
-	$(GO) vet ./...
-	$(GO) vet -tags disable_grpc_modules,ext4 ./node/
-	cd interop && $(GO) vet -tags disable_grpc_modules,peers ./...
+	$(GO) vet $(VET_TAGS) ./...
+	cd interop && $(GO) vet $(VET_TAGS) ./...
 	cd interop/peers/older/go && CGO_ENABLED=1 $(GO) vet ./...
 	./scripts/lint.sh
 
