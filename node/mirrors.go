@@ -17,6 +17,14 @@ type mirrors struct {
 	local *console.Backend
 }
 
+// mirrorBackend may add partitions to mirrored topics, which clients may not.
+type mirrorBackend struct{ backend }
+
+// CreatePartitions follows the source's partitions.
+func (b mirrorBackend) CreatePartitions(ctx context.Context, topics []broker.CreatePartitions) []error {
+	return b.n.objectTopics.CreatePartitions(ctx, topics)
+}
+
 func (n *Node) watchMirror(topic string, id meta.TopicID, index int32) func() partition.Mirror {
 	return mirrorstate.Watch(n.meta.View, topic, id, index)
 }
@@ -26,7 +34,7 @@ func (n *Node) newMirrors() broker.MirrorHandler {
 	c := n.config
 	local := &console.Backend{Node: c.NodeID, View: n.meta.View, DialPeer: n.peers.Dial, Kafka: console.NewListener(n.kafka[0].Addr)}
 	n.mirrors = mirrors{local: local, host: mirrorhost.New(mirrorhost.Options{
-		Env: n.env, Meta: n.meta, Backend: backend{n, n.topics}, Policy: clusterPolicy{n.security.Policy(), n},
+		Env: n.env, Meta: n.meta, Backend: mirrorBackend{backend{n, n.topics}}, Policy: clusterPolicy{n.security.Policy(), n},
 		Keys: mirrorhost.Keys{Secret: c.MirrorSecret, FS: c.FS, DataDir: c.DataDir}, Replicas: c.DefaultReplicationFactor,
 		Request: n.peers.Request, Dial: local.Dial, ImportSchema: n.schemas.Import,
 		Propagate: func(ctx context.Context) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/topic/objecttopic"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -36,7 +37,22 @@ func (b backend) CreateTopics(ctx context.Context, topics []broker.CreateTopic) 
 
 // CreatePartitions grows topics of any storage.
 func (b backend) CreatePartitions(ctx context.Context, topics []broker.CreatePartitions) []error {
-	return b.n.objectTopics.CreatePartitions(ctx, topics)
+	errs := make([]error, len(topics))
+	var allowed []broker.CreatePartitions
+	var places []int
+	for i, t := range topics {
+		errs[i] = mirrorstate.CheckWritable(b.n.meta.View(), t.Topic)
+		if errs[i] == nil {
+			allowed, places = append(allowed, t), append(places, i)
+		}
+	}
+	if len(allowed) == 0 {
+		return errs
+	}
+	for i, err := range b.n.objectTopics.CreatePartitions(ctx, allowed) {
+		errs[places[i]] = err
+	}
+	return errs
 }
 
 // DeleteTopics deletes topics of any storage.

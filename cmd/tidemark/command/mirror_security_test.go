@@ -84,6 +84,31 @@ func TestMirrorKeepsItsLoginSecretAndFollowsACLs(t *testing.T) {
 	require.Contains(t, acls, "viewer")
 }
 
+func TestMirrorTellsWhatItsUserMayNotSeeInTheSource(t *testing.T) {
+	t.Parallel()
+	source, from := newSecuredSide(t, "source")
+	target, _ := newSecuredSide(t, "target")
+	source.run("topic", "create", "orders")
+	write(t, source.client(), "orders", 0, "a")
+	source.commit("g", "orders", 1)
+	source.run("acl", "allow", "copier", "read,describe-configs", "--topic", "orders")
+	properties := filepath.Join(t.TempDir(), "client.properties")
+	require.NoError(t, os.WriteFile(properties,
+		[]byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=copier\nsasl.password=p\n"), 0o600))
+	create := []string{"mirror", "create", "m", "--from", from, "--topics", "orders", "--source-config", properties}
+
+	target.fails("refuses the login", create...)
+	_, err := source.admin().AlterUserSCRAMs(within(t), nil, []kadm.UpsertSCRAM{{User: "copier", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "p"}})
+	require.NoError(t, err)
+	target.run(create...)
+	target.awaitEnd(mirrorapi.Mirroring, 1)
+
+	source.run("acl", "delete", "copier", "read", "--topic", "orders", "--execute")
+	target.fails("check the rights", "mirror", "promote", "m")
+	source.run("acl", "allow", "copier", "read", "--topic", "orders")
+	require.Contains(t, target.run("mirror", "promote", "m").Err, "lacks Describe")
+}
+
 func TestMirrorCopiesSchemasWithTheirIDs(t *testing.T) {
 	t.Parallel()
 	source, target := newMirrorPair(t)

@@ -42,6 +42,7 @@ func TestMirrorCopiesBatchesAndOffsetsAndIsPromoted(t *testing.T) {
 
 	refused := target.client().ProduceSync(within(t), &kgo.Record{Topic: "orders"}).FirstErr()
 	require.ErrorIs(t, refused, kerr.PolicyViolation)
+	target.fails("mirror", "topic", "alter", "orders", "--partitions", "5")
 
 	target.CutPower(nodetest.Cut{Seed: 1})
 	write(t, plain, "orders", 0, "d")
@@ -59,6 +60,7 @@ func TestMirrorCopiesBatchesAndOffsetsAndIsPromoted(t *testing.T) {
 	committed := target.committed("g", "orders")
 	require.EqualValues(t, 6, committed.At)
 
+	target.run("topic", "alter", "orders2", "--partitions", "5")
 	target.run("mirror", "delete", "m")
 	for _, epoch := range []int32{0, 3, committed.LeaderEpoch} { // a client validates a position of the source's
 		require.Equal(t, []string{"6=d", "7=e"}, target.readUntil("orders", kgo.NewOffset().At(6).WithEpoch(epoch), "e"))

@@ -32,7 +32,8 @@ func convert(settings map[string]string) string {
 		c.left[name] = strings.TrimSpace(value)
 	}
 	c.noteSecurity()
-	c.convertListeners()
+	anonymous := c.convertListeners()
+	c.convertAuthorizer(anonymous)
 	c.convertNodeID()
 	c.convertMechanisms()
 	c.convertKeys()
@@ -53,6 +54,12 @@ func (c *conversion) take(name string) (string, bool) {
 func (c *conversion) skip(name, why string) {
 	delete(c.left, name)
 	c.comments = append(c.comments, name+": "+why)
+}
+
+// refuse skips a setting that has a counterpart. It is also named at the top: the default may keep less, or allow more.
+func (c *conversion) refuse(name string, why error) {
+	c.skip(name, "its value is not taken: "+why.Error())
+	c.toDo = append(c.toDo, name+" has a value that is not taken, so the default applies: see the end of this file.")
 }
 
 func (c *conversion) convertNodeID() {
@@ -82,7 +89,7 @@ func (c *conversion) convertKeys() {
 		}
 		err := c.setKey(d, value)
 		if err != nil {
-			c.skip(d.Key, "its value is not taken: "+err.Error())
+			c.refuse(d.Key, err)
 		}
 	}
 }
@@ -131,7 +138,7 @@ func (c *conversion) setTopicDefault(d topicconfig.Definition, synonym, value st
 	}
 	var conflict *topicconfig.ConflictError // with the default of another setting, which the file may also change
 	if err != nil && !errors.As(err, &conflict) {
-		c.skip(synonym, "its value is not taken: "+err.Error())
+		c.refuse(synonym, err)
 		return
 	}
 	c.topicDefaults = append(c.topicDefaults, "  "+entry(d.Name, value))

@@ -87,6 +87,7 @@ func TestAConvertedFileLoadsWithTheSameMeaning(t *testing.T) {
 		"# num.io.threads: there are no thread pools", "# compression.type: its value is not taken", "# log.dirs: set data-dir",
 		"# log.cleaner.io.max.bytes.per.second: its value is not taken", "# listener.name.external.ssl.keystore.password: set tls-cert",
 		"# - A listener uses TLS", "# - A listener that other machines reach", "# - min.insync.replicas is 2",
+		"# - compression.type has a value that is not taken",
 	} {
 		require.Contains(t, out, "\n"+line)
 	}
@@ -106,6 +107,21 @@ func TestTheSettingsOfARunningBrokerAreConverted(t *testing.T) {
 	out, err := run(t, "", "--from", cluster.ListenAddrs()[0])
 	require.NoError(t, err)
 	require.Equal(t, map[string]string{"retention.ms": "7200000"}, load(t, out).TopicDefaults)
+}
+
+func TestAnAuthorizerStillCoversClientsWithoutALogin(t *testing.T) {
+	const authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n"
+	for properties, want := range map[string]string{
+		authorizer: "all",
+		authorizer + "listeners=PLAINTEXT://:9092,SASL_SSL://:9094": "all",
+		authorizer + "listeners=SSL://:9092":                        "all",
+		authorizer + "listeners=SASL_SSL://:9094":                   "authenticated",
+		"listeners=PLAINTEXT://:9092":                               "authenticated",
+	} {
+		out, err := run(t, properties, "-")
+		require.NoError(t, err)
+		require.Equal(t, want, load(t, out).Security.EnforceACLs, properties)
+	}
 }
 
 func TestOneSourceIsRequired(t *testing.T) {

@@ -14,12 +14,13 @@ func splitList(text string) []string {
 	return strings.Fields(strings.ReplaceAll(text, ",", " "))
 }
 
-// convertListeners replaces the names of listeners by their protocols, and leaves out those of controllers.
-func (c *conversion) convertListeners() {
+// convertListeners replaces the names of listeners by their protocols, and leaves out those of controllers. It reports whether one
+// may have clients without a login.
+func (c *conversion) convertListeners() (anonymous bool) {
 	listeners, hasListeners := c.take("listeners")
 	advertisedList, hasAdvertised := c.take("advertised.listeners")
 	if !hasListeners && !hasAdvertised {
-		return
+		return true
 	}
 	protocolMap, _ := c.take("listener.security.protocol.map")
 	protocols := byName(protocolMap, ":")
@@ -39,6 +40,7 @@ func (c *conversion) convertListeners() {
 		}
 		protocol := strings.ToUpper(cmp.Or(protocols[name], name))
 		needsTLS = needsTLS || strings.HasSuffix(protocol, "SSL")
+		anonymous = anonymous || !strings.HasPrefix(protocol, "SASL")
 		open = open || !strings.HasPrefix(protocol, "SASL") && !isLoopback(address)
 		listen = append(listen, strings.TrimPrefix(protocol+"://"+address, "PLAINTEXT://"))
 		if advertised[name] == "" || strings.HasPrefix(advertised[name], ":") {
@@ -49,17 +51,17 @@ func (c *conversion) convertListeners() {
 	}
 	if len(listen) == 0 {
 		c.skip("listeners", "they are all for controllers")
-		return
+		return true
 	}
 	err := c.setKey(config.Definition{Key: "kafka-listen"}, strings.Join(listen, ","))
 	if err != nil {
-		c.skip("listeners", "its value is not taken: "+err.Error())
-		return
+		c.refuse("listeners", err)
+		return true
 	}
 	if hasAdvertised {
 		err = c.setKey(config.Definition{Key: "kafka-advertise"}, strings.Join(advertise, ","))
 		if err != nil {
-			c.skip("advertised.listeners", "its value is not taken: "+err.Error())
+			c.refuse("advertised.listeners", err)
 		}
 		c.toDo = append(c.toDo, "kafka-advertise has the address of the Kafka broker: change it if this node runs elsewhere.")
 	}
@@ -69,6 +71,16 @@ func (c *conversion) convertListeners() {
 	if open {
 		c.toDo = append(c.toDo, "A listener that other machines reach has no login: secure it, or allow that with insecure-listen: true.")
 	}
+	return anonymous
+}
+
+// convertAuthorizer keeps clients without a login under the ACLs, as Kafka's authorizer does. By default they have full access here.
+func (c *conversion) convertAuthorizer(anonymous bool) {
+	if !anonymous || c.left["authorizer.class.name"] == "" {
+		return
+	}
+	c.keys = append(c.keys, entry("enforce-acls", "all"))
+	c.toDo = append(c.toDo, "enforce-acls is all, as the broker has an authorizer: clients without a login are User:ANONYMOUS and need ACLs.")
 }
 
 // byName parses a list of NAME, separator and value. Kafka ignores the case of a listener's name.

@@ -217,6 +217,9 @@ func Topics(ctx context.Context, source *kgo.Client, cluster string, names []str
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
 	resp, err := req.RequestWith(ctx, source)
+	if errors.Is(err, kerr.SaslAuthenticationFailed) {
+		return nil, fmt.Errorf("the source refuses the login: %w", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("the source does not answer: %w", err)
 	}

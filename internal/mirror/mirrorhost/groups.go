@@ -21,6 +21,7 @@ const commitsAtOnce = 16
 
 // groupSync is the outcome of copying offsets.
 type groupSync struct {
+	found       int      // groups with offsets in these topics that the source shows
 	changed     int      // groups whose offsets were written
 	activeHere  []string // groups that were left alone
 	activeThere []string // groups of these topics with members in the source
@@ -59,7 +60,7 @@ func (w *worker) syncGroups(ctx context.Context, topics []*mirrorstate.Topic, st
 		return done, nil
 	}
 	theirs, activeThere, sourceErr := w.sourceOffsets(ctx, mirrored, stable)
-	done.activeThere = activeThere
+	done.found, done.activeThere = len(theirs), activeThere
 	if len(theirs) == 0 {
 		return done, sourceErr
 	}

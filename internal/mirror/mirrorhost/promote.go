@@ -167,6 +167,10 @@ func (p *promotion) catchUp(ctx context.Context, w *worker) error {
 	if p.names == nil {
 		p.resp.Warnings = problems
 	}
+	if groups.found == 0 && w.Spec.Groups != "" { // a source hides groups without an error
+		p.warn("the source shows no group with offsets in these topics; if it has some, the mirror's user lacks Describe on them: " +
+			"set their offsets here before their consumers start")
+	}
 	for _, group := range groups.activeHere {
 		p.warn("group %q has members here, so it keeps its own offsets", group)
 	}
@@ -184,7 +188,8 @@ func (p *promotion) checkCopied(ctx context.Context, w *worker, topics []*mirror
 			return 0, fmt.Errorf("%s-%d is paused: %s; use --force to promote what was copied", t.Name, index, reason)
 		}
 		if source[t.Name] == nil {
-			return 0, fmt.Errorf("the source no longer has topic %q: delete it here, or promote it with --force", t.Name)
+			return 0, fmt.Errorf("the source does not show topic %q: check the rights of the mirror's user there. "+
+				"If the topic is gone, delete it here, or promote it with --force", t.Name)
 		}
 		names = append(names, t.Name)
 	}

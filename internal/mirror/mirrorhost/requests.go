@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorfetch"
@@ -173,7 +174,11 @@ func (h *Host) setSource(ctx context.Context, m *mirrorstate.Mirror, secrets *mi
 	defer client.Close()
 	topics, err := mirrorfetch.Topics(ctx, client, m.SourceCluster, nil)
 	if err != nil {
-		return nil, fmt.Errorf("%s, as the server sees it: %w; a secured source needs --source-config", strings.Join(m.Spec.Servers, ","), err)
+		hint := "a secured source needs --source-config"
+		if secrets.TLS || errors.Is(err, kerr.SaslAuthenticationFailed) {
+			hint = "check the address and the settings in --source-config"
+		}
+		return nil, fmt.Errorf("%s, as the server sees it: %w; %s", strings.Join(m.Spec.Servers, ","), err, hint)
 	}
 	cluster, err := kadm.NewClient(client).BrokerMetadata(ctx)
 	if err != nil {

@@ -194,6 +194,19 @@ func UpdateTopic(ctx context.Context, log *meta.Log, name string, id meta.TopicI
 	}
 }
 
+// CheckWritable returns a [partition.MirroredError] if the topic is mirrored and not yet promoted.
+func CheckWritable(view *meta.State, id meta.TopicID) error {
+	topic, ok := view.TopicByID(id)
+	if !ok {
+		return nil
+	}
+	t, err := GetTopic(view, topic.Name)
+	if err != nil || t == nil || t.ID != id || t.State == partition.Promoted {
+		return err
+	}
+	return &partition.MirroredError{Mirror: t.Mirror}
+}
+
 // Watch returns [partition.Options].Mirror for one log. For an ordinary topic a call costs one lookup in the metadata.
 func Watch(view func() *meta.State, topic string, id meta.TopicID, index int32) func() partition.Mirror {
 	type decoded struct {

@@ -21,17 +21,21 @@ func MustSave(before *meta.State, commands []meta.Command) bool {
 	return slices.ContainsFunc(commands, func(c meta.Command) bool { return mustSave(before, c) })
 }
 
-// accessPrefixes begin the metadata keys that decide who may do what.
-var accessPrefixes = []string{"security/acl/", "security/credential/"}
+// accessPrefixes begin the metadata keys that decide who may do what. Those of mirrors decide who may write to a topic.
+var accessPrefixes = []string{"security/acl/", "security/credential/", "mirror/"}
 
-// ChangesAccess reports whether commands change users or ACLs. They should be saved before they are acknowledged, so that a
-// recovery does not undo a revocation, but must succeed without the store.
+// ChangesAccess reports whether commands change users, ACLs or mirrors. They should be saved before they are acknowledged, so that a
+// recovery does not undo a revocation or a promotion, but must succeed without the store.
 func ChangesAccess(commands []meta.Command) bool {
 	return slices.ContainsFunc(commands, func(command meta.Command) bool {
 		switch c := command.(type) {
 		case meta.PutKv:
 			return hasPrefix(c.Key, accessPrefixes)
+		case meta.CasKv:
+			return hasPrefix(c.Key, accessPrefixes)
 		case meta.DeleteKv:
+			return hasPrefix(c.Key, accessPrefixes)
+		case meta.DeleteKvIfMatches:
 			return hasPrefix(c.Key, accessPrefixes)
 		}
 		return false
