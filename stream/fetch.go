@@ -104,6 +104,10 @@ func (s *Stream) endFetch() {
 func (s *Stream) fetchFailed(r FetchRequest, err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if trimmed, ok := errors.AsType[*OffsetRangeError](err); ok {
+		// The catalog shows a trim before Trim has its answer. Start must not contradict the error.
+		s.mu.start = max(s.mu.start, trimmed.Low)
+	}
 	switch {
 	case r.Start < s.mu.start:
 		return &OffsetRangeError{Stream: s.id, Want: r.Start, Low: s.mu.start, High: s.mu.confirm}
