@@ -22,6 +22,7 @@ func (n *Node) openLakes() {
 		Memory: cmp.Or(c.MemoryLimit, unlimitedMemory) / lakeShare, Now: c.Now, Log: n.log,
 		Policy: laketable.Policy{SnapshotRetention: c.Tables.LakeSnapshotRetention, Grace: c.Streams.GCGrace},
 	}
+	options.Published = c.Tables.LakeCatalog != ""
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.IndexDir = filepath.Join(c.DataDir, datadir.LakeIndexDir)
 	}

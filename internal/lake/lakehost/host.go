@@ -37,6 +37,8 @@ type Options struct {
 	Catalog *tablecatalog.Catalog
 	// Standalone makes this node own every lake.
 	Standalone bool
+	// Published says that there is an external catalog. Without one, errors that an earlier one has left are not reported.
+	Published bool
 	// Store opens the object store, whose deletions wait until its catalog has this node's metadata. Location is the URI that
 	// its keys are appended to.
 	Store    func(context.Context) (objstore.Store, error)

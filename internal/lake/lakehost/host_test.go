@@ -268,6 +268,18 @@ func TestRetentionBySizeCountsTheFilesOfTheLake(t *testing.T) {
 	})
 }
 
+func TestErrorOfAnExternalCatalogEndsWithItsSetting(t *testing.T) {
+	run(t, logOptions(), func(r *rig) {
+		r.sync()
+		require.NoError(r, lakestate.SetError(r.ctx, r.node.Meta, r.table().ID, lakestate.SourceCatalog, errors.New("down")))
+		require.Empty(r, r.status().CatalogError)
+		require.False(r, r.host.States()[0].Failing)
+		r.host.o.Published = true
+		require.Equal(r, "down", r.status().CatalogError)
+		require.True(r, r.host.States()[0].Failing)
+	})
+}
+
 func TestDroppedPartitionAndTableFreeTheirFiles(t *testing.T) {
 	run(t, logOptions("day"), func(r *rig) {
 		r.write("[1,1] [2,2]")

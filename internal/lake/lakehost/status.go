@@ -31,7 +31,7 @@ func (h *Host) Status(ctx context.Context, id meta.TableID) (protocol.LakeStatus
 	s, err := lakestate.Get(view, id)
 	status := protocol.LakeStatus{
 		Owner: h.o.NodeID, MetadataLocation: s.MetadataLocation, CommittedMs: s.CommittedMs, Files: s.Files, Bytes: s.Bytes,
-		LagRows: lagRows, CatalogError: lakestate.Error(view, id, lakestate.SourceCatalog), Notes: laketable.Notes(definitionOf(t)),
+		LagRows: lagRows, CatalogError: h.catalogError(view, id), Notes: laketable.Notes(definitionOf(t)),
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -42,6 +42,14 @@ func (h *Host) Status(ctx context.Context, id meta.TableID) (protocol.LakeStatus
 		status.Error = o.failure.Error()
 	}
 	return status, err
+}
+
+// catalogError returns why the external catalog is behind, or "".
+func (h *Host) catalogError(view *meta.State, id meta.TableID) string {
+	if !h.o.Published {
+		return ""
+	}
+	return lakestate.Error(view, id, lakestate.SourceCatalog)
 }
 
 // lagRows returns how many rows or changes a table's lake lacks, or -1.
@@ -75,7 +83,7 @@ func (h *Host) States() (states []observe.LakeState) {
 		if o.freshness > 0 {
 			states = append(states, observe.LakeState{
 				Table: o.name, Lag: max(h.o.Now().Sub(o.complete), 0), Freshness: o.freshness, Files: s.Files, Bytes: s.Bytes, Commits: o.commits,
-				Failing: o.failure != nil || lakestate.Error(view, o.id, lakestate.SourceCatalog) != "",
+				Failing: o.failure != nil || h.catalogError(view, o.id) != "",
 			})
 		}
 		o.mu.Unlock()

@@ -31,7 +31,7 @@ func checkFields(before, after []*node, prefix string) error {
 		}
 		old, path := before[at], prefix+n.cast.Name
 		if !promotes(old, n) {
-			return unsupported("%q cannot change from %s to %s, because files that are written would keep the old type: add a column, or turn the lake off and on again",
+			return unsupported("%q cannot change from %s to %s, because files that are written would keep the old type: add a column, or change it with the lake off, once no rows are only in the lake",
 				path, old.original, n.original)
 		}
 		if err := checkFields(old.children, n.children, path+"."); err != nil {
