@@ -139,19 +139,19 @@ install_jar() {
 	stamp "$lib.stamp" <(echo "$2")
 }
 
-peer_flink() {
-	local lib=$cache/flink pom=$here/kafka/flink-pom.xml
+# install_pom NAME: the dependencies in kafka/NAME-pom.xml, in a directory of that name.
+install_pom() {
+	local lib=$cache/$1 pom=$here/kafka/$1-pom.xml
 	fresh "$lib.stamp" "$pom" && return
-	echo "interop setup: Flink"
+	echo "interop setup: $1"
 	rm -rf "$lib" "$lib.stamp"
 	persistently mvn -B -q -f "$pom" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$lib"
 	stamp "$lib.stamp" "$pom"
 }
 
-peer_mirrormaker() {
-	install_jar connect-mirror org.apache.kafka:connect-mirror:4.3.2
-	install_jar connect-mirror-client org.apache.kafka:connect-mirror-client:4.3.2
-}
+peer_flink() { install_pom flink; }
+
+peer_mirrormaker() { install_pom mirrormaker; }
 
 peer_seaweedfs() { build_seaweedfs seaweedfs-pinned; }
 

@@ -85,8 +85,7 @@ func BenchmarkMirror(b *testing.B) {
 		target := startTidemark(b)
 		properties := filepath.Join(b.TempDir(), "mm2.properties")
 		require.NoError(b, os.WriteFile(properties, fmt.Appendf(nil, mirrorMakerProperties, kafka.Addr(), target.Addr()), 0o600))
-		path := []string{install.Path("kafka", "*"), install.Path("connect-mirror", "*"), install.Path("connect-mirror-client", "*")}
-		mm2 := exec.Command("java", "-Xmx1g", "-cp", strings.Join(path, string(filepath.ListSeparator)),
+		mm2 := exec.Command("java", "-Xmx1g", "-cp", install.Path("mirrormaker", "*"),
 			"org.apache.kafka.connect.mirror.MirrorMaker", properties, "--clusters", "target")
 		mm2.Stderr = os.Stderr
 		require.NoError(b, mm2.Start())
