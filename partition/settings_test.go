@@ -25,6 +25,8 @@ func unread() map[string]string {
 		"remote.copy.lag.ms": remote, "remote.log.copy.disable": remote, "remote.log.delete.on.disable": remote,
 		"errors.deadletterqueue.group.enable": "it is inactive",
 		"tidemark.storage":                    "it chooses the backend",
+		"tidemark.key.schema.validation":      "the broker checks it",
+		"tidemark.value.schema.validation":    "the broker checks it",
 	}
 }
 
