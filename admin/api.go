@@ -5,8 +5,27 @@ import (
 	"sync/atomic"
 )
 
-// API is a REST service below one path. It is served to the callers that [Options.APIAccess] admits, and refuses requests that
-// a browser makes for another site. Until [API.Serve] is called it answers 503.
+// APIs are REST services that are served to the callers whom a [Console] with the same Local and Hosts admits.
+type APIs struct {
+	Services []*API
+	Local    bool
+	Hosts    []string
+}
+
+// mount adds the services to mux. Nil APIs have none.
+func (a *APIs) mount(mux *http.ServeMux, authenticator Authenticator) {
+	if a == nil {
+		return
+	}
+	for _, api := range a.Services {
+		guarded := api.guard(authenticator, &Console{Local: a.Local, Hosts: a.Hosts})
+		mux.Handle(api.Path, guarded)
+		mux.Handle(api.Path+"/", guarded)
+	}
+}
+
+// API is a REST service below one path. It refuses requests that a browser makes for another site. Until [API.Serve] is called
+// it answers 503.
 type API struct {
 	// Path is the prefix of its routes, such as "/registry". The handler sees paths with it.
 	Path string
@@ -28,7 +47,7 @@ func (a *API) guard(authenticator Authenticator, rule *Console) http.Handler {
 	admitted := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := a.handler.Load()
 		switch {
-		case rule == nil || !rule.admits(r):
+		case !rule.admits(r):
 			a.WriteError(w, http.StatusForbidden, a.Path+" is closed at this address: give http-listen a login, or name this host in console-hosts")
 		case origins.Check(r) != nil:
 			a.WriteError(w, http.StatusForbidden, "requests from other sites are refused")

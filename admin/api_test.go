@@ -23,7 +23,7 @@ func TestAnAPIIsServedOnlyToTheCallersThatItsRuleAdmits(t *testing.T) {
 		w.WriteHeader(status)
 		fmt.Fprintf(w, "[%s]", message)
 	}}
-	options := Options{APIs: []*API{api}, APIAccess: &Console{Local: true}}
+	options := Options{APIs: &APIs{Services: []*API{api}, Local: true}}
 	post := func(change func(*http.Request)) *httptest.ResponseRecorder {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/things/1", nil)
 		r.RemoteAddr = "127.0.0.1:1"

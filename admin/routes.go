@@ -56,10 +56,6 @@ func handler(o Options) http.Handler {
 	for _, r := range routes(o) {
 		mux.Handle(r.pattern, r.access.guard(o.Authenticator, r.handler))
 	}
-	for _, api := range o.APIs {
-		guarded := api.guard(o.Authenticator, o.APIAccess)
-		mux.Handle(api.Path, guarded)
-		mux.Handle(api.Path+"/", guarded)
-	}
+	o.APIs.mount(mux, o.Authenticator)
 	return mux
 }

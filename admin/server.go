@@ -68,9 +68,8 @@ type Options struct {
 	// Console replaces the status page for the callers that it admits; nil is none.
 	Console *Console
 
-	// APIs are served to the callers that APIAccess admits, whose Handler is not used. A nil APIAccess admits nobody.
-	APIs      []*API
-	APIAccess *Console
+	// APIs are the REST services; nil is none.
+	APIs *APIs
 
 	// MaxPendingConnections bounds the connections that are idle or have not logged in; 0 is 1024. Beyond it, the oldest of the
 	// host that has the most is closed.

@@ -39,7 +39,7 @@ func (n *Node) openAdmin(ctx context.Context) error {
 		Status:        n.status,
 		Metrics:       promhttp.HandlerFor(n.env.Reg, promhttp.HandlerOpts{}), LogLevel: n.config.LogLevel, Log: n.log,
 		GroupMetrics: n.groupMetricsSwitch(), Console: n.newConsole(), MaxPendingConnections: n.config.MaxPendingConnections,
-		APIs: apis, APIAccess: &admin.Console{Local: n.admitsLocalCallers(), Hosts: n.config.Console.Hosts},
+		APIs: &admin.APIs{Services: apis, Local: n.admitsLocalCallers(), Hosts: n.config.Console.Hosts},
 	})
 	n.serve("the HTTP listener", func() error { return n.admin.Serve(gate.ListenHTTP(l)) }, n.admin.Shutdown)
 	n.show(func(s *shown) {
