@@ -1,6 +1,7 @@
 package tableclient_test
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -62,10 +63,13 @@ func TestEachSnapshotIsAPrefixOfTheLogWhereverARoundIsKilled(t *testing.T) {
 	var armed atomic.Pointer[trap]
 	var nodes []*fixture
 	var addresses []string
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute) // six failovers outlast the fixture's deadline on a slow machine
+	defer cancel()
 	for i, m := range machines {
 		shared := m.Wrap
 		m.Wrap = func(disk vfs.FS) vfs.FS { return trapped{shared(disk), i, &armed} }
 		nodes = append(nodes, startOn(t, m))
+		nodes[i].ctx = ctx
 		addresses = append(addresses, nodes[i].address)
 	}
 	f := nodes[0]

@@ -194,9 +194,10 @@ func TestRemovalIsRejectedIfThePartitionWasUsedMeanwhile(t *testing.T) {
 		b := r.hold(id)
 		require.NoError(t, b.Trim(t.Context(), 1))
 		b.Release()
-		r.Restart()
-		require.ErrorIs(t, remove(0), meta.BucketConflict)
-		require.NoError(t, remove(1))
+		r.WhileStopped(func() { // a host would open the bucket to erase the trimmed row
+			require.ErrorIs(t, remove(0), meta.BucketConflict)
+			require.NoError(t, remove(1))
+		})
 	})
 }
 

@@ -100,9 +100,13 @@ func (n *Node) startHost() {
 }
 
 // Restart replaces Host, after a clean stop.
-func (n *Node) Restart() {
+func (n *Node) Restart() { n.WhileStopped(func() {}) }
+
+// WhileStopped is Restart, and calls f while no host runs that could open a bucket.
+func (n *Node) WhileStopped(f func()) {
 	n.stop()
-	n.startHost()
+	defer n.startHost()
+	f()
 }
 
 // Now is the clock of commit times and retention. Only Pass and Jump move it.
