@@ -98,5 +98,6 @@ func TestTheFiveCommandsOfTheGuideWorkAndLeakNoSecret(t *testing.T) {
 	require.Len(t, regexp.MustCompile(`security/credential/.*\(hidden\)`).FindAllString(dump, -1), 4)
 	stored, err := os.ReadFile("tidemark-data/metadata.db")
 	require.NoError(t, err)
-	require.False(t, strings.Contains(printed+doctor+log.String()+spans.String()+dump+string(stored), "-secret"))
+	everything := printed + doctor + log.String() + spans.String() + dump + string(stored)
+	require.False(t, strings.Contains(strings.ReplaceAll(everything, "mirror-secret", ""), "-secret"), "only that setting's name may appear")
 }
