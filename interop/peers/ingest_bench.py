@@ -122,6 +122,7 @@ def latency(server: Server) -> None:
     began = time.monotonic()
     for n in range(RATE * SECONDS):
         if n % 100 == 0:
+            producer.poll(0)  # delivery reports count against its queue until they are served
             time.sleep(max(began + n / RATE - time.monotonic(), 0))
         producer.produce("live", json.dumps(order(n)).encode())
     rate = RATE * SECONDS / (time.monotonic() - began)
