@@ -151,6 +151,8 @@ install_pom() {
 
 peer_flink() { install_pom flink; }
 
+peer_fluss() { install_pom fluss; }
+
 peer_mirrormaker() { install_pom mirrormaker; }
 
 peer_seaweedfs() { build_seaweedfs seaweedfs-pinned; }

@@ -1,0 +1,156 @@
+//go:build peers
+
+package heavy
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	flussVersion                 = "0.9.1-incubating"
+	logBatchRows, keyedBatchRows = 20_000, 5_000
+)
+
+var flussScale = flag.Float64("fluss.scale", 1, "multiplies the rows of BenchmarkFluss")
+
+func scaled(rows int64) int64 { return int64(float64(rows) * *flussScale) }
+
+// tableStep is one operation on the rows numbered from first, in a table of one bucket. A log table has no keys.
+type tableStep struct {
+	operation, table  string
+	first, rows, keys int64
+}
+
+// tableFigures collects the results as lines of a Markdown table, and compares what the servers have returned.
+type tableFigures struct {
+	lines []string
+	sums  map[tableStep]int64
+}
+
+func (f *tableFigures) add(s tableServer, what, format string, args ...any) {
+	f.lines = append(f.lines, fmt.Sprintf("| %s | %s | %s |", what, s.name, fmt.Sprintf(format, args...)))
+}
+
+// settle returns the CPU time of a server once its background work has ended, or after 15 s.
+func settle(b *testing.B, s tableServer) time.Duration {
+	const interval = 400 * time.Millisecond
+	used := processCPU(b, []int{s.pid})
+	for deadline := time.Now().Add(15 * time.Second); time.Now().Before(deadline); {
+		<-time.After(interval)
+		before := used
+		used = processCPU(b, []int{s.pid})
+		if used-before <= interval/20 {
+			break
+		}
+	}
+	return used
+}
+
+// measure runs a step. The CPU time includes the background work that follows it.
+func (f *tableFigures) measure(b *testing.B, s tableServer, step tableStep) {
+	before := settle(b, s)
+	began := time.Now()
+	sum := s.run(step)
+	elapsed := time.Since(began)
+	cpu := settle(b, s) - before
+	if other, known := f.sums[step]; known {
+		require.Equal(b, other, sum, "the servers return different rows")
+	}
+	f.sums[step] = sum
+	rows := float64(step.rows)
+	f.add(s, step.operation, "%.3f µs of server CPU a row, %.0f rows/s", cpu.Seconds()*1e6/rows, rows/elapsed.Seconds())
+}
+
+// storedMiB is the disk space of the files below dir.
+func storedMiB(b *testing.B, dir string) int64 {
+	var blocks int64
+	require.NoError(b, filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		if err == nil {
+			blocks += info.Sys().(*syscall.Stat_t).Blocks
+		}
+		return err
+	}))
+	return blocks * 512 >> 20
+}
+
+func peakMiB(b *testing.B, pid int) int64 {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	require.NoError(b, err)
+	_, rest, _ := strings.Cut(string(status), "VmHWM:")
+	var kib int64
+	_, err = fmt.Sscan(rest, &kib)
+	require.NoError(b, err)
+	return kib >> 10
+}
+
+// logTable appends rows and scans them, after doing both with another table to warm a JVM up.
+func (f *tableFigures) logTable(b *testing.B, s tableServer) {
+	rows, warmUp := scaled(20_000_000), scaled(10_000_000)
+	s.run(tableStep{operation: "create", table: "warm"})
+	s.run(tableStep{operation: "append", table: "warm", rows: warmUp})
+	s.run(tableStep{operation: "scan", table: "warm", rows: warmUp})
+	s.run(tableStep{operation: "create", table: "events"})
+	f.measure(b, s, tableStep{operation: "append", table: "events", rows: rows})
+	f.add(s, fmt.Sprintf("stored just after appending %d rows", warmUp+rows), "%d MiB", storedMiB(b, s.dir))
+	f.measure(b, s, tableStep{operation: "scan", table: "events", rows: rows})
+	f.add(s, "peak memory, log tables", "%d MiB", peakMiB(b, s.pid))
+}
+
+// keyedTable inserts each key, then updates and looks up random ones. The first fifth of each warms a JVM up.
+func (f *tableFigures) keyedTable(b *testing.B, s tableServer) {
+	keys, stored := scaled(2_000_000), storedMiB(b, s.dir)
+	s.run(tableStep{operation: "create", table: "keyed", keys: keys})
+	first := int64(0)
+	for _, step := range []tableStep{{operation: "insert", rows: keys}, {operation: "upsert", rows: keys * 3 / 4}, {operation: "lookup", rows: keys / 2}} {
+		warmUp := step.rows / 5
+		s.run(tableStep{step.operation, "keyed", first, warmUp, keys})
+		f.measure(b, s, tableStep{step.operation, "keyed", first + warmUp, step.rows - warmUp, keys})
+		first += step.rows
+	}
+	f.add(s, fmt.Sprintf("stored in addition for %d keys", keys), "%d MiB", storedMiB(b, s.dir)-stored)
+	f.add(s, "peak memory, with primary keys", "%d MiB", peakMiB(b, s.pid))
+}
+
+// BenchmarkFluss runs the same rows through Apache Fluss and Tidemark, each with default settings and its own client, and
+// prints a table. Fluss syncs nothing, and its ZooKeeper and both servers share one JVM. Run it on Linux with -benchtime 1x;
+// a pattern such as Fluss/tidemark/keys runs a part.
+func BenchmarkFluss(b *testing.B) {
+	f := &tableFigures{sums: map[tableStep]int64{}}
+	b.Run("fluss", func(b *testing.B) {
+		s := startFluss(b)
+		b.Run("log", func(b *testing.B) { f.logTable(b, s) })
+		b.Run("keys", func(b *testing.B) { f.keyedTable(b, s) })
+	})
+	b.Run("tidemark", func(b *testing.B) {
+		process := startTidemark(b)
+		s := driveTidemark(b, process)
+		b.Run("log", func(b *testing.B) { f.logTable(b, s) })
+		b.Run("keys", func(b *testing.B) {
+			f.keyedTable(b, s)
+			require.NoError(b, process.Kill())
+			began := time.Now()
+			require.NoError(b, process.Start(b.Context()))
+			driveTidemark(b, process).run(tableStep{operation: "lookup", table: "keyed", rows: 1, keys: 1})
+			f.add(s, "from kill -9 to a lookup", "%.2f s, %.2f s of server CPU", time.Since(began).Seconds(), processCPU(b, []int{process.PID()}).Seconds())
+		})
+	})
+	b.Run("doput", func(b *testing.B) {
+		s := drivePlainFlight(b, startTidemark(b))
+		b.Run("log", func(b *testing.B) { f.logTable(b, s) })
+	})
+	fmt.Println(strings.Join(f.lines, "\n"))
+}

@@ -1,0 +1,37 @@
+import java.io.File;
+import java.net.InetSocketAddress;
+import java.util.Map;
+import org.apache.fluss.config.Configuration;
+import org.apache.fluss.server.coordinator.CoordinatorServer;
+import org.apache.fluss.server.tablet.TabletServer;
+import org.apache.fluss.shaded.zookeeper3.org.apache.zookeeper.server.ServerCnxnFactory;
+import org.apache.fluss.shaded.zookeeper3.org.apache.zookeeper.server.ZooKeeperServer;
+
+/**
+ * Runs ZooKeeper, a coordinator and a tablet server with default settings in one JVM, until its input ends.
+ * Arguments: the directory of the data, that of ZooKeeper, and the three addresses.
+ */
+public class FlussServer {
+    public static void main(String[] args) throws Exception {
+        String data = args[0], zookeeper = args[2];
+        File zookeeperDir = new File(args[1]);
+        System.setProperty("zookeeper.admin.enableServer", "false");
+        String[] hostPort = zookeeper.split(":");
+        ServerCnxnFactory.createFactory(new InetSocketAddress(hostPort[0], Integer.parseInt(hostPort[1])), 100)
+                .startup(new ZooKeeperServer(zookeeperDir, zookeeperDir, 3000));
+        new CoordinatorServer(settings(data, zookeeper, args[3])).start();
+        new TabletServer(settings(data, zookeeper, args[4])).start();
+        System.out.println("ready");
+        System.in.readAllBytes();
+        Runtime.getRuntime().halt(0);
+    }
+
+    static Configuration settings(String data, String zookeeper, String address) {
+        return Configuration.fromMap(Map.of(
+                "zookeeper.address", zookeeper,
+                "bind.listeners", "FLUSS://" + address,
+                "tablet-server.id", "0",
+                "data.dir", data + "/local",
+                "remote.data.dir", data + "/remote"));
+    }
+}
