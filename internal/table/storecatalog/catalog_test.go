@@ -231,3 +231,20 @@ func TestOnlyChangesOfTheStoresDataWaitForIt(t *testing.T) {
 		require.False(t, MustSave(state, []meta.Command{c}), "%+v", c)
 	}
 }
+
+func TestASaveThatWaitsForTheStoreBlocksNoOther(t *testing.T) {
+	store := mem.New()
+	n := newTestNode(t, metatest.NewMemory("c"), store)
+	n.put("key", 1)
+	started := false
+	n.o.Store = func(ctx context.Context) (objstore.Store, error) {
+		if started {
+			return store, nil
+		}
+		started = true
+		return store, n.Save(ctx) // as the start of the stream engine does, which the first caller waits for
+	}
+	require.NoError(t, n.Save(t.Context()))
+	value, _ := loadValue(t, store, "key")
+	require.Equal(t, "1", value)
+}

@@ -27,7 +27,8 @@ const (
 // Options configure a [Keeper].
 type Options struct {
 	Log *meta.Log
-	// Store returns the cluster's object store.
+	// Store returns the cluster's object store. It may wait for the start of the stream engine, which saves the catalog, so
+	// the keeper never calls it while it holds its turn.
 	Store func(context.Context) (objstore.Store, error)
 	// URL names the store, without secrets, so that a restore finds it. It may be empty.
 	URL string
@@ -59,18 +60,38 @@ func (k *Keeper) Save(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
+	var store objstore.Store
+	err := retryTemporary(ctx, func() (err error) {
+		store, err = k.o.Store(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	if err := k.takeTurn(ctx); err != nil {
 		return err
 	}
 	defer func() { <-k.turn }()
-	for !k.has(want) {
-		err := k.save(ctx, false)
+	return retryTemporary(ctx, func() (err error) {
+		for err == nil && !k.has(want) {
+			err = k.save(ctx, store, false)
+		}
+		return err
+	})
+}
+
+// retryTemporary repeats a step of a save while it fails temporarily.
+func retryTemporary(ctx context.Context, step func() error) error {
+	for {
+		err := step()
+		if err == nil {
+			return nil
+		}
 		temporary := objstore.Retriable(err) || errors.Is(err, meta.ErrUnavailable) || errors.Is(err, meta.ErrOutcomeUnknown)
-		if err != nil && (!temporary || backoff.Sleep(ctx, retryPause) != nil) {
+		if !temporary || backoff.Sleep(ctx, retryPause) != nil {
 			return fmt.Errorf("saving the catalog in the object store: %w", err)
 		}
 	}
-	return nil
 }
 
 // Renew saves a snapshot, unless the last two calls have saved the current metadata already. After two calls, the catalog
@@ -79,6 +100,10 @@ func (k *Keeper) Save(ctx context.Context) error {
 func (k *Keeper) Renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
+	store, err := k.o.Store(ctx)
+	if err != nil {
+		return fmt.Errorf("saving a snapshot of the catalog in the object store: %w", err)
+	}
 	if err := k.takeTurn(ctx); err != nil {
 		return err
 	}
@@ -91,7 +116,7 @@ func (k *Keeper) Renew(ctx context.Context) error {
 	if k.renewals == keptSnapshots {
 		return nil
 	}
-	if err := k.save(ctx, true); err != nil {
+	if err := k.save(ctx, store, true); err != nil {
 		return fmt.Errorf("saving a snapshot of the catalog in the object store: %w", err)
 	}
 	k.renewals++
@@ -163,11 +188,7 @@ func (k *Keeper) verifiedListing(ctx context.Context, store objstore.Store) (lis
 
 // save makes one attempt. The listing comes before the marker, so that stale metadata never catches up in versions, and the
 // state before the marker, so that metadata which has the marker has all that was saved under it.
-func (k *Keeper) save(ctx context.Context, asSnapshot bool) error {
-	store, err := k.o.Store(ctx)
-	if err != nil {
-		return err
-	}
+func (k *Keeper) save(ctx context.Context, store objstore.Store, asSnapshot bool) error {
 	l, err := k.verifiedListing(ctx, store)
 	if err != nil {
 		return err
