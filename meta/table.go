@@ -216,6 +216,12 @@ func (t *Table) PartitionCount() int { return t.partitions.len() }
 // Partition returns the partition with this id.
 func (t *Table) Partition(id PartitionID) (*Partition, bool) { return t.partitions.get(id) }
 
+// PartitionDropped reports whether the table once had a partition with this id.
+func (t *Table) PartitionDropped(id PartitionID) bool {
+	_, exists := t.partitions.get(id)
+	return !exists && id >= 0 && id < t.nextPartition
+}
+
 // PartitionOf returns the partition with this key.
 func (t *Table) PartitionOf(key string) (*Partition, bool) {
 	id, known := t.keys.get(key)

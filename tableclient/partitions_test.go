@@ -3,9 +3,13 @@ package tableclient_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/flight"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
@@ -75,4 +79,34 @@ func TestGatheredRowsMakeFewBatchesAndKeepTheirOrder(t *testing.T) {
 	require.NoError(t, w.Close())
 	require.Equal(t, 4, batches)
 	require.Equal(t, "[1,0] [1,1] [1,2] [1,3] [2,0] [2,1] [2,2] [2,3]", f.read(tableclient.ReadOptions{Merge: true}))
+}
+
+func TestAnyNodeTakesTheLateBatchesOfADroppedPartitionOnce(t *testing.T) {
+	nodes := startCluster(t)
+	f, schema := nodes[0], "day int64, n int64"
+	table := f.create(schema, protocol.Options{PartitionBy: []string{"day"}})
+	f.write(schema, "[1,1]")
+	require.NoError(t, f.DropPartition(f.ctx, "t", "day=1"))
+	command := fmt.Appendf(nil, `{"op":"append","bucket":{"table":%d,"partition":0,"bucket":0},"writer_id":99}`, table.ID)
+	for _, node := range nodes {
+		_, err := node.DescribeTable(f.ctx, "t") // so that it knows of the drop
+		require.NoError(t, err)
+		to := &flight.FlightDescriptor{Type: flight.DescriptorCMD, Cmd: command}
+		require.NoError(t, put(f.ctx, node.plain, to, `{"batch_sequence":5}`, f.rows(schema, "[1,2]")))
+	}
+	require.Equal(t, "[1,2]", f.all())
+
+	batches := slices.Repeat([]arrow.RecordBatch{f.rows(schema, "[1,3]")}, 300)
+	var puts errgroup.Group
+	for _, node := range nodes {
+		puts.Go(func() error { return put(f.ctx, node.plain, path("t"), "", batches...) })
+	}
+	done := make(chan error, 1)
+	go func() { done <- puts.Wait() }()
+	for drops := 0; drops < 10 && len(done) == 0; {
+		if f.DropPartition(f.ctx, "t", "day=1") == nil {
+			drops++
+		}
+	}
+	require.NoError(t, <-done)
 }

@@ -364,6 +364,9 @@ func (w *Writer) awaitBucket(b *bucketWriter, n int) error {
 				w.client.forget(b.bucket)
 				return err
 			}
+			if ack.Bucket != nil {
+				b.bucket = *ack.Bucket
+			}
 			sent := b.inFlight[0]
 			b.inFlight[0], b.inFlight = sentBatch{}, b.inFlight[1:]
 			b.sent, b.sequence = b.sent-1, (b.sequence+1)&math.MaxInt32

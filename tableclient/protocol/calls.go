@@ -88,6 +88,8 @@ type Appended struct {
 	Duplicated  bool  `json:"duplicated"`
 	// Overlap is opaque. It answers a batch with a source that was not stored.
 	Overlap string `json:"overlap,omitempty"`
+	// Bucket is set if the batch's partition was dropped. It is where the rows went instead, and what the offsets refer to.
+	Bucket *Bucket `json:"bucket,omitempty"`
 }
 
 // Routed acknowledges a batch that was written to a table. A bucket appears once for each batch of its log.

@@ -59,12 +59,15 @@ func (s *Service) stateWithUsage(b protocol.Bucket, source Source) protocol.Buck
 	return state
 }
 
-// FindLeader returns a bucket's leader.
+// FindLeader returns a bucket's leader. For a dropped partition that is this node, which takes its late batches.
 func (s *Service) FindLeader(ctx context.Context, body protocol.OnBucket) (protocol.Node, error) {
 	if _, err := s.tableOf(ctx, protocol.ActionFindLeader, body.Bucket); err != nil {
 		return protocol.Node{}, err
 	}
 	leader, err := s.leader(body.Bucket)
+	if s.dropped(body.Bucket) {
+		leader, err = s.node(s.o.NodeID), nil
+	}
 	return s.relative(leader), err
 }
 

@@ -91,7 +91,7 @@ func (w *Writer) checkReadable(rows arrow.RecordBatch, sequence *int32) error {
 		return nil
 	}
 	err := w.toNewest.Each(rows, func(arrow.RecordBatch) error { return nil })
-	if err != nil && sequence != nil {
+	if err != nil && sequence != nil && w.only.local != nil {
 		if first, _ := w.only.local.Log.Duplicate(*w.command.WriterID, *sequence); first != nil { // stored before the change
 			return nil
 		}

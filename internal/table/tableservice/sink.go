@@ -27,7 +27,7 @@ type sink struct {
 	remote PeerWriter
 }
 
-// staleAfter is how long a writer trusts that a partition exists before it forwards rows, which it cannot send again.
+// staleAfter is how long a writer trusts that a partition exists before it forwards rows. Its leader may not know of a drop yet.
 const staleAfter = 200 * time.Millisecond
 
 // durable waits for a submitted batch. Those of a sink must be called in order.
@@ -70,7 +70,9 @@ func (w *Writer) sink(ctx context.Context, target routing.Target) (*sink, error)
 		if _, err := peer.DescribeBucket(wait, s.bucket); err != nil {
 			return err
 		}
-		s.remote, err = peer.OpenWriter(ctx, protocol.Put{Op: protocol.OpAppend, Bucket: &s.bucket, SchemaID: &w.columns.ID, Delete: w.command.Delete}, w.columns.Schema)
+		s.remote, err = peer.OpenWriter(ctx, protocol.Put{
+			Op: protocol.OpAppend, Bucket: &s.bucket, SchemaID: &w.columns.ID, WriterID: w.command.WriterID, Delete: w.command.Delete,
+		}, w.columns.Schema)
 		return err
 	})
 }
@@ -118,14 +120,13 @@ func (s *sink) close(acknowledged bool) {
 	}
 }
 
-// submitRouted submits a part of a routed batch to the bucket of its target. If the partition is dropped meanwhile, the rows
-// create it again.
-func (w *Writer) submitRouted(ctx context.Context, target routing.Target, m arrowbatch.Message, codec arrowbatch.Codec) (*sink, durable, error) {
+// submitTo calls submit with the sink of a target. If the partition is dropped meanwhile, the rows create it again.
+func (w *Writer) submitTo(ctx context.Context, target routing.Target, submit func(*sink) (durable, error)) (*sink, durable, error) {
 	for {
 		var wait durable
 		to, err := w.sink(ctx, target)
 		if err == nil {
-			wait, err = to.submitMessage(ctx, m, codec)
+			wait, err = submit(to)
 		}
 		if to == nil || !w.partitionGone(ctx, to.bucket, err) {
 			return to, wait, err

@@ -31,6 +31,8 @@ type Input struct {
 	// Codec is the compression to store it with, unless the table has its own.
 	Codec arrowbatch.Codec
 	protocol.PutBatch
+	// Release, if set, is called before a write to one bucket waits for another node. The rows must stay valid.
+	Release func()
 }
 
 // Writer converts batches to a table's schema and appends them to its buckets. It is not safe for concurrent use.
@@ -65,7 +67,7 @@ func CheckPut(c protocol.Put) error {
 }
 
 // OpenWriter authorizes a write of batches with a schema to a table, which it creates if needed, or to a bucket that
-// this node leads. ctx bounds only this call. The caller must close the writer.
+// this node leads or whose partition was dropped. ctx bounds only this call. The caller must close the writer.
 func (s *Service) OpenWriter(ctx context.Context, command protocol.Put, schema *arrow.Schema, options WriterOptions) (_ *Writer, err error) {
 	if err := CheckPut(command); err != nil {
 		return nil, err
@@ -80,10 +82,11 @@ func (s *Service) OpenWriter(ctx context.Context, command protocol.Put, schema *
 	w.router = routing.New(w.table.Options)
 	if command.Op == protocol.OpAppend {
 		local, err := s.openBucket(ctx, *command.Bucket)
-		if err != nil {
+		if err == nil {
+			local.Release()
+		} else if !s.dropped(*command.Bucket) {
 			return nil, err
 		}
-		local.Release()
 		w.only = &sink{Writer: w, bucket: *command.Bucket, local: local}
 	}
 	if command.Delete {
@@ -105,7 +108,7 @@ func (w *Writer) Write(ctx context.Context, batch Input) error {
 		return err
 	}
 	if w.only != nil {
-		return w.appendBatch(ctx, w.only, batch)
+		return w.appendBatch(ctx, batch)
 	}
 	return w.route(ctx, batch)
 }
@@ -155,7 +158,7 @@ func (w *Writer) codec(sent arrowbatch.Codec) arrowbatch.Codec {
 }
 
 // appendBatch handles a batch for one bucket.
-func (w *Writer) appendBatch(ctx context.Context, to *sink, batch Input) error {
+func (w *Writer) appendBatch(ctx context.Context, batch Input) error {
 	info := batch.PutBatch
 	if err := w.checkSource(ctx, info); err != nil {
 		return err
@@ -184,10 +187,7 @@ func (w *Writer) appendBatch(ctx context.Context, to *sink, batch Input) error {
 	if err := w.checkLakeRows(rows); err != nil {
 		return err
 	}
-	if err := w.checkRouting(rows, to.bucket); err != nil {
-		return err
-	}
-	durable, err := to.submit(ctx, rows, info, w.codec(batch.Codec))
+	durable, err := w.submitToBucket(ctx, rows, batch)
 	if err != nil {
 		return err
 	}
@@ -205,10 +205,14 @@ func (w *Writer) checkRouting(rows arrow.RecordBatch, b protocol.Bucket) error {
 	groups, err := w.router.Route(rows)
 	for _, g := range groups {
 		if partition, _ := w.table.FindPartition(g.Partition); partition != bucketID(b).Partition || len(w.table.Options.BucketKey) > 0 && g.Bucket != b.Bucket {
-			return invalid("the batch for bucket %s has rows of bucket %d of partition %q", b, g.Bucket, g.Partition)
+			return errMisrouted(b, g.Target)
 		}
 	}
 	return err
+}
+
+func errMisrouted(b protocol.Bucket, found routing.Target) error {
+	return invalid("the batch for bucket %s has rows of bucket %d of partition %q", b, found.Bucket, found.Partition)
 }
 
 // route handles a batch for the table.
@@ -264,7 +268,7 @@ func (w *Writer) routeGroup(ctx context.Context, group routing.Group, codec arro
 		}
 	}
 	for _, m := range messages {
-		to, durable, err := w.submitRouted(ctx, group.Target, m, codec)
+		to, durable, err := w.submitTo(ctx, group.Target, func(to *sink) (durable, error) { return to.submitMessage(ctx, m, codec) })
 		if err != nil {
 			return err
 		}
@@ -272,7 +276,9 @@ func (w *Writer) routeGroup(ctx context.Context, group routing.Group, codec arro
 		rows := m.Rows
 		err = w.acks.add(func() error {
 			a, err := durable()
-			result.Buckets = append(result.Buckets, protocol.RoutedRows{Bucket: to.bucket, Rows: rows, FirstOffset: a.FirstOffset, LastOffset: a.LastOffset})
+			result.Buckets = append(result.Buckets, protocol.RoutedRows{
+				Bucket: valueOr(a.Bucket, to.bucket), Rows: rows, FirstOffset: a.FirstOffset, LastOffset: a.LastOffset,
+			})
 			return err
 		})
 		if err != nil {
