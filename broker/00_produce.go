@@ -92,6 +92,9 @@ func (c *call) produce() (answer, error) {
 		}
 		return nil, nil
 	}
+	if p.blocksProducer() {
+		a.expedite()
+	}
 	return a, nil
 }
 

@@ -89,7 +89,7 @@ func pinnedDefaults() config.Server {
 		GroupInitialDelay: 3 * time.Second, GroupMinSession: 6 * time.Second, GroupMaxSession: 30 * time.Minute,
 		GroupMaxSize:  2147483647,
 		CleanerEnable: true, CleanerThreads: 1, CleanerBackoff: 15 * time.Second,
-		WALBatchBytes: -1, WALBatchInterval: -1, WALMaxUnflushed: -1, WALInflight: 50, WALReadahead: -1,
+		WALBatchBytes: -1, WALBatchInterval: -1, WALBlockedInterval: -1, WALMaxUnflushed: -1, WALInflight: 50, WALReadahead: -1,
 		CacheWALSize: -1, CacheBlockSize: -1, CacheIndexSize: -1, UploadThreshold: 100 << 20, UploadInterval: time.Minute,
 		CompactInterval: 20 * time.Minute, CompactMinorInterval: 10 * time.Minute, CompactMajorInterval: time.Hour,
 		CompactCache: -1, CompactBandwidth: -1, NetBandwidth: 1 << 30, GCInterval: 10 * time.Second, GCGrace: 10 * time.Minute,

@@ -109,6 +109,7 @@ type Server struct {
 	StoreInflight        int32         // store.inflight; 0: by the number of cores
 	WALBatchBytes        int64         // wal.batch_bytes; -1: by cache.wal_size
 	WALBatchInterval     time.Duration // wal.batch_interval; -1: by the kind of the store
+	WALBlockedInterval   time.Duration // wal.blocked_interval; -1: by wal.batch_interval
 	WALMaxUnflushed      int64         // wal.max_unflushed; -1: by the memory limit
 	WALInflight          int32         // wal.inflight
 	WALReadahead         int64         // wal.readahead; -1: by the memory limit

@@ -149,6 +149,7 @@ func (c Config) streamSettings() []broker.ServerConfig {
 			"How many calls of the object store may be in flight, beside the puts of the log."),
 		size("wal.batch_bytes", int64(made.WALBatchBytes), int64(byDefault.WALBatchBytes), "How long one object of the streams' log may be."),
 		wait("wal.batch_interval", made.WALBatchInterval, byDefault.WALBatchInterval, "The shortest time between two of them that are not full."),
+		wait("wal.blocked_interval", made.WALBlockedInterval, byDefault.WALBlockedInterval, "The same while a writer is blocked."),
 		size("wal.max_unflushed", made.WALMaxUnflushed, byDefault.WALMaxUnflushed, "How much may wait to be acknowledged."),
 		number("wal.inflight", int64(made.WALInflight), int64(byDefault.WALInflight), "How many objects of the log may be in flight at once."),
 		size("wal.readahead", made.WALReadahead, byDefault.WALReadahead, "How much of a dead node's log is read ahead."),

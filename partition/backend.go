@@ -49,6 +49,14 @@ type Future interface {
 	Err() error
 }
 
+// Expedite says that the producer can send no more until these records are durable. It is passed on to a [Future] that has a
+// method of this name, whose backend may then stop waiting for more records. It never blocks.
+func (a *Append) Expedite() {
+	if pending, ok := a.Pending.(interface{ Expedite() }); ok {
+		pending.Expedite()
+	}
+}
+
 // diskBackend is the backend of a Log on local disk: a kafkalog.Log that the flusher syncs. Each of its methods follows the
 // Log's method of the same name.
 type diskBackend struct{ *Log }

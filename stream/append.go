@@ -122,6 +122,10 @@ func (s *Stream) Barrier() (*Ack, error) {
 	return ack, nil
 }
 
+// Expedite says that a writer can submit no more until what it has submitted to the stream is acknowledged. Those records
+// then wait for Config.WALBlockedInterval instead of Config.WALBatchInterval. It never blocks.
+func (s *Stream) Expedite() { s.engine.wal.Expedite(s.id) }
+
 // Ack is the handle of a submitted record.
 type Ack struct {
 	stream *Stream

@@ -60,6 +60,9 @@ type Config struct {
 	// With 0 the next object is sent when the previous one is stored: the lowest latency, and as many requests as the
 	// store answers one after the other.
 	WALBatchInterval time.Duration
+	// WALBlockedInterval replaces WALBatchInterval, if it is shorter, for an object that a blocked writer waits for; see
+	// [Stream.Expedite]. So it bounds how many objects that are not full are written in a second.
+	WALBlockedInterval time.Duration
 	// WALMaxUnflushed bounds the records that are not acknowledged, by what they cost in memory: some 100 bytes more than
 	// their payload. CacheWALSize bounds them too, together with the log cache.
 	WALMaxUnflushed int64
@@ -126,15 +129,16 @@ type Config struct {
 func DefaultConfig() Config {
 	const mib = 1 << 20
 	return Config{
-		WALBatchBytes:     8 * mib,
-		WALBatchInterval:  250 * time.Millisecond,
-		WALMaxUnflushed:   1024 * mib,
-		WALInflight:       50,
-		WALReadahead:      100 * mib,
-		WALRecoverBlock:   512 * mib,
-		WALTrimPersist:    time.Second,
-		WALMaxPutAge:      10 * time.Minute,
-		WALFenceRetention: 7 * 24 * time.Hour,
+		WALBatchBytes:      8 * mib,
+		WALBatchInterval:   250 * time.Millisecond,
+		WALBlockedInterval: 50 * time.Millisecond,
+		WALMaxUnflushed:    1024 * mib,
+		WALInflight:        50,
+		WALReadahead:       100 * mib,
+		WALRecoverBlock:    512 * mib,
+		WALTrimPersist:     time.Second,
+		WALMaxPutAge:       10 * time.Minute,
+		WALFenceRetention:  7 * 24 * time.Hour,
 
 		CacheWALSize:      200 * mib,
 		CacheBlockSize:    100 * mib,
@@ -223,6 +227,8 @@ func (c Config) check() error {
 	switch {
 	case c.WALBatchInterval < 0:
 		return fmt.Errorf("%w: WALBatchInterval is %v, want 0 or more", ErrInvalidOptions, c.WALBatchInterval)
+	case c.WALBlockedInterval < 0:
+		return fmt.Errorf("%w: WALBlockedInterval is %v, want 0 or more", ErrInvalidOptions, c.WALBlockedInterval)
 	case c.WALInflight < 1 || c.WALInflight > wal.MaxInflight:
 		return fmt.Errorf("%w: WALInflight is %d, want 1 to %d", ErrInvalidOptions, c.WALInflight, wal.MaxInflight)
 	case c.WALFenceRetention < 10*c.WALMaxPutAge:
@@ -250,10 +256,11 @@ func (o Options) withDefaults() Options {
 // the same bytes, and admits records together that the bound would separate.
 func (c Config) walLimits() wal.Limits {
 	return wal.Limits{
-		BatchBytes:    c.WALBatchBytes,
-		BatchInterval: c.WALBatchInterval,
-		MaxUnflushed:  math.MaxInt64,
-		Inflight:      int64(c.WALInflight),
-		MaxPutAge:     c.WALMaxPutAge,
+		BatchBytes:      c.WALBatchBytes,
+		BatchInterval:   c.WALBatchInterval,
+		BlockedInterval: c.WALBlockedInterval,
+		MaxUnflushed:    math.MaxInt64,
+		Inflight:        int64(c.WALInflight),
+		MaxPutAge:       c.WALMaxPutAge,
 	}
 }

@@ -16,8 +16,8 @@ func TestTheDefaultsAreThoseOfTheSpecification(t *testing.T) {
 	require.Equal(t, Config{
 		WALBatchBytes: 8 * mib, WALBatchInterval: 250 * time.Millisecond, WALMaxUnflushed: gib, WALInflight: 50,
 		WALReadahead: 100 * mib, WALRecoverBlock: 512 * mib, WALTrimPersist: time.Second, WALMaxPutAge: 10 * time.Minute,
-		WALFenceRetention: 7 * 24 * time.Hour,
-		CacheWALSize:      200 * mib, CacheBlockSize: 100 * mib, CacheIndexSize: 100 * mib, CacheMaxStreams: 10_000,
+		WALFenceRetention: 7 * 24 * time.Hour, WALBlockedInterval: 50 * time.Millisecond,
+		CacheWALSize: 200 * mib, CacheBlockSize: 100 * mib, CacheIndexSize: 100 * mib, CacheMaxStreams: 10_000,
 		ReadaheadStep: 512 * kib, ReadaheadMax: 32 * mib, ReadaheadCooldown: 60 * time.Second,
 		UploadThreshold: 100 * mib, UploadInterval: 60 * time.Second, UploadStreamSplit: 8 * mib,
 		UploadPrepareTTL: 60 * time.Minute, ObjectBlockSize: mib, ObjectPartSize: 16 * mib,

@@ -137,6 +137,7 @@ func streamSettings(s config.Server) node.StreamConfig {
 		StoreInflight:        int(s.StoreInflight),
 		WALBatchBytes:        max(s.WALBatchBytes, 0),
 		WALBatchInterval:     swapped(s.WALBatchInterval),
+		WALBlockedInterval:   swapped(s.WALBlockedInterval),
 		WALMaxUnflushed:      max(s.WALMaxUnflushed, 0),
 		WALInflight:          int(s.WALInflight),
 		WALReadahead:         max(s.WALReadahead, 0),

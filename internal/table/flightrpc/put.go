@@ -78,6 +78,9 @@ func (s *PutStream) Ack() (ack protocol.Appended, err error) {
 	return ack, err
 }
 
+// EndOfInput tells the server that no batch follows. The acknowledgements can still be read, and show a failure.
+func (s *PutStream) EndOfInput() { _ = s.stream.CloseSend() }
+
 // Finish ends a stream whose batches are all acknowledged, so that the server sees a completed call.
 func (s *PutStream) Finish() {
 	defer s.Close()

@@ -52,6 +52,9 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 		return writer.Write(stream.Context(), tableservice.Input{Rows: batch.rows, Codec: batch.codec, PutBatch: info, Release: batch.release})
 	}
 	err = s.guarded(func() error { return in.each(ctx, command.Op == protocol.OpAppend, write) })
+	if err == nil {
+		writer.EndOfInput()
+	}
 	go in.discard()
 	return cmp.Or(writer.Close(), err)
 }

@@ -23,6 +23,10 @@ type StreamConfig struct {
 	WALInflight      int           // [wal.inflight] objects of the log in flight, 1 to 64; 50
 	WALReadahead     int64         // [wal.readahead] bytes read ahead of a dead node's log; 100 MiB, or what the memory limit leaves
 
+	// WALBlockedInterval [wal.blocked_interval] replaces a longer WALBatchInterval while a writer is blocked. The default is
+	// 50 ms, or WALBatchInterval if that is set; negative is none.
+	WALBlockedInterval time.Duration
+
 	CacheWALSize   int64 // [cache.wal_size] bytes; 200 MiB, or what the memory limit leaves
 	CacheBlockSize int64 // [cache.block_size] bytes; 100 MiB, or what the memory limit leaves
 	CacheIndexSize int64 // [cache.index_size] bytes; 100 MiB, or what the memory limit leaves

@@ -29,6 +29,7 @@ func TestWhatIsSetOfStreamsIsWhatTheEngineGets(t *testing.T) {
 		want.CompactMinorInterval, want.CompactMajorInterval = 15*time.Minute, 16*time.Minute
 		want.CompactCache, want.CompactBandwidth = 17*mib, 18*mib
 		want.GCInterval, want.GCGrace = 20*time.Second, 21*time.Minute
+		want.WALBlockedInterval = want.WALBatchInterval
 		want.ReadaheadMax = 5 * mib // a quarter of the block cache
 		require.Equal(t, want, c, "limit %d", limit)
 	}
@@ -38,6 +39,19 @@ func TestWhatIsSetOfStreamsIsWhatTheEngineGets(t *testing.T) {
 	c, err = Config{Streams: StreamConfig{CompactBandwidth: -1}}.EngineConfig()
 	require.NoError(t, err)
 	require.Zero(t, c.CompactBandwidth)
+}
+
+func TestASetBatchIntervalAlsoHoldsForBlockedWriters(t *testing.T) {
+	for set, want := range map[StreamConfig]time.Duration{
+		{}:                              50 * time.Millisecond,
+		{WALBatchInterval: time.Second}: time.Second,
+		{WALBatchInterval: time.Second, WALBlockedInterval: time.Millisecond}: time.Millisecond,
+		{WALBlockedInterval: -1}: 0,
+	} {
+		c, err := Config{Streams: set, Store: "s3://b"}.EngineConfig()
+		require.NoError(t, err)
+		require.Equal(t, want, c.WALBlockedInterval, "%+v", set)
+	}
 }
 
 func TestCachesThatNobodyHasSetShareWhatOthersLeave(t *testing.T) {

@@ -135,6 +135,8 @@ func (s StreamConfig) apply(c *stream.Config) {
 	c.WALBatchBytes = cmp.Or(int(s.WALBatchBytes), c.WALBatchBytes)
 	c.WALInflight = cmp.Or(s.WALInflight, c.WALInflight)
 	c.WALBatchInterval, c.CompactBandwidth = max(c.WALBatchInterval, 0), max(c.CompactBandwidth, 0)
+	// An interval that was chosen to bound the cost holds for blocked writers too.
+	c.WALBlockedInterval = max(cmp.Or(s.WALBlockedInterval, s.WALBatchInterval, c.WALBlockedInterval), 0)
 }
 
 // DefaultNetBandwidth is the assumed bandwidth of a machine, in bytes a second.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -39,16 +40,17 @@ type Input struct {
 type Writer struct {
 	*Service
 	binding
-	command    protocol.Put
-	options    WriterOptions
-	table      *tablecatalog.Table
-	router     *routing.Router
-	acks       *acks
-	only       *sink // of a write to one bucket
-	sinks      map[routing.Target]*sink
-	kept       []*tablethost.Bucket // held until the current batch is routed
-	caughtUpAt time.Time
-	overlapped bool // a batch with a source was not stored
+	command        protocol.Put
+	options        WriterOptions
+	table          *tablecatalog.Table
+	router         *routing.Router
+	acks           *acks
+	only           *sink // of a write to one bucket
+	sinks          map[routing.Target]*sink
+	kept           []*tablethost.Bucket // held until the current batch is routed
+	caughtUpAt     time.Time
+	unacknowledged atomic.Int32 // batches of a write to one bucket
+	overlapped     bool         // a batch with a source was not stored
 }
 
 // CheckPut returns an error unless the fields of a command go together.
@@ -191,8 +193,13 @@ func (w *Writer) appendBatch(ctx context.Context, batch Input) error {
 	if err != nil {
 		return err
 	}
+	unacknowledged := w.unacknowledged.Add(1)
+	if w.command.WriterID != nil && unacknowledged >= idempotentWindow {
+		to.expedite()
+	}
 	return w.acks.add(func() error {
 		result, err := durable()
+		w.unacknowledged.Add(-1)
 		if err == nil && w.options.Appended != nil {
 			w.options.Appended(result)
 		}

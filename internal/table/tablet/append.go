@@ -121,6 +121,9 @@ func (t *Tablet) Submit(ctx context.Context, batches ...arrowbatch.Batch) (*Pend
 	return &Pending{Batches: outcomes, ack: last}, nil
 }
 
+// Expedite says that a writer is blocked until its batches are durable; see [stream.Stream.Expedite].
+func (t *Tablet) Expedite() { t.stream.Expedite() }
+
 func (t *Tablet) validate(b arrowbatch.Batch) error {
 	if err := b.Verify(); err != nil {
 		return err

@@ -144,6 +144,9 @@ func (f future) Err() error {
 	}
 }
 
+// Expedite is called by [partition.Append.Expedite].
+func (f future) Expedite() { f.backend.tablet.Expedite() }
+
 // translate maps an error of the tablet. A tablet that closed or failed is opened again, here or elsewhere, so the client
 // is sent back to the metadata.
 func (b *backend) translate(doing string, err error) error {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
@@ -16,6 +17,8 @@ type Limits struct {
 	// BatchInterval is the least time between two groups of an open log, unless they are full; with 0 the next group goes
 	// out when the previous one is stored.
 	BatchInterval time.Duration
+	// BlockedInterval replaces BatchInterval, if it is shorter, for a group that a blocked writer waits for.
+	BlockedInterval time.Duration
 	// MaxUnflushed bounds the bytes of frames that are not acknowledged.
 	MaxUnflushed int64
 	// Inflight is how many windows the log may run ahead of the first one that is not acknowledged; at most 64.
@@ -42,6 +45,7 @@ type Group struct {
 	proof    time.Time  // when the node's epoch was last known to be current, at the seal
 	trim     int64
 	acked    int64 // below this window everything was acknowledged at the seal; -1 if nothing was
+	blocked  bool  // a writer can send no more until the group is acknowledged
 	uploaded bool
 }
 
@@ -130,7 +134,11 @@ func (q *walQueue) deadline() (time.Time, bool) {
 	if q.open == nil || !q.mayUpload() {
 		return time.Time{}, false
 	}
-	due := q.lastSeal.Add(q.limits.BatchInterval)
+	interval := q.limits.BatchInterval
+	if q.open.blocked {
+		interval = min(interval, q.limits.BlockedInterval)
+	}
+	due := q.lastSeal.Add(interval)
 	if !q.sealedOnce || due.Before(q.open.First) {
 		due = q.open.First
 	}
@@ -138,6 +146,18 @@ func (q *walQueue) deadline() (time.Time, bool) {
 		due = q.gather.until
 	}
 	return due, true
+}
+
+// expedite records that a writer of the stream is blocked, and seals what is due. If the open group has neither a record
+// of the stream nor a sentinel, which stands for a write that appends nothing, the writer does not wait for it.
+func (q *walQueue) expedite(stream catalog.StreamID, now, proof time.Time) {
+	if q.open == nil || q.open.blocked {
+		return
+	}
+	q.open.blocked = slices.ContainsFunc(q.open.Items, func(item *walItem) bool {
+		return item.record.Stream == stream || item.record.IsSentinel()
+	})
+	q.tick(now, proof)
 }
 
 // mayUpload reports whether a group that is sealed now could be uploaded at once (WAL-5). Without an interval groups go

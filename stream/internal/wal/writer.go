@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
 	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
@@ -91,6 +92,18 @@ func (w *Writer) Submit(r format.Record, acked func(offset int64, err error)) er
 		w.pokeLocked()
 	}
 	return nil
+}
+
+// Expedite seals the open group after [Limits.BlockedInterval], if a writer of the stream waits for it.
+func (w *Writer) Expedite(stream catalog.StreamID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	before, _ := w.mu.queue.deadline()
+	w.mu.queue.expedite(stream, time.Now(), w.hooks.Proof())
+	w.startUploadsLocked()
+	if due, waiting := w.mu.queue.deadline(); waiting && due != before {
+		w.pokeLocked()
+	}
 }
 
 // trim sets the trim offset that goes into the groups sealed from now on.

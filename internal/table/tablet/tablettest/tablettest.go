@@ -61,7 +61,7 @@ func New(t testing.TB, schemas ...*arrow.Schema) *Fixture {
 // previous engine and recovers its write-ahead log, as after a crash.
 func (f *Fixture) Start(node catalog.NodeID) {
 	o := stream.Options{Catalog: f.Catalog, Node: node, Cluster: "test", WAL: f.Objects, Data: f.Objects, Proof: time.Now, Config: stream.DefaultConfig()}
-	o.Config.WALBatchInterval = time.Millisecond
+	o.Config.WALBatchInterval, o.Config.WALBlockedInterval = time.Millisecond, 0
 	_, _ = rand.Read(o.Incarnation[:])
 	engine, err := stream.Open(f.t.Context(), o)
 	require.NoError(f.t, err)
