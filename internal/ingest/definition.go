@@ -24,13 +24,17 @@ type definition struct {
 	protocol.IngestionSpec
 	Creator   security.Identity `json:"creator"`
 	CreatedMs int64             `json:"created_ms"`
-	// Source names the positions in the table's buckets, and the key of the progress. Starting at another place changes it.
+	// Source names the positions in the table's buckets, and the key of the progress. A truncation or a start at another place
+	// changes it.
 	Source  uint64       `json:"source"`
 	TopicID meta.TopicID `json:"topic_id"`
 	// TableID and Buckets are set before the first row is written. Without a bucket key, a partition's rows go to the bucket
 	// with its number modulo Buckets, also after the table has grown: a record must always go to the same one.
 	TableID meta.TableID `json:"table_id,omitempty"`
 	Buckets int32        `json:"buckets,omitempty"`
+
+	// Truncation is the latest one since the ingestion was started at a place.
+	Truncation *truncation `json:"truncation,omitempty"`
 
 	Paused bool `json:"paused,omitempty"`
 	// Obstacle is the record at which the ingestion has paused itself.
@@ -133,6 +137,9 @@ func loadDefinition(view *meta.State, name string) (*definition, error) {
 
 func loadProgress(view *meta.State, d *definition) (progress, error) {
 	kv, ok := view.Get(d.progressKey())
+	if pending := d.pendingRestart(); !ok && pending != nil {
+		return pending.Progress.clone(), nil
+	}
 	if !ok {
 		return progress{}, fmt.Errorf("the progress of ingestion %q %w", d.Name, tablecatalog.ErrNotFound)
 	}

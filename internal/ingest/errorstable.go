@@ -75,7 +75,7 @@ func (w *worker) errorRows(records []convert.Record, failures []convert.Failure)
 	for _, part := range []string{"key", "value", "headers", "timestamp"} {
 		add(part, convert.RecordColumn(part, records, index))
 	}
-	run := fmt.Sprintf("%016x", w.Source)
+	run := fmt.Sprintf("%016x", w.runID())
 	addText("ingestion", func(convert.Failure) string { return w.Name })
 	addText("run", func(convert.Failure) string { return run })
 	return array.NewRecordBatch(arrow.NewSchema(fields, nil), columns, int64(len(failures)))

@@ -174,8 +174,8 @@ func (s *Service) startAt(ctx context.Context, d *definition, from protocol.Plac
 	if err := s.o.Prepare(ctx); err != nil {
 		return err
 	}
-	unused := d.progressKey()
-	d.Source, d.TopicID, d.TableID, d.Buckets, d.Obstacle = rand.Uint64(), topic.ID, 0, 0, nil
+	unused := d.sourceKeys()
+	d.Source, d.TopicID, d.TableID, d.Buckets, d.Obstacle, d.Truncation = rand.Uint64(), topic.ID, 0, 0, nil, nil
 	if t, err := s.o.Catalog.Table(d.Table); err == nil {
 		d.TableID, d.Buckets = t.ID, t.Buckets
 	}
@@ -186,12 +186,20 @@ func (s *Service) startAt(ctx context.Context, d *definition, from protocol.Plac
 	err = s.store(ctx, d)
 	switch {
 	case errors.Is(err, errChanged):
-		unused = d.progressKey()
+		unused = d.sourceKeys()
 	case err != nil || !replaces:
 		return err
 	}
-	_, cleanupErr := s.o.Meta.Do(ctx, meta.DeleteKv{Key: unused})
-	return cmp.Or(err, cleanupErr)
+	return cmp.Or(err, s.removeFromMetadata(ctx, unused))
+}
+
+func (s *Service) removeFromMetadata(ctx context.Context, keys []string) error {
+	commands := make([]meta.Command, len(keys))
+	for i, key := range keys {
+		commands[i] = meta.DeleteKv{Key: key}
+	}
+	_, err := s.o.Meta.Propose(ctx, commands...)
+	return err
 }
 
 var errChanged = tableservice.Errorf(tableservice.Aborted, "the ingestion was changed at the same time; try again")
@@ -267,8 +275,7 @@ func (s *Service) Resume(ctx context.Context, body protocol.ResumeIngestion) (*p
 // Delete removes an ingestion. Buckets then refuse its batches, and forget its positions.
 func (s *Service) Delete(ctx context.Context, body protocol.Named) (struct{}, error) {
 	_, err := s.change(ctx, body.Name, "delete ingestion", func(d *definition) error {
-		_, err := s.o.Meta.Propose(ctx, meta.DeleteKv{Key: d.key()}, meta.DeleteKv{Key: d.progressKey()})
-		return err
+		return s.removeFromMetadata(ctx, append([]string{d.key()}, d.sourceKeys()...))
 	})
 	return struct{}{}, err
 }

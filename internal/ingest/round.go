@@ -118,7 +118,7 @@ func (r *run) storeTogether(ctx context.Context, records []convert.Record) error
 	return nil
 }
 
-// prepare converts records, after creating or changing the table for them. It carries out a truncation, which is stored alone.
+// prepare converts records, after creating or changing the table for them.
 func (r *run) prepare(ctx context.Context, records []convert.Record) (*tablecatalog.Table, *convert.Batch, error) {
 	if r.TableID == 0 {
 		b, err := r.bind(ctx, records)
@@ -132,11 +132,7 @@ func (r *run) prepare(ctx context.Context, records []convert.Record) (*tablecata
 	if err != nil {
 		return nil, nil, err
 	}
-	if len(changes.Truncates) > 0 {
-		if len(records) > 1 {
-			return nil, nil, splitAt(slices.Min(changes.Truncates))
-		}
-		b, err := r.truncate(ctx, table, &records[0])
+	if b, err := r.truncate(ctx, records, changes); b != nil || err != nil {
 		return table, b, err
 	}
 	if table, err = r.grow(ctx, table, records, changes); err != nil {

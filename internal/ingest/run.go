@@ -45,6 +45,12 @@ func (w *worker) runOnce(ctx context.Context) error {
 	share := min(w.o.MemoryBytes/2, maxRunBytes)
 	r := &run{worker: w, chunks: make(chan chunk, queuedChunks), share: semaphore.NewWeighted(share), roundBytes: share / 2}
 	r.converter = convert.New(w.IngestionSpec, w.o.Schemas, r.roundBytes)
+	if pending := w.pendingRestart(); pending != nil {
+		return r.clearTable(ctx, pending)
+	}
+	if w.Truncation != nil {
+		r.converter.SkipBefore(w.Truncation.Order)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer r.drain()
 	defer cancel()
@@ -75,10 +81,7 @@ func (w *worker) runOnce(ctx context.Context) error {
 
 // check fails if the ingestion cannot go on, and starts the readers of new partitions.
 func (r *run) check(ctx context.Context) error {
-	if err := auth.FromContext(ctx).CheckRevoked(); err != nil {
-		return fmt.Errorf("its creator %s has no rights: %w", r.Creator.Principal, err)
-	}
-	if err := r.authorize(ctx); err != nil {
+	if err := r.checkRights(ctx); err != nil {
 		return err
 	}
 	if r.TableID != 0 {
@@ -95,6 +98,13 @@ func (r *run) check(ctx context.Context) error {
 		r.readers.Go(func() { r.retry(ctx, partition.bucket.Bucket, partition.read) })
 	}
 	return nil
+}
+
+func (w *worker) checkRights(ctx context.Context) error {
+	if err := auth.FromContext(ctx).CheckRevoked(); err != nil {
+		return fmt.Errorf("its creator %s has no rights: %w", w.Creator.Principal, err)
+	}
+	return w.authorize(ctx)
 }
 
 func (w *worker) topic() (*meta.Topic, error) {

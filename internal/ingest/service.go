@@ -8,7 +8,7 @@
 //   - a bucket refuses a batch that does not begin after its stored offsets, and the sender leaves out the rows up to them;
 //   - the errors table is keyed by the record's position.
 //
-// So the progress may lag and two nodes may run an ingestion at once: they only repeat work. Nothing is fenced, and no clock matters.
+// So the progress may lag and two nodes may run an ingestion at once: they only repeat work. No node is fenced, and no node's clock matters.
 package ingest
 
 import (

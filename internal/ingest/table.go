@@ -36,6 +36,9 @@ func (r *run) bind(ctx context.Context, records []convert.Record) (*convert.Batc
 	if err != nil {
 		return nil, err
 	}
+	if b, err := r.truncate(ctx, records, changes); b != nil || err != nil { // older changes may still come
+		return b, err
+	}
 	schema, options, err := r.converter.NewTable(ctx, records, changes)
 	if err != nil {
 		return nil, err

@@ -3,73 +3,179 @@ package ingest
 import (
 	"context"
 	"errors"
-	"fmt"
+	"math/rand/v2"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// deleteRows keeps the deleted rows of one batch within the size of a changelog batch, unless they are very large.
-const deleteRows = 1024
-
-// truncate deletes the rows of every bucket that has none of a later record.
-func (r *run) truncate(ctx context.Context, table *tablecatalog.Table, event *convert.Record) (*convert.Batch, error) {
-	topic, err := r.topic()
-	if err != nil {
-		return nil, err
-	}
-	if n := topic.Partitions(); n > 1 {
-		err := fmt.Errorf("a truncation was not applied: it has no order among the changes in the topic's other %d partitions", n-1)
-		return &convert.Batch{Failures: []convert.Failure{{Err: err}}}, nil
-	}
-	described, err := r.o.Tables.DescribeTable(ctx, protocol.Named{Name: r.Table})
-	if err != nil {
-		return nil, err
-	}
-	r.log.Info("a Debezium event truncates the table", "table", r.Table, "offset", event.Offset)
-	// The deletes move no position, so that an interrupted truncation goes on.
-	source := arrowbatch.Source{ID: r.Source, Ranges: []arrowbatch.SourceRange{{Partition: event.Partition, First: event.Offset, Last: -1}}}
-	for _, b := range described.Buckets {
-		ticket := protocol.Scan{Op: protocol.OpScan, Bucket: b.Bucket, Snapshot: true, MaxBytes: -1, SchemaID: new(table.Newest().ID)}
-		ticket.Columns = table.Options.PrimaryKey
-		// The keys are not shown to the creator, who needs no right to read them.
-		err := r.scanAnywhere(auth.WithoutSession(ctx), ticket, &output{send: func(keys arrow.RecordBatch, _ tableservice.Batch) error {
-			return r.deleteKeys(ctx, table, routing.Target{Partition: b.PartitionKey, Bucket: b.Bucket.Bucket}, keys, source, deleteRows)
-		}})
-		if err != nil && !errors.Is(err, errEnough) {
-			return nil, err
-		}
-	}
-	return &convert.Batch{}, nil
+// truncation is the latest Debezium truncation of a definition's table.
+//
+// Its event is in one partition, so newer changes of the others may be stored already, and older ones may still come. Therefore
+// it starts the ingestion again under a new source: that deletes all rows, reads each partition from its first newer change, and
+// passes over older ones. One change of the definition decides all this, and everything after it can be repeated.
+type truncation struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+	// Order is zero if the topic had one partition, whose offsets are the order.
+	Order convert.Order `json:"order"`
+	// Run is the source before the first truncation, so that a record which is read again keeps its row in the errors table.
+	Run uint64 `json:"run"`
+	// Pending is set until the rows are deleted.
+	Pending *restart `json:"pending,omitempty"`
 }
 
-func (r *run) deleteKeys(ctx context.Context, table *tablecatalog.Table, to routing.Target, keys arrow.RecordBatch, source arrowbatch.Source, step int64) error {
-	var batches []tableservice.SourcedBatch
-	for from := int64(0); from < keys.NumRows(); from += step {
-		b := tableservice.SourcedBatch{Rows: convert.Pad(keys.NewSlice(from, min(from+step, keys.NumRows())), table.Newest().Schema), Source: source}
-		b.Changes, b.Omitted = r.converter.Changes(b.Rows, func(int) bool { return true })
-		batches = append(batches, b)
-	}
-	if len(batches) == 0 {
+// restart is what a new source begins with.
+type restart struct {
+	Replaces uint64   `json:"replaces"`
+	Progress progress `json:"progress"`
+}
+
+// pendingRestart returns nil unless a truncation has rows to delete.
+func (d *definition) pendingRestart() *restart {
+	if d.Truncation == nil {
 		return nil
 	}
-	overlap, err := r.o.Tables.AppendSourced(ctx, table, to, batches)
+	return d.Truncation.Pending
+}
+
+// runID names the definition in the errors table.
+func (d *definition) runID() uint64 {
+	if d.Truncation == nil {
+		return d.Source
+	}
+	return d.Truncation.Run
+}
+
+// sourceKeys returns the metadata keys of the sources that may exist.
+func (d *definition) sourceKeys() []string {
+	if pending := d.pendingRestart(); pending != nil {
+		return []string{tablecatalog.SourceKey(pending.Replaces), d.progressKey()}
+	}
+	return []string{d.progressKey()}
+}
+
+// covers reports whether an event is this truncation, a copy of it, or an earlier one. t may be nil.
+func (t *truncation) covers(record *convert.Record, order convert.Order) bool {
 	switch {
-	case tableservice.KindOf(err) == tableservice.Invalid && step > 1: // too large
-		return r.deleteKeys(ctx, table, to, keys, source, max(step/8, 1))
-	case overlap == nil:
-		return err
+	case t == nil:
+		return false
+	case t.Partition == record.Partition && t.Offset >= record.Offset:
+		return true
 	}
-	stored := overlap.Ranges[0]
-	if err := r.verify(ctx, stored.Partition, stored.Last, stored.Sum); err != nil {
-		return err
+	return order != convert.Order{} && (order == t.Order || order.Before(t.Order))
+}
+
+// truncate begins the first new truncation among decoded records, which is stored alone. It returns nil and no error if there is
+// none, and otherwise a batch only if the event does not fit.
+func (r *run) truncate(ctx context.Context, records []convert.Record, changes *convert.Changes) (*convert.Batch, error) {
+	for _, event := range changes.Truncates {
+		record := &records[event.Index]
+		if r.Truncation.covers(record, event.Order) {
+			continue
+		}
+		if len(records) > 1 {
+			return nil, splitAt(event.Index)
+		}
+		topic, err := r.topic()
+		if err != nil {
+			return nil, err
+		}
+		t := &truncation{Partition: record.Partition, Offset: record.Offset, Run: r.runID()}
+		if topic.Partitions() > 1 {
+			t.Order = event.Order
+			if err := r.checkOrdered(t); err != nil {
+				return &convert.Batch{Failures: []convert.Failure{{Err: err}}}, nil
+			}
+		}
+		return nil, r.restartAfter(ctx, t)
 	}
-	return errEnough
+	return nil, nil
+}
+
+// checkOrdered returns why a truncation cannot be applied among the changes of other partitions.
+func (r *run) checkOrdered(t *truncation) error {
+	if t.Order == (convert.Order{}) {
+		return errors.New(`a truncation was not applied: its "source" has no time or log position to order it among the changes in other partitions`)
+	}
+	if table, err := r.table(); err == nil && table.Options.VersionedDeletes {
+		return errors.New("a truncation was not applied: with versioned deletes, it would also remove newer rows of other partitions")
+	}
+	return nil
+}
+
+// restartAfter stores a truncation in the definition. The next worker reads its event again, so there is lag until it is done.
+func (r *run) restartAfter(ctx context.Context, t *truncation) error {
+	p, _ := r.snapshot()
+	p.Failure, p.Failed = "", 0
+	converter := convert.New(r.IngestionSpec, r.o.Schemas, r.roundBytes)
+	converter.SkipBefore(t.Order)
+	for partition := range int32(len(p.Positions)) {
+		if partition == t.Partition {
+			continue
+		}
+		next, err := r.firstNewer(ctx, converter, partition)
+		if err != nil {
+			return err
+		}
+		if next < p.position(partition).Next {
+			*p.at(partition) = position{Next: next}
+		}
+	}
+	t.Pending = &restart{Replaces: r.Source, Progress: p}
+	r.log.Info("a Debezium event truncates the table", "table", r.Table, "partition", t.Partition, "offset", t.Offset)
+	return r.redefine(ctx, func(d *definition) { d.Source, d.Truncation = rand.Uint64(), t })
+}
+
+// firstNewer returns the offset after the last stored change of a partition that a converter skips. It is usually near the
+// position, so the search begins there. If Debezium has repeated changes, any such offset is followed by all the newer ones.
+func (r *run) firstNewer(ctx context.Context, converter *convert.Converter, partition int32) (int64, error) {
+	bucket := protocol.Bucket{Topic: r.Topic, Bucket: partition}
+	state, err := r.o.Tables.BucketState(ctx, bucket)
+	if err != nil {
+		return 0, err
+	}
+	low, high := state.LogStart, r.position(partition).Next
+	for step := int64(1); low < high; step = min(4*step, high-low) {
+		from := max(high-step, low+(high-low)/2)
+		older, err := r.olderChange(ctx, converter, bucket, from, high)
+		switch {
+		case err != nil:
+			return 0, err
+		case older < 0:
+			high = from
+		default:
+			low = older + 1
+		}
+	}
+	return high, nil
+}
+
+// olderChange returns the offset of the first change in a range if a converter skips it, and otherwise -1.
+func (r *run) olderChange(ctx context.Context, converter *convert.Converter, bucket protocol.Bucket, from, to int64) (int64, error) {
+	older := int64(-1)
+	ticket := protocol.Scan{Op: protocol.OpScan, Bucket: bucket, Selection: protocol.Selection{Offset: &from, To: &to}, MaxBytes: -1}
+	err := r.scanTopic(ctx, ticket, func(rows arrow.RecordBatch, _ tableservice.Batch) error {
+		for _, record := range appendRecords(nil, rows) {
+			changes, err := converter.Decode(ctx, []convert.Record{record}, nil)
+			switch {
+			case err != nil:
+				return err
+			case changes.Skipped > 0:
+				older = record.Offset
+				return errEnough
+			case len(changes.Rows)+len(changes.Deletes) > 0:
+				return errEnough
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, errEnough) {
+		err = nil
+	}
+	return older, err
 }

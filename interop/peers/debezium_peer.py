@@ -142,17 +142,18 @@ def ingested(table: str) -> list[Row]:
 
 
 def compare(db: Postgres, debezium: subprocess.Popen[bytes], marker: int) -> None:
-    """Inserts a last row, and compares once that has arrived."""
-    db.sql(insert(marker))
+    """Inserts last rows, enough for each partition to get one, and compares once they have arrived."""
+    markers = set(range(marker, marker + 20))
+    db.sql("".join(map(insert, sorted(markers))))
     want = db.rows()
     for name in "typed", "bare":
         def arrived(name: str = name) -> bool:
             assert debezium.poll() is None, "Kafka Connect has ended"
             state = json.loads(tidemark("ingest", "describe", name, "--wait", "--output", "json"))
             assert state["errors"] == 0, state
-            return state["records"] > 0 and any(row["id"] == marker for row in ingested(name))
+            return state["records"] > 0 and markers <= {row["id"] for row in ingested(name)}
 
-        until(f"row {marker} arrives in {name}", arrived)
+        until(f"the rows from {marker} arrive in {name}", arrived)
         got = ingested(name)
         assert [row["id"] for row in got] == [row["id"] for row in want], name
         for have, row in zip(got, want):
@@ -168,18 +169,26 @@ def main(stack: ExitStack) -> None:
     db.sql(f"""create table users (id integer primary key, {', '.join(f'{name} {c[0]}' for name, c in COLUMNS.items())});
         alter table users alter body set storage external, alter blob set storage external;
         create publication everything for all tables;""" + changes(40))
-    for name, flags in ("typed", ["--buckets", "3"]), ("bare", ["--format", "debezium", "--schema", DECLARED]):
-        tidemark("topic", "create", f"{name}.public.users", "--partitions", "1")
+    for name, partitions, flags in ("typed", "4", ["--buckets", "3"]), ("bare", "2", ["--format", "debezium", "--schema", DECLARED]):
+        tidemark("topic", "create", f"{name}.public.users", "--partitions", partitions)
         tidemark("ingest", "create", name, "--topic", f"{name}.public.users", *flags)
     debezium = start_debezium(stack, directory, db.port)
-    compare(db, debezium, 1001)
+    compare(db, debezium, 1000)
     db.sql(changes(300))
-    compare(db, debezium, 1002)
+    compare(db, debezium, 2000)
     COLUMNS["visits"] = ("bigint", lambda: str(rng.getrandbits(62)), int)
     db.sql("alter table users add visits bigint, alter small type integer;" + changes(100))
-    compare(db, debezium, 1003)
+    compare(db, debezium, 3000)
     db.sql("truncate users;" + changes(20))
-    compare(db, debezium, 1004)
+    compare(db, debezium, 4000)
+    # Within a transaction only the LSN orders the changes. In a backlog, the partitions are read in any order.
+    for name in "typed", "bare":
+        tidemark("ingest", "pause", name)
+    db.sql(changes(50) + "truncate users;" + changes(50))
+    db.sql("".join(["begin;", *map(insert, range(100, 120)), "truncate users;", *map(insert, range(110, 130)), "commit;"]) + changes(20))
+    for name in "typed", "bare":
+        tidemark("ingest", "resume", name)
+    compare(db, debezium, 5000)
 
 
 with ExitStack() as cleanups:

@@ -47,9 +47,20 @@ type Part struct {
 type Changes struct {
 	Rows []Part
 	// Deletes has rows whose keys are to be deleted.
-	Deletes               []Part
-	Tombstones, Truncates []int32
-	Failures              []Failure
+	Deletes    []Part
+	Tombstones []int32
+	Truncates  []Truncate
+	Failures   []Failure
+	// Skipped counts the change events that are older than the order given to [Converter.SkipBefore].
+	Skipped int
+
+	skipBefore Order
+}
+
+// Truncate is an event that deletes all earlier rows.
+type Truncate struct {
+	Index int32
+	Order Order
 }
 
 // Converter converts the records of one ingestion. It is not safe for concurrent use.
@@ -57,6 +68,7 @@ type Converter struct {
 	spec         protocol.IngestionSpec
 	values, keys *reader
 	maxBytes     int64
+	skipBefore   Order
 }
 
 // CheckSpec returns an error unless the format and the included columns of a definition are known and go together.
@@ -79,6 +91,9 @@ func New(spec protocol.IngestionSpec, schemas schema.Source, maxBytes int64) *Co
 		keys:   newReader(schemas, decode.Options{Key: true, MaxBytes: int(maxBytes)}),
 	}
 }
+
+// SkipBefore makes [Converter.Decode] leave out the creates, updates and deletes that a truncation has made void.
+func (c *Converter) SkipBefore(truncation Order) { c.skipBefore = truncation }
 
 func (c *Converter) debezium() bool { return c.spec.Format == protocol.FormatDebezium }
 

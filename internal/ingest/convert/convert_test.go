@@ -105,8 +105,8 @@ func outcome(t testing.TB, spec protocol.IngestionSpec, schemas []string, record
 			lines[index] = "delete " + lines[index]
 		}
 	}
-	for _, index := range changes.Truncates {
-		lines[index] = "truncate"
+	for _, event := range changes.Truncates {
+		lines[event.Index] = "truncate"
 	}
 	for _, f := range b.Failures {
 		lines[f.Index] = "failure"

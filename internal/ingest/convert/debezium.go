@@ -18,10 +18,12 @@ const memberOp, memberBefore, memberAfter, memberSource = "op", "before", "after
 var errNoEvent = errors.New(`not a Debezium change event: it has no "op"`)
 
 // classify returns the member that has an event's row, or notes an event that needs none and returns "".
-func (c *Changes) classify(index int32, op string, has func(member string) bool) string {
+func (c *Changes) classify(index int32, op string, has func(member string) bool, order func() Order) string {
 	switch {
 	case op == "t":
-		c.Truncates = append(c.Truncates, index)
+		c.Truncates = append(c.Truncates, Truncate{index, order()})
+	case c.skipBefore != Order{} && op != "" && order().Before(c.skipBefore):
+		c.Skipped++
 	case op == "d" && has(memberBefore):
 		return memberBefore
 	case op == "d": // the record's key has to do
@@ -40,7 +42,7 @@ func (c *Changes) classify(index int32, op string, has func(member string) bool)
 
 // addEvent takes the row out of an event in JSON, so that nothing else of it is decoded.
 func (c *Changes) addEvent(all *groups, index int32, schema, event []byte) {
-	var op, before, after []byte
+	var op, before, after, source []byte
 	complete := members(event, func(name, value []byte) bool {
 		switch string(name) {
 		case memberOp:
@@ -49,6 +51,8 @@ func (c *Changes) addEvent(all *groups, index int32, schema, event []byte) {
 			before = value
 		case memberAfter:
 			after = value
+		case memberSource:
+			source = value
 		}
 		return true
 	})
@@ -62,7 +66,8 @@ func (c *Changes) addEvent(all *groups, index int32, schema, event []byte) {
 		}
 		return after
 	}
-	if member := c.classify(index, string(op), func(member string) bool { return isObject(row(member)) }); member != "" {
+	has := func(member string) bool { return isObject(row(member)) }
+	if member := c.classify(index, string(op), has, func() Order { return orderOfJSON(source) }); member != "" {
 		all.add(index, decode.Record{Data: row(member)}, schema, member)
 	}
 }
@@ -78,8 +83,10 @@ func (c *Changes) addEvents(events Part) {
 	for _, member := range []string{memberAfter, memberBefore} {
 		rows[member], _ = column(events.Rows, member).(*array.Struct)
 	}
+	sources := column(events.Rows, memberSource)
 	for at, index := range events.Index {
-		member := c.classify(index, ops.Value(at), func(member string) bool { return rows[member] != nil && rows[member].IsValid(at) })
+		has := func(member string) bool { return rows[member] != nil && rows[member].IsValid(at) }
+		member := c.classify(index, ops.Value(at), has, func() Order { return orderOfRow(sources, at) })
 		positions[member] = append(positions[member], int32(at))
 	}
 	for _, member := range []string{memberAfter, memberBefore} {

@@ -32,7 +32,7 @@ func (w *Writer) submitToBucket(ctx context.Context, rows arrow.RecordBatch, bat
 	if !w.dropped(to.bucket) {
 		var wait durable
 		err := w.checkRouting(rows, to.bucket)
-		if err == nil {
+		if err == nil || isBarrier(batch.PutBatch) {
 			wait, err = to.submit(ctx, rows, batch.PutBatch, w.codec(batch.Codec))
 		}
 		if err == nil || !w.dropped(to.bucket) {

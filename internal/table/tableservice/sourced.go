@@ -119,5 +119,11 @@ func (w *Writer) checkSource(ctx context.Context, info protocol.PutBatch) error 
 	return nil
 }
 
+// isBarrier reports whether a batch of a source is one -U row. That changes nothing, so it may have the key of any bucket. It
+// is acknowledged once the bucket knows the source, and its earlier writes can be read.
+func isBarrier(info protocol.PutBatch) bool {
+	return info.Source != "" && len(info.Changes) == 1 && info.Changes[0] == arrowbatch.UpdateBefore
+}
+
 // isAtomic reports whether a batch must be stored as one.
 func isAtomic(info protocol.PutBatch) bool { return info.Sequence != nil || info.Source != "" }

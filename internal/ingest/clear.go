@@ -1,0 +1,134 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// deleteRows keeps the deleted rows of one batch within the size of a changelog batch, unless they are very large.
+const deleteRows = 1024
+
+// clearTable deletes the rows for a pending truncation. It returns errRedefined when it is done.
+func (r *run) clearTable(ctx context.Context, pending *restart) error {
+	if err := r.checkRights(ctx); err != nil {
+		return err
+	}
+	if err := r.replaceSource(ctx, pending); err != nil {
+		return err
+	}
+	if r.TableID != 0 {
+		if err := r.clearBuckets(ctx); err != nil {
+			return err
+		}
+	}
+	done := *r.Truncation
+	done.Pending = nil
+	return r.redefine(ctx, func(d *definition) { d.Truncation = &done })
+}
+
+// replaceSource removes the old source before it creates the new one, so a bucket that takes a batch of the new refuses the old.
+func (r *run) replaceSource(ctx context.Context, pending *restart) error {
+	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+	defer cancel()
+	_, err := r.o.Meta.Propose(ctx,
+		meta.DeleteKv{Key: tablecatalog.SourceKey(pending.Replaces)}, meta.CasKv{Key: r.progressKey(), Value: encode(pending.Progress)})
+	if err != nil {
+		return err
+	}
+	current, err := loadDefinition(r.o.Meta.View(), r.Name)
+	switch {
+	case err != nil && !errors.Is(err, tablecatalog.ErrNotFound):
+		return err
+	case err != nil || current.Source != r.Source: // this node was behind, and has brought back a source that was removed
+		if _, err := r.o.Meta.Do(ctx, meta.DeleteKv{Key: r.progressKey()}); err != nil {
+			return err
+		}
+		return errRedefined
+	case current.stored != r.stored:
+		return errRedefined
+	}
+	return nil
+}
+
+func (r *run) clearBuckets(ctx context.Context) error {
+	table, err := r.table()
+	if err != nil {
+		return err
+	}
+	described, err := r.o.Tables.DescribeTable(ctx, protocol.Named{Name: r.Table})
+	if err != nil {
+		return err
+	}
+	for _, b := range described.Buckets {
+		err := r.clearBucket(ctx, table, b.Bucket, routing.Target{Partition: b.PartitionKey, Bucket: b.Bucket.Bucket})
+		if err != nil && !errors.Is(err, errEnough) {
+			return err
+		}
+	}
+	return nil
+}
+
+// clearBucket returns errEnough if the bucket has a row of the new source: another node has cleared it and gone on.
+func (r *run) clearBucket(ctx context.Context, table *tablecatalog.Table, bucket protocol.Bucket, to routing.Target) error {
+	// After a write that changes nothing, the scan sees every row that the old source will ever store.
+	noColumns := array.NewRecordBatch(arrow.NewSchema(nil, nil), nil, 1)
+	barrier := tableservice.SourcedBatch{Rows: convert.Pad(noColumns, table.Newest().Schema), Changes: []byte{arrowbatch.UpdateBefore}}
+	if err := r.appendFirst(ctx, table, to, []tableservice.SourcedBatch{barrier}); err != nil {
+		return err
+	}
+	ticket := protocol.Scan{Op: protocol.OpScan, Bucket: bucket, Snapshot: true, MaxBytes: -1, SchemaID: new(table.Newest().ID)}
+	ticket.Columns = table.Options.PrimaryKey
+	// The keys are not shown to the creator, who needs no right to read them.
+	return r.scanAnywhere(auth.WithoutSession(ctx), ticket, &output{send: func(keys arrow.RecordBatch, _ tableservice.Batch) error {
+		return r.deleteKeys(ctx, table, to, keys, deleteRows)
+	}})
+}
+
+func (r *run) deleteKeys(ctx context.Context, table *tablecatalog.Table, to routing.Target, keys arrow.RecordBatch, step int64) error {
+	var batches []tableservice.SourcedBatch
+	for from := int64(0); from < keys.NumRows(); from += step {
+		b := tableservice.SourcedBatch{Rows: convert.Pad(keys.NewSlice(from, min(from+step, keys.NumRows())), table.Newest().Schema)}
+		b.Changes, b.Omitted = r.converter.Changes(b.Rows, func(int) bool { return true })
+		batches = append(batches, b)
+	}
+	if len(batches) == 0 {
+		return nil
+	}
+	err := r.appendFirst(ctx, table, to, batches)
+	if tableservice.KindOf(err) == tableservice.Invalid && step > 1 { // too large
+		return r.deleteKeys(ctx, table, to, keys, max(step/8, 1))
+	}
+	return err
+}
+
+// appendFirst stores batches that move no position, or returns errEnough if the bucket has a position of the source.
+func (r *run) appendFirst(ctx context.Context, table *tablecatalog.Table, to routing.Target, batches []tableservice.SourcedBatch) error {
+	topic, err := r.topic()
+	if err != nil {
+		return err
+	}
+	source := arrowbatch.Source{ID: r.Source}
+	for partition := range topic.Partitions() {
+		source.Ranges = append(source.Ranges, arrowbatch.SourceRange{Partition: partition, Last: -1})
+	}
+	for i := range batches {
+		batches[i].Source = source
+	}
+	overlap, err := r.o.Tables.AppendSourced(ctx, table, to, batches)
+	if overlap != nil {
+		return errEnough
+	}
+	return err
+}
