@@ -195,7 +195,7 @@ func (w *Writer) appendBatch(ctx context.Context, batch Input) error {
 	}
 	unacknowledged := w.unacknowledged.Add(1)
 	if w.command.WriterID != nil && unacknowledged >= idempotentWindow {
-		to.expedite()
+		w.only.expedite()
 	}
 	return w.acks.add(func() error {
 		result, err := durable()
