@@ -33,7 +33,8 @@ var errWriterClosed = errors.New("the writer is closed")
 
 // WriterOptions configure [Client.NewWriter].
 type WriterOptions struct {
-	// Compression is "none", "lz4" or "zstd". It defaults to the table's.
+	// Compression is "none", "lz4" or "zstd". It defaults to the table's, and if that has none set, to zstd for batches of
+	// 4 KiB or more. A table's own setting decides how rows are stored.
 	Compression string
 	// Delete removes the written keys from a primary-key table. Keys of a partition that does not exist count as
 	// acknowledged, without a call of OnAck, unless the table has versioned deletes.
@@ -93,7 +94,7 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 	if err != nil {
 		return nil, err
 	}
-	codec, err := arrowbatch.ParseCodec(cmp.Or(options.Compression, table.Options.Compression))
+	codec, err := arrowbatch.ParseCodec(cmp.Or(options.Compression, table.Options.Compression, "zstd"))
 	switch {
 	case err != nil:
 		return nil, invalid(err.Error())
@@ -259,8 +260,15 @@ func (w *Writer) bucket(target routing.Target) (*bucketWriter, error) {
 	return w.buckets[target], nil
 }
 
+func (w *Writer) codecFor(m arrowbatch.Message) arrowbatch.Codec {
+	if w.options.Compression == "" && w.table.Options.Compression == "" && m.Size() < arrowbatch.MinCompressedBytes {
+		return arrowbatch.None
+	}
+	return w.codec
+}
+
 func (w *Writer) send(b *bucketWriter, m arrowbatch.Message, info protocol.PutBatch) error {
-	m, err := m.Recompress(w.codec)
+	m, err := m.Recompress(w.codecFor(m))
 	switch {
 	case err != nil:
 	case b.stream == nil && w.streams >= maxStreams:
@@ -272,7 +280,7 @@ func (w *Writer) send(b *bucketWriter, m arrowbatch.Message, info protocol.PutBa
 		return err
 	}
 	frame := flightrpc.BatchFrame(m, nil)
-	if w.codec == arrowbatch.None { // still the caller's buffers
+	if m.Codec == arrowbatch.None { // still the caller's buffers
 		frame.Body = [][]byte{bytes.Join(frame.Body, nil)}
 	}
 	if err := w.await(b, maxInFlight-1); err != nil {

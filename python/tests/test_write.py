@@ -44,6 +44,20 @@ class WriteTest(ServerTest):
         with self.assertRaisesRegex(tidemark.InvalidError, 'no column "other"'):
             self.db.write(self.name, {"other": [1]})
 
+    def test_large_batches_are_compressed_unless_that_is_turned_off(self) -> None:
+        rows = pa.table({"s": ["some text" * 20] * 1000})
+        plain = tidemark.connect(self.db._connection.uri, compression="none")
+        self.addCleanup(plain.close)
+        sizes = []
+        for db, name in (self.db, self.name), (plain, self.name + "_plain"):
+            db.write(name, rows)
+            self.assertEqual(db.table(name).to_arrow(), rows)
+            bucket = db._connection.describe(name).placements[0]["bucket"]
+            sizes.append(db._connection.action("describe_bucket", bucket=bucket)["bytes"])
+        self.assertLess(10 * sizes[0], sizes[1])
+        with self.assertRaisesRegex(tidemark.InvalidError, "not 'gzip'"):
+            tidemark.connect(compression="gzip")
+
     def test_a_key_that_only_later_dicts_have_is_kept(self) -> None:
         self.db.write(self.name, [{"a": 1}, {"a": 2, "b": "x"}])
         self.assertEqual(self.rows("a"), [{"a": 1, "b": None}, {"a": 2, "b": "x"}])

@@ -22,6 +22,10 @@ const (
 	Zstd
 )
 
+// MinCompressedBytes is the size below which a message is not compressed unless that was asked for: the frames of its buffers
+// would take most of what is saved.
+const MinCompressedBytes = 4 << 10
+
 // storedRaw replaces the length before a buffer that did not compress.
 const storedRaw = math.MaxUint64
 

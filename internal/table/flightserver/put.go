@@ -49,7 +49,7 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 			info = protocol.PutBatch{}
 		}
 		// Batches that were received are completed under the call's context, also during a shutdown.
-		return writer.Write(stream.Context(), tableservice.Input{Rows: batch.rows, Codec: batch.codec, PutBatch: info, Release: batch.release})
+		return writer.Write(stream.Context(), tableservice.Input{Rows: batch.rows, Received: batch.received, PutBatch: info, Release: batch.release})
 	}
 	err = s.guarded(func() error { return in.each(ctx, command.Op == protocol.OpAppend, write) })
 	if err == nil {

@@ -130,7 +130,7 @@ func (in *inbox) schema(ctx context.Context, data *flight.FlightData) (_ *arrow.
 // input is a validated batch from a client.
 type input struct {
 	rows     arrow.RecordBatch
-	codec    arrowbatch.Codec
+	received arrowbatch.Received
 	metadata []byte
 	release  func() // of its memory; a handler calls it early if it goes on to wait for the client
 }
@@ -181,9 +181,13 @@ func (in *inbox) decode(ctx context.Context, data message, handle func(input) er
 		})
 		defer release()
 	}
+	m, received, err := m.Decompress()
+	if err != nil {
+		return err
+	}
 	rows, err := in.decoder.Decode(m)
 	if err != nil || rows == nil {
 		return err
 	}
-	return handle(input{rows, m.Codec, data.AppMetadata, release})
+	return handle(input{rows, received, data.AppMetadata, release})
 }

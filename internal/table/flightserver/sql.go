@@ -120,7 +120,7 @@ func (s *service) ingestSQL(
 	write := func(batch input) error {
 		in.readAhead()
 		result.RecordCount += batch.rows.NumRows()
-		return writer.Write(in.stream.Context(), tableservice.Input{Rows: batch.rows, Codec: batch.codec})
+		return writer.Write(in.stream.Context(), tableservice.Input{Rows: batch.rows, Received: batch.received})
 	}
 	err = s.guarded(func() error { return in.each(ctx, false, write) })
 	go in.discard()

@@ -33,7 +33,7 @@ func (w *Writer) submitToBucket(ctx context.Context, rows arrow.RecordBatch, bat
 		var wait durable
 		err := w.checkRouting(rows, to.bucket)
 		if err == nil || isBarrier(batch.PutBatch) {
-			wait, err = to.submit(ctx, rows, batch.PutBatch, w.codec(batch.Codec))
+			wait, err = to.submit(ctx, rows, batch.PutBatch, w.compressionOf(batch))
 		}
 		if err == nil || !w.dropped(to.bucket) {
 			return wait, err
@@ -50,10 +50,10 @@ func (w *Writer) submitToBucket(ctx context.Context, rows arrow.RecordBatch, bat
 			return nil, err
 		}
 	}
-	return w.submitLate(ctx, rows, batch.PutBatch, w.codec(batch.Codec))
+	return w.submitLate(ctx, rows, batch.PutBatch, w.compressionOf(batch))
 }
 
-func (w *Writer) submitLate(ctx context.Context, rows arrow.RecordBatch, info protocol.PutBatch, codec arrowbatch.Codec) (durable, error) {
+func (w *Writer) submitLate(ctx context.Context, rows arrow.RecordBatch, info protocol.PutBatch, c compression) (durable, error) {
 	groups, err := w.router.Route(rows)
 	if err != nil {
 		return nil, err
@@ -72,9 +72,9 @@ func (w *Writer) submitLate(ctx context.Context, rows arrow.RecordBatch, info pr
 	}
 	to, wait, err := w.submitTo(ctx, target, func(to *sink) (durable, error) {
 		if to.remote == nil {
-			return to.submit(ctx, rows, info, codec)
+			return to.submit(ctx, rows, info, c)
 		}
-		m, err := arrowbatch.NewMessage(rows, codec)
+		m, err := arrowbatch.NewMessage(rows, c.codec)
 		if err != nil {
 			return nil, err
 		}

@@ -135,9 +135,9 @@ func (w *Writer) submitTo(ctx context.Context, target routing.Target, submit fun
 }
 
 // submitMessage takes a part of a routed batch.
-func (s *sink) submitMessage(ctx context.Context, m arrowbatch.Message, codec arrowbatch.Codec) (durable, error) {
+func (s *sink) submitMessage(ctx context.Context, m arrowbatch.Message, c compression) (durable, error) {
 	if s.remote != nil {
-		m, err := m.Recompress(codec)
+		m, err := c.apply(m)
 		if err != nil {
 			return nil, err
 		}
@@ -149,23 +149,23 @@ func (s *sink) submitMessage(ctx context.Context, m arrowbatch.Message, codec ar
 	}
 	defer s.local.Release()
 	if s.local.KV == nil {
-		return s.append(ctx, protocol.PutBatch{}, codec, m)
+		return s.append(ctx, protocol.PutBatch{}, c, m)
 	}
 	rows, err := m.DecodeTrusted(s.columns.Schema)
 	if err != nil {
 		return nil, err
 	}
-	return s.upsert(ctx, rows, protocol.PutBatch{}, codec)
+	return s.upsert(ctx, rows, protocol.PutBatch{}, c.codec)
 }
 
 // submit takes a batch for a local bucket. It stays whole if it fits a tablet batch or is atomic.
-func (s *sink) submit(ctx context.Context, rows arrow.RecordBatch, info protocol.PutBatch, codec arrowbatch.Codec) (durable, error) {
+func (s *sink) submit(ctx context.Context, rows arrow.RecordBatch, info protocol.PutBatch, c compression) (durable, error) {
 	if err := s.hold(ctx); err != nil {
 		return nil, err
 	}
 	defer s.local.Release()
 	if s.local.KV != nil {
-		return s.upsert(ctx, rows, info, codec)
+		return s.upsert(ctx, rows, info, c.codec)
 	}
 	const headroom = 1 << 20 // for the header and the message metadata
 	maxBytes := arrowbatch.MaxBytes - headroom
@@ -179,10 +179,10 @@ func (s *sink) submit(ctx context.Context, rows arrow.RecordBatch, info protocol
 	if isAtomic(info) && len(messages) > 1 {
 		return nil, arrowbatch.ErrTooLarge
 	}
-	return s.append(ctx, info, codec, messages...)
+	return s.append(ctx, info, c, messages...)
 }
 
-func (s *sink) append(ctx context.Context, info protocol.PutBatch, codec arrowbatch.Codec, messages ...arrowbatch.Message) (durable, error) {
+func (s *sink) append(ctx context.Context, info protocol.PutBatch, c compression, messages ...arrowbatch.Message) (durable, error) {
 	source, err := arrowbatch.ParseSource(info.Source)
 	if err != nil {
 		return nil, err
@@ -190,7 +190,7 @@ func (s *sink) append(ctx context.Context, info protocol.PutBatch, codec arrowba
 	header := arrowbatch.Header{SchemaID: s.columns.ID, WriterID: valueOr(s.command.WriterID, -1), Sequence: valueOr(info.Sequence, -1)}
 	batches := make([]arrowbatch.Batch, len(messages))
 	for i, m := range messages {
-		m, err := m.Recompress(codec)
+		m, err := c.apply(m)
 		if err != nil {
 			return nil, err
 		}

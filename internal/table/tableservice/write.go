@@ -29,8 +29,8 @@ type WriterOptions struct {
 // Input is a validated batch to write.
 type Input struct {
 	Rows arrow.RecordBatch
-	// Codec is the compression to store it with, unless the table has its own.
-	Codec arrowbatch.Codec
+	// Received has the compression to store it with, unless the table has its own.
+	Received arrowbatch.Received
 	protocol.PutBatch
 	// Release, if set, is called before a write to one bucket waits for another node. The rows must stay valid.
 	Release func()
@@ -151,12 +151,21 @@ func (w *Writer) findTable(ctx context.Context, schema *arrow.Schema) (*tablecat
 	return t, err
 }
 
-// codec returns the compression for a batch that arrived with the given one.
-func (w *Writer) codec(sent arrowbatch.Codec) arrowbatch.Codec {
+// compression says how to store the rows of a batch.
+type compression struct {
+	codec    arrowbatch.Codec
+	received arrowbatch.Received
+}
+
+func (c compression) apply(m arrowbatch.Message) (arrowbatch.Message, error) {
+	return c.received.Compress(m, c.codec)
+}
+
+func (w *Writer) compressionOf(batch Input) compression {
 	if codec, err := arrowbatch.ParseCodec(w.table.Options.Compression); err == nil && w.table.Options.Compression != "" {
-		return codec
+		return compression{codec, batch.Received}
 	}
-	return sent
+	return compression{batch.Received.Codec, batch.Received}
 }
 
 // appendBatch handles a batch for one bucket.
@@ -241,7 +250,7 @@ func (w *Writer) route(ctx context.Context, batch Input) error {
 			groups, err = w.inExistingPartitions(ctx, groups)
 		}
 		for i := 0; i < len(groups) && err == nil; i++ {
-			err = w.routeGroup(ctx, groups[i], w.codec(batch.Codec), result)
+			err = w.routeGroup(ctx, groups[i], w.compressionOf(batch), result)
 		}
 		return err
 	})
@@ -264,7 +273,7 @@ func (w *Writer) inExistingPartitions(ctx context.Context, groups []routing.Grou
 	return slices.DeleteFunc(groups, lacksPartition(table)), nil
 }
 
-func (w *Writer) routeGroup(ctx context.Context, group routing.Group, codec arrowbatch.Codec, result *protocol.Routed) error {
+func (w *Writer) routeGroup(ctx context.Context, group routing.Group, c compression, result *protocol.Routed) error {
 	messages, err := w.router.Split(group.Rows, w.table.Newest().Schema)
 	if err != nil {
 		return err
@@ -275,7 +284,7 @@ func (w *Writer) routeGroup(ctx context.Context, group routing.Group, codec arro
 		}
 	}
 	for _, m := range messages {
-		to, durable, err := w.submitTo(ctx, group.Target, func(to *sink) (durable, error) { return to.submitMessage(ctx, m, codec) })
+		to, durable, err := w.submitTo(ctx, group.Target, func(to *sink) (durable, error) { return to.submitMessage(ctx, m, c) })
 		if err != nil {
 			return err
 		}

@@ -92,9 +92,11 @@ class Connection:
         tls: dict[str, bytes],
         authorization: Callable[[], str] | None,
         retry_seconds: float,
+        compression: str | None = None,
     ) -> None:
         self.uri = f"{scheme}://{','.join(addresses)}"
         self.retry_seconds = retry_seconds
+        self.compression = compression
         self._scheme = scheme
         self._tls = tls
         self._authorization = authorization
@@ -107,9 +109,10 @@ class Connection:
         with self._lock:
             self._clients.clear()
 
-    def options(self, timeout: float | None = CALL_SECONDS) -> flight.FlightCallOptions:
+    def options(self, timeout: float | None = CALL_SECONDS, compression: str = "none") -> flight.FlightCallOptions:
         headers = [(b"authorization", self._authorization().encode())] if self._authorization else []
-        return flight.FlightCallOptions(timeout=timeout, headers=headers)
+        writing = pa.ipc.IpcWriteOptions(compression=None if compression == "none" else compression)
+        return flight.FlightCallOptions(timeout=timeout, headers=headers, write_options=writing)
 
     def client(self, address: str) -> flight.FlightClient:
         with self._lock:

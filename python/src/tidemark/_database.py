@@ -42,6 +42,7 @@ def connect(
     key: str | os.PathLike[str] | None = None,
     retry_seconds: float = 60.0,
     progress: bool | None = None,
+    compression: str | None = None,
 ) -> "Database":
     """Connects to a server, and checks the login.
 
@@ -51,7 +52,10 @@ def connect(
     ca, cert and key are PEM files; key defaults to cert.
     retry_seconds is how long a call waits for a server that has become unavailable.
     progress shows long transfers on standard error; by default on a terminal and in a notebook.
+    compression is how written rows are sent: "none", "lz4" or "zstd". It defaults to the table's, or else to zstd.
     """
+    if compression not in (None, "none", "lz4", "zstd"):
+        raise InvalidError(f'compression is "none", "lz4" or "zstd", not {compression!r}')
     scheme, _, hosts = (uri or os.environ.get("TIDEMARK_FLIGHT") or "127.0.0.1:9123").rpartition("://")
     if "@" in hosts:
         raise InvalidError("pass the login as user= and password=, not in the address")
@@ -64,7 +68,7 @@ def connect(
     if tls and scheme == "grpc":
         raise InvalidError("ca, cert and key need an address that starts with grpc+tls://")
     addresses = [host.strip() for host in hosts.rstrip("/").split(",")]
-    connection = Connection(scheme, addresses, tls, authorization, retry_seconds)
+    connection = Connection(scheme, addresses, tls, authorization, retry_seconds, compression)
     try:
         connection.action_once("list_databases", timeout=_CONNECT_SECONDS)
     except UnavailableError as error:

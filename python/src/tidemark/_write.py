@@ -20,6 +20,7 @@ from ._progress import Progress
 
 _GATHER_BYTES = 64 << 20  # so that rows which spread over many buckets still make large batches
 _BATCH_BYTES = 3 << 20
+_MIN_COMPRESSED_BYTES = 4 << 10
 _KEYED_BATCH_ROWS = 8192
 _ROUTE_ROWS = 1 << 20
 _WINDOW = 5  # the batches that the server recognises in a retry
@@ -164,13 +165,21 @@ class Writer:
         else:
             connection.on_any_node(lambda client: self._send(client, bucket))
 
+    def _compression(self, bucket: _Bucket) -> str:
+        chosen: str | None = self._connection.compression or self._table.options.get("compression")
+        if chosen:
+            return chosen
+        worthwhile = any(batch.nbytes >= _MIN_COMPRESSED_BYTES for batch in bucket.pending)
+        return "zstd" if worthwhile and pa.Codec.is_available("zstd") else "none"
+
     def _send(self, client: flight.FlightClient, bucket: _Bucket) -> None:
         """Sends the pending batches in one call, and removes those that are acknowledged."""
         if not bucket.pending:
             return
         descriptor = command(op="append", bucket=bucket.id, writer_id=bucket.writer_id, delete=self._delete)
         schema = self._message(bucket.pending[0], 0)[0].schema
-        writer, results = client.do_put(descriptor, schema, self._connection.options())
+        options = self._connection.options(compression=self._compression(bucket))
+        writer, results = client.do_put(descriptor, schema, options)
         unacknowledged = 0
         try:
             while bucket.pending and not self._stopped.is_set():

@@ -1,0 +1,64 @@
+package arrowbatch
+
+import "unsafe"
+
+// maxPadding is how much longer than its values a writer may leave a buffer.
+const maxPadding = 64
+
+// Received remembers the compressed form of the buffers of a decompressed message, so that columns which pass through
+// unchanged need not be compressed again. The zero value is that of an uncompressed message.
+type Received struct {
+	// Codec is the compression that the message arrived with.
+	Codec Codec
+
+	buffers map[*byte]receivedBuffer // by the first decompressed byte
+}
+
+type receivedBuffer struct {
+	compressed  []byte
+	decodedSize int
+}
+
+// Decompress returns the message without compression, and its former buffers. Neither may be changed afterwards.
+func (m Message) Decompress() (Message, Received, error) {
+	plain, err := m.Recompress(None)
+	received := Received{Codec: m.Codec}
+	// LZ4 is encoded anew, because our decoder accepts sequences of frames that Arrow's C++ library refuses.
+	if err != nil || m.Codec != Zstd {
+		return plain, received, err
+	}
+	received.buffers = make(map[*byte]receivedBuffer, len(m.buffers))
+	for i, b := range plain.buffers {
+		if len(b) > 0 {
+			received.buffers[unsafe.SliceData(b)] = receivedBuffer{m.buffers[i], len(b)}
+		}
+	}
+	return plain, received, nil
+}
+
+// Compress is [Message.Recompress], except that a buffer which came from [Message.Decompress] gets its former bytes back.
+func (r Received) Compress(m Message, codec Codec) (Message, error) {
+	if m.Codec != None || codec != r.Codec || r.buffers == nil {
+		return m.Recompress(codec)
+	}
+	buffers := make([][]byte, len(m.buffers))
+	for i, b := range m.buffers {
+		var err error
+		if buffers[i], err = r.compress(b); err != nil {
+			return Message{}, err
+		}
+	}
+	m.Codec, m.buffers = codec, buffers
+	return m, nil
+}
+
+func (r Received) compress(raw []byte) ([]byte, error) {
+	former := r.buffers[unsafe.SliceData(raw)]
+	switch padding := former.decodedSize - len(raw); {
+	case len(raw) == 0 || padding < 0 || padding >= maxPadding || former.compressed == nil:
+		return r.Codec.compress(raw)
+	case len(former.compressed) > 8+former.decodedSize: // the writer found that it does not compress
+		return append(le.AppendUint64(make([]byte, 0, 8+len(raw)), storedRaw), raw...), nil
+	}
+	return former.compressed, nil
+}

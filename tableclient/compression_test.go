@@ -1,0 +1,67 @@
+package tableclient_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/flight"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/cli/sampledata"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// writeTrips creates a table with a small batch and a large one.
+func (f *fixture) writeTrips(name, tableCodec, writerCodec string) protocol.Bucket {
+	table, err := f.CreateTable(f.ctx, name, sampledata.TripSchema, protocol.Options{Compression: tableCodec})
+	require.NoError(f.t, err)
+	w, err := f.NewWriter(f.ctx, name, tableclient.WriterOptions{Compression: writerCodec})
+	require.NoError(f.t, err)
+	require.NoError(f.t, errors.Join(w.Write(sampledata.Trips(0, 3)), w.Write(sampledata.Trips(3, 2000)), w.Close()))
+	return table.Buckets[0].Bucket
+}
+
+// tripCodecs checks the rows of a bucket, and returns the codec of each batch.
+func (f *fixture) tripCodecs(bucket protocol.Bucket) (codecs []arrowbatch.Codec) {
+	ticket := fmt.Sprintf(`{"op":"scan","bucket":{"table":%d,"bucket":0}}`, bucket.Table)
+	stream, err := f.plain.DoGet(f.ctx, &flight.Ticket{Ticket: []byte(ticket)})
+	require.NoError(f.t, err)
+	_, err = stream.Recv() // the schema
+	require.NoError(f.t, err)
+	for next := int64(0); ; {
+		data, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return codecs
+		}
+		require.NoError(f.t, err)
+		m, err := arrowbatch.ParseMessage(data.DataHeader, data.DataBody)
+		require.NoError(f.t, err)
+		rows, err := m.Decode(sampledata.TripSchema)
+		require.NoError(f.t, err)
+		require.True(f.t, array.RecordEqual(sampledata.Trips(next, m.Rows), rows))
+		codecs, next = append(codecs, m.Codec), next+m.Rows
+	}
+}
+
+func TestWritersCompressLargeBatchesUnlessTheyOrTheTableSayOtherwise(t *testing.T) {
+	const none, lz4, zstd = arrowbatch.None, arrowbatch.LZ4, arrowbatch.Zstd
+	f := start(t)
+	for i, c := range []struct {
+		table, writer string
+		want          []arrowbatch.Codec
+	}{
+		{"", "", []arrowbatch.Codec{none, zstd}},
+		{"", "zstd", []arrowbatch.Codec{zstd, zstd}},
+		{"none", "", []arrowbatch.Codec{none, none}},
+		{"none", "zstd", []arrowbatch.Codec{none, none}},
+		{"lz4", "zstd", []arrowbatch.Codec{lz4, lz4}},
+		{"", "none", []arrowbatch.Codec{none, none}},
+	} {
+		require.Equal(t, c.want, f.tripCodecs(f.writeTrips(fmt.Sprint("t", i), c.table, c.writer)), c)
+	}
+}
