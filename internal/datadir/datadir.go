@@ -410,7 +410,7 @@ func (d *Dir) isEmpty(name string) (bool, error) {
 // ObjectsDir is the object store of a node whose configuration names none, in the data directory.
 const ObjectsDir = "tidemark-objects"
 
-// KVDir caches the current rows of primary-key tables while the node runs.
+// KVDir caches the current rows of primary-key tables.
 const KVDir = "tidemark-kv"
 
 // StatisticsDir caches the statistics by which filters skip rows of tables.

@@ -31,9 +31,9 @@ type Counters struct {
 	WrittenRows, LookedUpKeys, Snapshots, UploadedBytes, RestoredBytes, ReplayedRows atomic.Int64
 }
 
-// Env is the directory and the memory that a node's KV tablets share. A quarter of the memory is for prewrite buffers.
-// The rest is Pebble's block cache, out of which Pebble takes the memtables: at most half of the total, or
-// minMemtable each if that is more. Writes that are being merged take up to half as much again.
+// Env is the directory and the memory that a node's KV tablets share. An eighth of the memory is for prewrite buffers, and
+// three eighths for the row cache. The other half is Pebble's block cache, out of which Pebble takes the memtables: at most
+// three quarters of it, or minMemtable each if that is more. Writes that are being merged take up to half the total again.
 type Env struct {
 	fs       vfs.FS
 	dir      string
@@ -41,53 +41,63 @@ type Env struct {
 	counters *Counters
 	cache    *pebble.Cache
 	files    *pebble.FileCache
+	kept     *keptFiles
+	rows     *rowCache
 	prewrite *budget.Budget
 	merging  *Workspace
 
 	compactionSlots chan struct{}
 
 	mu                      sync.Mutex
-	memtables, freeMemtable int64 // bytes
+	memtables, freeMemtable int64                // bytes
+	tablets                 map[*Tablet]struct{} // that are open
 }
 
-// NewEnv empties dir and returns an environment with memory bytes. An empty dir keeps the files in memory, for tests.
+// NewEnv returns an environment with memory bytes. Of the files in dir, only the copies of snapshots stay. An empty dir keeps
+// the files in memory, for tests.
 func NewEnv(dir string, memory int64, counters *Counters, log *slog.Logger) (*Env, error) {
-	e := &Env{fs: scratchfs.New(vfs.Default), dir: dir, log: log, counters: counters, prewrite: budget.New(memory / 4), memtables: memory / 2, freeMemtable: memory / 2}
+	e := &Env{fs: scratchfs.New(vfs.Default), dir: dir, log: log, counters: counters, tablets: map[*Tablet]struct{}{}}
 	if dir == "" {
 		e.fs, e.dir = scratchfs.New(vfs.NewMem()), "kv"
 	} else if abs, err := filepath.Abs(dir); err == nil {
 		e.dir = filepath.ToSlash(abs) // the file system in memory knows no ".."
 	}
-	if err := e.fs.RemoveAll(e.dir); err != nil {
+	var err error
+	if e.kept, err = openKeptFiles(e.fs, e.dir); err != nil {
 		return nil, err
 	}
+	e.prewrite, e.rows = budget.New(memory/8), newRowCache(memory*3/8)
+	e.memtables, e.freeMemtable = memory*3/8, memory*3/8
 	e.merging = NewWorkspace(memory/2, smallWriteBytes)
-	e.cache, e.files = pebble.NewCache(memory*3/4), pebble.NewFileCache(4, maxOpenFiles)
+	e.cache, e.files = pebble.NewCache(memory/2), pebble.NewFileCache(4, maxOpenFiles)
 	e.compactionSlots = make(chan struct{}, max(2, runtime.GOMAXPROCS(0)/2))
 	return e, nil
 }
 
-// Close releases the caches and removes the directory. All tablets must be closed.
+// Close releases the caches and leaves the copies of snapshots. All tablets must be closed.
 func (e *Env) Close() error {
 	e.files.Unref()
 	e.cache.Unref()
-	return e.fs.RemoveAll(e.dir)
+	e.kept.close()
+	return removeExcept(e.fs, e.dir, map[string]bool{keptDir: true})
 }
 
-// reserveMemtable returns the memtable size for one of so many tablets. Half of the memory is left for later ones.
-func (e *Env) reserveMemtable(tablets int) int64 {
+// register adds one of so many tablets, and returns the size of its memtable. Half of the memory is left for later ones.
+func (e *Env) register(t *Tablet, tablets int) int64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	e.tablets[t] = struct{}{}
 	size := min(e.memtables/int64(max(tablets, 1)), e.freeMemtable) / 2 / memtablesPerTablet
 	size = min(max(size, minMemtable), maxMemtable)
 	e.freeMemtable -= size * memtablesPerTablet
 	return size
 }
 
-func (e *Env) releaseMemtable(size int64) {
+func (e *Env) unregister(t *Tablet) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.freeMemtable += size * memtablesPerTablet
+	delete(e.tablets, t)
+	e.freeMemtable += t.memtable * memtablesPerTablet
 }
 
 // openPebble opens a database that reports its background errors to fail, and the end of each compaction to compacted.
@@ -121,6 +131,9 @@ func (e *Env) pebbleOptions(memtable int64, fail func(error)) *pebble.Options {
 		},
 	}
 	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
+	o.Levels[0].BlockRestartInterval = 8   // a seek scans the keys between two restart points
+	o.Levels[0].IndexBlockSize = 256 << 10 // one level of index for most files
+	o.L0CompactionThreshold = 8            // four sublevels: each costs a read only a Bloom filter, but a compaction rewrites the base level
 	o.TargetFileSizes[0] = 8 << 20
 	o.LBaseMaxBytes = min(4*memtable, 64<<20) // every few flushes of random keys rewrite the whole base level
 	return o

@@ -76,13 +76,22 @@ func (t *Tablet) uploadOnce(ctx context.Context, dir string, f *file) error {
 
 // restore replaces the local directory with the manifest's files.
 func (t *Tablet) restore(ctx context.Context) error {
-	if err := errors.Join(t.o.Env.fs.RemoveAll(t.dir), t.o.Env.fs.MkdirAll(t.dir, 0o700)); err != nil {
+	if err := errors.Join(t.o.Env.fs.RemoveAll(t.dir), t.o.Env.fs.MkdirAll(t.dir, 0o700), t.pruneKept()); err != nil {
 		return err
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(downloads)
 	for _, f := range t.manifest.Files {
-		group.Go(func() error { return t.download(ctx, f) })
+		group.Go(func() error {
+			if t.reuse(ctx, f) {
+				return nil
+			}
+			err := t.download(ctx, f)
+			if err == nil {
+				t.keep(t.dir, f)
+			}
+			return err
+		})
 	}
 	return group.Wait()
 }

@@ -15,14 +15,18 @@ type entry struct{ key, value []byte }
 // entryOverhead estimates the memory of an entry beside its bytes.
 const entryOverhead = 100
 
-// update is the effect of one changelog batch.
+// update is the effect of one changelog batch, or of several that are replayed.
 type update struct {
-	entries   []entry
-	end       int64 // offset after the batch
-	replacing int64 // offset of its first change that replaces a row, or purged
-	bytes     int   // of keys and values
-	held      int64 // of the prewrite budget
-	done      chan struct{}
+	entries    []entry
+	end        int64 // offset after the batch
+	replacing  int64 // offset of its first change that replaces a row, or purged
+	bytes      int   // of keys and values
+	added      int64 // rows, less those removed
+	uncounted  bool  // added is unknown
+	replayCost int64
+	replayed   bool  // before the tablet was open, when it had no cached rows to replace
+	held       int64 // of the prewrite budget
+	done       chan struct{}
 }
 
 func newUpdate(entries []entry) *update {
@@ -31,6 +35,11 @@ func newUpdate(entries []entry) *update {
 		u.bytes += len(e.key) + len(e.value)
 	}
 	return u
+}
+
+func (u *update) memtableBytes() int64 {
+	const entryOverhead = 48
+	return int64(u.bytes + entryOverhead*len(u.entries))
 }
 
 // prewrite holds the updates that are in the changelog but not yet in Pebble.
@@ -134,13 +143,14 @@ func (t *Tablet) finish(u *update) {
 }
 
 // makeRoom bounds the memtables and level 0. Pebble's own write stall cannot be interrupted, and on a full disk it never ends.
-func (t *Tablet) makeRoom(u *update) (err error) {
-	const entryOverhead = 48 // bytes in a memtable
-	size := int64(u.bytes + entryOverhead*len(u.entries))
-	if t.unflushed += size; t.unflushed <= t.memtable {
+func (t *Tablet) makeRoom(u *update) error {
+	t.applying.RLock()
+	fits, flushed := t.unflushed+u.memtableBytes() <= t.memtable, t.flushed
+	t.applying.RUnlock()
+	if fits {
 		return nil
 	}
-	if t.await(t.life, t.flushed) != nil || t.life.Err() != nil {
+	if t.await(t.life, flushed) != nil || t.life.Err() != nil {
 		return t.Err()
 	}
 	for t.db.Metrics().Levels[0].Sublevels >= maxSublevels {
@@ -150,9 +160,21 @@ func (t *Tablet) makeRoom(u *update) (err error) {
 			return t.Err()
 		}
 	}
-	t.unflushed = size
-	t.flushed, err = t.db.AsyncFlush()
-	return t.fail(err)
+	_, err := t.startFlush()
+	return err
+}
+
+// startFlush returns a channel that is closed when all that has been applied is in files.
+func (t *Tablet) startFlush() (<-chan struct{}, error) {
+	t.applying.Lock()
+	defer t.applying.Unlock()
+	flushed, err := t.db.AsyncFlush()
+	if err != nil {
+		return nil, t.fail(err)
+	}
+	t.unflushed, t.flushed = 0, flushed
+	t.unflushedKeys.rotate(flushed)
+	return flushed, nil
 }
 
 func (t *Tablet) apply(u *update) error {
@@ -180,8 +202,13 @@ func (t *Tablet) apply(u *update) error {
 	if err := batch.Commit(pebble.NoSync); err != nil {
 		return t.fail(err)
 	}
-	t.applied, t.unpurged = u.end, min(t.unpurged, u.replacing)
-	t.unsaved.Add(int64(u.bytes))
+	t.unflushed += u.memtableBytes()
+	t.unflushedKeys.add(u.entries)
+	if !u.replayed {
+		t.cached.store(u.entries)
+	}
+	t.applied, t.unpurged, t.count = u.end, min(t.unpurged, u.replacing), t.count.after(u)
+	t.unsaved.Add(u.replayCost)
 	return nil
 }
 

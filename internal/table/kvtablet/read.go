@@ -3,7 +3,7 @@ package kvtablet
 import (
 	"bytes"
 	"cmp"
-	"context"
+	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/cockroachdb/pebble/v2"
@@ -28,26 +28,98 @@ func (t *Tablet) iterate(from pebble.Reader, f func(*pebble.Iterator) error) err
 		return t.fail(err)
 	}
 	err = f(it)
-	return cmp.Or(t.fail(it.Close()), err)
+	return cmp.Or(t.closeIterator(it), err)
 }
 
-// get reads the values of the entries at the given indices from one state of Pebble.
-func (t *Tablet) get(entries []entry, indices []int32, limit int) error {
-	return t.iterate(t.db, func(it *pebble.Iterator) error {
-		var memory arena
-		for _, i := range indices {
-			if it.SeekPrefixGE(entries[i].key) {
-				entries[i].value = memory.copy(it.Value())
-			}
-			if err := it.Error(); err != nil { // the next seek would clear it
-				return err
-			}
-			if memory.size > limit {
-				return ErrResultTooLarge
-			}
-		}
+// openIterator returns nil unless the iterator is needed. With filesOnly it leaves out the memtables.
+func (t *Tablet) openIterator(needed, filesOnly bool) (*pebble.Iterator, error) {
+	if !needed {
+		return nil, nil
+	}
+	it, err := t.db.NewIter(&pebble.IterOptions{UseL6Filters: true, OnlyReadGuaranteedDurable: filesOnly})
+	return it, t.fail(err)
+}
+
+func (t *Tablet) closeIterator(it *pebble.Iterator) error {
+	if it == nil {
 		return nil
-	})
+	}
+	return t.fail(it.Close())
+}
+
+// seekAll reads the values of the entries at the given indices, and copies them to memory.
+func seekAll(it *pebble.Iterator, entries []entry, indices []int32, memory *arena, limit int) error {
+	for _, i := range indices {
+		if memory.size > limit {
+			break
+		}
+		if it.SeekPrefixGE(entries[i].key) {
+			entries[i].value = memory.copy(it.Value())
+		}
+		if err := it.Error(); err != nil { // the next seek would clear it
+			return err
+		}
+	}
+	if memory.size > limit {
+		return ErrResultTooLarge
+	}
+	return nil
+}
+
+// readStored reads the values of the entries at the given indices, each from the fastest place that has it, and returns the
+// indices that the row cache lacked. No update of these keys may be applied before it calls pinned.
+func (t *Tablet) readStored(entries []entry, indices []int32, limit int, pinned func()) (uncached []int32, err error) {
+	var memory arena
+	uncached = t.cached.resolve(entries, indices, &memory, limit)
+	recent, flushed := t.unflushedKeys.split(entries, uncached)
+	all, err := t.openIterator(len(recent) > 0, false)
+	if err != nil {
+		return nil, err
+	}
+	files, err := t.openIterator(len(flushed) > 0, true)
+	pinned()
+	if err == nil {
+		err = cmp.Or(seekAll(all, entries, recent, &memory, limit), seekAll(files, entries, flushed, &memory, limit))
+	}
+	return uncached, cmp.Or(t.closeIterator(all), t.closeIterator(files), err)
+}
+
+// get reads the values of all entries as of one offset. It never waits for an update that is being applied: while the row
+// cache and Pebble may differ, it reads only Pebble.
+func (t *Tablet) get(entries []entry, limit int) error {
+	all := make([]int32, len(entries))
+	for i := range all {
+		all[i] = int32(i)
+	}
+	if !t.applying.TryRLock() {
+		return t.iterate(t.db, func(it *pebble.Iterator) error { return seekAll(it, entries, all, &arena{}, limit) })
+	}
+	unlock := sync.OnceFunc(t.applying.RUnlock)
+	defer unlock()
+	offset := t.applied
+	uncached, err := t.readStored(entries, all, limit, unlock)
+	if err == nil {
+		t.cacheRead(entries, uncached, offset)
+	}
+	return err
+}
+
+// cacheRead caches the entries at the given indices, unless anything was applied since they were read at offset.
+func (t *Tablet) cacheRead(entries []entry, indices []int32, offset int64) {
+	if len(indices) == 0 || !t.applying.TryRLock() {
+		return
+	}
+	defer t.applying.RUnlock()
+	if t.applied != offset {
+		return
+	}
+	read := make([]entry, 0, len(indices))
+	for _, i := range indices {
+		if entries[i].value != nil {
+			read = append(read, entries[i])
+		}
+	}
+	t.cached.store(read)
 }
 
 // Lookup returns the durable rows that match keys, in the keys' order. keys has the first columns of the primary key,
@@ -71,11 +143,7 @@ func (t *Tablet) Lookup(keys arrow.RecordBatch, limit int) (Rows, error) {
 
 func (t *Tablet) lookupKeys(keys arrow.RecordBatch, limit int) (*rowSet, error) {
 	entries, entryOf := distinctKeys(keys, t.o.Table.PrimaryKey)
-	all := make([]int32, len(entries))
-	for i := range all {
-		all[i] = int32(i)
-	}
-	if err := t.get(entries, all, limit); err != nil {
+	if err := t.get(entries, limit); err != nil {
 		return nil, err
 	}
 	found := newRowSet(t.o.Versions())
@@ -123,6 +191,7 @@ type Scan struct {
 	tablet   *Tablet
 	versions []arrowcast.Version
 	snapshot *pebble.Snapshot
+	count    rowCount
 	ranges   []filter.KeyRange // that are still to be read
 }
 
@@ -131,7 +200,7 @@ func (t *Tablet) Scan() (s *Scan, err error) {
 	err = t.use(func() error {
 		t.applying.Lock()
 		defer t.applying.Unlock()
-		s = &Scan{Offset: t.applied, tablet: t, versions: t.o.Versions(), snapshot: t.db.NewSnapshot(), ranges: []filter.KeyRange{{}}}
+		s = &Scan{Offset: t.applied, tablet: t, count: t.count, versions: t.o.Versions(), snapshot: t.db.NewSnapshot(), ranges: []filter.KeyRange{{}}}
 		t.scans[s] = struct{}{}
 		return nil
 	})
@@ -167,22 +236,6 @@ func (s *Scan) each(more func() bool, add func(value []byte) error) error {
 			return nil
 		})
 	})
-}
-
-// Count returns the number of the remaining rows, without decoding them.
-func (s *Scan) Count(ctx context.Context) (rows int64, err error) {
-	const step = 1 << 16 // so that the tablet can close in between
-	for len(s.ranges) > 0 && err == nil {
-		seen := 0
-		err = cmp.Or(ctx.Err(), s.each(func() bool { return seen < step }, func(value []byte) error {
-			seen++
-			if !isTombstone(value) {
-				rows++
-			}
-			return nil
-		}))
-	}
-	return rows, err
 }
 
 // Next returns up to limit further rows, and none at the end.

@@ -1,9 +1,11 @@
 package kvtablet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
@@ -31,7 +33,7 @@ func (t *Tablet) recover(ctx context.Context) error {
 	if t.db, err = t.o.Env.openPebble(t.dir, t.memtable, t.compacted, func(err error) { _ = t.fail(err) }); err != nil {
 		return err
 	}
-	t.applied, t.unpurged = t.manifest.Offset, purged
+	t.applied, t.unpurged, t.count = t.manifest.Offset, purged, newRowCount(t.manifest.rows())
 	if t.manifest.Purged < t.manifest.Offset {
 		t.unpurged = t.manifest.Purged
 	}
@@ -41,6 +43,10 @@ func (t *Tablet) recover(ctx context.Context) error {
 // replay applies the durable changes after the snapshot, and puts the others into the prewrite buffer.
 func (t *Tablet) replay(ctx context.Context) error {
 	hw, end := t.o.Log.HighWatermark(), t.o.Log.LogEnd()
+	var (
+		durable []*update
+		size    int64
+	)
 	for at := t.applied; at < end; {
 		read, err := t.o.Log.Read(ctx, tablet.ReadRequest{From: at, To: end, MaxBytes: replayBytes, Isolation: tablet.LogEnd})
 		if err != nil {
@@ -53,14 +59,48 @@ func (t *Tablet) replay(ctx context.Context) error {
 			}
 			if u.end > hw {
 				t.prewrite.push(u)
-			} else if err := t.apply(u); err != nil {
-				return err
+				continue
+			}
+			durable, size = append(durable, u), size+int64(u.bytes+entryOverhead*len(u.entries))
+			if size >= min(t.memtable/2, replayBytes) {
+				if err := t.applyTogether(durable); err != nil {
+					return err
+				}
+				durable, size = nil, 0
 			}
 		}
 		t.o.Env.counters.ReplayedRows.Add(read.Next - at)
 		at = read.Next
 	}
-	return t.Err()
+	return cmp.Or(t.applyTogether(durable), t.Err())
+}
+
+// applyTogether applies replayed updates as one. Pebble inserts a long run of sorted keys much faster than many short ones.
+func (t *Tablet) applyTogether(updates []*update) error {
+	if len(updates) == 0 {
+		return nil
+	}
+	var keys [][]byte
+	for _, u := range updates {
+		for _, e := range u.entries {
+			keys = append(keys, e.key)
+		}
+	}
+	entries, entryOf := distinct(keys)
+	for _, u := range updates {
+		for i, e := range u.entries {
+			entries[entryOf[i]].value = e.value
+		}
+		entryOf = entryOf[len(u.entries):]
+	}
+	all := newUpdate(entries)
+	all.replayed, all.replacing = true, purged
+	for _, u := range updates {
+		all.end, all.replacing = u.end, min(all.replacing, u.replacing)
+		all.added, all.uncounted = all.added+u.added, all.uncounted || u.uncounted
+		all.replayCost += u.replayCost
+	}
+	return t.apply(all)
 }
 
 func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
@@ -76,6 +116,7 @@ func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
 		columns []func(int) []byte
 		memory  arena
 		value   []byte
+		added   int64
 	)
 	for _, column := range rows.Columns() {
 		columns = append(columns, rowcodec.Values(column))
@@ -85,6 +126,7 @@ func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
 		e := &entries[entryOf[row]]
 		if change == arrowbatch.Delete || change == arrowbatch.UpdateBefore {
 			e.value = nil
+			added--
 			if change == arrowbatch.Delete && t.o.Table.VersionedDeletes {
 				at := rows.Schema().FieldIndices(t.o.Table.VersionColumn)[0]
 				e.value = newTombstone(h.Timestamp, h.SchemaID, len(columns), at, columns[at](row))
@@ -96,8 +138,11 @@ func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
 			value = rowcodec.AppendCell(value, column(row))
 		}
 		e.value = memory.copy(value)
+		added++
 	}
 	u := newUpdate(entries)
 	u.end, u.replacing = h.End(), firstReplacing(h.BaseOffset, b.Changes())
+	u.added, u.replayCost = added, replayCost(rows)
+	u.uncounted = t.o.Table.VersionedDeletes && slices.Contains(b.Changes(), arrowbatch.Delete)
 	return u, nil
 }

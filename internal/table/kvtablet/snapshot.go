@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -28,10 +27,20 @@ type manifest struct {
 	Files       []file `json:"files,omitempty"`
 	// Purged is the offset below which no change has left a replaced row in the files.
 	Purged int64 `json:"purged,omitempty"`
+	// Rows is the number of rows at Offset, if it is known. A node of 0.2.0 drops it.
+	Rows *int64 `json:"rows,omitempty"`
 	// Empty means that the bucket has no rows at Offset.
 	Empty bool `json:"empty,omitempty"`
 	// TombstonesExpireMs is when the last tombstone of an empty bucket stops counting, in ms since 1970.
 	TombstonesExpireMs int64 `json:"tombstones_expire_ms,omitempty"`
+}
+
+// rows returns nil if the number of rows at Offset is unknown.
+func (m manifest) rows() *int64 {
+	if m.Offset == 0 || m.Empty {
+		return new(int64)
+	}
+	return m.Rows
 }
 
 type file struct {
@@ -86,6 +95,8 @@ type StoredSnapshot struct {
 	// Offset is the first change that it does not reflect, and Empty says that the bucket had no rows there.
 	Offset int64
 	Empty  bool
+	// Rows is the number of rows at Offset, or -1 if it is unknown.
+	Rows int64
 	// TombstonesExpireMs is the time, in ms since 1970, until which an empty bucket still keeps late rows deleted.
 	TombstonesExpireMs int64
 	// Bytes is what the next open downloads.
@@ -101,15 +112,15 @@ func DescribeSnapshot(store tablet.Store, manifestKey string) StoredSnapshot {
 	if json.Unmarshal(text, &m) != nil || m.Offset == 0 {
 		return StoredSnapshot{Empty: true}
 	}
-	s := StoredSnapshot{Offset: m.Offset, Empty: m.Empty, TombstonesExpireMs: m.TombstonesExpireMs, Purged: m.Purged}
+	s := StoredSnapshot{Offset: m.Offset, Empty: m.Empty, TombstonesExpireMs: m.TombstonesExpireMs, Purged: m.Purged, Rows: -1}
+	if rows := m.rows(); rows != nil {
+		s.Rows = *rows
+	}
 	for _, f := range m.Files {
 		s.Bytes += f.Size
 	}
 	return s
 }
-
-// ReplayBytes estimates how much the next open would apply from the changelog.
-func (t *Tablet) ReplayBytes() int64 { return t.unsaved.Load() }
 
 // Snapshot uploads the files that changed since the last snapshot and deletes those no longer needed. Writes continue.
 func (t *Tablet) Snapshot(ctx context.Context) error { return t.snapshotPast(ctx, math.MaxInt64) }
@@ -134,12 +145,17 @@ func (t *Tablet) Trim(ctx context.Context, offset int64) error {
 func (t *Tablet) snapshotPast(ctx context.Context, offset int64) error {
 	return t.save(ctx, func(ctx context.Context) error {
 		t.applying.Lock()
-		applied := t.applied
+		applied, rows := t.applied, t.count.rows()
 		t.applying.Unlock()
-		if t.manifest.Offset >= min(offset, applied) {
+		if t.manifest.Offset < min(offset, applied) {
+			return t.snapshot(ctx)
+		}
+		if t.manifest.Offset != applied || t.manifest.rows() != nil || rows == nil || t.unsettled {
 			return nil
 		}
-		return t.snapshot(ctx)
+		counted := t.manifest // so that a bucket without writes is counted only once
+		counted.Rows = rows
+		return t.swapManifest(ctx, func(manifest) manifest { return counted })
 	})
 }
 
@@ -155,7 +171,7 @@ func (t *Tablet) save(ctx context.Context, f func(context.Context) error) error 
 
 func (t *Tablet) snapshot(ctx context.Context) (err error) {
 	t.applying.Lock()
-	next, unsaved := manifest{Offset: t.applied, Purged: min(t.unpurged, t.applied)}, t.unsaved.Load()
+	next, unsaved := manifest{Offset: t.applied, Purged: min(t.unpurged, t.applied), Rows: t.count.rows()}, t.unsaved.Load()
 	rows := t.db.NewSnapshot()
 	t.applying.Unlock()
 	err = t.iterate(rows, func(it *pebble.Iterator) error {
@@ -176,7 +192,7 @@ func (t *Tablet) snapshot(ctx context.Context) (err error) {
 	t.unsettled, t.swept = false, false
 	t.unsaved.Add(-unsaved)
 	t.o.Env.counters.Snapshots.Add(1)
-	return t.sweep(ctx)
+	return errors.Join(t.pruneKept(), t.sweep(ctx))
 }
 
 // sweep deletes the files that the manifest does not list, except those of later leaders.
@@ -194,9 +210,9 @@ func (t *Tablet) sweep(ctx context.Context) error {
 }
 
 func (t *Tablet) flush(ctx context.Context) error {
-	flushed, err := t.db.AsyncFlush()
+	flushed, err := t.startFlush()
 	if err != nil {
-		return t.fail(err)
+		return err
 	}
 	select {
 	case <-flushed:
@@ -225,12 +241,13 @@ func (t *Tablet) uploadCheckpoint(ctx context.Context) (files []file, err error)
 	}
 	for _, name := range names {
 		f, stored := t.uploaded[name]
-		if !stored || !strings.HasSuffix(name, ".sst") {
+		if !stored || !f.isTable() {
 			f = file{Dir: epochDir(t.o.Log.LeaderEpoch()) + attempt, Name: name}
 			if err := t.upload(ctx, dir, &f); err != nil {
 				return nil, err
 			}
 			t.uploaded[name] = f
+			t.keep(dir, f)
 		}
 		files = append(files, f)
 	}

@@ -2,8 +2,8 @@
 //
 // The changelog, a log tablet, is the source of truth. A write merges its rows with those in the prewrite buffer or in
 // Pebble, and appends the changes. They move from the buffer to Pebble once they are durable, and reads see only
-// Pebble. Local files are a cache: opening a tablet restores the newest snapshot from the object store and replays the
-// changelog after it.
+// Pebble and the row cache in front of it. Local files are a cache: opening a tablet restores the newest snapshot, from
+// the object store or from verified local copies, and replays the changelog after it.
 package kvtablet
 
 import (
@@ -46,6 +46,7 @@ type Options struct {
 type Tablet struct {
 	o        Options
 	dir      string
+	keptDir  string
 	memtable int64
 	life     context.Context // its cause is the tablet's error
 	stop     context.CancelCauseFunc
@@ -57,15 +58,18 @@ type Tablet struct {
 	writing  sync.Mutex
 	prewrite prewrite
 
-	applying sync.Mutex
-	applied  int64 // Pebble has exactly the changelog below it
-	scans    map[*Scan]struct{}
-	unpurged int64        // offset of the oldest change whose replaced row Pebble's files may hold, or purged
-	unsaved  atomic.Int64 // bytes applied since the last snapshot
+	applying      sync.RWMutex
+	applied       int64     // Pebble has exactly the changelog below it
+	count         rowCount  // at applied
+	cached        cacheView // agrees with Pebble, but may keep an expired tombstone
+	scans         map[*Scan]struct{}
+	unpurged      int64           // offset of the oldest change whose replaced row Pebble's files may hold, or purged
+	unsaved       atomic.Int64    // the replayCost of what was applied since the last snapshot
+	unflushed     int64           // memtable bytes since the last startFlush
+	flushed       <-chan struct{} // closed when that is done
+	unflushedKeys *unflushedKeys
 
-	unflushed int64           // memtable bytes since makeRoom's last flush
-	flushed   <-chan struct{} // closed when that is done
-	compacted chan struct{}   // holds a token after a compaction has ended
+	compacted chan struct{} // holds a token after a compaction has ended
 
 	sweepFrom []byte // the next key to check for an expired tombstone; only the applier uses it
 
@@ -81,7 +85,9 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	t := &Tablet{o: o, dir: o.Env.fs.PathJoin(o.Env.dir, o.Name), memtable: o.Env.reserveMemtable(o.Tablets), scans: map[*Scan]struct{}{}}
+	t := &Tablet{o: o, dir: o.Env.fs.PathJoin(o.Env.dir, o.Name), scans: map[*Scan]struct{}{}}
+	t.memtable, t.keptDir, t.cached = o.Env.register(t, o.Tablets), o.Env.kept.claim(o.Name), o.Env.rows.newView()
+	t.unflushedKeys = newUnflushedKeys(t.memtable)
 	t.life, t.stop = context.WithCancelCause(context.Background())
 	t.prewrite.wake, t.compacted = make(chan struct{}, 1), make(chan struct{}, 1)
 	t.uploaded = map[string]file{}
@@ -122,7 +128,8 @@ func (t *Tablet) use(f func() error) error {
 	return f()
 }
 
-// Close ends scans and removes the local files. It takes no snapshot and leaves the changelog open. Call it once.
+// Close ends scans and removes the local files, except the copy of the snapshot: see [Tablet.Discard]. It takes no snapshot
+// and leaves the changelog open. Call it once.
 func (t *Tablet) Close() (err error) {
 	t.stop(tablet.ErrClosed)
 	t.applier.Wait()
@@ -138,6 +145,7 @@ func (t *Tablet) Close() (err error) {
 		err = errors.Join(err, t.db.Close())
 	}
 	t.db, t.scans = nil, nil
-	t.o.Env.releaseMemtable(t.memtable)
+	t.o.Env.unregister(t)
+	t.o.Env.kept.release(t.o.Name)
 	return errors.Join(err, t.o.Env.fs.RemoveAll(t.dir))
 }

@@ -59,6 +59,7 @@ func newRig(t testing.TB, dir string, table protocol.Options) *rig {
 func (r *rig) close() {
 	if r.Tablet != nil {
 		require.NoError(r.t, r.Close())
+		require.NoError(r.t, r.Discard())
 	}
 	r.Tablet = nil
 }
@@ -195,7 +196,7 @@ func TestSnapshotsAreIncrementalAndBoundTheReplay(t *testing.T) {
 	require.Len(t, r.tableObjects(), 2)
 	require.Subset(t, r.tableObjects(), first)
 	text, _ := r.options.Store.Get("manifest")
-	require.Regexp(t, `^{"v":1,"offset":2,"leader_epoch":1,"files":\[({"dir":"0000000001/\w+","name":"[^"]+","size":\d+,"crc32c":\d+},?)+\],"purged":2}$`, string(text))
+	require.Regexp(t, `^{"v":1,"offset":2,"leader_epoch":1,"files":\[({"dir":"0000000001/\w+","name":"[^"]+","size":\d+,"crc32c":\d+},?)+\],"purged":2,"rows":2}$`, string(text))
 	r.upsert("k", `[3]`)
 	require.NoError(t, r.reopen())
 	require.Equal(t, `[1,null,null] [2,null,null] [3,null,null]`, r.current())

@@ -79,21 +79,29 @@ func (t *Tablet) Submit(ctx context.Context, w Write) (p *Pending, err error) {
 
 // distinctKeys returns the keys in order, in which Pebble reads and writes them fastest, and each row's index among them.
 func distinctKeys(rows arrow.RecordBatch, columns []string) (entries []entry, entryOf []int32) {
-	type rowKey struct {
-		head uint64 // decides most comparisons
-		row  int32
-	}
 	var (
 		memory arena
 		key    []byte
 	)
-	n, encoder := int(rows.NumRows()), rowcodec.NewKeys(rows, columns)
-	keys, order := make([][]byte, n), make([]rowKey, n)
-	for row := range n {
+	keys, encoder := make([][]byte, rows.NumRows()), rowcodec.NewKeys(rows, columns)
+	for row := range keys {
 		key = encoder.Append(key[:0], row)
+		keys[row] = memory.copy(key)
+	}
+	return distinct(keys)
+}
+
+func distinct(keys [][]byte) (entries []entry, entryOf []int32) {
+	type rowKey struct {
+		head uint64 // decides most comparisons
+		row  int32
+	}
+	n := len(keys)
+	order := make([]rowKey, n)
+	for row, key := range keys {
 		var head [8]byte
 		copy(head[:], key)
-		keys[row], order[row] = memory.copy(key), rowKey{binary.BigEndian.Uint64(head[:]), int32(row)}
+		order[row] = rowKey{binary.BigEndian.Uint64(head[:]), int32(row)}
 	}
 	slices.SortFunc(order, func(a, b rowKey) int {
 		if a.head != b.head {
@@ -103,7 +111,7 @@ func distinctKeys(rows arrow.RecordBatch, columns []string) (entries []entry, en
 	})
 	entries, entryOf = make([]entry, 0, n), make([]int32, n)
 	for i, k := range order {
-		if i == 0 || !bytes.Equal(keys[k.row], entries[len(entries)-1].key) {
+		if i == 0 || k.head != order[i-1].head || !bytes.Equal(keys[k.row], entries[len(entries)-1].key) {
 			entries = append(entries, entry{key: keys[k.row]})
 		}
 		entryOf[k.row] = int32(len(entries) - 1)
@@ -128,8 +136,8 @@ func (t *Tablet) write(ctx context.Context, w Write, entries []entry, entryOf []
 }
 
 func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entryOf []int32, limit int) (*tablet.Pending, error) {
-	// The buffer comes first: a key that has left it is in Pebble.
-	if err := t.get(entries, t.prewrite.resolve(entries), limit); err != nil {
+	// The buffer comes first: a key that has left it is in Pebble, and no update of it is being applied.
+	if _, err := t.readStored(entries, t.prewrite.resolve(entries), limit, func() {}); err != nil {
 		return nil, err
 	}
 	m, err := newMerger(t.o.Table, t.o.Versions(), w, limit)
@@ -142,12 +150,14 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 		versionAt := m.newest.Schema.FieldIndices(t.o.Table.VersionColumn)[0]
 		merge = (&versionedDeletes{merger: m, versionAt: versionAt, nowMs: now, expiry: now - t.o.Table.DeleteRetentionMs}).merge
 	}
-	changed := make([]bool, len(entries))
+	changed, added := make([]bool, len(entries)), int64(0)
 	for row, at := range entryOf {
 		before := len(m.changes)
+		added -= rowsIn(entries[at].value)
 		if entries[at].value, err = merge(entries[at].value, row); err != nil {
 			return nil, err
 		}
+		added += rowsIn(entries[at].value)
 		changed[at] = changed[at] || len(m.changes) > before
 	}
 	t.o.Env.counters.WrittenRows.Add(int64(len(entryOf)))
@@ -172,6 +182,7 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 		}
 	}
 	u, memory := newUpdate(kept), t.o.Env.prewrite
+	u.added, u.replayCost = added, replayCost(rows)
 	u.held = memory.Share(int64(max(u.bytes, m.size) + entryOverhead*len(entries)))
 	if err := memory.Acquire(ctx, u.held); err != nil {
 		return nil, err

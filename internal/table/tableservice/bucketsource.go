@@ -50,10 +50,19 @@ func (b *bucketSource) idle() (tablet.Summary, bool) {
 	return summary, true
 }
 
+// idleRows returns the number of current rows of a primary-key bucket, if it need not be opened to know that.
+func (b *bucketSource) idleRows() (rows int64, known bool) {
+	summary, ok := b.idle()
+	if !ok {
+		return 0, false
+	}
+	return b.o.Tablets.StoredRows(b.id, summary.HighWatermark)
+}
+
 // idleWithoutRows reports whether a primary-key bucket need not be opened to know that it has no current rows.
 func (b *bucketSource) idleWithoutRows() bool {
-	summary, ok := b.idle()
-	return ok && b.o.Tablets.HasNoRows(b.id, summary.HighWatermark)
+	rows, known := b.idleRows()
+	return known && rows == 0
 }
 
 func (b *bucketSource) refresh(ctx context.Context) error {

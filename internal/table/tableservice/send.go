@@ -158,7 +158,8 @@ func (sc *scanner) dataLoss(offset int64, cause error) error {
 // sendCurrentRows sends a consistent scan of a primary-key bucket, and moves to the changes after it.
 func (sc *scanner) sendCurrentRows(ctx context.Context) error {
 	source := sc.log.(*bucketSource)
-	if source.idleWithoutRows() {
+	if rows, known := source.idleRows(); known && (rows == 0 || sc.ticket.Count && sc.filter == nil) {
+		sc.count(rows)
 		sc.next, sc.highWatermark = source.state.HighWatermark, source.state.HighWatermark
 	} else if err := source.use(ctx, func(open *tablethost.Bucket) error { return sc.sendRowsOf(ctx, open) }); err != nil {
 		return err

@@ -102,6 +102,7 @@ func New(o Options) *Host {
 	var sweeping context.Context
 	sweeping, h.stopSweep = context.WithCancel(h.life)
 	h.running.Go(func() { h.sweep(sweeping) })
+	h.running.Go(func() { h.removeUnusedFiles(sweeping) })
 	return h
 }
 

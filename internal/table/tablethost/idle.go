@@ -163,6 +163,12 @@ func (h *Host) HasNoRows(id meta.BucketID, offset int64) bool {
 	return snapshot.Empty && snapshot.Offset == offset
 }
 
+// StoredRows returns the number of current rows of a primary-key bucket at an offset, if its stored snapshot has that.
+func (h *Host) StoredRows(id meta.BucketID, offset int64) (rows int64, known bool) {
+	snapshot := kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id))
+	return snapshot.Rows, snapshot.Offset == offset && snapshot.Rows >= 0
+}
+
 // isDisposable is [Host.HasNoRows] for a bucket whose versioned deletes, if any, have expired too.
 func (h *Host) isDisposable(id meta.BucketID, offset int64) bool {
 	snapshot := kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id))

@@ -95,7 +95,7 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 	case due:
 		_, err = b.Log.SnapshotPast(ctx, b.Log.LogEnd())
 	}
-	if b.KV != nil && (due || b.KV.ReplayBytes() >= snapshotBytes) {
+	if b.KV != nil && (due || b.KV.SnapshotDue()) {
 		err = errors.Join(err, limited(ctx, h.snapshots, b.KV.Snapshot))
 	}
 	if b.KV != nil && time.Since(u.purged) >= h.purgeInterval() {

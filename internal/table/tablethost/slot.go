@@ -114,7 +114,7 @@ func (h *Host) close(id meta.BucketID, b *Bucket) {
 			}
 			cancel()
 		}
-		err = errors.Join(err, b.KV.Close())
+		err = errors.Join(err, b.KV.Close(), h.discardUnwanted(id, b.KV))
 	}
 	if err = errors.Join(err, b.Log.Close(h.life)); err != nil && exists && healthy {
 		h.o.Log.Warn("bucket was not closed cleanly; its next open replays more of the log", "bucket", id, "error", err)

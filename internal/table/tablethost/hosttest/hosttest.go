@@ -33,6 +33,8 @@ type Node struct {
 	Host    *tablethost.Host
 	// Lake takes effect with the next Restart.
 	Lake tablethost.Lake
+	// KVDir does too. While it is empty, the files of primary-key buckets are in memory.
+	KVDir string
 
 	t       *testing.T
 	member  *meta.Member
@@ -78,7 +80,7 @@ func Start(t *testing.T, level meta.Level) *Node {
 func (n *Node) startHost() {
 	host := tablethost.New(tablethost.Options{
 		NodeID: NodeID, NodeEpoch: n.member.Epoch, Meta: n.Meta, Catalog: n.Catalog, Streams: n.streams, Standalone: true,
-		Lake: n.Lake, KVMemory: 64 << 20, Now: n.Now, Log: slog.New(slog.NewTextHandler(n.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Lake: n.Lake, KVDir: n.KVDir, KVMemory: 64 << 20, Now: n.Now, Log: slog.New(slog.NewTextHandler(n.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup

@@ -1,0 +1,159 @@
+package kvtablet
+
+import (
+	"context"
+	"errors"
+	"hash/crc32"
+	"io"
+	"path"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+const (
+	keptDir = "snapshots"
+	// KeepTime is how long the local copy of a snapshot waits for its tablet to be opened again.
+	KeepTime = 10 * time.Minute
+)
+
+// keptFiles is a directory for each tablet with hard links to the table files of its snapshot, which outlive the tablet and
+// the process. They are never synced, and no record says what they are: a file's name has the random part of its object's
+// key, and it is used only if the manifest lists that object, with the same size and checksum.
+type keptFiles struct {
+	fs  vfs.FS
+	dir string
+
+	mu     sync.Mutex
+	unused map[string]*time.Timer // by name, the directories of tablets that are not open
+}
+
+// openKeptFiles removes everything else from the environment's directory.
+func openKeptFiles(fs vfs.FS, root string) (*keptFiles, error) {
+	k := &keptFiles{fs: fs, dir: fs.PathJoin(root, keptDir), unused: map[string]*time.Timer{}}
+	if err := removeExcept(fs, root, map[string]bool{keptDir: true}); err != nil {
+		return nil, err
+	}
+	if err := fs.MkdirAll(k.dir, 0o700); err != nil {
+		return nil, err
+	}
+	names, err := fs.List(k.dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		k.release(name)
+	}
+	return k, nil
+}
+
+// removeExcept leaves a directory with no other entries than the given ones.
+func removeExcept(fs vfs.FS, dir string, keep map[string]bool) error {
+	if err := fs.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	names, err := fs.List(dir)
+	for _, name := range names {
+		if !keep[name] {
+			err = errors.Join(err, fs.RemoveAll(fs.PathJoin(dir, name)))
+		}
+	}
+	return err
+}
+
+// claim keeps a tablet's directory until release, and returns it.
+func (k *keptFiles) claim(name string) string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if timer := k.unused[name]; timer != nil {
+		timer.Stop()
+		delete(k.unused, name)
+	}
+	return k.fs.PathJoin(k.dir, name)
+}
+
+// release removes a tablet's directory after KeepTime, unless it is claimed again.
+func (k *keptFiles) release(name string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var timer *time.Timer
+	timer = time.AfterFunc(KeepTime, func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if k.unused[name] == timer {
+			delete(k.unused, name)
+			_ = k.fs.RemoveAll(k.fs.PathJoin(k.dir, name)) // the next start tries again
+		}
+	})
+	k.unused[name] = timer
+}
+
+// close leaves the directories to the next start.
+func (k *keptFiles) close() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, timer := range k.unused {
+		timer.Stop()
+	}
+	clear(k.unused)
+}
+
+// Discard removes the local copy of a closed tablet's snapshot, which otherwise stays for [KeepTime].
+func (t *Tablet) Discard() error {
+	return t.o.Env.fs.RemoveAll(t.o.Env.kept.claim(t.o.Name))
+}
+
+func (f file) isTable() bool { return strings.HasSuffix(f.Name, ".sst") }
+
+func (f file) keptName() string { return path.Base(f.Dir) + "-" + path.Base(f.Name) }
+
+// keep links a table file in dir. Without the link, the next open only downloads more.
+func (t *Tablet) keep(dir string, f file) {
+	if fs := t.o.Env.fs; f.isTable() {
+		_ = fs.Link(fs.PathJoin(dir, fs.PathBase(f.Name)), fs.PathJoin(t.keptDir, f.keptName()))
+	}
+}
+
+// pruneKept removes the kept files that the manifest does not list.
+func (t *Tablet) pruneKept() error {
+	listed := map[string]bool{}
+	for _, f := range t.manifest.Files {
+		listed[f.keptName()] = true
+	}
+	return removeExcept(t.o.Env.fs, t.keptDir, listed)
+}
+
+// reuse links a kept file into the database's directory, and reports whether it could. The object must still exist, since later
+// snapshots will refer to it.
+func (t *Tablet) reuse(ctx context.Context, f file) bool {
+	fs := t.o.Env.fs
+	kept := fs.PathJoin(t.keptDir, f.keptName())
+	if !f.isTable() {
+		return false
+	}
+	if hasContent(fs, kept, f) && t.isStored(ctx, f) && fs.Link(kept, fs.PathJoin(t.dir, fs.PathBase(f.Name))) == nil {
+		return true
+	}
+	_ = fs.Remove(kept) // it may not exist
+	return false
+}
+
+func hasContent(fs vfs.FS, name string, f file) bool {
+	local, err := fs.Open(name)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = local.Close() }()
+	sum := crc32.New(castagnoli)
+	size, err := io.Copy(sum, local)
+	return err == nil && size == f.Size && sum.Sum32() == f.CRC
+}
+
+func (t *Tablet) isStored(ctx context.Context, f file) bool {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	info, err := t.o.Objects.Head(ctx, t.objectKey(f))
+	return err == nil && info.Size == f.Size
+}

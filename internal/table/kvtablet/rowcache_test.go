@@ -1,0 +1,80 @@
+package kvtablet
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func TestTheRowCacheReturnsOnlyNewestValuesAndStaysWithinItsMemory(t *testing.T) {
+	const memory = 1 << 20
+	cache, random := newRowCache(memory), rand.New(rand.NewPCG(1, 1))
+	views, models := []cacheView{cache.newView(), cache.newView()}, []map[string][]byte{{}, {}}
+	hits := 0
+	for step := range 100_000 {
+		tablet, key := random.IntN(2), fmt.Append(nil, random.IntN(5000))
+		read := []entry{{key: key}}
+		if len(views[tablet].resolve(read, []int32{0}, &arena{}, math.MaxInt)) == 0 {
+			hits++
+			require.True(t, bytes.Equal(models[tablet][string(key)], read[0].value), "step %d", step)
+		}
+		var value []byte
+		if size := []int{0, 10, 20, 100, 200, maxCachedRow}[random.IntN(6)]; size > 0 {
+			value = bytes.Repeat([]byte{byte(step)}, size)
+		}
+		views[tablet].store([]entry{{key, value}})
+		models[tablet][string(key)] = value
+	}
+	require.Greater(t, hits, 20_000)
+	used := 0
+	for i := range cache.shards {
+		s := &cache.shards[i]
+		used += cap(s.young.data) + cap(s.old.data) + indexEntryBytes*(len(s.young.index)+len(s.old.index))
+	}
+	require.LessOrEqual(t, used, memory)
+}
+
+func TestLookupsSeeWholeWritesWhetherOrNotTheirRowsAreCached(t *testing.T) {
+	r := newRig(t, "", protocol.Options{})
+	keys, large := r.batch("k", `[1] [2] [3]`).Rows, bytes.Repeat([]byte("x"), maxCachedRow)
+	write := func(n int) { r.upsert("k n s", fmt.Sprintf(`[1,%d,null] [2,%[1]d,%q] [3,%[1]d,null]`, n, large)) }
+	write(0)
+	const last = 100
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	writer.Go(func() {
+		for n := range last {
+			write(n + 1)
+			r.cached.store([]entry{{key: []byte("\x80\x00\x00\x00\x00\x00\x00\x03")}}) // evicts row 3, which a lookup caches again
+		}
+	})
+	for seen := int64(0); seen < last; {
+		found, err := r.Lookup(keys, MaxResultBytes)
+		require.NoError(t, err)
+		n := found.Column(1).(*array.Int64).Values()
+		require.Equal(t, []int64{n[0], n[0], n[0]}, n)
+		require.GreaterOrEqual(t, n[0], seen)
+		seen = n[0]
+	}
+}
+
+func TestARowThatWasReadBeforeAWriteIsNotCachedAfterIt(t *testing.T) {
+	r := newRig(t, "", protocol.Options{})
+	r.upsert("k n", `[1,1]`)
+	key := r.batch("k", `[1]`).Rows
+	read, _ := distinctKeys(key, []string{"k"})
+	require.NoError(t, r.get(read, MaxResultBytes))
+	r.upsert("k n", `[1,2]`)
+	r.cacheRead(read, []int32{0}, 1)
+	found, err := r.Lookup(key, MaxResultBytes)
+	require.NoError(t, err)
+	require.Equal(t, []int64{2}, found.Column(1).(*array.Int64).Values())
+}

@@ -1,0 +1,38 @@
+package tablethost
+
+import (
+	"context"
+	"os"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// discardUnwanted frees the local files of a closed bucket that was dropped or is idle. Those of one that has moved or
+// failed, or whose node is stopping, may soon save a download.
+func (h *Host) discardUnwanted(id meta.BucketID, closed *kvtablet.Tablet) error {
+	_, exists := h.o.Meta.View().Bucket(id)
+	h.mu.Lock()
+	_, idle := h.idle[id]
+	h.mu.Unlock()
+	if exists && !idle {
+		return nil
+	}
+	return closed.Discard()
+}
+
+// removeUnusedFiles frees the local files of an earlier process if no primary-key bucket opens in this one.
+func (h *Host) removeUnusedFiles(ctx context.Context) {
+	if h.o.KVDir == "" || backoff.Sleep(ctx, kvtablet.KeepTime) != nil {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.kv != nil {
+		return
+	}
+	if err := os.RemoveAll(h.o.KVDir); err != nil {
+		h.o.Log.Warn("unused files of primary-key tables were not removed", "error", err)
+	}
+}
