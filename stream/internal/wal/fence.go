@@ -67,7 +67,7 @@ type Survey struct {
 
 // Limits of a takeover.
 const (
-	HeaderReaders = 16          // headers that are read at once
+	HeaderReaders = 64          // headers that are read at once
 	freeLooks     = 3           // how often it begins again at once
 	gapLooks      = 5           // how often a gap is looked at again (WAL-16)
 	gapPause      = time.Second // before each time
@@ -109,7 +109,7 @@ func (t *Takeover) LookAgain(ctx context.Context) error {
 
 // tryEnd is steps 3 to 5 once: ErrVanished makes them start again, a [*WALGapError] a few times.
 func (t *Takeover) tryEnd(ctx context.Context) (Run, error) {
-	before, err := t.look(ctx)
+	before, err := t.look(ctx, Survey{})
 	if err != nil {
 		return Run{}, err
 	}
@@ -117,7 +117,7 @@ func (t *Takeover) tryEnd(ctx context.Context) (Run, error) {
 	if err != nil {
 		return Run{}, err
 	}
-	after, err := t.look(ctx)
+	after, err := t.look(ctx, before)
 	if err != nil {
 		return Run{}, err
 	}
@@ -130,15 +130,26 @@ func (t *Takeover) tryEnd(ctx context.Context) (Run, error) {
 	return t.run(after, fence)
 }
 
-// look lists the epoch's objects and reads their headers (step 3).
-func (t *Takeover) look(ctx context.Context) (Survey, error) {
+// look lists the epoch's objects and reads their headers (step 3), except those that an earlier look has read.
+func (t *Takeover) look(ctx context.Context, earlier Survey) (Survey, error) {
 	listed, err := ListAll(ctx, t.Store, t.Prefix.Epoch(t.Ended))
 	if err != nil {
 		return Survey{}, err
 	}
+	known := map[string]Object{}
+	for _, o := range earlier.Own {
+		// Only a fence or an emptied object can take the place of another, so any other size shows the same object.
+		if o.Size != FenceSize && o.Size != EmptiedSize {
+			known[o.Key] = o
+		}
+	}
 	objects := make([]Object, len(listed))
 	errs := make([]error, len(listed))
 	if err := parallel.Each(ctx, len(listed), HeaderReaders, func(i int) {
+		if o, ok := known[listed[i].Key]; ok && o.Size == listed[i].Size {
+			objects[i] = o
+			return
+		}
 		objects[i], errs[i] = t.ReadHeader(ctx, listed[i].Key, listed[i].Size)
 	}); err != nil {
 		return Survey{}, err
