@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// warmup is how long a reader receives records before they count.
+const warmup = 1500 * time.Millisecond
+
+// window collects the records that a reader receives in a measurement. It begins and ends with the arrival of a record, not
+// with a timer, so that it covers whole WAL objects.
+type window struct {
+	store        *store
+	first, began time.Time
+	took         time.Duration
+	requests     requests
+	latencies    []time.Duration
+}
+
+func (w *window) add(sent time.Time) (more bool) {
+	now := time.Now()
+	if w.first.IsZero() {
+		w.first = now
+	}
+	if now.Sub(w.first) < warmup {
+		return true
+	}
+	if w.began.IsZero() {
+		w.began, w.requests = now, w.store.since(requests{})
+	}
+	w.took = now.Sub(w.began)
+	if w.took >= *duration {
+		w.requests = w.store.since(w.requests)
+		return false
+	}
+	w.latencies = append(w.latencies, now.Sub(sent))
+	return true
+}
+
+func (w *window) cells() string {
+	slices.Sort(w.latencies)
+	n := len(w.latencies)
+	bytes, seconds := int64(n)*recordBytes, w.took.Seconds()
+	return fmt.Sprintf("%d | %d | %.1f | %.1f | %.4f", w.latencies[n/2].Milliseconds(), w.latencies[n*99/100].Milliseconds(),
+		float64(bytes)/1e6/seconds, float64(w.requests.puts)/seconds, w.requests.dollarsPerGiB(bytes))
+}
+
+// measureWriter measures from a writer's call to the arrival at a reader, on a new server with further flags.
+func (b *bench) measureWriter(ctx context.Context, w writer, args ...string) (string, error) {
+	s := startStore()
+	defer s.Close()
+	node, err := b.startNode(ctx, s, args...)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = node.Kill() }()
+	read := readTopic
+	if w.table {
+		read, err = readTable, createTable(ctx, node)
+	} else {
+		err = createTopic(ctx, max(w.partitions, 1), node.Addr())
+	}
+	if err != nil {
+		return "", err
+	}
+	measured := &window{store: s}
+	both, ctx := errgroup.WithContext(ctx)
+	writing, stop := context.WithCancel(ctx)
+	defer stop()
+	both.Go(func() error { return w.write(writing, node) })
+	both.Go(func() error {
+		defer stop()
+		return read(ctx, node, measured.add)
+	})
+	if err := both.Wait(); err != nil {
+		return "", err
+	}
+	return measured.cells(), nil
+}

@@ -1,0 +1,133 @@
+// Command distant measures object topics and tables on a store that takes 40 ms for each request: latency, throughput and
+// request cost for four clients, cold scans, and the pause after a leader is killed. It prints a Markdown table.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"regexp"
+	"runtime/debug"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/interop/server"
+)
+
+const (
+	recordBytes = 1024
+	pacedRate   = 5000    // records a second
+	name        = "bench" // of the bucket, the topic and the table
+)
+
+var (
+	delay      = flag.Duration("delay", 40*time.Millisecond, "what the store adds to each request")
+	duration   = flag.Duration("duration", 3*time.Second, "length of each measurement of a writer")
+	scanBytes  = flag.Int("scan", 512<<20, "bytes of a cold scan")
+	beforeKill = flag.Duration("before-kill", 15*time.Second, "how long the leader takes writes before it is killed")
+	only       = flag.String("run", "", "measure only the rows that match this regular expression")
+	trace      = flag.Bool("trace", false, "log the store's requests")
+)
+
+// bench is what all measurements share.
+type bench struct {
+	install     server.Install
+	binary, dir string
+}
+
+// row is one measurement, which returns its cells.
+type row struct {
+	title   string
+	measure func(context.Context) (string, error)
+}
+
+func main() {
+	flag.Parse()
+	log.SetFlags(log.Lmicroseconds)
+	if err := run(); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run() error {
+	selected, err := regexp.Compile(*only)
+	if err != nil {
+		return err
+	}
+	b := &bench{}
+	if b.install, err = server.Installed(); err != nil {
+		return err
+	}
+	if b.dir, err = os.MkdirTemp("", "tidemark-bench-"); err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(b.dir) }()
+	if b.binary, err = server.BuildTidemark(b.install, b.dir); err != nil {
+		return err
+	}
+	if err := admitNodes(b.dir); err != nil {
+		return err
+	}
+	fmt.Printf("| store with %v a request, records of 1 KiB, one partition | p50, ms | p99, ms | MB/s | PUTs a second | $ a GiB |\n", *delay)
+	fmt.Println("|---|---|---|---|---|---|")
+	for _, r := range b.rows() {
+		if !selected.MatchString(r.title) {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), *beforeKill+*duration+time.Minute)
+		cells, err := r.measure(ctx)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("%s: %w", r.title, err)
+		}
+		fmt.Printf("| %s | %s |\n", r.title, cells)
+		debug.FreeOSMemory() // of the store
+	}
+	return nil
+}
+
+func (b *bench) rows() (rows []row) {
+	for _, w := range b.writers() {
+		rows = append(rows, row{w.title, func(ctx context.Context) (string, error) { return b.measureWriter(ctx, w) }})
+		for _, interval := range w.intervals {
+			rows = append(rows, row{w.title + ", `wal.blocked_interval` " + interval, func(ctx context.Context) (string, error) {
+				return b.measureWriter(ctx, w, "--wal.blocked_interval", interval)
+			}})
+		}
+	}
+	return append(rows,
+		row{"cold scan of a topic, franz-go", func(ctx context.Context) (string, error) { return b.coldScan(ctx, fillTopic, readTopic) }},
+		row{"cold scan of a table, Go client", func(ctx context.Context) (string, error) { return b.coldScan(ctx, fillTable, readTable) }},
+		row{"from kill -9 of the leader until writes resume, once", b.failover})
+}
+
+// startNode starts a server on an empty bucket. The caller kills it.
+func (b *bench) startNode(ctx context.Context, s *store, args ...string) (*server.Server, error) {
+	dir, err := os.MkdirTemp(b.dir, "node")
+	if err != nil {
+		return nil, err
+	}
+	node, err := server.NewTidemark(server.TidemarkOptions{Dir: dir, Binary: b.binary, Args: append([]string{"--store", s.url()}, args...)})
+	if err != nil {
+		return nil, err
+	}
+	return node, node.Start(ctx)
+}
+
+// createTopic returns once the object topic has taken a record, which has no value.
+func createTopic(ctx context.Context, partitions int32, addrs ...string) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(addrs...), kgo.MetadataMinAge(100*time.Millisecond))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	_, err = kadm.NewClient(client).CreateTopic(ctx, partitions, -1, map[string]*string{"tidemark.storage": new("object")}, name)
+	if err != nil {
+		return err
+	}
+	return client.ProduceSync(ctx, &kgo.Record{Topic: name}).FirstErr()
+}
