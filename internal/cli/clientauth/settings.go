@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"net/url"
 	"os"
@@ -95,6 +96,14 @@ func (s *Settings) tlsConfig() *tls.Config {
 		}
 	}
 	return config
+}
+
+// Dial connects as a client with the options of [Settings.Kafka] does.
+func (s *Settings) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if s.TLS {
+		return (&tls.Dialer{Config: s.tlsConfig()}).DialContext(ctx, network, address)
+	}
+	return (&net.Dialer{}).DialContext(ctx, network, address)
 }
 
 // Kafka returns the options of a Kafka client.

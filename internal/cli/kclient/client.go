@@ -61,13 +61,15 @@ func (f *Flags) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(append(settings.Kafka(), kgo.SeedBrokers(f.Servers...)), opts...)...)
 }
 
+const dialTimeout = 5 * time.Second
+
 // Connect creates a client and checks that a server answers, so that a wrong address is reported at once and in plain
 // words. The caller closes the client.
 func (f *Flags) Connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	opts = append([]kgo.Opt{
 		kgo.ClientID("tidemark-cli"),
 		kgo.RetryTimeout(RequestTimeout),
-		kgo.DialTimeout(5 * time.Second),
+		kgo.DialTimeout(dialTimeout),
 	}, opts...)
 	client, err := f.newClient(opts...)
 	if err != nil {

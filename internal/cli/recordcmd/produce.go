@@ -94,7 +94,11 @@ the input is text: a byte order mark is dropped, and UTF-16 with one is converte
 		}
 		sending, stopSending := context.WithCancelCause(c.Context())
 		defer stopSending(nil)
-		opts = append(opts, kclient.OnRefusedLogin(stopSending))
+		refusals, watching, err := client.WatchRefusals()
+		if err != nil {
+			return err
+		}
+		opts = append(append(opts, watching...), kclient.OnRefusedLogin(stopSending))
 		kc, err := client.Connect(c.Context(), append(opts, kgo.MaxBufferedBytes(max(64<<20, 2*int(f.maxBytes))))...)
 		if err != nil {
 			return err
@@ -103,7 +107,7 @@ the input is text: a byte order mark is dropped, and UTF-16 with one is converte
 		if records, err = f.schedule(c, kc, args[0], records); err != nil {
 			return err
 		}
-		s := &sender{kc: kc, maxBytes: int(f.maxBytes)}
+		s := &sender{kc: kc, maxBytes: int(f.maxBytes), refusals: refusals, invalid: map[int32]int32{}}
 		err = s.sendAll(sending, records)
 		if render.IsTerminal(c.ErrOrStderr()) || err != nil {
 			fmt.Fprintln(c.ErrOrStderr(), s.summary())

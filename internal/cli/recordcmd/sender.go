@@ -21,6 +21,7 @@ import (
 type sender struct {
 	kc       *kgo.Client
 	maxBytes int
+	refusals *kclient.Refusals
 
 	sending sync.Mutex // held while a record is handed to the client
 
@@ -28,6 +29,9 @@ type sender struct {
 	sent, acknowledged, refused int64
 	first                       int64 // number of the earliest record that failed
 	err                         error // of that record
+	// invalid counts, by partition, the records that failed with INVALID_RECORD. The first are those of the refused batch.
+	invalid map[int32]int32
+	culprit error // of the first record that the server named
 }
 
 // sendAll writes records until the input ends or fails, a record is refused, or ctx ends. In every case it then waits for the
@@ -65,7 +69,7 @@ func (s *sender) sendAll(ctx context.Context, records iter.Seq2[inputRecord, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.err, stopped, unflushed)
+	return cmp.Or(s.culprit, s.err, stopped, unflushed)
 }
 
 // send hands a record to the client, unless reading has ended.
@@ -84,7 +88,10 @@ func (s *sender) send(reading, delivery context.Context, r inputRecord, stop fun
 	if large {
 		settled = make(chan struct{})
 	}
-	s.kc.Produce(delivery, r.Record, func(_ *kgo.Record, err error) {
+	s.kc.Produce(delivery, r.Record, func(record *kgo.Record, err error) {
+		if errors.Is(err, kerr.InvalidRecord) {
+			err = s.explainInvalid(r, record.Partition)
+		}
 		if err != nil {
 			err = fmt.Errorf("%s: %w", r.origin(), s.explain(err, large))
 			stop(err)
@@ -130,9 +137,6 @@ func (s *sender) explain(err error, large bool) error {
 	switch {
 	case errors.Is(err, kerr.PolicyViolation): // the client drops the server's message
 		return fmt.Errorf("%w A mirrored topic is read-only until it is promoted; see 'tidemark mirror list'", err)
-	case errors.Is(err, kerr.InvalidRecord):
-		return errors.New("the server refused its batch; on a compacted topic every record needs a key, " +
-			"a table's changelog is read-only, and a topic with schema validation needs --subject (INVALID_RECORD)")
 	case !errors.Is(err, kerr.MessageTooLarge):
 		return err
 	case large:
@@ -140,6 +144,22 @@ func (s *sender) explain(err error, large bool) error {
 	}
 	return errors.New("its batch is larger than the topic's max.message.bytes; raise that, or make batches smaller with --max-bytes " +
 		"(MESSAGE_TOO_LARGE)")
+}
+
+// explainInvalid gives the server's reason for a record of a refused batch, and notes the record if that is the one to blame.
+func (s *sender) explainInvalid(r inputRecord, partition int32) error {
+	refusal, _ := s.refusals.First(partition)
+	if refusal.Message == "" {
+		return errors.New("the server refused its batch; on a compacted topic every record needs a key (INVALID_RECORD)")
+	}
+	err := fmt.Errorf("the server refused its batch: %s (INVALID_RECORD)", render.Text(refusal.Message))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.culprit == nil && s.invalid[partition] == refusal.Record {
+		s.culprit = fmt.Errorf("%s: %w", r.origin(), err)
+	}
+	s.invalid[partition]++
+	return err
 }
 
 func errTooLarge(maxBytes int) error {
