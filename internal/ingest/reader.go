@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -120,15 +121,26 @@ func (r *reader) skipDeleted(ctx context.Context) error {
 	case r.next < state.LogStart:
 		return r.enqueue(ctx, chunk{partition: r.bucket.Bucket, next: state.LogStart, missed: state.LogStart - r.next})
 	case r.next > state.HighWatermark:
-		return r.endsEarly(r.bucket.Bucket, state.HighWatermark, r.next)
+		return r.endsEarly(ctx, r.bucket, r.next)
 	}
-	return tableservice.Errorf(tableservice.Unavailable, "partition %d has not reached offset %d yet", r.bucket.Bucket, r.next)
+	return errNotReached(r.bucket.Bucket, r.next)
 }
 
-// endsEarly is of the kind that may pass, because a new leader can be behind for a moment.
-func (w *worker) endsEarly(partition int32, end, read int64) error {
-	return tableservice.Errorf(tableservice.Unavailable, "partition %d ends at offset %d, but was read up to %d, so it has lost records; %s",
-		partition, end, read, w.restartHint())
+// endsEarly explains a partition whose state ends before what was read. The state of a new leader can be behind for a moment, but
+// such a leader answers no search by time.
+func (w *worker) endsEarly(ctx context.Context, bucket protocol.Bucket, read int64) error {
+	end, err := w.o.Tables.OffsetForTimestamp(ctx, bucket, math.MaxInt64)
+	switch {
+	case err != nil:
+		return err
+	case end >= read:
+		return errNotReached(bucket.Bucket, read)
+	}
+	return fmt.Errorf("partition %d ends at offset %d, but was read up to %d, so it has lost records; %s", bucket.Bucket, end, read, w.restartHint())
+}
+
+func errNotReached(partition int32, offset int64) error {
+	return tableservice.Errorf(tableservice.Unavailable, "partition %d has not reached offset %d yet", partition, offset)
 }
 
 func (w *worker) restartHint() string {
@@ -147,7 +159,7 @@ func (w *worker) verify(ctx context.Context, partition int32, offset int64, sum 
 	case err != nil || sum == 0 || offset < state.LogStart:
 		return err
 	case offset >= state.HighWatermark:
-		return w.endsEarly(partition, state.HighWatermark, offset+1)
+		return w.endsEarly(ctx, bucket, offset+1)
 	}
 	ticket := protocol.Scan{Op: protocol.OpScan, Bucket: bucket, Selection: protocol.Selection{Offset: &offset, To: new(offset + 1)}, MaxBytes: 4 << 10}
 	return w.scanTopic(ctx, ticket, func(rows arrow.RecordBatch, _ tableservice.Batch) error {
