@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/internal/console"
+	"github.com/tidemark-io/tidemark/internal/schema/registryapi"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
@@ -65,7 +66,7 @@ func (n *Node) startConsole(context.Context) error {
 		Node: n.config.NodeID, View: n.meta.View, DialPeer: n.peers.Dial, FlightProtocol: auth.ProtocolOf(n.config.Tables.Flight.Listen),
 		Kafka: console.NewListener(n.kafka[0].Addr), Tables: n.tableService, Ingestions: n.ingestions, TieredBytes: n.tieredBytes,
 	}
-	b.Schemas = n.schemas
+	b.Schemas = n.schemas.Restricted(registryapi.Sees)
 	if !n.clustered {
 		b.Lags = func() map[string]int64 {
 			lags := map[string]int64{}

@@ -7,6 +7,7 @@ import (
 	"maps"
 
 	"github.com/tidemark-io/tidemark/internal/ingest"
+	"github.com/tidemark-io/tidemark/internal/schema/registryapi"
 	"github.com/tidemark-io/tidemark/internal/table/flightserver"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
@@ -20,7 +21,7 @@ const ingestShare = 32
 func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 	c := n.config
 	s := ingest.New(ingest.Options{
-		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Schemas: n.schemas, Identities: n.security,
+		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Identities: n.security, Schemas: n.schemas.Restricted(registryapi.Sees),
 		Prepare: n.prepareIngestion, MemoryBytes: cmp.Or(c.MemoryLimit, unlimitedMemory) / ingestShare, Now: c.Now, Log: n.log,
 	})
 	n.ingestions = s

@@ -299,6 +299,20 @@ func (r *rig) register(subject, fields string) string {
 	return string(binary.BigEndian.AppendUint32([]byte{0}, answer.ID))
 }
 
+func TestAnIngestionDecodesOnlyBySchemasThatItsCreatorMayRead(t *testing.T) {
+	r := open(t, 1)
+	own, secret := r.register("t-value", `{"name":"n","type":"long"}`), r.register("secret-value", `{"name":"salary","type":"long"}`)
+	r.Stop()
+	r.Config.Security = node.SecurityConfig{EnforceACLs: "all", AllowUnprotected: true}
+	r.start()
+	r.must(r.admin.CreateACLs(r.ctx, kadm.NewACLs().Topics("secret").ResourcePatternType(kadm.ACLPatternLiteral).
+		Deny("User:ANONYMOUS").DenyHosts("*").Operations(kadm.OpAll)))
+	r.produce(0, own+"\x02", secret+"\x04")
+	r.create(protocol.IngestionSpec{})
+	require.Contains(t, r.caughtUp().LastError, "needs Describe on the topic of one of its subjects")
+	require.Equal(t, []string{`{"n":1}`}, r.read("rows"))
+}
+
 func TestALakeKeepsATypeThatIcebergCannotWidenAndTakesTheValuesThatFit(t *testing.T) {
 	r := open(t, 1)
 	const decimal = `{"name":"d","type":{"type":"bytes","logicalType":"decimal","precision":6,"scale":2}}`

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 
 	"github.com/google/uuid"
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -71,7 +72,10 @@ type Version struct {
 // says nothing about the schema: try again.
 var ErrNotFound = errors.New("schema not found")
 
-// Source finds registered schemas. It checks no rights of its own, caches what it has parsed, and is safe for concurrent use.
+// ErrHidden is the error of a [Source] for a schema that the caller may not read. It matches [ErrNotFound].
+var ErrHidden = fmt.Errorf("%w: reading it needs Describe on the topic of one of its subjects", ErrNotFound)
+
+// Source finds registered schemas. Unless it says so it checks no rights. It caches what it has parsed, and is safe for concurrent use.
 // It reports [ErrNotFound] only if the schema was absent at some time after the call began.
 type Source interface {
 	// ByID returns the schema with an id, also if it is soft-deleted.

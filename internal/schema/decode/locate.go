@@ -54,10 +54,16 @@ func cutReference(data []byte) (ref reference, rest []byte, ok bool) {
 	return ref, data, false
 }
 
-// lookups remembers the answers of a source. A nil schema is one that was not found.
+// lookup is a schema, or an error that matches schema.ErrNotFound.
+type lookup struct {
+	schema *schema.Schema
+	err    error
+}
+
+// lookups remembers the answers of a source.
 type lookups struct {
 	source     schema.Source
-	known      map[reference]*schema.Schema
+	known      map[reference]lookup
 	changeable bool // known has an entry that forget drops
 	recent     *schema.Schema
 	versions   map[reference]bool // whether the id is one of the subject's
@@ -74,24 +80,29 @@ func (l *lookups) find(ctx context.Context, ref reference) (*schema.Schema, erro
 	if l.recent != nil && ref.id == l.recent.ID && ref.id != 0 {
 		return l.recent, nil
 	}
-	s, known := l.known[ref]
+	found, known := l.known[ref]
 	if !known {
-		var err error
-		s, err = l.ask(ctx, ref)
-		if err != nil && !errors.Is(err, schema.ErrNotFound) {
+		switch s, err := l.ask(ctx, ref); {
+		case err == nil:
+			found.schema = s
+		case errors.Is(err, schema.ErrHidden):
+			found.err = fmt.Errorf("%s: %w", ref, err)
+		case errors.Is(err, schema.ErrNotFound):
+			found.err = fmt.Errorf("%w: the registry has no %s", schema.ErrNotFound, ref)
+		default:
 			return nil, fmt.Errorf("%w: %s: %w", ErrRegistry, ref, err)
 		}
 		if l.known == nil || len(l.known) >= 16*maxPlans {
-			l.known = map[reference]*schema.Schema{}
+			l.known = map[reference]lookup{}
 		}
-		l.known[ref] = s
-		l.changeable = l.changeable || s == nil || ref.subject != ""
+		l.known[ref] = found
+		l.changeable = l.changeable || found.err != nil || ref.subject != ""
 	}
-	if s == nil {
-		return nil, fmt.Errorf("%w: the registry has no %s", schema.ErrNotFound, ref)
+	if found.err != nil {
+		return nil, found.err
 	}
-	l.recent = s
-	return s, nil
+	l.recent = found.schema
+	return found.schema, nil
 }
 
 func (l *lookups) checkSubject(ctx context.Context, subject string, id int32) error {

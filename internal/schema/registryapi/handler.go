@@ -198,9 +198,12 @@ func resourceOf(subject string) auth.Resource {
 	return auth.Topic(subject)
 }
 
-func (c *call) sees(subject string) bool {
-	return auth.Allowed(c.Context(), auth.Describe, resourceOf(subject))
+// Sees reports whether the session of ctx may read the schemas of a subject.
+func Sees(ctx context.Context, subject string) bool {
+	return auth.Allowed(ctx, auth.Describe, resourceOf(subject))
 }
+
+func (c *call) sees(subject string) bool { return Sees(c.Context(), subject) }
 
 func (c *call) respond(w http.ResponseWriter, answer any, err error) {
 	if err == nil {
