@@ -182,6 +182,21 @@ func TestABacklogOfManyPartitionsPassesThroughLittleMemory(t *testing.T) {
 	require.Equal(t, []string{`{"k":1,"n":8000}`}, r.read("rows"))
 }
 
+func TestABacklogKeepsItsOrderWhileItsColumnsChange(t *testing.T) {
+	r := open(t, 1, func(c *node.Config) { c.MemoryLimit = 256 << 20 })
+	padding := strings.Repeat("x", 1000)
+	var values, want []string
+	for n := range 10_000 {
+		values = append(values, fmt.Sprintf(`{"n":%d,"c%d":"%s"}`, n, n/2500, padding))
+		want = append(want, fmt.Sprintf(`{"n":%d}`, n))
+	}
+	r.produce(0, values...)
+	r.create(protocol.IngestionSpec{})
+	require.Zero(t, r.caughtUp().Errors)
+	require.Equal(t, want, r.read("rows", "n"))
+	require.Equal(t, slices.Repeat([]string{`{"c3":"` + padding + `"}`}, 2500), r.read("rows", "c3")[7500:])
+}
+
 func TestUpsertsKeepTheirOrderAndARowThatTheBucketRefusesIsAnError(t *testing.T) {
 	r := open(t, 1)
 	r.produce(0, `{"k":"a","n":100}`, `{"k":"b","n":1}`, `{"k":"a","n":100}`, "b=", `{"k":"a","n":1,"new":true}`, `{"k":"b","n":2}`, "a2=")

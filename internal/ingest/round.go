@@ -12,38 +12,90 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// round stores the records of chunks, and moves the progress past them.
-func (r *run) round(ctx context.Context, chunks []chunk) error {
-	defer func() {
-		for i := range chunks {
-			r.release(&chunks[i].held)
+// round is chunks that are stored together.
+type round struct {
+	chunks []chunk
+	// records has those of all chunks, unless decoded is nil.
+	records []convert.Record
+	decoded *decoded
+}
+
+// decoded is what records say for one schema of the table.
+type decoded struct {
+	schemaID int16
+	changes  *convert.Changes
+}
+
+// decodeRound changes nothing, so it may run beside the storing of an earlier round. What it cannot decode is left to storeRound,
+// which also reports the error.
+func (r *run) decodeRound(ctx context.Context, chunks []chunk) *round {
+	next := &round{chunks: chunks}
+	table, err := r.table()
+	if r.TableID == 0 || err != nil || slices.ContainsFunc(chunks, func(c chunk) bool { return c.missed > 0 }) {
+		return next
+	}
+	err = r.guarded(ctx, func(ctx context.Context) error {
+		records := recordsOf(chunks)
+		changes, err := r.ahead.Decode(ctx, records, table.Newest().Schema)
+		if err == nil {
+			next.records, next.decoded = records, &decoded{table.Newest().ID, changes}
 		}
-	}()
+		return err
+	})
+	if err != nil { // a panic may leave half a row behind
+		r.ahead = r.newConverter(r.Truncation)
+	}
+	return next
+}
+
+// recordsOf takes chunks that are no gaps.
+func recordsOf(chunks []chunk) []convert.Record {
 	count := int64(0)
 	for _, c := range chunks {
-		if c.rows != nil {
-			count += c.rows.NumRows()
-		}
+		count += c.rows.NumRows()
 	}
 	records := make([]convert.Record, 0, count)
 	for _, c := range chunks {
-		if c.missed == 0 {
-			records = appendRecords(records, c.rows)
-			continue
-		}
-		if err := r.storeRecords(ctx, records); err != nil {
-			return err
-		}
-		records = records[:0]
-		if err := r.reportGap(ctx, c); err != nil {
-			return err
-		}
+		records = appendRecords(records, c.rows)
 	}
-	if err := r.storeRecords(ctx, records); err != nil {
+	return records
+}
+
+// releaseRound frees the memory of a round, which may be nil.
+func (r *run) releaseRound(done *round) {
+	if done == nil {
+		return
+	}
+	for i := range done.chunks {
+		r.release(&done.chunks[i].held)
+	}
+	*done = round{}
+}
+
+// storeRound stores the records of a round, and moves the progress past them.
+func (r *run) storeRound(ctx context.Context, current *round) error {
+	chunks, records := current.chunks, current.records
+	for {
+		gap := slices.IndexFunc(chunks, func(c chunk) bool { return c.missed > 0 })
+		if gap < 0 {
+			break
+		}
+		if err := r.storeRecords(ctx, recordsOf(chunks[:gap]), nil); err != nil {
+			return err
+		}
+		if err := r.reportGap(ctx, chunks[gap]); err != nil {
+			return err
+		}
+		chunks = chunks[gap+1:]
+	}
+	if current.decoded == nil {
+		records = recordsOf(chunks)
+	}
+	if err := r.storeRecords(ctx, records, current.decoded); err != nil {
 		return err
 	}
 	r.update(func(p *progress) {
-		for _, c := range chunks {
+		for _, c := range current.chunks {
 			p.at(c.partition).Next = c.next
 		}
 	})
@@ -70,10 +122,10 @@ type splitAt int
 
 func (splitAt) Error() string { return "the records must be stored in two steps" }
 
-// storeRecords stores records together if it can, and otherwise in consecutive groups.
-func (r *run) storeRecords(ctx context.Context, records []convert.Record) error {
+// storeRecords stores records together if it can, and otherwise in consecutive groups. known may be nil.
+func (r *run) storeRecords(ctx context.Context, records []convert.Record, known *decoded) error {
 	for len(records) > 0 {
-		err := r.storeTogether(ctx, records)
+		err := r.storeTogether(ctx, records, known)
 		at, split := errors.AsType[splitAt](err)
 		if errors.Is(err, convert.ErrSplit) {
 			at, split = splitAt(len(records)/2), true
@@ -82,19 +134,19 @@ func (r *run) storeRecords(ctx context.Context, records []convert.Record) error 
 			return err
 		}
 		at = max(at, 1)
-		if err := r.storeRecords(ctx, records[:at]); err != nil {
+		if err := r.storeRecords(ctx, records[:at], nil); err != nil {
 			return err
 		}
-		records = records[at:]
+		records, known = records[at:], nil
 	}
 	return nil
 }
 
-func (r *run) storeTogether(ctx context.Context, records []convert.Record) error {
+func (r *run) storeTogether(ctx context.Context, records []convert.Record, known *decoded) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	table, b, err := r.prepare(ctx, records)
+	table, b, err := r.prepare(ctx, records, known)
 	if err != nil {
 		return err
 	}
@@ -119,7 +171,7 @@ func (r *run) storeTogether(ctx context.Context, records []convert.Record) error
 }
 
 // prepare converts records, after creating or changing the table for them.
-func (r *run) prepare(ctx context.Context, records []convert.Record) (*tablecatalog.Table, *convert.Batch, error) {
+func (r *run) prepare(ctx context.Context, records []convert.Record, known *decoded) (*tablecatalog.Table, *convert.Batch, error) {
 	if r.TableID == 0 {
 		b, err := r.bind(ctx, records)
 		return nil, b, err
@@ -128,7 +180,7 @@ func (r *run) prepare(ctx context.Context, records []convert.Record) (*tablecata
 	if err != nil {
 		return nil, nil, err
 	}
-	changes, err := r.converter.Decode(ctx, records, table.Newest().Schema)
+	changes, err := r.changesOf(ctx, records, table, known)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -140,6 +192,14 @@ func (r *run) prepare(ctx context.Context, records []convert.Record) (*tablecata
 	}
 	b, err := r.converter.Assemble(ctx, records, changes, table.Newest().Schema, table.Options.PrimaryKey)
 	return table, b, err
+}
+
+// changesOf decodes records, unless that was done for the schema that the table still has.
+func (r *run) changesOf(ctx context.Context, records []convert.Record, table *tablecatalog.Table, known *decoded) (*convert.Changes, error) {
+	if known != nil && known.schemaID == table.Newest().ID {
+		return known.changes, nil
+	}
+	return r.converter.Decode(ctx, records, table.Newest().Schema)
 }
 
 func (r *run) advance(records []convert.Record, b *convert.Batch) {

@@ -18,20 +18,25 @@ import (
 )
 
 const (
-	// maxRunBytes bounds the records that one ingestion holds: a round, and as much again that is read meanwhile.
+	// maxRunBytes bounds the records that one ingestion holds: a round that is stored, one that is decoded, and one that is read.
 	maxRunBytes  = 64 << 20
+	roundsPerRun = 3
+	// sampleBytes bounds them while there is no table. These are read again once there is one.
+	sampleBytes  = 4 * readReservation
 	queuedChunks = 4096
 	// checkInterval is how soon an idle ingestion notices new partitions, a dropped table and lost rights.
 	checkInterval = time.Second
-	// sampleTime is how long the first round waits for more records, from which a new table's types are inferred.
-	sampleTime = 250 * time.Millisecond
+	// sampleTime is how long a first round of fewer than sampleRecords waits for more, from which a new table's types are inferred.
+	sampleTime    = 250 * time.Millisecond
+	sampleRecords = 1000
 )
 
 // run is one attempt of a worker, from its progress to the first error that is not a partition's own.
 type run struct {
 	*worker
-	converter *convert.Converter
-	chunks    chan chunk
+	// converter serves the round that is stored, and ahead decodes the next one meanwhile.
+	converter, ahead *convert.Converter
+	chunks           chan chunk
 	// share is taken before the node's memory.
 	share      *semaphore.Weighted
 	roundBytes int64
@@ -43,13 +48,14 @@ type run struct {
 
 func (w *worker) runOnce(ctx context.Context) error {
 	share := min(w.o.MemoryBytes/2, maxRunBytes)
-	r := &run{worker: w, chunks: make(chan chunk, queuedChunks), share: semaphore.NewWeighted(share), roundBytes: share / 2}
-	r.converter = convert.New(w.IngestionSpec, w.o.Schemas, r.roundBytes)
+	r := &run{worker: w, chunks: make(chan chunk, queuedChunks), roundBytes: share / roundsPerRun}
+	if w.TableID == 0 {
+		share = min(share, sampleBytes)
+	}
+	r.share = semaphore.NewWeighted(share)
+	r.converter, r.ahead = r.newConverter(w.Truncation), r.newConverter(w.Truncation)
 	if pending := w.pendingRestart(); pending != nil {
 		return r.clearTable(ctx, pending)
-	}
-	if w.Truncation != nil {
-		r.converter.SkipBefore(w.Truncation.Order)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer r.drain()
@@ -62,11 +68,11 @@ func (w *worker) runOnce(ctx context.Context) error {
 		}
 		select {
 		case c := <-r.chunks:
-			if !sampled {
-				sampled = true
+			if !sampled && (c.rows == nil || c.rows.NumRows() < sampleRecords) {
 				_ = backoff.Sleep(ctx, sampleTime) // the round checks ctx
 			}
-			if err := r.round(ctx, r.gather(c)); err != nil {
+			sampled = true
+			if err := r.storeRounds(ctx, c); err != nil {
 				return err
 			}
 		case <-checks.C:
@@ -77,6 +83,39 @@ func (w *worker) runOnce(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// newConverter returns one that skips the changes before a truncation, which may be nil.
+func (r *run) newConverter(t *truncation) *convert.Converter {
+	c := convert.New(r.IngestionSpec, r.o.Schemas, r.roundBytes)
+	if t != nil {
+		c.SkipBefore(t.Order)
+	}
+	return c
+}
+
+// storeRounds stores rounds as long as chunks are queued. Each is decoded while the one before it waits for the object store.
+func (r *run) storeRounds(ctx context.Context, first chunk) error {
+	for current := r.decodeRound(ctx, r.gather(first)); current != nil; {
+		var next *round
+		var decoding sync.WaitGroup
+		if len(r.chunks) > 0 && r.TableID != 0 {
+			chunks := r.gather(<-r.chunks)
+			decoding.Go(func() { next = r.decodeRound(ctx, chunks) })
+		}
+		err := r.guarded(ctx, func(ctx context.Context) error { return r.storeRound(ctx, current) })
+		r.releaseRound(current)
+		decoding.Wait()
+		if err == nil && next != nil {
+			err = r.check(ctx)
+		}
+		if err != nil {
+			r.releaseRound(next)
+			return err
+		}
+		current = next
+	}
+	return nil
 }
 
 // check fails if the ingestion cannot go on, and starts the readers of new partitions.

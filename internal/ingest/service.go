@@ -2,7 +2,7 @@
 //
 // An ingestion is a definition and a progress in the metadata. One node runs it in rounds: it reads committed records, writes those
 // that do not fit to the errors table, and then the others to their buckets, each batch with the offsets that it was made of.
-// The next round begins when all that is durable. Three rules make a record appear once:
+// The next round is written when all that is durable. Three rules make a record appear once:
 //
 //   - a record always goes to the same bucket;
 //   - a bucket refuses a batch that does not begin after its stored offsets, and the sender leaves out the rows up to them;

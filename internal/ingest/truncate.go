@@ -112,8 +112,7 @@ func (r *run) checkOrdered(t *truncation) error {
 func (r *run) restartAfter(ctx context.Context, t *truncation) error {
 	p, _ := r.snapshot()
 	p.Failure, p.Failed = "", 0
-	converter := convert.New(r.IngestionSpec, r.o.Schemas, r.roundBytes)
-	converter.SkipBefore(t.Order)
+	converter := r.newConverter(t)
 	for partition := range int32(len(p.Positions)) {
 		if partition == t.Partition {
 			continue

@@ -13,6 +13,9 @@ import (
 
 // unwrap takes apart the {"schema", "payload"} of Connect's JsonConverter. Other data is its own payload, without a schema.
 func unwrap(data []byte) (schema, payload []byte) {
+	if rest, ok := cutByte(data, '{'); !ok || !startsWrapper(trimSpace(rest)) {
+		return nil, data
+	}
 	complete := members(data, func(name, value []byte) bool {
 		switch string(name) {
 		case "schema":
@@ -33,6 +36,11 @@ func unwrap(data []byte) (schema, payload []byte) {
 		return nil, data
 	}
 	return schema, payload
+}
+
+// startsWrapper saves other objects the search for the end of their first member.
+func startsWrapper(members []byte) bool {
+	return bytes.HasPrefix(members, []byte(`"schema"`)) || bytes.HasPrefix(members, []byte(`"payload"`))
 }
 
 func isConnectSchema(schema []byte) (is bool) {

@@ -48,6 +48,8 @@ type groups struct {
 	all    []*group
 	byKey  map[groupKey]*group
 	recent *group
+	// expected is the capacity of the first group, which usually gets all records.
+	expected int
 }
 
 func (g *groups) add(index int32, record decode.Record, connect []byte, member string) {
@@ -69,7 +71,8 @@ func (g *groups) find(key groupKey) *group {
 		g.byKey = map[groupKey]*group{}
 	}
 	if g.byKey[key] == nil {
-		g.byKey[key] = &group{groupKey: key}
+		g.byKey[key] = &group{groupKey: key, records: make([]decode.Record, 0, g.expected), index: make([]int32, 0, g.expected)}
+		g.expected = 0
 		g.all = append(g.all, g.byKey[key])
 	}
 	return g.byKey[key]

@@ -17,7 +17,7 @@ var errNoObject = errors.New("not a JSON object")
 func (c *Converter) Decode(ctx context.Context, records []Record, table *arrow.Schema) (*Changes, error) {
 	c.values.decoder.Expect(c.expected(table)) // this forgets what was inferred for records that failed
 	changes := &Changes{skipBefore: c.skipBefore}
-	var all groups
+	all := groups{expected: len(records)}
 	for i, record := range records {
 		value, index := decode.Record{Data: record.Value, Headers: record.Headers}, int32(i)
 		var schema []byte

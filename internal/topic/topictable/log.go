@@ -44,6 +44,8 @@ const (
 	// maxRowBytes is where a Read stops in the middle of a batch that compresses very well.
 	maxRowBytes = 16 << 20
 	rowOverhead = 32 // bytes of the fixed-width columns and offsets
+	// minRecordBytes is the size of an uncompressed record without a key, a value or headers.
+	minRecordBytes = 7
 )
 
 // topicLog is the committed records of a partition.
@@ -122,7 +124,7 @@ func (l topicLog) read(ctx context.Context, from, to int64, maxBytes int) (arrow
 		return nil, max(from, min(to, end)), nil
 	}
 	rows := rowBuilder{RecordBuilder: array.NewRecordBuilder(memory.DefaultAllocator, schema), partition: l.log.Index(), next: from, to: to}
-	rows.Field(1).(*array.BinaryBuilder).ReserveData(len(data))
+	rows.reserve(data)
 	aborts := newAborts(read.Aborted)
 	for len(data) > 0 && rows.next < to && rows.bytes < min(max(maxBytes, 1), maxRowBytes) {
 		var b batch.Batch
@@ -179,6 +181,20 @@ type rowBuilder struct {
 	partition int32
 	next, to  int64
 	bytes     int
+}
+
+// reserve allocates for the records that some batches declare, as growing the columns would copy them several times.
+func (r *rowBuilder) reserve(batches []byte) {
+	r.Field(valueColumn).(*array.BinaryBuilder).ReserveData(len(batches))
+	// The bytes bound the guess where compaction has left offsets without records.
+	count := min(r.to-r.next, int64(len(batches)/minRecordBytes))
+	end := r.next
+	for b, rest, err := batch.Next(batches); err == nil; b, rest, err = batch.Next(rest) {
+		end = b.NextOffset()
+	}
+	for _, column := range r.Fields() {
+		column.Resize(int(max(min(count, end-r.next), 1)))
+	}
 }
 
 func (r *rowBuilder) addBatch(ctx context.Context, b batch.Batch, hidden bool) error {
