@@ -141,6 +141,7 @@ func (e *Engine) run(start int64) {
 	e.trimmer.Writer = e.wal
 	uploads := e.uploaderOptions(e.node)
 	uploads.cache, uploads.committed, uploads.gone, uploads.failed = e.cache, e.committed, e.gone, e.fail
+	uploads.rewriteOf = e.rewriteOf
 	e.uploader = newUploader(uploads)
 	e.reader = newObjectReader(readerOptions{
 		data: o.Data, catalog: o.Catalog, namespace: o.Namespace, cfg: o.Config, cache: e.cache,

@@ -39,6 +39,7 @@ type Stream struct {
 		reads                int           // running ones
 		changed              chan struct{} // closed and replaced when pending or reads become empty
 		watchers             []*watcher    // never changed in place
+		rewrite              Rewrite
 	}
 }
 

@@ -65,6 +65,8 @@ type uploaderOptions struct {
 	// cache is where blocks come from; nil for an uploader of recovered records only.
 	cache  *cache.LogCache
 	events Events
+	// rewriteOf returns the rewrite of a stream, or nil. It may be nil.
+	rewriteOf func(catalog.StreamID) Rewrite
 	// committed is called for each block, in the order in which they were sealed, one at a time, after the catalog's view
 	// has the commit and the block is free.
 	committed func(*cache.Block)

@@ -75,10 +75,14 @@ func (u *uploader) uploadJob(ctx context.Context, j *uploadJob) error {
 
 // commitBlock runs steps 1 to 5 of section 5.1 and returns how many objects the block became.
 func (u *uploader) commitBlock(ctx context.Context, j *uploadJob) (objects int, err error) {
-	plan := planUpload(j.block, u.cfg.UploadStreamSplit)
 	if err := pace.Await(ctx, j.mayBegin); err != nil {
 		return 0, err
 	}
+	block, err := u.rewritten(ctx, j.block)
+	if err != nil {
+		return 0, err
+	}
+	plan := planUpload(block, u.cfg.UploadStreamSplit)
 	if err := pace.Await(ctx, j.mayPrepare); err != nil {
 		return 0, err
 	}
@@ -92,7 +96,7 @@ func (u *uploader) commitBlock(ctx context.Context, j *uploadJob) (objects int, 
 	}
 	close(j.prepared)
 	for try := 0; ; try++ {
-		commit, err := u.write(ctx, j.block, plan.assign(first))
+		commit, err := u.write(ctx, block, plan.assign(first))
 		if err != nil {
 			return 0, err
 		}

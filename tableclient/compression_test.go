@@ -65,3 +65,11 @@ func TestWritersCompressLargeBatchesUnlessTheyOrTheTableSayOtherwise(t *testing.
 		require.Equal(t, c.want, f.tripCodecs(f.writeTrips(fmt.Sprint("t", i), c.table, c.writer)), c)
 	}
 }
+
+func TestRawBatchesAreStoredCompressedUnlessTheTableSaysNone(t *testing.T) {
+	f := start(t)
+	unset, none := f.writeTrips("unset", "", "none"), f.writeTrips("none", "none", "none")
+	f.restart()
+	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.Zstd}, f.tripCodecs(unset))
+	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.None}, f.tripCodecs(none))
+}

@@ -57,7 +57,8 @@ type Options struct {
 	// RetentionMs and RetentionBytes bound the age and the size of each bucket's log. Zero or less is no bound.
 	RetentionMs    int64 `json:"retention_ms,omitempty"`
 	RetentionBytes int64 `json:"retention_bytes,omitempty"`
-	// Compression is "none", "lz4" or "zstd". If empty, a batch is stored with the codec that it was sent with.
+	// Compression is "none", "lz4" or "zstd". If empty, a batch is stored with the codec that it was sent with, and a
+	// large one that was sent uncompressed gets zstd in the background.
 	Compression string `json:"compression,omitempty"`
 	// AddColumns lets a write add the columns and struct fields that the table lacks, and give a type to those of type null.
 	AddColumns bool `json:"add_columns,omitempty"`

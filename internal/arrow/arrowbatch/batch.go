@@ -261,6 +261,27 @@ func (b Batch) Decode(schema *arrow.Schema) (arrow.RecordBatch, error) {
 	return m.Decode(schema)
 }
 
+// Recompress verifies a batch that has rows, and returns a copy whose message has another codec. Only the length and the CRC of
+// the header differ.
+func (b Batch) Recompress(codec Codec) (Batch, error) {
+	if err := b.Verify(); err != nil { // a new CRC would hide damage
+		return nil, err
+	}
+	m, err := b.Message()
+	if err != nil {
+		return nil, err
+	}
+	if m, err = m.Recompress(codec); err != nil {
+		return nil, err
+	}
+	out, err := join(b[:HeaderSize], b.Changes(), m)
+	if err != nil {
+		return nil, err
+	}
+	le.PutUint32(out[crcAt:], crc32.Checksum(out[schemaAt:], castagnoli))
+	return out.WithSource(b.Source())
+}
+
 // Project returns a batch of the columns at the given positions of schema, without decoding or decompressing them.
 // The result keeps the original CRC, so it does not pass [Batch.Verify] and cannot be appended.
 func (b Batch) Project(schema *arrow.Schema, columns []int) (Batch, error) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -121,7 +122,9 @@ func (c Codec) decompress(b []byte) ([]byte, error) {
 	case le.Uint64(b) == storedRaw:
 		return b[8:], nil
 	}
-	raw := make([]byte, c.decodedSize(b))
+	const slack = 32 // lets zstd copy in whole words, which is faster
+	size := c.decodedSize(b)
+	raw := make([]byte, size, size+slack)
 	if c == LZ4 {
 		r := lz4Readers.Get().(*lz4.Reader)
 		defer lz4Readers.Put(r)
@@ -132,7 +135,7 @@ func (c Codec) decompress(b []byte) ([]byte, error) {
 		if n, err := r.Read(make([]byte, 1)); n > 0 || !errors.Is(err, io.EOF) {
 			return nil, fmt.Errorf("the frame does not end after the declared %d bytes", len(raw))
 		}
-		return raw, nil
+		return slices.Clip(raw), nil
 	}
 	decoder, err := zstdDecoder()
 	if err != nil {
@@ -142,5 +145,5 @@ func (c Codec) decompress(b []byte) ([]byte, error) {
 	if err == nil && len(out) != len(raw) {
 		err = fmt.Errorf("%d bytes instead of the declared %d", len(out), len(raw))
 	}
-	return out, err
+	return slices.Clip(out), err
 }

@@ -10,6 +10,8 @@ const maxPadding = 64
 type Received struct {
 	// Codec is the compression that the message arrived with.
 	Codec Codec
+	// Bytes is the size of the message before and after decompression together.
+	Bytes int64
 
 	buffers map[*byte]receivedBuffer // by the first decompressed byte
 }
@@ -22,7 +24,7 @@ type receivedBuffer struct {
 // Decompress returns the message without compression, and its former buffers. Neither may be changed afterwards.
 func (m Message) Decompress() (Message, Received, error) {
 	plain, err := m.Recompress(None)
-	received := Received{Codec: m.Codec}
+	received := Received{Codec: m.Codec, Bytes: int64(m.Size()) + m.DecodedSize()}
 	// LZ4 is encoded anew, because our decoder accepts sequences of frames that Arrow's C++ library refuses.
 	if err != nil || m.Codec != Zstd {
 		return plain, received, err

@@ -50,6 +50,7 @@ type Cache struct {
 	closing chan struct{}
 	abort   context.CancelFunc
 	running sync.WaitGroup
+	decoded decoded
 
 	mu     sync.Mutex // guards the pages' contents too
 	pages  map[pageID]*page
@@ -110,7 +111,7 @@ func (c *Cache) page(ctx context.Context, id pageID, bytesRead *int64) (*page, e
 		if len(batches) > 0 {
 			*bytesRead += int64(len(batches[0]))
 		}
-		if len(batches) == 0 || identify(batches[0]) != p.lastBatch {
+		if len(batches) == 0 || !hasIdentity(batches[0], p.lastBatch) {
 			p = &page{id: id, unsaved: true}
 		}
 	}

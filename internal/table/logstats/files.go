@@ -34,6 +34,15 @@ const (
 // identify returns the hash of a batch's header, which has its offset, commit time and checksum.
 func identify(b arrowbatch.Batch) uint64 { return xxhash.Sum64(b[:arrowbatch.HeaderSize]) }
 
+// hasIdentity reports whether a batch has an identity, or had it before it was compressed in the background.
+func hasIdentity(b arrowbatch.Batch, identity uint64) bool {
+	if identify(b) == identity {
+		return true
+	}
+	raw, err := b.Recompress(arrowbatch.None)
+	return err == nil && identify(raw) == identity
+}
+
 func (c *Cache) path(id pageID) string {
 	return filepath.Join(c.o.Dir, fmt.Sprintf(fileNameFormat, id.bucket.Table, id.bucket.Partition, id.bucket.Bucket, id.number))
 }

@@ -112,6 +112,47 @@ func TestStatisticsOutliveARestartButNotARestore(t *testing.T) {
 	})
 }
 
+func (l *fakeLogs) recompress(t *testing.T, codec arrowbatch.Codec) {
+	for i, b := range l.batches {
+		var err error
+		l.batches[i], err = b.Recompress(codec)
+		require.NoError(t, err)
+	}
+}
+
+func TestStatisticsOutliveTheCompressionOfTheirBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, dir := threeZones(t, 10), t.TempDir()
+		l.recompress(t, arrowbatch.None)
+		c := open(l, dir)
+		c.Written(bucket, 0, l.end)
+		c.Close()
+		l.recompress(t, arrowbatch.LZ4)
+		c = open(l, dir)
+		defer c.Close()
+		require.Equal(t, "13", needed(t, c, l, "n = 11"))
+	})
+}
+
+func TestOfferedMessagesAreUsedOnceAndBounded(t *testing.T) {
+	l := threeZones(t, 10)
+	c := open(l, "")
+	defer c.Close()
+	for _, b := range l.batches[:3] {
+		c.Offer(bucket, b, arrowbatch.Message{}, 400)
+	}
+	offered := func(id meta.BucketID, i int, last bool) bool {
+		m, err := c.decoded.message(id, l.batches[i], last)
+		require.NoError(t, err)
+		return m.Rows == 0
+	}
+	require.False(t, offered(bucket, 0, false), "evicted")
+	require.False(t, offered(meta.BucketID{Table: 8}, 1, false))
+	require.True(t, offered(bucket, 1, false))
+	require.True(t, offered(bucket, 1, true))
+	require.False(t, offered(bucket, 1, true))
+}
+
 func TestDamagedFileCountsAsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, dir := threeZones(t, 10), t.TempDir()

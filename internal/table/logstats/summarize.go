@@ -123,6 +123,7 @@ func (c *Cache) run(ctx context.Context) {
 			c.saveAll()
 			return
 		case <-saves.C:
+			c.decoded.clear()
 			c.saveAll()
 		case <-sweeps.C:
 			c.sweep()
@@ -216,7 +217,11 @@ func (c *Cache) summarize(ctx context.Context, bucket meta.BucketID, next, to in
 			if err != nil {
 				return err
 			}
-			rows, err := decode(b, stored.Schema)
+			m, err := c.decoded.message(bucket, b, h.End() <= to)
+			if err != nil {
+				return err
+			}
+			rows, err := m.View(stored.Schema)
 			if err != nil {
 				return err
 			}
@@ -227,12 +232,4 @@ func (c *Cache) summarize(ctx context.Context, bucket meta.BucketID, next, to in
 		}
 	}
 	return nil
-}
-
-func decode(b arrowbatch.Batch, schema *arrow.Schema) (arrow.RecordBatch, error) {
-	m, err := b.Message()
-	if err != nil {
-		return nil, err
-	}
-	return m.View(schema)
 }

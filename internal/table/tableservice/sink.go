@@ -206,6 +206,11 @@ func (s *sink) append(ctx context.Context, info protocol.PutBatch, c compression
 		return nil, s.redirect(s.bucket, err)
 	}
 	s.overlapped = pending.Batches[0].Overlap != nil
+	if s.statistics != nil && c.received.Codec != arrowbatch.None && c.codec != arrowbatch.None && !pending.Batches[0].Duplicate {
+		for i, m := range messages {
+			s.statistics.Offer(bucketID(s.bucket), batches[i], m, max(c.received.Bytes, int64(m.Size())))
+		}
+	}
 	return func() (protocol.Appended, error) {
 		first, last := pending.Batches[0], pending.Batches[len(pending.Batches)-1]
 		err := pending.Wait(ctx)

@@ -85,7 +85,7 @@ func (t *Tablet) RetentionOffset(ctx context.Context, r Retention) (int64, error
 	return keep, nil
 }
 
-// Size returns the bytes of the retained batches. After a trim it is an estimate.
+// Size returns the bytes of the retained batches as they were appended. After a trim it is an estimate.
 func (t *Tablet) Size() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()

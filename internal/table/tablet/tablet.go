@@ -15,6 +15,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/time/rate"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/stream"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 )
@@ -39,6 +40,9 @@ type Options struct {
 	Schema func(id int16) *arrow.Schema
 	// Changelog makes the tablet take batches with a change vector instead of append-only ones.
 	Changelog bool
+	// BackgroundCodec returns the compression that uncompressed batches get on their way from the write-ahead log to a data
+	// object. It may be nil for none.
+	BackgroundCodec func() arrowbatch.Codec
 	// WriterTTL defaults to [DefaultWriterTTL], Now to the system clock.
 	WriterTTL time.Duration
 	Now       func() time.Time
@@ -92,6 +96,9 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 	t.oldest.offset = -1
 	if err := t.recover(ctx); err != nil {
 		return nil, errors.Join(err, s.Close(ctx))
+	}
+	if o.BackgroundCodec != nil {
+		s.SetRewrite(t.compress)
 	}
 	return t, nil
 }

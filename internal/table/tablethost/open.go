@@ -1,6 +1,7 @@
 package tablethost
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -36,6 +38,7 @@ func (h *Host) open(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 			Engine: engine, Stream: placed.Stream, LeaderEpoch: int32(placed.LeaderEpoch),
 			Store: store{h.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
 			WriterTTL: h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters, SnapshotRate: h.snapshotRate,
+			BackgroundCodec: func() arrowbatch.Codec { return h.backgroundCodec(id.Table) },
 			SourceExists: func(id uint64) bool {
 				_, exists := h.o.Meta.View().Get(tablecatalog.SourceKey(id))
 				return exists
@@ -104,6 +107,17 @@ func (h *Host) release(ctx context.Context, s catalog.Stream) error {
 		return err
 	}
 	return open.Close(ctx)
+}
+
+// backgroundCodec returns the compression for what a table's writers sent uncompressed. Object topics get none, because every
+// fetch would have to undo it.
+func (h *Host) backgroundCodec(id meta.TableID) arrowbatch.Codec {
+	table, err := h.o.Catalog.ByID(id)
+	if err != nil || tablecatalog.IsTopic(table.Name) {
+		return arrowbatch.None
+	}
+	codec, _ := arrowbatch.ParseCodec(cmp.Or(table.Options.Compression, "zstd")) // an unknown one is None
+	return codec
 }
 
 // versions returns a function for a table's current schema versions. It keeps working after the table was dropped.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	_ "github.com/tidemark-io/tidemark/internal/table/tablet/tablettest" // prepares the codecs for synctest
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"

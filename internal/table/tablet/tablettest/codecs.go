@@ -1,0 +1,22 @@
+package tablettest
+
+import (
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+)
+
+// The shared zstd encoder and decoder make channels at their first use. Made in a synctest bubble, those would crash the next test.
+func init() {
+	rows := array.NewRecordBuilder(memory.DefaultAllocator, arrowtest.Schema("n int64"))
+	rows.Field(0).(*array.Int64Builder).AppendValues(make([]int64, 100), nil)
+	m, err := arrowbatch.NewMessage(rows.NewRecordBatch(), arrowbatch.Zstd)
+	if err == nil {
+		_, err = m.Recompress(arrowbatch.None)
+	}
+	if err != nil {
+		panic(err)
+	}
+}
