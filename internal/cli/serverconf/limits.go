@@ -69,12 +69,16 @@ func MachineLimits(s config.Server) Limits {
 	return decideLimits(s, containerMemory(os.DirFS("/")), goMemoryLimit(), DescriptorLimit())
 }
 
-// Apply sets the Go runtime's memory limit, unless GOMEMLIMIT has done so, and logs the limits.
+// Apply sets the Go runtime's memory limit, unless GOMEMLIMIT has done so, tunes the collector, unless GOGC is
+// set, and logs the limits.
 func (l Limits) Apply(s config.Server, logger *slog.Logger) {
 	if goLimit := goMemoryLimit(); goLimit == 0 && l.Memory > 0 {
 		debug.SetMemoryLimit(l.Memory)
 	} else if goLimit > 0 && s.MemoryLimit > 0 && s.MemoryLimit != goLimit {
 		logger.Warn("memory-limit has no effect: GOMEMLIMIT is set and stronger", "GOMEMLIMIT", goLimit)
+	}
+	if os.Getenv("GOGC") == "" {
+		tuneGC()
 	}
 	logger.Info("limits", "memory", l.Memory, "open files", l.openFiles, "connections", l.connections,
 		"request bytes", l.requestBytes)

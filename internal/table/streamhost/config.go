@@ -27,8 +27,8 @@ type StreamConfig struct {
 	// 50 ms, or WALBatchInterval if that is set; negative is none.
 	WALBlockedInterval time.Duration
 
-	CacheWALSize   int64 // [cache.wal_size] bytes; 200 MiB, or what the memory limit leaves
-	CacheBlockSize int64 // [cache.block_size] bytes; 100 MiB, or what the memory limit leaves
+	CacheWALSize   int64 // [cache.wal_size] bytes; 128 MiB, or what the memory limit leaves
+	CacheBlockSize int64 // [cache.block_size] bytes; 64 MiB, or what the memory limit leaves
 	CacheIndexSize int64 // [cache.index_size] bytes; 100 MiB, or what the memory limit leaves
 
 	UploadThreshold int64         // [upload.threshold] bytes; 100 MiB; a third of CacheWALSize bounds it

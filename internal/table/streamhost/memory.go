@@ -71,6 +71,9 @@ const (
 	muchMemory   = 4 << 30       // from here on the specification's default for unacknowledged bytes applies
 )
 
+// The caches of a server without a memory limit.
+const unlimitedWALCache, unlimitedBlockCache = 128 * mebibyte, 64 * mebibyte
+
 // config returns the settings of a stream engine that may hold share bytes, on a machine whose memory limit is limit, 0
 // for none. They are those of section 11 of the specification, with its exceptions for small machines and local stores.
 // Sizes of memory that were not set are scaled to the part of the share that the others leave.
@@ -82,15 +85,16 @@ func (s StreamConfig) config(limit, share int64, kind storeKind) stream.Config {
 	if limit > 0 && limit < muchMemory {
 		c.WALMaxUnflushed = 256 * mebibyte
 	}
+	if limit <= 0 { // a steady writer or reader fills a cache of any size
+		c.CacheWALSize, c.CacheBlockSize = unlimitedWALCache, unlimitedBlockCache
+	}
 	s.divide(&c, limit, share)
 	if limit > 0 || s.CacheWALSize > 0 {
 		c.WALMaxUnflushed = min(c.WALMaxUnflushed, c.CacheWALSize) // the cache bounds it anyway
 		c.WALBatchBytes = int(min(int64(c.WALBatchBytes), c.CacheWALSize/4))
 	}
-	if limit > 0 || s.CacheBlockSize > 0 {
-		c.ReadaheadMax = min(c.ReadaheadMax, c.CacheBlockSize/4)
-		c.ReadaheadStep = min(c.ReadaheadStep, c.ReadaheadMax)
-	}
+	c.ReadaheadMax = min(c.ReadaheadMax, c.CacheBlockSize/4)
+	c.ReadaheadStep = min(c.ReadaheadStep, c.ReadaheadMax)
 	s.apply(&c)
 	return c
 }

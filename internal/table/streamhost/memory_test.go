@@ -31,8 +31,8 @@ func TestStreamsHaveTheDefaultsOfTheSpecificationWithTheirShareOfTheMemory(t *te
 		unflushed, log, block, index, compact int64 // MiB
 		batch                                 int64
 	}{
-		{0, cloudStore, 250 * time.Millisecond, 1024, 200, 100, 100, 200, 8},
-		{0, localStore, 5 * time.Millisecond, 1024, 200, 100, 100, 200, 8},
+		{0, cloudStore, 250 * time.Millisecond, 1024, 128, 64, 100, 200, 8},
+		{0, localStore, 5 * time.Millisecond, 1024, 128, 64, 100, 200, 8},
 		{512 * mib, localStore, 5 * time.Millisecond, 31, 31, 15, 15, 31, 7},
 		{gibibyte, cloudStore, 250 * time.Millisecond, 64, 64, 32, 32, 64, 8},
 		{2 * gibibyte, cloudStore, 250 * time.Millisecond, 128, 128, 64, 64, 128, 8},
@@ -77,5 +77,7 @@ func TestWhatTheConfigurationSaysOfABudgetIsTakenFromStreams(t *testing.T) {
 	c := Config{MemoryLimit: gibibyte, QueuedMaxRequestBytes: 512 * mebibyte, MaxUnsyncedBytes: 256 * mebibyte}
 	require.Equal(t, budgets{requests: 512 * mebibyte, unsynced: 256 * mebibyte, streams: 192 * mebibyte}, c.memoryBudgets())
 	require.Equal(t, budgets{requests: 256 * mebibyte, unsynced: 256 * mebibyte}, Config{}.memoryBudgets())
-	require.Equal(t, stream.DefaultConfig(), StreamConfig{}.config(0, 0, cloudStore))
+	want := stream.DefaultConfig()
+	want.CacheWALSize, want.CacheBlockSize, want.ReadaheadMax = 128*mebibyte, 64*mebibyte, 16*mebibyte
+	require.Equal(t, want, StreamConfig{}.config(0, 0, cloudStore))
 }
