@@ -17,7 +17,8 @@ func TestTheSettingsOfStreamsInForceAreToldToAdministrators(t *testing.T) {
 	require.Equal(t, []string{"0", "250"}, told["wal.batch_interval"])
 	require.Equal(t, "9", told["store.inflight"][0])
 	require.Equal(t, []string{"600000", "600000"}, told["gc.grace"])
-	require.Len(t, told, 19)
+	require.Equal(t, []string{"0", "50"}, told["wal.blocked_interval"])
+	require.Len(t, told, 20)
 }
 
 func TestCachesBeyondTheMemoryLimitPreventAStart(t *testing.T) {
