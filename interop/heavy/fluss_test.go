@@ -32,14 +32,11 @@ type tableStep struct {
 	first, rows, keys int64
 }
 
-// tableFigures collects the results as lines of a Markdown table, and compares what the servers have returned.
-type tableFigures struct {
-	lines []string
-	sums  map[tableStep]int64
-}
+// tableFigures prints the results as lines of a Markdown table, and compares what the servers have returned.
+type tableFigures struct{ sums map[tableStep]int64 }
 
-func (f *tableFigures) add(s tableServer, what, format string, args ...any) {
-	f.lines = append(f.lines, fmt.Sprintf("| %s | %s | %s |", what, s.name, fmt.Sprintf(format, args...)))
+func (*tableFigures) add(s tableServer, what, format string, args ...any) {
+	fmt.Printf("| %s | %s | %s |\n", what, s.name, fmt.Sprintf(format, args...))
 }
 
 // settle returns the CPU time of a server once its background work has ended, or after 15 s.
@@ -74,16 +71,21 @@ func (f *tableFigures) measure(b *testing.B, s tableServer, step tableStep) {
 
 // storedMiB is the disk space of the files below dir.
 func storedMiB(b *testing.B, dir string) int64 {
-	var blocks int64
+	blocksOf := map[uint64]int64{} // by inode, since both servers use hard links
 	require.NoError(b, filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		if err == nil {
-			blocks += info.Sys().(*syscall.Stat_t).Blocks
+			stat := info.Sys().(*syscall.Stat_t)
+			blocksOf[stat.Ino] = stat.Blocks
 		}
 		return err
 	}))
+	var blocks int64
+	for _, n := range blocksOf {
+		blocks += n
+	}
 	return blocks * 512 >> 20
 }
 
@@ -99,7 +101,7 @@ func peakMiB(b *testing.B, pid int) int64 {
 
 // logTable appends rows and scans them, after doing both with another table to warm a JVM up.
 func (f *tableFigures) logTable(b *testing.B, s tableServer) {
-	rows, warmUp := scaled(20_000_000), scaled(10_000_000)
+	rows, warmUp := scaled(12_000_000), scaled(8_000_000)
 	s.run(tableStep{operation: "create", table: "warm"})
 	s.run(tableStep{operation: "append", table: "warm", rows: warmUp})
 	s.run(tableStep{operation: "scan", table: "warm", rows: warmUp})
@@ -115,7 +117,7 @@ func (f *tableFigures) keyedTable(b *testing.B, s tableServer) {
 	keys, stored := scaled(2_000_000), storedMiB(b, s.dir)
 	s.run(tableStep{operation: "create", table: "keyed", keys: keys})
 	first := int64(0)
-	for _, step := range []tableStep{{operation: "insert", rows: keys}, {operation: "upsert", rows: keys * 3 / 4}, {operation: "lookup", rows: keys / 2}} {
+	for _, step := range []tableStep{{operation: "insert", rows: keys}, {operation: "upsert", rows: keys * 5 / 8}, {operation: "lookup", rows: keys * 3 / 8}} {
 		warmUp := step.rows / 5
 		s.run(tableStep{step.operation, "keyed", first, warmUp, keys})
 		f.measure(b, s, tableStep{step.operation, "keyed", first + warmUp, step.rows - warmUp, keys})
@@ -152,5 +154,4 @@ func BenchmarkFluss(b *testing.B) {
 		s := drivePlainFlight(b, startTidemark(b))
 		b.Run("log", func(b *testing.B) { f.logTable(b, s) })
 	})
-	fmt.Println(strings.Join(f.lines, "\n"))
 }
