@@ -169,12 +169,42 @@ func (f *fixture) committedEvents(partitions int32) (events []event) {
 	return events
 }
 
+// database produces Debezium's events to the topic "changes", and knows how often each key has changed since its last truncation.
+type database struct {
+	lsn    int64
+	counts map[int64]int64
+}
+
+// change produces updates with truncations among them, one partition after the other.
+func (d *database) change(f *fixture) {
+	const partitions = 3
+	var records [partitions][]*kgo.Record
+	for i := range 200 {
+		key, op := rand.Int64N(20), "u"
+		d.lsn++
+		d.counts[key]++
+		if i%40 == 20 {
+			op = "t"
+			clear(d.counts)
+		}
+		value := fmt.Appendf(nil, `{"op":%q,"source":{"ts_ms":1,"lsn":%d},"after":{"Key":%d,"N":1}}`, op, d.lsn, key)
+		records[key%partitions] = append(records[key%partitions], &kgo.Record{Topic: "changes", Partition: int32(key % partitions), Value: value})
+	}
+	producer := f.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	for _, p := range rand.Perm(partitions) {
+		f.must(producer.ProduceSync(f.ctx, records[p]...).FirstErr())
+	}
+}
+
 func TestIngestionStoresEachCommittedRecordOnceThroughKillsAndAStaleOwner(t *testing.T) {
 	f := prepare(t, Options{Store: true}).startAll()
 	f.cli("", "topic", "create", "events", "--partitions=4")
 	schemas := []uint32{f.register("events-value", eventSchemas[0]), f.register("events-value", eventSchemas[1])}
 	f.tables(f.Nodes, "ingest", "create", "log", "--topic=events", "--buckets=3", "--include=partition,offset", "--schema=N int64, Key int32")
 	f.tables(f.Nodes, "ingest", "create", "sums", "--topic=events", "--buckets=3", "--primary-key=Key", "--aggregate=N=sum", "--schema=N int64, Key int64")
+	f.cli("", "topic", "create", "changes", "--partitions=3")
+	f.tables(f.Nodes, "ingest", "create", "changes", "--format=debezium", "--buckets=3", "--primary-key=Key", "--aggregate=N=sum")
+	db := database{counts: map[int64]int64{}}
 
 	var l eventLedger
 	var producers sync.WaitGroup
@@ -195,6 +225,7 @@ func TestIngestionStoresEachCommittedRecordOnceThroughKillsAndAStaleOwner(t *tes
 
 	progress(f.Nodes, "log")
 	killed, others := owner("log")
+	db.change(f)
 	f.must(killed.Kill())
 	l.evolved.Store(true)
 	f.awaitFailover(killed)
@@ -203,6 +234,7 @@ func TestIngestionStoresEachCommittedRecordOnceThroughKillsAndAStaleOwner(t *tes
 
 	progress(f.Nodes, "sums")
 	frozen, others := owner("sums")
+	db.change(f)
 	f.must(syscall.Kill(frozen.PID(), syscall.SIGSTOP))
 	f.awaitFailover(frozen)
 	progress(others, "sums")
@@ -217,7 +249,12 @@ func TestIngestionStoresEachCommittedRecordOnceThroughKillsAndAStaleOwner(t *tes
 	}
 
 	events := f.committedEvents(4)
-	f.awaitIngested("log", "sums")
+	f.awaitIngested("log", "sums", "changes")
+	counted := map[int64]int64{}
+	for _, e := range readRows[event](f, "changes") {
+		counted[e.Key] = e.N
+	}
+	require.Equal(t, db.counts, counted)
 	type position struct{ Partition, Offset int64 }
 	good, bad, sums, seen := map[int32][]event{}, []position{}, map[int64]int64{}, map[int64]bool{}
 	for _, e := range events {
