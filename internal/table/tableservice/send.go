@@ -47,6 +47,9 @@ func (sc *scanner) projection(schemaID int16) (projection, error) {
 
 // read sends the next batches below an offset.
 func (sc *scanner) read(ctx context.Context, to int64) error {
+	if counted, err := sc.countUnread(ctx, to); counted || err != nil {
+		return err
+	}
 	request := ReadRequest{
 		From: sc.next, To: to, MaxRows: sc.maxRows(), MaxBytes: int(min(readBytes, sc.bytesLeft)),
 		Columns: sc.selected, Filter: sc.filter, Counters: &sc.counted.ScanCounters, Merge: sc.ticket.Merge,

@@ -41,6 +41,13 @@ type Source interface {
 	Read(ctx context.Context, r ReadRequest) (ReadResult, error)
 }
 
+// Counter is a [Source] whose offsets have gaps, and which can count rows without reading them.
+type Counter interface {
+	// Count returns the number of rows in [from, next), a first part of a range that Read would take. The part is empty if only
+	// Read can tell.
+	Count(ctx context.Context, from, to int64) (rows, next int64, err error)
+}
+
 // ReadRequest asks for at most MaxRows rows and about MaxBytes of the offsets in [From, To).
 type ReadRequest struct {
 	From, To, MaxRows int64

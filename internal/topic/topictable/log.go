@@ -49,7 +49,10 @@ const (
 )
 
 // topicLog is the committed records of a partition.
-type topicLog struct{ log *partition.Log }
+type topicLog struct {
+	log   *partition.Log
+	dense *denseRanges
+}
 
 // end is where committed reads stop.
 func (l topicLog) end() (int64, error) {
@@ -132,7 +135,7 @@ func (l topicLog) read(ctx context.Context, from, to int64, maxBytes int) (arrow
 			err = b.VerifyCRC()
 		}
 		if err == nil {
-			err = rows.addBatch(ctx, b, aborts.hides(b))
+			err = rows.addBatch(ctx, b, aborts.hides(b.Header()))
 		}
 		if err != nil && ctx.Err() != nil {
 			return nil, from, ctx.Err()
@@ -162,13 +165,13 @@ func newAborts(list []partition.AbortedTxn) aborts {
 }
 
 // hides reports whether a batch is a marker or was aborted. Batches are passed in order.
-func (a aborts) hides(b batch.Batch) bool {
-	firsts := a[b.ProducerID()]
-	aborted := b.Attributes().Transactional() && len(firsts) > 0 && firsts[0] <= b.LastOffset()
-	if aborted && b.Attributes().Control() {
-		a[b.ProducerID()] = firsts[1:]
+func (a aborts) hides(h batch.Header) bool {
+	firsts := a[h.ProducerID]
+	aborted := h.IsTransactional() && len(firsts) > 0 && firsts[0] <= h.LastOffset()
+	if aborted && h.IsControl() {
+		a[h.ProducerID] = firsts[1:]
 	}
-	return aborted || b.Attributes().Control()
+	return aborted || h.IsControl()
 }
 
 // maxRecordBytes bounds a compressed record, which must be whole in memory to become a row and can be a thousand times larger than

@@ -24,12 +24,13 @@ type Source interface {
 
 // New returns the topics of a node.
 func New(source Source, schemas registered.Source) tableservice.Topics {
-	return topics{source, schemas}
+	return topics{source, schemas, newDenseRanges()}
 }
 
 type topics struct {
 	source  Source
 	schemas registered.Source
+	dense   *denseRanges
 }
 
 const registryTimeout = 10 * time.Second
@@ -84,7 +85,7 @@ func (s topics) Open(ctx context.Context, name string, index int32) (tableservic
 		return nil, translate(err)
 	}
 	if !typed {
-		return topicLog{l}, nil
+		return topicLog{l, s.dense}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
@@ -92,7 +93,7 @@ func (s topics) Open(ctx context.Context, name string, index int32) (tableservic
 	if err != nil {
 		return nil, err
 	}
-	return typedLog{topicLog{l}, v}, nil
+	return typedLog{topicLog{l, s.dense}, v}, nil
 }
 
 func corrupt(err error) error { return fmt.Errorf("%w: %w", tablet.ErrDataLoss, err) }
