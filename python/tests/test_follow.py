@@ -91,3 +91,14 @@ class FollowTest(ServerTest):
         with self.db.follow(f"kafka.{self.name}.a", columns=["value"], timeout=120) as follower:
             self.assertEqual(take(follower, 1), [(b"hello",)])
         self.assertEqual(self.db.sql(f'select "offset" from kafka."{self.name}.a"').fetchall(), [(0,)])
+
+    def test_a_position_notices_a_topic_that_was_created_again(self) -> None:
+        topic, fill = f"kafka.{self.name}", f"tidemark topic create {self.name}; seq 3 | tidemark produce {self.name}"
+        shell(fill)
+        with self.db.follow(topic, timeout=120) as follower:
+            take(follower, 3)
+            position = follower.position
+        self.db.follow(topic, start=position).close()
+        shell(f"tidemark topic delete {self.name}; {fill}")
+        with self.assertRaisesRegex(tidemark.InvalidError, 'created again.*start="earliest"'):
+            self.db.follow(topic, start=position)

@@ -169,3 +169,9 @@ class WriteTest(ServerTest):
         with mock.patch.object(_write, "_GATHER_BYTES", 1):
             self.db.write(self.name, pa.RecordBatchReader.from_batches(table.schema, batches()))
         self.assertEqual(self.rows("n"), [{"p": 1, "n": 2}])
+
+    def test_a_misspelt_option_is_named(self) -> None:
+        for _ in ("missing", "existing"):
+            with self.assertRaisesRegex(tidemark.InvalidError, "unknown option 'primarykey'; did you mean primary_key"):
+                self.db.write(self.name, {"id": [1]}, primarykey="id")
+            self.db.write(self.name, {"id": [1]})

@@ -112,6 +112,8 @@ type Table struct {
 	ID        uint64  `json:"id"`
 	CreatedMs int64   `json:"created_ms,omitempty"`
 	Options   Options `json:"options"`
+	// TopicID tells a topic from an earlier one of the same name. It is Kafka's topic id, in URL-safe base64.
+	TopicID string `json:"topic_id,omitempty"`
 	// Schemas holds every version of the schema, indexed by schema id.
 	Schemas []Schema `json:"schemas"`
 	// Buckets is ordered by partition and bucket number.

@@ -133,6 +133,7 @@ func (s *Service) describe(name string) (*protocol.Table, error) {
 		if err != nil {
 			return nil, err
 		}
+		d.TopicID = s.o.Topics.ID(topic)
 		d.Schemas, d.Options.Buckets = []protocol.Schema{{Schema: columns}}, int32(len(leaders))
 		for i, leader := range leaders {
 			d.Buckets = append(d.Buckets, protocol.Placement{Bucket: protocol.Bucket{Topic: topic, Bucket: int32(i)}, Leader: s.relative(s.node(leader))})

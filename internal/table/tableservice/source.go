@@ -20,6 +20,8 @@ type Topics interface {
 	// Describe returns the columns of a topic, and the name under which its buckets keep them. Here and below, a topic's
 	// name may have a view; see [CutView].
 	Describe(ctx context.Context, topic string) (name string, columns *arrow.Schema, err error)
+	// ID returns the id of a topic as Kafka prints it, or "" if there is no such topic.
+	ID(topic string) string
 	// Leaders returns the leader's node id for each partition, -1 for none, or false if there is no such topic.
 	Leaders(topic string) ([]int32, bool)
 	// Open returns a partition that this node leads. It needs no closing.

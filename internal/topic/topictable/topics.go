@@ -3,6 +3,7 @@ package topictable
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"time"
@@ -56,6 +57,15 @@ func (s topics) Names() (names []string) {
 		}
 	}
 	return names
+}
+
+func (s topics) ID(name string) string {
+	topic, _, _ := tableservice.CutView(name)
+	t, ok := s.source.Topics().ByName(topic)
+	if !ok {
+		return ""
+	}
+	return base64.RawURLEncoding.EncodeToString(t.ID[:])
 }
 
 func (s topics) Leaders(name string) ([]int32, bool) {

@@ -50,6 +50,12 @@ class Description:
     schema: pa.Schema
     schema_id: int
     placements: list[Document]
+    topic_id: str
+
+    @property
+    def identity(self) -> str:
+        """Differs for a table or topic that was created again. A topic that is read with a schema has the same."""
+        return str(self.id) if self.id else f"{self.path[1].partition('@')[0]}:{self.topic_id}"
 
     @property
     def path(self) -> list[str]:
@@ -179,6 +185,7 @@ class Connection:
         with self._lock:
             self._nodes += [address for address in leaders if address and address not in self._nodes]
         schema = pa.ipc.read_schema(pa.py_buffer(base64.b64decode(table["schemas"][-1])))
+        schema_id = len(table["schemas"]) - 1
         return Description(
-            table["name"], table["id"], table["options"], schema, len(table["schemas"]) - 1, table["buckets"]
+            table["name"], table["id"], table["options"], schema, schema_id, table["buckets"], table.get("topic_id", "")
         )

@@ -16,7 +16,7 @@ from ._connection import Connection, Description, Document, command, encode_sche
 from ._errors import AlreadyExistsError, InvalidError, NotFoundError, UnavailableError
 from ._follow import Follower
 from ._frames import gather, to_reader
-from ._options import check_options, encode_options
+from ._options import check_options, encode_create_options, encode_options
 from ._progress import Progress, is_interactive
 from ._scan import Source, names_of
 from ._sql import Engine, mentions
@@ -159,7 +159,7 @@ class Database:
         A missing table is created with the options, such as primary_key="id"; an existing one must have them.
         A pandas index other than 0, 1, 2... becomes columns, unless index is False.
         """
-        wanted = encode_options(options)
+        wanted = encode_create_options(options)
         table = None
         with suppress(NotFoundError):
             table = self._connection.describe(name)
@@ -228,7 +228,7 @@ class Database:
     def create_table(self, name: str, schema: Any, **options: Any) -> Table:
         """Creates a table, and its database if needed. schema is anything that pyarrow.schema() takes."""
         encoded = encode_schema(pa.schema(schema))
-        self._connection.action_once("create_table", name=name, schema=encoded, options=encode_options(options))
+        self._connection.action_once("create_table", name=name, schema=encoded, options=encode_create_options(options))
         return self.table(name)
 
     def alter_table(

@@ -14,11 +14,12 @@ import pyarrow as pa
 from pyarrow import flight
 
 from ._connection import Backoff, Connection, Description, Document, encode
-from ._errors import AbortedError, InvalidError, NotFoundError, UnavailableError, translated
+from ._errors import AbortedError, InvalidError, NotFoundError, OutOfRangeError, UnavailableError, translated
 
 _DISCOVER_SECONDS = 1.0
 _POLL_SECONDS = 0.1
 _IN_SNAPSHOT = -1  # the offset within the current rows of a primary-key table
+_FOLLOW_AGAIN = 'discard the position and follow from start="earliest"'
 
 
 @dataclass(frozen=True)
@@ -28,16 +29,16 @@ class _Delivery:
     next_offset: int | None  # None once the partition is dropped
 
 
-def _topic(name: str) -> str:
-    """Removes the suffix of a topic that is read with a schema, whose offsets are the same."""
-    return name.partition("@")[0]
-
-
-def _key(bucket: Document) -> str:
-    if "topic" in bucket:
-        return f"{_topic(bucket['topic'])}/{bucket['bucket']}"
+def _key(table: Description, bucket: Document) -> str:
     partition = bucket["partition"]
-    return f"{bucket['table']}/{'-' if partition is None else partition}/{bucket['bucket']}"
+    return f"{table.identity}/{'-' if partition is None else partition}/{bucket['bucket']}"
+
+
+def _describe_again(connection: Connection, known: Description) -> Description:
+    table = connection.describe(known.name)
+    if table.identity != known.identity:
+        raise NotFoundError(f"{table.name} was deleted and created again; {_FOLLOW_AGAIN}")
+    return table
 
 
 class Follower:
@@ -102,28 +103,23 @@ class Follower:
             return {}
         if start == "latest":
             buckets = [placement["bucket"] for placement in self._table.placements]
-            return {
-                _key(bucket): self._connection.action("list_offsets", bucket=bucket, spec={"kind": "latest"})["offset"]
-                for bucket in buckets
-            }
+            ends = [self._connection.action("list_offsets", bucket=each, spec={"kind": "latest"}) for each in buckets]
+            return {_key(self._table, bucket): end["offset"] for bucket, end in zip(buckets, ends, strict=True)}
         if not isinstance(start, Mapping):
             raise InvalidError(f'start is "earliest", "latest" or the position of a follower, not {start!r}')
-        owner = f"{self._table.id or _topic(self._table.path[1])}/"
-        if not all(key.startswith(owner) for key in start):
-            raise InvalidError(f"the position is of another table, or {self._table.name} was created again")
+        if not all(key.startswith(f"{self._table.identity}/") for key in start):
+            cause = f"the position is of another table, or {self._table.name} was deleted and created again"
+            raise InvalidError(f"{cause}; {_FOLLOW_AGAIN}")
         if _IN_SNAPSHOT in start.values():
             raise AbortedError("the position is within the current rows, whose read cannot resume; follow again")
-        existing = {_key(placement["bucket"]) for placement in self._table.placements}
+        existing = {_key(self._table, placement["bucket"]) for placement in self._table.placements}
         if self._table.primary_key and not existing.issuperset(start):
             raise AbortedError("a partition was dropped since the position, and its deletes are gone; follow again")
         return {key: offset for key, offset in start.items() if key in existing}
 
     def _poll(self) -> pa.RecordBatch | None:
         if time.monotonic() >= self._discover_at:
-            table = self._connection.describe(self._table.name)
-            if table.id != self._table.id:
-                raise NotFoundError(f"table {table.name} was dropped and created again")
-            self._tails.start(table, self._position)
+            self._tails.start(_describe_again(self._connection, self._table), self._position)
             self._discover_at = time.monotonic() + _DISCOVER_SECONDS
         try:
             delivery = self._tails.deliveries.get(timeout=_POLL_SECONDS)
@@ -153,7 +149,7 @@ class _Tails:
 
     def start(self, table: Description, position: Mapping[str, int]) -> None:
         """Starts a thread for each new bucket, and forgets those of dropped partitions that have ended."""
-        placements = {_key(placement["bucket"]): placement for placement in table.placements}
+        placements = {_key(self._table, placement["bucket"]): placement for placement in table.placements}
         self._threads = {key: thread for key, thread in self._threads.items() if key in placements or thread.is_alive()}
         self._newest = {target: thread for target, thread in self._newest.items() if thread.is_alive()}
         for key, placement in placements.items():
@@ -179,7 +175,7 @@ class _Tails:
     def _run(self, bucket: Document, offset: int | None, previous: threading.Thread | None) -> None:
         if previous:
             previous.join()
-        dropped = _Delivery(_key(bucket), None, None)
+        dropped = _Delivery(_key(self._table, bucket), None, None)
         try:
             self._tail(bucket, offset)
             self._deliver(dropped)
@@ -189,11 +185,11 @@ class _Tails:
         except Exception as error:  # noqa: BLE001 - the consumer raises it
             self._deliver(error)
         finally:
-            self._readers.pop(_key(bucket), None)
+            self._readers.pop(_key(self._table, bucket), None)
 
     def _tail(self, bucket: Document, offset: int | None) -> None:
         """Delivers the rows of a bucket until the follower stops or the partition is dropped."""
-        key = _key(bucket)
+        key = _key(self._table, bucket)
         keyed = bool(self._table.primary_key)
         backoff = Backoff(self._connection.retry_seconds)
         in_snapshot = False
@@ -201,8 +197,12 @@ class _Tails:
             try:
                 reader = self._open(bucket=bucket, offset=offset, changes=keyed, snapshot=keyed and offset is None)
                 self._readers[key] = reader
+                verified = "topic" not in bucket  # a ticket has the id of a table, but only the name of a topic
                 with translated():
                     for rows, next_offset in _with_offsets(reader):
+                        if not verified:
+                            _describe_again(self._connection, self._table)
+                            verified = True
                         in_snapshot = next_offset == _IN_SNAPSHOT
                         if not in_snapshot:
                             offset = next_offset
@@ -211,6 +211,9 @@ class _Tails:
                             return
                         backoff.reset()
                 return
+            except OutOfRangeError:
+                _describe_again(self._connection, self._table)  # which may name the cause
+                raise
             except UnavailableError as error:
                 if in_snapshot:
                     raise AbortedError(f"the read of current rows was interrupted; follow again: {error}") from None

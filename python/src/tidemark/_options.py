@@ -1,12 +1,19 @@
 """Table options as Python callers give them."""
 
 from datetime import timedelta
+from difflib import get_close_matches
 from typing import Any
 
 from ._connection import Description, Document
 from ._errors import InvalidError
 
 _COLUMN_LISTS = {"primary_key", "bucket_key", "partition_by"}
+_CREATE_OPTIONS = {
+    *_COLUMN_LISTS,
+    *("buckets", "retention_ms", "retention_bytes", "compression", "add_columns"),
+    *("lake", "lake_freshness_ms", "log_retention_ms"),
+    *("merge", "version_column", "versioned_deletes", "delete_retention_ms", "aggregates"),
+}
 
 
 def encode_options(options: dict[str, Any]) -> Document:
@@ -19,6 +26,17 @@ def encode_options(options: dict[str, Any]) -> Document:
             encoded[key] = [value] if isinstance(value, str) else list(value)
         elif value is not None:
             encoded[key] = value
+    return encoded
+
+
+def encode_create_options(options: dict[str, Any]) -> Document:
+    """Like encode_options, and refuses a name that is no option of a table."""
+    encoded = encode_options(options)
+    for key in encoded:
+        if key not in _CREATE_OPTIONS:
+            close = get_close_matches(key, _CREATE_OPTIONS, n=1)
+            advice = f"did you mean {close[0]}?" if close else f"there are {', '.join(sorted(_CREATE_OPTIONS))}"
+            raise InvalidError(f"unknown option {key!r}; {advice}")
     return encoded
 
 
