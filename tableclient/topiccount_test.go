@@ -58,7 +58,7 @@ func (f *fixture) requireCounts(topic string, rows int, end int64) {
 
 func TestATopicIsCountedWithoutReadingRecords(t *testing.T) {
 	m := nodetest.New(t)
-	//CLEANER
+	m.Config.Cleaner.Backoff = poll
 	f := startOn(t, m)
 	connect := func(options ...kgo.Opt) *kgo.Client {
 		client, err := kgo.NewClient(append(options, kgo.SeedBrokers(m.Addr()), kgo.ManualFlushing())...)

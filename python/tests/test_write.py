@@ -175,3 +175,16 @@ class WriteTest(ServerTest):
             with self.assertRaisesRegex(tidemark.InvalidError, "unknown option 'primarykey'; did you mean primary_key"):
                 self.db.write(self.name, {"id": [1]}, primarykey="id")
             self.db.write(self.name, {"id": [1]})
+
+    def test_refused_first_rows_leave_no_table(self) -> None:
+        required = pa.table({"n": [None]}, pa.schema([pa.field("n", pa.int64(), nullable=False)]))
+        refused: list[tuple[Any, dict[str, Any]]] = [
+            (required, {}),
+            ({"id": [1, None]}, {"primary_key": "id"}),
+            ({"id": [1], "_change": ["gone"]}, {"primary_key": "id"}),
+            ({"id": [1, 1], "n": [1 << 62] * 2}, {"primary_key": "id", "aggregates": {"n": "sum"}}),
+        ]
+        for data, options in refused:
+            with self.assertRaises(tidemark.InvalidError):
+                self.db.write(self.name, data, **options)
+            self.assertNotIn(self.name, self.db.tables())

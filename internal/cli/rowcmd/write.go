@@ -159,6 +159,16 @@ func (w *writing) openInputs(table protocol.Options, paths []string, opts tablef
 	return w.inputs.open(w.Command, paths, opts)
 }
 
+// checkFirstRows asks the server before the table is created, because dropping it afterwards could take the rows of another
+// writer with it. A dry run needs no rights.
+func (w *writing) checkFirstRows(ctx context.Context, planned *protocol.Table, rows arrow.RecordBatch) error {
+	err := w.client.CheckRows(ctx, planned.Name, planned.Schema(), w.definition.Options(), rows)
+	if code := status.Code(err); code == codes.Unimplemented || code == codes.PermissionDenied && w.dryRun {
+		return nil
+	}
+	return err
+}
+
 // createMissing is called only when there is a row to store, or no error is left to find, so that a refused input leaves no table.
 func (w *writing) createMissing(ctx context.Context, planned *protocol.Table) error {
 	if !w.missing || w.dryRun {
@@ -260,7 +270,7 @@ func (w *writing) writeFile(ctx context.Context, table *protocol.Table, file *ta
 			return err
 		}
 		if w.missing && w.meter.rows == 0 {
-			if err := checkFirstRows(table, rows); err != nil {
+			if err := w.checkFirstRows(ctx, table, rows); err != nil {
 				return err
 			}
 		}

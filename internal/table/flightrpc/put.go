@@ -56,8 +56,8 @@ func (e *exchange) Close() { e.cancel(nil) }
 // PutStream appends to one bucket. One goroutine may send while another reads acknowledgements.
 type PutStream struct{ exchange }
 
-// Put starts a stream of appends, which ends with ctx or Close.
-func (c *Conn) Put(ctx context.Context, command protocol.Put, schema *arrow.Schema) (_ *PutStream, err error) {
+// Put starts a stream of appends, which ends with ctx or Close. command is a [protocol.Put] or a [protocol.CheckRows].
+func (c *Conn) Put(ctx context.Context, command any, schema *arrow.Schema) (_ *PutStream, err error) {
 	s := &PutStream{}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	if s.stream, err = c.flight.DoPut(c.withIndex(s.ctx)); err != nil {

@@ -1,7 +1,7 @@
 package flightserver
 
 import (
-	"cmp"
+	"encoding/json"
 
 	"github.com/apache/arrow-go/v18/arrow/flight"
 
@@ -21,6 +21,11 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 	if sqlserver.IsCommand(first.FlightDescriptor.GetCmd()) {
 		return s.putSQL(ctx, cancel, stream, in, first)
 	}
+	var tagged struct{ Op string }
+	_ = json.Unmarshal(first.FlightDescriptor.GetCmd(), &tagged) // parsePut reports a bad document
+	if tagged.Op == protocol.OpCheckRows {
+		return s.checkRows(ctx, stream, in, first)
+	}
 	command, err := parsePut(first.FlightDescriptor)
 	if err != nil {
 		return err
@@ -29,18 +34,19 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 	if err != nil {
 		return err
 	}
-	results := startResults(stream)
-	defer results.finish()
-	writer, err := s.Tables.OpenWriter(ctx, command, schema, tableservice.WriterOptions{
-		Appended: func(a protocol.Appended) { results.push(flightrpc.JSON(a)) },
-		Routed:   func(r protocol.Routed) { results.push(flightrpc.JSON(r)) },
-		Failed:   cancel,
-	})
+	draft, err := s.Tables.DraftOf(ctx, command, schema)
 	if err != nil {
 		return err
 	}
-	write := func(batch input) error {
-		in.readAhead()
+	results := startResults(stream)
+	defer results.finish()
+	options := tableservice.WriterOptions{
+		Appended: func(a protocol.Appended) { results.push(flightrpc.JSON(a)) },
+		Routed:   func(r protocol.Routed) { results.push(flightrpc.JSON(r)) },
+		Failed:   cancel,
+	}
+	open := func() (*tableservice.Writer, error) { return s.Tables.OpenWriter(ctx, command, schema, options) }
+	write := func(writer *tableservice.Writer, batch input) error {
 		info, err := parse[protocol.PutBatch](batch.metadata)
 		if err != nil && command.Op == protocol.OpAppend {
 			return err
@@ -51,12 +57,7 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 		// Batches that were received are completed under the call's context, also during a shutdown.
 		return writer.Write(stream.Context(), tableservice.Input{Rows: batch.rows, Received: batch.received, PutBatch: info, Release: batch.release})
 	}
-	err = s.guarded(func() error { return in.each(ctx, command.Op == protocol.OpAppend, write) })
-	if err == nil {
-		writer.EndOfInput()
-	}
-	go in.discard()
-	return cmp.Or(writer.Close(), err)
+	return in.writeAll(ctx, command.Op == protocol.OpAppend, draft, open, write)
 }
 
 func parsePut(descriptor *flight.FlightDescriptor) (protocol.Put, error) {

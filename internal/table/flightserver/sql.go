@@ -1,7 +1,6 @@
 package flightserver
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -112,17 +111,17 @@ func (s *service) ingestSQL(
 	if err != nil {
 		return nil, err
 	}
-	writer, err := s.sql.OpenIngest(ctx, command, schema, tableservice.WriterOptions{Failed: cancel})
+	draft, err := s.sql.DraftOf(ctx, command, schema)
 	if err != nil {
 		return nil, err
 	}
+	open := func() (*tableservice.Writer, error) {
+		return s.sql.OpenIngest(ctx, command, schema, tableservice.WriterOptions{Failed: cancel})
+	}
 	result := &flightpb.DoPutUpdateResult{}
-	write := func(batch input) error {
-		in.readAhead()
+	write := func(writer *tableservice.Writer, batch input) error {
 		result.RecordCount += batch.rows.NumRows()
 		return writer.Write(in.stream.Context(), tableservice.Input{Rows: batch.rows, Received: batch.received})
 	}
-	err = s.guarded(func() error { return in.each(ctx, false, write) })
-	go in.discard()
-	return result, cmp.Or(writer.Close(), err)
+	return result, in.writeAll(ctx, false, draft, open, write)
 }

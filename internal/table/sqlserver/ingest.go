@@ -33,6 +33,18 @@ func (s *Server) OpenIngest(
 	return s.tables.OpenWriter(ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{name}}, schema, options)
 }
 
+// DraftOf returns the table that [Server.OpenIngest] would create where none is, or nil.
+func (s *Server) DraftOf(ctx context.Context, command *flightpb.CommandStatementIngest, schema *arrow.Schema) (*tableservice.Draft, error) {
+	if command.TableDefinitionOptions.GetIfNotExist() != flightsql.TableDefinitionOptionsTableNotExistOptionCreate {
+		return nil, nil
+	}
+	named := protocol.Named{Name: tableName(command.Schema, command.Table)}
+	if _, err := s.tables.DescribeTable(ctx, named); !isNotFound(err) {
+		return nil, err
+	}
+	return s.tables.OpenDraft(ctx, protocol.CreateTable{Named: named, Schema: protocol.Schema{Schema: schema}}, schema)
+}
+
 func (s *Server) prepareTable(ctx context.Context, name string, schema *arrow.Schema, mode *flightsql.TableDefinitionOptions) error {
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()

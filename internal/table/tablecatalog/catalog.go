@@ -132,45 +132,60 @@ func (c *Catalog) Names(database string) (names []string) {
 	return names
 }
 
-// Create creates a table, and its database if needed.
-func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema, options protocol.Options) (*Table, error) {
-	if err := CheckName(name); err != nil {
-		return nil, err
+// CheckCreate returns the schema and options that [Catalog.Create] would give a table, or its error unless that is [ErrExists].
+func (c *Catalog) CheckCreate(name string, schema *arrow.Schema, options protocol.Options) (*arrow.Schema, protocol.Options, error) {
+	_, proposed, err := c.planCreate(name, schema, options)
+	if err != nil {
+		return nil, options, err
 	}
-	database, _ := protocol.SplitName(name)
+	return proposed.Newest().Schema, proposed.Options, nil
+}
+
+func (c *Catalog) planCreate(name string, schema *arrow.Schema, options protocol.Options) (command meta.CreateTable, proposed *Table, err error) {
+	if err := CheckName(name); err != nil {
+		return command, nil, err
+	}
 	if schema == nil {
-		return nil, invalid("a table needs a schema")
+		return command, nil, invalid("a table needs a schema")
 	}
 	schema = arrowcast.PlainSchema(schema)
-	options, err := resolveOptions(options, schema)
+	options, err = resolveOptions(options, schema)
 	if err != nil {
-		return nil, err
+		return command, nil, err
 	}
 	if options.AddColumns || options.VersionedDeletes {
 		if err := c.checkUpgraded(); err != nil {
-			return nil, err
+			return command, nil, err
 		}
 	}
 	fields, ids := schema.Fields(), make([]int32, schema.NumFields())
 	for i, f := range fields {
 		ids[i], fields[i].Nullable = int32(i), f.Nullable && !slices.Contains(options.PrimaryKey, f.Name)
 	}
-	command := meta.CreateTable{Name: protocol.FullName(name), Partitioned: len(options.PartitionBy) > 0, Buckets: uint32(options.Buckets)}
+	command = meta.CreateTable{Name: protocol.FullName(name), Partitioned: len(options.PartitionBy) > 0, Buckets: uint32(options.Buckets)}
 	if len(options.PrimaryKey) > 0 {
 		command.Kind = meta.PrimaryKeyTable
 	}
 	if command.Schema, err = encodeSchema(fields, ids, schema.Metadata()); err != nil {
-		return nil, err
+		return command, nil, err
 	}
 	if command.Options, err = encodeOptions(options); err != nil {
-		return nil, err
+		return command, nil, err
 	}
 	if err := c.checkPeriods(schema, options.PartitionBy); err != nil {
+		return command, nil, err
+	}
+	proposed = proposedTable(arrow.NewSchema(fields, nil), command.Schema, options)
+	return command, proposed, c.checkLake(nil, proposed)
+}
+
+// Create creates a table, and its database if needed.
+func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema, options protocol.Options) (*Table, error) {
+	command, _, err := c.planCreate(name, schema, options)
+	if err != nil {
 		return nil, err
 	}
-	if err := c.checkLake(nil, proposedTable(arrow.NewSchema(fields, nil), command.Schema, options)); err != nil {
-		return nil, err
-	}
+	database, _ := protocol.SplitName(name)
 	if err := c.prepare(ctx); err != nil {
 		return nil, err
 	}

@@ -15,7 +15,8 @@ import (
 // maxAlwaysOpenBuckets is the limit while a node of release 0.2.0 may run, which keeps every bucket open.
 const maxAlwaysOpenBuckets = 10_000
 
-func (c *Catalog) maxBuckets() int {
+// MaxBuckets returns the number of buckets at which a table gets no more partitions.
+func (c *Catalog) MaxBuckets() int {
 	if c.log.View().Level() < meta.LevelRecovery {
 		return maxAlwaysOpenBuckets
 	}
@@ -67,7 +68,7 @@ func (c *Catalog) EnsurePartition(ctx context.Context, id meta.TableID, key stri
 		if partition, ok := t.FindPartition(key); ok {
 			return partition, nil
 		}
-		if limit := c.maxBuckets(); t.PartitionCount()*int(t.Buckets) >= limit {
+		if limit := c.MaxBuckets(); t.PartitionCount()*int(t.Buckets) >= limit {
 			return 0, invalid("the partitions of table %q have reached the limit of %d buckets: drop some, or set a retention", t.Name, limit)
 		}
 		if _, err := c.log.Do(ctx, meta.CreatePartition{Table: id, Key: key}); err != nil && !errors.Is(err, meta.PartitionExists) {

@@ -151,10 +151,17 @@ func (s *Service) HighWatermark(ctx context.Context, id meta.BucketID) (int64, e
 
 // checkLakeRows refuses values that would stop the rounds of the table's lake.
 func (w *Writer) checkLakeRows(rows arrow.RecordBatch) error {
-	if !w.table.Options.Lake || w.o.Lake == nil || w.command.Delete {
+	if w.command.Delete {
 		return nil
 	}
-	if err := w.o.Lake.CheckRows(rows); err != nil {
+	return w.checkLake(w.table.Options, rows)
+}
+
+func (s *Service) checkLake(table protocol.Options, rows arrow.RecordBatch) error {
+	if !table.Lake || s.o.Lake == nil {
+		return nil
+	}
+	if err := s.o.Lake.CheckRows(rows); err != nil {
 		return invalid("%v", err)
 	}
 	return nil

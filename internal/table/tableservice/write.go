@@ -101,10 +101,8 @@ func (s *Service) OpenWriter(ctx context.Context, command protocol.Put, schema *
 // Write submits a batch without waiting until it is durable. ctx must last until Close: the wait and the streams to other
 // nodes run under it. After an error the writer must be closed.
 func (w *Writer) Write(ctx context.Context, batch Input) error {
-	if w.o.CheckSpace != nil {
-		if err := w.o.CheckSpace(); err != nil {
-			return Errorf(Exhausted, "%v", err)
-		}
+	if err := w.checkSpace(); err != nil {
+		return err
 	}
 	if err := w.followSchema(); err != nil {
 		return err
@@ -113,6 +111,16 @@ func (w *Writer) Write(ctx context.Context, batch Input) error {
 		return w.appendBatch(ctx, batch)
 	}
 	return w.route(ctx, batch)
+}
+
+func (s *Service) checkSpace() error {
+	if s.o.CheckSpace == nil {
+		return nil
+	}
+	if err := s.o.CheckSpace(); err != nil {
+		return Errorf(Exhausted, "%v", err)
+	}
+	return nil
 }
 
 // Flush waits until the batches written so far are durable.
@@ -137,7 +145,7 @@ func (w *Writer) findTable(ctx context.Context, schema *arrow.Schema) (*tablecat
 		return nil, err
 	}
 	t, err := w.Service.table(ctx, c.Op, name)
-	if !errors.Is(err, tablecatalog.ErrNotFound) || w.o.DisableAutoCreate || c.SchemaID != nil || c.Delete {
+	if !errors.Is(err, tablecatalog.ErrNotFound) || !w.autoCreates(c) {
 		return t, err
 	}
 	if err := authorize(ctx, protocol.ActionCreateTable, name); err != nil {
@@ -149,6 +157,11 @@ func (w *Writer) findTable(ctx context.Context, schema *arrow.Schema) (*tablecat
 		return w.o.Catalog.Table(name)
 	}
 	return t, err
+}
+
+// autoCreates reports whether a write to a missing table creates it.
+func (s *Service) autoCreates(c protocol.Put) bool {
+	return !s.o.DisableAutoCreate && c.SchemaID == nil && !c.Delete
 }
 
 // compression says how to store the rows of a batch.
@@ -274,14 +287,9 @@ func (w *Writer) inExistingPartitions(ctx context.Context, groups []routing.Grou
 }
 
 func (w *Writer) routeGroup(ctx context.Context, group routing.Group, c compression, result *protocol.Routed) error {
-	messages, err := w.router.Split(group.Rows, w.table.Newest().Schema)
+	messages, err := splitRouted(w.router, group.Rows, w.table.Newest().Schema)
 	if err != nil {
 		return err
-	}
-	for _, m := range messages {
-		if m.Size() > arrowbatch.MaxBytes {
-			return invalid("a row takes %d bytes, the limit is %d", m.Size(), arrowbatch.MaxBytes)
-		}
 	}
 	for _, m := range messages {
 		to, durable, err := w.submitTo(ctx, group.Target, func(to *sink) (durable, error) { return to.submitMessage(ctx, m, c) })

@@ -13,6 +13,7 @@ import pyarrow as pa
 from pyarrow import flight
 
 from ._connection import Connection, Description, Document, command, encode_schema
+from ._draft import check_first_rows
 from ._errors import AlreadyExistsError, InvalidError, NotFoundError, UnavailableError
 from ._follow import Follower
 from ._frames import gather, to_reader
@@ -169,7 +170,11 @@ class Database:
 
         reader, rows = to_reader(data, takes_column, index)
         if table is None:
-            table = self._create_for(name, reader.schema, wanted)
+            schema = reader.schema
+            if wanted.get("primary_key") and "_change" in schema.names:
+                schema = schema.remove(schema.get_field_index("_change"))
+            reader = check_first_rows(self._connection, name, schema, wanted, reader)
+            table = self._create_for(name, schema, wanted)
         check_options(table, wanted)
         progress = Progress(f"writing {table.name}", rows, self._progress)
         return Writer(self._connection, table, False, progress).write(reader)
@@ -283,8 +288,6 @@ class Database:
 
     def _create_for(self, name: str, schema: pa.Schema, options: Document) -> Description:
         connection = self._connection
-        if options.get("primary_key") and "_change" in schema.names:
-            schema = schema.remove(schema.get_field_index("_change"))
 
         def put_nothing(client: flight.FlightClient) -> None:
             writer, _ = client.do_put(flight.FlightDescriptor.for_path(name), schema, connection.options())
