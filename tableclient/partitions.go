@@ -25,6 +25,31 @@ func (w *Writer) createPartition(target routing.Target) (bucket protocol.Bucket,
 	return bucket, err
 }
 
+// createPartitions adds the unknown buckets of groups with one call. If that fails, as on a server before release 0.3.0, they are
+// left to [Writer.createPartition].
+func (w *Writer) createPartitions(groups []routing.Group) {
+	var targets []routing.Target
+	body := protocol.NamedPartitions{Named: protocol.Named{Name: w.table.Name}}
+	for _, g := range groups {
+		if w.buckets[g.Target] == nil {
+			targets, body.Keys = append(targets, g.Target), append(body.Keys, g.Partition)
+		}
+	}
+	if len(targets) < 2 {
+		return
+	}
+	var created protocol.Buckets
+	_, err := w.client.action(w.ctx, protocol.ActionCreatePartitions, body, &created)
+	if err != nil || len(created.Buckets) != len(targets) || created.Buckets[0].Table != w.table.ID {
+		return
+	}
+	for i, target := range targets {
+		bucket := created.Buckets[i]
+		bucket.Bucket = target.Bucket
+		w.buckets[target] = &bucketWriter{target: target, bucket: bucket}
+	}
+}
+
 // replaceBucket moves the batches of a bucket that was not found to the partition that has its key now. Rows create that
 // partition; deletes are done if there is none. It returns cause if the partition was not dropped.
 func (w *Writer) replaceBucket(b *bucketWriter, cause error) (exists bool, err error) {

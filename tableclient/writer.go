@@ -196,7 +196,10 @@ func (w *Writer) route(rows arrow.RecordBatch, marks *rowMarks) error {
 	if err != nil {
 		return err
 	}
-	for _, group := range groups {
+	for i, group := range groups {
+		if i%protocol.MaxPartitionKeys == 0 {
+			w.createPartitions(groups[i:min(i+protocol.MaxPartitionKeys, len(groups))])
+		}
 		b, err := w.bucket(group.Target)
 		if err != nil {
 			return err

@@ -61,6 +61,8 @@ var actions = map[string]action{
 	protocol.ActionPrepareDrop:     newAction("Send deletes to the tails of a primary-key bucket, as drop_partition does: {bucket}", withoutResult((*tableservice.Service).PrepareDrop)),
 	protocol.ActionDropPartition:   newAction("Drop a partition: {name, key}", withoutResult((*tableservice.Service).DropPartition)),
 
+	protocol.ActionCreatePartitions: newAction("Create the partitions that do not exist: {name, keys}", (*tableservice.Service).CreatePartitions),
+
 	protocol.ActionSyncTable:    newAction("Wait until a table's Iceberg copy has all rows so far: {name}", (*tableservice.Service).SyncTable),
 	protocol.ActionDescribeLake: newAction("Get the lag, size and last error of a table's Iceberg copy: {name}", (*tableservice.Service).DescribeLake),
 	protocol.ActionWriteLake:    newAction("Write a bucket's Parquet files for another node: {bucket, task}", (*tableservice.Service).WriteLake),

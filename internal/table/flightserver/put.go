@@ -55,7 +55,9 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 			info = protocol.PutBatch{}
 		}
 		// Batches that were received are completed under the call's context, also during a shutdown.
-		return writer.Write(stream.Context(), tableservice.Input{Rows: batch.rows, Received: batch.received, PutBatch: info, Release: batch.release})
+		return writer.Write(stream.Context(), tableservice.Input{
+			Rows: batch.rows, Received: batch.received, PutBatch: info, Release: batch.release, More: in.hasMore,
+		})
 	}
 	return in.writeAll(ctx, command.Op == protocol.OpAppend, draft, open, write)
 }

@@ -23,6 +23,9 @@ import (
 // firstMessageTimeout ends a call that never says what it wants.
 const firstMessageTimeout = 20 * time.Second
 
+// moreTimeout is about how long a message takes that the client has already sent.
+const moreTimeout = 10 * time.Millisecond
+
 var errNoMemory = status.Error(codes.ResourceExhausted, "no memory is free to decompress the batch; send smaller batches")
 
 // inbox receives a client's messages in a goroutine, so that waiting for one can be interrupted. The goroutine reads only
@@ -82,6 +85,18 @@ func (in *inbox) readAhead() {
 	if !in.asked && in.err == nil {
 		in.asked = true
 		in.wanted <- struct{}{}
+	}
+}
+
+// hasMore waits a moment for the next message, and reports whether it has come. The end of the stream is none.
+func (in *inbox) hasMore() bool {
+	in.readAhead()
+	select {
+	case m := <-in.messages:
+		in.messages <- m
+		return m.err == nil && m.DataHeader != nil
+	case <-time.After(moreTimeout):
+		return false
 	}
 }
 

@@ -121,7 +121,7 @@ func (s *service) ingestSQL(
 	result := &flightpb.DoPutUpdateResult{}
 	write := func(writer *tableservice.Writer, batch input) error {
 		result.RecordCount += batch.rows.NumRows()
-		return writer.Write(in.stream.Context(), tableservice.Input{Rows: batch.rows, Received: batch.received})
+		return writer.Write(in.stream.Context(), tableservice.Input{Rows: batch.rows, Received: batch.received, More: in.hasMore})
 	}
 	return result, in.writeAll(ctx, false, draft, open, write)
 }

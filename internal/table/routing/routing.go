@@ -37,6 +37,8 @@ type Target struct {
 type Group struct {
 	Target
 	Rows arrow.RecordBatch
+	// Positions has those of Rows in the routed batch. It is nil if all batches of the table stay whole.
+	Positions []int32
 }
 
 // Router routes the batches of one writer. It is not safe for concurrent use.
@@ -81,12 +83,11 @@ func (r *Router) Route(rows arrow.RecordBatch) ([]Group, error) {
 	r.turn = (r.turn + 1) % o.Buckets
 	hashed := len(o.BucketKey) > 0 && o.Buckets > 1
 	if !hashed && len(o.PartitionBy) == 0 {
-		return []Group{{Target{Bucket: r.turn}, rows}}, nil
+		return []Group{{Target: Target{Bucket: r.turn}, Rows: rows}}, nil
 	}
 	var (
-		groups  []Group
-		indices [][]int32
-		key     []byte
+		groups []Group
+		key    []byte
 	)
 	keys, partitions, groupOf := rowcodec.NewKeys(rows, o.BucketKey), newPartitioner(rows, o.PartitionBy), map[Target]int{}
 	for row := range int(rows.NumRows()) {
@@ -101,16 +102,16 @@ func (r *Router) Route(rows arrow.RecordBatch) ([]Group, error) {
 				return nil, fmt.Errorf("%w: its rows belong to more than %d partitions", arrowbatch.ErrTooLarge, MaxPartitions)
 			}
 			g, groupOf[target] = len(groups), len(groups)
-			groups, indices = append(groups, Group{target, rows}), append(indices, nil)
+			groups = append(groups, Group{Target: target, Rows: rows})
 		}
-		indices[g] = append(indices[g], int32(row))
+		groups[g].Positions = append(groups[g].Positions, int32(row))
 	}
 	if len(groups) == 1 {
 		return groups, nil
 	}
 	for g := range groups {
 		var err error
-		if groups[g].Rows, err = arrowcast.Take(rows, indices[g]); err != nil {
+		if groups[g].Rows, err = arrowcast.Take(rows, groups[g].Positions); err != nil {
 			return nil, err
 		}
 	}

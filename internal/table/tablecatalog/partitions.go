@@ -58,21 +58,56 @@ func (t *Table) PartitionColumns() []string {
 	return routing.PartitionColumns(t.Options.PartitionBy, t.Versions[0].Schema)
 }
 
+// PartitionsLeft returns how many more partitions a table can get.
+func (c *Catalog) PartitionsLeft(t *Table) int {
+	return max((c.MaxBuckets()-1)/int(t.Buckets)+1-t.PartitionCount(), 0)
+}
+
 // EnsurePartition returns the partition with a key, and creates it if needed.
 func (c *Catalog) EnsurePartition(ctx context.Context, id meta.TableID, key string) (meta.PartitionID, error) {
+	partitions, err := c.EnsurePartitions(ctx, id, []string{key})
+	if err != nil {
+		return 0, err
+	}
+	return partitions[0], nil
+}
+
+// EnsurePartitions returns the partition of each key. It creates the missing ones in order, with few commits. If the table cannot
+// get all of them, it creates none.
+func (c *Catalog) EnsurePartitions(ctx context.Context, id meta.TableID, keys []string) ([]meta.PartitionID, error) {
 	for {
 		t, err := c.ByID(id)
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		if partition, ok := t.FindPartition(key); ok {
-			return partition, nil
+		var commands []meta.Command
+		partitions, missing := make([]meta.PartitionID, len(keys)), map[string]bool{}
+		for i, key := range keys {
+			var exists bool
+			partitions[i], exists = t.FindPartition(key)
+			if exists || missing[key] {
+				continue
+			}
+			if len(key) > meta.MaxKeyBytes {
+				return nil, invalid("the key of partition %.40q... has %d bytes, and the limit is %d", key, len(key), meta.MaxKeyBytes)
+			}
+			missing[key] = true
+			commands = append(commands, meta.CreatePartition{Table: id, Key: key})
 		}
-		if limit := c.MaxBuckets(); t.PartitionCount()*int(t.Buckets) >= limit {
-			return 0, invalid("the partitions of table %q have reached the limit of %d buckets: drop some, or set a retention", t.Name, limit)
+		if len(commands) == 0 {
+			return partitions, nil
 		}
-		if _, err := c.log.Do(ctx, meta.CreatePartition{Table: id, Key: key}); err != nil && !errors.Is(err, meta.PartitionExists) {
-			return 0, err
+		if len(commands) > c.PartitionsLeft(t) {
+			return nil, invalid("the partitions of table %q have reached the limit of %d buckets: drop some, or set a retention", t.Name, c.MaxBuckets())
+		}
+		results, err := c.log.Propose(ctx, commands...)
+		if err != nil {
+			return nil, err
+		}
+		for _, result := range results {
+			if err := result.Err(); err != nil && !errors.Is(err, meta.PartitionExists) {
+				return nil, err
+			}
 		}
 	}
 }

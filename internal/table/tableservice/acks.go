@@ -36,6 +36,11 @@ func (a *acks) add(step func() error) error {
 	case a.steps <- step:
 	case <-a.failed:
 	}
+	return a.failure()
+}
+
+// failure returns the error of a step that has failed already.
+func (a *acks) failure() error {
 	select {
 	case <-a.failed:
 		return a.err

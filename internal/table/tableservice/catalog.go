@@ -100,6 +100,23 @@ func (s *Service) CreatePartition(ctx context.Context, body protocol.NamedPartit
 	return wireBucket(meta.BucketID{Table: t.ID, Partition: partition}), err
 }
 
+// CreatePartitions is [Service.CreatePartition] for many keys.
+func (s *Service) CreatePartitions(ctx context.Context, body protocol.NamedPartitions) (result protocol.Buckets, err error) {
+	t, err := s.table(ctx, protocol.ActionCreatePartition, body.Name)
+	if err != nil {
+		return result, err
+	}
+	if len(body.Keys) > protocol.MaxPartitionKeys {
+		return result, invalid("%d keys, the limit is %d", len(body.Keys), protocol.MaxPartitionKeys)
+	}
+	partitions, err := s.o.Catalog.EnsurePartitions(ctx, t.ID, body.Keys)
+	result.Buckets = make([]protocol.Bucket, len(partitions))
+	for i, partition := range partitions {
+		result.Buckets[i] = wireBucket(meta.BucketID{Table: t.ID, Partition: partition})
+	}
+	return result, err
+}
+
 // DropPartition removes a partition and its rows.
 func (s *Service) DropPartition(ctx context.Context, body protocol.NamedPartition) error {
 	t, err := s.table(ctx, protocol.ActionDropPartition, body.Name)

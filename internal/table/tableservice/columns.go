@@ -74,7 +74,7 @@ func (w *Writer) followSchema() error {
 }
 
 func (w *Writer) closeSinks() error {
-	if err := w.acks.drain(); err != nil {
+	if err := w.Flush(); err != nil {
 		return err
 	}
 	for _, sink := range w.sinks {

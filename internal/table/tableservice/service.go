@@ -8,6 +8,7 @@ package tableservice
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
@@ -60,6 +61,7 @@ type Service struct {
 	stop context.CancelFunc
 	// A lookup in a table holds memory while other nodes look in their buckets. With one workspace, two nodes could deadlock.
 	tableLookups, bucketLookups *kvtablet.Workspace
+	gatheredBytes               atomic.Int64 // that writers hold back
 	followers                   followers
 	statistics                  *logstats.Cache // may be nil
 }

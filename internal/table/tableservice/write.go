@@ -1,6 +1,7 @@
 package tableservice
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -34,6 +35,8 @@ type Input struct {
 	protocol.PutBatch
 	// Release, if set, is called before a write to one bucket waits for another node. The rows must stay valid.
 	Release func()
+	// More, if set, reports whether another batch has arrived. This one may then be held until the next Write, Flush or Close.
+	More func() bool
 }
 
 // Writer converts batches to a table's schema and appends them to its buckets. It is not safe for concurrent use.
@@ -48,6 +51,7 @@ type Writer struct {
 	only           *sink // of a write to one bucket
 	sinks          map[routing.Target]*sink
 	kept           []*tablethost.Bucket // held until the current batch is routed
+	gathered       gathered
 	caughtUpAt     time.Time
 	unacknowledged atomic.Int32 // batches of a write to one bucket
 	overlapped     bool         // a batch with a source was not stored
@@ -124,11 +128,17 @@ func (s *Service) checkSpace() error {
 }
 
 // Flush waits until the batches written so far are durable.
-func (w *Writer) Flush() error { return w.acks.drain() }
+func (w *Writer) Flush() error {
+	if err := w.routeGathered(); err != nil {
+		return err
+	}
+	return w.acks.drain()
+}
 
 // Close waits for the submitted batches and returns the first failure among them. Call it once.
 func (w *Writer) Close() error {
-	err := w.acks.finish()
+	err := w.routeGathered()
+	err = cmp.Or(w.acks.finish(), err)
 	for _, sink := range w.sinks {
 		sink.close(err == nil)
 	}
@@ -249,33 +259,14 @@ func (w *Writer) route(ctx context.Context, batch Input) error {
 	if batch.Sequence != nil || batch.Changes != nil || batch.Omitted != nil || batch.Source != "" {
 		return invalid("batch_sequence, changes, omitted and source need the op %q", protocol.OpAppend)
 	}
-	defer w.releaseKept()
 	result := &protocol.Routed{Buckets: []protocol.RoutedRows{}}
 	err := w.converter.Each(batch.Rows, func(rows arrow.RecordBatch) error {
-		if err := w.checkReadable(rows, nil); err != nil {
-			return err
-		}
-		if err := w.checkLakeRows(rows); err != nil {
-			return err
-		}
-		groups, err := w.router.Route(rows)
-		if err == nil && w.command.Delete && !w.table.Options.VersionedDeletes { // it leaves nothing, so it creates no partition
-			groups, err = w.inExistingPartitions(ctx, groups)
-		}
-		for i := 0; i < len(groups) && err == nil; i++ {
-			err = w.routeGroup(ctx, groups[i], w.compressionOf(batch), result)
-		}
-		return err
+		return w.accept(ctx, routedPart{rows: rows, compression: w.compressionOf(batch), result: result}, batch.More)
 	})
 	if err != nil {
 		return err
 	}
-	return w.acks.add(func() error {
-		if w.options.Routed != nil {
-			w.options.Routed(*result)
-		}
-		return nil
-	})
+	return w.endBatch(result)
 }
 
 func (w *Writer) inExistingPartitions(ctx context.Context, groups []routing.Group) ([]routing.Group, error) {
@@ -286,23 +277,23 @@ func (w *Writer) inExistingPartitions(ctx context.Context, groups []routing.Grou
 	return slices.DeleteFunc(groups, lacksPartition(table)), nil
 }
 
-func (w *Writer) routeGroup(ctx context.Context, group routing.Group, c compression, result *protocol.Routed) error {
+func (w *Writer) routeGroup(ctx context.Context, group routing.Group, c compression, from origins) error {
 	messages, err := splitRouted(w.router, group.Rows, w.table.Newest().Schema)
 	if err != nil {
 		return err
 	}
+	positions := group.Positions
 	for _, m := range messages {
 		to, durable, err := w.submitTo(ctx, group.Target, func(to *sink) (durable, error) { return to.submitMessage(ctx, m, c) })
 		if err != nil {
 			return err
 		}
 		w.keepOpen(to)
-		rows := m.Rows
+		rows, rest := m.Rows, positions
+		positions = positions[min(int(rows), len(positions)):]
 		err = w.acks.add(func() error {
 			a, err := durable()
-			result.Buckets = append(result.Buckets, protocol.RoutedRows{
-				Bucket: valueOr(a.Bucket, to.bucket), Rows: rows, FirstOffset: a.FirstOffset, LastOffset: a.LastOffset,
-			})
+			from.add(protocol.RoutedRows{Bucket: valueOr(a.Bucket, to.bucket), Rows: rows, FirstOffset: a.FirstOffset, LastOffset: a.LastOffset}, rest)
 			return err
 		})
 		if err != nil {
