@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/cmd/tidemark/command"
+	"github.com/tidemark-io/tidemark/internal/base/initgc"
 )
 
 func main() {
+	initgc.Resume()
 	ctx, stop := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
