@@ -22,7 +22,11 @@ func inspect(b Batch, rules *Rules) (inspection, error) {
 	s.skipKeys = true
 	defer s.close()
 	base := b.BaseTimestamp()
-	for s.skim() {
+	for {
+		found.acceptCommon(&s, base, rules)
+		if !s.skim() {
+			break
+		}
 		index := s.index - 1
 		ts := base + s.raw.timestampDelta
 		found.maxTimestamp = max(found.maxTimestamp, ts)
