@@ -42,6 +42,8 @@ type syncer struct {
 
 	durable atomic.Int64 // offsets below it survive a power cut; never goes back
 
+	writingBack atomic.Bool // see writeBackWaitingLocked
+
 	mu struct {
 		sync.Mutex
 		open   *round        // joinable; nil when nothing waits for the next sync
@@ -58,6 +60,7 @@ type round struct {
 
 	appends      int
 	bytes        int64
+	writtenBack  int64 // of bytes, those whose write-back was started before the sync
 	logShare     int64
 	processShare int64
 	began, ended time.Time // of the sync
@@ -90,6 +93,7 @@ func (s *syncer) join(b batch.Batch, bytes int64, h shares) (*round, error) {
 		r.uncopied = true
 		r.dropCopy()
 	}
+	s.writeBackWaitingLocked(r)
 	s.activateLocked()
 	return r, nil
 }

@@ -17,3 +17,30 @@ func (p *writeBackPacer) due(appended, pending int64) bool {
 	p.credit -= pending
 	return true
 }
+
+// waitingWriteBackBytes is how much must wait behind a running sync to be written back meanwhile. It is above
+// journalLogBytes, so the log's next sync would write these bytes anyway.
+const waitingWriteBackBytes = 256 << 10
+
+// writeBackWaitingLocked starts the write-back of a large round that waits for an earlier sync. Otherwise the device would be
+// idle while that sync commits and until the next one has queued its pages.
+func (s *syncer) writeBackWaitingLocked(r *round) {
+	if !s.mu.active || r.bytes-r.writtenBack < waitingWriteBackBytes {
+		return
+	}
+	f := s.flusher
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.mu.closed || s.writingBack.Load() {
+		return
+	}
+	s.writingBack.Store(true)
+	r.writtenBack = r.bytes
+	f.ended.Go(func() {
+		defer s.writingBack.Store(false)
+		tail, ok := s.tail()
+		if ok && tail.Size > 0 {
+			_ = tail.WriteBack() // a hint; the next sync of the file will report errors
+		}
+	})
+}

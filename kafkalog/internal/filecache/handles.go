@@ -62,6 +62,9 @@ type Handle struct {
 
 	syncing    sync.Mutex // held while the file is synced; taken by whoever has acquired it
 	syncFailed error      // guarded by syncing
+
+	writingBack     sync.Mutex // held while a write-back is started; taken after syncing
+	writeBackFailed error      // guarded by writingBack
 }
 
 // exhaustedEvictions is how many idle files are closed when the process has no descriptor left. More than one, because
@@ -154,7 +157,12 @@ func (h *Handle) syncLocked(file vfs.File) error {
 	h.Cache.mu.Unlock()
 	if err := file.Sync(); err != nil {
 		h.syncFailed = &logerr.IOError{Op: logerr.OpSync, Path: h.Path(), Err: err}
+		return h.syncFailed
 	}
+	// A write-back that overlapped the sync may have been told of an error in its place.
+	h.writingBack.Lock()
+	defer h.writingBack.Unlock()
+	h.syncFailed = h.writeBackFailed
 	return h.syncFailed
 }
 
@@ -181,7 +189,7 @@ func (h *Handle) closeDetached(file vfs.File) {
 }
 
 // WriteBack begins to write a part of the file to the device, if the file system knows how to. A failure is one of sync, too:
-// the pages that it was for may count as written from then on.
+// the pages that it was for may count as written from then on. It does not wait for a running sync.
 func (h *Handle) WriteBack(at, n int64) error {
 	file, err := h.Acquire()
 	if err != nil {
@@ -192,17 +200,17 @@ func (h *Handle) WriteBack(at, n int64) error {
 	if !ok {
 		return nil
 	}
-	h.syncing.Lock()
-	defer h.syncing.Unlock()
-	if h.syncFailed != nil {
-		return h.syncFailed
+	h.writingBack.Lock()
+	defer h.writingBack.Unlock()
+	if h.writeBackFailed != nil {
+		return h.writeBackFailed
 	}
 	err = w.WriteBack(at, n)
 	if err == nil || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
 		return nil
 	}
-	h.syncFailed = &logerr.IOError{Op: logerr.OpSync, Path: h.Path(), Err: err}
-	return h.syncFailed
+	h.writeBackFailed = &logerr.IOError{Op: logerr.OpSync, Path: h.Path(), Err: err}
+	return h.writeBackFailed
 }
 
 // Release ends one acquire. The file must not be used afterwards.
