@@ -1,8 +1,8 @@
-# scripts/lint.sh appends the files to skip to the last list.
+# scripts/lint.sh appends the older files, which only vet checks, to the last list.
 version: "2"
 run:
   relative-path-mode: gitroot
-  build-tags: [disable_grpc_modules, peers]
+  build-tags: [disable_grpc_modules, peers, ext4]
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0
@@ -12,3 +12,4 @@ linters:
     presets: [std-error-handling]
     paths:
       - /testdata/
+    rules:

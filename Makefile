@@ -24,10 +24,10 @@ cluster: build ## etcd, SeaweedFS and three nodes on loopback, until Ctrl-C
 	./interop/setup.sh seaweedfs
 	cd interop && $(GO) run ./cluster/local
 
-cross: ## checks that the other platforms compile; unoptimised, which is faster
-	GOOS=darwin GOARCH=arm64 $(GO) build -gcflags='all=-N -l -dwarf=false' ./cmd/tidemark/command
-	GOOS=windows GOARCH=amd64 $(GO) build -gcflags='all=-N -l -dwarf=false' ./cmd/tidemark/command
-	GOOS=linux GOARCH=arm64 $(GO) build -gcflags='all=-N -l -dwarf=false' ./broker ./vfs/...
+cross: ## type-checks the other platforms
+	$(GO) run ./internal/testing/crosscheck darwin/arm64 ./cmd/tidemark
+	$(GO) run ./internal/testing/crosscheck windows/amd64 ./cmd/tidemark/command
+	$(GO) run ./internal/testing/crosscheck linux/arm64 ./broker ./vfs/...
 
 release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit file, dashboard; VERSION=v1.2.3
 	GO='$(GO)' ./scripts/release.sh '$(or $(VERSION),$(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/tidemark/command/version.go))'
@@ -60,14 +60,9 @@ ext4: ## power cuts of a real ext4; needs root and a loop device
 starts: ## a start after kill -9 with 128 GiB of records, of which it reads the active segments; takes 2 GiB of a disk
 	./scripts/starts.sh
 
-# One set of tags: vet analyses every dependency again for another.
-VET_TAGS := -tags disable_grpc_modules,ext4
-
 lint: ## formatting and vet; linters and type checkers on files newer than 58bf6dd
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
-	$(GO) vet $(VET_TAGS) ./...
-	cd interop && $(GO) vet $(VET_TAGS) ./...
 	cd interop/peers/older/go && CGO_ENABLED=1 $(GO) vet ./...
 	./scripts/lint.sh
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs golangci-lint, ruff, mypy and tsc on the files created after 58bf6dd. Older files are exempt, also after a move.
+# Runs golangci-lint, ruff, mypy and tsc on the files created after 58bf6dd. Older files, also after a move, get only vet,
+# as part of golangci-lint: by itself it would analyse every dependency again.
 # Installs the pinned tools into the user's cache directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -19,7 +20,8 @@ lint_go() {
 	fi
 	{
 		cat .golangci.yml
-		comm -23 <(git ls-files '*.go' | sort) <(new_files '*.go') | sed 's/.*/      - ^&$/'
+		comm -23 <(git ls-files '*.go' | sort) <(new_files '*.go') |
+			sed "s/.*/      - {path: '^&\$', linters: [errcheck, ineffassign, staticcheck, unused]}/"
 	} >"$tools/golangci.yml"
 	# Cached findings carry absolute paths, so those of another checkout would not match the exclusions.
 	GOLANGCI_LINT_CACHE=$tools/cache-$(cksum <<<"$PWD" | cut -d' ' -f1)
