@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -27,7 +28,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-var namePattern = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
+var namePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`) })
 
 func invalid(format string, args ...any) error {
 	return tableservice.Errorf(tableservice.Invalid, format, args...)
@@ -69,7 +70,7 @@ func (s *Service) Create(ctx context.Context, body protocol.CreateIngestion) (*p
 
 func (d *definition) check() error {
 	switch {
-	case !namePattern.MatchString(d.Name):
+	case !namePattern().MatchString(d.Name):
 		return invalid("an ingestion's name has 1 to 249 ASCII letters, digits, dots, _ and -, unlike %.200q", d.Name)
 	case d.Topic == "":
 		return invalid("an ingestion needs a topic")

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -24,7 +25,7 @@ import (
 // creationWait is how long a creation waits for the mirror's first topics.
 const creationWait = 5 * time.Second
 
-var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`)
+var validName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`) })
 
 // Handle executes an authorized request. It is a broker.MirrorHandler.
 func (h *Host) Handle(ctx context.Context, req *mirrorapi.Request) (resp *mirrorapi.Response, err error) {
@@ -96,7 +97,7 @@ func (h *Host) create(ctx context.Context, req *mirrorapi.Request) (*mirrorapi.R
 	if view.Level() < meta.LevelRecovery {
 		return nil, errors.New("mirrors need release 0.3.0 or later on every node of the cluster")
 	}
-	if !validName.MatchString(req.Name) {
+	if !validName().MatchString(req.Name) {
 		return nil, fmt.Errorf("the name of a mirror has up to 100 letters, digits, '.', '_' and '-'; %q is not valid", req.Name)
 	}
 	if m, err := mirrorstate.GetMirror(view, req.Name); m != nil || err != nil {

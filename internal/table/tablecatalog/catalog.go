@@ -36,7 +36,7 @@ func invalid(format string, args ...any) error {
 
 const databasePrefix = "tables/databases/"
 
-var namePattern = regexp.MustCompile(`^[A-Za-z0-9_-]{1,120}$`)
+var namePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9_-]{1,120}$`) })
 
 // Catalog is safe for concurrent use. Changes are durable and visible on this node when they return.
 type Catalog struct {
@@ -58,7 +58,7 @@ func New(log *meta.Log, prepare func(context.Context) error) *Catalog {
 func IsTopic(name string) bool { return strings.HasPrefix(name, protocol.KafkaDatabase+".") }
 
 func checkName(kind, name string) error {
-	if !namePattern.MatchString(name) {
+	if !namePattern().MatchString(name) {
 		return invalid("a %s name has 1 to 120 ASCII letters, digits, _ and -, unlike %.200q", kind, name)
 	}
 	return nil
