@@ -1,0 +1,61 @@
+#!/usr/bin/env bash
+# Runs the benchmarks of docs/benchmarks.md, or the named ones, and writes the output of each to DIR/NAME.txt. Those of disk
+# topics and the stream engine also replace their tables and charts in docs/. Takes about an hour on an otherwise idle machine.
+#
+#   bench/all.sh DIR [NAME...]
+set -euo pipefail
+output=$(realpath -m "${1:?usage: bench/all.sh DIR [NAME...]}")
+shift
+cd "$(dirname "$0")/.."
+
+export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath -vet=off -tags=disable_grpc_modules -gcflags=all=-dwarf=false"
+export INTEROP_CACHE=${INTEROP_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-interop} INTEROP_BINARY=$PWD/bin/tidemark
+
+# package_bench PACKAGE PATTERN COUNT [FLAG...] runs Go benchmarks.
+package_bench() { go test -run '^$' -bench "$2" -benchtime "$3" "${@:4}" "$1"; }
+peer_bench() { (cd interop && package_bench ./heavy "$1" 1x -tags disable_grpc_modules,peers); }
+program() { (cd interop && go run "$@"); }
+
+run_fluss() { peer_bench Fluss; }
+run_distant() { program ./bench/distant; }
+run_throughput() { bench/kafka.sh -parts=throughput,cold -servers=tidemark,tidemark-direct,kafka -phase=4s -rounds=2 -warm=40s; }
+run_latency() { bench/kafka.sh -parts=endtoend,cleaner -servers=tidemark,kafka -sustain=10s -rounds=2 -warm=40s; }
+run_starts() { bench/kafka.sh -parts=starts -servers=tidemark,kafka -rounds=1; }
+run_flusher() { bench/flusher.sh -servers tidemark,kafka,kafka-flush -partitions 1000 -rounds 2 -phase 6s -warm 15s; }
+run_groups() { bench/groups.sh -settle 5s -idle 5s; }
+run_profile() { bench/profile.sh -phase 4s -warm 5s; }
+run_streams() { bench/streams.sh -phase 2s -bytes 268435456; }
+run_tables() {
+	package_bench ./tableclient 'kRead$' 100x
+	package_bench ./tableclient 'kWrite$' 20x
+	package_bench ./tableclient OneLookup 20000x
+	package_bench ./internal/table/tablet Requests 1024x
+}
+run_partitions() { package_bench ./tableclient 'Partitioned|SmallWrites' 1x; }
+run_flights() { (cd interop && package_bench ./flights 'IntoPyarrow|Memory|SQL' 1x); }
+run_lake() {
+	package_bench ./internal/lake/laketable . 1x
+	package_bench ./tableclient AppendsDuringLakeRounds 1x
+}
+run_ingest() { "$INTEROP_CACHE/venv/bin/python" interop/peers/ingest_bench.py "$INTEROP_BINARY" 1000000 10; }
+run_console() { (cd interop && package_bench ./page Console 1x); }
+run_cluster() { program ./bench/cluster -warmup 60s; }
+run_transactions() { program ./bench transactions -servers tidemark,kafka-flush -warm 30s; }
+run_security() { program ./bench/security -mib 256 -rounds 3 -quota-time 5s; }
+run_rebalance() { program ./bench rebalance; }
+run_share() { program ./bench/share -rounds 3; }
+run_mirror() { peer_bench Mirror; }
+run_tiered() { program ./bench/tiered -mib 1024 -rounds 3; }
+
+if [ $# = 0 ]; then
+	mapfile -t names < <(compgen -A function run_ | sed 's/^run_//')
+	set -- "${names[@]}"
+fi
+interop/setup.sh peers fluss
+interop/setup.sh peers mirrormaker
+make build
+mkdir -p "$output"
+for name in "$@"; do
+	echo "== $name ($(date -u +%H:%M:%S))"
+	"run_$name" >"$output/$name.txt" 2>&1
+done
