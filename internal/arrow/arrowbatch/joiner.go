@@ -14,7 +14,7 @@ import (
 type Joiner struct {
 	stored    *arrow.Schema
 	positions []int
-	message   Message // of the last batch, kept for its memory
+	parser    repeatParser
 
 	columns     []joinedColumn
 	end         position // of the last stored column; zero before the first batch
@@ -33,8 +33,8 @@ func (j *Joiner) Size() (rows, bytes int64) { return j.rows, j.bytes }
 // error nothing more may be added, and [Joiner.Rows] returns the rows before it.
 func (j *Joiner) Add(b Batch, maxBytes int64) (added bool, err error) {
 	defer recoverCorrupt(&err)
-	m := &j.message
-	if err := b.parseInto(m); err != nil {
+	m := &j.parser.message
+	if err := j.parser.parse(b); err != nil {
 		return false, err
 	}
 	if err := j.checkLayout(); err != nil {
@@ -61,10 +61,11 @@ func (j *Joiner) Add(b Batch, maxBytes int64) (added bool, err error) {
 
 // checkLayout checks that the message fits the schema. The first one sets up the columns.
 func (j *Joiner) checkLayout() error {
-	if j.columns != nil && j.end == (position{len(j.message.nodes), len(j.message.buffers)}) {
+	m := &j.parser.message
+	if j.columns != nil && j.end == (position{len(m.nodes), len(m.buffers)}) {
 		return nil
 	}
-	starts, err := j.message.layout(j.stored)
+	starts, err := m.layout(j.stored)
 	if err != nil {
 		return err
 	}
