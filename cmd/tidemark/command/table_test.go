@@ -158,7 +158,7 @@ func TestChangingAChangelogTopicSaysThatItIsReadOnly(t *testing.T) {
 		return tidemark(t, "", "topic", "describe", "default.u", "-s", s.kafka).Code == 0
 	}, time.Minute, 10*time.Millisecond)
 	require.Contains(t, tidemark(t, "", "topic", "delete", "default.u", "-s", s.kafka).Err, "read-only changelog")
-	require.Contains(t, tidemark(t, "x\n", "produce", "default.u", "-s", s.kafka).Err, "changelog is read-only")
+	require.Contains(t, tidemark(t, "x\n", "produce", "default.u", "-s", s.kafka).Err, "read-only changelog")
 }
 
 func TestTableOfATopicsJSONValues(t *testing.T) {
