@@ -1,6 +1,7 @@
 package tableclient_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/flight"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/cli/sampledata"
@@ -27,9 +29,13 @@ func (f *fixture) writeTrips(name, tableCodec, writerCodec string) protocol.Buck
 }
 
 // tripCodecs checks the rows of a bucket, and returns the codec of each batch.
-func (f *fixture) tripCodecs(bucket protocol.Bucket) (codecs []arrowbatch.Codec) {
+func (f *fixture) tripCodecs(bucket protocol.Bucket) []arrowbatch.Codec {
+	return f.tripCodecsWith(metadata.AppendToOutgoingContext(f.ctx, protocol.AcceptCompressionHeader, "zstd"), bucket)
+}
+
+func (f *fixture) tripCodecsWith(ctx context.Context, bucket protocol.Bucket) (codecs []arrowbatch.Codec) {
 	ticket := fmt.Sprintf(`{"op":"scan","bucket":{"table":%d,"bucket":0}}`, bucket.Table)
-	stream, err := f.plain.DoGet(f.ctx, &flight.Ticket{Ticket: []byte(ticket)})
+	stream, err := f.plain.DoGet(ctx, &flight.Ticket{Ticket: []byte(ticket)})
 	require.NoError(f.t, err)
 	_, err = stream.Recv() // the schema
 	require.NoError(f.t, err)
@@ -72,4 +78,11 @@ func TestRawBatchesAreStoredCompressedUnlessTheTableSaysNone(t *testing.T) {
 	f.restart()
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.Zstd}, f.tripCodecs(unset))
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.None}, f.tripCodecs(none))
+}
+
+func TestAReaderThatDoesNotAskForZstdGetsItOnlyFromATableThatDoes(t *testing.T) {
+	f := start(t)
+	unset, zstd := f.writeTrips("unset", "", "zstd"), f.writeTrips("zstd", "zstd", "none")
+	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.None}, f.tripCodecsWith(f.ctx, unset))
+	require.Equal(t, []arrowbatch.Codec{arrowbatch.Zstd, arrowbatch.Zstd}, f.tripCodecsWith(f.ctx, zstd))
 }

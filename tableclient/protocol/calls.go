@@ -38,6 +38,10 @@ const (
 	MinAppliedIndexHeader = "tidemark-min-applied-index"
 )
 
+// AcceptCompressionHeader, with the value "zstd", asks for batches as they are stored. Without it, those of a table that has no
+// compression setting are never sent with zstd.
+const AcceptCompressionHeader = "tidemark-accept-compression"
+
 // MaxMessageBytes is the size of the largest Flight message.
 const MaxMessageBytes = 256 << 20
 

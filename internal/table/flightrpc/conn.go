@@ -143,5 +143,6 @@ func (c *Conn) Action(ctx context.Context, name string, body, result any) error 
 
 // Scan starts a scan or tail, which ends with ctx.
 func (c *Conn) Scan(ctx context.Context, ticket protocol.Scan) (flight.DataStreamReader, error) {
+	ctx = metadata.AppendToOutgoingContext(ctx, protocol.AcceptCompressionHeader, "zstd")
 	return c.flight.DoGet(c.withIndex(ctx), &flight.Ticket{Ticket: JSON(ticket)})
 }

@@ -1,9 +1,12 @@
 package flightserver
 
 import (
+	"slices"
+
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/flight"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
@@ -24,7 +27,11 @@ func (s *service) scan(stream grpc.ServerStream, text []byte) error {
 	if err != nil {
 		return err
 	}
-	return s.Tables.Scan(stream.Context(), ticket, output{stream})
+	ctx := stream.Context()
+	if !slices.Contains(metadata.ValueFromIncomingContext(ctx, protocol.AcceptCompressionHeader), "zstd") {
+		ctx = tableservice.WithoutZstd(ctx)
+	}
+	return s.Tables.Scan(ctx, ticket, output{stream})
 }
 
 // output sends a scan to a client.

@@ -87,6 +87,7 @@ func (s *Service) Scan(ctx context.Context, ticket protocol.Scan, out Output) (e
 	if sc.table, err = s.tableOf(ctx, ticket.Op, ticket.Bucket); err != nil {
 		return err
 	}
+	sc.out = readableOutput(ctx, sc.table, out)
 	if ticket.Pinned && ticket.Op == protocol.OpScan && ticket.Offset != nil && ticket.To != nil && *ticket.Offset == *ticket.To {
 		if err := sc.selectColumns(ctx); err != nil {
 			return err
@@ -112,7 +113,7 @@ func (s *Service) Scan(ctx context.Context, ticket protocol.Scan, out Output) (e
 	case err != nil:
 		return err
 	case upstream != nil:
-		return relay(upstream, out)
+		return relay(upstream, sc.out)
 	}
 	if ticket.Op == protocol.OpTail && sc.table != nil && sc.table.Keyed() && sc.table.Partitioned {
 		return sc.tailChangelog(ctx)

@@ -117,6 +117,7 @@ class Connection:
 
     def options(self, timeout: float | None = CALL_SECONDS, compression: str = "none") -> flight.FlightCallOptions:
         headers = [(b"authorization", self._authorization().encode())] if self._authorization else []
+        headers.append((b"tidemark-accept-compression", b"zstd"))
         writing = pa.ipc.IpcWriteOptions(compression=None if compression == "none" else compression)
         return flight.FlightCallOptions(timeout=timeout, headers=headers, write_options=writing)
 
