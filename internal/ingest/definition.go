@@ -60,6 +60,8 @@ type progress struct {
 	Version int `json:"v"`
 	// Positions is indexed by partition. One that it lacks starts at offset 0.
 	Positions []position `json:"positions"`
+	// Starts has the offsets at which the source began, likewise. A truncation reads nothing before them again.
+	Starts []int64 `json:"starts,omitempty"`
 	protocol.IngestionCounts
 	// Failure says why the definition of the version Failed makes no progress.
 	Failure string `json:"failure,omitempty"`
@@ -79,6 +81,21 @@ func (p *progress) position(partition int32) position {
 		return p.Positions[partition]
 	}
 	return position{}
+}
+
+func (p *progress) start(partition int32) int64 {
+	if int(partition) < len(p.Starts) {
+		return p.Starts[partition]
+	}
+	return 0
+}
+
+// markStarts makes the positions the beginning of a source.
+func (p *progress) markStarts() {
+	p.Starts = make([]int64, len(p.Positions))
+	for partition, at := range p.Positions {
+		p.Starts[partition] = at.Next
+	}
 }
 
 // at returns a partition's position for a change.

@@ -181,7 +181,9 @@ func (s *Service) startAt(ctx context.Context, d *definition, from protocol.Plac
 		d.TableID, d.Buckets = t.ID, t.Buckets
 	}
 	replaces := d.stored != 0
-	if _, err := s.o.Meta.Do(ctx, meta.PutKv{Key: d.progressKey(), Value: encode(progress{Version: formatVersion, Positions: start})}); err != nil {
+	first := progress{Version: formatVersion, Positions: start}
+	first.markStarts()
+	if _, err := s.o.Meta.Do(ctx, meta.PutKv{Key: d.progressKey(), Value: encode(first)}); err != nil {
 		return err
 	}
 	err = s.store(ctx, d)

@@ -117,7 +117,7 @@ func (r *run) restartAfter(ctx context.Context, t *truncation) error {
 		if partition == t.Partition {
 			continue
 		}
-		next, err := r.firstNewer(ctx, converter, partition)
+		next, err := r.firstNewer(ctx, converter, partition, p.start(partition), p.position(partition).Next)
 		if err != nil {
 			return err
 		}
@@ -125,56 +125,48 @@ func (r *run) restartAfter(ctx context.Context, t *truncation) error {
 			*p.at(partition) = position{Next: next}
 		}
 	}
+	p.markStarts()
 	t.Pending = &restart{Replaces: r.Source, Progress: p}
 	r.log.Info("a Debezium event truncates the table", "table", r.Table, "partition", t.Partition, "offset", t.Offset)
 	return r.redefine(ctx, func(d *definition) { d.Source, d.Truncation = rand.Uint64(), t })
 }
 
-// firstNewer returns the offset after the last stored change of a partition that a converter skips. It is usually near the
-// position, so the search begins there. If Debezium has repeated changes, any such offset is followed by all the newer ones.
-func (r *run) firstNewer(ctx context.Context, converter *convert.Converter, partition int32) (int64, error) {
+// firstNewer returns the offset of the first change in a range that a converter does not skip, or the end of the range. It reads
+// from the beginning, because a connector that restarts sends older changes again after newer ones.
+func (r *run) firstNewer(ctx context.Context, converter *convert.Converter, partition int32, from, to int64) (int64, error) {
 	bucket := protocol.Bucket{Topic: r.Topic, Bucket: partition}
 	state, err := r.o.Tables.BucketState(ctx, bucket)
 	if err != nil {
 		return 0, err
 	}
-	low, high := state.LogStart, r.position(partition).Next
-	for step := int64(1); low < high; step = min(4*step, high-low) {
-		from := max(high-step, low+(high-low)/2)
-		older, err := r.olderChange(ctx, converter, bucket, from, high)
-		switch {
-		case err != nil:
-			return 0, err
-		case older < 0:
-			high = from
-		default:
-			low = older + 1
-		}
+	from = max(from, state.LogStart)
+	if from >= to {
+		return to, nil
 	}
-	return high, nil
-}
-
-// olderChange returns the offset of the first change in a range if a converter skips it, and otherwise -1.
-func (r *run) olderChange(ctx context.Context, converter *convert.Converter, bucket protocol.Bucket, from, to int64) (int64, error) {
-	older := int64(-1)
+	first := to
 	ticket := protocol.Scan{Op: protocol.OpScan, Bucket: bucket, Selection: protocol.Selection{Offset: &from, To: &to}, MaxBytes: -1}
-	err := r.scanTopic(ctx, ticket, func(rows arrow.RecordBatch, _ tableservice.Batch) error {
-		for _, record := range appendRecords(nil, rows) {
-			changes, err := converter.Decode(ctx, []convert.Record{record}, nil)
-			switch {
-			case err != nil:
-				return err
-			case changes.Skipped > 0:
-				older = record.Offset
-				return errEnough
-			case len(changes.Rows)+len(changes.Deletes) > 0:
-				return errEnough
-			}
+	err = r.scanTopic(ctx, ticket, func(rows arrow.RecordBatch, _ tableservice.Batch) error {
+		records := appendRecords(nil, rows)
+		index, err := firstChange(ctx, converter, records)
+		if err != nil || index == len(records) {
+			return err
 		}
-		return nil
+		first = records[index].Offset
+		return errEnough
 	})
 	if errors.Is(err, errEnough) {
 		err = nil
 	}
-	return older, err
+	return first, err
+}
+
+// firstChange returns the index of the first record that writes or deletes a row, or the number of records.
+func firstChange(ctx context.Context, converter *convert.Converter, records []convert.Record) (int, error) {
+	for i := range records {
+		changes, err := converter.Decode(ctx, records[i:i+1], nil)
+		if err != nil || len(changes.Rows)+len(changes.Deletes) > 0 {
+			return i, err
+		}
+	}
+	return len(records), nil
 }

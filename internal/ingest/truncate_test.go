@@ -39,6 +39,29 @@ func TestATruncationKeepsNewerRowsThatCameBeforeItAndVoidsOlderOnesThatComeAfter
 	require.Len(t, r.read("rows"), 3)
 }
 
+func TestATruncationKeepsNewerRowsThatAnOlderChangeFollows(t *testing.T) {
+	r := open(t, 2)
+	r.create(counting)
+	r.produce(1, change("c", 1, 1), change("c", 6, 2), change("c", 7, 3), change("c", 1, 1))
+	r.caughtUp()
+	r.produce(0, change("t", 5, 0))
+	r.caughtUp()
+	require.ElementsMatch(t, []string{`{"id":2,"n":1}`, `{"id":3,"n":1}`}, r.read("rows"))
+}
+
+func TestATruncationReadsNothingFromBeforeTheStart(t *testing.T) {
+	r := open(t, 2)
+	r.produce(1, change("c", 6, 1))
+	r.create(counting)
+	r.caughtUp()
+	r.resume(protocol.ResumeIngestion{From: &protocol.Place{BeforeEnd: new(int64)}})
+	r.produce(1, change("c", 7, 2))
+	r.caughtUp()
+	r.produce(0, change("t", 5, 0))
+	r.caughtUp()
+	require.Equal(t, []string{`{"id":2,"n":1}`}, r.read("rows"))
+}
+
 func TestATruncationBeforeTheTableExistsVoidsOlderChanges(t *testing.T) {
 	r := open(t, 2)
 	r.create(counting)

@@ -51,8 +51,6 @@ type Changes struct {
 	Tombstones []int32
 	Truncates  []Truncate
 	Failures   []Failure
-	// Skipped counts the change events that are older than the order given to [Converter.SkipBefore].
-	Skipped int
 
 	skipBefore Order
 }

@@ -23,7 +23,7 @@ func (c *Changes) classify(index int32, op string, has func(member string) bool,
 	case op == "t":
 		c.Truncates = append(c.Truncates, Truncate{index, order()})
 	case c.skipBefore != Order{} && op != "" && order().Before(c.skipBefore):
-		c.Skipped++
+		// A truncation has voided it.
 	case op == "d" && has(memberBefore):
 		return memberBefore
 	case op == "d": // the record's key has to do

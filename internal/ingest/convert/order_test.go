@@ -31,7 +31,6 @@ func TestAvroEventsBeforeATruncationAreSkipped(t *testing.T) {
 	c.SkipBefore(truncation)
 	changes, err := c.Decode(t.Context(), recordsOf("", avro(1, 1, 7, 1, 4, "c"), "", avro(1, 0, 7, 1, 5, "t"), "", avro(1, 2, 7, 1, 6, "c")), nil)
 	require.NoError(t, err)
-	require.Equal(t, 1, changes.Skipped)
 	require.Equal(t, []Truncate{{1, truncation}}, changes.Truncates)
 	require.Equal(t, []int32{2}, changes.Rows[0].Index)
 }
