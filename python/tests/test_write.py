@@ -128,6 +128,12 @@ class WriteTest(ServerTest):
         self.db.write(self.name, self.db.table(source, changes=True), primary_key="id", buckets=2)
         self.assertEqual(self.rows("id"), [{"id": 1, "v": "c"}])
 
+    def test_a_table_that_sums_refuses_the_updates_of_a_changelog(self) -> None:
+        self.db.write(self.name, {"id": [1], "n": [10]}, primary_key="id", aggregates={"n": "sum"})
+        with self.assertRaisesRegex(tidemark.InvalidError, "sums column 'n'"):
+            self.db.write(self.name, {"id": [1, 1], "n": [10, 12], "_change": ["-U", "+U"]})
+        self.assertEqual(self.rows("id"), [{"id": 1, "n": 10}])
+
     def test_a_batch_whose_changes_are_too_large_is_halved(self) -> None:
         self.db.write(self.name, {"id": range(40), "n": [1] * 40, "v": [b"x" * (1 << 20)] * 40}, primary_key="id")
         self.assertEqual(self.db.write(self.name, {"id": range(40), "n": [2] * 40}), 40)

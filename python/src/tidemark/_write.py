@@ -44,6 +44,16 @@ class _Bucket:
     pending: deque[pa.RecordBatch] = field(default_factory=deque)
 
 
+def _refuse_sums(options: Document, schema: pa.Schema) -> None:
+    """Refuses the updates of a changelog for a table that sums: each +U has a total, which would be added to the one before."""
+    for column, function in options.get("aggregates", {}).items():
+        if function == "sum" and column in schema.names:
+            raise InvalidError(
+                f"the table sums column {column!r} and cannot take back a row of the type -U; "
+                "apply the changelog to a table without aggregates"
+            )
+
+
 class Writer:
     """One write or delete."""
 
@@ -83,7 +93,10 @@ class Writer:
 
     def _enqueue(self, rows: pa.Table) -> None:
         if self._has_changes(rows.schema):
-            unknown = set(rows[_CHANGE].unique().to_pylist()) - _CHANGE_TYPES.keys()
+            changes = set(rows[_CHANGE].unique().to_pylist())
+            if "-U" in changes:
+                _refuse_sums(self._table.options, rows.schema)
+            unknown = changes - _CHANGE_TYPES.keys()
             if unknown:
                 raise InvalidError(f"column {_CHANGE!r} has {unknown.pop()!r} instead of +I, -U, +U or -D")
         parts = rows.combine_chunks().to_batches(max_chunksize=_ROUTE_ROWS)
