@@ -176,7 +176,8 @@ class Sizes(Case):
     def test_a_row_above_the_limit_is_refused(self):
         with self.assertRaisesRegex(pa.ArrowInvalid, "the limit is 33554432"):
             put(self.path, pa.table({"v": [b"", bytes(33 << 20)]}), compression="zstd")
-        self.assertEqual(0, get(self.path).num_rows)
+        with self.assertRaisesRegex(pa.ArrowKeyError, "does not exist"):
+            get(self.path)
 
     def test_unread_acknowledgements_do_not_block_the_writer(self):
         table = pa.table({"n": range(20_000)})
