@@ -240,7 +240,9 @@ def external() -> None:
     def follows() -> bool:
         try:
             got = catalog.load_table("shop.orders").scan(row_filter="region = 'eu'").to_arrow()
-        except (NoSuchTableError, ValueError):  # ValueError: it has its provisional schema
+        except NoSuchTableError:
+            return False
+        if "id" not in got.column_names:  # it has its provisional schema
             return False
         return bool(got.sort_by("id").to_pylist() == from_flight("shop.orders").filter(pc.field("region") == "eu").sort_by("id").to_pylist())
 
