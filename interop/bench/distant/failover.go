@@ -25,10 +25,11 @@ func (b *bench) failover(ctx context.Context) (string, error) {
 		return "", err
 	}
 	c, err := cluster.New(ctx, cluster.Options{Install: b.install, Binary: b.binary, Dir: dir, Args: []string{"--store", s.url()}})
-	defer c.Close()
 	if err != nil {
+		c.Close() // what it had started
 		return "", err
 	}
+	defer c.Close()
 	if err := c.Start(ctx, c.Nodes...); err != nil {
 		return "", err
 	}
