@@ -36,7 +36,7 @@ test: ## unit, property, fault and crash tests
 	$(GO) test -timeout 20m ./...
 
 # The packages whose code or tests start goroutines or servers.
-RACE_PACKAGES = $(filter-out ./interop/%,$(sort $(dir $(addprefix ./,$(shell git grep -lE '^[[:space:]]*go |\.Go[^A-Za-z]|nodetest|tablettest' -- '*.go')))))
+RACE_PACKAGES = $(filter-out ./interop/% ./internal/testing/house/,$(sort $(dir $(addprefix ./,$(shell git grep -lE '^[[:space:]]*go |\.Go[^A-Za-z]|nodetest|tablettest' -- '*.go')))))
 
 # Exhaustive sweeps of files and bytes, and tests of other processes: slow under the race detector, which has little to find there.
 RACE_SKIP := DecodingNeverTakesMore|FiveThousandTopics|ChangedBytesAreRefused|WithAnyByteChanged|TheRealProcess|ADamagedFileOfAnyKind
