@@ -42,9 +42,10 @@ RACE_PACKAGES = $(filter-out ./interop/% ./internal/testing/house/,$(sort $(dir 
 RACE_SKIP := DecodingNeverTakesMore|FiveThousandTopics|ChangedBytesAreRefused|WithAnyByteChanged|TheRealProcess|ADamagedFileOfAnyKind
 RACE_SKIP := $(RACE_SKIP)|BehindADamagedOneOfAnySize|AnOpenOfWhichAnyCallFails|EveryFailingCallLeaves|EveryByteOfAnIndex
 
+# The two slowest packages come first, so that they do not end alone on one core.
 race: ## the concurrent packages with the race detector; needs a C compiler
 	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 $(GO) test -race -short -skip '$(RACE_SKIP)' -timeout 20m \
-		$(RACE_PACKAGES)
+		./tableclient/ ./node/ $(RACE_PACKAGES)
 
 compat: build ## every release's API, commands, routes, metrics and stored data still work, and a cluster upgrades
 	./interop/setup.sh
