@@ -53,6 +53,7 @@ func (consolePeer) write(t *testing.T, jobs []job) {
 		harness.Java(t, &lines, "org.apache.kafka.tools.ConsoleProducer", "--bootstrap-server", harness.Server.Addr(),
 			"--topic", j.Topic, "--compression-codec", j.Codec, "--batch-size", fmt.Sprint(smallLimit),
 			"--max-memory-bytes", fmt.Sprint(4*largeLimit),
+			"--request-timeout-ms", "30000", // the client's default; with the tool's 1,500 it drops records on a busy machine
 			"--command-property", fmt.Sprintf("enable.idempotence=%t", j.Idempotent),
 			"--command-property", fmt.Sprintf("max.request.size=%d", j.MaxBytes),
 			"--command-property", "linger.ms=50",

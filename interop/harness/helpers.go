@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,10 @@ func CreateTopics(t *testing.T, configs map[string]string, topics ...string) {
 	require.NoError(t, created.Error())
 }
 
+// loggedError matches an error of Log4j's default configuration, which prints to standard output. The console producer reports a
+// record that it has dropped in no other way, and exits with 0.
+var loggedError = regexp.MustCompile(`(?m)^\d{4}-\S+ .* ERROR .*\n.*`)
+
 // Java runs a tool of Apache Kafka and returns what it printed.
 func Java(t *testing.T, stdin *bytes.Buffer, class string, args ...string) []byte {
 	t.Helper()
@@ -52,6 +57,7 @@ func Java(t *testing.T, stdin *bytes.Buffer, class string, args ...string) []byt
 	out, errs, err := Bounded(t, command, 2*time.Minute)
 	require.NoError(t, err, "%s %s\n%.2000s\n%.2000s", class, strings.Join(args, " "), out, errs)
 	require.NotContains(t, string(errs), "ERROR", "%s %s", class, strings.Join(args, " "))
+	require.Empty(t, string(loggedError.Find(out)), "%s %s", class, strings.Join(args, " "))
 	return out
 }
 
