@@ -41,6 +41,12 @@ RACE_PACKAGES = $(filter-out ./interop/% ./internal/testing/house/,$(sort $(dir 
 # Exhaustive sweeps of files and bytes, and tests of other processes: slow under the race detector, which has little to find there.
 RACE_SKIP := DecodingNeverTakesMore|FiveThousandTopics|ChangedBytesAreRefused|WithAnyByteChanged|TheRealProcess|ADamagedFileOfAnyKind
 RACE_SKIP := $(RACE_SKIP)|BehindADamagedOneOfAnySize|AnOpenOfWhichAnyCallFails|EveryFailingCallLeaves|EveryByteOfAnIndex
+RACE_SKIP := $(RACE_SKIP)|APowerCutAtEveryWrite|WhatASyncCoveredAfterAnyFailure|APowerCutWhileManyLogs|APowerCutAtAnyMomentOfAChange
+RACE_SKIP := $(RACE_SKIP)|ARepairTurnsNoTransaction|ASplit.*Interrupted|AgreesWithItsUncompactedTwin|APowerCutInAStartAfterACleanStop
+RACE_SKIP := $(RACE_SKIP)|SnappyAgreesWithTheLibrary|LargeBatchesSpanBlocks
+
+# Long runs of code that shorter tests also run concurrently.
+RACE_SKIP := $(RACE_SKIP)|RetriesOverKillsAndRestarts|AColdScanComesClose|HalvesABatchWithTooManyChanges
 
 # The two slowest packages come first, so that they do not end alone on one core.
 race: ## the concurrent packages with the race detector; needs a C compiler
