@@ -26,8 +26,8 @@ import (
 // DataDir is the node's data directory on [Machine.FS].
 const DataDir = "data"
 
-// stopTime is how long what is left of a node without power may take to end.
-const stopTime = 5 * time.Minute
+// stopTime is how long a node without power waits for its requests. Those that write to its store would retry until their deadlines.
+const stopTime = 5 * time.Second
 
 // Machine is a computer with a disk in memory, and the node that runs on it. It is for one goroutine.
 type Machine struct {
