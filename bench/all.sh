@@ -23,7 +23,7 @@ run_latency() { bench/kafka.sh -parts=endtoend,cleaner -servers=tidemark,kafka -
 run_starts() { bench/kafka.sh -parts=starts -servers=tidemark,kafka -rounds=1; }
 run_flusher() { bench/flusher.sh -servers tidemark,kafka,kafka-flush -partitions 1000 -rounds 2 -phase 6s -warm 15s; }
 run_groups() { bench/groups.sh -settle 5s -idle 5s; }
-run_profile() { bench/profile.sh -phase 4s -warm 5s; }
+run_profile() { INTEROP_BINARY="" bench/profile.sh -phase 4s -warm 5s; } # builds a binary with symbols
 run_streams() { bench/streams.sh -phase 2s -bytes 268435456; }
 run_tables() {
 	package_bench ./tableclient 'kRead$' 100x
@@ -39,7 +39,7 @@ run_lake() {
 }
 run_ingest() { "$INTEROP_CACHE/venv/bin/python" interop/peers/ingest_bench.py "$INTEROP_BINARY" 1000000 10; }
 run_console() { (cd interop && package_bench ./page Console 1x); }
-run_cluster() { program ./bench/cluster -warmup 60s; }
+run_cluster() { program ./bench/cluster -warmup 100s; }
 run_transactions() { program ./bench transactions -servers tidemark,kafka-flush -warm 30s; }
 run_security() { program ./bench/security -mib 256 -rounds 3 -quota-time 5s; }
 run_rebalance() { program ./bench rebalance; }

@@ -81,10 +81,10 @@ func loads() []load {
 	}
 }
 
-// measureLoad has clients append records of 1 KiB to 1, 64 and 1,024 streams.
+// measureLoad has clients append records of 1 KiB to one stream and to 1,024.
 func measureLoad(ctx context.Context, o options, b *bucket, r *report) error {
 	for _, l := range loads() {
-		for _, count := range []int{1, 64, 1024} {
+		for _, count := range []int{1, 1024} {
 			if err := measureOneLoad(ctx, o, b, r, l, count); err != nil {
 				return err
 			}

@@ -69,7 +69,7 @@ func (r *report) lone(store string, bare, appends latencies, requests float64) {
 
 func (r *report) load(l loadResult) {
 	gib := float64(len(l.latencies)) * 1024 / (1 << 30)
-	r.single(l.store, fmt.Sprintf("%d clients append 1 KiB to %d streams, %s", loadClients, l.streams, l.load.name),
+	r.single(l.store, fmt.Sprintf("%d clients append 1 KiB, %s; streams: %d", loadClients, l.load.name, l.streams),
 		fmt.Sprintf("%.0f/s; p99 %s (bare PUT %s); $%.4f a GiB", float64(len(l.latencies))/l.took.Seconds(),
 			short(l.latencies.at(0.99)), short(l.bare.at(0.99)), l.bill.price()/gib))
 }
