@@ -659,6 +659,7 @@ func (m *model) reopen(t *rapid.T) {
 		o.Summary = s
 	}
 	m.openOn(t, m.fs, o)
+	m.dropBelow(m.start) // segments that end below the log start are deleted
 	m.endsWithLastBatch()
 	m.synced = min(m.synced, m.end)
 	require.Equal(t, m.end, m.log.LogEnd())
