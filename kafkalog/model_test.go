@@ -748,15 +748,10 @@ func (m *model) adopt(t *rapid.T, everything bool) {
 		}
 	}
 	if m.contiguous && !m.cleaned && len(left) > 0 {
-		recorded := m.log.GapsBelow() // by a compaction; a truncation does not lower it
 		for i, b := range left[1:] {
-			if b.base() > recorded {
-				require.Equal(t, left[i].last()+1, b.base(), "a hole")
-			}
+			require.Equal(t, left[i].last()+1, b.base(), "a hole")
 		}
-		if m.log.LogEnd() > recorded {
-			require.Equal(t, left[len(left)-1].last()+1, m.log.LogEnd(), "a hole before the log end")
-		}
+		require.Equal(t, left[len(left)-1].last()+1, m.log.LogEnd(), "a hole before the log end")
 	}
 	m.batches, m.start, m.end = left, m.log.LogStart(), m.log.LogEnd()
 	m.synced, m.durable, m.cut = m.end, min(m.durable, m.start), false

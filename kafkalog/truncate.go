@@ -61,7 +61,7 @@ func (l *Log) beforeCut(offset int64) error {
 // if that fails.
 func (l *Log) afterCut() error {
 	l.rewindDelivery()
-	err := l.pruneStamps()
+	err := errors.Join(l.pruneStamps(), l.forgetGapsAboveEnd())
 	if end := l.end.Load(); l.contiguous && l.mu.hole < end {
 		err = errors.Join(err, l.allowGaps(end, 0))
 	}
@@ -69,6 +69,19 @@ func (l *Log) afterCut() error {
 		l.fail(err)
 	}
 	return err
+}
+
+// forgetGapsAboveEnd lets recovery notice lost batches among the offsets that will be assigned again. The truncation is made durable
+// first, because the records that it removed may have gaps.
+func (l *Log) forgetGapsAboveEnd() error {
+	end := l.end.Load()
+	if l.GapsBelow() <= end || l.mu.trimOwed {
+		return nil
+	}
+	if err := l.view.Load().active().syncRecords(); err != nil {
+		return err
+	}
+	return l.updateCleanerState(func(s *cleanerState) { s.gapsBelow = end })
 }
 
 func (l *Log) truncateLocked(offset int64) error {
