@@ -310,7 +310,7 @@ func TestScheduledRecordsMatchAModelAndOutliveRetention(t *testing.T) {
 	require.EqualValues(t, len(due), f.log.Offsets().LogStart)
 }
 
-func TestEachAcknowledgementWakesReadersAndOnlyDurableMarkersEndTransactions(t *testing.T) {
+func TestOnlyDurableMarkersEndTransactions(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	_, err := f.append(transactional(1, 0), batch.Record{})
