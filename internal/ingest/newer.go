@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -265,10 +266,8 @@ func (n *newerRows) trimmedUntil(ctx context.Context, bucket protocol.Bucket) (i
 	if err != nil || state.LogStart == 0 {
 		return 0, err
 	}
-	until := n.run.o.Now().UnixMilli()
-	if options := n.table.Options; options.RetentionMs > 0 && options.RetentionBytes <= 0 {
-		until -= options.RetentionMs // or an idle bucket would hold back every record
-	}
+	// The first change that is left can be a closer bound than the leader's, after a restart.
+	until := cmp.Or(state.TrimmedMs, n.run.o.Now().UnixMilli())
 	ticket := protocol.Scan{Op: protocol.OpScan, Bucket: bucket, MaxBytes: -1, SchemaID: new(n.table.Newest().ID)}
 	ticket.Columns = n.table.Options.PrimaryKey
 	ticket.Offset = &state.LogStart

@@ -252,6 +252,38 @@ func TestAReplayOverwritesNoRowOfAnotherIngestionAndNoneThatTheChangelogHasLost(
 	require.Contains(t, r.reasons(), "changelog does not go back")
 }
 
+func TestAReplayKnowsWhichChangesATrimOrPurgeRemoved(t *testing.T) {
+	removals := map[string]func(*rig){
+		"purge": func(r *rig) { r.must(r.tables.PurgeTable(r.ctx, "rows")) },
+		"trim": func(r *rig) {
+			described, err := r.tables.DescribeTable(r.ctx, "rows")
+			require.NoError(r.t, err)
+			r.must(r.tables.Trim(r.ctx, described.Buckets[0].Bucket, 2))
+		},
+	}
+	for name, remove := range removals {
+		t.Run(name, func(t *testing.T) {
+			r := open(t, 1)
+			r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}, RetentionMs: time.Hour.Milliseconds()}))
+			r.produce(0, `{"k":"first","n":1}`, `{"k":"shared","n":1000}`)
+			r.caughtUp()
+			r.must(r.admin.CreateTopic(r.ctx, 1, 1, nil, "u"))
+			require.NoError(t, r.kafka.ProduceSync(r.ctx, &kgo.Record{Topic: "u", Value: []byte(`{"k":"shared","n":2}`)}).FirstErr())
+			r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "other", Topic: "u", Table: "rows"}}))
+			require.Eventually(t, func() bool { return len(r.read("rows")) == 2 }, patience, 10*time.Millisecond)
+			remove(r)
+			later := &kgo.Record{Topic: "t", Value: []byte(`{"k":"later","n":1000}`), Timestamp: time.Now().Add(time.Millisecond)}
+			require.NoError(t, r.kafka.ProduceSync(r.ctx, later).FirstErr())
+			r.caughtUp()
+
+			r.widen("n int16")
+			require.EqualValues(t, 1, r.replay().Kept)
+			require.ElementsMatch(t, []string{`{"k":"first","n":1}`, `{"k":"shared","n":2}`, `{"k":"later","n":1000}`}, r.read("rows"))
+			require.Contains(t, r.reasons(), "changelog does not go back")
+		})
+	}
+}
+
 func TestAReplayTakesTheErrorsFromBeforeANewStartThatWereNotReadAgain(t *testing.T) {
 	r := open(t, 1)
 	r.must(r.tables.CreateTable(r.ctx, "rows", columns(t, "n int8").Schema, protocol.Options{}))

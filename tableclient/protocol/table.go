@@ -178,6 +178,9 @@ type BucketState struct {
 	// remove from the object store. Both are 0 for a partition of a topic.
 	LiveBytes   int64 `json:"live_bytes,omitempty"`
 	StoredBytes int64 `json:"stored_bytes,omitempty"`
+	// TrimmedMs is a time in ms since 1970 after which the changelog of a primary-key bucket has every change. It is 0 if
+	// nothing is trimmed, for other buckets, and from servers before 0.4.0.
+	TrimmedMs int64 `json:"trimmed_ms,omitempty"`
 }
 
 // Alteration changes a table. Its column changes make one schema version, in the order drop, rename, widen, add.

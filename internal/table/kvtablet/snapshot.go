@@ -139,7 +139,7 @@ func (t *Tablet) Trim(ctx context.Context, offset int64) error {
 	if err := t.snapshotPast(ctx, offset); err != nil {
 		return err
 	}
-	return t.o.Log.Trim(ctx, offset)
+	return t.o.Log.TrimChangelog(ctx, offset)
 }
 
 func (t *Tablet) snapshotPast(ctx context.Context, offset int64) error {

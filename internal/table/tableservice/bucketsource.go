@@ -34,6 +34,9 @@ func (b *bucketSource) use(ctx context.Context, f func(*tablethost.Bucket) error
 
 func (b *bucketSource) observe(open *tablethost.Bucket) {
 	b.state = stateOf(open.Log.Summary(), open.Log.LeaderEpoch())
+	if open.KV != nil {
+		b.state.TrimmedMs = open.Log.TrimmedUntil()
+	}
 }
 
 func stateOf(s tablet.Summary, leaderEpoch int32) protocol.BucketState {

@@ -45,6 +45,7 @@ type snapshot struct {
 	Writers      []savedWriter `json:"writers,omitempty"`
 	Sources      []savedSource `json:"sources,omitempty"`
 	Sizes        sizes         `json:"sizes,omitempty"`
+	Trimmed      trimmed       `json:"trimmed,omitzero"`
 	Kafka        *savedKafka   `json:"kafka,omitempty"`
 	// Revision tells apart a leader's snapshots with Kafka state, which may differ at one offset.
 	Revision int64 `json:"revision,omitempty"`
@@ -140,6 +141,7 @@ func (t *Tablet) loadSnapshot(ctx context.Context) error {
 		t.sizes.trim(t.LogStart())
 	}
 	t.oldest.timestamp = s.MinTimestamp
+	t.trimmed = s.trimmedAt(t.LogStart())
 	t.version, t.maxTimestamp, t.saved = version, s.MaxTimestamp, mark{s.Offset, t.sizes.end().Bytes}
 	return nil
 }
@@ -205,7 +207,7 @@ func (t *Tablet) capture() (snapshot, *Pending) {
 	defer t.mu.Unlock()
 	s := snapshot{
 		Version: snapshotVersion, Offset: t.LogEnd(), MaxTimestamp: t.maxTimestamp, LeaderEpoch: t.o.LeaderEpoch, Sizes: slices.Clone(t.sizes),
-		MinTimestamp: t.oldest.timestamp, Sources: t.saveSourcesLocked(),
+		MinTimestamp: t.oldest.timestamp, Sources: t.saveSourcesLocked(), Trimmed: t.trimmed,
 	}
 	if t.kafka != nil {
 		t.revision++

@@ -78,6 +78,7 @@ type Tablet struct {
 	last         weak.Pointer[stream.Ack] // of the newest batch, which it must not keep in memory
 	saved        mark                     // where the stored snapshot was taken
 	oldest       struct{ offset, timestamp int64 }
+	trimmed      trimmed
 	turn         time.Time // from when a paced snapshot may be taken; zero if none is reserved
 
 	storedBytes atomic.Int64 // of the stored snapshot
