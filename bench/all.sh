@@ -8,12 +8,12 @@ output=$(realpath -m "${1:?usage: bench/all.sh DIR [NAME...]}")
 shift
 cd "$(dirname "$0")/.."
 
-export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath -vet=off -tags=disable_grpc_modules -gcflags=all=-dwarf=false"
+export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath -vet=off -tags=disable_grpc_modules,pebblegozstd -gcflags=all=-dwarf=false"
 export INTEROP_CACHE=${INTEROP_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-interop} INTEROP_BINARY=$PWD/bin/tidemark
 
 # package_bench PACKAGE PATTERN COUNT [FLAG...] runs Go benchmarks.
 package_bench() { go test -run '^$' -bench "$2" -benchtime "$3" "${@:4}" "$1"; }
-peer_bench() { (cd interop && package_bench ./heavy "$1" 1x -tags disable_grpc_modules,peers); }
+peer_bench() { (cd interop && package_bench ./heavy "$1" 1x -tags disable_grpc_modules,pebblegozstd,peers); }
 program() { (cd interop && go run "$@"); }
 
 run_fluss() { peer_bench Fluss; }
