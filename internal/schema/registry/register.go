@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -58,13 +59,22 @@ func (r *Registry) parse(ctx context.Context, s *State, d schema.Definition, del
 	return schema.ParseWithin(d, s.resolver(deleted), r.parseBytes)
 }
 
+// ErrBusy means that other schemas were being parsed or compared for as long as a call may wait. Nothing has changed.
+var ErrBusy = errors.New("the registry is busy checking other schemas; try again")
+
 // waitToParse waits for a turn to parse or compare schemas. What may take much memory has its turn alone.
 func (r *Registry) waitToParse(ctx context.Context, large bool) (done func(), err error) {
 	turns := int64(1)
 	if large {
 		turns = maxParsers
 	}
-	return func() { r.parsing.Release(turns) }, r.parsing.Acquire(ctx, turns)
+	ctx, cancel := context.WithTimeout(ctx, requestTime)
+	defer cancel()
+	err = r.parsing.Acquire(ctx, turns)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("%w: %w", ErrBusy, err)
+	}
+	return func() { r.parsing.Release(turns) }, err
 }
 
 // checkLevel refuses to store what a node of release 0.3.0 could not parse.

@@ -226,6 +226,9 @@ func (c *call) respond(w http.ResponseWriter, answer any, err error) {
 			c.log.Warn("a request to the schema registry failed", "method", c.Method, "path", c.URL.Path, "error", err)
 		}
 		refusal.Message = "the metadata log or the object store did not answer; try again. The server's log has the cause"
+		if errors.Is(err, registry.ErrBusy) {
+			refusal.Message = registry.ErrBusy.Error()
+		}
 	}
 	writeJSON(w, refusal.Status(), refusal)
 }
