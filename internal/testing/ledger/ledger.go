@@ -14,7 +14,7 @@ import (
 type Ledger struct {
 	topic string
 
-	// reading is held while the log is read back, so that nothing is deleted meanwhile. It is taken before mu.
+	// reading is held while the log is read back, so that no deletion is sent meanwhile. It is taken before mu.
 	reading sync.Mutex
 
 	mu struct {

@@ -1,10 +1,12 @@
 package ledger
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -65,8 +67,8 @@ func TestAnIdempotentWriteThatIsRefusedIsABrokenPromise(t *testing.T) {
 		What: "w0-0: an idempotent write was refused: " + kerr.InvalidRecord.Error()})
 }
 
-func TestAReadThatFailsIsABrokenPromise(t *testing.T) {
-	c, l := server(t), New("t")
+// failNextFetch makes the server answer the next fetch of a topic with an error.
+func failNextFetch(c *kfake.Cluster, failure *kerr.Error) {
 	c.ControlKey(int16(kmsg.Fetch), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		request := r.(*kmsg.FetchRequest)
 		if len(request.Topics) == 0 {
@@ -77,11 +79,16 @@ func TestAReadThatFailsIsABrokenPromise(t *testing.T) {
 		topic := kmsg.NewFetchResponseTopic()
 		topic.Topic, topic.TopicID = request.Topics[0].Topic, request.Topics[0].TopicID
 		partition := kmsg.NewFetchResponseTopicPartition()
-		partition.ErrorCode = kerr.TopicAuthorizationFailed.Code
+		partition.ErrorCode = failure.Code
 		topic.Partitions = append(topic.Partitions, partition)
 		answer.Topics = append(answer.Topics, topic)
 		return answer, nil, true
 	})
+}
+
+func TestAReadThatFailsIsABrokenPromise(t *testing.T) {
+	c, l := server(t), New("t")
+	failNextFetch(c, kerr.TopicAuthorizationFailed)
 	load, err := StartLoad(l, LoadOptions{Client: seeds(c), Writers: []Writer{{}}, Readers: 1})
 	require.NoError(t, err)
 	defer load.Close()
@@ -96,4 +103,64 @@ func TestAPartitionThatIsGoneIsABrokenPromise(t *testing.T) {
 	report, err := l.Verify(t.Context(), seeds(c)...)
 	require.NoError(t, err)
 	require.Equal(t, []Violation{{Partition: 7, Offset: -1, What: "the partition is gone"}}, report.Violations)
+}
+
+// written returns a server and a ledger of 20 acknowledged records, with no load at work.
+func written(t *testing.T) (*kfake.Cluster, *Ledger) {
+	t.Helper()
+	c, l := server(t), New("t")
+	writer, err := kgo.NewClient(seeds(c)...)
+	require.NoError(t, err)
+	defer writer.Close()
+	for seq := range int64(20) {
+		record := newRecord("t", ID{Seq: seq}, 0, 10)
+		require.NoError(t, writer.ProduceSync(t.Context(), record).FirstErr())
+		l.Acknowledged(record)
+	}
+	return c, l
+}
+
+// deleteBeforeNextFetch makes the server delete the records below an offset just before it answers the next fetch.
+func deleteBeforeNextFetch(t *testing.T, c *kfake.Cluster, below int64) {
+	t.Helper()
+	client, err := kgo.NewClient(seeds(c)...)
+	require.NoError(t, err)
+	t.Cleanup(client.Close)
+	c.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		c.DropControl()
+		c.SleepControl(func() {
+			offsets := kadm.Offsets{}
+			offsets.AddOffset("t", 0, below, -1)
+			if _, err := kadm.NewClient(client).DeleteRecords(t.Context(), offsets); err != nil {
+				t.Error(err)
+			}
+		})
+		return nil, nil, false
+	})
+}
+
+func TestAnUnansweredDeletionMayTakeEffectDuringTheReading(t *testing.T) {
+	c, l := written(t)
+	l.Delete(0, 15, func() (int64, error) { return 0, context.Canceled })
+	deleteBeforeNextFetch(t, c, 15)
+	report, err := l.Verify(t.Context(), seeds(c)...)
+	require.NoError(t, err)
+	require.NoError(t, report.Err())
+	require.EqualValues(t, 5, report.Read)
+}
+
+func TestADeletionDuringTheReadingThatNobodyAskedForIsABrokenPromise(t *testing.T) {
+	c, l := written(t)
+	deleteBeforeNextFetch(t, c, 15)
+	report, err := l.Verify(t.Context(), seeds(c)...)
+	require.NoError(t, err)
+	require.ErrorContains(t, report.Err(), "the log starts at 15, and nobody asked for the deletion of this")
+}
+
+func TestAnOffsetOutOfRangeWithAnUnchangedStartFailsTheReading(t *testing.T) {
+	c, l := written(t)
+	l.Delete(0, 15, func() (int64, error) { return 0, context.Canceled })
+	failNextFetch(c, kerr.OffsetOutOfRange)
+	_, err := l.Verify(t.Context(), seeds(c)...)
+	require.ErrorIs(t, err, kerr.OffsetOutOfRange)
 }

@@ -47,6 +47,20 @@ func (r Report) Err() error {
 func (l *Ledger) Verify(ctx context.Context, client ...kgo.Opt) (Report, error) {
 	l.reading.Lock()
 	defer l.reading.Unlock()
+	for {
+		report, err := l.verifyLocked(ctx, client)
+		if !errors.Is(err, errStartMoved) {
+			return report, err
+		}
+	}
+}
+
+// errStartMoved says that records were deleted during the reading, as a request whose client gave up may do at any time.
+// The next reading checks the new start against what was asked for.
+var errStartMoved = errors.New("ledger: the start of a partition moved")
+
+// verifyLocked is one reading of [Ledger.Verify]. The caller holds l.reading.
+func (l *Ledger) verifyLocked(ctx context.Context, client []kgo.Opt) (Report, error) {
 	report := Report{Acked: l.Acks()}
 	promised := l.promised() // before the ends are requested, so that everything promised must lie below them
 	starts, ends, err := l.bounds(ctx, client)
@@ -58,7 +72,14 @@ func (l *Ledger) Verify(ctx context.Context, client ...kgo.Opt) (Report, error) 
 		checks[p] = newCheck(l, p, starts[p], end, promised[p])
 		checks[p].checkStart(promised[p])
 	}
-	if err := l.readAll(ctx, client, checks); err != nil {
+	err = l.readAll(ctx, client, checks)
+	if errors.Is(err, kerr.OffsetOutOfRange) {
+		now, _, listErr := l.bounds(ctx, client)
+		if listErr == nil && !maps.Equal(now, starts) {
+			return Report{}, errStartMoved
+		}
+	}
+	if err != nil {
 		return Report{}, err
 	}
 	for _, c := range checks {
