@@ -252,13 +252,22 @@ func TestAReplayOverwritesNoRowOfAnotherIngestionAndNoneThatTheChangelogHasLost(
 	require.Contains(t, r.reasons(), "changelog does not go back")
 }
 
-func TestAReplayKnowsWhichChangesATrimOrPurgeRemoved(t *testing.T) {
+func TestAReplayKnowsWhichChangesLeftTheChangelog(t *testing.T) {
 	removals := map[string]func(*rig){
 		"purge": func(r *rig) { r.must(r.tables.PurgeTable(r.ctx, "rows")) },
 		"trim": func(r *rig) {
 			described, err := r.tables.DescribeTable(r.ctx, "rows")
 			require.NoError(r.t, err)
 			r.must(r.tables.Trim(r.ctx, described.Buckets[0].Bucket, 2))
+		},
+		"a retention that was lengthened since": func(r *rig) {
+			described, err := r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{RetentionMs: new(int64(1))})
+			require.NoError(r.t, err)
+			require.Eventually(r.t, func() bool {
+				state, err := r.tables.DescribeBucket(r.ctx, described.Buckets[0].Bucket)
+				return err == nil && state.LogStart == 2
+			}, patience, 10*time.Millisecond)
+			r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{RetentionMs: new(time.Hour.Milliseconds())}))
 		},
 	}
 	for name, remove := range removals {

@@ -36,3 +36,17 @@ func TestTrimmedUntilIsNeverBeforeTheLastTrimmedRow(t *testing.T) {
 		require.GreaterOrEqual(t, r.TrimmedUntil(), times[4])
 	})
 }
+
+func TestTheSnapshotOfATrimmedLogKeepsItsStoredForm(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.fill(3)
+		require.NoError(t, r.TrimChangelog(r.ctx, 2))
+		require.NoError(t, r.Close(r.ctx))
+		stored, _ := r.Options.Store.Get(r.Options.SnapshotKey)
+		require.JSONEq(t, `{"v":1,"offset":6,"max_timestamp":1760000002000,"min_timestamp":1760000000000,"leader_epoch":1,
+			"sizes":[{"o":0,"b":0},{"o":2,"b":300},{"o":4,"b":600},{"o":6,"b":900}],
+			"trimmed":{"offset":2,"timestamp":1760000000000}}`, string(stored))
+		r.Tablet = r.Open()
+		require.EqualValues(t, 1760000000000, r.TrimmedUntil())
+	})
+}
