@@ -228,12 +228,14 @@ func (r *request) group() (*group, error) {
 	return groups[r.name], err
 }
 
-// unlistedGroup returns the error for a group that no node listed. A dead node is not even asked for its groups, and shows
-// only in the partitions that it has left without a leader.
+// unlistedGroup returns the error for a group that no node listed. A node that is dead or stopping is not even asked for its
+// groups, and shows only in the partitions that have no leader, or an offline one.
 func (r *request) unlistedGroup() error {
 	const offsetsTopic = "__consumer_offsets"
 	topics, err := r.admin.ListTopicsWithInternal(r.ctx, offsetsTopic)
-	offline := slices.ContainsFunc(topics[offsetsTopic].Partitions.Sorted(), func(p kadm.PartitionDetail) bool { return p.Leader < 0 })
+	offline := slices.ContainsFunc(topics[offsetsTopic].Partitions.Sorted(), func(p kadm.PartitionDetail) bool {
+		return p.Leader < 0 || slices.Contains(p.OfflineReplicas, p.Leader)
+	})
 	if err != nil || offline || len(r.warnings) > 0 {
 		return refusal(http.StatusServiceUnavailable, "group %q cannot be looked up: a group coordinator is unavailable", r.name)
 	}
