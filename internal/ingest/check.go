@@ -162,7 +162,8 @@ func (d *definition) checkUnused(t *tablecatalog.Table) error {
 	if d.Schema.Schema != nil {
 		for _, f := range d.Schema.Fields() {
 			if have, ok := t.Newest().Schema.FieldsByName(f.Name); !ok || !arrow.TypeEqual(have[0].Type, f.Type) {
-				return invalid("table %q exists and has no column %q of type %s; change it with 'table alter'", t.Name, f.Name, f.Type)
+				isFixed := slices.Contains(slices.Concat(t.Options.PrimaryKey, t.Options.BucketKey, t.PartitionColumns()), f.Name)
+				return invalid("table %q exists and has no column %q of type %s; %s", t.Name, f.Name, f.Type, changeHint(isFixed))
 			}
 		}
 	}
@@ -171,10 +172,23 @@ func (d *definition) checkUnused(t *tablecatalog.Table) error {
 	_ = json.Unmarshal(encode(t.Options), &have)
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		if !bytes.Equal(given[name], have[name]) {
-			return invalid("table %q exists and its option %s is not %s; change it with 'table alter'", t.Name, name, given[name])
+			isFixed := slices.Contains(fixedOptions, name)
+			return invalid("table %q exists and its option %s is not %s; %s", t.Name, name, given[name], changeHint(isFixed))
 		}
 	}
 	return nil
+}
+
+// fixedOptions are those that protocol.Alteration lacks.
+var fixedOptions = []string{
+	"bucket_key", "partition_by", "primary_key", "merge", "version_column", "versioned_deletes", "delete_retention_ms", "aggregates",
+}
+
+func changeHint(isFixed bool) string {
+	if isFixed {
+		return "that cannot be changed, so ingest into a new table"
+	}
+	return "change it with 'table alter'"
 }
 
 // checkSubject requires the subject, if there is one, to exist and have the format, and the right to read its topic.

@@ -68,7 +68,8 @@ func TestAWrongFormatIsMendedByAlterAndReplay(t *testing.T) {
 	r.caughtUp()
 	require.Equal(t, []string{`{"_offset":0,"n":1}`, `{"_offset":2,"n":2}`, `{"_offset":3,"n":3}`}, r.read("rows"))
 	require.Equal(t, []string{`{"offset":1}`}, r.read("rows_errors", "offset"))
-	require.ErrorContains(t, r.alter(`{"options":{"primary_key":["n"]}}`), "table alter")
+	require.ErrorContains(t, r.alter(`{"options":{"primary_key":["n"]}}`), "ingest into a new table")
+	require.ErrorContains(t, r.alter(`{"options":{"retention_ms":60000}}`), "table alter")
 }
 
 func TestAlterMendsTheKeyOfATableThatCouldNotBeCreated(t *testing.T) {

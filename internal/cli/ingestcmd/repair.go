@@ -96,8 +96,8 @@ func (c call) warnOfOtherRuns(ctx context.Context, i *protocol.Ingestion) {
 	}
 	rows, err := c.client.Count(ctx, i.ErrorsTable, "")
 	if err == nil && rows > i.Replay.Kept { // without the table, or the right to read it, there is nothing to say
-		cli.Warnf(c.Command, "%s has %d more rows that this replay did not take: those of another ingestion, and older ones that "+
-			"'resume --from' may have stored since", fclient.ShortName(i.ErrorsTable), rows-i.Replay.Kept)
+		cli.Warnf(c.Command, "%s has %d more rows that this replay did not take: errors that came after it, those of another "+
+			"ingestion, or older ones that 'resume --from' may have stored since", fclient.ShortName(i.ErrorsTable), rows-i.Replay.Kept)
 	}
 }
 
