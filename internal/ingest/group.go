@@ -209,7 +209,7 @@ func (r *run) storeBatch(ctx context.Context, records []convert.Record, table *t
 	if err := r.worker.reject(ctx, records, b.Failures); err != nil {
 		return nil, err
 	}
-	outcomes, err := r.write(ctx, table, records, b)
+	outcomes, err := r.write(ctx, table, records, b, nil)
 	if err != nil || ctx.Err() != nil {
 		return nil, cmp.Or(err, ctx.Err())
 	}

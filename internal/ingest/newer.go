@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,13 +9,11 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -40,7 +37,15 @@ type newerRows struct {
 	ownSources []uint64
 	// trimmedMs is a time up to which the changelog may have lost changes, or 0.
 	trimmedMs int64
+	// read has how far the changelog of each bucket was read. A bucket ignores rows whose keys have changed after that.
+	read    map[routing.Target]readPosition
+	beganMs int64
+	// writes counts those of the replay that the changelog was read after.
+	writes int
 }
+
+// errWrittenSince stays true, so later replays do not examine its record again.
+var errWrittenSince = errors.New("not replayed: its key was written to the table since")
 
 type recordID struct {
 	partition int32
@@ -61,6 +66,8 @@ type keyChanges struct {
 	partitions []partitionChange
 	// writtenMs is the commit time of a change that this ingestion did not make, or 0.
 	writtenMs int64
+	// replayedIn is the number of the replay's latest write that changed the key, or 0.
+	replayedIn int
 }
 
 type partitionChange struct {
@@ -70,39 +77,51 @@ type partitionChange struct {
 	timeMs int64
 }
 
-// findNewer examines the rows of the next sweep.
-func (r *run) findNewer(ctx context.Context) (*newerRows, error) {
-	n := &newerRows{run: r, candidates: map[recordID]*candidate{}, changes: map[string]*keyChanges{}, oldestMs: math.MaxInt64}
+// find examines the rows of the next sweep, and forgets what it has found before.
+func (n *newerRows) find(ctx context.Context) error {
+	r := n.run
+	*n = newerRows{
+		run: r, candidates: map[recordID]*candidate{}, changes: map[string]*keyChanges{}, read: map[routing.Target]readPosition{},
+		oldestMs: math.MaxInt64, beganMs: r.o.Now().UnixMilli(),
+	}
 	if r.def.TableID == 0 {
-		return n, nil
+		return nil
 	}
 	table, err := r.table()
 	if err != nil || !table.Keyed() || table.Options.VersionedDeletes {
-		return n, err
+		return err
 	}
 	n.table = table
 	n.ownSources = r.def.ownSources()
-	n.onlyDeletes = upsertsCommute(table)
+	n.onlyDeletes = table.UpsertsCommute()
 	n.converter = convert.New(keysOnly(r.def.IngestionSpec, table), r.worker.schemas(), r.roundBytes)
 	n.converter.SetTableOptions(table.Options)
 	err = r.scanSweep(ctx, func(rows arrow.RecordBatch) (bool, error) {
 		return true, n.addCandidates(ctx, appendRecords(nil, rows))
 	})
 	if err != nil || len(n.changes) == 0 {
-		return n, err
+		return err
 	}
 	if err := n.readTopic(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	return n, n.readChangelog(ctx)
+	return n.readChangelog(ctx)
 }
 
-func upsertsCommute(table *tablecatalog.Table) bool {
-	options := table.Options
-	isReplaced := func(f arrow.Field) bool {
-		return !slices.Contains(options.PrimaryKey, f.Name) && options.Aggregates[f.Name] == ""
+// follow finds again if the table has other columns now, with which more records may give a key.
+func (n *newerRows) follow(ctx context.Context, table *tablecatalog.Table) error {
+	if n.table == nil || table == nil || table.Newest().ID == n.table.Newest().ID {
+		return nil
 	}
-	return options.VersionColumn != "" || (len(options.Aggregates) > 0 && !slices.ContainsFunc(table.Newest().Schema.Fields(), isReplaced))
+	return n.find(ctx)
+}
+
+// timeOf returns a candidate's timestamp. One in the future says nothing of when it was produced, and counts as the earliest.
+func (n *newerRows) timeOf(record *convert.Record) int64 {
+	if record.Timestamp > n.beganMs {
+		return -1
+	}
+	return record.Timestamp
 }
 
 // keysOnly returns the settings that convert records to the primary key alone.
@@ -164,7 +183,7 @@ func (n *newerRows) addCandidates(ctx context.Context, records []convert.Record)
 			n.watch(c, recordKey(record))
 		}
 		n.watch(c, string(key))
-		n.oldestMs = min(n.oldestMs, max(record.Timestamp, 0))
+		n.oldestMs = min(n.oldestMs, max(n.timeOf(record), 0))
 	})
 }
 
@@ -237,65 +256,6 @@ func (n *newerRows) sawRecord(record *convert.Record, key []byte, deletes bool) 
 	}
 }
 
-// readChangelog leaves out what is older than the ingestion, which overwrites that in any case.
-func (n *newerRows) readChangelog(ctx context.Context) error {
-	ctx = auth.WithoutSession(ctx) // the keys are not shown to the creator
-	described, err := n.run.o.Tables.DescribeTable(ctx, protocol.Named{Name: n.table.Name})
-	if err != nil {
-		return err
-	}
-	for _, b := range described.Buckets {
-		ticket := protocol.Scan{Op: protocol.OpScan, Bucket: b.Bucket, MaxBytes: -1, SchemaID: new(n.table.Newest().ID), MarkSource: true}
-		ticket.Columns = n.table.Options.PrimaryKey
-		ticket.Timestamp = new(max(n.oldestMs, n.run.def.CreatedMs))
-		if err := scan(ctx, n.run.o.Tables, ticket, nil, n.sawChanges); err != nil {
-			return fmt.Errorf("reading the changelog of table %q: %w", n.table.Name, err)
-		}
-		trimmedMs, err := n.trimmedUntil(ctx, b.Bucket)
-		if err != nil {
-			return fmt.Errorf("reading the changelog of table %q: %w", n.table.Name, err)
-		}
-		n.trimmedMs = max(n.trimmedMs, trimmedMs)
-	}
-	return nil
-}
-
-// trimmedUntil returns a time after which a bucket's changelog has every change, or 0 if it has all.
-func (n *newerRows) trimmedUntil(ctx context.Context, bucket protocol.Bucket) (int64, error) {
-	state, err := n.run.o.Tables.BucketState(ctx, bucket)
-	if err != nil || state.LogStart == 0 {
-		return 0, err
-	}
-	// The first change that is left can be a closer bound than the leader's, after a restart.
-	until := cmp.Or(state.TrimmedMs, n.run.o.Now().UnixMilli())
-	ticket := protocol.Scan{Op: protocol.OpScan, Bucket: bucket, MaxBytes: -1, SchemaID: new(n.table.Newest().ID)}
-	ticket.Columns = n.table.Options.PrimaryKey
-	ticket.Offset = &state.LogStart
-	err = scan(ctx, n.run.o.Tables, ticket, nil, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
-		if rows.NumRows() > 0 {
-			until = min(until, b.Info.CommitTimestamp)
-		}
-		return rows.NumRows() == 0, nil
-	})
-	return until, err
-}
-
-func (n *newerRows) sawChanges(rows arrow.RecordBatch, b tableservice.Batch) (more bool, err error) {
-	if slices.Contains(n.ownSources, b.Info.Source) || rows.NumRows() == 0 {
-		return true, nil
-	}
-	keys := rowcodec.NewKeys(rows, n.table.Options.PrimaryKey)
-	var key []byte
-	for row := range int(rows.NumRows()) {
-		key = keys.Append(append(key[:0], primaryKeyTag), row)
-		deletes := b.Info.Changes != nil && b.Info.Changes[row] == arrowbatch.Delete
-		if changes := n.changes[string(key)]; changes != nil && (deletes || !n.onlyDeletes) {
-			changes.writtenMs = max(changes.writtenMs, b.Info.CommitTimestamp)
-		}
-	}
-	return true, nil
-}
-
 // veto returns why a record that fits must not be stored, or nil. Where the order cannot be told, the row that is stored wins.
 func (n *newerRows) veto(record *convert.Record) error {
 	if t := n.run.def.Truncation; t != nil && t.Partition == record.Partition && t.Offset > record.Offset {
@@ -311,22 +271,35 @@ func (n *newerRows) veto(record *convert.Record) error {
 	if !c.inTopic {
 		return errors.New("not replayed: the topic no longer has it, so a newer record of its key may be gone too")
 	}
-	if n.trimmedMs >= max(record.Timestamp, n.run.def.CreatedMs) {
+	producedMs := n.timeOf(record)
+	if n.trimmedMs >= max(producedMs, n.run.def.CreatedMs) {
 		return errors.New("not replayed: the table's changelog does not go back to its time, so a newer write of its key would not show")
 	}
 	for _, key := range c.keys {
 		changes := n.changes[key]
-		if changes.writtenMs > 0 && changes.writtenMs >= record.Timestamp {
-			return errors.New("not replayed: its key was written to the table since")
+		if changes.writtenMs > 0 && changes.writtenMs >= producedMs {
+			return errWrittenSince
 		}
 		for _, p := range changes.partitions {
 			if p.partition == record.Partition && p.offset > record.Offset {
 				return fmt.Errorf("not replayed: the newer record at offset %d has its key", p.offset)
 			}
-			if p.partition != record.Partition && p.timeMs >= record.Timestamp {
+			if p.partition != record.Partition && p.timeMs >= producedMs {
 				return fmt.Errorf("not replayed: a newer record in partition %d has its key", p.partition)
 			}
 		}
 	}
 	return nil
+}
+
+// vetoOfWritten is veto for a record of the latest write. It is nil if the record was stored before others changed its keys.
+func (n *newerRows) vetoOfWritten(record *convert.Record) error {
+	if n.table == nil {
+		return nil
+	}
+	isIgnored := func(key string) bool { return key[0] == primaryKeyTag && n.changes[key].replayedIn != n.writes }
+	if !slices.ContainsFunc(n.candidates[recordID{record.Partition, record.Offset}].keys, isIgnored) {
+		return nil
+	}
+	return n.veto(record)
 }

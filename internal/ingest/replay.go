@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -18,6 +19,9 @@ import (
 
 // sweepRows bounds the rows of the errors table whose keys a replay holds in memory. It reads the topic once for each such sweep.
 const sweepRows = 50_000
+
+// stillBeingRead begins the reason of a record that the progress has not passed. It is read again, and would be stored twice.
+const stillBeingRead = "left for the next replay, as the ingestion was still reading it; its last reason: "
 
 // replayState is the latest replay of a definition.
 //
@@ -135,8 +139,8 @@ func (r *run) scanSweep(ctx context.Context, visit func(arrow.RecordBatch) (more
 
 // sweep replays the first rows of the old run, and returns their number.
 func (r *run) sweep(ctx context.Context) (count int64, err error) {
-	newer, err := r.findNewer(ctx)
-	if err != nil {
+	newer := &newerRows{run: r}
+	if err := newer.find(ctx); err != nil {
 		return 0, err
 	}
 	err = r.scanSweep(ctx, func(rows arrow.RecordBatch) (bool, error) {
@@ -166,11 +170,14 @@ func (r *run) replayRows(ctx context.Context, rows arrow.RecordBatch, newer *new
 			}
 			rejected[record.Partition] = offsets
 		}
-		willBeReadAgain := record.Offset >= r.worker.tracker.position(record.Partition).Next
-		isPartlyStored := strings.HasPrefix(reasons.Value(i), partlyStored)
-		if willBeReadAgain || isPartlyStored || !hasContent(&record) || rejected[record.Partition][record.Offset] {
-			unchanged = append(unchanged, convert.Failure{Index: int32(i), Err: errors.New(reasons.Value(i))})
-		} else {
+		reason := strings.TrimPrefix(reasons.Value(i), stillBeingRead)
+		isFinal := strings.HasPrefix(reason, partlyStored) || reason == errWrittenSince.Error() || !hasContent(&record)
+		switch {
+		case isFinal || rejected[record.Partition][record.Offset]:
+			unchanged = append(unchanged, convert.Failure{Index: int32(i), Err: errors.New(reason)})
+		case record.Offset >= r.worker.tracker.position(record.Partition).Next:
+			unchanged = append(unchanged, convert.Failure{Index: int32(i), Err: errors.New(stillBeingRead + reason)})
+		default:
 			records = append(records, record)
 		}
 	}
@@ -199,19 +206,37 @@ func (r *run) replayRecords(ctx context.Context, records []convert.Record, newer
 		}
 		return r.replayRecords(ctx, records[p.splitAt:], newer)
 	}
-	if err := withhold(p.batch, func(index int32) error { return newer.veto(&records[index]) }); err != nil {
+	if err := newer.follow(ctx, p.table); err != nil {
 		return err
 	}
-	if err := r.worker.reject(ctx, records, p.batch.Failures); err != nil {
+	if err := r.keepVetoed(ctx, records, p.batch, newer.veto); err != nil {
 		return err
 	}
-	outcomes, err := r.write(ctx, p.table, records, p.batch)
+	outcomes, err := r.write(ctx, p.table, records, p.batch, newer)
+	if err != nil {
+		return err
+	}
+	written := map[routing.Target]bool{}
 	for _, result := range outcomes {
 		if result.err != nil {
 			return atBucket(p.table, result.sent.to, result.err)
 		}
+		written[result.sent.to] = true
 	}
-	return err
+	// The buckets have ignored the rows whose keys others changed meanwhile. After a crash, the next attempt finds those changes too.
+	if err := newer.readOn(ctx, written); err != nil {
+		return err
+	}
+	p.batch.Failures = nil
+	return r.keepVetoed(ctx, records, p.batch, newer.vetoOfWritten)
+}
+
+// keepVetoed takes the vetoed rows out of a batch, and writes their records and its other failures to the new run.
+func (r *run) keepVetoed(ctx context.Context, records []convert.Record, b *convert.Batch, veto func(*convert.Record) error) error {
+	if err := withhold(b, func(index int32) error { return veto(&records[index]) }); err != nil {
+		return err
+	}
+	return r.worker.reject(ctx, records, b.Failures)
 }
 
 func (r *run) deleteErrors(ctx context.Context, rows arrow.RecordBatch) error {

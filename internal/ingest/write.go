@@ -28,6 +28,8 @@ type write struct {
 	deleted []bool
 	// index has the record of each row, in ascending order.
 	index []int32
+	// newer is nil unless the rows are replayed.
+	newer *newerRows
 
 	mu      sync.Mutex
 	checked map[arrowbatch.SourceRange]bool // positions of buckets that the topic was found to match
@@ -43,8 +45,8 @@ type outcome struct {
 	err   error
 }
 
-// write stores a batch in all its buckets, whatever happens in any of them.
-func (r *run) write(ctx context.Context, table *tablecatalog.Table, records []convert.Record, b *convert.Batch) ([]outcome, error) {
+// write stores a batch in all its buckets, whatever happens in any of them. newer is nil unless the records are replayed.
+func (r *run) write(ctx context.Context, table *tablecatalog.Table, records []convert.Record, b *convert.Batch, newer *newerRows) ([]outcome, error) {
 	if len(b.Index) == 0 {
 		return nil, nil
 	}
@@ -52,7 +54,7 @@ func (r *run) write(ctx context.Context, table *tablecatalog.Table, records []co
 	if err != nil {
 		return nil, err
 	}
-	w := &write{run: r, table: table, records: records, deleted: b.Deleted, index: b.Index, checked: map[arrowbatch.SourceRange]bool{}}
+	w := &write{run: r, table: table, records: records, deleted: b.Deleted, index: b.Index, newer: newer, checked: map[arrowbatch.SourceRange]bool{}}
 	outcomes := make([]outcome, len(routed))
 	var buckets errgroup.Group
 	buckets.SetLimit(concurrentBuckets)
@@ -127,6 +129,9 @@ func (w *write) send(ctx context.Context, b bucketRows) (overlap *arrowbatch.Sou
 		part := b.slice(from, b.endOfRecord(cut))
 		from += len(part.index)
 		batch := tableservice.SourcedBatch{Rows: part.rows, Source: w.sourceOf(part.index)}
+		if w.newer != nil {
+			batch.UnchangedSince = w.newer.unreadFrom(b.to)
+		}
 		if w.table.Keyed() {
 			batch.Changes, batch.Omitted = w.run.converter.Changes(part.rows, func(row int) bool { return w.deleted[part.index[row]] })
 		}

@@ -68,6 +68,8 @@ type PutBatch struct {
 	Omitted []byte `json:"omitted,omitempty"`
 	// Source is opaque. Nodes send it with the rows of an ingestion.
 	Source string `json:"source,omitempty"`
+	// UnchangedSince goes with Source. Rows whose keys another writer has changed from that changelog offset on are ignored.
+	UnchangedSince *int64 `json:"unchanged_since,omitempty"`
 }
 
 // OmittedBytes returns the size of one row's bitmap in PutBatch.Omitted.

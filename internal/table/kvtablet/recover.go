@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -103,12 +105,19 @@ func (t *Tablet) applyTogether(updates []*update) error {
 	return t.apply(all)
 }
 
-func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
-	h, versions := b.Header(), t.o.Versions()
-	if int(h.SchemaID) >= len(versions) {
-		return nil, fmt.Errorf("unknown schema id %d", h.SchemaID)
+// decode returns the rows of a changelog batch.
+func (t *Tablet) decode(b arrowbatch.Batch) (arrow.RecordBatch, error) {
+	id := b.Header().SchemaID
+	versions := t.o.Versions()
+	if int(id) >= len(versions) {
+		return nil, fmt.Errorf("unknown schema id %d", id)
 	}
-	rows, err := b.Decode(versions[h.SchemaID].Schema)
+	return b.Decode(versions[id].Schema)
+}
+
+func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
+	h := b.Header()
+	rows, err := t.decode(b)
 	if err != nil {
 		return nil, err
 	}

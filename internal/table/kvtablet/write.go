@@ -31,6 +31,8 @@ type Write struct {
 	Codec    arrowbatch.Codec
 	// Source, unless nil, is stored with the changes. A write that changes nothing does not move its positions.
 	Source *arrowbatch.Source
+	// Unchanged, unless nil, is checked atomically with the write.
+	Unchanged *Unchanged
 }
 
 // Pending is a write that is in the changelog.
@@ -58,6 +60,10 @@ func (t *Tablet) Submit(ctx context.Context, w Write) (p *Pending, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.life, cancel)()
+	w, err = t.withoutChanged(ctx, w, entries, entryOf) // most of it, while other writes go on
+	if err != nil {
+		return nil, cmp.Or(t.Err(), err)
+	}
 	t.writing.Lock()
 	defer t.writing.Unlock()
 	err = t.use(func() error {
@@ -120,6 +126,10 @@ func distinct(keys [][]byte) (entries []entry, entryOf []int32) {
 }
 
 func (t *Tablet) write(ctx context.Context, w Write, entries []entry, entryOf []int32) (pending *tablet.Pending, err error) {
+	w, err = t.withoutChanged(ctx, w, entries, entryOf)
+	if err != nil {
+		return nil, err
+	}
 	// An update logs two rows, and cells take a little more than Arrow values.
 	release, err := t.o.Env.merging.Run(ctx, 3*BatchBytes(w.Rows), func(limit int) (err error) {
 		if pending, err = t.writeWithin(ctx, w, entries, entryOf, limit); err != nil {

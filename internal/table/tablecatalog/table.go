@@ -47,6 +47,15 @@ func (t *Table) Version(id int16) (arrowcast.Version, error) {
 // Keyed reports whether the table has a primary key.
 func (t *Table) Keyed() bool { return t.Kind == meta.PrimaryKeyTable }
 
+// UpsertsCommute reports whether the upserts of a key give the same row in any order.
+func (t *Table) UpsertsCommute() bool {
+	options := t.Options
+	isReplaced := func(f arrow.Field) bool {
+		return !slices.Contains(options.PrimaryKey, f.Name) && options.Aggregates[f.Name] == ""
+	}
+	return options.VersionColumn != "" || (len(options.Aggregates) > 0 && !slices.ContainsFunc(t.Newest().Schema.Fields(), isReplaced))
+}
+
 // FindPartition returns the partition with a key. The empty key is all of a table without partitions.
 func (t *Table) FindPartition(key string) (meta.PartitionID, bool) {
 	if p, ok := t.PartitionOf(key); ok {

@@ -232,9 +232,13 @@ func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol
 	if s.writer.command.Delete {
 		info.Changes = bytes.Repeat([]byte{arrowbatch.Delete}, int(n))
 	}
+	var unchanged *kvtablet.Unchanged
+	if info.UnchangedSince != nil {
+		unchanged = &kvtablet.Unchanged{Since: *info.UnchangedSince, OnlyDeletes: s.writer.table.UpsertsCommute()}
+	}
 	pending, err := s.local.KV.Submit(ctx, kvtablet.Write{
 		Rows: rows, Columns: s.writer.binding.columns, Changes: info.Changes, Omitted: info.Omitted, Codec: codec, Source: source,
-		WriterID: valueOr(s.writer.command.WriterID, -1), Sequence: valueOr(info.Sequence, -1),
+		WriterID: valueOr(s.writer.command.WriterID, -1), Sequence: valueOr(info.Sequence, -1), Unchanged: unchanged,
 	})
 	if err == nil {
 		s.writer.overlapped = pending.Overlap != nil

@@ -21,10 +21,12 @@ type SourcedBatch struct {
 	// Changes and Omitted are those of protocol.PutBatch.
 	Changes, Omitted []byte
 	Source           arrowbatch.Source
+	// UnchangedSince is that of protocol.PutBatch. Upserts do not count where they commute.
+	UnchangedSince *int64
 }
 
 func (b SourcedBatch) info() protocol.PutBatch {
-	return protocol.PutBatch{Changes: b.Changes, Omitted: b.Omitted, Source: b.Source.Text()}
+	return protocol.PutBatch{Changes: b.Changes, Omitted: b.Omitted, Source: b.Source.Text(), UnchangedSince: b.UnchangedSince}
 }
 
 var errAfterOverlap = Errorf(Aborted, "an earlier batch of this write overlapped the stored rows of its source")
@@ -107,6 +109,8 @@ func forwardSourced(ctx context.Context, peer Peer, command protocol.Put, batche
 // checkSource refuses the source of a client's batch, which could make an ingestion skip records.
 func (w *Writer) checkSource(ctx context.Context, info protocol.PutBatch) error {
 	switch session := auth.FromContext(ctx); {
+	case info.UnchangedSince != nil && (info.Source == "" || !w.table.Keyed()):
+		return invalid("unchanged_since needs a source and a primary key")
 	case info.Source == "":
 		return nil
 	case session != nil && !session.Node:

@@ -256,7 +256,7 @@ func errMisrouted(b protocol.Bucket, found routing.Target) error {
 
 // route handles a batch for the table.
 func (w *Writer) route(ctx context.Context, batch Input) error {
-	if batch.Sequence != nil || batch.Changes != nil || batch.Omitted != nil || batch.Source != "" {
+	if batch.Sequence != nil || batch.Changes != nil || batch.Omitted != nil || batch.Source != "" || batch.UnchangedSince != nil {
 		return invalid("batch_sequence, changes, omitted and source need the op %q", protocol.OpAppend)
 	}
 	result := &protocol.Routed{Buckets: []protocol.RoutedRows{}}
