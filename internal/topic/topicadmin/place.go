@@ -1,8 +1,10 @@
 package topicadmin
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/placement"
@@ -14,6 +16,7 @@ import (
 // metadata comes first; each node then creates its own replicas. The caller holds the topic's lock.
 func (a *Admin) place(command meta.PlacePartitions, count int32, wanted int16, replicas [][]int32) (err error) {
 	defer a.partitions.Apply(command.ID)
+	a.catchUp()
 	a.placing.Lock() // concurrent requests would all pick the same least loaded node
 	defer a.placing.Unlock()
 	view := a.meta.View()
@@ -41,6 +44,16 @@ func (a *Admin) place(command meta.PlacePartitions, count int32, wanted int16, r
 		return nil
 	}
 	return rejected(err)
+}
+
+// catchUpTimeout bounds what a slow metadata store adds to the creation of a topic.
+const catchUpTimeout = 2 * time.Second
+
+// catchUp learns of the nodes that have just joined, which would otherwise lead none of the new partitions.
+func (a *Admin) catchUp() {
+	ctx, cancel := context.WithTimeout(a.env.Life, catchUpTimeout)
+	defer cancel()
+	_ = a.meta.CatchUp(ctx) // an older view only gives a less even placement
 }
 
 // clusterLimit scales a node's limit of partitions to the cluster, assuming the usual number of replicas.
