@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -120,8 +121,14 @@ func TestGroupsOfBothProtocolsSurviveTheLossOfTheirCoordinator(t *testing.T) {
 	for groupType, opts := range map[string][]kgo.Opt{"classic": nil, "consumer": {kgo.ServerSideBalancer()}} {
 		t.Run(groupType, func(t *testing.T) {
 			r := newRig(t, nodetest.NewCluster(t, 3)...)
-			first := r.member(opts...)
+			// With the consumer protocol, franz-go keeps dialling a coordinator that died while it was fetching its offsets.
+			var fetched atomic.Bool
+			first := r.member(append(opts, kgo.OnOffsetsFetched(func(context.Context, *kgo.Client, *kmsg.OffsetFetchResponse) error {
+				fetched.Store(true)
+				return nil
+			}))...)
 			r.settled(groupType, 1)
+			require.Eventually(t, fetched.Load, time.Minute, 10*time.Millisecond)
 			require.NoError(t, first.CommitRecords(t.Context(), &kgo.Record{Topic: "t", Offset: 41}))
 			r.coordinator().CutPower(nodetest.Cut{})
 			r.member(opts...)
