@@ -48,9 +48,7 @@ func TestGroupsAndOpenTransactionsOutliveEveryDiskOfACluster(t *testing.T) {
 	}
 	u.await(u.admin.ListEndOffsets, "t", 3)
 	u.await(u.admin.ListCommittedOffsets, "t", 2)
-	offsets, err := u.admin.FetchOffsets(u.ctx, "g")
-	require.NoError(t, err)
-	require.EqualValues(t, 7, offsets["t"][0].At)
+	require.EqualValues(t, 7, committedOffset(t, u.admin, "g", "t", 0))
 	u.send(false, "after")
 	require.NoError(t, u.client.EndTransaction(u.ctx, kgo.TryCommit))
 

@@ -37,7 +37,12 @@ func commitOffset(t *testing.T, admin *kadm.Client, group, topic string, partiti
 // committedOffset is the offset of a group, or -1.
 func committedOffset(t *testing.T, admin *kadm.Client, group, topic string, partition int32) int64 {
 	t.Helper()
-	offsets, err := admin.FetchOffsets(within(t), group)
+	ctx := within(t)
+	offsets, err := admin.FetchOffsets(ctx, group)
+	// franz-go does not repeat its search for the coordinator if that went over a connection from before a restart.
+	for kgo.IsRetryableBrokerErr(err) && ctx.Err() == nil {
+		offsets, err = admin.FetchOffsets(ctx, group)
+	}
 	require.NoError(t, err)
 	o, ok := offsets.Lookup(topic, partition)
 	if !ok {

@@ -2,6 +2,7 @@ package crash
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -228,9 +229,23 @@ func (f *flock) has(value string) bool {
 	return f.received[value]
 }
 
+// reconnecting repeats a call to a coordinator. franz-go does not, if its search for that went over a connection from before a kill.
+func reconnecting[T any](ctx context.Context, call func() (T, error)) (T, error) {
+	for {
+		result, err := call()
+		cause := err
+		if shards, is := errors.AsType[*kadm.ShardErrors](err); is {
+			cause = shards.Errs[0].Err
+		}
+		if !kgo.IsRetryableBrokerErr(cause) || ctx.Err() != nil {
+			return result, err
+		}
+	}
+}
+
 func (f *flock) describe(ctx context.Context) kadm.DescribedGroup {
 	f.t.Helper()
-	groups, err := f.admin.DescribeGroups(ctx, f.name)
+	groups, err := reconnecting(ctx, func() (kadm.DescribedGroups, error) { return f.admin.DescribeGroups(ctx, f.name) })
 	require.NoError(f.t, err)
 	return groups[f.name]
 }
@@ -288,7 +303,8 @@ func (f *flock) checkCommits() {
 	f.mu.Lock()
 	told := maps.Clone(f.committed)
 	f.mu.Unlock()
-	stored, err := f.admin.FetchOffsets(limited(f.t), f.name)
+	ctx := limited(f.t)
+	stored, err := reconnecting(ctx, func() (kadm.OffsetResponses, error) { return f.admin.FetchOffsets(ctx, f.name) })
 	require.NoError(f.t, err)
 	f.mu.Lock()
 	defer f.mu.Unlock()
