@@ -182,9 +182,15 @@ func TestALakeIsRebuiltFromItsDataFilesAlone(t *testing.T) {
 		plan := r.repair(false)
 		require.Equal(r, writes, r.store.Count(objstore.OpPut, objstore.OpPutIfAbsent, objstore.OpCreate))
 		require.EqualValues(r, 15, plan.RowsFromFiles)
-		creates := r.store.Count(objstore.OpCreate)
+		stored := r.files(".parquet")
 		require.Equal(r, plan, r.repair(true))
-		require.Equal(r, creates, r.store.Count(objstore.OpCreate), "the files are listed as they are")
+		lake := laketest.Open(r, r.store, r.state().MetadataKey)
+		listed := lake.Files(lake.Snapshots[0]) // the round after the repair merges some
+		require.NotEmpty(r, listed)
+		for _, e := range listed {
+			isListed := func(key string) bool { return strings.HasSuffix(e.DataFile().FilePath(), key) }
+			require.True(r, slices.ContainsFunc(stored, isListed), "the files are listed as they are")
+		}
 		r.pass(settle)
 		require.Equal(r, want, r.inLake())
 		require.Equal(r, want, r.all())
