@@ -34,11 +34,15 @@ const (
 	// LevelRecovery.
 	LevelWidening Level = 5
 
+	// LevelRebuild admits the formats and options of release 0.5.0, such as tables that change their names. It is raised like
+	// LevelRecovery.
+	LevelRebuild Level = 6
+
 	// supportedLevel is the highest that this build understands. A log that is above it is refused.
-	supportedLevel = LevelWidening
+	supportedLevel = LevelRebuild
 
 	// NewestLevel is the highest that a node outside a cluster uses.
-	NewestLevel = LevelWidening
+	NewestLevel = LevelRebuild
 )
 
 // NodeLevel is what a node announced about itself.
