@@ -261,7 +261,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "ingestion {{ $labels.ingestion }} is failing or was paused by a record; tidemark ingest describe says why"
-          runbook: docs/ingest.md#when-an-ingestion-stalls
+          runbook: docs/ingest-errors.md#when-an-ingestion-stalls
 
       - alert: TidemarkIngestionFallsBehind
         expr: tidemark_ingest_lag_records > 100000 and deriv(tidemark_ingest_lag_records[15m]) > 0 and tidemark_ingest_paused == 0
@@ -276,4 +276,4 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "records of ingestion {{ $labels.ingestion }} did not fit, or expired before they were read; its errors table lists them"
-          runbook: docs/ingest.md#records-that-do-not-fit
+          runbook: docs/ingest-errors.md#records-that-do-not-fit
