@@ -18,7 +18,7 @@ from ._follow import Follower
 from ._scan import Scan
 from ._table import Table
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 
 __all__ = [
     "AbortedError",
