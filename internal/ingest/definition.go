@@ -55,6 +55,8 @@ type definition struct {
 	FormerSources []uint64 `json:"former_sources,omitempty"`
 	// FormerRuns are likewise those before a start at a place, until a replay has taken over their errors.
 	FormerRuns []formerRun `json:"former_runs,omitempty"`
+	// FormerCreatedMs is when the first of the deleted ingestions was created whose errors this one has taken over, or 0.
+	FormerCreatedMs int64 `json:"former_created_ms,omitempty"`
 	// Pattern is set along with Topics, and Parent in the definitions that such a one has made.
 	Pattern *patternState `json:"pattern,omitempty"`
 	Parent  *parent       `json:"parent,omitempty"`

@@ -102,7 +102,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 	}
 	describeState(result, d, p)
 	if d.Replay != nil {
-		result.Replay = &protocol.IngestionReplay{Running: d.isReplaying(), Moved: d.Replay.Moved, Kept: d.Replay.Kept}
+		result.Replay = d.Replay.describe()
 	}
 	if d.Topics != "" {
 		return result, s.describeMembers(ctx, d, result)

@@ -29,9 +29,6 @@ const (
 // errRejectedBefore keeps a record that fits now out of the table, or a replay would store it a second time.
 var errRejectedBefore = errors.New("it did not fit when it was first read")
 
-// partlyStored begins the reason of a record of which some rows may be in the table. A replay would store those a second time.
-const partlyStored = "not to be replayed, as other buckets may have stored some of its rows: "
-
 // errorsKey makes writing a record again change nothing. The run tells ingestions apart, and the topics that have had one name.
 var errorsKey = []string{"run", "partition", "offset"}
 

@@ -1,7 +1,9 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -10,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -47,12 +50,80 @@ func (d *definition) ownSources() []uint64 {
 	return sources
 }
 
+// firstCreatedMs returns since when this ingestion, or a deleted one that it succeeds, has filled the table.
+func (d *definition) firstCreatedMs() int64 { return cmp.Or(d.FormerCreatedMs, d.CreatedMs) }
+
+// retiredPrefix begins the keys of deleted definitions that have left errors. They need meta.LevelRebuild.
+const retiredPrefix = "retired-ingestions/"
+
+func (d *definition) retiredKey() string {
+	return fmt.Sprintf("%s%x/%s", retiredPrefix, d.TopicID[:], d.Table)
+}
+
+func loadRetired(view *meta.State, key string) (d *definition, found bool) {
+	kv, found := view.Get(key)
+	if !found {
+		return nil, false
+	}
+	d = &definition{}
+	return d, decodeVersioned(key, kv.Value, d) == nil
+}
+
+// mayHaveErrors reports whether a definition's topic and errors table exist.
+func (s *Service) mayHaveErrors(d *definition) bool {
+	_, hasTopic := s.o.Meta.View().TopicByID(d.TopicID)
+	_, err := s.o.Catalog.Table(d.errorsTable())
+	return hasTopic && err == nil
+}
+
+// retire removes a definition, and keeps a copy for the next ingestion of its topic into its table, which can then replay its
+// errors. It also removes the copies that nobody can use any more.
+func (s *Service) retire(ctx context.Context, d *definition) error {
+	if err := s.remove(ctx, d); err != nil {
+		return err
+	}
+	view := s.o.Meta.View()
+	if view.Level() < meta.LevelRebuild || !s.mayHaveErrors(d) {
+		return nil
+	}
+	var commands []meta.Command
+	for key := range view.List(retiredPrefix) {
+		if retired, found := loadRetired(view, key); found && !s.mayHaveErrors(retired) {
+			commands = append(commands, meta.DeleteKv{Key: key})
+		}
+	}
+	commands = append(commands, meta.PutKv{Key: d.retiredKey(), Value: encode(d)})
+	_, err := s.o.Meta.Propose(ctx, commands...)
+	return err
+}
+
+// succeed lets a definition that starts at some positions inherit from its previous version, or from a deleted one if it is new.
+// It returns the metadata keys that are obsolete once the definition is stored.
+func (s *Service) succeed(d, previous *definition, start []position) (obsolete []string) {
+	view := s.o.Meta.View()
+	if previous.stored != 0 {
+		if view.Level() >= meta.LevelWidening {
+			d.inherit(previous, start)
+		}
+		return previous.sourceKeys()
+	}
+	retired, found := loadRetired(view, d.retiredKey())
+	if !found {
+		return nil
+	}
+	d.inherit(retired, start)
+	return []string{d.retiredKey()}
+}
+
 // inherit keeps what a replay needs of the definition before a start at some positions.
 func (d *definition) inherit(previous *definition, start []position) {
 	if previous.TopicID != d.TopicID || (previous.TableID != 0 && previous.TableID != d.TableID) {
 		return
 	}
 	d.FormerSources = lastOf(previous.ownSources(), maxFormerSources)
+	if since := previous.firstCreatedMs(); since < d.CreatedMs {
+		d.FormerCreatedMs = since
+	}
 	if previous.Truncation != nil { // which d does not know, so it would bring back truncated rows
 		return
 	}

@@ -84,14 +84,12 @@ func (s *Service) startAt(ctx context.Context, d *definition, from protocol.Plac
 	if t, err := s.o.Catalog.Table(d.Table); err == nil {
 		d.bindTo(t)
 	}
-	if previous.stored != 0 && s.o.Meta.View().Level() >= meta.LevelWidening {
-		d.inherit(&previous, start)
-	}
+	obsolete := s.succeed(d, &previous, start)
 	err = s.storeWithSource(ctx, d, start)
-	if err != nil || previous.stored == 0 {
+	if err != nil || len(obsolete) == 0 {
 		return err
 	}
-	return s.removeFromMetadata(ctx, previous.sourceKeys())
+	return s.removeFromMetadata(ctx, obsolete)
 }
 
 // storeWithSource gives a definition a new source and stores both.
@@ -300,7 +298,7 @@ func (s *Service) Delete(ctx context.Context, body protocol.Named) (struct{}, er
 		if _, exists := view.Topic(d.Topic); exists && d.Parent != nil && !d.isOrphan(view) {
 			return invalid("ingestion %q would create it again and store all records twice; pause it instead", d.Parent.Name)
 		}
-		return s.remove(ctx, d)
+		return s.retire(ctx, d)
 	})
 	return struct{}{}, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -43,9 +44,6 @@ type newerRows struct {
 	// writes counts those of the replay that the changelog was read after.
 	writes int
 }
-
-// errWrittenSince stays true, so later replays do not examine its record again.
-var errWrittenSince = errors.New("not replayed: its key was written to the table since")
 
 type recordID struct {
 	partition int32
@@ -272,13 +270,13 @@ func (n *newerRows) veto(record *convert.Record) error {
 		return errors.New("not replayed: the topic no longer has it, so a newer record of its key may be gone too")
 	}
 	producedMs := n.timeOf(record)
-	if n.trimmedMs >= max(producedMs, n.run.def.CreatedMs) {
+	if n.trimmedMs >= max(producedMs, n.run.def.firstCreatedMs()) {
 		return errors.New("not replayed: the table's changelog does not go back to its time, so a newer write of its key would not show")
 	}
 	for _, key := range c.keys {
 		changes := n.changes[key]
 		if changes.writtenMs > 0 && changes.writtenMs >= producedMs {
-			return errWrittenSince
+			return reason.ForWrittenSince()
 		}
 		for _, p := range changes.partitions {
 			if p.partition == record.Partition && p.offset > record.Offset {

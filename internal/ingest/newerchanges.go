@@ -39,7 +39,7 @@ func (n *newerRows) readChangelog(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		selection := protocol.Selection{Timestamp: new(max(n.oldestMs, n.run.def.CreatedMs))}
+		selection := protocol.Selection{Timestamp: new(max(n.oldestMs, n.run.def.firstCreatedMs()))}
 		n.read[to] = readPosition{bucket: bucket.String(), next: state.HighWatermark}
 		return n.readChanges(ctx, bucket, selection, 0, 0)
 	})

@@ -267,6 +267,8 @@ func (s *Service) describeMembers(ctx context.Context, d *definition, result *pr
 		result.Replay.Running = result.Replay.Running || m.Replay.Running
 		result.Replay.Moved += m.Replay.Moved
 		result.Replay.Kept += m.Replay.Kept
+		result.Replay.Superseded += m.Replay.Superseded
+		result.Replay.Skipped += m.Replay.Skipped
 	}
 	return err
 }

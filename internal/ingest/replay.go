@@ -2,15 +2,14 @@ package ingest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -19,9 +18,6 @@ import (
 
 // sweepRows bounds the rows of the errors table whose keys a replay holds in memory. It reads the topic once for each such sweep.
 const sweepRows = 50_000
-
-// stillBeingRead begins the reason of a record that the progress has not passed. It is read again, and would be stored twice.
-const stillBeingRead = "left for the next replay, as the ingestion was still reading it; its last reason: "
 
 // replayState is the latest replay of a definition.
 //
@@ -41,6 +37,10 @@ type replayState struct {
 }
 
 func (d *definition) isReplaying() bool { return d.Replay != nil && !d.Replay.Done }
+
+func (s *replayState) describe() *protocol.IngestionReplay {
+	return &protocol.IngestionReplay{Running: !s.Done, Moved: s.Moved, Kept: s.Kept}
+}
 
 // Replay begins to move the records that now fit from the errors table into the table, unless that is under way.
 func (s *Service) Replay(ctx context.Context, body protocol.Named) (*protocol.Ingestion, error) {
@@ -170,13 +170,13 @@ func (r *run) replayRows(ctx context.Context, rows arrow.RecordBatch, newer *new
 			}
 			rejected[record.Partition] = offsets
 		}
-		reason := strings.TrimPrefix(reasons.Value(i), stillBeingRead)
-		isFinal := strings.HasPrefix(reason, partlyStored) || reason == errWrittenSince.Error() || !hasContent(&record)
+		last := reason.Stored("", reasons.Value(i))
+		isFinal := last.Code.IsFinal() || !hasContent(&record)
 		switch {
 		case isFinal || rejected[record.Partition][record.Offset]:
-			unchanged = append(unchanged, convert.Failure{Index: int32(i), Err: errors.New(reason)})
+			unchanged = append(unchanged, convert.Failure{Index: int32(i), Err: last})
 		case record.Offset >= r.worker.tracker.position(record.Partition).Next:
-			unchanged = append(unchanged, convert.Failure{Index: int32(i), Err: errors.New(stillBeingRead + reason)})
+			unchanged = append(unchanged, convert.Failure{Index: int32(i), Err: reason.ForStillReading(last)})
 		default:
 			records = append(records, record)
 		}
@@ -212,7 +212,7 @@ func (r *run) replayRecords(ctx context.Context, records []convert.Record, newer
 	if err := r.keepVetoed(ctx, records, p.batch, newer.veto); err != nil {
 		return err
 	}
-	outcomes, err := r.write(ctx, p.table, records, p.batch, newer)
+	outcomes, err := r.write(ctx, p.table, records, p.batch, newer.unreadFrom)
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package ingest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -28,8 +28,8 @@ type write struct {
 	deleted []bool
 	// index has the record of each row, in ascending order.
 	index []int32
-	// newer is nil unless the rows are replayed.
-	newer *newerRows
+	// unread is nil unless the rows are replayed. It returns their UnchangedSince for a bucket.
+	unread func(routing.Target) *int64
 
 	mu      sync.Mutex
 	checked map[arrowbatch.SourceRange]bool // positions of buckets that the topic was found to match
@@ -45,8 +45,8 @@ type outcome struct {
 	err   error
 }
 
-// write stores a batch in all its buckets, whatever happens in any of them. newer is nil unless the records are replayed.
-func (r *run) write(ctx context.Context, table *tablecatalog.Table, records []convert.Record, b *convert.Batch, newer *newerRows) ([]outcome, error) {
+// write stores a batch in all its buckets, whatever happens in any of them. unread is nil unless the records are replayed.
+func (r *run) write(ctx context.Context, table *tablecatalog.Table, records []convert.Record, b *convert.Batch, unread func(routing.Target) *int64) ([]outcome, error) {
 	if len(b.Index) == 0 {
 		return nil, nil
 	}
@@ -54,7 +54,7 @@ func (r *run) write(ctx context.Context, table *tablecatalog.Table, records []co
 	if err != nil {
 		return nil, err
 	}
-	w := &write{run: r, table: table, records: records, deleted: b.Deleted, index: b.Index, newer: newer, checked: map[arrowbatch.SourceRange]bool{}}
+	w := &write{run: r, table: table, records: records, deleted: b.Deleted, index: b.Index, unread: unread, checked: map[arrowbatch.SourceRange]bool{}}
 	outcomes := make([]outcome, len(routed))
 	var buckets errgroup.Group
 	buckets.SetLimit(concurrentBuckets)
@@ -91,7 +91,7 @@ func (w *write) append(ctx context.Context, b bucketRows, result *outcome) error
 			return err
 		case b.index[0] == b.index[n-1]:
 			if n < w.rowsOf(b.index[0]) {
-				err = errors.New(partlyStored + tableservice.Message(err))
+				err = reason.ForPartlyStored(tableservice.Message(err))
 			}
 			return w.refuse(ctx, convert.Failure{Index: b.index[0], Err: err}, result)
 		default:
@@ -129,8 +129,8 @@ func (w *write) send(ctx context.Context, b bucketRows) (overlap *arrowbatch.Sou
 		part := b.slice(from, b.endOfRecord(cut))
 		from += len(part.index)
 		batch := tableservice.SourcedBatch{Rows: part.rows, Source: w.sourceOf(part.index)}
-		if w.newer != nil {
-			batch.UnchangedSince = w.newer.unreadFrom(b.to)
+		if w.unread != nil {
+			batch.UnchangedSince = w.unread(b.to)
 		}
 		if w.table.Keyed() {
 			batch.Changes, batch.Omitted = w.run.converter.Changes(part.rows, func(row int) bool { return w.deleted[part.index[row]] })

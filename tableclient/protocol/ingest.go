@@ -132,9 +132,13 @@ type Ingestion struct {
 type IngestionReplay struct {
 	// Running means that the counts do not include the latest replay yet.
 	Running bool `json:"running"`
-	// Moved counts the records that all replays took out of the errors table, and Kept those that the latest left there.
+	// Moved counts the records with which all replays changed the table, and Kept those that the latest left in the errors table.
 	Moved int64 `json:"moved"`
 	Kept  int64 `json:"kept"`
+	// Superseded counts those of Kept that a newer change of their key has replaced, so that there is nothing to mend.
+	Superseded int64 `json:"superseded,omitempty"`
+	// Skipped counts the records that all replays took out of the errors table because they fit, but that changed no row.
+	Skipped int64 `json:"skipped,omitempty"`
 }
 
 // IngestionCounts says what became of the records since an ingestion began.
