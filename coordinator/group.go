@@ -83,6 +83,8 @@ type member struct {
 type stored struct {
 	Offset
 	at int64 // position of its record, see Shard.position
+	// repeatedMs is when it may last have been committed again without a record, in ms since 1970, or 0.
+	repeatedMs int64
 }
 
 func newGroup(s *Shard, id string) *group {

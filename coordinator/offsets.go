@@ -16,7 +16,7 @@ func (s *Shard) commit(t Ticket, r *Commit) {
 		g.hear(m)
 	}
 	a, records := s.offsetRecords(r)
-	if len(records) == 0 {
+	if len(records) == 0 || s.repeat(g, records) {
 		s.reply(t, a)
 		return
 	}

@@ -125,6 +125,7 @@ func (g *group) clearMembers() {
 func (s *Shard) Loaded(now int64) {
 	s.begin(now)
 	for _, g := range s.sortedGroups() {
+		g.assumeRepeats()
 		for _, m := range g.ordered() {
 			g.touch(m)
 		}

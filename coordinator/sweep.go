@@ -110,13 +110,13 @@ func (g *group) expired() func(topic string, o *stored) bool {
 	switch {
 	case g.consumer != nil:
 		return func(topic string, o *stored) bool {
-			return !g.consumer.Subscribed(topic) && over(o, max(o.CommitMs, g.consumer.EmptySince()))
+			return !g.consumer.Subscribed(topic) && over(o, max(o.lastCommitMs(), g.consumer.EmptySince()))
 		}
 	case g.state == Empty:
-		return func(_ string, o *stored) bool { return over(o, max(o.CommitMs, g.emptySince())) }
+		return func(_ string, o *stored) bool { return over(o, max(o.lastCommitMs(), g.emptySince())) }
 	case g.state == Stable && g.protocolType == consumerProtocol:
 		subscribed := g.subscribed()
-		return func(topic string, o *stored) bool { return !subscribed(topic) && over(o, o.CommitMs) }
+		return func(topic string, o *stored) bool { return !subscribed(topic) && over(o, o.lastCommitMs()) }
 	}
 	return func(string, *stored) bool { return false }
 }
