@@ -5,9 +5,14 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/partition"
 )
+
+// trimsAtOnce bounds the goroutines of one DeleteRecords request.
+const trimsAtOnce = 4096
 
 // # DeleteRecords (21): versions 0-2
 //
@@ -38,23 +43,43 @@ func (c *call) deleteRecords(req *kmsg.DeleteRecordsRequest) (answer, error) {
 	topics := c.server.backend.Topics()
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	resp.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(req.Topics))
+	// Partitions on object storage share their requests to the store if they are trimmed together.
+	var trims errgroup.Group
+	trims.SetLimit(trimsAtOnce)
 	for i, rt := range req.Topics {
 		t, err := c.findTopic(topics, topicRef{name: rt.Topic})
 		if err == nil && t.Internal {
 			err = errInternalTopic
 		}
+		asked := lastOfEach(rt.Partitions)
 		out := &resp.Topics[i]
 		out.Topic = rt.Topic
-		for _, rp := range lastOfEach(rt.Partitions) {
-			p := kmsg.DeleteRecordsResponseTopicPartition{Partition: rp.Partition, LowWatermark: -1}
-			failed := err
-			if failed == nil {
-				p.LowWatermark, failed = c.deleteBelow(ctx, t, rp)
+		out.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, len(asked))
+		for j, rp := range asked {
+			p := &out.Partitions[j]
+			p.Partition = rp.Partition
+			p.LowWatermark = -1
+			var log *partition.Log
+			refused := err
+			if refused == nil {
+				log, refused = c.server.lead(t, rp.Partition)
 			}
-			p.ErrorCode = codeByTopic(failed, false)
-			out.Partitions = append(out.Partitions, p)
+			if refused != nil {
+				p.ErrorCode = codeByTopic(refused, false)
+				continue
+			}
+			c.audit("delete records", t.Name, fmt.Sprintf("partition %d below offset %d", rp.Partition, rp.Offset))
+			if log.OnDisk() {
+				deleteBelow(ctx, log, rp.Offset, p)
+				continue
+			}
+			trims.Go(func() error {
+				deleteBelow(ctx, log, rp.Offset, p)
+				return nil
+			})
 		}
 	}
+	_ = trims.Wait() // each has its own outcome
 	return c.reply(resp), nil
 }
 
@@ -73,16 +98,12 @@ func lastOfEach(asked []kmsg.DeleteRecordsRequestTopicPartition) []kmsg.DeleteRe
 	return kept
 }
 
-// deleteBelow deletes the records of one partition and returns its new start, or -1 with an error.
-func (c *call) deleteBelow(ctx context.Context, t *Topic, rp kmsg.DeleteRecordsRequestTopicPartition) (int64, error) {
-	log, err := c.server.lead(t, rp.Partition)
-	if err != nil {
-		return -1, err
-	}
-	c.audit("delete records", t.Name, fmt.Sprintf("partition %d below offset %d", rp.Partition, rp.Offset))
-	start, err := log.DeleteRecords(rp.Offset)
+// deleteBelow deletes the records of one partition and fills in its answer.
+func deleteBelow(ctx context.Context, log *partition.Log, offset int64, out *kmsg.DeleteRecordsResponseTopicPartition) {
+	start, err := log.DeleteRecords(offset)
 	if err == nil && log.Replica() != nil {
 		err = log.Replica().AwaitLogStart(ctx, start)
 	}
-	return start, err
+	out.LowWatermark = start
+	out.ErrorCode = codeByTopic(err, false)
 }

@@ -97,6 +97,23 @@ func (l *Log) ActiveSegmentExport() (ActiveSegmentExport, error) {
 	}
 }
 
+// SegmentAge returns where the local segment that holds an offset ends, and the later of its largest timestamp and its last
+// modification, in ms since 1970. It blocks and fails like [Log.TierableSegments].
+func (l *Log) SegmentAge(offset int64) (end, newestMs int64, err error) {
+	for {
+		if err := l.open(); err != nil {
+			return 0, 0, err
+		}
+		logEnd := l.end.Load()
+		v := l.view.Load()
+		i := v.find(offset)
+		export, err := v.segments[i].export()
+		if !l.viewChanged(v, err) {
+			return v.upperBound(i, logEnd), max(export.MaxTimestamp, export.LastModified), err
+		}
+	}
+}
+
 // DeleteLocalSegmentsThrough removes every sealed segment whose last offset is below target, with the producer snapshot
 // at its base, and returns their number. The caller guarantees that they have been copied. Only [Log.LocalLogStart]
 // moves; the log start stays, across a reopen too if [Config].RemoteStorage is set. [Log.Maintain] unlinks the files.

@@ -157,9 +157,13 @@ func (c engineCatalog) OpenStream(
 	return c.Catalog.OpenStream(ctx, n, id, epoch)
 }
 
-// TrimStream implements [streamcatalog.Catalog]. Trimmed rows stay gone after a recovery.
+// TrimStream implements [streamcatalog.Catalog]. Rows that a client trimmed stay gone after a recovery.
 func (c engineCatalog) TrimStream(ctx context.Context, n streamcatalog.Node, id streamcatalog.StreamID, epoch, start int64) error {
-	return c.saved(ctx, c.Catalog.TrimStream(ctx, n, id, epoch, start))
+	outcome := c.Catalog.TrimStream(ctx, n, id, epoch, start)
+	if storecatalog.SavesTrimsLater(ctx) {
+		return outcome
+	}
+	return c.saved(ctx, outcome)
 }
 
 // Commit implements [streamcatalog.Catalog]. The log is trimmed after it.

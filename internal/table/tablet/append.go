@@ -212,7 +212,7 @@ func (t *Tablet) record(b arrowbatch.Batch) error {
 	if h.BaseOffset == 0 {
 		t.oldest.timestamp = h.Timestamp
 	}
-	t.sizes.add(h.End(), len(b))
+	t.sizes.add(h.End(), countedBytes(b))
 	if b.IsKafka() {
 		return t.recordKafka(b)
 	}

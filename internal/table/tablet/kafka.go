@@ -126,12 +126,13 @@ func (t *Tablet) SubmitKafka(ctx context.Context, b batch.Batch, o KafkaOptions)
 }
 
 // CopyKafka appends verified batches of another log at their own offsets, as a follower does. They keep their leader epochs, and
-// their sequences are not checked. The commit time of each is its largest timestamp, as far as that lies in the past. One caller
-// copies at a time. The result has the outcome of the last batch; after an error, some may be in the log.
-func (t *Tablet) CopyKafka(ctx context.Context, batches ...batch.Batch) (*Pending, error) {
+// their sequences are not checked. Their commit time is committedMs, since 1970, but neither in the future nor before that of an
+// earlier batch. One caller copies at a time. The result has the outcome of the last batch; after an error, some may be in the log.
+func (t *Tablet) CopyKafka(ctx context.Context, committedMs int64, batches ...batch.Batch) (*Pending, error) {
 	if len(batches) == 0 {
 		return nil, fmt.Errorf("%w: no batches", ErrInvalid)
 	}
+	commitTime := func() int64 { return max(t.maxTimestamp, min(committedMs, t.clock())) }
 	var last *Pending
 	for _, b := range batches {
 		if b.NextOffset()-t.LogEnd() > math.MaxInt32 {
@@ -142,12 +143,6 @@ func (t *Tablet) CopyKafka(ctx context.Context, batches ...batch.Batch) (*Pendin
 		admit := func(k *kafkaState, body batch.Batch) (*Pending, error) {
 			_, _, err := k.check(body, KafkaOptions{Origin: producer.Replication})
 			return nil, err
-		}
-		commitTime := func() int64 {
-			if b.MaxTimestamp() < 0 {
-				return t.clock()
-			}
-			return max(t.maxTimestamp, min(b.MaxTimestamp(), t.clock()))
 		}
 		var err error
 		if last, err = t.submitKafka(ctx, b, admit, commitTime); err != nil {
@@ -325,6 +320,13 @@ func (t *Tablet) SetProducers(ctx context.Context, producers []producer.Recovere
 		return err
 	}
 	return t.edit(ctx, func(k *kafkaState) bool {
+		// The other log dates a producer by its records. One that writes old records would expire just when it retries.
+		now := t.clock()
+		for _, e := range state.Producers {
+			if now-e.LastTimestamp > t.o.WriterTTL.Milliseconds()/2 {
+				e.LastTimestamp = now
+			}
+		}
 		k.producers = state
 		return true
 	})

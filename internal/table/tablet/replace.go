@@ -38,19 +38,24 @@ func (t *Tablet) SizeBelow(offset int64) int64 {
 // ExpectReplace is [stream.Stream.ExpectReplace].
 func (t *Tablet) ExpectReplace(end int64) { t.stream.ExpectReplace(end) }
 
-// PrepareReplace returns up to where, at most end, batches may be replaced: as far as [Tablet.SnapshotPast] gets, since a replay of
-// replaced batches would lose producers and aborts. From then on the tablet [Tablet.TakesKafka], and may have gaps anywhere.
+// PrepareReplace returns up to where, at most end, batches may be replaced. That is 0 until [Options.SnapshotRate] allows the snapshots
+// of a pass. The first covers the batches, since a replay of replaced ones would lose producers and aborts. From then on the tablet
+// [Tablet.TakesKafka], and may have gaps anywhere.
 func (t *Tablet) PrepareReplace(ctx context.Context, end int64) (int64, error) {
+	if !t.takeTurn() {
+		return 0, nil
+	}
+	t.reserve(t.o.Now()) // for FinishCompaction
 	// This also repeats a failed FinishCompaction: the pass may remove the markers of aborts that the stored snapshot still has.
 	err := t.edit(ctx, func(k *kafkaState) bool {
 		changed := k.gapsBelow != math.MaxInt64
 		k.gapsBelow = math.MaxInt64
 		return changed
 	})
-	if err != nil {
-		return 0, err
+	if err == nil && t.SnapshotOffset() < end {
+		err = t.Snapshot(ctx)
 	}
-	return t.SnapshotPast(ctx, end)
+	return min(end, t.SnapshotOffset()), err
 }
 
 // Filter returns the batch that takes the place of b, or nil to remove b. It covers the offsets from the given one to the end of b.
@@ -69,10 +74,10 @@ func (t *Tablet) Replace(ctx context.Context, end int64, filter Filter) (before,
 		if err != nil {
 			return nil, fmt.Errorf("%w: stream %d at offset %d: %s", ErrDataLoss, t.o.Stream, record.Base, err.Error())
 		}
-		before += int64(len(b))
+		before += int64(countedBytes(b))
 		b, err = filter(b, from, required || record.End() >= end)
 		if b != nil {
-			kept.add(record.End(), len(b))
+			kept.add(record.End(), countedBytes(b))
 		}
 		return b, err
 	})

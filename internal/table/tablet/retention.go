@@ -3,6 +3,8 @@ package tablet
 import (
 	"context"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 )
 
 // Retention bounds a log. A field that is zero or less is no bound.
@@ -93,11 +95,33 @@ func (t *Tablet) RetentionOffset(ctx context.Context, r Retention) (int64, error
 	return keep, nil
 }
 
+// FirstCommittedWith returns the first retained offset that has the same commit time as a durable one.
+func (t *Tablet) FirstCommittedWith(ctx context.Context, offset int64) (int64, error) {
+	h, err := t.probe(ctx, offset)
+	if err != nil || h.BaseOffset <= t.LogStart() {
+		return t.LogStart(), err
+	}
+	before, err := t.probe(ctx, h.BaseOffset-1)
+	if err != nil || before.Timestamp < h.Timestamp {
+		return h.BaseOffset, err
+	}
+	return t.searchTimestamp(ctx, h.Timestamp, t.LogStart(), before.BaseOffset)
+}
+
 // Size returns the bytes of the retained batches as they were appended. After a trim it is an estimate.
 func (t *Tablet) Size() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.sizes.end().Bytes - t.sizes[0].Bytes
+}
+
+// countedBytes is what a batch adds to [Tablet.Size]. A Kafka batch counts as it does on disk, so that a limit in bytes keeps the same
+// records. A filler counts one byte, by which a snapshot is known to lack it.
+func countedBytes(b arrowbatch.Batch) int {
+	if b.IsKafka() {
+		return max(len(b.Kafka()), 1)
+	}
+	return len(b)
 }
 
 // mark says how many bytes were appended before an offset.

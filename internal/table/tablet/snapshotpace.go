@@ -38,22 +38,27 @@ func (t *Tablet) SnapshotOffset() int64 {
 
 // takeTurn reserves the bytes of a snapshot like the last one, and reports whether the reservation has become due.
 func (t *Tablet) takeTurn() bool {
-	limit := t.o.SnapshotRate
-	if limit == nil {
-		return true
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.o.Now()
 	if t.turn.IsZero() {
-		t.turn = now
-		for left := snapshotOverhead + int(t.storedBytes.Load()); left > 0; left -= limit.Burst() {
-			t.turn = now.Add(limit.ReserveN(now, min(left, limit.Burst())).DelayFrom(now))
-		}
+		t.turn = t.reserve(now)
 	}
 	if now.Before(t.turn) {
 		return false
 	}
 	t.turn = time.Time{}
 	return true
+}
+
+// reserve charges the bytes of a snapshot like the last one to [Options.SnapshotRate], and returns when the rate allows them.
+func (t *Tablet) reserve(now time.Time) time.Time {
+	limit, allowed := t.o.SnapshotRate, now
+	if limit == nil {
+		return now
+	}
+	for left := snapshotOverhead + int(t.storedBytes.Load()); left > 0; left -= limit.Burst() {
+		allowed = now.Add(limit.ReserveN(now, min(left, limit.Burst())).DelayFrom(now))
+	}
+	return allowed
 }

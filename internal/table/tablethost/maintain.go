@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
 const (
-	// A snapshot is taken after so much data or time, which bounds the replay after a crash.
+	// A snapshot is taken after so much data or time, if the node's rate of snapshots allows. It shortens the replay after a crash.
 	snapshotBytes    = 64 << 20
 	snapshotInterval = 10 * time.Minute
 
@@ -85,14 +86,12 @@ func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
 func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u *upkeep) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, maintenanceTimeout)
 	defer cancel()
+	ctx = storecatalog.SaveTrimsLater(ctx)
 	due := time.Since(u.snapshotted) >= snapshotInterval
 	if due {
 		u.snapshotted = time.Now()
 	}
-	switch {
-	case b.Log.ReplayBytes() >= snapshotBytes:
-		err = b.Log.Snapshot(ctx)
-	case due:
+	if due || b.Log.ReplayBytes() >= snapshotBytes {
 		_, err = b.Log.SnapshotPast(ctx, b.Log.LogEnd())
 	}
 	if b.KV != nil && (due || b.KV.SnapshotDue()) {

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
@@ -51,6 +52,7 @@ type backend struct {
 	format     format
 	stream     func() catalog.Stream // as metadata has it now
 	level      func() meta.Level
+	mirror     func() partition.Mirror // may be nil
 	cache      *readcache.Cache
 	now        func() time.Time
 	unwatch    func()
@@ -60,8 +62,9 @@ type backend struct {
 	ceiling      int64               // of the Arrow batches; the tablet keeps that of Kafka batches
 	ceilingKnown bool
 
-	delivery delivery
-	cleaning cleaning
+	delivery  delivery
+	cleaning  cleaning
+	unexpired unexpired // belongs to retention
 
 	lastRead atomic.Pointer[weak.Pointer[converted]]
 	// When a client last asked for the log, and last read records of it, in ns since 1970. Only a changelog has them.
@@ -72,6 +75,7 @@ type backend struct {
 func (b *backend) open(o partition.Options) {
 	o.LeaderEpoch = b.tablet.LeaderEpoch()
 	b.now, b.readFailed, b.appending = o.Now, o.Events.ReadFailed, semaphore.NewWeighted(1)
+	b.mirror = o.Mirror
 	b.delivery.scheduled = o.Config.DeliveryMode == topicconfig.DeliveryScheduled
 	b.log = partition.New(o, b)
 	b.unwatch = b.tablet.Watch(b.log.Wake)
@@ -135,36 +139,14 @@ func (b *backend) Trim(offset int64) (int64, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
+	if b.mirror != nil && b.mirror().State == partition.Mirroring { // it follows the source, one partition after the other
+		ctx = storecatalog.SaveTrimsLater(ctx)
+	}
 	if err := b.tablet.Trim(ctx, offset); err != nil {
 		return -1, b.translate("delete records", err)
 	}
 	b.log.Wake()
 	return b.tablet.LogStart(), nil
-}
-
-// retain applies the topic's retention. A changelog follows that of its table.
-func (b *backend) retain(ctx context.Context) error {
-	c := b.log.Config()
-	if b.readOnly() || !c.CleanupPolicy.Deletes() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	if c.RetentionMs == 0 || c.RetentionBytes == 0 { // which a tablet takes for no limit
-		due, err := b.AdvanceDeliveryWatermark(b.now())
-		if err != nil || due.Watermark <= b.tablet.LogStart() { // any trim costs a write
-			return err
-		}
-		return b.tablet.Trim(ctx, due.Watermark)
-	}
-	r := tablet.Retention{Bytes: c.RetentionBytes}
-	if c.RetentionMs < b.now().UnixMilli() { // a longer one expires nothing, and may overflow
-		r.Age = time.Duration(c.RetentionMs) * time.Millisecond
-	}
-	if c.DeliveryMode == topicconfig.DeliveryScheduled {
-		return b.retainScheduled(ctx, r)
-	}
-	return b.tablet.Retain(ctx, r)
 }
 
 func (b *backend) Producers() (producers []partition.Producer) {

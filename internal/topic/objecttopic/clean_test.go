@@ -389,7 +389,7 @@ func TestCompactionSpansHugeOffsetGaps(t *testing.T) {
 		for i, offset := range []int64{0, 1<<31 - 2, 1 << 31, 1 << 32, 1<<32 + 5, 1 << 35} {
 			b := l.build(batch.BuilderOptions{}, "same=1", fmt.Sprint(i, "=1"))
 			b.SetBaseOffset(offset)
-			copied, err := l.objects.tablet.CopyKafka(l.Context(), b)
+			copied, err := l.objects.tablet.CopyKafka(l.Context(), b.MaxTimestamp(), b)
 			require.NoError(l, err)
 			require.NoError(l, copied.Wait(l.Context()))
 		}

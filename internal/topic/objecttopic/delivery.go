@@ -108,23 +108,3 @@ func (b *backend) passBatch(end, due int64, search bool) error {
 	}
 	return err
 }
-
-// retainScheduled is [tablet.Tablet.Retain] that keeps what is not due, and counts the age of a record from its delivery at the earliest.
-func (b *backend) retainScheduled(ctx context.Context, r tablet.Retention) error {
-	offset, err := b.tablet.RetentionOffset(ctx, tablet.Retention{Age: r.Age})
-	if err == nil {
-		offset, err = b.searchCeiling(ctx, b.tablet.LogStart(), offset, b.now().Add(-r.Age).UnixMilli())
-	}
-	if err != nil {
-		return err
-	}
-	bySize, err := b.tablet.RetentionOffset(ctx, tablet.Retention{Bytes: r.Bytes})
-	if err != nil {
-		return err
-	}
-	due, err := b.AdvanceDeliveryWatermark(b.now())
-	if err != nil {
-		return err
-	}
-	return b.tablet.RetainFrom(ctx, min(max(offset, bySize), due.Watermark))
-}

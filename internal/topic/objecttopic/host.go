@@ -6,7 +6,6 @@
 package objecttopic
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -210,27 +209,5 @@ func (h *Host) prune() {
 			continue
 		}
 		delete(h.logs, id)
-	}
-}
-
-func (h *Host) runRetention() {
-	ctx, tick := h.o.Env.Life, time.Tick(cmp.Or(h.o.RetentionCheck, 5*time.Minute))
-	for {
-		select {
-		case <-tick:
-		case <-ctx.Done():
-			return
-		}
-		for log := range h.All() {
-			h.mu.Lock()
-			l := h.logs[partitionID{log.TopicID(), log.Index()}]
-			h.mu.Unlock()
-			if l == nil {
-				continue
-			}
-			if err := l.retain(ctx); err != nil && ctx.Err() == nil && l.tablet.Err() == nil {
-				h.o.Events.MaintenanceFailed(partition.MaintenanceFailed{Topic: log.Topic(), Partition: log.Index(), Doing: "retention", Err: err})
-			}
-		}
 	}
 }

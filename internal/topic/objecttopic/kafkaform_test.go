@@ -244,10 +244,10 @@ func TestCopiedBatchesKeepOffsetsGapsAndTransactions(t *testing.T) {
 		at(start+5, transactional(1, 40)), batch.EndMarker(batch.EndMarkerOptions{BaseOffset: start + 9, ProducerID: 1}),
 		at(far, batch.BuilderOptions{}), at(far+10, transactional(1, 77)),
 	}
-	copied, err := f.tablet.CopyKafka(t.Context(), source...)
+	copied, err := f.tablet.CopyKafka(t.Context(), f.storage.Clock.Load(), source...)
 	require.NoError(t, err)
 	require.NoError(t, copied.Wait(t.Context()))
-	_, err = f.tablet.CopyKafka(t.Context(), source[3])
+	_, err = f.tablet.CopyKafka(t.Context(), f.storage.Clock.Load(), source[3])
 	require.ErrorIs(t, err, tablet.ErrInvalid)
 
 	f.crash()

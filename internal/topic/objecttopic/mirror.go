@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -20,7 +21,7 @@ func (b *backend) StartMirrorAt(offset int64) error {
 	defer cancel()
 	err := b.awaitOffset(ctx, offset)
 	if err == nil {
-		err = b.tablet.Trim(ctx, offset)
+		err = b.tablet.Trim(storecatalog.SaveTrimsLater(ctx), offset)
 	}
 	return b.translate("start the log", err)
 }
@@ -43,7 +44,8 @@ func (b *backend) AppendMirrored(ctx context.Context, batches []batch.Batch) (pa
 		pending, err := b.tablet.SkipTo(ctx, b.tablet.LogEnd())
 		return future{pending, b}, b.translate("append", err)
 	}
-	pending, err := b.tablet.CopyKafka(ctx, batches...)
+	// Old timestamps do not say when the source got a record, so retention here counts from the copy.
+	pending, err := b.tablet.CopyKafka(ctx, b.now().UnixMilli(), batches...)
 	if errors.Is(err, partition.ErrInvalidTxnState) {
 		return nil, err
 	}

@@ -42,6 +42,15 @@ func (m *Manager) Read(ctx context.Context, l *partition.Log, from, to int64, ma
 	return read.Records, read.Aborted, err
 }
 
+// SegmentAge is called by [partition.Log.SegmentAge].
+func (m *Manager) SegmentAge(ctx context.Context, l *partition.Log, offset int64) (end, newestMs int64, err error) {
+	segments, err := m.replica(l).covering(ctx, offset, offset+1)
+	if err != nil {
+		return 0, 0, err
+	}
+	return segments[0].end, segments[0].maxTimestamp, nil
+}
+
 func (x *index) abortedIn(from, to int64) []partition.AbortedTxn {
 	aborted := []partition.AbortedTxn{}
 	for _, t := range x.aborted {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/placement/movestate"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
@@ -142,11 +143,31 @@ func (c *cursor) copyNext(ctx context.Context) (err error) {
 	if c.resumed && isCompacted(batches, from) {
 		return divergence("the copy was interrupted in the compacted part of the log")
 	}
-	c.pending, err = c.tablet.CopyKafka(ctx, batches...)
+	c.pending, err = c.copyBySegment(ctx, batches)
 	if errors.Is(err, partition.ErrInvalidTxnState) {
 		return divergence(fmt.Sprintf("the marker of a transaction was deleted before it was copied: %v", err))
 	}
 	return err
+}
+
+// copyBySegment gives each batch the age of its segment as its commit time, so that retention removes it no sooner than the disk log
+// would have, nor than if it had been written to object storage.
+func (c *cursor) copyBySegment(ctx context.Context, batches []batch.Batch) (last *tablet.Pending, err error) {
+	for len(batches) > 0 {
+		end, newestMs, err := c.log.SegmentAge(ctx, batches[0].LastOffset())
+		if err != nil {
+			return last, err
+		}
+		n := 1
+		for n < len(batches) && batches[n].BaseOffset() < end {
+			n++
+		}
+		if last, err = c.tablet.CopyKafka(ctx, newestMs, batches[:n]...); err != nil {
+			return nil, err
+		}
+		batches = batches[n:]
+	}
+	return last, nil
 }
 
 // isCompacted reports whether any offset has no record, between from and the end of the batches.
@@ -164,6 +185,7 @@ func isCompacted(batches []batch.Batch, from int64) bool {
 func (c *cursor) finish(ctx context.Context, move movestate.Move) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	ctx = storecatalog.SaveTrimsLater(ctx) // the switch saves them
 	if c.pending != nil {
 		if move.Fenced {
 			c.tablet.Expedite()
