@@ -52,13 +52,14 @@ const ProbePrefix = "tidemark-probe/"
 // A probe that succeeds also removes what was left under [ProbePrefix] more than a day ago, by processes or stores that
 // died in the middle of something. It looks at one page of a listing, and does not fail if that fails.
 func Probe(ctx context.Context, s Store) error {
-	p := &probe{ctx: ctx, store: s, key: ProbePrefix + rand.Text() + "/object"}
+	folder := ProbePrefix + rand.Text() + "/"
+	p := &probe{ctx: ctx, store: s, folder: folder, key: folder + "object", nested: folder + "folder/object"}
 	err := p.run()
 	if err != nil {
 		// What was put may be there; the first error is the one that matters. A store that does not answer is not waited for.
 		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), tidyTime)
 		defer cancel()
-		_ = s.Delete(late, p.key, p.key+"-absent", p.key+"-upload")
+		_ = s.Delete(late, p.key, p.nested, p.key+"-upload")
 		return err
 	}
 	p.removeLeft()
@@ -73,10 +74,13 @@ const tidyTime = 2 * time.Second
 const leftAge = 24 * time.Hour
 
 type probe struct {
-	ctx   context.Context
-	store Store
-	key   string
-	put   time.Time // when the object was put, by the clock of the store
+	ctx    context.Context
+	store  Store
+	folder string // of all its objects
+	key    string
+	// nested is put after key and listed before it, and makes a store with folders show one.
+	nested string
+	put    time.Time // when the object was put, by the clock of the store
 }
 
 // removeLeft removes what is old under ProbePrefix. Ages are by the clock of the store, which also said when the probe's own object
@@ -109,7 +113,7 @@ func (p *probe) run() error {
 		{FeatureRead, func() error { return p.holds(p.key, "tidemark-first") }},
 		{FeatureRange, p.rangeRead},
 		{FeaturePutIfAbsent, p.putIfAbsent},
-		{FeatureList, func() error { return p.listed(p.key, true) }},
+		{FeatureList, p.list},
 		{FeatureUpload, p.upload},
 		{FeatureUploadIfAbsent, p.uploadIfAbsent},
 		{FeatureDelete, p.remove},
@@ -172,27 +176,53 @@ func (p *probe) putIfAbsent() error {
 	if err := p.holds(p.key, "tidemark-first"); err != nil {
 		return err
 	}
-	if err := p.store.PutIfAbsent(p.ctx, p.key+"-absent", []byte("tidemark-third")); err != nil {
+	if err := p.store.PutIfAbsent(p.ctx, p.nested, []byte("tidemark-third")); err != nil {
 		return err
 	}
-	return p.holds(p.key+"-absent", "tidemark-third")
+	return p.holds(p.nested, "tidemark-third")
 }
 
-func (p *probe) listed(key string, want bool) error {
-	page, err := p.store.List(p.ctx, ListRequest{Prefix: key[:strings.LastIndexByte(key, '/')+1]})
+// list must show the objects that were put and nothing else, in order, with their sizes and times, however short the pages are.
+// Recovery and the deletion of garbage rely on all of that.
+func (p *probe) list() error {
+	listed, err := p.listFolder(1)
 	if err != nil {
 		return err
 	}
-	found := false
-	for _, o := range page.Objects {
-		if o.Key == key {
-			found, p.put = true, o.Modified
-		}
+	want := []Info{{Key: p.nested, Size: int64(len("tidemark-third"))}, {Key: p.key, Size: int64(len("tidemark-first"))}}
+	if describe(listed) != describe(want) {
+		return fmt.Errorf("the listing of %q is %s, want %s", p.folder, describe(listed), describe(want))
 	}
-	if found != want {
-		return fmt.Errorf("object %q is in the listing: %t, want %t", key, found, want)
+	p.put = listed[1].Modified
+	if p.put.IsZero() {
+		return fmt.Errorf("the listing does not say when object %q was put", p.key)
 	}
 	return nil
+}
+
+func (p *probe) listFolder(limit int) (listed []Info, err error) {
+	const maxPages = 100 // some may be empty
+	request := ListRequest{Prefix: p.folder, Limit: limit}
+	for range maxPages {
+		page, err := p.store.List(p.ctx, request)
+		if err != nil {
+			return nil, err
+		}
+		listed = append(listed, page.Objects...)
+		if page.Next == "" {
+			return listed, nil
+		}
+		request.Token = page.Next
+	}
+	return nil, fmt.Errorf("the listing of %q has not ended after %d pages", p.folder, maxPages)
+}
+
+func describe(objects []Info) string {
+	var described []string
+	for _, o := range objects {
+		described = append(described, fmt.Sprintf("%q of %d bytes", o.Key, o.Size))
+	}
+	return "[" + strings.Join(described, ", ") + "]"
 }
 
 func (p *probe) upload() error {
@@ -230,13 +260,17 @@ func (p *probe) uploadIfAbsent() error {
 }
 
 func (p *probe) remove() error {
-	if err := p.store.Delete(p.ctx, p.key, p.key+"-absent", p.key+"-upload"); err != nil {
+	if err := p.store.Delete(p.ctx, p.key, p.nested, p.key+"-upload"); err != nil {
 		return err
 	}
-	if err := p.listed(p.key, false); err != nil {
+	listed, err := p.listFolder(MaxPage)
+	if err != nil {
 		return err
 	}
-	_, err := p.store.Get(p.ctx, p.key)
+	if len(listed) > 0 {
+		return fmt.Errorf("the listing still has %s after all was deleted", describe(listed))
+	}
+	_, err = p.store.Get(p.ctx, p.key)
 	if !errors.Is(err, ErrNotFound) {
 		return fmt.Errorf("object %q is still there after it was deleted: %w", p.key, cmpErr(err))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,6 +54,39 @@ func TestF08_TheProbeNamesTheStoreAndWhatItLacks(t *testing.T) {
 		require.Equal(t, "mem://", lack.Store)
 		require.ErrorContains(t, err, "object store mem:// lacks "+string(feature))
 		requireEmpty(t, base)
+	}
+}
+
+// misleading changes the pages of listings.
+type misleading struct {
+	objstore.Store
+	change func(objstore.ListRequest, *objstore.Page)
+}
+
+func (m misleading) List(ctx context.Context, request objstore.ListRequest) (objstore.Page, error) {
+	page, err := m.Store.List(ctx, objstore.ListRequest{Prefix: request.Prefix})
+	if err == nil && len(page.Objects) > 0 {
+		m.change(request, &page)
+	}
+	return page, err
+}
+
+func TestTheProbeRefusesListingsThatWouldBeMisread(t *testing.T) {
+	for name, change := range map[string]func(objstore.ListRequest, *objstore.Page){
+		"folders": func(r objstore.ListRequest, p *objstore.Page) {
+			p.Objects = append([]objstore.Info{{Key: r.Prefix + "folder"}}, p.Objects...)
+		},
+		"unordered":      func(_ objstore.ListRequest, p *objstore.Page) { slices.Reverse(p.Objects) },
+		"one page only":  func(_ objstore.ListRequest, p *objstore.Page) { p.Objects = p.Objects[:1] },
+		"not recursive":  func(_ objstore.ListRequest, p *objstore.Page) { p.Objects = p.Objects[1:] },
+		"tokens ignored": func(_ objstore.ListRequest, p *objstore.Page) { p.Next = "again" },
+		"no sizes":       func(_ objstore.ListRequest, p *objstore.Page) { p.Objects[1].Size = 0 },
+		"no times":       func(_ objstore.ListRequest, p *objstore.Page) { p.Objects[1].Modified = time.Time{} },
+	} {
+		var lack *objstore.ProbeError
+		require.ErrorAs(t, objstore.Probe(t.Context(), misleading{mem.New(), change}), &lack, name)
+		require.Equal(t, objstore.FeatureList, lack.Feature, name)
+		require.False(t, objstore.Retriable(lack), name)
 	}
 }
 

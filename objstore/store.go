@@ -64,9 +64,9 @@ type Store interface {
 	// Head describes an object without reading it. [ErrNotFound] if there is none.
 	Head(ctx context.Context, key string) (Info, error)
 
-	// List returns a page of the objects whose key begins with Prefix, in the order of the keys' bytes. A key that
-	// exists during the whole listing is on exactly one page; one that appears or disappears meanwhile may or may not
-	// be.
+	// List returns a page of the objects whose key begins with Prefix, in the order of the keys' bytes, except that a
+	// store with folders may put the slash before every other byte. A key that exists during the whole listing is on
+	// exactly one page; one that appears or disappears meanwhile may or may not be.
 	List(ctx context.Context, request ListRequest) (Page, error)
 
 	// Delete removes objects. A key without an object counts as removed; no keys is not an error. It tries every key:

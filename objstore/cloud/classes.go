@@ -21,6 +21,9 @@ func classOf(err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return objstore.ErrTransient // a time-out inside the library: the caller's own context has not ended
 	}
+	if errors.Is(err, errFolder) {
+		return objstore.ErrNotFound
+	}
 	status, code := answer(err)
 	if class, known := byCode(code); known {
 		return class

@@ -115,7 +115,7 @@ func TestALargePutIfAbsentIsOneRequestToo(t *testing.T) {
 	large[0] = 1
 	require.ErrorIs(t, s.PutIfAbsent(t.Context(), "k", large), objstore.ErrExists)
 	require.NoError(t, s.Put(t.Context(), "other", large))
-	require.Equal(t, []string{"PUT k", "PUT k", "PUT other"}, f.takeRequests())
+	require.Equal(t, []string{"PUT k", "PUT k", "HEAD k", "PUT other"}, f.takeRequests())
 	first := []byte{9}
 	require.NoError(t, s.ReadRange(t.Context(), "k", first, 0))
 	require.Equal(t, []byte{0}, first)

@@ -31,18 +31,11 @@ const MinDeleteBatch = maxDeletes + 1
 // Delete implements [objstore.Store]. From [MinDeleteBatch] keys on, S3 gets one request for every 1,000; a provider that
 // has no such request, or an S3-compatible store that does not know it, gets one per key.
 func (s *Store) Delete(ctx context.Context, keys ...string) error {
-	d := deletion{store: s, ctx: ctx, slots: make(chan struct{}, maxDeletes), keys: keys, failed: make([]*objstore.Error, len(keys))}
-	single, many := d.split()
-	for len(many) > 0 {
-		n := min(deleteBatch, len(many))
-		batch := many[:n]
-		d.run(func() { d.deleteBatch(batch) })
-		many = many[n:]
+	d := s.newDeletion(ctx, keys)
+	d.deleteAll()
+	if s.hasFolders.Load() {
+		d.removeEmptyFolders()
 	}
-	for _, i := range single {
-		d.run(func() { d.deleteOne(i) })
-	}
-	d.all.Wait()
 	e := &objstore.DeleteError{}
 	for _, f := range d.failed {
 		if f != nil {
@@ -57,12 +50,34 @@ func (s *Store) Delete(ctx context.Context, keys ...string) error {
 
 // deletion is one call of Delete.
 type deletion struct {
-	store  *Store
-	ctx    context.Context
-	slots  chan struct{} // a token for each request in flight
-	all    sync.WaitGroup
-	keys   []string
-	failed []*objstore.Error // by the number of the key; each is one goroutine's to set
+	store   *Store
+	ctx     context.Context
+	slots   chan struct{} // a token for each request in flight
+	all     sync.WaitGroup
+	keys    []string
+	failed  []*objstore.Error // by the number of the key; each is one goroutine's to set
+	removed []bool            // likewise; set if a request for that key alone found something to delete
+}
+
+func (s *Store) newDeletion(ctx context.Context, keys []string) *deletion {
+	return &deletion{
+		store: s, ctx: ctx, slots: make(chan struct{}, maxDeletes), keys: keys,
+		failed: make([]*objstore.Error, len(keys)), removed: make([]bool, len(keys)),
+	}
+}
+
+func (d *deletion) deleteAll() {
+	single, many := d.split()
+	for len(many) > 0 {
+		n := min(deleteBatch, len(many))
+		batch := many[:n]
+		d.run(func() { d.deleteBatch(batch) })
+		many = many[n:]
+	}
+	for _, i := range single {
+		d.run(func() { d.deleteOne(i) })
+	}
+	d.all.Wait()
 }
 
 // run makes a request when its turn comes.
@@ -99,7 +114,8 @@ func (d *deletion) deleteOne(i int) {
 	call := d.store.timeout.attempt(d.ctx, 0)
 	defer call.end()
 	err := d.store.sendDelete(call, key)
-	if err == nil || classOf(err) == objstore.ErrNotFound {
+	d.removed[i] = err == nil
+	if err == nil || classOf(err) == objstore.ErrNotFound || isFolderInUse(err) {
 		return
 	}
 	d.failed[i] = d.store.fail(d.ctx, objstore.OpDelete, key, err)

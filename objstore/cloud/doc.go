@@ -41,8 +41,13 @@
 // STORAGE_EMULATOR_HOST names another Google endpoint; AZURE_STORAGE_DOMAIN, or domain, protocol and localemu in the
 // query, another Azure one.
 //
+// An Azure account may have a hierarchical namespace. Its folders are no objects: listings leave them out, and
+// [Store.Delete] removes those that it empties.
+//
 // # Retries
 //
-// The providers' libraries try a failed request again a few times before they report it. So [objstore.ErrExists] may be
-// about the very call that returns it.
+// The providers' libraries try a failed request again a few times before they report it. If only the reply to a conditional
+// write was lost, the next try finds the key taken. So each such write stores a random id in the object's metadata, and
+// succeeds if the object that it finds has that id. Only if that cannot be read is [objstore.ErrExists] about the very
+// call that returns it.
 package cloud

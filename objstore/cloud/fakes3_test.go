@@ -29,6 +29,7 @@ type fakeS3 struct {
 		objects map[string][]byte
 		uploads map[string]map[int][]byte
 		nextID  int
+		writers map[string]string // the id in the metadata of an object or, by its number, of an upload
 		// refuse answers a request with a status and an S3 code, 0 to let it pass. It may change the store.
 		refuse   func(*http.Request) (status int, code string)
 		oneByOne bool // the request that deletes many keys is not known
@@ -41,6 +42,8 @@ type fakeS3 struct {
 	}
 }
 
+const writerHeader = "X-Amz-Meta-Tidemarkwrite"
+
 func newFakeS3(t *testing.T) *fakeS3 {
 	for name, value := range map[string]string{
 		"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_MAX_ATTEMPTS": "1",
@@ -50,6 +53,7 @@ func newFakeS3(t *testing.T) *fakeS3 {
 	}
 	f := &fakeS3{}
 	f.mu.objects, f.mu.uploads = map[string][]byte{}, map[string]map[int][]byte{}
+	f.mu.writers = map[string]string{}
 	f.Server = httptest.NewServer(http.HandlerFunc(f.serve))
 	t.Cleanup(f.Close)
 	return f
@@ -115,6 +119,7 @@ func (f *fakeS3) serve(w http.ResponseWriter, r *http.Request) {
 		f.mu.nextID++
 		id := strconv.Itoa(f.mu.nextID)
 		f.mu.uploads[id] = map[int][]byte{}
+		f.mu.writers["/"+id] = r.Header.Get(writerHeader)
 		fmt.Fprintf(w, "<InitiateMultipartUploadResult><UploadId>%s</UploadId></InitiateMultipartUploadResult>", id)
 	case query.Has("uploadId"):
 		f.multipart(w, r, key, body)
@@ -181,6 +186,7 @@ func (f *fakeS3) put(w http.ResponseWriter, r *http.Request, key string, body []
 		return
 	}
 	f.mu.objects[key] = body
+	f.mu.writers[key] = r.Header.Get(writerHeader)
 	w.Header().Set("ETag", etag(body))
 }
 
@@ -196,6 +202,7 @@ func (f *fakeS3) get(w http.ResponseWriter, r *http.Request, key string) {
 		return
 	}
 	w.Header().Set("ETag", etag(body))
+	w.Header().Set(writerHeader, f.mu.writers[key])
 	http.ServeContent(w, r, "object", time.Now(), strings.NewReader(string(body)))
 }
 
@@ -231,6 +238,7 @@ func (f *fakeS3) multipart(w http.ResponseWriter, r *http.Request, key string, b
 			whole = append(whole, parts[number]...)
 		}
 		f.mu.objects[key] = whole
+		f.mu.writers[key] = f.mu.writers["/"+query.Get("uploadId")]
 		delete(f.mu.uploads, query.Get("uploadId"))
 		fmt.Fprint(w, "<CompleteMultipartUploadResult><ETag>x</ETag></CompleteMultipartUploadResult>")
 	}

@@ -69,14 +69,14 @@ func (b *s3Bucket) name(key string) *string {
 // ifAbsent is the value of If-None-Match that keeps an existing object.
 const ifAbsent = "*"
 
-// put stores an object with one request, however large it is. The error is the provider's.
-func (b *s3Bucket) put(ctx context.Context, key string, data []byte, absent bool) error {
+// put stores an object with one request, however large it is. With an id, the key must be free. The error is the provider's.
+func (b *s3Bucket) put(ctx context.Context, key string, data []byte, id writeID) error {
 	kind, size := contentType, int64(len(data))
 	in := &s3.PutObjectInput{
 		Bucket: &b.bucket, Key: b.name(key), Body: bytes.NewReader(data), ContentLength: &size, ContentType: &kind,
-		ServerSideEncryption: b.encryption, SSEKMSKeyId: b.encryptionKey,
+		ServerSideEncryption: b.encryption, SSEKMSKeyId: b.encryptionKey, Metadata: id.metadata(),
 	}
-	if absent {
+	if id != "" {
 		condition := ifAbsent
 		in.IfNoneMatch = &condition
 	}
@@ -116,7 +116,7 @@ func (b *s3Bucket) finishesIfAbsent(ctx context.Context) (yes, first bool, err e
 // refuses the request as unsupported.
 func (b *s3Bucket) tryToReplace(ctx context.Context) (kept bool, err error) {
 	key := objstore.ProbePrefix + rand.Text() + "-parts"
-	if err := b.put(ctx, key, []byte("tidemark-first"), false); err != nil {
+	if err := b.put(ctx, key, []byte("tidemark-first"), ""); err != nil {
 		return false, err
 	}
 	name := b.name(key)

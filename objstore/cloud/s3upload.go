@@ -33,6 +33,7 @@ type partWriter struct {
 	fail   context.CancelCauseFunc // ends ctx, and says why
 	bucket *s3Bucket
 	key    string
+	id     writeID
 	absent bool                   // an upload in parts is finished only if the key is free; one request always is
 	part   []byte                 // what is not yet being sent, up to the size of a part
 	upload *string                // id of the upload in parts; nil before the first part is full
@@ -41,8 +42,8 @@ type partWriter struct {
 	all    sync.WaitGroup
 }
 
-func newPartWriter(ctx context.Context, b *s3Bucket, key string, absent bool) *partWriter {
-	w := &partWriter{bucket: b, key: key, absent: absent, slots: make(chan struct{}, partsAtOnce)}
+func newPartWriter(ctx context.Context, b *s3Bucket, key string, id writeID, absent bool) *partWriter {
+	w := &partWriter{bucket: b, key: key, id: id, absent: absent, slots: make(chan struct{}, partsAtOnce)}
 	w.ctx, w.fail = context.WithCancelCause(ctx)
 	return w
 }
@@ -73,7 +74,7 @@ func (w *partWriter) send() error {
 		call := w.bucket.timeout.attempt(w.ctx, 0)
 		defer call.end()
 		out, err := w.bucket.client.CreateMultipartUpload(call, &s3.CreateMultipartUploadInput{
-			Bucket: &w.bucket.bucket, Key: w.bucket.name(w.key), ContentType: aws.String(contentType),
+			Bucket: &w.bucket.bucket, Key: w.bucket.name(w.key), ContentType: aws.String(contentType), Metadata: w.id.metadata(),
 			ServerSideEncryption: w.bucket.encryption, SSEKMSKeyId: w.bucket.encryptionKey, ChecksumAlgorithm: w.bucket.checksum,
 		})
 		if err != nil {
@@ -136,7 +137,7 @@ func (w *partWriter) finish() error {
 		if err := context.Cause(w.ctx); err != nil {
 			return err
 		}
-		return w.bucket.put(w.ctx, w.key, w.part, true) // every store has this condition
+		return w.bucket.put(w.ctx, w.key, w.part, w.id) // every store has this condition
 	}
 	err := context.Cause(w.ctx)
 	if err == nil {

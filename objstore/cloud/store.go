@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"gocloud.dev/blob"
@@ -31,6 +32,8 @@ type Store struct {
 	batch *batchDeleter
 	// replaces is called if multipart uploads may replace objects; it may be nil.
 	replaces func()
+	// hasFolders is set once a listing has shown a folder, as that of [objstore.Probe] does in a hierarchical namespace.
+	hasFolders atomic.Bool
 
 	mu struct {
 		sync.RWMutex
@@ -108,30 +111,35 @@ func (s *Store) PutIfAbsent(ctx context.Context, key string, data []byte) error 
 	return s.put(ctx, objstore.OpPutIfAbsent, key, data)
 }
 
-// put sends the object in one request: to S3 directly, because the library sends 16 MiB and more in parts, which not
-// every store finishes under a condition; elsewhere as far as the provider allows.
 func (s *Store) put(ctx context.Context, op objstore.Op, key string, data []byte) error {
 	if err := s.begin(ctx, op, key); err != nil {
 		return err
 	}
-	ifAbsent := op == objstore.OpPutIfAbsent
+	var id writeID
+	if op == objstore.OpPutIfAbsent {
+		id = newWriteID()
+	}
+	if err := s.send(ctx, key, data, id); err != nil && !s.hasWritten(ctx, key, id, err) {
+		return s.fail(ctx, op, key, err)
+	}
+	return nil
+}
+
+// send sends the object in one request: to S3 directly, because the library sends 16 MiB and more in parts, which not
+// every store finishes under a condition; elsewhere as far as the provider allows. With an id, the key must be free.
+func (s *Store) send(ctx context.Context, key string, data []byte, id writeID) error {
 	if s.s3.takes(key) {
-		if err := s.s3.put(ctx, key, data, ifAbsent); err != nil {
-			return s.fail(ctx, op, key, err)
-		}
-		return nil
+		return s.s3.put(ctx, key, data, id)
 	}
 	o := s.writerOptions(len(data) + 1) // Google's and Azure's libraries allocate this much, and send a full buffer as a part
 	if s.bucket.As(new(*s3.Client)) {
 		o.BufferSize = max(o.BufferSize, s.part)
 	}
-	o.IfNotExist = ifAbsent
+	o.IfNotExist = id != ""
+	o.Metadata = id.metadata()
 	call := s.timeout.attempt(ctx, len(data))
 	defer call.end()
-	if err := s.bucket.Upload(call, key, bytes.NewReader(data), o); err != nil {
-		return s.fail(ctx, op, key, err)
-	}
-	return nil
+	return s.bucket.Upload(call, key, bytes.NewReader(data), o)
 }
 
 // contentType is that of all objects.
@@ -166,6 +174,9 @@ func (s *Store) get(ctx *attempt, key string) ([]byte, error) {
 		return nil, err
 	}
 	defer r.Close()
+	if readsFolder(r) {
+		return nil, errFolder
+	}
 	ctx.receive(s.timeout, r.Size())
 	data := make([]byte, r.Size())
 	return data, readToEnd(r, data)
@@ -214,10 +225,16 @@ func (s *Store) readRange(ctx context.Context, key string, p []byte, off int64) 
 		return s.s3.readRange(ctx, key, p, off)
 	}
 	r, err := s.bucket.NewRangeReader(ctx, key, off, int64(len(p)), nil)
+	if status, _ := answer(err); status == http.StatusRequestedRangeNotSatisfiable && s.isFolder(ctx, key) {
+		return errFolder
+	}
 	if err != nil {
 		return err
 	}
 	defer r.Close()
+	if readsFolder(r) {
+		return errFolder
+	}
 	if err := objstore.CheckRange(off, len(p), r.Size()); err != nil {
 		return err
 	}
@@ -232,6 +249,9 @@ func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 	call := s.timeout.attempt(ctx, 0)
 	defer call.end()
 	a, err := s.bucket.Attributes(call, key)
+	if err == nil && describesFolder(a) {
+		err = errFolder
+	}
 	if err != nil {
 		return objstore.Info{}, s.fail(ctx, objstore.OpHead, key, err)
 	}
@@ -255,12 +275,16 @@ func (s *Store) List(ctx context.Context, request objstore.ListRequest) (objstor
 	}
 	call := s.timeout.attempt(ctx, 0)
 	defer call.end()
-	objects, next, err := s.bucket.ListPage(call, token, limit, &blob.ListOptions{Prefix: request.Prefix})
+	objects, next, err := s.bucket.ListPage(call, token, limit, &blob.ListOptions{Prefix: request.Prefix, BeforeList: includeAzureMetadata})
 	if err != nil {
 		return objstore.Page{}, s.fail(ctx, objstore.OpList, request.Prefix, err)
 	}
 	page := objstore.Page{Next: string(next)}
 	for _, o := range objects {
+		if listsFolder(o) {
+			s.hasFolders.Store(true)
+			continue
+		}
 		if isFileSystemRemnant(o.Key) {
 			continue
 		}

@@ -20,22 +20,24 @@ func (s *Store) Create(ctx context.Context, key string) (objstore.Upload, error)
 		return nil, s.fail(ctx, objstore.OpCreate, key, err)
 	}
 	sending, cancel := context.WithCancel(ctx)
-	w, err := s.writer(sending, key, conditional)
+	id := newWriteID()
+	w, err := s.writer(sending, key, id, conditional)
 	if err != nil {
 		cancel()
 		return nil, s.fail(ctx, objstore.OpCreate, key, err)
 	}
-	return &upload{ctx: ctx, cancel: cancel, store: s, key: key, w: w, looks: !conditional}, nil
+	return &upload{ctx: ctx, cancel: cancel, store: s, key: key, id: id, w: w, looks: !conditional}, nil
 }
 
 // writer begins an object. Closing it finishes the object, under the condition that the key is free if that is asked for, unless
 // its context was cancelled before: then nothing is left.
-func (s *Store) writer(ctx context.Context, key string, ifAbsent bool) (io.WriteCloser, error) {
+func (s *Store) writer(ctx context.Context, key string, id writeID, ifAbsent bool) (io.WriteCloser, error) {
 	if s.s3.takes(key) {
-		return newPartWriter(ctx, s.s3, key, ifAbsent), nil
+		return newPartWriter(ctx, s.s3, key, id, ifAbsent), nil
 	}
 	o := s.writerOptions(s.part)
 	o.IfNotExist = ifAbsent
+	o.Metadata = id.metadata()
 	if objstore.IsLimitedUpload(ctx) { // the library cannot ask for spare parts
 		o.MaxConcurrency = 1
 	}
@@ -61,6 +63,7 @@ type upload struct {
 	cancel context.CancelFunc
 	store  *Store
 	key    string
+	id     writeID
 	w      io.WriteCloser
 	looks  bool  // checks the key before it finishes, since the store would replace an existing object
 	failed error // the first write that failed
@@ -93,7 +96,7 @@ func (u *upload) Finish() error {
 	u.ended = true
 	defer u.cancel()
 	defer u.deadline(0).Stop()
-	if err := u.w.Close(); err != nil {
+	if err := u.w.Close(); err != nil && !u.store.hasWritten(u.ctx, u.key, u.id, err) {
 		return u.store.fail(u.ctx, objstore.OpFinish, u.key, err)
 	}
 	return nil

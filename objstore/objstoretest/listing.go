@@ -3,6 +3,7 @@ package objstoretest
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/stretchr/testify/require"
@@ -22,10 +23,21 @@ func (s *suite) putTree() {
 	}
 }
 
+// requireListed accepts the order of the keys' bytes, and the one in which a slash comes first.
+func (s *suite) requireListed(want, got []string, what string) {
+	s.Helper()
+	slashFirst := slices.SortedFunc(slices.Values(want), func(a, b string) int {
+		return slices.Compare(strings.Split(a, "/"), strings.Split(b, "/"))
+	})
+	if !slices.Equal(slashFirst, got) {
+		require.Equal(s, want, got, what)
+	}
+}
+
 func testListOrder(s *suite) {
 	require.Empty(s, s.keys("", 0))
 	s.putTree()
-	require.Equal(s, tree, s.keys("", 0))
+	s.requireListed(tree, s.keys("", 0), "all keys")
 }
 
 func testListPrefix(s *suite) {
@@ -47,14 +59,14 @@ func testListPrefix(s *suite) {
 		".":       {},
 		"a/b0/..": {},
 	} {
-		require.Equal(s, want, s.keys(prefix, 0), "prefix %q", prefix)
+		s.requireListed(want, s.keys(prefix, 0), "prefix "+prefix)
 	}
 }
 
 func testListPages(s *suite) {
 	s.putTree()
 	for limit := 1; limit <= len(tree)+1; limit++ {
-		require.Equal(s, tree, s.keys("", limit), "pages of %d", limit)
+		s.requireListed(tree, s.keys("", limit), fmt.Sprint("pages of ", limit))
 	}
 	require.Equal(s, []string{"b/a/a", "b/a/b", "b/a0"}, s.keys("b/a", 1))
 }
