@@ -9,15 +9,20 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/arn"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
+	"github.com/aws/smithy-go"
 	cloudaws "gocloud.dev/aws"
 )
 
@@ -28,6 +33,9 @@ const (
 	reuseFor    = lifetime / 4
 	callTimeout = 10 * time.Second
 )
+
+// ErrRefused matches an answer of STS that a retry would get again, such as AccessDenied.
+var ErrRefused = errors.New("STS refused")
 
 // Credentials are temporary. They are secret.
 type Credentials struct {
@@ -42,7 +50,8 @@ type Credentials struct {
 type Vendor struct {
 	client *sts.Client
 	role   arn.ARN
-	onAWS  bool
+	// usesKMS is set unless the store is another provider's, which may refuse a policy with actions of KMS.
+	usesKMS bool
 
 	mu     sync.Mutex
 	issued map[grant]issue
@@ -66,8 +75,8 @@ func CheckRole(storeURL, role string) error {
 	return nil
 }
 
-// NewVendor returns a vendor that calls STS with the identity that the store's URL names. A store with an endpoint of its own
-// is asked there, unless AWS_ENDPOINT_URL_STS says otherwise. It makes no call yet.
+// NewVendor returns a vendor that calls STS with the identity that the store's URL names. A store that is not AWS is asked at
+// its endpoint, unless AWS_ENDPOINT_URL_STS says otherwise. It makes no call yet.
 func NewVendor(ctx context.Context, storeURL, role string) (*Vendor, error) {
 	if err := CheckRole(storeURL, role); err != nil {
 		return nil, err
@@ -88,12 +97,32 @@ func NewVendor(ctx context.Context, storeURL, role string) (*Vendor, error) {
 	}
 	config.Region = cmp.Or(config.Region, "us-east-1")
 	endpoint := store.Query().Get("endpoint")
-	if endpoint != "" {
+	onAWS := endpoint == "" || isAWSEndpoint(endpoint)
+	if !onAWS {
 		config.BaseEndpoint = &endpoint
 	}
-	v := &Vendor{client: sts.NewFromConfig(config), onAWS: endpoint == "", issued: map[grant]issue{}}
+	asksForKMS := strings.HasPrefix(strings.ToLower(store.Query().Get("ssetype")), "aws:kms") || store.Query().Get("kmskeyid") != ""
+	v := &Vendor{client: sts.NewFromConfig(config), usesKMS: onAWS || asksForKMS, issued: map[grant]issue{}}
 	v.role, err = arn.Parse(role)
 	return v, err
+}
+
+// awsDomains has the domains of AWS's partitions.
+var awsDomains = []string{
+	".amazonaws.com", ".api.aws", ".amazonaws.com.cn", ".amazonaws.eu", ".c2s.ic.gov", ".sc2s.sgov.gov", ".cloud.adc-e.uk", ".csp.hci.ic.gov",
+}
+
+// isAWSEndpoint reports whether a URL is one of Amazon S3, such as a PrivateLink or FIPS endpoint. STS does not answer there.
+func isAWSEndpoint(endpoint string) bool {
+	u, err := url.Parse(endpoint)
+	if err != nil {
+		return false
+	}
+	host := strings.ToLower(u.Hostname())
+	isS3 := slices.ContainsFunc(strings.Split(host, "."), func(label string) bool { return label == "s3" || strings.HasPrefix(label, "s3-") })
+	// Another provider's store may run on AWS, under the name of a load balancer or an instance.
+	isHosted := strings.Contains(host, ".elb.") || strings.Contains(host, ".compute")
+	return isS3 && !isHosted && slices.ContainsFunc(awsDomains, func(domain string) bool { return strings.HasSuffix(host, domain) })
 }
 
 // ReadOnly returns credentials for the objects below root, which is s3://BUCKET/PATH without a final slash. The principal
@@ -137,6 +166,9 @@ func (v *Vendor) assumeRole(ctx context.Context, g grant) (Credentials, error) {
 		Policy:          &policy,
 		DurationSeconds: new(int32(lifetime.Seconds())),
 	})
+	if isRefusal(err) {
+		return Credentials{}, fmt.Errorf("%w to let the server assume the role %s; check the server's keys and the role's trust policy: %w", ErrRefused, v.role, err)
+	}
 	if err != nil {
 		return Credentials{}, err
 	}
@@ -150,6 +182,18 @@ func (v *Vendor) assumeRole(ctx context.Context, g grant) (Credentials, error) {
 		Region:          v.client.Options().Region,
 		Expires:         aws.ToTime(answer.Credentials.Expiration),
 	}, nil
+}
+
+// isRefusal tells a refusal from an outage. STS answers throttling and expired tokens with 400 or 403 too.
+func isRefusal(err error) bool {
+	response, answered := errors.AsType[*awshttp.ResponseError](err)
+	if !answered || response.HTTPStatusCode() < http.StatusBadRequest || response.HTTPStatusCode() > http.StatusNotFound {
+		return false
+	}
+	if api, hasCode := errors.AsType[smithy.APIError](err); hasCode && strings.HasPrefix(api.ErrorCode(), "ExpiredToken") {
+		return false
+	}
+	return retry.IsErrorRetryables(retry.DefaultRetryables).IsErrorRetryable(err) != aws.TrueTernary
 }
 
 type statement struct {
@@ -178,7 +222,7 @@ func (v *Vendor) sessionPolicy(root string) (string, error) {
 			Condition: map[string]map[string]string{"StringLike": {"s3:prefix": keys}},
 		},
 	}
-	if v.onAWS { // for a bucket that is encrypted with a KMS key
+	if v.usesKMS { // for a bucket that is encrypted with a KMS key
 		statements = append(statements, statement{
 			Effect: "Allow", Action: []string{"kms:Decrypt"}, Resource: []string{"*"},
 			Condition: map[string]map[string]string{"StringLike": {"kms:ViaService": "s3.*"}},
@@ -188,9 +232,9 @@ func (v *Vendor) sessionPolicy(root string) (string, error) {
 	return string(text), err
 }
 
-// partition returns that of the role on AWS, such as aws-cn. Other stores name buckets in aws, whatever their roles are in.
+// partition returns that of a role on AWS, such as aws-us-gov. MinIO names buckets in aws, though its roles are in minio.
 func (v *Vendor) partition() string {
-	if v.onAWS {
+	if strings.HasPrefix(v.role.Partition, "aws") {
 		return v.role.Partition
 	}
 	return "aws"

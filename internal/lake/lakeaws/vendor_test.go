@@ -1,14 +1,18 @@
 package lakeaws
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/stretchr/testify/require"
 )
 
@@ -79,4 +83,55 @@ func TestCredentialsAreReusedOnlyForTheSameGrantAndWhileTheyAreFresh(t *testing.
 func TestARoleNeedsAnS3StoreAndAnARN(t *testing.T) {
 	require.ErrorContains(t, CheckRole("gs://bucket", role), "s3://")
 	require.ErrorContains(t, CheckRole("s3://bucket", "reader"), "ARN")
+}
+
+func TestThePolicyAndTheAddressOfSTSFollowTheStore(t *testing.T) {
+	startSTS(t) // for its keys; no call is made
+	const (
+		inGovCloud  = "arn:aws-us-gov:iam::123456789012:role/reader"
+		privateLink = "https://bucket.vpce-1a2b3c4d-5e6f.s3.us-gov-west-1.vpce.amazonaws.com"
+	)
+	for _, c := range []struct {
+		options, role, partition string
+		decrypts, asksTheStore   bool
+	}{
+		{"region=us-gov-west-1", inGovCloud, "aws-us-gov", true, false},
+		{"region=us-gov-west-1&endpoint=" + privateLink, inGovCloud, "aws-us-gov", true, false},
+		{"endpoint=https://s3-fips.us-gov-west-1.amazonaws.com", inGovCloud, "aws-us-gov", true, false},
+		{"endpoint=https://s3.internal.example&ssetype=aws:kms", inGovCloud, "aws-us-gov", true, true},
+		{"endpoint=http://minio.example:9000", "arn:minio:iam:::role/reader", "aws", false, true},
+		{"endpoint=http://s3-1.eu-west-1.elb.amazonaws.com", "arn:aws:iam::role/reader:x", "aws", false, true},
+	} {
+		v, err := NewVendor(t.Context(), "s3://bucket?"+c.options, c.role)
+		require.NoError(t, err)
+		policy, err := v.sessionPolicy("s3://bucket/t")
+		require.NoError(t, err)
+		require.Contains(t, policy, `"arn:`+c.partition+`:s3:::bucket/t/*"`, c.options)
+		require.Equal(t, c.decrypts, strings.Contains(policy, "kms:Decrypt"), c.options)
+		require.Equal(t, c.asksTheStore, v.client.Options().BaseEndpoint != nil, c.options)
+	}
+}
+
+func TestARefusalOfSTSIsToldFromAnOutage(t *testing.T) {
+	startSTS(t) // for its keys
+	for _, c := range []struct {
+		status  int
+		code    string
+		refused bool
+	}{
+		{403, "AccessDenied", true}, {400, "MalformedPolicyDocument", true},
+		{400, "Throttling", false}, {403, "ExpiredToken", false}, {503, "ServiceUnavailable", false},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(c.status)
+			_, _ = fmt.Fprintf(w, "<ErrorResponse><Error><Code>%s</Code></Error></ErrorResponse>", c.code)
+		}))
+		v, err := NewVendor(t.Context(), "s3://bucket?endpoint="+server.URL, role)
+		require.NoError(t, err)
+		v.client = sts.New(v.client.Options(), func(o *sts.Options) { o.Retryer = aws.NopRetryer{} })
+		_, err = v.ReadOnly(t.Context(), "s3://bucket/t", "ann")
+		server.Close()
+		require.ErrorContains(t, err, c.code)
+		require.Equal(t, c.refused, errors.Is(err, ErrRefused), c.code)
+	}
 }

@@ -25,8 +25,8 @@ func (c catalog) delegates(r *http.Request) bool {
 }
 
 // addCredentials gives them in both places of a load's answer, since older engines know only config.
-func (c catalog) addCredentials(ctx context.Context, body object, t Table) error {
-	config, err := c.credentials(ctx, t)
+func (c catalog) addCredentials(r *http.Request, body object, t Table) error {
+	config, err := c.credentials(r, t)
 	body["config"] = config
 	body["storage-credentials"] = storageCredentials(t, config)
 	return err
@@ -42,7 +42,7 @@ func (c catalog) loadCredentials(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	config, err := c.credentials(r.Context(), t)
+	config, err := c.credentials(r, t)
 	return object{"storage-credentials": storageCredentials(t, config)}, err
 }
 
@@ -51,7 +51,8 @@ func storageCredentials(t Table, config map[string]string) []object {
 }
 
 // credentials returns the client properties with which the caller reads a table's files.
-func (c catalog) credentials(ctx context.Context, t Table) (map[string]string, error) {
+func (c catalog) credentials(r *http.Request, t Table) (map[string]string, error) {
+	ctx := r.Context()
 	var principal string
 	if session := auth.FromContext(ctx); session != nil {
 		principal = session.Principal
@@ -72,6 +73,19 @@ func (c catalog) credentials(ctx context.Context, t Table) (map[string]string, e
 	config["s3.secret-access-key"] = issued.SecretAccessKey
 	config["s3.session-token"] = issued.SessionToken
 	config["s3.session-token-expires-at-ms"] = strconv.FormatInt(issued.Expires.UnixMilli(), 10)
-	config["client.refresh-credentials-endpoint"] = "v1/namespaces/" + url.PathEscape(database) + "/tables/" + url.PathEscape(table) + "/credentials"
+	if canRenew(r) {
+		config["client.refresh-credentials-endpoint"] = "v1/namespaces/" + url.PathEscape(database) + "/tables/" + url.PathEscape(table) + "/credentials"
+	}
 	return config, nil
+}
+
+// canRenew reports whether a client can use the endpoint that renews credentials. Given one, Iceberg's Java client ignores the
+// credentials of the load and asks there at once. Version 1.7 cannot resolve a relative endpoint, and 1.8 does not repeat the
+// catalog's login.
+func canRenew(r *http.Request) bool {
+	var major, minor int
+	if _, err := fmt.Sscanf(r.Header.Get("X-Client-Version"), "Apache Iceberg %d.%d", &major, &minor); err != nil {
+		return true
+	}
+	return major > 1 || minor >= 9 || (minor == 8 && r.Header.Get("Authorization") == "")
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/lake/lakeaws"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -112,7 +113,7 @@ func (c catalog) handle(serve func(catalog, *http.Request) (any, error)) http.Ha
 		result, err := serve(c, r.WithContext(ctx))
 		var denied *auth.DeniedError
 		switch {
-		case errors.As(err, &denied):
+		case errors.As(err, &denied), errors.Is(err, lakeaws.ErrRefused):
 			WriteError(w, http.StatusForbidden, err.Error())
 		case errors.Is(err, ErrNoTable):
 			writeException(w, http.StatusNotFound, "NoSuchTableException", err.Error())

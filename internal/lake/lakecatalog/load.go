@@ -60,7 +60,7 @@ func (c catalog) loadTable(r *http.Request) (any, error) {
 	}
 	body := object{"metadata-location": t.Location, "config": object{}}
 	if c.delegates(r) { // without an ETag, by which an engine would keep credentials that have expired
-		if err := c.addCredentials(r.Context(), body, t); err != nil {
+		if err := c.addCredentials(r, body, t); err != nil {
 			return nil, err
 		}
 	} else {

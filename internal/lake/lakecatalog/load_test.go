@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -121,8 +122,28 @@ func TestCredentialsAreVendedOnRequestForTheTableAlone(t *testing.T) {
 	require.Contains(t, serve(options, ann(), orders+"/credentials").Body.String(), `"prefix":"s3://b/orders"`)
 	require.Equal(t, []string{"User:ann s3://b/orders", "User:ann s3://b/orders"}, v.grants)
 
-	v.err = errors.New("AccessDenied")
-	refused := serve(options, ann(), orders, delegation...)
-	require.Equal(t, http.StatusServiceUnavailable, refused.Code)
-	require.Contains(t, refused.Body.String(), "AccessDenied")
+	for status, err := range map[int]error{http.StatusForbidden: lakeaws.ErrRefused, http.StatusServiceUnavailable: errors.New("no answer")} {
+		v.err = err
+		failed := serve(options, ann(), orders, delegation...)
+		require.Equal(t, status, failed.Code)
+		require.Contains(t, failed.Body.String(), err.Error())
+	}
+}
+
+func TestJavaClientsThatCannotRenewCredentialsAreNotToldTo(t *testing.T) {
+	options := Options{Tables: fixedTables{}, Vendor: &vendor{}}
+	for _, c := range []struct {
+		client, login string
+		renews        bool
+	}{
+		{"Apache Iceberg 1.7.1 (commit 0)", "", false},
+		{"Apache Iceberg 1.8.1 (commit 0)", "Bearer x", false},
+		{"Apache Iceberg 1.8.1 (commit 0)", "", true},
+		{"Apache Iceberg 1.10.0 (commit 0)", "Bearer x", true},
+		{"", "Bearer x", true},
+	} {
+		body := serve(options, ann(), orders, append(delegation, "X-Client-Version", c.client, "Authorization", c.login)...).Body.String()
+		require.Contains(t, body, "the-token")
+		require.Equal(t, c.renews, strings.Contains(body, "client.refresh-credentials-endpoint"), c)
+	}
 }
