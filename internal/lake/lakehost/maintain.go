@@ -20,6 +20,11 @@ const maintenanceTime = 20 * time.Second
 func (r *round) maintain(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
+	if r.lake.NeedsCheckpoint(definitionOf(r.table), r.host.o.Policy) {
+		if err := r.commit(ctx, nil, time.Time{}); err != nil {
+			return err
+		}
+	}
 	postponed := r.owner.maintaining.backingOff()
 	failed := r.applyRetention(ctx)
 	if err := r.shareFiles(ctx, time.Now().Add(maintenanceTime)); err != nil {

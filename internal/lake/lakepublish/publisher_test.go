@@ -264,3 +264,14 @@ func TestAMistakenURLIsRefusedWithoutShowingSecrets(t *testing.T) {
 		require.NotContains(t, err.Error(), "hunter2")
 	}
 }
+
+func TestSnapshotsBetweenTwoPassesArePublishedToo(t *testing.T) {
+	f := newFixture(t)
+	f.set("a", 1)
+	require.Equal(t, " 1", f.step())
+	f.set("a", 1, 2, 3, 4)
+	for i := 1; i < len(f.ours.Snapshots); i++ {
+		f.ours.Snapshots[i].ParentID = &f.ours.Snapshots[i-1].ID
+	}
+	require.Equal(t, " 1 2 3 4", f.step())
+}

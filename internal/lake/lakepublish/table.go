@@ -264,10 +264,11 @@ func (e external) setSnapshot(ctx context.Context, ours, theirs *metadata) error
 	}
 	current := ours.snapshot(ours.CurrentSnapshot)
 	if current != nil && theirs.snapshot(&current.ID) == nil {
-		added := *current
-		added.SchemaID = schemaID
-		added.TimestampMs = max(added.TimestampMs, theirs.LastUpdatedMs) // catalogs refuse a snapshot older than their last change
-		updates = append(updates, object{"action": "add-snapshot", "snapshot": added})
+		for _, added := range ours.unpublished(theirs) {
+			added.SchemaID = schemaID
+			added.TimestampMs = max(added.TimestampMs, theirs.LastUpdatedMs) // catalogs refuse a snapshot older than their last change
+			updates = append(updates, object{"action": "add-snapshot", "snapshot": added})
+		}
 	}
 	isBehind := current != nil && theirs.snapshot(theirs.CurrentSnapshot) != theirs.snapshot(&current.ID)
 	if isBehind || (current != nil && theirs.snapshot(&current.ID) == nil) {
@@ -283,6 +284,24 @@ func (e external) setSnapshot(ctx context.Context, ours, theirs *metadata) error
 	}
 	_, err := e.commit(ctx, theirs, updates...)
 	return err
+}
+
+// maxAdded bounds the snapshots of one request, after an outage of the catalog.
+const maxAdded = 128
+
+// unpublished returns the current snapshot after those of its ancestors that are newer than all of theirs, so that incremental
+// readers find no gap there. It stops at a change of the schema, which the catalog may never have had.
+func (m *metadata) unpublished(theirs *metadata) (snapshots []snapshot) {
+	current := m.snapshot(m.CurrentSnapshot)
+	snapshots = append(snapshots, *current)
+	for s := m.snapshot(current.ParentID); s != nil && len(snapshots) < maxAdded; s = m.snapshot(s.ParentID) {
+		if s.Sequence <= theirs.LastSequence || s.SchemaID != current.SchemaID {
+			break
+		}
+		snapshots = append(snapshots, *s)
+	}
+	slices.Reverse(snapshots)
+	return snapshots
 }
 
 // commit applies updates if the table is still as it was loaded, and returns the result.

@@ -56,7 +56,9 @@ type commit struct {
 	// rewrites is set if the manifests name another place or schema than they should. All are then written anew, and the
 	// earlier snapshots expire.
 	rewrites bool
-	grace    time.Duration
+	// isCheckpoint and isRoot make the snapshot list every file as added; see [snapshot.asRoot].
+	isCheckpoint, isRoot bool
+	grace                time.Duration
 }
 
 // Commit writes the next version, which takes effect when the caller stores its pointer in place of t's. It also creates
@@ -67,8 +69,9 @@ func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, po
 	now := max(policy.Now().UnixMilli(), t.metadata.LastUpdatedMs+1)
 	changes = slices.DeleteFunc(slices.Clone(changes), Change.Empty)
 	needsSnapshot := len(changes) > 0 || t.moved() || t.pointer == "" || t.metadata.CurrentSchemaID != int(def.newest().ID)
-	expires := len(keptSnapshots(t.metadata.Snapshots, now, def.History, policy)) < len(t.metadata.Snapshots)
-	needsSnapshot = needsSnapshot || t.emptied || t.recallsRemovedFiles(now, policy)
+	expires := len(keptSnapshots(t.metadata.Snapshots, now, def, policy)) < len(t.metadata.Snapshots)
+	isCheckpoint := !needsSnapshot && !t.emptied && t.NeedsCheckpoint(def, policy)
+	needsSnapshot = needsSnapshot || isCheckpoint || t.emptied || t.recallsRemovedFiles(now, policy)
 	if !needsSnapshot && !expires && !t.needsRevision() && !t.edited {
 		return t, nil
 	}
@@ -88,13 +91,16 @@ func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, po
 		c.rewrites = c.rewrites || renamed
 		needsSnapshot = needsSnapshot || c.rewrites || len(t.misdirectedDeletes()) > 0
 	}
+	c.isCheckpoint = isCheckpoint
+	// Incremental readers cannot go on across these: the earlier snapshots expire, or their files lack a widened column's new id.
+	c.isRoot = !def.keyed() && (c.rewrites || t.rewritten)
 	if needsSnapshot {
 		if err := c.addSnapshot(ctx, def); err != nil {
 			return nil, err
 		}
 	}
 	m := &next.metadata
-	m.Snapshots = keptSnapshots(m.Snapshots, now, def.History, policy)
+	m.Snapshots = keptSnapshots(m.Snapshots, now, def, policy)
 	if c.rewrites {
 		m.Snapshots = m.Snapshots[len(m.Snapshots)-1:]
 		m.MetadataLog = nil
@@ -157,6 +163,9 @@ func (c *commit) addSnapshot(ctx context.Context, def Definition) error {
 	s := snapshot{ID: c.snapshotID, SequenceNumber: c.next.version, TimestampMs: m.LastUpdatedMs, Summary: c.summary(), SchemaID: m.CurrentSchemaID}
 	if len(m.Snapshots) > 0 {
 		s.ParentID = new(m.current().ID)
+	}
+	if c.isRoot {
+		s = s.asRoot()
 	}
 	list, err := c.writeList(ctx, s.ParentID)
 	s.ManifestList = c.next.storage.url(list)
@@ -261,6 +270,9 @@ func (c *commit) remove(b Bucket, names []string) error {
 	return nil
 }
 
+// addsAll reports whether the snapshot lists every file as added, and none as removed.
+func (c *commit) addsAll() bool { return c.isCheckpoint || c.isRoot }
+
 // updateManifests keeps the manifests of one kind that do not change, and writes all other entries anew.
 func (c *commit) updateManifests(ctx context.Context, deletes bool) error {
 	pending := slices.DeleteFunc(slices.Clone(c.added), func(e *entry) bool { return e.isDeletes != deletes })
@@ -268,7 +280,7 @@ func (c *commit) updateManifests(ctx context.Context, deletes bool) error {
 	for _, m := range c.base.manifests {
 		switch {
 		case len(m.entries) == 0 || m.entries[0].isDeletes != deletes:
-		case c.rewrites || slices.ContainsFunc(m.entries, func(e *entry) bool { return c.removed[e.name] != nil }):
+		case c.rewrites || c.addsAll() || slices.ContainsFunc(m.entries, func(e *entry) bool { return c.removed[e.name] != nil }):
 			pending = append(pending, m.entries...)
 		case c.base.recallsRemoved(m, c.next.metadata.LastUpdatedMs, c.grace):
 			pending = append(pending, m.entries...)
@@ -284,6 +296,9 @@ func (c *commit) updateManifests(ctx context.Context, deletes bool) error {
 		} else {
 			c.next.manifests = append(c.next.manifests, m)
 		}
+	}
+	if c.addsAll() {
+		pending = slices.DeleteFunc(pending, func(e *entry) bool { return c.removed[e.name] != nil })
 	}
 	slices.SortFunc(pending, compareEntries) // so that a manifest spans few partitions
 	for entries := range slices.Chunk(pending, maxManifestEntries) {

@@ -11,22 +11,35 @@ const recentSnapshots = 128
 
 // keptSnapshots returns the snapshots that stay at a time, oldest first. A snapshot expires once it has been replaced for the
 // retention or the table's history, whichever is longer. Until then it is kept if it is one of the newest within the retention,
-// or the last of its hour, or within an hour and the retention the last of its minute.
+// or the last of its hour, or within an hour and the retention the last of its minute, or part of the chain that
+// incremental readers follow.
 //
 // The oldest is not thinned, so a snapshot that was thinned lay between two that are kept. [Sweeper] relies on this.
-func keptSnapshots(snapshots []snapshot, nowMs int64, history time.Duration, policy Policy) []snapshot {
+func keptSnapshots(snapshots []snapshot, nowMs int64, def Definition, policy Policy) []snapshot {
 	if policy.MaxSnapshots > 0 {
 		snapshots = snapshots[max(len(snapshots)-policy.MaxSnapshots, 0):]
 	}
 	if len(snapshots) == 0 {
 		return nil
 	}
-	snapshots = snapshots[currentAt(snapshots, nowMs-max(history, policy.SnapshotRetention).Milliseconds()):]
+	snapshots = snapshots[currentAt(snapshots, nowMs-max(def.History, policy.SnapshotRetention).Milliseconds()):]
+	thinned := func(i int) bool {
+		newer := len(snapshots) - 1 - i
+		return i > 0 && newer > 0 && !survivesThinning(snapshots[i], snapshots[i+1], newer, nowMs, policy)
+	}
+	chain, cut := len(snapshots), false
+	if def.keepsChain() {
+		chain, cut = chainStart(snapshots, thinned, policy.MaxChain)
+	}
 	kept := make([]snapshot, 0, len(snapshots))
 	for i, s := range snapshots {
-		newer := len(snapshots) - 1 - i
-		if i == 0 || newer == 0 || survivesThinning(s, snapshots[i+1], newer, nowMs, policy) {
+		switch {
+		case i == chain && cut:
+			kept = append(kept, s.asRoot())
+		case !thinned(i):
 			kept = append(kept, s)
+		case i >= chain:
+			kept = append(kept, s.abridged())
 		}
 	}
 	return kept

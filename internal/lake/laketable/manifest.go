@@ -199,6 +199,9 @@ func (c *commit) writeManifest(ctx context.Context, entries []*entry) (*manifest
 	for _, bare := range entries {
 		e := new(*bare)
 		e.metrics = metricsRef{}
+		if c.addsAll() {
+			e.snapshotID = c.snapshotID
+		}
 		if e.columns, err = metrics.of(ctx, bare); err != nil {
 			return nil, err
 		}

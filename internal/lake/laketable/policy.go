@@ -14,6 +14,8 @@ type Policy struct {
 	SnapshotRetention time.Duration
 	// MaxSnapshots is the most that are kept, however young. The default is no such bound.
 	MaxSnapshots int
+	// MaxChain is the most snapshots of a log table's history that are kept only for incremental readers. The default is 4,096.
+	MaxChain int
 	// Grace is how long a file stays after it was found to be unreferenced. The default is 10 minutes.
 	Grace time.Duration
 	// TargetFileBytes is the size that compaction aims at. The default is 128 MiB. One [Maintenance] rewrites
@@ -25,6 +27,7 @@ type Policy struct {
 
 func (p Policy) withDefaults() Policy {
 	p.SnapshotRetention = cmp.Or(p.SnapshotRetention, time.Hour)
+	p.MaxChain = cmp.Or(p.MaxChain, 4096)
 	p.Grace = cmp.Or(p.Grace, 10*time.Minute)
 	p.TargetFileBytes = cmp.Or(p.TargetFileBytes, defaultFileBytes)
 	if p.Now == nil {

@@ -35,6 +35,9 @@ func (c *commit) summary() map[string]string {
 	summary := map[string]string{"operation": "overwrite"}
 	switch {
 	case c.base.emptied: // it replaces every file
+	case c.isCheckpoint:
+		summary["operation"] = "replace"
+		summary[checkpointProperty] = "true"
 	case len(c.removed) == 0 && counts["added-delete-files"] == 0:
 		summary["operation"] = "append"
 	case !slices.ContainsFunc(c.changes, func(change Change) bool { return !change.SameRows }):

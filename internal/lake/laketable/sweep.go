@@ -35,6 +35,10 @@ type Sweeper struct {
 // maxHold bounds how long a reader can delay a deletion.
 const maxHold = 24 * time.Hour
 
+// maxConsecutive bounds how many snapshots that follow their parent one sweep reads. A history may have thousands, no round runs
+// meanwhile, and their only garbage is that of failed rounds.
+const maxConsecutive = 64
+
 // mark says when a file was first found unreferenced. No version from that one on has it.
 type mark struct {
 	version int64
@@ -95,13 +99,21 @@ func (s *Sweeper) garbage(ctx context.Context, t *Table, retainedSince time.Time
 	}
 	clean := map[int64]uint64{}
 	waiting := false
+	consecutive := 0
 	for i, first := range snapshots {
 		if i > 0 && first.TimestampMs > retainedSince.UnixMilli() {
-			waiting = waiting || (first.ParentID != nil && *first.ParentID != snapshots[i-1].ID)
+			waiting = waiting || !first.follows(snapshots[i-1])
 			continue
 		}
 		used := bySnapshot[i]
 		if checksum(used) != s.clean[first.ID] {
+			if i > 0 && first.follows(snapshots[i-1]) {
+				consecutive++
+				if consecutive > maxConsecutive {
+					waiting = true
+					continue
+				}
+			}
 			var unused []string
 			used, unused, err = t.splitByUse(ctx, first, used)
 			if IsStoreFailure(err) {

@@ -34,6 +34,7 @@ type Table struct {
 // Snapshot is a snapshot of a [Table].
 type Snapshot struct {
 	ID           int64             `json:"snapshot-id"`
+	ParentID     int64             `json:"parent-snapshot-id"` // 0 for none
 	SchemaID     int               `json:"schema-id"`
 	TimestampMs  int64             `json:"timestamp-ms"`
 	ManifestList string            `json:"manifest-list"`
