@@ -59,7 +59,7 @@ func (d *definition) check() error {
 	if d.Topics != "" {
 		return d.checkPattern()
 	}
-	return cmp.Or(tablecatalog.CheckName(d.Table), tablecatalog.CheckName(d.errorsTable()))
+	return cmp.Or(tablecatalog.CheckName(d.Table), tablecatalog.CheckName(d.errorsBase()))
 }
 
 // settingsOf returns the members of a definition's JSON form that users set.
@@ -72,8 +72,14 @@ func settingsOf(spec protocol.IngestionSpec) map[string]json.RawMessage {
 // earlierSettings are those that release 0.3.0 knows, or always follows. It would ignore any other, and drop it with its next change.
 var earlierSettings = []string{"name", "topic", "table", "format", "subject", "include", "on_error", "ignore_extra", "schema", "options", "strict"}
 
+// rebuildSettings are those that release 0.5.0 has added.
+var rebuildSettings = []string{"exclude", "columns", "where", "soft_deletes", "shared_keys"}
+
 // checkLevel refuses settings that some node may not understand.
 func (s *Service) checkLevel(d *definition) error {
+	if what := d.newestSetting(); what != "" && s.o.Meta.View().Level() < meta.LevelRebuild {
+		return fmt.Errorf("%w: %s needs every node of the cluster to run release 0.5.0 or later", meta.LevelTooLow, what)
+	}
 	if d.Format == protocol.FormatRaw {
 		return s.requireWidening("the format raw")
 	}
@@ -83,6 +89,20 @@ func (s *Service) checkLevel(d *definition) error {
 		}
 	}
 	return s.o.Catalog.CheckLakeLevel(d.Options)
+}
+
+// newestSetting names a setting of the definition that needs meta.LevelRebuild, or is empty.
+func (d *definition) newestSetting() string {
+	settings := settingsOf(d.IngestionSpec)
+	for _, name := range rebuildSettings {
+		if settings[name] != nil {
+			return "the setting " + name
+		}
+	}
+	if d.includesTopic() || slices.Contains(d.Include, convert.PartType) {
+		return "including the topic or the type"
+	}
+	return ""
 }
 
 func (s *Service) requireWidening(what string) error {
@@ -118,14 +138,26 @@ func (s *Service) checkTables(ctx context.Context, d *definition) error {
 	if err != nil || d.OnError != protocol.OnErrorTable {
 		return err
 	}
-	if err := auth.Authorize(ctx, auth.Write, auth.Topic(d.errorsTable())); err != nil {
+	errorsTable := s.errorsTable(d)
+	if err := auth.Authorize(ctx, auth.Write, auth.Topic(errorsTable)); err != nil {
 		return err
 	}
-	t, err = s.o.Catalog.Table(d.errorsTable())
+	t, err = s.o.Catalog.Table(errorsTable)
 	if err != nil {
-		return auth.AuthorizeCreate(ctx, d.errorsTable())
+		return auth.AuthorizeCreate(ctx, errorsTable)
 	}
 	return checkErrorsTable(t)
+}
+
+// checkChoices refuses exclusions, a filter and soft deletes that do not go with the table.
+func (s *Service) checkChoices(d *definition) error {
+	t := s.tableOf(d)
+	if t != nil {
+		if err := convert.CheckTable(d.IngestionSpec, t.Newest().Schema, t.Options); err != nil {
+			return invalid("%v", err)
+		}
+	}
+	return d.checkSoftDeletes(t)
 }
 
 func (s *Service) checkEpoch(d *definition) error {

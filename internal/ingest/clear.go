@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -66,6 +68,11 @@ func (r *run) clearBuckets(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if r.def.SoftDeletes {
+		if err := r.prepareSoftDeletes(ctx, table); err != nil {
+			return err
+		}
+	}
 	described, err := r.o.Tables.DescribeTable(ctx, protocol.Named{Name: r.def.Table})
 	if err != nil {
 		return err
@@ -92,6 +99,7 @@ func (r *run) clearBucket(ctx context.Context, table *tablecatalog.Table, bucket
 	}
 	ticket := protocol.Scan{Op: protocol.OpScan, Bucket: bucket, Snapshot: true, MaxBytes: -1, SchemaID: new(table.Newest().ID)}
 	ticket.Columns = table.Options.PrimaryKey
+	ticket.Filter = r.def.Truncation.Filter
 	// The keys are not shown to the creator, who needs no right to read them.
 	return scan(auth.WithoutSession(ctx), r.o.Tables, ticket, nil, func(keys arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
 		return r.deleteKeys(ctx, table, to, keys, deleteRows)
@@ -103,6 +111,9 @@ func (r *run) deleteKeys(ctx context.Context, table *tablecatalog.Table, to rout
 	var batches []tableservice.SourcedBatch
 	for from := int64(0); from < keys.NumRows(); from += step {
 		b := tableservice.SourcedBatch{Rows: convert.Pad(keys.NewSlice(from, min(from+step, keys.NumRows())), table.Newest().Schema)}
+		if r.def.SoftDeletes {
+			b.Rows = softdelete.MarkAll(b.Rows, cmp.Or(r.def.Truncation.TimeMs, r.o.Now().UnixMilli()))
+		}
 		b.Changes, b.Omitted = r.converter.Changes(b.Rows, func(int) bool { return true })
 		batches = append(batches, b)
 	}

@@ -38,6 +38,10 @@ type definition struct {
 	// Truncation is the latest one since the ingestion was started at a place.
 	Truncation *truncation `json:"truncation,omitempty"`
 
+	// YieldsKeys stops the ingestion while its rows could replace those of an earlier one from another topic. The ingestions of
+	// release 0.4.0 lack it, and only warn.
+	YieldsKeys bool `json:"yields_keys,omitempty"`
+
 	Paused bool `json:"paused,omitempty"`
 	// Obstacle is the record at which the ingestion has paused itself, or that is to be skipped.
 	Obstacle *obstacle `json:"obstacle,omitempty"`
@@ -61,6 +65,9 @@ type definition struct {
 	Pattern *patternState `json:"pattern,omitempty"`
 	Parent  *parent       `json:"parent,omitempty"`
 
+	// ErrorsBase is set once the table has been renamed, which its errors table is not. It needs meta.LevelRebuild.
+	ErrorsBase string `json:"errors_base,omitempty"`
+
 	stored uint64 // the version of the key
 }
 
@@ -74,7 +81,6 @@ type obstacle struct {
 
 func (d *definition) key() string         { return definitionPrefix + d.Name }
 func (d *definition) progressKey() string { return tablecatalog.SourceKey(d.Source) }
-func (d *definition) errorsTable() string { return d.Table + "_errors" }
 
 // bindTo makes a table the one that the definition fills.
 func (d *definition) bindTo(t *tablecatalog.Table) {

@@ -98,7 +98,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 	}
 	result := &protocol.Ingestion{
 		IngestionSpec: d.IngestionSpec, Creator: d.Creator.Principal, CreatedMs: d.CreatedMs, Node: s.owner(s.o.Meta.View(), d.Name),
-		State: protocol.IngestionRunning, ErrorsTable: d.errorsTable(), IngestionCounts: p.IngestionCounts, Partitions: []protocol.IngestionPartition{},
+		State: protocol.IngestionRunning, ErrorsTable: s.errorsTable(d), IngestionCounts: p.IngestionCounts, Partitions: []protocol.IngestionPartition{},
 	}
 	describeState(result, d, p)
 	if d.Replay != nil {
@@ -107,6 +107,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 	if d.Topics != "" {
 		return result, s.describeMembers(ctx, d, result)
 	}
+	result.Warning = s.collisionWarning(ctx, d)
 	if !auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic)) { // reasons quote records
 		result.LastError = ""
 		if result.Reason != "" {

@@ -246,7 +246,8 @@ func (r *run) advance(records []convert.Record, b *convert.Batch) {
 				*p.at(record.Partition) = position{Next: record.Offset + 1, Last: record.Offset, Sum: checksum(record)}
 			}
 		}
-		p.Records += int64(len(records)-len(b.Failures)) - b.Tombstones
+		p.Records += int64(len(records)-len(b.Failures)) - b.Tombstones - b.CountFiltered()
+		p.Filtered += b.CountFiltered()
 		p.Tombstones += b.Tombstones
 		p.Cut += b.Cut
 		p.Rest += b.Rest.Records

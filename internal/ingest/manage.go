@@ -52,9 +52,10 @@ func (s *Service) create(ctx context.Context, d *definition, from protocol.Place
 	if err := s.checkTables(ctx, d); err != nil {
 		return err
 	}
-	if err := cmp.Or(s.checkEpoch(d), s.checkSubject(ctx, d)); err != nil {
+	if err := cmp.Or(s.checkEpoch(d), s.checkSubject(ctx, d), s.checkChoices(d), s.checkCollisions(ctx, d, s.otherTopics(d))); err != nil {
 		return err
 	}
+	d.YieldsKeys = true
 	s.audit(ctx, "create ingestion", d)
 	return s.startAt(ctx, d, from)
 }
@@ -72,6 +73,9 @@ func (s *Service) startAt(ctx context.Context, d *definition, from protocol.Plac
 	if !ok {
 		return fmt.Errorf("topic %.300q %w", d.Topic, tablecatalog.ErrNotFound)
 	}
+	if err := s.checkFeedback(d); err != nil {
+		return err
+	}
 	start, err := s.resolve(ctx, d, topic, from)
 	if err != nil {
 		return err
@@ -79,7 +83,7 @@ func (s *Service) startAt(ctx context.Context, d *definition, from protocol.Plac
 	previous := *d
 	*d = definition{
 		Version: formatVersion, IngestionSpec: d.IngestionSpec, Creator: d.Creator, CreatedMs: d.CreatedMs, Parent: d.Parent, stored: d.stored,
-		TopicID: topic.ID,
+		TopicID: topic.ID, YieldsKeys: d.YieldsKeys, ErrorsBase: d.ErrorsBase,
 	}
 	if t, err := s.o.Catalog.Table(d.Table); err == nil {
 		d.bindTo(t)
@@ -288,14 +292,13 @@ func (s *Service) checkAltered(ctx context.Context, d *definition, changes map[s
 	if err := s.checkSubject(ctx, d); err != nil || d.Topics != "" {
 		return err
 	}
-	return s.checkTables(ctx, &changed)
+	return cmp.Or(s.checkTables(ctx, &changed), s.checkChoices(d))
 }
 
 // Delete removes an ingestion. Buckets then refuse its batches, and forget its positions.
 func (s *Service) Delete(ctx context.Context, body protocol.Named) (struct{}, error) {
 	_, err := s.change(ctx, body.Name, "delete ingestion", func(d *definition) error {
-		view := s.o.Meta.View()
-		if _, exists := view.Topic(d.Topic); exists && d.Parent != nil && !d.isOrphan(view) {
+		if s.wouldReturn(d) {
 			return invalid("ingestion %q would create it again and store all records twice; pause it instead", d.Parent.Name)
 		}
 		return s.retire(ctx, d)

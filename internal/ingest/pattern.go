@@ -93,14 +93,15 @@ func (d *definition) checkPattern() error {
 	return tablecatalog.CheckName(references.ReplaceAllString(d.Table, "x"))
 }
 
-// matches returns a new member for each topic that matches and that the caller may describe, whether it has one or not.
-func (d *definition) matches(ctx context.Context, view *meta.State) ([]*definition, error) {
+// matches returns a new member for each topic that matches and that the caller may describe, whether it has one or not. The
+// changelogs of the pattern's own tables do not match.
+func (s *Service) matches(ctx context.Context, d *definition) ([]*definition, error) {
 	pattern, err := d.compilePattern()
 	if err != nil {
 		return nil, err
 	}
 	var members []*definition
-	for topic := range view.Topics() {
+	for topic := range s.o.Meta.View().Topics() {
 		match := pattern.FindStringSubmatchIndex(topic.Name)
 		if match == nil || topicview.InternalTopic(topic.Name) || !auth.Allowed(ctx, auth.Describe, auth.Topic(topic.Name)) {
 			continue
@@ -114,7 +115,17 @@ func (d *definition) matches(ctx context.Context, view *meta.State) ([]*definiti
 		member.Table = withOneDot(string(pattern.ExpandString(nil, d.Table, topic.Name, match)))
 		members = append(members, member)
 	}
-	return members, nil
+	return s.withoutFeedback(d, members), nil
+}
+
+// wouldReturn reports whether a definition is a member that its pattern would create again.
+func (s *Service) wouldReturn(d *definition) bool {
+	x := s.index()
+	if _, exists := x.view.Topic(d.Topic); !exists || d.Parent == nil || d.isOrphan(x.view) {
+		return false
+	}
+	pattern := x.byName[d.Parent.Name]
+	return pattern == nil || len(s.withoutFeedback(pattern, []*definition{d})) > 0
 }
 
 // withOneDot makes a table's name of a topic's, in which only the first dot can separate a database. Two topics cannot differ
@@ -136,7 +147,7 @@ func (s *Service) createPattern(ctx context.Context, d *definition, from protoco
 	if from.Offset != nil || from.Offsets != nil {
 		return invalid("an offset belongs to one topic, and does not go with a pattern")
 	}
-	members, err := d.matches(ctx, s.o.Meta.View())
+	members, err := s.matches(ctx, d)
 	if err != nil {
 		return err
 	}
@@ -148,6 +159,9 @@ func (s *Service) createPattern(ctx context.Context, d *definition, from protoco
 		return err
 	}
 	if err := cmp.Or(checkPlace(from), s.checkAbsent(d), s.checkSubject(ctx, d), s.checkGroup(ctx, from.Group, members)); err != nil {
+		return err
+	}
+	if err := s.checkMemberCollisions(ctx, members); err != nil {
 		return err
 	}
 	d.Pattern = &patternState{From: from}
@@ -180,7 +194,7 @@ func (s *Service) checkGroup(ctx context.Context, group string, members []*defin
 // addMembers creates the members that a pattern lacks, except for the topics that job, which may be nil, says to back off from.
 // It returns the result for each topic that still has none.
 func (s *Service) addMembers(ctx context.Context, d *definition, job *supervisor.Job) (missing map[string]error, err error) {
-	members, err := d.matches(ctx, s.o.Meta.View())
+	members, err := s.matches(ctx, d)
 	if err != nil {
 		return nil, err
 	}
@@ -241,7 +255,7 @@ func (s *Service) describeMembers(ctx context.Context, d *definition, result *pr
 		return err
 	}
 	result.ErrorsTable = ""
-	matching, err := d.matches(auth.NewContext(ctx, s.o.Identities.SessionOf(d.Creator)), s.o.Meta.View())
+	matching, err := s.matches(auth.NewContext(ctx, s.o.Identities.SessionOf(d.Creator)), d)
 	for _, m := range matching {
 		if s.checkAbsent(m) == nil {
 			result.Pending = append(result.Pending, m.Topic)
@@ -254,6 +268,8 @@ func (s *Service) describeMembers(ctx context.Context, d *definition, result *pr
 		result.Errors += m.Errors
 		result.Rest += m.Rest
 		result.Cut += m.Cut
+		result.Filtered += m.Filtered
+		result.Warning = cmp.Or(result.Warning, m.Warning)
 		result.Tombstones += m.Tombstones
 		result.Missed += m.Missed
 		if m.Reason != "" && result.State == protocol.IngestionRunning {

@@ -91,6 +91,9 @@ func (r *run) newConverter(t *truncation) *convert.Converter {
 
 // work returns nil only when the definition has changed.
 func (r *run) work(ctx context.Context) error {
+	if err := r.checkEarlierTopics(ctx); err != nil {
+		return err
+	}
 	if pending := r.def.pendingRestart(); pending != nil {
 		return r.clearTable(ctx, pending)
 	}

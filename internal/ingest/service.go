@@ -65,6 +65,7 @@ type Service struct {
 	o       Options
 	memory  *semaphore.Weighted
 	workers *supervisor.Supervisor[string, *worker]
+	indexes indexCache
 }
 
 // transientTime is how long a failure that says nothing about the ingestion, such as a change of leader, lasts before it is reported.

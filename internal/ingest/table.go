@@ -94,7 +94,7 @@ func (r *run) checkOptions(options protocol.Options, schema *arrow.Schema) error
 
 // withoutTable plans what becomes of records while there is no table: rows fail, and deletes have nothing to delete.
 func (r *run) withoutTable(changes *convert.Changes, reason error) plan {
-	b := &convert.Batch{Failures: changes.Failures}
+	b := &convert.Batch{Failures: changes.Failures, Filtered: changes.Filtered}
 	if r.def.Format != protocol.FormatDebezium && len(r.def.Options.PrimaryKey) == 0 {
 		b.Tombstones = int64(len(changes.Tombstones))
 	}

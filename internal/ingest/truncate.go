@@ -22,6 +22,9 @@ type truncation struct {
 	Order convert.Order `json:"order"`
 	// Run is the source before the first truncation, so that a record which is read again keeps its row in the errors table.
 	Run uint64 `json:"run"`
+	// Filter picks the rows to delete, and is empty for all. TimeMs is that of soft deletes.
+	Filter string `json:"filter,omitempty"`
+	TimeMs int64  `json:"time_ms,omitempty"`
 	// Pending is set until the rows are deleted.
 	Pending *restart `json:"pending,omitempty"`
 }
@@ -102,6 +105,14 @@ func (r *run) planTruncation(ctx context.Context, records []convert.Record, even
 		if err := r.checkOrdered(t); err != nil {
 			return failing(err), nil
 		}
+	}
+	t.Filter, err = r.worker.service.truncatedRows(r.def)
+	if err != nil {
+		return failing(err), nil
+	}
+	t.TimeMs, err = r.converter.DeletionTime(ctx, &records[0], r.o.Now().UnixMilli())
+	if err != nil {
+		return plan{}, err
 	}
 	start, err := r.progressAfter(ctx, t)
 	if err != nil {

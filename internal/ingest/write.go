@@ -47,8 +47,9 @@ type outcome struct {
 
 // write stores a batch in all its buckets, whatever happens in any of them. unread is nil unless the records are replayed.
 func (r *run) write(ctx context.Context, table *tablecatalog.Table, records []convert.Record, b *convert.Batch, unread func(routing.Target) *int64) ([]outcome, error) {
-	if len(b.Index) == 0 {
-		return nil, nil
+	b, err := r.markDeletes(ctx, table, records, b)
+	if err != nil || len(b.Index) == 0 {
+		return nil, err
 	}
 	routed, err := route(b, records, table.Options, r.def.Buckets)
 	if err != nil {

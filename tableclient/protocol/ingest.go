@@ -45,8 +45,20 @@ type IngestionSpec struct {
 	Format string `json:"format,omitempty"`
 	// Subject has the schema of records that carry no schema id.
 	Subject string `json:"subject,omitempty"`
-	// Include adds columns for parts of the record: "key", "headers", "timestamp", "partition" or "offset".
+	// Include adds columns for parts of the record: "key", "headers", "timestamp", "partition", "offset", "topic", or "type",
+	// which is the name of its schema.
 	Include []string `json:"include,omitempty"`
+	// Exclude has the paths of fields that are not stored, such as user.email. In a path, * stands for any name and ** for any
+	// depth. Double quotes go around a name with a dot.
+	Exclude []string `json:"exclude,omitempty"`
+	// Columns have the values of nested fields.
+	Columns []IngestionColumn `json:"columns,omitempty"`
+	// Where is a filter. Rows that do not match are not stored; a Debezium event that does not match deletes its key.
+	Where string `json:"where,omitempty"`
+	// SoftDeletes makes a delete keep the row, and set its column _deleted_at.
+	SoftDeletes bool `json:"soft_deletes,omitempty"`
+	// SharedKeys lets the rows replace and delete those of other topics that fill the same primary-key table.
+	SharedKeys bool `json:"shared_keys,omitempty"`
 	// KeyColumns come from the record's key: from its fields with these names or, for a single column, from a plain key.
 	KeyColumns []string `json:"key_columns,omitempty"`
 	// OnError defaults to [OnErrorTable].
@@ -61,6 +73,12 @@ type IngestionSpec struct {
 	// Schema and Options are used if the table has to be created. Columns that Schema lacks come from the records.
 	Schema  Schema  `json:"schema,omitzero"`
 	Options Options `json:"options,omitzero"`
+}
+
+// IngestionColumn is a column with the value of the field at a path, such as repository.id.
+type IngestionColumn struct {
+	Name string `json:"name"`
+	Path string `json:"path"`
 }
 
 // CreateIngestion is the body of create_ingestion.
@@ -112,6 +130,8 @@ type Ingestion struct {
 	// Reason says why it is failing, or has paused itself.
 	Reason      string `json:"reason,omitempty"`
 	ErrorsTable string `json:"errors_table"`
+	// Warning says that rows may be wrong although it runs.
+	Warning string `json:"warning,omitempty"`
 	IngestionCounts
 	// RestPaths has the commonest paths in the column _rest, for callers who may read the topic.
 	RestPaths []RestPath `json:"rest_paths,omitempty"`
@@ -150,6 +170,8 @@ type IngestionCounts struct {
 	Rest int64 `json:"rest,omitempty"`
 	// Cut counts those of Records in which a time has lost its digits below a microsecond, as its column's unit is fixed.
 	Cut int64 `json:"cut,omitempty"`
+	// Filtered records had no row that matches Where.
+	Filtered int64 `json:"filtered,omitempty"`
 	// Tombstones were skipped, because the table has no primary key.
 	Tombstones int64 `json:"tombstones"`
 	// Missed offsets were deleted from the topic before they were read.

@@ -23,6 +23,7 @@ schema. With a primary key, records are upserts and tombstones delete. The inges
 ` + placeHelp,
 		Example: `  tidemark ingest create orders --topic orders --table shop.orders
   tidemark ingest create clicks --include timestamp,offset --partition-by 'day(_timestamp)' --from -1h
+  tidemark ingest create pushes --topic events --where "type = 'push'" --column repo_id=repository.id --exclude sender.email
   tidemark ingest create users --topic pg.public.users --table shop.users --format debezium
   tidemark ingest create shop --topics 'pg\.public\.(.*)' --table 'shop.$1'`,
 		Args: cli.Exactly("NAME"),
@@ -66,7 +67,10 @@ schema. With a primary key, records are upserts and tombstones delete. The inges
 		if err := cli.ReportActions(c.Command, []cli.Action{done}, c.asJSON); err != nil || !*wait {
 			return err
 		}
-		_, err = c.catchUp(ctx, body.Name)
+		i, err := c.catchUp(ctx, body.Name)
+		if err == nil && i.Records == 0 && i.Filtered > 0 {
+			cli.Warnf(c.Command, "--where has left out all %d records; names in it are case-sensitive, and text needs single quotes", i.Filtered)
+		}
 		return err
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -26,11 +27,24 @@ type Batch struct {
 	Deleted []bool
 	// Tombstones counts the records that were skipped for having no value.
 	Tombstones int64
+	// Filtered is that of [Changes]. Those of Debezium have a delete.
+	Filtered []int32
 	// Failures has at most one for each record, which then has no rows.
 	Failures []Failure
 	Rest     Rest
 	// Cut counts the records with a row in which a time has lost its digits below a microsecond.
 	Cut int64
+}
+
+// CountFiltered returns the number of records that the filter has left out, and that have not failed since.
+func (b *Batch) CountFiltered() int64 {
+	count := int64(len(b.Filtered))
+	for _, f := range b.Failures {
+		if _, isFiltered := slices.BinarySearch(b.Filtered, f.Index); isFiltered {
+			count--
+		}
+	}
+	return count
 }
 
 // assembly is one call of [Converter.Assemble].
@@ -55,12 +69,18 @@ func (c *Converter) Assemble(ctx context.Context, records []Record, changes *Cha
 	}
 	a := &assembly{Converter: c, records: records, table: table, key: arrowcast.Subset(table, arrow.NewSchema(nil, nil), primaryKey...)}
 	a.failures = slices.Clone(changes.Failures)
-	b := &Batch{}
+	b := &Batch{Filtered: changes.Filtered}
 	rows := slices.Clip(changes.Rows)
 	switch {
 	case len(primaryKey) > 0 || len(changes.Tombstones) == 0:
 	case len(c.spec.Include) > 0:
-		rows = append(rows, withoutColumns(changes.Tombstones))
+		tombstones := &Changes{Rows: []Part{withoutColumns(changes.Tombstones)}, Filtered: slices.Clone(b.Filtered)}
+		if err := c.filterRows(ctx, records, table, tombstones); err != nil {
+			return nil, err
+		}
+		rows = append(rows, tombstones.Rows...)
+		a.add(nil, tombstones.Failures)
+		b.Filtered = tombstones.Filtered
 	default:
 		b.Tombstones = int64(len(changes.Tombstones))
 	}
@@ -244,6 +264,9 @@ func (c *Converter) Changes(rows arrow.RecordBatch, deleted func(row int) bool) 
 				bitutil.SetBit(omitted[row*width:], i)
 			}
 		}
+	}
+	if c.spec.SoftDeletes {
+		softdelete.Encode(rows, changes, omitted)
 	}
 	return changes, omitted
 }

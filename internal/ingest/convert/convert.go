@@ -24,6 +24,9 @@ type Record struct {
 	Timestamp  int64 // in ms since 1970, or -1
 	Key, Value []byte
 	Headers    []batch.RecordHeader
+
+	// typeName is set by [Converter.Decode] if the definition includes it.
+	typeName string
 }
 
 // Failure is a record that does not fit. Like every index in this package, Index is its position among the records of the call.
@@ -55,6 +58,8 @@ type Changes struct {
 	Tombstones []int32
 	Truncates  []Truncate
 	Failures   []Failure
+	// Filtered has, in ascending order, the records without a row that matches the filter.
+	Filtered []int32
 
 	types logicalTypes
 	// cut has the records in which a time has lost digits.
@@ -85,13 +90,15 @@ type Converter struct {
 	values, keys *reader
 	flexible     *decode.Flexible // nil under the strict rules
 	documents    *decode.Flexible // likewise, for MongoDB
+	reshaping    *reshaping
+	where        *condition // nil without a filter
 	maxBytes     int64
 	skipBefore   Order
 	sawEnvelope  bool
 	decimalForms map[string]decimalForm
 }
 
-// CheckSpec returns an error unless the format and the included columns of a definition are known and go together.
+// CheckSpec returns an error unless the settings of a definition are valid and go together.
 func CheckSpec(spec protocol.IngestionSpec) error {
 	switch format, err := decode.ParseFormat(spec.Format); {
 	case spec.Format == protocol.FormatRaw && spec.Subject != "":
@@ -101,19 +108,25 @@ func CheckSpec(spec protocol.IngestionSpec) error {
 	case format == decode.JSON && spec.Subject != "":
 		return errors.New("the format json uses no schema, so it takes no subject")
 	}
-	return cmp.Or(checkInclude(spec.Include), checkEpoch(spec), checkKeyColumns(spec))
+	_, _, err := parseChoices(spec)
+	return cmp.Or(checkInclude(spec.Include), checkEpoch(spec), checkKeyColumns(spec), err)
 }
 
 // New returns the converter of a definition that passes [CheckSpec]. The rows of one call take about maxBytes at most.
 func New(spec protocol.IngestionSpec, schemas schema.Source, maxBytes int64) *Converter {
 	format, _ := decode.ParseFormat(spec.Format) // Debezium's encoding is detected
-	return &Converter{
+	c := &Converter{
 		schemas: schemas, compatible: map[int32]bool{},
 		spec: spec, tableOptions: spec.Options, maxBytes: maxBytes, decimalForms: map[string]decimalForm{}, flexible: newFlexible(spec, maxBytes),
 		documents: newDocumentDecoder(spec, maxBytes),
 		values:    newReader(schemas, decode.Options{Format: format, Subject: spec.Subject, MaxBytes: int(maxBytes), Epoch: epochUnits[spec.Epoch]}),
 		keys:      newReader(schemas, decode.Options{Key: true, MaxBytes: int(maxBytes), Epoch: epochUnits[spec.Epoch]}),
 	}
+	c.reshaping, c.where, _ = parseChoices(spec) // CheckSpec has passed
+	if !c.reshaping.isEmpty() {
+		c.values.reshape = c.reshapeDecoded
+	}
+	return c
 }
 
 // SkipBefore makes [Converter.Decode] leave out the creates, updates and deletes that a truncation has made void.

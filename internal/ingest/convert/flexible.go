@@ -39,10 +39,7 @@ func newFlexible(spec protocol.IngestionSpec, maxBytes int64) *decode.Flexible {
 	if spec.Strict || spec.OnError == protocol.OnErrorPause || !mayBeSchemaless(spec) {
 		return nil
 	}
-	reserved := []string{protocol.ChangeColumn}
-	for _, part := range spec.Include {
-		reserved = append(reserved, includedPrefix+part)
-	}
+	reserved := append(addedColumns(spec), protocol.ChangeColumn)
 	// The rules of a lake hold without one too, so that it can be switched on later.
 	allows := func(name string, isColumn bool) bool {
 		return laketypes.AllowsName(name, isColumn) && (!isColumn || !slices.Contains(reserved, laketypes.FoldName(name)))
@@ -111,7 +108,7 @@ func (c *Converter) DecodeAgain(ctx context.Context, records []Record, table *ar
 	} else {
 		restraint.Frozen = true
 	}
-	return c.decode(ctx, records, table, restraint)
+	return c.decodeChosen(ctx, records, table, restraint)
 }
 
 // followInferred returns the type of a table's field with the inferred parts replaced by those of the input.

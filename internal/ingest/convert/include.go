@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
+	"github.com/tidemark-io/tidemark/internal/schema/decode"
 )
 
 // recordTypes has the types of a record's parts, which are those of the table kafka.TOPIC.
@@ -23,10 +27,20 @@ var recordTypes = map[string]arrow.DataType{
 // includedPrefix begins the name of a column that holds a part of the record.
 const includedPrefix = "_"
 
+// The parts that say where a row is from, and their columns.
+const (
+	PartTopic   = "topic"
+	TopicColumn = includedPrefix + PartTopic
+	PartType    = "type"
+	typeColumn  = includedPrefix + PartType
+)
+
+var includedParts = []string{"key", "headers", "timestamp", "partition", "offset", PartTopic, PartType}
+
 func checkInclude(parts []string) error {
 	for i, part := range parts {
-		if recordTypes[part] == nil || part == "value" {
-			return fmt.Errorf("cannot include %.100q: the parts of a record are key, headers, timestamp, partition and offset", part)
+		if !slices.Contains(includedParts, part) {
+			return fmt.Errorf("cannot include %.100q: the parts of a record are %s", part, strings.Join(includedParts, ", "))
 		}
 		if slices.Contains(parts[:i], part) {
 			return fmt.Errorf("%s is included twice", part)
@@ -37,34 +51,108 @@ func checkInclude(parts []string) error {
 
 func (c *Converter) isIncluded(f arrow.Field) bool {
 	part, ok := strings.CutPrefix(f.Name, includedPrefix)
-	return ok && slices.Contains(c.spec.Include, part)
+	return (ok && slices.Contains(c.spec.Include, part)) || (c.spec.SoftDeletes && f.Name == softdelete.Column)
 }
 
-// includedFields returns the added columns. The key is a string if the table says so.
+// sourceKey returns a primary key without the columns that only keep the rows of several topics or types apart.
+func (c *Converter) sourceKey(primaryKey []string) []string {
+	return slices.DeleteFunc(slices.Clone(primaryKey), func(name string) bool {
+		return (name == TopicColumn || name == typeColumn) && c.isIncluded(arrow.Field{Name: name})
+	})
+}
+
+// keyWithTopic returns the primary key of a new table for Debezium's events, given the fields of their key.
+func (c *Converter) keyWithTopic(fields []string) []string {
+	if len(fields) == 0 || c.spec.SharedKeys || !slices.Contains(c.spec.Include, PartTopic) {
+		return fields
+	}
+	return slices.Concat([]string{TopicColumn}, fields)
+}
+
+// nameTypes notes the names of the records' schemas, if the definition includes them.
+func (c *Converter) nameTypes(ctx context.Context, records []Record) error {
+	if !slices.Contains(c.spec.Include, PartType) {
+		return nil
+	}
+	c.values.decoder.Forget()
+	for i := range records {
+		record := &records[i]
+		if schema, _ := unwrap(record.Value); schema != nil {
+			record.typeName, _ = unquote(string(jsonAt(schema, []string{"name"})))
+			continue
+		}
+		var err error
+		record.typeName, err = c.values.decoder.TypeName(ctx, decode.Record{Data: record.Value, Headers: record.Headers})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// includedFields returns the added columns. The key is a string if the table, which may be nil, says so.
 func (c *Converter) includedFields(table *arrow.Schema) (fields []arrow.Field) {
 	for _, part := range c.spec.Include {
 		f := arrow.Field{Name: includedPrefix + part, Type: recordTypes[part], Nullable: true}
-		if have, ok := table.FieldsByName(f.Name); ok && part == "key" && have[0].Type.ID() == arrow.STRING {
+		if part == PartTopic || part == PartType || (part == "key" && hasTextColumn(table, f.Name)) {
 			f.Type = arrow.BinaryTypes.String
 		}
 		fields = append(fields, f)
 	}
+	if c.spec.SoftDeletes {
+		fields = append(fields, arrow.Field{Name: softdelete.Column, Type: softdelete.Field(table).Type, Nullable: true})
+	}
 	return fields
+}
+
+// hasTextColumn takes a table that may be nil.
+func hasTextColumn(table *arrow.Schema, name string) bool {
+	if table == nil {
+		return false
+	}
+	have, ok := table.FieldsByName(name)
+	return ok && have[0].Type.ID() == arrow.STRING
 }
 
 // withIncluded adds the columns for parts of the records.
 func (c *Converter) withIncluded(p Part, records []Record, table *arrow.Schema) Part {
-	if len(c.spec.Include) == 0 {
+	if len(c.spec.Include) == 0 && !c.spec.SoftDeletes {
 		return p
 	}
 	fields, columns := p.Rows.Schema().Fields(), slices.Clone(p.Rows.Columns())
-	for i, f := range c.includedFields(table) {
-		data := RecordColumn(c.spec.Include[i], records, p.Index).Data()
+	for _, f := range c.includedFields(table) {
 		fields = append(fields, f)
-		columns = append(columns, array.MakeFromData(array.NewData(f.Type, data.Len(), data.Buffers(), data.Children(), data.NullN(), 0)))
+		columns = append(columns, c.includedColumn(f, records, p.Index))
 	}
 	p.Rows = array.NewRecordBatch(arrow.NewSchema(fields, nil), columns, int64(len(p.Index)))
 	return p
+}
+
+func (c *Converter) includedColumn(f arrow.Field, records []Record, index []int32) arrow.Array {
+	switch f.Name {
+	case softdelete.Column:
+		return array.MakeArrayOfNull(memory.DefaultAllocator, f.Type, len(index))
+	case TopicColumn:
+		return textColumn(index, func(int32) string { return c.spec.Topic })
+	case typeColumn:
+		return textColumn(index, func(at int32) string { return records[at].typeName })
+	}
+	data := RecordColumn(strings.TrimPrefix(f.Name, includedPrefix), records, index).Data()
+	return array.MakeFromData(array.NewData(f.Type, data.Len(), data.Buffers(), data.Children(), data.NullN(), 0))
+}
+
+// textColumn has null for an empty text.
+func textColumn(index []int32, textOf func(record int32) string) arrow.Array {
+	texts := array.NewStringBuilder(memory.DefaultAllocator)
+	texts.Reserve(len(index))
+	for _, at := range index {
+		if text := textOf(at); text != "" {
+			texts.Append(text)
+		} else {
+			texts.AppendNull()
+		}
+	}
+	return texts.NewArray()
 }
 
 // checkKeyText refuses keys that were taken for strings and are none.

@@ -120,9 +120,9 @@ func (k *keyCheck) row(rows arrow.RecordBatch, at int, index int32, fields []str
 	}
 	named := len(k.converter.spec.Options.PrimaryKey) > 0
 	switch {
-	case fields == nil, isSameKey(fields, k.primaryKey):
+	case fields == nil, isSameKey(fields, k.converter.sourceKey(k.primaryKey)):
 		return nil
-	case slices.Equal(k.primaryKey, []string{includedPrefix + "key"}):
+	case slices.Equal(k.converter.sourceKey(k.primaryKey), []string{includedPrefix + "key"}):
 		return nil
 	case !named:
 		return fmt.Errorf("the record's key has the fields %q, but the table's primary key is %q; ingest the topic into a table with the new key, "+
@@ -171,5 +171,5 @@ func (c *Converter) NamesRecordKey(ctx context.Context, records []Record) (bool,
 		return false, nil
 	}
 	fields, err := c.keys.fieldNames(ctx, decode.Record{Data: records[0].Key, Headers: records[0].Headers})
-	return slices.Equal(fields, c.spec.Options.PrimaryKey), err
+	return slices.Equal(c.keyWithTopic(fields), c.spec.Options.PrimaryKey), err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -20,13 +19,12 @@ func checkKeyColumns(spec protocol.IngestionSpec) error {
 		return errors.New("the rows of Debezium's events have their key's columns already")
 	}
 	for i, name := range spec.KeyColumns {
-		part, isPrefixed := strings.CutPrefix(name, includedPrefix)
 		switch {
 		case name == "":
 			return errors.New("a key column needs a name")
 		case slices.Contains(spec.KeyColumns[:i], name):
 			return fmt.Errorf("the key column %.100q is named twice", name)
-		case isPrefixed && slices.Contains(spec.Include, part), name == rawColumn && spec.Format == protocol.FormatRaw:
+		case slices.Contains(addedColumns(spec), name), name == rawColumn && spec.Format == protocol.FormatRaw:
 			return fmt.Errorf("the column %.100q cannot come from the key, because it has another part of the record", name)
 		}
 	}

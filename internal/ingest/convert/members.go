@@ -76,3 +76,45 @@ func cutValue(text []byte) (value, rest []byte) {
 }
 
 func isNull(value []byte) bool { return value == nil || string(value) == "null" }
+
+// elements is [members] for an array.
+func elements(text []byte, visit func(value []byte) bool) bool {
+	text, ok := cutByte(text, '[')
+	if !ok {
+		return false
+	}
+	if rest, empty := cutByte(text, ']'); empty {
+		return len(trimSpace(rest)) == 0
+	}
+	for {
+		var value []byte
+		value, text = cutValue(trimSpace(text))
+		if len(value) == 0 || !visit(value) {
+			return false
+		}
+		if rest, last := cutByte(text, ']'); last {
+			return len(trimSpace(rest)) == 0
+		}
+		text, ok = cutByte(text, ',')
+		if !ok {
+			return false
+		}
+	}
+}
+
+// memberName resolves the escapes in a name that [members] gives.
+func memberName(name []byte) string {
+	if bytes.IndexByte(name, '\\') < 0 {
+		return string(name)
+	}
+	text, _ := unquote(`"` + string(name) + `"`)
+	return text
+}
+
+// isNamed compares a name that [members] gives, mostly without copying it.
+func isNamed(name []byte, wanted string) bool {
+	if bytes.IndexByte(name, '\\') < 0 {
+		return string(name) == wanted
+	}
+	return memberName(name) == wanted
+}

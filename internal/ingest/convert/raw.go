@@ -14,10 +14,8 @@ const rawColumn = "value"
 // rawChanges makes a row of each value, without decoding it. The column is binary unless table, which may be nil, has a string.
 func rawChanges(records []Record, table *arrow.Schema) *Changes {
 	field := arrow.Field{Name: rawColumn, Type: arrow.BinaryTypes.Binary, Nullable: true}
-	if table != nil {
-		if have, ok := table.FieldsByName(rawColumn); ok && have[0].Type.ID() == arrow.STRING {
-			field.Type = arrow.BinaryTypes.String
-		}
+	if hasTextColumn(table, rawColumn) {
+		field.Type = arrow.BinaryTypes.String
 	}
 	changes := &Changes{}
 	var index []int32

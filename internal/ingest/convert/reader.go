@@ -16,6 +16,8 @@ type reader struct {
 	decoder *decode.Decoder
 	// described has a decoder for each Connect schema in use.
 	described map[groupKey]*decode.Decoder
+	// reshape, unless it is nil, is applied to each part of a group with the given member.
+	reshape func(part Part, member string) ([]Part, []Failure)
 }
 
 const maxDescribed = 8
@@ -129,6 +131,15 @@ func (r *reader) read(ctx context.Context, g *group, allowance *int64) (result d
 			*allowance -= sizeOf(asStruct(run.Rows))
 		}
 		records, index = records[run.Count:], index[run.Count:]
+	}
+	if r.reshape != nil {
+		var reshaped []Part
+		for _, part := range result.parts {
+			parts, failures := r.reshape(part, g.member)
+			reshaped = append(reshaped, parts...)
+			result.failures = append(result.failures, failures...)
+		}
+		result.parts = reshaped
 	}
 	return result, nil
 }

@@ -33,11 +33,11 @@ func KeyText(rows arrow.RecordBatch, columns []string, row int) string {
 // SourceKeys returns nil unless a batch has Debezium events whose key is another than the primary key that the definition names.
 // Errors are those of [Converter.Decode].
 func (c *Converter) SourceKeys(ctx context.Context, records []Record, changes *Changes, b *Batch, primaryKey []string) (*SourceKeys, error) {
-	if !c.debezium() || len(c.spec.Options.PrimaryKey) == 0 || len(b.Index) == 0 || slices.Equal(primaryKey, []string{includedPrefix + "key"}) {
+	if !c.debezium() || len(c.spec.Options.PrimaryKey) == 0 || len(b.Index) == 0 || slices.Equal(c.sourceKey(primaryKey), []string{includedPrefix + "key"}) {
 		return nil, nil
 	}
 	fields, err := c.commonKeyFields(ctx, records, b.Index)
-	if err != nil || isSameKey(fields, primaryKey) {
+	if err != nil || isSameKey(fields, c.sourceKey(primaryKey)) {
 		return nil, err
 	}
 	if changes.hasDocuments {

@@ -26,6 +26,7 @@ func (c *Converter) NewTable(ctx context.Context, records []Record, changes *Cha
 		if options.PrimaryKey, err = c.keyNames(ctx, records, changes); err != nil {
 			return nil, options, err
 		}
+		options.PrimaryKey = c.keyWithTopic(options.PrimaryKey)
 	}
 	schema := c.Declared()
 	if schema == nil {

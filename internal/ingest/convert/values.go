@@ -16,14 +16,17 @@ var errNoObject = errors.New("not a JSON object")
 // Decode reads the values of records. JSON without a schema gets the types of the table's columns; table may be nil. An error is
 // [ErrSplit], or says that a schema could not be looked up.
 func (c *Converter) Decode(ctx context.Context, records []Record, table *arrow.Schema) (*Changes, error) {
+	if err := c.nameTypes(ctx, records); err != nil {
+		return nil, err
+	}
+	return c.decodeChosen(ctx, records, table, decode.Restraint{})
+}
+
+func (c *Converter) decode(ctx context.Context, records []Record, table *arrow.Schema, restraint decode.Restraint) (*Changes, error) {
 	if c.spec.Format == protocol.FormatRaw {
 		changes := rawChanges(records, table)
 		return changes, c.addKeyColumns(ctx, records, table, changes)
 	}
-	return c.decode(ctx, records, table, decode.Restraint{})
-}
-
-func (c *Converter) decode(ctx context.Context, records []Record, table *arrow.Schema, restraint decode.Restraint) (*Changes, error) {
 	c.values.decoder.Forget()
 	changes := &Changes{types: c.logicalTypes(table), restraint: restraint}
 	events := c.newEventReader(records, changes)

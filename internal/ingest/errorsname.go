@@ -1,0 +1,60 @@
+package ingest
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// maxErrorsNumber is the last number that is tried behind the name of an errors table. It has one digit.
+const maxErrorsNumber = 9
+
+// errorsBase returns the name that the errors table has unless another table needs it.
+func (d *definition) errorsBase() string { return cmp.Or(d.ErrorsBase, d.Table+"_errors") }
+
+// errorsNames returns the names that an errors table may have, in the order of preference.
+func errorsNames(base string) []string {
+	names := []string{base}
+	for number := 2; number <= maxErrorsNumber; number++ {
+		names = append(names, fmt.Sprintf("%s_%d", base, number))
+	}
+	return names
+}
+
+// withoutErrorsNumber returns the first of the [errorsNames] among which a name is, and any other name as it is.
+func withoutErrorsNumber(name string) string {
+	if base := name[:max(len(name)-len("_2"), 0)]; strings.HasSuffix(base, "_errors") && name[len(base)] == '_' {
+		return base
+	}
+	return name
+}
+
+// errorsTable returns the name of a definition's errors table, or the one that it would get now. A source may have both job and
+// job_errors, so the name is the first that is an errors table, or else the first that neither a table nor an ingestion has taken.
+// Ask at each use: the table is renamed when an ingestion needs its name.
+func (s *Service) errorsTable(d *definition) string {
+	if s.o.Meta.View().Level() < meta.LevelRebuild { // older nodes know no other
+		return d.errorsBase()
+	}
+	for _, name := range errorsNames(d.errorsBase()) {
+		if t, err := s.o.Catalog.Table(name); err == nil && checkErrorsTable(t) == nil {
+			return name
+		}
+	}
+	return cmp.Or(s.freeErrorsName(d.errorsBase()), d.errorsBase())
+}
+
+// freeErrorsName returns "" if all names are taken.
+func (s *Service) freeErrorsName(base string) string {
+	filled := s.index().byTable
+	for _, name := range errorsNames(base) {
+		if _, err := s.o.Catalog.Table(name); err != nil && len(filled[name]) == 0 {
+			return name
+		}
+	}
+	return ""
+}
+
+func (d *definition) errorsTable() string { return d.errorsBase() }

@@ -1,0 +1,53 @@
+package ingest
+
+import (
+	"strings"
+	"sync"
+
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// definitionIndex finds the definitions of single topics by the tables that they write. Neither it nor they may be changed.
+type definitionIndex struct {
+	view    *meta.State
+	byName  map[string]*definition
+	byTable map[string][]*definition
+	// byErrors is by [definition.errorsBase].
+	byErrors map[string][]*definition
+}
+
+// indexCache keeps the latest index, so that only changed definitions are decoded again. A pattern can have thousands of members.
+type indexCache struct {
+	mu     sync.Mutex
+	latest definitionIndex
+}
+
+// index describes the metadata as this node knows it now.
+func (s *Service) index() definitionIndex {
+	s.indexes.mu.Lock()
+	defer s.indexes.mu.Unlock()
+	view := s.o.Meta.View()
+	previous := s.indexes.latest
+	if previous.view == view {
+		return previous
+	}
+	x := definitionIndex{view: view, byName: map[string]*definition{}, byTable: map[string][]*definition{}, byErrors: map[string][]*definition{}}
+	for key, kv := range view.List(definitionPrefix) {
+		name := strings.TrimPrefix(key, definitionPrefix)
+		d := previous.byName[name]
+		if d == nil || d.stored != kv.Version {
+			var err error
+			d, err = loadDefinition(view, name)
+			if err != nil { // it does not run, and reports that itself
+				continue
+			}
+		}
+		x.byName[name] = d
+		if d.Topics == "" {
+			x.byTable[d.Table] = append(x.byTable[d.Table], d)
+			x.byErrors[d.errorsBase()] = append(x.byErrors[d.errorsBase()], d)
+		}
+	}
+	s.indexes.latest = x
+	return x
+}
