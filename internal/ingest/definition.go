@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/ingest/replay"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -54,11 +55,11 @@ type definition struct {
 	// AbsentSchemas are those for which a person has decided not to wait for a mirror.
 	AbsentSchemas []string `json:"absent_schemas,omitempty"`
 	// Replay is the latest one since the ingestion was started at a place.
-	Replay *replayState `json:"replay,omitempty"`
+	Replay *replay.State `json:"replay,omitempty"`
 	// FormerSources are the latest under which the ingestion wrote records of the same topic to the same table.
 	FormerSources []uint64 `json:"former_sources,omitempty"`
 	// FormerRuns are likewise those before a start at a place, until a replay has taken over their errors.
-	FormerRuns []formerRun `json:"former_runs,omitempty"`
+	FormerRuns []replay.FormerRun `json:"former_runs,omitempty"`
 	// FormerCreatedMs is when the first of the deleted ingestions was created whose errors this one has taken over, or 0.
 	FormerCreatedMs int64 `json:"former_created_ms,omitempty"`
 	// Pattern is set along with Topics, and Parent in the definitions that such a one has made.

@@ -102,7 +102,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 	}
 	describeState(result, d, p)
 	if d.Replay != nil {
-		result.Replay = d.Replay.describe()
+		result.Replay = d.Replay.Describe()
 	}
 	if d.Topics != "" {
 		return result, s.describeMembers(ctx, d, result)

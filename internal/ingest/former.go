@@ -6,14 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
-
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
-	"github.com/tidemark-io/tidemark/internal/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/ingest/replay"
 	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // A definition forgets the oldest beyond these. A replay then only leaves more records in the errors table.
@@ -21,14 +15,6 @@ const (
 	maxFormerSources = 100
 	maxFormerRuns    = 8
 )
-
-// formerRun is a run of the errors table that a start at a place has ended.
-type formerRun struct {
-	Run uint64 `json:"run"`
-	// Below has for each partition the least offset at which a later run began. An error from there on may have been read again and
-	// stored, so no replay takes it.
-	Below []int64 `json:"below"`
-}
 
 func lastOf[T any](all []T, n int) []T { return all[max(len(all)-n, 0):] }
 
@@ -128,7 +114,7 @@ func (d *definition) inherit(previous *definition, start []position) {
 		return
 	}
 	// Of a replay that was under way this keeps only the new run, as some rows of the old one may be stored already.
-	ended := formerRun{Run: previous.runID()}
+	ended := replay.FormerRun{Run: previous.runID()}
 	for _, at := range start {
 		ended.Below = append(ended.Below, at.Next)
 	}
@@ -140,32 +126,4 @@ func (d *definition) inherit(previous *definition, start []position) {
 		d.FormerRuns = append(d.FormerRuns, former)
 	}
 	d.FormerRuns = append(d.FormerRuns, ended)
-}
-
-// adoptErrors moves the errors of a former run that were never read again into the run that is replayed. It can be repeated.
-func (r *run) adoptErrors(ctx context.Context, former formerRun) error {
-	return r.worker.scanErrors(ctx, former.Run, protocol.Selection{}, func(rows arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
-		reasons := rows.Column(rows.Schema().FieldIndices("reason")[0]).(*array.String)
-		var positions []int32
-		var records []convert.Record
-		var texts []string
-		for i, record := range appendRecords(nil, rows) {
-			if int(record.Partition) < len(former.Below) && record.Offset < former.Below[record.Partition] {
-				positions = append(positions, int32(i))
-				records = append(records, record)
-				texts = append(texts, reasons.Value(i))
-			}
-		}
-		if len(records) == 0 {
-			return true, nil
-		}
-		if err := r.worker.writeErrors(ctx, r.worker.errorRows(r.def.Replay.From, records, texts)); err != nil {
-			return false, err
-		}
-		moved, err := arrowcast.Take(selectColumns(rows, errorsKey), positions)
-		if err != nil {
-			return false, err
-		}
-		return true, r.deleteErrors(ctx, moved)
-	})
 }

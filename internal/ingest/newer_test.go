@@ -76,7 +76,7 @@ func TestARecordFromTheFutureIsReplayedUnlessAnotherWriterHasItsKey(t *testing.T
 	r.caughtUp()
 	r.overwrite("written")
 	r.widen("n int64")
-	require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 1}, r.replay())
+	require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 1, Superseded: 1}, r.replay())
 	require.ElementsMatch(t, []string{`{"k":"first","n":1}`, `{"k":"alone","n":1000}`, `{"k":"written","n":7}`}, r.read("rows"))
 	require.Contains(t, r.reasons(), "written to the table")
 }

@@ -139,7 +139,7 @@ func TestAReplayOverwritesNoNewerRowAndRevivesNoDeletedOne(t *testing.T) {
 	r.deleteRecords(1)
 	r.widen("n int64")
 	for range 2 {
-		require.Equal(t, protocol.IngestionReplay{Moved: 3, Kept: 5}, r.replay())
+		require.Equal(t, protocol.IngestionReplay{Moved: 3, Kept: 5, Superseded: 4}, r.replay())
 		require.ElementsMatch(t, []string{
 			`{"k":"alone","n":1000}`, `{"k":"twice","n":2000}`, `{"k":"updated","n":2}`, `{"k":"elsewhere","n":3}`, `{"k":"written","n":4}`,
 		}, r.read("rows"))

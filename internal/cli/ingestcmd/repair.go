@@ -84,6 +84,7 @@ func (c call) replay(ctx context.Context, name string) (*protocol.IngestionRepla
 		return nil, fmt.Errorf("ingestion %s has no topic yet, or was started again during the replay", name)
 	case before.Replay != nil:
 		i.Replay.Moved -= before.Replay.Moved
+		i.Replay.Skipped -= before.Replay.Skipped
 	}
 	c.warnOfOtherRuns(ctx, i)
 	return i.Replay, nil
@@ -109,5 +110,12 @@ func replayText(r *protocol.IngestionReplay) string {
 	case r.Running:
 		return "running"
 	}
-	return fmt.Sprintf("%d moved into the table, %d kept in the errors table", r.Moved, r.Kept)
+	text := fmt.Sprintf("%d moved into the table, %d kept in the errors table", r.Moved, r.Kept)
+	if r.Superseded > 0 {
+		text += fmt.Sprintf(" (%d superseded by newer rows, %d unresolved)", r.Superseded, r.Kept-r.Superseded)
+	}
+	if r.Skipped > 0 {
+		text += fmt.Sprintf(", %d skipped as they change no row", r.Skipped)
+	}
+	return text
 }

@@ -32,6 +32,8 @@ const (
 	WrittenSince Code = "written_since"
 	// Truncated means that a later event has deleted all rows.
 	Truncated Code = "truncated"
+	// OutOfOrder means that a newer change of its key is stored, but replaces only a part of what the record says.
+	OutOfOrder Code = "out_of_order"
 	// OrderUnknown means that a newer change of its key cannot be ruled out.
 	OrderUnknown Code = "order_unknown"
 )
@@ -62,6 +64,9 @@ func CodeOf(err error) Code {
 	}
 	return DoesNotFit
 }
+
+// RebuildHint ends the text of a reason that no replay can mend.
+const RebuildHint = "; 'tidemark ingest rebuild' decodes the whole topic again"
 
 // Release 0.4.0 stored only texts, and decided by these. They must not change, as its nodes read them during a rolling upgrade.
 const (
@@ -99,7 +104,7 @@ func Stored(code, text string) Reason {
 
 // ForPartlyStored returns the reason of a record of which a bucket refused some rows with a message.
 func ForPartlyStored(message string) Reason {
-	return Reason{Code: PartlyStored, Text: partlyStoredPrefix + message}
+	return Reason{Code: PartlyStored, Text: partlyStoredPrefix + message + RebuildHint}
 }
 
 // ForStillReading returns the reason of a record that is left for the next replay. It quotes the last other one.
