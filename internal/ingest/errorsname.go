@@ -56,5 +56,3 @@ func (s *Service) freeErrorsName(base string) string {
 	}
 	return ""
 }
-
-func (d *definition) errorsTable() string { return d.errorsBase() }

@@ -19,9 +19,9 @@ const maxRejectedBytes = arrowbatch.MaxBytes - 64<<10
 // errRejectedBefore keeps a record that fits now out of the table, or a replay would store it a second time.
 var errRejectedBefore = errors.New("it did not fit when it was first read")
 
-// errorsTable returns the table under the name that the definition gives it now.
 func (w *worker) errorsTable() replay.ErrorsTable {
-	return replay.ErrorsTable{Meta: w.o.Meta, Catalog: w.o.Catalog, Tables: w.o.Tables, Name: w.def.errorsTable(), Topic: w.def.Topic, Ingestion: w.def.Name}
+	name := func() string { return w.service.errorsTable(w.def) }
+	return replay.ErrorsTable{Meta: w.o.Meta, Catalog: w.o.Catalog, Tables: w.o.Tables, Name: name, Topic: w.def.Topic, Ingestion: w.def.Name}
 }
 
 func checkErrorsTable(t *tablecatalog.Table) error {
@@ -53,9 +53,16 @@ func (w *worker) pauseAt(records []convert.Record, failures []convert.Failure) f
 
 // reject stores records that do not fit in the errors table.
 func (w *worker) reject(ctx context.Context, records []convert.Record, failures []convert.Failure) error {
+	if len(failures) == 0 {
+		return nil
+	}
+	redact := w.redactor()
 	rows := make([]replay.Row, len(failures))
 	for i, f := range failures {
-		record := records[f.Index]
+		record, err := redact(ctx, records[f.Index])
+		if err != nil {
+			return err
+		}
 		cause := f.Err
 		if size := sizeOf(&record); size > maxRejectedBytes {
 			cause = fmt.Errorf("the record at offset %d has %d bytes, too many for a row", record.Offset, size)

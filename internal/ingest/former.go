@@ -58,7 +58,7 @@ func loadRetired(view *meta.State, key string) (d *definition, found bool) {
 // mayHaveErrors reports whether a definition's topic and errors table exist.
 func (s *Service) mayHaveErrors(d *definition) bool {
 	_, hasTopic := s.o.Meta.View().TopicByID(d.TopicID)
-	_, err := s.o.Catalog.Table(d.errorsTable())
+	_, err := s.o.Catalog.Table(s.errorsTable(d))
 	return hasTopic && err == nil
 }
 

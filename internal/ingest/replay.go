@@ -24,7 +24,7 @@ func (s *Service) Replay(ctx context.Context, body protocol.Named) (*protocol.In
 		if err := s.requireWidening("a replay"); err != nil {
 			return err
 		}
-		if t, err := s.o.Catalog.Table(d.errorsTable()); err == nil && t.Buckets > 1 {
+		if t, err := s.o.Catalog.Table(s.errorsTable(d)); err == nil && t.Buckets > 1 {
 			return invalid("table %q has several buckets, so its records cannot be read in their order", t.Name)
 		}
 		// Only records below the saved progress are replayed, and a crash must not make those fewer than the caller has seen.
@@ -89,6 +89,12 @@ func (p replayer) NextOffset(partition int32) int64 {
 	return p.run.worker.tracker.position(partition).Next
 }
 
+func (p replayer) Restore(ctx context.Context, records []convert.Record) (int, error) {
+	return p.run.input.restore(ctx, records)
+}
+
+func (p replayer) IsRedacted(record *convert.Record) bool { return originalChecksum(record) != nil }
+
 // ReadTopic reads up to the end, not the progress, because buckets can be ahead of that.
 func (p replayer) ReadTopic(ctx context.Context, sinceMs int64, first map[int32]int64, visit func([]convert.Record) error) error {
 	in := p.run.input
@@ -127,6 +133,7 @@ func (p replayer) KeyConverter(table *tablecatalog.Table) *convert.Converter {
 // keysOnly returns the settings that convert records to the primary key alone.
 func keysOnly(spec protocol.IngestionSpec, table *tablecatalog.Table) protocol.IngestionSpec {
 	spec.IgnoreExtra = true
+	spec.SoftDeletes = false
 	spec.Include = slices.DeleteFunc(slices.Clone(spec.Include), func(part string) bool { return !slices.Contains(table.Options.PrimaryKey, "_"+part) })
 	return spec
 }

@@ -32,6 +32,8 @@ const (
 	WrittenSince Code = "written_since"
 	// Truncated means that a later event has deleted all rows.
 	Truncated Code = "truncated"
+	// OriginalGone is a record whose excluded fields were only in the topic, which no longer has it.
+	OriginalGone Code = "original_gone"
 	// OutOfOrder means that a newer change of its key is stored, but replaces only a part of what the record says.
 	OutOfOrder Code = "out_of_order"
 	// OrderUnknown means that a newer change of its key cannot be ruled out.

@@ -37,6 +37,8 @@ type facts struct {
 	// producedMs is -1 if the record's timestamp says nothing.
 	producedMs int64
 	last       reason.Reason
+	// isRedacted means that only the errors table's copy is left, without the excluded fields.
+	isRedacted bool
 	// nextOffset is where the ingestion's saved progress stands in the record's partition.
 	nextOffset int64
 	// truncation is the place of the latest one, or nil.
@@ -77,6 +79,8 @@ func decide(f facts) (why reason.Reason, stays bool) {
 		return reason.ForStillReading(f.last), true
 	case f.truncation != nil && f.truncation.Partition == f.at.Partition && f.truncation.Offset > f.at.Offset:
 		return reason.Newf(reason.Truncated, "not replayed: the table was truncated after it"), true
+	case f.isRedacted:
+		return reason.Newf(reason.OriginalGone, "not replayed: its excluded fields were only in the topic, which no longer has it"), true
 	case f.order == anyOrder:
 		return reason.Reason{}, false
 	case len(f.keys) == 0:

@@ -174,7 +174,7 @@ func (h *history) sawReplayed(key string, byLatestWrite bool) {
 func (h *history) decide(row *Row) (why reason.Reason, stays bool) {
 	f := facts{
 		at: positionOf(&row.Record), producedMs: h.producedMs(&row.Record), last: row.Reason, nextOffset: h.nextOffset(row.Record.Partition),
-		truncation: h.truncation, order: h.order, unknownUntilMs: h.unknownUntilMs,
+		isRedacted: row.isRedacted, truncation: h.truncation, order: h.order, unknownUntilMs: h.unknownUntilMs,
 	}
 	if c := h.candidates[f.at]; c != nil {
 		f.inTopic = c.inTopic

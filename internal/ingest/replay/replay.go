@@ -30,6 +30,11 @@ type Ingestion interface {
 	Table() (*tablecatalog.Table, error)
 	// NextOffset returns the saved progress of a partition.
 	NextOffset(partition int32) int64
+	// Restore replaces the redacted copies among the first records, at least one, by their originals if the topic still has them.
+	// It returns the number of those records.
+	Restore(ctx context.Context, records []convert.Record) (int, error)
+	// IsRedacted reports whether a record is a copy without its excluded fields.
+	IsRedacted(record *convert.Record) bool
 	// ReadTopic visits each partition from a time on, or from its offset in first if that is earlier, up to its end.
 	ReadTopic(ctx context.Context, sinceMs int64, first map[int32]int64, visit func([]convert.Record) error) error
 	// KeyConverter returns a converter that can assemble records to the table's primary key alone.
@@ -135,7 +140,26 @@ func (j *Job) finish(ctx context.Context) (State, error) {
 
 // nextRows visits the first rows that the old run still has. All records to replay come from here.
 func (j *Job) nextRows(ctx context.Context, visit func([]Row) error) error {
-	return j.Errors.rows(ctx, j.State.From, new(int64(sweepRows)), visit)
+	return j.Errors.rows(ctx, j.State.From, new(int64(sweepRows)), func(rows []Row) error {
+		records := recordsOf(rows)
+		for len(rows) > 0 {
+			count, err := j.Ingestion.Restore(ctx, records)
+			if err != nil {
+				return err
+			}
+			restored := make([]Row, count)
+			for i := range restored {
+				restored[i] = Row{Record: records[i], Reason: rows[i].Reason, isRedacted: j.Ingestion.IsRedacted(&records[i])}
+			}
+			if err := visit(restored); err != nil {
+				return err
+			}
+			clear(records[:count]) // the originals can be much larger than the batch
+			records = records[count:]
+			rows = rows[count:]
+		}
+		return nil
+	})
 }
 
 // sweep replays the first rows of the old run, and returns their number.

@@ -41,6 +41,9 @@ func IsErrorsTable(t *tablecatalog.Table) bool {
 type Row struct {
 	Record convert.Record
 	Reason reason.Reason
+
+	// isRedacted is set by a replay that could not restore the record.
+	isRedacted bool
 }
 
 // WithoutContent returns what stands in the errors table for a record that it cannot have.
@@ -59,8 +62,9 @@ type ErrorsTable struct {
 	Meta    *meta.Log
 	Catalog *tablecatalog.Catalog
 	Tables  *tableservice.Service
-	// Name is that of the table. Topic and Ingestion are stored in each row.
-	Name      string
+	// Name returns that of the table, which can change.
+	Name func() string
+	// Topic and Ingestion are stored in each row.
 	Topic     string
 	Ingestion string
 }
@@ -73,26 +77,27 @@ func (e ErrorsTable) Write(ctx context.Context, run uint64, rows []Row) error {
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()
 	batch := e.encode(run, rows)
-	t, err := e.open(ctx, batch)
+	name := e.Name()
+	t, err := e.open(ctx, name, batch)
 	if err == nil {
 		// With a schema id, a table that was dropped just now is not created again without its key.
 		schemaID, hasCode := versionWith(t, batch.Schema())
 		if !hasCode {
 			batch = withoutCode(batch)
 		}
-		err = e.put(ctx, protocol.Put{SchemaID: &schemaID}, batch)
+		err = e.put(ctx, name, protocol.Put{SchemaID: &schemaID}, batch)
 	}
 	if err != nil {
-		return fmt.Errorf("writing to table %q: %w", e.Name, err)
+		return fmt.Errorf("writing to table %q: %w", name, err)
 	}
 	return nil
 }
 
 // open creates the table for a batch, or adds the column of the codes.
-func (e ErrorsTable) open(ctx context.Context, batch arrow.RecordBatch) (*tablecatalog.Table, error) {
-	named := protocol.Named{Name: e.Name}
+func (e ErrorsTable) open(ctx context.Context, name string, batch arrow.RecordBatch) (*tablecatalog.Table, error) {
+	named := protocol.Named{Name: name}
 	takesCode := e.Meta.View().Level() >= meta.LevelRebuild
-	t, err := e.Catalog.Table(e.Name)
+	t, err := e.Catalog.Table(name)
 	if errors.Is(err, tablecatalog.ErrNotFound) {
 		if !takesCode {
 			batch = withoutCode(batch)
@@ -100,7 +105,7 @@ func (e ErrorsTable) open(ctx context.Context, batch arrow.RecordBatch) (*tablec
 		options := protocol.Options{PrimaryKey: primaryKey, Merge: protocol.MergeFirst, RetentionMs: changelogTime.Milliseconds()}
 		_, err = e.Tables.CreateTable(ctx, protocol.CreateTable{Named: named, Schema: protocol.Schema{Schema: batch.Schema()}, Options: options})
 		if err == nil || errors.Is(err, tablecatalog.ErrExists) {
-			t, err = e.Catalog.Table(e.Name)
+			t, err = e.Catalog.Table(name)
 		}
 	}
 	if err != nil {
@@ -114,7 +119,7 @@ func (e ErrorsTable) open(ctx context.Context, batch arrow.RecordBatch) (*tablec
 		return t, nil
 	}
 	// The creator may write the table, and has never needed the right to alter it.
-	if err := auth.Authorize(ctx, auth.Write, auth.Topic(e.Name)); err != nil {
+	if err := auth.Authorize(ctx, auth.Write, auth.Topic(name)); err != nil {
 		return nil, err
 	}
 	added := arrow.NewSchema([]arrow.Field{{Name: codeColumn, Type: arrow.BinaryTypes.String, Nullable: true}}, nil)
@@ -141,9 +146,9 @@ func hasCodes(schema *arrow.Schema) bool {
 	return found && fields[0].Type.ID() == arrow.STRING
 }
 
-func (e ErrorsTable) put(ctx context.Context, command protocol.Put, batch arrow.RecordBatch) error {
+func (e ErrorsTable) put(ctx context.Context, name string, command protocol.Put, batch arrow.RecordBatch) error {
 	command.Op = protocol.OpAppendTable
-	command.Path = []string{e.Name}
+	command.Path = []string{name}
 	writer, err := e.Tables.OpenWriter(ctx, command, batch.Schema(), tableservice.WriterOptions{})
 	if err != nil {
 		return err
@@ -244,7 +249,7 @@ func reasonsOf(batch arrow.RecordBatch) []reason.Reason {
 // Scan reads the rows of a run that a selection picks, in the order of their positions within each bucket. If it names columns,
 // that of the codes is added. A missing table has no rows.
 func (e ErrorsTable) Scan(ctx context.Context, run uint64, selection protocol.Selection, visit func(arrow.RecordBatch) error) error {
-	t, err := e.Catalog.Table(e.Name)
+	t, err := e.Catalog.Table(e.Name())
 	if errors.Is(err, tablecatalog.ErrNotFound) || (err == nil && !IsErrorsTable(t)) {
 		return nil
 	}
@@ -325,11 +330,12 @@ func (e ErrorsTable) delete(ctx context.Context, run uint64, rows []Row) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()
+	name := e.Name()
 	keys := newBatchBuilder(rows)
 	keys.addConstant("run", runText(run))
 	keys.addParts("partition", "offset")
-	if err := e.put(ctx, protocol.Put{Delete: true}, keys.batch()); err != nil {
-		return fmt.Errorf("deleting from table %q: %w", e.Name, err)
+	if err := e.put(ctx, name, protocol.Put{Delete: true}, keys.batch()); err != nil {
+		return fmt.Errorf("deleting from table %q: %w", name, err)
 	}
 	return nil
 }
