@@ -322,3 +322,22 @@ func TestAReplayLeavesARecordOfWhichSomeRowsAreStored(t *testing.T) {
 	require.ElementsMatch(t, []string{`{"k":1,"n":200}`, `{"k":2,"n":1}`}, r.read("rows"))
 	require.Contains(t, r.reasons(), "may have stored some of its rows")
 }
+
+func TestAnIngestionThatIsCreatedAgainReplaysTheErrorsThatItDidNotReadAgain(t *testing.T) {
+	r := open(t, 1)
+	createAgain := func(from int64) {
+		require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
+		spec := protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows", Strict: true}
+		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec, From: protocol.Place{Offset: &from}}))
+		r.caughtUp()
+	}
+	r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}}))
+	r.produce(0, `{"k":"own","n":1}`, `{"k":"own","n":1000}`, `{"k":"written","n":1000}`, `{"k":"again","n":1000}`)
+	r.caughtUp()
+	r.overwrite("written")
+	r.widen("n int64")
+	createAgain(3)
+	createAgain(4)
+	require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 1, Superseded: 1}, r.replay())
+	require.ElementsMatch(t, []string{`{"k":"own","n":1000}`, `{"k":"written","n":7}`, `{"k":"again","n":1000}`}, r.read("rows"))
+}

@@ -162,6 +162,10 @@ func TestReplayWaitsAndCountsOnlyItsOwnRecords(t *testing.T) {
 	require.NoError(t, result.err)
 	require.Equal(t, "replayed i: 3 moved into the table, 2 kept in the errors table", result.output)
 
+	result = run(t, "replay i", `{"replay":{"skipped":4}}`, `{"replay":{"moved":1,"kept":5,"superseded":3,"skipped":6}}`)
+	require.Equal(t, "replayed i: 1 moved into the table, 5 kept in the errors table (3 superseded by newer rows, 2 unresolved), "+
+		"2 skipped as they change no row", result.output)
+
 	result = run(t, "replay i", "{}", `{"name":"i","state":"failing","reason":"no right","replay":{"running":true}}`)
 	require.ErrorContains(t, result.err, "has not finished: ingestion i is failing: no right")
 }

@@ -169,10 +169,11 @@ func (c *changelog) show(rows arrow.RecordBatch, b tableservice.Batch, duringSwe
 			continue
 		}
 		key = keys.Append(key[:0], row)
-		if isReplayed {
-			c.history.sawReplayed(string(key), duringSweep)
-		} else {
+		switch {
+		case !isReplayed:
 			c.history.sawWrite(change{key: string(key), deletes: kind == arrowbatch.Delete}, timeMs)
+		case duringSweep || !c.job.hasWritten: // later sweeps repeat nothing of an earlier attempt
+			c.history.sawReplayed(string(key), duringSweep)
 		}
 	}
 }

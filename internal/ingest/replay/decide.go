@@ -51,6 +51,8 @@ type facts struct {
 	unknownUntilMs int64
 	// keys has an entry for each row of the record. It is empty if the record gives no primary key.
 	keys []keyChanges
+	// upsertsOfDeleted has, for each key that the record deletes, the upserts that keys leaves out because they commute.
+	upsertsOfDeleted []keyChanges
 	// recordKey has the changes of records that give no primary key any more, as after a change of the format, but have the same
 	// record key. They may have been stored, so they count as changes of all its rows.
 	recordKey keyChanges
@@ -101,23 +103,22 @@ func decide(f facts) (why reason.Reason, stays bool) {
 
 // newerChange returns the reason that a newer change of any of the record's keys gives.
 func (f facts) newerChange() (why reason.Reason, found bool) {
+	isNewer := func(changes keyChanges) bool {
+		_, found := f.newerThan(changes)
+		return found
+	}
+	isNotNewer := func(changes keyChanges) bool { return !isNewer(changes) }
 	why, replacesAll := f.newerThan(f.recordKey)
-	if !replacesAll {
-		isNewer := func(changes keyChanges) bool {
-			_, found := f.newerThan(changes)
-			return found
-		}
-		first := slices.IndexFunc(f.keys, isNewer)
-		if first < 0 {
-			return why, false
-		}
-		why, _ = f.newerThan(f.keys[first])
-		replacesAll = !slices.ContainsFunc(f.keys, func(changes keyChanges) bool { return !isNewer(changes) })
+	if !replacesAll && !slices.ContainsFunc(f.keys, isNotNewer) {
+		why, replacesAll = f.newerThan(f.keys[0])
 	}
-	if !replacesAll || f.order == mergedInOrder {
-		why = reason.Newf(reason.OutOfOrder, "not replayed: a newer change of its key is stored, which replaces only a part of it"+reason.RebuildHint)
+	switch {
+	case replacesAll && f.order != mergedInOrder:
+		return why, true
+	case replacesAll || slices.ContainsFunc(f.keys, isNewer) || slices.ContainsFunc(f.upsertsOfDeleted, isNewer):
+		return reason.Newf(reason.OutOfOrder, "not replayed: a newer change of its key is stored, which replaces only a part of it"+reason.RebuildHint), true
 	}
-	return why, true
+	return reason.Reason{}, false
 }
 
 // newerThan compares within a partition by offset, and otherwise by time.

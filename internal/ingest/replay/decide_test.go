@@ -30,6 +30,7 @@ func TestWhyARecordStays(t *testing.T) {
 		"an earlier truncation":                   {func(f *facts) { f.truncation = &Position{Offset: 9} }, stored},
 		"a log table, and the topic has lost it":  {func(f *facts) { f.order, f.inTopic, f.keys = anyOrder, false, nil }, stored},
 		"only its redacted copy is left":          {func(f *facts) { f.isRedacted, f.order = true, anyOrder }, reason.OriginalGone},
+		"it deletes, and a later upsert commutes": {func(f *facts) { f.upsertsOfDeleted = []keyChanges{inPartition(0, 11, 101)} }, reason.OutOfOrder},
 		"it has no key":                           {func(f *facts) { f.keys = nil }, reason.OrderUnknown},
 		"a later offset with an earlier time":     {func(f *facts) { f.keys[0] = inPartition(0, 11, 1) }, reason.NewerRecord},
 		"an earlier offset with a later time":     {func(f *facts) { f.keys[0] = inPartition(0, 9, 200) }, stored},

@@ -45,8 +45,10 @@ type candidate struct {
 }
 
 type keyState struct {
-	keyChanges
-	// isReplayed means that this replay had changed the key before the sweep began, perhaps in an attempt that did not finish.
+	changes keyChanges
+	// upserts has those that commute, which changes leaves out. They hold back only deletes.
+	upserts keyChanges
+	// isReplayed means that an earlier attempt has changed the key, perhaps with a record that it did not get to count.
 	isReplayed bool
 }
 
@@ -128,14 +130,18 @@ func (h *history) sawRecord(record *convert.Record, changes []change) {
 
 func (h *history) noteStored(record *convert.Record, changes []change) {
 	for _, c := range changes {
-		if state := h.byKey[c.key]; state != nil && h.counts(c) {
-			state.addRecord(record)
+		if state := h.byKey[c.key]; state != nil {
+			h.listFor(state, c).addRecord(record)
 		}
 	}
 }
 
-// counts reports whether a change holds older ones back.
-func (h *history) counts(c change) bool { return c.deletes || h.order != deletesInOrder }
+func (h *history) listFor(state *keyState, c change) *keyChanges {
+	if h.order == deletesInOrder && !c.deletes {
+		return &state.upserts
+	}
+	return &state.changes
+}
 
 func (k *keyChanges) addRecord(record *convert.Record) {
 	at := slices.IndexFunc(k.records, func(c recordChange) bool { return c.Partition == record.Partition })
@@ -150,15 +156,16 @@ func (k *keyChanges) addRecord(record *convert.Record) {
 
 // sawWrite takes a change that another writer than the ingestion has made.
 func (h *history) sawWrite(c change, timeMs int64) {
-	if state := h.byKey[c.key]; state != nil && h.counts(c) {
-		state.writtenMs = max(state.writtenMs, timeMs)
+	if state := h.byKey[c.key]; state != nil {
+		list := h.listFor(state, c)
+		list.writtenMs = max(list.writtenMs, timeMs)
 	}
 }
 
 // sawGap takes a time up to which the changes of other writers cannot be shown.
 func (h *history) sawGap(untilMs int64) { h.unknownUntilMs = max(h.unknownUntilMs, untilMs) }
 
-// sawReplayed takes a change that this replay has made, with its latest write or before the sweep.
+// sawReplayed takes a change that this replay has made, with its latest write or in an earlier attempt.
 func (h *history) sawReplayed(key string, byLatestWrite bool) {
 	state := h.byKey[key]
 	switch {
@@ -179,7 +186,11 @@ func (h *history) decide(row *Row) (why reason.Reason, stays bool) {
 	if c := h.candidates[f.at]; c != nil {
 		f.inTopic = c.inTopic
 		for _, change := range c.changes {
-			f.keys = append(f.keys, h.byKey[change.key].keyChanges)
+			state := h.byKey[change.key]
+			f.keys = append(f.keys, state.changes)
+			if change.deletes {
+				f.upsertsOfDeleted = append(f.upsertsOfDeleted, state.upserts)
+			}
 		}
 	}
 	if standIn := h.byRecordKey[string(row.Record.Key)]; standIn != nil && row.Record.Key != nil {

@@ -12,6 +12,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -19,10 +20,11 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// sweepRows bounds the rows of the errors table whose keys a replay holds in memory. It reads the topic once for each such sweep.
-const sweepRows = 50_000
+// maxSweepRows bounds the rows of the errors table whose keys a replay holds in memory. It reads the topic once for each such sweep.
+const maxSweepRows = 50_000
 
 // Ingestion is what a replay needs of the ingestion that it belongs to. Any error ends the attempt.
 type Ingestion interface {
@@ -79,6 +81,11 @@ type Job struct {
 	// Truncation is the place of the latest one, or nil.
 	Truncation *Position
 	NowMs      func() int64
+
+	// sweepRows replaces maxSweepRows in tests.
+	sweepRows int64
+	// hasWritten means that this attempt has sent rows to the table.
+	hasWritten bool
 }
 
 // Step does the next part of the replay, and returns the state to be stored: first with the size of the old run, and then as done.
@@ -86,6 +93,9 @@ type Job struct {
 func (j *Job) Step(ctx context.Context) (State, error) {
 	if j.State.Rows == nil {
 		return j.prepare(ctx)
+	}
+	if err := j.deleteCounted(ctx); err != nil {
+		return State{}, err
 	}
 	for {
 		rows, err := j.sweep(ctx)
@@ -112,7 +122,7 @@ func (j *Job) prepare(ctx context.Context) (State, error) {
 
 // adopt moves the errors of a former run that were never read again into the old run.
 func (j *Job) adopt(ctx context.Context, former FormerRun) error {
-	return j.Errors.rows(ctx, former.Run, nil, func(rows []Row) error {
+	return j.Errors.rows(ctx, former.Run, protocol.Selection{}, func(rows []Row) error {
 		rows = slices.DeleteFunc(rows, func(row Row) bool {
 			return int(row.Record.Partition) >= len(former.Below) || row.Record.Offset >= former.Below[row.Record.Partition]
 		})
@@ -140,7 +150,7 @@ func (j *Job) finish(ctx context.Context) (State, error) {
 
 // nextRows visits the first rows that the old run still has. All records to replay come from here.
 func (j *Job) nextRows(ctx context.Context, visit func([]Row) error) error {
-	return j.Errors.rows(ctx, j.State.From, new(int64(sweepRows)), func(rows []Row) error {
+	return j.Errors.rows(ctx, j.State.From, protocol.Selection{Limit: new(cmp.Or(j.sweepRows, maxSweepRows))}, func(rows []Row) error {
 		records := recordsOf(rows)
 		for len(rows) > 0 {
 			count, err := j.Ingestion.Restore(ctx, records)

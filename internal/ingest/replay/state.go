@@ -60,7 +60,7 @@ func (s State) finished(t tally, kept, superseded int64) State {
 // their rows are deleted.
 type tally struct {
 	Version int `json:"v"`
-	// Through is the last record that was counted. After a crash, it and some before it are replayed again.
+	// Through is the last record that was counted. Two nodes may run a replay at once.
 	Through *Position `json:"through,omitempty"`
 	Moved   int64     `json:"moved,omitempty"`
 	Skipped int64     `json:"skipped,omitempty"`
@@ -94,6 +94,15 @@ func (j *Job) loadTally() (t tally, version uint64, err error) {
 		return t, 0, fmt.Errorf("metadata key %s: %w", key, err)
 	}
 	return t, kv.Version, nil
+}
+
+// deleteCounted deletes the rows of the old run that an earlier attempt has counted, so that they are not decided a second time.
+func (j *Job) deleteCounted(ctx context.Context) error {
+	t, _, err := j.loadTally()
+	if err != nil || t.Through == nil {
+		return err
+	}
+	return j.Errors.deleteWhere(ctx, j.State.From, fmt.Sprintf(`"partition" = %d AND "offset" <= %d`, t.Through.Partition, t.Through.Offset))
 }
 
 func (j *Job) count(ctx context.Context, rows []Row, outcomes map[Position]outcome) error {

@@ -130,6 +130,7 @@ func (s *sweep) store(ctx context.Context, rows []Row, c Converted, outcomes map
 		}
 		return nil
 	}
+	s.job.hasWritten = true
 	written, err := s.job.Ingestion.Store(ctx, c, veto, s.unread)
 	if err != nil {
 		return err

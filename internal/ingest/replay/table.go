@@ -279,9 +279,9 @@ func (e ErrorsTable) Scan(ctx context.Context, run uint64, selection protocol.Se
 	return nil
 }
 
-// rows visits the first rows of a run in batches, or all if limit is nil.
-func (e ErrorsTable) rows(ctx context.Context, run uint64, limit *int64, visit func([]Row) error) error {
-	return e.Scan(ctx, run, protocol.Selection{Limit: limit}, func(batch arrow.RecordBatch) error {
+// rows visits whole rows in batches.
+func (e ErrorsTable) rows(ctx context.Context, run uint64, selection protocol.Selection, visit func([]Row) error) error {
+	return e.Scan(ctx, run, selection, func(batch arrow.RecordBatch) error {
 		reasons := reasonsOf(batch)
 		rows := make([]Row, len(reasons))
 		for i, record := range rowscan.AppendRecords(nil, batch) {
@@ -321,7 +321,11 @@ func (e ErrorsTable) OffsetsFrom(ctx context.Context, run uint64, from Position)
 
 // DeleteRun deletes all rows of a run.
 func (e ErrorsTable) DeleteRun(ctx context.Context, run uint64) error {
-	return e.rows(ctx, run, nil, func(rows []Row) error { return e.delete(ctx, run, rows) })
+	return e.deleteWhere(ctx, run, "")
+}
+
+func (e ErrorsTable) deleteWhere(ctx context.Context, run uint64, filter string) error {
+	return e.rows(ctx, run, protocol.Selection{Filter: filter}, func(rows []Row) error { return e.delete(ctx, run, rows) })
 }
 
 func (e ErrorsTable) delete(ctx context.Context, run uint64, rows []Row) error {

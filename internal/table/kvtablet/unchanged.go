@@ -15,9 +15,12 @@ import (
 // ignored; the writer finds them in the changelog. If that no longer has the offset, the error is a [tablet.ErrOffsetOutOfRange].
 type Unchanged struct {
 	Since int64
-	// OnlyDeletes disregards upserts.
+	// OnlyDeletes disregards upserts, except for the rows that delete.
 	OnlyDeletes bool
 }
+
+// keyChange is what others have done to a key.
+type keyChange struct{ upserted, deleted bool }
 
 // withoutChanged returns a write that ignores the rows whose keys have changed so far, and whose condition begins after those changes.
 // entries and entryOf are those of distinctKeys.
@@ -26,7 +29,7 @@ func (t *Tablet) withoutChanged(ctx context.Context, w Write, entries []entry, e
 		return w, nil
 	}
 	rest := *w.Unchanged
-	changed := make([]bool, len(entries))
+	changed := make([]keyChange, len(entries))
 	for end := t.o.Log.LogEnd(); rest.Since != end; {
 		read, err := t.o.Log.Read(ctx, tablet.ReadRequest{From: rest.Since, To: end, MaxBytes: replayBytes, Isolation: tablet.LogEnd})
 		if err != nil {
@@ -42,7 +45,8 @@ func (t *Tablet) withoutChanged(ctx context.Context, w Write, entries []entry, e
 	changes := make([]byte, len(entryOf))
 	copy(changes, w.Changes)
 	for row, at := range entryOf {
-		if changed[at] {
+		upsertsCommute := w.Unchanged.OnlyDeletes && changes[row] != arrowbatch.Delete
+		if changed[at].deleted || (changed[at].upserted && !upsertsCommute) {
 			changes[row] = arrowbatch.UpdateBefore
 		}
 	}
@@ -51,8 +55,8 @@ func (t *Tablet) withoutChanged(ctx context.Context, w Write, entries []entry, e
 	return w, nil
 }
 
-// markChanged sets changed for each of the entries whose key a batch of the changelog changes, as the write's condition counts it.
-func (t *Tablet) markChanged(b arrowbatch.Batch, w Write, entries []entry, changed []bool) error {
+// markChanged sets changed for each of the entries whose key a batch of the changelog changes, unless it is of the write's source.
+func (t *Tablet) markChanged(b arrowbatch.Batch, w Write, entries []entry, changed []keyChange) error {
 	if source := b.Source(); source != nil && w.Source != nil && source.ID == w.Source.ID {
 		return nil
 	}
@@ -63,13 +67,14 @@ func (t *Tablet) markChanged(b arrowbatch.Batch, w Write, entries []entry, chang
 	keys := rowcodec.NewKeys(rows, t.o.Table.PrimaryKey)
 	var key []byte
 	for row, change := range b.Changes() {
-		if w.Unchanged.OnlyDeletes && change != arrowbatch.Delete {
-			continue
-		}
 		key = keys.Append(key[:0], row)
 		at, found := slices.BinarySearchFunc(entries, key, func(e entry, key []byte) int { return bytes.Compare(e.key, key) })
-		if found {
-			changed[at] = true
+		switch {
+		case !found:
+		case change == arrowbatch.Delete:
+			changed[at].deleted = true
+		default:
+			changed[at].upserted = true
 		}
 	}
 	return nil
