@@ -81,9 +81,14 @@ func (e ErrorsTable) Write(ctx context.Context, run uint64, rows []Row) error {
 	t, err := e.open(ctx, name, batch)
 	if err == nil {
 		// With a schema id, a table that was dropped just now is not created again without its key.
-		schemaID, hasCode := versionWith(t, batch.Schema())
-		if !hasCode {
-			batch = withoutCode(batch)
+		newest := t.Newest()
+		schemaID := newest.ID
+		isMissing := func(f arrow.Field) bool { return !newest.Schema.HasField(f.Name) }
+		if !hasCodes(newest.Schema) || slices.ContainsFunc(batch.Schema().Fields(), isMissing) { // a user may have renamed a column
+			schemaID = 0
+			if !hasCodes(t.Versions[0].Schema) {
+				batch = withoutCode(batch)
+			}
 		}
 		err = e.put(ctx, name, protocol.Put{SchemaID: &schemaID}, batch)
 	}
@@ -114,8 +119,7 @@ func (e ErrorsTable) open(ctx context.Context, name string, batch arrow.RecordBa
 	if !IsErrorsTable(t) {
 		return nil, tableservice.Errorf(tableservice.Invalid, "table %q exists and is not an errors table", t.Name)
 	}
-	_, hasCode := versionWith(t, batch.Schema())
-	if !takesCode || hasCode || t.Newest().Schema.HasField(codeColumn) {
+	if !takesCode || t.Newest().Schema.HasField(codeColumn) {
 		return t, nil
 	}
 	// The creator may write the table, and has never needed the right to alter it.
@@ -128,17 +132,6 @@ func (e ErrorsTable) open(ctx context.Context, name string, batch arrow.RecordBa
 		return nil, err
 	}
 	return e.Catalog.ByID(t.ID)
-}
-
-// versionWith returns the first version of a table that has all columns of a schema, or else 0. Users may have altered later ones.
-func versionWith(t *tablecatalog.Table, schema *arrow.Schema) (id int16, found bool) {
-	for _, version := range t.Versions {
-		lacks := func(f arrow.Field) bool { return !version.Schema.HasField(f.Name) }
-		if hasCodes(version.Schema) && !slices.ContainsFunc(schema.Fields(), lacks) {
-			return version.ID, true
-		}
-	}
-	return 0, false
 }
 
 func hasCodes(schema *arrow.Schema) bool {
