@@ -9,7 +9,7 @@ package meta
 //     [CommitObjects], [CompactStream], [ExpirePrepared], [CleanDestroyed], [TransferStream], [CompleteTransfer],
 //     [PlaceStream]
 //   - tables: [CreateTable], [DropTable], [AddSchema], [CreatePartition], [DropPartition], [AddBuckets], [LeadBucket],
-//     [RegisterCoordinator], [DropEmptyPartition]
+//     [RegisterCoordinator], [DropEmptyPartition], [ChangeTables]
 //   - clusters: [RegisterBroker], [SetBrokerState], [UnregisterBroker], [PlacePartitions], [ChangePartitions]
 //   - ids and pairs: [AllocateProducerIDs], [RaiseProducerIDs], [PutKv], [PutKvIfAbsent], [DeleteKv], [DeleteKvIfMatches],
 //     [CasKv]
@@ -58,6 +58,7 @@ const (
 	numLeadBucket          = 38
 	numRegisterCoordinator = 43
 	numDropEmptyPartition  = 44
+	numChangeTables        = 45
 	numCreateTopic         = 50
 	numDeleteTopic         = 51
 	numCreatePartitions    = 52
@@ -178,6 +179,8 @@ func decodeTableCommand(r *reader, number uint8) Command {
 		return DropPartition{Table: TableID(r.u64()), Partition: PartitionID(r.u64())}
 	case numDropEmptyPartition:
 		return DropEmptyPartition{Table: TableID(r.u64()), Partition: PartitionID(r.u64()), Appended: r.i64()}
+	case numChangeTables:
+		return decodeChangeTables(r)
 	case numAddBuckets:
 		return AddBuckets{Table: TableID(r.u64()), Expected: r.u32(), Count: r.u32()}
 	case numLeadBucket:

@@ -51,7 +51,7 @@
 //	 21         CasKv
 //	 22 -  29   OpenWAL 22, CloseWAL 23, RaiseObjectIDs 24
 //	 30 -  45   CreateTable 30, DropTable 31, AddSchema 32, CreatePartition 33, DropPartition 34, AddBuckets 35,
-//	            LeadBucket 38, RegisterCoordinator 43, DropEmptyPartition 44
+//	            LeadBucket 38, RegisterCoordinator 43, DropEmptyPartition 44, ChangeTables 45
 //	 46 -  48   consumer group offsets
 //	 50 -  59   topics: CreateTopic 50, DeleteTopic 51, CreatePartitions 52, AdoptTopic 53, MoveTopic 54
 //	 60 -  69   configs: SetTopicConfigs 60

@@ -87,6 +87,8 @@ type Entry struct {
 //                   schema blob                     AddBuckets 35       table u64, expected u32, count u32
 // LeadBucket 38     N, bucket, coordinator epoch    RegisterCoordinator 43  N, expected epoch
 // DropEmptyPartition 44  table u64, partition u64, appended i64
+// ChangeTables 45   list of (key str, version u64), list of (table u64, name str, schema i16, buckets i32), list of DropTable,
+//                   list of (table u64, name str), list of CreateTable, list of DeleteKv, list of PutKv; those without a type
 
 // Encode returns the entry's bytes. It fails if a string is not UTF-8 or the number of commands is out of range.
 func (e Entry) Encode() ([]byte, error) {

@@ -104,6 +104,8 @@ func levelOf(c Command) Level {
 		return LevelRecovery
 	case numMoveTopic:
 		return LevelWidening
+	case numChangeTables:
+		return LevelRebuild
 	}
 	return LevelTopics
 }

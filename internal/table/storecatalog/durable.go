@@ -46,7 +46,7 @@ func mustSave(before *meta.State, command meta.Command) bool {
 	switch c := command.(type) {
 	case meta.CreateTable:
 		return !strings.HasPrefix(c.Name, objectTopicTables)
-	case meta.MoveTopic, meta.DropTable, meta.AddSchema, meta.AddBuckets, meta.DropPartition: // a new partition is saved with its first row
+	case meta.MoveTopic, meta.ChangeTables, meta.DropTable, meta.AddSchema, meta.AddBuckets, meta.DropPartition: // a new partition is saved with its first row
 		return true
 	case meta.CreateTopic:
 		return c.Configs[topicconfig.StorageName] == string(topicconfig.StorageObject)
