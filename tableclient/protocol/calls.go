@@ -70,6 +70,8 @@ type PutBatch struct {
 	Source string `json:"source,omitempty"`
 	// UnchangedSince goes with Source. Rows whose keys another writer has changed from that changelog offset on are ignored.
 	UnchangedSince *int64 `json:"unchanged_since,omitempty"`
+	// Verbatim goes with Source. Rows replace those of their keys, whatever the table's merge rule.
+	Verbatim bool `json:"verbatim,omitempty"`
 }
 
 // OmittedBytes returns the size of one row's bitmap in PutBatch.Omitted.

@@ -125,6 +125,8 @@ type Table struct {
 	Schemas []Schema `json:"schemas"`
 	// Buckets is ordered by partition and bucket number.
 	Buckets []Placement `json:"buckets"`
+	// Predecessors are the latest tables that rebuilds have replaced under this name, the oldest first.
+	Predecessors []Predecessor `json:"predecessors,omitempty"`
 }
 
 // Schema returns the newest version of the schema.

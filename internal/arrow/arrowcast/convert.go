@@ -43,11 +43,18 @@ type Converter struct {
 
 // ByName matches input columns, and the fields of their structs, to a table's in any order. Missing ones become null, and
 // numbers and times are cast where no value changes.
-func ByName(from, to *arrow.Schema) (*Converter, error) {
+func ByName(from, to *arrow.Schema) (*Converter, error) { return matcher{}.converter(from, to) }
+
+// Retype is [ByName], and also converts any value to text, and text to the value that is written exactly so.
+func Retype(from, to *arrow.Schema) (*Converter, error) {
+	return matcher{text: true}.converter(from, to)
+}
+
+func (r matcher) converter(from, to *arrow.Schema) (*Converter, error) {
 	if from.NumFields() == 0 {
 		return nil, mismatch("the input has no columns")
 	}
-	row, err := matchNames(plainFields(from.Fields()), to.Fields(), "")
+	row, err := r.matchNames(plainFields(from.Fields()), to.Fields(), "")
 	if err != nil {
 		return nil, err
 	}

@@ -19,8 +19,13 @@ func describe(parent, name string) string {
 	return fmt.Sprintf("field %q", parent+name)
 }
 
+// matcher has the rules by which fields are matched.
+type matcher struct {
+	text bool // any type matches text
+}
+
 // matchNames maps the plain columns of a row, or the fields of a struct. parent is empty or a path that ends with a dot.
-func matchNames(from, to []arrow.Field, parent string) (rowcodec.Mapping, error) {
+func (r matcher) matchNames(from, to []arrow.Field, parent string) (rowcodec.Mapping, error) {
 	m := rowcodec.Mapping{Children: slices.Repeat([]rowcodec.Mapping{{Source: -1}}, len(to))}
 	positions := make(map[string]int, len(to))
 	for i, f := range to {
@@ -37,7 +42,7 @@ func matchNames(from, to []arrow.Field, parent string) (rowcodec.Mapping, error)
 		case m.Children[at].Source >= 0:
 			return m, mismatch("%s appears twice", describe(parent, f.Name))
 		}
-		child, err := matchTypes(f.Type, to[at].Type, parent, f.Name)
+		child, err := r.matchTypes(f.Type, to[at].Type, parent, f.Name)
 		if err != nil {
 			return m, err
 		}
@@ -52,18 +57,18 @@ func matchNames(from, to []arrow.Field, parent string) (rowcodec.Mapping, error)
 	return m, nil
 }
 
-func matchTypes(from, to arrow.DataType, parent, name string) (m rowcodec.Mapping, err error) {
+func (r matcher) matchTypes(from, to arrow.DataType, parent, name string) (m rowcodec.Mapping, err error) {
 	switch {
-	case from.ID() == arrow.NULL:
+	case from.ID() == arrow.NULL, r.text && rowcodec.IsText(from) != rowcodec.IsText(to):
 		return m, nil
 	case !sameKind(from, to) && rowcodec.NewCast(from, to) == nil && !resizesBinary(from, to):
 		return m, mismatch("%s is %s, the table has %s", describe(parent, name), from, to)
 	case from.ID() == arrow.STRUCT:
-		return matchNames(Children(from), Children(to), parent+name+".")
+		return r.matchNames(Children(from), Children(to), parent+name+".")
 	}
 	targets := Children(to)
 	for i, f := range Children(from) {
-		child, err := matchTypes(f.Type, targets[i].Type, parent, name)
+		child, err := r.matchTypes(f.Type, targets[i].Type, parent, name)
 		if err != nil {
 			return m, err
 		}

@@ -67,6 +67,9 @@ func (ts Tables) Find(name string) (Table, error) {
 	if err != nil {
 		return Table{}, err
 	}
+	if t.Lifecycle.Owner != "" { // the catalog checks rights by name
+		return Table{}, fmt.Errorf("%w: %s belongs to a rebuild of %s, and is read over Flight or SQL", ErrNoTable, name, t.Lifecycle.Owner)
+	}
 	if !t.Options.Lake {
 		return Table{}, fmt.Errorf("%w: %s needs 'tidemark table alter %s --lake'", ErrNoTable, name, name)
 	}

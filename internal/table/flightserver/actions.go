@@ -71,6 +71,10 @@ var actions = map[string]action{
 	protocol.ActionPlanFiles: newAction("Get a table as the Parquet files of its lake and tickets for the newer rows: {name}", (*tableservice.Service).PlanFiles),
 	protocol.ActionHoldFiles: newAction("Keep the files of a plan for longer: {name, version}", withoutResult((*tableservice.Service).HoldFiles)),
 
+	protocol.ActionRenameTable: newAction("Give a table another name: {name, to}", (*tableservice.Service).RenameTable),
+	protocol.ActionSwapTables:  newAction("Exchange the names of two tables: {name, to}", withoutResult((*tableservice.Service).SwapTables)),
+	protocol.ActionSealBucket:  newAction("Tell another node where a bucket ends before a rebuild's swap: {bucket}", (*tableservice.Service).SealBucket),
+
 	protocol.ActionRepairTable: newAction("Rebuild a table's Iceberg copy after files were lost: {name, execute, quick}", (*tableservice.Service).RepairTable),
 	protocol.ActionPurgeTable:  newAction("Erase a table's deleted rows from the object store now: {name}", (*tableservice.Service).PurgeTable),
 	protocol.ActionPurgePart:   newAction("Do a step of purge_table for another node: {name, part, bucket, changelog_end}", (*tableservice.Service).PurgePart),

@@ -69,3 +69,19 @@ func (s *Scan) Count(ctx context.Context) (int64, error) {
 	s.count.base.Store(&base)
 	return rows, nil
 }
+
+// CountSubmitted returns the number of rows once the writes that were submitted so far have been applied.
+func (t *Tablet) CountSubmitted(ctx context.Context) (int64, error) {
+	t.writing.Lock()
+	applied := t.prewrite.drained()
+	t.writing.Unlock()
+	if err := t.await(ctx, applied); err != nil {
+		return 0, err
+	}
+	scan, err := t.Scan()
+	if err != nil {
+		return 0, err
+	}
+	defer scan.Close()
+	return scan.Count(ctx)
+}

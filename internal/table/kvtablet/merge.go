@@ -26,6 +26,7 @@ type merger struct {
 	input        arrow.RecordBatch
 	key          []string
 	keepFirst    bool
+	verbatim     bool
 	requested    []byte // change types of the write
 	omitted      []byte // a bitmap of omittedBytes for each row, or nil
 	omittedBytes int
@@ -42,6 +43,12 @@ type mergeColumn struct {
 
 func newMerger(table protocol.Options, versions []arrowcast.Version, w Write, limit int) (*merger, error) {
 	m := &merger{stored: newRowSet(versions), limit: limit, input: w.Rows, key: table.PrimaryKey, keepFirst: table.Merge == protocol.MergeFirst, requested: w.Changes}
+	if w.Verbatim {
+		m.verbatim = true
+		m.keepFirst = false
+		table.VersionColumn = ""
+		table.Aggregates = nil
+	}
 	m.stored.rows = make([][]byte, 0, 2*w.Rows.NumRows())
 	m.omitted, m.omittedBytes = w.Omitted, protocol.OmittedBytes(len(w.Columns.Fields))
 	bits := w.Columns.Positions(m.stored.newest)

@@ -49,6 +49,8 @@ func (d *versionedDeletes) merge(old []byte, row int) ([]byte, error) {
 	switch change := d.merger.change(row); {
 	case change != arrowbatch.Delete && !deleted:
 		return d.merger.merge(old, row)
+	case d.merger.verbatim && change == arrowbatch.Insert:
+		return d.merger.merge(nil, row)
 	case change == arrowbatch.UpdateBefore, deleted && order <= 0 && (change == arrowbatch.Delete || d.merger.has(column, row)):
 		return old, nil
 	case change != arrowbatch.Delete:

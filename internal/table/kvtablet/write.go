@@ -33,6 +33,8 @@ type Write struct {
 	Source *arrowbatch.Source
 	// Unchanged, unless nil, is checked atomically with the write.
 	Unchanged *Unchanged
+	// Verbatim makes upserts replace the stored rows and tombstones, whatever the merge rule.
+	Verbatim bool
 }
 
 // Pending is a write that is in the changelog.
@@ -126,6 +128,9 @@ func distinct(keys [][]byte) (entries []entry, entryOf []int32) {
 }
 
 func (t *Tablet) write(ctx context.Context, w Write, entries []entry, entryOf []int32) (pending *tablet.Pending, err error) {
+	if err := t.o.Log.CheckUnsealed(); err != nil { // also a write that changes nothing here may change the table's successor
+		return nil, err
+	}
 	w, err = t.withoutChanged(ctx, w, entries, entryOf)
 	if err != nil {
 		return nil, err

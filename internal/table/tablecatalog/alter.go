@@ -21,6 +21,9 @@ type ValueCheck func(ctx context.Context, t *Table, from, to arrowcast.Version) 
 // Alter checks the whole alteration, then changes the schema, the buckets and the options in that order. A concurrent
 // change of the same part is a conflict of package meta. checkValues is called for columns whose new type may not hold every value.
 func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, checkValues ValueCheck) (*Table, error) {
+	if t.Lifecycle.Phase == Retired {
+		return nil, invalid("table %q was replaced by a rebuild of %q and is read-only", t.Name, t.Lifecycle.Owner)
+	}
 	next, err := c.nextSchema(t, a)
 	if err != nil {
 		return nil, err
@@ -37,9 +40,9 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 	case !slices.Equal(t.PartitionColumns(), routing.PartitionColumns(options.PartitionBy, next.Schema)):
 		return nil, invalid("a column cannot be named like an entry of the partitioning %q", options.PartitionBy)
 	case options.Buckets < t.Buckets:
-		return nil, invalid("the table has %d buckets, and their number cannot shrink", t.Buckets)
+		return nil, invalid("the table has %d buckets, and their number cannot shrink in place; use 'tidemark table rebuild'", t.Buckets)
 	case options.Buckets > t.Buckets && len(options.BucketKey) > 0:
-		return nil, invalid("more buckets would move the keys of a table that has a bucket key or primary key")
+		return nil, invalid("more buckets would move the keys of a table that has a bucket key or primary key; use 'tidemark table rebuild'")
 	}
 	if next.needsUpgrade || options.AddColumns {
 		if err := c.checkUpgraded(); err != nil {
@@ -72,7 +75,11 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 			return nil, err
 		}
 	}
-	return c.ByID(t.ID)
+	altered, err := c.ByID(t.ID)
+	if err == nil && altered.Lifecycle.Phase == Retired {
+		return nil, fmt.Errorf("%w: table %q was rebuilt at the same time", meta.ConfigConflict, t.Name)
+	}
+	return altered, err
 }
 
 // checkUpgraded refuses a schema change or option that a node of an earlier release would misread.
@@ -92,10 +99,7 @@ func (c *Catalog) CheckWidening() error {
 }
 
 func (c *Catalog) storeOptions(ctx context.Context, t *Table, options protocol.Options) error {
-	text, err := encodeOptions(options)
-	if err != nil {
-		return err
-	}
+	text := encodeOptions(options, t.Lifecycle)
 	result, err := c.log.Do(ctx, meta.CasKv{Key: optionsKey(t.ID), Expected: t.optionsVersion, Value: text})
 	if err == nil && !result.Swapped {
 		err = fmt.Errorf("%w: table %q was altered concurrently", meta.ConfigConflict, t.Name)

@@ -170,9 +170,7 @@ func (c *Catalog) planCreate(name string, schema *arrow.Schema, options protocol
 	if command.Schema, err = encodeSchema(fields, ids, schema.Metadata()); err != nil {
 		return command, nil, err
 	}
-	if command.Options, err = encodeOptions(options); err != nil {
-		return command, nil, err
-	}
+	command.Options = encodeOptions(options, Lifecycle{})
 	if err := c.checkPeriods(schema, options.PartitionBy); err != nil {
 		return command, nil, err
 	}
@@ -206,8 +204,16 @@ func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema,
 	return c.ByID(meta.TableID(result.ID))
 }
 
-// Drop removes a table. Its buckets are destroyed in the background.
+// Drop removes a table and those that it owns. Their buckets are destroyed in the background.
 func (c *Catalog) Drop(ctx context.Context, t *Table) error {
+	if c.CheckRebuilds() == nil {
+		var change Change
+		change.Command.ExpectKeys = []meta.ExpectedKey{{Key: optionsKey(t.ID), Version: t.optionsVersion}} // it owns no others by then
+		for _, dropped := range append(c.Owned(t), t) {
+			change.Drop(dropped)
+		}
+		return c.Commit(ctx, &change)
+	}
 	_, err := c.log.Propose(ctx, meta.DropTable{Table: t.ID}, meta.DeleteKv{Key: optionsKey(t.ID)})
 	return err
 }

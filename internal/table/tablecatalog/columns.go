@@ -212,7 +212,7 @@ func (t *Table) findAlterable(root *field, name string, keepsName bool) (parent,
 	case n > 1:
 		return found[n-2], found[n-1], nil
 	case slices.Contains(t.keyColumns(), name):
-		return nil, nil, invalid("column %q is a key or partition column and cannot change", name)
+		return nil, nil, invalid("column %q is a key or partition column and cannot change in place; use 'tidemark table rebuild'", name)
 	case !keepsName && t.usedByMergeRule(name):
 		return nil, nil, invalid("column %q is used by the merge rule and can only be widened", name)
 	}

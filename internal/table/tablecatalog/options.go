@@ -26,27 +26,29 @@ const defaultDeleteRetention = 7 * 24 * time.Hour
 type storedOptions struct {
 	Version int `json:"v"`
 	protocol.Options
+	Lifecycle Lifecycle `json:"lifecycle,omitzero"`
 }
 
 func optionsKey(id meta.TableID) string {
 	return "tables/options/" + strconv.FormatUint(uint64(id), 10)
 }
 
-func encodeOptions(o protocol.Options) ([]byte, error) {
-	o.Buckets = 0 // the metadata log counts them
-	return json.Marshal(storedOptions{optionsVersion, o})
+func encodeOptions(o protocol.Options, lifecycle Lifecycle) []byte {
+	o.Buckets = 0                                                                                     // the metadata log counts them
+	text, _ := json.Marshal(storedOptions{Version: optionsVersion, Options: o, Lifecycle: lifecycle}) // plain structs
+	return text
 }
 
-func decodeOptions(text []byte) (protocol.Options, error) {
+func decodeOptions(text []byte) (storedOptions, error) {
 	var stored storedOptions
 	if len(text) == 0 {
-		return stored.Options, nil
+		return stored, nil
 	}
 	err := json.Unmarshal(text, &stored)
 	if err == nil && stored.Version > optionsVersion {
 		err = fmt.Errorf("options of version %d, this build reads %d", stored.Version, optionsVersion)
 	}
-	return stored.Options, err
+	return stored, err
 }
 
 // ResolveOptions returns the options that a new table would get, or the [ErrInvalid] that [Catalog.Create] would return for them.

@@ -21,7 +21,8 @@ var errTopic = invalid("the database %q holds topics: change and write them with
 type Table struct {
 	*meta.Table
 	// Options has the defaults filled in.
-	Options protocol.Options
+	Options   protocol.Options
+	Lifecycle Lifecycle
 	// Versions is indexed by schema id.
 	Versions []arrowcast.Version
 
@@ -120,14 +121,17 @@ func Decode(view *meta.State, id meta.TableID) (*Table, error) {
 	return t, nil
 }
 
-func (t *Table) decode(options []byte) (err error) {
+func (t *Table) decode(options []byte) error {
 	if options == nil {
 		options = t.Table.Options
 	}
 	if !IsTopic(t.Name) {
-		if t.Options, err = decodeOptions(options); err != nil {
+		stored, err := decodeOptions(options)
+		if err != nil {
 			return err
 		}
+		t.Options = stored.Options
+		t.Lifecycle = stored.Lifecycle
 	}
 	t.Options.Buckets = t.Buckets
 	for id := len(t.Versions); id <= int(t.NewestSchema()); id++ {

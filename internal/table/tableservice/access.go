@@ -49,6 +49,10 @@ var access = map[string]func(ctx context.Context, name string) error{
 		return auth.Authorize(ctx, auth.ClusterAction, auth.Cluster())
 	},
 
+	protocol.ActionSealBucket: func(ctx context.Context, _ string) error {
+		return auth.Authorize(ctx, auth.ClusterAction, auth.Cluster())
+	},
+
 	protocol.ActionPlanFiles: onTable(auth.Read),
 	protocol.ActionHoldFiles: onTable(auth.Read),
 	protocol.OpReadFile:      onTable(auth.Read),
@@ -61,12 +65,15 @@ var access = map[string]func(ctx context.Context, name string) error{
 }
 
 // authorize is called before a name is looked up, so that a refusal does not tell whether it exists.
-func authorize(ctx context.Context, call, name string) error {
+func (s *Service) authorize(ctx context.Context, call, name string) error {
 	check, ok := access[call]
 	if !ok {
 		return invalid("unknown op %q", call)
 	}
-	return check(ctx, name)
+	if call == protocol.ActionCreateDatabase || call == protocol.ActionDropDatabase {
+		return check(ctx, name)
+	}
+	return check(ctx, s.o.Catalog.RightsName(name))
 }
 
 // resourceName returns the topic resource of a table: "database.table", or the topic's own name.
@@ -87,6 +94,10 @@ func onTable(operation auth.Operation) func(context.Context, string) error {
 // filtered admits everyone to a listing, which shows only what [describable] keeps.
 func filtered(context.Context, string) error { return nil }
 
-func describable(ctx context.Context, tables []string) []string {
-	return slices.DeleteFunc(tables, func(name string) bool { return !auth.Allowed(ctx, auth.Describe, auth.Topic(resourceName(name))) })
+func (s *Service) describable(ctx context.Context, tables []string) []string {
+	return slices.DeleteFunc(tables, func(name string) bool { return !s.mayDescribe(ctx, name) })
+}
+
+func (s *Service) mayDescribe(ctx context.Context, name string) bool {
+	return auth.Allowed(ctx, auth.Describe, auth.Topic(resourceName(s.o.Catalog.RightsName(name))))
 }

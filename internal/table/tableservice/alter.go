@@ -30,7 +30,7 @@ func (s *Service) AlterTable(ctx context.Context, body protocol.AlterTable) (*pr
 	}
 	call := protocol.ActionAlterTable
 	if body.ChangesOptions() {
-		if err := authorize(ctx, alterOptions, body.Name); err != nil {
+		if err := s.authorize(ctx, alterOptions, body.Name); err != nil {
 			return nil, err
 		}
 		// add_columns lets writers change the schema, so it needs the right to do that.

@@ -10,7 +10,7 @@ import (
 
 // InitWriter allocates the id of an idempotent writer.
 func (s *Service) InitWriter(ctx context.Context) (w protocol.Writer, err error) {
-	if err = authorize(ctx, protocol.ActionInitWriter, ""); err == nil {
+	if err = s.authorize(ctx, protocol.ActionInitWriter, ""); err == nil {
 		w.ID, err = s.o.NewWriterID(ctx)
 	}
 	return w, err
@@ -75,6 +75,9 @@ func (s *Service) FindLeader(ctx context.Context, body protocol.OnBucket) (proto
 func (s *Service) Trim(ctx context.Context, body protocol.Trim) (protocol.BucketState, error) {
 	t, err := s.tableOf(ctx, protocol.ActionTrim, body.Bucket)
 	if err != nil {
+		return protocol.BucketState{}, err
+	}
+	if err := checkNotRebuilding(t); err != nil {
 		return protocol.BucketState{}, err
 	}
 	log := &bucketSource{service: s, id: bucketID(body.Bucket)}

@@ -13,7 +13,7 @@ import (
 
 // CreateDatabase creates an empty database.
 func (s *Service) CreateDatabase(ctx context.Context, body protocol.Named) error {
-	if err := authorize(ctx, protocol.ActionCreateDatabase, body.Name); err != nil {
+	if err := s.authorize(ctx, protocol.ActionCreateDatabase, body.Name); err != nil {
 		return err
 	}
 	return s.o.Catalog.CreateDatabase(ctx, body.Name)
@@ -21,7 +21,7 @@ func (s *Service) CreateDatabase(ctx context.Context, body protocol.Named) error
 
 // DropDatabase removes a database without tables.
 func (s *Service) DropDatabase(ctx context.Context, body protocol.Named) error {
-	if err := authorize(ctx, protocol.ActionDropDatabase, body.Name); err != nil {
+	if err := s.authorize(ctx, protocol.ActionDropDatabase, body.Name); err != nil {
 		return err
 	}
 	s.catchUp(ctx)
@@ -48,7 +48,7 @@ func (s *Service) tableNames(ctx context.Context, database string) []string {
 			names = append(names, database+"."+topic)
 		}
 	}
-	return describable(ctx, names)
+	return s.describable(ctx, names)
 }
 
 // ListTables returns the tables that the caller may describe.
@@ -62,7 +62,7 @@ func (s *Service) ListTables(ctx context.Context, body protocol.ListTables) (_ p
 
 // CreateTable creates a table, and its database if needed.
 func (s *Service) CreateTable(ctx context.Context, body protocol.CreateTable) (*protocol.Table, error) {
-	if err := authorize(ctx, protocol.ActionCreateTable, body.Name); err != nil {
+	if err := s.authorize(ctx, protocol.ActionCreateTable, body.Name); err != nil {
 		return nil, err
 	}
 	if _, err := s.o.Catalog.Create(ctx, body.Name, body.Schema.Schema, body.Options); err != nil {
@@ -73,7 +73,7 @@ func (s *Service) CreateTable(ctx context.Context, body protocol.CreateTable) (*
 
 // DescribeTable returns the options, schemas and buckets of a table or topic.
 func (s *Service) DescribeTable(ctx context.Context, body protocol.Named) (*protocol.Table, error) {
-	if err := authorize(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
+	if err := s.authorize(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
 		return nil, err
 	}
 	s.catchUp(ctx)
@@ -123,6 +123,9 @@ func (s *Service) DropPartition(ctx context.Context, body protocol.NamedPartitio
 	if err != nil {
 		return err
 	}
+	if err := checkNotRebuilding(t); err != nil {
+		return err
+	}
 	s.audit(ctx, "drop partition", t.Name, fmt.Sprintf("%q", body.Key))
 	if err := s.tellFollowers(ctx, t, body.Key); err != nil {
 		return err
@@ -162,6 +165,7 @@ func (s *Service) describe(name string) (*protocol.Table, error) {
 		return nil, err
 	}
 	d.ID, d.CreatedMs, d.Options = uint64(t.ID), t.CreatedMs, t.Options
+	d.Predecessors = t.Lifecycle.Predecessors
 	for _, v := range t.Versions {
 		d.Schemas = append(d.Schemas, protocol.Schema{Schema: v.Schema})
 	}

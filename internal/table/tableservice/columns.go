@@ -45,6 +45,8 @@ func (w *Writer) bind(input *arrow.Schema, version arrowcast.Version) (b binding
 	match := arrowcast.ByName
 	if w.command.SchemaID != nil {
 		match = arrowcast.Exact
+	} else if w.moved {
+		match = arrowcast.Retype
 	}
 	b.converter, err = match(input, b.columns.Schema)
 	return b, err
@@ -76,7 +78,10 @@ func (w *Writer) followSchema() error {
 }
 
 func (w *Writer) closeSinks() error {
-	if err := w.Flush(); err != nil {
+	if err := w.routeGathered(); err != nil {
+		return err
+	}
+	if err := w.acks.drain(); err != nil {
 		return err
 	}
 	for _, sink := range w.sinks {

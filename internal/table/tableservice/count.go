@@ -22,7 +22,7 @@ func (s *Service) CountRows(ctx context.Context, body protocol.CountRows) (proto
 // Count returns the number of rows that a read would return. The leaders of the buckets count them, and without a filter
 // the offsets of a table's log tell the number. It needs the right to read.
 func (s *Service) Count(ctx context.Context, name string, selection protocol.Selection) (protocol.Counted, error) {
-	if err := authorize(ctx, protocol.OpScan, name); err != nil {
+	if err := s.authorize(ctx, protocol.OpScan, name); err != nil {
 		return protocol.Counted{}, err
 	}
 	p, err := s.Plan(ctx, name, selection)

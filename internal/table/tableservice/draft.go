@@ -33,7 +33,7 @@ type Draft struct {
 // table exists. With a primary key, the input may have [protocol.ChangeColumn].
 func (s *Service) OpenDraft(ctx context.Context, table protocol.CreateTable, input *arrow.Schema) (*Draft, error) {
 	for _, call := range []string{protocol.ActionCreateTable, protocol.OpAppendTable} {
-		if err := authorize(ctx, call, table.Name); err != nil {
+		if err := s.authorize(ctx, call, table.Name); err != nil {
 			return nil, err
 		}
 	}

@@ -47,7 +47,7 @@ type Snapshot interface {
 // those files for [FileHold].
 func (s *Service) PlanFiles(ctx context.Context, body protocol.OnLake) (protocol.FilePlan, error) {
 	forwarded := protocol.OnLake{Named: body.Named, Forwarded: true}
-	if err := authorize(ctx, protocol.ActionPlanFiles, body.Name); err != nil {
+	if err := s.authorize(ctx, protocol.ActionPlanFiles, body.Name); err != nil {
 		return protocol.FilePlan{}, err
 	}
 	if s.o.Meta.View().Level() < meta.LevelWidening {

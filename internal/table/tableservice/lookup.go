@@ -177,10 +177,10 @@ func lacksPartition(table *tablecatalog.Table) func(routing.Group) bool {
 	}
 }
 
-// currentTable is tableFor, and fails if the schema has changed since the call began.
+// currentTable is tableFor, and fails if the schema or the name has changed since the call began.
 func (l *Lookup) currentTable(ctx context.Context, groups []routing.Group) (*tablecatalog.Table, error) {
 	table, err := l.service.tableFor(ctx, l.table.ID, groups)
-	if err == nil && table.Newest().ID != l.table.Newest().ID {
+	if err == nil && (table.Newest().ID != l.table.Newest().ID || table.Name != l.table.Name) {
 		err = ErrSchemaChanged
 	}
 	return table, err
@@ -213,6 +213,10 @@ func (l *Lookup) findIn(ctx context.Context, peer Peer, bucket protocol.Bucket, 
 			err = ErrSchemaChanged
 		}
 		return rows, err
+	}
+	// The rows of a replaced table are out of date, and this node may know that before the caller does.
+	if t, err := l.service.o.Catalog.ByID(l.table.ID); err == nil && t.Name != l.table.Name {
+		return nil, ErrSchemaChanged
 	}
 	if source := (bucketSource{service: l.service, id: bucketID(bucket)}); source.idleWithoutRows() {
 		return arrowbatch.Empty(l.Schema()), nil

@@ -44,7 +44,7 @@ func (s *Service) upgraded() bool { return s.o.Meta.View().Level() >= meta.Level
 
 // Plan authorizes and checks a read. Its tickets read up to the high watermark that they find; see [Service.Pin].
 func (s *Service) Plan(ctx context.Context, name string, selection protocol.Selection) (*Plan, error) {
-	if err := authorize(ctx, protocol.OpRead, name); err != nil {
+	if err := s.authorize(ctx, protocol.OpRead, name); err != nil {
 		return nil, err
 	}
 	s.catchUp(ctx)

@@ -13,7 +13,7 @@ import (
 // the rights and the schema are checked first.
 func (s *Service) ReplaceTable(ctx context.Context, name string, schema *arrow.Schema) error {
 	for _, call := range []string{protocol.ActionCreateTable, protocol.OpAppendTable} {
-		if err := authorize(ctx, call, name); err != nil {
+		if err := s.authorize(ctx, call, name); err != nil {
 			return err
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
@@ -70,7 +69,7 @@ func (s *Service) partitionGone(ctx context.Context, b protocol.Bucket, err erro
 
 // table authorizes a call and returns its table.
 func (s *Service) table(ctx context.Context, call, name string) (*tablecatalog.Table, error) {
-	if err := authorize(ctx, call, name); err != nil {
+	if err := s.authorize(ctx, call, name); err != nil {
 		return nil, err
 	}
 	s.catchUp(ctx)
@@ -83,7 +82,7 @@ func (s *Service) tableOf(ctx context.Context, call string, b protocol.Bucket) (
 		if call == protocol.OpAppend || call == protocol.OpLookup || call == protocol.ActionTrim || call == protocol.ActionPrepareDrop {
 			return nil, invalid("%s does not apply to a topic", call)
 		}
-		return nil, authorize(ctx, call, protocol.KafkaDatabase+"."+b.Topic)
+		return nil, s.authorize(ctx, call, protocol.KafkaDatabase+"."+b.Topic)
 	}
 	if _, known := s.o.Meta.View().Bucket(bucketID(b)); !known {
 		s.catchUp(ctx)
@@ -100,7 +99,7 @@ func (s *Service) tableByID(ctx context.Context, call string, id uint64) (*table
 	if tablecatalog.IsTopic(t.Name) {
 		return nil, fmt.Errorf("table %d %w", id, tablecatalog.ErrNotFound)
 	}
-	if err = authorize(ctx, call, t.Name); err != nil && !auth.Allowed(ctx, auth.Describe, auth.Topic(t.Name)) {
+	if err = s.authorize(ctx, call, t.Name); err != nil && !s.mayDescribe(ctx, t.Name) {
 		return nil, Errorf(Denied, "not authorized to use table %d", id) // ids are easy to guess, names are not
 	}
 	return t, err
@@ -146,8 +145,15 @@ func (s *Service) leader(b protocol.Bucket) (protocol.Node, error) {
 	return node, nil
 }
 
-// redirect explains an error of a bucket that has moved or was dropped.
+// redirect explains an error of a bucket that has moved, is sealed or was dropped.
 func (s *Service) redirect(b protocol.Bucket, err error) error {
+	if errors.Is(err, tablet.ErrSealed) {
+		t, err := s.o.Catalog.ByID(meta.TableID(b.Table))
+		if err != nil {
+			return err
+		}
+		return errSealed(t)
+	}
 	if !errors.Is(err, tablethost.ErrNotLeader) && !errors.Is(err, tablet.ErrClosed) {
 		return err
 	}

@@ -158,6 +158,13 @@ func (sc *scanner) refresh(ctx context.Context) (err error) {
 	if sc.ticket.Op == protocol.OpTail && sc.ticket.SchemaID == nil && sc.table.Newest().ID != sc.columns.selected.ID {
 		return ErrSchemaChanged
 	}
+	if sc.ticket.Op == protocol.OpTail && sc.table.Lifecycle.Phase == tablecatalog.Retired && sc.more() {
+		end, err := sc.log.WaitPast(ctx, sc.next, 0) // which is final now
+		if err != nil || sc.next < end {
+			return err
+		}
+		return errReplaced(sc.table)
+	}
 	return nil
 }
 

@@ -238,7 +238,7 @@ func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol
 	}
 	pending, err := s.local.KV.Submit(ctx, kvtablet.Write{
 		Rows: rows, Columns: s.writer.binding.columns, Changes: info.Changes, Omitted: info.Omitted, Codec: codec, Source: source,
-		WriterID: valueOr(s.writer.command.WriterID, -1), Sequence: valueOr(info.Sequence, -1), Unchanged: unchanged,
+		WriterID: valueOr(s.writer.command.WriterID, -1), Sequence: valueOr(info.Sequence, -1), Unchanged: unchanged, Verbatim: info.Verbatim,
 	})
 	if err == nil {
 		s.writer.overlapped = pending.Overlap != nil

@@ -23,10 +23,12 @@ type SourcedBatch struct {
 	Source           arrowbatch.Source
 	// UnchangedSince is that of protocol.PutBatch. Upserts do not count where they commute.
 	UnchangedSince *int64
+	// Verbatim is that of protocol.PutBatch.
+	Verbatim bool
 }
 
 func (b SourcedBatch) info() protocol.PutBatch {
-	return protocol.PutBatch{Changes: b.Changes, Omitted: b.Omitted, Source: b.Source.Text(), UnchangedSince: b.UnchangedSince}
+	return protocol.PutBatch{Changes: b.Changes, Omitted: b.Omitted, Source: b.Source.Text(), UnchangedSince: b.UnchangedSince, Verbatim: b.Verbatim}
 }
 
 var errAfterOverlap = Errorf(Aborted, "an earlier batch of this write overlapped the stored rows of its source")
@@ -35,7 +37,7 @@ var errAfterOverlap = Errorf(Aborted, "an earlier batch of this write overlapped
 // a batch that does not begin after the bucket's durable positions, and returns those. So it may be repeated. After an
 // error, the first few batches may be stored. A batch that is too large is of kind [Invalid].
 func (s *Service) AppendSourced(ctx context.Context, t *tablecatalog.Table, to routing.Target, batches []SourcedBatch) (*arrowbatch.Source, error) {
-	if err := authorize(ctx, protocol.OpAppend, t.Name); err != nil {
+	if err := s.authorize(ctx, protocol.OpAppend, t.Name); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), CallTimeout)
@@ -111,6 +113,8 @@ func (w *Writer) checkSource(ctx context.Context, info protocol.PutBatch) error 
 	switch session := auth.FromContext(ctx); {
 	case info.UnchangedSince != nil && (info.Source == "" || !w.table.Keyed()):
 		return invalid("unchanged_since needs a source and a primary key")
+	case info.Verbatim && info.Source == "":
+		return invalid("verbatim needs a source")
 	case info.Source == "":
 		return nil
 	case session != nil && !session.Node:

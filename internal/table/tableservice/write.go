@@ -55,6 +55,11 @@ type Writer struct {
 	caughtUpAt     time.Time
 	unacknowledged atomic.Int32 // batches of a write to one bucket
 	overlapped     bool         // a batch with a source was not stored
+
+	// Of a write to a table: the batches in Service.writes, and those of them whose end is not queued in acks.
+	active   atomic.Int32
+	unqueued int32
+	moved    bool // to the successor of the table that the input was made for
 }
 
 // CheckPut returns an error unless the fields of a command go together.
@@ -108,13 +113,26 @@ func (w *Writer) Write(ctx context.Context, batch Input) error {
 	if err := w.service.checkSpace(); err != nil {
 		return err
 	}
+	if batch.Source == "" {
+		if err := w.checkNotStaged(ctx); err != nil {
+			return err
+		}
+	}
+	if w.only == nil {
+		if err := w.begin(ctx, batch); err != nil {
+			return err
+		}
+	}
 	if err := w.followSchema(); err != nil {
 		return err
 	}
 	if w.only != nil {
 		return w.appendBatch(ctx, batch)
 	}
-	return w.route(ctx, batch)
+	if err := w.route(ctx, batch); err != nil {
+		return err
+	}
+	return w.endWhenDurable()
 }
 
 func (s *Service) checkSpace() error {
@@ -132,6 +150,9 @@ func (w *Writer) Flush() error {
 	if err := w.routeGathered(); err != nil {
 		return err
 	}
+	if err := w.endWhenDurable(); err != nil {
+		return err
+	}
 	return w.acks.drain()
 }
 
@@ -139,6 +160,7 @@ func (w *Writer) Flush() error {
 func (w *Writer) Close() error {
 	err := w.routeGathered()
 	err = cmp.Or(w.acks.finish(), err)
+	w.service.writes.add(w.table.ID, -int(w.active.Load()))
 	for _, sink := range w.sinks {
 		sink.close(err == nil)
 	}
@@ -158,7 +180,7 @@ func (w *Writer) findTable(ctx context.Context, schema *arrow.Schema) (*tablecat
 	if !errors.Is(err, tablecatalog.ErrNotFound) || !w.service.autoCreates(c) {
 		return t, err
 	}
-	if err := authorize(ctx, protocol.ActionCreateTable, name); err != nil {
+	if err := w.service.authorize(ctx, protocol.ActionCreateTable, name); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
@@ -256,7 +278,7 @@ func errMisrouted(b protocol.Bucket, found routing.Target) error {
 
 // route handles a batch for the table.
 func (w *Writer) route(ctx context.Context, batch Input) error {
-	if batch.Sequence != nil || batch.Changes != nil || batch.Omitted != nil || batch.Source != "" || batch.UnchangedSince != nil {
+	if batch.Sequence != nil || batch.Changes != nil || batch.Omitted != nil || batch.Source != "" || batch.UnchangedSince != nil || batch.Verbatim {
 		return invalid("batch_sequence, changes, omitted and source need the op %q", protocol.OpAppend)
 	}
 	result := &protocol.Routed{Buckets: []protocol.RoutedRows{}}

@@ -199,6 +199,9 @@ func (t *Tablet) plan(batches []arrowbatch.Batch) ([]Appended, error) {
 		}
 		outcomes[i], next = Appended{First: next, Last: h.End() - 1, Timestamp: now}, h.End()
 	}
+	if next > t.LogEnd() {
+		return outcomes, t.CheckUnsealed()
+	}
 	return outcomes, nil
 }
 

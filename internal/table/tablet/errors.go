@@ -22,6 +22,8 @@ var (
 	ErrInvalidTimestamp = errors.New("timestamp is in the future")
 	// ErrBeforeCeiling refuses a Kafka batch under [KafkaOptions.Monotonic].
 	ErrBeforeCeiling = errors.New("batch is due before a record that is already scheduled")
+	// ErrSealed refuses a new batch while Options.Sealed says so. A retry of a stored batch is still acknowledged.
+	ErrSealed = errors.New("the bucket is sealed")
 	// ErrDataLoss means that stored data is corrupt.
 	ErrDataLoss = errors.New("stored data is corrupt")
 )

@@ -52,6 +52,8 @@ type Options struct {
 	Now       func() time.Time
 	// SourceExists reports whether batches of a source are taken, and its positions kept. Nil means that none is.
 	SourceExists func(id uint64) bool
+	// Sealed reports whether new batches are refused. It may be nil, and is called under the tablet's lock.
+	Sealed func() bool
 	// Counters may be nil, or shared between tablets.
 	Counters *Counters
 }

@@ -40,6 +40,7 @@ func (h *Host) open(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 			Objects: h.o.Streams.Bucket, ObjectPrefix: h.snapshotPrefix(placed.Stream),
 			WriterTTL: h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters, SnapshotRate: h.snapshotRate,
 			BackgroundCodec: func() arrowbatch.Codec { return h.backgroundCodec(id.Table) },
+			Sealed:          func() bool { return h.sealed(id.Table) },
 			SourceExists: func(id uint64) bool {
 				_, exists := h.o.Meta.View().Get(tablecatalog.SourceKey(id))
 				return exists

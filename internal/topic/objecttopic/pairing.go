@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/placement/movestate"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -56,7 +57,7 @@ func (h *Host) plan(view *meta.State) (commands []meta.Command) {
 				commands = append(commands, meta.AddBuckets{Table: table.ID, Expected: uint32(table.Buckets), Count: uint32(count - table.Buckets)})
 			}
 		case topicconfig.StorageChangelog:
-			if table == nil {
+			if table == nil || table.Name != t.Name {
 				commands = append(commands, meta.DeleteTopic{ID: t.ID})
 			} else if total := changelogPartitions(table); count < total {
 				commands = append(commands, meta.CreatePartitions{ID: t.ID, Expected: count, Total: total})
@@ -72,8 +73,12 @@ func (h *Host) plan(view *meta.State) (commands []meta.Command) {
 		case strings.HasPrefix(table.Name, topicview.TablePrefix) && len(table.Name) == len(topicview.TableName(meta.TopicID{})):
 			commands = append(commands, meta.DropTable{Table: table.ID})
 		case table.Kind == meta.PrimaryKeyTable && table.PartitionCount() > 0 && h.nameIsFree(view, table):
+			lifecycle, err := tablecatalog.LifecycleOf(view, table)
+			if err != nil || lifecycle.Owner != "" { // a topic of that name would not have the owner's ACLs
+				continue
+			}
 			commands = append(commands, meta.CreateTopic{
-				ID: topicview.ChangelogID(h.o.Meta.ClusterID(), table.ID), Name: table.Name, Partitions: changelogPartitions(table),
+				ID: topicview.ChangelogID(h.o.Meta.ClusterID(), table.ID, lifecycle.Renames), Name: table.Name, Partitions: changelogPartitions(table),
 				Configs: map[string]string{topicconfig.StorageName: string(topicconfig.StorageChangelog)},
 			})
 		}

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
+	"strconv"
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/meta"
@@ -17,8 +18,11 @@ const TablePrefix = "kafka."
 func TableName(id meta.TopicID) string { return meta.TopicTableName(id) }
 
 // ChangelogID is the id of the topic that shows a table's changelog. It ends with the table's id, so every node proposes
-// the same topic, and a later table of the same name gets another.
-func ChangelogID(cluster string, table meta.TableID) (id meta.TopicID) {
+// the same topic, and a later table of the same name gets another. So does a table each time that it is renamed.
+func ChangelogID(cluster string, table meta.TableID, renames int) (id meta.TopicID) {
+	if renames > 0 {
+		cluster += "/" + strconv.Itoa(renames)
+	}
 	sum := sha256.Sum256([]byte(cluster))
 	copy(id[:8], sum[:])
 	id[0] &= 0x7f // Kafka's ids never begin with a dash in base64

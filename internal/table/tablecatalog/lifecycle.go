@@ -1,0 +1,187 @@
+package tablecatalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Phase is the part that a table has in a rebuild. The texts are stored.
+type Phase string
+
+// The table that is rebuilt goes through Copying, Draining and Sealed to Retired, or back. Its successor is Staged until then.
+const (
+	Ordinary Phase = ""
+	// Copying refuses the removals of rows that a log does not show: trims, purges and drops of partitions.
+	Copying Phase = "copying"
+	// Draining also makes the writers that cannot repeat a batch wait before their next one.
+	Draining Phase = "draining"
+	// Sealed also makes the buckets refuse new batches.
+	Sealed Phase = "sealed"
+	// Retired refuses them for good. The table has another name, and is dropped in time.
+	Retired Phase = "retired"
+	// Staged takes rows only from its rebuild.
+	Staged Phase = "staged"
+)
+
+// IsRebuilding reports whether a staged table is being filled to replace the table.
+func (p Phase) IsRebuilding() bool { return p == Copying || p.IsPaused() }
+
+// IsPaused reports whether writes wait for a swap.
+func (p Phase) IsPaused() bool { return p == Draining || p == Sealed }
+
+// IsSealed reports whether buckets refuse new batches.
+func (p Phase) IsSealed() bool { return p == Sealed || p == Retired }
+
+// Lifecycle is stored with a table's options, from [meta.LevelRebuild] on.
+type Lifecycle struct {
+	Phase Phase `json:"phase,omitempty"`
+	// Owner is the name of the table that a staged or retired one belongs to. It has that one's rights and is dropped with it.
+	Owner string `json:"owner,omitempty"`
+	// Predecessors are the latest tables that this one has replaced, directly or not. The oldest is first.
+	Predecessors []protocol.Predecessor `json:"predecessors,omitempty"`
+	// Renames counts the changes of the table's name.
+	Renames int `json:"renames,omitempty"`
+}
+
+// LifecycleOf returns a table's lifecycle as of a state of the metadata.
+func LifecycleOf(view *meta.State, t *meta.Table) (Lifecycle, error) {
+	text := t.Options
+	if altered, exists := view.Get(optionsKey(t.ID)); exists {
+		text = altered.Value
+	}
+	stored, err := decodeOptions(text)
+	return stored.Lifecycle, err
+}
+
+// CheckRebuilds returns an error that matches [meta.LevelTooLow] until the cluster has reached [meta.LevelRebuild].
+func (c *Catalog) CheckRebuilds() error {
+	if c.log.View().Level() < meta.LevelRebuild {
+		return fmt.Errorf("%w: this change needs every node of the cluster to run release 0.5.0 or later", meta.LevelTooLow)
+	}
+	return nil
+}
+
+// RightsName returns the name whose ACLs apply to the table with a name, which need not exist.
+func (c *Catalog) RightsName(name string) string {
+	stored, exists := c.log.View().Table(protocol.FullName(name))
+	if !exists {
+		return name
+	}
+	if t, err := c.ByID(stored.ID); err == nil && t.Lifecycle.Owner != "" {
+		return t.Lifecycle.Owner
+	}
+	return name
+}
+
+// Owned returns the staged and retired tables that belong to a table.
+func (c *Catalog) Owned(owner *Table) (owned []*Table) {
+	if len(owner.Lifecycle.Predecessors) == 0 && !owner.Lifecycle.Phase.IsRebuilding() {
+		return nil
+	}
+	for stored := range c.log.View().Tables() {
+		if t, err := c.ByID(stored.ID); err == nil && t.Lifecycle.Owner == owner.Name {
+			owned = append(owned, t)
+		}
+	}
+	return owned
+}
+
+// Change collects changes of tables that are committed together, provided that none of those tables has changed since it was read.
+// Callers may add their own keys to Command.
+type Change struct {
+	Command meta.ChangeTables
+}
+
+// Expect makes the change depend on a table's name, columns, buckets and options.
+func (c *Change) Expect(t *Table) {
+	c.Command.ExpectTables = append(c.Command.ExpectTables, t.Expected())
+	c.Command.ExpectKeys = append(c.Command.ExpectKeys, meta.ExpectedKey{Key: optionsKey(t.ID), Version: t.optionsVersion})
+}
+
+// Set gives a table a name, which may be the one that it has, and a lifecycle.
+func (c *Change) Set(t *Table, name string, lifecycle Lifecycle) {
+	c.Expect(t)
+	if name != t.Name {
+		c.Command.Rename = append(c.Command.Rename, meta.TableName{ID: t.ID, Name: name})
+	}
+	c.Command.Put = append(c.Command.Put, meta.PutKv{Key: optionsKey(t.ID), Value: encodeOptions(t.Options, lifecycle)})
+}
+
+// SetPhase changes only the phase of a table.
+func (c *Change) SetPhase(t *Table, phase Phase) {
+	lifecycle := t.Lifecycle
+	lifecycle.Phase = phase
+	c.Set(t, t.Name, lifecycle)
+}
+
+// Drop removes a table, whatever has become of its columns and options.
+func (c *Change) Drop(t *Table) {
+	c.Command.Drop = append(c.Command.Drop, meta.DropTable{Table: t.ID})
+	c.Command.Delete = append(c.Command.Delete, meta.DeleteKv{Key: optionsKey(t.ID)})
+}
+
+// Stage adds to a change the creation of a staged table. Its errors are those of [Catalog.CheckCreate].
+func (c *Catalog) Stage(change *Change, name string, owner *Table, schema *arrow.Schema, options protocol.Options) error {
+	command, proposed, err := c.planCreate(name, schema, options)
+	if err != nil {
+		return err
+	}
+	command.Options = encodeOptions(proposed.Options, Lifecycle{Phase: Staged, Owner: owner.Name})
+	change.Command.Create = append(change.Command.Create, command)
+	return nil
+}
+
+// Commit makes a change. A concurrent change is a [meta.ConfigConflict], and a name that is taken an [ErrExists].
+func (c *Catalog) Commit(ctx context.Context, change *Change) error {
+	if err := c.CheckRebuilds(); err != nil {
+		return err
+	}
+	_, err := c.log.Do(ctx, change.Command)
+	if rejection, ok := errors.AsType[*meta.Rejection](err); ok && errors.Is(err, meta.TableExists) {
+		return fmt.Errorf("%w: %s", ErrExists, rejection.Detail)
+	}
+	return err
+}
+
+// Rename gives tables other names at once, and creates their databases if needed. The tables that they own stay theirs.
+func (c *Catalog) Rename(ctx context.Context, names map[*Table]string) error {
+	if err := c.CheckRebuilds(); err != nil {
+		return err
+	}
+	var change Change
+	for t, name := range names {
+		if err := CheckName(name); err != nil {
+			return err
+		}
+		name = protocol.FullName(name)
+		switch {
+		case t.Lifecycle.Owner != "":
+			return invalid("table %q belongs to a rebuild of %q and keeps its name", t.Name, t.Lifecycle.Owner)
+		case t.Lifecycle.Phase.IsRebuilding():
+			return invalid("table %q is being rebuilt; wait for that, or cancel it", t.Name)
+		case name == t.Name:
+			return invalid("table %q has that name already", t.Name)
+		}
+		lifecycle := t.Lifecycle
+		lifecycle.Renames++
+		change.Set(t, name, lifecycle)
+		for _, owned := range c.Owned(t) {
+			lifecycle := owned.Lifecycle
+			lifecycle.Owner = name
+			change.Set(owned, owned.Name, lifecycle)
+		}
+	}
+	for _, renamed := range change.Command.Rename {
+		database, _ := protocol.SplitName(renamed.Name)
+		if err := c.CreateDatabase(ctx, database); err != nil && !errors.Is(err, ErrExists) {
+			return err
+		}
+	}
+	return c.Commit(ctx, &change)
+}

@@ -1,0 +1,205 @@
+package tableservice
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// A write to a table, unlike one to a bucket, cannot be repeated once some of its buckets have refused it. So before a rebuild seals
+// a table, it lets those that have begun end, and the next ones wait.
+
+const drainPoll = 2 * time.Millisecond
+
+var errPaused = errors.New("writes are paused")
+
+// activeWrites counts, for each table, the writes that this node has begun and that are not durable yet.
+type activeWrites struct {
+	mu      sync.Mutex
+	byTable map[meta.TableID]int
+}
+
+// add returns the new count.
+func (a *activeWrites) add(id meta.TableID, n int) int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.byTable == nil {
+		a.byTable = map[meta.TableID]int{}
+	}
+	a.byTable[id] += n
+	count := a.byTable[id]
+	if count == 0 {
+		delete(a.byTable, id)
+	}
+	return count
+}
+
+// tryBeginWrite counts the write before it looks at the table, so a drain that has seen the pause sees the write, or the write the pause.
+func (s *Service) tryBeginWrite(id meta.TableID) error {
+	s.writes.add(id, 1)
+	t, err := s.o.Catalog.ByID(id)
+	switch {
+	case err != nil:
+	case t.Lifecycle.Phase.IsPaused():
+		err = errPaused
+	case t.Lifecycle.Phase == tablecatalog.Retired:
+		err = errReplaced(t)
+	default:
+		return nil
+	}
+	s.writes.add(id, -1)
+	return err
+}
+
+// BeginWrite waits while a rebuild has paused the writes to a table. The next pause waits for the call of end.
+func (s *Service) BeginWrite(ctx context.Context, id meta.TableID) (end func(), err error) {
+	for {
+		err := s.tryBeginWrite(id)
+		if err == nil {
+			return func() { s.writes.add(id, -1) }, nil
+		}
+		if !errors.Is(err, errPaused) {
+			return nil, err
+		}
+		if err := s.awaitUnpaused(ctx, id); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (s *Service) awaitUnpaused(ctx context.Context, id meta.TableID) error {
+	timeout := time.After(CallTimeout)
+	for {
+		changed := s.o.Meta.Changes()
+		t, err := s.o.Catalog.ByID(id)
+		if err != nil || !t.Lifecycle.Phase.IsPaused() {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-timeout:
+			return errSealed(t)
+		case <-s.life.Done():
+			return ErrShutdown
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// DrainWrites returns once the writes that this node began before it learned of a table's pause have ended. It checks no rights.
+func (s *Service) DrainWrites(ctx context.Context, id meta.TableID) error {
+	for s.writes.add(id, 0) > 0 {
+		if err := backoff.Sleep(ctx, drainPoll); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// errSealed explains why a bucket of a table has refused a batch.
+func errSealed(t *tablecatalog.Table) error {
+	if t.Lifecycle.Phase == tablecatalog.Retired {
+		return errReplaced(t)
+	}
+	return Errorf(Unavailable, "writes to table %q wait until its rebuild has swapped it", t.Name)
+}
+
+func errReplaced(t *tablecatalog.Table) error {
+	return Errorf(Precondition, "%stable %q was rebuilt, and its offsets begin anew; its earlier rows are the read-only table %q",
+		protocol.TableReplaced, t.Lifecycle.Owner, t.Name)
+}
+
+// checkNotRebuilding refuses an action that removes rows without a trace in the log, so that the new table would keep them.
+func checkNotRebuilding(t *tablecatalog.Table) error {
+	if t.Lifecycle.Phase.IsRebuilding() || t.Lifecycle.Phase == tablecatalog.Staged {
+		return Errorf(Precondition, "table %q is being rebuilt; wait for that, or end it with 'tidemark table rebuild %[1]s --cancel'",
+			cmp.Or(t.Lifecycle.Owner, t.Name))
+	}
+	return nil
+}
+
+// begin admits the next batch of a write to a table. It waits for the end of a pause, and moves on to the table's successor.
+func (w *Writer) begin(ctx context.Context, batch Input) error {
+	for {
+		err := w.service.tryBeginWrite(w.table.ID)
+		if err == nil {
+			w.active.Add(1)
+			w.unqueued++
+			return nil
+		}
+		if err := w.Flush(); err != nil {
+			return err
+		}
+		if !errors.Is(err, errPaused) {
+			err = w.moveToSuccessor(ctx, err)
+		} else {
+			if batch.Release != nil { // the rebuild needs that memory for its last rows
+				batch.Release()
+			}
+			err = w.service.awaitUnpaused(ctx, w.table.ID)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// endWhenDurable queues the end of the batches that were begun, unless some of their rows are still gathered.
+func (w *Writer) endWhenDurable() error {
+	if w.unqueued == 0 || len(w.gathered.parts) > 0 {
+		return nil
+	}
+	id, n := w.table.ID, w.unqueued
+	w.unqueued = 0
+	return w.acks.add(func() error {
+		w.active.Add(-n)
+		w.service.writes.add(id, -int(n))
+		return nil
+	})
+}
+
+// moveToSuccessor binds a flushed writer to the table that has replaced its own. If there is none, it returns cause.
+func (w *Writer) moveToSuccessor(ctx context.Context, cause error) error {
+	name, _ := NameOf(w.command.Path) // OpenWriter has checked it
+	successor, err := w.service.table(ctx, w.command.Op, name)
+	if err != nil || w.command.SchemaID != nil {
+		return cause
+	}
+	renames, follows := routing.RenamesSince(successor.Lifecycle.Predecessors, uint64(w.table.ID))
+	if !follows {
+		return cause
+	}
+	if err := w.closeSinks(); err != nil {
+		return err
+	}
+	w.table = successor
+	w.router = routing.New(successor.Options)
+	w.moved = true
+	return w.matchColumns(ctx, renames.Schema(w.binding.input))
+}
+
+// checkNotStaged refuses the rows of a client for a table that only its rebuild may fill.
+func (w *Writer) checkNotStaged(ctx context.Context) error {
+	if w.table.Lifecycle.Phase != tablecatalog.Staged {
+		return nil
+	}
+	w.service.catchUp(ctx) // the client may know of the swap before this node does
+	t, err := w.service.o.Catalog.ByID(w.table.ID)
+	if err != nil {
+		return err
+	}
+	w.table = t
+	if t.Lifecycle.Phase == tablecatalog.Staged {
+		return Errorf(Precondition, "table %q is filled by a rebuild; write to %q", t.Name, t.Lifecycle.Owner)
+	}
+	return nil
+}

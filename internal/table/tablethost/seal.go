@@ -1,0 +1,37 @@
+package tablethost
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+func (h *Host) sealed(id meta.TableID) bool {
+	t, err := h.o.Catalog.ByID(id)
+	return err == nil && t.Lifecycle.Phase.IsSealed()
+}
+
+// Final describes a sealed bucket that this node leads, once all its batches are durable. rows counts the current rows of a
+// primary-key bucket. It opens an idle bucket only if the metadata cannot tell.
+func (h *Host) Final(ctx context.Context, id meta.BucketID, keyed bool) (final tablet.Final, rows int64, err error) {
+	if summary, _, idle := h.Idle(id); idle {
+		final, known := tablet.StoredFinal(store{h.o.Meta}, id.WriterSnapshotKey(), summary.HighWatermark)
+		if known && keyed && final.End > 0 {
+			rows, known = h.StoredRows(id, final.End)
+		}
+		if known {
+			return final, rows, nil
+		}
+	}
+	open, err := h.Bucket(ctx, id)
+	if err != nil {
+		return final, 0, err
+	}
+	defer open.Release()
+	final, err = open.Log.Final(ctx)
+	if err == nil && keyed {
+		rows, err = open.KV.CountSubmitted(ctx)
+	}
+	return final, rows, err
+}
