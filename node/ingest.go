@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/internal/schema/registryapi"
 	"github.com/tidemark-io/tidemark/internal/table/flightserver"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -17,24 +18,46 @@ import (
 // openIngestion runs this node's ingestions in the background, and adds the Flight actions that manage them.
 func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 	c := n.config
+	rebuilds := rebuild.New(rebuild.Options{
+		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Now: c.Now, Log: n.log,
+		MemoryBytes: n.memory.Bytes(memplan.Rebuilds), Pool: n.memory.Pool(),
+	})
 	s := ingest.New(ingest.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Identities: n.security, Schemas: n.schemas.Restricted(registryapi.Sees),
 		Prepare: n.prepareIngestion, MemoryBytes: n.memory.Bytes(memplan.Ingestion), Now: c.Now, Log: n.log,
-		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial,
+		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, Rebuilds: rebuilds,
 	})
 	n.ingestions = s
 	n.undo("ingestions", s.Close)
 	n.undo("the reconciler of ingestions", n.reconciler.Add("ingestions", s.Reconcile).Stop)
+	n.openRebuilds(rebuilds, actions)
 	observe.Ingestions(n.env.Reg, s.States)
 	maps.Copy(actions, map[string]flightserver.Action{
-		protocol.ActionCreateIngestion:   flightserver.NewAction("Start to fill a table from a topic: {name, topic, table, format, from, ...}", s.Create),
-		protocol.ActionListIngestions:    flightserver.NewAction("List the ingestions: {}", s.List),
-		protocol.ActionDescribeIngestion: flightserver.NewAction("Get an ingestion's state, lag and errors: {name}", s.Describe),
-		protocol.ActionPauseIngestion:    flightserver.NewAction("Pause an ingestion: {name}", s.Pause),
-		protocol.ActionResumeIngestion:   flightserver.NewAction("Resume an ingestion: {name, skip, from}", s.Resume),
-		protocol.ActionAlterIngestion:    flightserver.NewAction("Change an ingestion's settings: {name, set}", s.Alter),
-		protocol.ActionReplayIngestion:   flightserver.NewAction("Move the records that now fit from the errors table into the table: {name}", s.Replay),
-		protocol.ActionDeleteIngestion:   flightserver.NewAction("Delete an ingestion: {name}", s.Delete),
+		protocol.ActionCreateIngestion:       flightserver.NewAction("Start to fill a table from a topic: {name, topic, table, format, from, ...}", s.Create),
+		protocol.ActionListIngestions:        flightserver.NewAction("List the ingestions: {}", s.List),
+		protocol.ActionDescribeIngestion:     flightserver.NewAction("Get an ingestion's state, lag and errors: {name}", s.Describe),
+		protocol.ActionPauseIngestion:        flightserver.NewAction("Pause an ingestion: {name}", s.Pause),
+		protocol.ActionResumeIngestion:       flightserver.NewAction("Resume an ingestion: {name, skip, from}", s.Resume),
+		protocol.ActionAlterIngestion:        flightserver.NewAction("Change an ingestion's settings: {name, set}", s.Alter),
+		protocol.ActionReplayIngestion:       flightserver.NewAction("Move the records that now fit from the errors table into the table: {name}", s.Replay),
+		protocol.ActionRebuildIngestion:      flightserver.NewAction("Start to decode a topic again into a new table: {name, set, allow_loss, ...}", s.Rebuild),
+		protocol.ActionCheckIngestionRebuild: flightserver.NewAction("Make the first checks of rebuild_ingestion: {name, set, allow_loss, ...}", s.CheckRebuild),
+		protocol.ActionDeleteIngestion:       flightserver.NewAction("Delete an ingestion: {name}", s.Delete),
+	})
+}
+
+// openRebuilds runs this node's rebuilds of tables in the background, and adds the Flight actions that manage them.
+func (n *Node) openRebuilds(s *rebuild.Service, actions map[string]flightserver.Action) {
+	s.Connect(n.ingestions)
+	n.undo("rebuilds", s.Close)
+	n.undo("the reconciler of rebuilds", n.reconciler.Add("rebuilds", s.Reconcile).Stop)
+	const shape = "{name, drop, rename, types, add, buckets, bucket_key, partition_by, primary_key, keep_old_ms}"
+	maps.Copy(actions, map[string]flightserver.Action{
+		protocol.ActionRebuildTable:    flightserver.NewAction("Start to build a table anew, and swap it in: "+shape, s.Start),
+		protocol.ActionCheckRebuild:    flightserver.NewAction("Find the rows that would stop a rebuild: "+shape, s.Check),
+		protocol.ActionDescribeRebuild: flightserver.NewAction("Get the state of a table's rebuild: {name, table_id}", s.Describe),
+		protocol.ActionCancelRebuild:   flightserver.NewAction("End a rebuild before its swap: {name, table_id}", s.Cancel),
+		protocol.ActionDrainWrites:     flightserver.NewAction("Wait for this node's writes before another node's swap: {table}", s.DrainWrites),
 	})
 }
 

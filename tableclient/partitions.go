@@ -19,7 +19,7 @@ func (w *Writer) createPartition(target routing.Target) (bucket protocol.Bucket,
 		return err
 	})
 	if err == nil && bucket.Table != w.table.ID {
-		err = w.errRecreated()
+		err = errOtherTable(w.table, &protocol.Table{})
 	}
 	bucket.Bucket = target.Bucket
 	return bucket, err
@@ -35,7 +35,7 @@ func (w *Writer) createPartitions(groups []routing.Group) {
 			targets, body.Keys = append(targets, g.Target), append(body.Keys, g.Partition)
 		}
 	}
-	if len(targets) < 2 {
+	if len(targets) < 2 || w.replaced {
 		return
 	}
 	var created protocol.Buckets
@@ -61,6 +61,8 @@ func (w *Writer) replaceBucket(b *bucketWriter, cause error) (exists bool, err e
 		exists = true
 	}
 	switch {
+	case err != nil && w.isReplaced():
+		return false, cause
 	case err != nil:
 		return false, err
 	case !exists:
@@ -90,14 +92,14 @@ func (w *Writer) findPartition(target routing.Target) (_ protocol.Bucket, exists
 	return protocol.Bucket{}, false, nil
 }
 
-// describeAgain returns the current state of a table, and fails if it was dropped.
+// describeAgain returns the current state of a table, and fails if it was dropped or replaced.
 func (c *Client) describeAgain(ctx context.Context, known *protocol.Table) (table *protocol.Table, err error) {
 	err = retry(ctx, DefaultRetryTimeout, func() (err error) {
 		table, err = c.DescribeTable(ctx, known.Name)
 		return err
 	})
 	if err == nil && table.ID != known.ID {
-		err = plain(status.Errorf(codes.NotFound, "table %s was dropped and created again", known.Name))
+		err = errOtherTable(known, table)
 	}
 	return table, err
 }

@@ -23,6 +23,13 @@ func (w *Writer) refreshSchema(input *arrow.Schema) error {
 	if err := w.finishStreams(); err != nil { // batches in flight have the old schema
 		return err
 	}
+	if w.isReplaced() {
+		if err := w.moveToSuccessor(); err != nil {
+			return err
+		}
+		return w.refreshSchema(input)
+	}
+	input = w.renames.Schema(input)
 	return retry(w.ctx, w.options.RetryTimeout, func() error {
 		table, err := w.client.DescribeTable(w.ctx, w.table.Name)
 		if err == nil && table.ID == w.table.ID && table.Options.AddColumns && !w.options.Delete {
@@ -35,7 +42,7 @@ func (w *Writer) refreshSchema(input *arrow.Schema) error {
 			return err
 		}
 		if table.ID != w.table.ID {
-			return w.errRecreated()
+			return errOtherTable(w.table, table)
 		}
 		w.table.Schemas, w.input = table.Schemas, nil
 		return nil

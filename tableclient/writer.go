@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/flight"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -67,6 +66,11 @@ type Writer struct {
 	bytes     int // in flight
 	rows      atomic.Int64
 	err       error
+
+	// replaced is set from when the writer learns that a rebuild has replaced its table until it has moved to the new one.
+	replaced bool
+	// renames is nil before the first move. It leads from the names of the first table to those of the present one.
+	renames routing.Renames
 }
 
 // bucketWriter keeps a bucket's batches until they are acknowledged.
@@ -80,12 +84,17 @@ type bucketWriter struct {
 	epoch    int64
 	// abandoned is set if the server may still read batches of this epoch from a broken stream.
 	abandoned bool
+	// uncertain is how many of inFlight the bucket may have stored without an answer.
+	uncertain int
+	// refused means that inFlight is for the table that has replaced the bucket's own.
+	refused bool
 }
 
 type sentBatch struct {
-	frame *flightrpc.Frame // without its sequence number
-	rows  int64
-	info  protocol.PutBatch // likewise
+	frame  *flightrpc.Frame // without its sequence number
+	rows   int64
+	info   protocol.PutBatch // likewise
+	schema *arrow.Schema
 }
 
 // NewWriter returns a writer for an existing table, in its current schema. ctx bounds the writer's whole life.
@@ -129,7 +138,8 @@ func (w *Writer) addBuckets(table *protocol.Table) {
 // row a change type: -D deletes, -U is ignored, and +I and +U upsert. Any error is final for the writer.
 //
 // The writer keeps its version of the table's schema until rows do not fit it. Values for a column that was dropped
-// meanwhile are refused with the code Aborted.
+// meanwhile are refused with the code Aborted. After a rebuild, the writer goes on in the new table and keeps the old names
+// of its columns; rows that lack a column of a new primary key are refused.
 func (w *Writer) Write(rows arrow.RecordBatch) error { return w.WritePatches(rows, nil) }
 
 // WritePatches is Write for a primary-key table, with rows that each lack other columns. Where omitted[column][row] is
@@ -143,12 +153,24 @@ func (w *Writer) WritePatches(rows arrow.RecordBatch, omitted map[string][]bool)
 		w.err = err
 		return err
 	}
-	started, err := w.write(rows, types, omitted)
+	write := func() (started bool, err error) {
+		renamed, flags := rename(w.renames, rows, omitted)
+		return w.write(renamed, types, flags)
+	}
+	started, err := write()
 	if errors.Is(err, arrowcast.ErrMismatch) && !started {
 		if err = w.refreshSchema(rows.Schema()); err == nil {
-			_, err = w.write(rows, types, omitted)
+			_, err = write()
 		}
 	}
+	if err == nil {
+		err = w.moveToSuccessor()
+	}
+	return w.fail(err)
+}
+
+// fail makes an error, unless it is nil, the writer's last.
+func (w *Writer) fail(err error) error {
 	if errors.Is(err, arrowcast.ErrMismatch) || errors.Is(err, arrowbatch.ErrTooLarge) {
 		err = invalid(err.Error())
 	}
@@ -177,7 +199,7 @@ func (w *Writer) adopt(input *arrow.Schema) error {
 	if w.input != nil && w.input.Equal(input) {
 		return nil
 	}
-	converter, err := arrowcast.ByName(input, routing.WriteSchema(w.table.Options, w.table.Schema(), input))
+	converter, err := w.match(input, routing.WriteSchema(w.table.Options, w.table.Schema(), input))
 	if err == nil {
 		err = w.finishStreams()
 	}
@@ -226,16 +248,15 @@ func (w *Writer) inExistingPartitions(groups []routing.Group, marks *rowMarks) (
 	if !slices.ContainsFunc(groups, unknown) {
 		return groups, nil
 	}
-	var table *protocol.Table
-	err := retry(w.ctx, w.options.RetryTimeout, func() (err error) {
-		table, err = w.client.DescribeTable(w.ctx, w.table.Name)
-		return err
-	})
+	table, err := w.describe()
 	if err != nil {
 		return nil, err
 	}
 	if table.ID != w.table.ID {
-		return nil, w.errRecreated()
+		if w.isReplaced() { // the new table may have these keys
+			return groups, nil
+		}
+		return nil, errOtherTable(w.table, table)
 	}
 	w.addBuckets(table)
 	for _, g := range groups {
@@ -246,21 +267,22 @@ func (w *Writer) inExistingPartitions(groups []routing.Group, marks *rowMarks) (
 	return slices.DeleteFunc(groups, unknown), nil
 }
 
-func (w *Writer) errRecreated() error {
-	return plain(status.Errorf(codes.NotFound, "table %s was dropped and created again", w.table.Name))
-}
-
 // bucket returns the writer of a bucket, and creates its partition if needed.
 func (w *Writer) bucket(target routing.Target) (*bucketWriter, error) {
 	if b := w.buckets[target]; b != nil {
 		return b, nil
 	}
-	bucket, err := w.createPartition(target)
-	if err != nil {
-		return nil, err
+	b := &bucketWriter{target: target, refused: w.replaced}
+	if !b.refused {
+		var err error
+		b.bucket, err = w.createPartition(target)
+		if err != nil && !w.isReplaced() {
+			return nil, err
+		}
+		b.refused = err != nil
 	}
-	w.buckets[target] = &bucketWriter{target: target, bucket: bucket}
-	return w.buckets[target], nil
+	w.buckets[target] = b
+	return b, nil
 }
 
 func (w *Writer) codecFor(m arrowbatch.Message) arrowbatch.Codec {
@@ -277,7 +299,7 @@ func (w *Writer) send(b *bucketWriter, m arrowbatch.Message, info protocol.PutBa
 	case b.stream == nil && w.streams >= maxStreams:
 		err = w.finishStreams()
 	case w.bytes > maxInFlightBytes:
-		err = w.Flush()
+		err = w.awaitAll()
 	}
 	if err != nil {
 		return err
@@ -289,7 +311,7 @@ func (w *Writer) send(b *bucketWriter, m arrowbatch.Message, info protocol.PutBa
 	if err := w.await(b, maxInFlight-1); err != nil {
 		return err
 	}
-	b.inFlight = append(b.inFlight, sentBatch{frame, m.Rows, info})
+	b.inFlight = append(b.inFlight, sentBatch{frame, m.Rows, info, w.converter.Schema()})
 	w.bytes += frame.Size()
 	b.transmit()
 	return nil
@@ -309,7 +331,7 @@ func (b *bucketWriter) transmit() {
 // replaces. It stored neither that batch nor a later one, so their sequence numbers can be given out again.
 func (w *Writer) halve(b *bucketWriter) error {
 	whole := b.inFlight[0]
-	rows, err := flightrpc.Rows(&flight.FlightData{DataHeader: whole.frame.Header, DataBody: bytes.Join(whole.frame.Body, nil)}, w.converter.Schema())
+	rows, err := whole.decode()
 	if err != nil {
 		return err
 	}
@@ -320,7 +342,7 @@ func (w *Writer) halve(b *bucketWriter) error {
 		if err != nil {
 			return err
 		}
-		halves[i] = sentBatch{flightrpc.BatchFrame(m, nil), m.Rows, whole.info.Slice(from, to, whole.rows)}
+		halves[i] = sentBatch{flightrpc.BatchFrame(m, nil), m.Rows, whole.info.Slice(from, to, whole.rows), whole.schema}
 	}
 	b.inFlight = slices.Replace(b.inFlight, 0, 1, halves[:]...)
 	w.bytes += halves[0].frame.Size() + halves[1].frame.Size() - whole.frame.Size()
@@ -330,8 +352,12 @@ func (w *Writer) halve(b *bucketWriter) error {
 	return nil
 }
 
-// await returns once the bucket has at most n batches in flight. After an error it has none, and no stream.
+// await returns once the bucket has at most n batches in flight, or keeps them all for its table's successor. After an error it has
+// none, and no stream.
 func (w *Writer) await(b *bucketWriter, n int) error {
+	if b.refused {
+		return nil
+	}
 	err := w.awaitBucket(b, n)
 	for status.Code(err) == codes.NotFound && b.bucket.Partition != nil {
 		var exists bool
@@ -340,6 +366,9 @@ func (w *Writer) await(b *bucketWriter, n int) error {
 			break
 		}
 		err = w.awaitBucket(b, n)
+	}
+	if err != nil {
+		err = w.keepForSuccessor(b, err)
 	}
 	if err != nil {
 		b.inFlight = nil
@@ -373,6 +402,9 @@ func (w *Writer) awaitBucket(b *bucketWriter, n int) error {
 					continue
 				}
 				b.abandoned = true
+				if status.Code(err) != codes.NotFound {
+					b.uncertain = max(b.uncertain, b.sent)
+				}
 				w.client.forget(b.bucket)
 				return err
 			}
@@ -382,6 +414,7 @@ func (w *Writer) awaitBucket(b *bucketWriter, n int) error {
 			sent := b.inFlight[0]
 			b.inFlight[0], b.inFlight = sentBatch{}, b.inFlight[1:]
 			b.sent, b.sequence = b.sent-1, (b.sequence+1)&math.MaxInt32
+			b.uncertain = max(b.uncertain-1, 0)
 			w.bytes -= sent.frame.Size()
 			w.rows.Add(sent.rows)
 			if w.options.OnAck != nil {
@@ -412,6 +445,14 @@ func (w *Writer) connect(b *bucketWriter) error {
 // Flush waits until everything written is durable. After an error it still collects the other buckets'
 // acknowledgements. If the server stayed unavailable, rows that were not acknowledged may or may not be stored.
 func (w *Writer) Flush() error {
+	for w.awaitAll() == nil && w.replaced {
+		_ = w.fail(w.moveToSuccessor()) // awaitAll returns it
+	}
+	return w.err
+}
+
+// awaitAll is Flush, but leaves the batches that are kept for the table's successor.
+func (w *Writer) awaitAll() error {
 	if err := w.routeGathered(); w.err == nil {
 		w.err = err
 	}
@@ -426,7 +467,7 @@ func (w *Writer) Flush() error {
 }
 
 func (w *Writer) finishStreams() error {
-	err := w.Flush()
+	err := w.awaitAll()
 	for _, b := range w.buckets {
 		if b.stream != nil {
 			b.stream.Finish()
@@ -439,6 +480,7 @@ func (w *Writer) finishStreams() error {
 
 // Close flushes and releases the writer. It may be repeated.
 func (w *Writer) Close() error {
+	_ = w.Flush() // finishStreams returns its error
 	if err := w.finishStreams(); err != nil && !errors.Is(err, errWriterClosed) {
 		return err
 	}

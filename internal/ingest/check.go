@@ -160,24 +160,28 @@ func (s *Service) checkChoices(d *definition) error {
 	return d.checkSoftDeletes(t)
 }
 
-func (s *Service) checkEpoch(d *definition) error {
-	if d.Epoch != "" && d.Topics == "" && !s.hasTimeColumn(d) {
+// checkEpoch takes the columns that the table has or is to get, which may be nil.
+func (d *definition) checkEpoch(columns *arrow.Schema) error {
+	if d.Epoch != "" && d.Topics == "" && !hasTimeColumn(columns) {
 		return invalid("an epoch unit needs a declared timestamp or date column, as with --schema 'ts timestamp(ms, UTC)'")
 	}
 	return nil
 }
 
-// hasTimeColumn reports whether the table has, or is to get, a declared field that takes Unix times.
-func (s *Service) hasTimeColumn(d *definition) bool {
+func (s *Service) checkEpoch(d *definition) error {
+	if t, err := s.o.Catalog.Table(d.Table); err == nil {
+		return d.checkEpoch(t.Newest().Schema)
+	}
+	return d.checkEpoch(d.Schema.Schema)
+}
+
+// hasTimeColumn reports whether a schema has a declared field that takes Unix times.
+func hasTimeColumn(schema *arrow.Schema) bool {
 	var isTime func(arrow.Field) bool
 	isTime = func(f arrow.Field) bool {
 		id := f.Type.ID()
 		return !arrowcast.IsInferred(f, false) &&
 			(id == arrow.TIMESTAMP || id == arrow.DATE32 || id == arrow.DATE64 || slices.ContainsFunc(arrowcast.Children(f.Type), isTime))
-	}
-	schema := d.Schema.Schema
-	if t, err := s.o.Catalog.Table(d.Table); err == nil {
-		schema = t.Newest().Schema
 	}
 	return schema != nil && slices.ContainsFunc(schema.Fields(), isTime)
 }
@@ -218,7 +222,7 @@ var fixedOptions = []string{
 
 func changeHint(isFixed bool) string {
 	if isFixed {
-		return "that cannot be changed, so ingest into a new table"
+		return "change a key, the partitions or the type of their columns with 'table rebuild', or else ingest into a new table"
 	}
 	return "change it with 'table alter'"
 }

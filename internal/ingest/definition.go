@@ -68,6 +68,10 @@ type definition struct {
 
 	// ErrorsBase is set once the table has been renamed, which its errors table is not. It needs meta.LevelRebuild.
 	ErrorsBase string `json:"errors_base,omitempty"`
+	// Refills names the ingestion that this one is to replace once it has filled a staged table. After that, ReplacedRuns are that
+	// one's runs until their errors are deleted. Both need meta.LevelRebuild.
+	Refills      string   `json:"refills,omitempty"`
+	ReplacedRuns []uint64 `json:"replaced_runs,omitempty"`
 
 	stored uint64 // the version of the key
 }
@@ -94,7 +98,7 @@ func (d *definition) restartHint() string {
 }
 
 func (d *definition) pausesOnError() bool {
-	return d.OnError == protocol.OnErrorPause && !d.isReplaying()
+	return d.OnError == protocol.OnErrorPause && !d.isReplaying() && d.Refills == ""
 }
 
 // skips reports whether a person has decided that a record goes to the errors table.

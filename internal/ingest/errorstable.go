@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,9 +20,11 @@ const maxRejectedBytes = arrowbatch.MaxBytes - 64<<10
 // errRejectedBefore keeps a record that fits now out of the table, or a replay would store it a second time.
 var errRejectedBefore = errors.New("it did not fit when it was first read")
 
-func (w *worker) errorsTable() replay.ErrorsTable {
-	name := func() string { return w.service.errorsTable(w.def) }
-	return replay.ErrorsTable{Meta: w.o.Meta, Catalog: w.o.Catalog, Tables: w.o.Tables, Name: name, Topic: w.def.Topic, Ingestion: w.def.Name}
+func (w *worker) errorsTable() replay.ErrorsTable { return w.service.errorsTableOf(w.def) }
+
+func (s *Service) errorsTableOf(d *definition) replay.ErrorsTable {
+	name := func() string { return s.errorsTable(d) }
+	return replay.ErrorsTable{Meta: s.o.Meta, Catalog: s.o.Catalog, Tables: s.o.Tables, Name: name, Topic: d.Topic, Ingestion: cmp.Or(d.Refills, d.Name)}
 }
 
 func checkErrorsTable(t *tablecatalog.Table) error {

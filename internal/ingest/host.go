@@ -18,6 +18,11 @@ func (s *Service) owner(view *meta.State, name string) int32 {
 func (s *Service) Reconcile(_ context.Context, view *meta.State) error {
 	wanted := versions(view)
 	maps.DeleteFunc(wanted, func(name string, _ uint64) bool { return s.owner(view, name) != s.o.NodeID })
+	for _, w := range s.workers.Workers() {
+		if version, isWanted := wanted[w.def.Name]; isWanted && version == w.def.stored && (w.def.hasLostName(view) || w.def.isAbandoned(view)) {
+			wanted[w.def.Name] = ^version // a new worker deals with that
+		}
+	}
 	return s.workers.Reconcile(wanted, func(name string, job *supervisor.Job) (*worker, error) {
 		d, err := loadDefinition(view, name)
 		if err != nil {

@@ -167,7 +167,7 @@ func (s *Service) change(ctx context.Context, name, action string, apply func(*d
 			return nil, err
 		}
 		if d.Topics == "" { // whoever sees a pattern may change it
-			err = d.authorize(ctx)
+			err = cmp.Or(d.authorize(ctx), d.checkNoRefill())
 		}
 		if err != nil {
 			return nil, err

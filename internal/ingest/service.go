@@ -27,6 +27,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -47,6 +48,7 @@ type Options struct {
 	Tables     *tableservice.Service
 	Schemas    schema.Source
 	Identities Identities
+	Rebuilds   *rebuild.Service
 	// Prepare runs before an ingestion is created. It checks the object store and raises the metadata to meta.LevelRecovery.
 	Prepare func(context.Context) error
 	// TopicConfig returns the settings of a topic that has some of its own.

@@ -51,6 +51,15 @@ func (w *worker) Run(ctx context.Context) error {
 	if w.def.isOrphan(w.o.Meta.View()) {
 		return w.service.remove(ctx, w.def)
 	}
+	if w.def.isAbandoned(w.o.Meta.View()) {
+		return w.removeRefill(ctx)
+	}
+	if len(w.def.ReplacedRuns) > 0 {
+		return w.removeReplacedErrors(ctx)
+	}
+	if following := w.service.followTable(w.def); following != nil {
+		return w.service.store(ctx, following)
+	}
 	stored, err := loadProgress(w.o.Meta.View(), w.def)
 	if err != nil {
 		return err
@@ -111,7 +120,11 @@ func shorten(text string) string { return strings.ToValidUTF8(fmt.Sprintf("%.100
 
 // keepSaving saves the progress while it changes. An idle ingestion sleeps, since waking up is all that it would cost.
 func (w *worker) keepSaving(ctx context.Context) {
-	for w.job.Wait(ctx, saveInterval, nil) {
+	interval := saveInterval
+	if w.def.Refills != "" {
+		interval = refillSaveInterval
+	}
+	for w.job.Wait(ctx, interval, nil) {
 		isSettled := w.save(ctx)
 		if isSettled {
 			w.job.Wait(ctx, idleInterval, w.tracker.touched)

@@ -72,6 +72,7 @@ var (
 	LakeRounds   = pooled(Share{use: "rounds of lakes", divisor: 8, unlimited: 512 * mib})
 	LakeReads    = pooled(Share{use: "reads of rows that have left the log for the lake", divisor: 4, unlimited: gib})
 	LakeFiles    = pooled(Share{use: "lists of lakes' files, 0.6 KiB each; those in use may exceed it", divisor: 8, unlimited: 512 * mib})
+	Rebuilds     = pooled(Share{use: "rows in [rebuilds](rebuild.md), of which two run at once", divisor: 16, unlimited: 128 * mib})
 	KeyedWrites  = pooled(Share{use: "large writes to primary-key buckets", divisor: 16, unlimited: 256 * mib})
 	Lookups      = pooled(Share{use: "large lookups; forwarded ones", divisor: 16, unlimited: 256 * mib, copies: 2})
 	Decoding     = pooled(Share{use: "decoding large Flight batches", divisor: 16, unlimited: 256 * mib})

@@ -28,7 +28,8 @@ func New() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	server := fclient.AddFlags(c)
-	c.AddCommand(newCreate(server), newList(server), newDescribe(server), newPause(server), newResume(server), newAlter(server), newReplay(server), newDelete(server))
+	c.AddCommand(newCreate(server), newList(server), newDescribe(server), newPause(server), newResume(server), newAlter(server), newReplay(server),
+		newRebuild(server), newDelete(server))
 	return c
 }
 

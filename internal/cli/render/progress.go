@@ -32,6 +32,9 @@ func NewProgress(w io.Writer, label string, total int64) *Progress {
 	return p
 }
 
+// SetTotal changes the total, for work that grows.
+func (p *Progress) SetTotal(total int64) { p.total = total }
+
 // Set shows that done of the total are finished.
 func (p *Progress) Set(done int64) {
 	if !p.terminal {

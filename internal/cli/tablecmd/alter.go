@@ -22,7 +22,8 @@ func newAlter(server *fclient.Flags) *cobra.Command {
 apply in the order drop, rename, widen, add. --drop, --rename and --widen also take the field of a struct, as in address.city.
 
 --widen takes any type that holds all values of the old one, also a struct with more fields. A column that is 'not null' stays so
-when its type changes; to let it take nulls, give its present type without 'not null'.
+when its type changes; to let it take nulls, give its present type without 'not null'. For other types, keys, buckets
+and partitions, see 'tidemark table rebuild'.
 
 ` + SchemaHelp,
 		Example: `  tidemark table alter trips --add 'tip float64' --rename city=town

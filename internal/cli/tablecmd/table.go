@@ -27,6 +27,7 @@ func New() *cobra.Command {
 	c.AddCommand(newCreate(server), newList(server))
 	onTables := []*cobra.Command{
 		newDescribe(server), newAlter(server), newDrop(server), newOffsets(server), newTrim(server), newSync(server), newRepair(server), newPurge(server),
+		newRebuild(server), newRename(server), newSwap(server),
 	}
 	for _, sub := range onTables {
 		sub.ValidArgsFunction = server.CompleteTable

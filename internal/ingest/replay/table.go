@@ -289,14 +289,23 @@ func (e ErrorsTable) rows(ctx context.Context, run uint64, selection protocol.Se
 
 // Positions visits the position and the code of each row of a run.
 func (e ErrorsTable) Positions(ctx context.Context, run uint64, visit func(Position, reason.Code)) error {
+	return e.eachReason(ctx, run, func(at Position, why reason.Reason) { visit(at, why.Code) })
+}
+
+func (e ErrorsTable) eachReason(ctx context.Context, run uint64, visit func(Position, reason.Reason)) error {
 	return e.Scan(ctx, run, protocol.Selection{Columns: []string{"partition", "offset", "reason"}}, func(batch arrow.RecordBatch) error {
 		partitions := column(batch, "partition").(*array.Int32)
 		offsets := column(batch, "offset").(*array.Int64)
 		for row, why := range reasonsOf(batch) {
-			visit(Position{Partition: partitions.Value(row), Offset: offsets.Value(row)}, why.Code)
+			visit(Position{Partition: partitions.Value(row), Offset: offsets.Value(row)}, why)
 		}
 		return nil
 	})
+}
+
+// Reasons is [ErrorsTable.Positions] with the text of each reason.
+func (e ErrorsTable) Reasons(ctx context.Context, run uint64, visit func(at Position, text string)) error {
+	return e.eachReason(ctx, run, func(at Position, why reason.Reason) { visit(at, why.Text) })
 }
 
 // OffsetsFrom returns the offsets that a run has in a partition, from a position on.

@@ -35,7 +35,7 @@ var layers = []struct{ name, packages string }{
 		internal/placement/reconcile
 		internal/schema/registry internal/schema/registryapi
 		internal/table/flightserver internal/table/storecatalog internal/table/streamhost internal/table/tablecatalog internal/table/tablethost
-		internal/table/logstats internal/table/tableservice
+		internal/table/logstats internal/table/rebuild internal/table/tableservice
 		internal/table/sqlpool internal/table/sqlserver
 		internal/topic/cleaner internal/topic/hosting internal/topic/objecttopic internal/topic/topicadmin
 		internal/topic/schemacheck internal/topic/smallbatch internal/topic/topicmove internal/topic/topictable internal/topic/topicview`},

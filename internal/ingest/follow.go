@@ -1,0 +1,166 @@
+package ingest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// An ingestion stays with a table that is renamed, and moves on to the successor of one that is rebuilt. The buckets of a successor
+// have no positions, so the swap waits until the saved progress is past every record that the old buckets have.
+
+// hasLostName reports whether the name of the definition's table has gone to another table, or its table to another name.
+func (d *definition) hasLostName(view *meta.State) bool {
+	if d.TableID == 0 || d.Refills != "" {
+		return false
+	}
+	if t, exists := view.TableByID(d.TableID); exists {
+		return t.Name != d.Table
+	}
+	_, isTaken := view.Table(d.Table)
+	return isTaken
+}
+
+// followTable returns a definition for the table's new name or its successor, or nil if there is none.
+func (s *Service) followTable(d *definition) *definition {
+	if !d.hasLostName(s.o.Meta.View()) {
+		return nil
+	}
+	following := *d
+	if t, err := s.o.Catalog.ByID(d.TableID); err == nil {
+		if t.Lifecycle.Phase != tablecatalog.Retired {
+			following.setTableName(t.Name)
+			return &following
+		}
+		following.setTableName(t.Lifecycle.Owner)
+	}
+	successor, err := s.o.Catalog.Table(following.Table)
+	if err != nil {
+		return nil
+	}
+	renames, follows := routing.RenamesSince(successor.Lifecycle.Predecessors, uint64(d.TableID))
+	if !follows {
+		return nil
+	}
+	following.bindTo(successor)
+	following.adoptShape(successor, renames)
+	return &following
+}
+
+// setTableName leaves the errors table's name as it is.
+func (d *definition) setTableName(name string) {
+	if name != d.Table {
+		d.ErrorsBase = d.errorsBase()
+		d.Table = name
+	}
+}
+
+// adoptShape makes the columns and options that the definition declares those of a rebuilt table.
+func (d *definition) adoptShape(t *tablecatalog.Table, renames routing.Renames) {
+	o := &d.Options
+	if len(o.PrimaryKey) > 0 {
+		o.PrimaryKey = t.Options.PrimaryKey
+	}
+	if len(o.BucketKey) > 0 {
+		o.BucketKey = t.Options.BucketKey
+	}
+	if len(o.PartitionBy) > 0 {
+		o.PartitionBy = t.Options.PartitionBy
+	}
+	if o.Buckets != 0 {
+		o.Buckets = t.Buckets
+	}
+	o.VersionColumn = renames.Name(o.VersionColumn)
+	if len(o.Aggregates) > 0 {
+		o.Aggregates = t.Options.Aggregates
+	}
+	if d.Schema.Schema == nil {
+		return
+	}
+	var declared []arrow.Field
+	for _, name := range renames.Names(arrowcast.Names(d.Schema.Schema)) {
+		isNew := !slices.ContainsFunc(declared, func(f arrow.Field) bool { return f.Name == name })
+		if fields, exists := t.Newest().Schema.FieldsByName(name); exists && isNew {
+			declared = append(declared, fields[0])
+		}
+	}
+	d.Schema = protocol.Schema{}
+	if declared != nil {
+		d.Schema.Schema = arrow.NewSchema(declared, nil)
+	}
+}
+
+// beginRound waits while a rebuild pauses the writes to the table. The next pause waits for the call of end.
+func (r *run) beginRound(ctx context.Context) (end func(), err error) {
+	if r.def.TableID == 0 {
+		return func() {}, nil
+	}
+	return r.o.Tables.BeginWrite(ctx, r.def.TableID)
+}
+
+// SaveProgress implements [rebuild.Ingestions].
+func (s *Service) SaveProgress(ctx context.Context, table meta.TableID) {
+	for _, w := range s.workers.Workers() {
+		if w.def.TableID == table {
+			w.save(ctx)
+		}
+	}
+}
+
+// CheckSettled implements [rebuild.Ingestions].
+func (s *Service) CheckSettled(table meta.TableID, stored []arrowbatch.Source) error {
+	view := s.o.Meta.View()
+	for name := range versions(view) {
+		d, err := loadDefinition(view, name)
+		if err != nil || d.TableID != table {
+			continue
+		}
+		if d.isReplaying() || d.pendingRestart() != nil {
+			return tableservice.Errorf(tableservice.Aborted, "the swap waits until ingestion %q has finished its replay or truncation", name)
+		}
+		p, err := loadProgress(view, d)
+		if err != nil {
+			return err
+		}
+		if !p.covers(d.Source, stored) {
+			return tableservice.Errorf(tableservice.Aborted,
+				"the swap waits until ingestion %q has stored all of the records that it has begun with; if it is paused, resume it", name)
+		}
+	}
+	return nil
+}
+
+// covers reports whether the progress is past every record that buckets have of a source.
+func (p *progress) covers(source uint64, stored []arrowbatch.Source) bool {
+	isAhead := func(r arrowbatch.SourceRange) bool { return r.Last >= p.position(r.Partition).Next }
+	return !slices.ContainsFunc(stored, func(s arrowbatch.Source) bool { return s.ID == source && slices.ContainsFunc(s.Ranges, isAhead) })
+}
+
+// requestRebuild starts a rebuild of the table for a record that needs another shape, unless one runs or this one has stopped before.
+// It always returns the error that the record waits with. After the swap, a new worker reads the record again.
+func (r *run) requestRebuild(ctx context.Context, table *tablecatalog.Table, shape protocol.Reshape) error {
+	named := protocol.Named{Name: table.Name}
+	latest, err := r.o.Rebuilds.Describe(auth.WithoutSession(ctx), protocol.OnRebuild{Named: named, TableID: uint64(table.ID)})
+	switch {
+	case err != nil && tableservice.KindOf(err) != tableservice.NotFound:
+		return err
+	case err == nil && latest.State == protocol.RebuildStopped && r.o.Rebuilds.HasShape(table.ID, shape):
+		return fmt.Errorf("it needs a rebuild of table %q, which has stopped: %s; see 'tidemark table rebuild %[1]s --status'", table.Name, latest.Reason)
+	case err != nil || latest.State == protocol.RebuildStopped:
+		if _, err := r.o.Rebuilds.Start(ctx, protocol.RebuildTable{Named: named, Reshape: shape}); err != nil {
+			return fmt.Errorf("it needs a rebuild of table %q, which cannot begin: %w", table.Name, err)
+		}
+	}
+	return tableservice.Errorf(tableservice.Unavailable, "it waits for the rebuild of table %q; see 'tidemark table rebuild %[1]s --status'", table.Name)
+}

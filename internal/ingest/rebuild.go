@@ -1,0 +1,185 @@
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Rebuild starts to decode an ingestion's topic again into a new table, with new settings. The caller needs the rights to alter the
+// ingestion and to rebuild its table.
+func (s *Service) Rebuild(ctx context.Context, body protocol.RebuildIngestion) (*protocol.Rebuild, error) {
+	request, refill, _, err := s.planRebuild(ctx, body)
+	if err != nil {
+		return nil, err
+	}
+	return s.o.Rebuilds.StartRefill(ctx, request, refill)
+}
+
+// CheckRebuild makes the checks with which [Service.Rebuild] begins, and changes nothing. It decodes no record.
+func (s *Service) CheckRebuild(ctx context.Context, body protocol.RebuildIngestion) (*protocol.RebuildCheck, error) {
+	_, _, check, err := s.planRebuild(ctx, body)
+	return check, err
+}
+
+func (s *Service) planRebuild(ctx context.Context, body protocol.RebuildIngestion) (protocol.RebuildTable, *rebuild.Refill, *protocol.RebuildCheck, error) {
+	request := body.RebuildTable
+	d, err := s.find(ctx, body.Name)
+	if err == nil {
+		err = s.checkRebuildable(ctx, d, body.AllowLoss)
+	}
+	if err != nil {
+		return request, nil, nil, err
+	}
+	request.Name = d.Table
+	next := *d
+	if err := next.setForRebuild(body.Set, &request.Reshape); err != nil {
+		return request, nil, nil, err
+	}
+	settings := refillSettings{Before: d.IngestionSpec, After: next.IngestionSpec, CreatedMs: d.CreatedMs, Renamed: body.Rename, Truncation: d.Truncation}
+	if settings.Start, err = s.refillStart(ctx, d, body.AllowLoss); err != nil {
+		return request, nil, nil, err
+	}
+	refill := &rebuild.Refill{
+		Ingestion: d.Name, Settings: encode(settings), AllowLoss: body.AllowLoss,
+		Filters: (next.Where != "" && next.Where != d.Where) || (d.SoftDeletes && !next.SoftDeletes),
+	}
+	check, err := s.o.Rebuilds.CheckRefill(ctx, request, refill)
+	if err == nil {
+		err = s.checkRefill(ctx, &next, check)
+	}
+	return request, refill, check, err
+}
+
+func (s *Service) checkRebuildable(ctx context.Context, d *definition, allowLoss bool) error {
+	if d.Topics != "" {
+		return invalid("a rebuild is for the ingestion of one topic, such as %s", memberName(d.Name, "TOPIC"))
+	}
+	if err := cmp.Or(d.authorize(ctx), d.checkNoRefill()); err != nil {
+		return err
+	}
+	t, err := s.o.Catalog.Table(d.Table)
+	switch {
+	case d.TableID == 0:
+		return invalid("ingestion %q has no table yet, so 'tidemark ingest alter' is enough", d.Name)
+	case err != nil || t.ID != d.TableID:
+		return tableservice.Errorf(tableservice.Precondition, "table %q is not the one that the ingestion has filled; %s", d.Table, d.restartHint())
+	case d.pendingRestart() != nil:
+		return tableservice.Errorf(tableservice.Aborted, "ingestion %q is applying a truncation; try again", d.Name)
+	}
+	for _, other := range s.index().byTable[d.Table] {
+		if other.Name != d.Name && other.Refills == "" && !allowLoss {
+			return tableservice.Errorf(tableservice.Precondition, "another ingestion fills table %q too; %s", d.Table, rebuild.AllowLossHint)
+		}
+	}
+	return nil
+}
+
+// checkNoRefill refuses to change a definition that belongs to a rebuild.
+func (d *definition) checkNoRefill() error {
+	if d.Refills != "" {
+		return invalid("ingestion %q is part of a rebuild; 'tidemark ingest rebuild %s --cancel' ends it", d.Name, d.Refills)
+	}
+	return nil
+}
+
+// setForRebuild applies new settings. Declared columns and the layout change the new table, and leave the others as they are.
+func (d *definition) setForRebuild(changes map[string]json.RawMessage, shape *protocol.Reshape) error {
+	if len(changes) == 0 {
+		return nil
+	}
+	before := d.IngestionSpec
+	d.Schema = protocol.Schema{}
+	d.Options = protocol.Options{}
+	if err := d.set(changes); err != nil {
+		return err
+	}
+	given := d.Options
+	layout := protocol.Options{Buckets: given.Buckets, BucketKey: given.BucketKey, PartitionBy: given.PartitionBy, PrimaryKey: given.PrimaryKey}
+	if string(encode(layout)) != string(encode(given)) {
+		return invalid("of a table's options, a rebuild changes the buckets, the bucket key, the partitions and the primary key; 'table alter' changes others")
+	}
+	shape.Buckets = cmp.Or(given.Buckets, shape.Buckets)
+	for to, from := range map[*[]string][]string{&shape.BucketKey: given.BucketKey, &shape.PartitionBy: given.PartitionBy, &shape.PrimaryKey: given.PrimaryKey} {
+		if from != nil {
+			*to = from
+		}
+	}
+	d.Options = before.Options
+	if shape.PrimaryKey != nil {
+		d.Options.PrimaryKey = shape.PrimaryKey
+	}
+	shape.Add = joinSchemas(shape.Add, d.Schema)
+	d.Schema = joinSchemas(before.Schema, d.Schema)
+	return nil
+}
+
+// joinSchemas may repeat a name.
+func joinSchemas(first, second protocol.Schema) protocol.Schema {
+	if first.Schema == nil || second.Schema == nil {
+		return protocol.Schema{Schema: cmp.Or(first.Schema, second.Schema)}
+	}
+	return protocol.Schema{Schema: arrow.NewSchema(slices.Concat(first.Fields(), second.Fields()), nil)}
+}
+
+// checkRefill checks a definition against the table that its rebuild would make.
+func (s *Service) checkRefill(ctx context.Context, d *definition, planned *protocol.RebuildCheck) error {
+	t := &tablecatalog.Table{
+		Table: &meta.Table{Name: d.Table}, Options: planned.Options, Versions: []arrowcast.Version{arrowcast.Positional(planned.Schema.Schema)},
+	}
+	if len(planned.Options.PrimaryKey) > 0 {
+		t.Kind = meta.PrimaryKeyTable
+	}
+	if err := convert.CheckTable(d.IngestionSpec, planned.Schema.Schema, planned.Options); err != nil {
+		return invalid("%v", err)
+	}
+	return cmp.Or(d.checkKeyed(t), d.checkSoftDeletes(t), d.checkEpoch(planned.Schema.Schema), s.checkSubject(ctx, d))
+}
+
+// refillStart returns where the records begin that the table was made of. It fails if the topic no longer has them.
+func (s *Service) refillStart(ctx context.Context, d *definition, allowLoss bool) ([]position, error) {
+	topic, exists := s.o.Meta.View().TopicByID(d.TopicID)
+	if !exists {
+		return nil, tableservice.Errorf(tableservice.Precondition, "topic %q was deleted; 'tidemark table rebuild' needs no topic", d.Topic)
+	}
+	if len(d.Lost) > 0 && !allowLoss {
+		return nil, tableservice.Errorf(tableservice.Precondition, "partition %d of the topic has lost records; %s",
+			slices.Min(slices.Collect(maps.Keys(d.Lost))), rebuild.AllowLossHint)
+	}
+	p, err := s.progressOf(d)
+	if err != nil {
+		return nil, err
+	}
+	if len(d.FormerSources) > 0 && d.Truncation == nil { // it was started again, and where it first began is not known
+		p.Starts = nil
+	}
+	start := make([]position, topic.Partitions())
+	err = eachPartition(topic, func(b protocol.Bucket) error {
+		state, err := s.o.Tables.BucketState(ctx, b)
+		if err != nil {
+			return fmt.Errorf("partition %d: %w", b.Bucket, err)
+		}
+		first := p.start(b.Bucket)
+		if state.LogStart > first && p.position(b.Bucket).Next > first && !allowLoss {
+			return tableservice.Errorf(tableservice.Precondition,
+				"the topic no longer has what the table holds: partition %d begins at offset %d, and the ingestion began at %d; %s",
+				b.Bucket, state.LogStart, first, rebuild.AllowLossHint)
+		}
+		start[b.Bucket].Next = max(first, state.LogStart)
+		return nil
+	})
+	return start, err
+}

@@ -1,0 +1,250 @@
+package ingest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/ingest/reason"
+	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// A refill is a second definition, which decodes an ingestion's topic into the staged table of a rebuild. It has the ingestion's table
+// name for its rights and errors, and its own source. The swap makes it the ingestion, so it needs no common position with the old one.
+
+const (
+	refillPrefix = "rebuild@"
+	// refillSaveInterval is short, because writes are paused until the saved progress shows that the refill has caught up.
+	refillSaveInterval = 200 * time.Millisecond
+	maxRefillFindings  = 10
+)
+
+// refillSettings is stored with the rebuild.
+type refillSettings struct {
+	// Before are the ingestion's settings when the rebuild began, and After those of the refill.
+	Before     protocol.IngestionSpec `json:"before"`
+	After      protocol.IngestionSpec `json:"after"`
+	CreatedMs  int64                  `json:"created_ms"`
+	Renamed    map[string]string      `json:"renamed,omitempty"`
+	Start      []position             `json:"start"`
+	Truncation *truncation            `json:"truncation,omitempty"`
+}
+
+// refilling is the two definitions of a refill. next is nil until it has been stored.
+type refilling struct {
+	settings      refillSettings
+	current, next *definition
+}
+
+func (s *Service) loadRefilling(refill rebuild.Refill) (r refilling, err error) {
+	if err := json.Unmarshal(refill.Settings, &r.settings); err != nil {
+		return r, err
+	}
+	view := s.o.Meta.View()
+	r.current, err = loadDefinition(view, refill.Ingestion)
+	switch {
+	case errors.Is(err, tablecatalog.ErrNotFound):
+		return r, &rebuild.StopError{Reason: "its ingestion was deleted"}
+	case err != nil:
+		return r, err
+	case r.current.CreatedMs != r.settings.CreatedMs || !bytes.Equal(encode(r.current.IngestionSpec), encode(r.settings.Before)):
+		return r, &rebuild.StopError{Reason: "its ingestion was altered, which the swap would undo"}
+	}
+	r.next, err = loadDefinition(view, refillPrefix+refill.Ingestion)
+	if errors.Is(err, tablecatalog.ErrNotFound) {
+		return r, nil
+	}
+	return r, err
+}
+
+// Refill implements [rebuild.Ingestions].
+func (s *Service) Refill(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table) (rebuild.RefillProgress, error) {
+	r, err := s.loadRefilling(refill)
+	if err != nil {
+		return rebuild.RefillProgress{}, err
+	}
+	result := rebuild.RefillProgress{Behind: 1, Sources: r.current.ownSources()}
+	switch {
+	case r.next == nil:
+		return result, s.startRefill(ctx, r, staged.ID)
+	case r.next.TableID != staged.ID: // that of an earlier rebuild, which is removing itself
+		return result, nil
+	}
+	wanted, err := s.progressOf(r.current)
+	if err != nil {
+		return result, err
+	}
+	got, err := s.progressOf(r.next)
+	if err != nil {
+		return result, err
+	}
+	if got.Missed > 0 && !refill.AllowLoss {
+		return result, &rebuild.StopError{Reason: "records were deleted from the topic before they were read again; " + rebuild.AllowLossHint}
+	}
+	result.Behind = 0
+	if r.next.pendingRestart() != nil {
+		result.Behind = 1
+	}
+	start := progress{Positions: r.settings.Start}
+	for partition := range int32(max(len(wanted.Positions), len(got.Positions))) {
+		next := got.position(partition).Next
+		result.Done += max(next-start.position(partition).Next, 0)
+		result.Behind += max(wanted.position(partition).Next-next, 0)
+		result.Ahead += max(next-wanted.position(partition).Next, 0)
+	}
+	if got.Failed == r.next.stored {
+		result.Failure = got.Failure
+	}
+	return result, nil
+}
+
+// startRefill stores the second definition only while the table is staged. Afterwards it would store each record twice.
+func (s *Service) startRefill(ctx context.Context, r refilling, stagedID meta.TableID) error {
+	staged, err := s.o.Catalog.ByID(stagedID)
+	if err != nil {
+		return err
+	}
+	if staged.Lifecycle.Phase != tablecatalog.Staged {
+		return errChanged
+	}
+	d := &definition{
+		Version: formatVersion, IngestionSpec: r.settings.After, Creator: r.current.Creator, CreatedMs: r.current.CreatedMs,
+		TopicID: r.current.TopicID, Source: rand.Uint64(), YieldsKeys: r.current.YieldsKeys, ErrorsBase: r.current.ErrorsBase,
+		AbsentSchemas: r.current.AbsentSchemas, Truncation: r.settings.Truncation, Refills: r.current.Name,
+	}
+	d.Name = refillPrefix + d.Refills
+	d.bindTo(staged)
+	d.adoptShape(staged, r.settings.Renamed)
+	s.applyLevel(d)
+	if d.Truncation != nil {
+		d.Truncation.Run = d.Source
+	}
+	first := progress{Version: formatVersion, Positions: r.settings.Start}
+	first.markStarts()
+	var change tablecatalog.Change
+	change.Expect(staged)
+	change.Command.ExpectKeys = append(change.Command.ExpectKeys, meta.ExpectedKey{Key: d.key()})
+	change.Command.Put = []meta.PutKv{{Key: d.key(), Value: encode(d)}, {Key: d.progressKey(), Value: encode(first)}}
+	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+	defer cancel()
+	return s.o.Catalog.Commit(ctx, &change)
+}
+
+// HandOver implements [rebuild.Ingestions].
+func (s *Service) HandOver(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table, swap *tablecatalog.Change) error {
+	r, err := s.loadRefilling(refill)
+	switch {
+	case err != nil:
+		return err
+	case r.next == nil || r.next.TableID != staged.ID:
+		return errChanged
+	case r.current.isReplaying():
+		return tableservice.Errorf(tableservice.Aborted, "the swap waits until ingestion %q has finished its replay", r.current.Name)
+	}
+	if !refill.AllowLoss {
+		if err := s.checkNewErrors(ctx, r); err != nil {
+			return err
+		}
+	}
+	successor := *r.next
+	successor.Name = r.current.Name
+	successor.Parent = r.current.Parent
+	successor.Paused = r.current.Paused && r.current.Obstacle == nil
+	successor.Refills = ""
+	successor.ReplacedRuns = append(r.current.errorRuns(), r.current.ReplacedRuns...)
+	c := &swap.Command
+	for _, d := range []*definition{r.current, r.next} {
+		c.ExpectKeys = append(c.ExpectKeys, meta.ExpectedKey{Key: d.key(), Version: d.stored})
+	}
+	for _, key := range append(r.current.sourceKeys(), r.next.key()) {
+		c.Delete = append(c.Delete, meta.DeleteKv{Key: key})
+	}
+	c.Put = append(c.Put, meta.PutKv{Key: successor.key(), Value: encode(successor)})
+	return nil
+}
+
+// errorRuns returns those under which the errors table may have rows of the definition.
+func (d *definition) errorRuns() []uint64 {
+	runs := []uint64{d.runID()}
+	for _, former := range d.FormerRuns {
+		runs = append(runs, former.Run)
+	}
+	return runs
+}
+
+// checkNewErrors stops a rebuild if records that the old table has do not fit the new one, or if one should pause the ingestion.
+func (s *Service) checkNewErrors(ctx context.Context, r refilling) error {
+	stored, err := s.progressOf(r.current)
+	if err != nil {
+		return err
+	}
+	errorsTable := s.errorsTableOf(r.current)
+	failed := map[replay.Position]bool{}
+	err = errorsTable.Positions(ctx, r.next.runID(), func(at replay.Position, _ reason.Code) {
+		if at.Offset < stored.position(at.Partition).Next || r.next.OnError == protocol.OnErrorPause {
+			failed[at] = true
+		}
+	})
+	for _, run := range r.current.errorRuns() {
+		if err == nil && len(failed) > 0 {
+			err = errorsTable.Positions(ctx, run, func(at replay.Position, _ reason.Code) { delete(failed, at) })
+		}
+	}
+	if err != nil || len(failed) == 0 {
+		return err
+	}
+	stop := &rebuild.StopError{Reason: fmt.Sprintf("%d records do not fit the new table, and were no errors before; --allow-loss leaves them in the errors table", len(failed))}
+	err = errorsTable.Reasons(ctx, r.next.runID(), func(at replay.Position, text string) {
+		if failed[at] && len(stop.Findings) < maxRefillFindings {
+			stop.Findings = append(stop.Findings, shorten(fmt.Sprintf("partition %d, offset %d: %s", at.Partition, at.Offset, text)))
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return stop
+}
+
+// isAbandoned reports whether d is a refill whose rebuild has ended without a swap.
+func (d *definition) isAbandoned(view *meta.State) bool {
+	_, exists := view.TableByID(d.TableID)
+	return d.Refills != "" && !exists
+}
+
+// removeRefill removes an abandoned refill and its errors.
+func (w *worker) removeRefill(ctx context.Context) error {
+	if err := w.errorsTable().DeleteRun(ctx, w.def.runID()); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+	defer cancel()
+	var change tablecatalog.Change
+	change.Command.ExpectKeys = []meta.ExpectedKey{{Key: w.def.key(), Version: w.def.stored}} // a later rebuild uses the same key
+	for _, key := range append(w.def.sourceKeys(), w.def.key()) {
+		change.Command.Delete = append(change.Command.Delete, meta.DeleteKv{Key: key})
+	}
+	return w.o.Catalog.Commit(ctx, &change)
+}
+
+// removeReplacedErrors deletes the errors of the definition that a refill has replaced, whose records the refill has decided anew.
+func (w *worker) removeReplacedErrors(ctx context.Context) error {
+	for _, run := range w.def.ReplacedRuns {
+		if err := w.errorsTable().DeleteRun(ctx, run); err != nil {
+			return err
+		}
+	}
+	changed := *w.def
+	changed.ReplacedRuns = nil
+	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+	defer cancel()
+	return w.service.store(ctx, &changed)
+}

@@ -1,0 +1,146 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// filler puts the rows into the staged table.
+type filler interface {
+	// catchUp returns once the staged table is close behind the old one.
+	catchUp(ctx context.Context) error
+	// finish completes and checks the staged table, and adds what else the swap must change.
+	finish(ctx context.Context, sealed *sealedTable, swap *tablecatalog.Change) error
+	// progress is safe for concurrent use.
+	progress() (done int64)
+}
+
+// attempt is one try of a worker, for one version of the old table's columns and options.
+type attempt struct {
+	worker  *worker
+	service *Service
+	o       *Options // the service's
+	record  *record  // the worker's
+	log     *slog.Logger
+
+	number      int64
+	old, staged *tablecatalog.Table
+	plan        *plan
+	filler      filler
+	total       atomic.Int64
+	waiting     atomic.Pointer[string]
+
+	// Used by one goroutine at a time.
+	status        status
+	statusVersion uint64
+}
+
+// try returns nil once it has swapped the tables, or stored another version of the record.
+func (w *worker) try(ctx context.Context) error {
+	a := &attempt{worker: w, service: w.service, o: w.o, record: w.record, log: w.log}
+	if err := a.claim(ctx); err != nil {
+		return err
+	}
+	err := a.run(ctx)
+	if err != nil && ctx.Err() == nil && !errors.Is(err, errSchemaChanged) {
+		a.wait(shorten(tableservice.Message(err)))
+		a.report(ctx)
+	}
+	return err
+}
+
+// claim gives the attempt a number above all earlier ones.
+func (a *attempt) claim(ctx context.Context) (err error) {
+	a.statusVersion, err = load(a.o.Meta.View(), a.record.statusKey(), &a.status)
+	if err != nil {
+		return err
+	}
+	if a.statusVersion == 0 { // the rebuild has ended
+		return errOtherOwner
+	}
+	a.status.Attempt++
+	a.number = a.status.Attempt
+	a.total.Store(a.status.Total)
+	a.statusVersion, err = a.service.store(ctx, a.record.statusKey(), a.statusVersion, a.status)
+	return err
+}
+
+func (a *attempt) run(ctx context.Context) (err error) {
+	isCurrent, err := a.follow(ctx)
+	if err != nil || !isCurrent {
+		return err
+	}
+	if a.record.Refill != nil {
+		a.filler = newRefiller(a)
+	} else {
+		c, err := newCopier(a)
+		if err != nil {
+			return err
+		}
+		a.filler = c
+	}
+	var reporting sync.WaitGroup
+	defer reporting.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	reporting.Go(func() {
+		for a.worker.job.Wait(ctx, saveInterval/2, nil) {
+			a.report(context.WithoutCancel(ctx)) // an abandoned one would leave its version unknown
+		}
+	})
+
+	if err := a.filler.catchUp(ctx); err != nil {
+		return err
+	}
+	if a.staged.Options.Lake { // so that engines find the rows under the name at once
+		a.wait("the new table's lake is being written")
+		if _, err := a.o.Tables.SyncTable(ctx, protocol.OnLake{Named: protocol.Named{Name: a.staged.Name}}); err != nil {
+			return err
+		}
+		a.wait("")
+		if err := a.filler.catchUp(ctx); err != nil {
+			return err
+		}
+	}
+	err = a.swap(ctx)
+	if errors.Is(err, errCount) && a.plan.mayMerge() {
+		if found := a.service.findMerges(ctx, a.old, a.plan); found != nil {
+			return found
+		}
+	}
+	return err
+}
+
+// wait sets what the rebuild is said to wait for. Empty is nothing.
+func (a *attempt) wait(reason string) { a.waiting.Store(&reason) }
+
+// report stores the status if it has changed. The failure of an earlier attempt stays until this one makes progress.
+func (a *attempt) report(ctx context.Context) {
+	next := a.status
+	if a.filler != nil {
+		next.Done = a.filler.progress()
+		next.Total = max(a.total.Load(), next.Done)
+	}
+	if reason := a.waiting.Load(); reason != nil {
+		next.Waiting = *reason
+	} else if next.Done > a.status.Done {
+		next.Waiting = ""
+	}
+	if next == a.status {
+		return
+	}
+	version, err := a.service.store(ctx, a.record.statusKey(), a.statusVersion, next)
+	if err != nil {
+		a.log.Debug("the status of the rebuild was not saved", "error", err)
+		return
+	}
+	a.status = next
+	a.statusVersion = version
+}

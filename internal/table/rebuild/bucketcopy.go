@@ -1,0 +1,260 @@
+package rebuild
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const saveInterval = 2 * time.Second
+
+// bucketCopy copies one bucket of the old table. One goroutine uses it at a time: while a chunk is written, the scan touches only
+// the next chunk.
+//
+// A log's rows go to the staged table with their offsets, so its buckets take each once. A primary-key bucket is copied as its
+// current rows and then its changes from an offset that is no later. That may be repeated from any saved position, because the
+// last change of each key decides.
+type bucketCopy struct {
+	copier *copier
+	bucket bucket
+
+	key     string
+	at      position
+	version uint64 // of the key; 0 while there is no position
+	savedAt time.Time
+	// numbered is the number for the next row that is made of a primary-key bucket.
+	numbered int64
+
+	toRows, toKeys *transform // only during a run
+}
+
+// chunk is consecutive batches of a scan.
+type chunk struct {
+	parts   []arrow.RecordBatch
+	changes []byte // of a changelog
+	bytes   int64
+	// first and next are the offsets of a log or changelog.
+	first, next int64
+}
+
+func (c *chunk) rows() arrow.RecordBatch { return arrowbatch.Concatenate(c.parts[0].Schema(), c.parts) }
+
+func (b *bucketCopy) isBehind(end int64) bool {
+	return b.at.Next < end || (b.copier.attempt.old.Keyed() && !b.at.Copied && end > 0)
+}
+
+func (b *bucketCopy) run(ctx context.Context, end int64, saves bool) (err error) {
+	a := b.copier.attempt
+	defer func() {
+		b.toRows = nil
+		b.toKeys = nil
+	}()
+	if b.toRows, err = a.plan.newTransform(a.old.Newest().Schema, a.staged.Newest().Schema); err != nil {
+		return err
+	}
+	if a.old.Keyed() {
+		err = b.copyKeyed(ctx, end)
+	} else {
+		err = b.copyLog(ctx, end)
+	}
+	if err != nil || !saves {
+		return err
+	}
+	return b.save(ctx)
+}
+
+func (b *bucketCopy) save(ctx context.Context) (err error) {
+	b.version, err = b.copier.attempt.service.store(ctx, b.key, b.version, b.at)
+	b.savedAt = time.Now()
+	return err
+}
+
+func (b *bucketCopy) advance(ctx context.Context, next int64) error {
+	b.at.Next = next
+	if b.savedAt.IsZero() {
+		b.savedAt = time.Now()
+	}
+	if time.Since(b.savedAt) < saveInterval {
+		return nil
+	}
+	return b.save(ctx)
+}
+
+// ticketFor reads the offsets from one up to another.
+func (b *bucketCopy) ticketFor(from, to int64) protocol.Scan {
+	ticket := b.bucket.ticket(b.copier.attempt.old)
+	ticket.Offset = &from
+	ticket.To = &to
+	ticket.Pinned = true
+	return ticket
+}
+
+// eachChunk reads the next chunk while write takes one. begin, unless it is nil, gets the offset of the first batch.
+func (b *bucketCopy) eachChunk(ctx context.Context, ticket protocol.Scan, begin func(offset int64) error, write func(*chunk) error) error {
+	a := b.copier.attempt
+	var writing errgroup.Group
+	current := &chunk{}
+	flush := func() error {
+		if err := writing.Wait(); err != nil || len(current.parts) == 0 {
+			return err
+		}
+		full := current
+		current = &chunk{}
+		writing.Go(func() error { return supervisor.Guard(a.log, func() error { return write(full) }) })
+		return nil
+	}
+	err := a.service.scan(ctx, ticket, func(rows arrow.RecordBatch, info protocol.Batch) error {
+		if begin != nil {
+			if err := begin(info.BaseOffset); err != nil {
+				return err
+			}
+			begin = nil
+		}
+		if rows.NumRows() == 0 {
+			return nil
+		}
+		if len(current.parts) == 0 {
+			current.first = info.BaseOffset
+		}
+		current.parts = append(current.parts, rows)
+		current.changes = append(current.changes, info.Changes...)
+		current.bytes += int64(kvtablet.BatchBytes(rows)) + 8*rows.NumRows() // with the positions of routing
+		current.next = info.LastOffset + 1
+		if current.bytes < b.copier.chunkBytes {
+			return nil
+		}
+		return flush()
+	})
+	if err == nil {
+		err = flush()
+	}
+	return cmp.Or(writing.Wait(), err)
+}
+
+// copyLog passes over the rows that retention removes before they are read.
+func (b *bucketCopy) copyLog(ctx context.Context, end int64) error {
+	a := b.copier.attempt
+	for b.at.Next < end {
+		err := b.eachChunk(ctx, b.ticketFor(b.at.Next, end), nil, func(c *chunk) error {
+			rows := c.rows()
+			if err := b.convertAndWrite(ctx, rows, c.first, c.first); err != nil {
+				return err
+			}
+			b.at.Rows += rows.NumRows()
+			b.copier.rows.Add(rows.NumRows())
+			return b.advance(ctx, c.next)
+		})
+		if tableservice.KindOf(err) != tableservice.OutOfRange {
+			return err
+		}
+		state, stateErr := a.o.Tables.BucketState(ctx, tableservice.WireBucket(b.bucket.id))
+		if stateErr != nil || state.LogStart <= b.at.Next {
+			return cmp.Or(stateErr, err)
+		}
+		b.at.Next = state.LogStart
+	}
+	return nil
+}
+
+// convertAndWrite stores rows that begin at an offset, under consecutive numbers from first on.
+func (b *bucketCopy) convertAndWrite(ctx context.Context, rows arrow.RecordBatch, offset, first int64) error {
+	parts, err := b.toRows.apply(rows, b.bucket.nameRows(b.copier.attempt.old, rows, offset))
+	for _, part := range parts {
+		if err := b.copier.write(ctx, b.bucket, numberedRows{rows: part, first: first}); err != nil {
+			return err
+		}
+		first += part.NumRows()
+	}
+	return err
+}
+
+// number reserves the numbers of some rows, and returns the first.
+func (b *bucketCopy) number(rows int64) int64 {
+	first := b.numbered
+	b.numbered += rows
+	return first
+}
+
+func (b *bucketCopy) copyKeyed(ctx context.Context, end int64) (err error) {
+	a := b.copier.attempt
+	if b.toKeys, err = a.plan.newKeyTransform(a.old.Newest().Schema, a.staged.Newest().Schema); err != nil {
+		return err
+	}
+	if !b.at.Copied {
+		err = b.copyCurrentRows(ctx)
+	} else if b.savedAt.IsZero() {
+		err = b.save(ctx) // so that an earlier owner cannot move the position past changes that this one undoes for a moment
+	}
+	if err != nil || b.at.Next >= end {
+		return err
+	}
+	err = b.eachChunk(ctx, b.ticketFor(b.at.Next, end), nil, func(c *chunk) error {
+		if err := b.applyChanges(ctx, c.rows(), c.changes); err != nil {
+			return err
+		}
+		return b.advance(ctx, c.next)
+	})
+	if tableservice.KindOf(err) == tableservice.OutOfRange {
+		return fmt.Errorf("%w: the changelog was trimmed before it was read; raise the table's retention", errRestart)
+	}
+	return err
+}
+
+func (b *bucketCopy) copyCurrentRows(ctx context.Context) error {
+	ticket := b.bucket.ticket(b.copier.attempt.old)
+	ticket.Snapshot = true
+	begin := func(offset int64) error {
+		if err := b.copier.checkSchema(ctx); err != nil {
+			return err
+		}
+		// An earlier scan may have stored rows that were deleted since, so its offset stays.
+		if b.version == 0 || offset < b.at.Next {
+			b.at.Next = offset
+		}
+		if err := b.save(ctx); err != nil {
+			return err
+		}
+		return b.copyDeletes(ctx, offset)
+	}
+	var copied int64
+	err := b.eachChunk(ctx, ticket, begin, func(c *chunk) error {
+		rows := c.rows()
+		copied += rows.NumRows()
+		b.copier.rows.Add(rows.NumRows())
+		return b.convertAndWrite(ctx, rows, 0, b.number(rows.NumRows()))
+	})
+	if err != nil {
+		return err
+	}
+	b.at.Rows = copied
+	b.at.Copied = true
+	return nil
+}
+
+// copyDeletes gives a table with versioned deletes the recent ones below an offset, which a scan of current rows does not show.
+func (b *bucketCopy) copyDeletes(ctx context.Context, end int64) error {
+	a := b.copier.attempt
+	if !a.old.Options.VersionedDeletes {
+		return nil
+	}
+	since := max(a.o.Now().UnixMilli()-a.old.Options.DeleteRetentionMs, 0)
+	from, err := a.o.Tables.OffsetForTimestamp(ctx, tableservice.WireBucket(b.bucket.id), since)
+	if err != nil || from >= end {
+		return err
+	}
+	return b.eachChunk(ctx, b.ticketFor(from, end), nil, func(c *chunk) error {
+		isOther := func(row int32) bool { return c.changes[row] != arrowbatch.Delete }
+		return b.writeDeletes(ctx, c.rows(), slices.DeleteFunc(sequence(len(c.changes)), isOther))
+	})
+}

@@ -1,0 +1,146 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Check reads and converts all rows as [Service.Start] would, and stores nothing. It needs the same rights.
+func (s *Service) Check(ctx context.Context, body protocol.RebuildTable) (*protocol.RebuildCheck, error) {
+	return s.CheckRefill(ctx, body, nil)
+}
+
+// CheckRefill is [Service.Check] for [Service.StartRefill]. With a refill it checks the new table's definition and reads no rows.
+func (s *Service) CheckRefill(ctx context.Context, body protocol.RebuildTable, refill *Refill) (*protocol.RebuildCheck, error) {
+	old, r, err := s.prepare(ctx, body, refill)
+	if err != nil {
+		return nil, err
+	}
+	ctx = auth.WithoutSession(ctx)
+	p, err := s.stage(&tablecatalog.Change{}, r, old)
+	if err != nil {
+		return nil, err
+	}
+	result := &protocol.RebuildCheck{Notes: p.notes(old.Options)}
+	if result.Schema.Schema, result.Options, err = s.o.Catalog.CheckCreate(r.stagedName(), p.schema, p.options); err != nil {
+		return nil, err
+	}
+	if result.Rows, err = s.countRows(ctx, old); err != nil {
+		return nil, err
+	}
+	if result.Bytes, err = s.estimateBytes(ctx, old); err != nil {
+		return nil, err
+	}
+	if refill != nil {
+		result.Notes = append(result.Notes, "The records were not decoded, so the rebuild can still find some that do not fit.")
+		return result, nil
+	}
+	err = s.checkRows(ctx, r, old, p, result.Options)
+	if stop, stops := errors.AsType[*StopError](err); stops {
+		result.Reason = stop.Reason
+		result.Findings = stop.Findings
+		return result, nil
+	}
+	return result, err
+}
+
+func (s *Service) checkRows(ctx context.Context, r *record, old *tablecatalog.Table, p *plan, resolved protocol.Options) error {
+	release, err := s.takeSlot(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	toRows, err := p.newTransform(old.Newest().Schema, p.schema)
+	if err != nil {
+		return err
+	}
+	definition := protocol.CreateTable{Named: protocol.Named{Name: r.stagedName()}, Schema: protocol.Schema{Schema: p.schema}, Options: p.options}
+	draft, err := s.o.Tables.OpenDraft(ctx, definition, p.schema)
+	if err != nil {
+		return err
+	}
+	partitions := newPartitionCount(resolved, s.o.Catalog.MaxBuckets())
+	var stop *StopError
+	err = s.eachRow(ctx, old, nil, func(rows arrow.RecordBatch, name func(int64) string) error {
+		parts, err := toRows.apply(rows, name)
+		if found, stops := errors.AsType[*StopError](err); stops {
+			if stop != nil {
+				found.Findings = append(stop.Findings, found.Findings...)
+			}
+			stop = found
+			if len(stop.Findings) < maxFindings {
+				return nil
+			}
+			stop.Findings = stop.Findings[:maxFindings]
+		}
+		for _, part := range parts {
+			if err := errors.Join(draft.Check(part), partitions.add(part)); err != nil {
+				return refused(err)
+			}
+		}
+		return err
+	})
+	switch {
+	case stop != nil:
+		return stop
+	case err != nil || !p.mayMerge():
+		return err
+	}
+	return s.findMerges(ctx, old, p)
+}
+
+// partitionCount finds out whether rows need more partitions than a table can have.
+type partitionCount struct {
+	router *routing.Router
+	keys   map[string]bool
+	limit  int
+}
+
+func newPartitionCount(options protocol.Options, maxBuckets int) *partitionCount {
+	router := routing.New(protocol.Options{Buckets: 1, PartitionBy: options.PartitionBy})
+	return &partitionCount{router: router, keys: map[string]bool{}, limit: (maxBuckets-1)/int(options.Buckets) + 1}
+}
+
+func (c *partitionCount) add(rows arrow.RecordBatch) error {
+	groups, err := c.router.Route(rows)
+	for _, g := range groups {
+		c.keys[g.Partition] = true
+	}
+	if len(c.keys) > c.limit {
+		return invalid("the rows need more than %d partitions, which is the limit with this number of buckets", c.limit)
+	}
+	return err
+}
+
+// estimateBytes takes the new table to be as large as the old one. Rows that only the lake has are in a log again at first.
+func (s *Service) estimateBytes(ctx context.Context, old *tablecatalog.Table) (int64, error) {
+	var logs atomic.Int64
+	calls, asking := errgroup.WithContext(ctx)
+	calls.SetLimit(concurrentCalls)
+	for b := range bucketsOf(old) {
+		calls.Go(func() error {
+			state, err := s.o.Tables.BucketState(asking, tableservice.WireBucket(b.id))
+			if err != nil && !s.isGone(asking, b, err) {
+				return fmt.Errorf("%s: %w", b, err)
+			}
+			logs.Add(max(state.LiveBytes, state.Bytes))
+			return nil
+		})
+	}
+	if err := calls.Wait(); err != nil || !old.Options.Lake {
+		return logs.Load(), err
+	}
+	lake, err := s.o.Tables.DescribeLake(ctx, protocol.OnLake{Named: protocol.Named{Name: old.Name}})
+	return max(logs.Load(), lake.Bytes) + lake.Bytes, err
+}

@@ -1,0 +1,224 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+const (
+	// concurrentBuckets is how many old buckets are read at once, and concurrentCalls how many are asked for their ends.
+	concurrentBuckets = 8
+	concurrentCalls   = 32
+	// A pause begins after a pass that took less than shortPass, or after maxPasses if writers keep them long.
+	shortPass = time.Second
+	maxPasses = 5
+)
+
+var errSchemaChanged = tableservice.Errorf(tableservice.Aborted, "the table's columns have changed")
+
+// copier fills the staged table from the old table's rows, in passes. Each reads the buckets up to where they ended when it began.
+type copier struct {
+	attempt *attempt
+	buckets map[meta.BucketID]*bucketCopy
+	// rows is the sum of the positions' rows, and of those of unfinished scans.
+	rows atomic.Int64
+	// chunkBytes is how much of one bucket is written at once in the current pass.
+	chunkBytes int64
+}
+
+func newCopier(a *attempt) (*copier, error) {
+	c := &copier{attempt: a, buckets: map[meta.BucketID]*bucketCopy{}}
+	view := a.o.Meta.View()
+	for key := range view.List(fmt.Sprintf("%s%d/", positionsOf(a.old.ID), a.staged.ID)) { // also those of partitions that are gone
+		var at position
+		if _, err := load(view, key, &at); err != nil {
+			return nil, err
+		}
+		c.rows.Add(at.Rows)
+	}
+	return c, nil
+}
+
+func (c *copier) progress() (done int64) { return c.rows.Load() }
+
+func (c *copier) catchUp(ctx context.Context) error {
+	a := c.attempt
+	total, err := a.service.countRows(ctx, a.old)
+	if err != nil {
+		return err
+	}
+	a.total.Store(total)
+	for range maxPasses {
+		began := time.Now()
+		ends, err := a.ends(ctx)
+		if err == nil {
+			err = c.pass(ctx, ends, true)
+		}
+		if err != nil || time.Since(began) < shortPass {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkSchema fails if the old table may have had rows of a newer schema before the call.
+func (c *copier) checkSchema(ctx context.Context) error {
+	a := c.attempt
+	if err := a.service.catchUp(ctx); err != nil {
+		return err
+	}
+	now, err := a.o.Catalog.ByID(a.old.ID)
+	if err == nil && now.Newest().ID != a.old.Newest().ID {
+		return errSchemaChanged
+	}
+	return err
+}
+
+// pass copies each bucket up to an end. Unless saves is set, it stores only the positions that it must.
+func (c *copier) pass(ctx context.Context, ends map[bucket]int64, saves bool) error {
+	if err := c.checkSchema(ctx); err != nil {
+		return err
+	}
+	var behind []*bucketCopy
+	for b, end := range ends {
+		copying, err := c.bucketCopy(b)
+		if err != nil {
+			return err
+		}
+		if copying.at.Next > end && !saves {
+			return fmt.Errorf("%w: %s has lost rows that were copied", errRestart, b)
+		}
+		if copying.isBehind(end) {
+			behind = append(behind, copying)
+		}
+	}
+	const copies = 4 // one chunk is read while another is held as read, joined and routed
+	c.chunkBytes = c.attempt.service.slotBytes() / copies / int64(max(min(len(behind), concurrentBuckets), 1))
+
+	// A new schema ends the pass, but not the scans that have begun, which could otherwise begin again for ever.
+	var schemaChanged atomic.Bool
+	lanes, ctx := errgroup.WithContext(ctx)
+	lanes.SetLimit(concurrentBuckets)
+	for _, copying := range behind {
+		lanes.Go(func() error {
+			if schemaChanged.Load() || ctx.Err() != nil {
+				return ctx.Err()
+			}
+			err := supervisor.Guard(c.attempt.log, func() error { return copying.run(ctx, ends[copying.bucket], saves) })
+			if errors.Is(err, errSchemaChanged) {
+				schemaChanged.Store(true)
+			} else if err != nil && !c.attempt.service.isGone(ctx, copying.bucket, err) {
+				return fmt.Errorf("%s: %w", copying.bucket, err)
+			}
+			return nil
+		})
+	}
+	err := lanes.Wait()
+	if err == nil && schemaChanged.Load() {
+		return errSchemaChanged
+	}
+	return err
+}
+
+func (c *copier) bucketCopy(b bucket) (*bucketCopy, error) {
+	if known := c.buckets[b.id]; known != nil {
+		return known, nil
+	}
+	a := c.attempt
+	copying := &bucketCopy{copier: c, bucket: b, key: positionKey(a.old.ID, a.staged.ID, b.stream), numbered: a.number << attemptShift}
+	var err error
+	copying.version, err = load(a.o.Meta.View(), copying.key, &copying.at)
+	c.buckets[b.id] = copying
+	return copying, err
+}
+
+// errCount is followed by a search for rows that have merged.
+var errCount = fmt.Errorf("%w: the new table does not have the rows of the old one", errRestart)
+
+// finish copies the last rows, and checks that the staged table has as many as it should.
+func (c *copier) finish(ctx context.Context, sealed *sealedTable, _ *tablecatalog.Change) error {
+	a := c.attempt
+	if err := a.service.ingestions.CheckSettled(a.old.ID, sealed.sources); err != nil {
+		return err
+	}
+	if err := c.pass(ctx, sealed.ends, false); err != nil {
+		return err
+	}
+	got, err := a.stagedRows(ctx)
+	if err != nil {
+		return err
+	}
+	// A log may have more, if retention removed rows after they were copied and before their position was saved.
+	want := c.rows.Load()
+	if a.old.Keyed() {
+		want = sealed.rows
+	}
+	if got < want || (got > want && a.old.Keyed()) {
+		return fmt.Errorf("%w: %d instead of %d", errCount, got, want)
+	}
+	return nil
+}
+
+// ends returns where the buckets of the old table end.
+func (a *attempt) ends(ctx context.Context) (map[bucket]int64, error) { return a.endsOf(ctx, a.old.ID) }
+
+func (a *attempt) endsOf(ctx context.Context, id meta.TableID) (map[bucket]int64, error) {
+	ends := map[bucket]int64{}
+	var mu sync.Mutex
+	err := a.eachBucket(ctx, id, func(ctx context.Context, b bucket) error {
+		end, err := a.o.Tables.HighWatermark(ctx, b.id)
+		if err != nil {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		ends[b] = end
+		return nil
+	})
+	return ends, err
+}
+
+// eachBucket calls f for the buckets that a table has now, and passes over those that are removed meanwhile.
+func (a *attempt) eachBucket(ctx context.Context, id meta.TableID, f func(context.Context, bucket) error) error {
+	t, err := a.o.Catalog.ByID(id)
+	if err != nil {
+		return err
+	}
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(concurrentCalls)
+	for b := range bucketsOf(t) {
+		calls.Go(func() error {
+			if err := f(ctx, b); err != nil && !a.service.isGone(ctx, b, err) {
+				return fmt.Errorf("%s: %w", b, err)
+			}
+			return nil
+		})
+	}
+	return calls.Wait()
+}
+
+// stagedRows counts the current rows of the staged table or, in a log, all that it has ever had.
+func (a *attempt) stagedRows(ctx context.Context) (rows int64, err error) {
+	if a.staged.Keyed() {
+		return a.service.countRows(ctx, a.staged)
+	}
+	if err := a.service.catchUp(ctx); err != nil { // the end of a closed bucket is in the metadata
+		return 0, err
+	}
+	ends, err := a.endsOf(ctx, a.staged.ID)
+	for _, end := range ends {
+		rows += end
+	}
+	return rows, err
+}

@@ -1,0 +1,212 @@
+package rebuild
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/auditlog"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	defaultKeepOld = 24 * time.Hour
+	// minKeepOld is longer than writers retry: only the old table knows which of their batches it has.
+	minKeepOld = 5 * time.Minute
+	maxKeepOld = 100 * 365 * 24 * time.Hour
+)
+
+// table authorizes operations on a table before it looks the name up.
+func (s *Service) table(ctx context.Context, name string, operations ...auth.Operation) (*tablecatalog.Table, error) {
+	for _, operation := range operations {
+		if err := auth.Authorize(ctx, operation, auth.Topic(s.o.Catalog.RightsName(protocol.FullName(name)))); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	return s.o.Catalog.Table(name)
+}
+
+// Start begins a rebuild from the table's own rows. It needs the rights to read, write and alter the table, and goes on without the caller.
+func (s *Service) Start(ctx context.Context, body protocol.RebuildTable) (*protocol.Rebuild, error) {
+	return s.StartRefill(ctx, body, nil)
+}
+
+// StartRefill is [Service.Start] for a table that is filled from a topic, unless refill is nil.
+func (s *Service) StartRefill(ctx context.Context, body protocol.RebuildTable, refill *Refill) (*protocol.Rebuild, error) {
+	old, r, err := s.prepare(ctx, body, refill)
+	if err != nil {
+		return nil, err
+	}
+	if old.Lifecycle.Phase.IsRebuilding() {
+		return nil, tableservice.Errorf(tableservice.Exists,
+			"table %q is being rebuilt; 'tidemark table rebuild %[1]s --status' shows how far that is, and --cancel ends it", old.Name)
+	}
+	if stopped, err := loadRecord(s.o.Meta.View(), old.ID); err == nil {
+		r.stored = stopped.stored
+	}
+	var staging tablecatalog.Change
+	p, err := s.stage(&staging, r, old)
+	if err != nil {
+		return nil, err
+	}
+	r.Notes = p.notes(old.Options)
+	change := r.edited(func(*record) {})
+	change.Command.Create = staging.Command.Create
+	change.Command.Put = append(change.Command.Put, meta.PutKv{Key: r.statusKey(), Value: encode(status{})})
+	change.SetPhase(old, tablecatalog.Copying)
+	s.audit(ctx, "rebuild table", old.Name)
+	if err := s.commit(ctx, change); err != nil {
+		return nil, err
+	}
+	return s.describe(ctx, old.Name, r)
+}
+
+// prepare checks a request, and returns its table and its first record.
+func (s *Service) prepare(ctx context.Context, body protocol.RebuildTable, refill *Refill) (*tablecatalog.Table, *record, error) {
+	old, err := s.table(ctx, body.Name, auth.Alter, auth.Read, auth.Write)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := s.o.Catalog.CheckRebuilds(); err != nil {
+		return nil, nil, err
+	}
+	r := &record{
+		Version: formatVersion, Table: old.ID, Name: old.Name, Shape: body.Reshape, Refill: refill, State: protocol.RebuildRunning,
+		KeepOldMs: min(cmp.Or(body.KeepOldMs, defaultKeepOld.Milliseconds()), maxKeepOld.Milliseconds()),
+		StartedMs: s.o.Now().UnixMilli(), Source: rand.Uint64(), Followed: old.Newest().ID,
+	}
+	_, isTaken := s.o.Meta.View().Table(r.oldName())
+	switch {
+	case old.Lifecycle.Owner != "":
+		return nil, nil, invalid("table %q belongs to a rebuild of %q, and cannot be rebuilt itself", old.Name, old.Lifecycle.Owner)
+	case r.KeepOldMs < minKeepOld.Milliseconds():
+		return nil, nil, invalid("the old table is kept for at least 5 minutes, so that writers can learn which of their batches it has")
+	case isTaken:
+		return nil, nil, fmt.Errorf("the old table needs the name %q, which %w", r.oldName(), tablecatalog.ErrExists)
+	}
+	return old, r, nil
+}
+
+// stage checks a rebuild against the old table's newest columns, and adds the creation of the staged table to a change.
+func (s *Service) stage(change *tablecatalog.Change, r *record, old *tablecatalog.Table) (*plan, error) {
+	p, err := newPlan(r.Shape, old.Newest().Schema, old.Options)
+	if err != nil {
+		return nil, err
+	}
+	if r.Refill == nil {
+		if err := p.checkCopyable(); err != nil {
+			return nil, err
+		}
+		if _, err := p.newTransform(old.Newest().Schema, p.schema); err != nil {
+			return nil, err
+		}
+	}
+	return p, s.o.Catalog.Stage(change, r.stagedName(), old, p.schema, p.options)
+}
+
+// find returns the record of a table's latest rebuild, or of the one that replaced or was to replace the table with an id.
+func (s *Service) find(t *tablecatalog.Table, id uint64) (*record, error) {
+	ids := []uint64{uint64(t.ID)}
+	for _, p := range slices.Backward(t.Lifecycle.Predecessors) {
+		ids = append(ids, p.ID)
+	}
+	for _, candidate := range ids {
+		if id != 0 && id != candidate {
+			continue
+		}
+		if r, err := loadRecord(s.o.Meta.View(), meta.TableID(candidate)); !isNotFound(err) {
+			return r, err
+		}
+	}
+	return nil, tableservice.Errorf(tableservice.NotFound, "table %q has no running or recent rebuild", t.Name)
+}
+
+// Describe returns the state of a rebuild. Only those who may read the table get reasons and findings.
+func (s *Service) Describe(ctx context.Context, body protocol.OnRebuild) (*protocol.Rebuild, error) {
+	t, err := s.table(ctx, body.Name, auth.Describe)
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.find(t, body.TableID)
+	if err != nil {
+		return nil, err
+	}
+	return s.describe(ctx, s.o.Catalog.RightsName(t.Name), r)
+}
+
+func (s *Service) describe(ctx context.Context, rightsName string, r *record) (*protocol.Rebuild, error) {
+	result := &protocol.Rebuild{
+		Name: r.Name, TableID: uint64(r.Table), State: r.State, StartedMs: r.StartedMs, Done: r.Rows, Total: r.Rows,
+		Reason: r.Reason, Findings: r.Findings, Notes: r.Notes, ExpiresMs: r.ExpiresMs, PausedMs: r.PausedMs,
+	}
+	if r.Refill != nil {
+		result.Ingestion = r.Refill.Ingestion
+	}
+	switch r.State {
+	case protocol.RebuildDone:
+		result.OldTable = r.oldName()
+	case protocol.RebuildRunning:
+		var now status
+		if _, err := load(s.o.Meta.View(), r.statusKey(), &now); err != nil {
+			return nil, err
+		}
+		result.Done = now.Done
+		result.Total = now.Total
+		result.Reason = now.Waiting
+	}
+	if result.Reason != "" && !auth.Allowed(ctx, auth.Read, auth.Topic(rightsName)) {
+		result.Reason = "(shown to those who may read the table)"
+		result.Findings = nil
+	}
+	return result, nil
+}
+
+// Cancel ends a running rebuild, and leaves the table as it was.
+func (s *Service) Cancel(ctx context.Context, body protocol.OnRebuild) (*protocol.Rebuild, error) {
+	for {
+		t, err := s.table(ctx, body.Name, auth.Alter)
+		if err != nil {
+			return nil, err
+		}
+		r, err := s.find(t, body.TableID)
+		if err != nil {
+			return nil, err
+		}
+		if r.State != protocol.RebuildRunning {
+			return nil, tableservice.Errorf(tableservice.Precondition, "the rebuild of table %q is %s already", t.Name, r.State)
+		}
+		s.audit(ctx, "cancel rebuild", t.Name)
+		err = s.stop(ctx, r, &StopError{Reason: Cancelled})
+		if err == nil {
+			return s.Describe(ctx, protocol.OnRebuild{Named: body.Named, TableID: uint64(r.Table)})
+		}
+		if !errors.Is(err, meta.ConfigConflict) { // otherwise the worker was first
+			return nil, err
+		}
+	}
+}
+
+// Cancelled is the reason of a rebuild that a user has ended.
+const Cancelled = "it was cancelled"
+
+func (s *Service) audit(ctx context.Context, action, name string) {
+	auditlog.Write(s.o.Log, "admin action", "action", action, "name", name, "user", auth.FromContext(ctx).UserName())
+}
+
+// HasShape reports whether the latest rebuild of the table with an id was asked for a shape.
+func (s *Service) HasShape(id meta.TableID, shape protocol.Reshape) bool {
+	r, err := loadRecord(s.o.Meta.View(), id)
+	return err == nil && bytes.Equal(encode(r.Shape), encode(shape))
+}

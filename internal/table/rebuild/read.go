@@ -1,0 +1,116 @@
+package rebuild
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// bucket is one of the old table.
+type bucket struct {
+	id        meta.BucketID
+	stream    catalog.StreamID
+	partition string
+}
+
+func bucketsOf(t *tablecatalog.Table) iter.Seq[bucket] {
+	return func(yield func(bucket) bool) {
+		for p := range t.Partitions() {
+			for n, b := range p.Buckets() {
+				if !yield(bucket{id: meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n}, stream: b.Stream, partition: p.Key}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (b bucket) String() string {
+	if b.partition == "" {
+		return fmt.Sprintf("bucket %d", b.id.Bucket)
+	}
+	return fmt.Sprintf("bucket %d of partition %s", b.id.Bucket, b.partition)
+}
+
+// ticket reads all of the bucket's log in the newest schema of a table.
+func (b bucket) ticket(t *tablecatalog.Table) protocol.Scan {
+	return protocol.Scan{
+		Op: protocol.OpScan, Bucket: tableservice.WireBucket(b.id), SchemaID: new(t.Newest().ID), MaxBytes: -1, Forward: true, Merge: true,
+	}
+}
+
+// nameRows returns how to name the rows that begin at an offset for a user: by key if the table has one.
+func (b bucket) nameRows(t *tablecatalog.Table, rows arrow.RecordBatch, offset int64) func(row int64) string {
+	return func(row int64) string {
+		if t.Keyed() {
+			return "the row with " + describeKey(rows, t.Options.PrimaryKey, row)
+		}
+		return fmt.Sprintf("the row at offset %d of %s", offset+row, b)
+	}
+}
+
+// visitor takes one batch of a scan, which may be empty. It may keep the rows.
+type visitor func(rows arrow.RecordBatch, info protocol.Batch) error
+
+// scan reads a bucket at whichever node leads it.
+func (s *Service) scan(ctx context.Context, ticket protocol.Scan, visit visitor) error {
+	ctx, cancel := context.WithCancel(ctx) // ends a relayed scan that is left early
+	defer cancel()
+	return s.o.Tables.Scan(ctx, ticket, &output{visit: visit})
+}
+
+type output struct {
+	visit  visitor
+	schema *arrow.Schema
+}
+
+func (o *output) Begin(schema *arrow.Schema) error {
+	o.schema = schema
+	return nil
+}
+
+func (o *output) Send(b tableservice.Batch) error {
+	rows, err := b.DecodeTrusted(o.schema)
+	if err != nil {
+		return err
+	}
+	return o.visit(rows, b.Info)
+}
+
+// isGone reports whether an error says that retention has removed a bucket's partition.
+func (s *Service) isGone(ctx context.Context, b bucket, err error) bool {
+	if b.partition == "" || !isNotFound(err) || s.catchUp(ctx) != nil {
+		return false
+	}
+	_, exists := s.o.Meta.View().Bucket(b.id)
+	return !exists
+}
+
+// eachRow passes all rows of a table to visit, each with the function that names them. No columns means all.
+func (s *Service) eachRow(ctx context.Context, t *tablecatalog.Table, columns []string, visit func(arrow.RecordBatch, func(int64) string) error) error {
+	for b := range bucketsOf(t) {
+		ticket := b.ticket(t)
+		ticket.Snapshot = t.Keyed()
+		ticket.Columns = columns
+		err := s.scan(ctx, ticket, func(rows arrow.RecordBatch, info protocol.Batch) error {
+			return visit(rows, b.nameRows(t, rows, info.BaseOffset))
+		})
+		if err != nil && !s.isGone(ctx, b, err) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) countRows(ctx context.Context, t *tablecatalog.Table) (int64, error) {
+	counted, err := s.o.Tables.Count(ctx, t.Name, protocol.Selection{})
+	return counted.Rows, err
+}

@@ -1,0 +1,168 @@
+package rebuild
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"strconv"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// The keys of the metadata, where TABLE is the id of the old table. The values are JSON.
+//
+//	tables/rebuilds/TABLE             the record, saved in the object store before a change is acknowledged
+//	sources/SOURCE                    the status; while it exists, the staged table takes copied rows
+//	rebuilds/TABLE/STAGED/STREAM      the position in one bucket of the old table
+const (
+	recordPrefix   = "tables/rebuilds/"
+	positionPrefix = "rebuilds/"
+	formatVersion  = 1
+)
+
+// record defines a rebuild. It stays for as long as the old table does. Any change restarts the worker.
+type record struct {
+	Version   int              `json:"v"`
+	Table     meta.TableID     `json:"table"`
+	Name      string           `json:"name"`
+	Shape     protocol.Reshape `json:"shape"`
+	Refill    *Refill          `json:"refill,omitempty"`
+	KeepOldMs int64            `json:"keep_old_ms"`
+	StartedMs int64            `json:"started_ms"`
+	Notes     []string         `json:"notes,omitempty"`
+	Source    uint64           `json:"source"`
+	// Followed is the version of the old table's schema that the staged table has the columns for.
+	Followed int16 `json:"followed"`
+	Restarts int   `json:"restarts,omitempty"`
+
+	State    string   `json:"state"`
+	Reason   string   `json:"reason,omitempty"`
+	Findings []string `json:"findings,omitempty"`
+	// These are set by the swap.
+	Rows      int64 `json:"rows,omitempty"`
+	PausedMs  int64 `json:"paused_ms,omitempty"`
+	ExpiresMs int64 `json:"expires_ms,omitempty"`
+
+	stored uint64 // the version of the key
+}
+
+func recordKey(id meta.TableID) string { return fmt.Sprint(recordPrefix, id) }
+
+func (r *record) statusKey() string  { return tablecatalog.SourceKey(r.Source) }
+func (r *record) stagedName() string { return derivedName(r.Name, "new", r.Table) }
+func (r *record) oldName() string    { return derivedName(r.Name, "old", r.Table) }
+
+func derivedName(name, role string, id meta.TableID) string {
+	const maxStemBytes = 90
+	database, table := protocol.SplitName(name)
+	return fmt.Sprintf("%s.%s__%s_%d", database, table[:min(len(table), maxStemBytes)], role, id)
+}
+
+// expect returns a change that applies only while the record is the stored one.
+func (r *record) expect() *tablecatalog.Change {
+	var change tablecatalog.Change
+	change.Command.ExpectKeys = []meta.ExpectedKey{{Key: recordKey(r.Table), Version: r.stored}}
+	return &change
+}
+
+// edited returns a change that replaces the record with an edited copy.
+func (r *record) edited(edit func(*record)) *tablecatalog.Change {
+	next := *r
+	edit(&next)
+	change := r.expect()
+	change.Command.Put = []meta.PutKv{{Key: recordKey(r.Table), Value: encode(next)}}
+	if next.State != protocol.RebuildRunning {
+		change.Command.Delete = []meta.DeleteKv{{Key: r.statusKey()}}
+	}
+	return change
+}
+
+func loadRecord(view *meta.State, id meta.TableID) (*record, error) {
+	var r record
+	var err error
+	r.stored, err = load(view, recordKey(id), &r)
+	switch {
+	case err != nil:
+		return nil, err
+	case r.stored == 0:
+		return nil, fmt.Errorf("a rebuild of table %d %w", id, tablecatalog.ErrNotFound)
+	case r.Version != formatVersion:
+		return nil, fmt.Errorf("metadata key %s has version %d, this build reads %d", recordKey(id), r.Version, formatVersion)
+	}
+	return &r, nil
+}
+
+// recordVersions yields the version of each record.
+func recordVersions(view *meta.State) iter.Seq2[meta.TableID, uint64] {
+	return func(yield func(meta.TableID, uint64) bool) {
+		for key, kv := range view.List(recordPrefix) {
+			id, err := strconv.ParseUint(strings.TrimPrefix(key, recordPrefix), 10, 64)
+			if err == nil && !yield(meta.TableID(id), kv.Version) {
+				return
+			}
+		}
+	}
+}
+
+// status is what a running rebuild reports.
+type status struct {
+	// Attempt rises with each one, on whichever node.
+	Attempt int64  `json:"attempt"`
+	Done    int64  `json:"done,omitempty"`
+	Total   int64  `json:"total,omitempty"`
+	Waiting string `json:"waiting,omitempty"`
+}
+
+// position says that the staged table has the effect of a bucket's log below Next.
+type position struct {
+	Next int64 `json:"next"`
+	// Rows counts the rows that were copied, without later changes.
+	Rows int64 `json:"rows,omitempty"`
+	// Copied is set once that includes the current rows of a primary-key bucket. Next is no later than any scan of them.
+	Copied bool `json:"copied,omitempty"`
+}
+
+func positionsOf(old meta.TableID) string { return fmt.Sprintf("%s%d/", positionPrefix, old) }
+
+func positionKey(old, staged meta.TableID, stream catalog.StreamID) string {
+	return fmt.Sprintf("%s%d/%d", positionsOf(old), staged, stream)
+}
+
+func encode(document any) []byte {
+	text, _ := json.Marshal(document) // plain structs
+	return text
+}
+
+// load returns the version of a key. If that is 0, the key is absent and the document unchanged.
+func load(view *meta.State, key string, document any) (version uint64, err error) {
+	kv, exists := view.Get(key)
+	if !exists {
+		return 0, nil
+	}
+	if err := json.Unmarshal(kv.Value, document); err != nil {
+		return 0, fmt.Errorf("metadata key %s: %w", key, err)
+	}
+	return kv.Version, nil
+}
+
+var errOtherOwner = tableservice.Errorf(tableservice.Aborted, "another node has worked on the rebuild")
+
+// store sets a key that is at a version, and returns its next one.
+func (s *Service) store(ctx context.Context, key string, version uint64, document any) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+	defer cancel()
+	result, err := s.o.Meta.Do(ctx, meta.CasKv{Key: key, Expected: version, Value: encode(document)})
+	if err == nil && !result.Swapped {
+		err = errOtherOwner
+	}
+	if err != nil {
+		return version, err
+	}
+	return result.Version, nil
+}

@@ -1,0 +1,198 @@
+package rebuild
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const refillPoll = 50 * time.Millisecond
+
+// Refill makes a rebuild take its rows from an ingestion's topic rather than from the old table. It is stored with the rebuild.
+type Refill struct {
+	Ingestion string `json:"ingestion"`
+	// Settings belong to [Ingestions].
+	Settings json.RawMessage `json:"settings"`
+	// AllowLoss swaps although the new table may lack rows or writes that the old one has.
+	AllowLoss bool `json:"allow_loss,omitempty"`
+	// Filters says that the new settings may leave out records which the old ones stored.
+	Filters bool `json:"filters,omitempty"`
+}
+
+// RefillProgress compares a refill with the ingestion that it is to replace, by their saved offsets.
+type RefillProgress struct {
+	// Done counts the offsets that the refill has read, Behind those that only the ingestion has, and Ahead those that only the refill has.
+	Done, Behind, Ahead int64
+	// Sources are those under which the ingestion has written to the old table.
+	Sources []uint64
+	// Failure says why the refill makes no progress.
+	Failure string
+}
+
+// AllowLossHint ends the reasons that Refill.AllowLoss overrides.
+const AllowLossHint = "use 'tidemark table rebuild', which needs no topic, or accept the loss with --allow-loss"
+
+// refiller waits for a second ingestion to fill the staged table, and meanwhile makes sure that the old table has nothing else.
+type refiller struct {
+	attempt *attempt
+	// checked has for each bucket the offset below which every batch is the ingestion's.
+	checked map[bucket]int64
+	done    atomic.Int64
+}
+
+func newRefiller(a *attempt) *refiller { return &refiller{attempt: a, checked: map[bucket]int64{}} }
+
+func (r *refiller) progress() int64 { return r.done.Load() }
+
+// await returns once the refill has read as many offsets as the ingestion had at the call or, if exact is set, all that it has.
+func (r *refiller) await(ctx context.Context, exact bool) (RefillProgress, error) {
+	a := r.attempt
+	for target := int64(-1); ; {
+		if a.service.stagedOf(a.record) == nil {
+			return RefillProgress{}, fmt.Errorf("table %q %w", a.staged.Name, tablecatalog.ErrNotFound)
+		}
+		p, err := a.service.ingestions.Refill(ctx, *a.record.Refill, a.staged)
+		if err != nil {
+			return p, err
+		}
+		r.done.Store(p.Done)
+		a.total.Store(p.Done + p.Behind)
+		a.wait(p.Failure)
+		if target < 0 {
+			target = p.Done + p.Behind
+		}
+		if p.Behind == 0 || (p.Done >= target && !exact) {
+			return p, nil
+		}
+		if !a.worker.job.Wait(ctx, refillPoll, nil) {
+			return p, ctx.Err()
+		}
+	}
+}
+
+func (r *refiller) catchUp(ctx context.Context) error {
+	a := r.attempt
+	p, err := a.service.ingestions.Refill(ctx, *a.record.Refill, a.staged)
+	if err != nil {
+		return err
+	}
+	for range 2 { // the first time may take long
+		ends, err := a.ends(ctx)
+		if err != nil {
+			return err
+		}
+		if err := r.checkWriters(ctx, ends, p.Sources); err != nil {
+			return err
+		}
+		if p, err = r.await(ctx, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *refiller) finish(ctx context.Context, sealed *sealedTable, swap *tablecatalog.Change) error {
+	a := r.attempt
+	if err := a.service.catchUp(ctx); err != nil {
+		return err
+	}
+	p, err := r.await(ctx, true)
+	if err != nil {
+		return err
+	}
+	if err := r.checkWriters(ctx, sealed.ends, p.Sources); err != nil {
+		return err
+	}
+	if err := a.service.ingestions.HandOver(ctx, *a.record.Refill, a.staged, swap); err != nil {
+		return err
+	}
+	return r.checkCount(ctx)
+}
+
+// checkWriters stops the rebuild at a batch that the ingestion has not written. Rows that only the lake has, and those that an earlier
+// rebuild has copied, do not show their writer, and are left to checkCount.
+func (r *refiller) checkWriters(ctx context.Context, ends map[bucket]int64, own []uint64) error {
+	a := r.attempt
+	if a.record.Refill.AllowLoss {
+		return nil
+	}
+	own = slices.Clone(own)
+	for _, p := range a.old.Lifecycle.Predecessors {
+		own = append(own, p.Source)
+	}
+	calls, scanning := errgroup.WithContext(ctx)
+	calls.SetLimit(concurrentBuckets)
+	for b, end := range ends {
+		if from := r.checked[b]; from < end {
+			calls.Go(func() error { return r.checkBucket(scanning, b, from, end, own) })
+		}
+	}
+	if err := calls.Wait(); err != nil {
+		return err
+	}
+	r.checked = ends
+	return nil
+}
+
+func (r *refiller) checkBucket(ctx context.Context, b bucket, from, end int64, own []uint64) error {
+	a := r.attempt
+	start, err := a.o.Tables.LogStart(ctx, b.id)
+	if err == nil && max(from, start) < end {
+		ticket := b.ticket(a.old)
+		ticket.Selection = protocol.Selection{Offset: new(max(from, start)), To: &end, Columns: a.old.Options.PrimaryKey}
+		ticket.Merge = false
+		ticket.MarkSource = true
+		if !a.old.Keyed() {
+			ticket.Columns = []string{a.old.Newest().Schema.Field(0).Name}
+		}
+		err = a.service.scan(ctx, ticket, func(rows arrow.RecordBatch, info protocol.Batch) error {
+			if rows.NumRows() == 0 || (info.Source != 0 && slices.Contains(own, info.Source)) {
+				return nil
+			}
+			return &StopError{
+				Reason:   "another writer has changed the table, and the topic does not have that; " + AllowLossHint,
+				Findings: []string{b.nameRows(a.old, rows, info.BaseOffset)(0)},
+			}
+		})
+	}
+	if a.service.isGone(ctx, b, err) {
+		return nil
+	}
+	return err
+}
+
+// checkCount stops the rebuild if the staged table has fewer rows than the records that it is ahead by could have deleted.
+func (r *refiller) checkCount(ctx context.Context) error {
+	a := r.attempt
+	if a.record.Refill.AllowLoss || a.record.Refill.Filters {
+		return nil
+	}
+	want, err := a.service.countRows(ctx, a.old)
+	if err != nil {
+		return err
+	}
+	got, err := a.stagedRows(ctx)
+	if err != nil || got >= want {
+		return err
+	}
+	p, err := a.service.ingestions.Refill(ctx, *a.record.Refill, a.staged)
+	switch {
+	case err != nil:
+		return err
+	case a.staged.Keyed() && got+p.Ahead >= want:
+		return nil
+	case a.staged.Keyed() && a.worker.pauses < maxRestarts: // the refill may be further than it has saved
+		return tableservice.Errorf(tableservice.Aborted, "the new table has %d rows and the old one %d", got, want)
+	}
+	return &StopError{Reason: fmt.Sprintf("the topic gives %d rows, and the table has %d; %s", got, want, AllowLossHint)}
+}

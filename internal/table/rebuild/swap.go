@@ -1,0 +1,192 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	// A pause that takes longer than firstPause is given up. Each further one may take twice as long, up to longestPause, which is
+	// within the time for which clients retry.
+	firstPause   = 5 * time.Second
+	longestPause = 20 * time.Second
+	// maxPredecessors is how many rebuilds an idle writer or ingestion can miss, and still follow.
+	maxPredecessors = 16
+)
+
+// sealedTable is what the buckets of the old table hold in the end.
+type sealedTable struct {
+	ends    map[bucket]int64
+	rows    int64 // of a primary-key table
+	sources []arrowbatch.Source
+}
+
+// swap pauses the writes to the old table, completes the staged one and exchanges them. If that fails, the writes go on.
+func (a *attempt) swap(ctx context.Context) error {
+	if a.record.Refill == nil { // what can be seen without a pause
+		if err := a.service.ingestions.CheckSettled(a.old.ID, nil); err != nil {
+			return err
+		}
+	}
+	limit := min(firstPause<<min(a.worker.pauses, 8), longestPause)
+	paused, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	err := a.swapInPause(paused, time.Now())
+	if err == nil || ctx.Err() != nil { // the next worker ends a pause that is left
+		return err
+	}
+	a.worker.pauses++
+	if paused.Err() != nil {
+		err = tableservice.Errorf(tableservice.TimedOut, "the swap took more than %s, and is tried again: %v", limit, err)
+	}
+	if resumeErr := a.worker.resumeWrites(ctx); resumeErr != nil {
+		return resumeErr
+	}
+	return err
+}
+
+func (a *attempt) swapInPause(ctx context.Context, began time.Time) error {
+	if _, err := a.setPhase(ctx, tablecatalog.Copying, tablecatalog.Draining); err != nil {
+		return err
+	}
+	if err := a.drain(ctx); err != nil {
+		return err
+	}
+	old, err := a.setPhase(ctx, tablecatalog.Draining, tablecatalog.Sealed)
+	if err != nil {
+		return err
+	}
+	sealed, err := a.seal(ctx)
+	if err != nil {
+		return err
+	}
+	var swap tablecatalog.Change
+	if err := a.filler.finish(ctx, sealed, &swap); err != nil {
+		return err
+	}
+	if err := a.commitSwap(ctx, old, &swap, began); err != nil {
+		return err
+	}
+	a.log.Info("the rebuild has swapped the tables", "old_table", a.record.oldName(), "paused", time.Since(began))
+	return nil
+}
+
+// setPhase returns the old table in its new phase. It fails if that is no longer the table which the attempt has followed.
+func (a *attempt) setPhase(ctx context.Context, from, to tablecatalog.Phase) (*tablecatalog.Table, error) {
+	old, err := a.followedTable(from)
+	if err != nil {
+		return nil, err
+	}
+	change := a.record.expect()
+	change.SetPhase(old, to)
+	if err := a.service.commit(ctx, change); err != nil {
+		return nil, err
+	}
+	return a.followedTable(to)
+}
+
+func (a *attempt) followedTable(phase tablecatalog.Phase) (*tablecatalog.Table, error) {
+	old, err := a.o.Catalog.ByID(a.old.ID)
+	switch {
+	case err != nil:
+		return nil, err
+	case old.Lifecycle.Phase != phase:
+		return nil, errOtherOwner
+	case !sameOptions(old.Options, a.old.Options), old.Newest().ID != a.old.Newest().ID && a.record.Refill == nil:
+		return nil, errSchemaChanged
+	}
+	return old, nil
+}
+
+// drain waits for every node. One that is down has no writes, and its ingestions are checked later.
+func (a *attempt) drain(ctx context.Context) error {
+	body := protocol.OnTableID{Table: uint64(a.old.ID)}
+	calls, ctx := errgroup.WithContext(ctx)
+	for _, node := range a.o.Tables.OtherNodes() {
+		calls.Go(func() error {
+			if err := a.o.Tables.CallNode(ctx, node, protocol.ActionDrainWrites, body, nil); err != nil {
+				return fmt.Errorf("waiting for the writes of node %d: %w", node.ID, err)
+			}
+			return nil
+		})
+	}
+	_, err := a.service.DrainWrites(ctx, body)
+	return errors.Join(calls.Wait(), err)
+}
+
+// DrainWrites returns once this node's writes to a paused table have ended, and its ingestions have saved their progress.
+func (s *Service) DrainWrites(ctx context.Context, body protocol.OnTableID) (struct{}, error) {
+	if err := auth.Authorize(ctx, auth.ClusterAction, auth.Cluster()); err != nil {
+		return struct{}{}, err
+	}
+	err := s.o.Tables.DrainWrites(ctx, meta.TableID(body.Table))
+	if err == nil {
+		s.ingestions.SaveProgress(ctx, meta.TableID(body.Table))
+	}
+	return struct{}{}, err
+}
+
+// seal asks the buckets that the old table had when it was sealed. Later ones never take a row.
+func (a *attempt) seal(ctx context.Context) (*sealedTable, error) {
+	sealed := &sealedTable{ends: map[bucket]int64{}}
+	var mu sync.Mutex
+	err := a.eachBucket(ctx, a.old.ID, func(ctx context.Context, b bucket) error {
+		final, err := a.o.Tables.SealAtLeader(ctx, b.id)
+		if err != nil {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		sealed.ends[b] = final.End
+		sealed.rows += final.Rows
+		for _, text := range final.Sources {
+			source, err := arrowbatch.ParseSource(text)
+			if err != nil {
+				return err
+			}
+			sealed.sources = append(sealed.sources, *source)
+		}
+		return nil
+	})
+	return sealed, err
+}
+
+// commitSwap succeeds only if old has stayed sealed since it was read.
+func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, swap *tablecatalog.Change, began time.Time) error {
+	staged, err := a.o.Catalog.ByID(a.staged.ID)
+	if err != nil {
+		return err
+	}
+	nowMs := a.o.Now().UnixMilli()
+	replaced := protocol.Predecessor{ID: uint64(old.ID), SwappedMs: nowMs, Renamed: a.record.Shape.Rename}
+	if a.record.Refill == nil {
+		replaced.Source = a.record.Source
+	}
+	predecessors := append(slices.Clone(old.Lifecycle.Predecessors), replaced)
+	swap.Set(old, a.record.oldName(), tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: old.Name})
+	swap.Set(staged, old.Name, tablecatalog.Lifecycle{Predecessors: predecessors[max(len(predecessors)-maxPredecessors, 0):]})
+
+	done := a.record.edited(func(r *record) {
+		r.State = protocol.RebuildDone
+		r.Rows = a.filler.progress()
+		r.PausedMs = time.Since(began).Milliseconds()
+		r.ExpiresMs = nowMs + r.KeepOldMs
+	})
+	swap.Command.ExpectKeys = append(swap.Command.ExpectKeys, done.Command.ExpectKeys...)
+	swap.Command.Delete = append(swap.Command.Delete, done.Command.Delete...)
+	swap.Command.Put = append(swap.Command.Put, done.Command.Put...)
+	return a.service.commit(ctx, swap)
+}
