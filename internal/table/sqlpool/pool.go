@@ -83,8 +83,11 @@ type Pool struct {
 	stop     context.CancelCauseFunc
 	slots    chan struct{} // has an element for each running request
 	listener *listener
-	running  sync.WaitGroup // the requests, and the goroutines of workers
-	warnOnce sync.Once
+	// stalled yields the function that ends a statement whose caller has taken no rows for stallTime.
+	stalled   chan func(cause error)
+	stallTime time.Duration
+	running   sync.WaitGroup // the requests, and the goroutines of workers
+	warnOnce  sync.Once
 
 	mu      sync.Mutex
 	idle    []*worker // the most recently used last
@@ -99,7 +102,7 @@ func New(o Options) *Pool {
 	o.Memory = cmp.Or(o.Memory, DefaultMemory)
 	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
 	o.Log = ratelog.New(o.Log)
-	p := &Pool{o: o, slots: make(chan struct{}, o.Workers), listener: newListener()}
+	p := &Pool{o: o, slots: make(chan struct{}, o.Workers), listener: newListener(), stalled: make(chan func(error)), stallTime: stallTime}
 	p.life, p.stop = context.WithCancelCause(context.Background())
 	return p
 }
@@ -123,22 +126,22 @@ func (p *Pool) Stats() Stats {
 }
 
 // Run sends the result of a statement to out, with the rights of the session in ctx. The worker is killed if ctx ends first, or
-// out fails.
+// out fails, or out blocks for some seconds while other statements wait.
 func (p *Pool) Run(ctx context.Context, s Statement, out Output) error {
-	return p.use(ctx, func(w *worker) error { return w.run(s, out) })
+	return p.use(ctx, func(w *worker, end func(error)) error { return w.run(s, yieldingOutput{p, out, end}) })
 }
 
 // Describe returns the schemas of a statement, with the rights of the session in ctx.
 func (p *Pool) Describe(ctx context.Context, s Statement) (d Description, err error) {
-	err = p.use(ctx, func(w *worker) (err error) {
+	err = p.use(ctx, func(w *worker, _ func(error)) (err error) {
 		d, err = w.describe(s)
 		return err
 	})
 	return d, err
 }
 
-// use lends a worker of the caller to one request.
-func (p *Pool) use(ctx context.Context, request func(*worker) error) (err error) {
+// use lends a worker of the caller to one request. Its function end fails the request from outside, and frees its slot.
+func (p *Pool) use(ctx context.Context, request func(w *worker, end func(cause error)) error) (err error) {
 	began := time.Now()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -164,7 +167,10 @@ func (p *Pool) use(ctx context.Context, request func(*worker) error) (err error)
 	w.caller.Store(&ctx)
 	p.running.Go(func() { w.watchMemory(ctx, p.o.Memory, cancel) })
 	defer context.AfterFunc(ctx, release)()
-	return request(w)
+	return request(w, func(cause error) {
+		cancel(cause)
+		release()
+	})
 }
 
 // acquire takes a slot, and returns an idle or new worker of the caller.
@@ -194,12 +200,7 @@ func (p *Pool) takeSlot(ctx context.Context) error {
 	p.mu.Lock()
 	p.waiting++
 	p.mu.Unlock()
-	var err error
-	select {
-	case p.slots <- struct{}{}:
-	case <-ctx.Done():
-		err = context.Cause(ctx)
-	}
+	err := p.waitForSlot(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiting--
@@ -212,6 +213,25 @@ func (p *Pool) takeSlot(ctx context.Context) error {
 	}
 	p.running.Add(1)
 	return nil
+}
+
+// waitForSlot ends stalled statements, but only while no slot is free.
+func (p *Pool) waitForSlot(ctx context.Context) error {
+	for {
+		select {
+		case p.slots <- struct{}{}:
+			return nil
+		default:
+		}
+		select {
+		case p.slots <- struct{}{}:
+			return nil
+		case end := <-p.stalled:
+			end(stallError(p.stallTime))
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
 }
 
 func (p *Pool) freeSlot() {

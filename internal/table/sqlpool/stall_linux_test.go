@@ -1,0 +1,36 @@
+package sqlpool
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+)
+
+func TestACallerThatReadsNothingLosesItsWorkerOnlyToAStatementThatWaits(t *testing.T) {
+	f := newFixture(t, Options{Workers: 2})
+	f.stallTime = 0
+	resume := make(chan struct{})
+	ended := make(chan error)
+	pids := make(chan string)
+	go func() {
+		ended <- f.Run(f.as("alice"), Statement{Query: "pid"}, onText(func(pid string) error {
+			pids <- pid
+			<-resume
+			return nil
+		}))
+	}()
+	stalled := <-pids
+	f.ask("bob", "pid")
+	require.DirExists(t, "/proc/"+stalled, "a worker was free")
+
+	require.NoError(t, f.takeSlot(t.Context())) // as a statement that computes
+	defer f.freeSlot()
+	f.ask("bob", "pid")
+	require.NoDirExists(t, "/proc/"+stalled)
+	close(resume)
+	err := <-ended
+	require.ErrorContains(t, err, "the result was not read")
+	require.Equal(t, tableservice.Aborted, tableservice.KindOf(err))
+}
