@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
@@ -74,8 +75,13 @@ func printQuery(ctx context.Context, c *cobra.Command, client *tableclient.Clien
 	if err != nil {
 		return err
 	}
+	keepsTypes := output.format == "parquet" || output.format == "arrow"
 	for rows.Next() {
-		if err := w.Write(rows.RecordBatch()); err != nil {
+		batch := rows.RecordBatch()
+		if !keepsTypes {
+			batch = arrowtext.WithIntervals(batch)
+		}
+		if err := w.Write(batch); err != nil {
 			return err
 		}
 	}

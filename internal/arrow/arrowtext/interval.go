@@ -1,0 +1,103 @@
+package arrowtext
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+)
+
+// appendInterval writes an interval as DuckDB does, such as "1 year 2 days 01:30:00.5".
+func appendInterval(dst []byte, v arrow.MonthDayNanoInterval) []byte {
+	start := len(dst)
+	for i, amount := range []int32{v.Months / 12, v.Months % 12, v.Days} {
+		if amount == 0 {
+			continue
+		}
+		dst = strconv.AppendInt(dst, int64(amount), 10)
+		dst = append(dst, []string{" year", " month", " day"}[i]...)
+		if amount != 1 && amount != -1 {
+			dst = append(dst, 's')
+		}
+		dst = append(dst, ' ')
+	}
+	if v.Nanoseconds == 0 && len(dst) > start {
+		return dst[:len(dst)-1]
+	}
+	length := uint64(v.Nanoseconds)
+	if v.Nanoseconds < 0 {
+		dst = append(dst, '-')
+		length = -length
+	}
+	seconds, fraction := length/1e9, length%1e9
+	dst = fmt.Appendf(dst, "%02d:%02d:%02d", seconds/3600, seconds/60%60, seconds%60)
+	if fraction == 0 {
+		return dst
+	}
+	return bytes.TrimRight(fmt.Appendf(dst, ".%09d", fraction), "0")
+}
+
+// WithIntervals returns rows with intervals in the place of durations, which SQL does not have. So the text of a result does not depend
+// on whether DuckDB made it. A column stays as it is if no interval holds one of its values. The result shares buffers with rows.
+func WithIntervals(rows arrow.RecordBatch) arrow.RecordBatch {
+	fields, columns := rows.Schema().Fields(), slices.Clone(rows.Columns())
+	for i, column := range columns {
+		kind := MapType(column.DataType(), intervalType)
+		if arrow.TypeEqual(kind, column.DataType()) {
+			continue
+		}
+		if data, ok := withIntervals(column.Data(), kind); ok {
+			fields[i].Type = kind
+			columns[i] = array.MakeFromData(data)
+		}
+	}
+	return array.NewRecordBatch(arrow.NewSchema(fields, nil), columns, rows.NumRows())
+}
+
+func intervalType(t arrow.DataType) arrow.DataType {
+	if t.ID() == arrow.DURATION {
+		return arrow.FixedWidthTypes.MonthDayNanoInterval
+	}
+	return t
+}
+
+func withIntervals(data arrow.ArrayData, kind arrow.DataType) (_ arrow.ArrayData, ok bool) {
+	if arrow.TypeEqual(kind, data.DataType()) {
+		return data, true
+	}
+	if data.DataType().ID() == arrow.DURATION {
+		return toIntervals(array.NewDurationData(data))
+	}
+	nested, ok := kind.(arrow.NestedType)
+	ok = ok && kind.ID() == data.DataType().ID() // MapType also drops encodings
+	children := slices.Clone(data.Children())
+	for i := 0; ok && i < len(children); i++ {
+		children[i], ok = withIntervals(children[i], nested.Fields()[i].Type)
+	}
+	if !ok {
+		return nil, false
+	}
+	return array.NewData(kind, data.Len(), data.Buffers(), children, data.NullN(), data.Offset()), true
+}
+
+func toIntervals(durations *array.Duration) (_ arrow.ArrayData, ok bool) {
+	unit := int64(durations.DataType().(*arrow.DurationType).Unit.Multiplier() / time.Nanosecond)
+	b := array.NewMonthDayNanoIntervalBuilder(memory.DefaultAllocator)
+	for i, value := range durations.DurationValues() {
+		switch count := int64(value); {
+		case durations.IsNull(i):
+			b.AppendNull()
+		case count > math.MaxInt64/unit || count < math.MinInt64/unit:
+			return nil, false
+		default:
+			b.Append(arrow.MonthDayNanoInterval{Nanoseconds: count * unit})
+		}
+	}
+	return b.NewArray().Data(), true
+}

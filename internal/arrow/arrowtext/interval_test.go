@@ -1,0 +1,37 @@
+package arrowtext
+
+import (
+	"math"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/stretchr/testify/require"
+)
+
+func TestIntervalsAreWrittenAsInSQL(t *testing.T) {
+	for want, value := range map[string]arrow.MonthDayNanoInterval{
+		"00:00:00":                     {},
+		"1 day 01:30:00":               {Days: 1, Nanoseconds: 5400e9},
+		"1 year 2 months":              {Months: 14},
+		"-1 month -2 days -00:00:00.5": {Months: -1, Days: -2, Nanoseconds: -5e8},
+		"25:00:10.000000001":           {Nanoseconds: 90_010e9 + 1},
+		"-2562047:47:16.854775808":     {Nanoseconds: math.MinInt64},
+	} {
+		require.Equal(t, want, string(appendInterval(nil, value)))
+	}
+}
+
+func TestDurationsBecomeIntervalsAtAnyDepthIfTheyFit(t *testing.T) {
+	lists := array.NewListBuilder(memory.DefaultAllocator, arrow.FixedWidthTypes.Duration_s)
+	for _, seconds := range []arrow.Duration{1, 90} {
+		lists.Append(true)
+		lists.ValueBuilder().(*array.DurationBuilder).AppendValues([]arrow.Duration{seconds, math.MaxInt64}, []bool{true, false})
+	}
+	long := array.NewDurationBuilder(memory.DefaultAllocator, &arrow.DurationType{Unit: arrow.Second})
+	long.AppendValues([]arrow.Duration{0, 1e10}, nil)
+	schema := arrow.NewSchema([]arrow.Field{{Name: "laps", Type: lists.Type()}, {Name: "long", Type: long.Type()}}, nil)
+	rows := array.NewRecordBatch(schema, []arrow.Array{lists.NewArray(), long.NewArray()}, 2).NewSlice(1, 2)
+	require.Equal(t, `{"laps":["00:01:30",null],"long":"10000000000s"}`, string(AppendJSONRow(nil, WithIntervals(rows), 0)))
+}
