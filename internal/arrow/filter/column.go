@@ -15,6 +15,7 @@ import (
 type column struct {
 	path []string
 	domain
+	extension string // the name of the extension type that the column stores, if any
 }
 
 func (c column) name() string { return strings.Join(c.path, ".") }
@@ -38,7 +39,8 @@ func resolve(o operand, schema *arrow.Schema) (column, error) {
 		if at < 0 {
 			return c, unknownColumn(o, c.path, name, fields)
 		}
-		c = column{append(c.path, fields[at].Name), domainOf(fields[at].Type)}
+		extension, _ := fields[at].Metadata.GetValue("ARROW:extension:name")
+		c = column{append(c.path, fields[at].Name), domainOf(fields[at].Type), extension}
 	}
 	return c, nil
 }

@@ -100,11 +100,17 @@ func seconds(t time.Time) *big.Rat {
 
 // parseTime reads ISO 8601. Without an offset the time is in UTC.
 func parseTime(text string) (time.Time, bool) {
+	t, ok := parseTimeWithOffset(text)
+	return t.UTC(), ok
+}
+
+// parseTimeWithOffset is [parseTime] with the offset that was written.
+func parseTimeWithOffset(text string) (time.Time, bool) {
 	text = strings.Replace(text, "T", " ", 1)
 	for _, clock := range []string{"", " 15:04:05", " 15:04"} {
 		for _, zone := range []string{"", "Z07:00", "Z07", "Z0700", " Z07:00", " UTC"} {
 			if t, err := time.Parse(time.DateOnly+clock+zone, text); err == nil {
-				return t.UTC(), true
+				return t, true
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/alecthomas/participle/v2/lexer"
+	"github.com/apache/arrow-go/v18/arrow"
 )
 
 // Limits of a filter.
@@ -88,6 +89,10 @@ type operand struct {
 	text string   // of a constant, without quotes
 	// shifts are the intervals that are added to a point in time.
 	shifts []shift
+	// zoned marks a timestamp that was written TIMESTAMPTZ, and parameter is the type of a value that was bound, or nil.
+	// Both matter only to [Expr.MayDifferInDuckDB], and are not part of the text.
+	zoned     bool
+	parameter arrow.DataType
 }
 
 type shift struct {

@@ -41,18 +41,24 @@ func parsePattern(text, escape string) (p pattern, ok bool) {
 	return p, !escaped
 }
 
+// lowerCaseLetters makes a letter of ASCII match the letters that have the same lower case, as in DuckDB and PostgreSQL. The case
+// folding of package regexp differs for these two.
+var lowerCaseLetters = strings.NewReplacer("s", "(?-i:[sS])", "S", "(?-i:[sS])", "i", "(?-i:[iIİ])", "I", "(?-i:[iIİ])")
+
 // matcher returns the test of a text. It gives up once its context has ended.
 func (p pattern) matcher(anyCase bool) func(context.Context, string) bool {
 	if !anyCase && strings.Trim(p.wildcards, "%") == "" {
 		return func(_ context.Context, text string) bool { return p.matchesInOrder(text) } // linear in the text
 	}
 	expression := "(?s)^"
+	literal := regexp.QuoteMeta
 	if anyCase {
 		expression = "(?is)^"
+		literal = func(text string) string { return lowerCaseLetters.Replace(regexp.QuoteMeta(text)) }
 	}
-	expression += regexp.QuoteMeta(p.texts[0])
+	expression += literal(p.texts[0])
 	for i, wildcard := range p.wildcards {
-		expression += map[rune]string{'%': ".*", '_': "."}[wildcard] + regexp.QuoteMeta(p.texts[i+1])
+		expression += map[rune]string{'%': ".*", '_': "."}[wildcard] + literal(p.texts[i+1])
 	}
 	compiled := regexp.MustCompile(expression + "$")
 	return func(ctx context.Context, text string) bool {

@@ -104,7 +104,9 @@ func operandOf(a arrow.Array, row int) (operand, bool) {
 		return operand{}, false
 	}
 	value, _ := d.constantOf(d.values(array.NewSlice(a, int64(row), int64(row+1)))(0))
-	return d.operandOf(value)
+	o, ok := d.operandOf(value)
+	o.parameter = a.DataType()
+	return o, ok
 }
 
 func (d domain) operandOf(c constant) (operand, bool) {

@@ -212,6 +212,7 @@ func (b *treeBuilder) name(o *operand, s *nameSyntax) {
 		b.fail(o.at, "the only function is now()")
 	case s.Text != "" && typed:
 		o.kind, o.text = kind, Unquote(s.Text)
+		o.zoned = word == "TIMESTAMPTZ"
 	case s.Text != "":
 		b.fail(o.at, "expected an operator between %.40q and the text after it", s.First)
 	case s.Fields == nil && word == "NULL":

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/alecthomas/participle/v2"
+	"github.com/alecthomas/participle/v2/lexer"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 )
@@ -36,7 +37,7 @@ type selectSyntax struct {
 type itemSyntax struct {
 	Count  bool        `parser:"( @('COUNT' '(' ('*' | '1') ')')"`
 	Number string      `parser:"| @Number"`
-	Path   []string    `parser:"| @'*' | (?! 'DISTINCT' | 'FROM') @(Ident | Quoted) ('.' @(Ident | Quoted | '*'))* )"`
+	Path   []string    `parser:"| @'*' | (?! 'DISTINCT' | 'ALL' | 'FROM' | 'NULL' | 'TRUE' | 'FALSE' | 'NOT') @(Ident | Quoted) ('.' @(Ident | Quoted | '*'))* )"`
 	Alias  aliasSyntax `parser:"@@?"`
 }
 
@@ -47,7 +48,7 @@ type fromSyntax struct {
 }
 
 type aliasSyntax struct {
-	Name string `parser:"'AS'? (?! 'FROM' | 'WHERE' | 'LIMIT' | 'OFFSET' | 'FETCH' | 'ORDER' | 'GROUP' | 'HAVING' | 'UNION' | 'JOIN' | 'LEFT' | 'INNER') @(Ident | Quoted)"`
+	Name string `parser:"'AS'? (?! 'FROM' | 'WHERE' | 'LIMIT' | 'OFFSET' | 'FETCH' | 'ORDER' | 'GROUP' | 'HAVING' | 'UNION' | 'JOIN' | 'LEFT' | 'INNER' | 'ISNULL' | 'NOTNULL') @(Ident | Quoted)"`
 }
 
 var parser = sync.OnceValue(func() *participle.Parser[selectSyntax] {
@@ -86,6 +87,9 @@ func Parse(text string) (*Statement, error) {
 	if err != nil {
 		return nil, refusal(err)
 	}
+	if err := checkTokens(text); err != nil {
+		return nil, err
+	}
 	s := &Statement{items: syntax.Items}
 	if syntax.Limit != "" {
 		limit, err := strconv.ParseInt(syntax.Limit, 10, 64)
@@ -101,14 +105,17 @@ func Parse(text string) (*Statement, error) {
 }
 
 func refusal(err error) error {
-	if unexpected, ok := errors.AsType[*participle.UnexpectedTokenError](err); ok {
-		token := unexpected.Unexpected
-		if token.EOF() {
-			return invalid("it ends too early. %s", Supported)
-		}
-		return invalid("unexpected %.40q at line %d, column %d. %s", token.Value, token.Pos.Line, token.Pos.Column, Supported)
+	if failure, ok := errors.AsType[*participle.UnexpectedTokenError](err); ok {
+		return unexpected(failure.Unexpected)
 	}
 	return invalid("%.300v. %s", err, Supported)
+}
+
+func unexpected(token lexer.Token) error {
+	if token.EOF() {
+		return invalid("it ends too early. %s", Supported)
+	}
+	return invalid("unexpected %.40q at line %d, column %d. %s", token.Value, token.Pos.Line, token.Pos.Column, Supported)
 }
 
 func (s *Statement) setSource(from *fromSyntax) {

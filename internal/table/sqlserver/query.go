@@ -31,12 +31,15 @@ func (s *Server) Run(ctx context.Context, query string, out Output) error {
 }
 
 func (s *Server) run(ctx context.Context, h handle, out Output) error {
-	st, beyond, err := s.analyze(ctx, h.Query)
+	st, beyond, err := s.analyze(ctx, h)
 	if err != nil {
 		return err
 	}
 	if beyond != nil {
-		return s.runInWorker(ctx, h, beyond, out)
+		err := s.runInWorker(ctx, h, out)
+		if st == nil || !hasNoWorker(err) {
+			return beyond.refusal(err)
+		}
 	}
 	if err := st.bind(h); err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/sqlquery"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -27,7 +28,7 @@ type handle struct {
 	Query string `json:"query"`
 	// Bound is the WHERE clause with the values of its parameters.
 	Bound string `json:"bound,omitempty"`
-	// Parameters has those values instead for a statement that needs a worker, as an IPC stream.
+	// Parameters has those values as an IPC stream, if the statement needs a worker with them.
 	Parameters []byte `json:"parameters,omitempty"`
 }
 
@@ -55,28 +56,36 @@ func (s *Server) schemaOf(ctx context.Context, name string) (*arrow.Schema, erro
 	return t.Schema(), nil
 }
 
-// analyze returns a statement that the server can answer by itself, or the reason why it needs a worker. That depends only on the
-// text and the table's columns, so all calls for one statement agree.
-func (s *Server) analyze(ctx context.Context, query string) (*statement, *needsWorker, error) {
+// analyze returns a statement that the server can answer by itself, or the reason why it needs a worker. It returns both if DuckDB
+// may select other rows: then the server answers only if it has no workers. All that depends only on the handle and the table's
+// columns, so all calls for one statement agree.
+func (s *Server) analyze(ctx context.Context, h handle) (*statement, *needsWorker, error) {
+	query := h.Query
 	if err := sqlquery.CheckText(query); err != nil {
 		return nil, nil, classified(err)
 	}
 	parsed, err := sqlquery.Parse(query)
 	if err != nil {
-		return nil, &needsWorker{err}, nil
+		return nil, &needsWorker{reason: err}, nil
 	}
 	st := &statement{Statement: parsed, table: arrow.NewSchema(nil, nil)}
 	if parsed.Table != "" {
 		st.table, err = s.schemaOf(ctx, parsed.Table)
 		if err != nil && duckDBView.MatchString(parsed.Table) {
-			return nil, &needsWorker{err}, nil
+			return nil, &needsWorker{reason: err}, nil
+		}
+		if err != nil && tableservice.KindOf(err) == tableservice.NotFound { // DuckDB also takes other cases, and main.t
+			return nil, &needsWorker{reason: err, isFinal: true}, nil
 		}
 		if err != nil {
 			return nil, nil, err
 		}
 	}
 	if err := st.resolve(ctx); err != nil {
-		return nil, &needsWorker{err}, nil
+		return nil, &needsWorker{reason: err}, nil
+	}
+	if h.Parameters != nil || st.MayDifferInDuckDB(st.table, st.where) {
+		return st, &needsWorker{}, nil
 	}
 	return st, nil, nil
 }
@@ -106,6 +115,9 @@ func (st *statement) bind(h handle) (err error) {
 	if len(st.parameters) == 0 {
 		return nil
 	}
+	if h.Bound == "" && h.Parameters != nil {
+		return invalid("a parameter has a value that only DuckDB can use, and this server has no SQL workers")
+	}
 	if h.Bound != "" {
 		if st.where, err = filter.Parse(h.Bound); err != nil {
 			return classified(err)
@@ -117,12 +129,15 @@ func (st *statement) bind(h handle) (err error) {
 
 // describe returns the schemas of a statement in the caller's types. toRun requires the values of its parameters.
 func (s *Server) describe(ctx context.Context, h handle, toRun bool) (d sqlpool.Description, _ error) {
-	st, beyond, err := s.analyze(ctx, h.Query)
+	st, beyond, err := s.analyze(ctx, h)
 	if err != nil {
 		return d, err
 	}
 	if beyond != nil {
-		return s.describeInWorker(ctx, h, beyond)
+		d, err := s.describeInWorker(ctx, h)
+		if st == nil || !hasNoWorker(err) {
+			return d, beyond.refusal(err)
+		}
 	}
 	if toRun {
 		err = st.bind(h)
@@ -206,9 +221,9 @@ func (*Server) ClosePreparedStatement(context.Context, flightsql.ActionClosePrep
 
 // Binder gives values to the parameters of a prepared statement.
 type Binder struct {
-	handle handle
-	where  *filter.Expr // nil for a statement that needs a worker
-	rows   int64
+	handle    handle
+	statement *statement // nil if only a worker can answer it
+	rows      int64
 }
 
 // Bind authorizes a prepared statement, and returns the receiver of its parameters.
@@ -217,17 +232,14 @@ func (s *Server) Bind(ctx context.Context, prepared []byte) (*Binder, error) {
 	if err != nil {
 		return nil, err
 	}
-	st, beyond, err := s.analyze(ctx, h.Query)
+	st, _, err := s.analyze(ctx, h)
 	if err != nil {
 		return nil, err
 	}
-	if beyond != nil {
-		return &Binder{handle: handle{Query: h.Query}}, nil
-	}
-	if st.where == nil {
+	if st != nil && st.where == nil {
 		return nil, invalid("the query has no parameters")
 	}
-	return &Binder{handle: handle{Query: h.Query}, where: st.where}, nil
+	return &Binder{handle: handle{Query: h.Query}, statement: st}, nil
 }
 
 // Add takes a batch of values, with a column for each parameter. All batches together may have one row.
@@ -238,16 +250,23 @@ func (b *Binder) Add(values arrow.RecordBatch) error {
 		return nil
 	case b.rows > 1:
 		return invalid("a query takes one row of parameters; for several values, use IN (?, ?)")
-	case b.where == nil:
+	case b.statement == nil:
 		return b.keep(values)
 	}
-	bound, err := b.where.Bind(values, 0)
+	st := b.statement
+	bound, err := st.where.Bind(values, 0)
+	if err != nil && int(values.NumCols()) == len(st.parameters) { // a value, such as an interval, that only DuckDB takes
+		return b.keep(values)
+	}
 	if err != nil {
 		return classified(err)
 	}
 	b.handle.Bound = bound.String()
 	if len(b.handle.Bound) > filter.MaxBytes {
 		return invalid("the filter has %d bytes with its parameters, the limit is %d", len(b.handle.Bound), filter.MaxBytes)
+	}
+	if st.MayDifferInDuckDB(st.table, bound) {
+		return b.keep(values)
 	}
 	return nil
 }

@@ -15,38 +15,51 @@ import (
 // duckDBView matches the names of DuckDB's own views, which only a worker has.
 var duckDBView = regexp.MustCompile(`(?i)^(system\.)?(information_schema\.|pg_catalog\.|duckdb_|pg_|sqlite_)`)
 
-// needsWorker is the reason why the server cannot answer a statement by itself.
-type needsWorker struct{ reason error }
+var errWorkersOff = errors.New("SQL workers are off")
+
+// hasNoWorker reports whether a statement failed before it began, because workers are off or cannot start.
+func hasNoWorker(err error) bool {
+	_, cannotStart := errors.AsType[*sqlpool.StartError](err)
+	return cannotStart || errors.Is(err, errWorkersOff)
+}
+
+// needsWorker says why the server does not answer a statement by itself.
+type needsWorker struct {
+	reason error // nil if it could
+	// isFinal makes the reason the whole error if there is no worker.
+	isFinal bool
+}
 
 // refusal adds the reason to an error which says that there is no worker.
 func (n *needsWorker) refusal(err error) error {
-	if missing, ok := errors.AsType[*sqlpool.StartError](err); ok {
-		return invalid("%.400v. %v", n.reason, missing)
+	switch {
+	case !hasNoWorker(err):
+		return err
+	case n.isFinal:
+		return n.reason
+	case errors.Is(err, errWorkersOff):
+		return invalid("%.400v. Other SQL is off on this server: start it with --sql, or use db.sql in the Python package", n.reason)
 	}
-	return err
+	return invalid("%.400v. %v", n.reason, err)
 }
 
-func (n *needsWorker) turnedOff() error {
-	return invalid("%.400v. Other SQL is off on this server: start it with --sql, or use db.sql in the Python package", n.reason)
-}
-
-func (s *Server) describeInWorker(ctx context.Context, h handle, why *needsWorker) (sqlpool.Description, error) {
+func (s *Server) describeInWorker(ctx context.Context, h handle) (sqlpool.Description, error) {
 	if s.workers == nil {
-		return sqlpool.Description{}, why.turnedOff()
+		return sqlpool.Description{}, errWorkersOff
 	}
 	d, err := s.workers.Describe(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters})
 	if err != nil {
-		return d, why.refusal(err)
+		return d, err
 	}
 	d.Result = clientTypes(ctx, d.Result)
 	return d, nil
 }
 
-func (s *Server) runInWorker(ctx context.Context, h handle, why *needsWorker, out Output) error {
+func (s *Server) runInWorker(ctx context.Context, h handle, out Output) error {
 	if s.workers == nil {
-		return why.turnedOff()
+		return errWorkersOff
 	}
-	return why.refusal(s.workers.Run(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters}, &clientOutput{ctx: ctx, out: out}))
+	return s.workers.Run(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters}, &clientOutput{ctx: ctx, out: out})
 }
 
 // clientOutput gives a worker's result the types of [clientTypes].
