@@ -107,6 +107,41 @@ class WorkerTest(unittest.TestCase):
             with self.subTest(wrong), self.assertRaisesRegex(adbc.ProgrammingError, "has 1 parameters"):
                 self.rows("select max(id) from rides where id = ?", *wrong)
 
+    def test_parameters_come_back_whole(self) -> None:
+        for values in (
+            pa.array([1001], pa.timestamp("ns")),
+            pa.array([1001], pa.timestamp("ns", "UTC")),
+            pa.array([1001], pa.time64("ns")),
+            pa.array([(1, 2, 3000)], pa.month_day_nano_interval()),
+            pa.array([2**31 - 1], pa.date32()),
+            pa.array([Decimal("9" * 36 + ".99")], pa.decimal128(38, 2)),
+            pa.array([{"at": 1001, "text": "it's, {x}"}], pa.struct({"at": pa.timestamp("ns"), "text": pa.string()})),
+        ):
+            with self.subTest(values.type):
+                self.cursor.execute("select ? as value", pa.record_batch([values], ["1"]))
+                self.assertEqual(self.cursor.fetch_arrow_table()["value"].chunk(0), values)
+
+    def test_what_duckdb_or_arrow_cannot_hold_is_an_error(self) -> None:
+        self.db.write("laps", {"took": pa.array([1001], pa.duration("ns"))})
+        self.assertEqual(command("sql", "select took from laps", "--format", "csv").stdout, "took\n00:00:00.000001001\n")
+        self.assertRegex(command("sql", "select max(took) from laps").stderr, "^tidemark: the column took .* nanoseconds")
+        accepted = command("sql", "set variable cut_nanoseconds = true; select max(took) m from laps", "--format", "csv")
+        self.assertEqual(accepted.stdout, "m\n00:00:00.000001\n")
+        with self.assertRaisesRegex(adbc.Error, "a parameter has nanoseconds"):
+            self.cursor.execute("select ?", pa.record_batch([pa.array([1], pa.duration("ns"))], ["1"]))
+        for value in "interval 3000000 hours", "[interval 3000000 hours]":
+            self.assertIn("too many hours", command("sql", f"select {value}").stderr)
+        self.assertEqual(command("sql", "select interval 36 hours a, 1 a", "--format", "csv").stdout, "a,a\n36:00:00,1\n")
+
+    def test_order_by_does_not_change_the_rows(self) -> None:
+        self.db.write("walls", {"id": [1, 2], "wall": [dt.datetime(2026, 1, 1, hour) for hour in (9, 12)]})
+        for order in "", " order by id":
+            with self.assertRaisesRegex(adbc.ProgrammingError, "in UTC, as '2026-01-01 08:00:00'"):
+                self.rows("select id from walls where wall >= '2026-01-01 10:00:00+02:00'" + order)
+            with self.assertRaisesRegex(adbc.ProgrammingError, "in UTC"):
+                self.rows("select id from walls where wall >= ?" + order, "2026-01-01 10:00:00+02:00")
+            self.assertEqual(self.rows("select id from WALLS where id = 2 /* /* */ or id = 1 -- */" + order), [(2,)])
+
     def test_a_schema_is_known_without_running_the_statement(self) -> None:
         self.assertEqual(self.cursor.adbc_execute_schema(ENDLESS).types, [pa.decimal128(38, 0)])
         self.assertEqual(self.cursor.adbc_prepare(ENDLESS + " where range > ?").types, [pa.int64()])

@@ -8,7 +8,7 @@ import pyarrow.dataset as ds
 from support import ServerTest
 
 import tidemark
-from tidemark import _sql
+from tidemark import _sqlscan
 
 
 class SQLTest(ServerTest):
@@ -90,11 +90,11 @@ class SQLTest(ServerTest):
                     self.assertEqual(self.one(query), 0)
 
     def writes_after_each_scan(self, name: str) -> Any:
-        scanner = _sql._CountingTable.scanner
+        scanner = _sqlscan._CountingTable.scanner
 
         def scan_and_write(table: Any, *arguments: Any, **options: Any) -> Any:
             rows = scanner(table, *arguments, **options).to_reader().read_all()
             self.db.write(name, {"n": [self.db.table(name).count_rows() + 1]})
             return ds.dataset(rows).scanner()
 
-        return mock.patch.object(_sql._CountingTable, "scanner", scan_and_write)
+        return mock.patch.object(_sqlscan._CountingTable, "scanner", scan_and_write)

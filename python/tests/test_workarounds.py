@@ -46,7 +46,7 @@ class WorkaroundTest(unittest.TestCase):
     def test_arrows_scanner_ignores_the_methods_of_a_subclass(self) -> None:  # Table.__init__
         self.assertEqual(ds.Scanner.from_dataset(Spy(pa.table({"n": [1]}))).count_rows(), 0)
 
-    def test_duckdb_reads_the_first_column_to_count(self) -> None:  # _sql._ROW
+    def test_duckdb_reads_the_first_column_to_count(self) -> None:  # _sqlnames.ROW
         spy = Spy(pa.table({"first": [1], "second": [2]}))
         self.assertEqual(duckdb.connect().from_arrow(spy).aggregate("count(*)").fetchall(), [(1,)])
         self.assertEqual(spy.columns[-1], ["first"])

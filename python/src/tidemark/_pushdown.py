@@ -9,7 +9,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ._errors import InvalidError
-from ._expression import Call, Column, Literal, Node, columns_of, decode
+from ._expression import Call, Column, Literal, Node, columns_of, decode, operands
 
 _MAX_BYTES = 200_000  # below the server's limit
 _COMPARISONS = {
@@ -44,7 +44,7 @@ def translate(expression: pc.Expression) -> Pushdown:
     root = decode(expression)
     if root is None:
         return Pushdown(None, False, None)
-    conditions = _operands(root, "and_kleene")
+    conditions = operands(root, "and_kleene")
     texts = []
     size = 0
     for condition in conditions:
@@ -80,21 +80,14 @@ def quote_text(text: str) -> str:
     return "'" + text.replace("'", "''") + "'"
 
 
-def _operands(node: Node, function: str) -> list[Node]:
-    """Flattens a chain of one connective, which would exceed the server's limit of depth."""
-    if isinstance(node, Call) and node.function == function:
-        return [operand for argument in node.arguments for operand in _operands(argument, function)]
-    return [node]
-
-
 def _condition(node: Node) -> str:
     match node:
         case Column() | Literal():
             return _operand(node)
         case Call(function, (left, right)) if function in _COMPARISONS:
             return f"{_operand(left)} {_COMPARISONS[function]} {_operand(right)}"
-        case Call(function) if function in _CONNECTIVES:
-            return "(" + _CONNECTIVES[function].join(map(_condition, _operands(node, function))) + ")"
+        case Call(function) if function in _CONNECTIVES:  # as one chain, which stays below the server's limit of depth
+            return "(" + _CONNECTIVES[function].join(map(_condition, operands(node, function))) + ")"
         case Call("invert", (inner,)):
             return f"NOT ({_condition(inner)})"
         case Call("is_valid", (Column() as column,)):

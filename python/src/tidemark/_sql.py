@@ -3,33 +3,32 @@
 import re
 import sys
 import threading
+import warnings
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Mapping
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
-import pyarrow.compute as pc
 
 from ._connection import Description
+from ._constants import check_constants
 from ._errors import InvalidError
-from ._lake import LakePlan, Lakes
-from ._pinned import PinnedState
+from ._lake import Lakes
 from ._pushdown import quote_name, quote_text
-from ._scan import Scan, Source
+from ._scan import Source
+from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms, lists_tables, show_all_tables
+from ._sqlparameters import exact_parameters
+from ._sqlscan import register_handle, register_plan, register_rows
+from ._sqltypes import is_duckdb_1
 from ._statement import Statement, split
 from ._table import Table
 
 if TYPE_CHECKING:
     import duckdb
 
-# DuckDB reads a table's first column when it needs none, as for count(*). This hidden one costs no transfer.
-_ROW = "__tidemark_row"
-_COUNT_BATCH_ROWS = 1 << 20
-_REGISTERED = "tidemark:"
+_CUT_ACCEPTED = """set variable "cut_nanoseconds" = 'true'::boolean"""  # as _settings_of writes it
 _MISSING_TABLE = re.compile(r"Table with name (.*?) does not exist")
-_CATALOG_VIEWS = {"information_schema", "pg_catalog", "duckdb_views", "duckdb_columns", "sqlite_master"}
 
 
 def _mentions(query: str, name: str) -> bool:
@@ -49,7 +48,10 @@ class Engine:
         list_tables: Callable[[str | None], list[str]],
         open_table: Callable[[str], tuple[Description, Source]],
         lakes: Lakes,
+        can_warn: bool = True,
     ) -> None:
+        """Unless the user would see a warning, a value that DuckDB cannot hold is an error."""
+        self._can_warn = can_warn
         self._lakes = lakes
         self._list_tables = list_tables
         self._open_table = open_table
@@ -74,9 +76,14 @@ class Engine:
     def _run(self, statement: Statement, parameters: Any, frames: Mapping[str, Any]) -> "duckdb.DuckDBPyRelation":
         tables = self._list_tables(None)
         text = _text_to_run(statement, tables)
-        cursor = self._prepare(statement, tables, frames)
+        report_cut = self._cut_reporter()
+        cursor, schemas = self._prepare(statement, tables, frames, report_cut)
+        parameters = exact_parameters(cursor, parameters, report_cut)
+        check_constants(statement, schemas, parameters)
         if statement.words == ["show", "tables"]:
             text = _show_tables(tables)
+        elif statement.words in (["show", "all", "tables"], ["show", "all"], ["show"], ["describe"]):
+            text = show_all_tables()
         try:
             result = cursor.sql(text, params=parameters)
         except sys.modules["duckdb"].CatalogException as error:
@@ -84,10 +91,29 @@ class Engine:
         self._remember(statement, cursor, frames)
         return result
 
+    def _cut_reporter(self) -> Callable[[str], None]:
+        """Returns what is told of nanoseconds that DuckDB is about to drop."""
+        with self._lock:
+            is_accepted = _CUT_ACCEPTED in map(str.lower, self._settings)
+        can_warn = self._can_warn
+
+        def report(reason: str) -> None:
+            if is_accepted:
+                return
+            message = f"{reason}. To accept that, first run SET VARIABLE cut_nanoseconds = true;"
+            if not can_warn:
+                raise InvalidError(message)
+            warnings.warn(message, RuntimeWarning, stacklevel=1)  # DuckDB's threads have no frame of the caller
+
+        return report
+
     def _prepare(
-        self, statement: Statement, tables: list[str], frames: Mapping[str, Any]
-    ) -> "duckdb.DuckDBPyConnection":
-        """Returns a cursor that has the settings, and all that a statement names directly or through views."""
+        self, statement: Statement, tables: list[str], frames: Mapping[str, Any], report_cut: Callable[[str], None]
+    ) -> tuple["duckdb.DuckDBPyConnection", list[pa.Schema]]:
+        """Returns a cursor that has the settings, and all that a statement names directly or through views.
+
+        The schemas are those of the tables among that.
+        """
         with self._lock:
             statements = _with_definitions(statement, self._definitions)
             text = "\n".join([*(each.text for each in statements), *self._settings])
@@ -96,12 +122,14 @@ class Engine:
             own = (each.created() for each in statements)
             uses.subtract(created[1] for created in own if created)
             repeats_all = any(uses[name] > 1 for name in self._definitions)
-        repeats_all = repeats_all or any(each.repeats_a_subquery() for each in statements)
+        computes_names = any(each.computes_names() for each in statements)
+        repeats_all = repeats_all or computes_names or any(each.repeats_a_subquery() for each in statements)
         names = list(tables)
         if _mentions(text, "kafka"):
             names += [topic + form for topic in self._list_tables("kafka") for form in ("", "@typed")]
         mentioned = [name for name in names if all(_mentions(text, part) for part in name.split(".", 1))]
-        listed = list(dict.fromkeys(tables + mentioned)) if _lists_tables(statement) else mentioned
+        needs_all = computes_names or any(map(lists_tables, statements))
+        listed = list(dict.fromkeys(tables + mentioned)) if needs_all else mentioned
         with self._lock:
             cursor = self._cursor()
         sources = []
@@ -111,10 +139,9 @@ class Engine:
             restricted = {} if is_repeated else statement.restrictions()
             plan = self._lakes.plan(cursor, table, restricted) if name in mentioned else None
             if plan is None:
-                rows = _CountingTable(source, PinnedState(source) if is_repeated else None)
-                cursor.register(_registered(source.name), rows)
+                register_rows(cursor, _registered(source.name), source, is_repeated, report_cut)
             else:
-                _register_plan(cursor, source, plan)
+                register_plan(cursor, _registered(source.name), source, plan, report_cut)
             sources.append(source)
         with self._lock:
             for dropped in {name for name in self._attached if not name.startswith("kafka.")} - set(map(_full, tables)):
@@ -130,11 +157,16 @@ class Engine:
                     _attach(cursor, source)
                 self._current[_registered(source.name)] = (source.name, source.schema)
                 self._attached.add(source.name)
+            if "information_schema" in statement.words:
+                create_information_schema(cursor)
             for setting in self._settings:
                 cursor.execute(setting)
         for name, frame in frames.items():
-            cursor.register(name, frame)
-        return cursor
+            if isinstance(frame, Table):
+                register_handle(cursor, name, frame._source, report_cut)
+            else:
+                cursor.register(name, frame)
+        return cursor, [source.schema for source in sources]
 
     def _remember(self, statement: Statement, cursor: "duckdb.DuckDBPyConnection", frames: Mapping[str, Any]) -> None:
         """Keeps what later calls need of a statement that has run."""
@@ -158,12 +190,13 @@ class Engine:
 
     def _cursor(self) -> "duckdb.DuckDBPyConnection":
         if self._root is None:
-            try:
-                import duckdb
-            except ImportError as error:
-                raise ImportError("db.sql() needs DuckDB: pip install duckdb") from error
             # Replacement scans would find the variables of this module.
-            self._root = duckdb.connect(config={"python_enable_replacements": False})
+            config: dict[str, Any] = {"python_enable_replacements": False}
+            if (
+                is_duckdb_1()
+            ):  # which fails on the Bloom filters of joins, and changes the values of their other filters
+                config["disabled_optimizers"] = "join_filter_pushdown"
+            self._root = sys.modules["duckdb"].connect(config=config)
             self._lakes.register(self._root)
         return self._root.cursor()
 
@@ -185,9 +218,7 @@ def _text_to_run(statement: Statement, tables: list[str]) -> str:
         raise InvalidError(f"the server has a table {name}; choose another name")
     if temporary and kind != "secret":
         statement = statement.without_temporary()
-    # DuckDB has catalogs with these names, and would refuse to guess.
-    ambiguous = {table.lower() for table in tables if table.lower().startswith(("memory.", "system.", "temp."))}
-    return statement.with_catalog("memory", ambiguous)
+    return in_duckdb_terms(statement, tables).text
 
 
 def _with_definitions(statement: Statement, definitions: Mapping[str, Statement]) -> list[Statement]:
@@ -198,17 +229,10 @@ def _with_definitions(statement: Statement, definitions: Mapping[str, Statement]
     return statements
 
 
-def _lists_tables(statement: Statement) -> bool:
-    shows_all = statement.words[:2] == ["show", "all"] or statement.words in (["show"], ["describe"])
-    return (
-        shows_all or statement.words[:3] == ["show", "tables", "from"] or not _CATALOG_VIEWS.isdisjoint(statement.words)
-    )
-
-
 def _show_tables(tables: list[str]) -> str:
     """Lists the server's tables without describing each, and the user's views."""
     names = ", ".join(map(quote_text, tables))
-    own = f"SELECT name FROM (SHOW TABLES) WHERE NOT starts_with(name, '{_REGISTERED}')"
+    own = f"SELECT name FROM (SHOW TABLES) WHERE NOT starts_with(name, '{INTERNAL}')"
     return f"SELECT unnest([{names}]::VARCHAR[]) AS name UNION {own} ORDER BY name"
 
 
@@ -266,16 +290,7 @@ def _views(name: str) -> list[str]:
 
 def _registered(name: str) -> str:
     """Namesakes share a view, so they must share this name, or one call would redirect the results of another."""
-    return _REGISTERED + name.removeprefix("default.").lower().removeprefix("main.")
-
-
-def _register_plan(cursor: "duckdb.DuckDBPyConnection", source: Source, plan: LakePlan) -> None:
-    name = _registered(source.name)
-    selects = [f"SELECT NULL AS {_ROW}, * FROM ({select})" for select in plan.selects(cursor, name)]
-    if plan.tail:
-        cursor.register(f"{name}:tail", _CountingTable(source, PinnedState(source, plan.tail, plan.tail_rows)))
-        selects.append(f"SELECT * FROM {quote_name(f'{name}:tail')}")
-    cursor.execute(f"CREATE TEMP VIEW {quote_name(name)} AS {' UNION ALL '.join(selects)}")
+    return INTERNAL + name.removeprefix("default.").lower().removeprefix("main.")
 
 
 def _attach(cursor: "duckdb.DuckDBPyConnection", source: Source) -> None:
@@ -284,36 +299,4 @@ def _attach(cursor: "duckdb.DuckDBPyConnection", source: Source) -> None:
     registered = _registered(source.name)
     cursor.execute(f"CREATE SCHEMA IF NOT EXISTS memory.{quote_name(source.name.split('.', 1)[0])}")
     for view in views:
-        cursor.execute(f"CREATE OR REPLACE VIEW {view} AS SELECT * EXCLUDE ({_ROW}) FROM {quote_name(registered)}")
-
-
-class _CountingTable(Table):
-    """A table with the hidden first column."""
-
-    def __init__(self, source: Source, state: PinnedState | None) -> None:
-        super().__init__(replace(source, schema=source.schema.insert(0, pa.field(_ROW, pa.null()))), {})
-        self._rows = source
-        self._state = state
-
-    def scanner(self, columns: Sequence[str] | None = None, filter: pc.Expression | None = None, **tuning: Any) -> Any:
-        names = self.schema.names if columns is None else list(columns)
-        stored = [name for name in names if name != _ROW]
-        scan = self._state.scan(stored, filter) if self._state else Scan(self._rows, stored, filter)
-        return _WithRowColumn(scan, names.index(_ROW)) if _ROW in names else scan
-
-
-class _WithRowColumn:
-    def __init__(self, scan: Scan, position: int) -> None:
-        self._scan = scan
-        self._position = position
-
-    def to_reader(self) -> pa.RecordBatchReader:
-        field = pa.field(_ROW, pa.null())
-        schema = self._scan.projected_schema.insert(self._position, field)
-        if len(schema) > 1:
-            batches = (b.add_column(self._position, field, pa.nulls(b.num_rows)) for b in self._scan.to_batches())
-        else:
-            rows = self._scan.count_rows()
-            sizes = (min(_COUNT_BATCH_ROWS, rows - start) for start in range(0, rows, _COUNT_BATCH_ROWS))
-            batches = (pa.record_batch([pa.nulls(size)], schema=schema) for size in sizes)
-        return pa.RecordBatchReader.from_batches(schema, batches)
+        cursor.execute(f"CREATE OR REPLACE VIEW {view} AS SELECT * EXCLUDE ({ROW}) FROM {quote_name(registered)}")

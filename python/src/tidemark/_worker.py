@@ -78,7 +78,7 @@ class Worker:
             engine = self._new_engine()
 
     def _new_engine(self) -> Engine:
-        engine = Engine(self._database.tables, self._database._open, self._lakes)
+        engine = Engine(self._database.tables, self._database._open, self._lakes, can_warn=False)
         cursor = engine._cursor()
         for name, value in {
             "memory_limit": f"'{(self._memory - _INTERPRETER_BYTES) * 3 // 4} bytes'",
@@ -92,6 +92,8 @@ class Worker:
             "enable_external_access": "false",
             "lock_configuration": "true",
         }.items():
+            if name == "allowed_configs" and duckdb.__version__ == "1.5.0":  # there, all settings stay locked
+                continue
             cursor.execute(f"SET GLOBAL {name} = {value}")
         return engine
 
@@ -131,7 +133,7 @@ def _described(error: Exception) -> dict[str, str]:
     if isinstance(error, MemoryError) or "Out of Memory Error" in text[:100]:
         return {"kind": "MemoryError", "message": ""}
     wrapped = _WRAPPED.findall(text)
-    if wrapped and "_errors.py" in text:
+    if wrapped and "tidemark/_" in text:
         kind, message = wrapped[-1]
         return {"kind": kind, "message": message}
     if text.startswith("INTERRUPT Error"):  # DuckDB 1.5 sometimes reports a failed thread so

@@ -10,10 +10,15 @@ import pyarrow as pa
 from ._errors import InvalidError
 from ._pushdown import quote_text
 from ._sql import Engine, _views
+from ._sqlnames import in_duckdb_terms
+from ._sqltypes import readable
 from ._statement import Statement, split
 
 _BATCH_ROWS = 1 << 15
 _BATCH_BYTES = 4 << 20
+_MAX_HOURS = 2**63 // (3600 * 10**9)
+# DuckDB would export other values, or its own encoding of them.
+_LOST_IN_ARROW = {"uhugeint", "bignum", "bit", "time with time zone"}
 _CHANGES = {"insert", "update", "delete", "merge", "truncate", "create", "alter", "drop"}
 _CHANGES |= {"set", "reset", "use", "begin", "start", "commit", "rollback"}
 _NO_QUERY = (
@@ -26,7 +31,7 @@ class Query:
     """Statements of which the last gives the result and gets the parameters. Making one runs the others."""
 
     def __init__(self, engine: Engine, text: str) -> None:
-        statements = [_in_duckdb_catalog(statement, engine) for statement in split(text)]
+        statements = split(text)
         if not statements or statements[-1].words[0] in _CHANGES:
             raise InvalidError(_NO_QUERY)
         for statement in statements[:-1]:
@@ -35,13 +40,14 @@ class Query:
         self._text = statements[-1].text
         self._names: list[str] = []
         if not {"?", "$"}.isdisjoint(statements[-1].words):
-            parsed = engine._cursor().extract_statements(self._text)
+            parsed = engine._cursor().extract_statements(self._text_for_duckdb())
             self._names = sorted(parsed[-1].named_parameters, key=lambda name: name.zfill(10))
 
     def run(self, values: pa.Table | None) -> tuple[pa.Schema, Iterator[pa.RecordBatch]]:
         bound = self._bound(values)
-        reader = self._relation(self._text, bound).to_arrow_reader(_BATCH_ROWS)
-        schema = self._result_schema(reader.schema, bound)
+        relation = self._relation(self._text, bound)
+        reader = _with_checked_intervals(relation).to_arrow_reader(_BATCH_ROWS)
+        schema = self._result_schema(_without_dictionaries(reader.schema, relation.columns), bound)
         return schema, (part for batch in reader for part in _parts(_conformed(batch, schema)))
 
     def schema(self, values: pa.Table | None) -> pa.Schema:
@@ -72,16 +78,19 @@ class Query:
             return node
 
         cursor = self._with_empty_tables()
-        (plan,) = cursor.sql(f"SELECT json_serialize_plan({quote_text(self._text)})").fetchall()[0]
+        (plan,) = cursor.sql(f"SELECT json_serialize_plan({quote_text(self._text_for_duckdb())})").fetchall()[0]
         json.loads(plan, object_hook=note)
         nulls = ", ".join(f"NULL::{types.get(name, 'VARCHAR')}" for name in self._names)
         return _without_dictionaries(cursor.sql(f"SELECT {nulls}").to_arrow_reader().schema, self._names)
+
+    def _text_for_duckdb(self) -> str:
+        return in_duckdb_terms(Statement(self._text), self._engine._list_tables(None)).text
 
     def _with_empty_tables(self) -> duckdb.DuckDBPyConnection:
         """Replaces the views of the server's tables for good, since DuckDB cannot show a plan that scans Arrow."""
         cursor = self._engine._cursor()
         for name in self._engine._attached:
-            cursor.register("tidemark:empty", self._engine._open_table(name)[1].schema.empty_table())
+            cursor.register("tidemark:empty", readable(self._engine._open_table(name)[1]).schema.empty_table())
             for view in _views(name):
                 cursor.execute(f'DROP VIEW IF EXISTS {view}; CREATE TABLE {view} AS FROM "tidemark:empty"')
         return cursor
@@ -91,7 +100,7 @@ class Query:
         if relation is None:
             raise InvalidError(_NO_QUERY)
         for name, kind in zip(relation.columns, relation.types, strict=True):
-            if _is_lost_in_arrow(kind):
+            if _contains(kind, _LOST_IN_ARROW):
                 raise InvalidError(f"Arrow has no type for the {kind} of column {name}; cast it to VARCHAR")
         return relation
 
@@ -104,28 +113,30 @@ class Query:
         if not all(name.isdigit() for name in self._names) and sorted(values.column_names) != sorted(self._names):
             raise InvalidError(f"the values must have the parameters' names: {', '.join(self._names)}")
         columns = [values.column(at if name.isdigit() else name) for at, name in enumerate(self._names)]
-        return {name: column[0].as_py() for name, column in zip(self._names, columns, strict=True)}
+        return {name: column[0] for name, column in zip(self._names, columns, strict=True)}
 
 
-def _in_duckdb_catalog(statement: Statement, engine: Engine) -> Statement:
-    """Translates names as Flight SQL lists them: DuckDB calls the catalog tidemark memory, and reserves default."""
-    words = ["", *statement.words, "", "", ""]
-    text = statement.text
-    for at, token in reversed(list(enumerate(statement._tokens))):
-        before, word, dot, name, next_dot = words[at : at + 5]
-        if word == "default" and dot == ".":
-            text = f'{text[: token.start]}"default"{text[token.end :]}'
-        elif word == "tidemark" and before != "." and dot == next_dot == ".":
-            is_database = f"tidemark.{name}" in map(str.lower, engine._list_tables(None))
-            text = text if is_database else f"{text[: token.start]}memory{text[token.end :]}"
-    return Statement(text)
-
-
-def _is_lost_in_arrow(kind: Any) -> bool:
-    """Reports whether DuckDB would export other values, or its own encoding of them."""
+def _contains(kind: Any, ids: set[str]) -> bool:
     if kind.id in ("list", "array", "struct", "map", "union"):
-        return any(_is_lost_in_arrow(child) for _, child in kind.children if not isinstance(child, int))
-    return kind.id in ("uhugeint", "bignum", "bit", "time with time zone")
+        return any(_contains(child, ids) for _, child in kind.children if not isinstance(child, int))
+    return kind.id in ids
+
+
+def _with_checked_intervals(relation: duckdb.DuckDBPyRelation) -> duckdb.DuckDBPyRelation:
+    """Fails on an interval whose hours overflow Arrow's nanoseconds, which DuckDB would export as another value."""
+    if not any(_contains(kind, {"interval"}) for kind in relation.types):
+        return relation
+    values = []
+    for at, (name, kind) in enumerate(zip(relation.columns, relation.types, strict=True), 1):
+        value = f"#{at}"
+        if _contains(kind, {"interval"}):
+            hours = f"[abs(hour({value}))]"
+            if kind.id != "interval":
+                hours = rf"regexp_extract_all({value}::VARCHAR, '(\d+):\d\d:\d\d', 1)::DOUBLE[]"
+            reason = f"an interval in column {name} has too many hours for Arrow; cast it to VARCHAR"
+            value = f"[{value}][if(list_max({hours}) >= {_MAX_HOURS}, error({quote_text(reason)}), 1)]"
+        values.append(value)
+    return relation.project(", ".join(values))
 
 
 def _type_name(described: dict[str, Any]) -> str:

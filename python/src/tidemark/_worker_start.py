@@ -12,6 +12,7 @@ import os
 import resource
 import struct
 import sys
+import zoneinfo
 from types import ModuleType
 from typing import Any
 
@@ -111,7 +112,7 @@ def main(settings: dict[str, Any]) -> None:
     for limit in (resource.RLIMIT_CORE, resource.RLIMIT_FSIZE):
         resource.setrlimit(limit, (0, 0))
     sys.path += [path for path in settings["packages"] if path not in sys.path]
-    python = [*sys.path, os.path.join(sys.base_prefix, "lib")]
+    python = [*sys.path, os.path.join(sys.base_prefix, "lib"), *zoneinfo.TZPATH]  # conda has its own zone files
     landlock = restrict_files(python + _LIBRARIES + _DEVICES + _CONTROL_GROUPS)
     sys.meta_path.insert(0, _Importer(settings["sources"]))
     worker = importlib.import_module("tidemark._worker").Worker(settings["socket"], settings["memory"], replies)

@@ -1,0 +1,118 @@
+"""Gives a cursor of DuckDB the rows of a table under a name, with the hidden first column.
+
+report_cut is told of nanoseconds that DuckDB is about to drop. Its exception ends the statement.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ._lake import LakePlan
+from ._pinned import PinnedState
+from ._pushdown import quote_name
+from ._scan import Scan, Source
+from ._sqlnames import INTERNAL, ROW
+from ._sqltypes import cut_nanoseconds, readable, select_list, without_inexact_lists
+from ._table import Table
+
+if TYPE_CHECKING:
+    import duckdb
+
+_COUNT_BATCH_ROWS = 1 << 20
+
+
+def _register(cursor: "duckdb.DuckDBPyConnection", name: str, schema: pa.Schema, rows: "_CountingTable") -> None:
+    """Gives the rows of a table, whose own columns are those of the schema, a name in the cursor."""
+    values = select_list(schema)
+    if values is None:
+        cursor.register(name, rows)
+        return
+    cursor.register(f"{name}:rows", rows)
+    select = f"SELECT {ROW}, {', '.join(values)} FROM {quote_name(f'{name}:rows')}"
+    cursor.execute(f"CREATE TEMP VIEW {quote_name(name)} AS {select}")
+
+
+def register_rows(
+    cursor: "duckdb.DuckDBPyConnection", name: str, source: Source, is_repeated: bool, report_cut: Callable[[str], None]
+) -> None:
+    """Names the rows that the server sends. Repeated scans get the same state."""
+    shown = readable(source)
+    rows = _CountingTable(shown, PinnedState(shown) if is_repeated else None, report_cut)
+    _register(cursor, name, source.schema, rows)
+
+
+def register_plan(
+    cursor: "duckdb.DuckDBPyConnection", name: str, source: Source, plan: LakePlan, report_cut: Callable[[str], None]
+) -> None:
+    """Names the rows of a lake's files and of the rest of its log."""
+    selects = [f"SELECT NULL AS {ROW}, * FROM ({select})" for select in plan.selects(cursor, name)]
+    if plan.tail:
+        shown = readable(source)
+        tail = _CountingTable(shown, PinnedState(shown, plan.tail, plan.tail_rows), report_cut)
+        _register(cursor, f"{name}:tail", source.schema, tail)
+        selects.append(f"SELECT * FROM {quote_name(f'{name}:tail')}")
+    cursor.execute(f"CREATE TEMP VIEW {quote_name(name)} AS {' UNION ALL '.join(selects)}")
+
+
+def register_handle(
+    cursor: "duckdb.DuckDBPyConnection", name: str, source: Source, report_cut: Callable[[str], None]
+) -> None:
+    """Gives DuckDB the result of db.table() with the same care as a table that a statement names."""
+    registered = f"{INTERNAL}handle:{name}"
+    register_rows(cursor, registered, source, False, report_cut)
+    cursor.execute(f"CREATE TEMP VIEW {quote_name(name)} AS SELECT * EXCLUDE ({ROW}) FROM {quote_name(registered)}")
+
+
+class _CountingTable(Table):
+    """A table with the hidden first column."""
+
+    def __init__(self, source: Source, state: PinnedState | None, report_cut: Callable[[str], None]) -> None:
+        super().__init__(replace(source, schema=source.schema.insert(0, pa.field(ROW, pa.null()))), {})
+        self._rows = source
+        self._state = state
+        self._report_cut = report_cut
+
+    def scanner(self, columns: Sequence[str] | None = None, filter: pc.Expression | None = None, **tuning: Any) -> Any:
+        names = self.schema.names if columns is None else list(columns)
+        stored = [name for name in names if name != ROW]
+        filter = without_inexact_lists(filter, self._rows.schema)
+        scan = self._state.scan(stored, filter) if self._state else Scan(self._rows, stored, filter)
+        return _DuckDBScan(scan, names.index(ROW) if ROW in names else None, self._check)
+
+    def _check(self, batch: pa.RecordBatch) -> None:
+        for name, values in zip(batch.schema.names, batch.columns, strict=True):
+            if reason := cut_nanoseconds(values):
+                self._report_cut(f"the column {name} of {self.name} has nanoseconds, but {reason}")
+
+
+class _DuckDBScan:
+    """A scan whose batches are checked, and get the hidden column at a position unless that is None."""
+
+    def __init__(self, scan: Scan, position: int | None, check: Callable[[pa.RecordBatch], None]) -> None:
+        self._scan = scan
+        self._position = position
+        self._check = check
+
+    def to_reader(self) -> pa.RecordBatchReader:
+        if self._position is None:
+            return pa.RecordBatchReader.from_batches(
+                self._scan.projected_schema, self._checked(self._scan.to_batches())
+            )
+        field = pa.field(ROW, pa.null())
+        schema = self._scan.projected_schema.insert(self._position, field)
+        if len(schema) > 1:
+            checked = self._checked(self._scan.to_batches())
+            batches = (b.add_column(self._position, field, pa.nulls(b.num_rows)) for b in checked)
+        else:
+            rows = self._scan.count_rows()
+            sizes = (min(_COUNT_BATCH_ROWS, rows - start) for start in range(0, rows, _COUNT_BATCH_ROWS))
+            batches = (pa.record_batch([pa.nulls(size)], schema=schema) for size in sizes)
+        return pa.RecordBatchReader.from_batches(schema, batches)
+
+    def _checked(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        for batch in batches:
+            self._check(batch)
+            yield batch
