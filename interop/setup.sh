@@ -161,6 +161,11 @@ peer_jdbc() { install_jar flight-jdbc org.apache.arrow:flight-sql-jdbc-driver:18
 
 peer_superset() { install_python venv-superset requirements-superset.txt; }
 
+peer_duckdb() {
+	install_python venv-duckdb-oldest requirements-duckdb-oldest.txt
+	install_python venv-tpcds requirements-tpcds.txt
+}
+
 # install_conda DIRECTORY PACKAGE=VERSION...
 install_conda() {
 	local prefix=$cache/$1

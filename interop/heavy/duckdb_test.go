@@ -1,0 +1,47 @@
+//go:build peers
+
+package heavy
+
+import (
+	"cmp"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// onEachDuckDB runs a script with the oldest and the newest DuckDB that the package accepts, against a server whose workers have the same.
+// arguments gets the address of its console.
+func onEachDuckDB(t *testing.T, script string, arguments func(console string) []string) {
+	site, err := install.InstallPythonPackage(t.TempDir())
+	require.NoError(t, err)
+	for name, environment := range map[string]string{"oldest": "venv-duckdb-oldest", "newest": "venv"} {
+		t.Run(name, func(t *testing.T) {
+			python := install.Path(environment, "bin", "python")
+			s := startTidemark(t, "--sql-python", python)
+			command := exec.Command(python, append([]string{"-B", install.Peer(script)}, arguments(s.HTTPAddr())...)...)
+			command.Env = append(os.Environ(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "TZ=UTC", "PYTHONPATH="+site,
+				"PATH="+filepath.Dir(binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
+			out, err := command.CombinedOutput()
+			require.NoError(t, err, "%s", out)
+			t.Logf("%s", out)
+		})
+	}
+}
+
+// TPCDS_SCALE chooses another scale factor.
+func TestTPCDSGivesDuckDBsAnswers(t *testing.T) {
+	dir, scale := t.TempDir(), cmp.Or(os.Getenv("TPCDS_SCALE"), "0.02")
+	out, err := exec.Command(install.Path("venv-tpcds", "bin", "python"), install.Peer("tpcds.py"), "generate", dir, scale).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	onEachDuckDB(t, "tpcds.py", func(string) []string { return []string{"check", dir} })
+}
+
+// SQL_SEED chooses other tables and statements.
+func TestManyRandomStatementsGiveDuckDBsAnswersThroughEveryPath(t *testing.T) {
+	onEachDuckDB(t, "sql_differential.py", func(console string) []string {
+		return []string{cmp.Or(os.Getenv("SQL_SEED"), "2"), "1000", "2", console, "adbc", "command", "console"}
+	})
+}

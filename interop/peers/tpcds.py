@@ -1,0 +1,102 @@
+"""Compares the 99 queries of TPC-DS with plain DuckDB. Usage: tpcds.py generate DIRECTORY SCALE, then tpcds.py check DIRECTORY
+
+generate needs DuckDB's extension tpcds. check writes the tables to the server at TIDEMARK_FLIGHT.
+"""
+
+import importlib.metadata
+import json
+import math
+import os
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import duckdb
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+
+def generate(directory: Path, scale: float) -> None:
+    db = duckdb.connect(config={"autoinstall_known_extensions": False})
+    files = importlib.metadata.distribution("duckdb-extension-tpcds").files or []
+    (extension,) = (file for file in files if file.name.endswith(".duckdb_extension"))
+    db.load_extension(str(extension.locate()))
+    db.execute(f"CALL dsdgen(sf = {scale})")
+    for (table,) in db.sql("SHOW TABLES").fetchall():
+        db.table(table).to_parquet(str(directory / f"{table}.parquet"))
+    queries = [query for (query,) in db.sql("SELECT query FROM tpcds_queries() ORDER BY query_nr").fetchall()]
+    (directory / "queries.json").write_text(json.dumps(queries), encoding="utf-8")
+
+
+def rows_of(result: pa.Table) -> list[tuple[Any, ...]]:
+    """Sorts them, since ORDER BY leaves ties in any order."""
+    rows = zip(*(column.to_pylist() for column in result.columns), strict=True)
+    return sorted(rows, key=lambda row: [f"{value:.6g}" if isinstance(value, float) else str(value) for value in row])
+
+
+def is_same(got: pa.Table, want: pa.Table) -> bool:
+    """Sums of floats depend on the order of their rows."""
+
+    def is_close(a: Any, b: Any) -> bool:
+        if isinstance(a, float) and isinstance(b, float):
+            return math.isclose(a, b, rel_tol=1e-9, abs_tol=1e-9) or (math.isnan(a) and math.isnan(b))
+        return bool(a == b)
+
+    if (got.schema.types, got.num_rows) != (want.schema.types, want.num_rows):
+        return False
+    return all(all(map(is_close, a, b)) for a, b in zip(rows_of(got), rows_of(want), strict=True))
+
+
+def check(directory: Path) -> None:
+    import adbc_driver_flightsql.dbapi as adbc  # the environment that generates has only DuckDB and pyarrow
+    import tidemark
+    from sql_tables import sync
+
+    db, reference = tidemark.connect(progress=False), duckdb.connect()
+    for file in directory.glob("*.parquet"):
+        rows = pq.read_table(file)
+        reference.from_arrow(rows).create(file.stem)
+        db.write(f"plain.{file.stem}", rows)
+        # The dimensions have a primary key. Each lake is a tenth behind.
+        is_unique = len(rows.column(0).unique()) == rows.num_rows and rows.column(0).null_count == 0
+        key = {"primary_key": rows.column_names[0]} if is_unique else {}
+        most = rows.num_rows - rows.num_rows // 10
+        db.write(f"lakes.{file.stem}", rows.slice(0, most), lake=True, lake_freshness_ms=86_400_000, **key)
+        sync(f"lakes.{file.stem}")
+        db.write(f"lakes.{file.stem}", rows.slice(most))
+    cursor = adbc.connect("grpc://" + os.environ["TIDEMARK_FLIGHT"], autocommit=True).cursor()
+
+    def through_adbc(text: str) -> pa.Table:
+        cursor.execute(text)
+        return cursor.fetch_arrow_table()
+
+    ways: dict[str, Callable[[str], pa.Table]] = {
+        "db.sql without lakes": lambda query: db.sql(f"USE plain; {query}").to_arrow_table(),
+        "db.sql with lakes": lambda query: db.sql(f"USE lakes; {query}").to_arrow_table(),
+        "Flight SQL with lakes": lambda query: through_adbc(f"USE lakes; {query}"),
+    }
+    queries = json.loads((directory / "queries.json").read_text(encoding="utf-8"))
+    wanted = [reference.sql(query).to_arrow_table() for query in queries]
+    print(f"DuckDB {duckdb.__version__}: {sum(each.num_rows > 0 for each in wanted)} queries have rows", flush=True)
+    failures = []
+    for way, run in ways.items():
+        right = 0
+        for number, (query, want) in enumerate(zip(queries, wanted, strict=True), 1):
+            try:
+                problem = "" if is_same(run(query), want) else "other rows"
+            except (duckdb.Error, adbc.Error, tidemark.Error) as error:
+                problem = str(error)[:300]
+            right += not problem
+            failures += [f"{way}, query {number}: {problem}"] if problem else []
+        print(f"{way}: {right} of {len(queries)}", flush=True)
+    cursor.close()
+    cursor.connection.close()
+    assert len(queries) == 99 and not failures, "\n".join(failures)
+
+
+if __name__ == "__main__":
+    if sys.argv[1] == "generate":
+        generate(Path(sys.argv[2]), float(sys.argv[3]))
+    else:
+        check(Path(sys.argv[2]))
