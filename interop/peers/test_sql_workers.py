@@ -82,7 +82,7 @@ class WorkerTest(unittest.TestCase):
     def test_every_column_type_equals_that_of_db_sql(self) -> None:
         self.db.write("kinds", pa.table({"n": [0, 1, 2], **COLUMNS}))
         computed = "exclude (bignum, bit, uhugeint, time_tz, small_enum, medium_enum, large_enum)"
-        for text in ("from kinds order by n", f"select * {computed} from test_all_types()"):
+        for text in ("set variable cut_nanoseconds = true; from kinds order by n", f"select * {computed} from test_all_types()"):
             want = self.db.sql(text).to_arrow_table()
             self.cursor.execute(text)
             got = self.cursor.fetch_arrow_table()
