@@ -6,6 +6,8 @@ import "github.com/prometheus/client_golang/prometheus"
 type IngestionState struct {
 	Name                         string
 	Lag, Records, Errors, Missed int64
+	// Filtered counts the records that its filter has left out.
+	Filtered int64
 	// Stalled means that it is failing, or was paused by a record.
 	Paused, Stalled bool
 }
@@ -27,6 +29,7 @@ func ingestionMetrics(s IngestionState) []tableMetric {
 		{Gauge, "stalled", "1 if the ingestion is failing, or a record has paused it.", flag[s.Stalled]},
 		{Counter, "records_total", "Records applied to the table since the ingestion began.", s.Records},
 		{Counter, "errors_total", "Records sent to the errors table since the ingestion began.", s.Errors},
+		{Counter, "filtered_records_total", "Records that the ingestion's filter has left out since it began.", s.Filtered},
 		{Counter, "missed_records_total", "Offsets that were deleted from the topic before they were read, since the ingestion began.", s.Missed},
 	}
 }

@@ -38,8 +38,9 @@ func (s *Service) errorsTable(d *definition) string {
 	if s.o.Meta.View().Level() < meta.LevelRebuild { // older nodes know no other
 		return d.errorsBase()
 	}
+	filled := s.index().byTable
 	for _, name := range errorsNames(d.errorsBase()) {
-		if t, err := s.o.Catalog.Table(name); err == nil && checkErrorsTable(t) == nil {
+		if t, err := s.o.Catalog.Table(name); err == nil && checkErrorsTable(t) == nil && len(filled[name]) == 0 {
 			return name
 		}
 	}

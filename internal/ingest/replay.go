@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
@@ -125,16 +124,15 @@ func (p replayer) ReadTopic(ctx context.Context, sinceMs int64, first map[int32]
 }
 
 func (p replayer) KeyConverter(table *tablecatalog.Table) *convert.Converter {
-	c := convert.New(keysOnly(p.run.def.IngestionSpec, table), p.run.worker.schemas(), p.run.roundBytes)
+	c := convert.New(keysOnly(p.run.def.IngestionSpec), p.run.worker.schemas(), p.run.roundBytes)
 	c.SetTableOptions(table.Options)
 	return c
 }
 
 // keysOnly returns the settings that convert records to the primary key alone.
-func keysOnly(spec protocol.IngestionSpec, table *tablecatalog.Table) protocol.IngestionSpec {
+func keysOnly(spec protocol.IngestionSpec) protocol.IngestionSpec {
 	spec.IgnoreExtra = true
 	spec.SoftDeletes = false
-	spec.Include = slices.DeleteFunc(slices.Clone(spec.Include), func(part string) bool { return !slices.Contains(table.Options.PrimaryKey, "_"+part) })
 	return spec
 }
 

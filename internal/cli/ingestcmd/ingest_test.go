@@ -81,12 +81,14 @@ func TestFlagsBecomeTheRequest(t *testing.T) {
 		"create i":                                  `{` + defaults + `,"topic":"i","table":"i"}`,
 		"create i --topics a(.*) --table s.$1":      `{` + defaults + `,"topic":"","topics":"a(.*)","table":"s.$1"}`,
 		"create i --from-group g --key-columns a,b": `{` + defaults + `,"topic":"i","table":"i","key_columns":["a","b"],"from":{"group":"g"}}`,
-		"resume i":                                  `{"name":"i"}`,
-		"resume i --from start":                     `{"name":"i","from":{}}`,
-		"resume i --from 0:2,1:5":                   `{"name":"i","from":{"offsets":{"0":2,"1":5}}}`,
-		"resume i --from 1=30":                      `{"name":"i","from":{"offsets":{"1":30}}}`,
-		"alter i --format raw --ignore-extra=false": `{"name":"i","set":{"format":"raw","ignore_extra":null}}`,
-		"alter i --primary-key id":                  `{"name":"i","set":{"options":{"primary_key":["id"]}}}`,
+		"resume i":                                       `{"name":"i"}`,
+		"resume i --from start":                          `{"name":"i","from":{}}`,
+		"resume i --from 0:2,1:5":                        `{"name":"i","from":{"offsets":{"0":2,"1":5}}}`,
+		"resume i --from 1=30":                           `{"name":"i","from":{"offsets":{"1":30}}}`,
+		"alter i --format raw --ignore-extra=false":      `{"name":"i","set":{"format":"raw","ignore_extra":null}}`,
+		`alter i --exclude a.b,"c,d" --exclude e`:        `{"name":"i","set":{"exclude":["a.b","\"c,d\"","e"]}}`,
+		"alter i --column a=b.c,d=e --where= --exclude=": `{"name":"i","set":{"columns":[{"name":"a","path":"b.c"},{"name":"d","path":"e"}],"where":null,"exclude":null}}`,
+		"alter i --primary-key id":                       `{"name":"i","set":{"options":{"primary_key":["id"]}}}`,
 	} {
 		result := run(t, line, "{}")
 		require.NoError(t, result.err, line)
@@ -97,7 +99,7 @@ func TestFlagsBecomeTheRequest(t *testing.T) {
 }
 
 func TestEverySettingsFlagAltersItsMemberOfTheDefinition(t *testing.T) {
-	values := map[string]string{"format": "json", "include": "key", "epoch": "ms"}
+	values := map[string]string{"format": "json", "include": "key", "epoch": "ms", "column": "a=b"}
 	for _, name := range settingNames() {
 		value := values[name]
 		if value == "" {
@@ -108,7 +110,7 @@ func TestEverySettingsFlagAltersItsMemberOfTheDefinition(t *testing.T) {
 		var body struct{ Set map[string]any }
 		require.NoError(t, json.Unmarshal([]byte(strings.TrimPrefix(result.requests[0], "alter_ingestion ")), &body))
 		require.Len(t, body.Set, 1)
-		require.NotNil(t, body.Set[strings.ReplaceAll(name, "-", "_")], name)
+		require.NotNil(t, body.Set[memberOf(name)], name)
 	}
 }
 
@@ -121,6 +123,8 @@ func TestFlagsThatCannotWorkSendNothing(t *testing.T) {
 		"create i --from 0:1,99999999999:2":       "too large",
 		"create i --from end --from-group g":      "does not go with",
 		"resume i --skip --from-group g":          "does not go with",
+		"create i --column a":                     "NAME=PATH",
+		"create i --where a=":                     "invalid filter",
 		"alter i":                                 "give a setting",
 	} {
 		result := run(t, line)
@@ -180,6 +184,12 @@ func TestAReasonCannotControlTheTerminal(t *testing.T) {
 	result := run(t, "describe i", `{"state":"failing","reason":"a\u001b[2Jb"}`)
 	require.Contains(t, result.output, "[2Jb")
 	require.NotContains(t, result.output, "\x1b")
+}
+
+func TestWaitPointsOutAFilterThatMatchesNothing(t *testing.T) {
+	const ingestion = `{"where":"type = push","filtered":3,"partitions":[{"offset":3,"end":3}]}`
+	require.Contains(t, run(t, "create i --wait", "{}", ingestion).output, "left out all 3 records")
+	require.Contains(t, run(t, "describe i", ingestion).output, "filtered 3")
 }
 
 func settingNames() (names []string) {

@@ -17,7 +17,7 @@ import (
 // settings is the flags that create and alter share.
 type settings struct {
 	spec *protocol.IngestionSpec
-	// own has one flag for each member of the spec's JSON form, with - for its _. That of columns is column.
+	// own has one flag for each member of the spec's JSON form.
 	own   *pflag.FlagSet
 	table *tablecmd.Definition
 	// exclude and columns are lists as they were given.
@@ -91,6 +91,14 @@ func splitLists(lists []string) (items []string) {
 	return slices.DeleteFunc(items, func(item string) bool { return item == "" })
 }
 
+// memberOf returns the member of the spec's JSON form that a flag sets.
+func memberOf(flag string) string {
+	if flag == "column" {
+		return "columns"
+	}
+	return strings.ReplaceAll(flag, "-", "_")
+}
+
 // changed returns the members of the spec whose flags were given. One that JSON omits is nil, which restores its default.
 func (s *settings) changed() (map[string]json.RawMessage, error) {
 	text, err := json.Marshal(s.spec)
@@ -103,11 +111,7 @@ func (s *settings) changed() (map[string]json.RawMessage, error) {
 	}
 	changed := map[string]json.RawMessage{}
 	s.own.VisitAll(func(f *pflag.Flag) {
-		name := strings.ReplaceAll(f.Name, "-", "_")
-		if name == "column" {
-			name = "columns"
-		}
-		if f.Changed {
+		if name := memberOf(f.Name); f.Changed {
 			changed[name] = all[name]
 		}
 	})

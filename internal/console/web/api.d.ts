@@ -54,6 +54,7 @@ declare namespace API {
     topics?: string; members?: string[]; key_columns?: string[]; on_error: string; skippable?: boolean; replay?: { running: boolean; moved: number; kept: number };
     name: string; topic: string; table: string; errors_table: string; format?: string; node: number; state: "running" | "paused" | "failing"; reason?: string;
     lag: number; records: number; errors: number; tombstones: number; missed: number; last_error?: string; partitions: IngestionPartition[];
+    where?: string; exclude?: string[]; columns?: { name: string; path: string }[]; soft_deletes?: boolean; shared_keys?: boolean; filtered?: number; warning?: string;
     cut?: number; rest?: number; rest_paths?: { path: string; values: number }[];
   }
 

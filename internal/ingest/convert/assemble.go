@@ -128,10 +128,10 @@ func withoutColumns(index []int32) Part {
 }
 
 func (a *assembly) addRows(part Part) error {
+	part = a.withIncluded(part, a.records, a.table)
 	if a.spec.IgnoreExtra {
 		part.Rows = asRows(prune(asStruct(part.Rows), arrow.StructOf(a.table.Fields()...)))
 	}
-	part = a.withIncluded(part, a.records, a.table)
 	if part.Rows.NumCols() == 0 {
 		first := arrow.NewSchema([]arrow.Field{{Name: a.table.Field(0).Name, Type: arrow.Null, Nullable: true}}, nil)
 		part.Rows = array.NewRecordBatch(first, []arrow.Array{array.NewNull(len(part.Index))}, int64(len(part.Index)))

@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -21,7 +22,7 @@ func parseChoices(spec protocol.IngestionSpec) (*reshaping, *condition, error) {
 	}
 	where, err := parseCondition(spec, r)
 	if where != nil && err == nil {
-		where.keepExcluded(r)
+		where.keepExcluded(r, spec.Format == protocol.FormatDebezium)
 	}
 	return r, where, err
 }
@@ -183,7 +184,7 @@ func (t *textChoice) reshapeEvent(index int32, schema, payload []byte) {
 	if t.converter.reshaping.isEmpty() {
 		return
 	}
-	event, err := t.converter.reshaping.event(payload, schema != nil)
+	event, err := t.converter.reshaping.event(bytes.TrimPrefix(payload, byteOrderMark), schema != nil)
 	if err != nil {
 		t.fail(Failure{Index: index, Err: err})
 		return

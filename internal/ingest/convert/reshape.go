@@ -24,6 +24,8 @@ type copiedField struct {
 	path []string
 	// excluded applies within the value, whose fields have a path below both the column and the original.
 	excluded exclusions
+	// onlyDecoded means that JSON text does not get the column, because the filter that needs it has read the text already.
+	onlyDecoded bool
 }
 
 func parseReshaping(spec protocol.IngestionSpec) (*reshaping, error) {
@@ -46,7 +48,7 @@ func parseReshaping(spec protocol.IngestionSpec) (*reshaping, error) {
 		if err != nil {
 			return nil, fmt.Errorf("cannot make the column %.100q of %.100q: %w", c.Name, c.Path, err)
 		}
-		r.addCopy(c.Name, path)
+		r.addCopy(copiedField{name: c.Name, path: path})
 	}
 	return r, r.checkNeededFields(spec)
 }
@@ -93,10 +95,11 @@ func (r *reshaping) checkKept(spec protocol.IngestionSpec, options protocol.Opti
 	return nil
 }
 
-func (r *reshaping) addCopy(name string, path []string) {
-	belowOriginal, _ := r.excluded.at(path)
-	belowColumn, _ := r.excluded.field(name)
-	r.copies = append(r.copies, copiedField{name: name, path: path, excluded: slices.Concat(belowOriginal, belowColumn)})
+func (r *reshaping) addCopy(copied copiedField) {
+	belowOriginal, _ := r.excluded.at(copied.path)
+	belowColumn, _ := r.excluded.field(copied.name)
+	copied.excluded = slices.Concat(belowOriginal, belowColumn)
+	r.copies = append(r.copies, copied)
 }
 
 // copyNamed returns nil if no column of that name is a copy.

@@ -40,7 +40,7 @@ func (e exclusions) fromJSON(value []byte, depth int) (kept []byte, changed bool
 	return kept, true, err
 }
 
-// fromObject also leaves out an object that had only excluded fields, which would otherwise be stored in the rest.
+// fromObject also leaves out an object or array that had only excluded fields, which would otherwise be stored in the rest.
 func (e exclusions) fromObject(object []byte, depth int) (kept []byte, changed bool, err error) {
 	kept = append(make([]byte, 0, len(object)), '{')
 	complete := members(object, func(name, value []byte) bool {
@@ -50,7 +50,7 @@ func (e exclusions) fromObject(object []byte, depth int) (kept []byte, changed b
 			value, shortened, err = within.fromJSON(value, depth+1)
 		}
 		changed = changed || excluded || shortened
-		isEmptied := shortened && string(value) == "{}"
+		isEmptied := shortened && hasOnlyBrackets(value)
 		if !excluded && !isEmptied {
 			kept = appendMember(kept, name, value)
 		}
@@ -58,6 +58,8 @@ func (e exclusions) fromObject(object []byte, depth int) (kept []byte, changed b
 	})
 	return append(kept, '}'), changed && complete, err
 }
+
+func hasOnlyBrackets(value []byte) bool { return len(bytes.TrimLeft(value, "[]{},")) == 0 }
 
 func (e exclusions) fromArray(array []byte, depth int) (kept []byte, changed bool, err error) {
 	kept = append(make([]byte, 0, len(array)), '[')
@@ -130,11 +132,14 @@ func (r *reshaping) object(original []byte) ([]byte, error) {
 		return kept, err
 	}
 	for _, copied := range r.copies {
-		value, _, err := copied.excluded.fromJSON(jsonAt(original, copied.path), 0)
+		if copied.onlyDecoded {
+			continue
+		}
+		value, shortened, err := copied.excluded.fromJSON(jsonAt(original, copied.path), 0)
 		if err != nil {
 			return nil, err
 		}
-		if value != nil {
+		if value != nil && (!shortened || !hasOnlyBrackets(value)) {
 			name := arrowtext.AppendJSONString(nil, copied.name)
 			row = appendMember(row, name[1:len(name)-1], value)
 		}

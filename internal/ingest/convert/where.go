@@ -69,7 +69,7 @@ func parseCondition(spec protocol.IngestionSpec, r *reshaping) (*condition, erro
 }
 
 // keepExcluded makes a reshaping copy the excluded fields that the condition reads.
-func (c *condition) keepExcluded(r *reshaping) {
+func (c *condition) keepExcluded(r *reshaping, debezium bool) {
 	for i := range c.fields {
 		f := &c.fields[i]
 		_, excluded := r.excluded.at(f.inTable)
@@ -78,7 +78,7 @@ func (c *condition) keepExcluded(r *reshaping) {
 		}
 		if excluded && !f.isIncluded {
 			f.inRows = []string{testedPrefix + strconv.Itoa(i)}
-			r.addCopy(f.inRows[0], f.inRecord)
+			r.addCopy(copiedField{name: f.inRows[0], path: f.inRecord, onlyDecoded: !debezium})
 		}
 	}
 }

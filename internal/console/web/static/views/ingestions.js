@@ -26,6 +26,30 @@ function names(input) {
   return input.value.split(",").map((column) => column.trim()).filter(Boolean);
 }
 
+/** The inputs that choose what is stored. `read` returns them as members of a definition. @param {Partial<API.Ingestion>} i */
+function choices(i) {
+  /** @param {string} placeholder @param {string | undefined} value */
+  const input = (placeholder, value) => h("input", { spellcheck: false, placeholder, value: value ?? "" });
+  const where = input("all, or such as type = 'push'", i.where);
+  const exclude = input("none, or such as user.email", i.exclude?.join(", "));
+  const columns = input("none, or such as repo_id=repository.id", i.columns?.map((c) => `${c.name}=${c.path}`).join(", "));
+  const softDeletes = h("input", { checked: Boolean(i.soft_deletes) }), sharedKeys = h("input", { checked: Boolean(i.shared_keys) });
+  /** A comma within double quotes is part of a name. @param {HTMLInputElement} list */
+  const items = (list) => (list.value.match(/(?:"[^"]*"?|[^,"])+/g) ?? []).map((item) => item.trim()).filter(Boolean);
+  /** @param {string} item */
+  const column = (item) => {
+    const [name = "", ...path] = item.split("=");
+    return { name: name.trim(), path: path.join("=").trim() };
+  };
+  return {
+    fields: [field("Rows to store", where), field("Fields to exclude", exclude), field("Columns from nested fields", columns),
+      check("Keep deleted rows, with the time in _deleted_at", softDeletes), check("Rows may replace those of other topics", sharedKeys)],
+    read: () => ({
+      where: where.value.trim(), exclude: items(exclude), columns: items(columns).map(column), soft_deletes: softDeletes.checked, shared_keys: sharedKeys.checked,
+    }),
+  };
+}
+
 /** A pattern and its table are no names to link to. @param {API.Ingestion} i @param {"topic" | "table"} kind */
 function end(i, kind) {
   if (!i.topics) return link(kind, i[kind]);
@@ -40,8 +64,9 @@ function createIngestion() {
   const isPattern = h("input");
   const from = select([["", "The oldest record"], ["end", "New records only"]]);
   const onError = onErrorSelect();
-  const parts = ["key", "headers", "timestamp", "partition", "offset"].map((part) => ({ part, box: h("input") }));
+  const parts = ["key", "headers", "timestamp", "partition", "offset", "topic", "type"].map((part) => ({ part, box: h("input") }));
   const lake = h("input");
+  const chosen = choices({});
   const submit = async () => {
     const created = await call("POST ingestion", { name: name.value.trim() }, {
       [isPattern.checked ? "topics" : "topic"]: topic.value.trim(),
@@ -50,6 +75,7 @@ function createIngestion() {
       on_error: onError.value,
       from: from.value ? { before_end: 0 } : {},
       include: parts.filter(({ box }) => box.checked).map(({ part }) => part),
+      ...chosen.read(),
       options: { primary_key: names(key), lake: lake.checked },
     });
     go(href("ingestion", { name: created.name }));
@@ -58,7 +84,7 @@ function createIngestion() {
     h("div", "row", field("Topic", topic, "grow"), field("Table", table, "grow")),
     check("A regular expression: each match fills its own table, such as shop.$1", isPattern),
     h("div", "row", field("Format", format, "grow"), field("Start at", from, "grow")),
-    field("Primary key", key), field("A record that does not fit", onError),
+    field("Primary key", key), field("A record that does not fit", onError), ...chosen.fields,
     h("div", "row", parts.map(({ part, box }) => check(`_${part}`, box))), check("Also keep it as an Iceberg table", lake));
 }
 
@@ -67,6 +93,7 @@ async function alterIngestion(name) {
   const i = await call("GET ingestion", { name });
   const format = formatSelect(), onError = onErrorSelect();
   const keyColumns = h("input", { spellcheck: false, placeholder: "none", value: (i.key_columns ?? []).join(", ") });
+  const chosen = choices(i), before = new Map(Object.entries(chosen.read()));
   format.value = i.format ?? "";
   onError.value = i.on_error;
   const submit = async () => {
@@ -75,12 +102,13 @@ async function alterIngestion(name) {
       ...(format.value !== (i.format ?? "") && { format: format.value }),
       ...(onError.value !== i.on_error && { on_error: onError.value }),
       ...(names(keyColumns).join() !== (i.key_columns ?? []).join() && { key_columns: names(keyColumns) }),
+      ...Object.fromEntries(Object.entries(chosen.read()).filter(([key, value]) => JSON.stringify(value) !== JSON.stringify(before.get(key)))),
     };
     await call("PATCH ingestion", { name }, { set });
     go();
   };
   dialog({ title: `Settings of ${name}`, action: "Save", submit }, field("Format", format), field("A record that does not fit", onError),
-    field("Columns from the record's key", keyColumns));
+    field("Columns from the record's key", keyColumns), ...chosen.fields);
 }
 
 /** @param {string} name */
@@ -132,9 +160,11 @@ export async function ingestion(view) {
         i.errors > 0 && action("Replay errors", "POST ingestion/replay"), button("Delete ingestion", () => deleteIngestion(name), "danger"));
     }
     shown = offered;
-    fill(summary, i.reason && notice("error", i.reason), i.last_error && notice("warning", `Last error: ${i.last_error}`), facts({
+    fill(summary, i.reason && notice("error", i.reason), i.warning && notice("warning", i.warning), i.last_error && notice("warning", `Last error: ${i.last_error}`), facts({
       State: state(i), Topic: end(i, "topic"), Table: end(i, "table"), Format: i.format || "detected", Node: offset(i.node),
-      Lag: count(i.lag), Records: count(i.records),
+      "Rows to store": i.where ?? false, "Excluded fields": i.exclude?.join(", ") ?? false, "Soft deletes": Boolean(i.soft_deletes) && "yes",
+      "Columns from nested fields": i.columns?.map((c) => `${c.name}=${c.path}`).join(", ") ?? false, "Shared keys": Boolean(i.shared_keys) && "yes",
+      Lag: count(i.lag), Records: count(i.records), Filtered: Boolean(i.where || i.filtered) && count(i.filtered ?? 0),
       Errors: i.errors > 0 && !i.topics ? h("a", { href: href("table", { name: i.errors_table }) }, count(i.errors)) : count(i.errors),
       Replay: i.replay ? (i.replay.running ? "running" : `${count(i.replay.moved)} moved, ${count(i.replay.kept)} kept`) : false,
       "With values in _rest": Boolean(i.rest) && count(i.rest ?? 0),
