@@ -18,9 +18,11 @@ import (
 var upgradedIngestions = []string{"orders", "users", "events", "clicks"}
 
 func TestARollingUpgradeFromTheLastReleaseLosesNothing(t *testing.T) {
-	releases, err := server.BuildReleases(install)
+	releases, err := server.Releases(install)
 	require.NoError(t, err)
-	released := releases[len(releases)-1].Binary
+	last := releases[len(releases)-1]
+	require.NoError(t, last.Build(install))
+	released := last.Binary
 	w := startWorkloadOn(t, released)
 	at := func(n *Node) string { return "--flight=" + n.FlightAddr() }
 
@@ -62,13 +64,28 @@ func TestARollingUpgradeFromTheLastReleaseLosesNothing(t *testing.T) {
 	upgrade(w.Nodes[1])
 	w.cli("id,n,name\n1,2,made by nodes of both releases\n", "write", "mixed", "--create", "--primary-key=id", "--buckets=3", at(w.Nodes[0]))
 	require.Contains(t, w.cli("", "read", "mixed", at(w.Nodes[2])), "both releases")
-	widen := []string{"table", "alter", "mixed", "--widen", "n string", at(w.Nodes[0])}
-	out, err := exec.Command(program, widen...).CombinedOutput()
-	require.Error(t, err, "an old node could not read the column")
-	require.Contains(t, string(out), "release 0.4.0")
+	// Nodes of both releases write errors and replay them. The errors tables gain their codes only once all know them.
+	w.cli("no json", "produce", "json")
+	replay := func(hasCodes bool) {
+		for _, name := range upgradedIngestions {
+			require.EventuallyWithT(t, func(c *assert.CollectT) {
+				out, err := exec.Command(released, "ingest", "replay", name, at(w.Nodes[0])).Output()
+				require.NoError(c, err)
+				require.Contains(c, string(out), "0 moved into the table, 1 kept")
+			}, time.Minute, 200*time.Millisecond, name)
+			row := w.cli("", "read", name+"_errors", "--format=jsonl", at(w.Nodes[2]))
+			require.Equal(t, hasCodes, strings.Contains(row, `"reason_code":"does_not_fit"`), row)
+		}
+	}
+	replay(false)
+	exclude := []string{"ingest", "create", "chosen", "--topic=json", "--exclude=secret", at(w.Nodes[0])}
+	out, err := exec.Command(program, exclude...).CombinedOutput()
+	require.Error(t, err, "an old node would store the field")
+	require.Contains(t, string(out), "release 0.5.0")
 
 	upgrade(w.Nodes[2])
-	require.Eventually(t, func() bool { return exec.Command(program, widen...).Run() == nil }, time.Minute, 200*time.Millisecond)
+	require.Eventually(t, func() bool { return exec.Command(program, exclude...).Run() == nil }, time.Minute, 200*time.Millisecond)
+	replay(true)
 	require.Contains(t, w.cli("", "read", "mixed", at(w.Nodes[2])), "both releases")
 	w.verify()
 }

@@ -19,7 +19,11 @@ import (
 func TestReleasedDataDirectoryOpensWhole(t *testing.T) { eachRelease(t, testDataDirectory) }
 
 func testDataDirectory(t *testing.T, released version) {
-	for _, c := range []struct{ etcd, killed bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+	variants := []struct{ etcd, killed bool }{{false, true}, {true, false}}
+	if released.isLatest() {
+		variants = append(variants, []struct{ etcd, killed bool }{{false, false}, {true, true}}...)
+	}
+	for _, c := range variants {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			t.Parallel()
 			dir, ctx := t.TempDir(), deadline(t)

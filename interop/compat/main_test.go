@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,7 +20,9 @@ import (
 type version struct{ name, tree, binary string }
 
 var (
-	releases []version // oldest first
+	// names has all releases, and releases those that are tested, each oldest first.
+	names    []string
+	releases []version
 	current  version
 )
 
@@ -46,11 +50,37 @@ func buildVersions(dir string) error {
 	if current.binary, err = server.BuildTidemark(in, dir); err != nil {
 		return err
 	}
-	built, err := server.BuildReleases(in)
-	for _, r := range built {
+	all, err := server.Releases(in)
+	if err != nil {
+		return err
+	}
+	chosen := strings.Fields(os.Getenv("COMPAT_RELEASES"))
+	for _, r := range all {
+		names = append(names, r.Version)
+		if len(chosen) > 0 && !slices.Contains(chosen, r.Version) {
+			continue
+		}
+		if err := r.Build(in); err != nil {
+			return err
+		}
 		releases = append(releases, version{r.Version, r.Tree, r.Binary})
 	}
-	return err
+	if len(releases) < len(chosen) {
+		return fmt.Errorf("COMPAT_RELEASES has %v, but the releases are %v", chosen, names)
+	}
+	return nil
+}
+
+func (v version) isAtLeast(name string) bool {
+	return slices.Index(names, v.name) >= slices.Index(names, name)
+}
+
+// isLatest reports whether a release is the last one. That is tested in every variant, and the others in fewer.
+func (v version) isLatest() bool { return v.name == names[len(names)-1] }
+
+// releasesFrom leaves out those before one.
+func releasesFrom(first string) []version {
+	return slices.DeleteFunc(slices.Clone(releases), func(v version) bool { return !v.isAtLeast(first) })
 }
 
 // eachRelease runs a subtest for every release.

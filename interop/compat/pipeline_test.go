@@ -2,7 +2,6 @@ package compat
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,11 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/lake/laketest"
 	"github.com/tidemark-io/tidemark/interop/server"
-	"github.com/tidemark-io/tidemark/objstore/dir"
-	"github.com/tidemark-io/tidemark/tableclient"
-	"github.com/tidemark-io/tidemark/vfs"
 )
 
 const sourceWrites = `
@@ -47,7 +42,7 @@ tidemark schema register orders-value order.avsc
 echo '{"id": 2, "item": "oar"}' | tidemark produce orders --subject orders-value
 tidemark ingest create orders --primary-key id --lake --wait
 printf '{"n": 10}\nno json\n' | tidemark produce events --partition 0
-tidemark ingest create events --lake --wait
+tidemark ingest create events --lake --wait $strict
 
 tidemark mirror create move --from "$source" --topics 'copied|moved'
 tidemark mirror promote move moved
@@ -113,31 +108,16 @@ func clientEnvironment(s *server.Server) []string {
 
 // requireLakes reads the Iceberg tables as an engine does, after the continuations.
 func requireLakes(t *testing.T, s *server.Server, store string) {
-	client, err := tableclient.Dial(s.FlightAddr())
-	require.NoError(t, err)
-	defer func() { _ = client.Close() }()
-	objects, err := dir.Open(vfs.OS(), store)
-	require.NoError(t, err)
-	defer func() { _ = objects.Close() }()
 	for table, want := range map[string]string{
 		"history": `[1] [2] [3]`, "keyed": `[1,10,null] [2,2,null]`, "orders": `[1,"rope"] [2,"oar"]`, "events": `[10] [11]`,
 	} {
-		status, err := client.SyncTable(deadline(t), table)
-		require.NoError(t, err)
-		lake := laketest.Open(t, objects, strings.TrimPrefix(status.MetadataLocation, "file://"+store+"/"))
+		lake := openLake(t, s, store, table)
 		require.ElementsMatch(t, strings.Fields(want), lake.Lines(lake.Current()), table)
 	}
 }
 
 func TestReleasedLakesSchemasIngestionsAndMirrorsGoOnAfterAnUpgradeOrARecovery(t *testing.T) {
-	for _, released := range releases[2:] { // the first two had none of these
-		for _, killed := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s/killed=%t", released.name, killed), func(t *testing.T) {
-				t.Parallel()
-				testPipeline(t, released, killed)
-			})
-		}
-	}
+	eachStop(t, "0.3.0", testPipeline) // the first two had none of these
 }
 
 func testPipeline(t *testing.T, released version, killed bool) {
@@ -146,7 +126,11 @@ func testPipeline(t *testing.T, released version, killed bool) {
 	released.script(t, source, "", sourceWrites)
 	store, data := t.TempDir(), t.TempDir()
 	s := released.serve(t, data, "--store", "file://"+store, oneOffsetsPartition, "--group.initial.rebalance.delay.ms=0")
-	released.script(t, s, source.Addr(), pipelineWrites)
+	strict := "strict=\n" // the ingestions of 0.3.0 had no other rules
+	if released.isAtLeast("0.4.0") {
+		strict = "strict=--strict\n"
+	}
+	released.script(t, s, source.Addr(), strict+pipelineWrites)
 	stored := released.script(t, s, "", storedReads)
 	onDisk := released.script(t, s, "", diskReads)
 	require.Contains(t, stored, "oar")
@@ -179,7 +163,14 @@ func testPipeline(t *testing.T, released version, killed bool) {
 
 func TestAMirroredObjectTopicOfTheReleaseIsFilledUnlessItTookOtherRecords(t *testing.T) {
 	t.Parallel()
-	released := releases[2] // the only one that created them, and it let producers write to them
+	for _, released := range releases {
+		if released.name == "0.3.0" { // the only one that let producers write to them
+			testMirroredObjectTopic(t, released)
+		}
+	}
+}
+
+func testMirroredObjectTopic(t *testing.T, released version) {
 	source := current.serve(t, t.TempDir())
 	current.script(t, source, "", `for topic in empty written; do tidemark topic create $topic; seq 3 | tidemark produce $topic; done`)
 	s := released.serve(t, t.TempDir(), "--topic-default", "tidemark.storage=object")

@@ -19,24 +19,29 @@ func TestAReleasedPythonPackagePassesItsOwnTestsAgainstThisServer(t *testing.T) 
 	t.Parallel()
 	install, err := server.Installed()
 	require.NoError(t, err)
-	for _, released := range releases[2:] { // the first two had no package
-		s := current.serve(t, t.TempDir())
-		var restarting sync.Mutex
-		// The answer comes between the kill and the start, so that the package meets a server that is down.
-		restarts := httptest.NewServer(http.HandlerFunc(func(answer http.ResponseWriter, _ *http.Request) {
-			restarting.Lock()
-			defer restarting.Unlock()
-			assert.NoError(t, s.Kill())
-			assert.NoError(t, http.NewResponseController(answer).Flush())
-			assert.NoError(t, s.Start(t.Context()))
-		}))
-		t.Cleanup(restarts.Close)
-		tests := exec.CommandContext(t.Context(), install.Path("venv", "bin", "python"), "-m", "unittest")
-		tests.Dir = t.TempDir()
-		require.NoError(t, os.CopyFS(tests.Dir, os.DirFS(filepath.Join(released.tree, "python", "tests"))))
-		tests.Env = append(clientEnvironment(s), "RESTART_URL="+restarts.URL, "PYTHONPATH="+filepath.Join(released.tree, "python", "src"),
-			"PATH="+filepath.Dir(released.binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
-		out, err := tests.CombinedOutput()
-		require.NoError(t, err, "%s: %s", released.name, out)
+	for _, released := range releasesFrom("0.3.0") { // the first two had no package
+		t.Run(released.name, func(t *testing.T) { testPythonPackage(t, install, released) })
 	}
+}
+
+func testPythonPackage(t *testing.T, install server.Install, released version) {
+	t.Parallel()
+	s := current.serve(t, t.TempDir())
+	var restarting sync.Mutex
+	// The answer comes between the kill and the start, so that the package meets a server that is down.
+	restarts := httptest.NewServer(http.HandlerFunc(func(answer http.ResponseWriter, _ *http.Request) {
+		restarting.Lock()
+		defer restarting.Unlock()
+		assert.NoError(t, s.Kill())
+		assert.NoError(t, http.NewResponseController(answer).Flush())
+		assert.NoError(t, s.Start(t.Context()))
+	}))
+	t.Cleanup(restarts.Close)
+	tests := exec.CommandContext(t.Context(), install.Path("venv", "bin", "python"), "-m", "unittest")
+	tests.Dir = t.TempDir()
+	require.NoError(t, os.CopyFS(tests.Dir, os.DirFS(filepath.Join(released.tree, "python", "tests"))))
+	tests.Env = append(clientEnvironment(s), "RESTART_URL="+restarts.URL, "PYTHONPATH="+filepath.Join(released.tree, "python", "src"),
+		"PATH="+filepath.Dir(released.binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
+	out, err := tests.CombinedOutput()
+	require.NoError(t, err, "%s", out)
 }

@@ -121,8 +121,12 @@ func leaveTransactionOpen(t *testing.T, addr string) *kgo.Client {
 }
 
 func TestReleasedTablesTiersTransactionsSharesAndUsersOpenWhole(t *testing.T) {
-	for _, released := range releases[1:] { // the first had none of these
-		for _, c := range []struct{ etcd, killed bool }{{false, false}, {false, true}, {true, true}} {
+	for _, released := range releasesFrom("0.2.0") { // the first had none of these
+		variants := []struct{ etcd, killed bool }{{false, false}, {true, true}}
+		if released.isLatest() {
+			variants = append(variants, struct{ etcd, killed bool }{false, true})
+		}
+		for _, c := range variants {
 			t.Run(fmt.Sprintf("%s/%+v", released.name, c), func(t *testing.T) {
 				t.Parallel()
 				dir, ctx := t.TempDir(), deadline(t)

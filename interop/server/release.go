@@ -9,11 +9,10 @@ import (
 )
 
 // Release is an earlier version of tidemark: its source tree and the binary built from it.
-type Release struct{ Version, Tree, Binary string }
+type Release struct{ Version, Commit, Tree, Binary string }
 
-// BuildReleases returns the releases that scripts/releases names, oldest first. It builds them from the repository's history
-// into the cache of the peers, unless they are there already.
-func BuildReleases(in Install) ([]Release, error) {
+// Releases returns those that scripts/releases names, oldest first. Their files exist after [Release.Build].
+func Releases(in Install) ([]Release, error) {
 	list, err := os.ReadFile(filepath.Join(in.Root(), "scripts", "releases"))
 	if err != nil {
 		return nil, err
@@ -22,15 +21,20 @@ func BuildReleases(in Install) ([]Release, error) {
 	for line := range strings.Lines(string(list)) {
 		version, commit, _ := strings.Cut(strings.TrimSpace(line), " ")
 		tree := filepath.Join(in.cache, "releases", commit)
-		release := Release{Version: version, Tree: tree, Binary: filepath.Join(tree, "tidemark")}
-		if _, err := os.Stat(release.Binary); err != nil {
-			if err := buildRelease(in, commit, release); err != nil {
-				return nil, fmt.Errorf("tidemark %s: %w", version, err)
-			}
-		}
-		releases = append(releases, release)
+		releases = append(releases, Release{Version: version, Commit: commit, Tree: tree, Binary: filepath.Join(tree, "tidemark")})
 	}
 	return releases, nil
+}
+
+// Build builds a release from the repository's history into the cache of the peers, unless it is there already.
+func (r Release) Build(in Install) error {
+	if _, err := os.Stat(r.Binary); err == nil {
+		return nil
+	}
+	if err := buildRelease(in, r.Commit, r); err != nil {
+		return fmt.Errorf("tidemark %s: %w", r.Version, err)
+	}
+	return nil
 }
 
 // buildRelease builds in a directory of its own and renames it, since the tests of several packages may do so at once.

@@ -1,0 +1,92 @@
+package compat
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/lake/laketest"
+	"github.com/tidemark-io/tidemark/interop/server"
+	"github.com/tidemark-io/tidemark/objstore/dir"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/vfs"
+)
+
+// Iceberg cannot widen a number to text, so the release rewrites the files, and the first snapshot keeps the old type.
+const widenedWrites = `
+printf 'id,n\n1,10\n2,20\n' | tidemark write log --create --lake --lake-history 30d
+printf 'id,n\n1,10\n2,20\n' | tidemark write keyed --create --lake --lake-history 30d --primary-key id
+for table in log keyed; do
+	tidemark table sync $table
+	tidemark table alter $table --widen 'n string'
+	printf 'id,n\n3,thirty\n' | tidemark write $table
+	tidemark table sync $table
+done
+
+tidemark topic create shapes --partitions 1
+printf '%s\n' '{"id": 1, "at": {"x": 1}, "n": 1}' '{"id": 2, "at": "nowhere", "n": 2.5, "tags": []}' | tidemark produce shapes
+tidemark ingest create shapes --wait
+`
+
+const widenedReads = `
+for table in log keyed shapes; do tidemark read $table --format jsonl | sort; done
+tidemark ingest describe shapes --output json | grep -A 12 '"rest_paths"' | grep '"path"'
+`
+
+// The columns that the release inferred still widen, and _rest still takes what fits none.
+const widenedContinuations = `
+for table in log keyed; do printf 'id,n\n4,forty\n' | tidemark write $table >&2; done
+echo '{"id": 3, "at": [3], "n": "many"}' | tidemark produce shapes
+await many tidemark read shapes
+tidemark read shapes --columns n,_rest --format jsonl
+`
+
+func openLake(t *testing.T, s *server.Server, store, table string) *laketest.Table {
+	client, err := tableclient.Dial(s.FlightAddr())
+	require.NoError(t, err)
+	defer func() { _ = client.Close() }()
+	objects, err := dir.Open(vfs.OS(), store)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = objects.Close() })
+	status, err := client.SyncTable(deadline(t), table)
+	require.NoError(t, err)
+	return laketest.Open(t, objects, strings.TrimPrefix(status.MetadataLocation, "file://"+store+"/"))
+}
+
+func TestReleasedWidenedLakesKeepTheirHistoryAndFlexibleIngestionsGoOn(t *testing.T) {
+	eachStop(t, "0.4.0", func(t *testing.T, released version, killed bool) {
+		store := t.TempDir()
+		s := released.serve(t, t.TempDir(), "--store", "file://"+store)
+		released.script(t, s, "", widenedWrites)
+		want := released.script(t, s, "", widenedReads)
+		require.Contains(t, want, `\"at\":\"nowhere\"`)
+		history := map[string]map[int64][]string{"log": {}, "keyed": {}} // the rows of each snapshot
+		for table, snapshots := range history {
+			lake := openLake(t, s, store, table)
+			for _, snapshot := range lake.Snapshots {
+				snapshots[snapshot.ID] = lake.Lines(snapshot)
+			}
+			require.ElementsMatch(t, []string{"[1,10]", "[2,20]"}, lake.Lines(lake.Snapshots[0]), table)
+		}
+
+		upgrade(t, s, killed)
+		require.Equal(t, want, released.script(t, s, "", widenedReads), "to the release's client")
+		require.Equal(t, `{"n":"1","_rest":null}
+{"n":"2.5","_rest":"{\"at\":\"nowhere\",\"tags\":[]}"}
+{"n":"many","_rest":"{\"at\":[3]}"}
+`, current.script(t, s, "", widenedContinuations))
+		for table, snapshots := range history {
+			lake := openLake(t, s, store, table)
+			require.ElementsMatch(t, []string{`[1,"10"]`, `[2,"20"]`, `[3,"thirty"]`, `[4,"forty"]`}, lake.Lines(lake.Current()), table)
+			for _, snapshot := range lake.Snapshots {
+				if rows, isReleased := snapshots[snapshot.ID]; isReleased {
+					require.ElementsMatch(t, rows, lake.Lines(snapshot), table)
+					delete(snapshots, snapshot.ID)
+				}
+			}
+			require.Empty(t, snapshots, "snapshots that %s has lost", table)
+		}
+		stopAndCheck(t, s, store)
+	})
+}
