@@ -97,8 +97,28 @@ func (s *Service) succeed(d, previous *definition, start []position) (obsolete [
 	if !found {
 		return nil
 	}
+	if s.isCopyOf(d.TableID, retired.TableID) { // it was rebuilt while there was no ingestion to follow it
+		retired.TableID = d.TableID
+	}
 	d.inherit(retired, start)
 	return []string{d.retiredKey()}
+}
+
+// isCopyOf reports whether rebuilds have copied the rows of an earlier table into one.
+func (s *Service) isCopyOf(id, earlier meta.TableID) bool {
+	t, err := s.o.Catalog.ByID(id)
+	if err != nil {
+		return false
+	}
+	for _, p := range slices.Backward(t.Lifecycle.Predecessors) {
+		if p.Source == 0 {
+			return false
+		}
+		if p.ID == uint64(earlier) {
+			return true
+		}
+	}
+	return false
 }
 
 // inherit keeps what a replay needs of the definition before a start at some positions.

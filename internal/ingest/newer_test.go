@@ -89,3 +89,48 @@ func TestTheFirstReplayTakesARecordForWhichTheTableGainsAColumn(t *testing.T) {
 	require.NoError(t, r.alter(`{"strict":false}`))
 	require.Equal(t, protocol.IngestionReplay{Moved: 1}, r.replay())
 }
+
+// rebuildWith copies the table into one in which a column has another type, and returns the name of the old one.
+func (r *rig) rebuildWith(column string) string {
+	old, err := r.tables.DescribeTable(r.ctx, "rows")
+	require.NoError(r.t, err)
+	begun, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: protocol.Reshape{Types: columns(r.t, column)}})
+	require.NoError(r.t, err)
+	r.must(r.tables.AwaitRebuild(r.ctx, begun, func(*protocol.Rebuild) {}))
+	return fmt.Sprint("rows__old_", old.ID)
+}
+
+func TestAReplayAfterARebuildTakesCopiesForNoNewerRows(t *testing.T) {
+	r := open(t, 1)
+	r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}}))
+	r.produce(0, `{"k":"copied","n":1}`, `{"k":"copied","n":1000}`, `{"k":"updated","n":1000}`, `{"k":"updated","n":2}`, `{"k":"written","n":1000}`)
+	r.caughtUp()
+	r.rebuildWith("n int16")
+	require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
+	r.rebuildWith("n int32")
+	spec := protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows", Strict: true}
+	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec, From: protocol.Place{Offset: new(int64(5))}}))
+	r.overwrite("written")
+	require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 2, Superseded: 2}, r.replay())
+	require.ElementsMatch(t, []string{`{"k":"copied","n":1000}`, `{"k":"updated","n":2}`, `{"k":"written","n":7}`}, r.read("rows"))
+}
+
+func TestAReplayAfterARebuildOverwritesNothingThatOthersMayHaveWrittenBeforeIt(t *testing.T) {
+	r := open(t, 1)
+	r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}}))
+	r.produce(0, `{"k":"first","n":1}`, `{"k":"written","n":1000}`)
+	r.caughtUp()
+	r.overwrite("written")
+	old := r.rebuildWith("n int16")
+	require.NoError(t, r.kafka.ProduceSync(r.ctx, &kgo.Record{Topic: "t", Value: []byte(`{"k":"later","n":100000}`), Timestamp: time.Now().Add(time.Millisecond)}).FirstErr())
+	r.caughtUp()
+	want := []string{`{"k":"first","n":1}`, `{"k":"written","n":7}`}
+	require.Equal(t, protocol.IngestionReplay{Kept: 2}, r.replay())
+	require.ElementsMatch(t, want, r.read("rows"))
+	require.Contains(t, r.reasons(), "tidemark ingest rebuild")
+
+	require.NoError(t, r.tables.DropTable(r.ctx, old))
+	r.widen("n int32")
+	require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 1}, r.replay())
+	require.ElementsMatch(t, append(want, `{"k":"later","n":100000}`), r.read("rows"))
+}

@@ -234,7 +234,7 @@ func TestAReplayOverwritesNoRowOfAnotherIngestionAndNoneThatTheChangelogHasLost(
 	r.caughtUp()
 	r.must(r.admin.CreateTopic(r.ctx, 1, 1, nil, "u"))
 	require.NoError(t, r.kafka.ProduceSync(r.ctx, &kgo.Record{Topic: "u", Value: []byte(`{"k":"shared","n":2}`)}).FirstErr())
-	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "other", Topic: "u", Table: "rows"}}))
+	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "other", Topic: "u", Table: "rows", SharedKeys: true}}))
 	require.Eventually(t, func() bool { return len(r.read("rows")) == 2 }, patience, 10*time.Millisecond)
 	for _, column := range []string{"n int16", "n int32"} { // what the first replay wrote does not hold back the second
 		r.widen(column)
@@ -279,7 +279,7 @@ func TestAReplayKnowsWhichChangesLeftTheChangelog(t *testing.T) {
 			r.caughtUp()
 			r.must(r.admin.CreateTopic(r.ctx, 1, 1, nil, "u"))
 			require.NoError(t, r.kafka.ProduceSync(r.ctx, &kgo.Record{Topic: "u", Value: []byte(`{"k":"shared","n":2}`)}).FirstErr())
-			r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "other", Topic: "u", Table: "rows"}}))
+			r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "other", Topic: "u", Table: "rows", SharedKeys: true}}))
 			require.Eventually(t, func() bool { return len(r.read("rows")) == 2 }, patience, 10*time.Millisecond)
 			remove(r)
 			later := &kgo.Record{Topic: "t", Value: []byte(`{"k":"later","n":1000}`), Timestamp: time.Now().Add(time.Millisecond)}

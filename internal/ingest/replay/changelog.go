@@ -44,6 +44,11 @@ func (c *changelog) sawGap(untilMs int64) {
 
 // readAll reads what the changelog has when a sweep begins.
 func (c *changelog) readAll(ctx context.Context) error {
+	if c.history.order != anyOrder {
+		if err := c.readPredecessors(ctx); err != nil {
+			return err
+		}
+	}
 	return c.eachBucket(ctx, c.table, func(ctx context.Context, to routing.Target, bucket protocol.Bucket) error {
 		state, err := c.job.Errors.Tables.BucketState(ctx, bucket)
 		if err != nil {
@@ -143,9 +148,9 @@ func (c *changelog) trimmedUntil(ctx context.Context, table *tablecatalog.Table,
 	return until, err
 }
 
-// isForeign reports whether a source is that of another writer than the ingestion. Most writers have none, which is 0.
+// isForeign reports whether a source is that of another writer than the ingestion or a rebuild. Most writers have none, which is 0.
 func (c *changelog) isForeign(source uint64) bool {
-	return !slices.Contains(c.job.OwnSources, source)
+	return !slices.Contains(c.job.OwnSources, source) && !c.isCopy(source)
 }
 
 // show passes a batch on to the history. One that came during the sweep is newer than every candidate, whatever its leader's clock says.
