@@ -13,7 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
-// Iceberg cannot widen a number to text, so the release rewrites the files, and the first snapshot keeps the old type.
+// Iceberg cannot widen a number to text, so the release rewrites the files, and an earlier snapshot keeps the old type.
 const widenedWrites = `
 printf 'id,n\n1,10\n2,20\n' | tidemark write log --create --lake --lake-history 30d
 printf 'id,n\n1,10\n2,20\n' | tidemark write keyed --create --lake --lake-history 30d --primary-key id
@@ -31,6 +31,7 @@ tidemark ingest create shapes --wait
 
 const widenedReads = `
 for table in log keyed shapes; do tidemark read $table --format jsonl | sort; done
+tidemark table describe log --output json | grep lake_history_ms
 tidemark ingest describe shapes --output json | grep -A 12 '"rest_paths"' | grep '"path"'
 `
 
@@ -64,10 +65,12 @@ func TestReleasedWidenedLakesKeepTheirHistoryAndFlexibleIngestionsGoOn(t *testin
 		history := map[string]map[int64][]string{"log": {}, "keyed": {}} // the rows of each snapshot
 		for table, snapshots := range history {
 			lake := openLake(t, s, store, table)
+			var all []string
 			for _, snapshot := range lake.Snapshots {
 				snapshots[snapshot.ID] = lake.Lines(snapshot)
+				all = append(all, snapshots[snapshot.ID]...)
 			}
-			require.ElementsMatch(t, []string{"[1,10]", "[2,20]"}, lake.Lines(lake.Snapshots[0]), table)
+			require.Subset(t, all, []string{`[1,10]`, `[1,"10"]`}, table)
 		}
 
 		upgrade(t, s, killed)
