@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
@@ -37,9 +38,15 @@ func (c *call) executeMirrorRequest(value []byte) (*mirrorapi.Response, error) {
 		if err := c.authorize(auth.Alter, auth.Cluster()); err != nil {
 			return nil, err
 		}
+	}
+	if !req.ReadsOnly() && req.Action != mirrorapi.ExportUsers {
 		c.audit(string(req.Action)+" mirror", req.Name, req.Summary())
 	}
 	ctx, cancel := context.WithTimeout(c.conn.ctx, mirrorTimeout)
 	defer cancel()
-	return c.server.options.Mirrors(ctx, req)
+	resp, err := c.server.options.Mirrors(ctx, req)
+	if err == nil && resp.Users != nil { // a standby asks every few seconds, and gets them only after a change
+		c.audit("export users", "", fmt.Sprintf("%d credentials", len(resp.Users.Credentials)))
+	}
+	return resp, err
 }

@@ -43,6 +43,8 @@ func (s *sourceFlags) addSelectionFlags(c *cobra.Command, defaultGroups string) 
 		cli.NameValue(f, name, "REGEXP")
 	}
 	f.BoolVar(&spec.ACLs, "acls", false, "also copy the ACLs on topics, groups and transactional ids")
+	f.BoolVar(&spec.Users, "users", false, "also copy the users of a Tidemark source, with the hashes of their passwords")
+	f.BoolVar(&spec.Quotas, "quotas", false, "also copy the quotas of users and client ids")
 	f.StringVar(&spec.Registry, "schemas-from", "", "also copy this registry's schemas with their ids; its login is basic.auth.user.info in --source-config")
 	cli.NameValue(f, "schemas-from", "URL")
 }
@@ -76,7 +78,8 @@ func newCreate(flags *kclient.Flags) *cobra.Command {
 		Long: `Copy the matching topics, also those created later, with their settings and the offsets that groups have committed. A topic
 whose name is taken here is left out. Regular expressions must match a whole name.`,
 		Example: `  tidemark mirror create prod --from kafka1:9092 --topics 'orders.*'
-  tidemark mirror create prod --source-config client.properties --topics '.*' --exclude '_.*' --acls --rate 50MiB`,
+  tidemark mirror create prod --source-config client.properties --topics '.*' --exclude '_.*' --acls --rate 50MiB
+  tidemark mirror create standby --source-config client.properties --topics '.*' --acls --users --quotas`,
 		Args: cli.Exactly("NAME"),
 	}
 	source := addSourceFlags(c, mirrorapi.Create)
@@ -100,6 +103,7 @@ whose name is taken here is left out. Regular expressions must match a whole nam
 var fieldOfFlag = map[string]string{
 	"from": mirrorapi.FieldServers, "rate": mirrorapi.FieldRate, "topics": mirrorapi.FieldTopics, "exclude": mirrorapi.FieldExclude,
 	"groups": mirrorapi.FieldGroups, "acls": mirrorapi.FieldACLs, "schemas-from": mirrorapi.FieldRegistry,
+	"users": mirrorapi.FieldUsers, "quotas": mirrorapi.FieldQuotas,
 }
 
 func newAlter(flags *kclient.Flags) *cobra.Command {
@@ -107,7 +111,7 @@ func newAlter(flags *kclient.Flags) *cobra.Command {
 		Use:   "alter NAME",
 		Short: "Change what a mirror copies, or how it reaches its source",
 		Long: `Replace the settings that the flags name. A topic that is mirrored already stays so until it is deleted here, and copied
-ACLs and schemas stay.`,
+ACLs, users, quotas and schemas stay.`,
 		Example: "  tidemark mirror alter prod --exclude 'audit.*'\n  tidemark mirror alter prod --acls=false --schemas-from ''",
 		Args:    cli.Exactly("NAME"),
 	}

@@ -78,7 +78,7 @@ func newDelete(flags *kclient.Flags) *cobra.Command {
 	return &cobra.Command{
 		Use:     "delete NAME",
 		Short:   "Forget a mirror whose topics were promoted or deleted",
-		Long:    "Forget a mirror and its credentials. Topics, offsets, ACLs and schemas stay. To give up a mirror, pause it and delete its topics first.",
+		Long:    "Forget a mirror and its credentials. Topics, offsets, ACLs, users, quotas and schemas stay. To give up a mirror, pause it and delete its topics first.",
 		Example: "  tidemark mirror delete prod",
 		Args:    cli.Exactly("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -17,14 +17,17 @@ func newVerify(flags *kclient.Flags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify NAME [TOPIC...]",
 		Short: "Compare this cluster with the source, and change nothing",
-		Long: `List what differs in records, topic settings, group offsets, ACLs and schemas, and fail if anything does. For a promoted
-topic, list the records that the source has received since.`,
+		Long: `List what differs in records, topic settings, group offsets, ACLs, users, quotas and schemas, and fail if anything does.
+Warn of what the source has and the mirror does not copy. For a promoted topic, list the records that the source has received since.`,
 		Example: "  tidemark mirror verify prod",
 		Args:    cli.AtLeastOne("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			resp, err := call(c, flags, &mirrorapi.Request{Action: mirrorapi.Verify, Name: args[0], Topics: args[1:]})
 			if err != nil {
 				return err
+			}
+			for _, warning := range resp.Warnings {
+				cli.Warnf(c, "%s", warning)
 			}
 			return printDifferences(c.OutOrStdout(), resp.Differences)
 		},

@@ -54,6 +54,9 @@ type Request struct {
 	Topics []string `json:"topics,omitempty"`
 	Force  bool     `json:"force,omitempty"`
 
+	// KnownDigest goes with ExportUsers.
+	KnownDigest string `json:"known_digest,omitempty"`
+
 	// Index is the entry of the metadata log that a node applies before it answers.
 	Index uint64 `json:"index,omitempty"`
 }
@@ -66,6 +69,9 @@ type Spec struct {
 	Exclude string `json:"exclude,omitempty"`
 	Groups  string `json:"groups,omitempty"`
 	ACLs    bool   `json:"acls,omitempty"`
+	// Users copies SCRAM credentials, which only Tidemark gives out.
+	Users  bool `json:"users,omitempty"`
+	Quotas bool `json:"quotas,omitempty"`
 	// Registry is the URL of the source's schema registry, without a login.
 	Registry string `json:"registry,omitempty"`
 	// BytesPerSecond limits the whole mirror; 0 is no limit.
@@ -79,6 +85,8 @@ const (
 	FieldExclude  = "exclude"
 	FieldGroups   = "groups"
 	FieldACLs     = "acls"
+	FieldUsers    = "users"
+	FieldQuotas   = "quotas"
 	FieldRegistry = "registry"
 	FieldRate     = "bytes_per_second"
 )
@@ -97,6 +105,10 @@ func (s Spec) With(other Spec, fields []string) (Spec, error) {
 			s.Groups = other.Groups
 		case FieldACLs:
 			s.ACLs = other.ACLs
+		case FieldUsers:
+			s.Users = other.Users
+		case FieldQuotas:
+			s.Quotas = other.Quotas
 		case FieldRegistry:
 			s.Registry = other.Registry
 		case FieldRate:
@@ -110,7 +122,7 @@ func (s Spec) With(other Spec, fields []string) (Spec, error) {
 
 // ReadsOnly reports whether Describe on the cluster is enough for the request. The others need Alter.
 func (r *Request) ReadsOnly() bool {
-	return r.Action == Describe || r.Action == Verify || r.Action == NodeStatus
+	return r.Action == Describe || r.Action == Verify || r.Action == NodeStatus || r.Action == CountTables
 }
 
 // Summary describes the request for the audit log, without secrets.
@@ -153,7 +165,13 @@ type Response struct {
 	Differences []string `json:"differences,omitempty"`
 	// Node answers NodeStatus and NodeSeal.
 	Node *NodeReport `json:"node,omitempty"`
+	// Users answers ExportUsers, and Tables CountTables.
+	Users  *Users `json:"users,omitempty"`
+	Tables int    `json:"tables,omitempty"`
 }
+
+// ErrNoMirrors says that a server ignored a request, as Apache Kafka does.
+var ErrNoMirrors = errors.New("this server has no mirrors: they need Tidemark 0.3.0 or later")
 
 // Call sends a request to a server and returns its answer, or the error that it holds.
 func Call(ctx context.Context, server kmsg.Requestor, req *Request) (*Response, error) {
@@ -178,7 +196,7 @@ func Call(ctx context.Context, server kmsg.Requestor, req *Request) (*Response, 
 	case err != nil:
 		return nil, err
 	case resp == nil:
-		return nil, errors.New("this server has no mirrors: they need Tidemark 0.3.0 or later")
+		return nil, ErrNoMirrors
 	case resp.Error != "":
 		return nil, errors.New(resp.Error)
 	}

@@ -73,10 +73,10 @@ func planACLs(source, created, present []auth.ACL, promoted []string) aclPlan {
 	return plan
 }
 
-func setOf(acls []auth.ACL) map[auth.ACL]bool {
-	set := make(map[auth.ACL]bool, len(acls))
-	for _, a := range acls {
-		set[a] = true
+func setOf[T comparable](items []T) map[T]bool {
+	set := make(map[T]bool, len(items))
+	for _, item := range items {
+		set[item] = true
 	}
 	return set
 }
@@ -108,7 +108,7 @@ func (p *pass) followACLs(ctx context.Context) error {
 		return nil
 	}
 	const wayOut = "'mirror alter --acls=false' stops copying them"
-	source, err := p.sourceACLs(ctx)
+	source, err := p.allSourceACLs(ctx)
 	if errors.Is(err, kerr.SecurityDisabled) {
 		p.add(notice, aclPart, everyTopic, "the source has no authorizer, and so no ACLs; %s", wayOut)
 		return nil
@@ -116,6 +116,7 @@ func (p *pass) followACLs(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the source's ACLs: %w; %s", err, wayOut)
 	}
+	source = slices.DeleteFunc(source, func(a auth.ACL) bool { return !copiesACL(a) })
 	created, err := mirrorstate.ACLs(p.host.options.Meta.View(), p.conn.mirror.Name)
 	if err != nil {
 		return err
@@ -157,8 +158,12 @@ func (p *pass) applyACLs(ctx context.Context, change auth.Change) error {
 	return mirrorstate.ForgetACLs(ctx, log, mirror, change.DeleteACLs)
 }
 
-// sourceACLs leaves out those on the cluster: the source's administrators are not this cluster's.
-func (p *pass) sourceACLs(ctx context.Context) ([]auth.ACL, error) {
+// copiesACL leaves out those on the cluster: the source's administrators are not this cluster's.
+func copiesACL(a auth.ACL) bool {
+	return slices.Contains([]auth.ResourceType{auth.TopicResource, auth.GroupResource, auth.TransactionalIDResource}, a.Type)
+}
+
+func (p *pass) allSourceACLs(ctx context.Context) ([]auth.ACL, error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType = kmsg.ACLResourceTypeAny
 	req.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
@@ -174,9 +179,6 @@ func (p *pass) sourceACLs(ctx context.Context) ([]auth.ACL, error) {
 	var all []auth.ACL
 	for _, r := range resp.Resources {
 		kind := auth.ResourceType(r.ResourceType)
-		if !slices.Contains([]auth.ResourceType{auth.TopicResource, auth.GroupResource, auth.TransactionalIDResource}, kind) {
-			continue
-		}
 		for _, entry := range r.ACLs {
 			all = append(all, auth.ACL{
 				Type: kind, Name: r.ResourceName, Pattern: auth.PatternType(r.ResourcePatternType), Principal: entry.Principal,

@@ -11,8 +11,10 @@ import (
 type severity int
 
 const (
+	// advice is about something that the mirror is not meant to copy. It is printed as a warning, and fails no verification.
+	advice severity = iota
 	// notice is a difference that can still be corrected afterwards. A promotion prints it and goes on.
-	notice severity = iota
+	notice
 	// pending is one that copying or time may end. A promotion waits.
 	pending
 	// blocking is one that lasts until somebody acts. A promotion fails.

@@ -1,5 +1,5 @@
 // Package mirrorhost runs the mirrors of a node. Every node copies the partitions that it leads. One node, the manager, also follows
-// the source's topics, settings, group offsets, ACLs and schemas, and carries out promotions.
+// the source's topics, settings, group offsets, ACLs, users, quotas and schemas, and carries out promotions.
 package mirrorhost
 
 import (
@@ -29,6 +29,8 @@ type Options struct {
 	Policy  broker.Policy
 	Keys    Keys
 	Schemas *registry.Registry
+	// IsSuperUser reports whether a principal is exempt from ACLs here.
+	IsSuperUser func(principal string) bool
 	// Replicas is the default replication factor. A mirrored topic gets the source's if that is higher.
 	Replicas int16
 	// PinStorage adds the default storage for a new topic to its settings, unless that is the disk or they conflict with it.

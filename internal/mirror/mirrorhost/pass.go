@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorfetch"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
@@ -17,6 +19,7 @@ type pass struct {
 	host    *Host
 	conn    *connection
 	schemas *schemaCache
+	users   *userCache
 
 	// copies makes the pass change this cluster. Otherwise what it would change is a pending finding.
 	copies bool
@@ -30,7 +33,8 @@ type pass struct {
 	source     sourceTopics // nil if the source did not answer
 	mirrored   map[string]*mirrorstate.Topic
 	promoted   []*mirrorstate.Topic
-	sourceEnds map[string][]int64 // by topic and partition, in a thorough pass
+	sourceEnds map[string][]int64               // by topic and partition, in a thorough pass
+	sourceAPIs []kmsg.ApiVersionsResponseApiKey // nil until they are needed
 	found      findings
 }
 
@@ -69,14 +73,19 @@ func (p *pass) runTopics(ctx context.Context) {
 	}
 }
 
-// runClientState covers offsets, ACLs and schemas. It follows runTopics, so that it finds the schemas of all records compared.
+// runClientState covers offsets, ACLs, users, quotas and schemas. It follows runTopics, so that it finds the schemas of all records compared.
 func (p *pass) runClientState(ctx context.Context) {
 	if p.source == nil || p.conn.mirror.Promoted {
 		return
 	}
 	p.step(ctx, "groups", p.followGroups)
 	p.step(ctx, "ACLs", p.followACLs)
+	p.step(ctx, userPart, p.followUsers)
+	p.step(ctx, quotaPart, p.followQuotas)
 	p.step(ctx, "schemas", p.followSchemas)
+	if p.thorough && !p.copies {
+		p.step(ctx, uncopiedPart, p.noteUncopied)
+	}
 }
 
 func (p *pass) readSource(ctx context.Context) error {
@@ -125,12 +134,14 @@ func (p *pass) obstacle() error {
 	return p.found.concerning(topics).obstacle()
 }
 
-// differences describes all findings, or those that concern the topics that the caller has named.
-func (p *pass) differences() []string {
-	if p.only == nil {
-		return abridge(p.found.texts(), maxDifferences)
+// outcome describes all findings, or those that concern the topics that the caller has named. The warnings are the advice.
+func (p *pass) outcome() (differences, warnings []string) {
+	found := p.found
+	if p.only != nil {
+		found = found.concerning(p.only)
 	}
-	return abridge(p.found.concerning(p.only).texts(), maxDifferences)
+	differing := slices.DeleteFunc(slices.Clone(found), func(f finding) bool { return f.severity == advice })
+	return abridge(differing.texts(), maxDifferences), abridge(found.withSeverity(advice).texts(), maxDifferences)
 }
 
 // maxDifferences bounds an answer.

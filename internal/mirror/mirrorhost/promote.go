@@ -143,7 +143,8 @@ func (p *promotion) proveEqual(ctx context.Context, w *worker) error {
 		}
 	}
 	p.sourceEnds = comparing.sourceEnds
-	p.resp.Warnings = comparing.differences()
+	differences, warnings := comparing.outcome()
+	p.resp.Warnings = slices.Concat(differences, warnings)
 	return nil
 }
 

@@ -53,7 +53,10 @@ func TestAFindingHoldsUpOnlyTheTopicsThatItConcerns(t *testing.T) {
 	p.add(blocking, "", "other", "a schema of a topic that is not mirrored")
 	p.add(notice, "", everyTopic, "a group is ahead")
 	require.NoError(t, obstacleTo())
-	require.Len(t, p.differences(), 2)
+	p.add(advice, "", everyTopic, "tables are not copied")
+	differences, warnings := p.outcome()
+	require.Len(t, differences, 2)
+	require.Equal(t, []string{"tables are not copied"}, warnings)
 
 	p.add(pending, "", "new", "not created")
 	require.ErrorAs(t, obstacleTo(), new(waiting))
@@ -61,7 +64,8 @@ func TestAFindingHoldsUpOnlyTheTopicsThatItConcerns(t *testing.T) {
 	require.EqualError(t, obstacleTo(), "paused")
 	require.NotErrorAs(t, obstacleTo("ledger"), new(waiting))
 	require.NoError(t, obstacleTo("orders"))
-	require.Equal(t, []string{"a group is ahead"}, p.differences())
+	differences, _ = p.outcome()
+	require.Equal(t, []string{"a group is ahead"}, differences)
 
 	p.add(pending, "", everyTopic, "ACLs cannot be read")
 	require.EqualError(t, obstacleTo("orders"), "ACLs cannot be read")

@@ -37,6 +37,10 @@ func (h *Host) Handle(ctx context.Context, req *mirrorapi.Request) (resp *mirror
 		return h.create(ctx, req)
 	case req.Action == mirrorapi.Describe && req.Name == "":
 		return h.describeAll(ctx)
+	case req.Action == mirrorapi.ExportUsers:
+		return &mirrorapi.Response{Users: h.exportUsers(req.KnownDigest)}, nil
+	case req.Action == mirrorapi.CountTables:
+		return &mirrorapi.Response{Tables: h.countTables()}, nil
 	}
 	m, err := mirrorstate.GetMirror(h.options.Meta.View(), req.Name)
 	if err != nil {
@@ -62,7 +66,7 @@ func (h *Host) Handle(ctx context.Context, req *mirrorapi.Request) (resp *mirror
 	case mirrorapi.Alter:
 		err = h.alter(ctx, m, req)
 	case mirrorapi.Verify:
-		resp.Differences, err = h.verify(ctx, m, req.Topics)
+		resp.Differences, resp.Warnings, err = h.verify(ctx, m, req.Topics)
 	case mirrorapi.Promote:
 		resp, err = h.promote(ctx, m, req)
 	case mirrorapi.Delete:
@@ -70,14 +74,19 @@ func (h *Host) Handle(ctx context.Context, req *mirrorapi.Request) (resp *mirror
 	default:
 		err = fmt.Errorf("unknown action %q", req.Action)
 	}
+	if err == nil && req.Action == mirrorapi.Alter && slices.Contains(req.Fields, mirrorapi.FieldUsers) {
+		resp.Warnings = h.warnOfPlaintext(m)
+	}
 	if err == nil && !req.ReadsOnly() && req.Action != mirrorapi.NodeSeal {
 		h.options.Propagate(ctx)
 	}
 	return resp, err
 }
 
-func checkSpec(spec mirrorapi.Spec) error {
+func (h *Host) checkSpec(spec mirrorapi.Spec) error {
 	switch {
+	case (spec.Users || spec.Quotas) && h.options.Meta.View().Level() < meta.LevelRebuild:
+		return errors.New("copying users or quotas needs release 0.5.0 or later on every node of this cluster")
 	case len(spec.Servers) == 0:
 		return errors.New("a mirror needs the address of its source")
 	case slices.ContainsFunc(spec.Servers, func(s string) bool { return strings.ContainsAny(s, "@/") }):
@@ -132,6 +141,7 @@ func (h *Host) create(ctx context.Context, req *mirrorapi.Request) (*mirrorapi.R
 	if expected == nil && resp.Warnings == nil {
 		resp.Warnings = []string{fmt.Sprintf("no topic that the source shows matches the regular expression %q yet", m.Spec.Topics)}
 	}
+	resp.Warnings = append(resp.Warnings, h.warnOfPlaintext(m)...)
 	if err := m.Save(ctx, h.options.Meta); err != nil {
 		return nil, err
 	}
@@ -140,6 +150,14 @@ func (h *Host) create(ctx context.Context, req *mirrorapi.Request) (*mirrorapi.R
 	}
 	h.options.Propagate(ctx)
 	return resp, nil
+}
+
+func (h *Host) warnOfPlaintext(m *mirrorstate.Mirror) []string {
+	secrets, err := m.Secrets(h.options.Keys.all())
+	if err != nil || !m.Spec.Users || secrets.TLS {
+		return nil
+	}
+	return []string{"the connection to the source has no TLS: whoever reads it gets the hashes of all passwords"}
 }
 
 // awaitTopics waits briefly for topics, and returns how many do not exist.
@@ -167,7 +185,7 @@ func (h *Host) setSource(ctx context.Context, m *mirrorstate.Mirror, secrets *mi
 	if secrets == nil {
 		secrets = &mirrorapi.Secrets{}
 	}
-	if err := checkSpec(m.Spec); err != nil {
+	if err := h.checkSpec(m.Spec); err != nil {
 		return nil, err
 	}
 	if err := m.SetSecrets(secrets, func() (string, error) { return h.options.Keys.current(h.options.Meta.View().Clustered()) }); err != nil {
@@ -198,20 +216,21 @@ func (h *Host) setSource(ctx context.Context, m *mirrorstate.Mirror, secrets *mi
 }
 
 // verify compares both sides as a promotion does, and changes nothing.
-func (h *Host) verify(ctx context.Context, m *mirrorstate.Mirror, topics []string) ([]string, error) {
+func (h *Host) verify(ctx context.Context, m *mirrorstate.Mirror, topics []string) (differences, warnings []string, err error) {
 	if _, err := h.namedTopics(m, topics); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	conn, err := h.connect(m)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer conn.close()
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	p := &pass{host: h, conn: conn, schemas: &schemaCache{}, thorough: true, only: topics}
+	p := &pass{host: h, conn: conn, schemas: &schemaCache{}, users: &userCache{}, thorough: true, only: topics}
 	p.run(ctx)
-	return p.differences(), nil
+	differences, warnings = p.outcome()
+	return differences, warnings, nil
 }
 
 // namedTopics returns the topics of a mirror that have the names, or all of them for nil.
@@ -249,7 +268,7 @@ func (h *Host) changeSpec(ctx context.Context, m *mirrorstate.Mirror, spec mirro
 	if _, err := compile(changed); err != nil {
 		return err
 	}
-	if err := checkSpec(changed); err != nil {
+	if err := h.checkSpec(changed); err != nil {
 		return err
 	}
 	newServers := slices.Contains(fields, mirrorapi.FieldServers)
@@ -293,7 +312,7 @@ func (h *Host) resume(ctx context.Context, m *mirrorstate.Mirror, req *mirrorapi
 	return m.Save(ctx, h.options.Meta)
 }
 
-// delete removes a mirror and its credentials. It leaves topics, offsets, ACLs and schemas.
+// delete removes a mirror and its credentials. It leaves topics, offsets, ACLs, users, quotas and schemas.
 func (h *Host) delete(ctx context.Context, m *mirrorstate.Mirror) error {
 	view := h.options.Meta.View()
 	topics, err := mirrorstate.Topics(view, m.Name)
@@ -310,6 +329,12 @@ func (h *Host) delete(ctx context.Context, m *mirrorstate.Mirror) error {
 		return err
 	}
 	if err := mirrorstate.ForgetACLs(ctx, h.options.Meta, m.Name, acls); err != nil {
+		return err
+	}
+	if err := mirrorstate.OwnedUsers().ForgetAll(ctx, h.options.Meta, m.Name); err != nil {
+		return err
+	}
+	if err := mirrorstate.OwnedQuotas().ForgetAll(ctx, h.options.Meta, m.Name); err != nil {
 		return err
 	}
 	return m.Delete(ctx, h.options.Meta)

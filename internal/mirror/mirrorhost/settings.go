@@ -18,8 +18,8 @@ import (
 
 // ownSettings begin the names of the settings that are about a cluster's machines and not about the records. They are not copied.
 var ownSettings = []string{
-	"tidemark.", "remote.", "local.", "flush.", "leader.replication.", "follower.replication.", "preallocate", "file.delete.", "index.",
-	"segment.index.", "unclean.", "internal.", "errors.",
+	topicconfig.StorageName, "tidemark.flush", "tidemark.direct.io", "remote.", "local.", "flush.", "leader.replication.",
+	"follower.replication.", "preallocate", "file.delete.", "index.", "segment.index.", "unclean.", "internal.", "errors.",
 }
 
 func followed(name string) bool {

@@ -195,6 +195,7 @@ func (p *pass) wantedOverrides(settings topicSettings, current map[string]string
 	overrides, skipped := followSettings(p.host.options.Backend, settings, current)
 	if p.thorough {
 		skipped = append(skipped, settings.unknownHere()...)
+		p.noteUncopiedSettings(settings, overrides)
 	}
 	for _, text := range skipped {
 		p.add(notice, topicPart(settings.topic), settings.topic, "%s", text)

@@ -41,6 +41,7 @@ type worker struct {
 	// turn is held by a pass of the manager or a promotion, so that older offsets are never committed after the last ones.
 	turn    chan struct{}
 	schemas schemaCache
+	users   userCache
 
 	reported map[string]error // the findings of the last pass by part, for keepInSync alone
 }
@@ -179,7 +180,7 @@ func (w *worker) follow(ctx context.Context) findings {
 
 // newPass returns a pass that changes nothing. The caller takes the turn before it runs it.
 func (w *worker) newPass() *pass {
-	return &pass{host: w.host, conn: w.conn.Load(), schemas: &w.schemas}
+	return &pass{host: w.host, conn: w.conn.Load(), schemas: &w.schemas, users: &w.users}
 }
 
 // report replaces the findings of the previous pass.

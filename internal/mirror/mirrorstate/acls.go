@@ -11,7 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-const aclsPerEntry = 100
+const commandsPerEntry = 100
 
 // createdACL is an ACL that a mirror created, and may therefore delete.
 type createdACL struct {
@@ -48,8 +48,8 @@ func ForgetACLs(ctx context.Context, log *meta.Log, mirror string, acls []auth.A
 	return proposeEach(ctx, log, acls, func(a auth.ACL) meta.Command { return meta.DeleteKv{Key: aclKey(mirror, a)} })
 }
 
-func proposeEach(ctx context.Context, log *meta.Log, acls []auth.ACL, command func(auth.ACL) meta.Command) error {
-	for chunk := range slices.Chunk(acls, aclsPerEntry) {
+func proposeEach[T any](ctx context.Context, log *meta.Log, items []T, command func(T) meta.Command) error {
+	for chunk := range slices.Chunk(items, commandsPerEntry) {
 		var commands []meta.Command
 		for _, a := range chunk {
 			commands = append(commands, command(a))
