@@ -6,7 +6,6 @@ import (
 	"errors"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
@@ -91,10 +90,8 @@ func (r *run) clearBuckets(ctx context.Context) error {
 // clearBucket stops once the bucket has a row of the new source: another node has cleared it and gone on.
 func (r *run) clearBucket(ctx context.Context, table *tablecatalog.Table, bucket protocol.Bucket, to routing.Target) error {
 	// After a write that changes nothing, the scan sees every row that the old source will ever store.
-	noColumns := array.NewRecordBatch(arrow.NewSchema(nil, nil), nil, 1)
-	barrier := tableservice.SourcedBatch{Rows: convert.Pad(noColumns, table.Newest().Schema), Changes: []byte{arrowbatch.UpdateBefore}}
-	stored, err := r.appendFirst(ctx, table, to, []tableservice.SourcedBatch{barrier})
-	if err != nil || !stored {
+	overlap, err := r.appendFirst(ctx, table, to, r.def.Source, []tableservice.SourcedBatch{barrier(table)})
+	if err != nil || overlap != nil {
 		return err
 	}
 	ticket := protocol.Scan{Op: protocol.OpScan, Bucket: bucket, Snapshot: true, MaxBytes: -1, SchemaID: new(table.Newest().ID)}
@@ -106,7 +103,7 @@ func (r *run) clearBucket(ctx context.Context, table *tablecatalog.Table, bucket
 	})
 }
 
-// deleteKeys deletes in batches of step rows. Its result is that of appendFirst.
+// deleteKeys deletes in batches of step rows. It reports whether the bucket has taken them.
 func (r *run) deleteKeys(ctx context.Context, table *tablecatalog.Table, to routing.Target, keys arrow.RecordBatch, step int64) (bool, error) {
 	var batches []tableservice.SourcedBatch
 	for from := int64(0); from < keys.NumRows(); from += step {
@@ -120,26 +117,25 @@ func (r *run) deleteKeys(ctx context.Context, table *tablecatalog.Table, to rout
 	if len(batches) == 0 {
 		return true, nil
 	}
-	stored, err := r.appendFirst(ctx, table, to, batches)
+	overlap, err := r.appendFirst(ctx, table, to, r.def.Source, batches)
 	if tableservice.KindOf(err) == tableservice.Invalid && step > 1 { // too large
 		return r.deleteKeys(ctx, table, to, keys, max(step/8, 1))
 	}
-	return stored, err
+	return err == nil && overlap == nil, err
 }
 
-// appendFirst stores batches that move no position, unless the bucket has a position of the source.
-func (r *run) appendFirst(ctx context.Context, table *tablecatalog.Table, to routing.Target, batches []tableservice.SourcedBatch) (stored bool, err error) {
+// appendFirst stores batches that move no position, unless the bucket has positions of a source. It then returns those.
+func (r *run) appendFirst(ctx context.Context, table *tablecatalog.Table, to routing.Target, id uint64, batches []tableservice.SourcedBatch) (*arrowbatch.Source, error) {
 	topic, err := r.input.topic()
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	source := arrowbatch.Source{ID: r.def.Source}
+	source := arrowbatch.Source{ID: id}
 	for partition := range topic.Partitions() {
 		source.Ranges = append(source.Ranges, arrowbatch.SourceRange{Partition: partition, Last: -1})
 	}
 	for i := range batches {
 		batches[i].Source = source
 	}
-	overlap, err := r.o.Tables.AppendSourced(ctx, table, to, batches)
-	return err == nil && overlap == nil, err
+	return r.o.Tables.AppendSourced(ctx, table, to, batches)
 }

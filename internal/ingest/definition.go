@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -117,6 +118,9 @@ type progress struct {
 	protocol.IngestionCounts
 	// RestPaths is replaced, never changed in place.
 	RestPaths []protocol.RestPath `json:"rest_paths,omitempty"`
+	// SourceColumns are those of the latest Debezium event, and Migrations their latest changes. Both are replaced likewise.
+	SourceColumns []convert.SourceColumn        `json:"source_columns,omitempty"`
+	Migrations    []protocol.IngestionMigration `json:"migrations,omitempty"`
 	// Failure says why the definition of the version Failed makes no progress.
 	Failure string `json:"failure,omitempty"`
 	Failed  uint64 `json:"failed,omitempty"`

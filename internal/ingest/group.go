@@ -45,7 +45,7 @@ func failing(reason error) plan {
 // be stored, and fails only if the whole ingestion cannot go on.
 func (r *run) storeRecords(ctx context.Context, all group) error {
 	pending := []group{all}
-	for len(pending) > 0 && !r.redefined {
+	for len(pending) > 0 && !r.redefined && r.halted == nil {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -81,8 +81,8 @@ func (r *run) withoutHeld(g group) group {
 // confine finds whose failure an error of a group is. It returns the error if that is the whole ingestion's, and the groups of single
 // partitions if only trying them can tell.
 func (r *run) confine(ctx context.Context, g group, cause error) (again []group, err error) {
-	// The first records make the table together.
-	if r.def.TableID == 0 || ctx.Err() != nil {
+	// The first records make the table together, and merged partitions wait for each other.
+	if r.def.TableID == 0 || r.merged || ctx.Err() != nil {
 		return nil, cause
 	}
 	if err := r.check(ctx); err != nil {
@@ -112,14 +112,27 @@ func (r *run) storeGroup(ctx context.Context, g group) (again []group, err error
 	if err != nil {
 		return nil, err
 	}
+	var commit func()
+	if p.batch != nil {
+		commit, err = r.withholdUnsafe(ctx, g.records, p)
+		if err != nil {
+			return nil, err
+		}
+		p = r.planFailures(g.records, p)
+	}
 	switch {
 	case p.change != nil:
 		return nil, r.redefine(ctx, p.change)
 	case p.splitAt > 0:
 		return []group{{records: g.records[:p.splitAt]}, {records: g.records[p.splitAt:]}}, nil
 	}
+	return r.storeBatch(ctx, g.records, p.table, p.batch, commit)
+}
+
+// withholdUnsafe takes the rows out of a plan's batch that fit, but must not be stored. Its result is that of [run.checkEvents].
+func (r *run) withholdUnsafe(ctx context.Context, records []convert.Record, p plan) (commit func(), err error) {
 	err = withhold(p.batch, func(index int32) error {
-		record := &g.records[index]
+		record := &records[index]
 		if r.readers[record.Partition].rejected[record.Offset] {
 			return errRejectedBefore
 		}
@@ -128,7 +141,7 @@ func (r *run) storeGroup(ctx context.Context, g group) (again []group, err error
 	if err != nil {
 		return nil, err
 	}
-	return r.storeBatch(ctx, g.records, p.table, p.batch)
+	return r.checkEvents(ctx, p.table, records, p.batch)
 }
 
 // plan decides what to do with a group.
@@ -152,12 +165,17 @@ func withhold(b *convert.Batch, veto func(index int32) error) error {
 			b.Failures = append(b.Failures, convert.Failure{Index: index, Err: reason})
 		}
 	}
-	if len(reasons) == 0 {
+	return dropRows(b, func(index int32) bool { return reasons[index] != nil })
+}
+
+// dropRows takes the rows of some records out of a batch.
+func dropRows(b *convert.Batch, drops func(index int32) bool) error {
+	if !slices.ContainsFunc(b.Index, drops) {
 		return nil
 	}
 	var positions []int32
 	for at, index := range b.Index {
-		if reasons[index] == nil {
+		if !drops(index) {
 			positions = append(positions, int32(at))
 		}
 	}
@@ -186,6 +204,9 @@ func (r *run) convert(ctx context.Context, g group) (plan, error) {
 	if event, found := r.newTruncation(g.records, changes); found {
 		return r.planTruncation(ctx, g.records, event)
 	}
+	if p, err := r.planKeyChange(ctx, table, g.records, changes); err != nil || p.splitAt > 0 || p.batch != nil {
+		return p, err
+	}
 	return r.fit(ctx, table, g.records, changes)
 }
 
@@ -203,8 +224,8 @@ func (r *run) planFailures(records []convert.Record, p plan) plan {
 }
 
 // storeBatch holds the partitions that have a row for a bucket that fails. It then returns the records again, so that the others
-// are counted alone; their buckets refuse what they have.
-func (r *run) storeBatch(ctx context.Context, records []convert.Record, table *tablecatalog.Table, b *convert.Batch) (again []group, err error) {
+// are counted alone; their buckets refuse what they have. Otherwise it calls commit.
+func (r *run) storeBatch(ctx context.Context, records []convert.Record, table *tablecatalog.Table, b *convert.Batch, commit func()) (again []group, err error) {
 	// The errors come first. Once a bucket is past a record, that is never stored there, even if it fits when it is read again.
 	if err := r.worker.reject(ctx, records, b.Failures); err != nil {
 		return nil, err
@@ -231,6 +252,7 @@ func (r *run) storeBatch(ctx context.Context, records []convert.Record, table *t
 	slices.SortFunc(b.Failures, func(a, b convert.Failure) int { return cmp.Compare(a.Index, b.Index) })
 	b.Failures = slices.CompactFunc(b.Failures, func(a, b convert.Failure) bool { return a.Index == b.Index })
 	if again == nil {
+		commit()
 		r.advance(records, b)
 		r.worker.job.Report(supervisor.Whole, nil)
 	}
@@ -246,8 +268,11 @@ func (r *run) advance(records []convert.Record, b *convert.Batch) {
 				*p.at(record.Partition) = position{Next: record.Offset + 1, Last: record.Offset, Sum: checksum(record)}
 			}
 		}
-		p.Records += int64(len(records)-len(b.Failures)) - b.Tombstones - b.CountFiltered()
+		p.Records += int64(len(records)-len(b.Failures)) - b.Tombstones - b.CountFiltered() - b.Skipped
 		p.Filtered += b.CountFiltered()
+		p.Skipped += b.Skipped
+		p.Unmatched += b.Unmatched
+		p.noteMigrations(records, b)
 		p.Tombstones += b.Tombstones
 		p.Cut += b.Cut
 		p.Rest += b.Rest.Records

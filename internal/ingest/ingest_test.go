@@ -266,7 +266,7 @@ func TestADroppedTableOrAnotherTopicOfTheNameNeedsANewStart(t *testing.T) {
 func TestARepeatedTruncationKeepsLaterRows(t *testing.T) {
 	r := open(t, 1)
 	event := func(op string, id int) string {
-		return fmt.Sprintf(`{"op":%q,"source":{},"before":null,"after":{"id":%d}}`, op, id)
+		return fmt.Sprintf(`{"op":%q,"source":{"connector":"postgresql","ts_ms":1},"before":null,"after":{"id":%d}}`, op, id)
 	}
 	r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}, Buckets: 2}})
 	r.produce(0, event("r", 1), event("c", 2), event("c", 3), event("t", 0), event("c", 4))

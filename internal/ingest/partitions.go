@@ -1,7 +1,9 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -18,6 +20,25 @@ func storingPart(partition int32) string { return fmt.Sprint("storing partition 
 
 // probe returns nil once it is worth trying again what has failed.
 type probe func(context.Context) error
+
+// errPartitionsAdded ends a run that merges partitions, or has to from now on. The next one begins at once.
+var errPartitionsAdded = errors.New("the topic has gained partitions")
+
+// startReaders starts reading the partitions that are not read yet.
+func (r *run) startReaders(ctx context.Context, partitions int32) error {
+	merges := r.def.Format == protocol.FormatDebezium && partitions > 1
+	switch {
+	case int(partitions) == len(r.readers):
+	case merges && len(r.readers) > 0:
+		return errPartitionsAdded
+	case merges:
+		r.startMerger(ctx, partitions)
+	}
+	for partition := int32(len(r.readers)); partition < partitions; partition++ {
+		r.readers = append(r.readers, r.startReader(ctx, partition, nil))
+	}
+	return nil
+}
 
 // startReader reads a partition from its position, after the backoff of its last failure to be stored. ready may be nil.
 func (r *run) startReader(ctx context.Context, partition int32, ready probe) *reader {
@@ -44,10 +65,16 @@ func (r *run) startReader(ctx context.Context, partition int32, ready probe) *re
 }
 
 // hold takes a partition whose records cannot be stored out of the round, and replaces its reader. That voids its queued chunks.
+// Merged partitions wait for each other, so then the run ends.
 func (r *run) hold(ctx context.Context, partition int32, cause error, ready probe) {
+	if r.merged {
+		r.halted = cmp.Or(r.halted, fmt.Errorf("%s: %w", storingPart(partition), cause))
+		return
+	}
 	if r.held[partition] {
 		return
 	}
+	clear(r.positions)
 	r.held[partition] = true
 	r.worker.job.Report(storingPart(partition), cause)
 	r.worker.tracker.touch()

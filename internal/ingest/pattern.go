@@ -269,6 +269,8 @@ func (s *Service) describeMembers(ctx context.Context, d *definition, result *pr
 		result.Rest += m.Rest
 		result.Cut += m.Cut
 		result.Filtered += m.Filtered
+		result.Skipped += m.Skipped
+		result.Unmatched += m.Unmatched
 		result.Warning = cmp.Or(result.Warning, m.Warning)
 		result.Tombstones += m.Tombstones
 		result.Missed += m.Missed

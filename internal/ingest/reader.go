@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -27,6 +28,8 @@ type chunk struct {
 	next  int64
 	gap   *gap  // in place of rows
 	bytes int64 // taken from the budget
+	// merged takes the place of rows in the chunks of a [merger], and may have records of any partition.
+	merged []convert.Record
 }
 
 // gap is offsets that cannot be read. They get one row in the errors table.
@@ -38,6 +41,13 @@ type gap struct {
 }
 
 func (c chunk) isGap() bool { return c.gap != nil }
+
+func (c chunk) count() int {
+	if c.rows == nil {
+		return len(c.merged)
+	}
+	return int(c.rows.NumRows())
+}
 
 // reader reads one partition. While it is behind, it reserves memory before each read. Once it has caught up it holds none, and tails.
 type reader struct {
@@ -57,6 +67,15 @@ type reader struct {
 // read queues chunks until it fails. It may be called again, and continues after them.
 func (r *reader) read(ctx context.Context) error {
 	defer r.budget.release(&r.reserved)
+	err := r.prepare(ctx)
+	for err == nil {
+		err = r.skipGap(ctx, r.readSome(ctx))
+	}
+	return err
+}
+
+// prepare precedes the first read, and each one after a failure.
+func (r *reader) prepare(ctx context.Context) error {
 	// This also waits for the partition to have a leader, without holding memory that the others need.
 	stored := r.worker.tracker.position(r.partition)
 	if err := r.input.verify(ctx, r.partition, stored.Last, stored.Sum); err != nil {
@@ -69,17 +88,18 @@ func (r *reader) read(ctx context.Context) error {
 		}
 		r.rejected = rejected
 	}
-	for {
-		err := r.readSome(ctx)
-		if offset, oversized := tableservice.OversizedAt(err); oversized {
-			err = r.skipOversized(ctx, offset, err)
-		} else if tableservice.KindOf(err) == tableservice.OutOfRange {
-			err = r.skipDeleted(ctx)
-		}
-		if err != nil {
-			return err
-		}
+	return nil
+}
+
+// skipGap queues a gap if that is the cause of a read's error, and otherwise returns the error.
+func (r *reader) skipGap(ctx context.Context, err error) error {
+	if offset, oversized := tableservice.OversizedAt(err); oversized {
+		return r.skipOversized(ctx, offset, err)
 	}
+	if tableservice.KindOf(err) == tableservice.OutOfRange {
+		return r.skipDeleted(ctx)
+	}
+	return err
 }
 
 // readSome reads one chunk, and if that is the last, tails until the reader falls behind again.

@@ -163,6 +163,10 @@ func (p replayer) Store(ctx context.Context, c replay.Converted, veto func(int32
 	if err := withhold(c.Batch, veto); err != nil {
 		return nil, err
 	}
+	commit, err := p.run.checkEvents(ctx, c.Table, c.Records, c.Batch)
+	if err != nil {
+		return nil, err
+	}
 	if err := p.Reject(ctx, c.Records, c.Batch.Failures); err != nil {
 		return nil, err
 	}
@@ -178,5 +182,6 @@ func (p replayer) Store(ctx context.Context, c replay.Converted, veto func(int32
 		c.Batch.Failures = append(c.Batch.Failures, result.refused...)
 		written = append(written, result.sent.to)
 	}
+	commit()
 	return written, nil
 }

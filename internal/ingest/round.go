@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -40,13 +41,16 @@ func (r *run) decodeRound(ctx context.Context, chunks []chunk) *round {
 
 // recordsOf takes chunks that are no gaps.
 func recordsOf(chunks []chunk) []convert.Record {
-	count := int64(0)
+	count := 0
 	for _, c := range chunks {
-		count += c.rows.NumRows()
+		count += c.count()
 	}
 	records := make([]convert.Record, 0, count)
 	for _, c := range chunks {
-		records = appendRecords(records, c.rows)
+		records = append(records, c.merged...)
+		if c.rows != nil {
+			records = appendRecords(records, c.rows)
+		}
 	}
 	return records
 }
@@ -72,7 +76,7 @@ func (r *run) storeRound(ctx context.Context, current *round) error {
 	} else {
 		err = r.storeChunks(ctx, chunks)
 	}
-	if err != nil || r.redefined {
+	if err = cmp.Or(err, r.halted); err != nil || r.redefined {
 		return err
 	}
 	// A chunk can end after its last record, as with the marker of a transaction.
@@ -91,7 +95,7 @@ func (r *run) storeChunks(ctx context.Context, chunks []chunk) error {
 			return r.storeRecords(ctx, group{records: recordsOf(chunks)})
 		}
 		err := r.storeRecords(ctx, group{records: recordsOf(chunks[:gap])})
-		if err != nil || r.redefined {
+		if err != nil || r.redefined || r.halted != nil {
 			return err
 		}
 		r.reportGap(ctx, chunks[gap])

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"log/slog"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
@@ -50,6 +52,12 @@ type run struct {
 	reading    sync.WaitGroup // also those that were replaced
 	// held has the partitions that were taken out of the current round.
 	held map[int32]bool
+	// merged means that a [merger] reads the partitions. halted is then the first error that would hold one of them.
+	merged bool
+	halted error
+	// positions has what [run.bucketPositions] has found.
+	positions map[routing.Target]map[int32]int64
+	history   eventHistory
 	// optionsFit means that the first records, taken together, go with the options of a new table.
 	optionsFit bool
 	// redefined means that the definition has a newer version, whose worker goes on. This run stores nothing more.
@@ -61,6 +69,7 @@ func newRun(w *worker) *run {
 	r := &run{
 		worker: w, o: w.o, def: w.def, log: w.log, input: input{worker: w}, source: w.def.Source,
 		roundBytes: share / roundsPerRun, queue: make(chan chunk, queuedChunks), held: map[int32]bool{},
+		positions: map[routing.Target]map[int32]int64{}, history: eventHistory{seed: maphash.MakeSeed(), shared: map[string]sharedKey{}},
 	}
 	if w.def.isReplaying() {
 		r.source = w.def.Replay.Run
@@ -100,6 +109,15 @@ func (r *run) work(ctx context.Context) error {
 	if r.def.isReplaying() {
 		return r.replay(ctx)
 	}
+	err := r.follow(ctx)
+	if errors.Is(err, errPartitionsAdded) {
+		return newRun(r.worker).work(ctx)
+	}
+	return err
+}
+
+// follow stores the records of the topic as they come.
+func (r *run) follow(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer r.drain()
 	defer cancel()
@@ -116,7 +134,7 @@ func (r *run) work(ctx context.Context) error {
 		}
 		select {
 		case c := <-r.queue:
-			if !sampled && (c.isGap() || c.rows.NumRows() < sampleRecords) {
+			if !sampled && (c.isGap() || c.count() < sampleRecords) {
 				r.worker.job.Wait(ctx, sampleTime, nil) // the round checks ctx
 			}
 			sampled = true
@@ -180,10 +198,7 @@ func (r *run) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for partition := int32(len(r.readers)); partition < topic.Partitions(); partition++ {
-		r.readers = append(r.readers, r.startReader(ctx, partition, nil))
-	}
-	return nil
+	return r.startReaders(ctx, topic.Partitions())
 }
 
 func (r *run) checkRights(ctx context.Context) error {

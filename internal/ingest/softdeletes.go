@@ -47,7 +47,7 @@ func (r *run) prepareSoftDeletes(ctx context.Context, table *tablecatalog.Table)
 
 // markDeletes returns the batch to write in place of b, which differs if the definition has soft deletes.
 func (r *run) markDeletes(ctx context.Context, table *tablecatalog.Table, records []convert.Record, b *convert.Batch) (*convert.Batch, error) {
-	if !r.def.SoftDeletes || len(b.Index) == 0 || !slices.Contains(b.Deleted, true) {
+	if !r.def.SoftDeletes || len(b.Index) == 0 || !b.HasDeletes() {
 		return b, nil
 	}
 	if err := r.prepareSoftDeletes(ctx, table); err != nil {
@@ -59,7 +59,7 @@ func (r *run) markDeletes(ctx context.Context, table *tablecatalog.Table, record
 		switch {
 		case isFiltered: // the source still has the row
 			changes[row].Kind = softdelete.Remove
-		case b.Deleted[index]:
+		case b.Deletes(b.Rows, row, index):
 			timeMs, err := r.converter.DeletionTime(ctx, &records[index], r.o.Now().UnixMilli())
 			if err != nil {
 				return nil, err
@@ -81,28 +81,6 @@ func (r *run) markDeletes(ctx context.Context, table *tablecatalog.Table, record
 // lookupIn needs no right to read the table, since no stored value is shown to the creator.
 func (r *run) lookupIn(ctx context.Context, table *tablecatalog.Table) softdelete.Lookup {
 	return func(keys arrow.RecordBatch, visit func(arrow.RecordBatch)) error {
-		ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), tableservice.CallTimeout)
-		defer cancel()
-		lookup, err := r.o.Tables.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{table.Name}})
-		if err != nil {
-			return err
-		}
-		if !lookup.Schema().Equal(table.Newest().Schema) {
-			return tableservice.Errorf(tableservice.Aborted, "table %q was altered at the same time", table.Name)
-		}
-		if err := lookup.MatchKeys(keys.Schema()); err != nil {
-			return err
-		}
-		for from := int64(0); from < keys.NumRows(); from += lookupKeys {
-			found, err := lookup.Find(ctx, keys.NewSlice(from, min(from+lookupKeys, keys.NumRows())), 0)
-			if err != nil {
-				return err
-			}
-			visit(found.Rows)
-			if found.Release != nil {
-				found.Release()
-			}
-		}
-		return nil
+		return lookUp(auth.WithoutSession(ctx), r.o.Tables, table, keys, visit)
 	}
 }

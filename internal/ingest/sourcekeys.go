@@ -16,9 +16,6 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// lookupKeys bounds the result of one lookup, which has whole rows.
-const lookupKeys = 256
-
 // sourceKeyCheck finds the Debezium events of a batch that would merge two rows of the database or leave one behind, because the
 // table has another primary key. An event alone does not show that, so it is compared with the stored rows.
 type sourceKeyCheck struct {
@@ -47,7 +44,9 @@ func (r *run) checkSourceKeys(ctx context.Context, table *tablecatalog.Table, re
 	}
 	reasons := map[int32]error{}
 	for row, index := range b.Index {
-		reasons[index] = check.apply(row)
+		if reasons[index] == nil {
+			reasons[index] = check.apply(row)
+		}
 	}
 	return withhold(b, func(index int32) error { return reasons[index] })
 }
@@ -90,29 +89,11 @@ func (c *sourceKeyCheck) load(ctx context.Context) error {
 
 // lookUp notes the stored rows that agree with one of the batch in the first columns of the primary key.
 func (c *sourceKeyCheck) lookUp(ctx context.Context, columns []string) error {
-	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
-	keys := selectColumns(c.batch.Rows, columns)
-	lookup, err := c.tables.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{c.table.Name}})
-	if err != nil {
-		return err
-	}
-	if err := lookup.MatchKeys(keys.Schema()); err != nil {
-		return err
-	}
-	for from := int64(0); from < keys.NumRows(); from += lookupKeys {
-		found, err := lookup.Find(ctx, keys.NewSlice(from, min(from+lookupKeys, keys.NumRows())), 0)
-		if err != nil {
-			return err
+	return lookUp(ctx, c.tables, c.table, selectColumns(c.batch.Rows, columns), func(found arrow.RecordBatch) {
+		for row := range int(found.NumRows()) {
+			c.note(c.primaryKey(found, row), convert.KeyText(found, c.keys.Columns, row))
 		}
-		for row := range int(found.Rows.NumRows()) {
-			c.note(c.primaryKey(found.Rows, row), convert.KeyText(found.Rows, c.keys.Columns, row))
-		}
-		if found.Release != nil {
-			found.Release()
-		}
-	}
-	return nil
+	})
 }
 
 // scanFor notes the stored rows with some keys of the source, for which the table has no index.
@@ -148,7 +129,7 @@ func (c *sourceKeyCheck) apply(row int) error {
 	case exists && stored != source:
 		return fmt.Errorf("the row with its primary key %q has other values in %q, the key of the source, so two rows would be merged; "+
 			"ingest the topic into a table with the source's key", c.table.Options.PrimaryKey, c.keys.Columns)
-	case c.batch.Deleted[c.batch.Index[row]]:
+	case c.batch.Deletes(c.batch.Rows, row, c.batch.Index[row]):
 		delete(c.sourceOf, primary)
 	case !exists && c.keys.MayMove[row] && c.sourceOf[c.primaryOf[source]] == source:
 		return convert.KeyUpdateError(c.table.Options.PrimaryKey)

@@ -60,6 +60,14 @@ func (r *run) bind(ctx context.Context, records []convert.Record) (plan, error) 
 	if schema == nil {
 		return r.withoutTable(changes, errNoColumns), nil
 	}
+	// The columns of a later key must not get into the table, where they would hide that the key was renamed.
+	keyChange, err := r.converter.FirstKeyChange(ctx, records, changes, options.PrimaryKey)
+	if err != nil {
+		return plan{}, err
+	}
+	if keyChange != nil && len(records) > 1 {
+		return isolating(keyChange.Index), nil
+	}
 	if err := r.checkOptions(options, schema); err != nil {
 		return plan{}, err
 	}
@@ -94,7 +102,7 @@ func (r *run) checkOptions(options protocol.Options, schema *arrow.Schema) error
 
 // withoutTable plans what becomes of records while there is no table: rows fail, and deletes have nothing to delete.
 func (r *run) withoutTable(changes *convert.Changes, reason error) plan {
-	b := &convert.Batch{Failures: changes.Failures, Filtered: changes.Filtered}
+	b := &convert.Batch{Failures: changes.Failures, Filtered: changes.Filtered, Skipped: changes.Skipped()}
 	if r.def.Format != protocol.FormatDebezium && len(r.def.Options.PrimaryKey) == 0 {
 		b.Tombstones = int64(len(changes.Tombstones))
 	}
@@ -106,7 +114,11 @@ func (r *run) withoutTable(changes *convert.Changes, reason error) plan {
 
 // fit changes the table so that it takes decoded rows, and plans to store them. Those that no change can make fit become failures.
 func (r *run) fit(ctx context.Context, table *tablecatalog.Table, records []convert.Record, changes *convert.Changes) (plan, error) {
-	table, err := r.widenForVersions(ctx, table, changes)
+	table, changes, err := r.widenForFailures(ctx, table, records, changes)
+	if err != nil {
+		return plan{}, err
+	}
+	table, err = r.widenForVersions(ctx, table, changes)
 	if err != nil {
 		return plan{}, err
 	}
@@ -153,6 +165,7 @@ func (r *run) fit(ctx context.Context, table *tablecatalog.Table, records []conv
 		}
 	}
 	changes.Rows = fitting
+	changes.Conform(table.Newest().Schema, table.Options.PrimaryKey)
 	batch, err := r.converter.Assemble(ctx, records, changes, table.Newest().Schema, table.Options.PrimaryKey)
 	if err != nil {
 		return plan{}, err

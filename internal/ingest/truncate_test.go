@@ -16,7 +16,7 @@ import (
 // change is a Debezium event. Ten consecutive ones share a millisecond.
 func change(op string, lsn, id int) string {
 	row := fmt.Sprintf(`{"id":%d,"n":1}`, id)
-	return fmt.Sprintf(`{"op":%q,"source":{"ts_ms":%d,"lsn":%d},"before":%s,"after":%[4]s}`, op, 1+lsn/10, lsn, row)
+	return fmt.Sprintf(`{"op":%q,"source":{"connector":"postgresql","ts_ms":%d,"lsn":%d},"before":%s,"after":%[4]s}`, op, 1+lsn/10, lsn, row)
 }
 
 // counting makes a table that shows how often the changes of a key were applied.

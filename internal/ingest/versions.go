@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -17,30 +18,59 @@ import (
 // allows. A type that suits one part may not suit an earlier one, so it starts over after a change.
 func (r *run) widenForVersions(ctx context.Context, table *tablecatalog.Table, changes *convert.Changes) (*tablecatalog.Table, error) {
 	refused := map[string]bool{}
-	for at := 0; at < len(changes.Rows); {
-		widenings, err := r.converter.Widenings(ctx, table.Newest().Schema, table.Options, changes.Rows[at])
+	parts := slices.Concat(changes.Rows, changes.Deletes)
+	for at := 0; at < len(parts); at++ {
+		widenings, err := r.converter.Widenings(ctx, table.Newest().Schema, table.Options, parts[at])
 		if err != nil {
 			return nil, err
 		}
-		at++
-		for _, w := range widenings {
-			if refused[w.Column.Name] {
-				continue
-			}
-			changed, err := r.widenColumn(ctx, table, w)
-			if err != nil {
-				return nil, fmt.Errorf("changing the columns of table %q: %w", r.def.Table, err)
-			}
-			before := table.Newest().ID
-			if table, err = r.table(); err != nil {
-				return nil, err
-			}
-			if changed && table.Newest().ID != before {
-				at = 0
-			} else {
-				refused[w.Column.Name] = true
-			}
+		before := table.Newest().ID
+		table, err = r.widen(ctx, table, widenings, refused)
+		if err != nil {
+			return nil, err
 		}
+		if table.Newest().ID != before {
+			at = -1
+		}
+	}
+	return table, nil
+}
+
+// widenForFailures widens the columns that have refused Debezium's values without a schema, and decodes the records again.
+func (r *run) widenForFailures(ctx context.Context, table *tablecatalog.Table, records []convert.Record, changes *convert.Changes) (*tablecatalog.Table, *convert.Changes, error) {
+	refused := map[string]bool{}
+	for {
+		widenings, err := r.converter.WideningsForFailures(ctx, table.Newest().Schema, table.Options, changes)
+		if err != nil {
+			return nil, nil, err
+		}
+		before := table.Newest().ID
+		table, err = r.widen(ctx, table, widenings, refused)
+		if err != nil || table.Newest().ID == before {
+			return table, changes, err
+		}
+		changes, err = r.converter.Decode(ctx, records, table.Newest().Schema)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+}
+
+// widen returns the table after some changes. It leaves out the columns in refused, and adds those that the table refuses.
+func (r *run) widen(ctx context.Context, table *tablecatalog.Table, widenings []convert.Widening, refused map[string]bool) (*tablecatalog.Table, error) {
+	for _, w := range widenings {
+		if refused[w.Column.Name] || w.Rebuilds {
+			continue
+		}
+		changed, err := r.widenColumn(ctx, table, w)
+		if err != nil {
+			return nil, fmt.Errorf("changing the columns of table %q: %w", r.def.Table, err)
+		}
+		before := table.Newest().ID
+		if table, err = r.table(); err != nil {
+			return nil, err
+		}
+		refused[w.Column.Name] = !changed || table.Newest().ID == before
 	}
 	return table, nil
 }

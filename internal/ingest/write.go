@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/apache/arrow-go/v18/arrow/bitutil"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
@@ -15,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // concurrentBuckets is high, because each write mostly waits for the object store.
@@ -25,7 +27,7 @@ type write struct {
 	run     *run
 	table   *tablecatalog.Table
 	records []convert.Record
-	deleted []bool
+	batch   *convert.Batch
 	// index has the record of each row, in ascending order.
 	index []int32
 	// unread is nil unless the rows are replayed. It returns their UnchangedSince for a bucket.
@@ -55,7 +57,7 @@ func (r *run) write(ctx context.Context, table *tablecatalog.Table, records []co
 	if err != nil {
 		return nil, err
 	}
-	w := &write{run: r, table: table, records: records, deleted: b.Deleted, index: b.Index, unread: unread, checked: map[arrowbatch.SourceRange]bool{}}
+	w := &write{run: r, table: table, records: records, batch: b, index: b.Index, unread: unread, checked: map[arrowbatch.SourceRange]bool{}}
 	outcomes := make([]outcome, len(routed))
 	var buckets errgroup.Group
 	buckets.SetLimit(concurrentBuckets)
@@ -67,7 +69,11 @@ func (r *run) write(ctx context.Context, table *tablecatalog.Table, records []co
 			return nil
 		})
 	}
-	return outcomes, buckets.Wait()
+	err = buckets.Wait()
+	if slices.ContainsFunc(outcomes, func(o outcome) bool { return len(o.refused) > 0 }) {
+		r.history.rejections = nil // they lack these
+	}
+	return outcomes, err
 }
 
 // atBucket names the bucket that has an error.
@@ -134,11 +140,23 @@ func (w *write) send(ctx context.Context, b bucketRows) (overlap *arrowbatch.Sou
 			batch.UnchangedSince = w.unread(b.to)
 		}
 		if w.table.Keyed() {
-			batch.Changes, batch.Omitted = w.run.converter.Changes(part.rows, func(row int) bool { return w.deleted[part.index[row]] })
+			batch.Changes, batch.Omitted = w.changesOf(part)
 		}
 		batches = append(batches, batch)
 	}
 	return w.run.o.Tables.AppendSourced(ctx, w.table, b.to, batches)
+}
+
+// changesOf returns the change types and omitted columns of rows. A column with Debezium's placeholder keeps its stored value.
+func (w *write) changesOf(b bucketRows) (changes, omitted []byte) {
+	changes, omitted = w.run.converter.Changes(b.rows, func(row int) bool { return w.batch.Deletes(b.rows, row, b.index[row]) })
+	width := protocol.OmittedBytes(int(b.rows.NumCols()))
+	for row, index := range b.index {
+		for _, column := range w.batch.Lacks(index) {
+			bitutil.SetBit(omitted[row*width:], column)
+		}
+	}
+	return changes, omitted
 }
 
 // sourceOf returns the offsets of some records, for each of their partitions.

@@ -135,6 +135,8 @@ type Ingestion struct {
 	IngestionCounts
 	// RestPaths has the commonest paths in the column _rest, for callers who may read the topic.
 	RestPaths []RestPath `json:"rest_paths,omitempty"`
+	// Migrations has the latest changes of the columns in Debezium's events, oldest first, for callers who may read the topic.
+	Migrations []IngestionMigration `json:"migrations,omitempty"`
 	// Lag is the sum over the partitions whose end is known.
 	Lag        int64                `json:"lag"`
 	Partitions []IngestionPartition `json:"partitions"`
@@ -174,9 +176,28 @@ type IngestionCounts struct {
 	Filtered int64 `json:"filtered,omitempty"`
 	// Tombstones were skipped, because the table has no primary key.
 	Tombstones int64 `json:"tombstones"`
+	// Skipped records needed no change of the table: a later change had made them obsolete, or they were arrays without objects.
+	Skipped int64 `json:"skipped,omitempty"`
+	// Unmatched counts those of Records that are Debezium's deletes and found no row.
+	Unmatched int64 `json:"unmatched,omitempty"`
 	// Missed offsets were deleted from the topic before they were read.
 	Missed    int64  `json:"missed"`
 	LastError string `json:"last_error,omitempty"`
+}
+
+// IngestionMigration is a change of the table that Debezium captures, as its events show it. The source sends no events for the
+// values that a migration fills in or converts, so rows from before it can differ from the source's.
+type IngestionMigration struct {
+	// Partition and Offset are those of the first event after it.
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+	// Added, Dropped and Retyped name columns. A renamed one is both dropped and added.
+	Added   []string `json:"added,omitempty"`
+	Dropped []string `json:"dropped,omitempty"`
+	Retyped []string `json:"retyped,omitempty"`
+	// IfRenamed and IfDropped are command lines that make the table follow, for the dropped columns that it still has.
+	IfRenamed []string `json:"if_renamed,omitempty"`
+	IfDropped []string `json:"if_dropped,omitempty"`
 }
 
 // RestPath counts values that no column has taken.

@@ -34,6 +34,14 @@ type Batch struct {
 	Rest     Rest
 	// Cut counts the records with a row in which a time has lost its digits below a microsecond.
 	Cut int64
+	// Events is that of the [Changes].
+	Events []Event
+	// Skipped counts the records that have no row because a later change has made them obsolete, or because they hold no object.
+	Skipped int64
+	// Unmatched counts the deletes that were found to have no row.
+	Unmatched int64
+
+	primaryKey []string
 }
 
 // CountFiltered returns the number of records that the filter has left out, and that have not failed since.
@@ -69,7 +77,7 @@ func (c *Converter) Assemble(ctx context.Context, records []Record, changes *Cha
 	}
 	a := &assembly{Converter: c, records: records, table: table, key: arrowcast.Subset(table, arrow.NewSchema(nil, nil), primaryKey...)}
 	a.failures = slices.Clone(changes.Failures)
-	b := &Batch{Filtered: changes.Filtered}
+	b := &Batch{Filtered: changes.Filtered, Events: changes.Events, Skipped: changes.Skipped(), primaryKey: primaryKey}
 	rows := slices.Clip(changes.Rows)
 	switch {
 	case len(primaryKey) > 0 || len(changes.Tombstones) == 0:
@@ -101,7 +109,7 @@ func (c *Converter) Assemble(ctx context.Context, records []Record, changes *Cha
 			}
 		}
 		if c.debezium() {
-			if err := a.checkKeys(ctx, changes, primaryKey, b.Deleted); err != nil {
+			if err := a.checkKeys(ctx, changes, primaryKey, upserts, b.Deleted); err != nil {
 				return nil, err
 			}
 		}
@@ -246,7 +254,7 @@ func (a *assembly) inOrder() (Part, error) {
 }
 
 // Changes returns the change types and the omitted columns of rows for a primary-key table, as protocol.PutBatch has them. A delete
-// omits all but the key, and a Debezium event the values that it does not have.
+// omits all but the key.
 func (c *Converter) Changes(rows arrow.RecordBatch, deleted func(row int) bool) (changes, omitted []byte) {
 	n, width := int(rows.NumRows()), protocol.OmittedBytes(int(rows.NumCols()))
 	changes, omitted = make([]byte, n), make([]byte, n*width)
@@ -255,14 +263,6 @@ func (c *Converter) Changes(rows arrow.RecordBatch, deleted func(row int) bool) 
 		if deleted(row) {
 			changes[row] = arrowbatch.Delete
 			bitutil.SetBitsTo(omitted[row*width:], 0, rows.NumCols(), true)
-		}
-	}
-	for i, values := range rows.Columns() {
-		is := isUnavailable(values)
-		for row := 0; c.debezium() && is != nil && row < n; row++ {
-			if values.IsValid(row) && is(row) {
-				bitutil.SetBit(omitted[row*width:], i)
-			}
 		}
 	}
 	if c.spec.SoftDeletes {

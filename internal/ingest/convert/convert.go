@@ -60,14 +60,14 @@ type Changes struct {
 	Failures   []Failure
 	// Filtered has, in ascending order, the records without a row that matches the filter.
 	Filtered []int32
+	// Events has an element for each record if the format is Debezium's.
+	Events []Event
 
 	types logicalTypes
 	// cut has the records in which a time has lost digits.
 	cut []int32
-	// updates compares a column before and after the Debezium events that may have changed the table's key.
-	updates map[int32]func(column string) (differs bool)
-	// withoutBefore has the updates that do not say what their row was.
-	withoutBefore map[int32]bool
+	// empty counts the records that are arrays without objects.
+	empty int64
 	// enveloped means that Debezium's events are not flattened, so that a delete precedes each tombstone.
 	enveloped bool
 	// hasDocuments means that the events are MongoDB's.

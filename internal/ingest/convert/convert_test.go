@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -79,33 +80,34 @@ func outcome(t testing.TB, spec protocol.IngestionSpec, schemas []string, record
 		fields[i].Nullable = !slices.Contains(options.PrimaryKey, fields[i].Name)
 	}
 	table = arrow.NewSchema(fields, nil)
+	c.SetTableOptions(options)
 	changes, err = c.Decode(t.Context(), records, table)
 	require.NoError(t, err)
+	changes.Conform(table, options.PrimaryKey)
 	b, err := c.Assemble(t.Context(), records, changes, table, options.PrimaryKey)
 	if errors.Is(err, ErrSplit) {
 		return "split", nil
 	}
 	require.NoError(t, err)
 	require.True(t, slices.IsSorted(b.Index))
-	require.Equal(t, len(records), len(b.Index)+len(b.Failures)+len(changes.Truncates)+int(b.Tombstones), "every record is accounted for")
+	require.Equal(t, len(records), len(slices.Compact(slices.Clone(b.Index)))+len(b.Failures)+len(changes.Truncates)+int(b.Tombstones), "every record is accounted for")
 	lines = make([]string, len(records))
-	deleted := func(row int) bool { return b.Deleted != nil && b.Deleted[b.Index[row]] }
-	_, omitted := c.Changes(b.Rows, deleted)
 	for row, index := range b.Index {
 		var values []string
 		for i, column := range b.Rows.Columns() {
 			text := column.ValueStr(row)
-			if !deleted(row) && omitted[row*protocol.OmittedBytes(len(fields))+i/8]>>(i%8)&1 == 1 {
+			if slices.Contains(b.Lacks(index), i) {
 				text = "(kept)"
 			}
 			if text != array.NullValueStr {
 				values = append(values, text)
 			}
 		}
-		lines[index] = fmt.Sprint(values)
-		if deleted(row) {
-			lines[index] = "delete " + lines[index]
+		line := fmt.Sprint(values)
+		if b.Deleted != nil && b.Deletes(b.Rows, row, index) {
+			line = "delete " + line
 		}
+		lines[index] = strings.TrimPrefix(lines[index]+", "+line, ", ")
 	}
 	for _, event := range changes.Truncates {
 		lines[event.Index] = "truncate"
@@ -154,16 +156,17 @@ func TestDebeziumEventsInAvro(t *testing.T) {
 		`{"type":"record","name":"Envelope","fields":[
 			{"name":"before","type":["null",{"type":"record","name":"Value","fields":[{"name":"id","type":"int"},
 				{"name":"day","type":["null",{"type":"int","connect.name":"io.debezium.time.Date"}]},{"name":"body","type":["null","string"]}]}]},
-			{"name":"after","type":["null","Value"]},{"name":"source","type":"string"},{"name":"op","type":"string"}]}`,
+			{"name":"after","type":["null","Value"]},
+			{"name":"source","type":{"type":"record","name":"Source","fields":[{"name":"connector","type":"string"},{"name":"ts_ms","type":"long"}]}},{"name":"op","type":"string"}]}`,
 		`{"type":"record","name":"Key","fields":[{"name":"id","type":"int"}]}`,
 	}
 	records := recordsOf(
-		avro(2, 1), avro(1, 0, 1, 1, 1, 365, 1, "long", "pg", "r"),
-		avro(2, 1), avro(1, 0, 1, 1, 0, 1, unavailable, "pg", "u"),
-		avro(2, 1), avro(1, 1, 1, 0, 0, 0, "pg", "d"),
+		avro(2, 1), avro(1, 0, 1, 1, 1, 365, 1, "long", "pg", 1, "r"),
+		avro(2, 1), avro(1, 0, 1, 1, 0, 1, unavailable, "pg", 1, "u"),
+		avro(2, 1), avro(1, 1, 1, 0, 0, 0, "pg", 1, "d"),
 		avro(2, 1), "",
-		"", avro(1, 0, 0, "pg", "t"),
-		avro(2, 2), avro(1, 0, 0, "pg", "c"))
+		"", avro(1, 0, 0, "pg", 1, "t"),
+		avro(2, 2), avro(1, 0, 0, "pg", 1, "c"))
 	is, err := New(protocol.IngestionSpec{}, avroSchemas{texts: schemas}, 1<<20).IsDebezium(t.Context(), records, false)
 	require.NoError(t, err)
 	require.True(t, is)

@@ -17,6 +17,11 @@ import (
 // The members of a change event.
 const memberOp, memberBefore, memberAfter, memberSource = "op", "before", "after", "source"
 
+// envelopeMembers are all that the connectors put into an envelope.
+var envelopeMembers = []string{
+	memberOp, memberBefore, memberAfter, memberSource, "ts_ms", "ts_us", "ts_ns", "transaction", "updateDescription", "patch", "filter",
+}
+
 var errNoOp = errors.New(`the Debezium event has no "op"`)
 
 // eventReader sorts the Debezium events of one call of [Converter.Decode] into changes.
@@ -27,20 +32,16 @@ type eventReader struct {
 	// MongoDB's documents are text within an event, and are decoded last: by the strict rules, or as JSON of any shape.
 	documents         groups
 	flexibleDocuments schemaless
-}
 
-// event is what an envelope says in any encoding.
-type event struct {
-	index int32
-	op    string
-	has   func(member string) bool
-	order func() Order
+	// recentColumns are those of the latest row without a schema. empty has a field for each column in which such a row has an
+	// empty array or object.
+	recentColumns []SourceColumn
+	empty         []arrow.Field
 }
 
 func (c *Converter) newEventReader(records []Record, changes *Changes) *eventReader {
 	if c.debezium() {
-		changes.updates = map[int32]func(string) bool{}
-		changes.withoutBefore = map[int32]bool{}
+		changes.Events = make([]Event, len(records))
 	}
 	return &eventReader{converter: c, records: records, changes: changes}
 }
@@ -58,150 +59,179 @@ func (r *eventReader) fail(index int32, err error) {
 	r.changes.Failures = append(r.changes.Failures, Failure{index, err})
 }
 
-// classify returns the member that has an event's row, or notes an event that needs none and returns "".
-func (r *eventReader) classify(e event) string {
+// classify returns the members that have an event's rows. An event that needs none is noted in the changes.
+func (r *eventReader) classify(index int32) []string {
 	c := r.changes
+	e := &c.Events[index]
 	skipBefore := r.converter.skipBefore
 	r.converter.sawEnvelope = true
 	switch {
 	case e.op == "":
-		r.fail(e.index, errNoOp)
-	case e.op == "t":
-		c.Truncates = append(c.Truncates, Truncate{e.index, e.order()})
-	case skipBefore != Order{} && e.order().Before(skipBefore):
-		// A truncation has voided it.
-	case e.op == "d" && e.has(memberBefore):
-		return memberBefore
-	case e.op == "d": // the record's key has to do
-		c.Tombstones = append(c.Tombstones, e.index)
-	case e.op != "r" && e.op != "c" && e.op != "u":
-		r.fail(e.index, fmt.Errorf("unknown Debezium op %.20q", e.op))
-	case !e.has(memberAfter):
-		r.fail(e.index, fmt.Errorf(`the Debezium event with op %q has no row in "after"`, e.op))
+		r.fail(index, errNoOp)
+	case e.op == opTruncate:
+		c.Truncates = append(c.Truncates, Truncate{index, e.Order()})
+	case skipBefore != Order{} && e.Order().Before(skipBefore):
+		e.Voided = true
+	case e.op == opDelete && e.before.isRow():
+		return onlyBefore
+	case e.op == opDelete: // the record's key has to do
+		c.Tombstones = append(c.Tombstones, index)
+	case e.op != opRead && e.op != opCreate && e.op != opUpdate:
+		r.fail(index, fmt.Errorf("unknown Debezium op %.20q", e.op))
+	case !e.after.isRow():
+		r.fail(index, fmt.Errorf(`the Debezium event with op %q has no row in "after"`, e.op))
+	case r.changesKey(index):
+		e.changesKey = true
+		return bothRows
 	default:
-		if e.op == "u" && r.mayChangeKey(e.index) && !e.has(memberBefore) {
-			c.withoutBefore[e.index] = true
-		}
-		return memberAfter
+		return onlyAfter
 	}
-	return ""
+	return nil
 }
 
-// mayChangeKey reports whether the table's key can be another than the record's. Debezium turns only an update of that one into a
-// delete and a create.
-func (r *eventReader) mayChangeKey(index int32) bool {
-	return len(r.converter.spec.Options.PrimaryKey) > 0 || r.records[index].Key == nil
+var onlyBefore, onlyAfter, bothRows = []string{memberBefore}, []string{memberAfter}, []string{memberBefore, memberAfter}
+
+// changesKey reports whether an event gives a row another primary key. That must be another than the record's key, since Debezium
+// turns an update of that one into a delete and a create.
+func (r *eventReader) changesKey(index int32) bool {
+	e := &r.changes.Events[index]
+	if !e.before.isRow() || (len(r.converter.spec.Options.PrimaryKey) == 0 && r.records[index].Key != nil) {
+		return false
+	}
+	return slices.ContainsFunc(r.converter.tableOptions.PrimaryKey, func(name string) bool { return e.before.field(name) != e.after.field(name) })
 }
 
-// differsInJSON and differsInRows return the comparison of a column before and after an update.
-func differsInJSON(before, after []byte) func(column string) bool {
-	return func(column string) bool { return !bytes.Equal(memberOf(before, column), memberOf(after, column)) }
+// hasEnvelope is [isEnvelope] for events that were decoded whole.
+func hasEnvelope(events arrow.RecordBatch) bool {
+	schema := events.Schema()
+	_, hasOp := column(events, memberOp).(*array.String)
+	_, hasSource := column(events, memberSource).(*array.Struct)
+	hasOthers := slices.ContainsFunc(arrowcast.Names(schema), func(name string) bool { return !slices.Contains(envelopeMembers, name) })
+	return isEnvelope(hasOp, schema.HasField(memberBefore) || schema.HasField(memberAfter), hasSource, hasOthers, schema.HasField(deletedField))
 }
 
-func differsInRows(before, after arrow.Array, at int) func(column string) bool {
-	return func(column string) bool { return fieldText(before, at, column) != fieldText(after, at, column) }
+// isEnvelope tells change events from flattened ones, whose table may have columns that are named like the members of an envelope.
+func isEnvelope(hasOp, hasRow, hasSourceObject, hasOthers, hasDeleted bool) bool {
+	return hasOp && !hasDeleted && (hasSourceObject || (hasRow && !hasOthers))
+}
+
+// eventKind is the form of an event in JSON.
+type eventKind uint8
+
+const (
+	malformed eventKind = iota
+	flattened
+	enveloped
+)
+
+// cutEnvelope returns the members of an event in JSON, if it has an envelope.
+func cutEnvelope(text []byte) (Event, eventKind) {
+	var e Event
+	var hasOp, hasOthers, hasDeleted bool
+	complete := members(text, func(name, value []byte) bool {
+		switch string(name) {
+		case memberOp:
+			e.op = string(bytes.Trim(value, `"`))
+			hasOp = true
+		case memberBefore:
+			e.before.text = value
+		case memberAfter:
+			e.after.text = value
+		case memberSource:
+			e.source.text = value
+		case deletedField:
+			hasDeleted = true
+		default:
+			hasOthers = hasOthers || !slices.Contains(envelopeMembers, string(name))
+		}
+		return true
+	})
+	switch {
+	case !complete:
+		return Event{}, malformed
+	case !isEnvelope(hasOp, e.before.text != nil || e.after.text != nil, isObject(e.source.text), hasOthers, hasDeleted):
+		return Event{}, flattened
+	}
+	return e, enveloped
 }
 
 // addJSON takes the row out of an event in JSON, so that nothing else of it is decoded. A flattened event is its own row.
 func (r *eventReader) addJSON(ctx context.Context, all *groups, index int32, schema, text []byte) error {
-	var op, before, after, source, deleted []byte
-	complete := members(text, func(name, value []byte) bool {
-		switch string(name) {
-		case memberOp:
-			op = value
-		case memberBefore:
-			before = value
-		case memberAfter:
-			after = value
-		case memberSource:
-			source = value
-		case deletedField:
-			deleted = value
+	e, kind := cutEnvelope(text)
+	switch kind {
+	case malformed:
+		r.fail(index, errNoObject)
+		return nil
+	case flattened:
+		r.addRow(all, index, schema, text, "")
+		return nil
+	}
+	r.changes.Events[index] = e
+	for _, member := range r.classify(index) {
+		row := e.after.text
+		if member == memberBefore {
+			row = e.before.text
+		}
+		if isObject(row) {
+			r.addRow(all, index, schema, row, member)
+			continue
+		}
+		document, _ := unquote(string(row))
+		if err := r.addDocument(ctx, index, document, member); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addRow takes a JSON object, which is a member of an envelope unless that is empty.
+func (r *eventReader) addRow(all *groups, index int32, schema, row []byte, member string) {
+	switch {
+	case schema != nil:
+	case member == memberBefore:
+		row = r.withKeyOnly(row)
+	default:
+		row = r.inspect(index, row)
+	}
+	all.add(index, decode.Record{Data: row}, schema, member)
+}
+
+// withKeyOnly returns a deleted row without the values that are not in the primary key, so that those cannot fail the delete.
+func (r *eventReader) withKeyOnly(row []byte) []byte {
+	primaryKey := r.converter.tableOptions.PrimaryKey
+	var others []string
+	members(row, func(name, _ []byte) bool {
+		if text := memberName(name); len(primaryKey) > 0 && !slices.Contains(primaryKey, text) && r.changes.types.isNullable(text) {
+			others = append(others, text)
 		}
 		return true
 	})
-	if !complete {
-		r.fail(index, errNoObject)
-		return nil
-	}
-	if op == nil || deleted != nil || (before == nil && after == nil && !isObject(source)) {
-		all.add(index, decode.Record{Data: text}, schema, "")
-		return nil
-	}
-	row := func(member string) []byte {
-		if member == memberBefore {
-			return before
-		}
-		return after
-	}
-	member := r.classify(event{
-		index: index,
-		op:    string(bytes.Trim(op, `"`)),
-		has:   func(member string) bool { return isObject(row(member)) || bytes.HasPrefix(row(member), []byte(`"{`)) },
-		order: func() Order { return orderOfJSON(source) },
-	})
-	if member == "" {
-		return nil
-	}
-	if member == memberAfter && !isNull(before) && r.mayChangeKey(index) {
-		r.changes.updates[index] = differsInJSON(before, after)
-	}
-	if isObject(row(member)) {
-		all.add(index, decode.Record{Data: row(member)}, schema, member)
-		return nil
-	}
-	document, _ := unquote(string(row(member)))
-	return r.addDocument(ctx, index, document, member)
-}
-
-// memberOf returns the text of a member of a row, or nil. The row is a JSON object, or a string with one.
-func memberOf(row []byte, name string) (found []byte) {
-	if !isObject(row) {
-		document, _ := unquote(string(row))
-		row = []byte(document)
-	}
-	members(row, func(have, value []byte) bool {
-		if string(have) == name {
-			found = value
-		}
-		return found == nil
-	})
-	return found
-}
-
-// isEnvelope tells change events from flattened ones, by the rule of [eventReader.addJSON].
-func isEnvelope(rows arrow.RecordBatch) bool {
-	_, hasOp := column(rows, memberOp).(*array.String)
-	_, hasSource := column(rows, memberSource).(*array.Struct)
-	schema := rows.Schema()
-	return hasOp && !schema.HasField(deletedField) && (hasSource || schema.HasField(memberBefore) || schema.HasField(memberAfter))
+	return withNulls(row, others)
 }
 
 // addDecoded takes the rows out of events that were decoded whole.
 func (r *eventReader) addDecoded(ctx context.Context, events Part) error {
-	if !isEnvelope(events.Rows) {
+	if events.Inferred || !hasEnvelope(events.Rows) { // without a schema, only flattened events are decoded whole
 		r.addFlattened(events)
 		return nil
 	}
 	ops := column(events.Rows, memberOp).(*array.String)
-	sources := column(events.Rows, memberSource)
+	sources, hasSource := column(events.Rows, memberSource).(*array.Struct)
 	rows := map[string]arrow.Array{memberBefore: column(events.Rows, memberBefore), memberAfter: column(events.Rows, memberAfter)}
 	positions := map[string][]int32{}
 	for at, index := range events.Index {
-		member := r.classify(event{
-			index: index,
-			op:    ops.Value(at),
-			has:   func(member string) bool { return hasRow(rows[member], at) },
-			order: func() Order { return orderOfRow(sources, at) },
-		})
-		if member == memberAfter && hasRow(rows[memberBefore], at) && r.mayChangeKey(index) {
-			r.changes.updates[index] = differsInRows(rows[memberBefore], rows[memberAfter], at)
+		e := &r.changes.Events[index]
+		*e = Event{op: ops.Value(at), before: eventPart{values: rows[memberBefore], at: at}, after: eventPart{values: rows[memberAfter], at: at}}
+		if hasSource {
+			e.source = eventPart{values: sources, at: at}
 		}
-		documents, isDocument := rows[member].(*array.String)
-		if !isDocument {
-			positions[member] = append(positions[member], int32(at))
-		} else if err := r.addDocument(ctx, index, documents.Value(at), member); err != nil {
-			return err
+		for _, member := range r.classify(index) {
+			documents, isDocument := rows[member].(*array.String)
+			if !isDocument {
+				positions[member] = append(positions[member], int32(at))
+			} else if err := r.addDocument(ctx, index, documents.Value(at), member); err != nil {
+				return err
+			}
 		}
 	}
 	for _, member := range []string{memberAfter, memberBefore} {
@@ -224,71 +254,10 @@ func (r *eventReader) addSome(part Part, positions []int32, deletes bool) {
 	r.changes.add(some, deletes)
 }
 
-// hasRow takes the column before or after, or nil.
-func hasRow(rows arrow.Array, at int) bool {
-	switch rows.(type) {
-	case *array.Struct, *array.String:
-		return rows.IsValid(at)
-	}
-	return false
-}
-
-// fieldText returns a field of a row for comparisons.
-func fieldText(rows arrow.Array, at int, name string) string {
-	row, isStruct := rows.(*array.Struct)
-	if !isStruct {
-		return string(memberOf([]byte(rows.ValueStr(at)), name))
-	}
-	i, ok := row.DataType().(*arrow.StructType).FieldIdx(name)
-	if !ok {
-		return ""
-	}
-	return row.Field(i).ValueStr(at)
-}
-
 // column returns nil if the rows have none of the name.
 func column(rows arrow.RecordBatch, name string) arrow.Array {
 	if at := rows.Schema().FieldIndices(name); len(at) > 0 {
 		return rows.Column(at[0])
 	}
 	return nil
-}
-
-// IsDebezium reports whether the first record that has a value is a change event. If flattened is set, such an event counts too,
-// but only if the definition names a primary key, since its topic also makes a good log.
-func (c *Converter) IsDebezium(ctx context.Context, records []Record, flattened bool) (bool, error) {
-	for _, record := range records {
-		if record.Value == nil {
-			continue
-		}
-		names, err := c.values.fieldNames(ctx, decode.Record{Data: record.Value, Headers: record.Headers})
-		has := func(name string) bool { return slices.Contains(names, name) }
-		if has(memberOp) && has(memberSource) && has(memberBefore) && has(memberAfter) {
-			return true, err
-		}
-		return flattened && len(c.spec.Options.PrimaryKey) > 0 && (has(deletedField) || hasHeader(record, connectorHeader)), err
-	}
-	return false, nil
-}
-
-// fieldNames returns the top-level fields of a key or value, or nil if it has none or cannot be decoded.
-func (r *reader) fieldNames(ctx context.Context, record decode.Record) ([]string, error) {
-	var names []string
-	_, payload := unwrap(record.Data)
-	isJSON := members(payload, func(name, _ []byte) bool {
-		text := string(name)
-		if bytes.ContainsRune(name, '\\') {
-			text, _ = unquote(`"` + text + `"`)
-		}
-		names = append(names, text)
-		return true
-	})
-	if isJSON {
-		return names, nil
-	}
-	run, err := r.decoder.Next(ctx, []decode.Record{record})
-	if run.Rows == nil || run.Wrapped {
-		return nil, err
-	}
-	return arrowcast.Names(run.Rows.Schema()), nil
 }

@@ -114,7 +114,7 @@ func TestEventsWithAnotherKeyThanTheTablesAreReported(t *testing.T) {
 		`{"shop":"north"}`, `{"op":"u","after":{"id":2,"shop":"north"}}`,
 		"", `{"op":"u","before":{"id":1,"shop":"north"},"after":{"id":2,"shop":"north"}}`,
 		"", `{"op":"u","before":{"id":1,"shop":"north"},"after":{"id":1,"shop":"east"}}`))
-	require.Equal(t, []string{"[1 north]", "failure", "failure", "failure", "failure", "failure", "[1 east]"}, lines)
+	require.Equal(t, []string{"[1 north]", "failure", "failure", "failure", "failure", "[2 north], delete [1]", "[1 east]"}, lines)
 
 	const typed = `{"schema":{"type":"struct","fields":[{"field":%q,"type":"int32"}]},"payload":{%[1]q:1}}`
 	_, lines = outcome(t, debeziumSpec(), nil, recordsOf(
@@ -136,7 +136,7 @@ func TestANamedKeyLeavesNoRowBehindInSilence(t *testing.T) {
 		`{"id":1}`, `{"op":"d","before":{"id":1,"mail":""}}`,
 		`{"id":1}`, `{"op":"d","before":null}`,
 		`{"id":1}`, `{"op":"d","before":{"id":1,"mail":"a"}}`))
-	require.Equal(t, []string{"[1 a]", "failure", "failure", "failure", "delete [a]"}, lines)
+	require.Equal(t, []string{"[1 a]", "[1 b], delete [a]", "failure", "failure", "delete [a]"}, lines)
 
 	// Among flattened events the tombstone is the delete.
 	_, lines = outcome(t, debeziumSpec("mail"), nil, recordsOf(`{"id":1}`, `{"id":1,"mail":"a"}`, `{"id":1}`, ""))

@@ -36,6 +36,11 @@ func checkEpoch(spec protocol.IngestionSpec) error {
 
 // newFlexible returns nil if a definition has the strict rules.
 func newFlexible(spec protocol.IngestionSpec, maxBytes int64) *decode.Flexible {
+	return newFlexibleWith(spec, decode.FlexibleOptions{MaxBytes: int(maxBytes)})
+}
+
+// newFlexibleWith completes options from a definition.
+func newFlexibleWith(spec protocol.IngestionSpec, options decode.FlexibleOptions) *decode.Flexible {
 	if spec.Strict || spec.OnError == protocol.OnErrorPause || !mayBeSchemaless(spec) {
 		return nil
 	}
@@ -44,10 +49,10 @@ func newFlexible(spec protocol.IngestionSpec, maxBytes int64) *decode.Flexible {
 	allows := func(name string, isColumn bool) bool {
 		return laketypes.AllowsName(name, isColumn) && (!isColumn || !slices.Contains(reserved, laketypes.FoldName(name)))
 	}
-	return decode.NewFlexible(decode.FlexibleOptions{
-		MaxBytes: int(maxBytes), Epoch: epochUnits[spec.Epoch], IgnoreExtra: spec.IgnoreExtra,
-		Names: decode.NameRules{Allows: allows, Fold: laketypes.FoldName},
-	})
+	options.Epoch = epochUnits[spec.Epoch]
+	options.IgnoreExtra = spec.IgnoreExtra
+	options.Names = decode.NameRules{Allows: allows, Fold: laketypes.FoldName}
+	return decode.NewFlexible(options)
 }
 
 // schemaless is the records of a call that are JSON without a schema.
@@ -79,6 +84,7 @@ func readFlexible(d *decode.Flexible, records schemaless, columns []arrow.Field,
 	for _, f := range run.Failures {
 		changes.Failures = append(changes.Failures, Failure{records.index[f.Index], f.Err})
 	}
+	changes.empty += int64(len(records.texts) - len(run.Failures) - countRecords(run.Index))
 	if run.Rows == nil {
 		return 0, nil
 	}
@@ -87,6 +93,16 @@ func readFlexible(d *decode.Flexible, records schemaless, columns []arrow.Field,
 	}
 	changes.Rows = slices.Insert(changes.Rows, 0, Part{Rows: run.Rows, Index: run.Index, Inferred: true, flexible: true})
 	return sizeOf(asStruct(run.Rows)), nil
+}
+
+// countRecords takes the record of each row.
+func countRecords(index []int32) (count int) {
+	for row, at := range index {
+		if row == 0 || at != index[row-1] {
+			count++
+		}
+	}
+	return count
 }
 
 // isFlexible reports whether a part has the types that its table is to get.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
 )
 
@@ -28,22 +29,35 @@ type keyCheck struct {
 	recentWrapper []byte
 }
 
-// checkKeys turns such events into failures. deleted says for each record whether it deletes.
-func (a *assembly) checkKeys(ctx context.Context, changes *Changes, primaryKey []string, deleted []bool) error {
+// checkKeys turns such events into failures. The first parts, up to upserts, are those that do not delete. deleted says for each
+// record whether it has a row in one of the others, and is corrected for the updates that have both.
+func (a *assembly) checkKeys(ctx context.Context, changes *Changes, primaryKey []string, upserts int, deleted []bool) error {
 	check := keyCheck{converter: a.Converter, changes: changes, records: a.records, primaryKey: primaryKey, bySchema: map[[5]byte][]string{}}
+	newKeys := map[int32]string{}
 	var passed []Part
-	for _, part := range a.parts {
+	for i, part := range a.parts {
+		deletes := i >= upserts
 		positions := make([]int32, 0, len(part.Index))
 		for at, index := range part.Index {
 			fields, err := check.keyFields(ctx, a.records[index])
 			if err != nil {
 				return err
 			}
-			if err := check.row(part.Rows, at, index, fields, deleted[index]); err != nil {
+			if err := check.row(part.Rows, at, index, fields, deletes); err != nil {
 				a.failures = append(a.failures, Failure{index, err})
-			} else {
-				positions = append(positions, int32(at))
+				continue
 			}
+			switch e := &changes.Events[index]; {
+			case !e.changesKey:
+			case !deletes:
+				newKeys[index] = KeyText(part.Rows, primaryKey, at)
+				deleted[index] = false
+			case newKeys[index] == KeyText(part.Rows, primaryKey, at): // only the spelling differs
+				continue
+			default:
+				e.OldKey = KeyText(part.Rows, primaryKey, at)
+			}
+			positions = append(positions, int32(at))
 		}
 		if len(positions) == len(part.Index) {
 			passed = append(passed, part)
@@ -58,6 +72,58 @@ func (a *assembly) checkKeys(ctx context.Context, changes *Changes, primaryKey [
 	a.parts = passed
 	return nil
 }
+
+// KeyChange is a Debezium event whose key has other fields than the table's primary key.
+type KeyChange struct {
+	Index  int32
+	Fields []string
+	// Kept are the columns of the primary key that do not come from the source, such as the topic.
+	Kept []string
+}
+
+// FirstKeyChange returns nil if decoded records have none, or if the definition names the primary key. Errors are those of
+// [Converter.Decode].
+func (c *Converter) FirstKeyChange(ctx context.Context, records []Record, changes *Changes, primaryKey []string) (*KeyChange, error) {
+	if !c.debezium() || len(c.spec.Options.PrimaryKey) > 0 {
+		return nil, nil
+	}
+	check := keyCheck{converter: c, primaryKey: primaryKey, bySchema: map[[5]byte][]string{}}
+	for i, record := range records {
+		fields, err := check.keyFields(ctx, record)
+		if err != nil {
+			return nil, err
+		}
+		if !changes.Events[i].Voided && !check.isTablesKey(fields) {
+			kept := slices.DeleteFunc(slices.Clone(primaryKey), func(name string) bool { return slices.Contains(c.sourceKey(primaryKey), name) })
+			return &KeyChange{Index: int32(i), Fields: fields, Kept: kept}, nil
+		}
+	}
+	return nil, nil
+}
+
+// isTablesKey reports whether a record's key has no fields, or stands for the primary key.
+func (k *keyCheck) isTablesKey(fields []string) bool {
+	primaryKey := k.converter.sourceKey(k.primaryKey)
+	return fields == nil || isSameKey(fields, primaryKey) || slices.Equal(primaryKey, []string{includedPrefix + "key"})
+}
+
+// KeyValues returns a text that is equal for the keys of one row, also after their fields have got other names or types. It is nil
+// for a record without a key. Errors are those of [Converter.Decode].
+func (c *Converter) KeyValues(ctx context.Context, record Record) ([]byte, error) {
+	key, err := c.keys.asJSON(ctx, decode.Record{Data: record.Key, Headers: record.Headers})
+	var values []byte
+	isObject := members(key, func(_, value []byte) bool {
+		values = append(append(values, bytes.Trim(value, `"`)...), 0)
+		return true
+	})
+	if !isObject {
+		return record.Key, err
+	}
+	return values, nil
+}
+
+// FollowsKeyUpdate reports whether a record is the create that Debezium sends for an update of the key.
+func FollowsKeyUpdate(record Record) bool { return hasHeader(record, oldKeyHeader) }
 
 // keyFields returns nil for a record whose key has no fields.
 func (k *keyCheck) keyFields(ctx context.Context, record Record) ([]string, error) {
@@ -99,7 +165,7 @@ func (k *keyCheck) textKeyFields(ctx context.Context, key decode.Record) ([]stri
 	return fields, err
 }
 
-// KeyUpdateError is why an update does not fit that changes a primary key other than the record's key.
+// KeyUpdateError is why an update does not fit that changes a primary key other than the record's key, if the old row cannot be deleted.
 func KeyUpdateError(primaryKey []string) error {
 	return fmt.Errorf("the update changes the primary key %q, so the row with the old key would stay; "+
 		"make those columns the record's key with message.key.columns", primaryKey)
@@ -107,12 +173,12 @@ func KeyUpdateError(primaryKey []string) error {
 
 // row returns why a row cannot be applied. fields are those of its record's key.
 func (k *keyCheck) row(rows arrow.RecordBatch, at int, index int32, fields []string, deletes bool) error {
-	if differs := k.changes.updates[index]; differs != nil && slices.ContainsFunc(k.primaryKey, differs) {
+	if k.changes.Events[index].changesKey && len(k.converter.tableOptions.Aggregates) > 0 {
 		return KeyUpdateError(k.primaryKey)
 	}
-	if !deletes && hasHeader(k.records[index], oldKeyHeader) {
-		if name := firstUnavailable(rows, at); name != "" {
-			return fmt.Errorf("the key has changed, and the event lacks the large value of %q, which the old row had; use REPLICA IDENTITY FULL", name)
+	if !deletes {
+		if err := k.checkPlaceholders(rows.Schema(), index); err != nil {
+			return err
 		}
 	}
 	if err := k.checkIntegers(rows, at, k.records[index].Key); err != nil {
@@ -120,9 +186,7 @@ func (k *keyCheck) row(rows arrow.RecordBatch, at int, index int32, fields []str
 	}
 	named := len(k.converter.spec.Options.PrimaryKey) > 0
 	switch {
-	case fields == nil, isSameKey(fields, k.converter.sourceKey(k.primaryKey)):
-		return nil
-	case slices.Equal(k.converter.sourceKey(k.primaryKey), []string{includedPrefix + "key"}):
+	case k.isTablesKey(fields):
 		return nil
 	case !named:
 		return fmt.Errorf("the record's key has the fields %q, but the table's primary key is %q; ingest the topic into a table with the new key, "+
@@ -134,6 +198,20 @@ func (k *keyCheck) row(rows arrow.RecordBatch, at int, index int32, fields []str
 		// PostgreSQL logs only the replica identity of a deleted row.
 		if text := column(rows, name).ValueStr(at); !slices.Contains(fields, name) && slices.Contains(fillers, text) {
 			return fmt.Errorf("the delete may lack the value of the key column %q; use REPLICA IDENTITY FULL and message.key.columns", name)
+		}
+	}
+	return nil
+}
+
+// checkPlaceholders refuses an event that lacks a value which its row cannot have in the table.
+func (k *keyCheck) checkPlaceholders(table *arrow.Schema, index int32) error {
+	for _, name := range k.changes.Events[index].Lacks {
+		switch {
+		case !table.HasField(name) && !k.converter.spec.IgnoreExtra:
+			return reason.Newf(reason.UnknownValue, "the event has a placeholder for the large value of %q, and the table has no such column", name)
+		case table.HasField(name) && FollowsKeyUpdate(k.records[index]):
+			return reason.Newf(reason.UnknownValue,
+				"the key has changed, and the event lacks the large value of %q, which the old row had; use REPLICA IDENTITY FULL", name)
 		}
 	}
 	return nil

@@ -37,10 +37,16 @@ func (l logicalTypes) withoutNullable(rows arrow.RecordBatch) arrow.RecordBatch 
 	if l.table == nil {
 		return rows
 	}
-	return withoutFields(rows, func(f arrow.Field) bool {
-		have, ok := l.table.FieldsByName(f.Name)
-		return !ok || have[0].Nullable
-	})
+	return withoutFields(rows, func(f arrow.Field) bool { return l.isNullable(f.Name) })
+}
+
+// isNullable reports whether the table is known, and has no column of a name that takes no null.
+func (l logicalTypes) isNullable(name string) bool {
+	if l.table == nil {
+		return false
+	}
+	at := l.table.FieldIndices(name)
+	return len(at) == 0 || l.table.Field(at[0]).Nullable
 }
 
 // destination is the table's column or nested field that values go to. Its type is null if the table has none.
@@ -113,9 +119,20 @@ func (l logicalTypes) values(data arrow.ArrayData, metadata arrow.Metadata, to d
 	case name == variableDecimal && written == arrow.STRUCT:
 		return variableDecimals(array.NewStructData(data))
 	case written == arrow.INT64 && (isUnsignedBigint(metadata) || (l.debezium && column == arrow.UINT64)):
-		return relabel(data, arrow.PrimitiveTypes.Uint64), nil
+		return l.asColumnText(relabel(data, arrow.PrimitiveTypes.Uint64), column), nil
+	case arrow.IsInteger(written):
+		return l.asColumnText(data, column), nil
 	}
 	return l.children(data, to)
+}
+
+// asColumnText gives Debezium's integers their digits if their column is text. That includes the keys of deletes, which find their
+// rows like this after the source's key has changed between the two types.
+func (l logicalTypes) asColumnText(integers arrow.ArrayData, column arrow.Type) arrow.ArrayData {
+	if l.debezium && column == arrow.STRING {
+		return formatted(array.MakeFromData(integers))
+	}
+	return integers
 }
 
 // isUnsignedBigint recognises the MySQL type whose upper half Debezium sends as negative numbers. The name of the type is there only

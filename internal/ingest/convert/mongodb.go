@@ -51,7 +51,7 @@ func newDocumentDecoder(spec protocol.IngestionSpec, maxBytes int64) *decode.Fle
 	}
 	spec.Format = string(decode.JSON)
 	spec.Subject = ""
-	return newFlexible(spec, maxBytes)
+	return newFlexibleWith(spec, decode.FlexibleOptions{MaxBytes: int(maxBytes), NonFinite: true})
 }
 
 // readDocuments types documents as any JSON is, because their numbers stand for nothing else.

@@ -156,7 +156,7 @@ func (r *reshaping) document(quoted []byte) ([]byte, error) {
 
 // event reshapes the rows of a Debezium event in JSON. With a schema it leaves the objects, which are reshaped once they are decoded.
 func (r *reshaping) event(text []byte, hasSchema bool) ([]byte, error) {
-	if !isEnvelopeText(text) {
+	if _, kind := cutEnvelope(text); kind != enveloped {
 		if hasSchema {
 			return text, nil
 		}
@@ -176,25 +176,6 @@ func (r *reshaping) event(text []byte, hasSchema bool) ([]byte, error) {
 		return err == nil
 	})
 	return append(event, '}'), err
-}
-
-// isEnvelopeText is [isEnvelope] for an event in JSON.
-func isEnvelopeText(text []byte) bool {
-	var hasOp, hasContent, isFlattened bool
-	complete := members(text, func(name, value []byte) bool {
-		switch string(name) {
-		case memberOp:
-			hasOp = true
-		case memberBefore, memberAfter:
-			hasContent = true
-		case memberSource:
-			hasContent = hasContent || isObject(value)
-		case deletedField:
-			isFlattened = true
-		}
-		return true
-	})
-	return complete && hasOp && hasContent && !isFlattened
 }
 
 // jsonRows is the objects of a record without a schema: one, an array of them, or lines of them.

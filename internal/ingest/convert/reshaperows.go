@@ -25,7 +25,7 @@ func (r *reshaping) rows(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
 
 // events reshapes the rows within Debezium events that were decoded whole.
 func (r *reshaping) events(events arrow.RecordBatch) (arrow.RecordBatch, error) {
-	if !isEnvelope(events) {
+	if !hasEnvelope(events) {
 		return r.rows(events)
 	}
 	all := asStruct(events)

@@ -55,12 +55,18 @@ func (c *Converter) SourceKeys(ctx context.Context, records []Record, changes *C
 	// An update of the source's own key arrives as a delete and a create, and a part of that key tells no row from another.
 	canMove := len(keys.Columns) == len(fields) && slices.ContainsFunc(primaryKey, func(name string) bool { return !slices.Contains(fields, name) })
 	for row, index := range b.Index {
+		e := &changes.Events[index]
 		text := deleted[index]
-		if !b.Deleted[index] {
+		switch {
+		case b.Deleted[index]:
+		case b.Deletes(b.Rows, row, index): // it follows the row with the new key
+			text = keys.Texts[row-1]
+		default:
 			text = KeyText(b.Rows, keys.Columns, row)
 		}
+		lacksBefore := e.op == opUpdate && !e.before.isRow()
 		keys.Texts = append(keys.Texts, text)
-		keys.MayMove = append(keys.MayMove, canMove && !b.Deleted[index] && (changes.withoutBefore[index] || !changes.enveloped))
+		keys.MayMove = append(keys.MayMove, canMove && !b.Deleted[index] && (lacksBefore || !changes.enveloped))
 	}
 	return keys, nil
 }

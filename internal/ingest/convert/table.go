@@ -34,7 +34,7 @@ func (c *Converter) NewTable(ctx context.Context, records []Record, changes *Cha
 	}
 	if !c.spec.IgnoreExtra || schema.NumFields() == 0 {
 		for _, part := range changes.Rows {
-			schema = extended(schema, part.Rows.Schema())
+			schema = extended(schema, c.withTextKeys(part, options))
 		}
 	}
 	schema = extended(schema, arrow.NewSchema(c.includedFields(schema), nil))
@@ -42,6 +42,23 @@ func (c *Converter) NewTable(ctx context.Context, records []Record, changes *Cha
 		return nil, options, nil
 	}
 	return withFixedColumns(schema, options), options, nil
+}
+
+// withTextKeys returns the columns of a part. If it has Debezium's rows without a schema, the key's strings stay text: as timestamps,
+// two different ones could be equal. A column that partitions the table needs its type.
+func (c *Converter) withTextKeys(part Part, options protocol.Options) *arrow.Schema {
+	schema := part.Rows.Schema()
+	if !c.debezium() || !part.Inferred {
+		return schema
+	}
+	partitionedBy := routing.PartitionColumns(options.PartitionBy, schema)
+	fields := schema.Fields()
+	for i, f := range fields {
+		if isTemporal(f.Type) && slices.Contains(options.PrimaryKey, f.Name) && !slices.Contains(partitionedBy, f.Name) {
+			fields[i].Type = arrow.BinaryTypes.String
+		}
+	}
+	return arrow.NewSchema(fields, nil)
 }
 
 // extended adds the columns and struct fields of input that a schema lacks.

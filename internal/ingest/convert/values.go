@@ -60,7 +60,7 @@ func (c *Converter) decode(ctx context.Context, records []Record, table *arrow.S
 		return nil, err
 	}
 	if c.flexible == nil || len(all.all) > 0 {
-		c.values.decoder.Expect(c.asWritten(c.valueColumns(table))) // this forgets what was inferred for records that failed
+		c.values.decoder.Expect(events.expected(c.asWritten(c.valueColumns(table)))) // this forgets what was inferred for records that failed
 		c.values.decoder.SetDestination(c.valueDestination(c.valueColumns(table)))
 	}
 	allowance := c.maxBytes - size
@@ -114,6 +114,18 @@ func (c *Converter) asWritten(columns []arrow.Field) []arrow.Field {
 func (c *Changes) add(part Part, deletes bool) {
 	if deletes {
 		part.Rows = c.types.withoutNullable(part.Rows)
+	}
+	if c.Events != nil && !deletes && !part.Inferred {
+		columns := sourceColumnsOf(part.Rows.Schema())
+		for _, index := range part.Index {
+			c.Events[index].Columns = columns
+		}
+		var err error
+		part, err = withoutPlaceholders(part, c.Events)
+		if err != nil {
+			c.Failures = append(c.Failures, part.Fail(err)...)
+			return
+		}
 	}
 	parts, failures := part.salvage(c.types.rows)
 	c.Failures = append(c.Failures, failures...)

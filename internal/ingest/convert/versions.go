@@ -53,37 +53,72 @@ type Widening struct {
 	Column arrow.Field
 	// Text has text wherever Column differs from the table. It is for when a stored value does not fit Column.
 	Text arrow.Field
+	// Rebuilds means that the column is part of a key or of the partitioning, whose types only a rebuild of the table changes.
+	Rebuilds bool
 }
 
-// Widenings returns the changes without which a table would refuse values of a part, if its schema is a compatible version of the
-// subject. Unlike [Converter.Grow] it looks at the values, and goes as far as text. So it leaves alone what a person has chosen: key
-// and declared columns, tables that do not add columns, and the strict rules.
-func (c *Converter) Widenings(ctx context.Context, table *arrow.Schema, options protocol.Options, part Part) ([]Widening, error) {
-	if part.SchemaID == 0 || c.debezium() || c.spec.Strict || c.spec.OnError == protocol.OnErrorPause || !options.AddColumns {
-		return nil, nil
-	}
+// mayWiden reports whether a column may follow its source as far as text. That leaves alone what a person has chosen: declared
+// columns, tables that do not add columns, and the strict rules.
+func (c *Converter) mayWiden(options protocol.Options, name string) bool {
+	isDeclared := c.Declared() != nil && c.Declared().HasField(name)
+	return !isDeclared && !c.spec.Strict && c.spec.OnError != protocol.OnErrorPause && options.AddColumns
+}
+
+// addWidening appends the change of a column to a type, unless that is none or would give rows other keys. The source has the same
+// text for a key as the table only if it was an integer.
+func (c *Converter) addWidening(all []Widening, table *arrow.Schema, options protocol.Options, f arrow.Field, wider, text arrow.DataType) []Widening {
 	fixed := slices.Concat(options.PrimaryKey, options.BucketKey, routing.PartitionColumns(options.PartitionBy, table))
-	if declared := c.Declared(); declared != nil {
-		fixed = append(fixed, arrowcast.Names(declared)...)
+	w := Widening{Column: f, Text: f, Rebuilds: slices.Contains(fixed, f.Name)}
+	w.Column.Type = wider
+	w.Text.Type = text
+	keepsKeys := !rowcodec.IsText(wider) || (c.debezium() && arrow.IsInteger(f.Type.ID()))
+	if arrow.TypeEqual(wider, f.Type) || (w.Rebuilds && !keepsKeys) {
+		return all
+	}
+	return append(all, w)
+}
+
+// Widenings returns the changes without which a table would refuse values of a part, if that has Debezium's rows with a schema, or
+// a compatible version of the subject. Unlike [Converter.Grow] it looks at the values, and goes as far as text.
+func (c *Converter) Widenings(ctx context.Context, table *arrow.Schema, options protocol.Options, part Part) ([]Widening, error) {
+	if part.Inferred || (part.SchemaID == 0 && !c.debezium()) {
+		return nil, nil
 	}
 	var widenings []Widening
 	for _, f := range table.Fields() {
-		values := column(part.Rows, f.Name)
-		if values == nil || slices.Contains(fixed, f.Name) {
-			continue
-		}
-		w := Widening{Column: f, Text: f}
-		w.Column.Type, w.Text.Type = holding(f.Type, values.Data())
-		if !arrow.TypeEqual(w.Column.Type, f.Type) {
-			widenings = append(widenings, w)
+		if values := column(part.Rows, f.Name); values != nil && values.NullN() < values.Len() && c.mayWiden(options, f.Name) {
+			wider, text := holding(f.Type, values.Data())
+			widenings = c.addWidening(widenings, table, options, f, wider, text)
 		}
 	}
-	if len(widenings) == 0 {
-		return nil, nil
+	if len(widenings) == 0 || c.debezium() { // a database's migration need not be compatible
+		return widenings, nil
 	}
 	compatible, err := c.isCompatible(ctx, part.SchemaID)
 	if !compatible {
 		return nil, err
+	}
+	return widenings, nil
+}
+
+// WideningsForFailures is [Converter.Widenings] for Debezium's rows without a schema. Those are read in the table's types, so they
+// fail where a column has changed, and must be decoded again afterwards.
+func (c *Converter) WideningsForFailures(ctx context.Context, table *arrow.Schema, options protocol.Options, changes *Changes) ([]Widening, error) {
+	if !c.debezium() || len(changes.Failures) == 0 {
+		return nil, nil
+	}
+	var widenings []Widening
+	for _, f := range c.valueColumns(table) {
+		if rowcodec.IsText(f.Type) || !c.mayWiden(options, f.Name) {
+			continue
+		}
+		wider, err := c.schemalessWidening(ctx, f, changes)
+		if err != nil {
+			return nil, err
+		}
+		if wider != nil {
+			widenings = c.addWidening(widenings, table, options, f, wider, arrow.BinaryTypes.String)
+		}
 	}
 	return widenings, nil
 }
@@ -161,13 +196,10 @@ func holdingChildren(have arrow.DataType, values arrow.ArrayData) (wider, text a
 
 // converts reports whether all values have the same in another type.
 func converts(values arrow.ArrayData, to arrow.DataType) bool {
-	single := func(t arrow.DataType) *arrow.Schema {
-		return arrow.NewSchema([]arrow.Field{{Name: "v", Type: t, Nullable: true}}, nil)
-	}
-	from := single(values.DataType())
-	converter, err := arrowcast.ByName(from, single(to))
+	rows := asColumn(array.MakeFromData(values))
+	converter, err := arrowcast.ByName(rows.Schema(), columnSchema(to))
 	if err == nil {
-		_, err = converter.Convert(array.NewRecordBatch(from, []arrow.Array{array.MakeFromData(values)}, int64(values.Len())))
+		_, err = converter.Convert(rows)
 	}
 	return err == nil
 }
@@ -175,7 +207,7 @@ func converts(values arrow.ArrayData, to arrow.DataType) bool {
 // WithTexts returns a part with a schema in which the values whose column is text are written as widening writes them. It leaves the
 // primary key as it is.
 func (c *Converter) WithTexts(table *arrow.Schema, options protocol.Options, part Part) Part {
-	if part.SchemaID != 0 && !c.debezium() {
+	if !part.Inferred {
 		fields := slices.DeleteFunc(table.Fields(), func(f arrow.Field) bool { return slices.Contains(options.PrimaryKey, f.Name) })
 		part.Rows = asRows(asTexts(asStruct(part.Rows), arrow.StructOf(fields...)))
 	}

@@ -145,7 +145,7 @@ type selection struct {
 }
 
 // selectRows tests decoded rows. table may be nil. It fails only if ctx has ended.
-func (c *Converter) selectRows(ctx context.Context, part Part, records []Record, table *arrow.Schema) (selection, error) {
+func (c *Converter) selectRows(ctx context.Context, part Part, records []Record, events []Event, table *arrow.Schema) (selection, error) {
 	all := array.MakeFromData(asStruct(c.withIncluded(part, records, table).Rows))
 	values := make([]arrow.Array, len(c.where.fields))
 	var err error
@@ -163,7 +163,7 @@ func (c *Converter) selectRows(ctx context.Context, part Part, records []Record,
 	var matching, others []int32
 	for row, index := range part.Index {
 		_, matches := slices.BinarySearch(selected, int32(row))
-		if err := c.checkTestable(part, values, row); err != nil {
+		if err := c.checkTestable(part, events, values, row); err != nil {
 			result.failures = append(result.failures, Failure{Index: index, Err: err})
 		} else if matches {
 			matching = append(matching, int32(row))
@@ -197,8 +197,8 @@ func (s *selection) take(part Part, positions []int32) Part {
 }
 
 // checkTestable refuses a row of Debezium whose tested values are not those of the source. Either guess could leave a wrong row.
-func (c *Converter) checkTestable(part Part, values []arrow.Array, row int) error {
-	if !c.debezium() {
+func (c *Converter) checkTestable(part Part, events []Event, values []arrow.Array, row int) error {
+	if events == nil {
 		return nil
 	}
 	var rest []byte
@@ -206,7 +206,7 @@ func (c *Converter) checkTestable(part Part, values []arrow.Array, row int) erro
 		rest = []byte(texts.Value(row))
 	}
 	for i, f := range c.where.fields {
-		if is := isUnavailable(values[i]); is != nil && values[i].IsValid(row) && is(row) {
+		if slices.Contains(events[part.Index[row]].Lacks, f.inRows[0]) {
 			return fmt.Errorf("the event lacks the large value of %s, which the filter reads; use REPLICA IDENTITY FULL", f.name)
 		}
 		if !hasValue(values[i], row) && jsonAt(rest, f.inRows) != nil {
@@ -228,7 +228,7 @@ func (c *Converter) filterRows(ctx context.Context, records []Record, table *arr
 			kept = append(kept, part)
 			continue
 		}
-		result, err := c.selectRows(ctx, part, records, table)
+		result, err := c.selectRows(ctx, part, records, changes.Events, table)
 		if err != nil {
 			return err
 		}

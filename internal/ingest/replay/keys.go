@@ -47,7 +47,7 @@ func (k keyReader) each(ctx context.Context, records []convert.Record, visit fun
 	var changes []change
 	for row, index := range b.Index {
 		key = keys.Append(key[:0], row)
-		changes = append(changes, change{key: string(key), deletes: b.Deleted[index]})
+		changes = append(changes, change{key: string(key), deletes: b.Deletes(b.Rows, row, index)})
 		if row+1 == len(b.Index) || b.Index[row+1] != index {
 			visit(&records[index], changes)
 			changes = nil

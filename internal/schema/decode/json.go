@@ -76,6 +76,8 @@ type jsonRules struct {
 	// rest if its offset would be lost.
 	inferred, keepsOffsets bool
 	epoch                  time.Duration
+	// nonFinite is FlexibleOptions.NonFinite.
+	nonFinite bool
 }
 
 func asString(data []byte) string { return unsafe.String(unsafe.SliceData(data), len(data)) }
@@ -494,8 +496,19 @@ func (n *jsonNode) add(v arrowtext.Value) error {
 	return nil
 }
 
+// withNonFinite makes a number of a string that names a float which JSON lacks.
+func withNonFinite(v arrowtext.Value) arrowtext.Value {
+	if v.Text == "NaN" || v.Text == "Infinity" || v.Text == "-Infinity" {
+		v.Kind = arrowtext.JSON
+	}
+	return v
+}
+
 func (n *jsonNode) addFixed(v arrowtext.Value) error {
 	c := n.column
+	if n.nonFinite {
+		v = withNonFinite(v)
+	}
 	switch {
 	case n.kind == jsonFixedBinary:
 		if data, err := base64.StdEncoding.DecodeString(v.Text); err == nil && len(data) == c.width {

@@ -32,6 +32,8 @@ type FlexibleOptions struct {
 	// IgnoreExtra adds no columns to those that are expected, not even [RestColumn], and leaves out the keys that have none.
 	IgnoreExtra bool
 	Names       NameRules
+	// NonFinite takes the strings "NaN", "Infinity" and "-Infinity" for floats, if the writer has no other way to send those.
+	NonFinite bool
 }
 
 // NameRules say which keys can be the names of fields.
@@ -113,6 +115,7 @@ func (f *Flexible) Decode(records [][]byte, restraint Restraint) (Run, bool) {
 	var survey *shapeSurvey
 	if !restraint.Frozen {
 		survey = newShapeSurvey(f.plan, f.opts.Names, restraint.Full)
+		survey.nonFinite = f.opts.NonFinite
 	}
 	p := f.plan
 	run, fits := p.decode(records, survey, f.opts.MaxBytes)
@@ -157,7 +160,7 @@ func (f *Flexible) newPlan(columns []arrow.Field) *flexiblePlan {
 		p.rest = newColumn(jsonTextField(RestColumn, arrow.Metadata{}))
 	}
 	root := jsonColumn(nullable("", arrow.StructOf(columns...), arrow.Metadata{}))
-	p.root = newJSONNode(root, jsonRules{flexible: true, fixed: fixed, keepsOffsets: p.rest != nil, epoch: f.opts.Epoch})
+	p.root = newJSONNode(root, jsonRules{flexible: true, fixed: fixed, keepsOffsets: p.rest != nil, epoch: f.opts.Epoch, nonFinite: f.opts.NonFinite})
 	p.paths = map[string]bool{}
 	p.describe(p.root)
 	for _, c := range f.expected {
@@ -172,10 +175,11 @@ func (f *Flexible) newPlan(columns []arrow.Field) *flexiblePlan {
 func (p *flexiblePlan) describe(n *jsonNode) {
 	for _, child := range n.children {
 		name := child.column.field.Name
+		child.path = n.path.child(name)
 		if n.kind == jsonList {
 			name = elementName
+			child.path = n.path.element()
 		}
-		child.path = n.path.child(name)
 		p.paths[child.path.text] = true
 		p.schemaBytes += len(name) + fieldBytes(n.path, false)
 		p.describe(child)

@@ -39,6 +39,8 @@ var reservedFields = [...]int{0, 200, 500, 800}
 type shapeSurvey struct {
 	names NameRules
 	full  []string
+	// nonFinite is FlexibleOptions.NonFinite.
+	nonFinite bool
 	// freeFields and freeBytes are what is left of a schema's limits.
 	freeFields, freeBytes int
 	// No two fields may have the same path, as the key "a.b" and the key "b" within "a" would.
@@ -53,8 +55,10 @@ type shape struct {
 	first   byte // '{', '[', or '"' for any scalar
 	scalars *arrowtext.Profile
 	element *shape
-	keys    []string
-	members map[string]*shape
+	// hasElements means that some array had one that is not null.
+	hasElements bool
+	keys        []string
+	members     map[string]*shape
 	// folded has the folded names of all fields, and families their number by [KeyPattern], old ones included.
 	folded   map[string]bool
 	families map[string]int
@@ -64,6 +68,8 @@ type shape struct {
 type fieldPath struct {
 	text  string // the names joined by dots
 	depth int    // 1 for a column
+	// inList means that it is below the element of a list.
+	inList bool
 }
 
 // elementName stands for the element of a list in a path, as in Iceberg.
@@ -71,9 +77,15 @@ const elementName = "element"
 
 func (p fieldPath) child(name string) fieldPath {
 	if p.depth == 0 {
-		return fieldPath{name, 1}
+		return fieldPath{text: name, depth: 1}
 	}
-	return fieldPath{p.text + "." + name, p.depth + 1}
+	return fieldPath{text: p.text + "." + name, depth: p.depth + 1, inList: p.inList}
+}
+
+func (p fieldPath) element() fieldPath {
+	path := p.child(elementName)
+	path.inList = true
+	return path
 }
 
 func newShapeSurvey(p *flexiblePlan, names NameRules, full []string) *shapeSurvey {
@@ -134,20 +146,31 @@ func (s *shapeSurvey) add(to *shape, v arrowtext.Value) {
 			to.first = first
 			to.scalars = &arrowtext.Profile{Exact: true}
 		}
+		if s.nonFinite {
+			v = withNonFinite(v)
+		}
 		to.scalars.Add(v, 0)
 	}
 }
 
 func (s *shapeSurvey) addElements(to *shape, text string) {
-	for in := (jsonInput{text: text, at: 1}); !in.closes(); {
-		if to.element == nil {
-			to.element = s.newField(to.path, elementName, false)
-		}
-		if to.element == nil {
-			return
-		}
-		to.first = '['
-		s.add(to.element, in.value())
+	in := jsonInput{text: text, at: 1}
+	isEmpty := in.peek() == ']'
+	if isEmpty && !to.path.inList {
+		return
+	}
+	if to.element == nil {
+		to.element = s.newField(to.path, elementName, false)
+	}
+	if to.element == nil {
+		return
+	}
+	to.element.path.inList = true
+	to.first = '['
+	for !in.closes() {
+		v := in.value()
+		to.hasElements = to.hasElements || v.Kind != arrowtext.Null
+		s.add(to.element, v)
 	}
 }
 
@@ -304,7 +327,8 @@ func (sh *shape) dataType() arrow.DataType {
 		}
 		return t
 	case '[':
-		if element := sh.element.dataType(); element.ID() != arrow.NULL {
+		// Within another list, a list is worth a field before its elements have a type: the rest would need all of the outer one.
+		if element := sh.element.dataType(); element.ID() != arrow.NULL || (sh.path.inList && !sh.hasElements) {
 			return arrow.ListOf(element)
 		}
 	case '{':

@@ -1,0 +1,107 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// lookupKeys bounds the result of one lookup, which has whole rows.
+const lookupKeys = 256
+
+// lookUp visits the stored rows that have some primary keys, or begin with them. The rows are valid only during the visit.
+func lookUp(ctx context.Context, tables *tableservice.Service, table *tablecatalog.Table, keys arrow.RecordBatch, visit func(arrow.RecordBatch)) error {
+	lookup, err := tables.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{table.Name}})
+	if err != nil {
+		return err
+	}
+	if err := lookup.MatchKeys(keys.Schema()); err != nil {
+		return err
+	}
+	if !lookup.Schema().Equal(table.Newest().Schema) {
+		return tableservice.Errorf(tableservice.Aborted, "table %q was altered at the same time", table.Name)
+	}
+	for from, step := int64(0), int64(lookupKeys); from < keys.NumRows(); {
+		to := min(from+step, keys.NumRows())
+		call, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+		found, err := lookup.Find(call, keys.NewSlice(from, to), 0)
+		cancel()
+		isTooLarge := errors.Is(err, kvtablet.ErrResultTooLarge) || tableservice.KindOf(err) == tableservice.Invalid
+		if isTooLarge && step > 1 {
+			step /= 4
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		visit(found.Rows)
+		if found.Release != nil {
+			found.Release()
+		}
+		from = to
+	}
+	return nil
+}
+
+// storedBefore returns the records of a batch that their buckets have already, as after a crash. What the table says about their
+// rows is then newer than they are. It asks only the buckets of the records for which matters is true.
+func (r *run) storedBefore(ctx context.Context, table *tablecatalog.Table, records []convert.Record, b *convert.Batch, matters func(index int32) bool) (map[int32]bool, error) {
+	routed, err := route(b, records, table.Options, r.def.Buckets)
+	if err != nil {
+		return nil, err
+	}
+	stored := map[int32]bool{}
+	for _, rows := range routed {
+		if !slices.ContainsFunc(rows.index, matters) {
+			continue
+		}
+		next, err := r.bucketPositions(ctx, table, rows.to)
+		if err != nil {
+			return nil, atBucket(table, rows.to, err)
+		}
+		for _, index := range rows.index {
+			stored[index] = records[index].Offset < next[records[index].Partition]
+		}
+	}
+	return stored, nil
+}
+
+// bucketPositions returns for each partition an offset below which a bucket has the run's records. It asks once, because the run
+// goes on from there and reads nothing twice unless a partition is held.
+func (r *run) bucketPositions(ctx context.Context, table *tablecatalog.Table, to routing.Target) (map[int32]int64, error) {
+	if next, known := r.positions[to]; known {
+		return next, nil
+	}
+	next := map[int32]int64{}
+	if _, exists := table.FindPartition(to.Partition); !exists {
+		return next, nil
+	}
+	overlap, err := r.appendFirst(ctx, table, to, r.source, []tableservice.SourcedBatch{barrier(table)})
+	if err != nil {
+		return nil, err
+	}
+	if overlap != nil {
+		for _, stored := range overlap.Ranges {
+			next[stored.Partition] = stored.Last + 1
+		}
+	}
+	r.positions[to] = next
+	return next, nil
+}
+
+// barrier returns a write that changes nothing.
+func barrier(table *tablecatalog.Table) tableservice.SourcedBatch {
+	noColumns := array.NewRecordBatch(arrow.NewSchema(nil, nil), nil, 1)
+	return tableservice.SourcedBatch{Rows: convert.Pad(noColumns, table.Newest().Schema), Changes: []byte{arrowbatch.UpdateBefore}}
+}
