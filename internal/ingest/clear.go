@@ -72,7 +72,7 @@ func (r *run) clearBuckets(ctx context.Context) error {
 			return err
 		}
 	}
-	described, err := r.o.Tables.DescribeTable(ctx, protocol.Named{Name: r.def.Table})
+	described, err := r.o.Tables.DescribeTable(ctx, protocol.Named{Name: table.Name})
 	if err != nil {
 		return err
 	}

@@ -358,3 +358,98 @@ func TestDescribeNamesTheSourcesMigrations(t *testing.T) {
 	r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"it's"}}))
 	require.Empty(t, r.caughtUp().Migrations[0].IfDropped)
 }
+
+// reshape waits until the table has its new shape.
+func (r *rig) reshape(shape protocol.Reshape) {
+	started, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: shape})
+	require.NoError(r.t, err)
+	r.must(r.tables.AwaitRebuild(r.ctx, started, func(*protocol.Rebuild) {}))
+}
+
+func TestAKeyBecomesWiderAndThenTextWithoutAPerson(t *testing.T) {
+	for _, partitions := range []int32{1, 2} {
+		t.Run(fmt.Sprint(partitions, " partitions"), func(t *testing.T) {
+			r := open(t, partitions)
+			r.create(debezium)
+			c := r.connector()
+			c.fields = `{"field":"v","type":"string"}`
+			c.keyType = "int32"
+			c.event("c", `"id":1`, `"v":"old"`)
+			c.event("c", `"id":2`, `"v":"old"`)
+			c.stored()
+			c.partition = partitions - 1
+			c.keyType = "int64"
+			c.event("u", `"id":1`, `"v":"changed"`)
+			c.event("c", `"id":2147483648`, `"v":"large"`)
+			c.send()
+			r.await(func(i *protocol.Ingestion) bool {
+				require.Equal(t, protocol.IngestionRunning, i.State, i.Reason)
+				return i.Lag == 0
+			})
+			require.Equal(t, "id int64 not null, v string", r.columnTypes())
+
+			c.keyType = "string"
+			c.event("d", `"id":"2"`, ``)
+			c.event("c", `"id":"01"`, `"v":"text"`)
+			c.keyType = "int64"
+			c.event("d", `"id":2147483648`, ``)
+			require.Equal(t, protocol.IngestionCounts{Records: 9}, c.stored().IngestionCounts)
+			require.ElementsMatch(t, []string{`{"id":"1","v":"changed"}`, `{"id":"01","v":"text"}`}, r.read("rows"))
+		})
+	}
+}
+
+func TestAChangedKeyWaitsForTheCommandThatDescribeNames(t *testing.T) {
+	r := open(t, 1)
+	c := r.connector()
+	c.event("c", `"id":1`, `"shop":"north"`)
+	c.event("u", `"user_id":1`, `"shop":"south"`)
+	c.event("c", `"user_id":2`, `"shop":"north"`)
+	c.send()
+	r.create(debezium)
+	r.stopped(protocol.IngestionFailing, "`tidemark table rebuild default.rows --rename id=user_id`")
+	require.Equal(t, []string{`{"id":1,"shop":"north"}`}, r.read("rows"))
+	r.reshape(protocol.Reshape{Rename: map[string]string{"id": "user_id"}})
+	require.Zero(t, r.caughtUp().Errors)
+
+	c.event("c", `"id":1`, `"shop":"north"`) // sent again
+	c.event("c", `"shop":"west","user_id":1`, ``)
+	c.event("c", `"shop":"east","user_id":1`, ``)
+	c.send()
+	r.stopped(protocol.IngestionFailing, "`tidemark table rebuild default.rows --primary-key shop,user_id`")
+	r.resume(protocol.ResumeIngestion{Skip: true})
+	r.stopped(protocol.IngestionFailing, "offset 5")
+	r.reshape(protocol.Reshape{PrimaryKey: []string{"shop", "user_id"}})
+	require.EqualValues(t, 2, r.caughtUp().Errors)
+	want := []string{`{"shop":"south","user_id":1}`, `{"shop":"north","user_id":2}`, `{"shop":"east","user_id":1}`}
+	require.ElementsMatch(t, want, r.read("rows", "shop", "user_id"))
+}
+
+func TestMergedPartitionsPassTheMarkersOfTransactions(t *testing.T) {
+	r := open(t, 2)
+	r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium, Options: protocol.Options{PrimaryKey: []string{"id"}}})
+	r.commit(`{"op":"c","after":{"id":1}}`)
+	r.caughtUp()
+	producer, err := kgo.NewClient(kgo.SeedBrokers(r.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("other"),
+		kgo.MetadataMinAge(10*time.Millisecond))
+	require.NoError(t, err)
+	defer producer.Close()
+	require.NoError(t, producer.BeginTransaction())
+	require.NoError(t, producer.ProduceSync(r.ctx, &kgo.Record{Topic: "t", Partition: 1, Value: []byte(`{"op":"c","after":{"id":2}}`)}).FirstErr())
+	require.NoError(t, producer.EndTransaction(r.ctx, kgo.TryAbort))
+	r.await(func(i *protocol.Ingestion) bool { return i.Partitions[0].Offset == 2 && i.Partitions[1].Offset == 2 })
+	require.Equal(t, []string{`{"id":1}`}, r.read("rows"))
+}
+
+func TestAReplayMendsThePlaceholderOfARenamedColumn(t *testing.T) {
+	r := open(t, 1)
+	r.create(debezium)
+	c := r.connector()
+	c.event("c", `"id":1`, `"n":1,"body":"long"`)
+	c.event("u", `"id":1`, `"n":2,"content":`+placeholder)
+	c.event("c", `"id":2`, `"n":1,"content":"new"`)
+	require.EqualValues(t, 1, c.stored().Errors)
+	r.reshape(protocol.Reshape{Rename: map[string]string{"body": "content"}})
+	r.replay()
+	require.ElementsMatch(t, []string{`{"content":"long","id":1,"n":2}`, `{"content":"new","id":2,"n":1}`}, r.read("rows"))
+}

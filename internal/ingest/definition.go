@@ -124,6 +124,8 @@ type progress struct {
 	// Failure says why the definition of the version Failed makes no progress.
 	Failure string `json:"failure,omitempty"`
 	Failed  uint64 `json:"failed,omitempty"`
+	// Rebuilding means that the failure is only a wait for a rebuild of the table.
+	Rebuilding bool `json:"rebuilding,omitempty"`
 	// Blocked is set if skipping would end a failure.
 	Blocked *blocker `json:"blocked,omitempty"`
 }

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -107,7 +108,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 	if d.Topics != "" {
 		return result, s.describeMembers(ctx, d, result)
 	}
-	result.Warning = s.collisionWarning(ctx, d)
+	result.Warning = cmp.Or(result.Warning, s.collisionWarning(ctx, d))
 	if !auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic)) { // reasons quote records
 		result.LastError = ""
 		if result.Reason != "" {
@@ -139,6 +140,8 @@ func describeState(result *protocol.Ingestion, d *definition, p progress) {
 	case result.Node == supervisor.NoOwner:
 		result.State = protocol.IngestionFailing
 		result.Reason = "no active node has a Flight listener"
+	case isFailing && p.Rebuilding:
+		result.Warning = p.Failure
 	case isFailing:
 		result.State = protocol.IngestionFailing
 		result.Reason = p.Failure

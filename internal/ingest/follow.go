@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -162,5 +163,8 @@ func (r *run) requestRebuild(ctx context.Context, table *tablecatalog.Table, sha
 			return fmt.Errorf("it needs a rebuild of table %q, which cannot begin: %w", table.Name, err)
 		}
 	}
-	return tableservice.Errorf(tableservice.Unavailable, "it waits for the rebuild of table %q; see 'tidemark table rebuild %[1]s --status'", table.Name)
+	return fmt.Errorf("%w of table %q; see 'tidemark table rebuild %[2]s --status'", errRebuilding, table.Name)
 }
+
+// errRebuilding holds up records, but is no failure to those who ask: it ends by itself.
+var errRebuilding = errors.New("it waits for the rebuild")

@@ -44,7 +44,7 @@ func (s *Service) States() (states []observe.IngestionState) {
 		}
 		states = append(states, observe.IngestionState{
 			Name: w.def.Name, Lag: w.tracker.lag(), Records: p.Records, Errors: p.Errors, Missed: p.Missed, Filtered: p.Filtered,
-			Paused: w.def.Paused, Stalled: p.Failure != "" || (w.def.Paused && w.def.Obstacle != nil),
+			Paused: w.def.Paused, Stalled: (p.Failure != "" && !p.Rebuilding) || (w.def.Paused && w.def.Obstacle != nil),
 		})
 	}
 	return states

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -98,31 +99,50 @@ func tableCommand(verb string, table *tablecatalog.Table, arguments ...string) s
 	return strings.Join(words, " ")
 }
 
-// planKeyChange stops before a Debezium event whose key has other fields than the table's, if a rebuild can give it those. Only a
-// person knows whether the stored rows keep their identity. The plan is zero if there is no such event.
+// planKeyChange handles Debezium's events whose key has other fields than the table's, before those can become columns. If a rebuild
+// can give the table that key, the ingestion waits, because only a person knows whether the stored rows keep their identity. The plan
+// is zero if there is no such event.
 func (r *run) planKeyChange(ctx context.Context, table *tablecatalog.Table, records []convert.Record, changes *convert.Changes) (plan, error) {
 	change, err := r.converter.FirstKeyChange(ctx, records, changes, table.Options.PrimaryKey)
-	if err != nil || change == nil {
+	switch {
+	case err != nil || change == nil:
 		return plan{}, err
-	}
-	record := &records[change.Index]
-	advice := keyAdvice(table, slices.Concat(change.Kept, change.Fields), changes.Events[change.Index].Columns)
-	if advice == "" || r.def.isReplaying() || r.o.Meta.View().Level() < meta.LevelRebuild {
-		return plan{}, nil
-	}
-	if len(records) > 1 {
+	case change.Index > 0:
 		return isolating(change.Index), nil
+	case int(change.Count) < len(records):
+		return plan{splitAt: int(change.Count)}, nil
 	}
+	advice := keyAdvice(table, slices.Concat(change.Kept, change.Fields), changes.Events[0].Columns)
+	if advice == "" || !r.mayAwaitRebuild() {
+		b := &convert.Batch{}
+		for index := range change.Count {
+			b.Failures = append(b.Failures, convert.Failure{Index: index, Err: convert.OtherKeyError(change.Fields, table.Options.PrimaryKey)})
+		}
+		return plan{batch: b}, nil
+	}
+	record := &records[0]
 	cause := fmt.Errorf("the record's key has the fields %q, but the table's primary key is %q; %s", change.Fields, table.Options.PrimaryKey, advice)
-	if r.def.skips(record.Partition, record.Offset) || r.readers[record.Partition].rejected[record.Offset] {
-		return failing(cause), nil
+	switch {
+	case !r.def.skips(record.Partition, record.Offset) && !r.readers[record.Partition].rejected[record.Offset]:
+		return plan{}, r.worker.blockedByRecord(record.Partition, record.Offset, fmt.Errorf("offset %d: %w", record.Offset, cause))
+	case len(records) > 1:
+		return isolating(0), nil
 	}
-	return plan{}, r.worker.blockedByRecord(record.Partition, record.Offset, fmt.Errorf("offset %d: %w", record.Offset, cause))
+	return failing(cause), nil
+}
+
+// mayAwaitRebuild reports whether a record can wait for a rebuild of the table. The swap of one waits for a replay, and the table of
+// a refill is being built already.
+func (r *run) mayAwaitRebuild() bool {
+	return !r.def.isReplaying() && r.def.Refills == "" && r.o.Meta.View().Level() >= meta.LevelRebuild
 }
 
 // keyAdvice returns how a table gets the key with some fields, or "" if its rows lack their values. source may be nil.
 func keyAdvice(table *tablecatalog.Table, fields []string, source []convert.SourceColumn) string {
 	schema, primaryKey := table.Newest().Schema, table.Options.PrimaryKey
+	if isFormerKey(table, fields) {
+		return ""
+	}
 	unknown := slices.DeleteFunc(slices.Clone(fields), schema.HasField)
 	if len(unknown) == 0 {
 		return "the ingestion goes on after `" + tableCommand("rebuild", table, "--primary-key", strings.Join(fields, ",")) + "`"
@@ -138,4 +158,13 @@ func keyAdvice(table *tablecatalog.Table, fields []string, source []convert.Sour
 		arguments = append(arguments, "--rename", name+"="+unknown[i])
 	}
 	return "if the source has renamed its key, the ingestion goes on after `" + tableCommand("rebuild", table, arguments...) + "`"
+}
+
+// isFormerKey reports whether a rebuild has renamed some fields to those of the primary key. A connector that restarts can send
+// events from before that again.
+func isFormerKey(table *tablecatalog.Table, fields []string) bool {
+	return slices.ContainsFunc(table.Lifecycle.Predecessors, func(p protocol.Predecessor) bool {
+		renames, _ := routing.RenamesSince(table.Lifecycle.Predecessors, p.ID)
+		return slices.Equal(renames.Names(fields), table.Options.PrimaryKey)
+	})
 }

@@ -68,9 +68,13 @@ func (r *run) releaseRound(done *round) {
 
 // storeRound stores the records of a round, and moves the progress past them.
 func (r *run) storeRound(ctx context.Context, current *round) error {
+	end, err := r.beginRound(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
 	clear(r.held)
 	chunks := slices.DeleteFunc(slices.Clone(current.chunks), r.isVoid)
-	var err error
 	if current.whole.changes != nil && len(chunks) == len(current.chunks) {
 		err = r.storeRecords(ctx, current.whole)
 	} else {

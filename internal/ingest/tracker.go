@@ -30,6 +30,7 @@ func (t *tracker) load(stored progress) {
 	t.progress.Failure = ""
 	t.progress.Failed = 0
 	t.progress.Blocked = nil
+	t.progress.Rebuilding = false
 	t.loaded = true
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // widenForVersions widens columns until they hold the values of all compatible schema versions among the changes, as far as the table
@@ -56,9 +57,14 @@ func (r *run) widenForFailures(ctx context.Context, table *tablecatalog.Table, r
 	}
 }
 
-// widen returns the table after some changes. It leaves out the columns in refused, and adds those that the table refuses.
+// widen returns the table after some changes. It leaves out the columns in refused, and adds those that the table refuses. If
+// a column of a key has to change, it starts a rebuild, and fails until that has replaced the table.
 func (r *run) widen(ctx context.Context, table *tablecatalog.Table, widenings []convert.Widening, refused map[string]bool) (*tablecatalog.Table, error) {
+	var keys []arrow.Field
 	for _, w := range widenings {
+		if w.Rebuilds {
+			keys = append(keys, w.Column)
+		}
 		if refused[w.Column.Name] || w.Rebuilds {
 			continue
 		}
@@ -72,7 +78,10 @@ func (r *run) widen(ctx context.Context, table *tablecatalog.Table, widenings []
 		}
 		refused[w.Column.Name] = !changed || table.Newest().ID == before
 	}
-	return table, nil
+	if len(keys) == 0 || !r.mayAwaitRebuild() {
+		return table, nil
+	}
+	return nil, r.requestRebuild(ctx, table, protocol.Reshape{Types: protocol.Schema{Schema: arrow.NewSchema(keys, nil)}})
 }
 
 // widenColumn reports whether the table has taken one of the two types.

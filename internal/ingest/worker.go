@@ -3,8 +3,10 @@ package ingest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -96,6 +98,7 @@ func (w *worker) report() (p progress, loaded bool) {
 	p.Blocked = firstBlocker(failures)
 	if p.Failure != "" {
 		p.Failed = w.def.stored
+		p.Rebuilding = !slices.ContainsFunc(failures, func(f supervisor.Failure) bool { return !errors.Is(f.Err, errRebuilding) })
 	}
 	return p, loaded
 }

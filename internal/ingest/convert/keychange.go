@@ -22,6 +22,8 @@ type keyCheck struct {
 	changes    *Changes
 	records    []Record
 	primaryKey []string
+	// sourceKey is the part of primaryKey that the source has.
+	sourceKey []string
 	// bySchema has the fields of keys that begin with a schema id.
 	bySchema map[[5]byte][]string
 	// recentFields are those of the latest key in JSON, and recentWrapper its text up to the end of its schema, if it has one.
@@ -29,10 +31,16 @@ type keyCheck struct {
 	recentWrapper []byte
 }
 
+func (c *Converter) newKeyCheck(primaryKey []string) *keyCheck {
+	return &keyCheck{converter: c, primaryKey: primaryKey, sourceKey: c.sourceKey(primaryKey), bySchema: map[[5]byte][]string{}}
+}
+
 // checkKeys turns such events into failures. The first parts, up to upserts, are those that do not delete. deleted says for each
 // record whether it has a row in one of the others, and is corrected for the updates that have both.
 func (a *assembly) checkKeys(ctx context.Context, changes *Changes, primaryKey []string, upserts int, deleted []bool) error {
-	check := keyCheck{converter: a.Converter, changes: changes, records: a.records, primaryKey: primaryKey, bySchema: map[[5]byte][]string{}}
+	check := a.newKeyCheck(primaryKey)
+	check.changes = changes
+	check.records = a.records
 	newKeys := map[int32]string{}
 	var passed []Part
 	for i, part := range a.parts {
@@ -73,10 +81,11 @@ func (a *assembly) checkKeys(ctx context.Context, changes *Changes, primaryKey [
 	return nil
 }
 
-// KeyChange is a Debezium event whose key has other fields than the table's primary key.
+// KeyChange is consecutive Debezium events whose key has other fields than the table's primary key.
 type KeyChange struct {
-	Index  int32
-	Fields []string
+	// Index is that of the first.
+	Index, Count int32
+	Fields       []string
 	// Kept are the columns of the primary key that do not come from the source, such as the topic.
 	Kept []string
 }
@@ -87,24 +96,35 @@ func (c *Converter) FirstKeyChange(ctx context.Context, records []Record, change
 	if !c.debezium() || len(c.spec.Options.PrimaryKey) > 0 {
 		return nil, nil
 	}
-	check := keyCheck{converter: c, primaryKey: primaryKey, bySchema: map[[5]byte][]string{}}
+	check := c.newKeyCheck(primaryKey)
+	var change *KeyChange
 	for i, record := range records {
 		fields, err := check.keyFields(ctx, record)
 		if err != nil {
 			return nil, err
 		}
-		if !changes.Events[i].Voided && !check.isTablesKey(fields) {
-			kept := slices.DeleteFunc(slices.Clone(primaryKey), func(name string) bool { return slices.Contains(c.sourceKey(primaryKey), name) })
-			return &KeyChange{Index: int32(i), Fields: fields, Kept: kept}, nil
+		switch isVoided := changes.Events[i].Voided; {
+		case change != nil && (isVoided || !slices.Equal(fields, change.Fields)):
+			return change, nil
+		case change != nil:
+			change.Count++
+		case !isVoided && !check.isTablesKey(fields):
+			kept := slices.DeleteFunc(slices.Clone(primaryKey), func(name string) bool { return slices.Contains(check.sourceKey, name) })
+			change = &KeyChange{Index: int32(i), Count: 1, Fields: fields, Kept: kept}
 		}
 	}
-	return nil, nil
+	return change, nil
+}
+
+// OtherKeyError is why an event does not fit whose key has some fields.
+func OtherKeyError(fields, primaryKey []string) error {
+	return fmt.Errorf("the record's key has the fields %q, but the table's primary key is %q; ingest the topic into a table with the new key, "+
+		"or name the table's with --primary-key if it is still unique", fields, primaryKey)
 }
 
 // isTablesKey reports whether a record's key has no fields, or stands for the primary key.
 func (k *keyCheck) isTablesKey(fields []string) bool {
-	primaryKey := k.converter.sourceKey(k.primaryKey)
-	return fields == nil || isSameKey(fields, primaryKey) || slices.Equal(primaryKey, []string{includedPrefix + "key"})
+	return fields == nil || isSameKey(fields, k.sourceKey) || slices.Equal(k.sourceKey, []string{includedPrefix + "key"})
 }
 
 // KeyValues returns a text that is equal for the keys of one row, also after their fields have got other names or types. It is nil
@@ -189,8 +209,7 @@ func (k *keyCheck) row(rows arrow.RecordBatch, at int, index int32, fields []str
 	case k.isTablesKey(fields):
 		return nil
 	case !named:
-		return fmt.Errorf("the record's key has the fields %q, but the table's primary key is %q; ingest the topic into a table with the new key, "+
-			"or name the table's with --primary-key if it is still unique", fields, k.primaryKey)
+		return OtherKeyError(fields, k.primaryKey)
 	case !deletes:
 		return nil
 	}

@@ -73,7 +73,7 @@ func (c *Converter) SourceKeys(ctx context.Context, records []Record, changes *C
 
 // commonKeyFields returns [ErrSplit] unless the keys of some records all have the same fields.
 func (c *Converter) commonKeyFields(ctx context.Context, records []Record, index []int32) ([]string, error) {
-	check := keyCheck{converter: c, bySchema: map[[5]byte][]string{}}
+	check := c.newKeyCheck(nil)
 	var common []string
 	for i, at := range index {
 		fields, err := check.keyFields(ctx, records[at])

@@ -34,7 +34,7 @@ func (c *Converter) NewTable(ctx context.Context, records []Record, changes *Cha
 	}
 	if !c.spec.IgnoreExtra || schema.NumFields() == 0 {
 		for _, part := range changes.Rows {
-			schema = extended(schema, c.withTextKeys(part, options))
+			schema = extended(schema, c.newColumns(part, changes, options))
 		}
 	}
 	schema = extended(schema, arrow.NewSchema(c.includedFields(schema), nil))
@@ -44,11 +44,12 @@ func (c *Converter) NewTable(ctx context.Context, records []Record, changes *Cha
 	return withFixedColumns(schema, options), options, nil
 }
 
-// withTextKeys returns the columns of a part. If it has Debezium's rows without a schema, the key's strings stay text: as timestamps,
-// two different ones could be equal. A column that partitions the table needs its type.
-func (c *Converter) withTextKeys(part Part, options protocol.Options) *arrow.Schema {
+// newColumns returns the columns that a part gives a new table. If it has Debezium's rows without a schema, they get the source's
+// order, and the key's strings stay text: as timestamps, two different ones could be equal. A column that partitions the table needs
+// its type.
+func (c *Converter) newColumns(part Part, changes *Changes, options protocol.Options) *arrow.Schema {
 	schema := part.Rows.Schema()
-	if !c.debezium() || !part.Inferred {
+	if !c.debezium() || !part.Inferred || changes.hasDocuments {
 		return schema
 	}
 	partitionedBy := routing.PartitionColumns(options.PartitionBy, schema)
@@ -58,6 +59,14 @@ func (c *Converter) withTextKeys(part Part, options protocol.Options) *arrow.Sch
 			fields[i].Type = arrow.BinaryTypes.String
 		}
 	}
+	source := changes.Events[part.Index[0]].Columns
+	position := func(f arrow.Field) int {
+		if at := slices.IndexFunc(source, func(c SourceColumn) bool { return c.Name == f.Name }); at >= 0 {
+			return at
+		}
+		return len(source)
+	}
+	slices.SortStableFunc(fields, func(a, b arrow.Field) int { return position(a) - position(b) })
 	return arrow.NewSchema(fields, nil)
 }
 

@@ -68,9 +68,6 @@ func TestAPlaceholderOfAnyTypeKeepsTheStoredValue(t *testing.T) {
 			`{"schema":{` + rowSchema + `},"payload":` + row + `}`,
 			`{"schema":{"type":"struct","fields":[{"field":"after",` + rowSchema + `}]},"payload":{"op":"u","after":` + row + `}}`,
 		} {
-			if c.column == "string" && c.value[0] == '[' && strings.Contains(event, "schema") {
-				spec.Schema = declare(t, "id int32") // the table's type is not this test's subject
-			}
 			_, lines := outcome(t, spec, nil, recordsOf(`{"id":1}`, event))
 			require.Equal(t, []string{"[1 (kept)]"}, lines, event)
 		}
@@ -96,8 +93,8 @@ func TestAPlaceholderInAColumnThatTheTableLacksIsReported(t *testing.T) {
 func TestEmptyValuesWithoutASchemaAreNotNull(t *testing.T) {
 	columns, lines := outcome(t, debeziumSpec(), nil, recordsOf(
 		`{"id":1}`, `{"op":"c","after":{"id":1,"tags":[],"holes":[null],"pairs":{},"later":[]}}`, `{"id":2}`, `{"op":"c","after":{"id":2,"later":[7]}}`))
-	require.Equal(t, "tags list<null>, holes list<null>, pairs string, later list<int64>, id int64 not null", columns)
-	require.Equal(t, []string{"[[] [null] {} [] 1]", "[[7] 2]"}, lines)
+	require.Equal(t, "id int64 not null, tags list<null>, holes list<null>, pairs string, later list<int64>", columns)
+	require.Equal(t, []string{"[1 [] [null] {} []]", "[2 [7]]"}, lines)
 }
 
 func TestOnlyAConnectorsEventsAreTakenForDebezium(t *testing.T) {
