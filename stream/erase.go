@@ -17,6 +17,9 @@ import (
 // erasePoll is how often Erase looks whether the write-ahead log has been trimmed.
 const erasePoll = 100 * time.Millisecond
 
+// eraseWait is how long Erase waits for that after the upload. The trimmer retries a refused delete for ever.
+const eraseWait = 2 * time.Minute
+
 // Purge rewrites now the objects of a stream, open on this node, that hold records below its start. A record that the start falls
 // into stays whole. The replaced objects, and what other objects hold of the stream, are left to [Engine.Erase].
 func (e *Engine) Purge(ctx context.Context, id catalog.StreamID) error {
@@ -61,15 +64,30 @@ func (e *Engine) Erase(ctx context.Context) (left []string, err error) {
 	return e.leftByErase(ctx)
 }
 
+// HasObject reports whether the data store has an object with an id, committed or not.
+func (e *Engine) HasObject(ctx context.Context, id catalog.ObjectID) (bool, error) {
+	_, err := e.options.Data.Head(ctx, DataKey(e.options.Namespace, id))
+	if errors.Is(err, objstore.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 // emptyWAL returns once no object of the log has a record that was acknowledged before the call.
 func (e *Engine) emptyWAL(ctx context.Context) error {
 	last := e.trimmer.LastRecord()
+	var deadline time.Time
 	for {
 		if err := e.Upload(ctx); err != nil {
 			return err
 		}
-		if !e.trimmer.HoldsUpTo(last) {
+		switch {
+		case !e.trimmer.HoldsUpTo(last):
 			return nil
+		case deadline.IsZero():
+			deadline = time.Now().Add(eraseWait + 2*e.options.Config.WALTrimPersist)
+		case time.Now().After(deadline):
+			return fmt.Errorf("the uploaded WAL objects under %s are not being deleted; the server's log has the cause", e.prefix)
 		}
 		if err := backoff.Sleep(ctx, max(erasePoll, e.options.Config.WALTrimPersist/2)); err != nil {
 			return err

@@ -22,10 +22,16 @@ func (c *Client) RepairTable(ctx context.Context, name string, o RepairOptions) 
 	return repair, err
 }
 
-// PurgeTable removes the rows that were deleted, overwritten or trimmed before the call from the object store. For that it deletes
-// a primary-key table's changelog so far, and all earlier Iceberg snapshots. The rows are gone only if the result's Left is empty.
-// It may take up to a day, and may be repeated after any error.
+// PurgeTable removes the rows that were deleted, overwritten or trimmed before the call, and the columns that were dropped, from the
+// object store, the metadata and the nodes' data directories. For that it deletes a primary-key table's changelog so far, and all
+// earlier Iceberg snapshots. The rows are gone only if the result's Left is empty. It may take up to a day, and may be repeated after any error.
 func (c *Client) PurgeTable(ctx context.Context, name string) (purge protocol.Purge, err error) {
 	_, err = c.action(ctx, protocol.ActionPurgeTable, protocol.Named{Name: name}, &purge)
 	return purge, err
+}
+
+// DescribePurge says what a [Client.PurgeTable] of this client that has not returned yet is waiting for.
+func (c *Client) DescribePurge(ctx context.Context, name string) (progress protocol.PurgeProgress, err error) {
+	_, err = c.action(ctx, protocol.ActionDescribePurge, protocol.Named{Name: name}, &progress)
+	return progress, err
 }

@@ -2,8 +2,10 @@ package lake
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/lake/laketest"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/objstore/dir"
+	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -60,4 +63,64 @@ func TestAfterARecoveryARepairAndAPurgeTheStoreHasNoDeletedValue(t *testing.T) {
 	require.Empty(t, laketest.Search(t, objects, secret))
 	require.NoError(t, second.Kill())
 	require.Contains(t, command(t, "", "check", "--deep", "--store", "file://"+store, "--data-dir", second.DataDir()), "damage 0")
+}
+
+// holdersOnDisk returns the files below a directory that have a value, also in a compressed form.
+func holdersOnDisk(t *testing.T, root, value string) []string {
+	copies := mem.New()
+	require.NoError(t, filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return nil // the server deletes files meanwhile
+		}
+		content, err := os.ReadFile(path)
+		if err != nil || len(content) == 0 {
+			return nil
+		}
+		return copies.Put(t.Context(), "data"+strings.ReplaceAll(strings.TrimPrefix(path, root), "/.", "/dot-"), content)
+	}))
+	return laketest.Search(t, copies, value)
+}
+
+func TestAfterAPurgeTheDataDirectoryHasNoDeletedValueInAnyForm(t *testing.T) {
+	const secret = "0qX7vZp1LkW9" // it sorts first, so it is also a minimum in statistics
+	s := startTidemark(t)
+	at := "--flight=" + s.FlightAddr()
+	run := func(input string, args ...string) string { return command(t, input, append(args, at)...) }
+	run("", "table", "create", "bykey", "--schema=k string, n int64", "--primary-key=k", "--lake")
+	run("", "table", "create", "bypartition", "--schema=k string, n int64", "--primary-key=k", "--partition-by=k", "--lake")
+	run("", "table", "create", "dropped", "--schema=k string, n int64", "--lake")
+	run("", "table", "create", "rebuilt", "--schema=k string, n int64", "--primary-key=k", "--lake")
+	tables := []string{"bykey", "bypartition", "dropped", "rebuilt"}
+	for round := range 2 { // the second fills the lakes' index of keys
+		for _, table := range tables {
+			run(fmt.Sprintf("k,n\n%s,%d\nkept,1\n", secret, round), "write", table)
+			run("", "table", "sync", table)
+		}
+	}
+	run("k,n\n"+strings.Repeat("kept,1\n", 5000), "write", "dropped") // enough for statistics
+	run("", "read", "dropped", "--where=n = 7")
+	run("", "table", "rebuild", "rebuilt", "--buckets=2")
+	require.NoError(t, s.Stop(t.Context())) // which saves snapshots and statistics
+	require.NoError(t, s.Start(t.Context()))
+	before := strings.Join(holdersOnDisk(t, s.DataDir(), secret), " ")
+	for _, place := range []string{"tidemark-kv/", "tidemark-stats/", "tidemark-objects/lake/", "meta"} {
+		require.Contains(t, before, place)
+	}
+
+	run("", "table", "alter", "dropped", "--drop=k")
+	for _, table := range tables {
+		if table != "dropped" {
+			run("", "delete", table, secret)
+		}
+	}
+	for _, table := range tables {
+		require.Contains(t, run("", "table", "purge", table, "--execute"), "purged "+table+"\n")
+	}
+	require.Empty(t, holdersOnDisk(t, s.DataDir(), secret))
+	require.NoError(t, s.Kill())
+	require.NoError(t, s.Start(t.Context()))
+	for _, table := range []string{"bykey", "bypartition", "rebuilt"} {
+		require.Equal(t, "k,n\nkept,1\n", run("", "read", table, "--format=csv"))
+	}
+	require.Equal(t, 1+5004, strings.Count(run("", "read", "dropped", "--format=csv"), "\n"))
 }

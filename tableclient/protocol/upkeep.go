@@ -2,9 +2,10 @@ package protocol
 
 // The actions that repair a table's Iceberg copy, and that erase a table's deleted rows.
 const (
-	ActionRepairTable = "repair_table"
-	ActionPurgeTable  = "purge_table"
-	ActionPurgePart   = "purge_part" // between nodes, as a step of purge_table
+	ActionRepairTable   = "repair_table"
+	ActionPurgeTable    = "purge_table"
+	ActionDescribePurge = "describe_purge"
+	ActionPurgePart     = "purge_part" // between nodes, as a step of purge_table
 )
 
 // RepairTable is the body of repair_table, which returns a [Repair].
@@ -52,8 +53,23 @@ type Purge struct {
 	// ExpiredSnapshots and DeletedFiles count what was removed of the table's Iceberg copy.
 	ExpiredSnapshots int64 `json:"expired_snapshots"`
 	DeletedFiles     int   `json:"deleted_files"`
+	// RemovedPartitions counts the partitions that had no rows left, whose keys are erased too.
+	RemovedPartitions int `json:"removed_partitions,omitempty"`
 	// Left has a sentence for each place that may still hold deleted rows.
 	Left []string `json:"left,omitempty"`
+	// Notes has a sentence for each other system that may keep a copy, which only its operator can erase.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// PurgeProgress is the result of describe_purge, whose body is [Named].
+type PurgeProgress struct {
+	// WaitingFor names the current step. It is empty unless the node that was asked is running a purge of the table.
+	WaitingFor string `json:"waiting_for,omitempty"`
+	// Done and Total count the buckets of a step that has any.
+	Done  int `json:"done,omitempty"`
+	Total int `json:"total,omitempty"`
+	// Problem is the last error of the object store, while that is failing.
+	Problem string `json:"problem,omitempty"`
 }
 
 // PurgePart is the body of purge_part, which returns a [Purge].

@@ -5,9 +5,12 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
@@ -16,13 +19,18 @@ import (
 
 func newPurge(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
-		Use: "purge TABLE", Short: "Erase a table's deleted rows from the object store now", Args: cli.Exactly("TABLE"),
-		Long: `Remove the rows that were deleted, overwritten or trimmed from every object of the store. This deletes the changelog of a
-primary-key table so far, and all earlier Iceberg snapshots, whatever --lake-history says. Queries that engines are running fail.
-Without --execute, the command only says what else it would delete. The exit code is 1 if deleted rows may be left.`,
+		Use: "purge TABLE", Short: "Erase a table's deleted rows and dropped columns now", Args: cli.Exactly("TABLE"),
+		Long: `Remove the rows that were deleted, overwritten or trimmed, and the values of dropped columns, from the object store, the metadata
+and the nodes' data directories. This deletes the changelog of a primary-key table so far, and all earlier Iceberg snapshots, whatever
+--lake-history says. Queries that engines are running fail. Without --execute, the command only says what it would delete.
+
+The command shows what it is waiting for. It gives up if the object store fails for a minute, and may be repeated. It prints "purged"
+only if no copy is left. Otherwise it names each copy, and the exit code is 1.`,
 		Example: "  tidemark table purge users --execute",
 	}
 	execute := c.Flags().Bool("execute", false, cli.ExecuteHelp)
+	var timeout time.Duration
+	cli.DurationVar(c.Flags(), &timeout, "timeout", 24*time.Hour, "give up after this long")
 	return connected(c, server, func(ctx context.Context, c call) error {
 		table, err := c.client.DescribeTable(ctx, c.args[0])
 		if err != nil {
@@ -31,22 +39,79 @@ Without --execute, the command only says what else it would delete. The exit cod
 		if !*execute {
 			return cmp.Or(c.printPurgePlan(table), cli.DryRunNote(c.Command, false, "erased"))
 		}
-		purge, err := c.client.PurgeTable(ctx, c.args[0])
+		purge, err := c.purge(ctx, timeout)
 		if err != nil {
 			return err
 		}
+		purge.Notes = append(purge.Notes, c.ingestionNotes(ctx, table)...)
 		if err := c.printPurge(table, purge); err != nil {
 			return err
 		}
 		if len(purge.Left) > 0 {
-			return fmt.Errorf("deleted rows of %s may be left in the store", render.Text(c.args[0]))
+			return fmt.Errorf("deleted rows of %s may be left", render.Text(c.args[0]))
 		}
 		return nil
 	})
 }
 
+// progressInterval is how often a purge is asked what it waits for.
+const progressInterval = 2 * time.Second
+
+// purge runs the purge, and prints its progress whenever that changes.
+func (c call) purge(ctx context.Context, timeout time.Duration) (protocol.Purge, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	limit := time.AfterFunc(timeout, cancel)
+	var waiting string
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for backoff.Sleep(ctx, progressInterval) == nil {
+			progress, err := c.client.DescribePurge(ctx, c.args[0])
+			if err == nil && progress.WaitingFor != "" && describeProgress(progress) != waiting {
+				waiting = describeProgress(progress)
+				c.PrintErrln(waiting)
+			}
+		}
+	})
+	purge, err := c.client.PurgeTable(ctx, c.args[0])
+	timedOut := !limit.Stop()
+	cancel()
+	watching.Wait()
+	if err != nil && timedOut {
+		err = fmt.Errorf("gave up after --timeout %v, %s", timeout, cmp.Or(waiting, "waiting for the server"))
+	}
+	return purge, err
+}
+
+func describeProgress(p protocol.PurgeProgress) string {
+	text := "waiting for " + p.WaitingFor
+	if p.Total > 0 {
+		text += fmt.Sprintf(" (%d of %d done)", p.Done, p.Total)
+	}
+	if p.Problem != "" {
+		text += ": " + p.Problem
+	}
+	return render.Text(text)
+}
+
+// ingestionNotes names the ingestions that fill a table, as far as the caller may see them.
+func (c call) ingestionNotes(ctx context.Context, table *protocol.Table) (notes []string) {
+	ingestions, _ := c.client.ListIngestions(ctx) // the purge itself has succeeded
+	for _, i := range ingestions {
+		if protocol.FullName(i.Table) == table.Name {
+			notes = append(notes, fmt.Sprintf("the topic of ingestion %s and its errors table keep the records that the rows were made of", i.Name))
+		}
+	}
+	return notes
+}
+
 func (c call) printPurgePlan(table *protocol.Table) error {
-	deletes := []string{"every copy of the deleted rows"}
+	deletes := []string{"every copy of the deleted rows and dropped columns"}
+	if len(table.Predecessors) > 0 {
+		deletes = append(deletes, "the old table that a rebuild has kept")
+	}
+	if len(table.Options.PartitionBy) > 0 {
+		deletes = append(deletes, "the partitions whose rows have all been deleted")
+	}
 	if len(table.Options.PrimaryKey) > 0 {
 		deletes = append(deletes, "the changelog so far")
 	}
@@ -72,8 +137,11 @@ func (c call) printPurge(table *protocol.Table, p protocol.Purge) error {
 		lines = append(lines, fmt.Sprintf("lake: deleted %s, and %s, overriding --lake-history",
 			render.Plural(p.DeletedFiles, "file"), render.Plural(int(p.ExpiredSnapshots), "snapshot")))
 	}
-	if table.Options.VersionedDeletes {
-		lines = append(lines, "note: the keys and versions of deleted rows stay for --delete-retention")
+	if p.RemovedPartitions > 0 {
+		lines = append(lines, "removed "+render.Plural(p.RemovedPartitions, "empty partition"))
+	}
+	for _, note := range p.Notes {
+		lines = append(lines, "note: "+render.Text(note))
 	}
 	for _, left := range p.Left {
 		lines = append(lines, "left: "+render.Text(left))

@@ -69,7 +69,7 @@ func (c *cleaner) pass(ctx context.Context) {
 	view := c.host.o.Meta.View()
 	for id := range lakestate.Tables(view) {
 		if _, exists := view.TableByID(id); !exists {
-			c.try(ctx, fmt.Sprint("table ", id), func(ctx context.Context) error { return c.retire(ctx, id) })
+			c.try(ctx, fmt.Sprint("table ", id), func(ctx context.Context) error { return c.host.retire(ctx, id) })
 		}
 	}
 	for d, unreadable := range lakestate.DroppedLakes(c.host.o.Meta.View()) {
@@ -94,8 +94,8 @@ func (c *cleaner) try(ctx context.Context, part string, step func(context.Contex
 }
 
 // retire moves the lake of a dropped table to those whose files are to be deleted.
-func (c *cleaner) retire(ctx context.Context, id meta.TableID) error {
-	log := c.host.o.Meta
+func (h *Host) retire(ctx context.Context, id meta.TableID) error {
+	log := h.o.Meta
 	s, err := lakestate.Get(log.View(), id)
 	if err != nil || s.Version == 0 {
 		return err
@@ -103,7 +103,7 @@ func (c *cleaner) retire(ctx context.Context, id meta.TableID) error {
 	s.Dropped = true
 	s, err = lakestate.Swap(ctx, log, id, s)
 	if err == nil {
-		err = lakestate.Retire(ctx, log, id, s, c.host.o.Now().UnixMilli())
+		err = lakestate.Retire(ctx, log, id, s, h.o.Now().UnixMilli())
 	}
 	if errors.Is(err, lakestate.ErrConflict) { // whose cause wakes the cleaner again
 		return nil

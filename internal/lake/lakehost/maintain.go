@@ -60,6 +60,7 @@ func (r *round) compact(ctx context.Context, failed bucketErrors, effortFor func
 	var changes []laketable.Change
 	err = r.host.admitted(ctx, min(minTaskBytes+parquetExpansion*r.state.Bytes, taskBytes), func() error {
 		m := r.lake.NewMaintenance(definitionOf(r.table), r.host.o.Policy)
+		m.Outdated = r.outdated
 		for b := range r.lake.Offsets() { // in random order, so that no bucket always misses the budget
 			id := bucketID(r.table.Table, b)
 			effort := effortFor(id)

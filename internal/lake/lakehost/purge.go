@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
@@ -20,8 +21,8 @@ func (h *Host) Has(t *tablecatalog.Table) bool {
 	return t.Options.Lake || lakestate.Exists(h.o.Meta.View(), t.ID)
 }
 
-// Purge brings the lake of a table that this node owns up to date, rewrites the files that have deleted rows, and deletes at once
-// all files but those of one new snapshot, whatever the table's history. No round runs meanwhile.
+// Purge brings the lake of a table that this node owns up to date, rewrites the files that have deleted rows or dropped columns,
+// and deletes at once all files but those of one new snapshot, whatever the table's history. No round runs meanwhile.
 func (h *Host) Purge(ctx context.Context, id meta.TableID) (result protocol.Purge, err error) {
 	err = h.betweenRounds(ctx, id, func(ctx context.Context, r *round) (err error) {
 		result, err = r.purge(ctx)
@@ -47,6 +48,9 @@ func (r *round) purge(ctx context.Context) (result protocol.Purge, err error) {
 			return result, adviseRepair(cmp.Or(err, r.incomplete))
 		}
 	}
+	if r.outdated, err = r.lake.FilesWithDroppedColumns(ctx, definitionOf(r.table)); err != nil {
+		return result, adviseRepair(err)
+	}
 	failed := r.applyRetention(ctx)
 	for changed := true; changed; {
 		changed, err = r.compact(ctx, failed, func(meta.BucketID) laketable.Effort { return laketable.Purge })
@@ -65,6 +69,45 @@ func (r *round) purge(ctx context.Context) (result protocol.Purge, err error) {
 	}
 	result.DeletedFiles, err = r.lake.DeleteUnused(ctx)
 	return result, err
+}
+
+// DeleteDropped deletes the files of all lakes that were dropped or switched off, without waiting for the node that is in charge.
+func (h *Host) DeleteDropped(ctx context.Context) error {
+	view := h.o.Meta.View()
+	for id := range lakestate.Tables(view) {
+		if _, exists := view.TableByID(id); !exists {
+			if err := h.retire(ctx, id); err != nil {
+				return err
+			}
+		}
+	}
+	if err := h.catchUp(ctx); err != nil { // that node may have retired one first
+		return err
+	}
+	for d, err := range lakestate.DroppedLakes(h.o.Meta.View()) {
+		if err == nil {
+			err = h.deleteFiles(ctx, d.Prefix)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// EraseLocalFiles empties this node's index of primary keys, which keeps deleted ones. Later rounds fill it again.
+func (h *Host) EraseLocalFiles() error {
+	h.mu.Lock()
+	index := h.index
+	var err error
+	if index == nil && h.o.IndexDir != "" { // an earlier process may have left it
+		err = os.RemoveAll(h.o.IndexDir)
+	}
+	h.mu.Unlock()
+	if index == nil {
+		return err
+	}
+	return index.Clear()
 }
 
 // adviseRepair adds the remedy to an error that a missing or damaged file can have caused.

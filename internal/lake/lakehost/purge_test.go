@@ -59,7 +59,9 @@ func TestAfterAPurgeNoObjectHasADeletedOrOverwrittenRowOfAPrimaryKeyTable(t *tes
 			r.write(`[1,2,"kept"]`)
 			before := strings.Join(r.holders(secret), " ")
 			require.Regexp(r, `/wal/`, before)
-			require.Contains(r, before, ".sst")
+			if options.PartitionBy == nil { // a small partition is closed without a snapshot
+				require.Contains(r, before, ".sst")
+			}
 			if options.Lake {
 				require.Regexp(r, `\.parquet .*\.manifest\.avro`, before)
 			}
@@ -152,5 +154,114 @@ func TestAChangelogKeepsWhatTheLakeLacksUntilItsRoundIsOverdue(t *testing.T) {
 		r.write("[3,100]")
 		r.pass(12 * time.Minute)
 		require.Zero(r, r.inLogs())
+	})
+}
+
+func TestAPurgeErasesADroppedColumn(t *testing.T) {
+	keyed := []string{"day", "n"}
+	for _, options := range []protocol.Options{
+		{}, {Lake: true}, {PartitionBy: []string{"day"}}, logOptions("day"),
+		{PrimaryKey: keyed}, {PrimaryKey: keyed, Lake: true, Buckets: 2, PartitionBy: []string{"day"}},
+	} {
+		run(t, options, func(r *rig) {
+			r.addText()
+			r.write(`[1,0,"trimmed"]`)
+			r.write(fmt.Sprintf(`[1,1,%q] [1,2,%q]`, secret, otherSecret))
+			r.write(fmt.Sprintf(`[1,3,%q]`, secret))
+			r.node.Pass(11 * time.Minute)
+			if options.PrimaryKey == nil {
+				r.trim(1)
+			} else {
+				require.Empty(r, r.purge().Left) // so that the next one finds no replaced row
+			}
+			require.NoError(r, r.alter(protocol.Alteration{Drop: []string{"text"}}))
+			r.write("[1,4]")
+			r.pass(settle)
+			require.NotEmpty(r, r.holders(secret))
+			before := r.all()
+
+			require.Empty(r, r.purge().Left)
+			require.Empty(r, r.holders(secret), "%+v", options)
+			require.Empty(r, r.holders(otherSecret))
+			require.Equal(r, before, r.all())
+			require.Contains(r, before, "[1,2]")
+			r.pass(settle) // which closes a partition
+			r.write("[1,5]")
+			require.Len(r, strings.Fields(r.all()), len(strings.Fields(before))+1)
+			if options.Lake {
+				require.Empty(r, r.check(true))
+			}
+		})
+	}
+}
+
+func TestAPurgeNamesTheKeysThatVersionedDeletesKeepAndErasesThemOnceExpired(t *testing.T) {
+	run(t, protocol.Options{}, func(r *rig) {
+		require.NoError(r, r.node.Catalog.Drop(r.ctx, r.table()))
+		schema := arrowtest.Schema("k string, v int64")
+		options := protocol.Options{PrimaryKey: []string{"k"}, VersionColumn: "v", VersionedDeletes: true, DeleteRetentionMs: time.Minute.Milliseconds()}
+		_, err := r.node.Catalog.Create(r.ctx, "t", schema, options)
+		require.NoError(r, err)
+		r.write(fmt.Sprintf(`[%q,1] ["kept",1]`, secret))
+		require.NoError(r, r.put(protocol.Put{Delete: true}, arrowtest.Rows(r, schema, fmt.Sprintf(`[%q,2]`, secret))))
+		left := r.purge().Left
+		require.Len(r, left, 1)
+		require.Contains(r, left[0], "--delete-retention keeps the keys and versions of deleted rows: 1; purge again after 2000-01-01T00:01")
+		r.pass(2 * time.Minute)
+		require.Empty(r, r.purge().Left)
+		require.Empty(r, r.holders(secret))
+		require.Equal(r, `["kept",1]`, r.all())
+	})
+}
+
+func TestAPurgeRemovesAPartitionWhoseRowsWereAllDeleted(t *testing.T) {
+	run(t, protocol.Options{Lake: true, PrimaryKey: []string{"day", "n"}, PartitionBy: []string{"day"}, Buckets: 2}, func(r *rig) {
+		r.write("[1,1] [2,1] [2,2] [2,3]")
+		r.sync()
+		require.NoError(r, r.put(protocol.Put{Delete: true}, arrowtest.Rows(r, dayAndN, "[2,1] [2,2] [2,3]")))
+		result := r.purge()
+		require.Empty(r, result.Left)
+		require.Equal(r, 1, result.RemovedPartitions)
+		require.NotContains(r, string(r.node.Meta.View().EncodeSnapshot()), "day=2")
+		r.write("[2,4]")
+		r.sync()
+		require.Equal(r, "[1,1] [2,4]", r.inLake())
+	})
+}
+
+func TestAPurgeErasesWhatADroppedTableHasLeft(t *testing.T) {
+	run(t, protocol.Options{Lake: true, PrimaryKey: []string{"n"}}, func(r *rig) {
+		r.addText()
+		r.write(fmt.Sprintf(`[1,1,%q]`, secret))
+		r.node.Pass(11 * time.Minute)
+		require.NoError(r, r.node.Catalog.Drop(r.ctx, r.table()))
+		_, err := r.node.Catalog.Create(r.ctx, "t", dayAndN, protocol.Options{})
+		require.NoError(r, err)
+		require.Empty(r, r.purge().Left)
+		require.Empty(r, r.holders(secret))
+	})
+}
+
+func TestAPurgeShowsWhatItWaitsForAndGivesUpOnAFailingStore(t *testing.T) {
+	run(t, protocol.Options{}, func(r *rig) {
+		r.write("[1,1]")
+		r.trim(1)
+		r.write("[1,2]")
+		r.node.Objects().SetInjector(faultstore.When(faultstore.Writes, faultstore.Always(faultstore.Fault{Err: objstore.ErrTransient})))
+		outcome := make(chan error, 1)
+		go func() {
+			_, err := r.PurgeTable(r.ctx, tableT)
+			outcome <- err
+		}()
+		r.pass(30 * time.Second)
+		progress, err := r.DescribePurge(r.ctx, tableT)
+		require.NoError(r, err)
+		require.Equal(r, "the buckets to rewrite their objects", progress.WaitingFor)
+		require.Contains(r, progress.Problem, objstore.ErrTransient.Error())
+
+		require.ErrorContains(r, <-outcome, "gave up waiting for the buckets to rewrite their objects: bucket 0: the object store has failed for a minute")
+		r.node.Objects().SetInjector(nil)
+		require.Empty(r, r.purge().Left)
+		require.Equal(r, "[1,2]", r.all())
 	})
 }

@@ -31,6 +31,8 @@ type round struct {
 	// incomplete names the buckets whose new rows the round could not commit.
 	incomplete error
 	sizes      map[meta.PartitionID]roundSize
+	// outdated names the files that a purge rewrites for their dropped columns.
+	outdated map[string]bool
 }
 
 // run returns an error that stops the whole round. Those of single buckets are reported as parts of the owner's job.

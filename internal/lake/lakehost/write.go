@@ -58,7 +58,7 @@ func (h *Host) WriteBucket(ctx context.Context, id meta.BucketID, request json.R
 		return nil, tableservice.Errorf(tableservice.Aborted, "%v", lakestate.ErrConflict)
 	}
 	w := &bucketWriter{host: h, id: id, task: t, end: t.End}
-	if w.bucket, err = h.tablets.Bucket(ctx, id); err != nil {
+	if w.bucket, err = h.tablets.Reader(ctx, id); err != nil {
 		return nil, err
 	}
 	defer w.bucket.Release()

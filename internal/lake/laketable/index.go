@@ -130,6 +130,21 @@ func (x *Index) recoverFromFailure() (err error) {
 	if healthy() {
 		return nil
 	}
+	return x.replaceDB()
+}
+
+// Clear removes the keys of all tables from the disk, deleted ones included. It waits for the calls that use the index.
+func (x *Index) Clear() error {
+	x.using.Lock()
+	defer x.using.Unlock()
+	if x.ended {
+		return nil
+	}
+	return x.replaceDB()
+}
+
+// replaceDB needs x.using exclusively.
+func (x *Index) replaceDB() error {
 	if x.db != nil {
 		_ = x.db.close() // opening empties the directory too
 	}

@@ -16,13 +16,16 @@ const (
 	TrimOnly Effort = iota
 	// Compact merges small files, and rewrites those with many or old deleted rows.
 	Compact
-	// Purge rewrites every file that has a deleted row.
+	// Purge rewrites every file that has a deleted row, or that [Maintenance.Outdated] names.
 	Purge
 )
 
 // Maintenance writes the files of one commit that removes trimmed rows and compacts. It rewrites about twice
 // [Policy.TargetFileBytes], and leaves the rest to the next one. It is not safe for concurrent use.
 type Maintenance struct {
+	// Outdated is nil, or a result of [Table.FilesWithDroppedColumns].
+	Outdated map[string]bool
+
 	table     *Table
 	def       Definition
 	nowMs     int64
@@ -124,7 +127,7 @@ func (m *Maintenance) plan(files []candidate, effort Effort) (groups [][]candida
 		}
 		count := rule.leading(sizes)
 		hasRefusedNames := files[0].file.entry.sequence < m.table.metadata.rewriteBelow
-		if count == 0 && (hasRefusedNames || m.wasteful(files[0], effort)) {
+		if count == 0 && (hasRefusedNames || m.Outdated[files[0].file.entry.name] || m.wasteful(files[0], effort)) {
 			count = 1
 		}
 		if count > 0 {

@@ -1,10 +1,15 @@
 package laketable
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"math"
+	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/lake/lakefile"
 )
 
@@ -20,6 +25,34 @@ func (t *Table) NeedsRewrite(def Definition) bool {
 func (d Definition) renumbersSince(schemaID int16) bool {
 	version, err := d.version(schemaID)
 	return err == nil && d.newest().Renumbers(version)
+}
+
+// FilesWithDroppedColumns returns the names of the data files that have values of a column or field that the newest schema lacks. It
+// reads the footer of every file, unless nothing was ever dropped.
+func (t *Table) FilesWithDroppedColumns(ctx context.Context, def Definition) (map[string]bool, error) {
+	hasDropped := func(v arrowcast.Version) bool { return !def.newest().Has(v) }
+	if !slices.ContainsFunc(def.Versions, hasDropped) {
+		return nil, nil
+	}
+	files := slices.Concat(slices.Collect(maps.Values(t.files))...)
+	versions, errs := make([]arrowcast.Version, len(files)), make([]error, len(files))
+	err := parallel.Each(ctx, len(files), concurrentFooters, func(i int) {
+		footer, err := lakefile.Open(ctx, t.storage.Store, t.storage.key(files[i].entry.name), files[i].entry.bytes)
+		if err == nil {
+			versions[i], err = def.version(footer.SchemaID)
+		}
+		errs[i] = err
+	})
+	if err := cmp.Or(err, cmp.Or(errs...)); err != nil {
+		return nil, err
+	}
+	names := map[string]bool{}
+	for i, f := range files {
+		if hasDropped(versions[i]) {
+			names[f.entry.name] = true
+		}
+	}
+	return names, nil
 }
 
 // Rewrite replaces the files that have a column of a type that engines cannot read as its new one. In the new files the column has

@@ -55,8 +55,8 @@ func (t *Tablet) dropReplaced(ctx context.Context) (err error) {
 	t.applying.Lock()
 	before := t.unpurged
 	t.unpurged = purged
-	for s := range t.scans {
-		t.unpurged = min(t.unpurged, s.Offset)
+	for _, offset := range t.scans {
+		t.unpurged = min(t.unpurged, offset)
 	}
 	t.applying.Unlock()
 	defer func() {

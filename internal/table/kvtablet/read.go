@@ -202,7 +202,7 @@ func (t *Tablet) Scan() (s *Scan, err error) {
 		t.applying.Lock()
 		defer t.applying.Unlock()
 		s = &Scan{Offset: t.applied, tablet: t, count: t.count, versions: t.o.Versions(), snapshot: t.db.NewSnapshot(), ranges: []filter.KeyRange{{}}}
-		t.scans[s] = struct{}{}
+		t.scans[s] = s.Offset
 		return nil
 	})
 	return s, err

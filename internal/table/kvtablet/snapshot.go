@@ -33,6 +33,8 @@ type manifest struct {
 	Empty bool `json:"empty,omitempty"`
 	// TombstonesExpireMs is when the last tombstone of an empty bucket stops counting, in ms since 1970.
 	TombstonesExpireMs int64 `json:"tombstones_expire_ms,omitempty"`
+	// Counted is the number of rows at a later offset, at which the tablet was closed without a snapshot. A node of 0.4.0 drops it.
+	Counted countAt `json:"counted,omitzero"`
 }
 
 // rows returns nil if the number of rows at Offset is unknown.
@@ -55,21 +57,33 @@ func (t *Tablet) objectKey(f file) string { return t.o.Prefix + f.Dir + "/" + f.
 func epochDir(epoch int32) string { return fmt.Sprintf("%010d/", epoch) }
 
 // claimManifest loads the manifest and fences earlier leaders, whose next snapshot would delete files that it lists.
-func (t *Tablet) claimManifest(ctx context.Context) error {
+func (t *Tablet) claimManifest(ctx context.Context) (err error) {
+	if t.o.ReadOnly {
+		t.manifest, _, err = t.storedManifest()
+		return err
+	}
 	return t.swapManifest(ctx, func(stored manifest) manifest { return stored })
+}
+
+func (t *Tablet) storedManifest() (m manifest, version uint64, err error) {
+	m.Version = manifestVersion
+	text, version := t.o.Store.Get(t.o.ManifestKey)
+	if version != 0 {
+		if err := json.Unmarshal(text, &m); err != nil {
+			return m, 0, fmt.Errorf("%w: snapshot %s: %w", tablet.ErrDataLoss, t.o.ManifestKey, err)
+		}
+	}
+	if m.Version != manifestVersion {
+		return m, 0, fmt.Errorf("snapshot %s has version %d, this build reads %d", t.o.ManifestKey, m.Version, manifestVersion)
+	}
+	return m, version, nil
 }
 
 func (t *Tablet) swapManifest(ctx context.Context, replace func(stored manifest) manifest) error {
 	for {
-		m := manifest{Version: manifestVersion}
-		text, version := t.o.Store.Get(t.o.ManifestKey)
-		if version != 0 {
-			if err := json.Unmarshal(text, &m); err != nil {
-				return fmt.Errorf("%w: snapshot %s: %w", tablet.ErrDataLoss, t.o.ManifestKey, err)
-			}
-		}
-		if m.Version != manifestVersion {
-			return fmt.Errorf("snapshot %s has version %d, this build reads %d", t.o.ManifestKey, m.Version, manifestVersion)
+		m, version, err := t.storedManifest()
+		if err != nil {
+			return err
 		}
 		if m.LeaderEpoch > t.o.Log.LeaderEpoch() {
 			return t.fail(fmt.Errorf("fenced by leader epoch %d", m.LeaderEpoch))
@@ -120,6 +134,18 @@ func DescribeSnapshot(store tablet.Store, manifestKey string) StoredSnapshot {
 		s.Bytes += f.Size
 	}
 	return s
+}
+
+// StoredRows returns the number of rows at an offset, if the manifest under a key has that.
+func StoredRows(store tablet.Store, manifestKey string, offset int64) (rows int64, known bool) {
+	var m manifest
+	if text, version := store.Get(manifestKey); version != 0 && json.Unmarshal(text, &m) != nil {
+		return 0, false
+	}
+	if rows := m.rows(); rows != nil && m.Offset == offset {
+		return *rows, true
+	}
+	return m.Counted.Rows, m.Counted.Offset == offset
 }
 
 // Snapshot uploads the files that changed since the last snapshot and deletes those no longer needed. Writes continue.

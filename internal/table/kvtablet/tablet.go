@@ -40,6 +40,8 @@ type Options struct {
 	Prefix      string
 	Store       tablet.Store
 	ManifestKey string
+	// ReadOnly is for a changelog that no node has open. The tablet stores nothing, and must only be read and closed.
+	ReadOnly bool
 }
 
 // Tablet is an open KV tablet. It is safe for concurrent use.
@@ -59,10 +61,10 @@ type Tablet struct {
 	prewrite prewrite
 
 	applying      sync.RWMutex
-	applied       int64     // Pebble has exactly the changelog below it
-	count         rowCount  // at applied
-	cached        cacheView // agrees with Pebble, but may keep an expired tombstone
-	scans         map[*Scan]struct{}
+	applied       int64           // Pebble has exactly the changelog below it
+	count         rowCount        // at applied
+	cached        cacheView       // agrees with Pebble, but may keep an expired tombstone
+	scans         map[*Scan]int64 // the offset of the oldest change whose replaced row each keeps
 	unpurged      int64           // offset of the oldest change whose replaced row Pebble's files may hold, or purged
 	unsaved       atomic.Int64    // the replayCost of what was applied since the last snapshot
 	unflushed     int64           // memtable bytes since the last startFlush
@@ -85,7 +87,7 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	t := &Tablet{o: o, dir: o.Env.fs.PathJoin(o.Env.dir, o.Name), scans: map[*Scan]struct{}{}}
+	t := &Tablet{o: o, dir: o.Env.fs.PathJoin(o.Env.dir, o.Name), scans: map[*Scan]int64{}}
 	t.memtable, t.keptDir, t.cached = o.Env.register(t, o.Tablets), o.Env.kept.claim(o.Name), o.Env.rows.newView()
 	t.unflushedKeys = newUnflushedKeys(t.memtable)
 	t.life, t.stop = context.WithCancelCause(context.Background())

@@ -44,13 +44,14 @@ type Options struct {
 
 // Cache is safe for concurrent use.
 type Cache struct {
-	o       Options
-	logs    Logs
-	wake    chan struct{}
-	closing chan struct{}
-	abort   context.CancelFunc
-	running sync.WaitGroup
-	decoded decoded
+	o        Options
+	logs     Logs
+	wake     chan struct{}
+	closing  chan struct{}
+	erasures chan erasure
+	abort    context.CancelFunc
+	running  sync.WaitGroup
+	decoded  decoded
 
 	mu     sync.Mutex // guards the pages' contents too
 	pages  map[pageID]*page
@@ -90,7 +91,7 @@ func (p *page) lastOffset() int64 { return (p.id.number*pageZones+int64(len(p.zo
 
 // New starts a cache, which the caller must close before the logs.
 func New(logs Logs, o Options) *Cache {
-	c := &Cache{o: o, logs: logs, wake: make(chan struct{}, 1), closing: make(chan struct{}), pages: map[pageID]*page{}}
+	c := &Cache{o: o, logs: logs, wake: make(chan struct{}, 1), closing: make(chan struct{}), erasures: make(chan erasure), pages: map[pageID]*page{}}
 	var ctx context.Context
 	ctx, c.abort = context.WithCancel(context.Background())
 	c.running.Go(func() { c.run(ctx) })

@@ -125,6 +125,8 @@ func (c *Cache) run(ctx context.Context) {
 		case <-saves.C:
 			c.decoded.clear()
 			c.saveAll()
+		case request := <-c.erasures:
+			request.done <- c.erase(request.table)
 		case <-sweeps.C:
 			c.sweep()
 		case <-c.wake:

@@ -57,8 +57,9 @@ var access = map[string]func(ctx context.Context, name string) error{
 	protocol.ActionHoldFiles: onTable(auth.Read),
 	protocol.OpReadFile:      onTable(auth.Read),
 
-	protocol.ActionRepairTable: onTable(auth.Delete),
-	protocol.ActionPurgeTable:  onTable(auth.Delete),
+	protocol.ActionRepairTable:   onTable(auth.Delete),
+	protocol.ActionPurgeTable:    onTable(auth.Delete),
+	protocol.ActionDescribePurge: onTable(auth.Describe),
 	protocol.ActionPurgePart: func(ctx context.Context, _ string) error {
 		return auth.Authorize(ctx, auth.ClusterAction, auth.Cluster())
 	},

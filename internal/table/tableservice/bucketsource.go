@@ -11,8 +11,8 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// bucketSource is a bucket of a table that this node leads. It holds the bucket open only during a call, and opens an
-// idle one only to read its rows.
+// bucketSource is a bucket of a table that this node leads. It holds the bucket only during a call, and reads an
+// idle one without opening it.
 type bucketSource struct {
 	service *Service
 	id      meta.BucketID
@@ -30,6 +30,17 @@ func (b *bucketSource) use(ctx context.Context, f func(*tablethost.Bucket) error
 	defer open.Release()
 	defer b.observe(open)
 	return f(open)
+}
+
+// read is [bucketSource.use] for an f that only reads.
+func (b *bucketSource) read(ctx context.Context, f func(*tablethost.Bucket) error) error {
+	readable, err := b.service.o.Tablets.Reader(ctx, b.id)
+	if err != nil {
+		return err
+	}
+	defer readable.Release()
+	defer b.observe(readable)
+	return f(readable)
 }
 
 func (b *bucketSource) observe(open *tablethost.Bucket) {
@@ -90,7 +101,7 @@ func (b *bucketSource) OffsetForTimestamp(ctx context.Context, ms int64) (offset
 			return offset, nil
 		}
 	}
-	err = b.use(ctx, func(open *tablethost.Bucket) (err error) {
+	err = b.read(ctx, func(open *tablethost.Bucket) (err error) {
 		offset, err = open.Log.OffsetForTimestamp(ctx, ms)
 		return err
 	})
@@ -132,7 +143,7 @@ func (b *bucketSource) Read(ctx context.Context, r ReadRequest) (ReadResult, err
 }
 
 func (b *bucketSource) readLog(ctx context.Context, from, to int64, maxBytes int) (read tablet.ReadResult, err error) {
-	err = b.use(ctx, func(open *tablethost.Bucket) (err error) {
+	err = b.read(ctx, func(open *tablethost.Bucket) (err error) {
 		read, err = open.Log.Read(ctx, tablet.ReadRequest{From: from, To: to, MaxBytes: maxBytes})
 		return err
 	})

@@ -20,7 +20,7 @@ func (sc *scanner) sendCurrentRows(ctx context.Context) error {
 		sc.sender.count(rows)
 		sc.next = source.state.HighWatermark
 		sc.sender.highWatermark = source.state.HighWatermark
-	} else if err := source.use(ctx, func(open *tablethost.Bucket) error { return sc.sendRowsOf(ctx, open) }); err != nil {
+	} else if err := source.read(ctx, func(open *tablethost.Bucket) error { return sc.sendRowsOf(ctx, open) }); err != nil {
 		return err
 	}
 	sc.sender.sentTo = sc.next

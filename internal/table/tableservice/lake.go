@@ -27,6 +27,9 @@ type Lake interface {
 	Has(*tablecatalog.Table) bool
 	Repair(ctx context.Context, id meta.TableID, request protocol.RepairTable) (protocol.Repair, error)
 	Purge(ctx context.Context, id meta.TableID) (protocol.Purge, error)
+	// DeleteDropped deletes the files of all dropped lakes now, and EraseLocalFiles the keys that this node has indexed.
+	DeleteDropped(ctx context.Context) error
+	EraseLocalFiles() error
 	// WriteBucket does a task of the owner for a bucket that this node leads.
 	WriteBucket(ctx context.Context, id meta.BucketID, task json.RawMessage) (json.RawMessage, error)
 	// CheckRows returns an error for values that a lake cannot hold.

@@ -221,9 +221,9 @@ func (l *Lookup) findIn(ctx context.Context, peer Peer, bucket protocol.Bucket, 
 	if source := (bucketSource{service: l.service, id: bucketID(bucket)}); source.idleWithoutRows() {
 		return arrowbatch.Empty(l.Schema()), nil
 	}
-	open, err := l.service.openBucket(ctx, bucket)
+	open, err := l.service.o.Tablets.Reader(ctx, bucketID(bucket))
 	if err != nil {
-		return nil, err
+		return nil, l.service.redirect(bucket, err)
 	}
 	defer open.Release()
 	rows, err := open.KV.Lookup(keys, limit)

@@ -2,9 +2,11 @@ package tableservice
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -24,6 +26,8 @@ const (
 const (
 	concurrentPurges = 8
 	maxLeft          = 100 // sentences
+
+	metadataErasureTimeout = 5 * time.Minute
 )
 
 // RepairTable examines a table's lake, and if asked to rebuilds it.
@@ -47,7 +51,8 @@ func (s *Service) RepairTable(ctx context.Context, body protocol.RepairTable) (p
 	})
 }
 
-// PurgeTable removes the rows that were deleted before the call from every object of the store.
+// PurgeTable removes the rows that were deleted and the columns that were dropped before the call from the object store, the
+// metadata and the data directories, and with them whatever dropped tables and partitions have left there.
 func (s *Service) PurgeTable(ctx context.Context, body protocol.Named) (protocol.Purge, error) {
 	ctx, cancel := s.UntilStopped(ctx)
 	defer cancel()
@@ -58,9 +63,20 @@ func (s *Service) PurgeTable(ctx context.Context, body protocol.Named) (protocol
 	if err := s.o.Catalog.CheckWidening(); err != nil { // a node of 0.3.0 could not do its part
 		return protocol.Purge{}, err
 	}
+	if err := checkNotRebuilding(t); err != nil {
+		return protocol.Purge{}, err
+	}
 	s.audit(ctx, "purge table", t.Name, "")
+	for _, old := range s.o.Catalog.Owned(t) { // that a rebuild has kept, with the rows and columns of that time
+		if err := s.o.Catalog.Drop(ctx, old); err != nil && !errors.Is(err, tablecatalog.ErrNotFound) {
+			return protocol.Purge{}, err
+		}
+	}
 	p := &purge{service: s, table: t, named: protocol.OnLake{Named: body}}
 	err = p.run(auth.WithoutSession(ctx))
+	if last := s.purges.end(p); err != nil {
+		err = fmt.Errorf("gave up waiting for %s: %w", last.WaitingFor, err)
+	}
 	slices.Sort(p.result.Left)
 	p.result.Left = slices.Compact(p.result.Left)
 	if more := len(p.result.Left) - maxLeft; more > 0 {
@@ -81,6 +97,10 @@ type purge struct {
 
 func (p *purge) run(ctx context.Context) error {
 	s := p.service
+	began := s.o.Meta.View()
+	if began.Clustered() && began.Level() < meta.LevelRebuild {
+		p.leave("nodes of release 0.4.0 keep dropped columns and local files; purge again when all nodes are upgraded")
+	}
 	var buckets []protocol.PurgePart
 	for partition := range p.table.Partitions() {
 		for n := range partition.Buckets() {
@@ -89,22 +109,67 @@ func (p *purge) run(ctx context.Context) error {
 		}
 	}
 	if p.table.Keyed() {
+		p.waitFor("the buckets' leaders", len(buckets))
 		if err := p.eachBucket(ctx, buckets, p.findChangelogEnd); err != nil {
 			return err
 		}
 	}
 	if s.o.Lake != nil && s.o.Lake.Has(p.table) {
+		p.waitFor("the lake to finish its round and rewrite its files", 0)
 		result, err := s.PurgePart(ctx, protocol.PurgePart{OnLake: p.named, Part: purgeLake})
 		if err != nil {
 			return err
 		}
 		p.add("", result)
 	}
+	p.waitFor("the buckets to rewrite their objects", len(buckets))
 	if err := p.eachBucket(ctx, buckets, p.purgeBucket); err != nil {
 		return err
 	}
-	return p.eraseOnAllNodes(ctx)
+	p.waitFor("the removal of empty partitions and dropped lakes", 0)
+	if err := s.unlessStoreFails(ctx, p.table.ID, p.removeUnused); err != nil {
+		return err
+	}
+	if err := p.eraseOnAllNodes(ctx); err != nil {
+		return err
+	}
+	p.waitFor("the metadata to erase its history", 0)
+	return p.eraseInMetadata(ctx, began)
 }
+
+func (p *purge) removeUnused(ctx context.Context) error {
+	s := p.service
+	if err := s.o.Meta.CatchUp(ctx); err != nil { // so that this node, and through it every other, knows of the trims
+		return err
+	}
+	removed, left, err := s.o.Tablets.RemoveEmptyPartitions(ctx, p.table.ID)
+	p.add("", protocol.Purge{RemovedPartitions: removed, Left: left})
+	if err != nil || s.o.Lake == nil {
+		return err
+	}
+	return s.o.Lake.DeleteDropped(ctx)
+}
+
+// eraseInMetadata removes the keys of dropped partitions, the only values of rows that the metadata has.
+func (p *purge) eraseInMetadata(ctx context.Context, began *meta.State) error {
+	s := p.service
+	ctx, cancel := context.WithTimeout(ctx, metadataErasureTimeout)
+	defer cancel()
+	erased, err := s.o.Meta.EraseHistory(ctx)
+	if err != nil {
+		return err
+	}
+	if !erased && p.table.Partitioned {
+		p.result.Notes = append(p.result.Notes, "etcd keeps the keys of removed partitions until its history is compacted and its members are defragmented")
+	}
+	left, err := s.o.Tablets.Uncommitted(ctx, began)
+	if left != "" {
+		p.leave(left)
+	}
+	return err
+}
+
+func (p *purge) leave(sentence string) { p.add("", protocol.Purge{Left: []string{sentence}}) }
 
 func (p *purge) add(place string, part protocol.Purge) {
 	p.mu.Lock()
@@ -112,6 +177,7 @@ func (p *purge) add(place string, part protocol.Purge) {
 	p.result.TrimmedChanges += part.TrimmedChanges
 	p.result.ExpiredSnapshots += part.ExpiredSnapshots
 	p.result.DeletedFiles += part.DeletedFiles
+	p.result.RemovedPartitions += part.RemovedPartitions
 	for _, left := range part.Left {
 		p.result.Left = append(p.result.Left, place+left)
 	}
@@ -125,6 +191,7 @@ func (p *purge) eachBucket(ctx context.Context, parts []protocol.PurgePart, f fu
 		calls.Go(func() error {
 			err := f(ctx, &parts[i])
 			if err == nil || p.service.partitionGone(ctx, parts[i].Bucket, err) {
+				p.countDone()
 				return nil
 			}
 			return fmt.Errorf("%s%w", p.placeOf(parts[i].Bucket), err)
@@ -163,26 +230,26 @@ func (p *purge) purgeBucket(ctx context.Context, part *protocol.PurgePart) error
 // eraseOnAllNodes includes the nodes that lead none of the table's buckets: they may have led some.
 func (p *purge) eraseOnAllNodes(ctx context.Context) error {
 	s := p.service
-	if err := s.o.Meta.CatchUp(ctx); err != nil { // so that every node knows of the trims
-		return err
-	}
 	view := s.o.Meta.View()
 	nodes := []int32{s.o.NodeID}
 	for node := range view.Nodes() {
-		broker, _ := view.Broker(node.ID)
+		broker, isMember := view.Broker(node.ID)
 		switch {
 		case node.ID == s.o.NodeID:
 		case broker.Alive() && s.node(node.ID).ID >= 0:
 			nodes = append(nodes, node.ID)
 		case node.WALEpoch >= 0:
-			p.add("", protocol.Purge{Left: []string{fmt.Sprintf("node %d cannot be reached and its WAL has not been recovered; purge again later", node.ID)}})
+			p.leave(fmt.Sprintf("node %d cannot be reached and its WAL has not been recovered; purge again later", node.ID))
+		case isMember && !broker.Alive():
+			p.leave(fmt.Sprintf("node %d is not running, and its data directory may hold copies; start or remove it, and purge again", node.ID))
 		}
 	}
 	part := protocol.PurgePart{OnLake: p.named, Part: purgeNode}
 	for _, id := range nodes {
+		p.waitFor(fmt.Sprintf("node %d to empty its WAL and delete replaced objects and local files", id), 0)
 		result, err := p.eraseOn(ctx, id, part)
 		if err != nil {
-			return fmt.Errorf("node %d: %w", id, err)
+			return err
 		}
 		p.add("", result)
 	}
@@ -206,6 +273,14 @@ func (s *Service) PurgePart(ctx context.Context, body protocol.PurgePart) (resul
 	if err != nil {
 		return result, err
 	}
+	err = s.unlessStoreFails(ctx, t.ID, func(ctx context.Context) (err error) {
+		result, err = s.purgePart(ctx, t.ID, body)
+		return err
+	})
+	return result, err
+}
+
+func (s *Service) purgePart(ctx context.Context, table meta.TableID, body protocol.PurgePart) (result protocol.Purge, err error) {
 	switch body.Part {
 	case purgeLake:
 		forwarded := body
@@ -214,13 +289,16 @@ func (s *Service) PurgePart(ctx context.Context, body protocol.PurgePart) (resul
 			return s.o.Lake.Purge(ctx, id)
 		})
 	case purgeBucket:
-		left, err := s.o.Tablets.Purge(ctx, bucketID(body.Bucket), body.ChangelogEnd)
-		if left != "" {
-			result.Left = []string{left}
-		}
+		result.Left, err = s.o.Tablets.Purge(ctx, bucketID(body.Bucket), body.ChangelogEnd)
 		return result, s.redirect(body.Bucket, err)
 	case purgeNode:
-		result.Left, err = s.o.Tablets.Erase(ctx, t.ID)
+		result.Left, err = s.o.Tablets.Erase(ctx, table)
+		if err == nil && s.o.Lake != nil {
+			err = s.o.Lake.EraseLocalFiles()
+		}
+		if err == nil && s.statistics != nil {
+			err = s.statistics.Erase(ctx, table)
+		}
 		return result, err
 	}
 	return result, invalid("unknown part %.100q of a purge", body.Part)

@@ -67,6 +67,7 @@ type Service struct {
 	gatheredBytes               atomic.Int64 // that writers hold back
 	scansAhead                  atomic.Int64 // that may hold rows which they have decoded ahead
 	followers                   followers
+	purges                      runningPurges
 	writes                      activeWrites
 	statistics                  *logstats.Cache // may be nil
 }

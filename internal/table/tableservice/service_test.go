@@ -166,7 +166,7 @@ func TestTimesSelectRowsWithoutOpeningOtherPartitions(t *testing.T) {
 		require.EqualValues(t, 4, r.pinned(protocol.Selection{}).Rows)
 		require.Zero(t, r.openBuckets())
 		require.Equal(t, "[2,2] [3,1]", r.read(protocol.Selection{Timestamp: &middle}))
-		require.EqualValues(t, 2, r.openBuckets())
+		require.Zero(t, r.openBuckets())
 		require.Equal(t, "[1,1] [2,1]", r.read(protocol.Selection{ToTimestamp: &middle}))
 		require.Equal(t, "[1,1] [2,1]", r.read(protocol.Selection{Limit: new(int64(2))}))
 	})

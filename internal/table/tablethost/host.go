@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -71,16 +72,18 @@ type Options struct {
 
 // Host is safe for concurrent use.
 type Host struct {
-	counters         tablet.Counters
-	kvCounters       kvtablet.Counters
-	o                Options
-	life             context.Context // ends when Close gives up or the metadata log stops
-	abort            context.CancelFunc
-	running          sync.WaitGroup
-	opens, snapshots chan struct{}
-	snapshotRate     *rate.Limiter
-	stopSweep        context.CancelFunc
-	wakeSweep        chan struct{}
+	counters              tablet.Counters
+	kvCounters            kvtablet.Counters
+	o                     Options
+	life                  context.Context // ends when Close gives up or the metadata log stops
+	abort                 context.CancelFunc
+	running               sync.WaitGroup
+	opens, snapshots      chan struct{}
+	snapshotRate          *rate.Limiter
+	stopSweep             context.CancelFunc
+	wakeSweep             chan struct{}
+	admitting, discharged chan struct{} // the turn of one bucket that waits for memory, and its signal
+	readersMade           atomic.Int64
 
 	mu      sync.Mutex
 	slots   map[meta.BucketID]*slot
@@ -89,8 +92,11 @@ type Host struct {
 	swept   map[meta.TableID]tablet.Retention // the tables whose buckets open on demand
 	changed chan struct{}                     // closed and replaced when a slot opens, fails or ends
 	closed  bool
-	opened  int // buckets so far
 	kv      *kvtablet.Env
+
+	admitted       map[*slot]bool            // the primary-key buckets that open on demand and take memory
+	readers        map[meta.BucketID]*reader // that later calls may use
+	runningReaders map[*reader]bool          // also those that have been dropped
 }
 
 // New returns a host without tablets. Call [Host.Reconcile] after every change of the metadata, and [Host.Close] at the end.
@@ -100,6 +106,8 @@ func New(o Options) *Host {
 		opens: make(chan struct{}, concurrentOpens), snapshots: make(chan struct{}, concurrentSnapshots),
 		snapshotRate: tablet.NewSnapshotRate(),
 		idle:         map[meta.BucketID]idleBucket{}, awaited: map[meta.BucketID]chan struct{}{}, wakeSweep: make(chan struct{}, 1),
+		admitting: make(chan struct{}, 1), discharged: make(chan struct{}, 1), admitted: map[*slot]bool{},
+		readers: map[meta.BucketID]*reader{}, runningReaders: map[*reader]bool{},
 	}
 	h.life, h.abort = service.Until(context.Background(), o.Meta.Done())
 	var sweeping context.Context
@@ -148,6 +156,7 @@ func (h *Host) reconcile(view *meta.State) int {
 		signal(h.wakeSweep)
 	}
 	current := h.o.Meta.View()
+	h.dropStaleReaders(current)
 	for id, s := range h.slots {
 		if !h.leads(current, id) || superseded(current, id, s.open) {
 			s.stop()
@@ -182,7 +191,9 @@ type Bucket struct {
 	KV *kvtablet.Tablet
 
 	host *Host
-	slot *slot
+	// Either slot or reader is set.
+	slot   *slot
+	reader *reader
 }
 
 // Err returns nil while the bucket is open.
@@ -264,6 +275,9 @@ func (h *Host) Close(ctx context.Context) error {
 	h.closed = true
 	for _, s := range h.slots {
 		s.stop()
+	}
+	for r := range h.runningReaders {
+		r.stop()
 	}
 	h.notifyLocked()
 	h.mu.Unlock()

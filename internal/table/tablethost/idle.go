@@ -2,10 +2,9 @@ package tablethost
 
 import (
 	"context"
-	"slices"
+	"errors"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
@@ -13,11 +12,8 @@ import (
 
 const (
 	// A bucket that opens on demand is closed after idleTime without use, and later the more its next open would download.
-	idleTime         = 30 * time.Second
-	idleTimePerMiB   = 5 * time.Second
-	openKeyedBytes   = 1 << 20 // the least memory that an open primary-key bucket takes
-	minOpenKeyed     = 64
-	evictionFraction = 8
+	idleTime       = 30 * time.Second
+	idleTimePerMiB = 5 * time.Second
 )
 
 // Hold keeps the bucket from being closed as idle until Release. It returns false if that has happened already, or the
@@ -34,6 +30,10 @@ func (b *Bucket) Hold() bool {
 
 // Release ends one hold. Appends that were submitted are completed before the bucket is closed.
 func (b *Bucket) Release() {
+	if b.reader != nil {
+		b.host.releaseReader(b.reader)
+		return
+	}
 	b.host.mu.Lock()
 	defer b.host.mu.Unlock()
 	b.slot.holders--
@@ -45,7 +45,8 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 	if !h.o.Meta.View().OpensOnDemand(s.id.Table) {
 		return maxInterval
 	}
-	if h.opensForErasure(s.id, r) {
+	erases := h.opensForErasure(s.id, r)
+	if erases && !h.isUrgent(s) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if s.used.IsZero() { // ends the wait of the sweep that opened it
@@ -68,10 +69,17 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 	if left > 0 {
 		return left
 	}
+	if b.Log.HighWatermark() < b.Log.LogEnd() {
+		b.Log.Expedite()
+		return minInterval // a move of the high watermark ends the wait
+	}
 	if b.KV != nil { // while callers can still use the bucket
 		ctx, cancel := context.WithTimeout(ctx, maintenanceTimeout)
 		defer cancel()
-		if limited(ctx, h.snapshots, b.KV.Snapshot) != nil {
+		if erases { // others need its memory, so it cannot wait for the next compaction
+			h.eraseTrimmed(ctx, b)
+		}
+		if h.prepareIdle(ctx, b.KV) != nil {
 			return maxBackoff
 		}
 	}
@@ -84,6 +92,25 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 	s.stop()
 	h.idle[s.id] = idleBucket{Summary: b.Log.Summary(), retained: r}
 	return 0
+}
+
+// eraseTrimmed rewrites the snapshot and the objects of a primary-key bucket now. If that fails, a later sweep opens the bucket again.
+func (h *Host) eraseTrimmed(ctx context.Context, b *Bucket) {
+	engine, err := h.o.Streams.Engine(ctx)
+	if err == nil {
+		err = errors.Join(limited(ctx, h.snapshots, b.KV.Purge), engine.Purge(ctx, streamOf(h.o.Meta.View(), b.slot.id).id))
+	}
+	if err != nil && ctx.Err() == nil {
+		h.o.Log.Warn("trimmed rows of a bucket were not erased; retrying later", "bucket", b.slot.id, "error", err)
+	}
+}
+
+// prepareIdle takes a place among the snapshots only if it may upload one.
+func (h *Host) prepareIdle(ctx context.Context, kv *kvtablet.Tablet) error {
+	if kv.IsCheapToReplay() {
+		return kv.PrepareIdle(ctx)
+	}
+	return limited(ctx, h.snapshots, kv.PrepareIdle)
 }
 
 // opensForErasure reports whether a bucket must be open to erase trimmed rows. Removing its partition would do that sooner.
@@ -107,35 +134,12 @@ func (s *slot) untilIdle(limit time.Duration) time.Duration {
 		return limit
 	case s.used.IsZero():
 		return 0
+	case s.evicting() && s.urgent:
+		return 0
 	case s.evicting(): // a bucket that is polled stays open
 		limit = minInterval
 	}
 	return limit - time.Since(s.used)
-}
-
-func (s *slot) evicting() bool { return s.evicted.After(s.used) }
-
-// evict closes the primary-key buckets that were used least recently, if more are open than the memory allows.
-func (h *Host) evict() {
-	limit := max(int(h.o.Memory.Bytes(memplan.KeyedBuckets)/openKeyedBytes), minOpenKeyed)
-	view := h.o.Meta.View()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.opened++
-	if h.opened%(limit/evictionFraction) != 0 { // looking at every open would take quadratic time
-		return
-	}
-	var open []*slot
-	for id, s := range h.slots {
-		if s.open != nil && s.open.KV != nil && !s.evicting() && view.OpensOnDemand(id.Table) {
-			open = append(open, s)
-		}
-	}
-	slices.SortFunc(open, func(a, b *slot) int { return a.used.Compare(b.used) })
-	for _, s := range open[:max(len(open)-limit, 0)] {
-		s.evicted = time.Now()
-		s.poke()
-	}
 }
 
 // Idle describes a bucket that is closed because it is idle, whichever node leads it, as of this node's metadata, or that this
@@ -164,10 +168,9 @@ func (h *Host) HasNoRows(id meta.BucketID, offset int64) bool {
 	return snapshot.Empty && snapshot.Offset == offset
 }
 
-// StoredRows returns the number of current rows of a primary-key bucket at an offset, if its stored snapshot has that.
+// StoredRows returns the number of current rows of a primary-key bucket at an offset, if the metadata has that.
 func (h *Host) StoredRows(id meta.BucketID, offset int64) (rows int64, known bool) {
-	snapshot := kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id))
-	return snapshot.Rows, snapshot.Offset == offset && snapshot.Rows >= 0
+	return kvtablet.StoredRows(store{h.o.Meta}, manifestKey(id), offset)
 }
 
 // isDisposable is [Host.HasNoRows] for a bucket whose versioned deletes, if any, have expired too.

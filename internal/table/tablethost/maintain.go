@@ -59,10 +59,13 @@ func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
 		kvFailed = b.KV.Done()
 	}
 	defer b.Log.Watch(s.poke)()
+	hurried := false
 	wait := func(d time.Duration, wake <-chan struct{}) {
 		select {
 		case <-time.After(d):
 		case <-wake:
+		case <-s.hurry:
+			hurried = true
 		case <-kvFailed:
 		case <-ctx.Done():
 		}
@@ -77,8 +80,13 @@ func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
 			failures++
 		}
 		untilIdle := h.stopIfIdle(ctx, s, b, u.retention)
-		wait(pauses.Delay(failures), nil) // every append pokes
-		wait(min(interval(u.retention), h.purgeInterval(), untilIdle), s.wake)
+		hurried = false
+		if failures > 0 || !h.isUrgent(s) {
+			wait(pauses.Delay(failures), nil) // every append pokes
+		}
+		if !hurried {
+			wait(min(interval(u.retention), h.purgeInterval(), untilIdle), s.wake)
+		}
 	}
 	return b.Err()
 }

@@ -15,10 +15,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/stream"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 )
 
-func (h *Host) open(ctx context.Context, id meta.BucketID) (*Bucket, error) {
+func (h *Host) open(ctx context.Context, s *slot) (*Bucket, error) {
+	id := s.id
 	table, err := h.o.Catalog.ByID(id.Table)
 	if err != nil {
 		return nil, err
@@ -27,44 +29,63 @@ func (h *Host) open(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
+	if table.Keyed() && h.o.Meta.View().OpensOnDemand(id.Table) {
+		if err := h.admit(ctx, s); err != nil {
+			return nil, err
+		}
+	}
 	placed, err := h.acquire(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	b, versions := &Bucket{}, h.versions(table)
 	err = limited(ctx, h.opens, func(ctx context.Context) error {
+		o := h.logOptions(engine, id, placed.Stream, table, versions)
+		o.LeaderEpoch = int32(placed.LeaderEpoch)
 		// Not under ctx: cancelling halfway could leave the stream open with no tablet to close it.
-		b.Log, err = tablet.Open(h.life, tablet.Options{
-			Engine: engine, Stream: placed.Stream, LeaderEpoch: int32(placed.LeaderEpoch),
-			Store: store{h.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
-			Objects: h.o.Streams.Bucket, ObjectPrefix: h.snapshotPrefix(placed.Stream),
-			WriterTTL: h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters, SnapshotRate: h.snapshotRate,
-			BackgroundCodec: func() arrowbatch.Codec { return h.backgroundCodec(id.Table) },
-			Sealed:          func() bool { return h.sealed(id.Table) },
-			SourceExists: func(id uint64) bool {
-				_, exists := h.o.Meta.View().Get(tablecatalog.SourceKey(id))
-				return exists
-			},
-			Schema: func(id int16) *arrow.Schema {
-				if all := versions(); int(id) < len(all) {
-					return all[id].Schema
-				}
-				return nil
-			},
-		})
+		b.Log, err = tablet.Open(h.life, o)
 		if err != nil || !table.Keyed() {
 			return err
 		}
-		b.KV, err = h.openKV(ctx, kvtablet.Options{
-			Name: fmt.Sprint(placed.Stream), Log: b.Log, Table: table.Options, Versions: versions,
-			Prefix: h.snapshotPrefix(placed.Stream), Store: store{h.o.Meta}, ManifestKey: manifestKey(id),
-		})
+		b.KV, err = h.openKV(ctx, h.kvOptions(id, placed.Stream, table, versions, b.Log))
 		if err != nil {
 			return errors.Join(err, b.Log.Close(h.life))
 		}
 		return nil
 	})
 	return b, err
+}
+
+func (h *Host) logOptions(
+	engine *stream.Engine, id meta.BucketID, streamID catalog.StreamID, table *tablecatalog.Table, versions func() []arrowcast.Version,
+) tablet.Options {
+	return tablet.Options{
+		Engine: engine, Stream: streamID,
+		Store: store{h.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
+		Objects: h.o.Streams.Bucket, ObjectPrefix: h.snapshotPrefix(streamID),
+		WriterTTL: h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters, SnapshotRate: h.snapshotRate,
+		BackgroundCodec: func() arrowbatch.Codec { return h.backgroundCodec(id.Table) },
+		Sealed:          func() bool { return h.sealed(id.Table) },
+		SourceExists: func(id uint64) bool {
+			_, exists := h.o.Meta.View().Get(tablecatalog.SourceKey(id))
+			return exists
+		},
+		Schema: func(id int16) *arrow.Schema {
+			if all := versions(); int(id) < len(all) {
+				return all[id].Schema
+			}
+			return nil
+		},
+	}
+}
+
+func (h *Host) kvOptions(
+	id meta.BucketID, streamID catalog.StreamID, table *tablecatalog.Table, versions func() []arrowcast.Version, log *tablet.Tablet,
+) kvtablet.Options {
+	return kvtablet.Options{
+		Name: fmt.Sprint(streamID), Log: log, Table: table.Options, Versions: versions,
+		Prefix: h.snapshotPrefix(streamID), Store: store{h.o.Meta}, ManifestKey: manifestKey(id),
+	}
 }
 
 // acquire waits until the previous leader has closed the stream, or its node was taken over, and returns the bucket with a

@@ -18,10 +18,11 @@ const (
 
 // slot is a bucket that this node leads, with one goroutine that owns its tablets.
 type slot struct {
-	id   meta.BucketID
-	stop context.CancelFunc
-	wake chan struct{}
-	done chan struct{} // closed when the goroutine has ended
+	id    meta.BucketID
+	stop  context.CancelFunc
+	wake  chan struct{}
+	hurry chan struct{} // like wake, but also ends the pause after a step of maintenance
+	done  chan struct{} // closed when the goroutine has ended
 
 	// Guarded by Host.mu.
 	slotState
@@ -29,6 +30,7 @@ type slot struct {
 	holders   int
 	used      time.Time // when a caller last asked for the bucket or released it
 	evicted   time.Time // when the bucket was told to free its memory, unless it is used after that
+	urgent    bool      // others wait for that memory
 }
 
 type slotState struct {
@@ -51,7 +53,7 @@ func (h *Host) ensure(id meta.BucketID) {
 		return
 	}
 	ctx, stop := context.WithCancel(h.life)
-	s := &slot{id: id, stop: stop, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	s := &slot{id: id, stop: stop, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), done: make(chan struct{})}
 	h.slots[id] = s
 	delete(h.idle, id)
 	h.running.Go(func() {
@@ -77,7 +79,7 @@ func (h *Host) publish(s *slot, state slotState) {
 
 func (h *Host) run(ctx context.Context, s *slot) {
 	for failures := 0; ctx.Err() == nil; failures++ {
-		b, err := h.open(ctx, s.id)
+		b, err := h.open(ctx, s)
 		if err == nil {
 			opened := time.Now()
 			b.host, b.slot = h, s
@@ -85,7 +87,6 @@ func (h *Host) run(ctx context.Context, s *slot) {
 			if superseded(h.o.Meta.View(), s.id, b) { // too early for Reconcile to see it
 				s.stop()
 			}
-			h.evict()
 			err = h.maintain(ctx, s, b)
 			h.publish(s, slotState{})
 			h.close(s.id, b)
@@ -95,6 +96,7 @@ func (h *Host) run(ctx context.Context, s *slot) {
 		} else if ctx.Err() == nil {
 			h.publish(s, slotState{err: err})
 		}
+		h.discharge(s)
 		if !h.leads(h.o.Meta.View(), s.id) {
 			s.stop()
 		}
@@ -109,8 +111,11 @@ func (h *Host) close(id meta.BucketID, b *Bucket) {
 	var err error
 	_, exists := h.o.Meta.View().Bucket(id)
 	healthy := b.Err() == nil
+	h.mu.Lock()
+	_, idle := h.idle[id] // stopIfIdle has stored what is needed
+	h.mu.Unlock()
 	if b.KV != nil {
-		if exists && healthy {
+		if exists && healthy && !idle {
 			ctx, cancel := context.WithTimeout(h.life, finalSnapshotTimeout)
 			err = limited(ctx, h.snapshots, b.KV.Snapshot)
 			if ctx.Err() != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream"
 )
@@ -47,7 +48,7 @@ type Node struct {
 
 type streams struct {
 	engine  *stream.Engine
-	objects objstore.Store
+	objects *faultstore.Store
 }
 
 func (s streams) Engine(context.Context) (*stream.Engine, error) { return s.engine, nil }
@@ -55,7 +56,7 @@ func (s streams) Bucket(context.Context) (objstore.Store, error) { return s.obje
 
 // Start returns a node without tables whose metadata is at a level.
 func Start(t *testing.T, level meta.Level) *Node {
-	n := &Node{t: t, streams: streams{objects: mem.New()}}
+	n := &Node{t: t, streams: streams{objects: faultstore.New(mem.New(), nil)}}
 	n.clock.Store(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
 	var err error
 	n.Meta, err = meta.Open(t.Context(), metatest.NewMemory("test").Join(), meta.Options{Node: NodeID})
@@ -114,7 +115,7 @@ func (n *Node) WhileStopped(f func()) {
 }
 
 // Objects returns the store of the node's streams and snapshots.
-func (n *Node) Objects() objstore.Store { return n.streams.objects }
+func (n *Node) Objects() *faultstore.Store { return n.streams.objects }
 
 // Now is the clock of commit times and retention. Only Pass and Jump move it.
 func (n *Node) Now() time.Time { return time.UnixMilli(n.clock.Load()) }

@@ -1,0 +1,125 @@
+package tableservice
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// The steps of a purge retry a failing object store for ever, and say nothing. So a step that takes longer than storeCheckInterval
+// tests the store itself, and gives up when that has failed for storeFailureLimit.
+const (
+	storeCheckInterval = 5 * time.Second
+	storeCheckTimeout  = 20 * time.Second
+	storeFailureLimit  = time.Minute
+)
+
+// runningPurges has what the purges that this node leads are waiting for. The zero value is empty.
+type runningPurges struct {
+	mu       sync.Mutex
+	progress map[*purge]protocol.PurgeProgress
+}
+
+func (r *runningPurges) update(p *purge, change func(*protocol.PurgeProgress)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.progress == nil {
+		r.progress = map[*purge]protocol.PurgeProgress{}
+	}
+	progress := r.progress[p]
+	change(&progress)
+	r.progress[p] = progress
+}
+
+// reportStore records the outcome of a test of the store for the purges of a table.
+func (r *runningPurges) reportStore(table meta.TableID, outcome error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for p, progress := range r.progress {
+		if p.table.ID != table {
+			continue
+		}
+		progress.Problem = ""
+		if outcome != nil {
+			progress.Problem = outcome.Error()
+		}
+		r.progress[p] = progress
+	}
+}
+
+// end forgets a purge, and returns what it last waited for.
+func (r *runningPurges) end(p *purge) protocol.PurgeProgress {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last := r.progress[p]
+	delete(r.progress, p)
+	return last
+}
+
+// DescribePurge says what a purge of a table that was sent to this node is waiting for.
+func (s *Service) DescribePurge(ctx context.Context, body protocol.Named) (protocol.PurgeProgress, error) {
+	t, err := s.table(ctx, protocol.ActionDescribePurge, body.Name)
+	if err != nil {
+		return protocol.PurgeProgress{}, err
+	}
+	s.purges.mu.Lock()
+	defer s.purges.mu.Unlock()
+	for p, progress := range s.purges.progress {
+		if p.table.ID == t.ID {
+			return progress, nil
+		}
+	}
+	return protocol.PurgeProgress{}, nil
+}
+
+// waitFor begins a step of so many parts, or 0 if they are not counted.
+func (p *purge) waitFor(what string, parts int) {
+	p.service.purges.update(p, func(progress *protocol.PurgeProgress) {
+		*progress = protocol.PurgeProgress{WaitingFor: what, Total: parts}
+	})
+}
+
+func (p *purge) countDone() {
+	p.service.purges.update(p, func(progress *protocol.PurgeProgress) { progress.Done++ })
+}
+
+var errStoreFails = errors.New("the object store has failed for a minute")
+
+// unlessStoreFails runs a step of a table's purge, and ends it with the store's error if that keeps failing.
+func (s *Service) unlessStoreFails(ctx context.Context, table meta.TableID, step func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() { cancel(s.watchStore(ctx, table)) })
+	err := step(ctx)
+	cancel(nil)
+	watching.Wait()
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, errStoreFails) {
+		return Errorf(Precondition, "%v", cause) // a kind that no caller retries
+	}
+	return err
+}
+
+// watchStore returns an errStoreFails, or nil when ctx ends.
+func (s *Service) watchStore(ctx context.Context, table meta.TableID) error {
+	for worked := time.Now(); backoff.Sleep(ctx, storeCheckInterval) == nil; {
+		check, cancel := context.WithTimeout(ctx, storeCheckTimeout)
+		err := s.o.Tablets.CheckStore(check)
+		cancel()
+		if ctx.Err() != nil {
+			break
+		}
+		s.purges.reportStore(table, err)
+		if err == nil {
+			worked = time.Now()
+		} else if time.Since(worked) >= storeFailureLimit {
+			return fmt.Errorf("%w: %w", errStoreFails, err)
+		}
+	}
+	return nil
+}
