@@ -34,6 +34,12 @@ for round in $(seq 30); do
 done
 tidemark delete shop.users 1000
 tidemark table sync shop.users
+
+tidemark table create appended --schema 'id int64' --lake --lake-history 7d
+for id in $(seq 120); do
+	echo "{\"id\": $id}" | tidemark write appended
+	tidemark table sync appended
+done
 `
 
 func TestSparkReadsTheLakeThroughTheCatalog(t *testing.T) {
@@ -49,6 +55,7 @@ func TestSparkReadsTheLakeThroughTheCatalog(t *testing.T) {
 		{"SELECT id, user.tags[0] AS tag FROM lake.default.events WHERE region = 'us' ORDER BY id", `[["2",null],["5000000000","a"]]`},
 		{"SELECT opens, breaks FROM lake.default.hours", `[["32400000000","[43200500000]"]]`},
 		{"SELECT count(*) AS n, count(DISTINCT id) AS ids, sum(round) AS rounds FROM lake.shop.users", `[["999","999","4650"]]`},
+		{"APPENDED lake.default.appended", `[["119","119"]]`},
 	}
 	var queries, want string
 	for _, c := range cases {

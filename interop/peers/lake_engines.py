@@ -272,6 +272,26 @@ def rounds() -> None:
         assert len(list(table.scan().plan_files())) < count / 2, "the files were not compacted"
 
 
+def incremental() -> None:
+    """More rounds than thinning would keep, with compactions between them."""
+    count, name = 120, "appended"
+    create(name, pa.table({"id": [0]}), "--lake-history 7d")
+    mark = open_catalog().load_table(f"default.{name}").current_snapshot().snapshot_id
+    for i in range(1, count):
+        put(name, pa.table({"id": [i]}))
+        action("sync_table", name=name)
+
+    def appended(after: int | None) -> list[int]:
+        scan = open_catalog().load_table(f"default.{name}").incremental_append_scan(from_snapshot_id_exclusive=after)
+        return sorted(scan.to_arrow()["id"].to_pylist())
+
+    assert appended(mark) == list(range(1, count))
+    assert appended(None) == list(range(count))
+    shell(f"tidemark table purge {name} --execute")
+    require_raises(ValueError, appended, mark)
+    assert appended(None) == list(range(count))
+
+
 def from_all_engines(name: str) -> dict[str, pa.Table]:
     table = open_catalog().load_table(f"default.{name}")
     return {
