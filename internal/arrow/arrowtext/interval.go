@@ -2,10 +2,14 @@ package arrowtext
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -41,6 +45,34 @@ func appendInterval(dst []byte, v arrow.MonthDayNanoInterval) []byte {
 		return dst
 	}
 	return bytes.TrimRight(fmt.Appendf(dst, ".%09d", fraction), "0")
+}
+
+var intervalForm = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:(-?\d{1,10}) years? ?)?(?:(-?\d{1,10}) months? ?)?(?:(-?\d{1,10}) days? ?)?(-?\d+:\d\d:[\d.]+)?$`)
+})
+
+// toInterval reads what appendInterval writes, and a JSON object with months, days and nanoseconds.
+func toInterval(_ Style, s string) (v arrow.MonthDayNanoInterval, err error) {
+	parts := intervalForm().FindStringSubmatch(s)
+	if parts == nil || s == "" {
+		if json.Unmarshal([]byte(s), &v) != nil {
+			return v, errSyntax
+		}
+		return v, nil
+	}
+	var amounts [3]int64
+	for i := range amounts {
+		amounts[i], _ = strconv.ParseInt(parts[i+1], 10, 64) // an absent part is 0
+	}
+	months, days := 12*amounts[0]+amounts[1], amounts[2]
+	if months != int64(int32(months)) || days != int64(int32(days)) {
+		return v, errRange
+	}
+	length, err := time.ParseDuration(goDuration(cmp.Or(parts[4], "00:00:00")))
+	if err != nil {
+		return v, errSyntax
+	}
+	return arrow.MonthDayNanoInterval{Months: int32(months), Days: int32(days), Nanoseconds: int64(length)}, nil
 }
 
 // WithIntervals returns rows with intervals in the place of durations, which SQL does not have. So the text of a result does not depend

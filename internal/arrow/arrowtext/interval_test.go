@@ -1,6 +1,7 @@
 package arrowtext
 
 import (
+	"fmt"
 	"math"
 	"testing"
 
@@ -10,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestIntervalsAreWrittenAsInSQL(t *testing.T) {
+func TestIntervalsAreWrittenAsInSQLAndReadBack(t *testing.T) {
 	for want, value := range map[string]arrow.MonthDayNanoInterval{
 		"00:00:00":                     {},
 		"1 day 01:30:00":               {Days: 1, Nanoseconds: 5400e9},
@@ -20,6 +21,11 @@ func TestIntervalsAreWrittenAsInSQL(t *testing.T) {
 		"-2562047:47:16.854775808":     {Nanoseconds: math.MinInt64},
 	} {
 		require.Equal(t, want, string(appendInterval(nil, value)))
+		for _, text := range []string{want, fmt.Sprintf(`{"months":%d,"days":%d,"nanoseconds":%d}`, value.Months, value.Days, value.Nanoseconds)} {
+			read, err := toInterval(Style{}, text)
+			require.NoError(t, err, text)
+			require.Equal(t, value, read, text)
+		}
 	}
 }
 

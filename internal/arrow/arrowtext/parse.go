@@ -146,6 +146,8 @@ func scalarParser(b array.Builder, style Style) Parser {
 		return scalar(b, style, toTime[arrow.Time64](b.Type()))
 	case *array.DurationBuilder:
 		return scalar(b, style, toDuration(b.Type().(*arrow.DurationType).Unit))
+	case *array.MonthDayNanoIntervalBuilder:
+		return scalar(b, style, toInterval)
 	case *array.TimestampBuilder:
 		return scalar(b, style, toTimestamp(b.Type().(*arrow.TimestampType)))
 	}
