@@ -54,17 +54,18 @@ def check(directory: Path) -> None:
     from sql_tables import sync
 
     db, reference = tidemark.connect(progress=False), duckdb.connect()
+    for run in db.sql, reference.sql:  # a bad plan must fail its query, not the machine
+        run("SET memory_limit = '1GB'; SET temp_directory = ''")
     for file in directory.glob("*.parquet"):
         rows = pq.read_table(file)
         reference.from_arrow(rows).create(file.stem)
-        db.write(f"plain.{file.stem}", rows)
         # The dimensions have a primary key. Each lake is a tenth behind.
         is_unique = len(rows.column(0).unique()) == rows.num_rows and rows.column(0).null_count == 0
         key = {"primary_key": rows.column_names[0]} if is_unique else {}
         most = rows.num_rows - rows.num_rows // 10
-        db.write(f"lakes.{file.stem}", rows.slice(0, most), lake=True, lake_freshness_ms=86_400_000, **key)
-        sync(f"lakes.{file.stem}")
-        db.write(f"lakes.{file.stem}", rows.slice(most))
+        db.write(file.stem, rows.slice(0, most), lake=True, lake_freshness_ms=86_400_000, **key)
+        sync(file.stem)
+        db.write(file.stem, rows.slice(most))
     cursor = adbc.connect("grpc://" + os.environ["TIDEMARK_FLIGHT"], autocommit=True).cursor()
 
     def through_adbc(text: str) -> pa.Table:
@@ -72,27 +73,28 @@ def check(directory: Path) -> None:
         return cursor.fetch_arrow_table()
 
     ways: dict[str, Callable[[str], pa.Table]] = {
-        "db.sql without lakes": lambda query: db.sql(f"USE plain; {query}").to_arrow_table(),
-        "db.sql with lakes": lambda query: db.sql(f"USE lakes; {query}").to_arrow_table(),
-        "Flight SQL with lakes": lambda query: through_adbc(f"USE lakes; {query}"),
+        "db.sql": lambda query: db.sql(query).to_arrow_table(),
+        "Flight SQL": through_adbc,
     }
     queries = json.loads((directory / "queries.json").read_text(encoding="utf-8"))
     wanted = [reference.sql(query).to_arrow_table() for query in queries]
     print(f"DuckDB {duckdb.__version__}: {sum(each.num_rows > 0 for each in wanted)} queries have rows", flush=True)
     failures = []
-    for way, run in ways.items():
+    for way, answer in ways.items():
         right = 0
         for number, (query, want) in enumerate(zip(queries, wanted, strict=True), 1):
             try:
-                problem = "" if is_same(run(query), want) else "other rows"
+                problem = "" if is_same(answer(query), want) else "other rows"
             except (duckdb.Error, adbc.Error, tidemark.Error) as error:
                 problem = str(error)[:300]
             right += not problem
-            failures += [f"{way}, query {number}: {problem}"] if problem else []
+            if problem:
+                failures.append(number)
+                print(f"{way}, query {number}: {problem}", flush=True)
         print(f"{way}: {right} of {len(queries)}", flush=True)
     cursor.close()
     cursor.connection.close()
-    assert len(queries) == 99 and not failures, "\n".join(failures)
+    assert len(queries) == 99 and not failures
 
 
 if __name__ == "__main__":

@@ -135,12 +135,13 @@ func (c column) readsTextExactly(o operand) bool {
 	_, isUUID := parseUUID(o.text)
 	switch {
 	case c.extension == "arrow.uuid":
-		return isUUID && o.kind == stringOperand || len(o.text) == 16 && o.kind == bytesOperand
+		return (isUUID && o.kind == stringOperand) || (len(o.text) == 16 && o.kind == bytesOperand)
 	case c.dataType.ID() == arrow.STRING || c.dataType.ID() == arrow.LARGE_STRING:
 		return o.kind == stringOperand
 	}
-	// In text that it takes for bytes, DuckDB reads escapes such as \xFF.
-	return o.kind == bytesOperand || !strings.Contains(o.text, `\`) && !(isUUID && c.dataType.ID() == arrow.FIXED_SIZE_BINARY)
+	// In text that it takes for bytes, DuckDB reads escapes such as \xFF, and no UUID.
+	isDecoded := strings.Contains(o.text, `\`) || (isUUID && c.dataType.ID() == arrow.FIXED_SIZE_BINARY)
+	return o.kind == bytesOperand || !isDecoded
 }
 
 func (c column) readsNumberExactly(o operand, value constant) bool {
@@ -172,7 +173,7 @@ func (c column) readsNumberExactly(o operand, value constant) bool {
 // Numbers of up to 15 digits stay distinct.
 func (c column) isExactAsDouble(o operand, value constant) bool {
 	mantissa, _, _ := strings.Cut(strings.ToLower(o.text), "e")
-	if !(operand{kind: numberOperand, text: mantissa}).isPlainNumber(doubleDigits) || o.parameter != nil && o.parameter.ID() != arrow.FLOAT64 {
+	if !(operand{kind: numberOperand, text: mantissa}).isPlainNumber(doubleDigits) || (o.parameter != nil && o.parameter.ID() != arrow.FLOAT64) {
 		return false
 	}
 	if decimal, ok := c.dataType.(arrow.DecimalType); ok && (decimal.GetPrecision() > doubleDigits || decimal.GetScale() > doubleDigits) {
@@ -190,7 +191,7 @@ func (c column) readsFloatExactly(o operand, value constant, isText bool) bool {
 	narrow, _ := value.number.Float32()
 	isSingle := c.dataType.ID() == arrow.FLOAT32
 	switch {
-	case math.IsInf(wide, 0) || isSingle && math.IsInf(float64(narrow), 0):
+	case math.IsInf(wide, 0) || (isSingle && math.IsInf(float64(narrow), 0)):
 		return false
 	case isText:
 		return true
@@ -208,13 +209,13 @@ func (c column) readsInstantExactly(o operand, value constant) bool {
 	if c.dataType.ID() == arrow.DATE64 || slices.ContainsFunc(o.shifts, func(s shift) bool { return !isWholeInterval(s.interval) }) {
 		return false
 	}
-	if o.kind == nowOperand || o.parameter != nil && o.kind != stringOperand {
+	if o.kind == nowOperand || o.parameter != nil {
 		return true
 	}
 	written, _ := parseTimeWithOffset(strings.TrimSpace(o.text))
 	_, offset := written.Zone()
 	timestamp, _ := c.dataType.(*arrow.TimestampType)
-	keepsOffset := o.zoned || o.kind == stringOperand && timestamp != nil && timestamp.TimeZone != ""
+	keepsOffset := o.zoned || (o.kind == stringOperand && timestamp != nil && timestamp.TimeZone != "")
 	switch {
 	case offset != 0 && !keepsOffset, !hasAtMostNanoseconds(o.text):
 		return false
