@@ -53,8 +53,9 @@ func NewKeeper(o Options) *Keeper { return &Keeper{o: o, turn: make(chan struct{
 
 // Save returns when the catalog has everything that this node had applied before the call. If nothing has changed it does no
 // I/O. It retries temporary failures for 30 s. The error may be a [*StaleError].
-func (k *Keeper) Save(ctx context.Context) error {
-	want := k.o.Log.View()
+func (k *Keeper) Save(ctx context.Context) error { return k.saveUpTo(ctx, k.o.Log.View()) }
+
+func (k *Keeper) saveUpTo(ctx context.Context, want *meta.State) error {
 	if k.has(want) {
 		return nil
 	}

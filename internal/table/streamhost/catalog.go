@@ -159,25 +159,21 @@ func (c engineCatalog) OpenStream(
 
 // TrimStream implements [streamcatalog.Catalog]. Rows that a client trimmed stay gone after a recovery.
 func (c engineCatalog) TrimStream(ctx context.Context, n streamcatalog.Node, id streamcatalog.StreamID, epoch, start int64) error {
-	outcome := c.Catalog.TrimStream(ctx, n, id, epoch, start)
-	if storecatalog.SavesTrimsLater(ctx) {
-		return outcome
-	}
-	return c.saved(ctx, outcome)
+	return saved(ctx, c.Catalog.TrimStream(ctx, n, id, epoch, start), c.host.catalog.SaveTrim)
 }
 
 // Commit implements [streamcatalog.Catalog]. The log is trimmed after it.
 func (c engineCatalog) Commit(ctx context.Context, n streamcatalog.Node, commit streamcatalog.Commit) error {
-	return c.saved(ctx, c.Catalog.Commit(ctx, n, commit))
+	return saved(ctx, c.Catalog.Commit(ctx, n, commit), c.host.catalog.Save)
 }
 
 // saved returns the outcome of a command once the catalog has it. A failed save makes the outcome unknown: the engine would
 // take any other error for a rejection, and delete the objects that it has committed.
-func (c engineCatalog) saved(ctx context.Context, outcome error) error {
+func saved(ctx context.Context, outcome error, save func(context.Context) error) error {
 	if outcome != nil && !errors.Is(outcome, streamcatalog.ErrRedundant) {
 		return outcome
 	}
-	if err := c.host.catalog.Save(ctx); err != nil {
+	if err := save(ctx); err != nil {
 		return fmt.Errorf("%w: %w", streamcatalog.ErrUnavailable, err)
 	}
 	return outcome
