@@ -181,7 +181,8 @@ type Config struct {
 	// Version says what is running, for metrics and the log.
 	Version string
 
-	journalFrom int // see partition.JournalOptions.From; for tests
+	journalFrom   int          // see partition.JournalOptions.From; for tests
+	kafkaListener net.Listener // stands in for the only one of Kafka; for tests
 }
 
 // Listener is an address to listen on, and the address that it advertises.

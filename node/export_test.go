@@ -2,6 +2,9 @@ package node
 
 import (
 	"context"
+	"net"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tidemark-io/tidemark/internal/offline"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -21,3 +24,12 @@ func WithJournal(c Config) Config {
 
 // StreamCount is how many streams the metadata has.
 func (n *Node) StreamCount() int { return n.meta.View().StreamCount() }
+
+// WithKafkaListener returns a configuration that serves a listener of the test's, and opens no socket for Kafka.
+func WithKafkaListener(c Config, l net.Listener) Config {
+	c.kafkaListener = l
+	return c
+}
+
+// Metrics returns what /metrics shows.
+func (n *Node) Metrics() prometheus.Gatherer { return n.env.Reg }

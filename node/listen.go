@@ -53,7 +53,7 @@ func (n *Node) openAdmin(ctx context.Context) error {
 // openBroker starts the Kafka listeners. None takes a client before all are open.
 func (n *Node) openBroker(ctx context.Context) error {
 	c := n.config
-	open, err := listenAll(ctx, c.Kafka)
+	open, err := c.listenAll(ctx)
 	if err != nil {
 		return err
 	}
@@ -115,9 +115,12 @@ func (n *Node) openBroker(ctx context.Context) error {
 	return nil
 }
 
-// listenAll opens every listener, or none.
-func listenAll(ctx context.Context, listeners []Listener) (open []net.Listener, err error) {
-	for _, wanted := range listeners {
+// listenAll opens every Kafka listener, or none.
+func (c Config) listenAll(ctx context.Context) (open []net.Listener, err error) {
+	if c.kafkaListener != nil {
+		return []net.Listener{c.kafkaListener}, nil
+	}
+	for _, wanted := range c.Kafka {
 		l, err := listen(ctx, wanted.Listen)
 		if err != nil {
 			closeAll(open)

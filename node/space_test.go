@@ -54,8 +54,10 @@ func TestU16_ANearlyFullDiskRefusesProducersAndLeavesRoomForEverythingElse(t *te
 	createTopic(t, c, 1, nil, "orders")
 	createTopic(t, c, 1, nil, "old")
 	kept := produce(t, c, "orders", 0, "kept")
+	var committed int64
 	commit := func() error {
-		return admin.CommitAllOffsets(within(t), "billing", kadm.OffsetsFromRecords(kgo.Record{Topic: "orders", Offset: 0}))
+		committed++ // an unchanged offset would not be written
+		return admin.CommitAllOffsets(within(t), "billing", kadm.OffsetsFromRecords(kgo.Record{Topic: "orders", Offset: committed}))
 	}
 	require.NoError(t, commit())
 

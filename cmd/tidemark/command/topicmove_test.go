@@ -74,15 +74,15 @@ func TestAMoveTakesTheTieredRecordsAlongAndRetentionGoesOn(t *testing.T) {
 	s := newMirrorSide(t, machine)
 	s.run("topic", "create", "orders", "--config", "remote.storage.enable=true", "--config", "local.retention.ms=1", "--config", "retention.ms=-1")
 	producer, now := s.client(), time.Now()
-	for _, r := range []*kgo.Record{{Value: []byte("old"), Timestamp: now.Add(-48 * time.Hour)}, {Value: []byte("new"), Timestamp: now}} {
-		r.Topic = "orders"
-		require.NoError(t, producer.ProduceSync(within(t), r).FirstErr())
-	}
+	old := &kgo.Record{Topic: "orders", Value: []byte("old"), Timestamp: now.Add(-48 * time.Hour)}
+	require.NoError(t, producer.ProduceSync(within(t), old).FirstErr())
 	s.eventually(func(c *assert.CollectT) {
 		local, err := s.admin().ListLocalLogStartOffsets(within(t), "orders")
 		require.NoError(c, err)
 		require.Positive(c, local["orders"][0].Offset)
 	})
+	// It comes after the old one is tiered, since the records of one segment expire together.
+	require.NoError(t, producer.ProduceSync(within(t), &kgo.Record{Topic: "orders", Value: []byte("new"), Timestamp: now}).FirstErr())
 	s.run("topic", "move", "orders", "--to", "object")
 	require.Equal(t, []string{"0=old", "1=new"}, s.readUntil("orders", kgo.NewOffset().AtStart(), "new"))
 	require.Equal(t, []string{"1=new"}, s.readUntil("orders", kgo.NewOffset().AfterMilli(now.UnixMilli()), "new"))

@@ -31,8 +31,8 @@ func TestACallTellsARefusalFromAServerWithoutMirrors(t *testing.T) {
 }
 
 func TestAnUnknownOptionOrAnOversizedRequestIsRefused(t *testing.T) {
-	_, err := DecodeRequest([]byte(`{"action": "create", "spec": {"users": true}}`))
-	require.ErrorContains(t, err, "users")
+	_, err := DecodeRequest([]byte(`{"action": "create", "spec": {"tokens": true}}`))
+	require.ErrorContains(t, err, "tokens")
 	_, err = DecodeRequest([]byte(`{"name": "` + strings.Repeat("x", maxRequestBytes) + `"}`))
 	require.ErrorContains(t, err, "at most")
 }
@@ -49,6 +49,6 @@ func TestAlterationReplacesOnlyTheNamedFields(t *testing.T) {
 	after, err := before.With(Spec{Topics: "ignored", Exclude: "x"}, []string{FieldACLs, FieldRegistry, FieldExclude})
 	require.NoError(t, err)
 	require.Equal(t, Spec{Servers: []string{"a:1"}, Topics: ".*", Exclude: "x", Groups: ".*", BytesPerSecond: 5}, after)
-	_, err = before.With(Spec{}, []string{"users"})
-	require.ErrorContains(t, err, "users")
+	_, err = before.With(Spec{}, []string{"tokens"})
+	require.ErrorContains(t, err, "tokens")
 }

@@ -1,0 +1,119 @@
+package node_test
+
+import (
+	"context"
+	"net"
+	"os"
+	"os/exec"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/meta/metatest"
+	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/vfs"
+)
+
+const simulationVariable = "TIDEMARK_TEST_SIMULATION"
+
+// simulate runs a top-level test on the clock of package synctest. It gets a process of its own, because a node has shared encoders
+// whose channels must not be used both inside and outside a bubble.
+func simulate(t *testing.T, test func(*testing.T)) {
+	if os.Getenv(simulationVariable) != "" {
+		synctest.Test(t, test)
+		return
+	}
+	t.Parallel()
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout="+patience.String())
+	child.Env = append(os.Environ(), simulationVariable+"=1")
+	output, err := child.CombinedOutput()
+	require.NoError(t, err, "%s", output)
+	t.Logf("%s", output)
+}
+
+// memoryListener has the address of a TCP listener, which clients are given in the metadata.
+type memoryListener struct{ *bufconn.Listener }
+
+type memoryConn struct{ net.Conn }
+
+func memoryAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092} }
+
+func (memoryListener) Addr() net.Addr   { return memoryAddr() }
+func (memoryConn) LocalAddr() net.Addr  { return memoryAddr() }
+func (memoryConn) RemoteAddr() net.Addr { return memoryAddr() }
+
+func (l memoryListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, net.ErrClosed
+	}
+	return memoryConn{c}, nil
+}
+
+// simulatedNode is a node without sockets, for [simulate]. Its object store is paced like one in a cloud.
+type simulatedNode struct {
+	*node.Node
+	t        *testing.T
+	listener memoryListener
+	clients  []*kgo.Client
+}
+
+func startSimulated(t *testing.T, disk vfs.FS, c node.Config) *simulatedNode {
+	var backend meta.Backend
+	var err error
+	if c.Cluster.Enabled {
+		backend = metatest.NewMemory("simulated").Join()
+	} else {
+		backend, err = metatest.NewMemory("simulated").Open()
+	}
+	require.NoError(t, err)
+	n := &simulatedNode{t: t, listener: memoryListener{bufconn.Listen(1 << 20)}}
+	c.NodeID, c.DataDir, c.FS, c.Meta = 1, "data", disk, backend
+	c.Streams.WALBatchInterval, c.Streams.WALBlockedInterval = 250*time.Millisecond, 50*time.Millisecond
+	n.Node, err = node.Open(t.Context(), node.WithKafkaListener(c, n.listener))
+	require.NoError(t, err)
+	t.Cleanup(n.stop)
+	return n
+}
+
+// stop may be repeated.
+func (n *simulatedNode) stop() {
+	for _, client := range n.clients {
+		client.Close()
+	}
+	require.NoError(n.t, n.Close(context.Background()))
+}
+
+func (n *simulatedNode) user(options ...kgo.Opt) *topicUser {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return n.listener.DialContext(ctx) }
+	client, err := kgo.NewClient(append([]kgo.Opt{
+		kgo.SeedBrokers(memoryAddr().String()), kgo.Dialer(dial), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableClientMetrics(),
+		kgo.ProducerBatchCompression(kgo.NoCompression()),
+	}, options...)...)
+	require.NoError(n.t, err)
+	n.clients = append(n.clients, client)
+	return &topicUser{t: n.t, ctx: n.t.Context(), client: client, admin: kadm.NewClient(client)}
+}
+
+// sumOf adds up the counters of a metric by the values of a label.
+func (n *simulatedNode) sumOf(metric, label string) map[string]int {
+	families, err := n.Metrics().Gather()
+	require.NoError(n.t, err)
+	sums := map[string]int{}
+	for _, family := range families {
+		for _, m := range family.GetMetric() {
+			for _, pair := range m.GetLabel() {
+				if family.GetName() == metric && pair.GetName() == label {
+					sums[pair.GetValue()] += int(m.GetCounter().GetValue())
+				}
+			}
+		}
+	}
+	return sums
+}
