@@ -453,3 +453,23 @@ func TestAReplayMendsThePlaceholderOfARenamedColumn(t *testing.T) {
 	r.replay()
 	require.ElementsMatch(t, []string{`{"content":"long","id":1,"n":2}`, `{"content":"new","id":2,"n":1}`}, r.read("rows"))
 }
+
+func TestAReplayStoresNoPlaceholderBeforeAnEarlierErrorOfAnotherPartition(t *testing.T) {
+	r := open(t, 2)
+	spec := debezium
+	spec.Schema = columns(t, "n int8")
+	r.create(spec)
+	c := r.connector()
+	c.partition = 1
+	c.event("c", `"id":1`, `"n":1,"body":"draft"`)
+	c.event("u", `"id":1`, `"n":1000,"body":"final"`)
+	c.stored()
+	c.partition = 0
+	c.event("u", `"id":1`, `"n":2,"body":`+placeholder)
+	require.EqualValues(t, 2, c.stored().Errors)
+	r.widen("n int64")
+	r.replay()
+	require.Equal(t, []string{`{"body":"final","id":1,"n":1000}`}, r.read("rows"))
+	r.replay()
+	require.Equal(t, []string{`{"body":"final","id":1,"n":2}`}, r.read("rows"))
+}

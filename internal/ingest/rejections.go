@@ -1,18 +1,16 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"hash/maphash"
 	"maps"
 	"math"
-	"slices"
-
-	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // maxRejections bounds the errors that a run keeps in memory, at about 80 bytes each.
@@ -74,57 +72,67 @@ type rejections struct {
 	// in their order: a crash can leave some.
 	latest map[uint64]rejection
 	ahead  map[int32][]rejection
-	// incomplete means that there were too many.
+	// unreplayed has, in a replay, each key's first error in each partition. A replay takes one partition after the other, so it can
+	// reach a change before an earlier one of its key.
+	unreplayed map[uint64][]place
+	// loaded counts the errors that were read, and incomplete means that there were too many.
+	loaded     int
 	incomplete bool
 	// scannedTo has for each partition the offset below which the topic was searched for later records.
 	scannedTo map[int32]int64
 }
 
+// loadRejections reads the errors of the current run, and of those whose errors a replay takes over.
 func (r *run) loadRejections(ctx context.Context) (*rejections, error) {
-	all := &rejections{run: r, seed: maphash.MakeSeed(), latest: map[uint64]rejection{}, ahead: map[int32][]rejection{}, scannedTo: map[int32]int64{}}
-	count := 0
-	err := r.eachRejected(ctx, func(record *convert.Record, isCurrentRun bool) error {
-		key, err := all.keyOf(ctx, record)
-		found := rejection{key: key, at: placeOf(record)}
-		if isCurrentRun {
-			all.ahead[record.Partition] = append(all.ahead[record.Partition], found)
-		} else {
-			all.add(found)
-		}
-		count++
-		if count > maxRejections {
-			return errManyRejections
-		}
-		return err
-	})
-	if errors.Is(err, errManyRejections) {
-		all.incomplete = true
-		return all, nil
+	s := &rejections{
+		run: r, seed: maphash.MakeSeed(), latest: map[uint64]rejection{}, ahead: map[int32][]rejection{},
+		unreplayed: map[uint64][]place{}, scannedTo: map[int32]int64{},
 	}
-	return all, err
+	err := s.load(ctx, r.def.runID(), func(e rejection) { s.ahead[e.at.partition] = append(s.ahead[e.at.partition], e) })
+	for _, former := range r.def.FormerRuns {
+		err = cmp.Or(err, s.load(ctx, former.Run, func(e rejection) {
+			if int(e.at.partition) < len(former.Below) && e.at.offset < former.Below[e.at.partition] { // the others were read again
+				s.add(e)
+			}
+		}))
+	}
+	if r.def.isReplaying() {
+		err = cmp.Or(err, s.load(ctx, r.def.Replay.From, s.addUnreplayed))
+	}
+	s.incomplete = errors.Is(err, errManyRejections)
+	if s.incomplete {
+		return s, nil
+	}
+	return s, err
 }
 
-// eachRejected visits the errors that have a record, of the current run and of those whose errors a replay would take over.
-func (r *run) eachRejected(ctx context.Context, visit func(record *convert.Record, isCurrentRun bool) error) error {
-	current := r.def.runID()
-	for _, run := range append(slices.Clip(r.def.FormerRuns), replay.FormerRun{Run: current}) {
-		err := r.worker.errorsTable().Scan(ctx, run.Run, protocol.Selection{}, func(rows arrow.RecordBatch) error {
-			for _, record := range appendRecords(nil, rows) {
-				isReadAgain := run.Run != current && (int(record.Partition) >= len(run.Below) || record.Offset >= run.Below[record.Partition])
-				if isReadAgain || !replay.HasContent(&record) {
-					continue
-				}
-				if err := visit(&record, run.Run == current); err != nil {
-					return err
-				}
+// load visits the errors of a run. It leaves out those without a record, and those whose rows are known to be current again.
+func (s *rejections) load(ctx context.Context, run uint64, visit func(rejection)) error {
+	return s.run.worker.errorsTable().Rows(ctx, run, func(rows []replay.Row) error {
+		for i := range rows {
+			if code := rows[i].Reason.Code; code == reason.NoContent || code.IsSuperseded() {
+				continue
 			}
-			return nil
-		})
-		if err != nil {
-			return err
+			key, err := s.keyOf(ctx, &rows[i].Record)
+			if err != nil {
+				return err
+			}
+			s.loaded++
+			if s.loaded > maxRejections {
+				return errManyRejections
+			}
+			visit(rejection{key: key, at: placeOf(&rows[i].Record)})
 		}
+		return nil
+	})
+}
+
+// addUnreplayed takes the errors of a partition in their order.
+func (s *rejections) addUnreplayed(e rejection) {
+	known := s.unreplayed[e.key]
+	if len(known) == 0 || known[len(known)-1].partition != e.at.partition {
+		s.unreplayed[e.key] = append(known, e.at)
 	}
-	return nil
 }
 
 func (s *rejections) keyOf(ctx context.Context, record *convert.Record) (uint64, error) {
@@ -305,6 +313,11 @@ func (w *rejectionWalk) previous(index int) (place, bool) {
 			w.changed[r.key] = r
 		}
 		w.passed[at.partition]++
+	}
+	for _, waiting := range w.all.unreplayed[w.keys[index]] {
+		if waiting.partition > at.partition && waiting.mayPrecede(at) {
+			return waiting, true
+		}
 	}
 	r, found := w.get(w.keys[index])
 	return r.at, found && r.isLastBefore(at)

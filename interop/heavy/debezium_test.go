@@ -21,3 +21,7 @@ func TestTablesEqualThePostgreSQLThatDebeziumCaptures(t *testing.T) {
 func TestDebeziumsValuesFromPostgreSQLMySQLAndMongoDBAreExactOrReported(t *testing.T) {
 	runDebezium(t, "debezium_sources.py")
 }
+
+func TestTablesFollowRandomMigrationsOfPostgreSQLOrDescribeNamesThem(t *testing.T) {
+	runDebezium(t, "debezium_migrations.py")
+}

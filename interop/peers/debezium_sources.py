@@ -228,9 +228,17 @@ def check_notes(connector: str) -> Iterator[str]:
 
 def check_stock(connector: str) -> Iterator[str]:
     """A key that gains a column, also where the old one was named."""
-    rows, reasons = ingest(connector, "stock", *(["--primary-key", "id"] if connector.endswith("typed") else []))
-    yield from differences(rows.to_pylist(), [{"id": 1, "shop": "north"}])
-    yield from differences(["the record's key has the fields" in reason for reason in reasons], [True] * 4)
+    name = f"{connector}_stock"
+    tidemark("ingest", "create", name, "--topic", topic_of(connector, "stock"), *(["--primary-key", "id"] if connector.endswith("typed") else []))
+
+    def state() -> Any:
+        return json.loads(tidemark("ingest", "describe", name, "--output", "json"))
+
+    until(f"{name} names a command", lambda: "`" in state().get("reason", ""))
+    yield from differences(read(name).to_pylist(), [{"id": 1, "shop": "north"}])
+    tidemark(*state()["reason"].split("`")[1].split()[1:])
+    until(f"{name} goes on", lambda: state()["lag"] == 0)
+    yield from differences((sorted(read(name)["shop"].to_pylist()), state()["errors"]), (["north", "south"], 0))
 
 
 def check_documents(connector: str) -> Iterator[str]:

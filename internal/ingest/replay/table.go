@@ -287,6 +287,11 @@ func (e ErrorsTable) rows(ctx context.Context, run uint64, selection protocol.Se
 	})
 }
 
+// Rows visits the rows of a run, in the order of their positions. They are valid only during the visit.
+func (e ErrorsTable) Rows(ctx context.Context, run uint64, visit func([]Row) error) error {
+	return e.rows(ctx, run, protocol.Selection{}, visit)
+}
+
 // Positions visits the position and the code of each row of a run.
 func (e ErrorsTable) Positions(ctx context.Context, run uint64, visit func(Position, reason.Code)) error {
 	return e.eachReason(ctx, run, func(at Position, why reason.Reason) { visit(at, why.Code) })
