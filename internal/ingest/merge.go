@@ -163,6 +163,9 @@ func (m *merger) readStretch(ctx context.Context, r *reader, s *stretch) error {
 		s.hasMore = s.next < b.Info.HighWatermark
 		return true, nil
 	})
+	if err == nil && s.next == r.next && s.next < s.end {
+		return m.passEmpty(ctx, r, s)
+	}
 	if err == nil {
 		return nil
 	}
@@ -172,6 +175,21 @@ func (m *merger) readStretch(ctx context.Context, r *reader, s *stretch) error {
 	}
 	err = r.skipGap(ctx, err)
 	s.next = r.next
+	return err
+}
+
+// passEmpty moves a stretch to its end if that has no committed record, of which a scan says nothing.
+func (m *merger) passEmpty(ctx context.Context, r *reader, s *stretch) error {
+	ticket := protocol.Scan{Op: protocol.OpScan, Pinned: true, MaxBytes: -1}
+	ticket.Offset = new(r.next)
+	ticket.To = new(s.end)
+	err := r.input.scan(ctx, r.partition, ticket, func(rows arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
+		s.hasMore = rows.NumRows() > 0
+		return !s.hasMore, nil
+	})
+	if err == nil && !s.hasMore {
+		s.next = s.end
+	}
 	return err
 }
 
