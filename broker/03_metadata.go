@@ -259,7 +259,7 @@ func (c *call) missingTopics(req *kmsg.MetadataRequest) []CreateTopic {
 		}
 		taken[collisionKey(name)] = true
 		missing = append(missing, CreateTopic{
-			Name: name, ID: newTopicID(), Partitions: o.NumPartitions, Replicas: o.DefaultReplicationFactor,
+			Name: name, ID: newTopicID(), Partitions: o.NumPartitions, Replicas: o.DefaultReplicationFactor, DefaultReplicas: true,
 		})
 	}
 	return missing

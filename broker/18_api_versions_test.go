@@ -44,7 +44,7 @@ func TestApiVersionsListsEveryKey(t *testing.T) {
 		{ApiKey: 31, MinVersion: 1, MaxVersion: 3},
 		{ApiKey: 32, MinVersion: 1, MaxVersion: 4},
 		{ApiKey: 33, MinVersion: 0, MaxVersion: 2},
-		{ApiKey: 35, MinVersion: 1, MaxVersion: 5},
+		{ApiKey: 34, MinVersion: 1, MaxVersion: 2}, {ApiKey: 35, MinVersion: 1, MaxVersion: 5},
 		{ApiKey: 36, MinVersion: 0, MaxVersion: 2},
 		{ApiKey: 37, MinVersion: 0, MaxVersion: 3},
 		{ApiKey: 42, MinVersion: 0, MaxVersion: 3},

@@ -63,7 +63,7 @@ const (
 // newTopic is the state of one topic of a CreateTopics request.
 type newTopic struct {
 	create  CreateTopic
-	config  *topicconfig.Config // nil with an error
+	topic   *Topic // for its settings; nil with an error
 	sources topicSources
 	err     error
 }
@@ -148,15 +148,30 @@ func (c *call) planTopic(plan *newTopic, t kmsg.CreateTopicsRequestTopic) (err e
 		}
 		overrides[config.Name] = *config.Value
 	}
-	config, err := c.server.backend.ResolveConfig(t.Topic, overrides)
-	if err != nil {
+	if _, err := c.server.backend.ResolveConfig(t.Topic, overrides); err != nil { // as in Kafka, settings are checked before counts
 		return err
 	}
 	if plan.sources, err = c.topicSources(t.Topic); err != nil {
 		return err
 	}
-	plan.config = &config
 	plan.create.Overrides = overrides
+	if err := c.planReplicas(plan, t); err != nil {
+		return err
+	}
+	if c.server.options.PlanTopic != nil {
+		planned, err := c.server.options.PlanTopic(plan.create)
+		if err != nil {
+			return err
+		}
+		plan.create = planned
+	}
+	config, err := c.server.backend.ResolveConfig(t.Topic, plan.create.Overrides)
+	plan.topic = &Topic{Config: config, Inherited: plan.create.Inherited}
+	return err
+}
+
+// planReplicas fills in the counts and the assignment.
+func (c *call) planReplicas(plan *newTopic, t kmsg.CreateTopicsRequestTopic) (err error) {
 	if len(t.ReplicaAssignment) > 0 {
 		plan.create.Partitions, plan.create.Replicas, err = c.assignedCounts(t)
 		if err == nil {
@@ -168,6 +183,7 @@ func (c *call) planTopic(plan *newTopic, t kmsg.CreateTopicsRequestTopic) (err e
 		return err
 	}
 	plan.create.Partitions, plan.create.Replicas, err = c.counts(t)
+	plan.create.DefaultReplicas = t.ReplicationFactor == -1
 	return err
 }
 
@@ -279,6 +295,9 @@ func (c *call) createPlanned(asked []*newTopic, timeoutMillis int32) {
 	defer cancel()
 	for i, err := range c.server.backend.CreateTopics(ctx, creates) {
 		good[i].err = err
+		if created, exists := c.server.backend.Topics().ByID(creates[i].ID); exists {
+			good[i].topic = created
+		}
 	}
 }
 
@@ -311,8 +330,8 @@ func (t *newTopic) response(definitions []topicconfig.Definition, nodes int) kms
 	r.ReplicationFactor = int16(min(int(t.create.Replicas), nodes))
 	r.Configs = make([]kmsg.CreateTopicsResponseTopicConfig, len(definitions))
 	for i, d := range definitions {
-		value := t.config.Value(d.Name)
-		r.Configs[i] = kmsg.CreateTopicsResponseTopicConfig{Name: d.Name, Value: &value, Source: t.sources.source(*t.config, d)}
+		value := t.topic.Config.Value(d.Name)
+		r.Configs[i] = kmsg.CreateTopicsResponseTopicConfig{Name: d.Name, Value: &value, Source: t.sources.source(t.topic, d)}
 	}
 	return r
 }

@@ -8,13 +8,15 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/partition"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // # DescribeLogDirs (35): versions 1-5
 //
 // Describes the directories that hold partitions: the size of each partition's records, and how much space there is. Null
 // topics ask for all; partitions that are not here are left out, and a repeated partition is answered once. Files that
-// the log no longer shows and keeps only until they are deleted do not count, as in Kafka.
+// the log no longer shows and keeps only until they are deleted do not count, as in Kafka. The partitions of object topics
+// are listed by their leaders alone, in a directory that stands for the object store, so that sizes add up to what is stored.
 //
 //	v2  flexible
 //	v3  error of the whole response
@@ -41,12 +43,32 @@ func (c *call) describeLogDirs(req *kmsg.DescribeLogDirsRequest) (answer, error)
 		dir.Dir, dir.TotalBytes, dir.UsableBytes = d.Path, d.Total, d.Usable
 		byPath[d.Holds] = dir
 	}
+	store := kmsg.DescribeLogDirsResponseDir{Dir: ObjectStoreDir, TotalBytes: -1, UsableBytes: -1}
 	for log := range c.logsAsked(req) {
-		if dir := byPath[path.Dir(log.Dir())]; dir != nil {
+		if log.Config().Storage == topicconfig.StorageObject {
+			addLog(&store, log)
+		} else if dir := byPath[path.Dir(log.Dir())]; dir != nil {
 			addLog(dir, log)
 		}
 	}
+	if len(store.Topics) > 0 {
+		resp.Dirs = append(resp.Dirs, store)
+	}
 	return c.reply(resp), nil
+}
+
+// ObjectStoreDir is the log directory in which DescribeLogDirs lists the partitions of object topics.
+const ObjectStoreDir = "/object-store"
+
+// sizedLog returns the log of a partition whose size this node reports. A table's changelog topic stores nothing of its own.
+func (c *call) sizedLog(t *Topic, index int32) (*partition.Log, error) {
+	switch t.Config.Storage {
+	case topicconfig.StorageObject:
+		return c.server.lead(t, index)
+	case topicconfig.StorageChangelog:
+		return nil, ErrNotLeader
+	}
+	return c.server.cluster().Replica(t.ID, index)
 }
 
 // logsAsked yields the requested logs that are open here, topic by topic.
@@ -56,7 +78,7 @@ func (c *call) logsAsked(req *kmsg.DescribeLogDirsRequest) iter.Seq[*partition.L
 		if req.Topics == nil {
 			for t := range topics.All() {
 				for index := range t.Partitions {
-					if log, err := c.server.cluster().Replica(t.ID, int32(index)); err == nil && !yield(log) {
+					if log, err := c.sizedLog(t, int32(index)); err == nil && !yield(log) {
 						return
 					}
 				}
@@ -69,7 +91,7 @@ func (c *call) logsAsked(req *kmsg.DescribeLogDirsRequest) iter.Seq[*partition.L
 				continue
 			}
 			for _, index := range unique(asked.Partitions, func(index int32) int32 { return index }) {
-				if log, err := c.server.cluster().Replica(t.ID, index); err == nil && !yield(log) {
+				if log, err := c.sizedLog(t, index); err == nil && !yield(log) {
 					return
 				}
 			}

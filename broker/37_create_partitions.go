@@ -91,7 +91,7 @@ func (c *call) planGrowth(asked []*growth) {
 		t, err := c.findTopic(topics, topicRef{name: g.asked.Topic})
 		if err == nil {
 			g.create = CreatePartitions{Topic: t.ID, Expected: int32(len(t.Partitions)), Total: g.asked.Count}
-			err = c.checkGrowth(g)
+			err = c.checkGrowth(g, t)
 		}
 		if g.err = err; err == nil {
 			total += int(g.create.Total - g.create.Expected)
@@ -107,7 +107,7 @@ func (c *call) planGrowth(asked []*growth) {
 	}
 }
 
-func (c *call) checkGrowth(g *growth) error {
+func (c *call) checkGrowth(g *growth, t *Topic) error {
 	now, total := g.create.Expected, g.create.Total
 	switch {
 	case total == now:
@@ -118,12 +118,13 @@ func (c *call) checkGrowth(g *growth) error {
 	case total-now > maxCreatedPartitions:
 		return &codedError{codePolicyViolation, "Excessively large number of additional partitions per request."}
 	}
-	return c.checkNewReplicas(g)
+	first := t.Partitions[0]
+	return c.checkNewReplicas(g, len(first.Replicas)-len(first.Removing))
 }
 
 // checkNewReplicas checks an assignment, if there is one: each new partition has the topic's number of replicas, on nodes
 // that exist.
-func (c *call) checkNewReplicas(g *growth) error {
+func (c *call) checkNewReplicas(g *growth, factor int) error {
 	if g.asked.Assignment == nil {
 		return nil
 	}
@@ -140,7 +141,7 @@ func (c *call) checkNewReplicas(g *growth) error {
 	for i, a := range g.asked.Assignment {
 		lists[i] = a.Replicas
 		replicas := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: g.create.Expected + int32(i), Replicas: a.Replicas}
-		if err := checkReplicas(replicas, len(g.asked.Assignment[0].Replicas), nodes); err != nil {
+		if err := checkReplicas(replicas, factor, nodes); err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,8 @@ import (
 // # AlterPartitionReassignments (45): versions 0-1
 //
 // Starts to move partitions to other replicas; null replicas cancel a move. The answer is sent once the request is in the
-// metadata log. Old replicas are removed when the new ones are in sync.
+// metadata log. Old replicas are removed when the new ones are in sync. A partition of an object topic moves to the first of its
+// new replicas, and nothing is copied.
 //
 //	v1  the client may forbid a change of the replication factor
 //
@@ -43,7 +44,9 @@ func (c *call) alterPartitionReassignments(req *kmsg.AlterPartitionAssignmentsRe
 			out[j].Partition, out[j].ErrorCode, out[j].ErrorMessage = rp.Partition, codeOf(err), message(err)
 			if err == nil {
 				c.audit("reassign partition", rt.Topic, fmt.Sprintf("partition %d to %v", rp.Partition, rp.Replicas))
-				moves, results = append(moves, Reassignment{id, rp.Replicas}), append(results, &out[j])
+				move := Reassignment{PartitionID: id, Replicas: rp.Replicas}
+				rp.UnknownTags.Each(func(tag uint32, _ []byte) { move.Release = move.Release || tag == ReleaseTag })
+				moves, results = append(moves, move), append(results, &out[j])
 			}
 		}
 	}

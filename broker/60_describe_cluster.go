@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"encoding/json"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -8,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/topic/moveapi"
+	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
 )
 
 // # DescribeCluster (60): versions 0-2
@@ -58,6 +60,10 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 		}
 		if tag == moveapi.Tag && c.server.options.Moves != nil {
 			resp.UnknownTags.Set(tag, c.moveRequest(value))
+		}
+		if tag == producerapi.Tag && c.server.options.SlowProducers != nil && c.allowed(auth.Read, auth.Topic(string(value))) {
+			encoded, _ := json.Marshal(c.server.options.SlowProducers(string(value))) // plain data
+			resp.UnknownTags.Set(tag, encoded)
 		}
 	})
 	for _, n := range b.Nodes(c.conn.info.Via) {

@@ -10,7 +10,8 @@ import (
 // # DescribeProducers (61): version 0
 //
 // Returns, for each partition, the producers that its log knows: their epochs, their last sequence numbers, and where their
-// open transactions begin. kafka-transactions.sh finds hanging transactions with it.
+// open transactions begin. kafka-transactions.sh finds hanging transactions with it. A follower of a disk topic answers for its
+// own copy.
 //
 // Errors of a partition: INVALID_TOPIC_EXCEPTION, UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, INVALID_REQUEST for
 // one that is named twice (an answer may be long), KAFKA_STORAGE_ERROR.
@@ -59,7 +60,7 @@ func (c *call) producersOf(t *Topic, index int32, err error) kmsg.DescribeProduc
 	out := kmsg.DescribeProducersResponseTopicPartition{Partition: index}
 	var log *partition.Log
 	if err == nil {
-		log, err = c.server.lead(t, index)
+		log, err = c.server.replica(t, index)
 	}
 	var producers []partition.Producer
 	if err == nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -106,22 +107,19 @@ func (c *call) alterTopic(ctx context.Context, ch *configChange, validateOnly bo
 func (c *call) tryAlterTopic(ctx context.Context, ch *configChange, validateOnly bool) error {
 	b := c.server.backend
 	t, lookup := topicRef{name: ch.name}.find(b.Topics())
-	var had map[string]string
-	var err error
-	config := topicconfig.Config{}
-	if lookup == nil {
-		config, had = t.Config, t.Config.Overrides()
-	} else if config, err = b.ResolveConfig(ch.name, nil); err != nil {
-		return err
+	server, err := b.ResolveConfig(ch.name, nil)
+	if lookup != nil {
+		if err != nil {
+			return err
+		}
+		t = &Topic{Config: server}
 	}
 	// As in Kafka, faults of the settings are reported before a missing topic.
-	overrides, err := ch.merge(maps.Clone(orEmpty(had)), topicLists(config))
+	own, err := ch.merge(ownSettings(t), topicLists(t.Config))
 	if err != nil {
 		return err
 	}
-	if storage, fixed := had[topicconfig.StorageName]; fixed && overrides[topicconfig.StorageName] == "" {
-		overrides[topicconfig.StorageName] = storage // AlterConfigs replaces all settings, and tools do not know this one
-	}
+	overrides, inherited := withInherited(t, own, server)
 	next, err := b.ResolveConfig(ch.name, overrides)
 	if err != nil {
 		return err
@@ -129,13 +127,46 @@ func (c *call) tryAlterTopic(ctx context.Context, ch *configChange, validateOnly
 	if lookup != nil {
 		return &codedError{codeUnknownTopicOrPartition, "The topic '" + ch.name + "' does not exist."}
 	}
-	if err := topicconfig.CheckChange(config, next); err != nil {
+	if err := topicconfig.CheckChange(t.Config, next); err != nil {
 		return err
 	}
-	if validateOnly || maps.Equal(had, overrides) {
+	if validateOnly || (maps.Equal(own, ownSettings(t)) && maps.Equal(overrides, t.Config.Overrides())) {
 		return nil
 	}
-	return b.SetTopicConfigs(ctx, []SetTopicConfigs{{Topic: t.ID, Version: t.ConfigVersion, Overrides: overrides}})[0]
+	return b.SetTopicConfigs(ctx, []SetTopicConfigs{{Topic: t.ID, Version: t.ConfigVersion, Overrides: overrides, Inherited: inherited}})[0]
+}
+
+// ownSettings returns the settings that clients gave a topic. The caller owns the map.
+func ownSettings(t *Topic) map[string]string {
+	own := orEmpty(t.Config.Overrides())
+	for _, name := range t.Inherited {
+		delete(own, name)
+	}
+	return own
+}
+
+// withInherited completes the settings that clients gave a topic with those that must be stored with it, and names the latter.
+func withInherited(t *Topic, own map[string]string, server topicconfig.Config) (overrides map[string]string, inherited []string) {
+	overrides = maps.Clone(own)
+	if t.Config.Storage.OnDisk() {
+		return overrides, nil
+	}
+	for name, value := range t.Config.Overrides() {
+		_, named := own[name]
+		switch {
+		case named:
+			continue
+		case name == topicconfig.StorageName, slices.Contains(t.Inherited, name):
+			overrides[name] = value
+		case name == "cleanup.policy" && server.CleanupPolicy.Compacts(),
+			name == "delivery.mode" && server.DeliveryMode == topicconfig.DeliveryScheduled:
+			overrides[name] = server.Value(name) // an object topic has these defaults only if they are stored with it
+		default:
+			continue
+		}
+		inherited = append(inherited, name)
+	}
+	return overrides, inherited
 }
 
 // topicLists returns the lists among the settings of a topic.

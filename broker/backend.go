@@ -99,6 +99,9 @@ type Topic struct {
 	// ConfigVersion increases with each change of the topic's own settings.
 	ConfigVersion uint64
 	Partitions    []Partition // by index, without gaps
+	// Inherited names the overrides of Config that the server took from its defaults, because they must not change when those
+	// do. Clients see them as the server's settings.
+	Inherited []string
 }
 
 // Partition is what the metadata says about one partition.
@@ -125,6 +128,10 @@ type CreateTopic struct {
 	Overrides map[string]string // settings that differ from the defaults; valid
 	// Assignment lists the replicas of each partition; nil leaves the choice to the backend.
 	Assignment [][]int32
+	// DefaultReplicas says that Replicas is the server's default, not the client's choice.
+	DefaultReplicas bool
+	// Inherited becomes [Topic].Inherited.
+	Inherited []string
 }
 
 // Errors that a Backend returns, possibly wrapped; match them with errors.Is.

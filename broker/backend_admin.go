@@ -85,6 +85,7 @@ type SetTopicConfigs struct {
 	Topic     TopicID
 	Version   uint64            // Topic.ConfigVersion on which Overrides are based; otherwise ErrConfigChanged
 	Overrides map[string]string // the complete new settings of the topic itself; valid
+	Inherited []string          // the new [Topic].Inherited
 }
 
 // LogDir is a directory with partitions.

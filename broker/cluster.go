@@ -39,7 +39,13 @@ type PartitionID struct {
 type Reassignment struct {
 	PartitionID
 	Replicas []int32
+	// Release, with nil Replicas, lets the controller choose the nodes of an object topic's partition again.
+	Release bool
 }
+
+// ReleaseTag is the tagged field, without a value, that asks for [Reassignment].Release in a partition of
+// AlterPartitionReassignments. Apache Kafka ignores it.
+const ReleaseTag = 0x544d30
 
 // Errors that a [Cluster] returns, possibly wrapped; match them with errors.Is.
 var (

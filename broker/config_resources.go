@@ -53,24 +53,26 @@ func (c *call) topicSources(name string) (topicSources, error) {
 
 // synonyms lists the possible sources of a topic's setting, strongest first: the topic, the server's settings for topics
 // of such names, settings made while nodes ran, those they were started with, and the default.
-func (s topicSources) synonyms(topic topicconfig.Config, d topicconfig.Definition) []configSynonym {
+func (s topicSources) synonyms(t *Topic, d topicconfig.Definition) []configSynonym {
 	var synonyms []configSynonym
-	if topic.Overridden(d.Name) {
-		synonyms = append(synonyms, configSynonym{d.Name, topic.Value(d.Name), sourceTopic})
+	fromServer := t.Config.Value(d.Name) // which may be an earlier default, or one for its kind of storage
+	if t.Config.Overridden(d.Name) && !slices.Contains(t.Inherited, d.Name) {
+		synonyms = append(synonyms, configSynonym{d.Name, t.Config.Value(d.Name), sourceTopic})
+		fromServer = s.server.Value(d.Name)
 	}
 	name := d.Name
 	if len(d.Synonyms) > 0 {
 		name = d.Synonyms[0].Name
 	}
-	if value := s.server.Value(d.Name); value != s.nodes.InForce.Value(d.Name) {
-		synonyms = append(synonyms, configSynonym{name, value, sourceNodeAtStart})
+	if fromServer != s.nodes.InForce.Value(d.Name) {
+		synonyms = append(synonyms, configSynonym{name, fromServer, sourceNodeAtStart})
 	}
 	return append(synonyms, s.nodes.defaultSynonyms(d)...)
 }
 
 // source returns the source of a topic's setting in force.
-func (s topicSources) source(topic topicconfig.Config, d topicconfig.Definition) int8 {
-	return strongest(s.synonyms(topic, d)).source
+func (s topicSources) source(t *Topic, d topicconfig.Definition) int8 {
+	return strongest(s.synonyms(t, d)).source
 }
 
 // strongest returns the synonym whose value is in force: the first, or an empty one.
@@ -91,7 +93,7 @@ func (c *call) topicEntries(t *Topic) ([]configEntry, error) {
 	entries := make([]configEntry, len(definitions))
 	for i, d := range definitions {
 		value := t.Config.Value(d.Name)
-		synonyms := sources.synonyms(t.Config, d)
+		synonyms := sources.synonyms(t, d)
 		if reason := t.Config.Inactive(d.Name); reason != "" {
 			d.Doc += " Inactive on this topic: " + reason + "."
 		}

@@ -61,6 +61,9 @@ func (f *fetchAnswer) preferRack(s *Server, rack string) {
 		if err != nil || slices.Contains(near, p.Leader) {
 			continue
 		}
+		if t, _ := topics.ByID(id.Topic); !t.Config.Storage.OnDisk() { // only its leader can be read
+			continue
+		}
 		nearest := slices.IndexFunc(p.InSync, func(node int32) bool { return slices.Contains(near, node) })
 		switch {
 		case nearest < 0:

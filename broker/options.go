@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/security/quota"
+	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
 )
 
 // Options are the settings of a [Server]. Zero values take the defaults; where a default is Kafka's, the field names
@@ -33,6 +34,13 @@ type Options struct {
 
 	// Moves executes requests that move topics to object storage. If it is nil, topics cannot be moved.
 	Moves MoveHandler
+
+	// PlanTopic returns a requested topic as the backend would create it, or why it would refuse to. It changes nothing. If it is
+	// nil, topics are created as they are requested.
+	PlanTopic func(CreateTopic) (CreateTopic, error)
+
+	// SlowProducers returns the producers of a topic that their small batches hold up on this node. It may be nil.
+	SlowProducers func(topic string) []producerapi.Slow
 
 	// Policy stores users, ACLs and quotas. If it is nil, there are none.
 	Policy Policy

@@ -2,7 +2,9 @@ package broker
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/partition"
@@ -90,4 +92,15 @@ func (s *Server) lead(t *Topic, index int32) (*partition.Log, error) {
 		return nil, ErrNotLeader
 	}
 	return s.backend.Partition(t.ID, index)
+}
+
+// replica returns the log of a partition that this node leads, or follows on its disk.
+func (s *Server) replica(t *Topic, index int32) (*partition.Log, error) {
+	log, err := s.lead(t, index)
+	if errors.Is(err, ErrNotLeader) && t.Config.Storage.OnDisk() && slices.Contains(t.Partitions[index].Replicas, s.backend.NodeID()) {
+		if followed, missing := s.cluster().Replica(t.ID, index); missing == nil {
+			return followed, nil
+		}
+	}
+	return log, err
 }

@@ -59,6 +59,7 @@ func apiTable() []api {
 		deleteACLsAPI(),
 		describeConfigsAPI(),
 		alterConfigsAPI(),
+		alterReplicaLogDirsAPI(),
 		describeLogDirsAPI(),
 		saslAuthenticateAPI(),
 		createPartitionsAPI(),

@@ -18,6 +18,8 @@ func clusterKeys() []key {
 			"How often leadership returns to the preferred replicas."),
 		boolKey("store.shared", func(s *Server) *bool { return &s.StoreShared }, false,
 			"Allows a directory as the store of a cluster, because it is the same directory for every node."),
+		boolKey("diskless", func(s *Server) *bool { return &s.Diskless }, false,
+			"Whether the node may lose its data directory at any time: every topic is then an object topic, and others are refused."),
 	}
 }
 

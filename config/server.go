@@ -24,6 +24,7 @@ type Server struct {
 	AutoLeaderRebalance         bool          // auto.leader.rebalance.enable
 	LeaderImbalanceCheckSeconds int32         // leader.imbalance.check.interval.seconds
 	StoreShared                 bool          // store.shared
+	Diskless                    bool          // diskless
 
 	Store          string            // store, a URL; "": a directory under DataDir. It may hold secrets
 	TopicDefaults  map[string]string // topic-default, name to value, not checked here

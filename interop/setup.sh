@@ -186,6 +186,12 @@ peer_debezium() {
 	install_conda mongodb mongodb=8.3.7
 }
 
+peer_admintools() {
+	install_python venv-kafkatop requirements-kafkatop.txt
+	install_conda esque python=3.10 pip # it runs on no later one
+	persistently "$cache/esque/bin/pip" install --disable-pip-version-check --quiet esque==0.6.0
+}
+
 peer_spark() {
 	install_python venv-spark requirements-spark.txt
 	install_jar iceberg-spark org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0

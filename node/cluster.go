@@ -6,6 +6,7 @@ import (
 	"math"
 	"net"
 	"os"
+	"strconv"
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/cluster"
@@ -96,6 +97,10 @@ func (n *Node) clusterSettings() []broker.ServerConfig {
 	return []broker.ServerConfig{
 		millis("broker.session.timeout.ms", c.SessionTimeout, cluster.DefaultSessionTimeout, "How long a node may be out of touch before others take over."),
 		millis("replica.lag.time.max.ms", c.ReplicaLagMax, cluster.DefaultReplicaLagMax, "How long a follower may be behind and stay in sync."),
+		{
+			Name: "diskless", Value: strconv.FormatBool(n.config.Diskless), Default: "false", Type: topicconfig.Boolean,
+			Doc: "Whether the node may lose its data directory, so that all topics are object topics.",
+		},
 		rate(broker.LeaderThrottledRate), rate(broker.FollowerThrottledRate),
 	}
 }

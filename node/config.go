@@ -154,6 +154,10 @@ type Config struct {
 	// which is created with the first stream.
 	Store string
 
+	// Diskless says that DataDir may be lost at any time. New topics are then object topics, every node of the cluster refuses to
+	// create one on disk, and this node does not start while there is one. It needs a cluster and a shared Store.
+	Diskless bool
+
 	// Streams are the settings of streams.
 	Streams StreamConfig
 
@@ -271,7 +275,7 @@ func (c Config) validate() error {
 	if err := errors.Join(c.CheckSecurity(), c.checkConsole(), c.SQL.check(), c.checkLakeCatalog()); err != nil {
 		wrong = append(wrong, err)
 	}
-	if err := c.CheckStreams(); err != nil {
+	if err := errors.Join(c.CheckStreams(), c.CheckDiskless()); err != nil {
 		wrong = append(wrong, err)
 	}
 	if _, err := topicconfig.Parse(c.TopicDefaults); err != nil {

@@ -80,6 +80,8 @@ func (n *Node) openBroker(ctx context.Context) error {
 		Shares:                      n.openShares(),
 		Mirrors:                     n.newMirrors(),
 		Moves:                       n.moves.Handle,
+		PlanTopic:                   n.objectTopics.PlanTopic,
+		SlowProducers:               n.smallBatches.Topic,
 		Quotas:                      n.security.Quotas(),
 		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(events), n.log),
 		Details:                     n.env.Traces != nil,

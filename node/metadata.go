@@ -62,6 +62,9 @@ func (n *Node) openMeta(ctx context.Context) error {
 	if err := n.upgradeMeta(ctx); err != nil {
 		return err
 	}
+	if err := n.declareDiskless(ctx); err != nil {
+		return err
+	}
 	n.reconciler = reconcile.New(n.env, n.meta)
 	stop := metastore.ServeBackups(ctx, n.data.MetaFile, n.config.DataDir, n.log)
 	n.undo("the backup socket", func(ctx context.Context) error {

@@ -156,7 +156,7 @@ const abortTime = 10 * time.Second
 func newNode(c Config) *Node {
 	n := &Node{
 		config: c, log: c.Log, env: service.NewEnv(c.NodeID, c.Log, c.Version), status: &status{node: c.NodeID, progress: c.Progress},
-		catalog: topicview.New(c.NodeID, c.TopicDefaults, c.TopicPatterns), history: history.New(), memory: memplan.New(c.MemoryLimit),
+		catalog: topicview.New(c.NodeID, c.topicDefaults(), c.TopicPatterns), history: history.New(), memory: memplan.New(c.MemoryLimit),
 	}
 	n.began, n.status.overview = c.Now(), n.overview
 	n.groupDetail.Set(observe.GroupDetail(c.GroupMetrics))

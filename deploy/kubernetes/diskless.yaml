@@ -72,7 +72,7 @@ spec:
             - --store=s3://my-bucket
             - --kafka-advertise=tidemark-$(INDEX).tidemark-nodes.$(NAMESPACE).svc:9092
             - --flight-advertise=tidemark-$(INDEX).tidemark-nodes.$(NAMESPACE).svc:9123
-            - --topic-default=tidemark.storage=object
+            - --diskless=true
           env:
             - name: INDEX
               valueFrom:

@@ -13,6 +13,8 @@ import (
 	"github.com/tidemark-io/tidemark/partition"
 )
 
+var errNamedTwice = fmt.Errorf("%w: the partition is named twice", partition.ErrInvalidArgument)
+
 // edit returns the next assignment of the i-th partition of a request.
 type edit func(view *meta.State, i int, a meta.Assignment) (meta.Assignment, error)
 
@@ -33,7 +35,7 @@ func (m *Member) change(ctx context.Context, ids []broker.PartitionID, f edit) [
 			if t, ok := view.TopicByID(id.Topic); !ok {
 				errs[i] = broker.ErrUnknownTopicID
 			} else if seen[id] {
-				errs[i] = fmt.Errorf("%w: the partition is named twice", partition.ErrInvalidArgument)
+				errs[i] = errNamedTwice
 			} else {
 				a := t.Assignment(id.Index)
 				change.Assignment, errs[i] = f(view, i, a)
@@ -62,6 +64,12 @@ func (m *Member) change(ctx context.Context, ids []broker.PartitionID, f edit) [
 
 // ElectLeaders implements [broker.Cluster].
 func (m *Member) ElectLeaders(ctx context.Context, ids []broker.PartitionID, unclean bool) []error {
+	return byStorage(m, ids, func(id broker.PartitionID) meta.TopicID { return id.Topic },
+		func(ids []broker.PartitionID) []error { return m.electOnDisk(ctx, ids, unclean) },
+		func(ids []broker.PartitionID) []error { return m.electOnStore(ctx, ids, unclean) })
+}
+
+func (m *Member) electOnDisk(ctx context.Context, ids []broker.PartitionID, unclean bool) []error {
 	return m.change(ctx, ids, func(view *meta.State, i int, a meta.Assignment) (meta.Assignment, error) {
 		leader := view.Leader(a)
 		switch {
@@ -84,6 +92,12 @@ func (m *Member) ElectLeaders(ctx context.Context, ids []broker.PartitionID, unc
 
 // Reassign implements [broker.Cluster].
 func (m *Member) Reassign(ctx context.Context, moves []broker.Reassignment) []error {
+	return byStorage(m, moves, func(move broker.Reassignment) meta.TopicID { return move.Topic },
+		func(moves []broker.Reassignment) []error { return m.reassignOnDisk(ctx, moves) },
+		func(moves []broker.Reassignment) []error { return m.reassignOnStore(ctx, moves) })
+}
+
+func (m *Member) reassignOnDisk(ctx context.Context, moves []broker.Reassignment) []error {
 	ids := make([]broker.PartitionID, len(moves))
 	for i, move := range moves {
 		ids[i] = move.PartitionID
@@ -100,17 +114,22 @@ func (m *Member) Reassign(ctx context.Context, moves []broker.Reassignment) []er
 			}
 			return next, nil
 		case len(a.Replicas) == 0:
-			return a, fmt.Errorf("%w: a topic on the object store has no replicas", broker.ErrInvalidAssignment)
-		case len(target) == 0:
-			return a, fmt.Errorf("%w: the list of replicas is empty", broker.ErrInvalidAssignment)
+			return a, fmt.Errorf("%w: the partition has no replicas on disk: it is a table's changelog, or has just moved", broker.ErrInvalidAssignment)
 		}
-		for j, node := range target {
-			if _, ok := view.Broker(node); !ok || slices.Contains(target[:j], node) {
-				return a, fmt.Errorf("%w: node %d is not registered, or is named twice", broker.ErrInvalidAssignment, node)
-			}
-		}
-		return placement.Reassign(a, target), nil
+		return placement.Reassign(a, target), checkTarget(view, target)
 	})
+}
+
+func checkTarget(view *meta.State, target []int32) error {
+	if len(target) == 0 {
+		return fmt.Errorf("%w: the list of replicas is empty", broker.ErrInvalidAssignment)
+	}
+	for j, node := range target {
+		if _, ok := view.Broker(node); !ok || slices.Contains(target[:j], node) {
+			return fmt.Errorf("%w: node %d is not registered, or is named twice", broker.ErrInvalidAssignment, node)
+		}
+	}
+	return nil
 }
 
 // Unregister implements [broker.Cluster].

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/internal/topic/smallbatch"
+	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
 )
 
 // getSession tells who the caller is and where clients connect. An address without a host has that of the console.
@@ -74,14 +74,15 @@ func (r *request) getOverview() (any, error) {
 		if !t.IsInternal {
 			topics, partitions = topics+1, partitions+len(t.Partitions)
 		}
+		onDisk := r.storageOf(t.Topic).OnDisk() // the other replicas of an object topic hold nothing
 		for _, p := range t.Partitions {
 			if p.Leader < 0 {
 				offline = append(offline, r.partitionName(t.Topic, p.Partition))
-			} else if len(p.ISR) < len(p.Replicas) {
+			} else if onDisk && len(p.ISR) < len(p.Replicas) {
 				underReplicated = append(underReplicated, r.partitionName(t.Topic, p.Partition))
 			}
 			for _, id := range p.Replicas {
-				if n := nodes[id]; n != nil {
+				if n := nodes[id]; n != nil && (onDisk || id == p.Leader) {
 					n.Replicas++
 					if id == p.Leader {
 						n.Leaders++
@@ -93,7 +94,7 @@ func (r *request) getOverview() (any, error) {
 	problems = appendProblem(problems, "error", "Partitions without a leader", offline)
 	problems = appendProblem(problems, "error", "Partitions whose storage failed", o.Readiness.Failed)
 	problems = appendProblem(problems, "warning", "Under-replicated partitions", underReplicated)
-	problems = appendProblem(problems, "warning", "Producers held up by small batches ("+smallbatch.Advice+")", r.smallBatchClients())
+	problems = appendProblem(problems, "warning", "Producers held up by small batches ("+producerapi.Advice+")", r.smallBatchClients())
 	for _, text := range o.Readiness.Warnings {
 		problems = append(problems, problem{"warning", text})
 	}

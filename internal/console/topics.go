@@ -12,8 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/units"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -67,14 +69,17 @@ func (r *request) summarize(topics kadm.TopicDetails) []topicSummary {
 				Start: offsetOf(starts, t.Topic, p.Partition), End: offsetOf(ends, t.Topic, p.Partition), TieredBytes: r.node.TieredBytes(t.ID, p.Partition),
 			}
 			for _, node := range p.Replicas {
-				replica, _ := dirs[node].LookupPartition(t.Topic, p.Partition)
-				state.Bytes = max(state.Bytes, replica.Size)
+				if replica, _ := dirs[node].LookupPartition(t.Topic, p.Partition); replica.Dir == broker.ObjectStoreDir {
+					state.TieredBytes = replica.Size
+				} else {
+					state.Bytes = max(state.Bytes, replica.Size)
+				}
 			}
 			if state.Start < 0 || state.End < 0 {
 				s.Offline++
 			} else {
 				s.Records += state.End - state.Start
-				if len(p.ISR) < len(p.Replicas) {
+				if len(p.ISR) < len(p.Replicas) && r.storageOf(t.Topic).OnDisk() {
 					s.UnderReplicated++
 				}
 			}
@@ -110,13 +115,30 @@ func (r *request) getTopic() (any, error) {
 		return nil, err
 	}
 	s := r.summarize(kadm.TopicDetails{r.name: t})[0]
-	stored, ok := r.node.View().Topic(r.name)
-	readOnly := t.IsInternal || (ok && stored.Configs()[topicconfig.StorageName] == string(topicconfig.StorageChangelog))
+	readOnly := t.IsInternal || r.storageOf(r.name) == topicconfig.StorageChangelog
 	may := func(op auth.Operation) bool { return !readOnly && r.session.Allowed(op, auth.Topic(r.name)) }
 	return object{
-		"topic": s, "partitions": s.states,
+		"topic": s, "partitions": s.states, "slow_producers": r.slowProducers(t),
 		"may": object{"write": may(auth.Write), "configure": may(auth.AlterConfigs), "alter": may(auth.Alter), "delete": may(auth.Delete)},
 	}, nil
+}
+
+func (r *request) storageOf(topic string) topicconfig.Storage {
+	var storage string
+	if stored, ok := r.node.View().Topic(topic); ok {
+		storage, _ = stored.Config(topicconfig.StorageName)
+	}
+	return topicconfig.Storage(storage)
+}
+
+// slowProducers needs the right to read the topic, like Kafka's list of a partition's producers.
+func (r *request) slowProducers(t kadm.TopicDetail) []producerapi.Slow {
+	if r.storageOf(t.Topic) != topicconfig.StorageObject || !r.session.Allowed(auth.Read, auth.Topic(t.Topic)) {
+		return []producerapi.Slow{}
+	}
+	slow, err := producerapi.Fetch(r.ctx, r.kafka, t)
+	r.tolerate("slow producers", err)
+	return append([]producerapi.Slow{}, slow...)
 }
 
 // expandUnits rewrites values such as 7d and 1GiB in place as plain numbers. It leaves invalid ones for the broker to explain.

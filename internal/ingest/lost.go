@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -48,7 +49,7 @@ func (in input) isCompacted() bool {
 	if err != nil {
 		return false
 	}
-	config, err := in.worker.o.TopicConfig(topic.Name, topic.Configs())
+	config, err := in.worker.o.TopicConfig(topic.Name, objectstate.Settings(topic))
 	return err != nil || config.CleanupPolicy.Compacts()
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/meta"
@@ -65,7 +66,7 @@ func (d *dataDir) adoptNewer(state *meta.State, plan *RecoverPlan) (*meta.State,
 		found := int32(len(t.Partitions))
 		switch {
 		case exists:
-			plan.Topics[i].Settings = known.Configs()
+			plan.Topics[i].Settings = objectstate.Settings(known)
 			if found > known.Partitions() {
 				commands = append(commands, meta.CreatePartitions{ID: t.id, Expected: known.Partitions(), Total: found})
 			}

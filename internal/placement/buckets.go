@@ -24,13 +24,31 @@ func AllBuckets(view *meta.State) iter.Seq2[meta.BucketID, meta.Bucket] {
 }
 
 // Buckets gives every bucket to an active node, evens out their numbers, and gives each rack its share of every table. A move
-// copies no data: the new leader opens the bucket's stream once the old one has closed it or was fenced.
+// copies no data: the new leader opens the bucket's stream once the old one has closed it or was fenced. Partitions of object topics
+// that an administrator has assigned go to their nodes, and are not counted.
 func Buckets(view *meta.State, drained []int32) []meta.Command {
 	nodes := bucketNodes(view, drained)
 	if len(nodes) == 0 {
 		return nil
 	}
-	c := countBuckets(view, nodes)
+	var commands []meta.Command
+	assigned := map[meta.BucketID]bool{}
+	for id, to := range assignedBuckets(view, nodes) {
+		assigned[id] = true
+		if b, _ := view.Bucket(id); b.Node != to {
+			commands = append(commands, leadBucket(view, id, to))
+		}
+	}
+	return append(commands, balanceBuckets(view, nodes, freeBuckets(view, assigned))...)
+}
+
+func leadBucket(view *meta.State, id meta.BucketID, to int32) meta.Command {
+	node, _ := view.Node(to)
+	return meta.LeadBucket{Node: to, NodeEpoch: node.Epoch, Bucket: id, CoordinatorEpoch: view.Coordinator().Epoch}
+}
+
+func balanceBuckets(view *meta.State, nodes []int32, buckets iter.Seq2[meta.BucketID, meta.Bucket]) []meta.Command {
+	c := countBuckets(view, nodes, buckets)
 	var steps []func(table meta.TableID, from int32) (to int32, move bool)
 	if c.orphans > 0 {
 		steps = append(steps, c.adopt)
@@ -44,17 +62,14 @@ func Buckets(view *meta.State, drained []int32) []meta.Command {
 	// A step runs only if those before it found nothing. No move undoes the work of an earlier step, so repeated calls end.
 	for _, step := range steps {
 		var commands []meta.Command
-		for id, b := range freeBuckets(view) {
+		for id, b := range buckets {
 			to, move := step(id.Table, b.Node)
 			if !move {
 				continue
 			}
 			c.add(id.Table, b.Node, -1)
 			c.add(id.Table, to, 1)
-			node, _ := view.Node(to)
-			commands = append(commands, meta.LeadBucket{
-				Node: to, NodeEpoch: node.Epoch, Bucket: id, CoordinatorEpoch: view.Coordinator().Epoch,
-			})
+			commands = append(commands, leadBucket(view, id, to))
 		}
 		if commands != nil {
 			return commands
@@ -105,7 +120,7 @@ type bucketCounts struct {
 	inRack map[tableInRack]int
 }
 
-func countBuckets(view *meta.State, nodes []int32) *bucketCounts {
+func countBuckets(view *meta.State, nodes []int32, buckets iter.Seq2[meta.BucketID, meta.Bucket]) *bucketCounts {
 	c := &bucketCounts{
 		nodes: nodes, rackOf: map[int32]string{}, rackNodes: map[string]int{}, sizes: map[meta.TableID]int{},
 		load: map[int32]int{}, onNode: map[tableOnNode]int{}, inRack: map[tableInRack]int{},
@@ -115,7 +130,7 @@ func countBuckets(view *meta.State, nodes []int32) *bucketCounts {
 		c.rackOf[id] = b.Rack
 		c.rackNodes[b.Rack]++
 	}
-	for id, b := range freeBuckets(view) {
+	for id, b := range buckets {
 		c.sizes[id.Table]++
 		c.add(id.Table, b.Node, 1)
 	}

@@ -21,17 +21,14 @@ func MovingBuckets(view *meta.State) (commands []meta.Command) {
 			if !exists || bucket.Node == leader || !active(view, leader) {
 				continue
 			}
-			node, _ := view.Node(leader)
-			commands = append(commands, meta.LeadBucket{
-				Node: leader, NodeEpoch: node.Epoch, Bucket: id, CoordinatorEpoch: view.Coordinator().Epoch,
-			})
+			commands = append(commands, leadBucket(view, id, leader))
 		}
 	}
 	return commands
 }
 
-// freeBuckets is [AllBuckets] without those that [MovingBuckets] places.
-func freeBuckets(view *meta.State) iter.Seq2[meta.BucketID, meta.Bucket] {
+// freeBuckets is [AllBuckets] without the assigned ones and those that [MovingBuckets] places.
+func freeBuckets(view *meta.State, assigned map[meta.BucketID]bool) iter.Seq2[meta.BucketID, meta.Bucket] {
 	moving := map[meta.TableID]bool{}
 	for topic := range movestate.Topics(view) {
 		if table, exists := view.Table(meta.TopicTableName(topic.ID)); exists {
@@ -40,7 +37,7 @@ func freeBuckets(view *meta.State) iter.Seq2[meta.BucketID, meta.Bucket] {
 	}
 	return func(yield func(meta.BucketID, meta.Bucket) bool) {
 		for id, b := range AllBuckets(view) {
-			if !moving[id.Table] && !yield(id, b) {
+			if !moving[id.Table] && !assigned[id] && !yield(id, b) {
 				return
 			}
 		}

@@ -50,13 +50,18 @@ type toolRun struct {
 // runTools runs tools one after the other, in one JVM.
 func runTools(t *testing.T, runs []toolRun) []toolRun {
 	t.Helper()
+	return runToolsAt(t, harness.Server.Addr(), runs)
+}
+
+func runToolsAt(t *testing.T, addr string, runs []toolRun) []toolRun {
+	t.Helper()
 	var lines bytes.Buffer
 	for _, r := range runs {
 		args := r.args
 		if slices.Contains(commandFirst, r.main) {
-			args = append([]string{"--bootstrap-server", harness.Server.Addr()}, args...)
+			args = append([]string{"--bootstrap-server", addr}, args...)
 		} else {
-			args = append(slices.Clone(args), "--bootstrap-server", harness.Server.Addr())
+			args = append(slices.Clone(args), "--bootstrap-server", addr)
 		}
 		fmt.Fprintln(&lines, strings.Join(append([]string{r.main}, args...), "\t"))
 	}

@@ -33,7 +33,7 @@ var oldestOfKafka = map[int16]int16{0: 3, 2: 1, 8: 2, 19: 2, 20: 1}
 
 // unrecorded are the APIs of security, clusters and share groups. They are tested with Kafka's clients and tools, but not
 // version by version.
-var unrecorded = []int16{17, 29, 30, 31, 36, 43, 45, 46, 48, 49, 50, 51, 64, 76, 77, 78, 79, 84, 85, 90, 91, 92}
+var unrecorded = []int16{17, 29, 30, 31, 34, 36, 43, 45, 46, 48, 49, 50, 51, 64, 76, 77, 78, 79, 84, 85, 90, 91, 92}
 
 // wire is a connection on which requests are sent as bytes.
 type wire struct {

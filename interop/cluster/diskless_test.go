@@ -21,7 +21,7 @@ func TestAClusterWithoutDisksLosesNothingWhenAnyOfThemAreWiped(t *testing.T) {
 	require.NoError(t, err)
 	store := "file://" + t.TempDir()
 	f := prepare(t, Options{Args: slices.Concat(busyStore, quickTimeouts, []string{
-		"--store", store, "--store.shared", "--log.cleaner.backoff.ms=500", "--topic-default", "tidemark.storage=object",
+		"--store", store, "--store.shared", "--log.cleaner.backoff.ms=500", "--diskless",
 		"--topic-default", "segment.ms=100", "--topic-default", "min.cleanable.dirty.ratio=0.01", "--topic-default", "delete.retention.ms=5000",
 	})}).startAll()
 	f.cli("", "topic", "create", "plain", "txn", "--partitions=3")

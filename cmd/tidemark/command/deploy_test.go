@@ -123,7 +123,7 @@ func TestDisklessPodsClaimNoVolumeAndKeepTopicsInTheStore(t *testing.T) {
 		require.Empty(t, set.Spec.Claims)
 		require.Equal(t, []map[string]any{{"name": "data", "emptyDir": map[string]any{}}}, pod.Volumes)
 		settings := containerConfig(t, pod.Containers[0].Args, map[string]string{"TIDEMARK_BROKER_RACK": zone})
-		require.Regexp(t, `(?m)tidemark.storage[ =]+object`, settings)
+		require.Regexp(t, `(?m)^diskless +true`, settings)
 		require.Regexp(t, `(?m)^broker.rack +`+zone, settings)
 	}
 }

@@ -74,6 +74,7 @@ func New() *cobra.Command {
 		info := clusterOf(m)
 		status, _ := clusterstatus.Fetch(c.Context(), kc) // other servers may not know the request
 		info.addHealth(status, m)
+		info.dropServedObjectPartitions(&session{Command: c, admin: admin})
 		if settings != "" {
 			if info.Config, err = clusterSettings(c.Context(), admin, info.Nodes, settings == "all"); err != nil {
 				return err

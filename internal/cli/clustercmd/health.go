@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // addHealth adds what only a Tidemark cluster reports, including the nodes that are not running.
@@ -26,6 +27,19 @@ func (i *clusterInfo) addHealth(status *clusterstatus.Status, m kadm.Metadata) {
 			}
 		}
 	}
+}
+
+// dropServedObjectPartitions leaves out the object partitions that have a leader: their other replicas hold nothing.
+func (i *clusterInfo) dropServedObjectPartitions(s *session) {
+	if !slices.ContainsFunc(i.Degraded, func(d degraded) bool { return d.Leader >= 0 }) {
+		return
+	}
+	byStorage, _ := s.partitionsByStorage() // if that is unknown, all are shown
+	objectTopics := map[string]bool{}
+	for _, p := range byStorage[topicconfig.StorageObject] {
+		objectTopics[p.Topic] = true
+	}
+	i.Degraded = slices.DeleteFunc(i.Degraded, func(d degraded) bool { return d.Leader >= 0 && objectTopics[d.Topic] })
 }
 
 // degraded is a partition without a leader, or with a replica out of sync.

@@ -7,11 +7,15 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 func newRebalance(flags *kclient.Flags) *cobra.Command {
@@ -21,7 +25,8 @@ func newRebalance(flags *kclient.Flags) *cobra.Command {
 		Use:   "rebalance [TOPIC...]",
 		Short: "Spread replicas and leaders evenly over the nodes",
 		Long: `Spread the replicas and leaders of the named topics, or of all, evenly over the running nodes, and wait until they have
-moved. It counts partitions, not bytes. Buckets of tables and object topics are balanced without it.`,
+moved. It counts partitions, not bytes. Buckets of tables and object topics are balanced without it; partitions of object topics
+that a client has assigned to nodes are returned to that balancing, which --dry-run does not show.`,
 		Example: "  tidemark cluster rebalance --dry-run\n  tidemark cluster rebalance --replicas 3",
 	}
 	c.Flags().IntVar(&replicas, "replicas", 0, "also give partitions with fewer replicas this `NUMBER`")
@@ -37,10 +42,11 @@ moved. It counts partitions, not bytes. Buckets of tables and object topics are 
 		if err := s.watch(s.moving); err != nil { // the replica lists of moving partitions are not final
 			return err
 		}
-		partitions, err := s.diskPartitions(topics...)
+		byStorage, err := s.partitionsByStorage(topics...)
 		if err != nil {
 			return err
 		}
+		partitions := byStorage[topicconfig.StorageDisk]
 		lists := make([][]int32, len(partitions))
 		for i, p := range partitions {
 			lists[i] = placement.Extend(racks, p.Replicas, replicas)
@@ -63,6 +69,10 @@ moved. It counts partitions, not bytes. Buckets of tables and object topics are 
 			}
 			return t.Flush()
 		}
+		released, err := s.release(byStorage[topicconfig.StorageObject])
+		if err != nil {
+			return err
+		}
 		started, err := s.admin.AlterPartitionAssignments(c.Context(), moves)
 		if err = cmp.Or(err, started.Error()); err != nil {
 			return err
@@ -70,9 +80,41 @@ moved. It counts partitions, not bytes. Buckets of tables and object topics are 
 		if err := s.watch(s.moving); err != nil {
 			return err
 		}
-		return errors.Join(s.report("%s reassigned", render.Plural(len(rows), "partition")), s.elect(kadm.ElectPreferredReplica, all))
+		return errors.Join(s.report("%s reassigned", render.Plural(len(rows)+released, "partition")), s.elect(kadm.ElectPreferredReplica, all))
 	})
 	return c
+}
+
+// release lets the controller choose the nodes of object partitions again, and returns how many had been assigned.
+func (s *session) release(partitions []kadm.PartitionDetail) (released int, err error) {
+	const perRequest = 1000
+	for chunk := range slices.Chunk(partitions, perRequest) {
+		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+		for _, p := range chunk {
+			asked := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: p.Partition}
+			asked.UnknownTags.Set(broker.ReleaseTag, nil)
+			req.Topics = append(req.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{
+				Topic: p.Topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{asked},
+			})
+		}
+		resp, err := req.RequestWith(s.Context(), s.client)
+		if err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+		}
+		if err != nil {
+			return released, err
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if err := kerr.ErrorForCode(p.ErrorCode); err == nil {
+					released++
+				} else if !errors.Is(err, kerr.NoReassignmentInProgress) {
+					return released, kclient.Explain("topic", t.Topic, err)
+				}
+			}
+		}
+	}
+	return released, nil
 }
 
 func (s *session) moving() string {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // session is a command's connection to a cluster.
@@ -84,7 +85,12 @@ func (s *session) report(format string, args ...any) error {
 }
 
 // diskPartitions returns the partitions that have replicas on disks, of the given topics or of all.
-func (s *session) diskPartitions(topics ...string) (partitions []kadm.PartitionDetail, err error) {
+func (s *session) diskPartitions(topics ...string) ([]kadm.PartitionDetail, error) {
+	byStorage, err := s.partitionsByStorage(topics...)
+	return byStorage[topicconfig.StorageDisk], err
+}
+
+func (s *session) partitionsByStorage(topics ...string) (map[topicconfig.Storage][]kadm.PartitionDetail, error) {
 	m, err := s.admin.Metadata(s.Context(), topics...)
 	if err != nil {
 		return nil, err
@@ -98,10 +104,13 @@ func (s *session) diskPartitions(topics ...string) (partitions []kadm.PartitionD
 	if err != nil {
 		return nil, err
 	}
+	partitions := map[topicconfig.Storage][]kadm.PartitionDetail{}
 	for _, t := range configs {
-		if !slices.ContainsFunc(t.Configs, func(c kadm.Config) bool { return c.Key == "tidemark.storage" && c.MaybeValue() != "disk" }) {
-			partitions = append(partitions, m.Topics[t.Name].Partitions.Sorted()...)
+		storage := topicconfig.StorageDisk
+		if i := slices.IndexFunc(t.Configs, func(c kadm.Config) bool { return c.Key == topicconfig.StorageName }); i >= 0 {
+			storage = topicconfig.Storage(t.Configs[i].MaybeValue())
 		}
+		partitions[storage] = append(partitions[storage], m.Topics[t.Name].Partitions.Sorted()...)
 	}
 	return partitions, nil
 }

@@ -172,8 +172,6 @@ func checkTogether(s config.Server) error {
 			wrong = append(wrong, fmt.Errorf("%s: pattern %q: %w", config.TopicPatterns, p.Pattern, err))
 		}
 	}
-	if err := NodeSettings(s, MachineLimits(s)).CheckStreams(); err != nil {
-		wrong = append(wrong, err)
-	}
-	return errors.Join(wrong...)
+	settings := NodeSettings(s, MachineLimits(s))
+	return errors.Join(append(wrong, settings.CheckStreams(), settings.CheckDiskless())...)
 }

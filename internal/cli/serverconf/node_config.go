@@ -28,6 +28,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		Cluster:                  clusterSettings(s),
 		Rack:                     s.Rack,
 		Store:                    s.Store,
+		Diskless:                 s.Diskless,
 		Streams:                  streamSettings(s),
 		Tables:                   tableSettings(s),
 		MemoryLimit:              l.Memory,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // topicSetting is one setting of a topic as the server reports it.
@@ -30,7 +31,7 @@ var sourceNames = map[kmsg.ConfigSource]string{
 	kmsg.ConfigSourceDefaultConfig:              "default",
 }
 
-// topicSettings asks for the settings of topics: their own, or all.
+// topicSettings asks for the settings of topics: their own, or all. The former include a storage other than the disk.
 func topicSettings(ctx context.Context, admin *kadm.Client, names []string, all bool) (map[string][]topicSetting, error) {
 	described, err := admin.DescribeTopicConfigs(ctx, names...)
 	if err != nil {
@@ -46,7 +47,8 @@ func topicSettings(ctx context.Context, admin *kadm.Client, names []string, all 
 		}
 		settings := []topicSetting{}
 		for _, entry := range d.Configs {
-			if !all && entry.Source != kmsg.ConfigSourceDynamicTopicConfig {
+			notOnDisk := entry.Key == topicconfig.StorageName && !topicconfig.Storage(entry.MaybeValue()).OnDisk()
+			if !all && !notOnDisk && entry.Source != kmsg.ConfigSourceDynamicTopicConfig {
 				continue
 			}
 			settings = append(settings, topicSetting{Name: entry.Key, Value: entry.Value, Source: sourceName(entry.Source)})

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -15,14 +16,16 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
 )
 
 // describedTopic is what `topic describe` prints of one topic.
 type describedTopic struct {
-	Name       string               `json:"name"`
-	ID         string               `json:"id"`
-	Partitions []describedPartition `json:"partitions"`
-	Config     []topicSetting       `json:"config,omitempty"`
+	Name          string               `json:"name"`
+	ID            string               `json:"id"`
+	Partitions    []describedPartition `json:"partitions"`
+	Config        []topicSetting       `json:"config,omitempty"`
+	SlowProducers []producerapi.Slow   `json:"slow_producers,omitempty"`
 }
 
 // describedPartition is one partition with its readable range; Records is End - Start, including offsets that hold no
@@ -114,9 +117,20 @@ func describeTopics(ctx context.Context, kc *kgo.Client, names []string) ([]desc
 		for _, p := range about.Partitions.Sorted() {
 			t.Partitions = append(t.Partitions, describePartition(p, starts[p.Partition], ends[p.Partition]))
 		}
+		t.SlowProducers = slowProducers(ctx, kc, about)
 		topics = append(topics, t)
 	}
 	return topics, nil
+}
+
+// slowProducersTimeout bounds what a leader that does not answer adds to the command.
+const slowProducersTimeout = 2 * time.Second
+
+func slowProducers(ctx context.Context, kc *kgo.Client, topic kadm.TopicDetail) []producerapi.Slow {
+	ctx, cancel := context.WithTimeout(ctx, slowProducersTimeout)
+	defer cancel()
+	slow, _ := producerapi.Fetch(ctx, kc, topic) // a leader that does not answer shows in the rows of its partitions
+	return slow
 }
 
 // describePartition combines what is known. A partition that is not served is a row like the others.
@@ -140,8 +154,14 @@ func (d describedTopic) print(c *cobra.Command, settings bool) error {
 		}
 		t.Row(cells...)
 	}
-	if err := t.Flush(); err != nil || !settings {
+	if err := t.Flush(); err != nil {
 		return err
+	}
+	for _, slow := range d.SlowProducers {
+		cli.Warnf(c, "topic %s: %s", d.Name, slow)
+	}
+	if !settings {
+		return nil
 	}
 	return printSettings(c, d.Config)
 }

@@ -19,6 +19,7 @@ declare namespace API {
   interface Partition {
     partition: number; leader: number; replicas: number[]; in_sync: number[]; start: number; end: number; bytes: number; tiered_bytes: number;
   }
+  interface SlowProducer { client_id: string; host: string; batch_bytes: number; advice: string }
   interface Setting { name: string; value: string; source: "topic" | "server" | "default"; destructive: boolean }
   type Bytes = { data: string; hex?: boolean; size: number; truncated?: boolean; schema_id?: number; format?: string; error?: string } | null;
   interface KafkaRecord {
@@ -78,7 +79,7 @@ declare namespace API {
     "GET session": Session;
     "GET overview": Overview;
     "GET topics": { topics: Topic[] };
-    "GET topic": { topic: Topic; partitions: Partition[]; may: { write: boolean; configure: boolean; alter: boolean; delete: boolean } };
+    "GET topic": { topic: Topic; partitions: Partition[]; slow_producers: SlowProducer[]; may: { write: boolean; configure: boolean; alter: boolean; delete: boolean } };
     "POST topic": { name: string; partitions: number };
     "POST topic/partitions": { name: string; partitions: number };
     "DELETE topic": { name: string };

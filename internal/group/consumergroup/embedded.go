@@ -57,7 +57,7 @@ func (g *Group) appendPartitions(partitions []Partition, topic string, indexes [
 
 // EncodeAssignment returns partitions as classic clients read them. Deleted topics are left out.
 func (g *Group) EncodeAssignment(owned Owned) []byte {
-	var a kmsg.ConsumerMemberAssignment
+	a := kmsg.ConsumerMemberAssignment{UserData: []byte{}} // some clients fail on null
 	assignor.ByTopic(owned.Sorted(), func(id [16]byte, indexes []int32) {
 		if name, ok := g.host.Catalog.NameOf(id); ok {
 			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: name, Partitions: indexes})
@@ -68,5 +68,5 @@ func (g *Group) EncodeAssignment(owned Owned) []byte {
 
 // EncodeSubscription returns the topics of a member as classic clients read them.
 func (g *Group) EncodeSubscription(memberID string) []byte {
-	return (&kmsg.ConsumerMemberMetadata{Topics: g.topicsOf(g.members[memberID])}).AppendTo(nil)
+	return (&kmsg.ConsumerMemberMetadata{Topics: g.topicsOf(g.members[memberID]), UserData: []byte{}}).AppendTo(nil)
 }

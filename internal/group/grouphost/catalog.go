@@ -15,7 +15,8 @@ type catalog struct {
 	meta   *meta.Log
 }
 
-// Racks implements consumergroup.RackCatalog. It goes by replicas, which change less often than those in sync.
+// Racks implements consumergroup.RackCatalog. It goes by replicas, which change less often than those in sync. An object
+// topic is read from its leaders alone.
 func (c *catalog) Racks(id [16]byte) [][]string {
 	t, ok := c.topics().ByID(id)
 	if !ok {
@@ -25,7 +26,11 @@ func (c *catalog) Racks(id [16]byte) [][]string {
 	all := make([][]string, len(t.Partitions))
 	for i, p := range t.Partitions {
 		var racks []string
-		for _, node := range p.Replicas {
+		readable := p.Replicas
+		if !t.Config.Storage.OnDisk() && p.Leader >= 0 {
+			readable = []int32{p.Leader}
+		}
+		for _, node := range readable {
 			if b, _ := view.Broker(node); b.Rack != "" {
 				racks = append(racks, b.Rack)
 			}

@@ -46,7 +46,7 @@ var layers = []struct{ name, packages string }{
 		internal/mirror/mirrorapi
 		internal/security/...
 		internal/table/flightlimit internal/table/flightrpc
-		internal/topic/moveapi`},
+		internal/topic/moveapi internal/topic/producerapi`},
 	{"logs", `
 		kafkalog/... internal/kafka/... partition/... stream/...
 		internal/lake/lakefile internal/lake/laketable internal/lake/laketypes

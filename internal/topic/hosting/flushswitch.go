@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
+	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
@@ -77,7 +78,7 @@ func (s *Set) leaversUnder(nodes broker.NodeConfigs) (leaving leavers) {
 		if !ok {
 			continue // it is being deleted
 		}
-		if config, err := s.catalog.ResolveUnder(nodes, t.Name, t.Configs()); err == nil {
+		if config, err := s.catalog.ResolveUnder(nodes, t.Name, objectstate.Settings(t)); err == nil {
 			leaving.add(h, s.catalog.Topic(view, t).Config, config)
 		}
 	}

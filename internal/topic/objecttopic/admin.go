@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/movestate"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
@@ -24,23 +25,43 @@ type Admin interface {
 	DeleteTopics(ctx context.Context, topics []broker.TopicID) []error
 }
 
-// CreateTopics fixes the storage of each topic, and waits for the buckets of object topics.
+// PlanTopic fixes the storage of a new topic, and checks that the storage can hold it. It is a broker.Options.PlanTopic, and
+// leaves a topic that it has planned as it is.
+func (h *Host) PlanTopic(t broker.CreateTopic) (broker.CreateTopic, error) {
+	view := h.o.Meta.View()
+	pinned := h.o.Catalog.PinStorage(t.Name, t.Overrides, view.Level())
+	for name := range pinned {
+		if _, own := t.Overrides[name]; !own {
+			t.Inherited = append(slices.Clip(t.Inherited), name)
+		}
+	}
+	t.Overrides = pinned
+	switch storage := topicconfig.Storage(t.Overrides[topicconfig.StorageName]); {
+	case storage.OnDisk():
+		return t, h.o.Catalog.CheckDiskTopicAllowed(view, t.Name, t.Overrides)
+	case storage == topicconfig.StorageChangelog:
+		return t, refuseStorage(storage, "the server creates such a topic for each primary-key table")
+	case topicview.InternalTopic(t.Name) && view.Level() < meta.LevelWidening:
+		return t, refuseStorage(storage, "internal topics are on disk until every node runs release 0.4.0")
+	case t.Partitions > meta.MaxBuckets:
+		return t, errTooManyBuckets
+	}
+	if t.DefaultReplicas {
+		t.Replicas = placement.DefaultObjectFactor(view, t.Replicas)
+	}
+	return t, nil
+}
+
+// CreateTopics creates topics as [Host.PlanTopic] plans them, and waits for the buckets of object topics.
 func (h *Host) CreateTopics(ctx context.Context, topics []broker.CreateTopic) []error {
 	var opening []meta.TopicID
 	defer func() { h.await(ctx, opening) }()
-	level := h.o.Meta.View().Level()
 	prepare := sync.OnceValue(func() error { return h.o.Prepare(ctx) })
-	return checked(ctx, topics, h.o.Admin.CreateTopics, func(t *broker.CreateTopic) error {
-		t.Overrides = h.o.Catalog.PinStorage(t.Name, t.Overrides, level)
+	return checked(ctx, topics, h.o.Admin.CreateTopics, func(t *broker.CreateTopic) (err error) {
+		*t, err = h.PlanTopic(*t)
 		switch storage := topicconfig.Storage(t.Overrides[topicconfig.StorageName]); {
-		case storage.OnDisk():
-			return nil
-		case storage == topicconfig.StorageChangelog:
-			return refuseStorage(storage, "the server creates such a topic for each primary-key table")
-		case topicview.InternalTopic(t.Name) && level < meta.LevelWidening:
-			return refuseStorage(storage, "internal topics are on disk until every node runs release 0.4.0")
-		case t.Partitions > meta.MaxBuckets:
-			return errTooManyBuckets
+		case err != nil || storage.OnDisk():
+			return err
 		case prepare() != nil && ctx.Err() != nil:
 			return ctx.Err()
 		case prepare() != nil:

@@ -4,6 +4,7 @@ package smallbatch
 import (
 	"cmp"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -12,10 +13,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
+	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
 )
-
-// Advice is what helps such a producer.
-const Advice = "set batch.size=1000000 and linger.ms=100 in the producer"
 
 const (
 	// smallBytes is the size below which five batches a PUT are under 7 MB/s a partition.
@@ -29,6 +28,7 @@ const (
 	logInterval = time.Hour
 	maxClients  = 1000
 	maxIDBytes  = 200
+	maxTopics   = 32 // remembered for one client
 )
 
 // Client is a producer whose window of requests is full of small batches.
@@ -45,6 +45,7 @@ type state struct {
 	count      int
 	namedUntil time.Time
 	logged     time.Time
+	topics     map[string]time.Time // when it was last blocked by each
 }
 
 // Watch collects the clients of one node. It is safe for concurrent use.
@@ -70,7 +71,7 @@ func (w *Watch) Events(next broker.Events) broker.Events {
 		}
 		if c, log := w.count(e, time.Now()); log {
 			w.log.Warn("a producer waits for the object store with all its requests in flight, and its batches are small",
-				"client", c.ID, "host", c.Host, "topic", c.Topic, "batch_bytes", c.BatchBytes, "advice", Advice)
+				"client", c.ID, "host", c.Host, "topic", c.Topic, "batch_bytes", c.BatchBytes, "advice", producerapi.Advice)
 		}
 	}
 	return next
@@ -91,14 +92,18 @@ func (w *Watch) count(e broker.ProducerBlocked, now time.Time) (c Client, log bo
 		if len(w.clients) == maxClients {
 			return Client{}, false
 		}
-		s = &state{}
+		s = &state{topics: map[string]time.Time{}}
 		w.clients[key{id, host}] = s
 	}
 	if now.Sub(s.since) > period {
 		s.since = now
 		s.count = 0
+		maps.DeleteFunc(s.topics, func(_ string, at time.Time) bool { return now.Sub(at) > period })
 	}
 	s.count++
+	if _, known := s.topics[e.Topic]; known || len(s.topics) < maxTopics {
+		s.topics[e.Topic] = now
+	}
 	s.client = Client{ID: id, Host: host, Topic: e.Topic, BatchBytes: e.LargestBatch}
 	if s.count < namedAfter {
 		return Client{}, false
@@ -137,4 +142,19 @@ func (w *Watch) Clients() []Client {
 	}
 	slices.SortFunc(named, func(a, b Client) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Host, b.Host)) })
 	return named
+}
+
+// Topic returns those of [Watch.Clients] that wrote to a topic, in any order.
+func (w *Watch) Topic(name string) []producerapi.Slow {
+	now := time.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var slow []producerapi.Slow
+	for _, s := range w.clients {
+		if now.Before(s.namedUntil) && now.Sub(s.topics[name]) < period {
+			c := s.client
+			slow = append(slow, producerapi.Slow{ClientID: c.ID, Host: c.Host, BatchBytes: c.BatchBytes, Advice: producerapi.Advice})
+		}
+	}
+	return slow
 }

@@ -57,3 +57,26 @@ func TestClientsWithEverNewIDsTakeBoundedRoomAndAreForgotten(t *testing.T) {
 		require.Len(t, w.clients, 1)
 	})
 }
+
+func TestAProducerIsNamedForEachTopicThatHeldItUpLately(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := New(slog.New(slog.DiscardHandler))
+		report := w.Events(broker.Events{}).ProducerBlocked
+		send := func(topics ...string) {
+			for range 2 * period / time.Second {
+				for _, topic := range topics {
+					e := blocked("default", 16_000)
+					e.Topic = topic
+					report(e)
+				}
+				<-time.After(time.Second)
+			}
+		}
+		send("clicks", "views")
+		require.Len(t, w.Topic("clicks"), 1)
+		require.Contains(t, w.Topic("views")[0].String(), `producer "default" at 10.0.0.7`)
+		require.Empty(t, w.Topic("orders"))
+		send("views")
+		require.Empty(t, w.Topic("clicks"))
+	})
+}

@@ -5,8 +5,10 @@ import (
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // createTopic creates a topic. Its order makes sure that a crash at any moment leaves the whole topic or none of it:
@@ -30,6 +32,10 @@ func (a *Admin) createTopic(t broker.CreateTopic) error {
 	if !topicview.InternalTopic(t.Name) { // whose settings are the server's
 		a.warnInactive(t.Name, config)
 	}
+	if config.Storage.OnDisk() && !config.Overridden(topicconfig.StorageName) && !a.catalog.NodeConfigs().InForce.Storage.OnDisk() {
+		a.env.Log.Warn("a topic is created on disk although the default is object storage; if nodes have no durable disks, set diskless",
+			"topic", t.Name)
+	}
 	done, err := a.admitPartitions(t.Name, t.Partitions)
 	if err != nil {
 		return err
@@ -38,8 +44,16 @@ func (a *Admin) createTopic(t broker.CreateTopic) error {
 	if a.meta.View().Clustered() && config.Storage.OnDisk() {
 		return a.place(meta.PlacePartitions{ID: t.ID, Name: t.Name, Configs: t.Overrides}, t.Partitions, t.Replicas, t.Assignment)
 	}
+	stored := t.Overrides
+	if !config.Storage.OnDisk() {
+		state := objectstate.State{Replicas: t.Replicas, Inherited: t.Inherited}
+		for i, nodes := range t.Assignment {
+			state.Assign(int32(i), nodes)
+		}
+		stored = state.Join(t.Overrides, a.meta.View().Level())
+	}
 	return a.partitions.Create(t.ID, t.Name, 0, t.Partitions, config, func() error {
-		_, err := a.meta.Do(a.env.Life, meta.CreateTopic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: t.Overrides})
+		_, err := a.meta.Do(a.env.Life, meta.CreateTopic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: stored})
 		if errors.Is(err, meta.Redundant) {
 			return nil
 		}

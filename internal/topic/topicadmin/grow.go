@@ -1,10 +1,14 @@
 package topicadmin
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // createPartitions adds partitions to a topic, in the order in which topics are created: every new directory is durable
@@ -35,8 +39,34 @@ func (a *Admin) createPartitions(c broker.CreatePartitions) error {
 		}
 		return a.place(meta.PlacePartitions{ID: t.ID, Name: t.Name, Existing: c.Expected}, c.Total-c.Expected, first.Wanted, replicas)
 	}
-	return a.partitions.Create(t.ID, t.Name, c.Expected, c.Total, a.catalog.Topic(a.meta.View(), t).Config, func() error {
+	config := a.catalog.Topic(a.meta.View(), t).Config
+	if config.Storage == topicconfig.StorageObject {
+		if err := a.assignNew(t, c); err != nil {
+			return err
+		}
+	}
+	return a.partitions.Create(t.ID, t.Name, c.Expected, c.Total, config, func() error {
 		_, err := a.meta.Do(a.env.Life, meta.CreatePartitions{ID: t.ID, Expected: c.Expected, Total: c.Total})
 		return rejected(err)
 	})
+}
+
+// assignNew stores the nodes of an object topic's new partitions before these exist, so that they are first opened there. It also
+// removes what a failed attempt has stored.
+func (a *Admin) assignNew(t *meta.Topic, c broker.CreatePartitions) error {
+	state := objectstate.Of(t)
+	if c.Assignment != nil {
+		for i, nodes := range *c.Assignment {
+			state.Assign(c.Expected+int32(i), nodes)
+		}
+	}
+	save := state.Save(t, a.meta.View().Level())
+	if maps.Equal(save.Configs, t.Configs()) {
+		return nil
+	}
+	_, err := a.meta.Do(a.env.Life, save)
+	if errors.Is(err, meta.ConfigConflict) {
+		return fmt.Errorf("%w: %w", broker.ErrPartitionsChanged, err) // the request is checked and tried again
+	}
+	return rejected(err)
 }

@@ -2,6 +2,7 @@ package topicadmin
 
 import (
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -29,8 +30,14 @@ func (a *Admin) setTopicConfigs(c broker.SetTopicConfigs) error {
 		return err
 	}
 	a.warnInactive(t.Name, config)
+	stored := c.Overrides
+	if config.Storage == topicconfig.StorageObject {
+		state := objectstate.Of(t)
+		state.Inherited = c.Inherited
+		stored = state.Join(c.Overrides, a.meta.View().Level())
+	}
 	return a.partitions.Reconfigure(t, config, func() error {
-		_, err := a.meta.Do(a.env.Life, meta.SetTopicConfigs{ID: c.Topic, ExpectedVersion: c.Version, Configs: c.Overrides})
+		_, err := a.meta.Do(a.env.Life, meta.SetTopicConfigs{ID: c.Topic, ExpectedVersion: c.Version, Configs: stored})
 		return rejected(err)
 	})
 }

@@ -65,7 +65,7 @@ func bucketSourceOf(s *meta.State, t *broker.Topic) bucketSource {
 // vacantEpoch is added to the leader epoch of a dropped bucket, since clients ignore an epoch that went back.
 const vacantEpoch = 1 << 30
 
-// leadByBuckets makes the leader of each bucket the only replica of its partition. Kafka cannot remove a partition, so the
+// leadByBuckets makes the leader of each bucket the leader and first replica of its partition. Kafka cannot remove a partition, so the
 // coordinator serves an empty one where a table has dropped its own.
 func leadByBuckets(s *meta.State, t *broker.Topic) {
 	table := TableOf(s, t)

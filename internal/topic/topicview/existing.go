@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
 	"github.com/tidemark-io/tidemark/internal/topic/tier"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -16,7 +17,7 @@ const tieringName = "remote.storage.enable"
 // restarted with other defaults since they were validated. The topic's own settings come first, then its tiered records,
 // then the defaults. What replaces an ignored default is shown as the topic's own, so that the topic can still be altered.
 func (c *Catalog) resolveExisting(s *meta.State, t *meta.Topic) (config topicconfig.Config, ignored []string) {
-	own := t.Configs()
+	own := objectstate.Settings(t)
 	_, explicit := own[tieringName]
 	_, moved := s.ObjectTopicTable(t.ID)
 	tiered := !explicit && !moved && tier.HasCheckpoint(s, t.ID)

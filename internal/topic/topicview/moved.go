@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -26,6 +28,18 @@ func (c *Catalog) MovedOverrides(t *broker.Topic) (map[string]string, error) {
 	}
 	_, err = c.Resolve(t.Name, overrides)
 	return overrides, err
+}
+
+// StoredAfterMove returns what the metadata stores for a topic that moves with these [Catalog.MovedOverrides]. The topic keeps its
+// replication factor, and the settings that the move adds are not described as its own.
+func StoredAfterMove(view *meta.State, t *meta.Topic, overrides map[string]string) map[string]string {
+	state := objectstate.State{Replicas: t.Assignment(0).Wanted}
+	for name, value := range overrides {
+		if own, set := t.Config(name); !set || own != value {
+			state.Inherited = append(state.Inherited, name)
+		}
+	}
+	return state.Join(overrides, view.Level())
 }
 
 func isTierSetting(name string) bool {

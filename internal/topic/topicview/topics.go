@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -109,11 +110,11 @@ func (c *Catalog) defaults(nodes broker.NodeConfigs, name string) (config topicc
 // Fits returns an error naming a topic whose settings conflict with other settings of nodes, or nil.
 func (c *Catalog) Fits(s *meta.State, nodes broker.NodeConfigs) error {
 	for t := range s.Topics() {
-		_, err := c.ResolveUnder(nodes, t.Name, t.Configs())
+		_, err := c.ResolveUnder(nodes, t.Name, objectstate.Settings(t))
 		if err == nil {
 			continue
 		}
-		if _, before := c.Resolve(t.Name, t.Configs()); before == nil {
+		if _, before := c.Resolve(t.Name, objectstate.Settings(t)); before == nil {
 			return fmt.Errorf("topic %q: %w", t.Name, err)
 		}
 	}
@@ -132,8 +133,9 @@ func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *broker.Topic {
 	to := c.translate(s, t)
 	if !to.Config.Storage.OnDisk() {
 		leadByBuckets(s, to)
+		listObjectReplicas(s, objectstate.Of(t), under.All.Drained(), to)
 	}
-	if s.Clustered() {
+	if to.Config.Storage.OnDisk() && s.Clustered() {
 		placeOnBrokers(s, t, to)
 	}
 	c.mu.Lock()
@@ -154,6 +156,7 @@ func (c *Catalog) translate(s *meta.State, t *meta.Topic) *broker.Topic {
 	to := &broker.Topic{
 		Name: t.Name, ID: t.ID, Internal: InternalTopic(t.Name),
 		Config: config, ConfigVersion: t.ConfigVersion, Partitions: make([]broker.Partition, t.Partitions()),
+		Inherited: objectstate.Of(t).Inherited,
 	}
 	for i := range to.Partitions {
 		to.Partitions[i] = broker.Partition{

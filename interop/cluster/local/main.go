@@ -40,7 +40,7 @@ func run(storage string) error {
 	defer func() { _ = os.RemoveAll(dir) }()
 	c, err := cluster.New(ctx, cluster.Options{
 		Install: in, Binary: filepath.Join(in.Root(), "bin", "tidemark"), Dir: dir, Store: true, Racks: true,
-		Args: []string{"--topic-default", "tidemark.storage=" + storage},
+		Args: []string{"--topic-default", "tidemark.storage=" + storage, fmt.Sprint("--diskless=", storage == "object")},
 	})
 	if err != nil {
 		c.Close() // what did start

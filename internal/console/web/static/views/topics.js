@@ -67,6 +67,10 @@ async function settingsTab(view, editable) {
   return [h("div", "row", view.filter("Filter settings", list.filter)), list.show(settings)];
 }
 
+/** @param {API.SlowProducer} p */
+const slowProducer = (p) =>
+  notice("warning", `Producer "${p.client_id}" at ${p.host} is held up by batches of ${size(p.batch_bytes)}, each of which waits for the object store: ${p.advice}.`);
+
 /** @param {View} view */
 async function groupsTab(view) {
   const list = groupList("No group reads this topic.");
@@ -88,11 +92,11 @@ export async function topic(view) {
     numeric("On disk", (p) => p.bytes, size),
     numeric("Object store", (p) => p.tiered_bytes, sizeIfAny),
   ]);
-  const { may, partitions } = await view.watch("GET topic", ({ topic: t, partitions }) => {
+  const { may, partitions } = await view.watch("GET topic", ({ topic: t, partitions, slow_producers }) => {
     fill(summary, facts({
       Records: count(t.records), "On disk": size(t.bytes), "Object store": sizeIfAny(t.tiered_bytes),
       Partitions: t.partitions, Replicas: t.replicas, State: health(t),
-    }));
+    }), ...slow_producers.map(slowProducer));
     list.show(partitions);
   });
   const content = async () => {
