@@ -37,8 +37,8 @@ func (r *run) prepareSoftDeletes(ctx context.Context, table *tablecatalog.Table)
 	if err := r.def.checkSoftDeletes(table); err != nil || table.Newest().Schema.HasField(softdelete.Column) {
 		return err
 	}
-	growth := &convert.Growth{Input: arrow.NewSchema([]arrow.Field{softdelete.Field(nil)}, nil)}
-	growth.Add.Schema = growth.Input
+	growth := &convert.Growth{Input: arrow.NewSchema(append(table.Newest().Schema.Fields(), softdelete.Field(nil)), nil)}
+	growth.Add.Schema = arrow.NewSchema([]arrow.Field{softdelete.Field(nil)}, nil)
 	if err := r.alter(ctx, table, growth); err != nil {
 		return err
 	}
