@@ -11,10 +11,13 @@ from ._errors import (
     NotFoundError,
     OutOfRangeError,
     PermissionDeniedError,
+    RebuildStoppedError,
+    ReplacedError,
     ResourceExhaustedError,
     UnavailableError,
 )
 from ._follow import Follower
+from ._rebuild import Rebuild, RebuildCheck
 from ._scan import Scan
 from ._table import Table
 
@@ -32,6 +35,10 @@ __all__ = [
     "NotFoundError",
     "OutOfRangeError",
     "PermissionDeniedError",
+    "Rebuild",
+    "RebuildCheck",
+    "RebuildStoppedError",
+    "ReplacedError",
     "ResourceExhaustedError",
     "Scan",
     "Table",

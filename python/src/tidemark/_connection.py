@@ -65,6 +65,7 @@ class Description:
     schema_id: int
     placements: list[Document]
     topic_id: str
+    predecessors: Sequence[Document] = ()  # the tables that rebuilds have replaced, the oldest first
 
     @property
     def identity(self) -> str:
@@ -78,6 +79,13 @@ class Description:
     @property
     def primary_key(self) -> list[str]:
         return list(self.options.get("primary_key", []))
+
+    def renames_since(self, table_id: int) -> list[dict[str, str]] | None:
+        """Returns how each rebuild since a table has renamed columns, or None unless this table has replaced that."""
+        ids = [predecessor["id"] for predecessor in self.predecessors]
+        if table_id not in ids:
+            return None
+        return [predecessor.get("renamed", {}) for predecessor in self.predecessors[ids.index(table_id) :]]
 
 
 class Backoff:
@@ -204,5 +212,12 @@ class Connection:
         schema = _with_extensions(pa.ipc.read_schema(pa.py_buffer(base64.b64decode(table["schemas"][-1]))))
         schema_id = len(table["schemas"]) - 1
         return Description(
-            table["name"], table["id"], table["options"], schema, schema_id, table["buckets"], table.get("topic_id", "")
+            name=table["name"],
+            id=table["id"],
+            options=table["options"],
+            schema=schema,
+            schema_id=schema_id,
+            placements=table["buckets"],
+            topic_id=table.get("topic_id", ""),
+            predecessors=table.get("predecessors", ()),
         )

@@ -5,7 +5,7 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self
@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Self
 import pyarrow as pa
 from pyarrow import flight
 
+from . import _rebuild
 from ._columns import convert, from_values, without_float16
 from ._connection import Connection, Description, Document, command, encode_schema
 from ._draft import check_first_rows
@@ -22,6 +23,7 @@ from ._frames import gather, to_reader
 from ._lake import Lakes
 from ._options import check_options, encode_create_options, encode_options
 from ._progress import Progress, is_interactive
+from ._rebuild import Rebuild, RebuildCheck
 from ._scan import Source, names_of
 from ._sql import Engine
 from ._table import Table
@@ -253,6 +255,40 @@ class Database:
         body["drop"] = names_of(drop)
         self._connection.action_once("alter_table", timeout=_ALTER_SECONDS, name=name, **body)
         return self.table(name)
+
+    def rebuild_table(
+        self, name: str, *, keep_old: timedelta | None = None, wait: bool = True, **changes: Any
+    ) -> Rebuild:
+        """Builds a table anew while it is in use, and swaps it in. The old one can be read for keep_old, or a day.
+
+        The changes are buckets, bucket_key, partition_by and primary_key, as for a new table; drop and rename, as for
+        alter_table; and the schemas types, for existing columns, and add.
+        Raises RebuildStoppedError if a value would change or rows would merge. The server goes on if this call ends.
+        """
+        request = _rebuild.request(name, changes) | encode_options({"keep_old": keep_old})
+        started = self._connection.action_once("rebuild_table", **request)
+        return _rebuild.wait_for(self._connection, started, self._progress) if wait else _rebuild.state_of(started)
+
+    def check_rebuild(self, name: str, **changes: Any) -> RebuildCheck:
+        """Reads all rows to say whether rebuild_table would stop, and how much space it needs. Changes nothing."""
+        return _rebuild.check(self._connection, _rebuild.request(name, changes))
+
+    def rebuild_status(self, name: str) -> Rebuild:
+        """Returns the state of a table's latest rebuild."""
+        return _rebuild.state_of(self._connection.action("describe_rebuild", name=name))
+
+    def cancel_rebuild(self, name: str) -> Rebuild:
+        """Ends a running rebuild, and leaves the table as it was."""
+        return _rebuild.state_of(self._connection.action_once("cancel_rebuild", name=name))
+
+    def rename_table(self, name: str, to: str) -> Table:
+        """Gives a table another name. Its ingestions stay with it, and ACLs with the name."""
+        self._connection.action_once("rename_table", name=name, to=to)
+        return self.table(to)
+
+    def swap_tables(self, name: str, other: str) -> None:
+        """Exchanges the names of two tables in one step."""
+        self._connection.action_once("swap_tables", name=name, to=other, table_id=self._describe(name).id)
 
     def drop_table(self, name: str, *, missing_ok: bool = False) -> None:
         """Drops a table and its rows."""

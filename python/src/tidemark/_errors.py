@@ -32,6 +32,14 @@ class AbortedError(Error):
     """A concurrent change or an interruption ended the call. It must start again from its beginning."""
 
 
+class ReplacedError(AbortedError):
+    """A rebuild has replaced the table, so its offsets begin anew."""
+
+
+class RebuildStoppedError(Error):
+    """A rebuild has ended without a swap, and left the table as it was."""
+
+
 class ResourceExhaustedError(Error):
     """The server has no free memory or disk space for the call."""
 
@@ -85,6 +93,8 @@ def _translate(cause: Exception) -> Error:
     message = _SUFFIX.sub("", text[prefix.end() :] if prefix else text)
     if message.startswith(("not_leader: ", "schema_changed: ")):
         return UnavailableError(message)
+    if message.startswith("table_replaced: "):
+        return ReplacedError(message.removeprefix("table_replaced: "))
     kind = next((ours for theirs, ours in _BY_CLASS if isinstance(cause, theirs)), Error)
     if prefix:
         kind = _BY_STATUS.get(prefix[1], kind)

@@ -14,7 +14,15 @@ import pyarrow as pa
 from pyarrow import flight
 
 from ._connection import Backoff, Connection, Description, Document, encode
-from ._errors import AbortedError, InvalidError, NotFoundError, OutOfRangeError, UnavailableError, translated
+from ._errors import (
+    AbortedError,
+    InvalidError,
+    NotFoundError,
+    OutOfRangeError,
+    ReplacedError,
+    UnavailableError,
+    translated,
+)
 
 _DISCOVER_SECONDS = 1.0
 _POLL_SECONDS = 0.1
@@ -34,8 +42,14 @@ def _key(table: Description, bucket: Document) -> str:
     return f"{table.identity}/{'-' if partition is None else partition}/{bucket['bucket']}"
 
 
+def _replaced(table: Description) -> ReplacedError:
+    return ReplacedError(f"{table.name} was rebuilt, and its offsets begin anew; {_FOLLOW_AGAIN}")
+
+
 def _describe_again(connection: Connection, known: Description) -> Description:
     table = connection.describe(known.name)
+    if table.renames_since(known.id) is not None:
+        raise _replaced(table)
     if table.identity != known.identity:
         raise NotFoundError(f"{table.name} was deleted and created again; {_FOLLOW_AGAIN}")
     return table
@@ -107,6 +121,8 @@ class Follower:
             return {_key(self._table, bucket): end["offset"] for bucket, end in zip(buckets, ends, strict=True)}
         if not isinstance(start, Mapping):
             raise InvalidError(f'start is "earliest", "latest" or the position of a follower, not {start!r}')
+        if any(key.startswith(f"{before['id']}/") for key in start for before in self._table.predecessors):
+            raise _replaced(self._table)
         if not all(key.startswith(f"{self._table.identity}/") for key in start):
             cause = f"the position is of another table, or {self._table.name} was deleted and created again"
             raise InvalidError(f"{cause}; {_FOLLOW_AGAIN}")

@@ -10,13 +10,14 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cache
 from itertools import chain
 
 import pyarrow as pa
 from pyarrow import flight
 
 from ._connection import Backoff, Connection, Description, Document, command, encode
-from ._errors import AbortedError, Error, InvalidError, NotFoundError, UnavailableError, translated
+from ._errors import AbortedError, Error, InvalidError, NotFoundError, ReplacedError, UnavailableError, translated
 from ._frames import gather, split
 from ._progress import Progress
 
@@ -46,6 +47,7 @@ class _Bucket:
     sequence: int = 0  # of the first pending batch
     sent: int = 0  # the sequence after the last that this write has sent
     pending: deque[pa.RecordBatch] = field(default_factory=deque)
+    is_uncertain: bool = False  # whether a call that broke may have stored pending batches
 
 
 @dataclass
@@ -97,14 +99,18 @@ class Writer:
         if table.id == 0:
             raise InvalidError(f"{table.name} is a topic: write to it with a Kafka producer")
         self._connection = connection
-        self._table = table
         self._delete = delete
         self._pool = pool
         self._identity = pool.take()
-        self._turn = random.randrange(table.options["buckets"])
         self._stopped = threading.Event()
         self._progress_lock = threading.Lock()
         self._progress = progress
+        self._renames: list[dict[str, str]] = []  # of each rebuild since the write began
+        self._bind(table)
+
+    def _bind(self, table: Description) -> None:
+        self._table = table
+        self._turn = random.randrange(table.options["buckets"])
         self._buckets: dict[_Target, _Bucket] = {}
         for placement in table.placements:
             target = (placement.get("partition_key", ""), placement["bucket"]["bucket"])
@@ -120,8 +126,7 @@ class Writer:
             with ThreadPoolExecutor(_CONCURRENT_BUCKETS, "tidemark-write") as pool:
                 try:
                     for rows in gather(reader, _GATHER_BYTES):
-                        self._enqueue(rows)
-                        list(pool.map(self._flush, [bucket for bucket in self._buckets.values() if bucket.pending]))
+                        self._store(pool, self._adapt(rows, self._renames))
                 finally:
                     self._stopped.set()
         except Error as error:
@@ -136,6 +141,49 @@ class Writer:
         self._pool.give_back(self._identity)
         return self._progress.rows
 
+    def _store(self, pool: ThreadPoolExecutor, rows: pa.Table) -> None:
+        """Returns once the rows are durable. Those that a replaced table does not have go to its successor."""
+        while True:
+            if self._try_enqueue(rows):
+                list(pool.map(self._flush, [bucket for bucket in self._buckets.values() if bucket.pending]))
+                refused = [batch for bucket in self._buckets.values() for batch in bucket.pending]
+                if not refused:
+                    return
+                rows = pa.Table.from_batches(refused)
+            successor = self._connection.describe(self._table.name)
+            renames = successor.renames_since(self._table.id)
+            if renames is None:
+                raise NotFoundError(f"table {self._table.name} was dropped and created again")
+            self._bind(successor)
+            self._renames += renames
+            rows = self._adapt(rows, renames)
+
+    def _adapt(self, rows: pa.Table, renames: list[dict[str, str]]) -> pa.Table:
+        """Follows rebuilds that have renamed columns, or turned integers into text."""
+        for names in renames:
+            rows = rows.rename_columns([names.get(name, name) for name in rows.schema.names])
+        for i, given in enumerate(rows.schema if renames else []):
+            is_text = given.name in self._table.schema.names and self._table.schema.field(given.name).type == pa.string()
+            if is_text and pa.types.is_integer(given.type):
+                rows = rows.set_column(i, given.name, rows.column(i).cast(pa.string()))
+        return rows
+
+    def _is_replaced(self) -> bool:
+        with suppress(NotFoundError):
+            return self._connection.describe(self._table.name).renames_since(self._table.id) is not None
+        return False
+
+    def _try_enqueue(self, rows: pa.Table) -> bool:
+        """Returns False, with nothing sent, if the server may have routed the rows for a table's successor."""
+        try:
+            self._enqueue(rows)
+        except InvalidError:
+            if self._is_replaced():
+                return False
+            raise
+        # Rows that were all routed for the successor are refused in their order. Those of several calls may not be.
+        return rows.num_rows <= _ROUTE_ROWS or not self._is_replaced()
+
     def _enqueue(self, rows: pa.Table) -> None:
         if self._has_changes(rows.schema):
             changes = set(rows[_CHANGE].unique().to_pylist())
@@ -144,10 +192,11 @@ class Writer:
             unknown = changes - _CHANGE_TYPES.keys()
             if unknown:
                 raise InvalidError(f"column {_CHANGE!r} has {unknown.pop()!r} instead of +I, -U, +U or -D")
+        is_replaced = cache(self._is_replaced)
         parts = rows.combine_chunks().to_batches(max_chunksize=_ROUTE_ROWS)
         for target, batch in chain.from_iterable(map(self._route, parts)):
             if target not in self._buckets:
-                if self._delete and not self._table.options.get("versioned_deletes"):
+                if self._delete and not self._table.options.get("versioned_deletes") and not is_replaced():
                     self._acknowledge(batch.num_rows)  # a partition that does not exist has none of the keys
                     continue
                 self._add_bucket(target, None, None)
@@ -180,6 +229,17 @@ class Writer:
             self._progress.add(rows)
 
     def _flush(self, bucket: _Bucket) -> None:
+        """Leaves batches pending only if a rebuild has replaced the table, and the bucket does not have them."""
+        try:
+            self._put_pending(bucket)
+        except (ReplacedError, InvalidError):
+            if not self._is_replaced():
+                raise
+        except NotFoundError:
+            if bucket.is_uncertain or not self._is_replaced():  # only the old table could tell
+                raise
+
+    def _put_pending(self, bucket: _Bucket) -> None:
         backoff = Backoff(self._connection.retry_seconds)
         interrupted = False
         while bucket.pending and not self._stopped.is_set():
@@ -188,6 +248,7 @@ class Writer:
                 self._put(bucket, find_leader=interrupted)
             except UnavailableError as error:
                 interrupted = True
+                bucket.is_uncertain = bucket.sent > bucket.sequence
                 if bucket.sequence != sequence:
                     backoff.reset()
                 backoff.wait(error)
@@ -256,6 +317,7 @@ class Writer:
                     raise AbortedError("another client has this writer's id, as after the server's data was replaced")
                 unacknowledged -= 1
                 bucket.sequence += 1
+                bucket.is_uncertain = bucket.is_uncertain and bucket.sequence < sent_before
                 self._acknowledge(bucket.pending.popleft().num_rows)
         finally:
             writer.close()

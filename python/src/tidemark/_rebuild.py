@@ -1,0 +1,95 @@
+"""Rebuilds of tables."""
+
+import time
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any
+
+import pyarrow as pa
+
+from ._connection import Connection, Document, encode_schema
+from ._errors import InvalidError, RebuildStoppedError
+from ._options import encode_options
+from ._progress import Progress
+from ._scan import names_of
+
+_CHANGES = {"buckets", "bucket_key", "partition_by", "primary_key", "drop", "rename", "types", "add"}
+_CHECK_SECONDS = 86_400.0
+_MAX_POLL_SECONDS = 0.5
+
+
+@dataclass(frozen=True)
+class Rebuild:
+    """The state of a table's rebuild when it was asked for."""
+
+    name: str
+    state: str  # "running", "done" or "stopped"
+    done: int  # rows
+    total: int
+    reason: str  # what a running rebuild waits for, or why one has stopped
+    findings: list[str]  # the first rows that stopped it
+    notes: list[str]
+    old_table: str | None  # the name under which the replaced table can be read
+    expires: datetime | None  # until when
+
+
+@dataclass(frozen=True)
+class RebuildCheck:
+    """What a rebuild would do with the rows that a table has now."""
+
+    rows: int
+    bytes: int  # about the space that the new table needs
+    reason: str  # empty unless the rebuild would stop
+    findings: list[str]
+    notes: list[str]
+
+
+def request(name: str, changes: dict[str, Any]) -> Document:
+    unknown = changes.keys() - _CHANGES
+    if unknown:
+        raise InvalidError(f"a rebuild cannot change {min(unknown)!r}; it takes {', '.join(sorted(_CHANGES))}")
+    body = encode_options(changes)
+    for key in body.keys() & {"types", "add"}:
+        body[key] = encode_schema(pa.schema(body[key]))
+    return body | {"name": name, "drop": names_of(body.get("drop", ())), "rename": dict(body.get("rename", {}))}
+
+
+def state_of(document: Document) -> Rebuild:
+    expires_ms = document.get("expires_ms")
+    return Rebuild(
+        name=document["name"],
+        state=document["state"],
+        done=document["done"],
+        total=document["total"],
+        reason=document.get("reason", ""),
+        findings=document.get("findings", []),
+        notes=document.get("notes", []),
+        old_table=document.get("old_table"),
+        expires=datetime.fromtimestamp(expires_ms / 1000, UTC) if expires_ms else None,
+    )
+
+
+def check(connection: Connection, request: Document) -> RebuildCheck:
+    found = connection.action_once("check_rebuild", timeout=_CHECK_SECONDS, **request)
+    return RebuildCheck(
+        found["rows"], found["bytes"], found.get("reason", ""), found.get("findings", []), found.get("notes", [])
+    )
+
+
+def wait_for(connection: Connection, document: Document, shows_progress: bool) -> Rebuild:
+    """Returns once a rebuild is done, and raises if it stops."""
+    progress = Progress(f"rebuilding {document['name']}", None, shows_progress)
+    delay = 0.02
+    try:
+        while document["state"] == "running":
+            time.sleep(delay)
+            delay = min(2 * delay, _MAX_POLL_SECONDS)
+            document = connection.action("describe_rebuild", name=document["name"], table_id=document["table_id"])
+            progress.add(document["done"] - progress.rows)
+    finally:
+        progress.finish()
+    state = state_of(document)
+    if state.state == "stopped":
+        lines = [f"the rebuild of {state.name} has stopped, and left it as it was: {state.reason}", *state.findings]
+        raise RebuildStoppedError("\n  ".join(lines))
+    return state
