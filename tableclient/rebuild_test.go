@@ -1,0 +1,172 @@
+package tableclient_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/grpc/codes"
+
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func (f *fixture) rebuild(shape protocol.Reshape) *protocol.Rebuild {
+	f.t.Helper()
+	started, err := f.RebuildTable(f.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "t"}, Reshape: shape})
+	require.NoError(f.t, err)
+	ended, err := f.AwaitRebuild(f.ctx, started, nil)
+	require.NoError(f.t, err)
+	require.Equal(f.t, protocol.RebuildDone, ended.State, "%+v", ended)
+	return ended
+}
+
+func TestAWriterStoresEachRowOnceThroughRebuilds(t *testing.T) {
+	const schema = "n int32, p int32"
+	for _, gather := range []bool{false, true} {
+		f := start(t)
+		f.create(schema, protocol.Options{Buckets: 2, PartitionBy: []string{"p"}})
+		w := f.writer(tableclient.WriterOptions{Gather: gather})
+		rebuilt := make(chan struct{})
+		go func() {
+			defer close(rebuilt)
+			f.rebuild(protocol.Reshape{Buckets: 3, PartitionBy: []string{}, Rename: map[string]string{"n": "m"}})
+			f.rebuild(protocol.Reshape{PartitionBy: []string{"p"}, Types: columns("m int64")})
+		}()
+		var want []string
+		for isLast := false; !isLast; {
+			select {
+			case <-rebuilt:
+				isLast = true
+			default:
+			}
+			want = append(want, fmt.Sprintf("[%d,%d]", len(want), len(want)%3))
+			require.NoError(t, w.Write(f.rows(schema, want[len(want)-1])))
+			if len(want)%16 == 0 {
+				require.NoError(t, w.Flush())
+			}
+		}
+		require.NoError(t, w.Close())
+		require.EqualValues(t, len(want), w.Acknowledged())
+		slices.Sort(want)
+		require.Equal(t, want, strings.Fields(f.all()))
+	}
+}
+
+func TestPatchesAndDeletesOfAnOpenWriterReachTheRebuiltTable(t *testing.T) {
+	const schema = "k int32, a string, b string"
+	f := start(t)
+	f.create(schema, protocol.Options{PrimaryKey: []string{"k"}})
+	f.write(schema, `[1,"a","b"] [2,"a","b"] [3,"a","b"] [4,"a","b"]`)
+	patches, partial := f.writer(tableclient.WriterOptions{}), f.writer(tableclient.WriterOptions{})
+	deletes := f.writer(tableclient.WriterOptions{Delete: true})
+	f.rebuild(protocol.Reshape{Buckets: 3, Rename: map[string]string{"k": "id", "a": "b", "b": "a"}, Types: columns("id string")})
+
+	omitted := map[string][]bool{"a": {true, false}, "b": {false, true}}
+	require.NoError(t, errors.Join(patches.WritePatches(f.rows(schema, `[1,"x","B"] [2,"A","x"]`), omitted), patches.Close()))
+	require.NoError(t, errors.Join(partial.Write(f.rows("k int32, a string", `[3,null]`)), partial.Close()))
+	require.NoError(t, errors.Join(deletes.Write(f.rows("k int32", `[4]`)), deletes.Close()))
+	require.Equal(t, `["1","a","B"] ["2","A","b"] ["3",null,"b"]`, f.all())
+}
+
+func TestRowsThatTheRebuiltTableCannotTakeAreAnError(t *testing.T) {
+	const schema = "k int64, zone string, note string"
+	f := start(t)
+	f.create(schema, protocol.Options{PrimaryKey: []string{"k"}})
+	f.write(schema, `[1,"eu",null]`)
+	deletes, notes := f.writer(tableclient.WriterOptions{Delete: true}), f.writer(tableclient.WriterOptions{})
+	f.rebuild(protocol.Reshape{PrimaryKey: []string{"zone", "k"}, Drop: []string{"note"}})
+
+	require.ErrorContains(t, errors.Join(deletes.Write(f.rows("k int64", `[1]`)), deletes.Close()), "zone")
+	require.ErrorContains(t, errors.Join(notes.Write(f.rows(schema, `[2,"eu","kept?"]`)), notes.Close()), "note")
+	require.Zero(t, deletes.Acknowledged()+notes.Acknowledged())
+	require.Equal(t, `[1,"eu"]`, f.all())
+}
+
+func TestAnIdleWriterGoesOnAfterTheOldTableIsGone(t *testing.T) {
+	f := start(t)
+	f.create("n int64", protocol.Options{})
+	w := f.writer(tableclient.WriterOptions{})
+	require.NoError(t, errors.Join(w.Write(f.rows("n int64", "[1]")), w.Flush()))
+	require.NoError(t, f.DropTable(f.ctx, f.rebuild(protocol.Reshape{Buckets: 2}).OldTable))
+	require.NoError(t, errors.Join(w.Write(f.rows("n int64", "[2]")), w.Close()))
+	require.Equal(t, "[1] [2]", f.all())
+}
+
+func TestAWriterDoesNotGoOnInAnUnrelatedTableOfTheName(t *testing.T) {
+	f := start(t)
+	f.create("n int64", protocol.Options{})
+	w := f.writer(tableclient.WriterOptions{})
+	f.rebuild(protocol.Reshape{})
+	require.NoError(t, f.DropTable(f.ctx, "t"))
+	f.create("n int64", protocol.Options{})
+	require.Error(t, errors.Join(w.Write(f.rows("n int64", "[1]")), w.Close()))
+	require.Empty(t, f.all())
+}
+
+func TestAFollowerIsToldThatTheOffsetsBeginAnew(t *testing.T) {
+	for _, key := range [][]string{nil, {"n"}} {
+		f := start(t)
+		f.create("n int64", protocol.Options{Buckets: 2, PrimaryKey: key})
+		f.write("n int64", "[1]")
+		follower := f.reader(tableclient.ReadOptions{Follow: true})
+		f.next(follower, 1)
+		f.rebuild(protocol.Reshape{})
+		require.False(t, follower.Next())
+		require.True(t, tableclient.IsReplaced(follower.Err()), follower.Err())
+		requireStatus(t, follower.Err(), codes.FailedPrecondition, "offsets begin anew")
+	}
+}
+
+func TestTheChangelogTopicOfARebuiltTableBeginsAnew(t *testing.T) {
+	const topic = "default.t"
+	f := start(t)
+	f.create("k int64, v int64", protocol.Options{PrimaryKey: []string{"k"}})
+	f.write("k int64, v int64", "[1,1]")
+	f.write("k int64, v int64", "[1,2]")
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(f.machine.Addr()), kgo.MetadataMinAge(poll))
+	require.NoError(t, err)
+	defer kafka.Close()
+	admin := kadm.NewClient(kafka)
+	var committed kadm.Offsets
+	committed.AddOffset(topic, 0, 3, -1)
+	require.Eventually(t, func() bool { return admin.CommitAllOffsets(f.ctx, "g", committed) == nil }, patience, poll)
+
+	f.rebuild(protocol.Reshape{Rename: map[string]string{"v": "w"}})
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		offsets, err := admin.FetchOffsets(f.ctx, "g")
+		require.NoError(t, err)
+		require.Empty(t, offsets)
+	}, patience, poll)
+	consumer, err := kgo.NewClient(kgo.SeedBrokers(f.machine.Addr()), kgo.MetadataMinAge(poll), kgo.ConsumeTopics(topic))
+	require.NoError(t, err)
+	defer consumer.Close()
+	var records []*kgo.Record
+	for len(records) == 0 && f.ctx.Err() == nil {
+		records = consumer.PollFetches(f.ctx).Records()
+	}
+	require.Len(t, records, 1)
+	require.Zero(t, records[0].Offset)
+	require.Contains(t, string(records[0].Value), `"after":{"k":1,"w":2}`)
+}
+
+func TestAWriterStaysWithARenamedTable(t *testing.T) {
+	f := start(t)
+	f.create("n int64", protocol.Options{})
+	w := f.writer(tableclient.WriterOptions{})
+	_, err := f.CreateTable(f.ctx, "other", columns("n int64").Schema, protocol.Options{})
+	require.NoError(t, err)
+	require.NoError(t, f.SwapTables(f.ctx, "t", "other"))
+	require.NoError(t, errors.Join(w.Write(f.rows("n int64", "[1]")), w.Close()))
+	require.Empty(t, f.all())
+	require.NoError(t, f.DropTable(f.ctx, "t"))
+	_, err = f.RenameTable(f.ctx, "other", "t")
+	require.NoError(t, err)
+	require.Equal(t, "[1]", f.all())
+}
