@@ -102,7 +102,8 @@ func bucketsEver(table *meta.Table) int64 {
 // nameIsFree reports whether the table's changelog can have a topic. It has the table's name, and so the table's ACLs.
 func (h *Host) nameIsFree(view *meta.State, table *meta.Table) bool {
 	other, taken := h.o.Catalog.View(view).ByCollision(table.Name)
-	if taken && !h.unnamed[table.ID] {
+	isLeaving := taken && other.Name == table.Name && other.Config.Storage == topicconfig.StorageChangelog // that of the name's last table
+	if taken && !isLeaving && !h.unnamed[table.ID] {
 		h.unnamed[table.ID] = true
 		h.o.Env.Log.Warn("the table has no changelog topic while another topic has its name", "table", table.Name, "topic", other.Name)
 	}
