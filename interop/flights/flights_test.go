@@ -100,3 +100,7 @@ func TestFlightsEqualDuckDBsAfterAKillOnS3(t *testing.T) {
 func TestTheRecipesOfTheManualRun(t *testing.T) {
 	newWorkspace(t).python("recipes", filepath.Join(install.Root(), "docs", "tables.md"))
 }
+
+func TestTheExamplesOfRebuildsRun(t *testing.T) {
+	newWorkspace(t).python("recipes", filepath.Join(install.Root(), "docs", "rebuild.md"))
+}

@@ -80,7 +80,7 @@ def recipes(*pages: str) -> None:
     unpack()
     text = "".join(Path(page).read_text(encoding="utf-8") for page in pages)
     blocks = re.findall(r"^```(sh|python)\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
-    assert {language for language, _ in blocks} == {"sh", "python"}
+    assert blocks
     scope: dict[str, object] = {}
     for language, code in blocks:
         print(code, flush=True)
