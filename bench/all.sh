@@ -34,6 +34,7 @@ run_tables() {
 }
 run_partitions() { package_bench ./tableclient 'Partitioned|SmallWrites' 1x; }
 run_flights() { (cd interop && package_bench ./flights 'IntoPyarrow|Memory|SQL' 1x); }
+run_rebuild() { (cd interop && package_bench ./flights Rebuild 1x -timeout 1h); }
 run_lake() {
 	package_bench ./internal/lake/laketable . 1x
 	package_bench ./tableclient AppendsDuringLakeRounds 1x

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -45,13 +44,7 @@ func BenchmarkMemory(b *testing.B) {
 				b.ReportMetric(float64(copies*flights)/time.Since(began).Seconds(), args[0]+"-rows/s")
 				b.ReportMetric(float64(c.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)/1024, args[0]+"-MiB")
 			}
-			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", w.PID()))
-			require.NoError(b, err)
-			var kib float64
-			_, peak, _ := strings.Cut(string(status), "VmHWM:")
-			_, err = fmt.Sscan(peak, &kib)
-			require.NoError(b, err)
-			b.ReportMetric(kib/1024, "server-MiB")
+			b.ReportMetric(peakMiB(b, w.PID()), "server-MiB")
 			b.ReportMetric(0, "ns/op")
 		})
 	}
