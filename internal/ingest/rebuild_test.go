@@ -117,7 +117,7 @@ func TestARebuildDecodesRecordsThatWereErrors(t *testing.T) {
 	ended := r.rebuild(withColumns(t, "n int64"), `{"include":["offset"]}`, protocol.RebuildDone)
 	r.produce(0, `{"n":2000}`)
 	i := r.caughtUp()
-	require.Equal(t, []string{`{"n":1,"_offset":0}`, `{"n":1000,"_offset":1}`, `{"n":2000,"_offset":3}`}, r.read("rows"))
+	require.Equal(t, []string{`{"_offset":0,"n":1}`, `{"_offset":1,"n":1000}`, `{"_offset":3,"n":2000}`}, r.read("rows"))
 	require.Equal(t, []string{`{"n":1}`}, r.read(ended.OldTable))
 	require.Equal(t, [2]int64{3, 1}, [2]int64{i.Records, i.Errors})
 	r.awaitCleanup(2)

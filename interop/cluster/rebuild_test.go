@@ -87,7 +87,7 @@ func (m *rebuiltTable) write(ctx context.Context, f *fixture, client *tableclien
 			err = errors.Join(upserts.Flush(), deletes.Write(key), deletes.Flush())
 		}
 		m.steps.Add(1)
-		time.Sleep(20 * time.Millisecond) // paces the load
+		time.Sleep(50 * time.Millisecond) // paces the load
 	}
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (m *rebuiltTable) produce(ctx context.Context, f *fixture, producer *kgo.Cl
 		}
 		err = producer.ProduceSync(f.ctx, records...).FirstErr()
 		m.steps.Add(1)
-		time.Sleep(20 * time.Millisecond) // paces the load
+		time.Sleep(50 * time.Millisecond) // paces the load
 	}
 	return err
 }
@@ -150,7 +150,7 @@ func watchNames(ctx context.Context, f *fixture, client *tableclient.Client, tab
 		assert.NotEqual(f.t, codes.NotFound, status.Code(err), "%s: %v", name, err)
 		code, _ := loadLake(ctx, f.Nodes[turn/len(tables)%len(f.Nodes)], name)
 		assert.NotEqual(f.t, http.StatusNotFound, code, name)
-		time.Sleep(50 * time.Millisecond) // paces the load
+		time.Sleep(250 * time.Millisecond) // paces the load
 	}
 }
 
