@@ -31,7 +31,10 @@ func (s *Service) Rebuild(ctx context.Context, body protocol.RebuildIngestion) (
 
 // CheckRebuild makes the checks with which [Service.Rebuild] begins, and changes nothing. It decodes no record.
 func (s *Service) CheckRebuild(ctx context.Context, body protocol.RebuildIngestion) (*protocol.RebuildCheck, error) {
-	_, _, check, err := s.planRebuild(ctx, body)
+	request, refill, check, err := s.planRebuild(ctx, body)
+	if err == nil && !refill.AllowLoss && !refill.Filters {
+		err = s.o.Rebuilds.FindRefillMerges(ctx, request, check)
+	}
 	return check, err
 }
 
@@ -39,6 +42,7 @@ func (s *Service) planRebuild(ctx context.Context, body protocol.RebuildIngestio
 	request := body.RebuildTable
 	d, err := s.find(ctx, body.Name)
 	if err == nil {
+		d = cmp.Or(s.followTable(d), d) // its worker may not have stored that yet
 		err = s.checkRebuildable(ctx, d, body.AllowLoss)
 	}
 	if err != nil {

@@ -173,7 +173,12 @@ func TestARebuildStopsAtTheRowsOfAnotherWriter(t *testing.T) {
 	r.caughtUp()
 	r.write("rows", arrowtest.Rows(t, arrowtest.Schema("k int64, n int64"), "[1,2]"))
 	ended := r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildStopped)
-	require.Contains(t, ended.Reason, "--allow-loss")
+	require.Contains(t, ended.Reason, "another writer")
+	for range 2 { // the copied rows do not show their writer
+		r.awaitRebuild(r.startTableRebuild(protocol.Reshape{}), protocol.RebuildDone)
+		r.caughtUp()
+	}
+	require.Contains(t, r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildStopped).Reason, "another writer")
 	require.Equal(t, []string{`{"k":1,"n":2}`}, r.read("rows"))
 }
 
@@ -183,7 +188,12 @@ func TestARebuildStopsIfItsNewKeyMergesRows(t *testing.T) {
 	r.produce(0, `{"k":1,"n":1}`, `{"k":2,"n":1}`)
 	r.caughtUp()
 	ended := r.rebuild(protocol.RebuildIngestion{}, `{"options":{"primary_key":["n"]}}`, protocol.RebuildStopped)
-	require.Contains(t, ended.Reason, "--allow-loss")
+	require.Contains(t, ended.Reason, "would merge")
+	require.Len(t, ended.Findings, 1)
+	byN := protocol.RebuildTable{Named: protocol.Named{Name: "i"}, Reshape: protocol.Reshape{PrimaryKey: []string{"n"}}}
+	check, err := r.tables.CheckIngestionRebuild(r.ctx, protocol.RebuildIngestion{RebuildTable: byN})
+	require.NoError(t, err)
+	require.Equal(t, ended.Findings, check.Findings)
 	require.Len(t, r.read("rows"), 2)
 }
 

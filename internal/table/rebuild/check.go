@@ -32,7 +32,7 @@ func (s *Service) CheckRefill(ctx context.Context, body protocol.RebuildTable, r
 	if err != nil {
 		return nil, err
 	}
-	result := &protocol.RebuildCheck{Notes: p.notes(old.Options)}
+	result := &protocol.RebuildCheck{Notes: append(p.notes(old.Options), s.refillNotes(old, refill)...)}
 	if result.Schema.Schema, result.Options, err = s.o.Catalog.CheckCreate(r.stagedName(), p.schema, p.options); err != nil {
 		return nil, err
 	}
@@ -53,6 +53,28 @@ func (s *Service) CheckRefill(ctx context.Context, body protocol.RebuildTable, r
 		return result, nil
 	}
 	return result, err
+}
+
+// FindRefillMerges adds to the result of [Service.CheckRefill] the rows of the table that have the same new primary key.
+func (s *Service) FindRefillMerges(ctx context.Context, body protocol.RebuildTable, check *protocol.RebuildCheck) error {
+	old, _, err := s.prepare(ctx, body, nil)
+	if err != nil {
+		return err
+	}
+	p, err := newPlan(body.Reshape, old.Newest().Schema, old.Options)
+	if err != nil {
+		return err
+	}
+	release, err := s.takeSlot(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if stop := s.findRefillMerges(auth.WithoutSession(ctx), old, p); stop != nil {
+		check.Reason = stop.Reason
+		check.Findings = stop.Findings
+	}
+	return ctx.Err()
 }
 
 func (s *Service) checkRows(ctx context.Context, r *record, old *tablecatalog.Table, p *plan, resolved protocol.Options) error {

@@ -50,6 +50,9 @@ func (s *Service) StartRefill(ctx context.Context, body protocol.RebuildTable, r
 		return nil, err
 	}
 	if old.Lifecycle.Phase.IsRebuilding() {
+		if running, err := loadRecord(s.o.Meta.View(), old.ID); err == nil && running.hasRequestOf(r) { // the answer may have been lost
+			return s.describe(ctx, old.Name, running)
+		}
 		return nil, tableservice.Errorf(tableservice.Exists,
 			"table %q is being rebuilt; 'tidemark table rebuild %[1]s --status' shows how far that is, and --cancel ends it", old.Name)
 	}
@@ -61,7 +64,7 @@ func (s *Service) StartRefill(ctx context.Context, body protocol.RebuildTable, r
 	if err != nil {
 		return nil, err
 	}
-	r.Notes = p.notes(old.Options)
+	r.Notes = append(p.notes(old.Options), s.refillNotes(old, refill)...)
 	change := r.edited(func(*record) {})
 	change.Command.Create = staging.Command.Create
 	change.Command.Put = append(change.Command.Put, meta.PutKv{Key: r.statusKey(), Value: encode(status{})})

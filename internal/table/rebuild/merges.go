@@ -2,6 +2,7 @@ package rebuild
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -11,6 +12,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 )
+
+const mergeReason = "rows have the same new primary key, and would merge"
 
 // newKey is the new primary key of one row.
 type newKey struct {
@@ -45,10 +48,24 @@ func (s *Service) findMerges(ctx context.Context, t *tablecatalog.Table, p *plan
 			return err
 		}
 		if findings != nil {
-			return &StopError{Reason: "rows have the same new primary key, and would merge", Findings: findings}
+			return &StopError{Reason: mergeReason, Findings: findings}
 		}
 	}
 	return nil
+}
+
+// findRefillMerges names the rows that a refill would merge, as far as the old table's values tell: records can give the new key others.
+func (s *Service) findRefillMerges(ctx context.Context, t *tablecatalog.Table, p *plan) *StopError {
+	isNew := func(name string) bool { return len(p.inputs[name]) == 0 }
+	if !p.mayMerge() || slices.ContainsFunc(p.options.PrimaryKey, isNew) {
+		return nil
+	}
+	stop, stops := errors.AsType[*StopError](s.findMerges(ctx, t, p))
+	if !stops || stop.Reason != mergeReason {
+		return nil
+	}
+	stop.Reason += "; --allow-loss merges them"
+	return stop
 }
 
 // repeated sorts hashes, and returns some that appear twice: more than are named, since different keys can share a hash.

@@ -292,9 +292,10 @@ func TestWhatWouldMakeTheCopyWrongIsRefusedWhileItRuns(t *testing.T) {
 		r.write("day int32", "[1]")
 		r.holdBack()
 		r.start(protocol.Reshape{})
+		r.start(protocol.Reshape{}) // a repeated request gets the running rebuild
 		_, trimErr := r.tables.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: protocol.Bucket{Table: 1, Partition: new(int64(0))}}, Offset: 1})
 		_, renameErr := r.tables.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: "u"})
-		_, secondErr := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT})
+		_, secondErr := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: protocol.Reshape{Buckets: 2}})
 		for _, err := range []error{trimErr, renameErr, secondErr, r.tables.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=1"})} {
 			require.ErrorContains(t, err, "is being rebuilt")
 		}

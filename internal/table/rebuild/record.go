@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -62,6 +63,11 @@ func derivedName(name, role string, id meta.TableID) string {
 	const maxStemBytes = 90
 	database, table := protocol.SplitName(name)
 	return fmt.Sprintf("%s.%s__%s_%d", database, table[:min(len(table), maxStemBytes)], role, id)
+}
+
+// hasRequestOf reports whether two rebuilds were asked for in the same words.
+func (r *record) hasRequestOf(other *record) bool {
+	return r.KeepOldMs == other.KeepOldMs && bytes.Equal(encode(r.Shape), encode(other.Shape)) && bytes.Equal(encode(r.Refill), encode(other.Refill))
 }
 
 // expect returns a change that applies only while the record is the stored one.

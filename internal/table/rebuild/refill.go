@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -47,7 +48,9 @@ type refiller struct {
 	attempt *attempt
 	// checked has for each bucket the offset below which every batch is the ingestion's.
 	checked map[bucket]int64
-	done    atomic.Int64
+	// checkedEarlier is set once checkBeforeFilling has passed.
+	checkedEarlier bool
+	done           atomic.Int64
 }
 
 func newRefiller(a *attempt) *refiller { return &refiller{attempt: a, checked: map[bucket]int64{}} }
@@ -86,6 +89,9 @@ func (r *refiller) catchUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := r.checkBeforeFilling(ctx, p.Sources); err != nil {
+		return err
+	}
 	for range 2 { // the first time may take long
 		ends, err := a.ends(ctx)
 		if err != nil {
@@ -119,41 +125,96 @@ func (r *refiller) finish(ctx context.Context, sealed *sealedTable, swap *tablec
 	return r.checkCount(ctx)
 }
 
-// checkWriters stops the rebuild at a batch that the ingestion has not written. Rows that only the lake has, and those that an earlier
-// rebuild has copied, do not show their writer, and are left to checkCount.
-func (r *refiller) checkWriters(ctx context.Context, ends map[bucket]int64, own []uint64) error {
-	a := r.attempt
-	if a.record.Refill.AllowLoss {
-		return nil
-	}
-	own = slices.Clone(own)
-	for _, p := range a.old.Lifecycle.Predecessors {
-		own = append(own, p.Source)
-	}
-	calls, scanning := errgroup.WithContext(ctx)
-	calls.SetLimit(concurrentBuckets)
-	for b, end := range ends {
-		if from := r.checked[b]; from < end {
-			calls.Go(func() error { return r.checkBucket(scanning, b, from, end, own) })
+// copiedFrom returns the tables whose rows earlier rebuilds have copied into a table, and whether some of them are gone.
+func (s *Service) copiedFrom(t *tablecatalog.Table) (tables []*tablecatalog.Table, someGone bool) {
+	for _, p := range slices.Backward(t.Lifecycle.Predecessors) {
+		if p.Source == 0 { // its successor was filled from a topic
+			break
+		}
+		if earlier, err := s.o.Catalog.ByID(meta.TableID(p.ID)); err == nil {
+			tables = append(tables, earlier)
+		} else {
+			someGone = true
 		}
 	}
-	if err := calls.Wait(); err != nil {
+	return tables, someGone
+}
+
+// refillNotes says what the checks of a refill cannot see.
+func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string {
+	if refill == nil {
+		return nil
+	}
+	notes := []string{"Fields have the names that they have in the records. One that was renamed only in the table is null in the new one."}
+	if _, someGone := s.copiedFrom(old); someGone && !refill.AllowLoss {
+		notes = append(notes, "What other writers changed before an earlier rebuild cannot be recognised any more, and is not in the new table.")
+	}
+	return notes
+}
+
+// checkBeforeFilling looks for rows that would merge, and for other writers in the tables that the old one was copied from.
+func (r *refiller) checkBeforeFilling(ctx context.Context, own []uint64) error {
+	a := r.attempt
+	if a.record.Refill.AllowLoss || r.checkedEarlier {
+		return nil
+	}
+	if !a.record.Refill.Filters {
+		if stop := a.service.findRefillMerges(ctx, a.old, a.plan); stop != nil {
+			return stop
+		}
+	}
+	earlier, _ := a.service.copiedFrom(a.old)
+	for _, t := range earlier {
+		ends, err := a.endsOf(ctx, t.ID)
+		if err == nil {
+			err = r.checkTable(ctx, t, nil, ends, own)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	r.checkedEarlier = true
+	return nil
+}
+
+// checkWriters stops the rebuild at a batch that the ingestion has not written. Rows that only the lake has do not show their
+// writer, and are left to checkCount.
+func (r *refiller) checkWriters(ctx context.Context, ends map[bucket]int64, own []uint64) error {
+	if r.attempt.record.Refill.AllowLoss {
+		return nil
+	}
+	if err := r.checkTable(ctx, r.attempt.old, r.checked, ends, own); err != nil {
 		return err
 	}
 	r.checked = ends
 	return nil
 }
 
-func (r *refiller) checkBucket(ctx context.Context, b bucket, from, end int64, own []uint64) error {
+func (r *refiller) checkTable(ctx context.Context, t *tablecatalog.Table, starts, ends map[bucket]int64, own []uint64) error {
+	own = slices.Clone(own)
+	for _, p := range r.attempt.old.Lifecycle.Predecessors {
+		own = append(own, p.Source)
+	}
+	calls, scanning := errgroup.WithContext(ctx)
+	calls.SetLimit(concurrentBuckets)
+	for b, end := range ends {
+		if from := starts[b]; from < end {
+			calls.Go(func() error { return r.checkBucket(scanning, t, b, from, end, own) })
+		}
+	}
+	return calls.Wait()
+}
+
+func (r *refiller) checkBucket(ctx context.Context, t *tablecatalog.Table, b bucket, from, end int64, own []uint64) error {
 	a := r.attempt
 	start, err := a.o.Tables.LogStart(ctx, b.id)
 	if err == nil && max(from, start) < end {
-		ticket := b.ticket(a.old)
-		ticket.Selection = protocol.Selection{Offset: new(max(from, start)), To: &end, Columns: a.old.Options.PrimaryKey}
+		ticket := b.ticket(t)
+		ticket.Selection = protocol.Selection{Offset: new(max(from, start)), To: &end, Columns: t.Options.PrimaryKey}
 		ticket.Merge = false
 		ticket.MarkSource = true
-		if !a.old.Keyed() {
-			ticket.Columns = []string{a.old.Newest().Schema.Field(0).Name}
+		if !t.Keyed() {
+			ticket.Columns = []string{t.Newest().Schema.Field(0).Name}
 		}
 		err = a.service.scan(ctx, ticket, func(rows arrow.RecordBatch, info protocol.Batch) error {
 			if rows.NumRows() == 0 || (info.Source != 0 && slices.Contains(own, info.Source)) {
@@ -161,7 +222,7 @@ func (r *refiller) checkBucket(ctx context.Context, b bucket, from, end int64, o
 			}
 			return &StopError{
 				Reason:   "another writer has changed the table, and the topic does not have that; " + AllowLossHint,
-				Findings: []string{b.nameRows(a.old, rows, info.BaseOffset)(0)},
+				Findings: []string{b.nameRows(t, rows, info.BaseOffset)(0)},
 			}
 		})
 	}
