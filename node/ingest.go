@@ -48,6 +48,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 
 // openRebuilds runs this node's rebuilds of tables in the background, and adds the Flight actions that manage them.
 func (n *Node) openRebuilds(s *rebuild.Service, actions map[string]flightserver.Action) {
+	n.rebuilds = s
 	s.Connect(n.ingestions)
 	n.undo("rebuilds", s.Close)
 	n.undo("the reconciler of rebuilds", n.reconciler.Add("rebuilds", s.Reconcile).Stop)

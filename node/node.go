@@ -27,6 +27,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
 	"github.com/tidemark-io/tidemark/internal/schema/registry"
 	"github.com/tidemark-io/tidemark/internal/security"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -95,6 +96,7 @@ type Node struct {
 	tableService     *tableservice.Service
 	sql              *sqlserver.Server
 	ingestions       *ingest.Service
+	rebuilds         *rebuild.Service
 	flightAddr       net.Addr
 	flightAdvertised string
 	objectTopics     *objecttopic.Host

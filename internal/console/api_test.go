@@ -282,7 +282,8 @@ func TestEveryCallObeysACLs(t *testing.T) {
 			guest.has(route, "", "[user,describe_cluster]", `["guest",false]`)
 		case "POST ingestion":
 			guest.expect(403, route+"?name=other", `{"topic":"secret","table":"rows"}`)
-		case "GET ingestion", "POST ingestion/pause", "POST ingestion/resume", "POST ingestion/replay", "PATCH ingestion", "DELETE ingestion":
+		case "GET ingestion", "POST ingestion/pause", "POST ingestion/resume", "POST ingestion/replay", "PATCH ingestion", "DELETE ingestion",
+			"POST ingestion/rebuild", "POST ingestion/rebuild/check":
 			guest.expect(404, route+"?name=secret&confirm=secret", `{}`)
 		case "POST sql", "POST sql/download":
 			admin.expect(200, route+"?format=csv", statement("select * from secret"))

@@ -22,7 +22,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/topic/smallbatch"
 	"github.com/tidemark-io/tidemark/meta"
@@ -39,6 +41,8 @@ type Backend struct {
 	// Schemas decodes records. It may be nil.
 	Schemas    schema.Source
 	Ingestions *ingest.Service
+	Catalog    *tablecatalog.Catalog
+	Rebuilds   *rebuild.Service
 	// FlightProtocol is that of the Flight listener for clients.
 	FlightProtocol auth.Protocol
 	// DialPeer connects to another node.

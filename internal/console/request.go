@@ -67,7 +67,11 @@ func (r *request) run(route route) (_ any, err error) {
 	if site := r.http.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
 		return nil, refusal(http.StatusForbidden, "requests from other sites are refused")
 	}
-	if err := route.authorize(r.session, r.name); err != nil {
+	rightsName := r.name
+	if route.traits&namesTable != 0 && r.node != nil {
+		rightsName = r.node.Catalog.RightsName(r.name)
+	}
+	if err := route.authorize(r.session, rightsName); err != nil {
 		return nil, err
 	}
 	if r.node == nil {

@@ -19,9 +19,10 @@ type route struct {
 type traits uint8
 
 const (
-	usesKafka traits = 1 << iota
-	readsData        // counts against maxReaders
-	unbounded        // has no time limit
+	usesKafka  traits = 1 << iota
+	readsData         // counts against maxReaders
+	unbounded         // has no time limit
+	namesTable        // whose rights are those of another if it belongs to a rebuild
 )
 
 var routes = []route{
@@ -41,11 +42,15 @@ var routes = []route{
 
 	{"GET", "tables", filtered, 0, (*request).listTables},
 	{"GET", "tables/counts", filtered, 0, (*request).countRows},
-	{"GET", "table", on(tableResource, auth.Describe), 0, (*request).getTable},
-	{"GET", "table/buckets", on(tableResource, auth.Describe), 0, (*request).getBuckets},
-	{"GET", "table/lake", on(tableResource, auth.Describe), 0, (*request).getLake},
-	{"GET", "table/rows", on(tableResource, auth.Read), readsData, (*request).getRows},
-	{"GET", "table/download", on(tableResource, auth.Read), readsData | unbounded, (*request).downloadTable},
+	{"GET", "table", on(tableResource, auth.Describe), namesTable, (*request).getTable},
+	{"GET", "table/buckets", on(tableResource, auth.Describe), namesTable, (*request).getBuckets},
+	{"GET", "table/lake", on(tableResource, auth.Describe), namesTable, (*request).getLake},
+	{"GET", "table/rows", on(tableResource, auth.Read), namesTable | readsData, (*request).getRows},
+	{"GET", "table/download", on(tableResource, auth.Read), namesTable | readsData | unbounded, (*request).downloadTable},
+	{"GET", "table/rebuild", on(tableResource, auth.Describe), namesTable, (*request).getRebuild},
+	{"POST", "table/rebuild", on(tableResource, auth.Alter), namesTable, (*request).rebuildTable},
+	{"POST", "table/rebuild/check", on(tableResource, auth.Alter), namesTable | readsData | unbounded, (*request).checkTableRebuild},
+	{"DELETE", "table/rebuild", on(tableResource, auth.Alter), namesTable, (*request).cancelRebuild},
 
 	{"POST", "sql", filtered, readsData | unbounded, (*request).querySQL},
 	{"POST", "sql/download", filtered, readsData | unbounded, (*request).downloadSQL},
@@ -56,6 +61,8 @@ var routes = []route{
 	{"POST", "ingestion/pause", filtered, 0, (*request).pauseIngestion},
 	{"POST", "ingestion/resume", filtered, 0, (*request).resumeIngestion},
 	{"POST", "ingestion/replay", filtered, 0, (*request).replayIngestion},
+	{"POST", "ingestion/rebuild", filtered, 0, (*request).rebuildIngestion},
+	{"POST", "ingestion/rebuild/check", filtered, 0, (*request).checkIngestionRebuild},
 	{"PATCH", "ingestion", filtered, 0, (*request).alterIngestion},
 	{"DELETE", "ingestion", filtered, 0, (*request).deleteIngestion},
 

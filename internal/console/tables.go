@@ -49,7 +49,7 @@ func (r *request) countRows() (any, error) {
 	var group errgroup.Group
 	group.SetLimit(4)
 	for _, name := range names {
-		if database, _ := protocol.SplitName(name); database == protocol.KafkaDatabase || !r.session.Allowed(auth.Read, tableResource(name)) {
+		if database, _ := protocol.SplitName(name); database == protocol.KafkaDatabase || !r.session.Allowed(auth.Read, tableResource(r.node.Catalog.RightsName(name))) {
 			continue
 		}
 		group.Go(func() error {

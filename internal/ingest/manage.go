@@ -49,6 +49,9 @@ func (s *Service) create(ctx context.Context, d *definition, from protocol.Place
 	if err := s.checkAbsent(d); err != nil {
 		return err
 	}
+	if err := s.freeTableName(ctx, d); err != nil {
+		return err
+	}
 	if err := s.checkTables(ctx, d); err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ import (
 
 // otherTopics returns the definitions that fill a definition's table from other topics.
 func (s *Service) otherTopics(d *definition) []*definition {
-	return slices.DeleteFunc(slices.Clone(s.index().byTable[d.Table]), func(other *definition) bool { return other.Topic == d.Topic })
+	return slices.DeleteFunc(slices.Clone(s.index().byTable[d.Table]), func(other *definition) bool { return other.Topic == d.Topic || other.Refills != "" })
 }
 
 func (d *definition) includesTopic() bool { return slices.Contains(d.Include, convert.PartTopic) }
@@ -120,8 +120,11 @@ func (s *Service) truncatedRows(d *definition) (string, error) {
 	return strings.Join(terms, " AND "), nil
 }
 
-// tableOf returns nil if a definition's table does not exist.
+// tableOf returns nil if a definition's table does not exist. That of a refill has another name than the definition says.
 func (s *Service) tableOf(d *definition) *tablecatalog.Table {
+	if t, err := s.o.Catalog.ByID(d.TableID); err == nil && d.TableID != 0 {
+		return t
+	}
 	t, err := s.o.Catalog.Table(d.Table)
 	if err != nil {
 		return nil

@@ -108,7 +108,7 @@ func TestNoIngestionReadsWhatItHasWritten(t *testing.T) {
 }
 
 func TestASourceTableMayHaveTheNameOfAnErrorsTable(t *testing.T) {
-	for _, first := range []string{"source"} {
+	for _, first := range []string{"source", "errors"} {
 		t.Run(first+" first", func(t *testing.T) {
 			r := open(t, 1)
 			addSource := func() { r.newTopic("pg.job_errors", `{"message":"full"}`) }

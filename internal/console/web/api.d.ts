@@ -45,6 +45,11 @@ declare namespace API {
   }
   interface TableSummary { name: string; columns: number; buckets: number; options: TableOptions; created: number }
   interface Table { name: string; options: TableOptions; schemas: Column[][]; buckets: Bucket[] }
+  interface Rebuild {
+    table_id: number; ingestion?: string; state: "running" | "done" | "stopped"; started_ms: number; done: number; total: number;
+    reason?: string; findings?: string[]; notes?: string[]; old_table?: string; expires_ms?: number;
+  }
+  interface RebuildCheck { columns: Column[]; options: TableOptions; rows: number; bytes: number; reason: string; findings: string[] | null; notes: string[] | null }
   interface Rows { columns: Column[]; rows: (string | null)[][]; from: number; start: number; end: number; more: boolean }
 
   /** `more` says that rows were left out, and `shortened` that a value was cut to 1,000 bytes. */
@@ -92,6 +97,13 @@ declare namespace API {
     "GET table": Table;
     "GET table/buckets": { buckets: Bucket[] };
     "GET table/lake": { lake: Lake };
+    /** `owner` is empty unless the table is the old or the new one of that table's rebuild. */
+    "GET table/rebuild": { rebuild?: Rebuild | null; owner: string; may: { start: boolean; cancel: boolean } };
+    "POST table/rebuild": Rebuild;
+    "POST table/rebuild/check": RebuildCheck;
+    "DELETE table/rebuild": Rebuild;
+    "POST ingestion/rebuild": Rebuild;
+    "POST ingestion/rebuild/check": RebuildCheck;
     "GET table/rows": Rows;
     "POST sql": Result;
     "GET ingestions": { ingestions: Ingestion[] };

@@ -102,7 +102,8 @@ func generateFilter(r *rand.Rand, depth int) (string, func(modelRow) truth) {
 		return "(" + left + " or " + right + ")", func(row modelRow) truth { return max(testLeft(row), testRight(row)) }
 	}
 	path := oneOf(r, "kind", "n", "user.name", "user.age", "user.ssn", "tags.colour", "absent.field")
-	if r.IntN(5) == 0 {
+	if r.IntN(3) == 0 {
+		path = oneOf(r, path, "user", "items")
 		return path + " is null", func(row modelRow) truth { return truthOf(modelValue(row, path) == nil) }
 	}
 	text := oneOf(r, "push", "Bo", "red", "secret1")
@@ -128,7 +129,8 @@ func generateFilter(r *rand.Rand, depth int) (string, func(modelRow) truth) {
 
 // modelExclusions has each setting with the paths that it stands for in the model's rows.
 var modelExclusions = map[string][]string{
-	"kind": {"kind"}, "user": {"user"}, "user.ssn": {"user.ssn"}, "user.age": {"user.age"}, "items.ssn": {"items.ssn"}, "tags.ssn": {"tags.ssn"},
+	"kind": {"kind"}, "user": {"user"}, "user.ssn": {"user.ssn"}, "user.age": {"user.age"}, "user.*": {"user.ssn", "user.age", "user.name"},
+	"items.ssn": {"items.ssn"}, "tags.ssn": {"tags.ssn"},
 	"**.ssn": {"user.ssn", "items.ssn", "tags.ssn"}, "*.name": {"user.name"}, "items.*": {"items"}, "absent": nil,
 }
 

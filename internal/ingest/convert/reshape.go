@@ -24,8 +24,9 @@ type copiedField struct {
 	path []string
 	// excluded applies within the value, whose fields have a path below both the column and the original.
 	excluded exclusions
-	// onlyDecoded means that JSON text does not get the column, because the filter that needs it has read the text already.
-	onlyDecoded bool
+	// isTested means that the column is only for the filter. It is then left out of JSON text if onlyDecoded is set, because the
+	// filter has read that already, and for plain values if onlyNested is.
+	isTested, onlyDecoded, onlyNested bool
 }
 
 func parseReshaping(spec protocol.IngestionSpec) (*reshaping, error) {

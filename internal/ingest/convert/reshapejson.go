@@ -139,12 +139,28 @@ func (r *reshaping) object(original []byte) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
+		if copied.isTested {
+			value = copied.testedText(value)
+		}
 		if value != nil && (!shortened || !hasOnlyBrackets(value)) {
 			name := arrowtext.AppendJSONString(nil, copied.name)
 			row = appendMember(row, name[1:len(name)-1], value)
 		}
 	}
 	return append(row, '}'), nil
+}
+
+// testedText returns what a column for the filter gets of a value, or nil. A filter can only ask whether an object or array is null,
+// so one shape stands for all, and none can fail to fit.
+func (c copiedField) testedText(value []byte) []byte {
+	_, isTyped := appendTyped(nil, value) // MongoDB writes some plain values as objects
+	switch {
+	case value != nil && !isTyped && (value[0] == '{' || value[0] == '['):
+		return []byte(`{"present":true}`)
+	case c.onlyNested:
+		return nil
+	}
+	return value
 }
 
 // document reshapes a row that is a JSON string with an object, as MongoDB's are in Debezium's events.

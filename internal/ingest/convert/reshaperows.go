@@ -68,7 +68,7 @@ func (r *reshaping) fields(original arrow.ArrayData) (arrow.ArrayData, error) {
 		if err != nil {
 			return nil, err
 		}
-		if data != nil && data.DataType().ID() != arrow.NULL {
+		if data != nil && data.DataType().ID() != arrow.NULL && (!copied.onlyNested || arrow.IsNested(data.DataType().ID())) {
 			fields = append(fields, arrow.Field{Name: copied.name, Type: data.DataType(), Nullable: true, Metadata: f.Metadata})
 			children = append(children, data)
 		}

@@ -32,6 +32,8 @@ type testedField struct {
 	name string
 	// inTable is its path as the condition has it, inRecord the path before reshaping, and inRows that in reshaped rows.
 	inTable, inRecord, inRows []string
+	// unshortened names a column that has it before exclusions, which remove an object that they leave empty. It may be absent.
+	unshortened string
 	// isIncluded means that it is a part of the record, such as its timestamp.
 	isIncluded bool
 }
@@ -72,13 +74,19 @@ func parseCondition(spec protocol.IngestionSpec, r *reshaping) (*condition, erro
 func (c *condition) keepExcluded(r *reshaping, debezium bool) {
 	for i := range c.fields {
 		f := &c.fields[i]
-		_, excluded := r.excluded.at(f.inTable)
+		within, excluded := r.excluded.at(f.inTable)
 		if copied := r.copyNamed(f.inTable[0]); copied != nil {
-			_, excluded = copied.excluded.at(f.inTable[1:])
+			within, excluded = copied.excluded.at(f.inTable[1:])
 		}
-		if excluded && !f.isIncluded {
-			f.inRows = []string{testedPrefix + strconv.Itoa(i)}
-			r.addCopy(copiedField{name: f.inRows[0], path: f.inRecord, onlyDecoded: !debezium})
+		if f.isIncluded || (!excluded && len(within) == 0) {
+			continue
+		}
+		name := testedPrefix + strconv.Itoa(i)
+		r.copies = append(r.copies, copiedField{name: name, path: f.inRecord, isTested: true, onlyDecoded: !debezium, onlyNested: !excluded})
+		if excluded {
+			f.inRows = []string{name}
+		} else {
+			f.unshortened = name
 		}
 	}
 }
@@ -153,6 +161,10 @@ func (c *Converter) selectRows(ctx context.Context, part Part, records []Record,
 		_, values[i], err = valuesAt(all, f.inRows)
 		if err != nil {
 			return selection{failures: part.Fail(err)}, nil
+		}
+		id := values[i].DataType().ID()
+		if whole := column(part.Rows, f.unshortened); f.unshortened != "" && whole != nil && (id == arrow.NULL || arrow.IsNested(id)) {
+			values[i] = whole
 		}
 	}
 	selected, err := c.where.test(ctx, values, len(part.Index))

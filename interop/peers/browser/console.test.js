@@ -148,6 +148,40 @@ async function valuesWithoutAColumn() {
   await look("rest");
 }
 
+async function rebuilds() {
+  await visit("table?name=prices", emptyURL);
+  await click("Rebuild");
+  await type("Primary key", "price");
+  await click("Check");
+  await see("The rebuild would stop");
+  await look("rebuild-check");
+  await submit("Start");
+  await see("The rebuild has stopped");
+  await look("rebuild-stopped");
+
+  await visit("ingestion?name=prices", emptyURL);
+  await click("Rebuild");
+  await type("Buckets", "2");
+  await type("Columns from nested fields", "net=price.net");
+  await click("Check");
+  await see("No record was decoded");
+  await look("rebuild-ingestion");
+  await page.route("**/table/rebuild?*", (route) => route.fulfill({
+    json: { owner: "", may: { start: true, cancel: true }, rebuild: { state: "running", table_id: 1, started_ms: 0, done: 1200, total: 5000 } },
+  }));
+  await submit("Start");
+  await see("1,200 of 5,000 rows");
+  await role("button", "Cancel rebuild").waitFor();
+  await look("rebuild-running");
+  await page.unrouteAll();
+  await see("The old table can be read as");
+  await see("net=price.net");
+  await look("rebuild-done");
+  await loading(() => page.getByRole("link", { name: /prices__old_/ }).click());
+  await see("belongs to a rebuild of");
+  assert.equal(await page.getByRole("button", { name: "Rebuild" }).count(), 0);
+}
+
 async function records() {
   await visit("topics");
   await look("topics");
@@ -464,7 +498,7 @@ async function withoutRights() {
 const scenarios = {
   async flows() {
     await signIn("admin");
-    for (const flow of [firstSteps, valuesWithoutAColumn, records, groups, tables, sql, problems, appearance, schemas, administration, withoutRights]) await flow();
+    for (const flow of [firstSteps, valuesWithoutAColumn, rebuilds, records, groups, tables, sql, problems, appearance, schemas, administration, withoutRights]) await flow();
   },
 
   /** Prints the median time from a change of the URL to the first frame with the complete view. */

@@ -4,6 +4,7 @@ import { count, message, offset } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
 import { go, href, link } from "../lib/view.js";
 import { badge, button, check, dialog, facts, field, heading, notice, select, toast } from "../lib/widgets.js";
+import { watchRebuild } from "./rebuild.js";
 
 /** @import { View } from "../lib/view.js" */
 
@@ -26,7 +27,7 @@ function names(input) {
   return input.value.split(",").map((column) => column.trim()).filter(Boolean);
 }
 
-/** The inputs that choose what is stored. `read` returns them as members of a definition. @param {Partial<API.Ingestion>} i */
+/** The inputs that choose what is stored. `read` and `changed` return members of a definition. @param {Partial<API.Ingestion>} i */
 function choices(i) {
   /** @param {string} placeholder @param {string | undefined} value */
   const input = (placeholder, value) => h("input", { spellcheck: false, placeholder, value: value ?? "" });
@@ -41,12 +42,15 @@ function choices(i) {
     const [name = "", ...path] = item.split("=");
     return { name: name.trim(), path: path.join("=").trim() };
   };
+  const read = () => ({
+    where: where.value.trim(), exclude: items(exclude), columns: items(columns).map(column), soft_deletes: softDeletes.checked, shared_keys: sharedKeys.checked,
+  });
+  const before = new Map(Object.entries(read()));
   return {
     fields: [field("Rows to store", where), field("Fields to exclude", exclude), field("Columns from nested fields", columns),
       check("Keep deleted rows, with the time in _deleted_at", softDeletes), check("Rows may replace those of other topics", sharedKeys)],
-    read: () => ({
-      where: where.value.trim(), exclude: items(exclude), columns: items(columns).map(column), soft_deletes: softDeletes.checked, shared_keys: sharedKeys.checked,
-    }),
+    read,
+    changed: () => Object.fromEntries(Object.entries(read()).filter(([key, value]) => JSON.stringify(value) !== JSON.stringify(before.get(key)))),
   };
 }
 
@@ -93,7 +97,7 @@ async function alterIngestion(name) {
   const i = await call("GET ingestion", { name });
   const format = formatSelect(), onError = onErrorSelect();
   const keyColumns = h("input", { spellcheck: false, placeholder: "none", value: (i.key_columns ?? []).join(", ") });
-  const chosen = choices(i), before = new Map(Object.entries(chosen.read()));
+  const chosen = choices(i);
   format.value = i.format ?? "";
   onError.value = i.on_error;
   const submit = async () => {
@@ -102,7 +106,7 @@ async function alterIngestion(name) {
       ...(format.value !== (i.format ?? "") && { format: format.value }),
       ...(onError.value !== i.on_error && { on_error: onError.value }),
       ...(names(keyColumns).join() !== (i.key_columns ?? []).join() && { key_columns: names(keyColumns) }),
-      ...Object.fromEntries(Object.entries(chosen.read()).filter(([key, value]) => JSON.stringify(value) !== JSON.stringify(before.get(key)))),
+      ...chosen.changed(),
     };
     await call("PATCH ingestion", { name }, { set });
     go();
@@ -151,7 +155,7 @@ export async function ingestion(view) {
   ]);
   const details = h("div", "stack", list.element);
   let shown = "";
-  await view.watch("GET ingestion", (i) => {
+  const first = await view.watch("GET ingestion", (i) => {
     const paused = i.state === "paused", offered = `${paused} ${i.skippable} ${i.errors > 0}`;
     if (shown !== offered) { // the buttons keep their focus otherwise
       fill(actions, paused ? action("Resume", "POST ingestion/resume") : action("Pause", "POST ingestion/pause"),
@@ -175,5 +179,7 @@ export async function ingestion(view) {
     if (i.topics) fill(details, (i.members ?? []).map((member) => link("ingestion", member)));
     else list.show(i.partitions);
   });
-  return [heading(name, actions), summary, details];
+  const refill = async () => ({ name, ...choices(await call("GET ingestion", { name })) });
+  const rebuild = first.topics || name.startsWith("rebuild@") ? undefined : await watchRebuild(view, first.table, refill);
+  return [heading(name, rebuild?.actions, actions), rebuild?.status, summary, details];
 }

@@ -4,6 +4,7 @@ import { List, numeric } from "../lib/list.js";
 import { go, href, link } from "../lib/view.js";
 import { badge, facts, field, heading, notice, select, snippet } from "../lib/widgets.js";
 import { lakeTab } from "./lake.js";
+import { watchRebuild } from "./rebuild.js";
 import { rowsTab } from "./rows.js";
 import { firstRows } from "./sql.js";
 import { firstTable } from "./welcome.js";
@@ -135,8 +136,10 @@ export async function table(view) {
   };
   const isTopic = t.name.startsWith("kafka."), rows = h("span", {}, "–");
   if (!isTopic) watchCounts(view, (counts) => fill(rows, count(counts[t.name])));
+  const rebuild = isTopic ? undefined : await watchRebuild(view, t.name);
   return [
-    heading(t.name, h("a", { className: "button", href: href("sql", { statement: firstRows(t.name) }) }, "Query with SQL")),
+    heading(t.name, h("a", { className: "button", href: href("sql", { statement: firstRows(t.name) }) }, "Query with SQL"), rebuild?.actions),
+    rebuild?.status,
     facts({
       "Rows": !isTopic && rows, "Primary key": options.primary_key?.join(", ") ?? "none", "Merge rule": mergeRule(options),
       "Columns": t.schemas.at(-1)?.length, "Buckets": t.buckets.length,
