@@ -294,7 +294,8 @@ func TestAColumnFollowsItsSourceToAnotherType(t *testing.T) {
 			r := open(t, 1)
 			r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium})
 			c, changes := r.connector(), changes
-			if c.keyType = keyType; keyType == "" {
+			c.keyType = keyType
+			if keyType == "" {
 				changes = changes[:6] // nothing says what the others stand for
 			}
 			for id := range 2 {

@@ -239,7 +239,7 @@ func flatten(fields map[string]string, path, name string, value any) {
 	switch text := fmt.Sprint(value); {
 	case slices.Contains(ignoredFields, name) || value == nil || (isList && len(list) == 0):
 	case slices.Contains(arbitraryFields, name):
-		fields[path] = fmt.Sprint("set: ", text != "-1" && strings.Trim(text, "[0 ]") != "" || (name == "ProducerID" && text == "0"))
+		fields[path] = fmt.Sprint("set: ", (text != "-1" && strings.Trim(text, "[0 ]") != "") || (name == "ProducerID" && text == "0"))
 	case isObject && name == "Configs":
 		maps.DeleteFunc(object, func(field string, _ any) bool { return field == "Name" || slices.Contains(ignoredFields, field) })
 		fields[path] = strings.NewReplacer("map", "", " UnknownTags:map[]", "").Replace(fmt.Sprint(object))

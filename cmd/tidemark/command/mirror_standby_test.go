@@ -71,9 +71,11 @@ func TestAStandbyTakesOverWithValidationUsersAndQuotas(t *testing.T) {
 		require.Equal(c, source.run("quota", "list").Out, target.run("quota", "list").Out)
 	})
 	require.True(t, logsIn(t, guarded, "leaver", "first"))
-	verified := target.try("mirror", "verify", "m")
-	require.Equal(t, "user \"own\" was created here and keeps its own password; delete it here to have it copied\n", verified.Out)
-	require.Contains(t, verified.Err, `user "admin" administers this cluster`)
+	target.eventually(func(c *assert.CollectT) { // the partitions start again after an alter
+		verified := target.try("mirror", "verify", "m")
+		require.Equal(c, "user \"own\" was created here and keeps its own password; delete it here to have it copied\n", verified.Out)
+		require.Contains(c, verified.Err, `user "admin" administers this cluster`)
+	})
 
 	setPassword(t, there, "app", "second")
 	deleteUser(t, there, "leaver")

@@ -30,17 +30,13 @@ func TestTransactionsStayAtomicWhileEachNodeFailsInTurn(t *testing.T) {
 		require.NoError(t, err)
 		load := ledger.StartTransactions(options)
 		defer load.Stop()
-		replicas := 3
-		if !storage.OnDisk() {
-			replicas = 1
-		}
 		rounds, _ := strconv.Atoi(os.Getenv("TXN_POWER_CUTS"))
 		for i := range max(rounds, 4) {
 			require.NoError(t, load.WaitCommits(ctx, 2))
 			require.Eventually(t, func() bool {
 				topics, err := admin.ListTopicsWithInternal(ctx)
 				inSync := err == nil
-				topics.EachPartition(func(p kadm.PartitionDetail) { inSync = inSync && len(p.ISR) == replicas })
+				topics.EachPartition(func(p kadm.PartitionDetail) { inSync = inSync && len(p.ISR) == len(p.Replicas) })
 				return inSync
 			}, time.Minute, 10*time.Millisecond)
 			if m := machines[i%3]; i%4 == 3 {

@@ -141,7 +141,8 @@ func modelKept(value any, path string, excluded []string) any {
 		kept := modelRow{}
 		for name, field := range value {
 			below := strings.TrimPrefix(path+"."+name, ".")
-			if field = modelKept(field, below, excluded); field != nil && !slices.Contains(excluded, below) {
+			field = modelKept(field, below, excluded)
+			if field != nil && !slices.Contains(excluded, below) {
 				kept[name] = field
 			}
 		}
@@ -152,7 +153,8 @@ func modelKept(value any, path string, excluded []string) any {
 	case []any:
 		var kept []any
 		for _, element := range value {
-			if element = modelKept(element, path, excluded); element != nil {
+			element = modelKept(element, path, excluded)
+			if element != nil {
 				kept = append(kept, element)
 			}
 		}

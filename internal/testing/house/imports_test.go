@@ -55,7 +55,7 @@ var allowedImports = map[string][]string{
 	"internal/topic/tier": {"batch", "internal/base/readcache", "kafkalog", "meta", "objstore", "partition", "topicconfig", "vfs"},
 	"admin":               {"internal/security/auth", "internal/security/pending"},
 	"broker": {
-		"internal/mirror/mirrorapi", "internal/topic/moveapi",
+		"internal/mirror/mirrorapi", "internal/topic/moveapi", "internal/topic/producerapi",
 		"batch", "coordinator", "internal/group/assignor", "internal/security/auth", "internal/group/consumergroup", "internal/group/groupconfig",
 		"internal/placement/isr", "internal/security/pending", "internal/security/quota", "internal/group/share", "internal/group/txn", "partition", "topicconfig",
 	},
