@@ -213,6 +213,7 @@ func TestEveryFlightCallRefusesAnonymousAndRightlessClients(t *testing.T) {
 	// An ingestion whose topic or table the caller may not describe is not found, which the console's tests check.
 	require.ElementsMatch(t, []string{
 		protocol.ActionListDatabases, protocol.ActionListTables, protocol.ActionListIngestions,
+		protocol.ActionRebuildIngestion, protocol.ActionCheckIngestionRebuild,
 		protocol.ActionDescribeIngestion, protocol.ActionPauseIngestion, protocol.ActionResumeIngestion, protocol.ActionDeleteIngestion,
 		protocol.ActionAlterIngestion, protocol.ActionReplayIngestion,
 		"CreatePreparedStatement", "ClosePreparedStatement", "CloseSession", // their bodies are not JSON, and closing frees nothing
