@@ -23,7 +23,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from debezium_rig import REGISTRY, TIMEOUT, Postgres, encoding, read, start_connect, tidemark, until
+from debezium_rig import (
+    REGISTRY,
+    TIMEOUT,
+    Postgres,
+    encoding,
+    read,
+    start_connect,
+    tidemark,
+    until,
+)
 
 ENCODINGS = ("typed", "bare", "avro")
 TABLES, ROUNDS, KEYS = 3, 13, 30
