@@ -49,7 +49,7 @@ type rejection struct {
 
 // isLastBefore reports whether the rejected record is, as far as is known, the one of its key right before another.
 func (r rejection) isLastBefore(record place) bool {
-	return r.at.mayPrecede(record) && !(r.hasNext && r.next.mayPrecede(record))
+	return r.at.mayPrecede(record) && (!r.hasNext || !r.next.mayPrecede(record))
 }
 
 // followedBy returns the rejection after seeing a record of its key. Records without a key need not be of one row.
