@@ -33,7 +33,7 @@ func TestAdminToolsTakeAClusterWithoutDisksForKafka(t *testing.T) {
 		"--store", "file://" + t.TempDir(), "--store.shared", "--diskless", "--wal.batch_interval=500ms",
 		"--offsets.topic.num.partitions=3", "--broker.session.timeout.ms=30s",
 	}})
-	defer c.Close()
+	t.Cleanup(c.Close)
 	require.NoError(t, err)
 	require.NoError(t, c.Start(ctx, c.Nodes...))
 	addr := c.Addrs()[0]
