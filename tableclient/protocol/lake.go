@@ -31,6 +31,10 @@ type LakeStatus struct {
 	// Files and Bytes count the data and delete files of the current snapshot.
 	Files int64 `json:"files"`
 	Bytes int64 `json:"bytes"`
+	// SortedBy names the columns by which the files are to be sorted. Of the Rows of the current snapshot, SortedRows are in such files.
+	SortedBy   []string `json:"sorted_by,omitempty"`
+	Rows       int64    `json:"rows,omitempty"`
+	SortedRows int64    `json:"sorted_rows,omitempty"`
 	// Error says why the last round failed, and CatalogError why the external catalog is behind.
 	Error        string `json:"error,omitempty"`
 	CatalogError string `json:"catalog_error,omitempty"`

@@ -45,6 +45,9 @@ const (
 	MergeAggregate = "aggregate" // columns named in Aggregates are combined, the others replaced
 )
 
+// Unsorted, as the only entry of [Options.SortBy], keeps the lake of a primary-key table from being sorted by its key.
+const Unsorted = "none"
+
 // Options are a table's settings. The zero value is a log table with one bucket that keeps its rows forever.
 type Options struct {
 	// Buckets is the number of logs of the table, or of each of its partitions.
@@ -76,6 +79,10 @@ type Options struct {
 	// LakePortableTypes gives engines a time as microseconds, which Spark needs, and a map's list or map key in a struct, which
 	// ClickHouse needs. It cannot be switched off.
 	LakePortableTypes bool `json:"lake_portable_types,omitempty"`
+	// SortBy names the columns by which each file of the lake is sorted, ascending and with nulls first. The default is PrimaryKey.
+	SortBy []string `json:"sort_by,omitempty"`
+	// BloomFilter names the columns that have Bloom filters in the files of the lake.
+	BloomFilter []string `json:"bloom_filter,omitempty"`
 
 	// PrimaryKey makes the table keep one row per key. It includes BucketKey and PartitionBy.
 	PrimaryKey []string `json:"primary_key,omitempty"`
@@ -210,11 +217,15 @@ type Alteration struct {
 	LakeStaleReads  *bool  `json:"lake_stale_reads,omitempty"`
 
 	LakePortableTypes *bool `json:"lake_portable_types,omitempty"`
+
+	// SortBy and BloomFilter replace the table's unless they are nil. An empty list restores the default.
+	SortBy      []string `json:"sort_by,omitzero"`
+	BloomFilter []string `json:"bloom_filter,omitzero"`
 }
 
 // ChangesOptions reports whether the alteration sets an option other than the number of buckets.
 func (a Alteration) ChangesOptions() bool {
 	return a.RetentionMs != nil || a.RetentionBytes != nil || a.Compression != nil || a.AddColumns != nil ||
 		a.Lake != nil || a.LakeFreshnessMs != nil || a.LogRetentionMs != nil || a.LakeHistoryMs != nil || a.LakeStaleReads != nil ||
-		a.LakePortableTypes != nil
+		a.LakePortableTypes != nil || a.SortBy != nil || a.BloomFilter != nil
 }

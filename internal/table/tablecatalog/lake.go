@@ -147,6 +147,14 @@ func alterLake(o protocol.Options, a protocol.Alteration) protocol.Options {
 		o.LakeHistoryMs = 0
 		o.LakeStaleReads = false
 		o.LakePortableTypes = false
+		o.SortBy = nil
+		o.BloomFilter = nil
+	}
+	if a.SortBy != nil {
+		o.SortBy = a.SortBy
+	}
+	if a.BloomFilter != nil {
+		o.BloomFilter = a.BloomFilter
 	}
 	o.LakeFreshnessMs = *cmp.Or(a.LakeFreshnessMs, &o.LakeFreshnessMs)
 	o.LogRetentionMs = *cmp.Or(a.LogRetentionMs, &o.LogRetentionMs)
@@ -166,6 +174,8 @@ func resolveLake(o protocol.Options) (protocol.Options, error) {
 		return o, invalid("the lake freshness and the log retention need the option lake")
 	case !o.Lake && (o.LakeHistoryMs > 0 || o.LakeStaleReads || o.LakePortableTypes):
 		return o, invalid("the lake history, stale reads and portable types need the option lake")
+	case len(o.SortBy)+len(o.BloomFilter) > 0:
+		return o, invalid("this build writes no sort orders and Bloom filters")
 	case !o.Lake:
 		return o, nil
 	case keyed && o.LogRetentionMs > 0:
