@@ -7,7 +7,7 @@ package meta
 //   - nodes: [RegisterNode], [AnnounceLevel], [RaiseLevel], [OpenWAL], [CloseWAL]
 //   - streams and objects: [CreateStreams], [OpenStream], [TrimStream], [CloseStream], [DeleteStream], [PrepareObjects],
 //     [CommitObjects], [CompactStream], [ExpirePrepared], [CleanDestroyed], [TransferStream], [CompleteTransfer],
-//     [PlaceStream]
+//     [PlaceStream], [ReleasePrepared]
 //   - tables: [CreateTable], [DropTable], [AddSchema], [CreatePartition], [DropPartition], [AddBuckets], [LeadBucket],
 //     [RegisterCoordinator], [DropEmptyPartition], [ChangeTables]
 //   - clusters: [RegisterBroker], [SetBrokerState], [UnregisterBroker], [PlacePartitions], [ChangePartitions]
@@ -49,6 +49,7 @@ const (
 	numOpenWAL             = 22
 	numCloseWAL            = 23
 	numRaiseObjectIDs      = 24
+	numReleasePrepared     = 25
 	numCreateTable         = 30
 	numDropTable           = 31
 	numAddSchema           = 32
@@ -139,6 +140,8 @@ func decodeStreamCommand(r *reader, number uint8) Command {
 		return decodeDeleteStream(r)
 	case numPrepareObjects:
 		return decodePrepareObjects(r)
+	case numReleasePrepared:
+		return ReleasePrepared{Objects: r.objects()}
 	case numRaiseObjectIDs:
 		return RaiseObjectIDs{Next: r.u64()}
 	case numCommitObjects:

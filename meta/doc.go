@@ -49,7 +49,7 @@
 //	 19         DeleteKvIfMatches
 //	 20         AllocateProducerIDs
 //	 21         CasKv
-//	 22 -  29   OpenWAL 22, CloseWAL 23, RaiseObjectIDs 24
+//	 22 -  29   OpenWAL 22, CloseWAL 23, RaiseObjectIDs 24, ReleasePrepared 25
 //	 30 -  45   CreateTable 30, DropTable 31, AddSchema 32, CreatePartition 33, DropPartition 34, AddBuckets 35,
 //	            LeadBucket 38, RegisterCoordinator 43, DropEmptyPartition 44, ChangeTables 45
 //	 46 -  48   consumer group offsets

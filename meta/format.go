@@ -78,6 +78,7 @@ type Entry struct {
 // CloseWAL 23       N, start                        CleanDestroyed 11  list of object
 // PlaceStream 18    stream                          TransferStream 15  stream, from i32, to i32
 // RaiseObjectIDs 24 next u64                        CompleteTransfer 16  stream, epoch
+// ReleasePrepared 25  list of object
 //
 // A bucket is drawn in snapshot_tables.go.
 //

@@ -104,7 +104,7 @@ func levelOf(c Command) Level {
 		return LevelRecovery
 	case numMoveTopic:
 		return LevelWidening
-	case numChangeTables:
+	case numChangeTables, numReleasePrepared:
 		return LevelRebuild
 	}
 	return LevelTopics

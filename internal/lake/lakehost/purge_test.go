@@ -11,8 +11,12 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/lake/laketest"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost/hosttest"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
+	"github.com/tidemark-io/tidemark/stream"
+	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -239,6 +243,21 @@ func TestAPurgeErasesWhatADroppedTableHasLeft(t *testing.T) {
 		require.NoError(r, err)
 		require.Empty(r, r.purge().Left)
 		require.Empty(r, r.holders(secret))
+	})
+}
+
+func TestAPurgeErasesAnUploadThatWasNeverCommitted(t *testing.T) {
+	run(t, protocol.Options{}, func(r *rig) {
+		node, _ := r.node.Meta.View().Node(hosttest.NodeID)
+		reserved, err := r.node.Meta.Do(r.ctx, meta.PrepareObjects{Node: node.ID, NodeEpoch: node.Epoch, Count: 2, TTLMs: (24 * time.Hour).Milliseconds()})
+		require.NoError(r, err)
+		stored := catalog.ObjectID(reserved.ID)
+		require.NoError(r, r.node.Objects().Put(r.ctx, stream.DataKey(stream.DefaultNamespace, stored), []byte(secret)))
+
+		require.Empty(r, r.purge().Left)
+		require.Empty(r, r.holders(secret))
+		require.False(r, r.node.Meta.View().IsPrepared(stored), "so that nobody commits the deleted object")
+		require.True(r, r.node.Meta.View().IsPrepared(stored+1), "so that it is deleted if it is written later")
 	})
 }
 

@@ -133,8 +133,13 @@ func (p *purge) run(ctx context.Context) error {
 	if err := p.eraseOnAllNodes(ctx); err != nil {
 		return err
 	}
+	p.waitFor("the deletion of interrupted uploads", 0)
+	err := s.unlessStoreFails(ctx, p.table.ID, func(ctx context.Context) error { return p.eraseUncommitted(ctx, began) })
+	if err != nil {
+		return err
+	}
 	p.waitFor("the metadata to erase its history", 0)
-	return p.eraseInMetadata(ctx, began)
+	return p.eraseInMetadata(ctx)
 }
 
 func (p *purge) removeUnused(ctx context.Context) error {
@@ -151,7 +156,7 @@ func (p *purge) removeUnused(ctx context.Context) error {
 }
 
 // eraseInMetadata removes the keys of dropped partitions, the only values of rows that the metadata has.
-func (p *purge) eraseInMetadata(ctx context.Context, began *meta.State) error {
+func (p *purge) eraseInMetadata(ctx context.Context) error {
 	s := p.service
 	ctx, cancel := context.WithTimeout(ctx, metadataErasureTimeout)
 	defer cancel()
@@ -162,7 +167,11 @@ func (p *purge) eraseInMetadata(ctx context.Context, began *meta.State) error {
 	if !erased && p.table.Partitioned {
 		p.result.Notes = append(p.result.Notes, "etcd keeps the keys of removed partitions until its history is compacted and its members are defragmented")
 	}
-	left, err := s.o.Tablets.Uncommitted(ctx, began)
+	return nil
+}
+
+func (p *purge) eraseUncommitted(ctx context.Context, began *meta.State) error {
+	left, err := p.service.o.Tablets.EraseUncommitted(ctx, began)
 	if left != "" {
 		p.leave(left)
 	}

@@ -114,9 +114,10 @@ func (h *Host) RemoveEmptyPartitions(ctx context.Context, id meta.TableID) (remo
 	return removed, left, nil
 }
 
-// Uncommitted returns a sentence about the objects that were being uploaded in an earlier state of the metadata, and that are in the
-// store but still not committed. After a crash they stay until their reservation expires. It returns "" if there are none.
-func (h *Host) Uncommitted(ctx context.Context, earlier *meta.State) (left string, err error) {
+// EraseUncommitted deletes the objects that were being written in an earlier state of the metadata, and that are in the store but still
+// not committed. A crash leaves such objects, and so does a table that is dropped during its upload. A writer that is only slow finds
+// its commit refused, and writes them again. It returns a sentence about what it had to leave, or "".
+func (h *Host) EraseUncommitted(ctx context.Context, earlier *meta.State) (left string, err error) {
 	engine, err := h.o.Streams.Engine(ctx)
 	if err != nil {
 		return "", err
@@ -139,8 +140,16 @@ func (h *Host) Uncommitted(ctx context.Context, earlier *meta.State) (left strin
 	if len(ids) == 0 {
 		return "", nil
 	}
-	return fmt.Sprintf("objects of interrupted uploads or compactions may hold rows of any table: %d, the first has the id %d; purge again after %s",
-		len(ids), ids[0], formatTime(expiresMs)), nil
+	_, err = h.o.Meta.Do(ctx, meta.ReleasePrepared{Objects: ids})
+	if _, isUpgrading := errors.AsType[*meta.LevelError](err); isUpgrading {
+		return fmt.Sprintf("objects of interrupted uploads or compactions may hold rows of any table: %d, the first has the id %d; purge again after %s",
+			len(ids), ids[0], formatTime(expiresMs)), nil
+	}
+	if err != nil {
+		return "", err
+	}
+	_, err = engine.Erase(ctx) // Host.Erase has reported what this leaves
+	return "", err
 }
 
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
