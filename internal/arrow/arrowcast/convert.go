@@ -150,6 +150,9 @@ func checkNulls(f arrow.Field, column arrow.Array, firstRow int64) error {
 	if f.Nullable || column.NullN() == 0 {
 		return nil
 	}
+	if firstRow == 0 && column.Len() == 1 {
+		return mismatch("column %q cannot be null", f.Name)
+	}
 	row := 0
 	for column.DataType().ID() != arrow.NULL && column.IsValid(row) {
 		row++

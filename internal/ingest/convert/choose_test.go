@@ -193,7 +193,7 @@ func TestARecordThatIsLeftOutAddsNoColumnAndOneThatCannotBeTestedIsAnError(t *te
 	spec := protocol.IngestionSpec{Where: "n > 1"}
 	lines := storeValues(t, spec, registry{}, `{"n":2}`, `{"n":1,"other":1}`, `[{"n":1},{"n":3},{"n":4}]`, `[{"n":1}]`, `{"n":"x"}`, `{"n":1,"a":tru}`)
 	require.Equal(t, []string{`{"n":2}`, "filtered", `{"n":3} {"n":4}`, "filtered"}, lines[:4])
-	require.Contains(t, lines[4], `column "n" is of type utf8`)
+	require.Contains(t, lines[4], `field "n" is "x", which is not of the type`)
 	require.Contains(t, lines[5], "invalid JSON")
 }
 

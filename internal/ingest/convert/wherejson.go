@@ -3,6 +3,7 @@ package convert
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"slices"
 	"time"
 
@@ -221,11 +222,31 @@ func (t *objectTest) run(ctx context.Context, included func(records []int32) arr
 		}
 		selected, err := t.where.test(ctx, values, len(g.objects))
 		if err != nil {
-			failures = append(failures, Part{Index: g.records}.Fail(err)...)
+			failures = append(failures, t.explain(g, err)...)
 		}
 		for _, row := range selected {
 			matches[g.objects[row]] = true
 		}
 	}
 	return matches, failures, ctx.Err()
+}
+
+// explain fails the records of a group that the condition could not test. It names the value, since the filter's own error would
+// blame the filter.
+func (t *objectTest) explain(g *objectGroup, cause error) (failures []Failure) {
+	for i, f := range t.where.fields {
+		if t.accepts(i, t.valueType(g.types[i])) {
+			continue
+		}
+		for n, record := range g.records {
+			value := "an object or array"
+			if g.types[i].ID() == arrow.STRING {
+				value = fmt.Sprintf("%.100q", g.values[i][n])
+			}
+			err := fmt.Errorf("field %.100q is %s, which is not of the type that the filter compares it with", f.name, value)
+			failures = append(failures, Failure{Index: record, Err: err})
+		}
+		return failures
+	}
+	return Part{Index: g.records}.Fail(cause)
 }
