@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
 	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
@@ -98,7 +99,7 @@ func (r *run) clearBucket(ctx context.Context, table *tablecatalog.Table, bucket
 	ticket.Columns = table.Options.PrimaryKey
 	ticket.Filter = r.def.Truncation.Filter
 	// The keys are not shown to the creator, who needs no right to read them.
-	return scan(auth.WithoutSession(ctx), r.o.Tables, ticket, nil, func(keys arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
+	return rowscan.Bucket(auth.WithoutSession(ctx), r.o.Tables, ticket, nil, func(keys arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
 		return r.deleteKeys(ctx, table, to, keys, deleteRows)
 	})
 }

@@ -72,7 +72,7 @@ func (w *worker) reject(ctx context.Context, records []convert.Record, failures 
 			if !w.def.skips(record.Partition, record.Offset) {
 				return w.blockedByRecord(record.Partition, record.Offset, cause)
 			}
-			record = withoutContent(record.Partition, record.Offset)
+			record = replay.WithoutContent(record.Partition, record.Offset)
 		}
 		why := reason.Reason{Code: reason.CodeOf(cause), Text: shorten(tableservice.Message(cause))}
 		if !replay.HasContent(&record) {
@@ -90,8 +90,6 @@ func sizeOf(record *convert.Record) int {
 	}
 	return size
 }
-
-var withoutContent = replay.WithoutContent
 
 // rejectedFrom returns the offsets of a partition, from one on, that the errors table has for the current run.
 func (w *worker) rejectedFrom(ctx context.Context, partition int32, from int64) (map[int64]bool, error) {

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -36,7 +37,7 @@ func (in input) state(ctx context.Context, partition int32) (protocol.BucketStat
 }
 
 // scan reads a partition at its leader.
-func (in input) scan(ctx context.Context, partition int32, ticket protocol.Scan, visit visitor) error {
+func (in input) scan(ctx context.Context, partition int32, ticket protocol.Scan, visit rowscan.Visitor) error {
 	if _, err := in.topic(); err != nil {
 		return err
 	}
@@ -46,7 +47,7 @@ func (in input) scan(ctx context.Context, partition int32, ticket protocol.Scan,
 		return err
 	}
 	ticket.Bucket = in.bucket(partition)
-	return scan(ctx, in.worker.o.Tables, ticket, begin, visit)
+	return rowscan.Bucket(ctx, in.worker.o.Tables, ticket, begin, visit)
 }
 
 // records visits the records in a range of offsets, except oversized ones, which were never stored.
@@ -54,7 +55,7 @@ func (in input) records(ctx context.Context, partition int32, from, to int64, vi
 	for from < to {
 		ticket := protocol.Scan{Op: protocol.OpScan, Selection: protocol.Selection{Offset: new(from), To: &to}, MaxBytes: -1}
 		err := in.scan(ctx, partition, ticket, func(rows arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
-			return visit(appendRecords(nil, rows))
+			return visit(rowscan.AppendRecords(nil, rows))
 		})
 		offset, oversized := tableservice.OversizedAt(err)
 		if !oversized || offset < from {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -157,7 +158,7 @@ func (m *merger) readStretch(ctx context.Context, r *reader, s *stretch) error {
 	ticket := protocol.Scan{Op: protocol.OpScan, MaxBytes: m.readBytes[r.partition]}
 	ticket.Offset = new(r.next)
 	err := r.input.scan(ctx, r.partition, ticket, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
-		s.records = appendRecords(s.records, rows)
+		s.records = rowscan.AppendRecords(s.records, rows)
 		s.next = max(s.next, b.Info.LastOffset+1)
 		s.bytes += int64(b.Size())
 		s.hasMore = s.next < b.Info.HighWatermark

@@ -59,13 +59,23 @@ func (s *Service) planRebuild(ctx context.Context, body protocol.RebuildIngestio
 	}
 	refill := &rebuild.Refill{
 		Ingestion: d.Name, Settings: encode(settings), AllowLoss: body.AllowLoss,
-		Filters: (next.Where != "" && next.Where != d.Where) || (d.SoftDeletes && !next.SoftDeletes),
+		Filters:       (next.Where != "" && next.Where != d.Where) || (d.SoftDeletes && !next.SoftDeletes),
+		ChoosesFields: choosesOtherFields(d.IngestionSpec, next.IngestionSpec),
 	}
 	check, err := s.o.Rebuilds.CheckRefill(ctx, request, refill)
 	if err == nil {
 		err = s.checkRefill(ctx, &next, check)
 	}
 	return request, refill, check, err
+}
+
+// choosesOtherFields reports whether new settings can leave a field empty that the old ones filled.
+func choosesOtherFields(before, after protocol.IngestionSpec) bool {
+	dropsIncluded := slices.ContainsFunc(before.Include, func(part string) bool { return !slices.Contains(after.Include, part) })
+	dropsColumn := slices.ContainsFunc(before.Columns, func(c protocol.IngestionColumn) bool { return !slices.Contains(after.Columns, c) })
+	excludesMore := slices.ContainsFunc(after.Exclude, func(path string) bool { return !slices.Contains(before.Exclude, path) })
+	return dropsIncluded || dropsColumn || excludesMore ||
+		before.Format != after.Format || before.Subject != after.Subject || !slices.Equal(before.KeyColumns, after.KeyColumns)
 }
 
 func (s *Service) checkRebuildable(ctx context.Context, d *definition, allowLoss bool) error {

@@ -197,6 +197,25 @@ func TestARebuildStopsIfItsNewKeyMergesRows(t *testing.T) {
 	require.Len(t, r.read("rows"), 2)
 }
 
+func TestARebuildStopsIfAFieldWasRenamedOnlyInTheTable(t *testing.T) {
+	r := open(t, 1)
+	r.create(protocol.IngestionSpec{})
+	r.produce(0, `{"k":1,"cust":"a","u":{"y":1}}`, `{"k":2,"cust":"b"}`, `{"k":3,"u":{"y":null}}`)
+	r.caughtUp()
+	r.awaitRebuild(r.startTableRebuild(protocol.Reshape{Rename: map[string]string{"cust": "customer", "u": "user"}}), protocol.RebuildDone)
+	r.caughtUp()
+	before := r.read("rows")
+	ended := r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildStopped)
+	require.Equal(t, []string{
+		`rows with a value in "customer": 2 in the table, 0 from the topic`,
+		`rows with a value in "user.y": 1 in the table, 0 from the topic`,
+	}, ended.Findings)
+	require.Equal(t, before, r.read("rows"))
+
+	r.rebuild(protocol.RebuildIngestion{}, `{"columns":[{"name":"customer","path":"cust"},{"name":"user","path":"u"}]}`, protocol.RebuildDone)
+	require.Equal(t, before, r.read("rows", "k", "customer", "user"))
+}
+
 func TestARebuildLeavesOutWhatNewSettingsExclude(t *testing.T) {
 	r := open(t, 1)
 	r.create(protocol.IngestionSpec{})

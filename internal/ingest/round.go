@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 )
 
@@ -49,7 +51,7 @@ func recordsOf(chunks []chunk) []convert.Record {
 	for _, c := range chunks {
 		records = append(records, c.merged...)
 		if c.rows != nil {
-			records = appendRecords(records, c.rows)
+			records = rowscan.AppendRecords(records, c.rows)
 		}
 	}
 	return records
@@ -113,7 +115,7 @@ func (r *run) reportGap(ctx context.Context, c chunk) {
 		return
 	}
 	partition := c.from.partition
-	records := []convert.Record{withoutContent(partition, c.gap.first)}
+	records := []convert.Record{replay.WithoutContent(partition, c.gap.first)}
 	failures := []convert.Failure{{Err: c.gap.reason}}
 	r.log.Warn("an ingestion has missed records", "partition", partition, "error", c.gap.reason)
 	var err error

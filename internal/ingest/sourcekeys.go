@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -106,7 +107,7 @@ func (c *sourceKeyCheck) scanFor(ctx context.Context, wanted map[string]bool) er
 	for _, b := range described.Buckets {
 		ticket := protocol.Scan{Op: protocol.OpScan, Bucket: b.Bucket, Snapshot: true, MaxBytes: -1, SchemaID: new(c.table.Newest().ID)}
 		ticket.Columns = columns
-		err := scan(ctx, c.tables, ticket, nil, func(rows arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
+		err := rowscan.Bucket(ctx, c.tables, ticket, nil, func(rows arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
 			for row := range int(rows.NumRows()) {
 				if source := convert.KeyText(rows, c.keys.Columns, row); wanted[source] {
 					c.note(c.primaryKey(rows, row), source)

@@ -28,6 +28,8 @@ type Refill struct {
 	AllowLoss bool `json:"allow_loss,omitempty"`
 	// Filters says that the new settings may leave out records which the old ones stored.
 	Filters bool `json:"filters,omitempty"`
+	// ChoosesFields says that the new settings may fill other fields than the old ones did.
+	ChoosesFields bool `json:"chooses_fields,omitempty"`
 }
 
 // RefillProgress compares a refill with the ingestion that it is to replace, by their saved offsets.
@@ -48,9 +50,9 @@ type refiller struct {
 	attempt *attempt
 	// checked has for each bucket the offset below which every batch is the ingestion's.
 	checked map[bucket]int64
-	// checkedEarlier is set once checkBeforeFilling has passed.
-	checkedEarlier bool
-	done           atomic.Int64
+	// checkedEarlier is set once checkBeforeFilling has passed, and checkedValues once checkValues has.
+	checkedEarlier, checkedValues bool
+	done                          atomic.Int64
 }
 
 func newRefiller(a *attempt) *refiller { return &refiller{attempt: a, checked: map[bucket]int64{}} }
@@ -104,6 +106,12 @@ func (r *refiller) catchUp(ctx context.Context) error {
 			return err
 		}
 	}
+	if !r.checkedValues {
+		if err := r.checkValues(ctx, p); err != nil {
+			return err
+		}
+		r.checkedValues = true
+	}
 	return nil
 }
 
@@ -145,7 +153,10 @@ func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string 
 	if refill == nil {
 		return nil
 	}
-	notes := []string{"Fields have the names that they have in the records. One that was renamed only in the table is null in the new one."}
+	var notes []string
+	if refill.AllowLoss || refill.Filters || refill.ChoosesFields {
+		notes = append(notes, "Fields have the names that they have in the records. One that was renamed only in the table is null in the new one.")
+	}
 	if _, someGone := s.copiedFrom(old); someGone && !refill.AllowLoss {
 		notes = append(notes, "What other writers changed before an earlier rebuild cannot be recognised any more, and is not in the new table.")
 	}
