@@ -225,6 +225,9 @@ func (s *Service) Resume(ctx context.Context, body protocol.ResumeIngestion) (*p
 		case d.Topics != "" && (body.Skip || body.From != nil):
 			return invalid("skip and from apply to the ingestion of one topic, such as %s", memberName(d.Name, "TOPIC"))
 		case body.From != nil:
+			if err := d.checkNotRefilled(s.o.Meta.View()); err != nil {
+				return err
+			}
 			return s.startAt(ctx, d, *body.From)
 		case body.Skip:
 			if err := s.skip(d); err != nil {

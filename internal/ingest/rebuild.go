@@ -170,8 +170,7 @@ func (s *Service) refillStart(ctx context.Context, d *definition, allowLoss bool
 		return nil, tableservice.Errorf(tableservice.Precondition, "topic %q was deleted; 'tidemark table rebuild' needs no topic", d.Topic)
 	}
 	if len(d.Lost) > 0 && !allowLoss {
-		return nil, tableservice.Errorf(tableservice.Precondition, "partition %d of the topic has lost records; %s",
-			slices.Min(slices.Collect(maps.Keys(d.Lost))), rebuild.AllowLossHint)
+		return nil, tableservice.Errorf(tableservice.Precondition, "%s", d.describeLoss())
 	}
 	p, err := s.progressOf(d)
 	if err != nil {
@@ -196,4 +195,10 @@ func (s *Service) refillStart(ctx context.Context, d *definition, allowLoss bool
 		return nil
 	})
 	return start, err
+}
+
+// describeLoss says why an ingestion with a lost partition cannot be rebuilt.
+func (d *definition) describeLoss() string {
+	first := slices.Min(slices.Collect(maps.Keys(d.Lost)))
+	return fmt.Sprintf("partition %d of the topic has lost records; %s", first, rebuild.AllowLossHint)
 }

@@ -153,6 +153,31 @@ func TestARebuildRefusesWhenTheTopicLacksWhatTheTableHolds(t *testing.T) {
 	require.Equal(t, []string{`{"n":2}`}, r.read("rows"))
 }
 
+func TestARebuildStopsWhenItsTopicTurnsOutToHaveLostRecords(t *testing.T) {
+	r := open(t, 1)
+	r.produce(0, `{"n":1}`, `{"n":2}`)
+	r.create(protocol.IngestionSpec{})
+	r.caughtUp()
+	r.must(r.tables.PauseIngestion(r.ctx, "i")) // so that the loss is not found yet
+	r.loseRecords()
+	started, err := r.startRebuild(protocol.RebuildIngestion{}, `{}`)
+	require.NoError(t, err)
+	require.Eventually(t, func() bool {
+		_, err := r.tables.DescribeIngestion(r.ctx, "rebuild@i")
+		return err == nil
+	}, patience, 10*time.Millisecond)
+	_, err = r.tables.ResumeIngestion(r.ctx, protocol.ResumeIngestion{Named: protocol.Named{Name: "i"}, From: &protocol.Place{}})
+	require.ErrorContains(t, err, "is being rebuilt")
+	r.resume(protocol.ResumeIngestion{})
+	require.Contains(t, r.awaitRebuild(started, protocol.RebuildStopped).Reason, "has lost records")
+	require.Len(t, r.read("rows"), 2)
+
+	r.rebuild(protocol.RebuildIngestion{AllowLoss: true}, `{}`, protocol.RebuildDone)
+	r.produce(0, `{"n":3}`)
+	r.caughtUp()
+	require.Equal(t, []string{`{"n":3}`}, r.read("rows"))
+}
+
 func TestARebuildBeginsWhereItsIngestionBegan(t *testing.T) {
 	r := open(t, 1)
 	r.produce(0, `{"n":1}`, `{"n":2}`, `{"n":3}`)

@@ -74,6 +74,8 @@ func (s *Service) Refill(ctx context.Context, refill rebuild.Refill, staged *tab
 	}
 	result := rebuild.RefillProgress{Behind: 1, Sources: r.current.ownSources()}
 	switch {
+	case len(r.current.Lost) > 0 && !refill.AllowLoss:
+		return result, &rebuild.StopError{Reason: r.current.describeLoss()}
 	case r.next == nil:
 		return result, s.startRefill(ctx, r, staged.ID)
 	case r.next.TableID != staged.ID: // that of an earlier rebuild, which is removing itself
@@ -98,6 +100,9 @@ func (s *Service) Refill(ctx context.Context, refill rebuild.Refill, staged *tab
 	for partition := range int32(max(len(wanted.Positions), len(got.Positions))) {
 		next := got.position(partition).Next
 		result.Done += max(next-start.position(partition).Next, 0)
+		if r.current.Lost[partition] != "" { // the ingestion's offset is not one of the records that it has now
+			continue
+		}
 		result.Behind += max(wanted.position(partition).Next-next, 0)
 		result.Ahead += max(next-wanted.position(partition).Next, 0)
 	}
@@ -218,6 +223,15 @@ func (s *Service) checkNewErrors(ctx context.Context, r refilling) error {
 func (d *definition) isAbandoned(view *meta.State) bool {
 	_, exists := view.TableByID(d.TableID)
 	return d.Refills != "" && !exists
+}
+
+// checkNotRefilled refuses a new position for an ingestion that is being rebuilt, because the swap would undo it.
+func (d *definition) checkNotRefilled(view *meta.State) error {
+	refill, err := loadDefinition(view, refillPrefix+d.Name)
+	if err != nil || refill.isAbandoned(view) {
+		return nil
+	}
+	return tableservice.Errorf(tableservice.Precondition, "ingestion %q is being rebuilt; wait, or run 'tidemark ingest rebuild %s --cancel'", d.Name, d.Name)
 }
 
 // removeRefill removes an abandoned refill and its errors.
