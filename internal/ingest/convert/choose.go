@@ -22,7 +22,7 @@ func parseChoices(spec protocol.IngestionSpec) (*reshaping, *condition, error) {
 	}
 	where, err := parseCondition(spec, r)
 	if where != nil && err == nil {
-		where.keepExcluded(r, spec.Format == protocol.FormatDebezium)
+		where.keepExcluded(r, spec)
 	}
 	return r, where, err
 }

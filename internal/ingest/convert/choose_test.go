@@ -364,3 +364,20 @@ func BenchmarkChoosing(b *testing.B) {
 		})
 	}
 }
+
+func TestAFilterReadsAFieldThatIgnoreExtraLeavesOut(t *testing.T) {
+	events := map[string]string{
+		"id int64":   `{"op":"c","source":{},"after":{"id":%d,"state":"%s"}}`,
+		"_id string": `{"op":"c","after":"{\"_id\":\"%d\",\"state\":\"%s\"}"}`,
+	}
+	for columns, event := range events {
+		for _, excluded := range [][]string{nil, {"state"}} {
+			spec := protocol.IngestionSpec{
+				Format: protocol.FormatDebezium, Where: "state = 'open'", IgnoreExtra: true, Exclude: excluded, Schema: declare(t, columns),
+			}
+			lines := storeValues(t, spec, registry{}, fmt.Sprintf(event, 0, "open"), fmt.Sprintf(event, 1, "done"))
+			require.Regexp(t, `^\{"_?id":"?0"?\}$`, lines[0], "%s %v", columns, excluded)
+			require.Regexp(t, `^filtered delete \{"_?id":"?1"?\}$`, lines[1])
+		}
+	}
+}

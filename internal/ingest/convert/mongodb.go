@@ -11,6 +11,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -61,7 +62,7 @@ func (r *eventReader) readDocuments(ctx context.Context, table *arrow.Schema, al
 	if !slices.ContainsFunc(columns, func(f arrow.Field) bool { return f.Name == documentIDField }) {
 		columns = slices.Insert(columns, 0, arrow.Field{Name: documentIDField, Type: arrow.BinaryTypes.String}) // even if the first is like a date
 	}
-	size, err := readFlexible(c.documents, r.flexibleDocuments, columns, r.changes)
+	size, err := readFlexible(c.documents, r.flexibleDocuments, c.withTestedColumns(columns), r.changes)
 	if err != nil {
 		return err
 	}
@@ -147,4 +148,18 @@ func idText(id string) []byte {
 
 func isObjectID(text string) bool {
 	return len(text) == 24 && strings.Trim(text, "0123456789abcdef") == ""
+}
+
+// withTestedColumns adds the columns that only the filter reads, if the decoder would leave them out as extra.
+func (c *Converter) withTestedColumns(columns []arrow.Field) []arrow.Field {
+	if !c.spec.IgnoreExtra || c.where == nil {
+		return columns
+	}
+	for _, copied := range c.reshaping.copies {
+		if copied.isTested {
+			untyped := arrow.Field{Name: copied.name, Type: arrow.Null, Nullable: true}
+			columns = append(slices.Clip(columns), arrowcast.WithInferred(untyped, true))
+		}
+	}
+	return columns
 }

@@ -70,19 +70,21 @@ func parseCondition(spec protocol.IngestionSpec, r *reshaping) (*condition, erro
 	return c, err
 }
 
-// keepExcluded makes a reshaping copy the excluded fields that the condition reads.
-func (c *condition) keepExcluded(r *reshaping, debezium bool) {
+// keepExcluded makes a reshaping copy the fields that the condition reads and that the rows may lack.
+func (c *condition) keepExcluded(r *reshaping, spec protocol.IngestionSpec) {
+	debezium := spec.Format == protocol.FormatDebezium
+	mayBeExtra := debezium && spec.IgnoreExtra // a document's extra fields are not decoded
 	for i := range c.fields {
 		f := &c.fields[i]
 		within, excluded := r.excluded.at(f.inTable)
 		if copied := r.copyNamed(f.inTable[0]); copied != nil {
 			within, excluded = copied.excluded.at(f.inTable[1:])
 		}
-		if f.isIncluded || (!excluded && len(within) == 0) {
+		if f.isIncluded || (!excluded && len(within) == 0 && !mayBeExtra) {
 			continue
 		}
 		name := testedPrefix + strconv.Itoa(i)
-		r.copies = append(r.copies, copiedField{name: name, path: f.inRecord, isTested: true, onlyDecoded: !debezium, onlyNested: !excluded})
+		r.copies = append(r.copies, copiedField{name: name, path: f.inRecord, isTested: true, onlyDecoded: !debezium, onlyNested: !excluded && !mayBeExtra})
 		if excluded {
 			f.inRows = []string{name}
 		} else {
