@@ -7,8 +7,9 @@
 # containers, say how they reach it: -e TIDEMARK_KAFKA_ADVERTISE=broker:9092. See docs/operations.md.
 
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
-ARG TARGETOS=linux
-ARG TARGETARCH=amd64
+# BuildKit sets these two. A default here would win over the real platform.
+ARG TARGETOS
+ARG TARGETARCH
 ARG VERSION
 WORKDIR /src
 COPY go.mod go.sum ./

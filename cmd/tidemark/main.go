@@ -7,6 +7,7 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+	_ "time/tzdata" // for machines and images without zone files
 
 	"github.com/tidemark-io/tidemark/cmd/tidemark/command"
 	"github.com/tidemark-io/tidemark/internal/base/initgc"
