@@ -45,15 +45,19 @@ func fail(check, format string, args ...any) Finding {
 func New() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "doctor",
-		Short: "Check the machine, the data directory and the addresses of a server",
+		Short: "Check the machine, the data directory, the addresses and the object store of a server",
 		Long: `Check what commonly goes wrong with a server that has the same flags, environment and file, whether it runs or not: that
 advertised addresses lead to this server; that the data directory can be written, that its journal is sound and nothing is
 in quarantine, on which file system it is and how fast that syncs; free space, descriptors, memory and the clock; that TLS
 certificates are valid and name the advertised hosts; that no listener is open beside one that needs a login; that etcd
 answers and compacts its history. Nothing is changed; a small file is written and removed again.
 
+With --store, it also tries everything that the server assumes of that object store, times it, reads the bucket's settings for
+versioning, soft delete and lifecycle, and estimates the monthly cost. It writes 12 MiB under tidemark-probe/, and deletes them.
+
 The exit code is 1 if a check fails; warnings do not change it.`,
 		Example: `  tidemark doctor
+  tidemark doctor --store 's3://bucket/prod?region=eu-central-1'
   tidemark doctor --config /etc/tidemark.yaml
   tidemark doctor --kafka-listen 0.0.0.0:9092 --kafka-advertise broker1:9092 --output json`,
 		Args: cli.NoArguments,
@@ -92,6 +96,9 @@ func examine(ctx context.Context, s config.Server) []Finding {
 	all = append(all, examineKafka(ctx, s)...)
 	if s.MetaURL != "" {
 		all = append(all, examineEtcd(ctx, serverconf.MetaStore(s)))
+	}
+	if s.Store != "" {
+		all = append(all, examineStore(ctx, s)...)
 	}
 	if s.HTTPListen != "" {
 		all = append(all, examineHTTP(ctx, s))

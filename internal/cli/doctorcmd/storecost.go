@@ -1,0 +1,39 @@
+package doctorcmd
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/stream"
+)
+
+// The list prices of S3 Standard in us-east-1, in dollars.
+const (
+	pricePerPut      = 0.005 / 1000
+	pricePerTiBMonth = 0.023 * 1024
+	// idleNodePerMonth is mostly the check that a node still reaches the store.
+	idleNodePerMonth = 1
+	month            = 30 * 24 * time.Hour
+)
+
+// estimateCost prices the PUTs of the WAL, which are most of a node's requests, with the intervals that it is configured with.
+func estimateCost(s config.Server) Finding {
+	defaults := stream.DefaultConfig()
+	steady, blocked := defaults.WALBatchInterval, defaults.WALBlockedInterval
+	if s.WALBatchInterval >= 0 {
+		steady, blocked = s.WALBatchInterval, s.WALBatchInterval
+	}
+	if s.WALBlockedInterval >= 0 {
+		blocked = min(s.WALBlockedInterval, steady)
+	}
+	return Okay("store cost", "at S3's list prices, a month of one node: $%d idle, %s with steady writes, %s with writers that wait; "+
+		"and $%.0f for each TiB stored", idleNodePerMonth, monthlyPuts(steady), monthlyPuts(blocked), pricePerTiBMonth)
+}
+
+func monthlyPuts(interval time.Duration) string {
+	if interval == 0 {
+		return "a PUT for every write"
+	}
+	return fmt.Sprintf("up to $%.0f", idleNodePerMonth+pricePerPut*float64(month/interval))
+}
