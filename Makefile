@@ -77,8 +77,6 @@ starts: ## a start after kill -9 with 128 GiB of records, of which it reads the 
 	./scripts/starts.sh
 
 lint: ## formatting and vet; linters and type checkers on files newer than 58bf6dd
-	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
-	if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
 	cd interop/peers/older/go && CGO_ENABLED=1 $(GO) vet ./...
 	./scripts/lint.sh
 

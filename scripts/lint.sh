@@ -1,15 +1,24 @@
 #!/usr/bin/env bash
-# Runs golangci-lint, ruff, mypy and tsc on the files created after 58bf6dd. Older files, also after a move, get only vet,
-# as part of golangci-lint: by itself it would analyse every dependency again.
-# Installs the pinned tools into the user's cache directory.
+# Runs gofmt on all Go files, and golangci-lint, ruff, mypy and tsc on the files created after 58bf6dd. The older ones are listed in
+# unlinted.txt, so that no history is needed. They get only vet, as part of golangci-lint: by itself it would analyse every
+# dependency again. Installs the pinned tools into the user's cache directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-base=58bf6dd
+older=scripts/unlinted.txt
 golangci=2.12.2 ruff=0.17.8 mypy=2.5.0 typescript=5.9.3
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-lint
 
-new_files() { git diff --name-only --find-renames=30% --find-copies=30% -l0 --diff-filter=A "$base" -- "$@" | sort; }
+# sources EXTENSION: the project's files of that kind, in a clone or an unpacked archive.
+sources() {
+	find . \( -name '.?*' -o -name node_modules -o -name venv \) -prune -o -type f -name "*.$1" -print | cut -c3- | sort
+}
+
+lint_format() {
+	local unformatted
+	unformatted=$(sources go | xargs gofmt -l)
+	[ -z "$unformatted" ] || { printf 'not formatted by gofmt:\n%s\n' "$unformatted"; return 1; }
+}
 
 lint_go() {
 	local dir=$tools/golangci-lint-$golangci
@@ -20,8 +29,7 @@ lint_go() {
 	fi
 	{
 		cat .golangci.yml
-		comm -23 <(git ls-files '*.go' | sort) <(new_files '*.go') |
-			sed "s/.*/      - {path: '^&\$', linters: [errcheck, ineffassign, staticcheck, unused]}/"
+		grep '\.go$' "$older" | sed "s/.*/      - {path: '^&\$', linters: [errcheck, ineffassign, staticcheck, unused]}/"
 	} >"$tools/golangci.yml"
 	# Cached findings carry absolute paths, so those of another checkout would not match the exclusions.
 	GOLANGCI_LINT_CACHE=$tools/cache-$(cksum <<<"$PWD" | cut -d' ' -f1)
@@ -39,7 +47,7 @@ lint_python() {
 		python3 -m venv "$venv"
 		"$venv/bin/pip" install --quiet --disable-pip-version-check "ruff==$ruff" "mypy==$mypy"
 	fi
-	mapfile -t files < <(new_files '*.py' ':!python/')
+	mapfile -t files < <(sources py | grep -v '^python/' | grep -vxFf "$older")
 	"$venv/bin/ruff" check --no-cache "${files[@]}"
 	"$venv/bin/mypy" --cache-dir "$tools/mypy" --ignore-missing-imports --explicit-package-bases "${files[@]}"
 	"$venv/bin/ruff" check --no-cache python
@@ -51,4 +59,4 @@ lint_javascript() {
 }
 
 mkdir -p "$tools"
-for language in ${1:-go python javascript}; do "lint_$language"; done
+for language in ${1:-format go python javascript}; do "lint_$language"; done
