@@ -69,7 +69,7 @@ var allowedImporters = map[string][]string{
 	"node":           {"cmd", "internal/cli"},
 	"meta/embedded":  {"node", "internal/datadir/metastore", "internal/offline"},
 	"meta/etcd":      {"node", "internal/datadir/metastore", "internal/offline"},
-	"objstore/cloud": {"internal/table/streamhost"},
+	"objstore/cloud": {"internal/table/streamhost", "internal/cli/doctorcmd"},
 }
 
 // leaves are small utilities that any package may use.
