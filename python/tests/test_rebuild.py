@@ -1,6 +1,7 @@
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 
 import pyarrow as pa
 from support import ServerTest
@@ -27,6 +28,15 @@ class RebuildTest(ServerTest):
         self.assertEqual(self.db.table(done.old_table).to_arrow().sort_by("id")["cust"].to_pylist(), ["Ana", "Ana"])
         with self.assertRaisesRegex(tidemark.Error, "done already"):
             self.db.cancel_rebuild(self.name)
+
+    def test_a_zero_is_refused_rather_than_taken_for_the_default(self) -> None:
+        self.db.write(self.name, {"id": [1]})
+        with self.assertRaisesRegex(tidemark.InvalidError, "at least 5 minutes"):
+            self.db.rebuild_table(self.name, keep_old=timedelta(0))
+        with self.assertRaisesRegex(tidemark.InvalidError, "at least one bucket"):
+            self.db.rebuild_table(self.name, buckets=0)
+        with self.assertRaisesRegex(TypeError, "keep_old is a timedelta"):
+            self.db.rebuild_table(self.name, keep_old=600)
 
     def test_a_write_that_is_under_way_goes_on_in_the_new_table(self) -> None:
         schema = pa.schema({"id": pa.int64(), "zone": pa.int64(), "n": pa.int64()})

@@ -1,4 +1,5 @@
 import datetime as dt
+import threading
 import warnings
 from collections.abc import Iterator
 from decimal import Decimal
@@ -12,7 +13,7 @@ import pyarrow as pa
 from support import ServerTest, restart, shell
 
 import tidemark
-from tidemark import _write
+from tidemark import _feed, _write
 
 
 class WriteTest(ServerTest):
@@ -175,6 +176,40 @@ class WriteTest(ServerTest):
         with mock.patch.object(_write, "_GATHER_BYTES", 1):
             self.db.write(self.name, pa.RecordBatchReader.from_batches(table.schema, batches()))
         self.assertEqual(self.rows("n"), [{"p": 1, "n": 2}])
+
+    def test_the_rows_of_a_slow_stream_are_stored_while_it_waits(self) -> None:
+        schema = pa.schema({"n": pa.int64()})
+        stored = threading.Semaphore(0)
+        store = _write.Writer._store
+        caller = threading.get_ident()
+
+        def store_and_tell(*arguments: object) -> None:
+            store(*arguments)
+            stored.release()
+
+        def batches() -> Iterator[pa.RecordBatch]:
+            for n in range(3):
+                self.assertEqual(threading.get_ident(), caller)
+                yield pa.record_batch([[n]], schema)
+                self.assertTrue(stored.acquire(timeout=60))
+                self.assertEqual(self.db.table(self.name).count_rows(), n + 1)
+
+        with mock.patch.object(_feed, "_LINGER_SECONDS", 0), mock.patch.object(_write.Writer, "_store", store_and_tell):
+            self.assertEqual(self.db.write(self.name, pa.RecordBatchReader.from_batches(schema, batches())), 3)
+
+    def test_rows_that_are_refused_while_a_stream_waits_end_the_write(self) -> None:
+        schema = pa.schema({"n": pa.int64()})
+
+        def batches() -> Iterator[pa.RecordBatch]:
+            yield pa.record_batch([[None]], schema)
+            for thread in threading.enumerate():
+                if thread.name == "tidemark-linger":
+                    thread.join()
+            yield pa.record_batch([[1]], schema)
+
+        with mock.patch.object(_feed, "_LINGER_SECONDS", 0), self.assertRaisesRegex(tidemark.InvalidError, "null"):
+            self.db.write(self.name, pa.RecordBatchReader.from_batches(schema, batches()), primary_key="n")
+        self.assertNotIn(self.name, self.db.tables())
 
     def test_a_connection_is_one_writer_until_a_write_fails(self) -> None:
         connection = self.db._connection

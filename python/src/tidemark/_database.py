@@ -157,6 +157,7 @@ class Database:
 
         Each row is stored once, also if the server restarts meanwhile. After an error some may be stored.
         data is a frame of pandas, Polars, DuckDB or pyarrow, any Arrow stream, a dict of columns or a list of dicts.
+        The rows of a slow stream are sent within about a second of their arrival.
         A missing table is created with the options, such as primary_key="id"; an existing one must have them.
         A pandas index other than 0, 1, 2... becomes columns, unless index is False.
         """
@@ -169,15 +170,23 @@ class Database:
             return table is None or column in table.schema.names or table.options.get("add_columns", False)
 
         reader, rows = to_reader(data, table and table.schema, takes_column, index)
-        if table is None:
-            schema = reader.schema
-            if wanted.get("primary_key") and "_change" in schema.names:
-                schema = schema.remove(schema.get_field_index("_change"))
-            reader = check_first_rows(self._connection, name, schema, wanted, reader)
-            table = self._create_for(name, schema, wanted)
-        check_options(table, wanted)
-        progress = Progress(f"writing {table.name}", rows, self._progress)
-        return Writer(self._connection, self._writers, table, False, progress).write(reader)
+        progress = Progress(f"writing {table.name if table else name}", rows, self._progress)
+        writer = Writer(self._connection, self._writers, False, progress)
+        if table is not None:
+            check_options(table, wanted)
+            return writer.write(table, reader)
+        schema = reader.schema
+        if wanted.get("primary_key") and "_change" in schema.names:
+            schema = schema.remove(schema.get_field_index("_change"))
+
+        def create(first: pa.Table | None) -> Description:
+            if first is not None:
+                check_first_rows(self._connection, name, schema, wanted, first)
+            created = self._create_for(name, schema, wanted)
+            check_options(created, wanted)  # another writer may have been first
+            return created
+
+        return writer.write_new(create, reader)
 
     def get(self, name: str, *key: Any) -> dict[str, Any] | None:
         """Returns the row with a primary key, given as one value for each of its columns, or None."""
@@ -195,7 +204,7 @@ class Database:
         """Deletes by primary key: one value or tuple, a list of them, or a frame. Returns the number of keys."""
         table = self._keyed(name)
         progress = Progress(f"deleting from {table.name}", None, self._progress)
-        return Writer(self._connection, self._writers, table, True, progress).write(_key_reader(table, keys))
+        return Writer(self._connection, self._writers, True, progress).write(table, _key_reader(table, keys))
 
     def follow(
         self,
@@ -265,7 +274,7 @@ class Database:
         alter_table; and the schemas types, for existing columns, and add.
         Raises RebuildStoppedError if a value would change or rows would merge. The server goes on if this call ends.
         """
-        request = _rebuild.request(name, changes) | encode_options({"keep_old": keep_old})
+        request = _rebuild.request(name, changes) | _rebuild.keeping_old(keep_old)
         started = self._connection.action_once("rebuild_table", **request)
         return _rebuild.wait_for(self._connection, started, self._progress) if wait else _rebuild.state_of(started)
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from contextlib import suppress
-from itertools import chain
 
 import pyarrow as pa
 from pyarrow import flight
@@ -12,19 +11,13 @@ from ._errors import InvalidError
 from ._frames import gather, split
 
 _BATCH_BYTES = 3 << 20
-_ROUTED_BYTES = 64 << 20  # what a writer routes by key before it stores a row
 _OLDER_SERVER = 'bad JSON document: json: unknown field "name"'
 
 
-def check_first_rows(
-    connection: Connection, name: str, schema: pa.Schema, options: Document, reader: pa.RecordBatchReader
-) -> pa.RecordBatchReader:
-    """Raises the error that a new table would give. Returns a reader of all rows, also the checked ones."""
+def check_first_rows(connection: Connection, name: str, schema: pa.Schema, options: Document, rows: pa.Table) -> None:
+    """Raises the error that a new table would give before it stores any of the rows."""
     is_routed = any(options.get(key) for key in ("primary_key", "bucket_key", "partition_by"))
-    parts = gather(reader, _ROUTED_BYTES if is_routed else _BATCH_BYTES)
-    first = next(parts, None)
-    if first is None:
-        return reader.schema.empty_table().to_reader()
+    first = rows if is_routed else next(gather(rows.to_reader(), _BATCH_BYTES))
     descriptor = command(op="check_rows", name=name, schema=encode_schema(schema), options=options)
 
     def put(client: flight.FlightClient) -> None:
@@ -38,8 +31,6 @@ def check_first_rows(
     except InvalidError as error:
         if str(error) != _OLDER_SERVER:
             raise
-    batches = (batch for part in chain([first], parts) for batch in part.to_batches())
-    return pa.RecordBatchReader.from_batches(first.schema, batches)
 
 
 def _batches(rows: pa.Table) -> Iterator[pa.RecordBatch]:

@@ -51,7 +51,7 @@ def _describe_again(connection: Connection, known: Description) -> Description:
     if table.renames_since(known.id) is not None:
         raise _replaced(table)
     if table.identity != known.identity:
-        raise NotFoundError(f"{table.name} was deleted and created again; {_FOLLOW_AGAIN}")
+        raise NotFoundError(f"{table.name} was deleted and created again, or swapped with another; {_FOLLOW_AGAIN}")
     return table
 
 

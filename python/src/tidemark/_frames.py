@@ -48,19 +48,25 @@ def to_reader(
 
 def gather(reader: pa.RecordBatchReader, size: int) -> Iterator[pa.Table]:
     """Yields the rows in tables of about size bytes, whose slices are cheap to send."""
-    schema = pa.schema([_plain_field(field) for field in reader.schema])
     held: list[pa.RecordBatch] = []
     held_bytes = 0
-    for batch in reader:
-        for part in split(batch if batch.schema.equals(schema) else batch.cast(schema), size):
-            held.append(part)
-            held_bytes += part.nbytes
-            if held_bytes >= size:
-                yield pa.Table.from_batches(held, schema)
-                held = []
-                held_bytes = 0
+    for part in plain_batches(reader, size):
+        held.append(part)
+        held_bytes += part.nbytes
+        if held_bytes >= size:
+            yield pa.Table.from_batches(held)
+            held = []
+            held_bytes = 0
     if held:
-        yield pa.Table.from_batches(held, schema)
+        yield pa.Table.from_batches(held)
+
+
+def plain_batches(reader: pa.RecordBatchReader, size: int) -> Iterator[pa.RecordBatch]:
+    """Yields the rows as they come, in batches of at most size bytes whose slices are cheap to send."""
+    schema = pa.schema([_plain_field(field) for field in reader.schema])
+    for batch in reader:
+        plain = batch if batch.schema.equals(schema) else batch.cast(schema)
+        yield from split(plain.replace_schema_metadata(), size)
 
 
 def split(batch: pa.RecordBatch, size: int, max_rows: int = sys.maxsize) -> Iterator[pa.RecordBatch]:

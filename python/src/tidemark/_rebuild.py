@@ -2,7 +2,7 @@
 
 import time
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pyarrow as pa
@@ -48,10 +48,20 @@ def request(name: str, changes: dict[str, Any]) -> Document:
     unknown = changes.keys() - _CHANGES
     if unknown:
         raise InvalidError(f"a rebuild cannot change {min(unknown)!r}; it takes {', '.join(sorted(_CHANGES))}")
+    if changes.get("buckets") == 0:  # the server would take it for no change
+        raise InvalidError("a table has at least one bucket")
     body = encode_options(changes)
     for key in body.keys() & {"types", "add"}:
         body[key] = encode_schema(pa.schema(body[key]))
     return body | {"name": name, "drop": names_of(body.get("drop", ())), "rename": dict(body.get("rename", {}))}
+
+
+def keeping_old(keep_old: timedelta | None) -> Document:
+    if keep_old is None:
+        return {}
+    if not isinstance(keep_old, timedelta):
+        raise TypeError(f"keep_old is a timedelta, not {keep_old!r}")
+    return {"keep_old_ms": max(keep_old // timedelta(milliseconds=1), 1)}  # the server would take 0 for its default
 
 
 def state_of(document: Document) -> Rebuild:

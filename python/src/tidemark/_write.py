@@ -6,7 +6,7 @@ import os
 import random
 import threading
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -18,7 +18,8 @@ from pyarrow import flight
 
 from ._connection import Backoff, Connection, Description, Document, command, encode
 from ._errors import AbortedError, Error, InvalidError, NotFoundError, ReplacedError, UnavailableError, translated
-from ._frames import gather, split
+from ._feed import Feed
+from ._frames import plain_batches, split
 from ._progress import Progress
 
 _GATHER_BYTES = 64 << 20  # so that rows which spread over many buckets still make large batches
@@ -93,20 +94,22 @@ def _refuse_sums(options: Document, schema: pa.Schema) -> None:
 class Writer:
     """One write or delete."""
 
-    def __init__(
-        self, connection: Connection, pool: WriterPool, table: Description, delete: bool, progress: Progress
-    ) -> None:
-        if table.id == 0:
-            raise InvalidError(f"{table.name} is a topic: write to it with a Kafka producer")
+    def __init__(self, connection: Connection, pool: WriterPool, delete: bool, progress: Progress) -> None:
         self._connection = connection
         self._delete = delete
         self._pool = pool
-        self._identity = pool.take()
         self._stopped = threading.Event()
         self._progress_lock = threading.Lock()
         self._progress = progress
         self._renames: list[dict[str, str]] = []  # of each rebuild since the write began
+        self._has_begun = False
+
+    def _begin(self, table: Description) -> None:
+        if table.id == 0:
+            raise InvalidError(f"{table.name} is a topic: write to it with a Kafka producer")
+        self._identity = self._pool.take()
         self._bind(table)
+        self._has_begun = True
 
     def _bind(self, table: Description) -> None:
         self._table = table
@@ -120,17 +123,32 @@ class Writer:
         writer_id, sequence = self._identity.resume.get((self._table.id, target), (self._identity.id, 0))
         self._buckets[target] = _Bucket(target, writer_id, id, leader, sequence)
 
-    def write(self, reader: pa.RecordBatchReader) -> int:
+    def write(self, table: Description, reader: pa.RecordBatchReader) -> int:
         """Returns the number of rows once all are durable."""
+        self._begin(table)
+        return self.write_new(lambda _: table, reader)
+
+    def write_new(self, create: Callable[[pa.Table | None], Description], reader: pa.RecordBatchReader) -> int:
+        """Like write, for a table that create makes. That gets the first rows, or None if there are none."""
+        pool = ThreadPoolExecutor(_CONCURRENT_BUCKETS, "tidemark-write")
+
+        def store(rows: pa.Table) -> None:
+            if not self._has_begun:
+                self._begin(create(rows))
+            self._store(pool, self._adapt(rows, self._renames))
+
         try:
-            with ThreadPoolExecutor(_CONCURRENT_BUCKETS, "tidemark-write") as pool:
+            with pool, Feed(_GATHER_BYTES, store) as feed:
                 try:
-                    for rows in gather(reader, _GATHER_BYTES):
-                        self._store(pool, self._adapt(rows, self._renames))
+                    for batch in plain_batches(reader, _GATHER_BYTES):
+                        feed.add(batch)
+                    feed.flush()
                 finally:
                     self._stopped.set()
+            if not self._has_begun:
+                self._begin(create(None))
         except Error as error:
-            if self._progress.rows or isinstance(error, UnavailableError):
+            if self._progress.rows or (self._has_begun and isinstance(error, UnavailableError)):
                 error.add_note(f"{self._progress.rows:,} rows were acknowledged, and others may have been stored.")
             raise
         finally:
@@ -147,7 +165,7 @@ class Writer:
             if self._try_enqueue(rows):
                 list(pool.map(self._flush, [bucket for bucket in self._buckets.values() if bucket.pending]))
                 refused = [batch for bucket in self._buckets.values() for batch in bucket.pending]
-                if not refused:
+                if not refused or self._stopped.is_set():
                     return
                 rows = pa.Table.from_batches(refused)
             successor = self._connection.describe(self._table.name)
