@@ -36,7 +36,7 @@ class RebuildTest(ServerTest):
         with self.assertRaisesRegex(tidemark.InvalidError, "at least one bucket"):
             self.db.rebuild_table(self.name, buckets=0)
         with self.assertRaisesRegex(TypeError, "keep_old is a timedelta"):
-            self.db.rebuild_table(self.name, keep_old=600)
+            self.db.rebuild_table(self.name, keep_old=600)  # type: ignore[arg-type]
 
     def test_a_write_that_is_under_way_goes_on_in_the_new_table(self) -> None:
         schema = pa.schema({"id": pa.int64(), "zone": pa.int64(), "n": pa.int64()})

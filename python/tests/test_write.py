@@ -183,7 +183,7 @@ class WriteTest(ServerTest):
         store = _write.Writer._store
         caller = threading.get_ident()
 
-        def store_and_tell(*arguments: object) -> None:
+        def store_and_tell(*arguments: Any) -> None:
             store(*arguments)
             stored.release()
 
