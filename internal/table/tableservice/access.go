@@ -2,6 +2,7 @@ package tableservice
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -21,7 +22,7 @@ var access = map[string]func(ctx context.Context, name string) error{
 	protocol.OpTail:        onTable(auth.Read),
 	protocol.OpLookup:      onTable(auth.Read),
 
-	protocol.ActionInitWriter:     func(ctx context.Context, _ string) error { return auth.AuthorizeProducer(ctx) },
+	protocol.ActionInitWriter:     authorizeWriter,
 	protocol.ActionListOffsets:    onTable(auth.Describe),
 	protocol.ActionDescribeBucket: onTable(auth.Describe),
 	protocol.ActionFindLeader:     onTable(auth.Describe),
@@ -101,4 +102,12 @@ func (s *Service) describable(ctx context.Context, tables []string) []string {
 
 func (s *Service) mayDescribe(ctx context.Context, name string) bool {
 	return auth.Allowed(ctx, auth.Describe, auth.Topic(resourceName(s.o.Catalog.RightsName(name))))
+}
+
+// authorizeWriter names the usual remedy, since Kafka's refusal names only a right that hardly anyone needs.
+func authorizeWriter(ctx context.Context, _ string) error {
+	if err := auth.AuthorizeProducer(ctx); err != nil {
+		return fmt.Errorf("a writer needs the right Write on its table; without that, %w", err)
+	}
+	return nil
 }
