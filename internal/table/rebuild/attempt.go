@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -50,10 +51,18 @@ func (w *worker) try(ctx context.Context) error {
 	}
 	err := a.run(ctx)
 	if err != nil && ctx.Err() == nil && !errors.Is(err, errSchemaChanged) {
-		a.wait(shorten(tableservice.Message(err)))
+		a.wait(describeFailure(err))
 		a.report(ctx)
 	}
 	return err
+}
+
+// describeFailure tells a user why an attempt is repeated. The text of a conflict would name keys of the metadata.
+func describeFailure(err error) string {
+	if errors.Is(err, meta.ConfigConflict) {
+		return "the table was changed at the same time, so the last step is repeated"
+	}
+	return shorten(tableservice.Message(err))
 }
 
 // claim gives the attempt a number above all earlier ones.

@@ -23,6 +23,7 @@ const (
 	// minKeepOld is longer than writers retry: only the old table knows which of their batches it has.
 	minKeepOld = 5 * time.Minute
 	maxKeepOld = 100 * 365 * 24 * time.Hour
+	startTries = 3
 )
 
 // table authorizes operations on a table before it looks the name up.
@@ -45,6 +46,16 @@ func (s *Service) Start(ctx context.Context, body protocol.RebuildTable) (*proto
 
 // StartRefill is [Service.Start] for a table that is filled from a topic, unless refill is nil.
 func (s *Service) StartRefill(ctx context.Context, body protocol.RebuildTable, refill *Refill) (*protocol.Rebuild, error) {
+	for range startTries {
+		started, err := s.tryStart(ctx, body, refill)
+		if !errors.Is(err, meta.ConfigConflict) { // the other change may be this request, through another node
+			return started, err
+		}
+	}
+	return nil, tableservice.Errorf(tableservice.Aborted, "table %q was changed at the same time; try again", body.Name)
+}
+
+func (s *Service) tryStart(ctx context.Context, body protocol.RebuildTable, refill *Refill) (*protocol.Rebuild, error) {
 	old, r, err := s.prepare(ctx, body, refill)
 	if err != nil {
 		return nil, err
@@ -90,16 +101,22 @@ func (s *Service) prepare(ctx context.Context, body protocol.RebuildTable, refil
 		KeepOldMs: min(cmp.Or(body.KeepOldMs, defaultKeepOld.Milliseconds()), maxKeepOld.Milliseconds()),
 		StartedMs: s.o.Now().UnixMilli(), Source: rand.Uint64(), Followed: old.Newest().ID,
 	}
-	_, isTaken := s.o.Meta.View().Table(r.oldName())
 	switch {
 	case old.Lifecycle.Owner != "":
 		return nil, nil, invalid("table %q belongs to a rebuild of %q, and cannot be rebuilt itself", old.Name, old.Lifecycle.Owner)
 	case r.KeepOldMs < minKeepOld.Milliseconds():
 		return nil, nil, invalid("the old table is kept for at least 5 minutes, so that writers can learn which of their batches it has")
-	case isTaken:
-		return nil, nil, fmt.Errorf("the old table needs the name %q, which %w", r.oldName(), tablecatalog.ErrExists)
 	}
-	return old, r, nil
+	return old, r, s.checkOldName(r)
+}
+
+// checkOldName fails if a user's table has the name that the swap gives the old one. Such names cannot be reserved, since tables from
+// before release 0.5.0 may have them.
+func (s *Service) checkOldName(r *record) error {
+	if _, isTaken := s.o.Meta.View().Table(r.oldName()); isTaken {
+		return fmt.Errorf("the old table needs the name %q, which %w; rename that table", r.oldName(), tablecatalog.ErrExists)
+	}
+	return nil
 }
 
 // stage checks a rebuild against the old table's newest columns, and adds the creation of the staged table to a change.

@@ -4,17 +4,20 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -43,10 +46,8 @@ func TestAValueThatWouldChangeStopsTheRebuild(t *testing.T) {
 		r.write(schema, `[1,"7",1] [2,"007",2.5] [300,null,3]`)
 		r.stopsWith(protocol.Reshape{Types: columns("code int32")}, `the row with id=2: column "code": the text "007" does not fit int32`)
 		r.stopsWith(protocol.Reshape{PrimaryKey: []string{"id", "code"}}, `the row with id=300: column "code" is null, which it cannot be in the new table`)
-		for _, narrower := range []string{"id int8", "x int64"} {
-			r.start(protocol.Reshape{Types: columns(narrower)})
-			require.Len(t, r.ended().Findings, 1)
-		}
+		r.stopsWith(protocol.Reshape{Types: columns("id int8")}, `the row with id=300: column "id": the value 300 does not fit int8`)
+		r.stopsWith(protocol.Reshape{Types: columns("x int64")}, `the row with id=2: column "x": the value 2.5 does not fit int64`)
 		r.write(schema, `[2,"8",2.5]`)
 		r.rebuild(protocol.Reshape{Types: columns("code int32, x string, id int16")})
 		require.Equal(t, `[1,7,"1"] [2,8,"2.5"] [300,null,"3"]`, r.rows())
@@ -74,8 +75,8 @@ func TestAShapeThatCannotBeBuiltIsRefusedAtOnce(t *testing.T) {
 		for want, shape := range map[string]protocol.Reshape{
 			`no column "nope"`:           {Rename: map[string]string{"nope": "x"}},
 			`no column "ID" to give`:     {Types: columns("ID int32")},
-			`no column "id" for the`:     {Drop: []string{"id"}},
-			`cannot go from list`:        {Types: columns("tags int64")},
+			`part of the primary key`:    {Drop: []string{"id"}},
+			`to int64; a rebuild conv`:   {Types: columns("tags int64")},
 			`must be in the primary key`: {PartitionBy: []string{"v"}},
 			`keeps having a primary key`: {PrimaryKey: []string{}},
 			`versioned deletes keeps`:    {PrimaryKey: []string{"id", "v"}},
@@ -268,6 +269,52 @@ func TestAPauseThatCannotEndInTheSwapLetsWritesGoOn(t *testing.T) {
 	})
 }
 
+func TestATableWithTheOldOnesNameHoldsUpTheSwapWithoutPauses(t *testing.T) {
+	run(t, "id int32", protocol.Options{}, func(t *testing.T, r *rig) {
+		release := r.holdBack()
+		r.start(protocol.Reshape{})
+		require.NoError(t, r.tryPut(protocol.Put{Path: []string{"t__old_1"}}, "id int32", "[1]"))
+		r.pass(time.Second)
+		release()
+		var pauses atomic.Int32
+		r.hooks.set(func(h *hooks) { h.sealed = func() { pauses.Add(1) } })
+		r.pass(time.Minute)
+		require.Contains(t, r.state().Reason, "rename that table")
+		require.Zero(t, pauses.Load())
+
+		_, err := r.tables.RenameTable(r.ctx, protocol.RenameTable{Named: protocol.Named{Name: "t__old_1"}, To: "mine"})
+		require.NoError(t, err)
+		r.done()
+		require.Equal(t, []string{"[1]"}, r.lines("mine"))
+	})
+}
+
+func TestTheSameRequestFromSeveralCallersStartsOneRebuild(t *testing.T) {
+	run(t, "id int32", protocol.Options{}, func(t *testing.T, r *rig) {
+		r.holdBack()
+		var calls errgroup.Group
+		for range 8 {
+			calls.Go(func() error {
+				_, err := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT})
+				return err
+			})
+		}
+		require.NoError(t, calls.Wait())
+		require.Equal(t, []string{"default.t", "default.t__new_1"}, r.node.Catalog.Names(""))
+	})
+}
+
+func TestAConflictIsReportedWithoutKeysOfTheMetadata(t *testing.T) {
+	run(t, "id int32", protocol.Options{}, func(t *testing.T, r *rig) {
+		r.hooks.set(func(h *hooks) {
+			h.unsettled = fmt.Errorf(`%w: the key "tables/options/1" was changed`, meta.ConfigConflict)
+		})
+		r.start(protocol.Reshape{})
+		r.pass(time.Second)
+		require.Equal(t, "the table was changed at the same time, so the last step is repeated", r.state().Reason)
+	})
+}
+
 func TestACancelInThePauseLeavesTheTableAsItWas(t *testing.T) {
 	run(t, "id int32", protocol.Options{}, func(t *testing.T, r *rig) {
 		r.write("id int32", "[1]")
@@ -370,6 +417,14 @@ func TestNoOtherNameShowsRowsToThoseWhoMayNotReadTheTable(t *testing.T) {
 		isDenied(r.tables.Count(r.as("default.u", auth.Read), "t__old_1", protocol.Selection{}))
 		_, err = r.tables.Count(noReader, "t__old_1", protocol.Selection{})
 		require.NoError(t, err)
+	})
+}
+
+func TestAWriterWithoutRightsIsToldWhichItNeeds(t *testing.T) {
+	run(t, "id int32", protocol.Options{}, func(t *testing.T, r *rig) {
+		_, err := r.tables.InitWriter(r.as(auth.Wildcard, auth.Write))
+		require.Equal(t, tableservice.Denied, tableservice.KindOf(err))
+		require.ErrorContains(t, err, "the right Write on its table")
 	})
 }
 

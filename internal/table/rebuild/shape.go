@@ -38,6 +38,11 @@ func newPlan(shape protocol.Reshape, old *arrow.Schema, options protocol.Options
 		return nil, err
 	}
 	p.options = reshapeOptions(options, old, shape)
+	for _, name := range shape.Drop {
+		if use := p.useInLayout(name, old); use != "" && indexOf(fields, name) < 0 {
+			return nil, invalid("column %q is part of the %s; to drop it, give the table another %[2]s too", name, use)
+		}
+	}
 	for i := range fields {
 		isKey := slices.Contains(p.options.PrimaryKey, fields[i].Name)
 		fields[i].Nullable = fields[i].Nullable && !isKey
@@ -47,6 +52,20 @@ func newPlan(shape protocol.Reshape, old *arrow.Schema, options protocol.Options
 	}
 	p.schema = arrow.NewSchema(fields, nil)
 	return p, nil
+}
+
+// useInLayout names the setting of the new table that has a column of the old one, or returns "".
+func (p *plan) useInLayout(name string, old *arrow.Schema) string {
+	isPartitionedBy := func(text string) bool { return routing.ParsePartitionField(text, old).Column == name }
+	switch {
+	case slices.Contains(p.options.PrimaryKey, name):
+		return "primary key"
+	case slices.Contains(p.options.BucketKey, name):
+		return "bucket key"
+	case slices.ContainsFunc(p.options.PartitionBy, isPartitionedBy):
+		return "partitioning"
+	}
+	return ""
 }
 
 // keep returns the columns that are not dropped, with their new names. One that is renamed to an existing one takes that one's type.

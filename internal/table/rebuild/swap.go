@@ -36,6 +36,9 @@ type sealedTable struct {
 
 // swap pauses the writes to the old table, completes the staged one and exchanges them. If that fails, the writes go on.
 func (a *attempt) swap(ctx context.Context) error {
+	if err := a.service.checkOldName(a.record); err != nil {
+		return err
+	}
 	if a.record.Refill == nil { // what can be seen without a pause
 		if err := a.service.ingestions.CheckSettled(a.old.ID, nil); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
 )
 
@@ -43,7 +45,8 @@ func (p *plan) newTransform(from, to *arrow.Schema) (*transform, error) {
 			var err error
 			in.converter, err = arrowcast.Retype(in.schema, arrow.NewSchema(fields[i:i+1], nil))
 			if err != nil {
-				return nil, invalid("column %q cannot go from %s to %s: %v", name, arrowtext.FormatType(old.Type), arrowtext.FormatType(fields[i].Type), err)
+				return nil, invalid("column %q cannot go from %s to %s; %s",
+					name, arrowtext.FormatType(old.Type), arrowtext.FormatType(fields[i].Type), conversionRule(old.Type, fields[i].Type))
 			}
 			t.columns[i] = append(t.columns[i], in)
 		}
@@ -51,6 +54,15 @@ func (p *plan) newTransform(from, to *arrow.Schema) (*transform, error) {
 	t.nullable = arrow.NewSchema(fields, nil)
 	t.rest = newRestMover(t.nullable)
 	return t, nil
+}
+
+// conversionRule explains why one type does not convert to another.
+func conversionRule(from, to arrow.DataType) string {
+	const rule = "a rebuild converts between numbers, converts to and from text, and changes the unit of a time"
+	if len(arrowcast.Children(from)) > 0 && len(arrowcast.Children(to)) > 0 {
+		return rule + "; a struct keeps its fields and gains only those that take nulls"
+	}
+	return rule
 }
 
 // newKeyTransform returns a transform to the primary key and the version column, which is all that a delete needs.
@@ -126,6 +138,9 @@ func (t *transform) column(rows arrow.RecordBatch, i int) (arrow.Array, error) {
 	for _, in := range t.columns[i] {
 		old := rows.Column(rows.Schema().FieldIndices(in.name)[0])
 		converted, err := in.converter.Convert(array.NewRecordBatch(in.schema, []arrow.Array{old}, rows.NumRows()))
+		if errors.Is(err, arrowcast.ErrMismatch) && old.Len() == 1 && len(arrowcast.Children(old.DataType())) == 0 {
+			return nil, misfit(old, t.to.Field(i))
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -145,6 +160,15 @@ func (t *transform) column(rows arrow.RecordBatch, i int) (arrow.Array, error) {
 		return arrowcast.Nulls(t.to.Field(i).Type, int(rows.NumRows())), nil
 	}
 	return result, nil
+}
+
+// misfit names the only value of a column, which does not convert exactly.
+func misfit(column arrow.Array, to arrow.Field) error {
+	kind := "value"
+	if rowcodec.IsText(column.DataType()) {
+		kind = "text"
+	}
+	return fmt.Errorf("column %q: the %s %.100s does not fit %s", to.Name, kind, arrowtext.AppendJSON(nil, column, 0), arrowtext.FormatType(to.Type))
 }
 
 // describeKey returns the values of some columns of a row, as in "region=EU, id=7".
