@@ -24,6 +24,7 @@ func (n *Node) openLakes() {
 	options.Published = c.Tables.LakeCatalog != ""
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.IndexDir = filepath.Join(c.DataDir, datadir.LakeIndexDir)
+		options.SortDir = filepath.Join(c.DataDir, datadir.SortDir)
 	}
 	n.lakes = lakehost.New(options)
 	n.undo("lakes", n.lakes.Close)

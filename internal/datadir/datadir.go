@@ -198,7 +198,7 @@ func (d *Dir) Scan(ctx context.Context, workers int) error {
 	}
 	for _, e := range entries {
 		switch {
-		case e.Kind == logdir.UnknownDir && (e.Name == ObjectsDir || e.Name == KVDir || e.Name == StatisticsDir || e.Name == LakeIndexDir):
+		case e.Kind == logdir.UnknownDir && (e.Name == ObjectsDir || e.Name == KVDir || e.Name == StatisticsDir || e.Name == LakeIndexDir || e.Name == SortDir):
 		case e.Name == "lost+found": // at the root of a volume
 		case e.Kind == logdir.UnknownDir:
 			d.log.Warn("a directory that is not a partition's is left alone", "dir", e.Name, "error", e.Err)
@@ -422,6 +422,9 @@ const StatisticsDir = "tidemark-stats"
 
 // LakeIndexDir caches where the lakes of primary-key tables have each row, while the node runs.
 const LakeIndexDir = "tidemark-lake"
+
+// SortDir holds the temporary files of sorts of lakes. They have no names, so it looks empty.
+const SortDir = "tidemark-sort"
 
 // DeletingPrefix begins the keys of topics that are deleted but whose directories still exist. They let a start tell the
 // remains of a deletion from an unknown directory.

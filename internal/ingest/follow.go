@@ -79,6 +79,12 @@ func (d *definition) adoptShape(t *tablecatalog.Table, renames routing.Renames) 
 	if len(o.PartitionBy) > 0 {
 		o.PartitionBy = t.Options.PartitionBy
 	}
+	if len(o.SortBy) > 0 {
+		o.SortBy = t.Options.SortBy
+	}
+	if len(o.BloomFilter) > 0 {
+		o.BloomFilter = t.Options.BloomFilter
+	}
 	if o.Buckets != 0 {
 		o.Buckets = t.Buckets
 	}

@@ -1,12 +1,16 @@
 package lake
 
 import (
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -84,5 +88,23 @@ func measureLoads(b *testing.B, s *server.Server) {
 	for name, all := range times {
 		slices.Sort(all)
 		b.ReportMetric(all[len(all)/2].Seconds()*1000, name)
+	}
+}
+
+// BenchmarkSortedLake reports the figures of lake_sorted_bench.py.
+func BenchmarkSortedLake(b *testing.B) {
+	s := startTidemark(b)
+	source, err := filepath.Abs("../../python/src")
+	require.NoError(b, err)
+	c := install.LakePython("lake_sorted_bench.py", strconv.Itoa(s.PID()))
+	c.Dir = b.TempDir()
+	c.Env = append(os.Environ(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "LAKE_CATALOG=http://"+s.HTTPAddr()+"/iceberg", "PYTHONPATH="+source)
+	c.Stderr = os.Stderr
+	out, err := c.Output()
+	require.NoError(b, err)
+	var figures map[string]float64
+	require.NoError(b, json.Unmarshal(out, &figures))
+	for unit, value := range figures {
+		b.ReportMetric(value, unit)
 	}
 }

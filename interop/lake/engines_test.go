@@ -69,7 +69,10 @@ func run(t *testing.T, s *server.Server, env []string, steps ...string) {
 
 func TestEnginesReadWhatFlightReadsOnTheDefaultStore(t *testing.T) {
 	s := startTidemark(t)
-	for _, step := range []string{"flights", "types", "partitions", "changes", "widened", "rounds", "incremental", "shared_files", "random_tables", "own_writes"} {
+	for _, step := range []string{
+		"flights", "types", "partitions", "changes", "widened", "rounds", "incremental", "shared_files", "random_tables", "own_writes",
+		"sorted_files", "sorted_types",
+	} {
 		t.Run(step, func(t *testing.T) { run(t, s, nil, step) })
 	}
 }

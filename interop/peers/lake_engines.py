@@ -292,6 +292,104 @@ def incremental() -> None:
     assert appended(None) == list(range(count))
 
 
+def sorted_files() -> None:
+    """Sorted files with Bloom filters, through merges, trims, a new order, a widening and a rebuild."""
+    generator = random.Random(1)
+
+    def rows(start: int, count: int) -> pa.Table:
+        planes = [generator.choice([None, "", "é", *(f"N{n}" for n in range(300))]) for _ in range(count)]
+        return pa.table({"id": range(start, start + count), "plane": planes, "n": [generator.randint(-9, 9) for _ in range(count)]})
+
+    def check_sorted(name: str, columns: list[str]) -> None:
+        check(name, ["id"])
+        want = from_flight(name)
+        require_equal("ClickHouse", from_clickhouse(name), want, ["id"])
+        value = want[columns[0]].drop_null()[0].as_py()
+        check(name, ["id"], want.filter(pc.field(columns[0]) == value), f"{columns[0]} = {value!r}")
+        table = open_catalog().load_table(f"default.{name}")
+        assert [table.schema().find_column_name(field.source_id) for field in table.sort_order().fields] == columns
+        for task in table.scan().plan_files():
+            require_sorted(task.file.file_path, columns)
+
+    for name, flags in (("sorted_log", "--lake-history 1d"), ("sorted_keys", "--primary-key id")):
+        create(name, rows(0, 80_000), f"--sort-by plane,n --bloom-filter id {flags}")
+        mark = open_catalog().load_table(f"default.{name}").current_snapshot().snapshot_id
+        for i in range(6):
+            put(name, rows((80_000 if name == "sorted_log" else 79_700) + 100 * i, 100))
+            action("sync_table", name=name)
+        if name == "sorted_log":
+            appended = open_catalog().load_table(f"default.{name}").incremental_append_scan(from_snapshot_id_exclusive=mark)
+            assert sorted(appended.to_arrow()["id"].to_pylist()) == list(range(80_000, 80_600))
+            shell(f"tidemark table trim {name} --before 1234 --execute")
+        check_sorted(name, ["plane", "n"])
+        ordered = clickhouse(False).query(f"SELECT plane, n FROM lake.`default.{name}` ORDER BY plane, n", "ArrowStream")
+        got = pa.ipc.open_stream(ordered.bytes()).read_all()
+        assert got.equals(got.sort_by([("plane", "ascending"), ("n", "ascending")])), "ClickHouse relies on another order"
+    shell("""
+        tidemark table describe sorted_log | grep 'lake sorted  *100% of rows, by plane,n'
+        tidemark table alter sorted_log --sort-by n --drop plane --widen 'n string'
+        tidemark table alter sorted_keys --sort-by ''
+    """)
+    check_sorted("sorted_log", ["n"])
+    check_sorted("sorted_keys", ["id"])
+    for i, key in enumerate(("a b", "a.b", "select", "1", "é`x")):  # ClickHouse makes an expression of a sort order
+        create(f"sorted_name{i}", pa.table({key: [2, 1]}), f"--primary-key '{key}'")
+        action("sync_table", name=f"sorted_name{i}")
+        assert from_clickhouse(f"sorted_name{i}").num_rows == 2
+    create("promoted", pa.table({"id": pa.array([-7, 2], pa.int32())}), "--bloom-filter id")
+    action("sync_table", name="promoted")
+    shell("tidemark table alter promoted --widen 'id int64'")
+    check("promoted", ["id"], pa.table({"id": [-7]}), "id = -7")
+    shell("tidemark table rebuild sorted_log --rename n=m")
+    action("sync_table", name="sorted_log")
+    table = open_catalog().load_table("default.sorted_log")
+    assert [table.schema().find_column_name(field.source_id) for field in table.sort_order().fields] == ["m"]
+
+
+def require_sorted(path: str, columns: list[str]) -> None:
+    """DuckDB is the reference for the order."""
+    order = ", ".join(f'"{name}" NULLS FIRST' for name in columns)
+    ranks = f"SELECT file_row_number AS position, row_number() OVER (ORDER BY {order}, file_row_number) - 1 AS rank FROM read_parquet(?)"
+    misplaced = duckdb.execute(f"SELECT count(*) FROM ({ranks}) WHERE position <> rank", [path.removeprefix("file://")]).fetchall()
+    assert misplaced == [(0,)], f"{path} is not sorted by {columns}"
+
+
+def sorted_types() -> None:
+    """Each type is sorted as DuckDB sorts it, and a Bloom filter hides none of its values."""
+    generator = random.Random(2)
+    numbers = [generator.choice([None, generator.randint(-100, 100)]) for _ in range(200)]
+    signed = pa.array(numbers)
+    unsigned = pc.abs(signed)
+    texts = pa.array([None if n is None else chr(200 + n) * (n % 3) + "\0a"[: n % 3] for n in numbers])
+    sixteen = pa.array([None if n is None else bytes([n % 256]) * 16 for n in numbers], pa.binary(16))
+    columns = {
+        "i8": signed.cast(pa.int8()), "i64": pc.multiply(signed, 2**50), "u32": pc.multiply(unsigned, 2**25).cast(pa.uint32()),
+        "u64": pc.multiply(unsigned.cast(pa.uint64()), pa.scalar(2**57, pa.uint64())), "text": texts,
+        "uuid": sixteen.cast(pa.uuid()), "date": signed.cast(pa.int32()).cast(pa.date32()),
+        "time": unsigned.cast(pa.time64("us")), "ms": signed.cast(pa.timestamp("ms", "UTC")),
+        "ns": pc.multiply(signed, 300).cast(pa.timestamp("ns")), "d9": signed.cast(pa.int8()).cast(pa.decimal128(9, 2)),
+        "d18": signed.cast(pa.int8()).cast(pa.decimal128(18, 2)), "d38": signed.cast(pa.decimal128(38, 2)),
+    }
+    unfiltered = {
+        "flag": pc.greater(signed, 0), "f32": signed.cast(pa.float32()), "f64": pc.divide(signed, 7.0), "bytes": texts.cast(pa.binary()),
+        "fixed": sixteen,
+    }
+    create("sorted_types", pa.table(columns | unfiltered | {"id": range(200, 0, -1)}))
+    db = attach()
+    for name in columns | unfiltered:
+        shell(f"tidemark table alter sorted_types --sort-by {name},id --bloom-filter '{name if name in columns else ''}'")
+        action("sync_table", name="sorted_types")
+        (task,) = open_catalog().load_table("default.sorted_types").scan().plan_files()
+        path = task.file.file_path.removeprefix("file://")
+        require_sorted(path, [name, "id"])
+        filtered = db.execute("SELECT path_in_schema FROM parquet_metadata(?) WHERE bloom_filter_offset IS NOT NULL", [path]).fetchall()
+        assert filtered == ([(name,)] if name in columns else []), filtered
+        counts = f'SELECT "{name}"::VARCHAR, typeof("{name}"), count(*) FROM read_parquet(?) WHERE "{name}" IS NOT NULL GROUP BY ALL LIMIT 20'
+        for value, kind, count in db.execute(counts, [path]).fetchall():
+            found = db.execute(f'SELECT count(*) FROM read_parquet(?) WHERE "{name}" = ?::{kind}', [path, value]).fetchall()
+            assert found == [(count,)], f"{name} = {value}: {found}"
+
+
 def from_all_engines(name: str) -> dict[str, pa.Table]:
     table = open_catalog().load_table(f"default.{name}")
     return {

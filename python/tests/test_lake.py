@@ -148,6 +148,17 @@ class LakeTest(ServerTest):
         self.check("from T")
         self.assertEqual(self.db.sql(f"select min(n), count(*) from {self.name}").fetchall(), [(14, 45)])
 
+    def test_trimmed_rows_are_left_out_wherever_a_sorted_file_has_them(self) -> None:
+        self.create({"n": range(40_000), "k": [n * 7 % 100 for n in range(40_000)]}, sort_by="k", bloom_filter=["n"])
+        bucket = self.db._connection.describe(self.name).placements[0]["bucket"]
+        self.db._connection.action("trim", bucket=bucket, offset=7)
+        query = f"select min(n), count(*) from {self.name}"
+        self.assertEqual(self.db.sql(query).fetchall(), [(7, 39_993)])
+        self.sync()
+        self.check("from T where k = 7 order by n")
+        self.assertEqual(self.db.sql(query).fetchall(), [(7, 39_993)])
+        self.assertNotIn("sort_by", self.db.alter_table(self.name, sort_by=[]).options)
+
     def test_a_primary_key_has_its_newest_row(self) -> None:
         def rows(keys: Any, value: int) -> pa.Table:
             ids = pa.array([uuid.UUID(int=len(key)).bytes for key in keys], pa.uuid())

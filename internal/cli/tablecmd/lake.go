@@ -3,6 +3,7 @@ package tablecmd
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,6 +24,7 @@ type lakeFlags struct {
 	history                 time.Duration
 	staleReads              bool
 	portableTypes           bool
+	sortBy, bloomFilter     []string
 }
 
 func (l *lakeFlags) add(flags *pflag.FlagSet, more string) {
@@ -32,6 +34,10 @@ func (l *lakeFlags) add(flags *pflag.FlagSet, more string) {
 	cli.DurationVar(flags, &l.history, "lake-history", 0, "with --lake, let engines read the table as of any hour this far back")
 	flags.BoolVar(&l.staleReads, "lake-stale-reads", false, "with --lake, give engines the last commit instead of committing new rows first")
 	flags.BoolVar(&l.portableTypes, "lake-portable-types", false, "with --lake, store times and maps' list keys as Spark and ClickHouse need")
+	flags.StringSliceVar(&l.sortBy, "sort-by", nil, "with --lake, sort its files by these columns, or by 'none' (default the primary key)")
+	flags.StringSliceVar(&l.bloomFilter, "bloom-filter", nil, "with --lake, give these columns Bloom filters in its files")
+	cli.NameValue(flags, "sort-by", "COLUMN,...")
+	cli.NameValue(flags, "bloom-filter", "COLUMN,...")
 }
 
 func (l *lakeFlags) define(o *protocol.Options) {
@@ -41,6 +47,8 @@ func (l *lakeFlags) define(o *protocol.Options) {
 	o.LakeHistoryMs = l.history.Milliseconds()
 	o.LakeStaleReads = l.staleReads
 	o.LakePortableTypes = l.portableTypes
+	o.SortBy = l.sortBy
+	o.BloomFilter = l.bloomFilter
 }
 
 func (l *lakeFlags) alter(flags *pflag.FlagSet, change *protocol.Alteration) {
@@ -59,6 +67,12 @@ func (l *lakeFlags) alter(flags *pflag.FlagSet, change *protocol.Alteration) {
 	if flags.Changed("lake-portable-types") {
 		change.LakePortableTypes = &l.portableTypes
 	}
+	if flags.Changed("sort-by") {
+		change.SortBy = append([]string{}, l.sortBy...)
+	}
+	if flags.Changed("bloom-filter") {
+		change.BloomFilter = append([]string{}, l.bloomFilter...)
+	}
 	if flags.Changed("log-retention") {
 		change.LogRetentionMs = new(l.logRetention.Milliseconds())
 	}
@@ -69,6 +83,7 @@ func lakeSettings(o protocol.Options) []setting {
 		{"lake", formatSwitch(o.Lake)}, {"lake-freshness", formatMs(o.LakeFreshnessMs)}, {"log-retention", formatMs(o.LogRetentionMs)},
 		{"lake-history", formatMs(o.LakeHistoryMs)}, {"lake-stale-reads", formatSwitch(o.LakeStaleReads)},
 		{"lake-portable-types", formatSwitch(o.LakePortableTypes)},
+		{"sort-by", strings.Join(o.SortBy, ",")}, {"bloom-filter", strings.Join(o.BloomFilter, ",")},
 	}
 }
 
@@ -117,13 +132,21 @@ func lakeFacts(s *protocol.LakeStatus) []setting {
 		lag = render.Plural(int(s.LagRows), "row") + ", " + lag
 	}
 	facts := []setting{
-		{"lake lag", lag}, {"lake files", render.Count(s.Files)}, {"lake bytes", render.Size(s.Bytes)},
+		{"lake lag", lag}, {"lake files", render.Count(s.Files)}, {"lake bytes", render.Size(s.Bytes)}, {"lake sorted", sortedShare(s)},
 		{"lake metadata", s.MetadataLocation}, {"lake error", s.Error}, {"lake catalog error", s.CatalogError},
 	}
 	for _, note := range s.Notes {
 		facts = append(facts, setting{"lake note", note})
 	}
 	return facts
+}
+
+// sortedShare rounds down, so that 100% means every row. It returns "" for a lake without a sort order or rows.
+func sortedShare(s *protocol.LakeStatus) string {
+	if len(s.SortedBy) == 0 || s.Rows == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d%% of rows, by %s", 100*s.SortedRows/s.Rows, strings.Join(s.SortedBy, ","))
 }
 
 // printLakeNotes says which columns of a table Iceberg readers see differently. 'table describe' repeats it.

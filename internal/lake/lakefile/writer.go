@@ -4,9 +4,12 @@ package lakefile
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"math/bits"
+	"slices"
 	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -15,6 +18,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/compress"
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
+	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -32,15 +36,23 @@ const (
 	rowGroupBytes = 32 << 20 // in Arrow's format
 )
 
+const bloomSizes = 10
+
 // Layout describes the files of a [Writer].
 type Layout struct {
 	// Fields are stored columns with field ids.
 	Fields []arrow.Field
 	// SchemaID is kept for [Reader.SchemaID].
 	SchemaID int16
-	// Ascending names an int64 column whose values are in order.
+	// Ascending names an int64 column whose values are mostly in order.
 	Ascending string
+	// GroupRows, unless it is 0, lowers the number of rows after which a row group ends.
+	GroupRows int64
+	// BloomFilters has the field ids of the columns that get them. The writer holds up to 5 bytes a row for each.
+	BloomFilters []int32
 }
+
+func (l Layout) groupRows() int64 { return min(cmp.Or(l.GroupRows, rowGroupRows), rowGroupRows) }
 
 // Writer writes one file. End it with [Writer.Finish] or [Writer.Abort].
 type Writer struct {
@@ -52,6 +64,7 @@ type Writer struct {
 	schema *arrow.Schema
 	nans   map[int]int64
 
+	maxGroupRows          int64
 	groupRows, groupBytes int64
 }
 
@@ -75,6 +88,7 @@ func Create(ctx context.Context, store objstore.Store, key string, layout Layout
 	}
 	footer := arrow.NewMetadata([]string{formatKey, schemaIDKey}, []string{strconv.Itoa(formatVersion), strconv.Itoa(int(layout.SchemaID))})
 	w := &Writer{key: key, upload: upload, sink: &sink{to: upload}, schema: arrow.NewSchema(layout.Fields, &footer), nans: map[int]int64{}}
+	w.maxGroupRows = layout.groupRows()
 	w.out = bufio.NewWriterSize(w.sink, 64<<10)
 	w.file, err = pqarrow.NewFileWriter(w.schema, w.out, properties(layout), pqarrow.DefaultWriterProps())
 	if err != nil {
@@ -86,19 +100,29 @@ func Create(ctx context.Context, store objstore.Store, key string, layout Layout
 
 // properties keeps the columns of a table to the plain and dictionary encodings, which every engine reads.
 func properties(layout Layout) *parquet.WriterProperties {
-	return parquet.NewWriterProperties(
+	options := []parquet.WriterProperty{
 		parquet.WithCompression(compress.Codecs.Zstd),
 		parquet.WithStoreDecimalAsInteger(true), // as Iceberg specifies
 		parquet.WithRootRepetition(parquet.Repetitions.Required),
-		parquet.WithDictionaryPageSizeLimit(256<<10),
+		parquet.WithDictionaryPageSizeLimit(256 << 10),
 		parquet.WithDictionaryFor(layout.Ascending, false),
 		parquet.WithEncodingFor(layout.Ascending, parquet.Encodings.DeltaBinaryPacked),
-	)
+		// Each row group gets the smallest of these sizes, each half the one before, that keeps false positives below 1%.
+		parquet.WithAdaptiveBloomFilterEnabled(true),
+		parquet.WithMaxBloomFilterBytes(1 << bits.Len64(uint64(layout.groupRows())*5/4)),
+		parquet.WithBloomFilterCandidates(bloomSizes),
+	}
+	for _, f := range layout.Fields {
+		if slices.Contains(layout.BloomFilters, laketypes.FieldID(f)) {
+			options = append(options, parquet.WithBloomFilterEnabledFor(f.Name, true))
+		}
+	}
+	return parquet.NewWriterProperties(options...)
 }
 
 // Write appends rows. arrowBytes is about their size in memory.
 func (w *Writer) Write(columns []arrow.Array, rows, arrowBytes int64) error {
-	if w.groupRows >= rowGroupRows || w.groupBytes >= rowGroupBytes {
+	if w.groupRows >= w.maxGroupRows || w.groupBytes >= rowGroupBytes {
 		if err := w.file.NewBufferedRowGroupChecked(); err != nil {
 			return fmt.Errorf("%s: %w", w.key, err)
 		}

@@ -12,13 +12,30 @@ import (
 	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
 )
 
+// definitionOf leaves out how new files are sorted and filtered; [Host.definition] is for writing.
 func definitionOf(t *tablecatalog.Table) laketable.Definition {
 	d := laketable.Definition{Versions: t.Versions, PrimaryKey: t.Options.PrimaryKey}
 	d.History = time.Duration(t.Options.LakeHistoryMs) * time.Millisecond
 	for _, text := range t.Options.PartitionBy {
 		d.PartitionBy = append(d.PartitionBy, laketable.PartitionField(routing.ParsePartitionField(text, t.Versions[0].Schema)))
+	}
+	return d
+}
+
+func (h *Host) definition(t *tablecatalog.Table) laketable.Definition {
+	d := definitionOf(t)
+	if h.o.Meta.View().Level() < meta.LevelRebuild { // older nodes refuse the names of such files
+		return d
+	}
+	d.BloomFilter = t.Options.BloomFilter
+	switch {
+	case len(t.Options.SortBy) == 0:
+		d.SortBy = t.Options.PrimaryKey
+	case !tablecatalog.IsUnsorted(t.Options.SortBy):
+		d.SortBy = t.Options.SortBy
 	}
 	return d
 }

@@ -100,6 +100,9 @@ func (s snapshot) Columns(t *tablecatalog.Table) ([]protocol.FileColumn, error) 
 }
 
 func (s snapshot) LogFiles(id meta.BucketID, start int64) ([]protocol.DataFile, bool) {
+	if s.lake.AwaitsTrim(bucketOf(id), start) { // until then the table is read without its files
+		s.RequestRound()
+	}
 	return s.lake.LogFiles(bucketOf(id), start)
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -104,11 +105,11 @@ func (h *history) Read(ctx context.Context, r tableservice.ReadRequest) (tablese
 // take returns the next of the rows that have been fetched.
 func (h *history) take(r tableservice.ReadRequest) tableservice.ReadResult {
 	h.next = min(h.rows.Next, r.To)
-	if h.rows.Batch == nil {
+	first, end := h.indexOf(r.From), h.indexOf(h.next)
+	if h.rows.Batch == nil || first == end {
 		return tableservice.ReadResult{Next: h.next}
 	}
-	first := r.From - h.rows.Offset
-	count := min(h.next-r.From, r.MaxRows, max(int64(r.MaxBytes)/h.rowBytes, 1))
+	count := min(end-first, r.MaxRows, max(int64(r.MaxBytes)/h.rowBytes, 1))
 	times := h.rows.Times[first:][:count]
 	for i := 1; !r.Merge && i < len(times); i++ {
 		if times[i] != times[0] {
@@ -116,13 +117,28 @@ func (h *history) take(r tableservice.ReadRequest) tableservice.ReadResult {
 		}
 	}
 	count = int64(len(times))
-	h.next = r.From + count
-	return tableservice.ReadResult{
-		Rows: h.rows.Batch.NewSlice(first, first+count), Version: &r.Columns, Next: h.next, CommitTimestamp: new(times[count-1]),
+	result := tableservice.ReadResult{
+		Rows: h.rows.Batch.NewSlice(first, first+count), Version: &r.Columns, Next: r.From + count, CommitTimestamp: new(times[count-1]),
 	}
+	if h.rows.Offsets != nil {
+		result.Offsets = h.rows.Offsets[first:][:count]
+		result.Next = result.Offsets[count-1] + 1
+	}
+	h.next = result.Next
+	return result
+}
+
+// indexOf returns how many of the fetched rows are below an offset.
+func (h *history) indexOf(offset int64) int64 {
+	if h.rows.Offsets == nil {
+		return offset - h.rows.Offset
+	}
+	index, _ := slices.BinarySearch(h.rows.Offsets, offset)
+	return int64(index)
 }
 
 // yieldIfNeeded gives up the row group of an unused reader if another one waits for memory. The next read fetches it again.
+// A file that was sorted is not sorted again.
 func (h *history) yieldIfNeeded() {
 	if !h.mu.TryLock() { // the read sets the timer again
 		return
@@ -130,9 +146,13 @@ func (h *history) yieldIfNeeded() {
 	defer h.mu.Unlock()
 	_, waiting := h.host.reads.Used()
 	unused := time.Since(h.lastRead)
+	isNeeded := h.reserved > 0 && waiting > 0 && unused >= yieldAfter
 	switch {
-	case h.reserved == 0:
-	case (waiting > 0 && unused >= yieldAfter) || unused >= maxUnused:
+	case h.reader == nil:
+	case isNeeded && h.reader.Suspend():
+		h.release()
+		h.yield.Reset(yieldAfter)
+	case isNeeded || unused >= maxUnused:
 		h.closeReader()
 	default:
 		h.yield.Reset(yieldAfter)
@@ -168,7 +188,7 @@ func (h *history) fetch(ctx context.Context, r tableservice.ReadRequest) (err er
 				return err
 			}
 			h.reader = h.lake.Read(definition, bucketOf(h.id), laketable.ReadOptions{
-				From: r.From, To: r.To, Columns: r.Columns, Times: true, Filter: r.Filter, Reserve: h.reserve,
+				From: r.From, To: r.To, Columns: r.Columns, Times: true, Filter: r.Filter, Limit: r.MaxRows, Reserve: h.reserve,
 			})
 		}
 		h.rows, err = h.reader.Next(ctx)
@@ -246,6 +266,9 @@ func (h *history) Close() {
 func (h *history) closeReader() {
 	if h.yield != nil {
 		h.yield.Stop()
+	}
+	if h.reader != nil {
+		h.reader.Close()
 	}
 	h.reader = nil
 	h.rows = laketable.Rows{}

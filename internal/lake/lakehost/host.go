@@ -63,9 +63,11 @@ type Options struct {
 	IndexBytes int64
 	// IndexDir holds that index while the node runs. If it is empty, memory does.
 	IndexDir string
-	Policy   laketable.Policy
-	Now      func() time.Time
-	Log      *slog.Logger
+	// SortDir holds the temporary files of large sorts. If it is empty, memory does.
+	SortDir string
+	Policy  laketable.Policy
+	Now     func() time.Time
+	Log     *slog.Logger
 }
 
 // Leaders reaches the leaders of buckets, this node included.
@@ -88,6 +90,7 @@ type Host struct {
 	work    *budget.Budget
 	reads   *budget.Budget
 	metrics *laketable.MetricsCache
+	sorts   *laketable.SortSpace
 
 	// listBytes is the sum over lakes. It changes under mu, and the pool reads it without.
 	listBytes atomic.Int64
@@ -119,6 +122,7 @@ func New(o Options) *Host {
 		work:     o.Pool.NewBudget(max(min(o.Memory, tasks*taskBytes), 1)),
 		reads:    o.Pool.NewBudget(max(o.ReadBytes, 1)),
 		metrics:  laketable.NewMetricsCache(o.ManifestBytes),
+		sorts:    &laketable.SortSpace{Dir: o.SortDir},
 		lakes:    map[meta.TableID]*cachedLake{},
 	}
 	o.Pool.Count(h.listBytes.Load)

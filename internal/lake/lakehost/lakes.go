@@ -51,7 +51,7 @@ func (h *Host) storage(ctx context.Context, prefix string) (laketable.Storage, e
 	}
 	location, err := h.o.Location()
 	prefix = strings.TrimSuffix(prefix, "/")
-	return laketable.Storage{Store: store, Prefix: prefix, URL: location + prefix, Metrics: h.metrics}, err
+	return laketable.Storage{Store: store, Prefix: prefix, URL: location + prefix, Metrics: h.metrics, Sorts: h.sorts}, err
 }
 
 func (h *Host) cached(ctx context.Context, id meta.TableID, prefix string) (*cachedLake, error) {

@@ -20,7 +20,7 @@ const maintenanceTime = 20 * time.Second
 func (r *round) maintain(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	if r.lake.NeedsCheckpoint(definitionOf(r.table), r.host.o.Policy) {
+	if r.lake.NeedsCheckpoint(r.host.definition(r.table), r.host.o.Policy) {
 		if err := r.commit(ctx, nil, time.Time{}); err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (r *round) compact(ctx context.Context, failed bucketErrors, effortFor func
 	}
 	var changes []laketable.Change
 	err = r.host.admitted(ctx, min(minTaskBytes+parquetExpansion*r.state.Bytes, taskBytes), func() error {
-		m := r.lake.NewMaintenance(definitionOf(r.table), r.host.o.Policy)
+		m := r.lake.NewMaintenance(r.host.definition(r.table), r.host.o.Policy)
 		m.Outdated = r.outdated
 		for b := range r.lake.Offsets() { // in random order, so that no bucket always misses the budget
 			id := bucketID(r.table.Table, b)
@@ -125,7 +125,7 @@ func (r *round) applyRetention(ctx context.Context) bucketErrors {
 		return bucketErrors{}
 	}
 	extents, failed := r.evicted()
-	definition := definitionOf(r.table)
+	definition := r.host.definition(r.table)
 	for id, extent := range extents {
 		err := supervisor.Guard(r.host.o.Log, func() error { return r.expire(ctx, definition, id, extent) })
 		if _, exists := r.host.o.Meta.View().Bucket(id); exists {

@@ -48,7 +48,7 @@ func (r *round) purge(ctx context.Context) (result protocol.Purge, err error) {
 			return result, adviseRepair(cmp.Or(err, r.incomplete))
 		}
 	}
-	if r.outdated, err = r.lake.FilesWithDroppedColumns(ctx, definitionOf(r.table)); err != nil {
+	if r.outdated, err = r.lake.FilesWithDroppedColumns(ctx, r.host.definition(r.table)); err != nil {
 		return result, adviseRepair(err)
 	}
 	failed := r.applyRetention(ctx)
@@ -112,7 +112,10 @@ func (h *Host) EraseLocalFiles() error {
 
 // adviseRepair adds the remedy to an error that a missing or damaged file can have caused.
 func adviseRepair(err error) error {
-	if err == nil || laketable.IsStoreFailure(err) || ownersError(err) == errMoved || tableservice.KindOf(err) != tableservice.Internal {
+	if err == nil || laketable.IsStoreFailure(err) || errors.Is(err, laketable.ErrTemporaryFile) {
+		return err
+	}
+	if ownersError(err) == errMoved || tableservice.KindOf(err) != tableservice.Internal {
 		return err
 	}
 	return fmt.Errorf("%w; if a file is missing or damaged, run 'tidemark table repair'", err)

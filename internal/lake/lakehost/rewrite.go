@@ -14,9 +14,9 @@ const rewriteNote = "a column was widened: until its files are rewritten, engine
 // rewriteWidened replaces the files that have a column whose new type Iceberg cannot promote to. Nothing else can be committed
 // before that. What it has written outlasts a round that fails, but not its owner.
 func (r *round) rewriteWidened(ctx context.Context) error {
-	for r.lake.NeedsRewrite(definitionOf(r.table)) {
-		if !r.owner.rewrite.Continues(r.lake, definitionOf(r.table)) {
-			r.owner.rewrite = r.lake.NewRewrite(definitionOf(r.table))
+	for r.lake.NeedsRewrite(r.host.definition(r.table)) {
+		if !r.owner.rewrite.Continues(r.lake, r.host.definition(r.table)) {
+			r.owner.rewrite = r.lake.NewRewrite(r.host.definition(r.table))
 		}
 		changes, err := r.rewriteBuckets(ctx)
 		if err != nil {
@@ -39,7 +39,7 @@ func (r *round) rewriteBuckets(ctx context.Context) (changes []laketable.Change,
 	for b := range r.lake.Offsets() {
 		id := bucketID(r.table.Table, b)
 		if _, exists := view.Bucket(id); !exists {
-			changes = append(changes, r.lake.NewMaintenance(definitionOf(r.table), r.host.o.Policy).Drop(b))
+			changes = append(changes, r.lake.NewMaintenance(r.host.definition(r.table), r.host.o.Policy).Drop(b))
 			continue
 		}
 		extent, err := tablethost.ExtentOf(view, id)

@@ -130,7 +130,7 @@ func (r *round) commit(ctx context.Context, changes []laketable.Change, complete
 			return err
 		}
 	}
-	next, err := r.lake.Commit(ctx, definitionOf(r.table), changes, r.host.o.Policy)
+	next, err := r.lake.Commit(ctx, r.host.definition(r.table), changes, r.host.o.Policy)
 	if err != nil || next == r.lake {
 		return err
 	}

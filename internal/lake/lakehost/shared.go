@@ -184,7 +184,7 @@ func (p *sharedPartition) applyChangelogs(ctx context.Context) (behind []target,
 	if err != nil {
 		return nil, err
 	}
-	p.changes, err = r.lake.AppendShared(ctx, definitionOf(table), sources, laketable.AppendOptions{Index: index})
+	p.changes, err = r.lake.AppendShared(ctx, r.host.definition(table), sources, laketable.AppendOptions{Index: index})
 	return behind, err
 }
 
@@ -209,7 +209,7 @@ func (p *sharedPartition) unshare(ctx context.Context) error {
 			return tableservice.Errorf(tableservice.Unavailable, "the current rows have not reached offset %d", changes[i].From)
 		}
 	}
-	p.changes = append(changes, r.lake.Unshare(definitionOf(r.table), bucketOf(p.targets[0].id)))
+	p.changes = append(changes, r.lake.Unshare(r.host.definition(r.table), bucketOf(p.targets[0].id)))
 	return nil
 }
 
@@ -272,7 +272,7 @@ func (r *round) shareFiles(ctx context.Context, deadline time.Time) error {
 			continue
 		}
 		_ = r.host.admitted(ctx, min(minTaskBytes+parquetExpansion*bytes, taskBytes), func() error {
-			shared, err := r.lake.Share(ctx, definitionOf(r.table), buckets)
+			shared, err := r.lake.Share(ctx, r.host.definition(r.table), buckets)
 			if err == nil {
 				changes = append(changes, shared...)
 			}

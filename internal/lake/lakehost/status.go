@@ -30,9 +30,13 @@ func (h *Host) Status(ctx context.Context, id meta.TableID) (protocol.LakeStatus
 	s, err := lakestate.Get(view, id)
 	status := protocol.LakeStatus{
 		Owner: h.o.NodeID, MetadataLocation: s.MetadataLocation, CommittedMs: s.CommittedMs, Files: s.Files, Bytes: s.Bytes,
-		LagRows: lagRows, CatalogError: h.catalogError(view, id), Notes: lake.Notes(definitionOf(t)),
+		LagRows: lagRows, CatalogError: h.catalogError(view, id), Notes: lake.Notes(h.definition(t)),
 	}
-	if lake.NeedsRewrite(definitionOf(t)) {
+	status.SortedBy, status.SortedRows = lake.SortedRows(h.definition(t))
+	if lake != nil {
+		status.Rows = lake.Stats().Rows
+	}
+	if lake.NeedsRewrite(h.definition(t)) {
 		status.Notes = append(status.Notes, rewriteNote)
 	}
 	status.Notes = append(status.Notes, lostRows(view, t.Table, lake)...)

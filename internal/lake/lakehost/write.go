@@ -178,7 +178,7 @@ func (w *bucketWriter) writeFrom(ctx context.Context, logStart int64) (_ *laketa
 			return nil, err
 		}
 	}
-	change, err := w.lake.Append(ctx, definitionOf(w.table), bucketOf(w.id), w.nextBatch, options)
+	change, err := w.lake.Append(ctx, w.host.definition(w.table), bucketOf(w.id), w.nextBatch, options)
 	if err == nil && change.Empty() {
 		err = fmt.Errorf("no rows were written from offset %d", w.next)
 	}
@@ -248,7 +248,7 @@ func (w *bucketWriter) writeCurrentRows(ctx context.Context) (*laketable.Change,
 	if w.table, err = w.host.o.Catalog.ByID(w.id.Table); err != nil { // which has every schema that the scan knows
 		return nil, err
 	}
-	change, err := w.lake.Replace(ctx, definitionOf(w.table), bucketOf(w.id), func(context.Context) (laketable.Batch, error) {
+	change, err := w.lake.Replace(ctx, w.host.definition(w.table), bucketOf(w.id), func(context.Context) (laketable.Batch, error) {
 		rows, err := scan.Next(math.MaxInt64)
 		if err == nil && rows.NumRows() == 0 {
 			err = io.EOF

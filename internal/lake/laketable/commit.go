@@ -62,7 +62,7 @@ type commit struct {
 }
 
 // Commit writes the next version, which takes effect when the caller stores its pointer in place of t's. It also creates
-// the table, follows a schema change or a move of the store, and expires snapshots. If there is nothing to do it returns t
+// the table, follows a change of the schema, the sort order or the place of the store, and expires snapshots. If there is nothing to do it returns t
 // without any I/O. A bucket has at most one change, which was made from t; otherwise the error is [ErrStale].
 func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, policy Policy) (*Table, error) {
 	policy = policy.withDefaults()
@@ -72,11 +72,13 @@ func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, po
 	expires := len(keptSnapshots(t.metadata.Snapshots, now, def, policy)) < len(t.metadata.Snapshots)
 	isCheckpoint := !needsSnapshot && !t.emptied && t.NeedsCheckpoint(def, policy)
 	needsSnapshot = needsSnapshot || isCheckpoint || t.emptied || t.recallsRemovedFiles(now, policy)
-	if !needsSnapshot && !expires && !t.needsRevision() && !t.edited {
+	order := def.primitiveColumns(def.SortBy)
+	if !needsSnapshot && !expires && t.metadata.DefaultSortOrderID == order.id && !t.needsRevision() && !t.edited {
 		return t, nil
 	}
 	next := &Table{storage: t.storage, version: t.version + 1, metadata: t.metadata.clone(), manifests: t.manifests, files: t.files, latest: true}
 	next.metadata.LastUpdatedMs = now
+	next.metadata.setSortOrder(order)
 	c := &commit{base: t, next: next, snapshotID: 1 + rand.Int64N(math.MaxInt64), changes: changes, removed: map[string]*entry{}}
 	if err := c.skipLaterVersions(ctx); err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package laketable
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -28,11 +29,14 @@ func (w *dataWriter) writeCopy(ctx context.Context, from *scan, rows arrow.Recor
 	return w.write(ctx, rows, w.def.newest().ID, offset, times)
 }
 
-// copyRange writes the rows at the positions [from, to) of a log table's file. It reads no row group outside them.
+// copyRange writes the rows of a log table's file whose offsets are [from, to) above its first. It reads no row group without any.
 func (w *dataWriter) copyRange(ctx context.Context, f *dataFile, from, to int64) error {
 	s, err := w.openCopy(ctx, f)
 	if err != nil {
 		return err
+	}
+	if s.offsets {
+		return w.copySorted(ctx, s, Range{From: f.entry.offset + from, To: f.entry.offset + to})
 	}
 	s.seek(from)
 	for s.position < to {
@@ -49,6 +53,56 @@ func (w *dataWriter) copyRange(ctx context.Context, f *dataFile, from, to int64)
 		}
 	}
 	return nil
+}
+
+// copySorted writes some offsets of a sorted file. It restores their order only if they do not all go into one sorted file.
+func (w *dataWriter) copySorted(ctx context.Context, s *scan, offsets Range) error {
+	if err := w.flush(ctx); err != nil {
+		return err
+	}
+	if w.arrangement.sorts() && !w.isFull(offsets.Rows()) {
+		return w.collectSorted(ctx, s, offsets)
+	}
+	rows, err := s.sortByOffset(ctx, w.table.storage.sortSpace(), offsets, everyGroup)
+	if err != nil {
+		return err
+	}
+	defer rows.close()
+	for {
+		part, err := rows.next()
+		if err == io.EOF {
+			return nil
+		}
+		if err == nil {
+			err = w.writeCopy(ctx, s, part.rows, part.offsets[0], part.times)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// collectSorted adds some offsets of a sorted file to the next sorted file.
+func (w *dataWriter) collectSorted(ctx context.Context, s *scan, offsets Range) error {
+	var copied int64
+	err := s.eachWithin(ctx, offsets, everyGroup, func(part scanned) (err error) {
+		if part.rows, err = laketypes.Convert(part.rows, s.columns, w.def.newest()); err != nil {
+			return fmt.Errorf("%s: %w", s.key, err)
+		}
+		partition, _ := leadingPartition(part.rows, w.def.declaredPartitions())
+		if copied == 0 && (offsets.From != w.offset || !w.isIn(partition)) {
+			if err := w.endFile(ctx); err != nil {
+				return err
+			}
+		}
+		copied += part.rows.NumRows()
+		return w.collect(ctx, part, partition)
+	})
+	if err == nil && copied != offsets.Rows() {
+		return fmt.Errorf("%s: it has %d rows for the %s", s.key, copied, offsets)
+	}
+	w.offset = offsets.To
+	return err
 }
 
 // copyLive writes the rows of a primary-key table's file that are not deleted.

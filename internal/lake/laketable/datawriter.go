@@ -24,16 +24,20 @@ const (
 // sliceRows bounds how far one batch overfills a row group.
 const sliceRows = 32 << 10
 
+// maxFileWeight bounds a file by [arrangement.weigh]. It is above what a merge plans, which therefore writes one file.
+const maxFileWeight = 2 * defaultFileBytes
+
 // timeField has the commit time of each row of a log table, in ms since 1970. Engines do not see it.
 var timeField = laketypes.StoredField(laketypes.HiddenPrefix+"commit_time", arrow.PrimitiveTypes.Int64, false, laketypes.HiddenIDs)
 
 // dataWriter writes the rows of one bucket as data files in the newest schema.
 type dataWriter struct {
-	table     *Table
-	def       Definition
-	bucket    Bucket
-	mapping   *laketypes.Mapping
-	fileBytes int64
+	table       *Table
+	def         Definition
+	bucket      Bucket
+	mapping     *laketypes.Mapping
+	arrangement arrangement
+	fileBytes   int64
 
 	// The rows that are not encoded yet. In a log table they start at offset and have times.
 	pending                   []arrow.RecordBatch
@@ -42,14 +46,16 @@ type dataWriter struct {
 	offset                    int64
 	times                     []int64
 
-	open  *lakefile.Writer
-	file  File // the open one
-	files []File
+	// The file that is being written is unsorted until it has all its rows, if there is a sort order, and otherwise open.
+	unsorted *unsortedFile
+	open     *lakefile.Writer
+	file     File // the open one
+	files    []File
 }
 
 func (t *Table) newDataWriter(def Definition, b Bucket, fileBytes int64) (*dataWriter, error) {
 	mapping, err := laketypes.New(def.newest())
-	return &dataWriter{table: t, def: def, bucket: b, mapping: mapping, fileBytes: fileBytes}, err
+	return &dataWriter{table: t, def: def, bucket: b, mapping: mapping, arrangement: def.arrangement(), fileBytes: fileBytes}, err
 }
 
 // write adds rows. offset and times are for a log table.
@@ -63,7 +69,7 @@ func (w *dataWriter) write(ctx context.Context, rows arrow.RecordBatch, schemaID
 		}
 	}
 	if gap {
-		if err := w.endFile(); err != nil {
+		if err := w.endFile(ctx); err != nil {
 			return err
 		}
 		w.offset = offset
@@ -94,9 +100,12 @@ func (w *dataWriter) flush(ctx context.Context) error {
 		}
 	}
 	for from := int64(0); from < w.pendingRows; {
-		slice := rows.NewSlice(from, min(from+sliceRows, w.pendingRows))
+		slice := rows.NewSlice(from, w.pendingRows)
+		if !w.arrangement.sorts() { // a sorter would count the whole batch for each slice
+			slice = slice.NewSlice(0, min(sliceRows, slice.NumRows()))
+		}
 		partition, length := leadingPartition(slice, w.def.declaredPartitions())
-		if err := w.encode(ctx, slice.NewSlice(0, length), partition, from); err != nil {
+		if err := w.add(ctx, slice.NewSlice(0, length), partition, from); err != nil {
 			return err
 		}
 		from += length
@@ -109,43 +118,92 @@ func (w *dataWriter) flush(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// encode writes rows of one partition, which are the pending ones from a position on.
-func (w *dataWriter) encode(ctx context.Context, rows arrow.RecordBatch, partition Partition, from int64) error {
-	columns, err := w.mapping.Encode(rows)
+// add writes rows of one partition, which are the pending ones from a position on.
+func (w *dataWriter) add(ctx context.Context, rows arrow.RecordBatch, partition Partition, from int64) error {
+	if w.isFull(0) || !w.isIn(partition) {
+		if err := w.endFile(ctx); err != nil {
+			return err
+		}
+	}
+	part := scanned{rows: rows}
+	var name fileName
+	if !w.def.keyed() {
+		part.times = w.times[from:][:rows.NumRows()]
+		name.offset = w.offset + from
+		name.time = part.times[0]
+	}
+	if w.arrangement.sorts() {
+		if !w.def.keyed() {
+			part.offsets = consecutive(name.offset, rows.NumRows())
+		}
+		return w.collect(ctx, part, partition)
+	}
+	if w.open == nil {
+		if err := w.startFile(ctx, name, partition, 0); err != nil {
+			return err
+		}
+	}
+	return w.encode(part, w.pendingBytes*rows.NumRows()/w.pendingRows)
+}
+
+// isFull reports whether the file that is being written has reached its size, or would with so many further rows.
+func (w *dataWriter) isFull(further int64) bool {
+	var rows, bytes int64
+	switch {
+	case w.unsorted != nil:
+		rows, bytes = w.unsorted.sorter.rows, w.unsorted.sorter.spilledBytes()
+	case w.open != nil:
+		rows, bytes = w.file.Rows, w.open.Size()
+	}
+	return bytes >= w.fileBytes || w.arrangement.weigh(rows+further) >= maxFileWeight
+}
+
+// isIn reports whether the file that is being written, if any, is of a partition.
+func (w *dataWriter) isIn(partition Partition) bool {
+	if w.unsorted != nil {
+		return partition.equal(w.unsorted.partition)
+	}
+	return w.open == nil || partition.equal(w.file.Partition)
+}
+
+// encode writes rows to the open file.
+func (w *dataWriter) encode(part scanned, arrowBytes int64) error {
+	columns, err := w.mapping.Encode(part.rows)
 	if err != nil {
 		return err
 	}
-	name := fileName{bucket: w.bucket, dataID: rand.Uint64()}
-	if !w.def.keyed() {
-		times := w.times[from:][:rows.NumRows()]
-		name.offset = w.offset + from
-		name.time = times[0]
-		columns = append(columns, int64Array(times))
-	}
-	if w.open != nil && (w.open.Size() >= w.fileBytes || !partition.equal(w.file.Partition)) {
-		if err := w.endFile(); err != nil {
-			return err
-		}
-	}
-	if w.open == nil {
-		if err := w.startFile(ctx, name, partition); err != nil {
-			return err
-		}
-	}
-	return w.open.Write(columns, rows.NumRows(), w.pendingBytes*rows.NumRows()/w.pendingRows)
+	w.file.Rows += part.rows.NumRows()
+	return w.open.Write(append(columns, part.hiddenColumns()...), part.rows.NumRows(), arrowBytes)
 }
 
-func (w *dataWriter) startFile(ctx context.Context, name fileName, partition Partition) (err error) {
-	layout := lakefile.Layout{Fields: w.mapping.Stored(), SchemaID: w.def.newest().ID, Ascending: timeField.Name}
-	if !w.def.keyed() {
+// startFile takes the offset, time and order from name. groupRows may be 0.
+func (w *dataWriter) startFile(ctx context.Context, name fileName, partition Partition, groupRows int64) (err error) {
+	layout := lakefile.Layout{
+		Fields: w.mapping.Stored(), SchemaID: w.def.newest().ID, Ascending: timeField.Name,
+		GroupRows: groupRows, BloomFilters: w.arrangement.bloom.fieldIDs,
+	}
+	switch {
+	case w.def.keyed():
+	case w.arrangement.sorts():
+		layout.Fields = append(layout.Fields, timeField, offsetField)
+		layout.Ascending = offsetField.Name // among rows with the same key
+	default:
 		layout.Fields = append(layout.Fields, timeField)
 	}
+	name.bucket = w.bucket
+	name.dataID = rand.Uint64()
+	name.bloomID = w.arrangement.bloom.id
 	w.file = File{Name: name.format(w.table.version + 1), Partition: partition}
 	w.open, err = lakefile.Create(ctx, w.table.storage.Store, w.table.storage.key(w.file.Name), layout)
 	return err
 }
 
-func (w *dataWriter) endFile() error {
+func (w *dataWriter) endFile(ctx context.Context) error {
+	if w.unsorted != nil {
+		if err := w.writeSorted(ctx); err != nil {
+			return err
+		}
+	}
 	if w.open == nil {
 		return nil
 	}
@@ -161,14 +219,17 @@ func (w *dataWriter) finish(ctx context.Context) ([]File, error) {
 	if err := w.flush(ctx); err != nil {
 		return nil, err
 	}
-	if err := w.endFile(); err != nil {
+	if err := w.endFile(ctx); err != nil {
 		return nil, err
 	}
 	return slices.Clip(w.files), nil
 }
 
-// abort discards the open file, if any.
+// abort discards the file that is being written, if any.
 func (w *dataWriter) abort() {
+	if w.unsorted != nil {
+		w.unsorted.sorter.close()
+	}
 	if w.open != nil {
 		w.open.Abort()
 	}

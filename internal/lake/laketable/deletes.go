@@ -42,6 +42,8 @@ func newRowSet(f *dataFile) rowSet { return make(rowSet, (f.entry.rows+63)/64*8)
 
 func (s rowSet) has(position int64) bool { return s != nil && bitutil.BitIsSet(s, int(position)) }
 
+func (s rowSet) add(position int64) { bitutil.SetBit(s, int(position)) }
+
 func (s rowSet) all(yield func(int64) bool) {
 	for at := 0; at < len(s); at += 8 { // by words, since few rows of a large file are deleted
 		for word := binary.LittleEndian.Uint64(s[at:]); word != 0; word &= word - 1 {
@@ -126,7 +128,7 @@ func addPositions(group *lakefile.Group, rows int64, into rowSet) error {
 			if position < 0 || position >= rows {
 				return fmt.Errorf("position %d is outside the file", position)
 			}
-			bitutil.SetBit(into, int(position))
+			into.add(position)
 		}
 	}
 }

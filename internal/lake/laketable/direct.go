@@ -16,8 +16,11 @@ import (
 // This file serves clients that read the Parquet files themselves.
 
 // LogFiles returns the files that have the rows of a log table's bucket from start to [Table.Offset]. complete is false if some of
-// those rows are lost.
+// those rows are lost, or if the bucket [Table.AwaitsTrim].
 func (t *Table) LogFiles(b Bucket, start int64) (files []protocol.DataFile, complete bool) {
+	if t.AwaitsTrim(b, start) {
+		return nil, false
+	}
 	next := start
 	for _, f := range t.files[b] {
 		if f.end() <= next {
@@ -26,22 +29,38 @@ func (t *Table) LogFiles(b Bucket, start int64) (files []protocol.DataFile, comp
 		if f.entry.offset+f.dead > next {
 			return nil, false
 		}
-		files = append(files, protocol.DataFile{LakeFile: f.entry.described(), Skip: next - f.entry.offset})
+		file := protocol.DataFile{LakeFile: f.entry.described(), Skip: next - f.entry.offset}
+		if f.entry.orderID != 0 {
+			file = f.withDeletes()
+		}
+		files = append(files, file)
 		next = f.end()
 	}
 	return files, next >= t.Offset(b)
 }
 
+// AwaitsTrim reports whether a sorted file of a log table's bucket has rows both below and from start on, of which the former are not
+// all deleted yet. Only a delete file can say where those are.
+func (t *Table) AwaitsTrim(b Bucket, start int64) bool {
+	return slices.ContainsFunc(t.files[b], func(f *dataFile) bool {
+		return f.entry.orderID != 0 && f.entry.offset+f.dead < start && start < f.end()
+	})
+}
+
 // KeyedFiles returns the files of a primary-key table's bucket, or the shared ones of a partition.
 func (t *Table) KeyedFiles(b Bucket) (files []protocol.DataFile) {
 	for _, f := range t.files[b] {
-		file := protocol.DataFile{LakeFile: f.entry.described()}
-		for _, d := range f.deletes {
-			file.Deletes = append(file.Deletes, d.described())
-		}
-		files = append(files, file)
+		files = append(files, f.withDeletes())
 	}
 	return files
+}
+
+func (f *dataFile) withDeletes() protocol.DataFile {
+	file := protocol.DataFile{LakeFile: f.entry.described()}
+	for _, d := range f.deletes {
+		file.Deletes = append(file.Deletes, d.described())
+	}
+	return file
 }
 
 func (e *entry) described() protocol.LakeFile {

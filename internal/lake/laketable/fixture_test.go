@@ -1,6 +1,7 @@
 package laketable_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -178,6 +179,7 @@ func (f *fixture) sweep() {
 
 func (f *fixture) read(b laketable.Bucket, o laketable.ReadOptions) (all []laketable.Rows, counters laketable.Counters) {
 	r := f.table.Read(f.def, b, o)
+	defer r.Close()
 	for {
 		rows, err := r.Next(f.ctx)
 		if err == io.EOF {
@@ -187,7 +189,7 @@ func (f *fixture) read(b laketable.Bucket, o laketable.ReadOptions) (all []laket
 		require.Equal(f, o.From, rows.Offset)
 		o.From = rows.Next
 		if rows.Batch != nil {
-			require.Equal(f, rows.Next-rows.Offset, rows.Batch.NumRows())
+			require.Equal(f, cmp.Or(int64(len(rows.Offsets)), rows.Next-rows.Offset), rows.Batch.NumRows())
 			all = append(all, rows)
 		}
 	}

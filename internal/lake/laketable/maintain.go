@@ -12,9 +12,9 @@ type Effort int
 
 // The efforts. Each includes the ones before it.
 const (
-	// TrimOnly removes trimmed rows from the table without reading a file.
+	// TrimOnly removes trimmed rows from the table. It reads no file, except for the offsets in a sorted one.
 	TrimOnly Effort = iota
-	// Compact merges small files, and rewrites those with many or old deleted rows.
+	// Compact merges small files, and rewrites those with many or old deleted rows, or without the sort order or Bloom filters.
 	Compact
 	// Purge rewrites every file that has a deleted row, or that [Maintenance.Outdated] names.
 	Purge
@@ -26,19 +26,20 @@ type Maintenance struct {
 	// Outdated is nil, or a result of [Table.FilesWithDroppedColumns].
 	Outdated map[string]bool
 
-	table     *Table
-	def       Definition
-	nowMs     int64
-	retention time.Duration // of snapshots
-	target    int64         // bytes
-	budget    int64         // bytes
+	table       *Table
+	def         Definition
+	arrangement arrangement
+	nowMs       int64
+	retention   time.Duration // of snapshots
+	target      int64         // bytes
+	budget      int64         // bytes
 }
 
 // NewMaintenance does no I/O.
 func (t *Table) NewMaintenance(def Definition, policy Policy) *Maintenance {
 	policy = policy.withDefaults()
 	return &Maintenance{
-		table: t, def: def, nowMs: policy.Now().UnixMilli(), retention: policy.SnapshotRetention,
+		table: t, def: def, arrangement: def.arrangement(), nowMs: policy.Now().UnixMilli(), retention: policy.SnapshotRetention,
 		target: policy.TargetFileBytes, budget: 2 * policy.TargetFileBytes,
 	}
 }
@@ -59,6 +60,11 @@ type candidate struct {
 
 func (c candidate) liveBytes() int64 {
 	return int64(float64(c.file.entry.bytes) * float64(c.file.entry.rows-c.dead) / float64(c.file.entry.rows))
+}
+
+// size is what a file counts as in a merge.
+func (m *Maintenance) size(c candidate) int64 {
+	return max(c.liveBytes(), m.arrangement.weigh(c.file.entry.rows-c.dead))
 }
 
 // Bucket removes the rows of a log table's bucket below start, which a primary-key table ignores, and compacts. It does no I/O if
@@ -93,7 +99,7 @@ func (m *Maintenance) Bucket(ctx context.Context, b Bucket, start int64, effort 
 		}
 		change.Added = append(change.Added, added...)
 		for _, c := range group {
-			m.spend(c.file.entry.bytes)
+			m.spend(max(c.file.entry.bytes, m.size(c)))
 			rewritten[c.file] = true
 			change.Removed = append(change.Removed, c.file.names()...)
 		}
@@ -118,16 +124,15 @@ func (m *Maintenance) plan(files []candidate, effort Effort) (groups [][]candida
 	rule := dataRule(m.target)
 	rule.idle = m.idle(files)
 	if m.def.keyed() { // any files can be merged, so put those of a size together
-		slices.SortStableFunc(files, func(a, b candidate) int { return cmp.Compare(b.liveBytes(), a.liveBytes()) })
+		slices.SortStableFunc(files, func(a, b candidate) int { return cmp.Compare(m.size(b), m.size(a)) })
 	}
 	for len(files) > 0 {
-		sizes := []int64{files[0].liveBytes()}
+		sizes := []int64{m.size(files[0])}
 		for i := 1; i < min(len(files), maxMerged) && m.adjacent(files[i-1].file, files[i].file); i++ {
-			sizes = append(sizes, files[i].liveBytes())
+			sizes = append(sizes, m.size(files[i]))
 		}
 		count := rule.leading(sizes)
-		hasRefusedNames := files[0].file.entry.sequence < m.table.metadata.rewriteBelow
-		if count == 0 && (hasRefusedNames || m.Outdated[files[0].file.entry.name] || m.wasteful(files[0], effort)) {
+		if count == 0 && (m.isOutdated(files[0].file.entry) || m.wasteful(files[0], effort)) {
 			count = 1
 		}
 		if count > 0 {
@@ -136,6 +141,12 @@ func (m *Maintenance) plan(files []candidate, effort Effort) (groups [][]candida
 		files = files[max(count, 1):]
 	}
 	return groups
+}
+
+// isOutdated reports whether a file is to be rewritten whatever its size and dead rows.
+func (m *Maintenance) isOutdated(e *entry) bool {
+	hasRefusedNames := e.sequence < m.table.metadata.rewriteBelow
+	return hasRefusedNames || m.Outdated[e.name] || !m.arrangement.isMetBy(e)
 }
 
 // idle reports whether a bucket has got no file within the retention of snapshots.
@@ -174,6 +185,14 @@ func (m *Maintenance) markTrimmed(ctx context.Context, change *Change, c candida
 				return
 			}
 		}
+	}
+	if m.def.hasOffsets(c.file) {
+		first := c.file.entry.offset
+		scattered, err := m.table.positionsOf(ctx, m.def, c.file, Range{From: first + c.file.dead, To: first + c.dead})
+		if err != nil {
+			return err
+		}
+		positions = scattered.all
 	}
 	trimmed, err := m.table.writeDeletes(ctx, c.file, positions, m.nowMs)
 	if err != nil {

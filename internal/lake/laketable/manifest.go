@@ -41,10 +41,11 @@ type entry struct {
 	splits      []int64
 	columns     columnMetrics
 	// These are the fields of [fileName].
-	bucket       Bucket
-	isDeletes    bool
-	dataID       uint64
-	offset, time int64
+	bucket           Bucket
+	isDeletes        bool
+	dataID           uint64
+	offset, time     int64
+	orderID, bloomID int32
 
 	snapshotID, sequence int64 // of the commit that added it
 	// metrics stands for columns if those are in a [MetricsCache].
@@ -59,7 +60,7 @@ func newEntry(f File, snapshotID, sequence int64) (*entry, error) {
 	return &entry{
 		name: f.Name, partition: f.Partition, rows: f.Rows, bytes: f.Bytes, splits: f.Splits, columns: f.Columns,
 		bucket: parsed.bucket, isDeletes: parsed.isDeletes, dataID: parsed.dataID, offset: parsed.offset, time: parsed.time,
-		snapshotID: snapshotID, sequence: sequence,
+		orderID: parsed.orderID, bloomID: parsed.bloomID, snapshotID: snapshotID, sequence: sequence,
 	}, nil
 }
 
@@ -150,6 +151,8 @@ func fileOf(d iceberg.DataFile) File {
 	return f
 }
 
+// dataFile leaves out the optional sort_order_id. With it, ClickHouse takes overlapping files for one sorted sequence, and returns
+// the rows of an ORDER BY unsorted.
 func (l layout) dataFile(storage Storage, e *entry) (iceberg.DataFile, error) {
 	partition, err := e.partition.values(l.partitions)
 	if err != nil {

@@ -45,8 +45,8 @@ type metadata struct {
 	DefaultSpecID      int                     `json:"default-spec-id"`
 	Specs              []iceberg.PartitionSpec `json:"partition-specs"`
 	LastPartitionID    int                     `json:"last-partition-id"`
-	DefaultSortOrderID int                     `json:"default-sort-order-id"`
-	SortOrders         json.RawMessage         `json:"sort-orders"`
+	DefaultSortOrderID int32                   `json:"default-sort-order-id"`
+	SortOrders         []sortOrder             `json:"sort-orders"`
 	Properties         map[string]string       `json:"properties"`
 	CurrentSnapshotID  int64                   `json:"current-snapshot-id"`
 	Refs               map[string]reference    `json:"refs"`
@@ -126,7 +126,6 @@ func decodeMetadata(text []byte) (m metadata, err error) {
 // encode fills in the fields that follow from the others.
 func (m *metadata) encode() ([]byte, error) {
 	m.FormatVersion = 2
-	m.SortOrders = json.RawMessage(`[{"order-id":0,"fields":[]}]`)
 	m.LastColumnID = laketypes.LastID
 	m.CurrentSnapshotID = m.current().ID
 	m.LastSequenceNumber = m.current().SequenceNumber

@@ -28,6 +28,7 @@ type model struct {
 
 	logs          map[laketable.Bucket]*modelLog
 	lastPartition int64
+	sorts         bool               // the sort order and the Bloom filters change at random
 	expected      map[int64][]string // rows by snapshot id
 }
 
@@ -116,6 +117,11 @@ func (m *model) changeTable() {
 	case 7:
 		m.use(m.storage, m.table.Pointer())
 		m.sweeper = laketable.Sweeper{}
+	case 8, 9, 10:
+		if m.sorts {
+			m.def.SortBy = [][]string{nil, {"k"}, {"v"}, {"extra", "k", "v"}}[m.r.IntN(4)]
+			m.def.BloomFilter = [][]string{nil, {"k", "extra"}}[m.r.IntN(2)]
+		}
 	}
 	for _, b := range m.buckets() {
 		for range m.r.IntN(3) {
@@ -210,6 +216,7 @@ func (m *model) check() {
 	slices.Sort(want)
 	require.Equal(m, want, slices.Sorted(slices.Values(engine.Lines(engine.Current()))))
 	require.EqualValues(m, len(want), m.table.Stats().Rows)
+	engine.RequireSorted()
 	m.expected[engine.Current().ID] = want
 	oldest := slices.Sorted(slices.Values(engine.Lines(engine.Snapshots[0])))
 	if was, known := m.expected[engine.Snapshots[0].ID]; known {
@@ -252,6 +259,27 @@ func TestRoundsWithFaultsKeepEachRowOnceAndFilesLevelOff(t *testing.T) {
 			}
 			require.Greater(t, len(m.expected), 5)
 			m.requireSettles()
+		})
+	}
+}
+
+func TestSortedFilesKeepEachRowOnceAndAtItsOffsetThroughFaultsAndChangesOfTheOrder(t *testing.T) {
+	for seed, primaryKey := range [][]string{nil, nil, {"p", "k"}} {
+		t.Run(fmt.Sprint(seed, primaryKey), func(t *testing.T) {
+			m := newModel(t, uint64(seed), primaryKey...)
+			m.sorts = true
+			m.def.SortBy = []string{"v"}
+			m.policy.TargetFileBytes = []int64{64 << 10, 8 << 20, 256 << 10}[seed] // which decides if a trimmed file is rewritten at once
+			space := m.sortIn(4 << 10)
+			for range 40 {
+				m.step()
+				require.Zero(t, space.Used())
+			}
+			require.Greater(t, len(m.expected), 5)
+			m.def.SortBy = []string{"k"}
+			m.requireSettles()
+			_, sorted := m.table.SortedRows(m.def)
+			require.Equal(t, m.table.Stats().Rows, sorted)
 		})
 	}
 }

@@ -13,12 +13,13 @@ import (
 //	metadata/VERSION-CHECKSUM.metadata.json
 //	metadata/VERSION-CHECKSUM.list.avro
 //	metadata/VERSION-CHECKSUM.manifest.avro
-//	data/VERSION-PARTITION-BUCKET-OFFSET-TIME-ID.parquet
+//	data/VERSION-PARTITION-BUCKET-OFFSET-TIME-ID[.sORDER][.bFILTERS].parquet
 //	data/VERSION-PARTITION-BUCKET-RANDOM-TIME-ID.deletes.parquet
 //
 // VERSION is the one that the file was written for. A log table's data file has consecutive offsets from OFFSET on, the
 // first committed at TIME; both are 0 in a primary-key table. A delete file has the ID of its data file, and
-// the TIME of its oldest delete. Times are in ms since 1970.
+// the TIME of its oldest delete. Times are in ms since 1970. ORDER is the id of a data file's sort order, and FILTERS that of the list
+// of its columns with Bloom filters.
 const (
 	metadataSuffix = ".metadata.json"
 	listSuffix     = ".list.avro"
@@ -31,11 +32,13 @@ type fileName struct {
 	isDeletes    bool
 	dataID       uint64
 	offset, time int64
+	// orderID and bloomID are those of a [columnList].
+	orderID, bloomID int32
 }
 
 var (
 	metadataPattern = regexp.MustCompile(`^metadata/(\d+)-[0-9a-f]{16}\.(?:metadata\.json|list\.avro|manifest\.avro)$`)
-	dataPattern     = regexp.MustCompile(`^data/(\d+)-(\d+)-(\d+)-(\d+)-(\d+)-([0-9a-f]{16})(\.deletes)?\.parquet$`)
+	dataPattern     = regexp.MustCompile(`^data/(\d+)-(\d+)-(\d+)-(\d+)-(\d+)-([0-9a-f]{16})(?:\.s(\d+))?(?:\.b(\d+))?(\.deletes)?\.parquet$`)
 )
 
 func (n fileName) format(version int64) string {
@@ -43,7 +46,14 @@ func (n fileName) format(version int64) string {
 	if n.isDeletes {
 		return fmt.Sprintf("%s-%d-%d-%016x.deletes.parquet", prefix, rand.Int64(), max(n.time, 0), n.dataID)
 	}
-	return fmt.Sprintf("%s-%d-%d-%016x.parquet", prefix, n.offset, max(n.time, 0), n.dataID)
+	name := fmt.Sprintf("%s-%d-%d-%016x", prefix, n.offset, max(n.time, 0), n.dataID)
+	if n.orderID != 0 {
+		name += fmt.Sprint(".s", n.orderID)
+	}
+	if n.bloomID != 0 {
+		name += fmt.Sprint(".b", n.bloomID)
+	}
+	return name + ".parquet"
 }
 
 func parseFileName(name string) (fileName, error) {
@@ -57,7 +67,10 @@ func parseFileName(name string) (fileName, error) {
 	}
 	id, err := strconv.ParseUint(parts[6], 16, 64)
 	bucket := Bucket{number(parts[2]), int32(number(parts[3]))}
-	return fileName{bucket: bucket, isDeletes: parts[7] != "", dataID: id, offset: number(parts[4]), time: number(parts[5])}, err
+	return fileName{
+		bucket: bucket, isDeletes: parts[9] != "", dataID: id, offset: number(parts[4]), time: number(parts[5]),
+		orderID: int32(number(parts[7])), bloomID: int32(number(parts[8])),
+	}, err
 }
 
 // writtenFor returns the version in a name, and whether the name is one that this package gives.

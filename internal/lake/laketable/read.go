@@ -2,7 +2,7 @@ package laketable
 
 import (
 	"context"
-	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -26,8 +26,10 @@ type ReadOptions struct {
 	Times bool
 	// Filter, if set, skips files and row groups in which no row matches. Its paths are names of Columns.
 	Filter *filter.Predicate
-	// Reserve, if set, is called before a row group is fetched, with the bytes of memory that it takes. The one before it is no
-	// longer held then.
+	// Limit, unless it is 0, is the most rows that the caller expects to read. No more of a sorted file are sorted at a time.
+	Limit int64
+	// Reserve, if set, is called before a row group is fetched or a file is sorted, with the bytes of memory that it takes. The
+	// one before it is no longer held then.
 	Reserve func(ctx context.Context, bytes int64) error
 }
 
@@ -38,6 +40,8 @@ type Rows struct {
 	Offset, Next int64
 	// Times has each row's commit time in ms since 1970, if that was asked for.
 	Times []int64
+	// Offsets has each row's offset if the filter has skipped rows between them, which happens only in a sorted file.
+	Offsets []int64
 }
 
 // Counters says what a [Reader] has done. Files and RowGroups include the skipped ones.
@@ -45,19 +49,21 @@ type Counters struct {
 	Files, FilesSkipped, RowGroups, RowGroupsSkipped, RowsSkipped, BytesRead int64
 }
 
-// Reader reads a bucket of a log table in the order of its offsets. It holds one row group, and is not safe for
-// concurrent use.
+// Reader reads a bucket of a log table in the order of its offsets. It holds one row group. A sorted file is first sorted by its
+// offsets, in bounded memory. It is not safe for concurrent use, and must be closed.
 type Reader struct {
-	table    *Table
-	def      Definition
-	options  ReadOptions   // From is the next offset
-	end      int64         // [Table.Offset]
-	passed   int64         // the end of the file before the current one
-	metrics  columnMetrics // of the current file, if there is a filter
-	files    []*dataFile   // from the current one on
-	scan     *scan         // of files[0], or nil
-	newest   *laketypes.Mapping
-	counters Counters
+	table     *Table
+	def       Definition
+	options   ReadOptions   // From is the next offset
+	end       int64         // [Table.Offset]
+	passed    int64         // the end of the file before the current one
+	metrics   columnMetrics // of the current file, if there is a filter
+	files     []*dataFile   // from the current one on
+	scan      *scan         // of files[0], or nil
+	sorted    *byOffset     // rows of scan, or nil
+	suspended bool
+	newest    *laketypes.Mapping
+	counters  Counters
 }
 
 // Read returns a reader. It does no I/O.
@@ -67,6 +73,14 @@ func (t *Table) Read(def Definition, b Bucket, o ReadOptions) *Reader {
 		o.Columns = def.newest().At(nil)
 	}
 	return &Reader{table: t, def: def, options: o, end: t.Offset(b), files: t.files[b]}
+}
+
+// Close frees the temporary file, if there is one.
+func (r *Reader) Close() { r.closeFile() }
+
+func (r *Reader) closeFile() {
+	r.closeSorted()
+	r.scan = nil
 }
 
 // UnreadableError names offsets that a [Reader] cannot return.
@@ -82,8 +96,8 @@ func (e *UnreadableError) Error() string { return fmt.Sprintf("%s: %v", e.Offset
 // Unwrap returns Err.
 func (e *UnreadableError) Unwrap() error { return e.Err }
 
-// Next returns the rows that follow, or io.EOF. Any other error is an [*UnreadableError], or says that a value does not fit the
-// types of the columns. Next may be called again after it.
+// Next returns the rows that follow, or io.EOF. Any other error is an [*UnreadableError] or an [ErrTemporaryFile], or says that a
+// value does not fit the types of the columns. Next may be called again after it.
 func (r *Reader) Next(ctx context.Context) (Rows, error) {
 	from := r.options.From
 	if from >= r.options.To {
@@ -92,7 +106,7 @@ func (r *Reader) Next(ctx context.Context) (Rows, error) {
 	for len(r.files) > 0 && r.files[0].end() <= from {
 		r.passed = r.files[0].end()
 		r.files = r.files[1:]
-		r.scan = nil
+		r.closeFile()
 	}
 	if len(r.files) == 0 {
 		return Rows{}, &UnreadableError{Offsets: Range{From: r.passed, To: r.end}, Err: ErrTrimmed}
@@ -106,7 +120,10 @@ func (r *Reader) Next(ctx context.Context) (Rows, error) {
 		r.counters.BytesRead += r.scan.file.TakeBytesRead()
 	}
 	if err != nil {
-		r.scan = nil
+		r.closeFile()
+		if errors.Is(err, ErrTemporaryFile) {
+			return Rows{}, err
+		}
 		return Rows{}, &UnreadableError{Offsets: Range{From: f.entry.offset + f.dead, To: f.end()}, Err: err}
 	}
 	if rows.Batch == nil {
@@ -114,7 +131,7 @@ func (r *Reader) Next(ctx context.Context) (Rows, error) {
 	}
 	rows.Batch, err = laketypes.Convert(rows.Batch, r.scan.columns, r.options.Columns)
 	if err != nil {
-		r.scan = nil
+		r.closeFile()
 		r.options.From = rows.Offset
 		return Rows{}, err
 	}
@@ -132,12 +149,15 @@ func (r *Reader) readFile(ctx context.Context, f *dataFile) (_ Rows, err error) 
 			r.counters.FilesSkipped++
 			return r.skipTo(f.end()), nil
 		}
-		if r.scan, err = r.table.openScan(ctx, r.def, f, r.options.Columns, r.options.Times); err != nil {
+		if r.scan, err = r.table.openScan(ctx, r.def, f, r.options.Columns, r.options.Times || r.def.hasOffsets(f)); err != nil {
 			return Rows{}, err
 		}
 		r.scan.keepStoredTypes()
 	}
 	s := r.scan
+	if s.offsets {
+		return r.readSorted(ctx, f)
+	}
 	position := r.options.From - f.entry.offset
 	s.seek(position)
 	if rows := s.atGroup(); rows > 0 {
@@ -148,8 +168,8 @@ func (r *Reader) readFile(ctx context.Context, f *dataFile) (_ Rows, err error) 
 			return r.skipTo(f.entry.offset + s.position), nil
 		}
 	}
-	if s.group == nil && r.options.Reserve != nil {
-		if err := r.options.Reserve(ctx, s.file.MemoryToRead(s.nextGroup, s.fieldIDs())); err != nil {
+	if s.group == nil {
+		if err := r.reserve(ctx, s.file.MemoryToRead(s.nextGroup, s.fieldIDs())); err != nil {
 			return Rows{}, err
 		}
 	}
@@ -163,6 +183,13 @@ func (r *Reader) readFile(ctx context.Context, f *dataFile) (_ Rows, err error) 
 	rows := Rows{Batch: part.rows, Offset: r.options.From, Next: r.options.From + part.rows.NumRows(), Times: part.times}
 	r.options.From = rows.Next
 	return rows, nil
+}
+
+func (r *Reader) reserve(ctx context.Context, bytes int64) error {
+	if r.options.Reserve == nil {
+		return nil
+	}
+	return r.options.Reserve(ctx, bytes)
 }
 
 func (r *Reader) skipTo(offset int64) Rows {
@@ -180,8 +207,8 @@ func (r *Reader) Counters() Counters {
 }
 
 // OffsetForTime returns the first offset of a log table's bucket that was committed at or after a time in ms since 1970,
-// or else [Table.Offset]. It reads the commit times of at most one row group. With an error, the offset is one below which all
-// rows are older.
+// or else [Table.Offset]. It reads the commit times of at most one row group, or of one sorted file. With an error, the offset is one
+// below which all rows are older.
 func (t *Table) OffsetForTime(ctx context.Context, def Definition, b Bucket, ms int64) (offset int64, found bool, err error) {
 	files := t.files[b]
 	later := sort.Search(len(files), func(i int) bool { return files[i].entry.time >= ms })
@@ -211,9 +238,11 @@ func (t *Table) positionForTime(ctx context.Context, def Definition, f *dataFile
 	if err != nil {
 		return 0, err
 	}
+	if s.offsets {
+		return s.countBefore(ctx, ms)
+	}
 	for s.atGroup() > 0 {
-		m, _ := s.file.Metrics(s.nextGroup, laketypes.FieldID(timeField))
-		if len(m.Upper) != 8 || int64(binary.LittleEndian.Uint64(m.Upper)) >= ms {
+		if _, highest := s.bounds(timeField); highest >= ms {
 			break
 		}
 		s.skipGroup()

@@ -108,7 +108,8 @@ func withoutRange(ranges []Range, taken Range) (left []Range) {
 	return left
 }
 
-// readPieces returns a file that has offsets in the gaps as one piece, or with an error those of its row groups that can be read.
+// readPieces returns a file that has offsets in the gaps as one piece, or with an error those of its row groups that can be read,
+// unless it is sorted.
 func (s *Survey) readPieces(ctx context.Context, name string, gaps []Range) (pieces []piece, damage error) {
 	defer recoverCorrupt(&damage)
 	footer, err := lakefile.Open(ctx, s.storage.Store, s.storage.key(name), s.sizes[name])
@@ -147,6 +148,9 @@ func (s *Survey) readPieces(ctx context.Context, name string, gaps []Range) (pie
 		}
 		f.entry.partition = partition
 		pieces = append(pieces, piece{file: f, offsets: offsets})
+	}
+	if damage != nil && s.def.hasOffsets(f) { // the offsets of a row group are scattered over all of the file's
+		return nil, damage
 	}
 	if damage != nil {
 		return pieces, damage

@@ -19,7 +19,8 @@ type scan struct {
 	file    *lakefile.Reader
 	mapping *laketypes.Mapping // of the wanted columns that the file has
 	columns arrowcast.Version
-	times   bool
+	// times and offsets ask for the hidden columns.
+	times, offsets bool
 
 	position  int64 // of the next row
 	nextGroup int
@@ -32,10 +33,12 @@ type scanned struct {
 	rows     arrow.RecordBatch
 	position int64
 	times    []int64
+	offsets  []int64 // only of a sorted file
 }
 
+// openScan does not read the hidden columns unless times is set.
 func (t *Table) openScan(ctx context.Context, def Definition, f *dataFile, columns arrowcast.Version, times bool) (*scan, error) {
-	s := &scan{key: t.storage.key(f.entry.name), columns: columns, times: times}
+	s := &scan{key: t.storage.key(f.entry.name), columns: columns, times: times, offsets: times && def.hasOffsets(f)}
 	var err error
 	if s.file, err = lakefile.Open(ctx, t.storage.Store, s.key, f.entry.bytes); err != nil {
 		return nil, err
@@ -95,13 +98,15 @@ func (s *scan) next(ctx context.Context) (scanned, error) {
 		return scanned{}, err
 	}
 	result := scanned{position: s.position}
-	if s.times {
-		times, ok := stored[len(stored)-1].(*array.Int64)
-		if !ok {
-			return scanned{}, fmt.Errorf("%s: the commit times are not numbers", s.key)
+	if s.offsets {
+		if stored, result.offsets, err = s.cutHidden(stored); err != nil {
+			return scanned{}, err
 		}
-		result.times = times.Int64Values()
-		stored = stored[:len(stored)-1]
+	}
+	if s.times {
+		if stored, result.times, err = s.cutHidden(stored); err != nil {
+			return scanned{}, err
+		}
 	}
 	rows, err := s.mapping.Decode(stored, count)
 	if err == nil {
@@ -117,11 +122,23 @@ func (s *scan) next(ctx context.Context) (scanned, error) {
 	return result, nil
 }
 
+// cutHidden splits off the values of the last column.
+func (s *scan) cutHidden(stored []arrow.Array) (others []arrow.Array, values []int64, err error) {
+	last, ok := stored[len(stored)-1].(*array.Int64)
+	if !ok {
+		return nil, nil, fmt.Errorf("%s: the commit times or offsets are not numbers", s.key)
+	}
+	return stored[:len(stored)-1], last.Int64Values(), nil
+}
+
 // fieldIDs returns those of the stored columns that the scan reads.
 func (s *scan) fieldIDs() []int32 {
 	ids := s.mapping.Sources()
 	if s.times {
 		ids = append(ids, laketypes.FieldID(timeField))
+	}
+	if s.offsets {
+		ids = append(ids, laketypes.FieldID(offsetField))
 	}
 	return ids
 }

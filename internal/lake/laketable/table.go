@@ -44,6 +44,8 @@ type Storage struct {
 	URL string
 	// Metrics bounds the memory of the files' column metrics. If it is nil, each table holds all of its own.
 	Metrics *MetricsCache
+	// Sorts is where large sorts keep their rows. If it is nil, they keep them in memory, compressed.
+	Sorts *SortSpace
 }
 
 func (s Storage) key(name string) string { return s.Prefix + "/" + name }
@@ -97,7 +99,7 @@ type Table struct {
 type dataFile struct {
 	entry   *entry
 	deletes []*entry
-	dead    int64 // deleted rows; in a log table, the first ones
+	dead    int64 // deleted rows; in a log table, those with the lowest offsets
 }
 
 func (f *dataFile) end() int64 { return f.entry.offset + f.entry.rows }

@@ -25,6 +25,9 @@ type Table struct {
 	Location  string            `json:"location"`
 	Schemas   []*iceberg.Schema `json:"schemas"`
 	Snapshots []Snapshot        `json:"snapshots"` // oldest first
+	// SortOrderID names the default one of SortOrders.
+	SortOrders  []SortOrder `json:"sort-orders"`
+	SortOrderID int         `json:"default-sort-order-id"`
 
 	t      testing.TB
 	store  objstore.Store

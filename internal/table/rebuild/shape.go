@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -130,6 +131,10 @@ func reshapeOptions(old protocol.Options, schema *arrow.Schema, shape protocol.R
 	o.PrimaryKey = renames.Names(old.PrimaryKey)
 	o.BucketKey = renames.Names(old.BucketKey)
 	o.VersionColumn = renames.Name(old.VersionColumn)
+	if !tablecatalog.IsUnsorted(old.SortBy) {
+		o.SortBy = keptColumns(old.SortBy, shape)
+	}
+	o.BloomFilter = keptColumns(old.BloomFilter, shape)
 	o.PartitionBy = nil
 	for _, text := range old.PartitionBy {
 		field := routing.ParsePartitionField(text, schema)
@@ -166,6 +171,17 @@ func reshapeOptions(old protocol.Options, schema *arrow.Schema, shape protocol.R
 		o.Merge = ""
 	}
 	return o
+}
+
+// keptColumns returns the new names of those columns that a reshape does not drop, each once.
+func keptColumns(names []string, shape protocol.Reshape) (kept []string) {
+	for _, former := range names {
+		name := routing.Renames(shape.Rename).Name(former)
+		if !slices.Contains(shape.Drop, former) && !slices.Contains(kept, name) {
+			kept = append(kept, name)
+		}
+	}
+	return kept
 }
 
 // keepsKey reports whether the new primary key has the columns of the old one and no others.
@@ -208,6 +224,9 @@ func (p *plan) notes(old protocol.Options) (notes []string) {
 	}
 	if old.VersionedDeletes {
 		notes = append(notes, "The new table remembers the versions of those deletes that the old changelog still has.")
+	}
+	if len(p.options.SortBy) < len(old.SortBy) || len(p.options.BloomFilter) < len(old.BloomFilter) {
+		notes = append(notes, "A column that is dropped also leaves the lake's sort order and Bloom filters.")
 	}
 	if old.Lake {
 		notes = append(notes, "Engines see a new Iceberg table under the same name, without the earlier snapshots.")

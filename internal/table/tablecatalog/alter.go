@@ -29,6 +29,9 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 		return nil, err
 	}
 	options := alterLake(t.Options, a)
+	if err := checkLakeColumnsStay(options, a); err != nil {
+		return nil, err
+	}
 	options.Buckets = cmp.Or(a.Buckets, options.Buckets)
 	options.RetentionMs = *cmp.Or(a.RetentionMs, &options.RetentionMs)
 	options.RetentionBytes = *cmp.Or(a.RetentionBytes, &options.RetentionBytes)

@@ -115,8 +115,11 @@ func (c *Catalog) checkLake(before, after *Table) error {
 	return nil
 }
 
-// CheckLakeLevel refuses the options of a lake that a node of release 0.3.0 would drop, while the cluster may have one.
+// CheckLakeLevel refuses the options of a lake that a node of an earlier release would drop, while the cluster may have one.
 func (c *Catalog) CheckLakeLevel(o protocol.Options) error {
+	if len(o.SortBy)+len(o.BloomFilter) > 0 {
+		return c.CheckRebuilds()
+	}
 	if o.LakeHistoryMs != 0 || o.LakeStaleReads || o.LakePortableTypes {
 		return c.CheckWidening()
 	}
@@ -174,8 +177,8 @@ func resolveLake(o protocol.Options) (protocol.Options, error) {
 		return o, invalid("the lake freshness and the log retention need the option lake")
 	case !o.Lake && (o.LakeHistoryMs > 0 || o.LakeStaleReads || o.LakePortableTypes):
 		return o, invalid("the lake history, stale reads and portable types need the option lake")
-	case len(o.SortBy)+len(o.BloomFilter) > 0:
-		return o, invalid("this build writes no sort orders and Bloom filters")
+	case !o.Lake && len(o.SortBy)+len(o.BloomFilter) > 0:
+		return o, invalid("a sort order and Bloom filters need the option lake")
 	case !o.Lake:
 		return o, nil
 	case keyed && o.LogRetentionMs > 0:

@@ -70,7 +70,7 @@ func resolveOptions(o protocol.Options, schema *arrow.Schema) (protocol.Options,
 	o, err := resolveLake(o)
 	err = cmp.Or(err, checkColumns(schema, "the primary key", rowcodec.IsKeyType, o.PrimaryKey...),
 		checkColumns(schema, "the bucket key", rowcodec.IsKeyType, o.BucketKey...),
-		checkPartitioning(schema, o.PartitionBy))
+		checkPartitioning(schema, o.PartitionBy), checkLakeColumns(o, schema))
 	switch {
 	case err != nil:
 		return o, err

@@ -43,6 +43,9 @@ func (sc *scanner) read(ctx context.Context, to int64) error {
 		info.BaseOffset = read.Next - read.Rows.NumRows()
 		info.SchemaID = sc.columns.selected.ID
 	}
+	if read.Offsets != nil {
+		info.BaseOffset = read.Offsets[0]
+	}
 	return sc.sender.sendMatching(ctx, read.Rows, info)
 }
 
@@ -61,12 +64,31 @@ func (sc *scanner) readSource(ctx context.Context, request ReadRequest) (ReadRes
 		if read.Rows, err = arrowcast.ByID(version, sc.columns.selected).Convert(read.Rows); err != nil {
 			return read, err
 		}
+		if read.Offsets != nil {
+			return sc.endAtLimit(ctx, read)
+		}
 		// The offsets of a topic have gaps, so only the source can tell at which one the limit is reached.
 		request.MaxRows, err = sc.rowsBeforeLimit(ctx, read.Rows)
 		if err != nil || request.MaxRows < 0 {
 			return read, err
 		}
 	}
+}
+
+// endAtLimit ends a result that has Offsets before the first matching row beyond the limit.
+func (sc *scanner) endAtLimit(ctx context.Context, read ReadResult) (ReadResult, error) {
+	left := sc.sender.rowsLeft
+	if read.Rows.NumRows() <= left {
+		return read, nil
+	}
+	matches, err := sc.columns.filter.Select(ctx, read.Rows)
+	if err != nil || int64(len(matches)) <= left {
+		return read, err
+	}
+	end := matches[left]
+	read.Rows = read.Rows.NewSlice(0, int64(end))
+	read.Next = read.Offsets[end]
+	return read, nil
 }
 
 // sendBatch sends the rows of a stored batch below an offset, or keeps them to be merged unless the batch is alone.

@@ -69,8 +69,10 @@ type ReadRequest struct {
 type ReadResult struct {
 	// Stored may begin before From and end after Next.
 	Stored []arrowbatch.Batch
-	// Rows of a table have the consecutive offsets that end before Next.
+	// Rows of a table have the consecutive offsets that end before Next, unless Offsets is set.
 	Rows arrow.RecordBatch
+	// Offsets has the offset of each of the Rows if the source has used the filter to skip rows between them.
+	Offsets []int64
 	// Version has the field ids of Rows. If nil, they are the columns' positions.
 	Version *arrowcast.Version
 	// Changes has the change type of each of the Rows of a changelog.

@@ -7,7 +7,7 @@ from typing import Any
 from ._connection import Description, Document
 from ._errors import InvalidError
 
-_COLUMN_LISTS = {"primary_key", "bucket_key", "partition_by"}
+_COLUMN_LISTS = {"primary_key", "bucket_key", "partition_by", "sort_by", "bloom_filter"}
 _CREATE_OPTIONS = {
     *_COLUMN_LISTS,
     *("buckets", "retention_ms", "retention_bytes", "compression", "add_columns"),
