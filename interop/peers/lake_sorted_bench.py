@@ -90,6 +90,7 @@ def query(name: str) -> None:
     assert ways["sql"]().num_rows == ways["iceberg"]().num_rows == ways["plain"]().num_rows + written
     for way, times in samples.items():
         figures[f"{name}-{way}-cpu-ms"] = statistics.median(times)
+    engine.close()
 
 
 write_plain_file()
@@ -97,4 +98,6 @@ for table, order in (("unsorted", []), ("sorted", ["tailnum"])):
     load(table, order)
     read_by_offset(table)
     query(table)
-print(json.dumps(figures))
+print(json.dumps(figures), flush=True)
+db.close()
+local.close()

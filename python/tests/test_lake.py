@@ -157,7 +157,8 @@ class LakeTest(ServerTest):
         self.sync()
         self.check("from T where k = 7 order by n")
         self.assertEqual(self.db.sql(query).fetchall(), [(7, 39_993)])
-        self.assertNotIn("sort_by", self.db.alter_table(self.name, sort_by=[]).options)
+        self.db.alter_table(self.name, sort_by=[])
+        self.assertNotIn("sort_by", self.db._connection.describe(self.name).options)
 
     def test_a_primary_key_has_its_newest_row(self) -> None:
         def rows(keys: Any, value: int) -> pa.Table:
