@@ -57,7 +57,7 @@ func balanceBuckets(view *meta.State, nodes []int32, buckets iter.Seq2[meta.Buck
 		steps = append(steps, c.evenRacks)
 	}
 	if !c.nodesAreEven() {
-		steps = append(steps, c.spreadTable, c.evenNodes)
+		steps = append(steps, c.spreadTable(2), c.spreadTable(1), c.evenNodes)
 	}
 	// A step runs only if those before it found nothing. No move undoes the work of an earlier step, so repeated calls end.
 	for _, step := range steps {
@@ -218,8 +218,17 @@ func (c *bucketCounts) evenNodes(table meta.TableID, from int32) (int32, bool) {
 	return to, c.load[from] > c.load[to]+1
 }
 
-// spreadTable is evenNodes for moves that also spread the bucket's table.
-func (c *bucketCounts) spreadTable(table meta.TableID, from int32) (int32, bool) {
-	to, evens := c.evenNodes(table, from)
-	return to, evens && c.onNode[tableOnNode{table, from}] > c.onNode[tableOnNode{table, to}]+1
+// spreadTable is evenNodes for moves to a node that has at least surplus fewer buckets of the same table. A move makes the table
+// more even with a surplus of 2, and no less even with 1.
+func (c *bucketCounts) spreadTable(surplus int) func(meta.TableID, int32) (int32, bool) {
+	return func(table meta.TableID, from int32) (int32, bool) {
+		to := from
+		for _, node := range c.nodes {
+			evens := c.load[from] > c.load[node]+1 && c.rackCost(table, from, node) <= 0
+			if evens && cmp.Or(c.onNode[tableOnNode{table, node}]-c.onNode[tableOnNode{table, to}], c.load[node]-c.load[to]) < 0 {
+				to = node
+			}
+		}
+		return to, c.onNode[tableOnNode{table, from}] >= c.onNode[tableOnNode{table, to}]+surplus
+	}
 }

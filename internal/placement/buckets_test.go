@@ -46,25 +46,13 @@ func TestEveryRackHasItsShareOfEveryTableAsNodesComeAndGo(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	m := newMetadata(nodes, racks)
 	m.apply(meta.RegisterCoordinator{Node: 1, NodeEpoch: 1})
-	settle := func(drained ...int32) {
-		for range 20 {
-			commands := placement.Buckets(m.State, drained)
-			if commands == nil {
-				return
-			}
-			for _, r := range m.apply(commands...) {
-				require.NoError(t, r.Err())
-			}
-		}
-		t.Fatal("buckets keep moving")
-	}
 	for round := range 60 {
 		create := meta.CreateTable{
 			Name: fmt.Sprint("t", round), Buckets: 1 + random.Uint32N(13), Options: []byte("{}"), Schema: arrowbatch.EncodeSchema(schema),
 		}
 		require.NoError(t, m.apply(create)[0].Err())
-		settle(1+random.Int32N(nodes), 1+random.Int32N(nodes))
-		settle()
+		settleBuckets(t, m, 1+random.Int32N(nodes), 1+random.Int32N(nodes))
+		settleBuckets(t, m)
 
 		load := map[int32]int{}
 		inRacks := map[meta.TableID][racks]int{}
@@ -80,4 +68,47 @@ func TestEveryRackHasItsShareOfEveryTableAsNodesComeAndGo(t *testing.T) {
 		loads := slices.Collect(maps.Values(load))
 		require.LessOrEqual(t, slices.Max(loads)-slices.Min(loads), 1, "round %d: %v", round, load)
 	}
+}
+
+func TestATableStaysSpreadThroughRestartsOfNodes(t *testing.T) {
+	const nodes = 3
+	fieldID := arrow.MetadataFrom(map[string]string{"PARQUET:field_id": "1"})
+	schema := arrow.NewSchema([]arrow.Field{{Name: "id", Type: arrow.PrimitiveTypes.Int64, Metadata: fieldID}}, nil)
+	for seed := range uint64(3) {
+		random := rand.New(rand.NewPCG(seed, 2))
+		m := newMetadata(nodes, 1)
+		m.apply(meta.RegisterCoordinator{Node: 1, NodeEpoch: 1})
+		for i := range 20 {
+			buckets := []uint32{1, 1, 1, 2, 3, 6, 12, 50}[random.IntN(8)]
+			create := meta.CreateTable{Name: fmt.Sprint("t", i), Buckets: buckets, Options: []byte("{}"), Schema: arrowbatch.EncodeSchema(schema)}
+			require.NoError(t, m.apply(create)[0].Err())
+			settleBuckets(t, m)
+		}
+		for range 10 {
+			settleBuckets(t, m, 1+random.Int32N(nodes), 1+random.Int32N(nodes))
+			settleBuckets(t, m)
+			onNodes := map[meta.TableID][nodes]int{}
+			for id, b := range placement.AllBuckets(m.State) {
+				counts := onNodes[id.Table]
+				counts[b.Node-1]++
+				onNodes[id.Table] = counts
+			}
+			for _, counts := range onNodes {
+				require.LessOrEqual(t, slices.Max(counts[:])-slices.Min(counts[:]), 2, "seed %d: %v", seed, counts)
+			}
+		}
+	}
+}
+
+func settleBuckets(t *testing.T, m *metadata, drained ...int32) {
+	for range 20 {
+		commands := placement.Buckets(m.State, drained)
+		if commands == nil {
+			return
+		}
+		for _, r := range m.apply(commands...) {
+			require.NoError(t, r.Err())
+		}
+	}
+	t.Fatal("buckets keep moving")
 }
