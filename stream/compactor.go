@@ -19,6 +19,8 @@ type compactConfig struct {
 	plans planLimits
 	// forceSplitAge is the age of data above which an object that no plan takes is split into stream objects (CP-11).
 	forceSplitAge time.Duration
+	// forceSplitRunBytes is the average size of an object's runs from which that split is worth a PUT for each.
+	forceSplitRunBytes int64
 
 	// minorInterval and majorInterval are the times between two passes over the streams' own objects (6.3).
 	minorInterval, majorInterval time.Duration
@@ -46,7 +48,7 @@ func (c Config) compaction() compactConfig {
 			cacheBytes: c.CompactCache, splitBytes: c.CompactSplit, maxObjects: c.CompactMaxObjects,
 			maxStreams: c.CompactMaxStreams, maxStreamObjects: c.CompactMaxStreamObjects,
 		},
-		forceSplitAge: c.CompactForceSplitAge,
+		forceSplitAge: c.CompactForceSplitAge, forceSplitRunBytes: c.CompactSplit / 8,
 		minorInterval: c.CompactMinorInterval, majorInterval: c.CompactMajorInterval,
 		minorBytes: 4 * mib, majorBytes: c.CompactMaxStreamObject, replaceBytes: 128 * mib,
 		warmUp:         min(time.Minute, c.CompactMinorInterval),

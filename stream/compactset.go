@@ -20,6 +20,9 @@ const maxPlanEntries = 1 << 20
 // minCommitBytes is the lowest limit for the length of a commit that a round goes down to.
 const minCommitBytes = 4 << 10
 
+// maxUnsplitSets is how many stream-set objects of a node may stay whole when they are old. Each costs a GET in every round.
+const maxUnsplitSets = 32
+
 // setRound runs one round of stream-set compaction: one plan, then the old objects that it did not take (CP-1 to CP-12).
 // more reports that objects are left for which another round is due soon.
 //
@@ -190,16 +193,21 @@ func isSet(v catalog.View, id catalog.ObjectID) bool {
 	return false
 }
 
-// splitOldSets rewrites objects with old data that no plan took, each into one object for each run (CP-11).
+// splitOldSets rewrites objects with old data that no plan took, each into one object for each run (CP-11). The newest few stay
+// whole if their runs are small: otherwise every pause in a node's writes would cost a PUT for each of its streams.
 func (c *compactor) splitOldSets(
 	ctx context.Context, v catalog.View, sets []catalog.StreamSetState, taken []catalog.ObjectID,
 ) error {
 	if c.config.forceSplitAge <= 0 {
 		return nil
 	}
-	for _, s := range sets {
+	for i, s := range sets {
 		age := time.Duration(v.ClockMs()-s.DataMs) * time.Millisecond
 		if age < c.config.forceSplitAge || slices.Contains(taken, s.Object) {
+			continue
+		}
+		smallRuns := s.Size < int64(len(s.Ranges))*c.config.forceSplitRunBytes
+		if smallRuns && i < min(maxUnsplitSets, c.config.plans.maxObjects) {
 			continue
 		}
 		objects, _, err := c.loadSets(ctx, v, []catalog.StreamSetState{s})

@@ -200,12 +200,29 @@ func TestOldObjectsAreSplit(t *testing.T) {
 	})
 }
 
+func TestOnlyTheNewestOldObjectsOfSmallRunsStayWhole(t *testing.T) {
+	const objects = maxUnsplitSets + 1
+	inDepot(t, 2*objects, func(d *depot) {
+		var sets []catalog.ObjectID
+		for i := range objects {
+			sets = append(sets, d.set(run{2 * i, 1, 10}, run{2*i + 1, 1, 10}))
+		}
+		d.wait(2 * time.Hour)
+		d.trim(0, 0) // the clock of the metadata moves with changes only
+		d.setRound(d.compactor(func(c *compactConfig) { c.forceSplitRunBytes = 1 << 20 }))
+		require.ElementsMatch(d, sets[1:], d.sets())
+		d.setRound(d.compactor(func(c *compactConfig) { c.forceSplitRunBytes = 10 }))
+		require.Empty(d, d.sets())
+		d.cleanAll()
+	})
+}
+
 func TestOldObjectsOfManyRunsAreSplitInSteps(t *testing.T) {
 	inDepot(t, 5, func(d *depot) {
 		d.set(run{0, 1, 10}, run{1, 1, 50}, run{2, 1, 20}, run{3, 1, 30}, run{4, 1, 40})
 		d.wait(2 * time.Hour)
 		d.trim(0, 0) // the clock of the metadata moves with changes only
-		few := func(c *compactConfig) { c.plans.maxStreamObjects = 2 }
+		few := func(c *compactConfig) { c.plans.maxStreamObjects, c.forceSplitRunBytes = 2, 0 }
 		for _, left := range []int{3, 1, 0} {
 			d.setRound(d.compactor(few))
 			ranges := 0
