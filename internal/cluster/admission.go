@@ -82,8 +82,8 @@ func replacePrevious(ctx context.Context, o Options) error {
 		}
 	}
 	replaced := known && previous.Directory != o.Data.Identity.DirectoryID
-	if replaced {
-		o.Env.Log.Warn("the node has a new data directory: any replicas of disk topics are copied from the other nodes")
+	if replaced && hasReplicas(o.Meta.View(), self) {
+		o.Env.Log.Warn("the node has a new data directory: its replicas of disk topics are copied from the other nodes")
 	}
 	return reconcile.Settle(ctx, o.Meta, func(view *meta.State) []meta.Command {
 		var changes placement.Changes
@@ -107,6 +107,17 @@ func replacePrevious(ctx context.Context, o Options) error {
 		}
 		return changes.Commands()
 	})
+}
+
+func hasReplicas(view *meta.State, node int32) bool {
+	for t := range view.Topics() {
+		for _, a := range t.Assignments() {
+			if slices.Contains(a.Replicas, node) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func storeError(node int32, kind meta.StoreKind) error {

@@ -160,7 +160,13 @@ func (t *Topic) RunnerOptions() runner.Options {
 				log.Warn("records of "+t.Name+" are of types that this version does not know; they are kept",
 					"partition", e.Partition, "records", e.Records, "first", e.First)
 			},
-			Ended: func(e runner.Ended) { log.Warn(t.Coordinator+" stopped", "partition", e.Partition, "error", e.Err) },
+			Ended: func(e runner.Ended) {
+				report := log.Warn
+				if errors.Is(e.Err, partition.ErrNotLeader) { // an election or a move of the topic
+					report = log.Info
+				}
+				report(t.Coordinator+" stopped", "partition", e.Partition, "error", e.Err)
+			},
 		},
 	}
 }
