@@ -16,6 +16,7 @@ type Security struct {
 	EnforceACLs      string        // enforce-acls: authenticated, all, off
 	SuperUsers       string        // super.users, separated by semicolons
 	AllowUnprotected bool          // allow.everyone.if.no.acl.found
+	ExportUsers      bool          // export-users
 	PrincipalMapping string        // ssl.principal.mapping.rules
 	Mechanisms       string        // sasl.enabled.mechanisms, separated by commas
 	MaxReauth        time.Duration // connections.max.reauth.ms
@@ -39,6 +40,8 @@ func securityKeys() []key {
 			"Principals that ACLs do not apply to, such as User:ann;User:bob."),
 		boolKey("allow.everyone.if.no.acl.found", func(s *Server) *bool { return &s.Security.AllowUnprotected }, false,
 			"Whether a resource without any ACL is open to every principal."),
+		boolKey("export-users", func(s *Server) *bool { return &s.Security.ExportUsers }, false,
+			"Whether a caller with Alter on the cluster may read the hashes of all passwords, as a standby with 'mirror create --users' does."),
 		textKey("ssl.principal.mapping.rules", Text, func(s *Server) *string { return &s.Security.PrincipalMapping }, "",
 			"How the subject of a client certificate becomes a user name; by default it is the name."),
 		textKey("sasl.enabled.mechanisms", Text, func(s *Server) *string { return &s.Security.Mechanisms }, "",

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -55,6 +56,9 @@ type Config struct {
 	// MirrorSecret encrypts the credentials of mirrors in the metadata. It is long, random, and the same on every node. If it is
 	// empty, a node without peers keeps a key of its own in the data directory.
 	MirrorSecret string
+
+	// ExportUsers lets a caller with Alter on the cluster read the hashes of all passwords, for the mirror of another cluster.
+	ExportUsers bool
 
 	// Console says who may use the web console.
 	Console ConsoleConfig
@@ -187,6 +191,8 @@ type Config struct {
 
 	journalFrom   int          // see partition.JournalOptions.From; for tests
 	kafkaListener net.Listener // stands in for the only one of Kafka; for tests
+
+	dialPeer func(ctx context.Context, node int32, address string) (net.Conn, error) // stands in for TCP between nodes; for tests
 }
 
 // Listener is an address to listen on, and the address that it advertises.

@@ -37,7 +37,7 @@ func (n *Node) newMirrors() broker.MirrorHandler {
 		Env: n.env, Meta: n.meta, Backend: mirrorBackend{backend{n, n.topics}}, Policy: clusterPolicy{n.security.Policy(), n},
 		Keys: mirrorhost.Keys{Secret: c.MirrorSecret, FS: c.FS, DataDir: c.DataDir}, Replicas: c.DefaultReplicationFactor,
 		Request: n.peers.Request, Dial: local.Dial, Schemas: n.schemas, PinStorage: n.catalog.PinStorage,
-		IsSuperUser: n.security.IsSuperUser,
+		IsSuperUser: n.security.IsSuperUser, ExportUsers: c.ExportUsers,
 		Propagate: func(ctx context.Context) {
 			if n.cluster != nil {
 				n.cluster.Propagate(ctx)

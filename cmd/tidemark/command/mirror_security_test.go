@@ -21,11 +21,14 @@ import (
 )
 
 // newSecuredSide starts a node with a second listener, which needs a login, and returns the address of that.
-func newSecuredSide(t *testing.T, id string) (side mirrorSide, secured string) {
+func newSecuredSide(t *testing.T, id string, changes ...func(*node.Config)) (side mirrorSide, secured string) {
 	m := nodetest.New(t)
 	m.Meta = metatest.NewMemory(id)
 	m.Config.Kafka = []node.Listener{{Listen: "SASL_PLAINTEXT://" + nodetest.FreePort()}}
 	m.Config.Security.BootstrapUser = "admin:correct-horse"
+	for _, change := range changes {
+		change(&m.Config)
+	}
 	side = newMirrorSide(t, m)
 	return side, m.Node().Addrs().KafkaListeners[1].Addr.String()
 }

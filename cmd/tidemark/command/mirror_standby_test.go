@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
+	"github.com/tidemark-io/tidemark/node"
 )
 
 func setPassword(t *testing.T, admin *kadm.Client, user, password string) {
@@ -38,9 +39,11 @@ func logsIn(t *testing.T, address, user, password string) bool {
 	return connectAs(t, address, user, password).Ping(within(t)) == nil
 }
 
+func exportingUsers(c *node.Config) { c.ExportUsers = true }
+
 func TestAStandbyTakesOverWithValidationUsersAndQuotas(t *testing.T) {
 	t.Parallel()
-	source, _ := newSecuredSide(t, "source")
+	source, _ := newSecuredSide(t, "source", exportingUsers)
 	target, guarded := newSecuredSide(t, "target")
 	there := source.admin()
 	source.run("topic", "create", "orders", "--config", "unclean.leader.election.enable=true")
@@ -73,7 +76,7 @@ func TestAStandbyTakesOverWithValidationUsersAndQuotas(t *testing.T) {
 	require.True(t, logsIn(t, guarded, "leaver", "first"))
 	target.eventually(func(c *assert.CollectT) { // the partitions start again after an alter
 		verified := target.try("mirror", "verify", "m")
-		require.Equal(c, "user \"own\" was created here and keeps its own password; delete it here to have it copied\n", verified.Out)
+		require.Equal(c, "user \"own\" was not created by this mirror and keeps its own password; delete it here to have it copied\n", verified.Out)
 		require.Contains(c, verified.Err, `user "admin" administers this cluster`)
 	})
 
@@ -101,7 +104,7 @@ func TestAStandbyTakesOverWithValidationUsersAndQuotas(t *testing.T) {
 
 func TestOnlyWhoMaySetPasswordsGetsTheirHashes(t *testing.T) {
 	t.Parallel()
-	source, from := newSecuredSide(t, "source")
+	source, from := newSecuredSide(t, "source", exportingUsers)
 	target, _ := newSecuredSide(t, "target")
 	source.run("topic", "create", "orders")
 	setPassword(t, source.admin(), "copier", "p")
@@ -127,6 +130,20 @@ func TestOnlyWhoMaySetPasswordsGetsTheirHashes(t *testing.T) {
 	require.Nil(t, again.Users)
 	target.run("mirror", "promote", "m")
 	require.Contains(t, target.run("user", "list").Out, "copier")
+}
+
+func TestWithoutExportUsersNotEvenASuperUserGetsPasswordHashes(t *testing.T) {
+	t.Parallel()
+	source, secured := newSecuredSide(t, "source")
+	setPassword(t, source.admin(), "app", "p")
+	_, err := mirrorapi.Call(within(t), connectAs(t, secured, "admin", "correct-horse"), &mirrorapi.Request{Action: mirrorapi.ExportUsers})
+	require.ErrorContains(t, err, "--export-users")
+
+	target := newMirrorSide(t, nil)
+	target.run("mirror", "create", "m", "--from", source.Addr(), "--topics", ".*", "--users")
+	verified := target.try("mirror", "verify", "m")
+	require.NotEqual(t, ExitOK, verified.Code)
+	require.Contains(t, verified.Out, "--export-users")
 }
 
 func TestVerifyListsThePasswordsAndQuotasThatKafkaCannotGive(t *testing.T) {

@@ -22,6 +22,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		InsecureListen:           s.InsecureListen,
 		Security:                 Security(s),
 		MirrorSecret:             strings.TrimSpace(s.MirrorSecret),
+		ExportUsers:              s.Security.ExportUsers,
 		Console:                  console(s.Console),
 		SQL:                      sqlSettings(s.SQL),
 		MetaStore:                MetaStore(s),

@@ -2,8 +2,8 @@ package mirrorapi
 
 // The actions that a mirror asks of a source that is a Tidemark cluster. They name no mirror.
 const (
-	// ExportUsers returns [Response.Users], or nothing if their digest is [Request.KnownDigest]. It needs Alter on the cluster, like
-	// setting a password.
+	// ExportUsers returns [Response.Users], or nothing if their digest is [Request.KnownDigest]. It needs Alter on the cluster, and a
+	// node that runs with export-users.
 	ExportUsers Action = "export-users"
 	// CountTables returns [Response.Tables].
 	CountTables Action = "count-tables"

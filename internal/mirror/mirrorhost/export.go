@@ -11,8 +11,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 )
 
-// exportUsers answers the mirror of another cluster. It returns nil if the credentials still have the known digest.
-func (h *Host) exportUsers(knownDigest string) *mirrorapi.Users {
+// exportUsers answers the mirror of another cluster. The answer is empty if the credentials still have the known digest.
+func (h *Host) exportUsers(knownDigest string) (*mirrorapi.Response, error) {
+	// No ACL can stand in for the setting: whoever may change ACLs or passwords could grant it to themselves.
+	if !h.options.ExportUsers {
+		return nil, fmt.Errorf("node %d gives out no password hashes: start every node of its cluster with --export-users", h.options.Env.NodeID)
+	}
 	users := &mirrorapi.Users{}
 	for _, c := range h.options.Policy.Credentials() {
 		users.Credentials = append(users.Credentials, mirrorapi.Credential{
@@ -25,9 +29,9 @@ func (h *Host) exportUsers(knownDigest string) *mirrorapi.Users {
 	encoded, _ := json.Marshal(users.Credentials) // plain data
 	users.Digest = fmt.Sprintf("%x", sha256.Sum256(encoded))
 	if users.Digest == knownDigest {
-		return nil
+		return &mirrorapi.Response{}, nil
 	}
-	return users
+	return &mirrorapi.Response{Users: users}, nil
 }
 
 func (h *Host) countTables() (count int) {

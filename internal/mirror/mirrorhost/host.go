@@ -31,6 +31,8 @@ type Options struct {
 	Schemas *registry.Registry
 	// IsSuperUser reports whether a principal is exempt from ACLs here.
 	IsSuperUser func(principal string) bool
+	// ExportUsers allows [mirrorapi.ExportUsers].
+	ExportUsers bool
 	// Replicas is the default replication factor. A mirrored topic gets the source's if that is higher.
 	Replicas int16
 	// PinStorage adds the default storage for a new topic to its settings, unless that is the disk or they conflict with it.

@@ -55,7 +55,7 @@ func (p *pass) followQuotas(ctx context.Context) error {
 			}
 		}
 	}
-	note(notice, plan.foreign, "the quota %s was set here and keeps its own limit; delete it here to have it copied")
+	note(notice, plan.foreign, "the quota %s was not set by this mirror and keeps its own limit; delete it here to have it copied")
 	if len(p.promoted) > 0 { // a cutover may throttle clients in the source
 		note(notice, plan.changed(), "the quota %s differs from the source's and stays as it is, for promoted topics")
 		return nil

@@ -38,7 +38,7 @@ func (h *Host) Handle(ctx context.Context, req *mirrorapi.Request) (resp *mirror
 	case req.Action == mirrorapi.Describe && req.Name == "":
 		return h.describeAll(ctx)
 	case req.Action == mirrorapi.ExportUsers:
-		return &mirrorapi.Response{Users: h.exportUsers(req.KnownDigest)}, nil
+		return h.exportUsers(req.KnownDigest)
 	case req.Action == mirrorapi.CountTables:
 		return &mirrorapi.Response{Tables: h.countTables()}, nil
 	}

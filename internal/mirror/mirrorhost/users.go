@@ -111,7 +111,7 @@ func (p *pass) restrictUsers(plan ownedPlan[string]) ownedPlan[string] {
 	plan.create = slices.DeleteFunc(plan.create, isAdministrator)
 	plan.foreign = slices.DeleteFunc(plan.foreign, isAdministrator)
 	note(advice, administrators, "user %q administers this cluster, and does not get the source's password")
-	note(notice, plan.foreign, "user %q was created here and keeps its own password; delete it here to have it copied")
+	note(notice, plan.foreign, "user %q was not created by this mirror and keeps its own password; delete it here to have it copied")
 	if len(p.promoted) > 0 { // a cutover locks clients out of the source
 		note(notice, slices.Concat(plan.update, plan.remove), "user %q differs from the source's and stays as it is, for promoted topics")
 		plan.update = nil
