@@ -31,5 +31,11 @@ func WithKafkaListener(c Config, l net.Listener) Config {
 	return c
 }
 
+// WithPeerDialer returns a configuration that reaches other nodes through the test's function.
+func WithPeerDialer(c Config, dial func(ctx context.Context, node int32, address string) (net.Conn, error)) Config {
+	c.dialPeer = dial
+	return c
+}
+
 // Metrics returns what /metrics shows.
 func (n *Node) Metrics() prometheus.Gatherer { return n.env.Reg }

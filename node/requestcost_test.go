@@ -67,27 +67,34 @@ func (d *countedDisk) count(name string, err error) error {
 	return err
 }
 
-// meteredNode is the only node of a cluster, and has the object topic "t".
-type meteredNode struct {
-	*simulatedNode
+// meteredCluster has the object topic "t".
+type meteredCluster struct {
+	t          *testing.T
+	nodes      []*simulatedNode
 	disk       *countedDisk
 	partitions int32
 	u          *topicUser
 }
 
-func startMetered(t *testing.T, defaultStorage string, partitions int32, settings ...string) *meteredNode {
-	n := &meteredNode{disk: &countedDisk{FS: memfs.New(), puts: requests{}}, partitions: partitions}
-	n.simulatedNode = startSimulated(t, n.disk, node.Config{
-		TopicDefaults: map[string]string{"tidemark.storage": defaultStorage}, DefaultReplicationFactor: 1,
+func startMetered(t *testing.T, nodes int, defaultStorage string, partitions int32, settings ...string) *meteredCluster {
+	n := &meteredCluster{t: t, disk: &countedDisk{FS: memfs.New(), puts: requests{}}, partitions: partitions}
+	n.nodes = startSimulatedNodes(t, n.disk, node.Config{
+		TopicDefaults: map[string]string{"tidemark.storage": defaultStorage}, DefaultReplicationFactor: int16(nodes),
 		Store: storeName, Cluster: node.ClusterConfig{Enabled: true, SharedStore: true},
-	})
-	n.u = n.user()
+	}, nodes)
+	n.u = n.nodes[0].user()
 	require.NoError(t, n.u.create("t", partitions, append(settings, objectStorage)...))
 	n.writeEverywhere()
 	return n
 }
 
-func (n *meteredNode) writeEverywhere() {
+func (n *meteredCluster) stop() {
+	for _, member := range n.nodes {
+		member.stop()
+	}
+}
+
+func (n *meteredCluster) writeEverywhere() {
 	var records []*kgo.Record
 	for p := range n.partitions {
 		records = append(records, &kgo.Record{Topic: "t", Partition: p, Value: []byte("event")})
@@ -95,25 +102,29 @@ func (n *meteredNode) writeEverywhere() {
 	require.NoError(n.t, n.u.client.ProduceSync(n.u.ctx, records...).FirstErr())
 }
 
-func (n *meteredNode) total() requests {
+func (n *meteredCluster) total() requests {
 	n.disk.mu.Lock()
 	all := maps.Clone(n.disk.puts)
 	n.disk.mu.Unlock()
 	const metric = "tidemark_objstore_requests_total"
-	byClass := n.sumOf(metric, "class")
-	all[lists], all[reads], all[deletes] = n.sumOf(metric, "call")["list"], byClass["read"], byClass["delete"]
+	for _, member := range n.nodes {
+		byClass := member.sumOf(metric, "class")
+		all[lists] += member.sumOf(metric, "call")["list"]
+		all[reads] += byClass["read"]
+		all[deletes] += byClass["delete"]
+	}
 	return all
 }
 
-// cost returns the requests that the node makes during f.
-func (n *meteredNode) cost(what string, f func()) requests {
+// cost returns the requests that the nodes make during f.
+func (n *meteredCluster) cost(what string, f func()) requests {
 	before := n.total()
 	f()
 	made := n.total()
 	for cause := range made {
 		made[cause] -= before[cause]
 	}
-	n.t.Logf("%s, %d partitions: %v", what, n.partitions, made)
+	n.t.Logf("%s, %d nodes, %d partitions: %v", what, len(n.nodes), n.partitions, made)
 	return made
 }
 
@@ -128,7 +139,7 @@ func every(interval, during time.Duration, f func()) {
 }
 
 // commitInTenGroups spreads the commits over a second, so that they would not share their PUTs.
-func (n *meteredNode) commitInTenGroups(offset int64) {
+func (n *meteredCluster) commitInTenGroups(offset int64) {
 	group := 0
 	every(100*time.Millisecond, time.Second, func() {
 		group++
@@ -139,7 +150,7 @@ func (n *meteredNode) commitInTenGroups(offset int64) {
 func TestGroupsThatCommitUnchangedOffsetsCostAnIdleNodeNothing(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		for _, storage := range []string{"object", "disk"} {
-			n := startMetered(t, storage, 4)
+			n := startMetered(t, 1, storage, 4)
 			n.commitInTenGroups(1)
 			<-time.After(45 * time.Minute) // for the upload, its compaction and the renewal of the catalog
 			idle := n.cost("ten idle minutes with offsets on "+storage, func() {
@@ -149,11 +160,15 @@ func TestGroupsThatCommitUnchangedOffsetsCostAnIdleNodeNothing(t *testing.T) {
 			assert.LessOrEqual(t, idle.billed(), 30, "the catalog is saved about once a minute")
 			assert.LessOrEqual(t, idle[reads], 330, "the store is checked every two seconds")
 
-			changed := n.cost("one changed commit of each group", func() {
-				n.commitInTenGroups(2)
-				<-time.After(30 * time.Second)
+			offset := int64(1)
+			changed := n.cost("a minute of changing offsets on "+storage, func() {
+				every(5*time.Second, time.Minute, func() {
+					offset++
+					n.commitInTenGroups(offset)
+				})
 			})
 			assert.Positive(t, changed[walPuts]+changed[offsetPuts])
+			assert.LessOrEqual(t, changed[offsetPuts], 3*10, "a group's partition is saved every 20 s")
 			n.stop()
 		}
 	})
@@ -162,7 +177,7 @@ func TestGroupsThatCommitUnchangedOffsetsCostAnIdleNodeNothing(t *testing.T) {
 func TestTheRequestsOfAQuietNodeGrowWithTimeAndNotWithPartitions(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		quietHour := func(partitions int32) requests {
-			n := startMetered(t, "object", partitions, "retention.ms=600000")
+			n := startMetered(t, 1, "object", partitions, "retention.ms=600000")
 			defer n.stop()
 			made := n.cost("an hour with a write to each partition every minute", func() { every(time.Minute, time.Hour, n.writeEverywhere) })
 			starts, err := n.u.admin.ListStartOffsets(n.u.ctx, "t")
@@ -178,9 +193,35 @@ func TestTheRequestsOfAQuietNodeGrowWithTimeAndNotWithPartitions(t *testing.T) {
 	})
 }
 
+func TestAPauseInTheWritesOfAQuietNodeCostsNoRequestForEachPartition(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const partitions = 100
+		n := startMetered(t, 1, "object", partitions)
+		defer n.stop()
+		made := n.cost("three hours after a write to each partition", func() { <-time.After(3 * time.Hour) })
+		assert.Less(t, made[dataPuts], partitions/10)
+	})
+}
+
+func TestThreeNodesCostAtMostThreeTimesAnIdleOrQuietNode(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		n := startMetered(t, 3, "object", 100, "retention.ms=600000")
+		defer n.stop()
+		quiet := n.cost("an hour with a write to each partition every minute", func() { every(time.Minute, time.Hour, n.writeEverywhere) })
+		assert.LessOrEqual(t, quiet.billed(), 3*750)
+
+		n.commitInTenGroups(1)
+		<-time.After(45 * time.Minute) // for retention, compaction and the renewal of the catalog
+		idle := n.cost("ten idle minutes", func() { every(5*time.Second, 10*time.Minute, func() { n.commitInTenGroups(1) }) })
+		assert.Zero(t, idle[walPuts]+idle[dataPuts])
+		assert.LessOrEqual(t, idle.billed(), 3*30)
+		assert.LessOrEqual(t, idle[reads], 3*330)
+	})
+}
+
 func TestOneRequestToDeleteRecordsSharesItsSavesOfTheCatalog(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		n := startMetered(t, "object", 200)
+		n := startMetered(t, 1, "object", 200)
 		defer n.stop()
 		var below kadm.Offsets
 		for p := range n.partitions {

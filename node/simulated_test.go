@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -14,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -38,48 +38,85 @@ func simulate(t *testing.T, test func(*testing.T)) {
 }
 
 // memoryListener has the address of a TCP listener, which clients are given in the metadata.
-type memoryListener struct{ *bufconn.Listener }
+type memoryListener struct {
+	*bufconn.Listener
+	addr net.Addr
+}
 
-type memoryConn struct{ net.Conn }
+type memoryConn struct {
+	net.Conn
+	addr net.Addr
+}
 
-func memoryAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092} }
-
-func (memoryListener) Addr() net.Addr   { return memoryAddr() }
-func (memoryConn) LocalAddr() net.Addr  { return memoryAddr() }
-func (memoryConn) RemoteAddr() net.Addr { return memoryAddr() }
+func (l memoryListener) Addr() net.Addr   { return l.addr }
+func (c memoryConn) LocalAddr() net.Addr  { return c.addr }
+func (c memoryConn) RemoteAddr() net.Addr { return c.addr }
 
 func (l memoryListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, net.ErrClosed
 	}
-	return memoryConn{c}, nil
+	return memoryConn{c, l.addr}, nil
+}
+
+// memoryNetwork is the listeners of the nodes 1, 2 and so on.
+type memoryNetwork []memoryListener
+
+func newMemoryNetwork(nodes int) (network memoryNetwork) {
+	for i := range nodes {
+		network = append(network, memoryListener{bufconn.Listen(1 << 20), &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092 + i}})
+	}
+	return network
+}
+
+func (network memoryNetwork) dial(ctx context.Context, address string) (net.Conn, error) {
+	for _, l := range network {
+		if l.addr.String() == address {
+			return l.DialContext(ctx)
+		}
+	}
+	return nil, fmt.Errorf("nothing listens at %s", address)
 }
 
 // simulatedNode is a node without sockets, for [simulate]. Its object store is paced like one in a cloud.
 type simulatedNode struct {
 	*node.Node
-	t        *testing.T
-	listener memoryListener
-	clients  []*kgo.Client
+	t       *testing.T
+	network memoryNetwork
+	clients []*kgo.Client
 }
 
 func startSimulated(t *testing.T, disk vfs.FS, c node.Config) *simulatedNode {
-	var backend meta.Backend
-	var err error
-	if c.Cluster.Enabled {
-		backend = metatest.NewMemory("simulated").Join()
-	} else {
-		backend, err = metatest.NewMemory("simulated").Open()
-	}
-	require.NoError(t, err)
-	n := &simulatedNode{t: t, listener: memoryListener{bufconn.Listen(1 << 20)}}
-	c.NodeID, c.DataDir, c.FS, c.Meta = 1, "data", disk, backend
+	return startSimulatedNodes(t, disk, c, 1)[0]
+}
+
+// startSimulatedNodes starts nodes that share a disk, each with its own data directory. More than one need c.Cluster.Enabled.
+func startSimulatedNodes(t *testing.T, disk vfs.FS, c node.Config, count int) (nodes []*simulatedNode) {
+	metadata := metatest.NewMemory("simulated")
+	network := newMemoryNetwork(count)
+	c.FS = disk
 	c.Streams.WALBatchInterval, c.Streams.WALBlockedInterval = 250*time.Millisecond, 50*time.Millisecond
-	n.Node, err = node.Open(t.Context(), node.WithKafkaListener(c, n.listener))
-	require.NoError(t, err)
-	t.Cleanup(n.stop)
-	return n
+	c = node.WithPeerDialer(c, func(ctx context.Context, _ int32, address string) (net.Conn, error) {
+		return network.dial(ctx, address)
+	})
+	for i, listener := range network {
+		var err error
+		if c.Cluster.Enabled {
+			c.Meta = metadata.Join()
+		} else {
+			c.Meta, err = metadata.Open()
+		}
+		require.NoError(t, err)
+		c.NodeID = int32(i + 1)
+		c.DataDir = fmt.Sprint("data", c.NodeID)
+		n := &simulatedNode{t: t, network: network}
+		n.Node, err = node.Open(t.Context(), node.WithKafkaListener(c, listener))
+		require.NoError(t, err)
+		t.Cleanup(n.stop)
+		nodes = append(nodes, n)
+	}
+	return nodes
 }
 
 // stop may be repeated.
@@ -91,9 +128,9 @@ func (n *simulatedNode) stop() {
 }
 
 func (n *simulatedNode) user(options ...kgo.Opt) *topicUser {
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return n.listener.DialContext(ctx) }
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return n.network.dial(ctx, address) }
 	client, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(memoryAddr().String()), kgo.Dialer(dial), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableClientMetrics(),
+		kgo.SeedBrokers(n.network[0].addr.String()), kgo.Dialer(dial), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableClientMetrics(),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
 	}, options...)...)
 	require.NoError(n.t, err)
