@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -331,6 +332,15 @@ func (b *bench) check() {
 	}
 }
 
+// closeAndCheck first waits until the engine has removed the logs of earlier epochs, which it does in the background.
+func (b *bench) closeAndCheck(e *stream.Engine) {
+	b.Helper()
+	isLeftover := func(f stream.Finding) bool { return f.Kind == stream.FoundLeftover }
+	require.Eventually(b, func() bool { return !slices.ContainsFunc(b.findings(), isLeftover) }, time.Minute, 20*time.Millisecond)
+	require.NoError(b, e.Close(b.Context()))
+	b.check()
+}
+
 // findings is all that a check finds.
 func (b *bench) findings() (found []stream.Finding) {
 	b.Helper()
@@ -385,8 +395,7 @@ func (b *bench) settle(node catalog.NodeID) {
 	require.NoError(b, e.Upload(b.Context()))
 	require.NoError(b, e.Compact(b.Context()))
 	b.cleanAll(e)
-	require.NoError(b, e.Close(b.Context()))
-	b.check()
+	b.closeAndCheck(e)
 	store := openStore(b.Context(), b, b.root)
 	defer store.Close()
 	for token := ""; ; {
@@ -414,8 +423,7 @@ func TestKilledProcessesLoseNothing(t *testing.T) {
 		e, done := b.open(1)
 		b.verify(e)
 		if kill%2 == 0 { // else the next process finds an engine that ended like a crash
-			require.NoError(t, e.Close(t.Context()))
-			b.check()
+			b.closeAndCheck(e)
 		} else {
 			ended, cancel := context.WithCancel(t.Context())
 			cancel()
@@ -443,8 +451,7 @@ func TestKilledProcessesLoseNothingInABucket(t *testing.T) {
 		c.end()
 		e, done := b.open(1)
 		b.verify(e)
-		require.NoError(t, e.Close(t.Context()))
-		b.check()
+		b.closeAndCheck(e)
 		done()
 	}
 	t.Logf("%d appends were acknowledged", len(b.acked))
@@ -467,8 +474,7 @@ func TestProcessesThatAreOvertakenLoseNothing(t *testing.T) {
 		_, failed := c.said()
 		require.Regexp(t, "was fenced|has been taken over", failed)
 		b.verify(e)
-		require.NoError(t, e.Close(t.Context()))
-		b.check()
+		b.closeAndCheck(e)
 		done()
 	}
 	t.Logf("%d appends were acknowledged", len(b.acked))
@@ -505,8 +511,7 @@ func (b *bench) overtake(quiet bool, more func(e *stream.Engine, s []*stream.Str
 		require.NoError(b, s.Close(b.Context()))
 	}
 	b.verify(e)
-	require.NoError(b, e.Close(b.Context()))
-	b.check()
+	b.closeAndCheck(e)
 	done()
 	return failed
 }
