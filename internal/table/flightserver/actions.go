@@ -54,7 +54,7 @@ var actions = map[string]action{
 	protocol.ActionCreateTable:     newAction("Create a table: {name, schema, options}", (*tableservice.Service).CreateTable),
 	protocol.ActionListTables:      newAction("List tables: {database}", (*tableservice.Service).ListTables),
 	protocol.ActionDescribeTable:   newAction("Get a table's options, schemas and buckets: {name}", (*tableservice.Service).DescribeTable),
-	protocol.ActionAlterTable:      newAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, add_columns, lake, lake_freshness_ms, log_retention_ms, lake_history_ms, lake_stale_reads, lake_portable_types, sort_by, bloom_filter}", (*tableservice.Service).AlterTable),
+	protocol.ActionAlterTable:      newAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, add_columns, lake, lake_freshness_ms, log_retention_ms, lake_history_ms, lake_stale_reads, lake_portable_types, sort_by, bloom_filter}", (*tableservice.Service).AlterForClient),
 	protocol.ActionAddColumns:      newAction("Add the columns that a write needs, if the table allows it: {name, schema}", (*tableservice.Service).AddColumns),
 	protocol.ActionDropTable:       newAction("Drop a table: {name}", withoutResult((*tableservice.Service).DropTable)),
 	protocol.ActionCreatePartition: newAction("Create a partition unless it exists: {name, key}", (*tableservice.Service).CreatePartition),

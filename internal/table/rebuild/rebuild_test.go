@@ -347,6 +347,8 @@ func TestWhatWouldMakeTheCopyWrongIsRefusedWhileItRuns(t *testing.T) {
 			require.ErrorContains(t, err, "is being rebuilt")
 		}
 		require.ErrorContains(t, r.tryPut(protocol.Put{Path: []string{"t__new_1"}}, "day int32", "[2]"), "is filled by a rebuild")
+		_, alterErr := r.tables.AlterForClient(r.ctx, protocol.AlterTable{Named: protocol.Named{Name: "t__new_1"}, Alteration: protocol.Alteration{Buckets: 2}})
+		require.ErrorContains(t, alterErr, "is filled by a rebuild")
 
 		require.NoError(t, r.tables.DropTable(r.ctx, tableT))
 		require.Empty(t, r.node.Catalog.Names(""))

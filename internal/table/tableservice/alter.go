@@ -59,6 +59,19 @@ func (s *Service) AlterTable(ctx context.Context, body protocol.AlterTable) (*pr
 	return s.describe(body.Name)
 }
 
+// AlterForClient is [Service.AlterTable], but refuses a staged table, since the swap would put the change in place unchecked.
+func (s *Service) AlterForClient(ctx context.Context, body protocol.AlterTable) (*protocol.Table, error) {
+	s.catchUp(ctx)
+	t, err := s.o.Catalog.Table(body.Name)
+	if err == nil && t.Lifecycle.Phase == tablecatalog.Staged {
+		if err := s.authorize(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
+			return nil, err
+		}
+		return nil, Errorf(Precondition, "table %q is filled by a rebuild; alter %q", t.Name, t.Lifecycle.Owner)
+	}
+	return s.AlterTable(ctx, body)
+}
+
 // AddColumns extends a table that has the option for it, so that it takes rows of the given schema.
 func (s *Service) AddColumns(ctx context.Context, body protocol.AddColumns) (*protocol.Table, error) {
 	t, err := s.table(ctx, protocol.ActionAddColumns, body.Name)
