@@ -454,7 +454,7 @@ def own_writes() -> None:
     duck = attach()
     for rows, count in enumerate([
         lambda: open_catalog().load_table("default.fresh").scan().to_arrow().num_rows,
-        lambda: len(duck.sql('FROM lake."default".fresh').fetchall()),
+        lambda: len(duck.sql('FROM lake."default".fresh').fetchall()),  # loads twice; once would be a snapshot behind
         lambda: from_clickhouse("fresh").num_rows,
     ], start=2):
         late = late_loads()
