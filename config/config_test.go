@@ -137,6 +137,9 @@ func TestEveryKeyFillsAFieldOfItsOwn(t *testing.T) {
 		if d.Key == "sql-memory" {
 			text = "7GiB"
 		}
+		if d.Key == "etcd-voters" {
+			text = "1=h:1"
+		}
 		if d.Default == text {
 			text = "false"
 		}
@@ -150,6 +153,9 @@ func TestEveryKeyFillsAFieldOfItsOwn(t *testing.T) {
 		}
 		if d.Key == "meta-url" { // a cluster has another default
 			changed = slices.DeleteFunc(changed, func(name string) bool { return name == "DefaultReplication" })
+		}
+		if d.Key == "etcd-voters" { // it implies meta-url
+			changed = slices.DeleteFunc(changed, func(name string) bool { return name == "DefaultReplication" || name == "MetaURL" })
 		}
 		require.Len(t, changed, 1, d.Key)
 		require.Empty(t, fields[changed[0]], "%s and %s fill the same field", d.Key, fields[changed[0]])

@@ -9,6 +9,7 @@
 // Durations are written as 10s, 5m, 12h or 7d, or as Kafka's plain milliseconds; sizes as 64MiB, 512Mi or 1GB, or as plain bytes.
 // Several addresses are separated by commas, given as a repeated flag, or as a list in the file. In the environment a key is
 // written in capitals with _ for . and -: TIDEMARK_NUM_PARTITIONS. In the file a dotted key may be written flat or nested.
+// A path in the file that begins with ${config-dir}/ is relative to the file's directory.
 // Settings for topics that do not set them themselves are given with topic-default:
 //
 //	data-dir: /var/lib/tidemark

@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -42,13 +43,25 @@ func (l *loader) file(path string) layer {
 					Reason: err.Error()})
 				continue
 			}
-			out[name] = given{text, source}
+			out[name] = given{besideFile(name, text, path), source}
 		default:
 			near := cmp.Or(FromKafkaValue(name, shown(flat[name])), nearest.Name(name, append(keyNames(), TopicDefault, TopicPatterns)))
 			l.fileProblems = append(l.fileProblems, &UnknownKeyError{Key: name, Nearest: near, Source: source})
 		}
 	}
 	return out
+}
+
+// FileDir begins a path in the file that is relative to the file's own directory, rather than to the working directory.
+const FileDir = "${config-dir}/"
+
+// besideFile resolves [FileDir] in the value of a key that is a path.
+func besideFile(name, text, file string) string {
+	rest, relative := strings.CutPrefix(text, FileDir)
+	if row := find(name); !relative || row == nil || (row.Kind != File && row.Kind != Dir) {
+		return text
+	}
+	return filepath.Join(filepath.Dir(file), rest)
 }
 
 // addList adds topic defaults that the file gives as a list.

@@ -73,7 +73,7 @@ type key struct {
 }
 
 // table is every key. It is never changed.
-var table = slices.Concat(serverKeys(), metaKeys(), securityKeys(), mirrorKeys(), consoleKeys(), sqlKeys(), clusterKeys(), brokerKeys(), networkKeys(), groupKeys(), transactionKeys(), logKeys(), cleanerKeys(), streamKeys(), lakeKeys())
+var table = slices.Concat(serverKeys(), metaKeys(), etcdKeys(), securityKeys(), mirrorKeys(), consoleKeys(), sqlKeys(), clusterKeys(), brokerKeys(), networkKeys(), groupKeys(), transactionKeys(), logKeys(), cleanerKeys(), streamKeys(), lakeKeys())
 
 func serverKeys() []key {
 	return []key{

@@ -78,6 +78,9 @@ func Load(src Sources) (*Loaded, error) {
 		inFile = l.file(path)
 	}
 	loaded := l.merge(inFile, env, flags)
+	if err := loaded.deriveMetaURL(); err != nil {
+		l.valueProblems = append(l.valueProblems, err)
+	}
 	loaded.clusterDefaults()
 	loaded.Server.TopicPatterns = l.patterns
 	for _, p := range l.patterns {

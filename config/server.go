@@ -18,6 +18,9 @@ type Server struct {
 	MetaKey         string   // meta-key, a file
 	MetaUser        string   // meta-user, NAME or NAME:PASSWORD: a secret
 
+	EtcdVoters []EtcdVoter // etcd-voters, by id; if there are any, MetaURL names them
+	EtcdDir    string      // etcd-dir; "": a directory under DataDir
+
 	Rack                        string        // broker.rack
 	BrokerSessionTimeout        time.Duration // broker.session.timeout.ms
 	ReplicaLagMax               time.Duration // replica.lag.time.max.ms

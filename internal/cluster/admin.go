@@ -135,12 +135,20 @@ func checkTarget(view *meta.State, target []int32) error {
 // Unregister implements [broker.Cluster].
 func (m *Member) Unregister(ctx context.Context, node int32) error {
 	defer m.Propagate(ctx)
+	if err := m.checkQuorumWithout(ctx, node); err != nil {
+		return err
+	}
 	_, err := m.o.Meta.Do(ctx, meta.UnregisterBroker{Node: node})
+	unknown := errors.Is(err, meta.NodeEpochMismatch)
 	switch {
-	case errors.Is(err, meta.NodeEpochMismatch):
-		return broker.ErrUnknownNode
 	case errors.Is(err, meta.InvalidArgument):
 		return broker.ErrNodeRunning
+	case err != nil && !unknown:
+		return err
+	}
+	voted, err := m.removeVoter(ctx, node)
+	if err == nil && unknown && !voted {
+		return broker.ErrUnknownNode
 	}
 	return err
 }

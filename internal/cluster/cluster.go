@@ -39,6 +39,8 @@ type Config struct {
 	Enabled bool
 	// SharedStore [store.shared] says that a directory store is the same directory on every node.
 	SharedStore bool
+	// Voters is set by `tidemark serve` if etcd runs inside the nodes [etcd-voters]. Other programs leave it nil.
+	Voters Voters
 
 	SessionTimeout time.Duration // [broker.session.timeout.ms] 3 s
 	ReplicaLagMax  time.Duration // [replica.lag.time.max.ms] 10 s
@@ -248,6 +250,9 @@ func (m *Member) Extend(ctx context.Context, tag uint32, value []byte) []byte {
 	switch {
 	case tag == clusterstatus.Tag:
 		encoded, _ := json.Marshal(m.Status()) // plain data
+		return encoded
+	case tag == clusterstatus.QuorumTag && m.o.Voters != nil:
+		encoded, _ := json.Marshal(m.o.Voters.Status(ctx)) // plain data
 		return encoded
 	case tag == syncTag && len(value) == 8:
 		ctx, cancel := context.WithTimeout(ctx, syncTimeout)

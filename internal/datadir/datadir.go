@@ -200,6 +200,7 @@ func (d *Dir) Scan(ctx context.Context, workers int) error {
 		switch {
 		case e.Kind == logdir.UnknownDir && (e.Name == ObjectsDir || e.Name == KVDir || e.Name == StatisticsDir || e.Name == LakeIndexDir || e.Name == SortDir):
 		case e.Name == "lost+found": // at the root of a volume
+		case e.Name == EtcdDir:
 		case e.Kind == logdir.UnknownDir:
 			d.log.Warn("a directory that is not a partition's is left alone", "dir", e.Name, "error", e.Err)
 		case e.Kind != logdir.PartitionEntry:
@@ -413,6 +414,9 @@ func (d *Dir) isEmpty(name string) (bool, error) {
 
 // ObjectsDir is the object store of a node whose configuration names none, in the data directory.
 const ObjectsDir = "tidemark-objects"
+
+// EtcdDir holds the data of a voter of the embedded etcd, unless that has a directory elsewhere.
+const EtcdDir = "tidemark-etcd"
 
 // KVDir caches the current rows of primary-key tables.
 const KVDir = "tidemark-kv"

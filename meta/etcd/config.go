@@ -133,6 +133,13 @@ func (c Credentials) tls() (*tls.Config, error) {
 			return nil, err
 		}
 		config.Certificates = []tls.Certificate{pair}
+		// Each connection reads the files again, so that a renewal needs no restart.
+		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			if renewed, err := tls.LoadX509KeyPair(c.Cert, c.Key); err == nil {
+				return &renewed, nil
+			}
+			return &pair, nil
+		}
 	}
 	return config, nil
 }

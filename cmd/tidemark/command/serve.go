@@ -17,7 +17,9 @@ import (
 	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/base/sdnotify"
 	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/etcdcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
+	"github.com/tidemark-io/tidemark/internal/cluster/quorum"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/meta"
@@ -74,6 +76,19 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 	settings.Log, settings.LogLevel, settings.Progress = logger, level, manager.Progress
 	settings.Version = version
 	settings.Tables.FlightOptional = isDefault(loaded, "flight-listen") && isDefault(loaded, "listen-host")
+	if len(server.EtcdVoters) == 0 {
+		return runNode(ctx, server, settings, manager, out)
+	}
+	manager.Progress("waiting for etcd", 0, 0)
+	return etcdcmd.RunWith(ctx, server, logger, func(ctx context.Context, voters *quorum.Client) error {
+		settings.Cluster.Voters = voters
+		return runNode(ctx, server, settings, manager, out)
+	})
+}
+
+// runNode runs a node until ctx is done or it fails, and opens it again after it was fenced.
+func runNode(ctx context.Context, server config.Server, settings node.Config, manager *sdnotify.Notifier, out io.Writer) error {
+	logger := settings.Log
 	for open := node.Open; ; open = reopen {
 		n, err := open(ctx, settings)
 		if err != nil {
@@ -95,13 +110,29 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 			manager.Stopping()
 		}
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
-		err = errors.Join(n.Err(), n.Close(closing))
+		failure := n.Err()
+		err = n.Close(closing)
 		cancel()
+		if errors.Is(err, context.DeadlineExceeded) && lacksQuorum(ctx, settings) {
+			logger.Warn("etcd has no quorum, so the stop is not recorded; the next start recovers what was acknowledged", "error", err)
+			err = nil
+		}
+		err = errors.Join(failure, err)
 		if !rejoin {
 			return err
 		}
 		logger.Warn("the cluster took over from this node while it was out of touch; rejoining", "error", err)
 	}
+}
+
+// lacksQuorum reports whether the embedded etcd has lost its quorum, as it has for the last nodes whenever a whole cluster stops.
+func lacksQuorum(ctx context.Context, settings node.Config) bool {
+	if settings.Cluster.Voters == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
+	defer cancel()
+	return settings.Cluster.Voters.Status(ctx).MayFail < 0
 }
 
 // isDefault reports whether no source has set a key.

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -24,6 +25,7 @@ type clusterInfo struct {
 	Leaderless int           `json:"leaderless_partitions"`
 
 	Health   *clusterstatus.Status `json:"health,omitempty"`
+	Etcd     *clusterstatus.Quorum `json:"etcd,omitempty"` // only if it is embedded
 	Degraded []degraded            `json:"degraded_partitions,omitempty"`
 
 	Config []clusterSetting `json:"config,omitempty"`
@@ -51,6 +53,7 @@ func New() *cobra.Command {
 	}
 	client := kclient.AddFlags(c)
 	c.AddCommand(newClusterAlter(client), newDrain(client), newRebalance(client), newElect(client), newRemove(client))
+	c.AddCommand(newInit(), newAdd(), newRenew())
 	kclient.AddShowSettingsFlag(c, &settings)
 	output := cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -74,6 +77,11 @@ func New() *cobra.Command {
 		info := clusterOf(m)
 		status, _ := clusterstatus.Fetch(c.Context(), kc) // other servers may not know the request
 		info.addHealth(status, m)
+		if status != nil {
+			if info.Etcd, err = clusterstatus.FetchQuorum(c.Context(), kc); err != nil {
+				return fmt.Errorf("asking about etcd: %w", err)
+			}
+		}
 		info.dropServedObjectPartitions(&session{Command: c, admin: admin})
 		if settings != "" {
 			if info.Config, err = clusterSettings(c.Context(), admin, info.Nodes, settings == "all"); err != nil {
@@ -117,7 +125,7 @@ func (i clusterInfo) print(c *cobra.Command) error {
 	out := c.OutOrStdout()
 	fmt.Fprintf(out, "cluster %s  %s  %s\n", i.ID, render.Plural(i.Topics, "topic"), render.Plural(i.Partitions, "partition"))
 	if i.Health != nil {
-		return i.printHealth(out)
+		return errors.Join(i.printHealth(out), printVoters(out, i.Etcd))
 	}
 	if i.Leaderless > 0 {
 		fmt.Fprintf(out, "%s without a leader\n", render.Plural(i.Leaderless, "partition"))

@@ -23,7 +23,8 @@ func newDrain(flags *kclient.Flags) *cobra.Command {
 		Use:   "drain NODE",
 		Short: "Move leaders, replicas and buckets off a node",
 		Long: `Move leaders, replicas and buckets off a node, and wait until that is done. A replica stays if every other node has one
-of the same partition already. The node gets nothing new until the drain is undone, even after a restart. A plain restart needs no drain.`,
+of the same partition already. The node gets nothing new until the drain is undone, even after a restart. A plain restart needs no drain.
+A voter of the embedded etcd is refused if the quorum would be lost when it stops.`,
 		Example: "  tidemark cluster drain 3\n  tidemark cluster drain 3 --undo",
 		Args:    cli.Exactly("NODE"),
 	}
@@ -54,6 +55,9 @@ func (s *session) drain(n clusterstatus.Node) error {
 	delete(others, n.ID)
 	if len(others) == 0 {
 		return fmt.Errorf("no other node can take over from node %d", n.ID)
+	}
+	if err := s.checkQuorumWithout(n.ID); err != nil {
+		return err
 	}
 	partitions, err := s.diskPartitions()
 	if err != nil {
@@ -89,13 +93,14 @@ func (s *session) drain(n clusterstatus.Node) error {
 
 func newRemove(flags *kclient.Flags) *cobra.Command {
 	return &cobra.Command{
-		Use:     "remove NODE",
-		Short:   "Forget a node that has stopped for good",
-		Long:    "Forget a node that has stopped for good. Its replicas are rebuilt on other nodes from the remaining copies.",
+		Use:   "remove NODE",
+		Short: "Forget a node that has stopped for good",
+		Long: `Forget a node that has stopped for good. Its replicas are rebuilt on other nodes from the remaining copies. A voter of the
+embedded etcd loses its vote, and is refused if the quorum would be lost.`,
 		Example: "  tidemark cluster remove 3",
 		Args:    cli.Exactly("NODE"),
 		RunE: inCluster(flags, func(s *session, args []string) error {
-			n, err := s.node(args[0])
+			n, err := s.nodeOrVoter(args[0])
 			if err != nil {
 				return err
 			}

@@ -70,6 +70,8 @@ var allowedImporters = map[string][]string{
 	"meta/embedded":  {"node", "internal/datadir/metastore", "internal/offline"},
 	"meta/etcd":      {"node", "internal/datadir/metastore", "internal/offline"},
 	"objstore/cloud": {"internal/table/streamhost", "internal/cli/doctorcmd"},
+
+	"internal/cluster/etcdmember": {"internal/cli/etcdcmd"}, // it links etcd's server
 }
 
 // leaves are small utilities that any package may use.

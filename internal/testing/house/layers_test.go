@@ -24,6 +24,7 @@ var layers = []struct{ name, packages string }{
 		observe
 		internal/base/service
 		internal/cluster internal/cluster/controller internal/cluster/peer internal/cluster/replication
+		internal/cluster/etcdmember internal/cluster/quorum
 		internal/console/...
 		internal/datadir internal/datadir/metastore
 		internal/group/groupconfig internal/group/grouphost internal/group/statetopic internal/group/txnhost

@@ -1,0 +1,51 @@
+package serverconf
+
+import (
+	"cmp"
+	"errors"
+	"path/filepath"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/cluster/quorum"
+	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
+)
+
+// IsVoter reports whether the node runs a member of the embedded etcd.
+func IsVoter(s config.Server) bool {
+	return slices.ContainsFunc(s.EtcdVoters, func(v config.EtcdVoter) bool { return v.NodeID == s.NodeID })
+}
+
+// EtcdDir returns the directory of a voter's member.
+func EtcdDir(s config.Server) string {
+	return cmp.Or(s.EtcdDir, filepath.Join(s.DataDir, datadir.EtcdDir))
+}
+
+// Quorum returns a client of the voters. It reads the certificates.
+func Quorum(s config.Server) (*quorum.Client, error) {
+	c, err := metastore.EtcdConfig(MetaStore(s))
+	if err != nil {
+		return nil, err
+	}
+	client := &quorum.Client{TLS: c.TLS}
+	for _, v := range s.EtcdVoters {
+		client.Voters = append(client.Voters, quorum.Voter{Node: v.NodeID, Address: v.Address})
+	}
+	return client, nil
+}
+
+func checkEtcd(s config.Server) error {
+	embedded := len(s.EtcdVoters) > 0
+	switch {
+	case !embedded && s.EtcdDir != "":
+		return errors.New("etcd-dir needs etcd-voters")
+	case embedded && (s.MetaCACert == "" || s.MetaCert == "" || s.MetaKey == ""):
+		return errors.New("etcd-voters needs meta-cacert, meta-cert and meta-key; 'tidemark cluster init' writes them")
+	case embedded && s.MetaUser != "":
+		return errors.New("meta-user is for an outside etcd; the embedded one knows nodes by their certificates")
+	case s.EtcdDir != "" && filepath.Clean(s.EtcdDir) == filepath.Clean(s.DataDir):
+		return errors.New("etcd-dir is data-dir; expected a directory of its own")
+	}
+	return nil
+}

@@ -1,0 +1,32 @@
+package serverconf
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/config"
+)
+
+func TestSettingsOfEtcdThatWouldDoNothingAreRefused(t *testing.T) {
+	voter := config.Server{
+		NodeID: 1, DataDir: "data", EtcdVoters: []config.EtcdVoter{{NodeID: 1, Address: "h:1"}}, MetaCACert: "ca", MetaCert: "cert", MetaKey: "key",
+	}
+	require.NoError(t, checkEtcd(voter))
+	require.True(t, IsVoter(voter))
+	require.Equal(t, filepath.Join("data", "tidemark-etcd"), EtcdDir(voter))
+	voter.EtcdDir = "fast"
+	require.Equal(t, "fast", EtcdDir(voter))
+
+	for want, change := range map[string]func(*config.Server){
+		"etcd-dir needs etcd-voters": func(s *config.Server) { s.EtcdVoters = nil },
+		"needs meta-cacert":          func(s *config.Server) { s.MetaCACert = "" },
+		"for an outside etcd":        func(s *config.Server) { s.MetaUser = "root:secret" },
+		"a directory of its own":     func(s *config.Server) { s.EtcdDir = "data/" },
+	} {
+		s := voter
+		change(&s)
+		require.ErrorContains(t, checkEtcd(s), want)
+	}
+}

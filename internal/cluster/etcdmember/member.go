@@ -1,0 +1,279 @@
+// Package etcdmember runs a member of etcd inside a node. It is the only package that links etcd's server.
+//
+// A member with data restarts from it. A member without data never votes under an old identity, because it has forgotten what it
+// promised: it has the running cluster remove that identity, joins as a learner, and is promoted once it has caught up. A new
+// cluster is created only by the first voter, and only while every other voter answers that it has no data either.
+package etcdmember
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/etcd/client/pkg/v3/transport"
+	"go.etcd.io/etcd/server/v3/embed"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3rpc"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/cluster/quorum"
+)
+
+// Options configure a member.
+type Options struct {
+	Node   int32
+	Quorum *quorum.Client
+	// Dir holds the member's data. It is created if it is missing.
+	Dir string
+	// ListenHost is the host to listen on; empty means that of the voter's address.
+	ListenHost string
+	// CACert, Cert and Key are PEM files. Whoever has a certificate from CACert has full access. Cert and Key are read again for
+	// each connection.
+	CACert, Cert, Key string
+	Log               *slog.Logger
+}
+
+// Run calls work once etcd has a quorum, and returns its error. It waits for that as long as ctx allows, and returns nil if ctx
+// ends first. If the node is a voter its member runs until work has returned, and a failure of the member cancels work's context.
+func Run(ctx context.Context, o Options, work func(context.Context) error) error {
+	m, isVoter := newMember(o)
+	if !isVoter {
+		if m.awaitQuorum(ctx) != nil {
+			return nil // stopped while waiting
+		}
+		return work(ctx)
+	}
+	defer m.close()
+	if err := m.start(ctx); err != nil {
+		if ctx.Err() != nil {
+			return nil
+		}
+		return fmt.Errorf("embedded etcd: %w", err)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var background sync.WaitGroup
+	var failure error
+	background.Go(func() { m.maintain(ctx) })
+	background.Go(func() {
+		failure = m.awaitFailure(ctx)
+		cancel()
+	})
+	err := work(ctx)
+	cancel()
+	background.Wait()
+	return errors.Join(failure, err)
+}
+
+// member is this node's member of etcd. While it starts, one goroutine uses it; after that it is only read until close.
+type member struct {
+	o    Options
+	self quorum.Voter
+	dir  *directory
+	// clientAddress and peerAddress are IP:PORT to listen on.
+	clientAddress, peerAddress string
+
+	etcd    *embed.Etcd
+	clients *grpc.Server
+	served  chan error // receives the result of clients.Serve
+
+	stopping atomic.Bool // lowers etcd's warnings, which are then about its own closed connections
+
+	waitReason  string
+	nextWaitLog time.Time
+}
+
+func newMember(o Options) (m *member, isVoter bool) {
+	m = &member{o: o}
+	i := slices.IndexFunc(o.Quorum.Voters, func(v quorum.Voter) bool { return v.Node == o.Node })
+	if i < 0 {
+		return m, false
+	}
+	m.self = o.Quorum.Voters[i]
+	return m, true
+}
+
+// errRetry ends an attempt to start after which another may succeed.
+var errRetry = errors.New("retrying")
+
+// retryPolicy paces the waits for other voters.
+var retryPolicy = backoff.Policy{Min: 100 * time.Millisecond, Max: 400 * time.Millisecond}
+
+// attemptPolicy paces attempts to start, each of which may change the membership.
+var attemptPolicy = backoff.Policy{Min: 200 * time.Millisecond, Max: 10 * time.Second}
+
+// start returns when the member votes and serves clients.
+func (m *member) start(ctx context.Context) error {
+	if err := m.open(); err != nil {
+		return err
+	}
+	for try := 0; ; try++ {
+		err := m.startOnce(ctx)
+		if err == nil {
+			return m.serveClients()
+		}
+		m.stopEtcd()
+		if !errors.Is(err, errRetry) || ctx.Err() != nil {
+			return err
+		}
+		m.o.Log.Warn("this node's member of etcd did not start", "error", err)
+		if err := backoff.Sleep(ctx, attemptPolicy.Delay(try)); err != nil {
+			return err
+		}
+	}
+}
+
+// open locks the directory and tries the ports, so that such mistakes show before the membership is changed.
+func (m *member) open() (err error) {
+	if m.dir, err = openDirectory(m.o.Dir, m.o.Node, m.o.Log); err != nil {
+		return err
+	}
+	if m.clientAddress, err = m.listenAddress(m.self.Address); err != nil {
+		return err
+	}
+	m.peerAddress, err = m.listenAddress(m.self.PeerAddress())
+	return err
+}
+
+func (m *member) listenAddress(advertised string) (string, error) {
+	host, port, _ := net.SplitHostPort(advertised) // the settings were checked
+	if m.o.ListenHost != "" {
+		host = m.o.ListenHost
+	}
+	listener, err := net.Listen("tcp", net.JoinHostPort(host, port))
+	if err != nil {
+		return "", fmt.Errorf("%w; check etcd-voters, node.id and listen-host", err)
+	}
+	return listener.Addr().String(), listener.Close()
+}
+
+func (m *member) startOnce(ctx context.Context) error {
+	begin := m.restart
+	if m.dir.identity == nil {
+		begin = m.joinOrCreate
+	}
+	if err := begin(ctx); err != nil {
+		return err
+	}
+	if err := m.await(ctx, "a majority of the voters is needed", m.isReady); err != nil {
+		return err
+	}
+	if err := m.checkOneCluster(ctx); err != nil {
+		return err
+	}
+	if err := m.dir.saveIdentity(m.identity()); err != nil {
+		return err
+	}
+	if err := m.await(ctx, "this node is a learner until it has caught up", m.promote); err != nil {
+		return err
+	}
+	return m.await(ctx, "this node's new address is not recorded yet", m.updateAddress)
+}
+
+func (m *member) tlsInfo() transport.TLSInfo {
+	return transport.TLSInfo{
+		CertFile: m.o.Cert, KeyFile: m.o.Key, TrustedCAFile: m.o.CACert, ClientCertAuth: true,
+		// The authority signs only this cluster's nodes, and behind NAT a source address matches no certificate.
+		SkipClientSANVerify: true,
+	}
+}
+
+// serveClients opens the client port. embed would open it while the member is a learner or waits for a quorum, and so refuse or
+// hold requests that another voter could answer. It would also serve etcd's HTTP routes, which nothing uses.
+func (m *member) serveClients() error {
+	config, err := m.tlsInfo().ServerConfig()
+	if err != nil {
+		return err
+	}
+	listener, err := net.Listen("tcp", m.clientAddress)
+	if err != nil {
+		return err
+	}
+	m.clients = v3rpc.Server(m.etcd.Server, config, nil,
+		grpc.ConnectionTimeout(handshakeTimeout),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: embed.DefaultGRPCKeepAliveMinTime}))
+	m.served = make(chan error, 1)
+	go func() {
+		m.served <- m.clients.Serve(listener)
+		close(m.served)
+	}()
+	m.o.Log.Info("this node is a voter of etcd", "address", m.self.Address, "member", m.etcd.Server.MemberID().String())
+	return nil
+}
+
+// handshakeTimeout bounds a connection that has not shown a certificate yet.
+const handshakeTimeout = 10 * time.Second
+
+// awaitFailure returns nil when ctx ends.
+func (m *member) awaitFailure(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-m.etcd.Server.StopNotify():
+		return errors.New("embedded etcd: this node's member has stopped; if the cluster removed it, it rejoins at the next start")
+	case err := <-m.etcd.Err():
+		return fmt.Errorf("embedded etcd: %w", err)
+	case err := <-m.served:
+		return fmt.Errorf("embedded etcd: %w", err)
+	}
+}
+
+// stopEtcd hands over etcd's leadership, if the member has it, and stops the member.
+func (m *member) stopEtcd() {
+	if m.etcd == nil {
+		return
+	}
+	m.stopping.Store(true)
+	defer m.stopping.Store(false)
+	giveUp := time.AfterFunc(handoverTimeout, m.etcd.Server.HardStop)
+	defer giveUp.Stop()
+	m.etcd.Close()
+	m.etcd = nil
+}
+
+// handoverTimeout replaces etcd's seven seconds, which pass in full when the chosen successor is stopping too.
+const handoverTimeout = 2 * time.Second
+
+func (m *member) close() {
+	if m.clients != nil {
+		m.clients.Stop()
+		<-m.served
+	}
+	m.stopEtcd()
+	if m.dir != nil {
+		m.dir.close()
+	}
+}
+
+// awaitQuorum is the start of a node that does not vote.
+func (m *member) awaitQuorum(ctx context.Context) error {
+	for try := 0; ; try++ {
+		_, err := m.o.Quorum.Membership(ctx)
+		if err == nil {
+			return nil
+		}
+		m.logWait(ctx, "no voter has a quorum", "error", err)
+		if err := backoff.Sleep(ctx, retryPolicy.Delay(try)); err != nil {
+			return err
+		}
+	}
+}
+
+// logWait logs why the start waits, once the reason has lasted longer than in a normal start, and then every half minute.
+func (m *member) logWait(ctx context.Context, reason string, details ...any) {
+	if reason != m.waitReason {
+		m.waitReason = reason
+		m.nextWaitLog = time.Now().Add(3 * time.Second)
+	}
+	if ctx.Err() != nil || time.Now().Before(m.nextWaitLog) {
+		return
+	}
+	m.nextWaitLog = time.Now().Add(30 * time.Second)
+	m.o.Log.Warn("waiting for etcd: "+reason, details...)
+}

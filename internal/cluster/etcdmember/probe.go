@@ -1,0 +1,135 @@
+package etcdmember
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/cluster/quorum"
+)
+
+// A probe is GET /members on a voter's peer port. etcd answers it, even without a quorum, and names its cluster in a header. A voter
+// without data answers with emptyStatus and an emptyAnswer.
+const (
+	probePath     = "/members"
+	clusterHeader = "X-Etcd-Cluster-ID"
+	emptyStatus   = http.StatusServiceUnavailable
+	probeTimeout  = 5 * time.Second
+)
+
+type emptyAnswer struct {
+	Node   int32
+	Voters []quorum.Voter
+}
+
+// peer is the result of a probe. Exactly one of cluster, empty and err is set.
+type peer struct {
+	voter   quorum.Voter
+	cluster uint64   // the id of the etcd cluster whose member it runs
+	members []uint64 // of that cluster, as far as the voter knows
+	empty   *emptyAnswer
+	err     error
+}
+
+func (p peer) runs() bool { return p.cluster != 0 }
+
+func describe(peers []peer) string {
+	var states []string
+	for _, p := range peers {
+		state := "has no data"
+		if p.runs() {
+			state = "has data"
+		} else if p.err != nil {
+			state = "does not answer: " + p.err.Error()
+		}
+		states = append(states, fmt.Sprintf("node %d %s", p.voter.Node, state))
+	}
+	return strings.Join(states, "; ")
+}
+
+// probeOthers probes all other voters at once.
+func (m *member) probeOthers(ctx context.Context) []peer {
+	var peers []peer
+	for _, v := range m.o.Quorum.Voters {
+		if v != m.self {
+			peers = append(peers, peer{voter: v})
+		}
+	}
+	var all sync.WaitGroup
+	for i := range peers {
+		all.Go(func() { peers[i] = m.probe(ctx, peers[i].voter) })
+	}
+	all.Wait()
+	return peers
+}
+
+func (m *member) probe(ctx context.Context, v quorum.Voter) peer {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, v.PeerURL()+probePath, nil)
+	if err != nil {
+		return peer{voter: v, err: err}
+	}
+	transport := &http.Transport{TLSClientConfig: m.o.Quorum.TLS, TLSHandshakeTimeout: probeTimeout, DisableKeepAlives: true}
+	response, err := transport.RoundTrip(request)
+	if err != nil {
+		return peer{voter: v, err: err}
+	}
+	defer func() { _ = response.Body.Close() }() // it was only read
+	body := json.NewDecoder(io.LimitReader(response.Body, 1<<16))
+	if cluster, err := strconv.ParseUint(response.Header.Get(clusterHeader), 16, 64); err == nil && cluster != 0 {
+		var members []struct{ ID uint64 }
+		if err := body.Decode(&members); err != nil {
+			return peer{voter: v, err: err}
+		}
+		p := peer{voter: v, cluster: cluster}
+		for _, other := range members {
+			p.members = append(p.members, other.ID)
+		}
+		return p
+	}
+	var answer emptyAnswer
+	err = body.Decode(&answer)
+	if response.StatusCode != emptyStatus || err != nil || len(answer.Voters) == 0 {
+		return peer{voter: v, err: fmt.Errorf("%s is no voter: it answers %s", v.PeerAddress(), response.Status)}
+	}
+	return peer{voter: v, empty: &answer}
+}
+
+// answerEmpty serves the peer port until stop is called.
+func (m *member) answerEmpty() (stop func(), err error) {
+	config, err := m.tlsInfo().ServerConfig()
+	if err != nil {
+		return nil, err
+	}
+	config.NextProtos = nil
+	listener, err := tls.Listen("tcp", m.peerAddress, config)
+	if err != nil {
+		return nil, err
+	}
+	server := &http.Server{
+		ReadHeaderTimeout: handshakeTimeout,
+		ErrorLog:          slog.NewLogLogger(m.o.Log.Handler(), slog.LevelDebug),
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.WriteHeader(emptyStatus)
+			if r.URL.Path != probePath { // etcd's members still call the old one
+				return
+			}
+			_ = json.NewEncoder(w).Encode(emptyAnswer{Node: m.o.Node, Voters: m.o.Quorum.Voters}) // the caller asks again
+		}),
+	}
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(listener) }) // it ends with Close
+	return func() {
+		_ = server.Close() // nothing depends on an answer
+		serving.Wait()
+	}, nil
+}
