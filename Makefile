@@ -21,7 +21,7 @@ build: ## bin/tidemark, static
 demo: build ## writes and reads a topic and a table on a temporary server
 	./bin/tidemark demo
 
-cluster: build ## etcd, SeaweedFS and three nodes on loopback, until Ctrl-C; STORAGE=object runs them without disks
+cluster: build ## SeaweedFS and three nodes with embedded etcd on loopback, until Ctrl-C; STORAGE=object runs them without disks
 	./interop/setup.sh seaweedfs
 	cd interop && $(GO) run ./cluster/local -storage $(or $(STORAGE),disk)
 
@@ -39,9 +39,10 @@ test: ## unit, property, fault and crash tests
 # The packages that share state between goroutines, the slowest first so that they do not end alone on one core. Those that only
 # call them, such as the commands, run under the race detector in `make nightly`.
 RACE_PACKAGES := ./tableclient ./node ./stream ./stream/internal/cache ./stream/internal/wal ./kafkalog ./internal/kafka/filecache \
-	./internal/kafka/index ./partition ./broker ./coordinator/runner ./meta ./objstore ./internal/cluster/... ./internal/ingest \
+	./internal/kafka/index ./partition ./broker ./coordinator/runner ./meta ./objstore ./internal/cluster ./internal/ingest \
 	./internal/lake/lakehost ./internal/mirror/mirrorfetch ./internal/placement/reconcile ./internal/placement/supervisor \
 	./internal/schema/registry ./internal/group/share/sharefetch ./internal/group/txnhost \
+	$(addprefix ./internal/cluster/,controller peer replication) \
 	$(addprefix ./internal/base/,budget lazymem parallel readcache) $(addprefix ./internal/topic/,hosting objecttopic tier topicmove) \
 	$(addprefix ./internal/table/,flightlimit kvtablet logstats storecatalog streamhost tableservice tablet tablethost)
 

@@ -32,7 +32,9 @@ type Options struct {
 	Proxied bool
 	// Etcd lists the HOST:PORT of members that the caller runs, which are never proxied. Without any the cluster starts one.
 	Etcd []string
-	Args []string // further flags of every node
+	// Embedded runs etcd inside the nodes instead, without proxies. MetaURL is then empty.
+	Embedded bool
+	Args     []string // further flags of every node
 	// Racks puts node N into the rack zone-N.
 	Racks bool
 	// FlightProtocol is that of [server.TidemarkOptions].
@@ -59,7 +61,14 @@ type Cluster struct {
 func New(ctx context.Context, o Options) (*Cluster, error) {
 	c := &Cluster{}
 	members := strings.Join(o.Etcd, ",")
-	if members == "" {
+	switch {
+	case o.Embedded:
+		flags, err := embeddedEtcdFlags(o.Dir)
+		if err != nil {
+			return c, err
+		}
+		o.Args = slices.Concat(o.Args, flags)
+	case members == "":
 		etcd, err := etcdserver.Start(filepath.Join(o.Dir, "etcd"))
 		if err != nil {
 			return c, err
@@ -67,7 +76,9 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 		c.closers = append(c.closers, etcd.Close)
 		members = etcd.Addr()
 	}
-	c.MetaURL = metaURL(members)
+	if !o.Embedded {
+		c.MetaURL = metaURL(members)
+	}
 	if o.Store {
 		if err := c.startStore(ctx, o); err != nil {
 			return c, err
@@ -113,7 +124,7 @@ func (c *Cluster) addNode(o Options, id int32, etcd string) (err error) {
 		}
 		args = append(args, "--kafka-advertise", n.Listener.addr(), "--flight-advertise", n.Flight.addr())
 	}
-	if o.Proxied && len(o.Etcd) == 0 {
+	if o.Proxied && len(o.Etcd) == 0 && !o.Embedded {
 		go n.Etcd.serve(etcd)
 		etcd = n.Etcd.addr()
 	}
@@ -125,8 +136,11 @@ func (c *Cluster) addNode(o Options, id int32, etcd string) (err error) {
 		}
 		args = append([]string{"--store", store}, args...)
 	}
+	if !o.Embedded {
+		args = append(args, "--meta-url", metaURL(etcd))
+	}
 	n.Server, err = server.NewTidemark(server.TidemarkOptions{
-		Dir: filepath.Join(o.Dir, fmt.Sprint("node", id)), Binary: o.Binary, Args: append(args, "--meta-url", metaURL(etcd)),
+		Dir: filepath.Join(o.Dir, fmt.Sprint("node", id)), Binary: o.Binary, Args: args,
 		FlightProtocol: o.FlightProtocol,
 	})
 	if err != nil {

@@ -1,4 +1,4 @@
-// Command local runs etcd, SeaweedFS and three Tidemark nodes on loopback until it is interrupted. Their data is temporary.
+// Command local runs SeaweedFS and three Tidemark nodes with embedded etcd on loopback until it is interrupted. Their data is temporary.
 package main
 
 import (
@@ -39,7 +39,7 @@ func run(storage string) error {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	c, err := cluster.New(ctx, cluster.Options{
-		Install: in, Binary: filepath.Join(in.Root(), "bin", "tidemark"), Dir: dir, Store: true, Racks: true,
+		Install: in, Binary: filepath.Join(in.Root(), "bin", "tidemark"), Dir: dir, Store: true, Racks: true, Embedded: true,
 		Args: []string{"--topic-default", "tidemark.storage=" + storage, fmt.Sprint("--diskless=", storage == "object")},
 	})
 	if err != nil {
@@ -56,7 +56,7 @@ func run(storage string) error {
 	fmt.Printf("\n  export TIDEMARK_SERVER=%s TIDEMARK_FLIGHT=%s\n  bin/tidemark cluster\n\n", strings.Join(c.Addrs(), ","), c.Nodes[0].FlightAddr())
 	wipe := storage == "object"
 	if wipe {
-		fmt.Println("A node that you kill is restarted after 15 s, with an empty disk.")
+		fmt.Println("A node that you kill is restarted after 15 s, with an empty disk. Kill one at a time: etcd runs in the nodes.")
 	} else {
 		fmt.Println("A node that you kill is restarted after 15 s.")
 	}
