@@ -101,7 +101,7 @@ func (h *Host) forgetDeleted(ctx context.Context, view *meta.State, mirrors map[
 // manager returns the node that follows the sources. Two nodes may take themselves for it for a moment; all that they do is
 // conditional or can be repeated.
 func (h *Host) manager(view *meta.State) int32 {
-	return supervisor.Owner(view, h.options.Env.NodeID, supervisor.MirrorRank)
+	return supervisor.Owner(view, h.options.Env.NodeID, supervisor.LowestActiveID)
 }
 
 // Close stops all mirrors and waits for them, or for the end of ctx.

@@ -67,7 +67,7 @@ func LakeRank(table meta.TableID) Rank {
 	}
 }
 
-// MirrorRank gives the management of all mirrors to the active broker with the lowest id.
-func MirrorRank(b meta.Broker) (uint64, bool) {
+// LowestActiveID ranks the active broker with the lowest id highest, for work that one node does for the whole cluster.
+func LowestActiveID(b meta.Broker) (uint64, bool) {
 	return uint64(math.MaxInt32 - b.ID), b.State == meta.BrokerActive
 }

@@ -218,6 +218,6 @@ func TestOwnersAreThoseOfEarlierReleases(t *testing.T) {
 	}
 	require.Equal(t, []int32{4, 3, 3, 4, 4, 3}, ingestions)
 	require.Equal(t, []int32{3, 4, 4, 3, 4, 4}, lakes)
-	require.EqualValues(t, 2, highest(slices.Values(brokers), MirrorRank))
-	require.Equal(t, NoOwner, highest(slices.Values(brokers[:1]), MirrorRank))
+	require.EqualValues(t, 2, highest(slices.Values(brokers), LowestActiveID))
+	require.Equal(t, NoOwner, highest(slices.Values(brokers[:1]), LowestActiveID))
 }

@@ -80,7 +80,7 @@ func (h *Host) Close(ctx context.Context) error { return h.workers.Close(ctx) }
 
 // manages reports whether this node takes the steps of moves. Two may do so for a moment, since the steps are conditional.
 func (o *Options) manages(view *meta.State) bool {
-	return supervisor.Owner(view, o.Env.NodeID, supervisor.MirrorRank) == o.Env.NodeID
+	return supervisor.Owner(view, o.Env.NodeID, supervisor.LowestActiveID) == o.Env.NodeID
 }
 
 func (o *Options) propose(ctx context.Context, commands ...meta.Command) ([]meta.Result, error) {
