@@ -45,6 +45,13 @@ type Options struct {
 }
 
 // Tablet is an open KV tablet. It is safe for concurrent use.
+//
+// Its locks are taken in this order:
+//
+//  1. writing (one write at a time) or saving (one snapshot or purge at a time), never both;
+//  2. using, shared, which keeps Pebble open; only Close takes it exclusively;
+//  3. one of applying (Pebble, the row cache, the count and their offset change together), the buffer's, or the changelog's;
+//  4. a shard of the row cache.
 type Tablet struct {
 	o        Options
 	dir      string
