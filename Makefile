@@ -44,7 +44,7 @@ RACE_PACKAGES := ./tableclient ./node ./stream ./stream/internal/cache ./stream/
 	./internal/schema/registry ./internal/group/share/sharefetch ./internal/group/txnhost \
 	$(addprefix ./internal/cluster/,controller peer replication) \
 	$(addprefix ./internal/base/,budget lazymem parallel readcache) $(addprefix ./internal/topic/,hosting objecttopic tier topicmove) \
-	$(addprefix ./internal/table/,flightlimit kvtablet logstats storecatalog streamhost tableservice tablet tablethost)
+	$(addprefix ./internal/table/,flightlimit kvtablet logstats rebuild storecatalog streamhost tableservice tablet tablethost)
 
 # Exhaustive sweeps of files and bytes, and tests of other processes: slow under the race detector, which has little to find there.
 RACE_SKIP := DecodingNeverTakesMore|FiveThousandTopics|ChangedBytesAreRefused|WithAnyByteChanged|TheRealProcess|ADamagedFileOfAnyKind
