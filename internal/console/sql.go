@@ -41,7 +41,7 @@ func (res *result) Begin(schema *arrow.Schema) error {
 }
 
 func (res *result) Send(rows arrow.RecordBatch) error {
-	rows = arrowtext.WithIntervals(withUUIDValues(res.schema, rows))
+	rows = arrowtext.WithIntervalText(withUUIDValues(res.schema, rows))
 	for i := range int(rows.NumRows()) {
 		if len(res.Rows) == resultRows || res.bytes >= resultBytes {
 			res.More = true

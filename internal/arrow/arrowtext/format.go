@@ -125,8 +125,6 @@ func AppendText(dst []byte, a arrow.Array, i int) []byte {
 		if int64(a.Value(i)) == secondsPerDay*int64(time.Second/unit.Multiplier()) { // SQL has it; arrow-go writes 00:00:00
 			return append(dst, "24:00:00"...)
 		}
-	case *array.MonthDayNanoInterval:
-		return appendInterval(dst, a.Value(i))
 	case interface{ Value(int) []byte }:
 		return appendBytes(dst, a.Value(i))
 	case array.ListLike, *array.Struct:

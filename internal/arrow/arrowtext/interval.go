@@ -75,16 +75,16 @@ func toInterval(_ Style, s string) (v arrow.MonthDayNanoInterval, err error) {
 	return arrow.MonthDayNanoInterval{Months: int32(months), Days: int32(days), Nanoseconds: int64(length)}, nil
 }
 
-// WithIntervals returns rows with intervals in the place of durations, which SQL does not have. So the text of a result does not depend
-// on whether DuckDB made it. A column stays as it is if no interval holds one of its values. The result shares buffers with rows.
-func WithIntervals(rows arrow.RecordBatch) arrow.RecordBatch {
+// WithIntervalText returns rows whose intervals and durations are text as DuckDB writes it, for showing the result of a query.
+// [AppendText] cannot do that, because programs parse what it writes. The result shares buffers with rows.
+func WithIntervalText(rows arrow.RecordBatch) arrow.RecordBatch {
 	fields, columns := rows.Schema().Fields(), slices.Clone(rows.Columns())
 	for i, column := range columns {
-		kind := MapType(column.DataType(), intervalType)
+		kind := MapType(column.DataType(), intervalTextType)
 		if arrow.TypeEqual(kind, column.DataType()) {
 			continue
 		}
-		if data, ok := withIntervals(column.Data(), kind); ok {
+		if data, ok := withIntervalText(column.Data(), kind); ok {
 			fields[i].Type = kind
 			columns[i] = array.MakeFromData(data)
 		}
@@ -92,25 +92,29 @@ func WithIntervals(rows arrow.RecordBatch) arrow.RecordBatch {
 	return array.NewRecordBatch(arrow.NewSchema(fields, nil), columns, rows.NumRows())
 }
 
-func intervalType(t arrow.DataType) arrow.DataType {
-	if t.ID() == arrow.DURATION {
-		return arrow.FixedWidthTypes.MonthDayNanoInterval
+func isInterval(t arrow.DataType) bool {
+	return t.ID() == arrow.DURATION || t.ID() == arrow.INTERVAL_MONTH_DAY_NANO
+}
+
+func intervalTextType(t arrow.DataType) arrow.DataType {
+	if isInterval(t) {
+		return arrow.BinaryTypes.String
 	}
 	return t
 }
 
-func withIntervals(data arrow.ArrayData, kind arrow.DataType) (_ arrow.ArrayData, ok bool) {
+func withIntervalText(data arrow.ArrayData, kind arrow.DataType) (_ arrow.ArrayData, ok bool) {
 	if arrow.TypeEqual(kind, data.DataType()) {
 		return data, true
 	}
-	if data.DataType().ID() == arrow.DURATION {
-		return toIntervals(array.NewDurationData(data))
+	if isInterval(data.DataType()) {
+		return intervalTexts(array.MakeFromData(data)), true
 	}
 	nested, ok := kind.(arrow.NestedType)
 	ok = ok && kind.ID() == data.DataType().ID() // MapType also drops encodings
 	children := slices.Clone(data.Children())
 	for i := 0; ok && i < len(children); i++ {
-		children[i], ok = withIntervals(children[i], nested.Fields()[i].Type)
+		children[i], ok = withIntervalText(children[i], nested.Fields()[i].Type)
 	}
 	if !ok {
 		return nil, false
@@ -118,18 +122,30 @@ func withIntervals(data arrow.ArrayData, kind arrow.DataType) (_ arrow.ArrayData
 	return array.NewData(kind, data.Len(), data.Buffers(), children, data.NullN(), data.Offset()), true
 }
 
-func toIntervals(durations *array.Duration) (_ arrow.ArrayData, ok bool) {
-	unit := int64(durations.DataType().(*arrow.DurationType).Unit.Multiplier() / time.Nanosecond)
-	b := array.NewMonthDayNanoIntervalBuilder(memory.DefaultAllocator)
-	for i, value := range durations.DurationValues() {
-		switch count := int64(value); {
-		case durations.IsNull(i):
+func intervalTexts(values arrow.Array) arrow.ArrayData {
+	b := array.NewStringBuilder(memory.DefaultAllocator)
+	var text []byte
+	for i := range values.Len() {
+		if values.IsNull(i) {
 			b.AppendNull()
-		case count > math.MaxInt64/unit || count < math.MinInt64/unit:
-			return nil, false
-		default:
-			b.Append(arrow.MonthDayNanoInterval{Nanoseconds: count * unit})
+			continue
 		}
+		if interval, ok := intervalAt(values, i); ok {
+			text = appendInterval(text[:0], interval)
+		} else {
+			text = AppendText(text[:0], values, i)
+		}
+		b.BinaryBuilder.Append(text)
 	}
-	return b.NewArray().Data(), true
+	return b.NewArray().Data()
+}
+
+// intervalAt returns false for a duration that is too long for an interval.
+func intervalAt(values arrow.Array, i int) (_ arrow.MonthDayNanoInterval, ok bool) {
+	if intervals, ok := values.(*array.MonthDayNanoInterval); ok {
+		return intervals.Value(i), true
+	}
+	unit := int64(values.DataType().(*arrow.DurationType).Unit.Multiplier())
+	count := int64(values.(*array.Duration).Value(i))
+	return arrow.MonthDayNanoInterval{Nanoseconds: count * unit}, count <= math.MaxInt64/unit && count >= math.MinInt64/unit
 }

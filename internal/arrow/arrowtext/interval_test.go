@@ -29,7 +29,7 @@ func TestIntervalsAreWrittenAsInSQLAndReadBack(t *testing.T) {
 	}
 }
 
-func TestDurationsBecomeIntervalsAtAnyDepthIfTheyFit(t *testing.T) {
+func TestDurationsAreShownAsIntervalsAtAnyDepthIfTheyFit(t *testing.T) {
 	lists := array.NewListBuilder(memory.DefaultAllocator, arrow.FixedWidthTypes.Duration_s)
 	for _, seconds := range []arrow.Duration{1, 90} {
 		lists.Append(true)
@@ -39,5 +39,14 @@ func TestDurationsBecomeIntervalsAtAnyDepthIfTheyFit(t *testing.T) {
 	long.AppendValues([]arrow.Duration{0, 1e10}, nil)
 	schema := arrow.NewSchema([]arrow.Field{{Name: "laps", Type: lists.Type()}, {Name: "long", Type: long.Type()}}, nil)
 	rows := array.NewRecordBatch(schema, []arrow.Array{lists.NewArray(), long.NewArray()}, 2).NewSlice(1, 2)
-	require.Equal(t, `{"laps":["00:01:30",null],"long":"10000000000s"}`, string(AppendJSONRow(nil, WithIntervals(rows), 0)))
+	require.Equal(t, `{"laps":["00:01:30",null],"long":"10000000000s"}`, string(AppendJSONRow(nil, WithIntervalText(rows), 0)))
+}
+
+func TestAnIntervalStaysJSONUnlessItIsShownAsInSQL(t *testing.T) {
+	b := array.NewMonthDayNanoIntervalBuilder(memory.DefaultAllocator)
+	b.Append(arrow.MonthDayNanoInterval{Days: 1, Nanoseconds: 5400e9})
+	rows := array.NewRecordBatch(arrow.NewSchema([]arrow.Field{{Name: "took", Type: b.Type()}}, nil), []arrow.Array{b.NewArray()}, 1)
+	require.Equal(t, `{"months":0,"days":1,"nanoseconds":5400000000000}`, string(AppendText(nil, rows.Column(0), 0)))
+	require.Equal(t, `{"took":"{\"months\":0,\"days\":1,\"nanoseconds\":5400000000000}"}`, string(AppendJSONRow(nil, rows, 0)))
+	require.Equal(t, "1 day 01:30:00", string(AppendText(nil, WithIntervalText(rows).Column(0), 0)))
 }

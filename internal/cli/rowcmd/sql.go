@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -75,11 +76,11 @@ func printQuery(ctx context.Context, c *cobra.Command, client *tableclient.Clien
 	if err != nil {
 		return err
 	}
-	keepsTypes := output.format == "parquet" || output.format == "arrow"
+	showsIntervals := slices.Contains([]string{"table", "csv", "tsv"}, output.format) // the others are for programs
 	for rows.Next() {
 		batch := rows.RecordBatch()
-		if !keepsTypes {
-			batch = arrowtext.WithIntervals(batch)
+		if showsIntervals {
+			batch = arrowtext.WithIntervalText(batch)
 		}
 		if err := w.Write(batch); err != nil {
 			return err
