@@ -111,6 +111,7 @@ func TestFirstRowsThatTheServerWouldRefuseCreateNoTable(t *testing.T) {
 		s.fails("write t --create --partition-by day(k)"+dryRun, "k,n\na,1\n", ExitFailed, "partitioning by day")
 	}
 	s.fails("table describe t", "", ExitFailed, "does not exist")
+	s.fails("table purge t --execute", "", ExitFailed, "purge any other table")
 	s.run(sums, "k,n\na,9223372036854775807\nb,1\na,-1\na,1\n")
 	s.csv("read t", "k,n\na,9223372036854775807\nb,1\n")
 }

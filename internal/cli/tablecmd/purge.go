@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/cli"
@@ -33,6 +35,10 @@ only if no copy is left. Otherwise it names each copy, and the exit code is 1.`,
 	cli.DurationVar(c.Flags(), &timeout, "timeout", 24*time.Hour, "give up after this long")
 	return connected(c, server, func(ctx context.Context, c call) error {
 		table, err := c.client.DescribeTable(ctx, c.args[0])
+		if status.Code(err) == codes.NotFound {
+			return fmt.Errorf("%s. If it was dropped, purge any other table: that also erases what dropped tables have left",
+				render.Text(status.Convert(err).Message()))
+		}
 		if err != nil {
 			return err
 		}
