@@ -21,7 +21,7 @@ func (n *Node) openTier(context.Context) error {
 			led, _ := n.partitions.Find(l.TopicID(), l.Index())
 			return led == l
 		},
-		Enabled:  func(s *meta.State, t *meta.Topic) bool { return n.catalog.Topic(s, t).Config.RemoteStorageEnable },
+		Enabled:  func(s *meta.State, t *meta.Topic) bool { return n.catalog.Definition(s, t).Config.RemoteStorageEnable },
 		Interval: c.TierInterval, CopyBytesPerSecond: c.TierCopyRate, CacheBytes: n.memory.Bytes(memplan.TierCache),
 		Events: observe.Tier(n.env.Reg, n.env.Log),
 	})

@@ -18,7 +18,7 @@ import (
 )
 
 // BenchmarkOldPartitions writes one row into each of many hourly partitions under a memory limit of 256 MiB, and reads them after a
-// restart. It reports the PUTs and LISTs of both, and the server's peak memory.
+// restart. It reports the PUTs and LISTs of both, and the server's peak memory and CPU time.
 func BenchmarkOldPartitions(b *testing.B) {
 	for _, partitions := range []int{1000, 10_000} {
 		b.Run(fmt.Sprint("log/", partitions), func(b *testing.B) { measurePartitions(b, partitions) })
@@ -45,6 +45,7 @@ func measurePartitions(b *testing.B, partitions int, options ...string) {
 		run(rows.String(), "write", "t")
 		b.ReportMetric(putsAndLists(b, s), "write-requests")
 		b.ReportMetric(peakMiB(b, s), "write-MiB")
+		b.ReportMetric(cpuSeconds(b, s), "write-cpu-s")
 
 		require.NoError(b, s.Stop(b.Context()))
 		require.NoError(b, s.Start(b.Context()))
@@ -53,6 +54,7 @@ func measurePartitions(b *testing.B, partitions int, options ...string) {
 		require.Equal(b, partitions, strings.Count(run("", "read", "t", "--format=jsonl"), "\n"))
 		b.ReportMetric(putsAndLists(b, s)-before, "read-requests")
 		b.ReportMetric(peakMiB(b, s), "read-MiB")
+		b.ReportMetric(cpuSeconds(b, s), "read-cpu-s")
 	}
 }
 
@@ -68,12 +70,21 @@ func sumOfMatches(b *testing.B, pattern string, text []byte) (sum float64) {
 }
 
 func putsAndLists(b *testing.B, s *server.Server) float64 {
+	return sumOfMatches(b, `(?m)^tidemark_objstore_requests_total\{.*class="write".* (\S+)$`, metricsText(b, s))
+}
+
+// cpuSeconds counts from the start of the process.
+func cpuSeconds(b *testing.B, s *server.Server) float64 {
+	return sumOfMatches(b, `(?m)^process_cpu_seconds_total (\S+)$`, metricsText(b, s))
+}
+
+func metricsText(b *testing.B, s *server.Server) []byte {
 	response, err := http.Get("http://" + s.HTTPAddr() + "/metrics")
 	require.NoError(b, err)
 	defer func() { _ = response.Body.Close() }()
 	metrics, err := io.ReadAll(response.Body)
 	require.NoError(b, err)
-	return sumOfMatches(b, `(?m)^tidemark_objstore_requests_total\{.*class="write".* (\S+)$`, metrics)
+	return metrics
 }
 
 // peakMiB includes the pages of the program's file.

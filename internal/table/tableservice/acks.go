@@ -1,22 +1,27 @@
 package tableservice
 
+import "sync"
+
 const maxPendingBatches = 4096
 
 // acks waits for a writer's batches in the order in which they were submitted.
 type acks struct {
-	steps  chan func() error
+	queued chan struct{} // one for each step; a channel of the steps themselves would take 32 KiB for each writer
 	done   chan struct{}
 	failed chan struct{}
 	err    error // set before failed is closed
+
+	mu    sync.Mutex
+	steps []func() error
 }
 
 // startAcks calls interrupt, unless it is nil, when a batch has failed.
 func startAcks(interrupt func()) *acks {
-	a := &acks{steps: make(chan func() error, maxPendingBatches), done: make(chan struct{}), failed: make(chan struct{})}
+	a := &acks{queued: make(chan struct{}, maxPendingBatches), done: make(chan struct{}), failed: make(chan struct{})}
 	go func() {
 		defer close(a.done)
-		for step := range a.steps {
-			a.err = step()
+		for range a.queued {
+			a.err = a.next()()
 			if a.err == nil {
 				continue
 			}
@@ -30,10 +35,26 @@ func startAcks(interrupt func()) *acks {
 	return a
 }
 
+// next removes the oldest step.
+func (a *acks) next() func() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	step := a.steps[0]
+	a.steps[0] = nil
+	a.steps = a.steps[1:]
+	return step
+}
+
 // add queues a step that waits for a batch. It fails once an earlier one has.
 func (a *acks) add(step func() error) error {
+	if err := a.failure(); err != nil {
+		return err
+	}
+	a.mu.Lock()
+	a.steps = append(a.steps, step)
+	a.mu.Unlock()
 	select {
-	case a.steps <- step:
+	case a.queued <- struct{}{}:
 	case <-a.failed:
 	}
 	return a.failure()
@@ -66,7 +87,7 @@ func (a *acks) drain() error {
 
 // finish waits for the remaining steps and returns the first failure.
 func (a *acks) finish() error {
-	close(a.steps)
+	close(a.queued)
 	<-a.done
 	return a.err
 }

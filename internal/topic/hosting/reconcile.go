@@ -29,7 +29,7 @@ func (s *Set) Reconcile(_ context.Context, view *meta.State) (err error) {
 		}
 	}
 	for t := range view.Topics() {
-		if h := current[t.ID]; h == nil || h.stale || h.applied != s.catalog.Topic(view, t) {
+		if h := current[t.ID]; h == nil || h.stale || h.applied != s.catalog.Definition(view, t) {
 			apply(t.ID, t.Name)
 		}
 	}

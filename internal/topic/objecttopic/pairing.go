@@ -36,7 +36,8 @@ func (h *Host) reconcile(ctx context.Context, view *meta.State) (failed error) {
 
 func (h *Host) plan(view *meta.State) (commands []meta.Command) {
 	paired := map[meta.TableID]bool{}
-	for t := range h.o.Catalog.View(view).All() {
+	for stored := range view.Topics() {
+		t := h.o.Catalog.Definition(view, stored)
 		table, count := topicview.TableOf(view, t), int32(len(t.Partitions))
 		storage := t.Config.Storage
 		if _, moving := movestate.Get(view, t.ID); moving {

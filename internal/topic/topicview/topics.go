@@ -150,6 +150,19 @@ func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *broker.Topic {
 	return to
 }
 
+// Definition is [Catalog.Topic] for callers that run after every change of the metadata and do not look at the leaders of a changelog,
+// which may be out of date. Those change whenever a bucket opens, and finding them takes time in proportion to the table's buckets.
+func (c *Catalog) Definition(s *meta.State, t *meta.Topic) *broker.Topic {
+	c.mu.RLock()
+	known := c.known[t.ID]
+	c.mu.RUnlock()
+	isCurrent := known.from == t && known.under == c.nodes.Load() && known.brokers == s.BrokersIndex()
+	if isCurrent && known.to.Config.Storage == topicconfig.StorageChangelog {
+		return known.to
+	}
+	return c.Topic(s, t)
+}
+
 func (c *Catalog) translate(s *meta.State, t *meta.Topic) *broker.Topic {
 	config, _ := c.resolveExisting(s, t) // LoadNodeSettings warns
 	self := []int32{c.node}
