@@ -1,6 +1,7 @@
 """Decides how DuckDB gets each column over Flight, so that no value changes unnoticed and no pushed filter is wrong."""
 
 import datetime as dt
+import re
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -16,12 +17,12 @@ _OLDEST = (1, 5)
 
 
 def duckdb_version() -> tuple[int, ...]:
-    """Returns the major and minor version, or raises ImportError unless an accepted DuckDB is installed."""
+    """Returns the numbers of the version, or raises ImportError unless an accepted DuckDB is installed."""
     try:
         import duckdb
     except ImportError as error:
         raise ImportError("db.sql() needs DuckDB: pip install duckdb") from error
-    version = tuple(map(int, duckdb.__version__.split(".")[:2]))
+    version = tuple(map(int, re.findall(r"\d+", duckdb.__version__)[:3]))
     if version < _OLDEST:
         raise ImportError(f"DuckDB {duckdb.__version__} is too old: pip install --upgrade duckdb")
     return version
@@ -97,9 +98,11 @@ def _is_filtered_exactly(field: pa.Field) -> bool:
         return bool(kind != pa.uint64())
     if types.is_time(kind):
         return bool(kind.unit != "ns")
+    if types.is_decimal(kind):  # with some joins, 1.5.0 fails on such a filter and closes its database
+        return duckdb_version() >= (1, 5, 5)
     gets_no_filter = types.is_nested(kind) or types.is_duration(kind) or kind in (pa.uuid(), pa.null())
     is_text = kind in (pa.string(), pa.large_string(), pa.binary(), pa.large_binary())
-    is_plain = types.is_decimal(kind) or types.is_fixed_size_binary(kind) or kind in (pa.bool_(), pa.date32())
+    is_plain = types.is_fixed_size_binary(kind) or kind in (pa.bool_(), pa.date32())
     return bool(gets_no_filter or is_text or is_plain)
 
 
