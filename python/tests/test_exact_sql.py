@@ -88,7 +88,9 @@ class ExactSQLTest(ServerTest):
         self.assertIn(("tidemark", "main", "mine", "VIEW"), listed)
         self.assertEqual(len(listed), len(set(listed)))
         self.assertLessEqual({row[1:3] for row in listed}, {*tables, ("main", "mine")})
-        self.assertCountEqual([row[:3] for row in self.rows("show all tables")], [row[:3] for row in listed])
+        for query in "show all tables", "from (show all tables)":
+            self.assertCountEqual([row[:3] for row in self.rows(query)], [row[:3] for row in listed])
+        self.assertEqual(self.rows("from (show tables) order by name"), self.rows("show tables"))
         self.assertEqual(self.rows("select table_name from information_schema.views"), [("mine",)])
         self.assertNotIn(":", str(self.rows("from information_schema.schemata")))
         columns = """select column_name from tidemark.information_schema.columns where table_name = 'TABLE'

@@ -33,6 +33,14 @@ class SQLTest(ServerTest):
         with self.assertRaisesRegex(tidemark.InvalidError, "choose another name"):
             self.db.sql(f"create or replace view {self.name} as select 1")
 
+    def test_a_join_is_planned_by_the_sizes_of_its_tables(self) -> None:
+        self.db.write(f"{self.name}_large", {"n": range(54_321)})
+        query = f"select count(*) from {self.name} join {self.name}_large using (n)"
+        self.assertRegex(self.db.sql(f"explain {query}").fetchall()[0][1], "54,?321")
+        self.assertEqual(self.one(query), 3)
+        with mock.patch.object(_sqlscan, "_size", return_value=10**15):  # the size is no work
+            self.assertEqual(self.one(query), 3)
+
     def test_settings_and_variables_hold(self) -> None:
         self.db.write(f"{self.name}.inner", {"n": [9]})
         self.db.sql(f"set timezone = 'Pacific/Chatham'; set variable top = (select max(n) from {self.name})")

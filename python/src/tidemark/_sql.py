@@ -17,7 +17,7 @@ from ._errors import InvalidError
 from ._lake import Lakes
 from ._pushdown import quote_name, quote_text
 from ._scan import Source
-from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms, lists_tables, show_all_tables
+from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms, lists_tables, with_own_listings
 from ._sqlparameters import exact_parameters
 from ._sqlscan import register_handle, register_plan, register_rows
 from ._sqltypes import is_duckdb_1
@@ -80,10 +80,6 @@ class Engine:
         cursor, schemas = self._prepare(statement, tables, frames, report_cut)
         parameters = exact_parameters(cursor, parameters, report_cut)
         check_constants(statement, schemas, parameters)
-        if statement.words == ["show", "tables"]:
-            text = _show_tables(tables)
-        elif statement.words in (["show", "all", "tables"], ["show", "all"], ["show"], ["describe"]):
-            text = show_all_tables()
         try:
             result = cursor.sql(text, params=parameters)
         except sys.modules["duckdb"].CatalogException as error:
@@ -132,6 +128,7 @@ class Engine:
         listed = list(dict.fromkeys(tables + mentioned)) if needs_all else mentioned
         with self._lock:
             cursor = self._cursor()
+        may_join = len(mentioned) + len(frames) > 1
         sources = []
         for name in _without_namesakes(listed, statements):
             table, source = self._open_table(name)
@@ -139,7 +136,10 @@ class Engine:
             restricted = {} if is_repeated else statement.restrictions()
             plan = self._lakes.plan(cursor, table, restricted) if name in mentioned else None
             if plan is None:
-                register_rows(cursor, _registered(source.name), source, is_repeated, report_cut)
+                joins = may_join and name in mentioned
+                register_rows(
+                    cursor, _registered(source.name), source, report_cut, is_repeated=is_repeated, may_join=joins
+                )
             else:
                 register_plan(cursor, _registered(source.name), source, plan, report_cut)
             sources.append(source)
@@ -163,7 +163,7 @@ class Engine:
                 cursor.execute(setting)
         for name, frame in frames.items():
             if isinstance(frame, Table):
-                register_handle(cursor, name, frame._source, report_cut)
+                register_handle(cursor, name, frame._source, report_cut, may_join)
             else:
                 cursor.register(name, frame)
         return cursor, [source.schema for source in sources]
@@ -218,7 +218,7 @@ def _text_to_run(statement: Statement, tables: list[str]) -> str:
         raise InvalidError(f"the server has a table {name}; choose another name")
     if temporary and kind != "secret":
         statement = statement.without_temporary()
-    return in_duckdb_terms(statement, tables).text
+    return with_own_listings(in_duckdb_terms(statement, tables), tables).text
 
 
 def _with_definitions(statement: Statement, definitions: Mapping[str, Statement]) -> list[Statement]:
@@ -227,13 +227,6 @@ def _with_definitions(statement: Statement, definitions: Mapping[str, Statement]
         named = [definitions[word] for word in dict.fromkeys(each.words) if word in definitions]
         statements += [definition for definition in named if definition not in statements]
     return statements
-
-
-def _show_tables(tables: list[str]) -> str:
-    """Lists the server's tables without describing each, and the user's views."""
-    names = ", ".join(map(quote_text, tables))
-    own = f"SELECT name FROM (SHOW TABLES) WHERE NOT starts_with(name, '{INTERNAL}')"
-    return f"SELECT unnest([{names}]::VARCHAR[]) AS name UNION {own} ORDER BY name"
 
 
 def _with_suggestion(error: Exception, tables: list[str]) -> Exception:

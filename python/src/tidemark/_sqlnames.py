@@ -1,7 +1,9 @@
 """Translates between the server's names, such as tidemark.default.t, and DuckDB's catalog."""
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from ._pushdown import quote_text
 from ._sqltypes import is_duckdb_1
 from ._statement import Statement
 
@@ -25,13 +27,32 @@ _OWN_FUNCTIONS = {
 # The tables of the database default have a second view in main, where DuckDB looks for names without a schema.
 _IN_DEFAULT = "SELECT view_name FROM duckdb_views() WHERE database_name = 'memory' AND schema_name = 'default'"
 _SERVER_TABLES = f"SELECT (schema_name, view_name) FROM duckdb_views() WHERE contains(sql, '{ROW}')"
+_SHOW_ALL = (["show", "all", "tables"], ["show", "all"], ["show"], ["describe"])
+
+
+def _listings(statement: Statement) -> Iterator[tuple[int, list[str]]]:
+    """Yields the index and the words of each SHOW or DESCRIBE that is the statement or a subquery."""
+    words = [*statement.words, ")"]
+    for at, word in enumerate(statement.words):
+        token = statement.tokens[at]
+        is_keyword = word in ("show", "describe") and statement.text[token.start] != '"'
+        if is_keyword and (at == 0 or (words[at - 1] == "(" and words[at + 1] in ("all", "tables"))):
+            yield at, words[at : words.index(")", at)]
 
 
 def lists_tables(statement: Statement) -> bool:
-    shows_all = statement.words[:2] == ["show", "all"] or statement.words in (["show"], ["describe"])
-    return (
-        shows_all or statement.words[:3] == ["show", "tables", "from"] or not _CATALOG_VIEWS.isdisjoint(statement.words)
-    )
+    shows = any(words in _SHOW_ALL or words[:3] == ["show", "tables", "from"] for _, words in _listings(statement))
+    return shows or not _CATALOG_VIEWS.isdisjoint(statement.words)
+
+
+def with_own_listings(statement: Statement, tables: list[str]) -> Statement:
+    """Makes SHOW TABLES and SHOW ALL TABLES list each of the server's tables once, and nothing internal."""
+    texts: dict[int, str] = {}
+    for at, words in _listings(statement):
+        if words == ["show", "tables"] or words in _SHOW_ALL:
+            texts |= dict.fromkeys(range(at, at + len(words)), "")
+            texts[at] = _show_all_tables() if words in _SHOW_ALL else _show_tables(tables)
+    return statement.replaced(texts)
 
 
 def in_duckdb_terms(statement: Statement, tables: list[str]) -> Statement:
@@ -95,6 +116,13 @@ def create_information_schema(cursor: "duckdb.DuckDBPyConnection") -> None:
         cursor.execute(f"CREATE MACRO IF NOT EXISTS {_OWN_SCHEMA}.{name}() AS {value}")
 
 
-def show_all_tables() -> str:
+def _show_tables(tables: list[str]) -> str:
+    """Lists the server's tables without describing each, and the user's views."""
+    names = ", ".join(map(quote_text, tables))
+    own = f"SELECT name FROM (SHOW TABLES) WHERE NOT starts_with(name, '{INTERNAL}')"
+    return f"SELECT unnest([{names}]::VARCHAR[]) AS name UNION {own} ORDER BY name"
+
+
+def _show_all_tables() -> str:
     listed = _is_listed('"schema"', "name")
     return f"SELECT * REPLACE ({_catalog('database')}) FROM (SHOW ALL TABLES) WHERE {listed} ORDER BY 1, 2, 3"

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 import pyarrow.compute as pc
+import pyarrow.dataset as ds
 
+from ._errors import Error
 from ._lake import LakePlan
 from ._pinned import PinnedState
 from ._pushdown import quote_name
@@ -22,6 +24,7 @@ if TYPE_CHECKING:
     import duckdb
 
 _COUNT_BATCH_ROWS = 1 << 20
+_ESTIMATE_SECONDS = 2
 
 
 def _register(cursor: "duckdb.DuckDBPyConnection", name: str, schema: pa.Schema, rows: "_CountingTable") -> None:
@@ -36,12 +39,36 @@ def _register(cursor: "duckdb.DuckDBPyConnection", name: str, schema: pa.Schema,
 
 
 def register_rows(
-    cursor: "duckdb.DuckDBPyConnection", name: str, source: Source, is_repeated: bool, report_cut: Callable[[str], None]
+    cursor: "duckdb.DuckDBPyConnection",
+    name: str,
+    source: Source,
+    report_cut: Callable[[str], None],
+    *,
+    is_repeated: bool,
+    may_join: bool,
 ) -> None:
     """Names the rows that the server sends. Repeated scans get the same state."""
     shown = readable(source)
     rows = _CountingTable(shown, PinnedState(shown) if is_repeated else None, report_cut)
-    _register(cursor, name, source.schema, rows)
+    size = _size(source) if may_join else 0
+    if not size:
+        _register(cursor, name, source.schema, rows)
+        return
+    # DuckDB expects one row of an Arrow scan, and so may join large tables without a condition. It has no way to be
+    # told better, except a union with something that it expects to have so many distinct rows, and that has none.
+    _register(cursor, f"{name}:scan", source.schema, rows)
+    _register(cursor, f"{name}:none", source.schema, _EmptyTable(shown, None, report_cut))
+    tables = f"system.main.range({size}) AS numbers(n), {quote_name(f'{name}:none')} AS nothing"
+    expected = f"SELECT CASE WHEN system.main.hash(numbers.n) = 0 THEN COLUMNS(nothing.*) END FROM {tables}"
+    cursor.execute(f"CREATE TEMP VIEW {quote_name(name)} AS {expected} UNION ALL FROM {quote_name(f'{name}:scan')}")
+
+
+def _size(source: Source) -> int:
+    """Returns the number of a table's rows, or 0 if the server does not tell it at once."""
+    try:
+        return int(source.connection.action_once("count_rows", timeout=_ESTIMATE_SECONDS, name=source.name)["rows"])
+    except Error:  # a scan raises it again, if the statement needs one
+        return 0
 
 
 def register_plan(
@@ -58,11 +85,11 @@ def register_plan(
 
 
 def register_handle(
-    cursor: "duckdb.DuckDBPyConnection", name: str, source: Source, report_cut: Callable[[str], None]
+    cursor: "duckdb.DuckDBPyConnection", name: str, source: Source, report_cut: Callable[[str], None], may_join: bool
 ) -> None:
     """Gives DuckDB the result of db.table() with the same care as a table that a statement names."""
     registered = f"{INTERNAL}handle:{name}"
-    register_rows(cursor, registered, source, False, report_cut)
+    register_rows(cursor, registered, source, report_cut, is_repeated=False, may_join=may_join)
     cursor.execute(f"CREATE TEMP VIEW {quote_name(name)} AS SELECT * EXCLUDE ({ROW}) FROM {quote_name(registered)}")
 
 
@@ -86,6 +113,14 @@ class _CountingTable(Table):
         for name, values in zip(batch.schema.names, batch.columns, strict=True):
             if reason := cut_nanoseconds(values):
                 self._report_cut(f"the column {name} of {self.name} has nanoseconds, but {reason}")
+
+
+class _EmptyTable(_CountingTable):
+    """Has the columns of a table, and no rows."""
+
+    def scanner(self, columns: Sequence[str] | None = None, filter: pc.Expression | None = None, **tuning: Any) -> Any:
+        schema = self.schema if columns is None else pa.schema(map(self.schema.field, columns))
+        return ds.Scanner.from_batches(iter(()), schema=schema)
 
 
 class _DuckDBScan:
