@@ -1,12 +1,13 @@
 """Compares the 99 queries of TPC-DS with plain DuckDB. Usage: tpcds.py generate DIRECTORY SCALE, then tpcds.py check DIRECTORY
 
-generate needs DuckDB's extension tpcds. check writes the tables to the server at TIDEMARK_FLIGHT.
+generate needs a DuckDB with the extension tpcds built in. check writes the tables to the server at TIDEMARK_FLIGHT, with
+lakes or, after a further argument no-lakes, without.
 """
 
-import importlib.metadata
 import json
 import math
 import os
+import re
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -19,13 +20,11 @@ import pyarrow.parquet as pq
 
 def generate(directory: Path, scale: float) -> None:
     db = duckdb.connect(config={"autoinstall_known_extensions": False})
-    files = importlib.metadata.distribution("duckdb-extension-tpcds").files or []
-    (extension,) = (file for file in files if file.name.endswith(".duckdb_extension"))
-    db.load_extension(str(extension.locate()))
     db.execute(f"CALL dsdgen(sf = {scale})")
     for (table,) in db.sql("SHOW TABLES").fetchall():
         db.table(table).to_parquet(str(directory / f"{table}.parquet"))
     queries = [query for (query,) in db.sql("SELECT query FROM tpcds_queries() ORDER BY query_nr").fetchall()]
+    queries[89] = re.sub(r"\) AT\b", ') AS "at"', queries[89], flags=re.IGNORECASE)  # a keyword in later versions
     (directory / "queries.json").write_text(json.dumps(queries), encoding="utf-8")
 
 
@@ -48,7 +47,7 @@ def is_same(got: pa.Table, want: pa.Table) -> bool:
     return all(all(map(is_close, a, b)) for a, b in zip(rows_of(got), rows_of(want), strict=True))
 
 
-def check(directory: Path) -> None:
+def check(directory: Path, has_lakes: bool) -> None:
     import adbc_driver_flightsql.dbapi as adbc  # the environment that generates has only DuckDB and pyarrow
     import tidemark
     from sql_tables import sync
@@ -62,6 +61,9 @@ def check(directory: Path) -> None:
         # The dimensions have a primary key. Each lake is a tenth behind.
         is_unique = len(rows.column(0).unique()) == rows.num_rows and rows.column(0).null_count == 0
         key = {"primary_key": rows.column_names[0]} if is_unique else {}
+        if not has_lakes:
+            db.write(file.stem, rows, **key)
+            continue
         most = rows.num_rows - rows.num_rows // 10
         db.write(file.stem, rows.slice(0, most), lake=True, lake_freshness_ms=86_400_000, **key)
         sync(file.stem)
@@ -101,4 +103,4 @@ if __name__ == "__main__":
     if sys.argv[1] == "generate":
         generate(Path(sys.argv[2]), float(sys.argv[3]))
     else:
-        check(Path(sys.argv[2]))
+        check(Path(sys.argv[2]), has_lakes=sys.argv[3:] != ["no-lakes"])
