@@ -224,6 +224,9 @@ func TestF10_AFullDiskRefusesWritersAndNobodyElse(t *testing.T) {
 	q := faultfs.NewQuota(room)
 	r.disk.SetInjector(q.Inject)
 	createTopic(t, r.client(), 3, map[string]string{"segment.bytes": "1048576"}, "orders")
+	var start kadm.Offsets // the first commit creates __consumer_offsets, for which the load may leave no room
+	start.AddOffset("orders", 0, 0, -1)
+	require.NoError(t, kadm.NewClient(r.client()).CommitAllOffsets(within(t), "billing", start))
 	l := ledger.New("orders")
 	seeds := kgo.SeedBrokers(r.config.Kafka[0].Listen)
 	load, err := ledger.StartLoad(l, ledger.LoadOptions{Client: []kgo.Opt{seeds}, Readers: 1, Group: "billing"})
