@@ -30,8 +30,6 @@ func (f *fixture) etcdLeader() (leader *Node) {
 
 func TestFaultsOfVotersLoseNothingAcknowledged(t *testing.T) {
 	w := startWorkloadWith(t, Options{Embedded: true, Args: quickTimeouts})
-	// Each election in etcd renews every lease, a dead node's too, so on a busy machine nothing bounds how long it counts as healthy.
-	w.endWatch()
 
 	n := w.etcdLeader()
 	w.must(n.Kill())
