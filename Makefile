@@ -13,7 +13,7 @@ CUTS_SEED ?= $(shell date +%s)
 export CGO_ENABLED := 0
 export GOFLAGS += -trimpath -vet=off -tags=disable_grpc_modules,pebblegozstd -gcflags=all=-dwarf=false
 
-.PHONY: build demo cluster release cross test race race-build compat cuts ext4 starts lint interop peers bench bench-kafka bench-flusher nightly fuzz clean
+.PHONY: build demo cluster release cross test race race-build compat cuts ext4 starts lint docs interop peers bench bench-kafka bench-flusher nightly fuzz clean
 
 build: ## bin/tidemark, static
 	$(GO) build -ldflags '$(LDFLAGS)' -o bin/tidemark ./cmd/tidemark
@@ -80,6 +80,9 @@ starts: ## a start after kill -9 with 128 GiB of records, of which it reads the 
 lint: ## formatting and vet; linters and type checkers on files newer than 58bf6dd
 	cd interop/peers/older/go && CGO_ENABLED=1 $(GO) vet ./...
 	./scripts/lint.sh
+
+docs: ## site/: the manual with search; fails on a broken link
+	./scripts/site/build.sh
 
 interop compat: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
 interop: build ## real clients, a real Apache Kafka, kill -9, and faults of the machine; installs the peers first
