@@ -1,0 +1,149 @@
+package manual
+
+import (
+	"context"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/interop/docsteps"
+	"github.com/tidemark-io/tidemark/interop/server"
+)
+
+var update = flag.Bool("update", false, "replace output that differs in the pages")
+
+// pages names the Python environment that each page's examples need.
+var pages = map[string]string{
+	"clients.md":            "venv",
+	"consumer-groups.md":    "venv",
+	"files.md":              "venv",
+	"filters.md":            "venv",
+	"iceberg.md":            "venv-lake",
+	"ingest.md":             "venv",
+	"ingest-errors.md":      "venv",
+	"object-topics.md":      "venv",
+	"recovery.md":           "venv",
+	"scheduled-delivery.md": "venv",
+	"schemas.md":            "venv",
+	"share-groups.md":       "venv",
+	"storage.md":            "venv",
+	"tiered-storage.md":     "venv",
+	"transactions.md":       "venv",
+}
+
+func TestTheExamplesPrintWhatThePagesShow(t *testing.T) {
+	install, err := server.Installed()
+	require.NoError(t, err)
+	binary, err := server.BuildTidemark(install, t.TempDir())
+	require.NoError(t, err)
+	for page, environment := range pages {
+		t.Run(page, func(t *testing.T) {
+			t.Parallel()
+			r := newReader(t, binary, install.Path(environment, "bin"))
+			r.follow(filepath.Join(install.Root(), "docs", page))
+		})
+	}
+}
+
+// reader is somebody at a terminal, with a server whose data directory is ./tidemark-data.
+type reader struct {
+	t      *testing.T
+	server *server.Server
+	dir    string
+	env    []string
+	// The pages name the default addresses, and the server has free ports.
+	toServer, toPage *strings.Replacer
+}
+
+func newReader(t *testing.T, binary, pythonBin string) *reader {
+	dir := t.TempDir()
+	data := filepath.Join(dir, "tidemark-data")
+	require.NoError(t, os.Mkdir(data, 0o755))
+	s, err := server.NewTidemark(server.TidemarkOptions{
+		Dir: data, Binary: binary, Args: []string{"--sql-python", filepath.Join(pythonBin, "python")},
+	})
+	require.NoError(t, err)
+	require.NoError(t, s.Start(t.Context()))
+	t.Cleanup(func() { require.NoError(t, s.Kill()) })
+
+	const kafka, flight, web = "127.0.0.1:9092", "127.0.0.1:9123", "127.0.0.1:9180"
+	return &reader{
+		t: t, server: s, dir: dir,
+		env: append(os.Environ(), "TZ=UTC", "PATH="+filepath.Dir(binary)+":"+pythonBin+":"+os.Getenv("PATH"),
+			"TIDEMARK_SERVER="+s.Addr(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "TIDEMARK_REGISTRY=http://"+s.HTTPAddr()+"/registry"),
+		toServer: strings.NewReplacer(kafka, s.Addr(), flight, s.FlightAddr(), web, s.HTTPAddr()),
+		toPage:   strings.NewReplacer(s.Addr(), kafka, s.FlightAddr(), flight, s.HTTPAddr(), web, dir, "/home/ana"),
+	}
+}
+
+func (r *reader) follow(page string) {
+	text, err := os.ReadFile(page)
+	require.NoError(r.t, err)
+	lines := strings.Split(string(text), "\n")
+	steps := docsteps.Steps(lines)
+	require.NotEmpty(r.t, steps)
+
+	updated := slices.Clone(lines)
+	for _, step := range steps {
+		printed := r.do(step)
+		if docsteps.Shows(step.Output, printed) {
+			continue
+		}
+		if !*update {
+			r.t.Fatalf("line %d: %s\nshows:\n%s\nbut printed:\n%s",
+				step.Line, step.Code, strings.Join(step.Output, "\n"), strings.Join(printed, "\n"))
+		}
+		at := step.Line + len(updated) - len(lines)
+		updated = slices.Replace(updated, at, at+len(step.Output), printed...)
+	}
+	if !slices.Equal(lines, updated) {
+		require.NoError(r.t, os.WriteFile(page, []byte(strings.Join(updated, "\n")), 0o644))
+	}
+}
+
+// do takes a step, and returns the lines that the reader sees.
+func (r *reader) do(step docsteps.Step) []string {
+	ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Minute)
+	defer cancel()
+	code := r.toServer.Replace(step.Code)
+	var command *exec.Cmd
+	switch step.Kind {
+	case docsteps.Stop:
+		require.NoError(r.t, r.server.Stop(ctx))
+		return nil
+	case docsteps.Start:
+		require.NoError(r.t, r.server.Start(ctx))
+		return nil
+	case docsteps.Python:
+		command = exec.CommandContext(ctx, "sh", "-c", `exec python -c "$0"`, code)
+	default:
+		command = exec.CommandContext(ctx, "sh", "-c", code)
+	}
+	command.Dir = r.dir
+	command.Env = r.env
+	command.WaitDelay = time.Second
+	// Python's libraries may log warnings at any time, so only what a script prints itself is shown.
+	run := command.CombinedOutput
+	if step.Kind == docsteps.Python {
+		command.Stderr = r.t.Output()
+		run = command.Output
+	}
+	out, err := run()
+	require.NoError(r.t, ctx.Err(), "%s\n%s", code, out)
+
+	// A page may show a command that fails. Its message is then compared like any output.
+	if step.Kind != docsteps.Shell || len(out) == 0 {
+		require.NoError(r.t, err, "%s\n%s", code, out)
+	}
+	if step.Kind == docsteps.Setup || len(out) == 0 {
+		return nil
+	}
+	return strings.Split(strings.TrimSuffix(r.toPage.Replace(string(out)), "\n"), "\n")
+}
