@@ -28,6 +28,23 @@ func (c Config) storeKind() meta.StoreKind {
 	return meta.StoreShared
 }
 
+// awaitEtcd returns once the embedded etcd, if there is one, has a quorum.
+func (n *Node) awaitEtcd(ctx context.Context) error {
+	voters := n.config.Cluster.Voters
+	if voters == nil {
+		return nil
+	}
+	step := n.status.Readiness().Phase
+	defer n.status.Enter(step, 0)
+	stop := cluster.ObserveVoters(n.env.Reg, voters)
+	n.undo("the metrics of etcd", func(context.Context) error {
+		stop()
+		return nil
+	})
+	n.status.Enter("waiting for etcd", 0)
+	return voters.Await(ctx, func(reason string) { n.status.Enter("waiting for etcd: "+reason, 0) })
+}
+
 // prepareCluster comes before the partitions are opened.
 func (n *Node) prepareCluster(ctx context.Context) (err error) {
 	if !n.clustered {

@@ -22,6 +22,9 @@ import (
 // openMeta opens the metadata log, makes sure that it belongs to this data directory, registers the node in it, and
 // offers copies of it.
 func (n *Node) openMeta(ctx context.Context) error {
+	if err := n.awaitEtcd(ctx); err != nil {
+		return err
+	}
 	backend, err := n.openMetaLog(ctx)
 	if err != nil {
 		return err

@@ -54,6 +54,7 @@ func Reference() []Metric {
 	KafkaLogs(l, quiet, topics)
 	Partitions(l, quiet, topics)
 	NewCluster(l, func() ClusterState { return ClusterState{} })
+	Etcd(l, func() *EtcdState { return nil })
 	Hosting(l, func() HostingState { return HostingState{} })
 	Groups(l, new(DetailVar), func() []GroupState { return nil })
 	Transactions(l, func() TransactionSummary { return TransactionSummary{} })
@@ -107,6 +108,7 @@ Prometheus' conventions: ` + "`tidemark_`" + `, the part of the server, the thin
 counters end in ` + "`_total`" + ` and start at 0 with each start of the server. A metric without labels is exported from the start,
 even while it is 0. Those of streams (` + "`tidemark_stream_*`" + `) appear with the first stream, those of the object store
 (` + "`tidemark_objstore_*`" + `) when it is opened: at the start if ` + "`--store`" + ` names it, otherwise with the first stream.
+Those of the embedded etcd (` + "`tidemark_etcd_*`" + `) appear on nodes with ` + "`etcd-voters`" + `, within seconds of the start.
 A metric whose series grow with topics, partitions or groups says so; the series of a deleted topic or group are dropped.
 ` + "`--group-metrics`" + ` chooses how detailed the metrics of groups are: ` + "`off`, `group` or `partition`" + `;
 PUT ` + "`/groupmetrics`" + ` changes it while the server runs.

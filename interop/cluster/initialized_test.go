@@ -2,7 +2,11 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/interop/docsteps"
 	"github.com/tidemark-io/tidemark/interop/etcdserver"
 	"github.com/tidemark-io/tidemark/interop/server"
@@ -150,6 +155,34 @@ func (s *site) awaitStatus(pattern string) {
 	})
 }
 
+// awaitPage waits for an answer of a node's HTTP listener. Only metrics are asked for with a login: probes have none.
+func (s *site) awaitPage(id int, path string, status int, pattern string) {
+	s.t.Helper()
+	loaded, err := config.Load(config.Sources{Flags: map[string][]string{config.FileKey: {s.config(id)}}})
+	require.NoError(s.t, err)
+	authority, err := os.ReadFile(filepath.Join(s.files(), "ca.pem"))
+	require.NoError(s.t, err)
+	trusted := x509.NewCertPool()
+	require.True(s.t, trusted.AppendCertsFromPEM(authority))
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted}}, Timeout: time.Minute}
+	defer client.CloseIdleConnections()
+	url := "https://"
+	if path == "/metrics" {
+		url += loaded.Server.Security.BootstrapUser + "@"
+	}
+	url += strings.TrimPrefix(loaded.Server.HTTPListen, "SASL_SSL://") + path
+	wanted := regexp.MustCompile("(?sm)" + pattern)
+	s.await(func() (string, bool) {
+		response, err := client.Get(url)
+		if err != nil {
+			return err.Error(), false
+		}
+		defer func() { _ = response.Body.Close() }()
+		text, _ := io.ReadAll(response.Body) // it is asked again
+		return string(text), response.StatusCode == status && wanted.Match(text)
+	})
+}
+
 func (s *site) stop(ids ...int) {
 	s.t.Helper()
 	for _, id := range ids {
@@ -229,8 +262,14 @@ func TestALostQuorumIsRecoveredFromTheSurvivorAndThenFromTheBucket(t *testing.T)
 	s.cli("a\n", "produce", "disk")
 	s.cli("a\n", "produce", "objects")
 	s.awaitStatus(wholeCluster)
+	s.awaitPage(3, "/metrics", http.StatusOK, `^tidemark_etcd_voters 3$.*^tidemark_etcd_voters_answering 3$.*^tidemark_etcd_voters_may_fail 1$`)
 
 	s.destroy(1, 2)
+	s.launch(1, "serve", "--config", s.config(1))
+	s.awaitPage(1, "/readyz", http.StatusServiceUnavailable, "waiting for etcd: this node has no data, and the cluster has no quorum")
+	s.awaitPage(1, "/healthz", http.StatusOK, `"healthy":true`)
+	s.awaitPage(3, "/metrics", http.StatusOK, `^tidemark_etcd_voters 3$.*^tidemark_etcd_voters_answering 1$.*^tidemark_etcd_voters_may_fail -2$`)
+	s.stop(1)
 	s.kill(3)
 	s.follow("### One voter has kept its disk", 0, 3)
 	s.serve(3, 1, 2)

@@ -19,7 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/etcdcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
-	"github.com/tidemark-io/tidemark/internal/cluster/quorum"
+	"github.com/tidemark-io/tidemark/internal/cluster"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/meta"
@@ -79,8 +79,7 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 	if len(server.EtcdVoters) == 0 {
 		return runNode(ctx, server, settings, manager, out)
 	}
-	manager.Progress("waiting for etcd", 0, 0)
-	return etcdcmd.RunWith(ctx, server, logger, func(ctx context.Context, voters *quorum.Client) error {
+	return etcdcmd.Host(ctx, server, logger, func(ctx context.Context, voters cluster.Voters) error {
 		settings.Cluster.Voters = voters
 		return runNode(ctx, server, settings, manager, out)
 	})

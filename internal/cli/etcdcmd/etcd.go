@@ -13,8 +13,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
+	"github.com/tidemark-io/tidemark/internal/cluster"
 	"github.com/tidemark-io/tidemark/internal/cluster/etcdmember"
-	"github.com/tidemark-io/tidemark/internal/cluster/quorum"
 )
 
 // New returns the command `tidemark etcd`.
@@ -30,14 +30,13 @@ func New() *cobra.Command {
 	return c
 }
 
-// RunWith calls work once the embedded etcd has a quorum, and runs this node's member meanwhile if it is a voter. See
-// [etcdmember.Run].
-func RunWith(ctx context.Context, s config.Server, log *slog.Logger, work func(context.Context, *quorum.Client) error) error {
+// Host calls work with the embedded etcd of a node's settings. See [etcdmember.Host].
+func Host(ctx context.Context, s config.Server, log *slog.Logger, work func(context.Context, cluster.Voters) error) error {
 	o, err := memberOptions(s, log)
 	if err != nil {
 		return err
 	}
-	return etcdmember.Run(ctx, o, func(ctx context.Context) error { return work(ctx, o.Quorum) })
+	return etcdmember.Host(ctx, o, func(ctx context.Context, e *etcdmember.Etcd) error { return work(ctx, e) })
 }
 
 func memberOptions(s config.Server, log *slog.Logger) (etcdmember.Options, error) {

@@ -75,7 +75,7 @@ func TestEveryKeyChangesWhatTheServerDoes(t *testing.T) {
 	// TestServeSaysWhereToConnectAndStopsWhenInterrupted covers these.
 	elsewhere := []string{"LogLevel", "LogFormat", "Store"}
 	elsewhere = append(elsewhere, "ListenHost")            // applied to the listeners when they are loaded
-	elsewhere = append(elsewhere, "EtcdVoters", "EtcdDir") // the member of etcd is started before the node
+	elsewhere = append(elsewhere, "EtcdVoters", "EtcdDir") // the member of etcd is not part of the node
 	choices := map[string]string{"SQL.Enabled": "false"}
 	settle := func(s config.Server) any {
 		l := decideLimits(s, 0, 0, 0)

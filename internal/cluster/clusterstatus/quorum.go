@@ -39,6 +39,8 @@ type Voter struct {
 	State   string `json:"state"`
 	// Bytes is the size of its database, or 0 if it did not answer.
 	Bytes int64 `json:"bytes"`
+	// Term is Raft's, which rises with each election, or 0 if it did not answer.
+	Term uint64 `json:"term"`
 	// Alarms are etcd's, such as NOSPACE.
 	Alarms []string `json:"alarms,omitempty"`
 }
@@ -46,6 +48,9 @@ type Voter struct {
 func (v Voter) hasVote() bool { return v.State != Learner && v.State != Absent }
 
 func (v Voter) isUp() bool { return v.State == Leader || v.State == Follower }
+
+// Answers reports whether the node has a vote and has answered, with or without a leader.
+func (v Voter) Answers() bool { return v.isUp() || v.State == NoLeader }
 
 // NewQuorum counts the votes.
 func NewQuorum(voters []Voter) Quorum {

@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"net"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,38 +39,7 @@ type Options struct {
 	Log               *slog.Logger
 }
 
-// Run calls work once etcd has a quorum, and returns its error. It waits for that as long as ctx allows, and returns nil if ctx
-// ends first. If the node is a voter its member runs until work has returned, and a failure of the member cancels work's context.
-func Run(ctx context.Context, o Options, work func(context.Context) error) error {
-	m, isVoter := newMember(o)
-	if !isVoter {
-		if m.awaitQuorum(ctx) != nil {
-			return nil // stopped while waiting
-		}
-		return work(ctx)
-	}
-	defer m.close()
-	if err := m.start(ctx); err != nil {
-		if ctx.Err() != nil {
-			return nil
-		}
-		return fmt.Errorf("embedded etcd: %w", err)
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var background sync.WaitGroup
-	var failure error
-	background.Go(func() { m.maintain(ctx) })
-	background.Go(func() {
-		failure = m.awaitFailure(ctx)
-		cancel()
-	})
-	err := work(ctx)
-	cancel()
-	background.Wait()
-	return errors.Join(failure, err)
-}
-
-// member is this node's member of etcd. While it starts, one goroutine uses it; after that it is only read until close.
+// member is this node's member of etcd. While it starts, one goroutine uses it; after that others only read it until close.
 type member struct {
 	o    Options
 	self quorum.Voter
@@ -85,12 +53,13 @@ type member struct {
 
 	stopping atomic.Bool // lowers etcd's warnings, which are then about its own closed connections
 
+	waiting     func(reason string) // is told what a start waits for
 	waitReason  string
 	nextWaitLog time.Time
 }
 
 func newMember(o Options) (m *member, isVoter bool) {
-	m = &member{o: o}
+	m = &member{o: o, waiting: func(string) {}}
 	i := slices.IndexFunc(o.Quorum.Voters, func(v quorum.Voter) bool { return v.Node == o.Node })
 	if i < 0 {
 		return m, false
@@ -251,7 +220,7 @@ func (m *member) close() {
 	}
 }
 
-// awaitQuorum is the start of a node that does not vote.
+// awaitQuorum waits until any voter is in touch with a majority.
 func (m *member) awaitQuorum(ctx context.Context) error {
 	for try := 0; ; try++ {
 		_, err := m.o.Quorum.Membership(ctx)
@@ -265,8 +234,10 @@ func (m *member) awaitQuorum(ctx context.Context) error {
 	}
 }
 
-// logWait logs why the start waits, once the reason has lasted longer than in a normal start, and then every half minute.
+// logWait reports why the start waits. It logs that once the reason has lasted longer than in a normal start, and then every half
+// minute.
 func (m *member) logWait(ctx context.Context, reason string, details ...any) {
+	m.waiting(reason)
 	if reason != m.waitReason {
 		m.waitReason = reason
 		m.nextWaitLog = time.Now().Add(3 * time.Second)

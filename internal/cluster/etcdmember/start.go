@@ -111,6 +111,7 @@ const (
 func (m *member) await(ctx context.Context, reason string, done func(context.Context) bool) error {
 	checked := time.Now()
 	for !done(ctx) {
+		m.waiting(reason)
 		stopped := isClosed(m.etcd.Server.StopNotify())
 		if stopped || time.Since(checked) > checkInterval {
 			if err := m.checkNotRemoved(ctx, m.identity()); err != nil {

@@ -57,6 +57,7 @@ func (c *Client) describe(ctx context.Context, m *pb.Member, confirmed bool) clu
 		return voter
 	}
 	voter.Bytes = status.DbSize
+	voter.Term = status.RaftTerm
 	switch {
 	case status.Leader == 0 || !confirmed:
 		voter.State = clusterstatus.NoLeader
