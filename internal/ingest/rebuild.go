@@ -10,63 +10,80 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
-	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
-	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Rebuild starts to decode an ingestion's topic again into a new table, with new settings. The caller needs the rights to alter the
 // ingestion and to rebuild its table.
 func (s *Service) Rebuild(ctx context.Context, body protocol.RebuildIngestion) (*protocol.Rebuild, error) {
-	request, refill, _, err := s.planRebuild(ctx, body)
+	plan, err := s.planRebuild(ctx, body)
 	if err != nil {
 		return nil, err
 	}
-	return s.o.Rebuilds.StartRefill(ctx, request, refill)
+	return s.o.Rebuilds.StartRefill(ctx, plan.request, plan.refill)
 }
 
-// CheckRebuild makes the checks with which [Service.Rebuild] begins, and changes nothing. It decodes no record.
+// CheckRebuild says whether [Service.Rebuild] would stop for rows that merge or records that no longer fit. It reads the table and
+// the topic, and changes nothing.
 func (s *Service) CheckRebuild(ctx context.Context, body protocol.RebuildIngestion) (*protocol.RebuildCheck, error) {
-	request, refill, check, err := s.planRebuild(ctx, body)
-	if err == nil && !refill.AllowLoss && !refill.Filters {
-		err = s.o.Rebuilds.FindRefillMerges(ctx, request, check)
+	plan, err := s.planRebuild(ctx, body)
+	if err != nil {
+		return nil, err
 	}
-	return check, err
+	if body.AllowLoss {
+		return plan.check, nil
+	}
+	if !plan.refill.Filters {
+		err = s.o.Rebuilds.FindRefillMerges(ctx, plan.request, plan.check)
+	}
+	if err == nil && plan.check.Reason == "" {
+		err = s.findMisfits(ctx, plan)
+	}
+	return plan.check, err
 }
 
-func (s *Service) planRebuild(ctx context.Context, body protocol.RebuildIngestion) (protocol.RebuildTable, *rebuild.Refill, *protocol.RebuildCheck, error) {
-	request := body.RebuildTable
+// refillPlan is a rebuild of an ingestion that has passed its first checks.
+type refillPlan struct {
+	current, next *definition
+	start         []position
+	request       protocol.RebuildTable
+	refill        *rebuild.Refill
+	check         *protocol.RebuildCheck
+}
+
+func (s *Service) planRebuild(ctx context.Context, body protocol.RebuildIngestion) (*refillPlan, error) {
 	d, err := s.find(ctx, body.Name)
-	if err == nil {
-		d = cmp.Or(s.followTable(d), d) // its worker may not have stored that yet
-		err = s.checkRebuildable(ctx, d, body.AllowLoss)
-	}
 	if err != nil {
-		return request, nil, nil, err
+		return nil, err
 	}
-	request.Name = d.Table
+	d = cmp.Or(s.followTable(d), d) // its worker may not have stored that yet
+	if err := s.checkRebuildable(ctx, d, body.AllowLoss); err != nil {
+		return nil, err
+	}
 	next := *d
-	if err := next.setForRebuild(body.Set, &request.Reshape); err != nil {
-		return request, nil, nil, err
+	plan := &refillPlan{current: d, next: &next, request: body.RebuildTable}
+	plan.request.Name = d.Table
+	if err := next.setForRebuild(body.Set, &plan.request.Reshape); err != nil {
+		return nil, err
 	}
-	settings := refillSettings{Before: d.IngestionSpec, After: next.IngestionSpec, CreatedMs: d.CreatedMs, Renamed: body.Rename, Truncation: d.Truncation}
-	if settings.Start, err = s.refillStart(ctx, d, body.AllowLoss); err != nil {
-		return request, nil, nil, err
+	if plan.start, err = s.refillStart(ctx, d, body.AllowLoss); err != nil {
+		return nil, err
 	}
-	refill := &rebuild.Refill{
+	settings := refillSettings{
+		Before: d.IngestionSpec, After: next.IngestionSpec, CreatedMs: d.CreatedMs, Renamed: body.Rename, Start: plan.start, Truncation: d.Truncation,
+	}
+	plan.refill = &rebuild.Refill{
 		Ingestion: d.Name, Settings: encode(settings), AllowLoss: body.AllowLoss,
 		Filters:       (next.Where != "" && next.Where != d.Where) || (d.SoftDeletes && !next.SoftDeletes),
 		ChoosesFields: choosesOtherFields(d.IngestionSpec, next.IngestionSpec),
 	}
-	check, err := s.o.Rebuilds.CheckRefill(ctx, request, refill)
-	if err == nil {
-		err = s.checkRefill(ctx, &next, check)
+	if plan.check, err = s.o.Rebuilds.CheckRefill(ctx, plan.request, plan.refill); err != nil {
+		return nil, err
 	}
-	return request, refill, check, err
+	return plan, s.checkRefill(ctx, &next, plan.check)
 }
 
 // choosesOtherFields reports whether new settings can leave a field empty that the old ones filled.
@@ -151,12 +168,7 @@ func joinSchemas(first, second protocol.Schema) protocol.Schema {
 
 // checkRefill checks a definition against the table that its rebuild would make.
 func (s *Service) checkRefill(ctx context.Context, d *definition, planned *protocol.RebuildCheck) error {
-	t := &tablecatalog.Table{
-		Table: &meta.Table{Name: d.Table}, Options: planned.Options, Versions: []arrowcast.Version{arrowcast.Positional(planned.Schema.Schema)},
-	}
-	if len(planned.Options.PrimaryKey) > 0 {
-		t.Kind = meta.PrimaryKeyTable
-	}
+	t := draftTable(d.Table, planned)
 	if err := convert.CheckTable(d.IngestionSpec, planned.Schema.Schema, planned.Options); err != nil {
 		return invalid("%v", err)
 	}

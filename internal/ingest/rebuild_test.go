@@ -222,6 +222,29 @@ func TestARebuildStopsIfItsNewKeyMergesRows(t *testing.T) {
 	require.Len(t, r.read("rows"), 2)
 }
 
+func TestADryRunNamesTheRecordsThatWouldStopTheRebuild(t *testing.T) {
+	r := open(t, 2)
+	r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"k"}}})
+	r.produce(0, `{"k":1,"n":1}`, `not JSON`, `{"k":2,"n":2,"more":{"a":1}}`)
+	r.produce(1, `{"k":3,"n":3}`, `{"k":4,"m":4}`)
+	r.caughtUp()
+	before := r.read("rows")
+	body := protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Named: protocol.Named{Name: "i"}, Reshape: protocol.Reshape{Drop: []string{"more"}}}}
+	check, err := r.tables.CheckIngestionRebuild(r.ctx, body)
+	require.NoError(t, err)
+	require.Empty(t, check.Reason, "a record that the old table lacks too stops nothing")
+
+	body.Reshape = protocol.Reshape{}
+	body.Set = map[string]json.RawMessage{"format": json.RawMessage(`"avro"`)}
+	check, err = r.tables.CheckIngestionRebuild(r.ctx, body)
+	require.NoError(t, err)
+	require.Equal(t, before, r.read("rows"))
+	ended := r.rebuild(protocol.RebuildIngestion{}, `{"format":"avro"}`, protocol.RebuildStopped)
+	require.Contains(t, check.Reason, "do not fit the new table: 4;")
+	require.Equal(t, ended.Reason, check.Reason)
+	require.ElementsMatch(t, ended.Findings, check.Findings)
+}
+
 func TestARebuildStopsIfAFieldWasRenamedOnlyInTheTable(t *testing.T) {
 	r := open(t, 1)
 	r.create(protocol.IngestionSpec{})

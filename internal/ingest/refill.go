@@ -207,7 +207,7 @@ func (s *Service) checkNewErrors(ctx context.Context, r refilling) error {
 	if err != nil || len(failed) == 0 {
 		return err
 	}
-	stop := &rebuild.StopError{Reason: fmt.Sprintf("records that were stored do not fit the new table: %d; --allow-loss leaves them in the errors table", len(failed))}
+	stop := &rebuild.StopError{Reason: misfitsReason(len(failed))}
 	err = errorsTable.Reasons(ctx, r.next.runID(), func(at replay.Position, text string) {
 		if failed[at] && len(stop.Findings) < maxRefillFindings {
 			stop.Findings = append(stop.Findings, shorten(fmt.Sprintf("partition %d, offset %d: %s", at.Partition, at.Offset, text)))

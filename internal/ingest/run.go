@@ -58,6 +58,8 @@ type run struct {
 	// positions has what [run.bucketPositions] has found.
 	positions map[routing.Target]map[int32]int64
 	history   eventHistory
+	// draft is the table of a dry run, and otherwise nil.
+	draft *tablecatalog.Table
 	// optionsFit means that the first records, taken together, go with the options of a new table.
 	optionsFit bool
 	// redefined means that the definition has a newer version, whose worker goes on. This run stores nothing more.
@@ -209,6 +211,9 @@ func (r *run) checkRights(ctx context.Context) error {
 }
 
 func (r *run) table() (*tablecatalog.Table, error) {
+	if r.draft != nil {
+		return r.draft, nil
+	}
 	t, err := r.o.Catalog.ByID(r.def.TableID)
 	if tableservice.KindOf(err) == tableservice.NotFound {
 		return nil, fmt.Errorf("table %q was dropped; %s", r.def.Table, r.def.restartHint())

@@ -175,6 +175,9 @@ func (r *run) fit(ctx context.Context, table *tablecatalog.Table, records []conv
 
 // alter uses the action that needs fewer rights if it can.
 func (r *run) alter(ctx context.Context, table *tablecatalog.Table, growth *convert.Growth) error {
+	if r.draft != nil {
+		return r.alterDraft(growth)
+	}
 	name := protocol.Named{Name: table.Name}
 	if table.Options.AddColumns && !growth.Widens {
 		_, err := r.o.Tables.AddColumns(ctx, protocol.AddColumns{Named: name, Schema: protocol.Schema{Schema: growth.Input}})

@@ -43,7 +43,7 @@ func (s *Service) CheckRefill(ctx context.Context, body protocol.RebuildTable, r
 		return nil, err
 	}
 	if refill != nil {
-		result.Notes = append(result.Notes, "The records were not decoded, so the rebuild can still find some that do not fit.")
+		result.Notes = append(result.Notes, "The rebuild can still stop if the table has values that the topic does not give, such as another writer's.")
 		return result, nil
 	}
 	err = s.checkRows(ctx, r, old, p, result.Options)

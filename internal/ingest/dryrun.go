@@ -1,0 +1,150 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/ingest/reason"
+	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// draftTable returns the table that a rebuild would begin with. It exists only in memory.
+func draftTable(name string, planned *protocol.RebuildCheck) *tablecatalog.Table {
+	t := &tablecatalog.Table{
+		Table: &meta.Table{Name: name, Buckets: planned.Options.Buckets}, Options: planned.Options,
+		Versions: []arrowcast.Version{arrowcast.Positional(planned.Schema.Schema)},
+	}
+	if len(planned.Options.PrimaryKey) > 0 {
+		t.Kind = meta.PrimaryKeyTable
+	}
+	return t
+}
+
+// alterDraft is [run.alter] for a dry run.
+func (r *run) alterDraft(growth *convert.Growth) error {
+	fields := r.draft.Newest().Schema.Fields()
+	for _, changed := range []protocol.Schema{growth.Widen, growth.Add} {
+		if changed.Schema == nil {
+			continue
+		}
+		for _, f := range changed.Fields() {
+			if at := slices.IndexFunc(fields, func(have arrow.Field) bool { return have.Name == f.Name }); at >= 0 {
+				fields[at] = f
+			} else {
+				fields = append(fields, f)
+			}
+		}
+	}
+	schema := arrow.NewSchema(fields, nil)
+	if schema.Equal(r.draft.Newest().Schema) {
+		return nil
+	}
+	if _, err := tablecatalog.ResolveOptions(r.draft.Options, schema); err != nil {
+		return invalid("%v", err)
+	}
+	version := arrowcast.Positional(schema)
+	version.ID = r.draft.Newest().ID + 1
+	altered := *r.draft
+	altered.Versions = []arrowcast.Version{version}
+	r.draft = &altered
+	return nil
+}
+
+// dryRun decodes records as a refill would, and stores nothing.
+type dryRun struct {
+	run *run
+	// rejected has the records that the old table lacks too.
+	rejected map[replay.Position]bool
+	misfits  int
+	findings []string
+}
+
+// findMisfits adds to a check the records that the ingestion has stored, and that do not fit the planned table.
+func (s *Service) findMisfits(ctx context.Context, plan *refillPlan) error {
+	stored, err := s.progressOf(plan.current)
+	if err != nil {
+		return err
+	}
+	d := s.newDryRun(plan)
+	for _, run := range plan.current.errorRuns() {
+		err := s.errorsTableOf(plan.current).Positions(ctx, run, func(at replay.Position, _ reason.Code) { d.rejected[at] = true })
+		if err != nil {
+			return err
+		}
+	}
+	for partition, start := range plan.start {
+		end := stored.position(int32(partition)).Next
+		err := d.run.input.records(ctx, int32(partition), start.Next, end, func(records []convert.Record) (bool, error) {
+			return true, d.decode(ctx, records)
+		})
+		if err != nil {
+			return fmt.Errorf("partition %d: %w", partition, err)
+		}
+	}
+	if d.misfits > 0 {
+		plan.check.Reason = misfitsReason(d.misfits)
+		plan.check.Findings = d.findings
+	}
+	return nil
+}
+
+func (s *Service) newDryRun(plan *refillPlan) *dryRun {
+	draft := draftTable(plan.next.Table, plan.check)
+	def := *plan.next
+	def.Refills = def.Name
+	def.adoptShape(draft, plan.request.Rename)
+	r := newRun(&worker{service: s, o: &s.o, def: &def})
+	r.draft = draft
+	r.converter = r.newConverter(def.Truncation)
+	return &dryRun{run: r, rejected: map[replay.Position]bool{}}
+}
+
+func (d *dryRun) decode(ctx context.Context, records []convert.Record) error {
+	if len(records) == 0 {
+		return nil
+	}
+	p, err := d.run.convert(ctx, group{records: records})
+	if errors.Is(err, convert.ErrSplit) && len(records) > 1 {
+		p, err = inHalves(records), nil
+	}
+	if err != nil {
+		return err
+	}
+	if p.splitAt > 0 {
+		if err := d.decode(ctx, records[:p.splitAt]); err != nil {
+			return err
+		}
+		return d.decode(ctx, records[p.splitAt:])
+	}
+	if p.batch != nil {
+		d.note(records, p.batch.Failures)
+	}
+	return nil
+}
+
+func (d *dryRun) note(records []convert.Record, failures []convert.Failure) {
+	slices.SortFunc(failures, func(a, b convert.Failure) int { return int(a.Index - b.Index) })
+	for _, f := range failures {
+		record := &records[f.Index]
+		if d.rejected[replay.Position{Partition: record.Partition, Offset: record.Offset}] {
+			continue
+		}
+		d.misfits++
+		if len(d.findings) < maxRefillFindings {
+			d.findings = append(d.findings, explain(record, f.Err))
+		}
+	}
+}
+
+func misfitsReason(count int) string {
+	return fmt.Sprintf("records that were stored do not fit the new table: %d; --allow-loss leaves them in the errors table", count)
+}
