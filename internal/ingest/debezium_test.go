@@ -25,6 +25,7 @@ type connector struct {
 	rig     *rig
 	startMs int64
 	lsn     int64
+	txID    int
 	// partition gets the next records, and fields is their Connect schema after that of the key's field, unless it is empty.
 	partition       int32
 	keyType, fields string
@@ -43,7 +44,7 @@ func (c *connector) event(op, key, others string, headers ...string) *kgo.Record
 		before, after = after, before
 	}
 	keyText := "{" + key + "}"
-	value := fmt.Sprintf(`{"op":%q,"before":%s,"after":%s,"source":{"connector":"postgresql","ts_ms":%d,"lsn":%[4]d,"txId":1}}`, op, before, after, c.lsn)
+	value := fmt.Sprintf(`{"op":%q,"before":%s,"after":%s,"source":{"connector":"postgresql","ts_ms":%d,"lsn":%[4]d,"txId":%d}}`, op, before, after, c.lsn, c.txID)
 	if c.keyType != "" {
 		name, _, _ := strings.Cut(key, ":")
 		keyField := `{"field":` + name + `,"type":"` + c.keyType + `"}`
@@ -146,6 +147,8 @@ func TestRowsAreTheSourcesOrReportedThroughErrorsNewPartitionsAndPowerCuts(t *te
 					case exists && choice < 8:
 						next.body = old.body
 						c.event("u", key, fmt.Sprintf(`"n":%d,"body":%s`, next.n, placeholder))
+					case exists:
+						c.event("u", key, fmt.Sprintf(`"n":%d,"body":"%d"`, next.n, next.body))
 					default:
 						c.event("c", key, fmt.Sprintf(`"n":%d,"body":"%d"`, next.n, next.body))
 					}

@@ -136,6 +136,9 @@ type position struct {
 	// Last and Sum are the offset and the checksum of the newest of them, unless Sum is 0.
 	Last int64  `json:"last,omitempty"`
 	Sum  uint32 `json:"sum,omitempty"`
+	// SharesKeys means that Next may lie within a Transaction of PostgreSQL in which two rows still have one key.
+	SharesKeys  bool   `json:"shares_keys,omitempty"`
+	Transaction string `json:"transaction,omitempty"`
 }
 
 func (p *progress) position(partition int32) position {

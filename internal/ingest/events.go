@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"hash/maphash"
-	"maps"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -21,27 +20,13 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// maxSharedKeys bounds the keys of which a run remembers that two rows have them.
-const maxSharedKeys = 100_000
-
 // eventHistory is what a run remembers of the Debezium events that it has stored.
 type eventHistory struct {
 	seed   maphash.Seed
 	recent recentKeys
 	// rejections is nil until an event has a placeholder.
 	rejections *rejections
-	shared     map[string]sharedKey
-}
-
-// sharedKey is a key that an update has given to a row while another had it. A deferred constraint allows that, as in
-// SET id = id + 1, and one of the two leaves the key later in the transaction. The table has the newcomer.
-type sharedKey struct {
-	transaction string
-	// newcomer is its [convert.Event.RowSum]. isAlike means that the other row has the same values, or that the event is a repeated one.
-	newcomer uint32
-	isAlike  bool
-	// left means that the other row has left, so that only the tombstone of its delete is still to come.
-	left bool
+	shared     sharedByPartition
 }
 
 // rowState is what the checks need to know of a key's row.
@@ -59,17 +44,19 @@ type eventCheck struct {
 	table   *tablecatalog.Table
 	records []convert.Record
 	batch   *convert.Batch
-	// keys has the primary key of each row. rows has the state of those that some event depends on, and arrivals those that an update
+	// keys has the primary key of each row. rows has the state of those that some event depends on, and compared those that an update
 	// of the key gives to a row.
 	keys     []string
 	rows     map[string]rowState
-	arrivals map[string]bool
+	compared map[string]bool
+	// isArrival has the records that may give a key to a second row.
+	isArrival map[int32]bool
 	// stored has the records that their buckets are known to have.
 	stored map[int32]bool
 
 	// The results are kept apart from the history until the batch is stored.
 	recent     map[uint64]lastChange
-	shared     map[string]sharedKey
+	shared     sharedByPartition
 	rejections *rejectionWalk // may be nil
 	failures   map[int32]error
 	skipped    map[int32]bool
@@ -82,9 +69,10 @@ func (r *run) checkEvents(ctx context.Context, table *tablecatalog.Table, record
 		return func() { r.history.rejections = nil }, nil // they would lack this batch's
 	}
 	c := &eventCheck{
-		run: r, table: table, records: records, batch: b, rows: map[string]rowState{}, arrivals: map[string]bool{},
-		recent: map[uint64]lastChange{}, shared: maps.Clone(r.history.shared), failures: map[int32]error{}, skipped: map[int32]bool{},
+		run: r, table: table, records: records, batch: b, rows: map[string]rowState{}, compared: map[string]bool{},
+		recent: map[uint64]lastChange{}, shared: r.history.shared.clone(), failures: map[int32]error{}, skipped: map[int32]bool{},
 	}
+	c.findArrivals()
 	if !c.isNeeded() {
 		return func() {}, nil
 	}
@@ -111,9 +99,6 @@ func (c *eventCheck) commit() {
 	history := &c.run.history
 	history.recent.add(c.recent)
 	history.shared = c.shared
-	if len(c.shared) > maxSharedKeys {
-		history.shared = map[string]sharedKey{}
-	}
 	if c.rejections != nil {
 		c.rejections.commit()
 	}
@@ -131,13 +116,8 @@ func (c *eventCheck) isNeeded() bool {
 
 func (c *eventCheck) hasPlaceholder(index int32) bool { return len(c.batch.Lacks(index)) > 0 }
 
-func (c *eventCheck) isArrival(index int32) bool {
-	e := &c.batch.Events[index]
-	return e.IsCreate() && convert.FollowsKeyUpdate(c.records[index]) && e.MayBeFromPostgreSQL() && !c.batch.Deleted[index]
-}
-
 func (c *eventCheck) dependsOnRow(index int32) bool {
-	return c.hasPlaceholder(index) || c.batch.Events[index].IsDelete() || c.isArrival(index)
+	return c.hasPlaceholder(index) || c.batch.Events[index].IsDelete() || c.isArrival[index]
 }
 
 func (c *eventCheck) encodeKeys() {
@@ -198,7 +178,7 @@ func (c *eventCheck) load(ctx context.Context) error {
 		key := c.keys[row]
 		if c.dependsOnRow(index) {
 			c.rows[key] = rowState{}
-			c.arrivals[key] = c.arrivals[key] || c.isArrival(index)
+			c.compared[key] = c.compared[key] || convert.FollowsKeyUpdate(c.records[index])
 			if !seen[key] {
 				positions = append(positions, int32(row))
 			}
@@ -234,7 +214,8 @@ func (c *eventCheck) lookUp(ctx context.Context, positions []int32) error {
 	for _, row := range positions {
 		index := c.batch.Index[row]
 		state := c.rows[c.keys[row]]
-		if state.exists == c.isArrival(index) || c.unknownColumn(index, state) != "" {
+		isInDoubt := c.shared[c.records[index].Partition] != nil
+		if state.exists == c.isArrival[index] || isInDoubt || c.unknownColumn(index, state) != "" {
 			unexpected[index] = true
 		}
 	}
@@ -252,7 +233,7 @@ func (c *eventCheck) stateOf(rows arrow.RecordBatch, row int, key string) rowSta
 	for i, values := range rows.Columns() {
 		state.hasValue[i] = values.DataType().ID() != arrow.NULL && values.IsValid(row)
 	}
-	if c.arrivals[key] {
+	if c.compared[key] {
 		state.sum = crc32.ChecksumIEEE([]byte(convert.KeyText(rows, arrowcast.Names(rows.Schema()), row)))
 	}
 	return state
@@ -297,9 +278,8 @@ func (c *eventCheck) walk() {
 func (c *eventCheck) apply(row int, index int32) {
 	key := c.keys[row]
 	deletes := c.batch.Deletes(c.batch.Rows, row, index)
-	shared, isShared := c.shared[key]
-	delete(c.shared, key)
-	if deletes && isShared && c.leavesSharedKey(key, shared, index) {
+	c.shared.advance(&c.records[index], &c.batch.Events[index])
+	if c.leavesSharedKey(key, index, deletes) {
 		return
 	}
 	state, isTracked := c.rows[key]
@@ -325,8 +305,9 @@ func (c *eventCheck) upsert(row int, index int32, old rowState) {
 	for _, column := range c.batch.Lacks(index) {
 		state.hasValue[column] = true
 	}
-	if e := &c.batch.Events[index]; old.exists && c.isArrival(index) {
-		c.shared[key] = sharedKey{transaction: e.Transaction(), newcomer: e.RowSum(), isAlike: state.sum == old.sum}
+	if old.exists && c.isArrival[index] && !c.shareKey(key, index, state.sum == old.sum) {
+		c.failures[index] = errSharedKey
+		return
 	}
 	c.rows[key] = state
 }
@@ -364,24 +345,4 @@ func (c *eventCheck) checkPlaceholders(index int32, state rowState) error {
 		return unknown(name, "the table has no such value for its key; write the value again in the source, or take an incremental snapshot")
 	}
 	return nil
-}
-
-var errSharedKey = errors.New("two rows had its key within a transaction, and the table cannot keep the one that stays; " +
-	"take an incremental snapshot of that key")
-
-// leavesSharedKey handles a delete of a key that two rows may have, and reports whether that leaves the stored row as it is.
-func (c *eventCheck) leavesSharedKey(key string, shared sharedKey, index int32) bool {
-	e := &c.batch.Events[index]
-	switch {
-	case shared.left && c.records[index].Value == nil:
-	case shared.left, !e.IsDelete(), e.Transaction() != shared.transaction:
-		return false
-	case (shared.isAlike || e.RowSum() == shared.newcomer) && !c.stored[index]:
-		c.failures[index] = errSharedKey
-		return true
-	default:
-		c.shared[key] = sharedKey{left: true}
-	}
-	c.skipped[index] = true
-	return true
 }

@@ -266,6 +266,7 @@ func (r *run) advance(records []convert.Record, b *convert.Batch) {
 			record := &records[i]
 			if i+1 == len(records) || records[i+1].Partition != record.Partition {
 				*p.at(record.Partition) = position{Next: record.Offset + 1, Last: record.Offset, Sum: checksum(record)}
+				r.history.shared.mark(record.Partition, p.at(record.Partition))
 			}
 		}
 		p.Records += int64(len(records)-len(b.Failures)) - b.Tombstones - b.CountFiltered() - b.Skipped

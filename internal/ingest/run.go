@@ -71,7 +71,7 @@ func newRun(w *worker) *run {
 	r := &run{
 		worker: w, o: w.o, def: w.def, log: w.log, input: input{worker: w}, source: w.def.Source,
 		roundBytes: share / roundsPerRun, queue: make(chan chunk, queuedChunks), held: map[int32]bool{},
-		positions: map[routing.Target]map[int32]int64{}, history: eventHistory{seed: maphash.MakeSeed(), shared: map[string]sharedKey{}},
+		positions: map[routing.Target]map[int32]int64{}, history: eventHistory{seed: maphash.MakeSeed(), shared: sharedByPartition{}},
 	}
 	if w.def.isReplaying() {
 		r.source = w.def.Replay.Run
@@ -123,6 +123,8 @@ func (r *run) follow(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer r.drain()
 	defer cancel()
+	saved, _ := r.worker.tracker.snapshot()
+	r.history.shared = resumeShared(saved.Positions)
 	// What a check looks at is in the metadata, so an idle run sleeps until that changes. It checks a moment later, which bounds the
 	// cost of a busy log and lets the node apply new ACLs first.
 	checks := time.NewTimer(checkInterval)

@@ -20,6 +20,8 @@ const (
 	NoContent Code = "no_content"
 	// PartlyStored is a record of which some rows may be in the table. A replay would store those a second time.
 	PartlyStored Code = "partly_stored"
+	// SharedKey is a change of a key that two rows had in the source, if it is not known which of them stays.
+	SharedKey Code = "shared_key"
 )
 
 // The reasons for which a replay leaves a record in the errors table.
@@ -41,7 +43,9 @@ const (
 )
 
 // IsFinal reports whether the reason stays true, so that no replay examines the record again.
-func (c Code) IsFinal() bool { return c == NoContent || c == PartlyStored || c == WrittenSince }
+func (c Code) IsFinal() bool {
+	return c == NoContent || c == PartlyStored || c == SharedKey || c == WrittenSince
+}
 
 // IsSuperseded reports whether a newer change has replaced the record, so that the table lacks nothing without it.
 func (c Code) IsSuperseded() bool { return c == NewerRecord || c == WrittenSince || c == Truncated }
