@@ -25,6 +25,13 @@ func (c *Cache) Get(id int32) *Schema {
 	return c.schemas[id]
 }
 
+// Bytes returns about the most memory that the cached schemas take.
+func (c *Cache) Bytes() int64 {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.bytes
+}
+
 // Add keeps a schema, and returns it or an earlier one with its id.
 func (c *Cache) Add(s *Schema) *Schema {
 	c.mu.Lock()

@@ -67,26 +67,23 @@ const poolEighths = 3
 
 // The most that each kind of call may take of the pool.
 var (
-	Requests     = pooled(Share{use: "Kafka requests (`queued.max.request.bytes`)", divisor: 4, most: gib})
-	Unsynced     = pooled(Share{use: "records waiting for an fsync", divisor: 8, most: 256 * mib, unlimited: 256 * mib})
-	LakeRounds   = pooled(Share{use: "rounds of lakes", divisor: 8, unlimited: 512 * mib})
-	LakeReads    = pooled(Share{use: "reads of rows that have left the log for the lake", divisor: 4, unlimited: gib})
-	LakeFiles    = pooled(Share{use: "lists of lakes' files, 0.6 KiB each; those in use may exceed it", divisor: 8, unlimited: 512 * mib})
-	Rebuilds     = pooled(Share{use: "rows in [rebuilds](rebuild.md), of which two run at once", divisor: 16, unlimited: 128 * mib})
-	KeyedWrites  = pooled(Share{use: "large writes to primary-key buckets", divisor: 16, unlimited: 256 * mib})
-	Lookups      = pooled(Share{use: "large lookups; forwarded ones", divisor: 16, unlimited: 256 * mib, copies: 2})
-	Decoding     = pooled(Share{use: "decoding large Flight batches", divisor: 16, unlimited: 256 * mib})
-	LargeBatches = pooled(Share{use: "receiving Flight batches above 4 MiB; forwarded ones", divisor: 16, unlimited: 256 * mib, copies: 2})
-	SmallBatches = pooled(Share{use: "the same for smaller batches, and for undoing gRPC compression", divisor: 32, unlimited: 128 * mib, copies: 4})
-	Documents    = pooled(Share{use: "other Flight messages above 16 KiB; undoing their compression", divisor: 64, unlimited: 64 * mib, copies: 2})
+	Requests      = pooled(Share{use: "Kafka requests (`queued.max.request.bytes`)", divisor: 4, most: gib})
+	Unsynced      = pooled(Share{use: "records waiting for an fsync", divisor: 8, most: 256 * mib, unlimited: 256 * mib})
+	LakeRounds    = pooled(Share{use: "rounds of lakes", divisor: 8, unlimited: 512 * mib})
+	LakeReads     = pooled(Share{use: "reads of rows that have left the log for the lake", divisor: 4, unlimited: gib})
+	LakeFiles     = pooled(Share{use: "lists of lakes' files, 0.6 KiB each; those in use may exceed it", divisor: 8, unlimited: 512 * mib})
+	Rebuilds      = pooled(Share{use: "rows in [rebuilds](rebuild.md), of which two run at once", divisor: 16, unlimited: 128 * mib})
+	SchemaParsing = pooled(Share{use: "parsing new [schemas](schemas.md#limits-and-differences); half as much again keeps parsed ones", divisor: 6, least: 32 * mib})
+	KeyedWrites   = pooled(Share{use: "large writes to primary-key buckets", divisor: 16, unlimited: 256 * mib})
+	Lookups       = pooled(Share{use: "large lookups; forwarded ones", divisor: 16, unlimited: 256 * mib, copies: 2})
+	Decoding      = pooled(Share{use: "decoding large Flight batches", divisor: 16, unlimited: 256 * mib})
+	LargeBatches  = pooled(Share{use: "receiving Flight batches above 4 MiB; forwarded ones", divisor: 16, unlimited: 256 * mib, copies: 2})
+	SmallBatches  = pooled(Share{use: "the same for smaller batches, and for undoing gRPC compression", divisor: 32, unlimited: 128 * mib, copies: 4})
+	Documents     = pooled(Share{use: "other Flight messages above 16 KiB; undoing their compression", divisor: 64, unlimited: 64 * mib, copies: 2})
 )
 
 // FlightWindow is what each Flight call may hold of a message that waits. It is in no sum, since calls are not counted.
 var FlightWindow = Share{divisor: 4096, least: 64 * kib, most: 4 * mib, unlimited: mib}
-
-// SchemaParsing is what the registry may take to parse one schema; it caches half as much. It is in no sum, since the registry
-// counts the worst case, and only registries with very large or many schemas come near it.
-var SchemaParsing = Share{divisor: 6, least: 32 * mib}
 
 // Plan is the memory of one node. The zero value has no limit.
 type Plan struct {

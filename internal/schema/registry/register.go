@@ -64,9 +64,9 @@ var ErrBusy = errors.New("the registry is busy checking other schemas; try again
 
 // waitToParse waits for a turn to parse or compare schemas. What may take much memory has its turn alone.
 func (r *Registry) waitToParse(ctx context.Context, large bool) (done func(), err error) {
-	turns := int64(1)
+	turns, bytes := int64(1), int64(largeBytes)
 	if large {
-		turns = maxParsers
+		turns, bytes = maxParsers, r.parseBytes
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
@@ -74,7 +74,14 @@ func (r *Registry) waitToParse(ctx context.Context, large bool) (done func(), er
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("%w: %w", ErrBusy, err)
 	}
-	return func() { r.parsing.Release(turns) }, err
+	if err != nil {
+		return nil, err
+	}
+	r.parsingBytes.Add(bytes)
+	return func() {
+		r.parsingBytes.Add(-bytes)
+		r.parsing.Release(turns)
+	}, nil
 }
 
 // checkLevel refuses to store what a node of release 0.3.0 could not parse.

@@ -41,9 +41,10 @@ type Log interface {
 type Registry struct {
 	log Log
 	// parseBytes bounds the cost of a definition from a caller, unless it is 0. Stored schemas are parsed whatever they cost.
-	parseBytes int64
-	state      atomic.Pointer[State]
-	nextHelp   atomic.Int64 // Unix nanoseconds
+	parseBytes   int64
+	state        atomic.Pointer[State]
+	nextHelp     atomic.Int64 // Unix nanoseconds
+	parsingBytes atomic.Int64 // the most that the calls with a turn to parse may take
 
 	// Taken in this order.
 	changing chan struct{} // one change at a time on this node, which would otherwise compete for the commit
@@ -60,6 +61,10 @@ func NewWithin(log Log, parseBytes int64) *Registry {
 	r.state.Store(&State{cache: &schema.Cache{MaxBytes: min(parseBytes/2, schema.MaxCacheBytes)}})
 	return r
 }
+
+// HeldBytes returns about the most memory that parsed schemas take now: the cached ones, and those being parsed or compared.
+// It does not wait for a parse.
+func (r *Registry) HeldBytes() int64 { return r.parsingBytes.Load() + r.state.Load().cache.Bytes() }
 
 // Local returns the state as far as this node has applied the log. It does not wait.
 func (r *Registry) Local() (*State, error) {

@@ -317,3 +317,20 @@ func TestASchemaThatTakesTooMuchMemoryIsRefusedUnlessItIsStored(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, stored.Opaque())
 }
+
+func TestTheMemoryOfParsingAndOfCachedSchemasIsReported(t *testing.T) {
+	const parseBytes = 64 << 20
+	r := NewWithin(registrytest.Log(t, meta.NewestLevel), parseBytes)
+	done, err := r.waitToParse(t.Context(), true)
+	require.NoError(t, err)
+	require.EqualValues(t, parseBytes, r.HeldBytes())
+	done()
+	require.Zero(t, r.HeldBytes())
+
+	definition := schema.Definition{Format: schema.Avro, Text: `"int"`}
+	e, _, err := r.Register(t.Context(), schema.Version{Subject: "s", Definition: definition}, false)
+	require.NoError(t, err)
+	_, err = r.ByID(t.Context(), e.ID)
+	require.NoError(t, err)
+	require.Equal(t, definition.Cost(), r.HeldBytes())
+}
