@@ -3,6 +3,7 @@ package arrowtext
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -41,6 +42,9 @@ var parseCases = [][3]string{ // type, text, and the result or "!" and a part of
 	{"list<struct<a int8, b list<string>>>", `[{"b":["x"]},null]`, `[{"a":null,"b":["x"]},null]`},
 	{"struct<a int8, b int8>", `{"a":300}`, `!field "a"`}, {"struct<a int8>", `{"z":1}`, `!unknown field "z"`},
 	{"map<int8, float64>", `{"1":"NaN"}`, `{"1":"NaN"}`}, {"map<int8, bool>", `{"x":true}`, "!not a valid int8"}, {"list<int8, 2>", "[1]", "!not a valid"},
+	{"timestamp(s, UTC)", "2026-03-04 10:00 -05:30", "2026-03-04T15:30:00Z"}, {"struct<a int8>", `{"a":1,"a":2}`, `!field "a" occurs twice`},
+	{"duration(s)", "-1 days +23:00:00", "-3600s"}, {"duration(s)", "-P1DT1H", "-90000s"}, {"duration(s)", "-01:00:00", "-3600s"},
+	{"float64", "3", "3.0"}, {"float64", "1e15", "1e+15"},
 }
 
 func TestValuesAreParsedExactlyOrRefused(t *testing.T) {
@@ -65,6 +69,7 @@ var inferCases = map[string]string{
 	"192.168.100.200": "string", "1.2.26": "string", "TRUE|false": "bool", "T|F": "string", "3:45": "string", "03:45:00": "time(us)",
 	"2026-01-02|2026-01-02 10:00": "timestamp(us)", "2026-01-02T10:00:00.123456789Z": "timestamp(ns, UTC)",
 	"2026-01-02 10:00Z|2026-01-02 10:00": "string", "13/01/2026|01/13/2026": "string", "01/02/2026|13/01/2026": "date", "May|June": "string",
+	"2026-01-02 10:00:00.123456789|9999-12-31 00:00:00": "string", "2026-01-02 10:00:00.123456|9999-12-31 00:00:00": "timestamp(us)",
 }
 
 func TestInferredTypes(t *testing.T) {
@@ -74,6 +79,42 @@ func TestInferredTypes(t *testing.T) {
 			p.Add(Value{text, Untyped}, 1)
 		}
 		require.Equal(t, want, FormatType(Concrete(p.Type(p.Style()))), values)
+	}
+}
+
+func TestAUnixTimeInTheWrongUnitIsRefused(t *testing.T) {
+	seconds := &arrow.TimestampType{Unit: arrow.Second}
+	got, err := reprint(t, seconds, Style{Epoch: time.Millisecond}, Value{"1769846400000", JSON})
+	require.NoError(t, err)
+	require.Equal(t, "2026-01-31T08:00:00", got)
+	for _, text := range []string{"1769846400000", "-1769846400000"} {
+		_, err = reprint(t, seconds, Style{Epoch: time.Second}, Value{text, JSON})
+		require.ErrorIs(t, err, errRange, text)
+	}
+}
+
+func TestAColumnWithoutNullsRefusesANullButNotAnOmittedValue(t *testing.T) {
+	b := NewBuilder(arrow.NewSchema([]arrow.Field{{Name: "c", Type: arrow.PrimitiveTypes.Int64}}, nil), Style{})
+	require.NoError(t, b.Append([]Value{{Kind: Omitted}}))
+	require.ErrorContains(t, b.Append([]Value{{"NA", Untyped}}), "a value is required")
+}
+
+func mustParseType(t *testing.T, name string) arrow.DataType {
+	dataType, err := ParseType(name)
+	require.NoError(t, err)
+	return dataType
+}
+
+func TestTheUnifiedTypeOfTwoFilesHoldsTheValuesOfBoth(t *testing.T) {
+	for _, c := range [][3]string{
+		{"int8", "uint32", "int64"}, {"int64", "uint64", "decimal(38, 0)"}, {"null", "bool", "bool"}, {"int32", "float32", "float64"},
+		{"decimal(9, 2)", "decimal(9, 4)", "decimal(38, 4)"}, {"date", "timestamp(us)", "timestamp(us)"},
+		{"timestamp(s)", "timestamp(ns)", "timestamp(ns)"}, {"timestamp(s)", "timestamp(s, UTC)", "string"},
+		{"list<int8>", "list<bool>", "list<string>"},
+	} {
+		a, b := mustParseType(t, c[0]), mustParseType(t, c[1])
+		require.Equal(t, c[2], FormatType(Unify(a, b)), c)
+		require.Equal(t, c[2], FormatType(Unify(b, a)), c)
 	}
 }
 

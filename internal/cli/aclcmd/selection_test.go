@@ -43,3 +43,10 @@ func TestUserNamesThatAreProbablyMistakesAreNoticed(t *testing.T) {
 		require.Equal(t, want, looksMistyped(user), user)
 	}
 }
+
+func TestAnOperationThatAppliesToNoResourceIsRefused(t *testing.T) {
+	s, err := (&selectionFlags{groups: []string{"billing"}}).parse([]string{"bob", "read,write"})
+	require.NoError(t, err)
+	_, err = s.expand(auth.Allow)
+	require.ErrorContains(t, err, "applies to none")
+}

@@ -124,3 +124,8 @@ func TestVariablesThatOverrideAnExplicitFileAreNamed(t *testing.T) {
 	require.NotContains(t, warnings(), "secret")
 	require.Empty(t, warnings("--user", "bob:x"))
 }
+
+func TestAUserAndATokenTogetherAreRefused(t *testing.T) {
+	_, err := load(t, "", "--user", "ann:x", "--token-file", file(t, "token"))
+	require.ErrorContains(t, err, "both a user and a token")
+}

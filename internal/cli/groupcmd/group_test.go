@@ -14,6 +14,12 @@ import (
 
 // billing starts a server whose topic has ten records in each of two partitions. The group has committed offset 4 of the first.
 func billing(t *testing.T) (run func(args string, result any) error) {
+	run, _ = billingAt(t)
+	return run
+}
+
+// billingAt is billing, and also returns the server's address.
+func billingAt(t *testing.T) (run func(args string, result any) error, address string) {
 	server, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "orders"))
 	require.NoError(t, err)
 	t.Cleanup(server.Close)
@@ -38,7 +44,7 @@ func billing(t *testing.T) (run func(args string, result any) error) {
 			return err
 		}
 		return json.Unmarshal([]byte(out.String()), result)
-	}
+	}, server.ListenAddrs()[0]
 }
 
 func TestResetOffsetsStayWithinTheLogAndMoveOnlyWithExecute(t *testing.T) {
@@ -63,6 +69,15 @@ func TestResetOffsetsStayWithinTheLogAndMoveOnlyWithExecute(t *testing.T) {
 	require.NoError(t, run("lag billing", &lags))
 	require.Equal(t, []partitionLag{{Topic: "orders", Committed: 7, End: 10, Lag: 3}}, lags[0].Partitions)
 	require.EqualValues(t, 3, lags[0].Total)
+}
+
+func TestAResetIsRefusedWhileTheGroupHasMembers(t *testing.T) {
+	run, address := billingAt(t)
+	member, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID("app"), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"))
+	require.NoError(t, err)
+	defer member.Close()
+	require.NoError(t, member.PollFetches(t.Context()).Err())
+	require.ErrorContains(t, run("reset-offsets billing --to start", new(any)), "app at ")
 }
 
 func TestOffsetsAreDeletedOnlyWithExecute(t *testing.T) {

@@ -23,6 +23,7 @@ func TestPlacesAreWrittenInManyWays(t *testing.T) {
 		"now": {atTime, now.UnixMilli()}, "@1769846400000": {atTime, 1769846400000},
 		"-1h": {atTime, at(2026, 3, 10, 11, 0, 0)}, "-90m": {atTime, at(2026, 3, 10, 10, 30, 0)},
 		"-7d":                  {atTime, at(2026, 3, 3, 12, 0, 0)},
+		"1969-12-31":           {Kind: atTime}, // -1 and -2 would ask for the end and the start
 		"2026-01-31":           {atTime, at(2026, 1, 31, 0, 0, 0)},
 		"2026-01-31T08:15":     {atTime, at(2026, 1, 31, 8, 15, 0)},
 		"2026-01-31 08:15":     {atTime, at(2026, 1, 31, 8, 15, 0)},
@@ -39,4 +40,11 @@ func TestPlacesAreWrittenInManyWays(t *testing.T) {
 		require.Error(t, err, word)
 		require.True(t, cli.IsUsage(err), word)
 	}
+}
+
+func TestTheLastRecordsBeginNoEarlierThanThePartition(t *testing.T) {
+	readable := map[int32]extent{0: {Start: 0, End: 50}, 1: {Start: 45, End: 50}}
+	offsets, err := Place{Kind: beforeEnd, n: 10}.Resolve(t.Context(), nil, "orders", readable)
+	require.NoError(t, err)
+	require.Equal(t, map[int32]int64{0: 40, 1: 45}, offsets)
 }

@@ -14,3 +14,11 @@ func TestControlCharactersAreEscapedAndOtherTextIsKept(t *testing.T) {
 	require.NoError(t, WriteJSON(&out, "<é\x1b\u009b"))
 	require.Equal(t, `"<é\u001b\u009b"`+"\n", out.String())
 }
+
+func TestACellCannotAddARowOrAColumn(t *testing.T) {
+	var out strings.Builder
+	table := NewTable(&out, "NAME", "LAG")
+	table.Row("a\tb\nc", 1)
+	require.NoError(t, table.Flush())
+	require.Equal(t, "NAME     LAG\n"+`a\tb\nc  1`+"\n", out.String())
+}

@@ -45,3 +45,17 @@ func TestAnACLWithAHostNameHoldsUpOnlyTheRightsThatItLimits(t *testing.T) {
 	require.Contains(t, plan.refused[0].text, "laptop.example")
 	require.Len(t, plan.refused.concerning([]string{"stock"}), 1)
 }
+
+func TestARightOfEveryoneIsNotCopiedWithoutTheDenialThatLimitsIt(t *testing.T) {
+	for _, users := range [][2]string{{"shop", "*"}, {"*", "shop"}} {
+		denial := acl(auth.Deny, users[0], auth.TopicResource, "orders")
+		denial.Host = "laptop.example"
+		plan := planACLs([]auth.ACL{denial, acl(auth.Allow, users[1], auth.TopicResource, "orders")}, nil, nil, nil)
+		require.Empty(t, plan.change.CreateACLs, users)
+	}
+}
+
+func TestRightsOnTheClusterAreNotCopied(t *testing.T) {
+	require.False(t, copiesACL(acl(auth.Allow, "admin", auth.ClusterResource, auth.ClusterName)))
+	require.True(t, copiesACL(acl(auth.Allow, "shop", auth.TransactionalIDResource, "shop-1")))
+}

@@ -1,12 +1,14 @@
 package mirrorhost
 
 import (
+	"maps"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -33,6 +35,37 @@ func TestCopiedOffsetsFollowTheSourceAndOwnOnesOnlyMoveForward(t *testing.T) {
 	}
 }
 
+func TestAnOffsetIsCopiedAgainWhenOnlyItsMetadataChanges(t *testing.T) {
+	const copied = 99
+	next, commit := offsetToCopy(kadm.Offset{At: 10, Metadata: "new"}, kadm.Offset{At: 10, LeaderEpoch: copied, Metadata: "old"}, true, 50, copied)
+	require.True(t, commit)
+	require.Equal(t, "new", next.Metadata)
+}
+
+func TestOnlyTopicsThatMatchAndAreNeitherExcludedNorInternalAreSelected(t *testing.T) {
+	patterns, err := compile(mirrorapi.Spec{Topics: "orders.*|__.*", Exclude: ".*-test"})
+	require.NoError(t, err)
+	source := sourceTopics{}
+	for _, name := range []string{"orders", "orders-test", "old-orders", "__consumer_offsets"} {
+		source[name] = &kmsg.MetadataResponseTopic{Topic: &name}
+	}
+	require.Equal(t, []string{"orders"}, patterns.selected(source))
+}
+
+func TestQuotasThatCannotBeEnforcedHereAreLeftOut(t *testing.T) {
+	entry := func(entity, name, key string) kmsg.DescribeClientQuotasResponseEntry {
+		return kmsg.DescribeClientQuotasResponseEntry{
+			Entity: []kmsg.DescribeClientQuotasResponseEntryEntity{{Type: entity, Name: &name}},
+			Values: []kmsg.DescribeClientQuotasResponseEntryValue{{Key: key, Value: 1000}},
+		}
+	}
+	valid, refused := parseQuotas([]kmsg.DescribeClientQuotasResponseEntry{
+		entry("user", "ann", "producer_byte_rate"), entry("user", "ann", "controller_mutation_rate"), entry("ip", "192.0.2.1", "producer_byte_rate"),
+	})
+	require.Len(t, valid, 1)
+	require.Len(t, refused, 2)
+}
+
 type plainDefaults struct{}
 
 func (plainDefaults) ResolveConfig(_ string, overrides map[string]string) (topicconfig.Config, error) {
@@ -50,4 +83,30 @@ func TestSettingsFollowTheValuesInForceInTheSource(t *testing.T) {
 	require.Equal(t, map[string]string{"retention.ms": "-1", "tidemark.flush": "os"}, overrides)
 	require.Len(t, skipped, 1)
 	require.Contains(t, skipped[0], "compression.type")
+}
+
+func oneSetting(name, value string) topicSettings {
+	return topicSettings{topic: "orders", configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: name, Value: &value}}}
+}
+
+func TestATopicKeepsItsValueOfASettingThatCannotBeCopied(t *testing.T) {
+	current := map[string]string{"compression.type": "zstd"}
+	overrides, skipped := followSettings(plainDefaults{}, oneSetting("compression.type", "brotli"), current)
+	require.Equal(t, current, overrides)
+	require.Len(t, skipped, 1)
+}
+
+type tieredDefaults struct{}
+
+func (tieredDefaults) ResolveConfig(_ string, overrides map[string]string) (topicconfig.Config, error) {
+	all := map[string]string{"remote.storage.enable": "true"}
+	maps.Copy(all, overrides)
+	return topicconfig.Parse(all)
+}
+
+func TestACompactedTopicStaysCompactedWhereNewTopicsAreTiered(t *testing.T) {
+	overrides, skipped := followSettings(tieredDefaults{}, oneSetting("cleanup.policy", "compact"), nil)
+	require.Empty(t, skipped)
+	require.Equal(t, "compact", overrides["cleanup.policy"])
+	require.Equal(t, "false", overrides["remote.storage.enable"])
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
@@ -83,4 +84,32 @@ func TestARefusedSchemaHoldsUpItsTopicAndOthersOnlyIfTheyCouldMisreadRecords(t *
 	require.Equal(t, notice, refusalSeverity(everyTopic, invalid))
 	require.Equal(t, blocking, refusalSeverity(everyTopic, fmt.Errorf("%w: id 1", registry.ErrConflict)))
 	require.Equal(t, pending, refusalSeverity(everyTopic, errors.New("etcd does not answer")))
+}
+
+func TestATopicThatTheSourceHasCreatedAgainIsNotPromoted(t *testing.T) {
+	p := &pass{source: sourceTopics{"orders": {TopicID: [16]byte{2}}}}
+	copyOf := func(id [16]byte) *mirrorstate.Topic {
+		return &mirrorstate.Topic{Record: mirrorstate.Record{Name: "orders"}, SourceID: id}
+	}
+	require.True(t, p.checkContinues(copyOf([16]byte{2})))
+	require.True(t, p.checkContinues(copyOf([16]byte{})), "the source had no topic ids before its upgrade")
+	require.Empty(t, p.found)
+
+	require.False(t, p.checkContinues(copyOf([16]byte{1})))
+	require.ErrorContains(t, p.found.obstacle(), "re-created")
+	require.NotErrorAs(t, p.found.obstacle(), new(waiting))
+}
+
+func TestAPromotionWaitsForOffsetsUnlessTheirGroupHasMembersHere(t *testing.T) {
+	offset := kadm.Offset{Topic: "orders", At: 10}
+	g := &group{name: "billing", source: []kadm.Offset{offset}}
+	g.commit.Add(offset)
+	obstacle := func() error {
+		p := &pass{thorough: true}
+		p.noteGroup(g)
+		return p.found.obstacle()
+	}
+	require.ErrorAs(t, obstacle(), new(waiting))
+	g.activeHere = true
+	require.NoError(t, obstacle())
 }

@@ -11,14 +11,22 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// with returns the context of a user who has only some rights on the table.
+// with returns the context of a user who has only some rights on the table "t".
 func (r *rig) with(operations ...auth.Operation) context.Context {
-	table, user := auth.Topic("default.t"), auth.User("u")
+	return r.withRights(map[string][]auth.Operation{"t": operations})
+}
+
+// withRights is with for several tables.
+func (r *rig) withRights(rights map[string][]auth.Operation) context.Context {
+	user := auth.User("u")
 	var acls []auth.ACL
-	for _, operation := range operations {
-		acls = append(acls, auth.ACL{
-			Type: table.Type, Name: table.Name, Pattern: auth.Literal, Principal: user, Host: auth.Wildcard, Operation: operation, Permission: auth.Allow,
-		})
+	for table, operations := range rights {
+		for _, operation := range operations {
+			acls = append(acls, auth.ACL{
+				Type: auth.TopicResource, Name: protocol.FullName(table), Pattern: auth.Literal, Principal: user, Host: auth.Wildcard,
+				Operation: operation, Permission: auth.Allow,
+			})
+		}
 	}
 	index := auth.NewIndex(acls)
 	return auth.NewContext(r.ctx, &auth.Session{Principal: user, Authorizer: &auth.Authorizer{
@@ -66,4 +74,58 @@ func TestATypedTopicHasTheRightsOfItsTopic(t *testing.T) {
 	for table, resource := range map[string]string{"kafka.a.b@typed": "a.b", "kafka.a@1-2": "a", "kafka.a": "a", "t@typed": "default.t@typed"} {
 		require.Equal(t, resource, resourceName(table))
 	}
+}
+
+func TestTrimmingNeedsDeleteAndCountingNeedsRead(t *testing.T) {
+	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
+		r.write(r.tableWriter(), "[1,1] [1,2]")
+		trim := protocol.Trim{OnBucket: protocol.OnBucket{Bucket: r.firstBucket()}, Offset: 1}
+		_, err := r.Trim(r.with(auth.Read, auth.Write, auth.Alter), trim)
+		require.Equal(t, Denied, KindOf(err))
+		_, err = r.Trim(r.with(auth.Delete), trim)
+		require.NoError(t, err)
+
+		_, err = r.Count(r.with(auth.Describe, auth.Write), "t", protocol.Selection{})
+		require.Equal(t, Denied, KindOf(err))
+		counted, err := r.Count(r.with(auth.Read), "t", protocol.Selection{})
+		require.NoError(t, err)
+		require.EqualValues(t, 1, counted.Rows)
+	})
+}
+
+func TestAListHasOnlyTheTablesThatTheCallerMayDescribe(t *testing.T) {
+	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
+		_, err := r.node.Catalog.Create(r.ctx, "hr.salaries", dayAndN, protocol.Options{})
+		require.NoError(t, err)
+		tables, err := r.ListTables(r.with(auth.Describe), protocol.ListTables{})
+		require.NoError(t, err)
+		require.Equal(t, []string{"default.t"}, tables.Names)
+		databases, err := r.ListDatabases(r.with(auth.Describe))
+		require.NoError(t, err)
+		require.Equal(t, []string{"default"}, databases.Names)
+	})
+}
+
+func TestARenameGivesNobodyRowsThatTheyCouldNotRead(t *testing.T) {
+	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
+		rename := func(onOldName ...auth.Operation) error {
+			ctx := r.withRights(map[string][]auth.Operation{"t": onOldName, "mine": {auth.All}})
+			_, err := r.RenameTable(ctx, protocol.RenameTable{Named: tableT, To: "mine"})
+			return err
+		}
+		require.Equal(t, Denied, KindOf(rename(auth.Delete)))
+		require.Equal(t, Denied, KindOf(rename(auth.Read)))
+		require.NoError(t, rename(auth.Read, auth.Delete))
+	})
+}
+
+func TestAWriteCreatesItsTableOnlyWithTheRightToCreate(t *testing.T) {
+	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
+		put := protocol.Put{Op: protocol.OpAppendTable, Path: []string{"new"}}
+		_, err := r.OpenWriter(r.withRights(map[string][]auth.Operation{"new": {auth.Write}}), put, dayAndN, WriterOptions{})
+		require.Equal(t, Denied, KindOf(err))
+		w, err := r.OpenWriter(r.withRights(map[string][]auth.Operation{"new": {auth.Write, auth.Create}}), put, dayAndN, WriterOptions{})
+		require.NoError(t, err)
+		require.NoError(t, w.Close())
+	})
 }

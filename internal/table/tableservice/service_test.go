@@ -76,6 +76,8 @@ func (r *rig) pinned(selection protocol.Selection) *Plan {
 	return p
 }
 
+func (r *rig) firstBucket() protocol.Bucket { return r.pinned(protocol.Selection{}).Tickets[0].Bucket }
+
 func (r *rig) drop(key string) {
 	require.NoError(r.t, r.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: key}))
 }
@@ -356,5 +358,39 @@ func TestAWriteIsRefusedWithoutSpace(t *testing.T) {
 		r.o.CheckSpace = func() error { return errors.New("the disk is full") }
 		require.Equal(t, Exhausted, KindOf(r.tableWriter().Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, "[1,1]")})))
 		require.Empty(t, r.read(protocol.Selection{}))
+	})
+}
+
+func TestAReadFailsIfAPartitionWhoseRowsItPromisedIsDropped(t *testing.T) {
+	run(t, logByDay, func(t *testing.T, r *rig) {
+		r.write(r.tableWriter(), "[1,1] [2,1]")
+		p := r.pinned(protocol.Selection{})
+		r.drop("day=1")
+		require.Equal(t, NotFound, KindOf(r.Read(r.ctx, p, func(arrow.RecordBatch, protocol.Batch) error { return nil })))
+	})
+}
+
+func TestTheLimitOfACountIsForAllBucketsTogether(t *testing.T) {
+	run(t, logByDay, func(t *testing.T, r *rig) {
+		r.write(r.tableWriter(), "[1,1] [1,2] [2,1] [2,2]")
+		counted, err := r.Count(r.ctx, "t", protocol.Selection{Filter: "n > 0", Limit: new(int64(3))})
+		require.NoError(t, err)
+		require.EqualValues(t, 3, counted.Rows)
+	})
+}
+
+func TestALookupByAPrefixSearchesEveryBucketWithinItsByteLimit(t *testing.T) {
+	run(t, protocol.Options{PrimaryKey: []string{"day", "n"}, Buckets: 4}, func(t *testing.T, r *rig) {
+		r.write(r.tableWriter(), "[1,1] [1,2] [1,3] [1,4] [1,5] [1,6] [2,1]")
+		day := arrowtest.Schema("day int64")
+		lookup, err := r.OpenLookup(r.ctx, protocol.Lookup{Path: []string{"t"}})
+		require.NoError(t, err)
+		require.NoError(t, lookup.MatchKeys(day))
+		found, err := lookup.Find(r.ctx, arrowtest.Rows(t, day, "[1]"), 0)
+		require.NoError(t, err)
+		require.ElementsMatch(t, strings.Fields("[1,1] [1,2] [1,3] [1,4] [1,5] [1,6]"), strings.Fields(arrowtest.Text(found.Rows)))
+
+		_, err = lookup.Find(r.ctx, arrowtest.Rows(t, day, "[1]"), 16)
+		require.ErrorContains(t, err, "max_bytes")
 	})
 }
