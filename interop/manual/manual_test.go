@@ -23,12 +23,15 @@ var update = flag.Bool("update", false, "replace output that differs in the page
 var pages = map[string]string{
 	"clients.md":            "venv",
 	"consumer-groups.md":    "venv",
+	"durability.md":         "venv",
 	"files.md":              "venv",
 	"filters.md":            "venv",
 	"iceberg.md":            "venv-lake",
 	"ingest.md":             "venv",
 	"ingest-errors.md":      "venv",
+	"object-store.md":       "venv",
 	"object-topics.md":      "venv",
+	"operations.md":         "venv",
 	"recovery.md":           "venv",
 	"scheduled-delivery.md": "venv",
 	"schemas.md":            "venv",
@@ -36,6 +39,7 @@ var pages = map[string]string{
 	"storage.md":            "venv",
 	"tiered-storage.md":     "venv",
 	"transactions.md":       "venv",
+	"troubleshooting.md":    "venv",
 }
 
 func TestTheExamplesPrintWhatThePagesShow(t *testing.T) {
