@@ -80,7 +80,7 @@ class LakeTest(ServerTest):
 
     def check(self, *queries: str, from_files: bool = True) -> None:
         self.assertEqual((self.reads_files(self.db), self.reads_files(self.flight)), (from_files, False))
-        for query in queries or ("select columns(*)::varchar from T order by all", "select count(*) from T"):
+        for query in queries or ("select columns(*)::varchar from T order by all", "select count(*) from (from T)"):
             got, want = (db.sql(query.replace(" T", f" {self.name}")) for db in (self.db, self.flight))
             self.assertEqual((got.columns, got.types, got.fetchall()), (want.columns, want.types, want.fetchall()))
 
@@ -103,7 +103,7 @@ class LakeTest(ServerTest):
         got, want = (self.db.sql(counts.replace("from T", f"from {t}")).fetchall()[0] for t in (self.name, "copied"))
         self.assertEqual(dict(zip(conditions, got, strict=True)), dict(zip(conditions, want, strict=True)))
         self.db.write(self.name, rows)
-        self.check("describe T", "select columns(*)::varchar from T", "select count(*) from T")
+        self.check("describe T", "select columns(*)::varchar from T", "select count(*) from (from T)")
 
     def test_the_changed_rows_of_a_primary_key_have_the_same_types(self) -> None:
         rows = pa.table(FROM_FILES)
@@ -175,7 +175,7 @@ class LakeTest(ServerTest):
             self.db.write(self.name, rows([f"a{n}" for n in range(0, 200, 6 + step)] + ["brief"], step))
             self.db.delete(self.name, rows([f"A{step}", "brief", "a0"], 0).select(["k", "id"]))
             self.db.write(self.name, rows(["a0"], -step))
-            self.check("select k, v from T order by encode(k)", "select count(*) from T")
+            self.check("select k, v from T order by encode(k)", "select count(*) from (from T)")
             self.sync()
             self.check("select k, v from T order by encode(k)", "select count(*) from T where v = 0")
 
@@ -192,6 +192,14 @@ class LakeTest(ServerTest):
             with self.subTest(where):
                 plan = self.db.sql(f"explain from {self.name} t where {where}").fetchall()[0][1]
                 self.assertEqual("PARQUET" in plan.upper(), from_files)
+
+    def test_a_bare_count_reads_no_file(self) -> None:
+        self.create({"n": range(10)}, primary_key="n")
+        self.db.delete(self.name, [1, 2])
+        self.db.write(self.name, {"n": [2, 3, 10, 11]})
+        with mock.patch.object(Connection, "action_once", autospec=True, side_effect=Connection.action_once) as action:
+            self.assertEqual(self.db.sql(f"select count(*) from {self.name}").fetchall(), [(11,)])
+        self.assertNotIn("plan_files", [call.args[1] for call in action.call_args_list])
 
     def test_a_result_keeps_its_state_and_holds_its_files(self) -> None:
         for options in {}, {"primary_key": "n"}:

@@ -129,12 +129,13 @@ class Engine:
         with self._lock:
             cursor = self._cursor()
         may_join = len(mentioned) + len(frames) > 1
+        is_counted = len(statements) == 1 and statement.is_bare_count()  # by the server, without reading a file
         sources = []
         for name in _without_namesakes(listed, statements):
             table, source = self._open_table(name)
             is_repeated = repeats_all or uses[table.path[1].lower()] > 1
             restricted = {} if is_repeated else statement.restrictions()
-            plan = self._lakes.plan(cursor, table, restricted) if name in mentioned else None
+            plan = self._lakes.plan(cursor, table, restricted) if name in mentioned and not is_counted else None
             if plan is None:
                 joins = may_join and name in mentioned
                 register_rows(

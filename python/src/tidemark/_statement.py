@@ -18,6 +18,7 @@ _RESTRICTION = re.compile(
     r"\b(?:where|and) (?:\w+ \. )*(?P<column>\w+) (?P<operator>=|<|>|in|between) (?:[=(-] )*"
     r"(?:[\d'?$]|(?:date|timestamp|timestamptz|now|today|current_date|current_timestamp) )"
 )
+_BARE_COUNT = re.compile(r"select count \( \*? ?\)(?: as \w+)? from \w+(?: \. \w+)*")
 
 
 @dataclass(frozen=True)
@@ -53,6 +54,10 @@ class Statement:
         for match in _RESTRICTION.finditer(" ".join(map(_shape, self.tokens))):
             found[match["column"]] = match["operator"]
         return {} if "or" in self.words else found
+
+    def is_bare_count(self) -> bool:
+        """Guesses whether the statement only counts all rows of one table."""
+        return bool(_BARE_COUNT.fullmatch(" ".join(map(_shape, self.tokens))))
 
     def repeats_a_subquery(self) -> bool:
         """Reports whether a query of a WITH clause may be used twice. PIVOT reads its source twice."""
