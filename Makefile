@@ -16,6 +16,7 @@ export GOFLAGS += -trimpath -vet=off -tags=disable_grpc_modules,pebblegozstd -gc
 .PHONY: build demo cluster release cross test race race-build compat cuts ext4 starts lint docs interop peers bench bench-kafka bench-flusher nightly fuzz clean
 
 build: ## bin/tidemark, static
+	@test -e bin/tidemark || echo 'Building bin/tidemark. With empty caches that takes five to ten minutes on two cores, and the compiler prints nothing meanwhile.'
 	$(GO) build -ldflags '$(LDFLAGS)' -o bin/tidemark ./cmd/tidemark
 
 demo: build ## writes and reads a topic and a table on a temporary server
