@@ -248,6 +248,9 @@ func (m *Member) Propagate(ctx context.Context) {
 // Extend implements [broker.Cluster].
 func (m *Member) Extend(ctx context.Context, tag uint32, value []byte) []byte {
 	switch {
+	case tag == clusterstatus.Tag && string(value) == clusterstatus.CheckNodes:
+		encoded, _ := json.Marshal(m.checkedStatus(ctx)) // plain data
+		return encoded
 	case tag == clusterstatus.Tag:
 		encoded, _ := json.Marshal(m.Status()) // plain data
 		return encoded

@@ -1,7 +1,12 @@
 package cluster
 
 import (
+	"context"
 	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
 	"github.com/tidemark-io/tidemark/internal/placement"
@@ -61,6 +66,42 @@ func (m *Member) Status() clusterstatus.Status {
 		})
 	}
 	return s
+}
+
+// answerTimeout is how long a node may take to answer before it is reported as silent.
+const answerTimeout = 3 * time.Second
+
+// checkedStatus is [Member.Status] with the active nodes marked that do not answer.
+func (m *Member) checkedStatus(ctx context.Context) clusterstatus.Status {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	var silent sync.Map
+	var all sync.WaitGroup
+	for _, node := range m.peers(m.o.Meta.View()) {
+		all.Go(func() {
+			if !m.answers(ctx, node) {
+				silent.Store(node, true)
+			}
+		})
+	}
+	all.Wait()
+	s := m.Status()
+	for i, n := range s.Nodes {
+		_, isSilent := silent.Load(n.ID)
+		s.Nodes[i].Silent = isSilent && n.Active()
+	}
+	return s
+}
+
+// answers uses a new connection, because a pooled one may have been closed for being idle.
+func (m *Member) answers(ctx context.Context, node int32) bool {
+	conn, err := m.o.Peers.Connect(ctx, node)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	_, err = conn.Request(ctx, kmsg.NewPtrApiVersionsRequest())
+	return err == nil
 }
 
 func (m *Member) metrics() observe.ClusterState {

@@ -43,8 +43,8 @@ func (w *workload) watchVerdict() {
 }
 
 func saysHealthy(ctx context.Context, client *kgo.Client) bool {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	status, _ := clusterstatus.Fetch(ctx, client) // no answer is no verdict
+	status, _ := clusterstatus.Check(ctx, client) // no answer is no verdict
 	return status != nil && status.Healthy()
 }

@@ -52,7 +52,7 @@ func New() *cobra.Command {
 		Args: cli.NoArguments,
 	}
 	client := kclient.AddFlags(c)
-	c.AddCommand(newClusterAlter(client), newDrain(client), newRebalance(client), newElect(client), newRemove(client))
+	c.AddCommand(newClusterAlter(client), newDrain(client), newRebalance(client), newElect(client), newRemove(client), newWait(client))
 	c.AddCommand(newInit(), newAdd(), newRenew())
 	kclient.AddShowSettingsFlag(c, &settings)
 	output := cli.AddOutputFlag(c)
@@ -75,7 +75,7 @@ func New() *cobra.Command {
 			return fmt.Errorf("asking about the cluster: %w", err)
 		}
 		info := clusterOf(m)
-		status, _ := clusterstatus.Fetch(c.Context(), kc) // other servers may not know the request
+		status, _ := clusterstatus.Check(c.Context(), kc) // other servers may not know the request
 		info.addHealth(status, m)
 		if status != nil {
 			if info.Etcd, err = clusterstatus.FetchQuorum(c.Context(), kc); err != nil {

@@ -48,6 +48,7 @@ func TestTheVerdictIsHealthyOnlyIfNothingIsWrong(t *testing.T) {
 		"healthy":                              {},
 		"healthy, 1 partition moving":          {Reassigning: 1},
 		"1 node cannot reach the object store": {Nodes: []clusterstatus.Node{{}, {StoreUnreachable: true}}},
+		"1 node not answering":                 {Nodes: []clusterstatus.Node{{}, {Silent: true}}},
 		"2 partitions offline":                 {Offline: 2},
 		"1 bucket offline":                     {OfflineBuckets: 1},
 		"1 partition under-replicated, 1 partition below min.insync.replicas":           {UnderReplicated: 1, UnderMinInSync: 1},

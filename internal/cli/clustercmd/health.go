@@ -63,6 +63,7 @@ func verdict(s *clusterstatus.Status) string {
 			parts = append(parts, render.Plural(n, noun)+" "+state)
 		}
 	}
+	add(s.SilentNodes(), "node", "not answering")
 	add(s.WithoutStore(), "node", "cannot reach the object store")
 	add(s.Offline, "partition", "offline")
 	add(s.OfflineBuckets, "bucket", "offline")
@@ -79,6 +80,9 @@ func (i clusterInfo) printHealth(out io.Writer) error {
 	for _, n := range i.Health.Nodes {
 		if n.Drained {
 			n.State += ", drained"
+		}
+		if n.Silent {
+			n.State += ", not answering"
 		}
 		if n.StoreUnreachable {
 			n.State += ", no object store"

@@ -40,9 +40,11 @@ func inCluster(flags *kclient.Flags, run func(s *session, args []string) error) 
 	}
 }
 
+var errNoCluster = errors.New("the server is not part of a Tidemark cluster (it has neither etcd-voters nor meta-url), or you may not describe the cluster")
+
 func (s *session) refresh() (err error) {
 	if s.status, err = clusterstatus.Fetch(s.Context(), s.client); err == nil && s.status == nil {
-		return errors.New("the server is not part of a Tidemark cluster (it has no --meta-url), or you may not describe the cluster")
+		return errNoCluster
 	}
 	return err
 }

@@ -47,10 +47,11 @@ type Voter struct {
 
 func (v Voter) hasVote() bool { return v.State != Learner && v.State != Absent }
 
-func (v Voter) isUp() bool { return v.State == Leader || v.State == Follower }
+// IsUp reports whether the voter counts towards the quorum.
+func (v Voter) IsUp() bool { return v.State == Leader || v.State == Follower }
 
 // Answers reports whether the node has a vote and has answered, with or without a leader.
-func (v Voter) Answers() bool { return v.isUp() || v.State == NoLeader }
+func (v Voter) Answers() bool { return v.IsUp() || v.State == NoLeader }
 
 // NewQuorum counts the votes.
 func NewQuorum(voters []Voter) Quorum {
@@ -60,7 +61,7 @@ func NewQuorum(voters []Voter) Quorum {
 		if v.hasVote() {
 			q.Size++
 		}
-		if v.isUp() {
+		if v.IsUp() {
 			up++
 		}
 	}
@@ -70,7 +71,7 @@ func NewQuorum(voters []Voter) Quorum {
 
 // CheckStop returns an error if no majority would run without the node, although it keeps its vote.
 func (q Quorum) CheckStop(node int32) error {
-	needed := slices.ContainsFunc(q.Voters, func(v Voter) bool { return v.Node == node && v.isUp() })
+	needed := slices.ContainsFunc(q.Voters, func(v Voter) bool { return v.Node == node && v.IsUp() })
 	if needed && q.MayFail < 1 {
 		return fmt.Errorf("etcd would lose its quorum without node %d; start or add another voter first", node)
 	}

@@ -41,6 +41,8 @@ type Node struct {
 	Buckets  int    `json:"buckets"`
 	// StoreUnreachable is set while a running node cannot reach the object store.
 	StoreUnreachable bool `json:"store_unreachable"`
+	// Silent is set by [Check] on an active node that does not answer the node which reports.
+	Silent bool `json:"silent"`
 }
 
 // Active reports whether the node may lead.
@@ -56,15 +58,39 @@ func (s *Status) WithoutStore() (nodes int) {
 	return nodes
 }
 
-// Healthy reports whether everything is known to have a leader and all its replicas in sync, and every node reaches the store.
+// SilentNodes counts the active nodes that do not answer.
+func (s *Status) SilentNodes() (nodes int) {
+	for _, n := range s.Nodes {
+		if n.Silent {
+			nodes++
+		}
+	}
+	return nodes
+}
+
+// Healthy reports whether everything is known to have a leader and all its replicas in sync, every node reaches the store, and
+// none is silent.
 func (s *Status) Healthy() bool {
-	return !s.Stale && s.Offline+s.UnderReplicated+s.OfflineBuckets+s.WithoutStore() == 0
+	return !s.Stale && s.Offline+s.UnderReplicated+s.OfflineBuckets+s.WithoutStore()+s.SilentNodes() == 0
 }
 
 // Fetch asks a server. The status is nil if the server is not part of a Tidemark cluster, or the client may not describe it.
-func Fetch(ctx context.Context, server kmsg.Requestor) (status *Status, err error) {
+func Fetch(ctx context.Context, server kmsg.Requestor) (*Status, error) {
+	return fetch(ctx, server, "")
+}
+
+// CheckNodes is the value of [Tag] in the request of [Check].
+const CheckNodes = "check"
+
+// Check is like [Fetch], but the server also calls the other active nodes, which takes up to three seconds. The metadata shows a
+// dead node only after the failover, and that can be late while etcd holds elections.
+func Check(ctx context.Context, server kmsg.Requestor) (*Status, error) {
+	return fetch(ctx, server, CheckNodes)
+}
+
+func fetch(ctx context.Context, server kmsg.Requestor, option string) (status *Status, err error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.UnknownTags.Set(Tag, nil)
+	req.UnknownTags.Set(Tag, []byte(option))
 	resp, err := req.RequestWith(ctx, server)
 	if err != nil {
 		return nil, err
