@@ -125,6 +125,13 @@ func Init(o Options) (Result, error) {
 	return newResult(o.Dir, nodes, 0, voters, issued), out.write(o.Dir)
 }
 
+// HasNodes reports whether a directory has the settings of all the nodes, which are named as in [Options.Nodes].
+func HasNodes(dir string, names []string) bool {
+	wanted, err := appendNodes(nil, names)
+	missing := func(n node) bool { return !exists(filepath.Join(dir, n.name, settingsFile)) }
+	return err == nil && !slices.ContainsFunc(wanted, missing)
+}
+
 func checkNew(o Options) error {
 	entries, err := os.ReadDir(o.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
