@@ -155,16 +155,21 @@ func (s *site) awaitStatus(pattern string) {
 	})
 }
 
+// trust verifies the nodes as a client does.
+func (s *site) trust() *tls.Config {
+	authority, err := os.ReadFile(filepath.Join(s.files(), "ca.pem"))
+	require.NoError(s.t, err)
+	trusted := x509.NewCertPool()
+	require.True(s.t, trusted.AppendCertsFromPEM(authority))
+	return &tls.Config{RootCAs: trusted}
+}
+
 // awaitPage waits for an answer of a node's HTTP listener. Only metrics are asked for with a login: probes have none.
 func (s *site) awaitPage(id int, path string, status int, pattern string) {
 	s.t.Helper()
 	loaded, err := config.Load(config.Sources{Flags: map[string][]string{config.FileKey: {s.config(id)}}})
 	require.NoError(s.t, err)
-	authority, err := os.ReadFile(filepath.Join(s.files(), "ca.pem"))
-	require.NoError(s.t, err)
-	trusted := x509.NewCertPool()
-	require.True(s.t, trusted.AppendCertsFromPEM(authority))
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted}}, Timeout: time.Minute}
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: s.trust()}, Timeout: time.Minute}
 	defer client.CloseIdleConnections()
 	url := "https://"
 	if path == "/metrics" {
