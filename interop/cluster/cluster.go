@@ -32,7 +32,7 @@ type Options struct {
 	Proxied bool
 	// Etcd lists the HOST:PORT of members that the caller runs, which are never proxied. Without any the cluster starts one.
 	Etcd []string
-	// Embedded runs etcd inside the nodes instead, without proxies. MetaURL is then empty.
+	// Embedded runs etcd inside the nodes instead. MetaURL is then empty, and [Cluster.PartitionVoters] replaces a node's Etcd proxy.
 	Embedded bool
 	Args     []string // further flags of every node
 	// Racks puts node N into the rack zone-N.
@@ -54,6 +54,7 @@ type Cluster struct {
 	Nodes             []*Node
 	Store             *server.Server // nil without Options.Store
 	MetaURL, StoreURL string
+	voters            []*voter
 	closers           []func()
 }
 
@@ -63,11 +64,9 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	members := strings.Join(o.Etcd, ",")
 	switch {
 	case o.Embedded:
-		flags, err := embeddedEtcdFlags(o.Dir)
-		if err != nil {
+		if err := c.prepareVoters(o); err != nil {
 			return c, err
 		}
-		o.Args = slices.Concat(o.Args, flags)
 	case members == "":
 		etcd, err := etcdserver.Start(filepath.Join(o.Dir, "etcd"))
 		if err != nil {
@@ -136,7 +135,9 @@ func (c *Cluster) addNode(o Options, id int32, etcd string) (err error) {
 		}
 		args = append([]string{"--store", store}, args...)
 	}
-	if !o.Embedded {
+	if o.Embedded {
+		args = append(args, c.voterFlags(id)...)
+	} else {
 		args = append(args, "--meta-url", metaURL(etcd))
 	}
 	n.Server, err = server.NewTidemark(server.TidemarkOptions{

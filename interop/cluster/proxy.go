@@ -16,7 +16,11 @@ type Proxy struct {
 
 func newProxy() (*Proxy, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	return &Proxy{listener: l, changed: sync.NewCond(new(sync.Mutex))}, err
+	return proxyOn(l), err
+}
+
+func proxyOn(l net.Listener) *Proxy {
+	return &Proxy{listener: l, changed: sync.NewCond(new(sync.Mutex))}
 }
 
 func (p *Proxy) addr() string { return p.listener.Addr().String() }
@@ -40,6 +44,18 @@ func (p *Proxy) close() {
 }
 
 func (p *Proxy) serve(target string) {
+	p.accept(func(client net.Conn) {
+		first := make([]byte, 64)
+		n, _ := client.Read(first)
+		if upstream, err := net.Dial("tcp", target); err == nil {
+			go p.copy(upstream, io.MultiReader(bytes.NewReader(first[:n]), client), first)
+			p.copy(client, upstream, first)
+		}
+	})
+}
+
+// accept handles each connection in a goroutine, until the proxy is closed.
+func (p *Proxy) accept(handle func(net.Conn)) {
 	for {
 		client, err := p.listener.Accept()
 		if err != nil {
@@ -47,12 +63,7 @@ func (p *Proxy) serve(target string) {
 		}
 		go func() {
 			defer func() { _ = client.Close() }()
-			first := make([]byte, 64)
-			n, _ := client.Read(first)
-			if upstream, err := net.Dial("tcp", target); err == nil {
-				go p.copy(upstream, io.MultiReader(bytes.NewReader(first[:n]), client), first)
-				p.copy(client, upstream, first)
-			}
+			handle(client)
 		}()
 	}
 }
