@@ -7,6 +7,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/console"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorhost"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
+	"github.com/tidemark-io/tidemark/internal/security/sealing"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -29,13 +30,17 @@ func (n *Node) watchMirror(topic string, id meta.TopicID, index int32) func() pa
 	return mirrorstate.Watch(n.meta.View, topic, id, index)
 }
 
+func (n *Node) sealingKeys() sealing.Keys {
+	return sealing.Keys{Secret: n.config.MirrorSecret, FS: n.config.FS, DataDir: n.config.DataDir}
+}
+
 // newMirrors comes before the Kafka server, which passes requests on to it.
 func (n *Node) newMirrors() broker.MirrorHandler {
 	c := n.config
 	local := &console.Backend{Node: c.NodeID, View: n.meta.View, DialPeer: n.peers.Dial, Kafka: console.NewListener(n.kafka[0].Addr)}
 	n.mirrors = mirrors{local: local, host: mirrorhost.New(mirrorhost.Options{
 		Env: n.env, Meta: n.meta, Backend: mirrorBackend{backend{n, n.topics}}, Policy: clusterPolicy{n.security.Policy(), n},
-		Keys: mirrorhost.Keys{Secret: c.MirrorSecret, FS: c.FS, DataDir: c.DataDir}, Replicas: c.DefaultReplicationFactor,
+		Keys: n.sealingKeys(), Replicas: c.DefaultReplicationFactor,
 		Request: n.peers.Request, Dial: local.Dial, Schemas: n.schemas, PinStorage: n.catalog.PinStorage,
 		IsSuperUser: n.security.IsSuperUser, ExportUsers: c.ExportUsers,
 		Propagate: func(ctx context.Context) {

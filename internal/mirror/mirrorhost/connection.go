@@ -32,7 +32,7 @@ func (h *Host) connect(m *mirrorstate.Mirror) (*connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	secrets, err := m.Secrets(h.options.Keys.all())
+	secrets, err := m.Secrets(h.options.Keys.All())
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/schema/registry"
+	"github.com/tidemark-io/tidemark/internal/security/sealing"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/partition"
@@ -27,7 +28,7 @@ type Options struct {
 	Meta    *meta.Log
 	Backend broker.Backend
 	Policy  broker.Policy
-	Keys    Keys
+	Keys    sealing.Keys
 	Schemas *registry.Registry
 	// IsSuperUser reports whether a principal is exempt from ACLs here.
 	IsSuperUser func(principal string) bool

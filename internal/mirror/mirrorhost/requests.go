@@ -153,7 +153,7 @@ func (h *Host) create(ctx context.Context, req *mirrorapi.Request) (*mirrorapi.R
 }
 
 func (h *Host) warnOfPlaintext(m *mirrorstate.Mirror) []string {
-	secrets, err := m.Secrets(h.options.Keys.all())
+	secrets, err := m.Secrets(h.options.Keys.All())
 	if err != nil || !m.Spec.Users || secrets.TLS {
 		return nil
 	}
@@ -188,7 +188,7 @@ func (h *Host) setSource(ctx context.Context, m *mirrorstate.Mirror, secrets *mi
 	if err := h.checkSpec(m.Spec); err != nil {
 		return nil, err
 	}
-	if err := m.SetSecrets(secrets, func() (string, error) { return h.options.Keys.current(h.options.Meta.View().Clustered()) }); err != nil {
+	if err := m.SetSecrets(secrets, func() (string, error) { return h.options.Keys.Current(h.options.Meta.View().Clustered()) }); err != nil {
 		return nil, err
 	}
 	client, err := newSourceClient(m.Spec, secrets)

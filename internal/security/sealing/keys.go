@@ -1,4 +1,4 @@
-package mirrorhost
+package sealing
 
 import (
 	"crypto/rand"
@@ -23,8 +23,8 @@ type Keys struct {
 // keyCreation keeps two requests from each making a key.
 var keyCreation sync.Mutex
 
-// all returns the keys that may have encrypted credentials.
-func (k Keys) all() (keys []string) {
+// All returns the keys that may have encrypted credentials.
+func (k Keys) All() (keys []string) {
 	if k.Secret != "" {
 		keys = append(keys, k.Secret)
 	}
@@ -34,8 +34,8 @@ func (k Keys) all() (keys []string) {
 	return keys
 }
 
-// current returns the key to encrypt with.
-func (k Keys) current(clustered bool) (string, error) {
+// Current returns the key to encrypt with.
+func (k Keys) Current(clustered bool) (string, error) {
 	if k.Secret != "" {
 		return k.Secret, nil
 	}
