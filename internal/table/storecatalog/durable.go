@@ -10,7 +10,7 @@ import (
 
 // durablePrefixes begin the metadata keys whose changes are saved before they are acknowledged. Add the prefix of a feature
 // whose state must never go back, such as ids that were handed out. Its changes then fail while the store is unavailable.
-var durablePrefixes = []string{"tables/", "schemas/commit", "ingestions/"}
+var durablePrefixes = []string{"tables/", "schemas/commit", "ingestions/", "captures/"}
 
 // objectTopicTables begins the names of the tables behind object topics, which nodes create again from the topics.
 const objectTopicTables = "kafka."

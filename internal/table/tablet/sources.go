@@ -15,6 +15,14 @@ import (
 // once, provided that they send it to the same bucket. Positions do not expire, as writers do: they go with their source.
 type sources map[uint64]map[int32]arrowbatch.SourceRange
 
+const leasePartition = -1
+
+// Lease returns a range that moves no position, and makes a bucket refuse the batch unless a second source, with the given id
+// that is not negative, exists too. Removing that source fences a writer, while the positions stay for its successor.
+func Lease(id int64) arrowbatch.SourceRange {
+	return arrowbatch.SourceRange{Partition: leasePartition, First: id, Last: -1}
+}
+
 type savedSource struct {
 	ID        uint64                   `json:"id"`
 	Positions []arrowbatch.SourceRange `json:"positions"`
@@ -44,6 +52,9 @@ func (t *Tablet) overlapLocked(source *arrowbatch.Source) (*arrowbatch.Source, e
 	}
 	overlap := &arrowbatch.Source{ID: source.ID}
 	for _, r := range source.Ranges {
+		if r.Partition == leasePartition && !t.sourceExists(uint64(r.First)) {
+			return nil, fmt.Errorf("%w: a newer writer has taken over its source", ErrWriterFenced)
+		}
 		if stored, ok := t.sources[source.ID][r.Partition]; ok && stored.Last >= r.First {
 			overlap.Ranges = append(overlap.Ranges, stored)
 		}
