@@ -7,7 +7,7 @@ const minMirrorSecret = 20
 
 func mirrorKeys() []key {
 	k := textKey("mirror-secret", Text, func(s *Server) *string { return &s.MirrorSecret }, "",
-		"A random text that encrypts the credentials of mirrors in the metadata, the same on every node; a single node makes its own by default.")
+		"A random text that encrypts the credentials of mirrors and captures in the metadata, the same on every node; a single node makes its own by default.")
 	set := k.set
 	k.set = func(s *Server, text string) error {
 		if text != "" && len(text) < minMirrorSecret {

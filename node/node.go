@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/base/service"
+	"github.com/tidemark-io/tidemark/internal/capture"
 	"github.com/tidemark-io/tidemark/internal/cluster"
 	"github.com/tidemark-io/tidemark/internal/cluster/peer"
 	"github.com/tidemark-io/tidemark/internal/console"
@@ -96,6 +97,7 @@ type Node struct {
 	tableService     *tableservice.Service
 	sql              *sqlserver.Server
 	ingestions       *ingest.Service
+	captures         *capture.Service
 	rebuilds         *rebuild.Service
 	flightAddr       net.Addr
 	flightAdvertised string

@@ -109,6 +109,7 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 	n.openTableService()
 	actions := map[string]flightserver.Action{}
 	n.openIngestion(actions)
+	n.openCaptures(actions)
 	finished := observe.Flight(n.env.Reg)
 	n.openSQL(finished)
 	if l == nil {

@@ -78,6 +78,7 @@ func Reference() []Metric {
 	SQLRequests(l)
 	SQLWorkers(l, nil)
 	Ingestions(l, func() []IngestionState { return nil })
+	Captures(l, func() []CaptureState { return nil })
 	Tier(l, quiet)
 	TierUsage(l, nil)
 	slices.SortFunc(l.metrics, func(a, b Metric) int { return cmp.Compare(a.Name, b.Name) })

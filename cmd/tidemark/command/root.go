@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/aclcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/benchcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/capturecmd"
 	"github.com/tidemark-io/tidemark/internal/cli/clustercmd"
 	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/etcdcmd"
@@ -143,6 +144,7 @@ func commandGroups() []commandGroup {
 		}},
 		{"Tables of a running server:", []*cobra.Command{
 			tablecmd.New(), rowcmd.NewWrite(), rowcmd.NewRead(), rowcmd.NewSQL(), rowcmd.NewGet(), rowcmd.NewDelete(), ingestcmd.New(),
+			capturecmd.New(),
 		}},
 		{"Security of a running server:", []*cobra.Command{usercmd.New(), aclcmd.New(), quotacmd.New()}},
 		{"Files, objects and metadata, offline:", []*cobra.Command{

@@ -23,6 +23,7 @@ var layers = []struct{ name, packages string }{
 	{"subsystems", `
 		observe
 		internal/base/service
+		internal/capture/...
 		internal/cluster internal/cluster/controller internal/cluster/peer internal/cluster/replication
 		internal/cluster/etcdmember internal/cluster/quorum
 		internal/console/...

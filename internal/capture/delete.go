@@ -1,0 +1,103 @@
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	cleanupTimeout = 30 * time.Second
+	// stopTime is how long a worker on another node gets to learn of the deletion.
+	stopTime = 500 * time.Millisecond
+)
+
+// Delete removes a capture, and then what it has made in the source. The tables stay.
+func (s *Service) Delete(ctx context.Context, body protocol.Named) (*protocol.DeletedCapture, error) {
+	if err := s.authorize(ctx, auth.Alter); err != nil {
+		return nil, err
+	}
+	d, err := s.remove(ctx, body.Name)
+	for errors.Is(err, meta.ConfigConflict) {
+		d, err = s.remove(ctx, body.Name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.audit(ctx, "delete capture", d)
+	// Nothing remembers the slot any more, so this goes on even if the caller has left.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	err = s.cleanSource(ctx, d)
+	if err == nil {
+		err = s.cleanAgain(ctx, d)
+	}
+	if err == nil {
+		return &protocol.DeletedCapture{}, nil
+	}
+	left := protocol.CaptureProblem{Text: fmt.Sprintf("the source may still have the slot, which keeps WAL until it is dropped: %v", err), SQL: pgsource.DropSlotSQL(d.Slot)}
+	if d.OwnsPublication {
+		left.SQL += " " + pgsource.DropPublicationSQL(d.Publication)
+	}
+	s.o.Log.Warn("a deleted capture has left its slot", "capture", d.Name, "sql", left.SQL, "error", err)
+	return &protocol.DeletedCapture{Left: []protocol.CaptureProblem{left}}, nil
+}
+
+// remove deletes all keys of a capture at once, which also fences its session.
+func (s *Service) remove(ctx context.Context, name string) (*definition, error) {
+	view := s.o.Meta.View()
+	d, err := loadDefinition(view, name)
+	if err != nil {
+		return nil, err
+	}
+	var saved progress
+	version, err := load(view, progressKey(name), &saved)
+	if err != nil {
+		return nil, err
+	}
+	source, lease := saved.sourceKeys()
+	command := meta.ChangeTables{ExpectKeys: []meta.ExpectedKey{{Key: d.key(), Version: d.stored}, {Key: progressKey(name), Version: version}}}
+	for _, key := range []string{d.key(), progressKey(name), requestsKey(name), statusKey(name), source, lease} {
+		command.Delete = append(command.Delete, meta.DeleteKv{Key: key})
+	}
+	command.Delete = append(command.Delete, tableKeys(view, name)...)
+	return d, s.commit(ctx, command)
+}
+
+func tableKeys(view *meta.State, name string) (keys []meta.DeleteKv) {
+	for key := range view.List(tablesPrefix(name)) {
+		keys = append(keys, meta.DeleteKv{Key: key})
+	}
+	return keys
+}
+
+// cleanAgain removes what a session was just creating when the capture was deleted.
+func (s *Service) cleanAgain(ctx context.Context, d *definition) error {
+	select {
+	case <-time.After(stopTime):
+	case <-ctx.Done():
+	}
+	return s.cleanSource(ctx, d)
+}
+
+func (s *Service) cleanSource(ctx context.Context, d *definition) error {
+	address, err := s.addressOf(d)
+	if err != nil {
+		return err
+	}
+	conn, err := pgsource.Connect(ctx, address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if err := conn.DropSlot(ctx, d.Slot); err != nil || !d.OwnsPublication {
+		return err
+	}
+	return conn.Apply(ctx, pgsource.DropPublicationSQL(d.Publication))
+}

@@ -1,0 +1,141 @@
+package capture
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// List describes all captures.
+func (s *Service) List(ctx context.Context, _ struct{}) (*protocol.Captures, error) {
+	if err := s.authorize(ctx, auth.Describe); err != nil {
+		return nil, err
+	}
+	definitions, err := s.definitions()
+	if err != nil {
+		return nil, err
+	}
+	all := &protocol.Captures{Captures: []protocol.Capture{}}
+	for _, d := range definitions {
+		c, err := s.describe(ctx, d)
+		if err != nil {
+			return nil, err
+		}
+		all.Captures = append(all.Captures, *c)
+	}
+	return all, nil
+}
+
+// Describe returns the settings and the state of a capture.
+func (s *Service) Describe(ctx context.Context, body protocol.Named) (*protocol.Capture, error) {
+	if err := s.authorize(ctx, auth.Describe); err != nil {
+		return nil, err
+	}
+	d, err := loadDefinition(s.o.Meta.View(), body.Name)
+	if err != nil {
+		return nil, err
+	}
+	return s.describe(ctx, d)
+}
+
+func (s *Service) definitions() (definitions []*definition, err error) {
+	view := s.o.Meta.View()
+	for key := range view.List(definitionPrefix) {
+		d, err := loadDefinition(view, strings.TrimPrefix(key, definitionPrefix))
+		if err != nil {
+			return nil, err
+		}
+		definitions = append(definitions, d)
+	}
+	return definitions, nil
+}
+
+// describe shows what may have values of rows only to those who may read the table.
+func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Capture, error) {
+	c, err := s.snapshot(s.o.Meta.View(), d)
+	if err != nil {
+		return nil, err
+	}
+	for i := range c.Captured {
+		t := &c.Captured[i]
+		if auth.Allowed(ctx, auth.Read, auth.Topic(t.Name)) {
+			continue
+		}
+		if t.State == protocol.TableStopped {
+			t.Reason = "(shown to those who may read the table)"
+		}
+		if t.Verification != nil {
+			t.Verification.Examples = nil
+		}
+	}
+	return c, nil
+}
+
+// snapshot returns what the metadata says about a capture.
+func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, error) {
+	var (
+		saved    progress
+		asked    requests
+		reported status
+	)
+	for key, value := range map[string]any{progressKey(d.Name): &saved, requestsKey(d.Name): &asked, statusKey(d.Name): &reported} {
+		if _, err := load(view, key, value); err != nil {
+			return nil, err
+		}
+	}
+	if reported.Generation != d.Generation {
+		reported = status{RetainedBytes: -1}
+	}
+	c := &protocol.Capture{
+		CaptureSpec: d.CaptureSpec, Slot: d.Slot, Node: s.owner(view, d.Name), State: protocol.CaptureStarting, Warnings: reported.Warnings,
+		RetainedBytes: reported.RetainedBytes, Requested: asked.Count, Synced: saved.Synced, Captured: []protocol.CapturedTable{},
+	}
+	switch {
+	case d.Paused:
+		c.State = protocol.CapturePaused
+	case reported.Failure != "":
+		c.State = protocol.CaptureFailing
+		c.Reason = reported.Failure
+	case reported.IsStreaming:
+		c.State = protocol.CaptureRunning
+	case saved.Anchor == anchor{}:
+		c.Reason = "PostgreSQL creates the slot once the transactions that are writing now have ended"
+	}
+	if saved.Checked != (commit{}) {
+		c.LSN = saved.Checked.LSN.String()
+		c.CommittedMs = saved.Checked.TimeMicros / 1000
+	}
+	tables, err := loadTables(view, d.Name)
+	for _, t := range tables {
+		c.Captured = append(c.Captured, t.describe())
+	}
+	return c, err
+}
+
+func (t *tableState) describe() protocol.CapturedTable {
+	c := protocol.CapturedTable{Name: t.Name, Source: t.Origin, State: protocol.TableFollowing, EstimatedRows: -1, Verification: t.Verification}
+	if t.Shape != nil {
+		c.EstimatedRows = t.Shape.Source.Rows
+		c.LeftOut = t.Shape.leftOut()
+	}
+	switch v := t.Verification; {
+	case t.IsRemoved:
+		c.State = protocol.TableRemoved
+		c.Reason = "the source has no such table, or it is no longer selected"
+	case t.Stopped != "":
+		c.State = protocol.TableStopped
+		c.Reason = t.Stopped
+	case t.Repair != nil:
+		c.State = map[repairKind]string{copying: protocol.TableCopying, repairing: protocol.TableRepairing, verifying: protocol.TableFollowing}[t.Repair.Kind]
+		c.Reason = cmp.Or(t.Repair.Waiting, t.Repair.Reason)
+		c.ReadRows = t.Repair.Rows
+	case v != nil && v.Done && v.Differing > 0 && !v.Repair:
+		c.Reason = fmt.Sprintf("the last verification found rows that differ (%d); mend them with 'tidemark capture verify --repair'", v.Differing)
+	}
+	return c
+}

@@ -1,0 +1,350 @@
+package capture
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/auditlog"
+	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/sealing"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// namePattern keeps the name of a slot within PostgreSQL's 63 bytes.
+var namePattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_-]{0,39}$`)
+
+const maxPublicationBytes = 63
+
+// authorize asks for the rights of a mirror, since a capture too makes the server connect to an address.
+func (s *Service) authorize(ctx context.Context, operation auth.Operation) error {
+	if err := auth.Authorize(ctx, operation, auth.Cluster()); err != nil {
+		return err
+	}
+	if s.o.Meta.View().Clustered() {
+		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+		defer cancel()
+		_ = s.o.Meta.CatchUp(ctx) // if its store is slow, the call goes on with what this node knows
+	}
+	return nil
+}
+
+func (s *Service) audit(ctx context.Context, action string, d *definition) {
+	auditlog.Write(s.o.Log, "admin action", "action", action, "name", d.Name, "detail", d.From, "user", auth.FromContext(ctx).UserName())
+}
+
+// check returns the address of a definition, without its password, and its patterns.
+func (d *definition) check() (pgsource.Address, selection, error) {
+	address, err := pgsource.ParseAddress(d.From, d.CA)
+	switch {
+	case !namePattern.MatchString(d.Name):
+		err = invalid("a capture's name has 1 to 40 ASCII letters, digits, _ and -, unlike %.200q", d.Name)
+	case err != nil:
+		err = invalid("%v", err)
+	case d.CopyRate < 0:
+		err = invalid("the copy rate cannot be negative")
+	case d.Buckets < 0 || d.Buckets > meta.MaxBuckets:
+		err = invalid("a table has 1 to %d buckets, not %d", meta.MaxBuckets, d.Buckets)
+	case len(d.Publication) > maxPublicationBytes || strings.ContainsRune(d.Publication, 0):
+		err = invalid("%.200q cannot be the name of a publication", d.Publication)
+	default:
+		err = tablecatalog.CheckName(d.Database + ".table")
+	}
+	if err != nil {
+		return address, selection{}, err
+	}
+	chosen, err := newSelection(d.CaptureSpec)
+	return address, chosen, err
+}
+
+// associatedData binds a password to its login: whoever can change the metadata cannot send it elsewhere.
+func (d *definition) associatedData(address pgsource.Address) []byte {
+	return []byte("capture\n" + d.Name + "\n" + address.Login() + "\n" + address.SSLMode + "\n" + d.CA)
+}
+
+func (s *Service) seal(d *definition, address pgsource.Address) error {
+	d.Sealed = nil
+	if address.Password == "" {
+		return nil
+	}
+	key, err := s.o.Keys.Current(s.o.Meta.View().Clustered())
+	if err != nil {
+		return tableservice.Errorf(tableservice.Precondition, "%v", err)
+	}
+	d.Sealed, err = sealing.Seal(key, []byte(address.Password), d.associatedData(address))
+	return err
+}
+
+// addressOf returns the address with the password.
+func (s *Service) addressOf(d *definition) (pgsource.Address, error) {
+	address, err := pgsource.ParseAddress(d.From, d.CA)
+	if err != nil || d.Sealed == nil {
+		return address, err
+	}
+	password, opened := sealing.Open(s.o.Keys.All(), d.Sealed, d.associatedData(address))
+	if !opened {
+		return address, invalid("the stored password is for another address, or was encrypted with another mirror-secret; give it again with: "+
+			"tidemark capture alter %s --source-password-file FILE", d.Name)
+	}
+	address.Password = string(password)
+	return address, nil
+}
+
+// plan returns a new definition, and what its checks have found.
+func (s *Service) plan(ctx context.Context, action string, body protocol.CreateCapture) (*definition, *protocol.CapturePlan, error) {
+	if err := s.authorize(ctx, auth.Alter); err != nil {
+		return nil, nil, err
+	}
+	d := &definition{Version: formatVersion, CaptureSpec: body.CaptureSpec, Generation: 1}
+	d.Database = cmp.Or(d.Database, d.Name)
+	d.Slot = fmt.Sprintf("%s_%08x", sqlName(d.Name), rand.Uint32())
+	address, chosen, err := d.check()
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := s.checkUnique(d); err != nil {
+		return nil, nil, err
+	}
+	s.audit(ctx, action, d)
+	address.Password = body.Password
+	plan, err := s.preflight(ctx, d, address, chosen)
+	if err != nil {
+		return nil, nil, err
+	}
+	return d, plan, s.seal(d, address)
+}
+
+func (s *Service) checkUnique(d *definition) error {
+	others, err := s.definitions()
+	for _, other := range others {
+		switch {
+		case other.Name == d.Name:
+			return fmt.Errorf("capture %q %w", d.Name, tablecatalog.ErrExists)
+		case other.Database == d.Database:
+			return invalid("capture %q writes to the database %q; choose another with --database", other.Name, d.Database)
+		case sqlName(other.Name) == sqlName(d.Name):
+			return invalid("capture %q has the same name in PostgreSQL, %s", other.Name, sqlName(d.Name))
+		}
+	}
+	return err
+}
+
+// Check makes the checks of [Service.Create], and changes nothing in the source or the metadata.
+func (s *Service) Check(ctx context.Context, body protocol.CreateCapture) (*protocol.CapturePlan, error) {
+	_, plan, err := s.plan(ctx, "check capture", body)
+	return plan, err
+}
+
+// Create defines a capture, unless its checks find a problem. Its worker then creates the publication, the slot and the tables.
+func (s *Service) Create(ctx context.Context, body protocol.CreateCapture) (*protocol.Capture, error) {
+	d, plan, err := s.plan(ctx, "create capture", body)
+	if err != nil {
+		return nil, err
+	}
+	if err := refuseProblems(plan.Problems); err != nil {
+		return nil, err
+	}
+	if err := s.o.Prepare(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.o.Catalog.CheckRebuilds(); err != nil { // the level at which buckets know leases
+		return nil, err
+	}
+	err = s.commit(ctx, meta.ChangeTables{
+		ExpectKeys: []meta.ExpectedKey{{Key: d.key()}},
+		Delete:     tableKeys(s.o.Meta.View(), d.Name), // saved while a capture of the name was being deleted
+		Put:        []meta.PutKv{{Key: d.key(), Value: encode(d)}, {Key: statusKey(d.Name), Value: encode(status{})}, {Key: requestsKey(d.Name), Value: encode(requests{})}},
+	})
+	if errors.Is(err, meta.ConfigConflict) {
+		return nil, fmt.Errorf("capture %q %w", d.Name, tablecatalog.ErrExists)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.describe(ctx, d)
+}
+
+func refuseProblems(problems []protocol.CaptureProblem) error {
+	const maxShown = 10
+	if len(problems) == 0 {
+		return nil
+	}
+	var lines []string
+	for _, p := range problems[:min(len(problems), maxShown)] {
+		lines = append(lines, fmt.Sprintf("%.600s", problemText(p)))
+	}
+	if len(problems) > maxShown {
+		lines = append(lines, fmt.Sprintf("There are %d more problems.", len(problems)-maxShown))
+	}
+	return tableservice.Errorf(tableservice.Precondition, "%s", strings.Join(lines, "\n"))
+}
+
+// change stores the next generation of a definition, which starts a new worker.
+func (s *Service) change(ctx context.Context, name, action string, apply func(*definition) error) (*protocol.Capture, error) {
+	if err := s.authorize(ctx, auth.Alter); err != nil {
+		return nil, err
+	}
+	d, err := loadDefinition(s.o.Meta.View(), name)
+	if err != nil {
+		return nil, err
+	}
+	if err := apply(d); err != nil {
+		return nil, err
+	}
+	s.audit(ctx, action, d)
+	d.Generation++
+	err = s.commit(ctx, meta.ChangeTables{ExpectKeys: []meta.ExpectedKey{{Key: d.key(), Version: d.stored}}, Put: []meta.PutKv{{Key: d.key(), Value: encode(d)}}})
+	if err != nil {
+		return nil, err
+	}
+	return s.describe(ctx, d)
+}
+
+// Pause stops a capture until it is resumed.
+func (s *Service) Pause(ctx context.Context, body protocol.Named) (*protocol.Capture, error) {
+	return s.change(ctx, body.Name, "pause capture", func(d *definition) error {
+		d.Paused = true
+		return nil
+	})
+}
+
+// Resume continues a capture, and tries its stopped tables again.
+func (s *Service) Resume(ctx context.Context, body protocol.ResumeCapture) (*protocol.Capture, error) {
+	return s.change(ctx, body.Name, "resume capture", func(d *definition) error {
+		d.Paused = false
+		if !body.AcceptNewSource {
+			return nil
+		}
+		address, err := s.addressOf(d)
+		if err != nil {
+			return err
+		}
+		if d.Identity, err = identify(ctx, address); err != nil {
+			return unreachable(err)
+		}
+		return nil
+	})
+}
+
+// Alter changes the settings of a capture, once the source has accepted them.
+func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*protocol.Capture, error) {
+	return s.change(ctx, body.Name, "alter capture", func(d *definition) error {
+		before := d.CaptureSpec
+		d.set(body)
+		address, chosen, err := d.check()
+		if err != nil {
+			return err
+		}
+		if body.Password != nil {
+			address.Password = *body.Password
+			err = s.seal(d, address)
+		} else {
+			address, err = s.addressOf(d)
+		}
+		if err != nil {
+			return err
+		}
+		return checkAltered(ctx, d, before, address, chosen)
+	})
+}
+
+func (d *definition) set(body protocol.AlterCapture) {
+	d.From = *cmp.Or(body.From, &d.From)
+	d.CA = *cmp.Or(body.CA, &d.CA)
+	d.CopyRate = *cmp.Or(body.CopyRate, &d.CopyRate)
+	for setting, given := range map[*[]string][]string{&d.Tables: body.Tables, &d.ExcludeTables: body.ExcludeTables, &d.Exclude: body.Exclude, &d.Text: body.Text} {
+		if given != nil {
+			*setting = given
+		}
+	}
+}
+
+// checkAltered logs in, and refuses new patterns of columns that match none. Other problems stop only their table.
+func checkAltered(ctx context.Context, d *definition, before protocol.CaptureSpec, address pgsource.Address, chosen selection) error {
+	conn, err := pgsource.Connect(ctx, address)
+	if err != nil {
+		return unreachable(err)
+	}
+	defer conn.Close()
+	catalog, err := conn.Catalog(ctx, d.Publication, chosen.selects)
+	if err != nil {
+		return unreachable(err)
+	}
+	added := d.CaptureSpec
+	added.Exclude = slices.DeleteFunc(slices.Clone(d.Exclude), func(p string) bool { return slices.Contains(before.Exclude, p) })
+	added.Text = slices.DeleteFunc(slices.Clone(d.Text), func(p string) bool { return slices.Contains(before.Text, p) })
+	chosen, err = newSelection(added)
+	if err != nil {
+		return err
+	}
+	return refuseProblems(unmatchedColumns(added, chosen, catalog.Tables))
+}
+
+// Sync asks a capture to reach the present of its source.
+func (s *Service) Sync(ctx context.Context, body protocol.Named) (*protocol.Capture, error) {
+	if err := s.authorize(ctx, auth.Describe); err != nil {
+		return nil, err
+	}
+	return s.request(ctx, body.Name, nil)
+}
+
+// Verify asks a capture to compare its rows with its source.
+func (s *Service) Verify(ctx context.Context, body protocol.VerifyCapture) (*protocol.Capture, error) {
+	if err := s.authorize(ctx, auth.Alter); err != nil {
+		return nil, err
+	}
+	if _, err := compilePatterns(body.Tables, 2); err != nil {
+		return nil, err
+	}
+	return s.request(ctx, body.Name, &verifyRequest{Tables: body.Tables, Repair: body.Repair})
+}
+
+func (s *Service) request(ctx context.Context, name string, verify *verifyRequest) (*protocol.Capture, error) {
+	for {
+		view := s.o.Meta.View()
+		d, err := loadDefinition(view, name)
+		if err != nil {
+			return nil, err
+		}
+		if d.Paused {
+			return nil, tableservice.Errorf(tableservice.Precondition, "capture %s is paused", name)
+		}
+		var asked requests
+		var saved progress
+		version, err := load(view, requestsKey(name), &asked)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := load(view, progressKey(name), &saved); err != nil {
+			return nil, err
+		}
+		asked.Count = max(asked.Count, saved.Synced) + 1 // a recovery may have lost requests
+		asked.Verifications = slices.DeleteFunc(asked.Verifications, func(v verifyRequest) bool { return v.Request <= saved.Synced })
+		if verify != nil {
+			verify.Request = asked.Count
+			asked.Verifications = append(asked.Verifications, *verify)
+		}
+		result, err := s.o.Meta.Do(ctx, meta.CasKv{Key: requestsKey(name), Expected: version, Value: encode(asked)})
+		if err != nil {
+			return nil, err
+		}
+		if !result.Swapped {
+			continue
+		}
+		c, err := s.describe(ctx, d)
+		if err == nil {
+			c.Requested = asked.Count
+		}
+		return c, err
+	}
+}

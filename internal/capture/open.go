@@ -1,0 +1,186 @@
+package capture
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// open connects, fences earlier sessions, and starts the stream at the anchor, or with a new slot if that cannot be.
+func (s *session) open(ctx context.Context) error {
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	publication, err := s.findPublication(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.takeLease(ctx); err != nil {
+		return err
+	}
+	if s.progress.Anchor != (anchor{}) {
+		if err := s.checkHistory(ctx, publication); err != nil {
+			return err
+		}
+	}
+	if s.progress.Anchor == (anchor{}) {
+		if err := s.beginHistory(ctx, publication); err != nil {
+			return err
+		}
+	}
+	s.last = s.progress.Anchor
+	s.sequence = s.last.Sequence
+	s.expectsAnchor = s.last != anchor{}
+	s.unseen = s.progress.Unseen
+	if err := s.stream.Start(ctx, s.def.Slot, s.def.Publication, s.last.Commit.LSN); err != nil {
+		return fmt.Errorf("starting to read the slot %s: %w", s.def.Slot, err)
+	}
+	if err := s.checkCatalog(ctx); err != nil {
+		return err
+	}
+	s.firstMarker = s.newMarker()
+	return s.control.Emit(ctx, s.firstMarker)
+}
+
+func (s *session) connect(ctx context.Context) (err error) {
+	if s.selection, err = newSelection(s.def.CaptureSpec); err != nil {
+		return err
+	}
+	if s.address, err = s.worker.service.addressOf(s.def); err != nil {
+		return needsPerson{err}
+	}
+	if s.control, err = pgsource.Connect(ctx, s.address); err != nil {
+		return err
+	}
+	server, err := s.control.Server(ctx)
+	if err != nil {
+		return err
+	}
+	if problems := serverProblems(server, s.address.User); len(problems) > 0 {
+		return fmt.Errorf("%s", problemText(problems[0]))
+	}
+	if s.stream, err = pgsource.ConnectReplication(ctx, s.address); err != nil {
+		return err
+	}
+	identity, err := s.stream.Identity(ctx)
+	if err == nil && identity != s.def.Identity {
+		return needsPerson{fmt.Errorf("the source is another database than the tables came from (%s, not %s); to make them equal to it, run: "+
+			"tidemark capture resume %s --accept-new-source", identity, s.def.Identity, s.def.Name)}
+	}
+	return err
+}
+
+// findPublication returns its OID. The capture's own is created empty, and gets each table once that is known to have a key.
+func (s *session) findPublication(ctx context.Context) (uint32, error) {
+	none := func(pgsource.Relation) bool { return false }
+	catalog, err := s.control.Catalog(ctx, s.def.Publication, none)
+	if err == nil && catalog.Publication.OID == 0 && s.def.OwnsPublication {
+		if err := s.control.Apply(ctx, pgsource.CreatePublicationSQL(s.def.Publication)); err != nil {
+			return 0, fmt.Errorf("creating the publication %s: %w", s.def.Publication, err)
+		}
+		catalog, err = s.control.Catalog(ctx, s.def.Publication, none)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if catalog.Publication.OID == 0 {
+		return 0, needsPerson{fmt.Errorf("the source has no publication %s; an administrator must create it again", s.def.Publication)}
+	}
+	return catalog.Publication.OID, nil
+}
+
+// takeLease fences the earlier session, and loads what that has saved.
+func (s *session) takeLease(ctx context.Context) error {
+	view := s.o.Meta.View()
+	key := progressKey(s.def.Name)
+	version, err := load(view, key, &s.progress)
+	if err != nil {
+		return err
+	}
+	_, oldLease := s.progress.sourceKeys()
+	s.progress.Lease = rand.Int64()
+	_, lease := s.progress.sourceKeys()
+	s.savedProgress = encode(s.progress)
+	err = s.worker.service.commit(ctx, meta.ChangeTables{
+		ExpectKeys: []meta.ExpectedKey{{Key: s.def.key(), Version: s.def.stored}, {Key: key, Version: version}},
+		Delete:     []meta.DeleteKv{{Key: oldLease}},
+		Put:        []meta.PutKv{{Key: lease, Value: []byte("{}")}, {Key: key, Value: s.savedProgress}},
+	})
+	if err != nil {
+		return err
+	}
+	view = s.o.Meta.View()
+	held, isHeld := view.Get(lease)
+	if !isHeld {
+		return tableservice.Errorf(tableservice.Aborted, "another node has taken the capture over")
+	}
+	s.leaseVersion = held.Version
+	states, err := loadTables(view, s.def.Name)
+	for _, state := range states {
+		s.tables[state.Name] = &table{tableState: state, saved: encode(state)}
+	}
+	return err
+}
+
+// checkHistory forgets the anchor if the stream cannot begin there. Other changes of the history show only in the stream.
+func (s *session) checkHistory(ctx context.Context, publication uint32) error {
+	slot, err := s.control.Slot(ctx, s.def.Slot)
+	if err != nil {
+		return err
+	}
+	end, err := s.control.FlushedLSN(ctx)
+	switch {
+	case err != nil:
+		return err
+	case s.progress.Identity != s.def.Identity:
+		return s.forgetHistory(ctx, "the source is another database")
+	case !slot.Exists:
+		return s.forgetHistory(ctx, "the slot is gone, as after a failover")
+	case !slot.IsUsable:
+		return s.forgetHistory(ctx, "PostgreSQL has invalidated the slot")
+	case s.progress.Publication != publication:
+		return s.forgetHistory(ctx, "the publication was created again")
+	case end <= s.progress.Anchor.Commit.LSN:
+		return s.forgetHistory(ctx, errRestored)
+	}
+	return nil
+}
+
+func (s *session) forgetHistory(ctx context.Context, reason historyError) error {
+	s.log.Warn("the capture takes a new slot and repairs its tables", "reason", string(reason))
+	for _, t := range s.tables {
+		t.repairAll(string(reason))
+	}
+	s.progress.Anchor = anchor{}
+	s.progress.Checked = commit{}
+	s.progress.Unseen = nil
+	return s.save(ctx)
+}
+
+// beginHistory takes a new slot, which is younger than the publication, and a new id for the buckets' positions.
+func (s *session) beginHistory(ctx context.Context, publication uint32) error {
+	oldSource, _ := s.progress.sourceKeys()
+	s.progress.Source = rand.Uint64()
+	s.progress.Identity = s.def.Identity
+	s.progress.Publication = publication
+	source, _ := s.progress.sourceKeys()
+	s.savedProgress = encode(s.progress)
+	err := s.commit(ctx, meta.ChangeTables{
+		Delete: []meta.DeleteKv{{Key: oldSource}},
+		Put:    []meta.PutKv{{Key: source, Value: []byte("{}")}, {Key: progressKey(s.def.Name), Value: s.savedProgress}},
+	})
+	if err != nil {
+		return err
+	}
+	if err := s.control.DropSlot(ctx, s.def.Slot); err != nil {
+		return fmt.Errorf("dropping the slot %s: %w", s.def.Slot, err)
+	}
+	if err := s.stream.CreateSlot(ctx, s.def.Slot); err != nil {
+		return fmt.Errorf("creating the slot %s: %w", s.def.Slot, err)
+	}
+	return nil
+}

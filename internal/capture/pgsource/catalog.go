@@ -1,0 +1,226 @@
+package pgsource
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
+)
+
+// Relation is a table or a partition.
+type Relation struct {
+	OID    uint32 `json:"oid"`
+	Schema string `json:"schema"`
+	Name   string `json:"name"`
+}
+
+// String returns SCHEMA.NAME.
+func (r Relation) String() string { return r.Schema + "." + r.Name }
+
+// Quoted returns the name for use in SQL.
+func (r Relation) Quoted() string { return Quote(r.Schema, r.Name) }
+
+// Table is what the catalog says about a table. Captures store it, and compare it with a later one to learn what has changed.
+type Table struct {
+	Relation
+	// File changes when the table is rewritten or truncated.
+	File          uint32   `json:"file,omitempty"`
+	IsPartitioned bool     `json:"partitioned,omitempty"`
+	Columns       []Column `json:"columns"`
+	// Key has the numbers of the columns that identify a row in the stream: those of the replica identity's index, or else of the
+	// primary key.
+	Key             []int16 `json:"key"`
+	IsKeyDeferrable bool    `json:"deferrable,omitempty"`
+	// LacksIdentity is set if the table or one of its partitions has a replica identity without that key.
+	LacksIdentity bool `json:"lacks_identity,omitempty"`
+	// HasGeneratedIdentity is set for REPLICA IDENTITY FULL with a generated column, from PostgreSQL 18 on.
+	HasGeneratedIdentity bool `json:"generated_identity,omitempty"`
+	// Partitions are the leaves, ordered by OID.
+	Partitions []Partition `json:"partitions,omitempty"`
+	// HasUnlogged is set if the table or a partition is unlogged or foreign, so that its changes are not in the WAL.
+	HasUnlogged bool `json:"unlogged,omitempty"`
+	// Texts has a hash for each definition on which the text of its values depends, such as an enum's label.
+	Texts []uint32 `json:"texts,omitempty"`
+
+	IsPublished bool `json:"published,omitempty"`
+	// Membership identifies the entry that names the table in the publication. It is 0 if there is none, as with FOR ALL TABLES.
+	Membership uint32 `json:"membership,omitempty"`
+	// IsFiltered is set if the publication has a row filter or a column list for it.
+	IsFiltered bool `json:"filtered,omitempty"`
+
+	MayUseSchema   bool `json:"may_use_schema,omitempty"`
+	MaySelect      bool `json:"may_select,omitempty"`
+	IsOwned        bool `json:"owned,omitempty"`
+	HasRowSecurity bool `json:"row_security,omitempty"`
+	// Rows is an estimate, or -1.
+	Rows int64 `json:"rows"`
+}
+
+// Partition is a leaf of a partitioned table.
+type Partition struct {
+	OID  uint32 `json:"oid"`
+	File uint32 `json:"file"`
+	// Attached changes when it, or a partition between it and the table, is attached again.
+	Attached int64 `json:"attached"`
+}
+
+// Column is a column that is not dropped.
+type Column struct {
+	Number   int16  `json:"number"`
+	Name     string `json:"name"`
+	TypeOID  uint32 `json:"type_oid"`
+	Modifier int32  `json:"modifier"`
+	// Xmin is the transaction that last changed its definition.
+	Xmin        uint32 `json:"xmin"`
+	IsGenerated bool   `json:"generated,omitempty"`
+	// HasMissing is set if rows that are older than the column have its default.
+	HasMissing bool `json:"missing,omitempty"`
+
+	Type pgvalue.Type `json:"type,omitzero"`
+	// Base is set for a column of the key. It is its type without domains.
+	Base Relation `json:"base,omitzero"`
+}
+
+// Publication is what the catalog says about a publication.
+type Publication struct {
+	// OID is 0 if there is none with the name.
+	OID uint32 `json:"oid"`
+	// Stamp changes with its options and its schemas.
+	Stamp string `json:"stamp"`
+	// IsComplete is set if it publishes inserts, updates, deletes and truncations.
+	IsComplete bool `json:"complete"`
+	// ViaRoot is set if changes of partitions come under the name of their table.
+	ViaRoot bool `json:"via_root"`
+	// Members are the relations that it names.
+	Members []Relation `json:"members"`
+}
+
+// Catalog is some tables and a publication.
+type Catalog struct {
+	Tables      []*Table
+	Publication Publication
+}
+
+// OIDs from 16384 on are those of users' objects. JSON has an oid as a string, hence the casts.
+
+// digestSQL sums a hash of each row version in the catalogs that [Conn.Catalog] reads.
+const digestSQL = `SELECT concat_ws(' ',
+	(SELECT sum(hashtext(concat(oid, ' ', xmin, ' ', relfilenode))) FROM pg_class WHERE oid >= 16384 AND relkind IN ('r', 'p', 'f', 'c') AND relpersistence <> 't'),
+	(SELECT sum(hashint4(attrelid::int4 # xmin::text::int8::bit(32)::int4)) FROM pg_attribute WHERE attrelid >= 16384 AND attnum > 0),
+	(SELECT sum(hashtext(concat(indexrelid, ' ', xmin))) FROM pg_index WHERE indexrelid >= 16384 AND indisunique),
+	(SELECT sum(hashtext(concat(inhrelid, ' ', xmin))) FROM pg_inherits),
+	(SELECT sum(hashtext(concat(oid, ' ', xmin))) FROM pg_enum),
+	(SELECT sum(hashtext(concat(oid, ' ', xmin))) FROM pg_type WHERE oid >= 16384 AND typtype IN ('d', 'e', 'r')),
+	(SELECT sum(hashtext(concat(oid, ' ', xmin))) FROM pg_namespace),
+	(SELECT sum(hashtext(concat(oid, ' ', xmin))) FROM pg_publication),
+	(SELECT sum(hashoid(oid)) FROM pg_publication_rel),
+	(SELECT sum(hashoid(oid)) FROM pg_publication_namespace),
+	current_setting('lc_monetary'))`
+
+// Digest returns a text that changes whenever the result of [Conn.Catalog] does, except by estimates and roles. It costs much less.
+func (c *Conn) Digest(ctx context.Context) (string, error) {
+	return c.text(ctx, digestSQL)
+}
+
+// Catalog reads the tables that selects accepts. Partitions, temporary tables and the tables of extensions are not offered.
+func (c *Conn) Catalog(ctx context.Context, publication string, selects func(Relation) bool) (*Catalog, error) {
+	var all []Relation
+	err := c.decode(ctx, &all, `SELECT json_agg(json_build_object('oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname))
+		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+		WHERE c.oid >= 16384 AND c.relkind IN ('r', 'p') AND NOT c.relispartition AND c.relpersistence <> 't' AND n.nspname <> 'information_schema'
+		AND c.oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'e')`)
+	if err != nil {
+		return nil, err
+	}
+	var oids []uint32
+	for _, r := range all {
+		if selects(r) {
+			oids = append(oids, r.OID)
+		}
+	}
+	return c.catalogOf(ctx, publication, oids)
+}
+
+// catalogSQL is one statement, so that all of its result is of one moment. It takes no lock on the tables.
+const catalogSQL = `WITH RECURSIVE
+publication AS (SELECT oid, xmin, pubviaroot, pubinsert AND pubupdate AND pubdelete AND pubtruncate AS complete, puballtables FROM pg_publication WHERE pubname = $1),
+entries AS (SELECT r.oid, r.prrelid, r.prqual IS NOT NULL OR r.prattrs IS NOT NULL AS filtered
+	FROM pg_publication_rel r JOIN publication p ON p.oid = r.prpubid),
+tree (root, oid, attached) AS (
+	SELECT oid, oid, 0::int8 FROM unnest($2::oid[]) oid
+	UNION ALL SELECT t.root, i.inhrelid, t.attached + i.xmin::text::int8
+	FROM tree t JOIN pg_inherits i ON i.inhparent = t.oid JOIN pg_class c ON c.oid = i.inhrelid AND c.relispartition),
+parts AS (
+	SELECT t.root,
+		json_agg(json_build_object('oid', c.oid::int8, 'file', c.relfilenode::int8, 'attached', t.attached) ORDER BY c.oid)
+			FILTER (WHERE c.relispartition AND c.relkind <> 'p') AS partitions,
+		bool_or(c.relkind = 'f' OR c.relpersistence <> 'p') AS unlogged,
+		bool_or(c.relreplident = 'n' OR (c.relreplident = 'i' AND NOT EXISTS (
+			SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indisreplident AND (i.indisprimary OR (c.oid = t.root AND c.relkind = 'r'))))) AS lacks_identity,
+		bool_or(c.relreplident = 'f' AND current_setting('server_version_num')::int >= 180000
+			AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped)) AS generated_identity,
+		bool_or(e.filtered) AS filtered,
+		bool_or(c.oid = t.root AND (e.oid IS NOT NULL OR c.relnamespace IN (SELECT oid FROM schemas))) OR (SELECT puballtables FROM publication) AS published,
+		max(e.oid::int8) FILTER (WHERE c.oid = t.root) AS membership,
+		coalesce(sum(c.reltuples::int8) FILTER (WHERE c.relkind = 'r' AND c.reltuples >= 0), -1) AS rows
+	FROM tree t JOIN pg_class c ON c.oid = t.oid LEFT JOIN entries e ON e.prrelid = c.oid GROUP BY t.root),
+used (oid) AS (
+	SELECT DISTINCT atttypid FROM pg_attribute WHERE attrelid = ANY ($2::oid[]) AND attnum > 0 AND NOT attisdropped
+	UNION SELECT part FROM used u JOIN pg_type t ON t.oid = u.oid, LATERAL (
+		SELECT t.typbasetype UNION ALL SELECT t.typelem
+		UNION ALL SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0
+		UNION ALL SELECT rngsubtype FROM pg_range WHERE t.oid IN (rngtypid, rngmultitypid)) parts (part) WHERE part <> 0),
+schemas AS (SELECT s.oid AS entry, s.pnnspid AS oid FROM pg_publication_namespace s JOIN publication p ON p.oid = s.pnpubid)
+SELECT json_build_object(
+'publication', (SELECT json_build_object('oid', p.oid::int8, 'complete', p.complete, 'via_root', p.pubviaroot,
+	'stamp', concat(p.oid, ' ', p.xmin, ' ', (SELECT sum(entry::int8) FROM schemas)),
+	'members', (SELECT json_agg(json_build_object('oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname))
+		FROM entries e JOIN pg_class c ON c.oid = e.prrelid JOIN pg_namespace n ON n.oid = c.relnamespace)) FROM publication p),
+'tables', (SELECT json_agg(json_build_object('oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname, 'file', c.relfilenode::int8,
+	'partitioned', c.relkind = 'p', 'partitions', p.partitions, 'unlogged', p.unlogged, 'lacks_identity', p.lacks_identity,
+	'generated_identity', p.generated_identity, 'published', p.published, 'membership', p.membership, 'filtered', p.filtered, 'rows', p.rows,
+	'may_use_schema', has_schema_privilege(n.oid, 'USAGE'), 'may_select', has_table_privilege(c.oid, 'SELECT'),
+	'owned', pg_has_role(c.relowner, 'USAGE'), 'row_security', row_security_active(c.oid),
+	'key', (k.indkey::int2[])[0:k.indnkeyatts - 1], 'deferrable', NOT k.indimmediate,
+	'columns', (SELECT json_agg(json_build_object('number', attnum, 'name', attname, 'type_oid', atttypid::int8, 'modifier', atttypmod,
+			'xmin', xmin::text::int8, 'generated', attgenerated <> '', 'missing', atthasmissing) ORDER BY attnum)
+		FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)) ORDER BY c.oid)
+	FROM parts p JOIN pg_class c ON c.oid = p.root JOIN pg_namespace n ON n.oid = c.relnamespace
+	LEFT JOIN LATERAL (SELECT * FROM pg_index i WHERE i.indrelid = c.oid AND i.indisvalid AND (i.indisprimary OR (i.indisreplident AND c.relreplident = 'i'))
+		ORDER BY i.indisreplident AND c.relreplident = 'i' DESC LIMIT 1) k ON true),
+'types', (SELECT json_agg(json_build_object('oid', t.oid::int8, 'schema', n.nspname, 'name', t.typname,
+	'base', t.typbasetype::int8, 'modifier', t.typtypmod, 'delimiter', t.typdelim,
+	'element', CASE WHEN t.typinput = 'array_in'::regproc THEN t.typelem::int8 END,
+	'parts', (SELECT json_agg(part::int8) FROM (SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped
+		UNION ALL SELECT rngsubtype FROM pg_range WHERE t.oid IN (rngtypid, rngmultitypid)) parts (part)),
+	'texts', CASE
+		WHEN t.typtype = 'e' THEN (SELECT json_agg(concat(oid, ' ', xmin) ORDER BY oid) FROM pg_enum WHERE enumtypid = t.oid)
+		WHEN t.typtype = 'c' THEN (SELECT json_build_array(concat(t.oid, ' ', array_agg(attnum ORDER BY attnum)))
+			FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped)
+		WHEN t.oid = 'money'::regtype THEN json_build_array(current_setting('lc_monetary')) END))
+	FROM used u JOIN pg_type t ON t.oid = u.oid JOIN pg_namespace n ON n.oid = t.typnamespace))`
+
+func (c *Conn) catalogOf(ctx context.Context, publication string, oids []uint32) (*Catalog, error) {
+	texts := make([]string, len(oids))
+	for i, oid := range oids {
+		texts[i] = strconv.FormatUint(uint64(oid), 10)
+	}
+	var result struct {
+		Publication Publication
+		Tables      []*Table
+		Types       []*pgType
+	}
+	if err := c.decode(ctx, &result, catalogSQL, publication, arrayText(texts)); err != nil {
+		return nil, err
+	}
+	known := types{}
+	for _, t := range result.Types {
+		known[t.OID] = t
+	}
+	for _, t := range result.Tables {
+		if err := known.resolve(t); err != nil {
+			return nil, err
+		}
+	}
+	return &Catalog{Tables: result.Tables, Publication: result.Publication}, nil
+}

@@ -1,0 +1,164 @@
+package pgsource
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+const (
+	connectTimeout = 10 * time.Second
+	queryTimeout   = time.Minute
+	// maxMessageBytes is PostgreSQL's own limit for a row's text.
+	maxMessageBytes = 1 << 30
+)
+
+// LSN is a position in PostgreSQL's WAL.
+type LSN = pglogrepl.LSN
+
+// Conn is an ordinary connection. It is not safe for concurrent use, and each call has a deadline.
+type Conn struct{ pg *pgconn.PgConn }
+
+// Connect logs in. The caller must close the connection.
+func Connect(ctx context.Context, a Address) (*Conn, error) {
+	pg, err := connect(ctx, a, false)
+	if err != nil {
+		return nil, err
+	}
+	c := &Conn{pg}
+	// Markers and publications need not wait for a standby. A wait for a lock is given up, since others may queue behind it.
+	err = c.exec(ctx, "SET synchronous_commit = local; SET lock_timeout = '2s'; SET statement_timeout = '55s'; SET jit = off; "+
+		"SET default_transaction_read_only = off; SET default_transaction_isolation = 'read committed'; SET idle_in_transaction_session_timeout = '1min'")
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// connect replaces all that pgconn takes from the environment and the files of the server's account.
+func connect(ctx context.Context, a Address, replication bool) (*pgconn.PgConn, error) {
+	config, err := pgconn.ParseConfig("host=unused port=1 user=unused password=unused passfile='' sslmode=disable sslrootcert='' sslcert='' sslkey='' " +
+		"sslnegotiation=postgres target_session_attrs=any channel_binding=prefer require_auth='' min_protocol_version=3.0 max_protocol_version=3.0")
+	if err != nil {
+		return nil, err
+	}
+	config.Host = a.Host
+	config.Port = a.Port
+	config.Database = a.Database
+	config.User = a.User
+	config.Password = a.Password
+	config.TLSConfig = a.tlsConfig()
+	config.Fallbacks = nil
+	if a.SSLMode == "prefer" {
+		config.Fallbacks = []*pgconn.FallbackConfig{{Host: a.Host, Port: a.Port}}
+	}
+	config.ConnectTimeout = connectTimeout
+	config.DialFunc = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
+	config.MaxProtocolMessageBodyLen = maxMessageBytes
+	config.RuntimeParams = map[string]string{
+		"application_name": "tidemark", "client_encoding": "UTF8", "search_path": "pg_catalog", "row_security": "off",
+		"DateStyle": "ISO", "IntervalStyle": "postgres", "TimeZone": "UTC", "extra_float_digits": "3", "bytea_output": "hex",
+		"standard_conforming_strings": "on",
+	}
+	if replication {
+		config.RuntimeParams["replication"] = "database"
+	}
+	return pgconn.ConnectConfig(ctx, config)
+}
+
+// Close ends the connection.
+func (c *Conn) Close() { closeConn(c.pg) }
+
+func closeConn(pg *pgconn.PgConn) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = pg.Close(ctx) // the socket is closed in any case
+}
+
+// IsClosed reports whether an error has ended the connection, rather than just a statement.
+func (c *Conn) IsClosed() bool { return c.pg.IsClosed() }
+
+func (c *Conn) exec(ctx context.Context, sql string) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	return c.pg.Exec(ctx, sql).Close()
+}
+
+// eachRow passes the text of each row to visit, which must not keep it.
+func (c *Conn) eachRow(ctx context.Context, sql string, arguments []string, visit func(values [][]byte)) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	values := make([][]byte, len(arguments))
+	for i, argument := range arguments {
+		values[i] = append([]byte{}, argument...) // nil would be null
+	}
+	result := c.pg.ExecParams(ctx, sql, values, nil, nil, nil)
+	for result.NextRow() {
+		visit(result.Values())
+	}
+	_, err := result.Close()
+	return err
+}
+
+// text returns the one value of a query, which is empty if it is null or there is no row.
+func (c *Conn) text(ctx context.Context, sql string, arguments ...string) (text string, err error) {
+	err = c.eachRow(ctx, sql, arguments, func(values [][]byte) { text = string(values[0]) })
+	return text, err
+}
+
+// decode reads the one value of a query as JSON, and leaves result as it is if there is none.
+func (c *Conn) decode(ctx context.Context, result any, sql string, arguments ...string) error {
+	text, err := c.text(ctx, sql, arguments...)
+	if err != nil || text == "" {
+		return err
+	}
+	return json.Unmarshal([]byte(text), result)
+}
+
+// hasCode reports whether PostgreSQL has refused a statement with an SQLSTATE that begins with prefix.
+func hasCode(err error, prefix string) bool {
+	refusal, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && strings.HasPrefix(refusal.Code, prefix)
+}
+
+// Quote returns a name, with its schema if there are two parts, for use in SQL.
+func Quote(parts ...string) string {
+	quoted := make([]string, len(parts))
+	for i, part := range parts {
+		quoted[i] = `"` + strings.ReplaceAll(part, `"`, `""`) + `"`
+	}
+	return strings.Join(quoted, ".")
+}
+
+// arrayText returns the literal of an array.
+func arrayText(elements []string) string {
+	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+	var text strings.Builder
+	text.WriteByte('{')
+	for i, element := range elements {
+		if i > 0 {
+			text.WriteByte(',')
+		}
+		text.WriteString(`"` + escape.Replace(element) + `"`)
+	}
+	return text.String() + "}"
+}
+
+// LacksRight reports whether a statement or login was refused for lack of a privilege.
+func LacksRight(err error) bool { return hasCode(err, "42501") }
+
+// IsLoginRefused reports whether the user, the password or the database is wrong.
+func IsLoginRefused(err error) bool { return hasCode(err, "28") || hasCode(err, "3D000") }
+
+// IsLocked reports whether a statement gave up waiting for a lock.
+func IsLocked(err error) bool { return hasCode(err, "55P03") }
+
+// LacksPublication reports whether a stream has ended at a change from a time when its publication did not exist.
+func LacksPublication(err error) bool { return hasCode(err, "42704") }

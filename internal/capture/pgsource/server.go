@@ -1,0 +1,139 @@
+package pgsource
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+)
+
+// MinVersion is the first release that streams every change of a table that was written to before it was attached as a partition.
+const MinVersion = 150000
+
+// Server is the settings and rights that decide whether a database can be captured.
+type Server struct {
+	Version     int    `json:"version"`
+	WALLevel    string `json:"wal_level"`
+	IsStandby   bool   `json:"is_standby"`
+	Encoding    string `json:"encoding"`
+	FreeSlots   int    `json:"free_slots"`
+	MaxSlots    int    `json:"max_slots"`
+	BoundsWAL   bool   `json:"bounds_wal"`
+	Synchronous string `json:"synchronous"` // synchronous_standby_names
+	MayCreate   bool   `json:"may_create"`
+	MayEmit     bool   `json:"may_emit"`
+}
+
+// Server reads the settings and rights.
+func (c *Conn) Server(ctx context.Context) (s Server, err error) {
+	err = c.decode(ctx, &s, `SELECT json_build_object(
+		'version', current_setting('server_version_num')::int, 'wal_level', current_setting('wal_level'),
+		'is_standby', pg_is_in_recovery(), 'encoding', current_setting('server_encoding'),
+		'max_slots', current_setting('max_replication_slots')::int,
+		'free_slots', current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots),
+		'bounds_wal', current_setting('max_slot_wal_keep_size', true) <> '-1',
+		'synchronous', current_setting('synchronous_standby_names'),
+		'may_create', has_database_privilege(current_database(), 'CREATE'),
+		'may_emit', (SELECT bool_and(has_function_privilege(oid, 'EXECUTE')) FROM pg_proc WHERE proname = 'pg_logical_emit_message'))`)
+	return s, err
+}
+
+// Slot is the state of a replication slot.
+type Slot struct {
+	Exists bool `json:"exists"`
+	// IsUsable is false for one that was invalidated, or that belongs to another database.
+	IsUsable      bool  `json:"is_usable"`
+	RetainedBytes int64 `json:"retained_bytes"`
+}
+
+// Slot looks a slot up.
+func (c *Conn) Slot(ctx context.Context, name string) (s Slot, err error) {
+	err = c.decode(ctx, &s, `SELECT json_build_object('exists', true,
+		'is_usable', wal_status <> 'lost' AND database = current_database() AND to_jsonb(s)->>'invalidation_reason' IS NULL,
+		'retained_bytes', greatest(pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn), 0)::int8)
+		FROM pg_replication_slots s WHERE slot_name = $1`, name)
+	return s, err
+}
+
+// DropSlotSQL returns the statement that drops a slot, whose name has only lower-case letters, digits and underscores.
+func DropSlotSQL(name string) string {
+	return fmt.Sprintf("SELECT pg_drop_replication_slot('%s');", name)
+}
+
+// DropSlot drops a slot if it exists, and ends the connection that uses it.
+func (c *Conn) DropSlot(ctx context.Context, name string) error {
+	const objectInUse = "55006"
+	for try := 0; ; try++ {
+		_, err := c.text(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1", name)
+		if !hasCode(err, objectInUse) || try == 50 {
+			return err
+		}
+		if _, err := c.text(ctx, "SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = $1", name); err != nil {
+			return err
+		}
+		if err := backoff.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+// Emit commits a transaction whose only content is a logical message. The stream delivers it after all earlier commits.
+func (c *Conn) Emit(ctx context.Context, content string) error {
+	_, err := c.text(ctx, "SELECT pg_logical_emit_message(true, $1::text, $2::text)", markerPrefix, content)
+	return err
+}
+
+// FlushedLSN returns the end of the durable WAL.
+func (c *Conn) FlushedLSN(ctx context.Context) (LSN, error) {
+	text, err := c.text(ctx, "SELECT pg_current_wal_flush_lsn()")
+	if err != nil {
+		return 0, err
+	}
+	return pglogrepl.ParseLSN(text)
+}
+
+// Writers returns the open transactions that have written to a table or its partitions, by their virtual ids.
+func (c *Conn) Writers(ctx context.Context, t *Table) (ids []string, err error) {
+	relations := []string{strconv.FormatUint(uint64(t.OID), 10)}
+	for _, p := range t.Partitions {
+		relations = append(relations, strconv.FormatUint(uint64(p.OID), 10))
+	}
+	err = c.decode(ctx, &ids, `SELECT json_agg(DISTINCT virtualtransaction) FROM pg_locks
+		WHERE locktype = 'relation' AND mode = 'RowExclusiveLock' AND granted AND relation = ANY ($1::oid[])
+		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`, arrayText(relations))
+	return ids, err
+}
+
+// Apply runs a statement that this package has made, such as that of [PublishSQL].
+func (c *Conn) Apply(ctx context.Context, sql string) error { return c.exec(ctx, sql) }
+
+// CreatePublicationSQL returns the statement that creates a publication of some tables, or of none. It publishes partitions under
+// their own names, since only then does the stream tell of a truncated partition.
+func CreatePublicationSQL(publication string, tables ...*Table) string {
+	sql := "CREATE PUBLICATION " + Quote(publication)
+	separator := " FOR TABLE "
+	for _, t := range tables {
+		sql += separator + "ONLY " + t.Quoted()
+		separator = ", "
+	}
+	return sql + ";"
+}
+
+// DropPublicationSQL returns the statement that drops a publication.
+func DropPublicationSQL(publication string) string {
+	return "DROP PUBLICATION IF EXISTS " + Quote(publication) + ";"
+}
+
+// PublishSQL returns the statement that adds a table to a publication. ONLY leaves out tables that inherit from it, which may lack a key.
+func PublishSQL(publication string, t *Table) string {
+	return fmt.Sprintf("ALTER PUBLICATION %s ADD TABLE ONLY %s;", Quote(publication), t.Quoted())
+}
+
+// UnpublishSQL returns the statement that takes a relation out of a publication.
+func UnpublishSQL(publication string, r Relation) string {
+	return fmt.Sprintf("ALTER PUBLICATION %s DROP TABLE ONLY %s;", Quote(publication), r.Quoted())
+}

@@ -1,0 +1,205 @@
+package capture
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func problemText(p protocol.CaptureProblem) string {
+	if p.SQL == "" {
+		return p.Text + "."
+	}
+	return p.Text + "; an administrator must run: " + p.SQL
+}
+
+// serverProblems returns why no slot of a server can be followed.
+func serverProblems(s pgsource.Server, user string) (problems []protocol.CaptureProblem) {
+	if s.Version < pgsource.MinVersion {
+		return []protocol.CaptureProblem{{Text: "a capture needs PostgreSQL 15 or later"}}
+	}
+	if s.IsStandby {
+		return []protocol.CaptureProblem{{Text: "the source is a standby; a capture needs the primary"}}
+	}
+	if s.WALLevel != "logical" {
+		problems = append(problems, protocol.CaptureProblem{
+			Text: fmt.Sprintf("wal_level is %s, not logical; changing it takes a restart of PostgreSQL", s.WALLevel), SQL: "ALTER SYSTEM SET wal_level = logical;",
+		})
+	}
+	if strings.Contains(s.Synchronous, "*") {
+		problems = append(problems, protocol.CaptureProblem{
+			Text: "synchronous_standby_names has *, so commits could wait for the capture as if it were a standby; list the standbys by name",
+		})
+	}
+	if !s.MayEmit {
+		problems = append(problems, protocol.CaptureProblem{
+			Text: fmt.Sprintf("%s may not call pg_logical_emit_message, which the capture needs for its markers; grant EXECUTE on it", user),
+		})
+	}
+	return problems
+}
+
+func serverWarnings(s pgsource.Server) (warnings []string) {
+	if !s.BoundsWAL {
+		warnings = append(warnings, "the source keeps WAL without limit while the capture is stopped; bound that with "+
+			"ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'; SELECT pg_reload_conf();")
+	}
+	if s.Encoding == "SQL_ASCII" {
+		warnings = append(warnings, "the database's encoding is SQL_ASCII; a text that is not UTF-8 stops the whole capture")
+	}
+	return warnings
+}
+
+func incompletePublication(name string) protocol.CaptureProblem {
+	return protocol.CaptureProblem{
+		Text: fmt.Sprintf("the publication %s leaves out some kinds of changes", name),
+		SQL:  fmt.Sprintf("ALTER PUBLICATION %s SET (publish = 'insert, update, delete, truncate');", pgsource.Quote(name)),
+	}
+}
+
+func unpublished(publication string, t *pgsource.Table) protocol.CaptureProblem {
+	return protocol.CaptureProblem{Text: fmt.Sprintf("%s is not in the publication %s", t, publication), SQL: pgsource.PublishSQL(publication, t)}
+}
+
+func unreachable(err error) error {
+	return tableservice.Errorf(tableservice.Precondition, "the server cannot use the source: %v", err)
+}
+
+// preflight checks a new definition against its source, and changes nothing there. It fills in the identity and the publication.
+func (s *Service) preflight(ctx context.Context, d *definition, address pgsource.Address, chosen selection) (*protocol.CapturePlan, error) {
+	conn, err := pgsource.Connect(ctx, address)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	defer conn.Close()
+	server, err := conn.Server(ctx)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	plan := &protocol.CapturePlan{Tables: []protocol.CapturedTable{}, Problems: serverProblems(server, address.User), Warnings: serverWarnings(server)}
+	if server.Version < pgsource.MinVersion {
+		return plan, nil
+	}
+	if server.FreeSlots < 1 {
+		plan.Problems = append(plan.Problems, protocol.CaptureProblem{
+			Text: "all replication slots are taken; more take a restart of PostgreSQL", SQL: fmt.Sprintf("ALTER SYSTEM SET max_replication_slots = %d;", server.MaxSlots+1),
+		})
+	}
+	d.Identity, err = identify(ctx, address)
+	switch {
+	case pgsource.LacksRight(err):
+		plan.Problems = append(plan.Problems, protocol.CaptureProblem{
+			Text: address.User + " may not replicate", SQL: fmt.Sprintf("ALTER ROLE %s REPLICATION;", pgsource.Quote(address.User)),
+		})
+	case err != nil:
+		plan.Problems = append(plan.Problems, protocol.CaptureProblem{Text: fmt.Sprintf("the source refuses a connection for replication: %v", err)})
+	}
+	mayOwn := d.Publication == ""
+	if mayOwn {
+		d.Publication = sqlName(d.Name)
+	}
+	catalog, err := conn.Catalog(ctx, d.Publication, chosen.selects)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	d.OwnsPublication = mayOwn && catalog.Publication.OID == 0
+	usable := s.planTables(plan, d, catalog, chosen, address.User)
+	planPublication(plan, d, catalog.Publication, usable, server.MayCreate)
+	plan.Problems = append(plan.Problems, unmatchedColumns(d.CaptureSpec, chosen, catalog.Tables)...)
+	for i, pattern := range chosen.tables {
+		if !slices.ContainsFunc(catalog.Tables, func(t *pgsource.Table) bool { return pattern.MatchString(t.String()) }) {
+			plan.Warnings = append(plan.Warnings, fmt.Sprintf("no table matches %s yet; names are case-sensitive", d.Tables[i]))
+		}
+	}
+	plan.SQL = append(plan.SQL, fmt.Sprintf("SELECT pg_create_logical_replication_slot('%s', 'pgoutput');", d.Slot))
+	return plan, nil
+}
+
+func identify(ctx context.Context, address pgsource.Address) (string, error) {
+	stream, err := pgsource.ConnectReplication(ctx, address)
+	if err != nil {
+		return "", err
+	}
+	defer stream.Close()
+	return stream.Identity(ctx)
+}
+
+// sqlName returns the name of a capture's publication, with which that of its slot begins.
+func sqlName(capture string) string {
+	return "tidemark_" + strings.ReplaceAll(strings.ToLower(capture), "-", "_")
+}
+
+// planTables returns the tables that may be published.
+func (s *Service) planTables(plan *protocol.CapturePlan, d *definition, catalog *pgsource.Catalog, chosen selection, user string) (usable []*pgsource.Table) {
+	named := nameTables(d.Database, catalog.Tables)
+	for _, name := range slices.Sorted(maps.Keys(named)) {
+		source := named[name]
+		planned := newShape(source, catalog.Publication, chosen, nil)
+		plan.Tables = append(plan.Tables, protocol.CapturedTable{Name: name, Source: source.String(), EstimatedRows: source.Rows, LeftOut: planned.leftOut()})
+		if problem := keyProblem(source); problem != nil {
+			problem.Text += "; change that, or leave it out with --exclude-tables"
+			plan.Problems = append(plan.Problems, *problem)
+			continue
+		}
+		usable = append(usable, source)
+		for _, problem := range planned.problems(user, d.SoftDeletes) {
+			if !slices.Contains(plan.Problems, problem) {
+				plan.Problems = append(plan.Problems, problem)
+			}
+		}
+		if _, exists := s.o.Meta.View().Table(name); exists && !d.UseExisting {
+			plan.Problems = append(plan.Problems, protocol.CaptureProblem{
+				Text: fmt.Sprintf("the table %s exists; choose another --database, or make it equal to its source with --use-existing", name),
+			})
+		}
+	}
+	return usable
+}
+
+func planPublication(plan *protocol.CapturePlan, d *definition, publication pgsource.Publication, tables []*pgsource.Table, mayCreate bool) {
+	create := pgsource.CreatePublicationSQL(d.Publication, tables...)
+	ownsAll := !slices.ContainsFunc(tables, func(t *pgsource.Table) bool { return !t.IsOwned })
+	switch {
+	case d.OwnsPublication && mayCreate && ownsAll:
+		plan.SQL = append(plan.SQL, create)
+	case d.OwnsPublication:
+		plan.Problems = append(plan.Problems, protocol.CaptureProblem{
+			Text: "the user may not create the publication, which takes owning the tables and the right CREATE on the database", SQL: create,
+		})
+	case publication.OID == 0:
+		plan.Problems = append(plan.Problems, protocol.CaptureProblem{Text: "there is no publication " + d.Publication, SQL: create})
+	default:
+		if !publication.IsComplete {
+			plan.Problems = append(plan.Problems, incompletePublication(d.Publication))
+		}
+		for _, t := range tables {
+			if !t.IsPublished {
+				plan.Problems = append(plan.Problems, unpublished(d.Publication, t))
+			}
+		}
+	}
+}
+
+// unmatchedColumns finds misspelt patterns, which would let a column through that was meant to stay out. Those with * may be
+// meant for later columns.
+func unmatchedColumns(spec protocol.CaptureSpec, chosen selection, tables []*pgsource.Table) (problems []protocol.CaptureProblem) {
+	matchesAny := func(pattern *regexp.Regexp) bool {
+		return slices.ContainsFunc(tables, func(t *pgsource.Table) bool {
+			return slices.ContainsFunc(t.Columns, func(c pgsource.Column) bool { return pattern.MatchString(t.String() + "." + c.Name) })
+		})
+	}
+	texts := slices.Concat(spec.Exclude, spec.Text)
+	for i, pattern := range slices.Concat(chosen.exclude, chosen.text) {
+		if !strings.Contains(texts[i], "*") && !matchesAny(pattern) {
+			problems = append(problems, protocol.CaptureProblem{Text: fmt.Sprintf("no captured table has the column %s; names are case-sensitive", texts[i])})
+		}
+	}
+	return problems
+}

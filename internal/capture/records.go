@@ -1,0 +1,168 @@
+package capture
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Keys below "captures/" reach the object store before a change is acknowledged, so a recovery never finds an anchor that is
+// older than the slot. Requests and statuses may be lost.
+const (
+	definitionPrefix = "captures/definitions/"
+	formatVersion    = 1
+)
+
+func progressKey(name string) string  { return "captures/progress/" + name }
+func tablesPrefix(name string) string { return "captures/tables/" + name + "/" }
+func requestsKey(name string) string  { return "capture-requests/" + name }
+func statusKey(name string) string    { return "capture-status/" + name }
+
+// definition is what users have decided about a capture.
+type definition struct {
+	Version int `json:"v"`
+	protocol.CaptureSpec
+	// Sealed is the encrypted password, or nil.
+	Sealed []byte `json:"sealed,omitempty"`
+	// Identity is that of the database that the tables come from.
+	Identity        string `json:"identity"`
+	Slot            string `json:"slot"`
+	OwnsPublication bool   `json:"owns_publication,omitempty"`
+	Paused          bool   `json:"paused,omitempty"`
+	// Generation counts its changes, from 1.
+	Generation int64 `json:"generation"`
+
+	stored uint64 // the version of its key
+}
+
+func (d *definition) key() string { return definitionPrefix + d.Name }
+
+// commit identifies a transaction in the stream.
+type commit struct {
+	LSN        pgsource.LSN `json:"lsn"`
+	Xid        uint32       `json:"xid"`
+	TimeMicros int64        `json:"time"`
+}
+
+// anchor is a transaction, and the number of its last change.
+type anchor struct {
+	Commit   commit `json:"commit"`
+	Sequence int64  `json:"sequence"`
+}
+
+// progress is what sessions have saved about a capture as a whole.
+type progress struct {
+	// Source is the id under which buckets keep their positions. Each history of the database has its own.
+	Source uint64 `json:"source"`
+	Lease  int64  `json:"lease"`
+	// Identity and Publication are those of the history.
+	Identity    string `json:"identity"`
+	Publication uint32 `json:"publication"`
+	// Anchor is zero while a history has yet to begin.
+	Anchor anchor `json:"anchor,omitzero"`
+	// Checked is the last transaction that was stored before the catalog was checked.
+	Checked commit `json:"checked,omitzero"`
+	// Unseen has the transactions up to the anchor that queries did not see yet.
+	Unseen []uint32 `json:"unseen,omitempty"`
+	// Synced is the last request that was met.
+	Synced int64 `json:"synced,omitempty"`
+}
+
+// sourceKeys returns the keys that let buckets take the capture's batches.
+func (p *progress) sourceKeys() (source, lease string) {
+	return tablecatalog.SourceKey(p.Source), tablecatalog.SourceKey(uint64(p.Lease))
+}
+
+// tableState is what sessions have saved about one table.
+type tableState struct {
+	Name string `json:"name"`
+	// Origin is the source's table, as SCHEMA.NAME.
+	Origin string `json:"origin"`
+	// IsClaimed is set before the table is created: a table of the name is then the capture's.
+	IsClaimed bool `json:"claimed,omitempty"`
+	// Shape is that of the version SchemaID of the table TableID. It is nil until there is a table.
+	Shape    *shape       `json:"shape,omitempty"`
+	TableID  meta.TableID `json:"table_id,omitempty"`
+	SchemaID int16        `json:"schema_id,omitempty"`
+	// Rebuilt is the last table for which a rebuild was started.
+	Rebuilt meta.TableID `json:"rebuilt,omitempty"`
+
+	// Stopped is the reason why the table is not written. If StoppedIn is 0, each check of the catalog decides that anew.
+	// Otherwise it holds for that generation of the definition, or until the columns change.
+	Stopped   string `json:"stopped,omitempty"`
+	StoppedIn int64  `json:"stopped_in,omitempty"`
+	IsRemoved bool   `json:"removed,omitempty"`
+	// Repair is nil while the table only follows the stream.
+	Repair       *repair                `json:"repair,omitempty"`
+	Verification *protocol.Verification `json:"verification,omitempty"`
+}
+
+// requests is what clients wait for.
+type requests struct {
+	Count int64 `json:"count"`
+	// Verifications has those that the progress had not met when the last request was made.
+	Verifications []verifyRequest `json:"verifications,omitempty"`
+}
+
+type verifyRequest struct {
+	Request int64    `json:"request"`
+	Tables  []string `json:"tables,omitempty"`
+	Repair  bool     `json:"repair,omitempty"`
+}
+
+// status is what the worker of one generation reports beside its sessions.
+type status struct {
+	Generation    int64    `json:"generation"`
+	Failure       string   `json:"failure,omitempty"`
+	IsStreaming   bool     `json:"streaming,omitempty"`
+	RetainedBytes int64    `json:"retained_bytes"`
+	Warnings      []string `json:"warnings,omitempty"`
+}
+
+func encode(value any) []byte {
+	text, _ := json.Marshal(value) // plain data
+	return text
+}
+
+// load decodes a key, and returns its version. That is 0 if there is no such key.
+func load(view *meta.State, key string, value any) (version uint64, err error) {
+	stored, exists := view.Get(key)
+	if !exists {
+		return 0, nil
+	}
+	if err := json.Unmarshal(stored.Value, value); err != nil {
+		return 0, fmt.Errorf("the metadata key %q: %w", key, err)
+	}
+	return stored.Version, nil
+}
+
+func loadDefinition(view *meta.State, name string) (*definition, error) {
+	var d definition
+	version, err := load(view, definitionPrefix+name, &d)
+	switch {
+	case err != nil:
+		return nil, err
+	case version == 0:
+		return nil, fmt.Errorf("capture %.200q %w", name, tablecatalog.ErrNotFound)
+	case d.Version > formatVersion:
+		return nil, fmt.Errorf("capture %q has the format %d, this build reads %d", name, d.Version, formatVersion)
+	}
+	d.stored = version
+	return &d, nil
+}
+
+// loadTables returns the tables of a capture in the order of their names.
+func loadTables(view *meta.State, name string) (tables []*tableState, err error) {
+	for key := range view.List(tablesPrefix(name)) {
+		var t tableState
+		if _, err := load(view, key, &t); err != nil {
+			return nil, err
+		}
+		tables = append(tables, &t)
+	}
+	return tables, nil
+}

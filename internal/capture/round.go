@@ -1,0 +1,140 @@
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// The bounds of the changes that wait for the next round. A transaction may span many rounds.
+const (
+	roundBytes   = 4 << 20
+	roundChanges = 32 << 10
+)
+
+// tableWrite is what a round does to one table: the changes, and then at most one of a truncation and a comparison.
+type tableWrite struct {
+	table   *table
+	target  *target
+	changes []change
+
+	truncates bool
+	chunk     *chunk
+	at        point
+
+	found   differences
+	refused error
+}
+
+// rounds writes to the tables in the background, while the session gathers what comes next.
+type rounds struct {
+	next           map[*table]*tableWrite
+	bytes, changes int
+	// running is written until done has a result. done is nil between rounds.
+	running []*tableWrite
+	done    chan error
+}
+
+// writeOf returns a table's part of the next round.
+func (r *rounds) writeOf(t *table) *tableWrite {
+	w := r.next[t]
+	if w == nil {
+		w = &tableWrite{table: t, target: t.target}
+		r.next[t] = w
+	}
+	return w
+}
+
+func (r *rounds) add(t *table, c change) {
+	w := r.writeOf(t)
+	w.changes = append(w.changes, c)
+	r.bytes += len(c.row)
+	r.changes++
+}
+
+func (r *rounds) isFull() bool { return r.bytes >= roundBytes || r.changes >= roundChanges }
+
+// startRound waits for the running round, and starts the next one.
+func (s *session) startRound(ctx context.Context) error {
+	if err := s.awaitRound(); err != nil {
+		return err
+	}
+	r := &s.rounds
+	for t, w := range r.next {
+		if t.Stopped == "" {
+			r.running = append(r.running, w)
+		}
+	}
+	clear(r.next)
+	r.bytes = 0
+	r.changes = 0
+	if len(r.running) == 0 {
+		return nil
+	}
+	r.done = make(chan error, 1)
+	writes, done := r.running, r.done
+	s.background.Go(func() {
+		done <- concurrently(s.log, len(writes), func(i int) error { return writes[i].run(ctx) })
+	})
+	return nil
+}
+
+// awaitRound needs no context, since the round ends with the session's.
+func (s *session) awaitRound() error {
+	if s.rounds.done == nil {
+		return nil
+	}
+	return s.finishRound(<-s.rounds.done)
+}
+
+func (s *session) finishRound(err error) error {
+	writes := s.rounds.running
+	s.rounds.running = nil
+	s.rounds.done = nil
+	if err != nil {
+		return err
+	}
+	for _, w := range writes {
+		if w.refused != nil {
+			s.stopTable(w.table, fmt.Sprintf("%v; change the row, or leave its large columns out with --exclude, and run: tidemark capture resume %s", w.refused, s.def.Name))
+		}
+		if w.chunk == nil {
+			continue
+		}
+		s.hasCompared = true
+		if v := w.chunk.verification; v != nil {
+			v.Differing += w.found.count
+			v.Examples = append(v.Examples, w.found.examples[:min(len(w.found.examples), maxExamples-len(v.Examples))]...)
+			w.table.isDirty = true
+		}
+	}
+	return nil
+}
+
+// drain returns when everything that the session has received is durable.
+func (s *session) drain(ctx context.Context) error {
+	if err := s.startRound(ctx); err != nil {
+		return err
+	}
+	return s.awaitRound()
+}
+
+func (w *tableWrite) run(ctx context.Context) error {
+	end, err := w.target.tables.BeginWrite(ctx, w.target.table.ID)
+	if err != nil {
+		return err
+	}
+	defer end()
+	err = w.target.apply(ctx, w.changes)
+	if err == nil && w.truncates {
+		err = w.target.clear(ctx, w.at)
+	}
+	if err == nil && w.chunk != nil {
+		w.found, err = w.target.compare(ctx, w.chunk, w.at)
+	}
+	if _, isRefused := errors.AsType[refusal](err); isRefused {
+		w.refused = err
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,127 @@
+// Package capture keeps primary-key tables equal to tables of a PostgreSQL database.
+//
+// One node runs a capture, in sessions: a session lasts as long as its connections. It follows a logical replication slot,
+// and watches the catalog, since the slot is silent about many changes. Whenever a table may be wrong, as at first, it is
+// repaired while the stream goes on: chunks of the source's rows are compared with the table at markers in the stream.
+//
+// Three rules make a change appear once:
+//
+//   - Changes are numbered in the order of the stream, and a bucket stores the number of its last one with the rows.
+//   - The progress has an anchor, a transaction up to which everything is stored. A session receives it again, and counts on from there.
+//   - A session writes under a lease, which its successor removes.
+//
+// If the anchor does not recur, or a bucket's last change was of another transaction, the source's history has changed. The
+// capture then takes a new slot and repairs every table.
+package capture
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/security/sealing"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/observe"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Options configure [New].
+type Options struct {
+	NodeID   int32
+	Meta     *meta.Log
+	Catalog  *tablecatalog.Catalog
+	Tables   *tableservice.Service
+	Rebuilds *rebuild.Service
+	Keys     sealing.Keys
+	// Prepare runs before a capture is created. It checks the object store.
+	Prepare func(context.Context) error
+	Log     *slog.Logger
+}
+
+// Service manages the captures of a cluster and runs those of one node. It is safe for concurrent use. The caller's session
+// comes from the context, and tableservice.KindOf classifies errors.
+type Service struct {
+	o       Options
+	workers *supervisor.Supervisor[string, *worker]
+}
+
+// transientTime is how long a failure that may pass, such as a restart of either side, lasts before it is reported.
+const transientTime = 10 * time.Second
+
+// New returns a service that runs nothing until [Service.Reconcile] is called.
+func New(o Options) *Service {
+	workers := supervisor.New[string, *worker](supervisor.Options{
+		Log:          o.Log,
+		Backoff:      backoff.Policy{Min: 50 * time.Millisecond, Max: 3 * time.Second},
+		Transient:    isTransient,
+		TransientFor: transientTime,
+	})
+	return &Service{o: o, workers: workers}
+}
+
+// needsPerson is a failure that retrying does not mend.
+type needsPerson struct{ error }
+
+func isTransient(err error) bool {
+	_, isLasting := errors.AsType[needsPerson](err)
+	return !isLasting && !pgsource.IsLoginRefused(err)
+}
+
+// owner returns the node that runs a capture, or [supervisor.NoOwner].
+func (s *Service) owner(view *meta.State, name string) int32 {
+	return supervisor.Owner(view, s.o.NodeID, supervisor.IngestionRank(name))
+}
+
+// Reconcile starts and stops workers, so that this node runs its captures as the metadata defines them.
+func (s *Service) Reconcile(_ context.Context, view *meta.State) error {
+	wanted := map[string]uint64{}
+	for key, stored := range view.List(definitionPrefix) {
+		if name := strings.TrimPrefix(key, definitionPrefix); s.owner(view, name) == s.o.NodeID {
+			wanted[name] = stored.Version
+		}
+	}
+	return s.workers.Reconcile(wanted, func(name string, job *supervisor.Job) (*worker, error) {
+		d, err := loadDefinition(view, name)
+		if err != nil {
+			return nil, err
+		}
+		return newWorker(s, d, job), nil
+	})
+}
+
+// Close stops the workers and waits for them, or until ctx ends.
+func (s *Service) Close(ctx context.Context) error { return s.workers.Close(ctx) }
+
+// States describes the captures that this node runs, without I/O.
+func (s *Service) States() (states []observe.CaptureState) {
+	for _, w := range s.workers.Workers() {
+		c, err := s.snapshot(s.o.Meta.View(), w.def)
+		if err != nil {
+			continue
+		}
+		state := observe.CaptureState{
+			Name: c.Name, Failing: c.State == protocol.CaptureFailing, RetainedBytes: c.RetainedBytes, Lag: -1,
+			Tables: map[string]int{protocol.TableCopying: 0, protocol.TableRepairing: 0, protocol.TableFollowing: 0, protocol.TableStopped: 0},
+		}
+		if c.CommittedMs != 0 {
+			state.Lag = max(time.Since(time.UnixMilli(c.CommittedMs)), 0)
+		}
+		for _, t := range c.Captured {
+			state.Tables[t.State]++
+		}
+		states = append(states, state)
+	}
+	return states
+}
+
+func invalid(format string, args ...any) error {
+	return tableservice.Errorf(tableservice.Invalid, format, args...)
+}

@@ -1,0 +1,282 @@
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	checkInterval = 5 * time.Second
+	// busyCheckInterval applies while a repair has progress to show.
+	busyCheckInterval = time.Second
+	// heartbeatInterval is that of the markers that let the slot advance while only other tables or databases are written.
+	heartbeatInterval = 10 * time.Second
+)
+
+// session runs a capture for as long as its connections last. One goroutine owns it. Rounds, readings and sweeps run in the
+// background, and share only what does not change.
+type session struct {
+	o         *Options
+	worker    *worker
+	def       *definition
+	selection selection
+	address   pgsource.Address
+	log       *slog.Logger
+
+	stream     *pgsource.Replication
+	control    *pgsource.Conn
+	reader     *pgsource.Conn // nil while no table is read
+	background sync.WaitGroup
+
+	progress      progress
+	savedProgress []byte
+	leaseVersion  uint64
+	tables        map[string]*table
+	// forgotten has the tables whose state is to be removed.
+	forgotten []string
+
+	// byRelation has the table of each source's table and partition. digest is that of the catalog when it was last read, or "".
+	byRelation map[uint32]*table
+	digest     string
+	readAt     time.Time
+
+	follower
+	rounds         rounds
+	reading        *reading
+	readTimer      *time.Timer
+	throttledUntil time.Time
+	hasCompared    bool
+
+	// isLive is set once the stream has reached firstMarker. syncMarker is the marker for the requests in asked, or "".
+	markers                 int
+	firstMarker, syncMarker string
+	isLive                  bool
+	asked                   requests
+	checkTimer              *time.Timer
+	checkDue                time.Time
+}
+
+// runSession returns nil if the history has changed, so that the next session should begin at once.
+func (w *worker) runSession(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	s := &session{
+		o: &w.service.o, worker: w, def: w.def, log: w.log, tables: map[string]*table{},
+		readTimer: time.NewTimer(checkInterval), checkTimer: time.NewTimer(checkInterval), checkDue: time.Now().Add(checkInterval),
+	}
+	s.rounds.next = map[*table]*tableWrite{}
+	s.relations = map[uint32]*relation{}
+	s.ahead = map[int64]uint32{}
+	defer s.close()
+	defer cancel()
+	if err := s.open(ctx); err != nil {
+		return err
+	}
+	err := s.follow(ctx)
+	if changed, isHistory := errors.AsType[historyError](err); isHistory {
+		if err := s.drain(ctx); err != nil {
+			return err
+		}
+		return s.forgetHistory(ctx, changed)
+	}
+	return err
+}
+
+func (s *session) close() {
+	s.worker.setStreaming(false)
+	s.background.Wait()
+	if s.stream != nil {
+		s.stream.Close()
+	}
+	for _, conn := range []*pgsource.Conn{s.control, s.reader} {
+		if conn != nil {
+			conn.Close()
+		}
+	}
+}
+
+// follow is the session's loop. It returns only with an error.
+func (s *session) follow(ctx context.Context) error {
+	heartbeat := time.NewTicker(heartbeatInterval)
+	defer heartbeat.Stop()
+	metadata := s.o.Meta.Changes()
+	for {
+		var chunks chan readResult
+		if s.reading != nil {
+			chunks = s.reading.result
+		}
+		var err error
+		select {
+		case batch, isOpen := <-s.stream.Batches():
+			err = s.handleBatch(ctx, batch, isOpen)
+		case result := <-s.rounds.done:
+			err = s.finishRound(result)
+		case result := <-chunks:
+			err = s.receiveChunk(ctx, result)
+		case <-s.readTimer.C:
+			if s.isLive {
+				err = s.startReading(ctx)
+			}
+		case <-s.checkTimer.C:
+			err = s.checkpoint(ctx)
+		case <-heartbeat.C:
+			err = s.control.Emit(ctx, "heartbeat")
+		case <-metadata:
+			metadata = s.o.Meta.Changes()
+			err = s.askForSync(ctx)
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+		if err == nil && s.rounds.done == nil {
+			err = s.startRound(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (s *session) handleBatch(ctx context.Context, batch [][]byte, isOpen bool) error {
+	if !isOpen && pgsource.LacksPublication(s.stream.Err()) {
+		return historyError("the publication was missing for a while")
+	}
+	if !isOpen {
+		return s.stream.Err()
+	}
+	for _, message := range batch {
+		if err := s.handle(ctx, message); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// newMarker returns a text that no other marker of any capture has.
+func (s *session) newMarker() string {
+	s.markers++
+	return fmt.Sprintf("%x-%d", s.progress.Lease, s.markers)
+}
+
+// goLive is called when the stream has reached the time at which the session began. Repairs wait for that.
+func (s *session) goLive(ctx context.Context) error {
+	s.isLive = true
+	if err := s.checkpoint(ctx); err != nil {
+		return err
+	}
+	return s.askForSync(ctx)
+}
+
+// checkSoon brings the next checkpoint forward, but leaves time for other tables to share it.
+func (s *session) checkSoon() {
+	const delay = 50 * time.Millisecond
+	if time.Until(s.checkDue) > delay {
+		s.scheduleCheck(delay)
+	}
+}
+
+func (s *session) scheduleCheck(after time.Duration) {
+	s.checkDue = time.Now().Add(after)
+	s.checkTimer.Reset(after)
+}
+
+// checkpoint checks the catalog, saves the progress, and lets the source forget what is stored.
+func (s *session) checkpoint(ctx context.Context) error {
+	if err := s.checkCatalog(ctx); err != nil {
+		return err
+	}
+	snapshot, err := s.control.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	s.unseen = snapshot.Unseen(s.unseen)
+	// Until the buckets' positions have all recurred, it is not known that what was skipped is what they have.
+	if s.hasAnchor && len(s.ahead) == 0 {
+		s.progress.Anchor = s.last
+		s.progress.Checked = s.last.Commit
+		s.progress.Unseen = s.unseen
+	}
+	if err := s.save(ctx); err != nil {
+		return err
+	}
+	s.stream.Confirm(s.progress.Anchor.Commit.LSN)
+
+	isBusy := false
+	for _, t := range s.tables {
+		isBusy = isBusy || (t.Repair != nil && t.Stopped == "" && !t.IsRemoved)
+	}
+	if s.hasAnchor && (!isBusy || s.hasCompared || time.Since(s.worker.sessionStart) > checkInterval) {
+		s.worker.setStreaming(true)
+	}
+	s.readTimer.Reset(0)
+	if isBusy {
+		s.scheduleCheck(busyCheckInterval)
+		return nil
+	}
+	if s.reader != nil && s.reading == nil {
+		s.reader.Close()
+		s.reader = nil
+	}
+	s.scheduleCheck(checkInterval)
+	return nil
+}
+
+// askForSync emits a marker if a client waits for the present.
+func (s *session) askForSync(ctx context.Context) error {
+	if !s.isLive || s.syncMarker != "" {
+		return nil
+	}
+	view := s.o.Meta.View()
+	if stored, _ := view.Get(s.def.key()); stored.Version != s.def.stored {
+		return nil // the request is for the worker with the newer settings
+	}
+	s.asked = requests{}
+	if _, err := load(view, requestsKey(s.def.Name), &s.asked); err != nil || s.asked.Count <= s.progress.Synced {
+		return err
+	}
+	s.syncMarker = s.newMarker()
+	return s.control.Emit(ctx, s.syncMarker)
+}
+
+// reachSync meets the requests that were made before their marker.
+func (s *session) reachSync(ctx context.Context) error {
+	s.syncMarker = ""
+	s.digest = ""
+	if err := s.checkCatalog(ctx); err != nil {
+		return err
+	}
+	for _, request := range s.asked.Verifications {
+		if request.Request <= s.progress.Synced {
+			continue
+		}
+		wanted, err := compilePatterns(request.Tables, 2)
+		if err != nil {
+			return err
+		}
+		for _, t := range s.tables {
+			if !t.IsRemoved && (len(wanted) == 0 || wanted.match(t.Origin)) {
+				t.requestVerification(request)
+			}
+		}
+	}
+	s.progress.Synced = s.asked.Count
+	if err := s.checkpoint(ctx); err != nil {
+		return err
+	}
+	return s.askForSync(ctx)
+}
+
+// requestVerification replaces a verification that is running, whose client then gets the result of this one.
+func (t *table) requestVerification(request verifyRequest) {
+	if t.Repair != nil && t.Repair.Kind == verifying {
+		request.Repair = request.Repair || t.Verification.Repair
+		t.setRepair(nil)
+	}
+	t.Verification = &protocol.Verification{Request: request.Request, Repair: request.Repair}
+	t.isDirty = true
+}

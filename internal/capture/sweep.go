@@ -1,0 +1,57 @@
+package capture
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+)
+
+// sweep pages through the keys of a table.
+type sweep struct {
+	cancel  context.CancelFunc
+	batches chan []string
+	err     error // set before batches is closed
+	keys    []string
+}
+
+// startSweep must be called when the table has all changes up to a marker that is later than the cause of the sweep.
+func (s *session) startSweep(ctx context.Context, t *target) *sweep {
+	ctx, cancel := context.WithCancel(ctx)
+	w := &sweep{cancel: cancel, batches: make(chan []string)}
+	send := func(keys []string) error {
+		select {
+		case w.batches <- keys:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	s.background.Go(func() {
+		defer close(w.batches)
+		for bucket := int32(0); bucket < t.table.Buckets && w.err == nil; bucket++ {
+			w.err = supervisor.Guard(s.log, func() error { return t.scanKeys(ctx, bucket, send) })
+		}
+	})
+	return w
+}
+
+// peek returns up to n of the next keys, and none at the end.
+func (w *sweep) peek(n int) ([]string, error) {
+	for len(w.keys) < n {
+		keys, isOpen := <-w.batches
+		if !isOpen {
+			return w.keys, w.err
+		}
+		w.keys = append(w.keys, keys...)
+	}
+	return w.keys[:n], nil
+}
+
+func (w *sweep) skip(n int) { w.keys = w.keys[n:] }
+
+// stop may be called on nil.
+func (w *sweep) stop() {
+	if w != nil {
+		w.cancel()
+	}
+}

@@ -1,0 +1,269 @@
+package capture
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// rereadInterval is that of reading a catalog whose digest is the same, for the rights of roles and the estimates.
+const rereadInterval = time.Minute
+
+// checkCatalog makes the tables follow the source's catalog, and starts the repairs that its changes call for.
+func (s *session) checkCatalog(ctx context.Context) error {
+	digest, err := s.control.Digest(ctx)
+	if err != nil {
+		return err
+	}
+	if digest == s.digest && time.Since(s.readAt) < rereadInterval && s.areTargetsCurrent() {
+		return nil
+	}
+	s.digest = digest
+	s.readAt = time.Now()
+	catalog, err := s.readCatalog(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.drain(ctx); err != nil {
+		return err
+	}
+	named := nameTables(s.def.Database, catalog.Tables)
+	if err := s.followRenames(ctx, named); err != nil {
+		return err
+	}
+	s.noteRemoved(named)
+	wanted := map[*table]*shape{}
+	for name, source := range named {
+		t := s.tables[name]
+		if t == nil {
+			t = &table{tableState: &tableState{Name: name}}
+			s.tables[name] = t
+		}
+		if next := s.review(t, source, catalog.Publication); next != nil {
+			wanted[t] = next
+		}
+	}
+	// The repairs are saved before the tables change. A change that a crash leaves unsaved shows in a table's schema id.
+	if err := s.save(ctx); err != nil {
+		return err
+	}
+	s.byRelation = map[uint32]*table{}
+	for t, next := range wanted {
+		if err := s.align(ctx, t, next); err != nil {
+			return err
+		}
+	}
+	for _, t := range s.tables {
+		if t.target == nil {
+			continue
+		}
+		s.byRelation[t.Shape.Source.OID] = t
+		for _, p := range t.Shape.Source.Partitions {
+			s.byRelation[p.OID] = t
+		}
+	}
+	s.readTimer.Reset(0)
+	if err := s.readPositions(ctx); err != nil {
+		return err
+	}
+	return s.save(ctx)
+}
+
+// areTargetsCurrent reports whether no table was dropped, altered or rebuilt on this side, and none waits for that.
+func (s *session) areTargetsCurrent() bool {
+	view := s.o.Meta.View()
+	for _, t := range s.tables {
+		if t.Stopped != "" || t.IsRemoved {
+			continue
+		}
+		stored, exists := view.Table(t.Name)
+		if t.target == nil || !exists || stored.ID != t.TableID || stored.NewestSchema() != t.SchemaID {
+			return false
+		}
+	}
+	return true
+}
+
+// readCatalog first brings the capture's own publication up to date.
+func (s *session) readCatalog(ctx context.Context) (*pgsource.Catalog, error) {
+	catalog, err := s.control.Catalog(ctx, s.def.Publication, s.selection.selects)
+	switch {
+	case err != nil:
+		return nil, err
+	case catalog.Publication.OID != s.progress.Publication:
+		return nil, fmt.Errorf("the publication %s was dropped", s.def.Publication)
+	case !s.def.OwnsPublication:
+		return catalog, nil
+	}
+	hasChanged := false
+	for _, sql := range publicationChanges(s.def.Publication, catalog) {
+		err := s.control.Apply(ctx, sql)
+		switch {
+		case err == nil:
+			hasChanged = true
+		case s.control.IsClosed():
+			return nil, err
+		default:
+			s.log.Warn("the publication could not be changed", "statement", sql, "error", err)
+			if pgsource.IsLocked(err) {
+				s.digest = ""
+			}
+		}
+	}
+	if !hasChanged {
+		return catalog, nil
+	}
+	return s.control.Catalog(ctx, s.def.Publication, s.selection.selects)
+}
+
+// publicationChanges returns the statements that publish exactly the selected tables that have a key. A table that has lost its
+// key comes first, since the application cannot update it while it is published.
+func publicationChanges(publication string, catalog *pgsource.Catalog) (statements []string) {
+	isWanted := map[uint32]bool{}
+	var additions []string
+	for _, t := range catalog.Tables {
+		isWanted[t.OID] = keyProblem(t) == nil
+		if isWanted[t.OID] && !t.IsPublished && t.IsOwned {
+			additions = append(additions, pgsource.PublishSQL(publication, t))
+		}
+	}
+	for _, member := range catalog.Publication.Members {
+		if !isWanted[member.OID] {
+			statements = append(statements, pgsource.UnpublishSQL(publication, member))
+		}
+	}
+	return append(statements, additions...)
+}
+
+// followRenames renames the tables whose source was renamed, if both names are free otherwise. Other tables go by their names.
+func (s *session) followRenames(ctx context.Context, named map[string]*pgsource.Table) error {
+	newNames := map[uint32]string{}
+	for name, source := range named {
+		newNames[source.OID] = name
+	}
+	for _, t := range slices.Collect(maps.Values(s.tables)) {
+		if t.Shape == nil || named[t.Name] != nil {
+			continue
+		}
+		to := newNames[t.Shape.Source.OID]
+		stored, exists := s.o.Meta.View().TableByID(t.TableID)
+		if to == "" || s.tables[to] != nil || !exists {
+			continue
+		}
+		if stored.Name != to { // or else an earlier session has renamed it
+			_, err := s.o.Tables.RenameTable(ctx, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(t.TableID)})
+			if isRefusal(err) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+		}
+		s.forget(t)
+		t.Name = to
+		t.target = nil
+		t.isDirty = true
+		s.tables[to] = t
+	}
+	return nil
+}
+
+func (s *session) forget(t *table) {
+	delete(s.tables, t.Name)
+	s.forgotten = append(s.forgotten, t.Name)
+}
+
+// noteRemoved keeps the tables whose source is gone, until someone drops them.
+func (s *session) noteRemoved(named map[string]*pgsource.Table) {
+	for _, t := range s.tables {
+		if named[t.Name] != nil {
+			continue
+		}
+		t.repairAll("its source was missing for a while")
+		t.IsRemoved = true
+		t.Stopped = ""
+		t.target = nil
+		if _, exists := s.o.Meta.View().Table(t.Name); !exists || !t.IsClaimed {
+			s.forget(t)
+		}
+	}
+}
+
+// review decides what becomes of a table, and returns the shape that it is to get, or nil if it is stopped.
+func (s *session) review(t *table, source *pgsource.Table, publication pgsource.Publication) *shape {
+	next := newShape(source, publication, s.selection, t.Shape)
+	t.Origin = source.String()
+	t.IsRemoved = false
+	t.isDirty = true
+	if reason := s.obstacle(t, next, publication); reason != "" {
+		s.stopUntilNextCheck(t, reason)
+		return nil
+	}
+	if t.Shape == nil {
+		t.IsClaimed = true
+		t.Stopped = ""
+		t.setRepair(&repair{Kind: copying, Passes: allPasses()})
+		return next
+	}
+	d := driftBetween(t.Shape, next)
+	if t.Stopped != "" && t.StoppedIn == s.def.Generation && !d.isTotal && maps.Equal(t.Shape.Stored, next.Stored) {
+		return nil
+	}
+	t.Stopped = ""
+	switch {
+	case d.isTotal:
+		t.repairAll(d.reason)
+	case d.reason != "":
+		t.repairSome(d.reason, d.passes...)
+	}
+	return next
+}
+
+// obstacle returns why a table cannot be captured, or "".
+func (s *session) obstacle(t *table, next *shape, publication pgsource.Publication) string {
+	problems := next.problems(s.address.User, s.def.SoftDeletes)
+	source := next.Source
+	_, exists := s.o.Meta.View().Table(t.Name)
+	switch {
+	case keyProblem(source) != nil: // it must not be published
+	case !publication.IsComplete:
+		problems = append(problems, incompletePublication(s.def.Publication))
+	case !source.IsPublished:
+		problems = append(problems, unpublished(s.def.Publication, source))
+	case len(problems) == 0 && exists && !t.IsClaimed && !s.def.UseExisting:
+		return "another table has its name; rename or drop that one"
+	}
+	var texts []string
+	for _, p := range problems {
+		texts = append(texts, problemText(p))
+	}
+	return strings.Join(texts, " ")
+}
+
+// readPositions asks the buckets of new targets, and notes what the stream must have at their positions.
+func (s *session) readPositions(ctx context.Context) error {
+	var targets []*target
+	for _, t := range s.tables {
+		if t.target != nil && t.target.positions == nil {
+			targets = append(targets, t.target)
+		}
+	}
+	stored := make([][]arrowbatch.SourceRange, len(targets))
+	err := concurrently(s.log, len(targets), func(i int) (err error) {
+		stored[i], err = targets[i].readPositions(ctx)
+		return err
+	})
+	for _, r := range slices.Concat(stored...) {
+		if sequence := r.Last >> positionBits; sequence > s.sequence {
+			s.ahead[sequence] = r.Sum
+		}
+	}
+	return err
+}

@@ -1,0 +1,141 @@
+package capture
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+const (
+	statusInterval = time.Second
+	slotInterval   = 10 * time.Second
+	// retainedStep rounds the retained WAL, so that an idle capture seldom changes the metadata.
+	retainedStep = 64 << 10
+	streamPart   = "stream"
+)
+
+// worker runs one generation of a capture: its sessions, unless it is paused, and the reports of its status.
+type worker struct {
+	service *Service
+	def     *definition
+	job     *supervisor.Job
+	log     *slog.Logger
+
+	sessionStart time.Time // used only by sessions
+	isStreaming  atomic.Bool
+	changed      chan struct{}
+	slot         atomic.Pointer[slotReport]
+}
+
+// slotReport is what the source says about the WAL that it keeps.
+type slotReport struct {
+	retainedBytes int64
+	warnings      []string
+}
+
+func newWorker(s *Service, d *definition, job *supervisor.Job) *worker {
+	w := &worker{service: s, def: d, job: job, log: job.Label("capture", d.Name), changed: make(chan struct{}, 1)}
+	w.slot.Store(&slotReport{retainedBytes: -1})
+	return w
+}
+
+// Run implements [supervisor.Worker]. The slot is watched also while no session runs, since that is when it keeps WAL.
+func (w *worker) Run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var helpers sync.WaitGroup
+	defer helpers.Wait()
+	defer cancel()
+	helpers.Go(func() { w.job.Retry(ctx, "status", w.reportStatus) })
+	helpers.Go(func() { w.job.Retry(ctx, "slot", w.watchSlot) })
+	if w.def.Paused {
+		<-ctx.Done()
+	}
+	for ctx.Err() == nil {
+		w.job.Retry(ctx, streamPart, func(ctx context.Context) error {
+			w.sessionStart = time.Now()
+			return w.runSession(ctx)
+		})
+	}
+	return nil
+}
+
+// setStreaming is called by a session that has shown to work, and by one that ends.
+func (w *worker) setStreaming(isStreaming bool) {
+	if isStreaming {
+		w.job.Report(streamPart, nil)
+	}
+	if w.isStreaming.Swap(isStreaming) != isStreaming {
+		w.notify()
+	}
+}
+
+func (w *worker) notify() {
+	select {
+	case w.changed <- struct{}{}:
+	default:
+	}
+}
+
+// reportStatus keeps the status in the metadata, where every node can describe it.
+func (w *worker) reportStatus(ctx context.Context) error {
+	for {
+		slot := w.slot.Load()
+		now := status{Generation: w.def.Generation, IsStreaming: w.isStreaming.Load(), RetainedBytes: slot.retainedBytes, Warnings: slot.warnings}
+		if err := w.job.Failure(streamPart); err != nil {
+			now.Failure = fmt.Sprintf("%.2000s", tableservice.Message(err))
+		}
+		view := w.service.o.Meta.View()
+		stored, exists := view.Get(statusKey(w.def.Name))
+		// The key is made with the definition, so a late report does not bring it back.
+		if value := encode(now); exists && !bytes.Equal(value, stored.Value) {
+			call, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+			_, err := w.service.o.Meta.Do(call, meta.CasKv{Key: statusKey(w.def.Name), Expected: stored.Version, Value: value})
+			cancel()
+			if err != nil {
+				return err
+			}
+			w.job.Report("status", nil)
+		}
+		if !w.job.Wait(ctx, statusInterval, w.changed) {
+			return nil
+		}
+	}
+}
+
+func (w *worker) watchSlot(ctx context.Context) error {
+	defer w.slot.Store(&slotReport{retainedBytes: -1})
+	address, err := w.service.addressOf(w.def)
+	if err != nil {
+		return err
+	}
+	conn, err := pgsource.Connect(ctx, address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	for {
+		server, err := conn.Server(ctx)
+		if err != nil {
+			return err
+		}
+		slot, err := conn.Slot(ctx, w.def.Slot)
+		if err != nil {
+			return err
+		}
+		w.slot.Store(&slotReport{retainedBytes: (slot.RetainedBytes + retainedStep - 1) / retainedStep * retainedStep, warnings: serverWarnings(server)})
+		w.job.Report("slot", nil)
+		w.notify()
+		if !w.job.Wait(ctx, slotInterval, nil) {
+			return nil
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package tableclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+var capturePolls = backoff.Policy{Min: 10 * time.Millisecond, Max: 250 * time.Millisecond}
+
+// CheckCapture makes the checks of [Client.CreateCapture], and changes nothing.
+func (c *Client) CheckCapture(ctx context.Context, body protocol.CreateCapture) (*protocol.CapturePlan, error) {
+	return actionResult[protocol.CapturePlan](ctx, c, protocol.ActionCheckCapture, body)
+}
+
+// CreateCapture makes the server copy tables of a PostgreSQL database, and follow their changes.
+func (c *Client) CreateCapture(ctx context.Context, body protocol.CreateCapture) (*protocol.Capture, error) {
+	return actionResult[protocol.Capture](ctx, c, protocol.ActionCreateCapture, body)
+}
+
+// ListCaptures returns the captures, ordered by name.
+func (c *Client) ListCaptures(ctx context.Context) ([]protocol.Capture, error) {
+	var result protocol.Captures
+	_, err := c.action(ctx, protocol.ActionListCaptures, struct{}{}, &result)
+	return result.Captures, err
+}
+
+// DescribeCapture returns the settings and the state of a capture.
+func (c *Client) DescribeCapture(ctx context.Context, name string) (*protocol.Capture, error) {
+	return actionResult[protocol.Capture](ctx, c, protocol.ActionDescribeCapture, protocol.Named{Name: name})
+}
+
+// PauseCapture stops a capture until it is resumed. The source keeps its WAL meanwhile.
+func (c *Client) PauseCapture(ctx context.Context, name string) (*protocol.Capture, error) {
+	return actionResult[protocol.Capture](ctx, c, protocol.ActionPauseCapture, protocol.Named{Name: name})
+}
+
+// ResumeCapture continues a capture, and tries its stopped tables again.
+func (c *Client) ResumeCapture(ctx context.Context, body protocol.ResumeCapture) (*protocol.Capture, error) {
+	return actionResult[protocol.Capture](ctx, c, protocol.ActionResumeCapture, body)
+}
+
+// AlterCapture changes the settings of a capture, and tries its stopped tables again.
+func (c *Client) AlterCapture(ctx context.Context, body protocol.AlterCapture) (*protocol.Capture, error) {
+	return actionResult[protocol.Capture](ctx, c, protocol.ActionAlterCapture, body)
+}
+
+// DeleteCapture removes a capture, and from the source its slot and the publication that it has created. The tables stay.
+func (c *Client) DeleteCapture(ctx context.Context, name string) (*protocol.DeletedCapture, error) {
+	return actionResult[protocol.DeletedCapture](ctx, c, protocol.ActionDeleteCapture, protocol.Named{Name: name})
+}
+
+// AwaitCapture returns once the tables have everything that the source committed before the call. It fails if the capture is
+// paused or failing, and, once the other tables are ready, if one is stopped. progress, unless nil, gets each state meanwhile.
+func (c *Client) AwaitCapture(ctx context.Context, name string, progress func(*protocol.Capture)) (*protocol.Capture, error) {
+	asked, err := actionResult[protocol.Capture](ctx, c, protocol.ActionSyncCapture, protocol.Named{Name: name})
+	if err != nil {
+		return nil, err
+	}
+	return c.awaitRequest(ctx, asked, progress)
+}
+
+// VerifyCapture compares every row with the source while writes go on, and waits like [Client.AwaitCapture]. In the result, the
+// tables that were compared have a Verification. Rows that differ are not an error.
+func (c *Client) VerifyCapture(ctx context.Context, body protocol.VerifyCapture, progress func(*protocol.Capture)) (*protocol.Capture, error) {
+	asked, err := actionResult[protocol.Capture](ctx, c, protocol.ActionVerifyCapture, body)
+	if err != nil {
+		return nil, err
+	}
+	capture, err := c.awaitRequest(ctx, asked, progress)
+	if capture != nil {
+		for i, table := range capture.Captured {
+			if table.Verification != nil && table.Verification.Request < asked.Requested {
+				capture.Captured[i].Verification = nil
+			}
+		}
+	}
+	return capture, err
+}
+
+// awaitRequest also returns the capture if the error is that of stopped tables.
+func (c *Client) awaitRequest(ctx context.Context, asked *protocol.Capture, progress func(*protocol.Capture)) (*protocol.Capture, error) {
+	for try := 0; ; try++ {
+		capture, err := c.DescribeCapture(ctx, asked.Name)
+		switch {
+		case err != nil:
+			return nil, err
+		case capture.State == protocol.CapturePaused:
+			return nil, fmt.Errorf("capture %s is paused", capture.Name)
+		case capture.State == protocol.CaptureFailing:
+			return nil, fmt.Errorf("capture %s is failing: %s", capture.Name, capture.Reason)
+		}
+		if progress != nil {
+			progress(capture)
+		}
+		isBusy := capture.Synced < asked.Requested
+		var stopped []error
+		for _, table := range capture.Captured {
+			v := table.Verification
+			switch table.State {
+			case protocol.TableStopped:
+				stopped = append(stopped, fmt.Errorf("table %s is stopped: %s", table.Name, table.Reason))
+			case protocol.TableCopying, protocol.TableRepairing:
+				isBusy = true
+			case protocol.TableFollowing:
+				isBusy = isBusy || (v != nil && v.Request >= asked.Requested && !v.Done)
+			}
+		}
+		if !isBusy {
+			return capture, errors.Join(stopped...)
+		}
+		if err := backoff.Sleep(ctx, capturePolls.Delay(try)); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func actionResult[Result any](ctx context.Context, c *Client, action string, body any) (*Result, error) {
+	var result Result
+	if _, err := c.action(ctx, action, body, &result); err != nil {
+		return nil, err
+	}
+	return &result, nil
+}
