@@ -1,10 +1,12 @@
 """Tidemark's tables for pyarrow, DuckDB, Polars and pandas. Start with `connect`."""
 
+from ._capture import Capture, CaptureCheck, CapturedTable, Captures, Verification
 from ._database import Database, connect
 from ._errors import (
     AbortedError,
     AlreadyExistsError,
     AuthenticationError,
+    CaptureStoppedError,
     DataLossError,
     Error,
     InvalidError,
@@ -27,6 +29,11 @@ __all__ = [
     "AbortedError",
     "AlreadyExistsError",
     "AuthenticationError",
+    "Capture",
+    "CaptureCheck",
+    "CaptureStoppedError",
+    "CapturedTable",
+    "Captures",
     "DataLossError",
     "Database",
     "Error",
@@ -43,5 +50,6 @@ __all__ = [
     "Scan",
     "Table",
     "UnavailableError",
+    "Verification",
     "connect",
 ]

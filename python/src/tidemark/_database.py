@@ -14,6 +14,7 @@ import pyarrow as pa
 from pyarrow import flight
 
 from . import _rebuild
+from ._capture import Captures
 from ._columns import convert, from_values, without_float16
 from ._connection import Connection, Description, Document, command, encode_schema
 from ._draft import check_first_rows
@@ -289,6 +290,11 @@ class Database:
     def cancel_rebuild(self, name: str) -> Rebuild:
         """Ends a running rebuild, and leaves the table as it was."""
         return _rebuild.state_of(self._connection.action_once("cancel_rebuild", name=name))
+
+    @property
+    def captures(self) -> Captures:
+        """Creates and manages captures, which keep tables equal to those of a PostgreSQL database."""
+        return Captures(self._connection)
 
     def rename_table(self, name: str, to: str) -> Table:
         """Gives a table another name. Its ingestions stay with it, and ACLs with the name."""

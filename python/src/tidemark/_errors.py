@@ -40,6 +40,10 @@ class RebuildStoppedError(Error):
     """A rebuild has ended without a swap, and left the table as it was."""
 
 
+class CaptureStoppedError(Error):
+    """A capture or one of its tables needs a person. The message says what to do."""
+
+
 class ResourceExhaustedError(Error):
     """The server has no free memory or disk space for the call."""
 
