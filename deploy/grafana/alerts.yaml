@@ -255,6 +255,30 @@ groups:
           summary: "mirror {{ $labels.mirror }} copies {{ $labels.topic }} more slowly than it is written"
           runbook: docs/import.md#when-a-mirror-stops
 
+      - alert: TidemarkCaptureRetainsWAL
+        expr: tidemark_capture_retained_wal_bytes > 5 * 1024 * 1024 * 1024
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "PostgreSQL keeps over 5 GiB of WAL for capture {{ $labels.capture }}, so its disk may fill"
+          runbook: docs/postgres.md#retained-wal
+
+      - alert: TidemarkCaptureFails
+        expr: tidemark_capture_failing > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "capture {{ $labels.capture }} is failing, and its source keeps WAL; tidemark capture describe says why"
+          runbook: docs/postgres.md#when-a-capture-stops
+
+      - alert: TidemarkCapturedTableStopped
+        expr: tidemark_capture_tables{state="stopped"} > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "a table of capture {{ $labels.capture }} is stopped; tidemark capture describe says how to mend it"
+          runbook: docs/postgres.md#when-a-capture-stops
+
       - alert: TidemarkIngestionStalled
         expr: tidemark_ingest_stalled > 0
         for: 5m

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/capture"
 	"github.com/tidemark-io/tidemark/internal/console/history"
 	"github.com/tidemark-io/tidemark/internal/console/web"
 	"github.com/tidemark-io/tidemark/internal/ingest"
@@ -41,6 +42,7 @@ type Backend struct {
 	// Schemas decodes records. It may be nil.
 	Schemas    schema.Source
 	Ingestions *ingest.Service
+	Captures   *capture.Service
 	Catalog    *tablecatalog.Catalog
 	Rebuilds   *rebuild.Service
 	// FlightProtocol is that of the Flight listener for clients.

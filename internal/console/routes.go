@@ -71,6 +71,7 @@ var routes = []route{
 	{"DELETE", "group", on(auth.Group, auth.Delete), usesKafka, (*request).deleteGroup},
 	{"POST", "group/reset", on(auth.Group, auth.Read), usesKafka, (*request).resetGroup},
 	{"GET", "transactions", filtered, usesKafka, (*request).listTransactions},
+	{"GET", "captures", onCluster(auth.Describe), 0, (*request).listCaptures},
 	{"GET", "mirrors", onCluster(auth.Describe), usesKafka, (*request).listMirrors},
 	{"GET", "access", onCluster(auth.Describe), usesKafka, (*request).getAccess},
 	{"POST", "user", changesAccess, usesKafka, (*request).createUser},

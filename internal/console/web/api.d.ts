@@ -74,6 +74,11 @@ declare namespace API {
   /** The schema registry's documents. */
   interface Reference { name: string; subject: string; version: number }
   interface Schema { subject: string; version: number; id: number; guid: string; schemaType: "AVRO" | "PROTOBUF" | "JSON"; schema: string; references?: Reference[] }
+  interface CapturedTable { name: string; source: string; state: string; reason?: string; read_rows: number; estimated_rows: number; left_out?: string[] }
+  interface Capture {
+    name: string; from: string; state: string; reason?: string; warnings?: string[]; slot: string; lsn?: string; committed_ms?: number;
+    retained_bytes: number; captured: CapturedTable[];
+  }
   interface MirroredTopic {
     name: string; state: string; copied: number; lag: number; catch_up_rate: number; partitions: { source_end: number; reason?: string }[];
   }
@@ -126,6 +131,7 @@ declare namespace API {
     "DELETE user": { name: string };
     "POST acl": {};
     "DELETE acl": {};
+    "GET captures": { captures: Capture[] };
     "GET mirrors": { mirrors: Mirror[] };
   }
 }

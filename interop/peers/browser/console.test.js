@@ -249,6 +249,8 @@ async function groups() {
   await see("The lag of 3 partitions is unknown");
   await look("group-without-commits");
 
+  await follow("Captures");
+  await see("tidemark capture create");
   await follow("Transactions");
   assert.deepEqual(await cells("Transactions", 1), [markup]);
   await look("transactions");
