@@ -95,7 +95,7 @@ peers: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
 peers: build ## tests against peers that take too long to install for CI
 	./interop/setup.sh peers
 	cd interop && INTEROP_SEAWEEDFS=pinned $(GO) test -count=1 -timeout 60m ./s3/
-	cd interop && $(GO) test -tags disable_grpc_modules,peers -count=1 -timeout 60m -bench . -benchtime 1x ./heavy/
+	cd interop && $(GO) test -tags disable_grpc_modules,peers -count=1 -timeout 60m -bench . -benchtime 1x -p 1 ./heavy/ ./capture/
 
 bench: ## benchmarks of the parts; compare two runs with benchstat
 	$(GO) test -run '^$$' -bench . -benchmem ./batch/ ./kafkalog/ ./partition/ ./broker/

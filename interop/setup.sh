@@ -186,6 +186,12 @@ peer_debezium() {
 	install_conda mongodb mongodb=8.3.7
 }
 
+# The oldest and the newest PostgreSQL that a capture supports.
+peer_capture() {
+	install_conda postgresql-oldest postgresql=15
+	install_conda postgresql-newest postgresql=18 pgvector
+}
+
 peer_admintools() {
 	install_python venv-kafkatop requirements-kafkatop.txt
 	install_conda esque python=3.10 pip # it runs on no later one
@@ -235,3 +241,4 @@ install_older
 install_seaweedfs
 install_debian kcat
 install_debian chromium
+compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || install_debian postgresql

@@ -1,0 +1,26 @@
+//go:build peers
+
+package capture
+
+import (
+	"cmp"
+	"os"
+	"testing"
+)
+
+func TestEverySceneOnTheOldestAndTheNewestPostgreSQL(t *testing.T) {
+	for _, postgres := range []string{"postgresql-oldest", "postgresql-newest"} {
+		t.Run(postgres, func(t *testing.T) {
+			for _, script := range []string{"capture_scenes.py", "capture_faults.py", "capture_commands.py", "capture_samples.py"} {
+				run(t, python(postgres, script))
+			}
+			runRandom(t, postgres, cmp.Or(os.Getenv("SEED"), "2"), "8")
+		})
+	}
+}
+
+func BenchmarkCapture(b *testing.B) {
+	for b.Loop() {
+		b.Log(run(b, python("", "capture_bench.py")))
+	}
+}

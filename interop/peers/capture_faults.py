@@ -1,0 +1,216 @@
+"""Kills, restores and failovers of either side, and what a capture costs its source."""
+
+import shutil
+import signal
+import subprocess
+import time
+import unittest
+from collections import Counter
+from contextlib import suppress
+
+import tidemark
+from capture_rig import LARGE, Postgres, Scene, as_owner, repeating, until
+
+PLAIN = "create table t (id int primary key, v text); insert into t select i, 'v' || i from generate_series(1, 300) i"
+CHANGE = "delete from t where id % 7 = 0; update t set v = 'changed' where id % 5 = 0; insert into t select max(id) + 1, 'new' from t"
+
+
+class Kills(Scene):
+    def setUp(self) -> None:
+        super().setUp()
+        self.use_own_tidemark()
+
+    def restart(self) -> None:
+        self.server.kill()
+        self.server.start()
+
+    def count(self) -> int:
+        with suppress(tidemark.NotFoundError):
+            return self.db.table(f"{self.name}.t").count_rows()
+        return 0
+
+    def test_rows_of_one_copy_statement_are_stored_once(self) -> None:
+        rows = 150_000
+        self.capture("create table t (id int primary key)", buckets=3)
+        with self.connect().cursor().copy("copy t from stdin") as copy:
+            copy.write("".join(f"{i}\n" for i in range(rows)))
+        until("the first rows arrive", self.count)
+        self.restart()
+        self.check()
+        self.assertEqual(self.changes("t").num_rows, rows)
+        self.assertEqual(self.repairs("t"), 1)
+
+    def test_each_change_is_logged_once_through_repeated_kills(self) -> None:
+        self.capture(f"create table t (id int primary key, n int, big text); insert into t select i, 0, {LARGE} from generate_series(0, 7) i", buckets=2)
+        connection = self.connect()
+        with repeating(lambda: connection.execute("update t set n = n + 1, id = (id + 8) % 16 where id % 8 = (select (random() * 7)::int)")):
+            for _ in range(4):
+                logged = self.changes("t").num_rows
+                until("more is logged", lambda logged=logged: self.changes("t").num_rows > logged + 20)  # type: ignore[misc]
+                self.restart()
+        self.check()
+        inserts = Counter((row["id"] % 8, row["n"]) for row in self.changes("t").to_pylist() if row["_change"] == "+I")
+        self.assertEqual(inserts, Counter((key, n) for key, last in self.sql("select id % 8, n from t") for n in range(last + 1)))
+        self.assertEqual(self.repairs("t"), 1)
+
+    def test_the_first_copy_resumes_and_holds_no_transaction(self) -> None:
+        self.sql("create table t (id int primary key); insert into t select generate_series(1, 20000)")
+        self.create(copy_rate=100)
+        until("progress is shown", lambda: any(t.read_rows for t in self.db.captures.describe(self.name).tables.values()))
+        until("no transaction is open", lambda: not self.sql("select 1 from pg_stat_activity where application_name = 'tidemark' and backend_xmin is not null"))
+        self.restart()
+        self.assertEqual(self.state("t").state, "copying")
+        self.db.delete(f"{self.name}.t", 1)  # a copy that began again would bring it back
+        self.db.captures.alter(self.name, copy_rate=0)
+        self.wait()
+        self.assertEqual(self.changes("t").num_rows, 20001)
+        self.assertEqual(self.count(), 19999)
+
+    def test_a_recovery_from_the_store_goes_on_without_a_repair(self) -> None:
+        self.capture(PLAIN)
+        self.step(CHANGE)
+        self.server.kill()
+        shutil.rmtree(self.server.data)
+        self.sql(CHANGE)
+        self.server.run("recover", "--store", self.server.store, "--data-dir", self.server.data, "--execute")
+        self.server.start()
+        self.check()
+        self.assertEqual(self.repairs("t"), 1)
+
+    def test_an_older_copy_of_tidemark_is_repaired(self) -> None:
+        self.capture(PLAIN)
+        self.server.kill()
+        shutil.copytree(self.server.directory, self.server.directory / "copy", ignore=shutil.ignore_patterns("*.sock"))
+        self.server.start()
+        self.step(CHANGE)
+        [(lsn,)] = self.sql("select pg_current_wal_lsn()")
+        self.step(CHANGE)
+        until("the slot advances", lambda: self.sql(f"select 1 from pg_replication_slots where confirmed_flush_lsn >= '{lsn}' and database = current_database()"))
+        self.server.kill()
+        for name in "data", "store":
+            shutil.rmtree(self.server.directory / name)
+            (self.server.directory / "copy" / name).rename(self.server.directory / name)
+        self.server.start()
+        self.check()
+
+
+class Slots(Scene):
+    def slot(self) -> str:
+        return self.db.captures.describe(self.name).slot
+
+    def test_a_recreated_slot_hides_no_gap(self) -> None:
+        self.capture(PLAIN)
+        with self.paused():
+            self.sql(f"select pg_drop_replication_slot('{self.slot()}')")
+            self.sql(CHANGE)
+            self.sql(f"select pg_create_logical_replication_slot('{self.slot()}', 'pgoutput')")
+        self.check()
+
+    def test_a_slot_that_was_advanced_past_the_anchor_hides_no_gap(self) -> None:
+        self.capture(PLAIN)
+        with self.paused():
+            self.sql(CHANGE)
+            self.sql(f"select pg_replication_slot_advance('{self.slot()}', pg_current_wal_lsn())")
+        self.check()
+
+    def test_an_invalidated_slot_is_replaced(self) -> None:
+        self.use_own_postgres("max_slot_wal_keep_size=1MB")
+        self.capture(PLAIN)
+        with self.paused():
+            for _ in range(3):
+                self.sql(CHANGE + "; select pg_switch_wal()")
+                self.sql("checkpoint")
+            self.assertEqual(self.sql("select wal_status from pg_replication_slots"), [("lost",)])
+        self.check()
+
+
+class Histories(Scene):
+    def setUp(self) -> None:
+        super().setUp()
+        self.use_own_postgres()
+        self.capture(PLAIN)
+
+    def test_a_promoted_standby_that_lacks_commits_is_followed(self) -> None:
+        standby = self.pg.standby(self.stack)
+        standby.sql("select pg_promote()")
+        self.step(CHANGE)
+        self.pg.stop(signal.SIGQUIT)
+        self.pg = standby
+        self.sql("delete from t where id < 10")
+        self.db.captures.alter(self.name, source=standby.url(self.name))
+        self.check()
+
+    def test_a_restored_disk_with_the_same_slot_is_noticed(self) -> None:
+        snapshot = self.pg.directory / "snapshot"
+        self.pg.stop(signal.SIGQUIT)
+        as_owner("cp", "-a", self.pg.data, snapshot)
+        self.pg.start()
+        self.step("insert into t select i, 'lost' from generate_series(1001, 1100) i")
+        with self.paused():
+            self.pg.stop(signal.SIGQUIT)
+            shutil.rmtree(self.pg.data)
+            snapshot.rename(self.pg.data)
+            self.pg.start()
+            connection = self.connect()
+            for i in range(2001, 3001):  # more WAL than was lost
+                connection.execute("insert into t values (%s, 'after')", [i])
+        self.check()
+
+
+class Slow(Scene):
+    """These wait for the capture's timers, so only `make peers` runs them."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.use_own_postgres()
+        self.capture(PLAIN)
+
+    def test_an_idle_database_keeps_no_wal(self) -> None:
+        self.pg.sql(f"create table {self.name} as select generate_series(1, 50000)")
+        [(lsn,)] = self.sql("select pg_current_wal_lsn()")
+
+        def has_advanced() -> bool:
+            time.sleep(1)
+            self.sql("checkpoint")  # logs a point to which the slot can move, as PostgreSQL does every 15 s
+            return bool(self.sql(f"select 1 from pg_replication_slots where restart_lsn >= '{lsn}'"))
+
+        until("the slot lets the WAL go", has_advanced)
+
+    def test_the_source_can_shut_down_and_crash_without_a_repair(self) -> None:
+        for how in signal.SIGINT, signal.SIGQUIT:
+            self.sql(CHANGE)
+            self.pg.stop(how)
+            self.pg.start()
+            self.step(CHANGE)
+        self.assertEqual(self.repairs("t"), 1)
+
+    def test_a_commit_that_waits_for_a_standby_is_not_undone_by_a_repair(self) -> None:
+        self.sql("alter system set synchronous_standby_names = 'absent'")
+        self.pg.stop()
+        self.pg.start()
+        self.wait()
+        waiting = subprocess.Popen(self.pg.client("psql", "-qc", "update t set v = 'waiting' where id = 1", self.name), stderr=subprocess.DEVNULL)
+        self.stack.callback(waiting.wait)
+        self.stack.callback(waiting.kill)
+        until("the change is streamed", lambda: self.db.get(f"{self.name}.t", 1) == {"id": 1, "v": "waiting"})
+        with self.assertRaises(TimeoutError):
+            self.db.captures.verify(self.name, repair=True, timeout=0)
+        until("the repair waits", lambda: "synchronous standby" in self.state("t").reason)
+        self.sql("select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep'")
+        self.assertEqual(self.db.captures.verify(self.name)[f"{self.name}.t"].examples, [])
+        self.check()
+
+    def test_another_database_needs_consent(self) -> None:
+        self.pg = Postgres(self.stack)
+        self.pg.sql(f"create database {self.name}")
+        self.sql("create table t (id int primary key, v text); insert into t values (1, 'other')")
+        self.db.captures.alter(self.name, source=self.pg.url(self.name))
+        with self.assertRaisesRegex(tidemark.CaptureStoppedError, "--accept-new-source"):
+            self.db.captures.wait(self.name)
+        self.assertEqual(self.rows("t").num_rows, 300)
+        self.db.captures.resume(self.name, accept_new_source=True)
+        self.check()
+
+
+if __name__ == "__main__":
+    unittest.main()

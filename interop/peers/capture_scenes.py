@@ -1,0 +1,286 @@
+"""Changes of rows, columns, types and partitions, after each of which the tables must equal PostgreSQL's."""
+
+import itertools
+import random
+import shlex
+import unittest
+
+import pyarrow as pa
+from capture_rig import LARGE, TIMEOUT, Scene, repeating, until
+
+PLAIN = "create table t (id int primary key, v text); insert into t select i, 'v' || i from generate_series(1, 300) i"
+PARTITIONED = """create table t (id int primary key, v text) partition by range (id);
+    create table t1 partition of t for values from (0) to (100); create table t2 partition of t for values from (100) to (200);
+    insert into t select i, 'v' || i from generate_series(0, 199) i"""
+
+
+class Rows(Scene):
+    def test_large_values_survive_updates_of_their_neighbours_and_keys(self) -> None:
+        self.capture(
+            f"""create table t (id int primary key, n int, big text); insert into t select i, 0, {LARGE} || i from generate_series(1, 20) i;
+            create table f (like t including all); alter table f replica identity full; insert into f table t;
+            create table k (id text primary key, n int); insert into k values (left({LARGE}, 2500), 0)""",
+            buckets=3,
+        )
+        self.step("update t set n = 1; update f set n = 1; update k set n = 1")
+        self.step("update t set id = id + 100; update t set id = id - 100 where id % 2 = 0; update f set id = -id; update k set id = 'a' || id")
+        self.step("delete from k; delete from f where id < -5")
+
+    def test_large_values_survive_changes_of_keys_during_the_copy(self) -> None:
+        self.sql(f"create table t (id int primary key, n int, big jsonb); insert into t select i * 10, 0, to_jsonb({LARGE} || i) from generate_series(1, 400) i")
+        connection, r, writes = self.connect(), random.Random(1), itertools.count()
+
+        def write() -> None:
+            if next(writes) > 1500:  # a starved server would not keep up with the keys that it must read again
+                return
+            old, new = r.randrange(4000), r.randrange(4000)
+            change = r.choice(["n = n + 1", f"id = {new}"])
+            connection.execute(f"update t set {change} where id = (select min(id) from t where id > {old}) and not exists (select from t where id = {new})".encode())
+
+        with repeating(write):
+            self.create(copy_rate=400, buckets=2)
+            self.wait()
+            self.assertEqual(self.db.captures.verify(self.name, timeout=TIMEOUT)[f"{self.name}.t"].examples, [])
+        self.check()
+
+    def test_a_truncation_keeps_its_place_within_a_transaction(self) -> None:
+        self.capture(PLAIN, buckets=2)
+        self.step("insert into t values (1000, 'gone'); truncate t; insert into t values (7, 'kept')")
+        self.assertEqual(self.rows("t").num_rows, 1)
+        self.assertEqual(self.repairs("t"), 1)
+
+    def test_soft_deletes_keep_the_last_values(self) -> None:
+        self.capture(PLAIN, soft_deletes=True)
+        self.step("delete from t where id <= 10; update t set id = 1000 where id = 20; insert into t values (1, 'back')")
+        row = self.db.get(f"{self.name}.t", 2)
+        assert row is not None
+        self.assertEqual(row["v"], "v2")
+        self.assertIsNotNone(row["_deleted_at"])
+        self.step("truncate t")
+        self.assertEqual(self.rows("t").num_rows, 301)
+
+    def test_copies_page_by_enum_collated_and_composite_keys(self) -> None:
+        self.capture("""create extension citext; create type mood as enum ('z', 'a', 'm'); create domain feeling as mood;
+            create table e (m feeling, id int, primary key (m, id)); insert into e select m, i from unnest(enum_range(null::mood)) m, generate_series(1, 200) i;
+            create table c (id text collate "und-x-icu" primary key); insert into c select x || i from unnest('{a,B,ä,_,"c d"}'::text[]) x, generate_series(1, 150) i;
+            create table i (id citext primary key); insert into i table c;
+            create table m (a timestamptz, b numeric(9, 2), c bytea, d uuid, e float8, f date, g bool, primary key (g, a, b, c, d, e, f));
+            insert into m select now() + i % 3 * interval '1 us', i / -7.0, int4send(i), gen_random_uuid(), i / 3.0, current_date, i % 2 = 0 from generate_series(1, 700) i;
+            create table u (id int not null, v int); create unique index by_id on u (id); alter table u replica identity using index by_id;
+            insert into u select i, i from generate_series(1, 300) i""")
+        self.step("delete from e where id % 3 = 0; update i set id = upper(id); delete from m where g; update u set id = -id")
+        self.assertEqual({v.differing for v in self.db.captures.verify(self.name).values()}, {0})
+
+    def test_a_transaction_that_was_open_when_its_table_was_published_arrives(self) -> None:
+        self.capture(PLAIN + "; create table late (id int primary key)", tables="t")
+        with self.connect().transaction() as transaction:
+            transaction.connection.execute("insert into late values (1)")
+            self.db.captures.alter(self.name, tables=["t", "late"])
+            until("the copy waits", lambda: any("open transaction" in t.reason for t in self.db.captures.describe(self.name).tables.values()))
+        self.check()
+
+
+class Columns(Scene):
+    def test_old_rows_get_the_default_of_a_new_column(self) -> None:
+        self.capture(PLAIN)
+        self.step("alter table t add a int default 7")
+        self.step("alter table t add b float8 default random()")
+        with self.paused():
+            self.sql("alter table t add c text default 'x'; alter table t alter c drop default")
+            self.sql("vacuum full t")
+        self.check()
+
+    def test_rewritten_columns_are_repaired(self) -> None:
+        self.capture(PLAIN + "; alter table t add n int default 1")
+        self.step("alter table t alter v type text using upper(v)")
+        self.step("alter table t alter n type bigint using n + id")
+        self.step("alter table t alter n type text; update t set n = 'x' where id = 1")
+        self.step("alter table t alter id type int using id + 1000")
+
+    def test_renames_follow_the_table_and_the_column(self) -> None:
+        self.capture(PLAIN + "; alter table t add w text default 'w'")
+        self.step("alter table t rename v to x; update t set x = 'new' where id = 1")
+        self.step("alter table t rename to renamed; delete from renamed where id = 2")
+        self.assertEqual(self.db.tables(self.name), [f"{self.name}.renamed"])
+        self.assertIn("v2", self.changes("renamed")["x"].to_pylist())  # so it is no new copy
+        with self.paused():
+            self.sql("update renamed set x = 'before'")
+            self.sql("alter table renamed rename x to y; alter table renamed rename w to x; alter table renamed rename y to w")
+        self.check()
+
+    def test_a_column_that_is_dropped_and_added_again_is_empty(self) -> None:
+        self.capture(PLAIN)
+        self.step("alter table t drop v; alter table t add v text")
+        self.step("alter table t drop v")
+
+    def test_harmless_changes_start_no_repair(self) -> None:
+        self.capture(PLAIN)
+        self.step("vacuum full t", "create index on t (v)", "analyze t")
+        self.step("alter table t add n int")
+        self.step("update t set n = 1", "cluster t using t_pkey")
+        self.assertEqual(self.repairs("t"), 1)
+
+    def test_keys_may_change(self) -> None:
+        self.capture(PLAIN)
+        self.step("alter table t alter id type bigint; insert into t values (1e10, 'wide')")
+        self.assertEqual(self.rows("t").schema.field("id").type, pa.int64())
+        self.step("alter table t rename id to key; delete from t where key = 1")
+        self.step("alter table t drop constraint t_pkey, add primary key (v, key); insert into t values (2, 'again')")
+
+    def test_generated_and_excluded_columns_are_left_out_visibly(self) -> None:
+        self.capture(PLAIN + "; alter table t add twice int generated always as (2 * id) stored, add secret text default 's'", exclude="t.secret")
+        self.assertEqual(self.state("t").left_out, ["twice", "secret"])
+        self.step("alter table t rename secret to hidden; update t set v = 'x'")
+        self.assertEqual(self.rows("t").column_names, ["id", "v"])
+
+    def test_a_renamed_label_of_an_enum_is_repaired(self) -> None:
+        self.capture("""create type mood as enum ('sad', 'glad'); create table t (id int primary key, m mood, ms mood[]);
+            insert into t values (1, 'sad', '{sad,glad}'); create table k (m mood primary key); insert into k values ('sad'), ('glad')""")
+        self.step("alter type mood rename value 'sad' to 'blue'")
+        with self.paused():
+            self.sql("alter type mood add value 'clam'")
+            self.sql("insert into t values (2, 'clam'); insert into k values ('clam')")
+            self.sql("alter type mood rename value 'clam' to 'calm'")
+        self.check()
+
+
+class Tables(Scene):
+    def test_later_tables_are_picked_up_and_dropped_ones_keep_their_rows(self) -> None:
+        self.capture(PLAIN, tables="*.*")
+        self.step('create schema "Other"; create table "Other"."a ""b" ("Id" int primary key, "x y" text); insert into "Other"."a ""b" values (1, \'é\')')
+        self.assertEqual(self.rows("Other_a__b").num_rows, 1)
+        self.step("drop table t; create table t (id int primary key, v text); insert into t values (5, 'new')")
+        self.step("drop table t")
+        self.assertEqual((self.state("t").state, self.rows("t").num_rows), ("removed", 1))
+
+    def test_a_table_that_was_unpublished_for_a_while_is_repaired(self) -> None:
+        self.capture(PLAIN)
+        with self.paused():
+            self.sql(f"alter publication tidemark_{self.name} drop table t")
+            self.sql("delete from t where id < 9; update t set v = 'unseen' where id > 290")
+            self.sql(f"alter publication tidemark_{self.name} add table t")
+        self.check()
+        self.step(f"drop publication tidemark_{self.name}", "delete from t where id < 20")
+
+    def test_tables_without_a_usable_key_are_never_published(self) -> None:
+        self.capture(PLAIN)
+        self.sql("""create table keyless (v int); create table deferred (id int primary key deferrable, v int);
+            create table computed (v int, id int generated always as (v + 1) stored primary key);
+            create table nothing (id int primary key, v int); alter table nothing replica identity nothing;
+            create unlogged table fleeting (id int primary key, v int); create table heir () inherits (t)""")
+        reasons = self.stopped()
+        for reason in "keyless has no primary key", "deferrable", "generated column", "REPLICA IDENTITY DEFAULT", "unlogged", "heir has no":
+            self.assertIn(reason, reasons)
+        self.sql("update keyless set v = 1; update deferred set v = 1; update computed set v = 1; update nothing set v = 1; delete from heir")
+        self.step("drop table deferred, computed, nothing, fleeting, heir; alter table keyless add primary key (v); insert into keyless values (1)")
+        self.sql("alter table t drop constraint t_pkey")
+        self.assertIn("t has no primary key", self.stopped())
+        self.step("update t set v = 'still works'", "alter table t add primary key (id)")
+
+    def test_a_full_replica_identity_with_a_generated_column_keeps_updates_working(self) -> None:
+        self.capture(PLAIN)
+        self.sql("create table g (id int primary key, twice int generated always as (2 * id) stored); alter table g replica identity full; insert into g values (1)")
+        if self.connect().info.server_version >= 180000:
+            self.assertIn("REPLICA IDENTITY FULL", self.stopped())
+            self.sql("update g set id = 2; alter table g replica identity default")
+        self.check()
+        self.step("update g set id = 3")
+
+    def change_partitions(self) -> None:
+        self.step("delete from t where id = 150; update t set id = 150 where id = 1")
+        self.step("create table t3 (v text, id int primary key); insert into t3 values ('attached', 250); alter table t attach partition t3 for values from (200) to (300)")
+        self.step("insert into t values (251, 'other order')", "truncate t1")
+        self.step("alter table t detach partition t2", "insert into t2 values (1, 'elsewhere')")
+        self.step("insert into t values (1, 'a')", "drop table t3")
+        self.step("truncate t")
+
+    def test_partitions_may_be_attached_detached_truncated_and_dropped(self) -> None:
+        self.capture(PARTITIONED)
+        self.change_partitions()
+
+    def test_partitions_may_be_published_through_their_root(self) -> None:
+        self.capture(PARTITIONED + "; create publication theirs for table t with (publish_via_partition_root)", publication="theirs", tables="t")
+        self.change_partitions()
+
+    def test_partitions_that_are_added_under_load_lose_no_row(self) -> None:
+        self.capture(PARTITIONED)
+        connection, numbers = self.connect(), itertools.count(200)
+
+        def write() -> None:
+            n = next(numbers)
+            if n % 20 == 0:
+                connection.execute(f"create table p{n} partition of t for values from ({n}) to ({n + 20})".encode())
+            connection.execute("insert into t values (%s, 'x')", [n])
+
+        with repeating(write):
+            until("many partitions have arrived", lambda: self.rows("t").num_rows > 400)
+        self.check()
+
+
+class Types(Scene):
+    def test_every_type_arrives_exactly_whatever_the_databases_settings(self) -> None:
+        values = {
+            "bool": ["true", "false"], "int2": ["-32768", "32767"], "int4": ["-2147483648", "2147483647"],
+            "int8": ["-9223372036854775808", "9223372036854775807"], "oid": ["0", "4294967295"],
+            "float4": ["NaN", "-0", "1e-45", "3.4028235e38", "-Infinity"], "float8": ["0.30000000000000004", "5e-324", "-0", "NaN", "Infinity"],
+            "numeric(38,10)": ["-" + "9" * 28 + "." + "9" * 10, "0.0000000001"], "numeric(5,5)": ["-0.00001", "0"], "numeric(50,2)": ["1e47", "NaN"],
+            "numeric": ["1e200", "NaN", "1.500", "Infinity"], "money": ["-1234.50"], "text": ["", "NULL", 'é😀"\\,{}\n'], "varchar(5)": ["a "],
+            "name": ["n"], "bytea": ["", "\\x00ff5c22"], "date": ["0001-01-01", "9999-12-31"], "time": ["00:00", "23:59:59.999999"], "timetz": ["24:00+15:59"],
+            "timestamp": ["0001-01-01 00:00", "1969-12-31 23:59:59.000001"], "timestamptz": ["1890-01-01 00:00+05:53:28", "9999-12-31 23:59:59.999999+00"],
+            "interval": ["1 mon -2 days 00:00:00.000001"], "uuid": ["a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"], "json": ['{"a":  1, "a": 2}', "null"],
+            "jsonb": ['{"n": 1e400}'], "jsonpath": ["$.a[*]"], "xml": ["<a>b</a>"], "macaddr": ["08:00:2b:01:02:03"], "cidr": ["10.0.0.0/8"],
+            "bit(3)": ["101"], "varbit": [""], "point": ["(0.1,2)"], "box": ["(1,1),(0,0)"], "circle": ["<(0,0),1>"], "path": ["[(0,0),(1,1)]"],
+            "tsvector": ["a:1 b"], "tsquery": ["a & b"], "pg_lsn": ["1/A"], "int4range": ["[1,5]", "empty"], "tstzrange": ["[2020-01-01,)"],
+            "int4multirange": ["{[1,2),[5,7)}"], "public.mood": ["sad"], "public.price": ["1.5"], "public.pair": ['(1,"a b")', "(,)"],
+        }
+        kinds = list(values)
+        in_arrays = [kind for kind in kinds if kind not in ("float4", "public.price")]
+        columns = [f"s{i} {kind}" for i, kind in enumerate(kinds)] + [f"a{i} {kind}[]" for i, kind in enumerate(in_arrays)]
+        self.sql(f"""create type mood as enum ('sad'); create domain price as numeric(7, 2); create type pair as (a int, b text);
+            create table t (id int primary key, padded char(4) default 'a', address inet default '::1', none int[] default '{{}}', {", ".join(columns)})""")
+        for setting in "extra_float_digits = 0", "datestyle = 'SQL, DMY'", "timezone = 'Asia/Kolkata'", "bytea_output = escape", "intervalstyle = iso_8601":
+            self.sql(f"alter database {self.name} set {setting}")
+        connection = self.connect()
+
+        def insert(first_id: int) -> None:
+            for n in range(6):
+                texts = {kind: [*values[kind], *[None] * 6][n] for kind in kinds}
+                cells = [f"%s::{kind}" for kind in kinds] + [f"array[%s::{kind}, null]" for kind in in_arrays]
+                query = f"insert into t values ({first_id + n}, default, default, default, {', '.join(cells)})"
+                connection.execute(query.encode(), [texts[kind] for kind in kinds + in_arrays])
+
+        insert(0)
+        self.create()
+        self.check()
+        insert(10)
+        self.check()
+        schema = self.rows("t").schema
+        self.assertEqual(schema.field(f"s{kinds.index('public.price')}").type, pa.decimal128(7, 2))
+        self.assertEqual(schema.field("none").type.value_type, pa.int32())
+        self.assertEqual(self.db.captures.verify(self.name)[f"{self.name}.t"].examples, [])
+
+    def test_infinite_and_ancient_dates_keep_their_order(self) -> None:
+        self.sql("""create table t (d date primary key, at timestamptz);
+            insert into t select v::date, v::timestamptz from unnest('{-infinity,0044-03-15 BC,infinity}'::text[]) v""")
+        self.create()
+        self.wait()
+        [(days,)] = self.sql("select '0044-03-15 BC'::date - '1970-01-01'")
+        rows = self.rows("t").sort_by("d")
+        self.assertEqual(rows["d"].cast(pa.int32()).to_pylist(), [1 - 2**31, days, 2**31 - 1])
+        self.assertEqual(rows["at"].cast(pa.int64()).to_pylist(), [1 - 2**63, days * 86_400_000_000, 2**63 - 1])
+        self.assertEqual(self.db.captures.verify(self.name)[f"{self.name}.t"].examples, [])
+
+    def test_a_value_that_does_not_fit_stops_its_table_until_the_named_command_is_run(self) -> None:
+        misfits = {"n": "'NaN'", "at": "'294276-01-01'", "clock": "'24:00'", "grid": "'{{1,2},{3,4}}'", "shifted": "'[0:1]={7,8}'"}
+        self.capture(PLAIN + "; create table odd (id int primary key, n numeric(5, 2), at timestamp, clock time, grid int[], shifted int[])")
+        for i, (column, value) in enumerate(misfits.items()):
+            self.sql(f"insert into odd (id, {column}) values ({i}, {value}); update t set v = '{column}' where id = 1")
+            reason = self.stopped()
+            self.assertIn(f'column {column} of the row id="{i}"', reason)
+            self.assertEqual(self.db.get(f"{self.name}.t", 1), {"id": 1, "v": column})
+            self.server.run(*shlex.split(reason.partition("with: tidemark ")[2]))
+            self.check()
+
+
+if __name__ == "__main__":
+    unittest.main()
