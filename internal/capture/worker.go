@@ -131,10 +131,16 @@ func (w *worker) watchSlot(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		w.slot.Store(&slotReport{retainedBytes: (slot.RetainedBytes + retainedStep - 1) / retainedStep * retainedStep, warnings: serverWarnings(server)})
+		report := &slotReport{retainedBytes: (slot.RetainedBytes + retainedStep - 1) / retainedStep * retainedStep, warnings: serverWarnings(server)}
+		interval := slotInterval
+		if !slot.Exists && !w.def.Paused { // a session is about to create it
+			report.retainedBytes = -1
+			interval = statusInterval
+		}
+		w.slot.Store(report)
 		w.job.Report("slot", nil)
 		w.notify()
-		if !w.job.Wait(ctx, slotInterval, nil) {
+		if !w.job.Wait(ctx, interval, nil) {
 			return nil
 		}
 	}

@@ -19,6 +19,7 @@ function summaryOf(c) {
       "Retained WAL": c.retained_bytes < 0 ? "unknown" : size(c.retained_bytes),
     }),
     c.reason && notice(c.state === "failing" ? "error" : "warning", c.reason),
+    ...c.captured.filter((t) => t.state === "stopped").slice(0, 20).map((t) => notice("error", `${t.name} is stopped: ${t.reason}`)),
     ...(c.warnings ?? []).map((text) => notice("warning", text)),
   ];
 }
