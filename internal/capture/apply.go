@@ -96,8 +96,9 @@ func (t *target) complete(ctx context.Context, changes []change) ([]change, erro
 		if c.movedFrom != "" {
 			needsValues[c.movedFrom] = true
 		} else if c.isDelete && t.deletedAt >= 0 {
-			key := t.keyOf(c.row)
-			needsValues[key] = needsValues[key] // adds the key, and keeps an earlier need
+			if key := t.keyOf(c.row); !needsValues[key] {
+				needsValues[key] = false // only whether it exists
+			}
 		}
 	}
 	if len(needsValues) == 0 {
