@@ -12,8 +12,9 @@ import (
 const maxUntestedLines = 300
 
 func TestEveryLargePackageHasTestsOfItsOwn(t *testing.T) {
+	layers := readLayers(t)
 	for _, p := range listPackages(t) {
-		if layerOf(p.room()) == layerOf("internal/testing") { // test support is exempt
+		if layerOf(layers, p.room()) == layerOf(layers, "internal/testing") { // test support is exempt
 			continue
 		}
 		lines := 0
