@@ -121,7 +121,7 @@ func (c *eventCheck) findArrivals() {
 		switch {
 		case c.batch.Deleted[index]:
 			deletedKeys[string(record.Key)] = true
-		case convert.FollowsKeyUpdate(*record), e.IsCreate() && (!after.hasEnded || deletedKeys[string(record.Key)] && e.Transaction() != ""):
+		case convert.FollowsKeyUpdate(*record), e.IsCreate() && (!after.hasEnded || (deletedKeys[string(record.Key)] && e.Transaction() != "")):
 			if e.MayBeFromPostgreSQL() {
 				c.isArrival[index] = true
 			}
