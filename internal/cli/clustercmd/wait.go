@@ -30,6 +30,9 @@ after a first start, and between the steps of a rolling restart. It keeps trying
 		if timeout <= 0 {
 			return cli.Usagef(c, "--timeout must be positive")
 		}
+		if _, err := flags.Login(); err != nil { // waiting mends no setting
+			return err
+		}
 		ctx, cancel := context.WithTimeout(c.Context(), timeout)
 		defer cancel()
 		reason := "no server has answered"

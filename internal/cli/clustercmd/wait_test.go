@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -18,6 +19,12 @@ func TestWaitEndsOnceEveryNodeThatIsNotDrainedRuns(t *testing.T) {
 	require.Equal(t, "healthy\n", out)
 	_, err = run(t, nil, "wait")
 	require.ErrorIs(t, err, errNoCluster)
+}
+
+func TestWaitFailsAtOnceIfItsSettingsCannotBeRead(t *testing.T) {
+	_, err := run(t, nodes("active"), "wait --timeout 5s --command-config "+filepath.Join(t.TempDir(), "missing"))
+	require.ErrorContains(t, err, "missing")
+	require.NotContains(t, err.Error(), "stopped waiting")
 }
 
 func TestWaitNamesWhatIsMissing(t *testing.T) {
