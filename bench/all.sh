@@ -43,6 +43,8 @@ run_lake() {
 run_ingest() { "$INTEROP_CACHE/venv/bin/python" interop/peers/ingest_bench.py "$INTEROP_BINARY" 1000000 10; }
 run_console() { (cd interop && package_bench ./page Console 1x); }
 run_cluster() { program ./bench/cluster -warmup 100s; }
+run_failover() { program ./bench/cluster -etcd failover; }
+run_elections() { program ./bench/cluster -etcd elections -duration 30s -batch 1000000; }
 run_transactions() { program ./bench transactions -servers tidemark,kafka-flush -warm 30s; }
 run_security() { program ./bench/security -mib 256 -rounds 3 -quota-time 5s; }
 run_rebalance() { program ./bench rebalance; }

@@ -1,5 +1,6 @@
 // Command cluster measures three Tidemark nodes beside three Apache Kafka nodes on this machine: the rate of acks=all
-// writes to three replicas, and how long writes pause when a leader is stopped or killed.
+// writes to three replicas, and how long writes pause when a leader is stopped or killed. With -etcd it measures the
+// embedded etcd instead.
 package main
 
 import (
@@ -28,6 +29,8 @@ var (
 	warmup     = flag.Duration("warmup", 20*time.Second, "load on Kafka before it is measured; its JIT needs about 100s")
 	batchBytes = flag.Int("batch", 16<<10, "largest batch in bytes; the default is the Java producer's")
 	withKafka  = flag.Bool("kafka", true, "measure Apache Kafka too")
+	etcdPart   = flag.String("etcd", "", "measure the embedded etcd instead: failover, or elections under a busy disk")
+	rounds     = flag.Int("rounds", 6, "rounds of -etcd failover, each with three kills")
 )
 
 type result struct {
@@ -54,6 +57,18 @@ func run() error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+	switch *etcdPart {
+	case "":
+		return compareWithKafka(ctx, in, dir)
+	case "failover":
+		return compareFailover(ctx, in, dir)
+	case "elections":
+		return countElections(ctx, in, dir)
+	}
+	return fmt.Errorf("-etcd is failover or elections, not %q", *etcdPart)
+}
+
+func compareWithKafka(ctx context.Context, in server.Install, dir string) error {
 	ours, err := tidemark(ctx, in, dir)
 	if err != nil {
 		return err
