@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,8 +40,9 @@ func AddFlags(c *cobra.Command) *Flags {
 	return f
 }
 
-func (f *Flags) addresses() string {
-	all := strings.Split(cmp.Or(f.address, os.Getenv("TIDEMARK_FLIGHT"), "127.0.0.1"), ",")
+// withPorts gives each of a list of addresses the form HOST:PORT.
+func withPorts(addresses string) string {
+	all := strings.Split(addresses, ",")
 	for i, address := range all {
 		all[i] = strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(address), "grpc://"), "grpc+tcp://")
 		if _, _, err := net.SplitHostPort(all[i]); err != nil {
@@ -50,13 +52,43 @@ func (f *Flags) addresses() string {
 	return strings.Join(all, ",")
 }
 
+// candidates returns the lists of addresses to try in turn. Unless the user has named some, they are this machine, and then the
+// hosts of a properties file's bootstrap.servers.
+func candidates(named string, kafkaServers []string) []string {
+	if named != "" {
+		return []string{withPorts(named)}
+	}
+	var hosts []string
+	for _, server := range kafkaServers {
+		host, _, err := net.SplitHostPort(server)
+		if err != nil {
+			host = server
+		}
+		hosts = append(hosts, host)
+	}
+	lists := []string{withPorts("127.0.0.1")}
+	if len(hosts) > 0 {
+		lists = append(lists, withPorts(strings.Join(slices.Compact(hosts), ",")))
+	}
+	return slices.Compact(lists)
+}
+
 // connect checks that a server answers, so that a wrong address is reported before any file is read.
-func (f *Flags) connect(ctx context.Context) (*tableclient.Client, error) {
-	address := f.addresses()
+func (f *Flags) connect(ctx context.Context) (client *tableclient.Client, err error) {
 	settings, err := f.login.Settings()
 	if err != nil {
 		return nil, err
 	}
+	for _, address := range candidates(cmp.Or(f.address, os.Getenv("TIDEMARK_FLIGHT")), settings.Servers) {
+		client, err = dial(ctx, address, settings)
+		if err == nil || status.Code(err) == codes.Unauthenticated {
+			break
+		}
+	}
+	return client, err
+}
+
+func dial(ctx context.Context, address string, settings *clientauth.Settings) (*tableclient.Client, error) {
 	client, err := tableclient.Dial(address, settings.Flight()...)
 	if err != nil {
 		return nil, err
