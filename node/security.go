@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
 	"github.com/tidemark-io/tidemark/internal/security/auth/oauth"
 	"github.com/tidemark-io/tidemark/internal/security/auth/policy"
 	"github.com/tidemark-io/tidemark/meta"
@@ -41,9 +42,10 @@ func (c Config) CheckSecurity() error { return c.Security.Validate(c.protocols()
 // openSecurity reads the certificates, which the first listener needs.
 func (n *Node) openSecurity(context.Context) (err error) {
 	c := n.config
+	expiry := func() time.Time { return certs.FirstExpiry(n.security.CertificateExpiry(), c.MetaStore.Cert) }
 	n.security, err = security.New(security.Options{
 		Config: c.Security, Listeners: c.protocols(), NodeID: c.NodeID, Log: n.log,
-		Events:         observe.Security(n.env.Reg, n.log, func() time.Time { return n.security.CertificateExpiry() }),
+		Events:         observe.Security(n.env.Reg, n.log, expiry),
 		PlaintextPeers: auth.ProtocolOf(c.Kafka[0].Listen) == auth.Plaintext,
 	})
 	if err != nil {

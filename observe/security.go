@@ -22,7 +22,7 @@ func Security(registry prometheus.Registerer, log *slog.Logger, certificateExpir
 		denials   = f.counters("denials_total", "Operations that ACLs refused, by resource type and operation.", "resource", "operation")
 		throttled = f.counters("throttle_seconds_total", "Pauses that quotas imposed on clients, by quota.", "quota")
 	)
-	f.gaugeFunc("certificate_expiry_timestamp_seconds", "When the TLS certificate in use expires, in Unix time; 0 without TLS.",
+	f.gaugeFunc("certificate_expiry_timestamp_seconds", "When the listeners' or etcd's TLS certificate expires, whichever is first, in Unix time; 0 without TLS.",
 		func() float64 { return float64(max(certificateExpiry().Unix(), 0)) })
 	loginLog, denialLog := ratelog.New(log), ratelog.New(log)
 	return security.Events{

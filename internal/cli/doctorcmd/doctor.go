@@ -92,6 +92,7 @@ func examine(ctx context.Context, s config.Server) []Finding {
 	all = append(all, examineDescriptors(serverconf.DescriptorLimit()), examineMemory(serverconf.MachineLimits(s)))
 	all = append(all, examineClock(s.DataDir, time.Now())...)
 	all = append(all, examineCertificates(ctx, s, time.Now())...)
+	all = append(all, examineEtcdCertificate(s, time.Now())...)
 	all = append(all, examineOpenListeners(s)...)
 	all = append(all, examineKafka(ctx, s)...)
 	if s.MetaURL != "" {

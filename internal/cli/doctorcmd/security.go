@@ -83,6 +83,19 @@ func examineCertificates(ctx context.Context, s config.Server, now time.Time) []
 	return all
 }
 
+// examineEtcdCertificate checks the one with which the node calls etcd, and with which a voter serves it.
+func examineEtcdCertificate(s config.Server, now time.Time) []Finding {
+	const check = "etcd certificate"
+	if s.MetaCert == "" {
+		return nil
+	}
+	pair, err := certs.LoadKeyPair(s.MetaCert, s.MetaKey)
+	if err != nil {
+		return []Finding{fail(check, "%v", err)}
+	}
+	return []Finding{examineValidity(check, pair.Leaf, now)}
+}
+
 func examineValidity(check string, c *x509.Certificate, now time.Time) Finding {
 	subject, until := certs.Subject(c), c.NotAfter.Format(time.RFC3339)
 	switch {

@@ -2,10 +2,12 @@ package doctorcmd
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
 )
 
 func TestAnOpenListenerFailsOnlyBesideASecuredOne(t *testing.T) {
@@ -18,4 +20,15 @@ func TestAnOpenListenerFailsOnlyBesideASecuredOne(t *testing.T) {
 	require.Contains(t, findings[0].Detail, "flight-listen 0.0.0.0:9123")
 	s.Security.EnforceACLs = "all"
 	require.Empty(t, examineOpenListeners(s))
+}
+
+func TestTheCertificateForEtcdIsExaminedToo(t *testing.T) {
+	ca := authtest.NewCA(t.TempDir())
+	for lifetime, want := range map[time.Duration]string{authtest.Year: StatusOK, time.Hour: StatusWarn, -time.Minute: StatusFail} {
+		file := ca.Issue("etcd", lifetime).File
+		findings := examineEtcdCertificate(config.Server{MetaCert: file, MetaKey: file}, time.Now())
+		require.Len(t, findings, 1)
+		require.Equal(t, want, findings[0].Status)
+	}
+	require.Empty(t, examineEtcdCertificate(config.Server{}, time.Now()))
 }

@@ -66,3 +66,14 @@ func TestTheFirstRuleThatMatchesTheWholeSubjectDecides(t *testing.T) {
 		require.Error(t, err, bad)
 	}
 }
+
+func TestTheFirstExpiryIsThatOfTheFileOrTheGivenOne(t *testing.T) {
+	issued := authtest.NewCA(t.TempDir()).Issue("etcd", time.Hour)
+	all, err := LoadCAs(issued.File)
+	require.NoError(t, err)
+	now := time.Now()
+	require.Equal(t, all[0].NotAfter, FirstExpiry(time.Time{}, issued.File))
+	require.Equal(t, all[0].NotAfter, FirstExpiry(now.Add(authtest.Year), issued.File))
+	require.Equal(t, now, FirstExpiry(now, issued.File))
+	require.Equal(t, now, FirstExpiry(now, ""))
+}

@@ -177,3 +177,15 @@ func (r *Reloader) reload() {
 		r.log.Info("TLS files reloaded", "subject", b.Certificate.Leaf.Subject.String(), "expires", b.Certificate.Leaf.NotAfter)
 	}
 }
+
+// FirstExpiry returns the earlier of a time and the expiry of a file's certificates. The zero time, and a file that cannot be read,
+// do not count.
+func FirstExpiry(first time.Time, file string) time.Time {
+	all, _ := LoadCAs(file)
+	for _, c := range all {
+		if first.IsZero() || c.NotAfter.Before(first) {
+			first = c.NotAfter
+		}
+	}
+	return first
+}
