@@ -132,6 +132,8 @@ func refusalReason(err error) string {
 		return "invalid transaction state"
 	case errors.Is(err, ErrNotLeader), errors.Is(err, ErrClosed), errors.Is(err, ErrDeleted):
 		return "not served here"
+	case errors.Is(err, ErrNotEnoughReplicas):
+		return "not enough replicas"
 	case errors.As(err, new(*MirroredError)):
 		return "mirrored topic"
 	}

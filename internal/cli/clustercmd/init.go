@@ -71,9 +71,13 @@ from its addresses, broker.rack and etcd-dir. If voters are added, the settings 
 		if err != nil {
 			return err
 		}
-		steps := "Copy each new node's directory to its machine and start it. Then run 'tidemark cluster rebalance'."
+		steps := "Copy each new node's directory to its machine and start it. Once 'tidemark cluster' lists it, run 'tidemark cluster rebalance'."
+		if len(o.Nodes) == 0 {
+			steps = ""
+		}
 		if result.VotersChanged {
-			steps = "The voters have changed, so copy the settings of the other nodes again and restart those one at a time.\n" + steps
+			steps = strings.TrimSpace("The voters have changed, so copy the settings of the other nodes again and restart those one at a time.\n" +
+				"If a voter replaces one that you have removed, start it before the others restart.\n" + steps)
 		}
 		return printFiles(c, result, steps)
 	})

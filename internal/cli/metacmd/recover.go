@@ -187,6 +187,9 @@ func (r RecoverReport) print(w io.Writer) error {
 	switch {
 	case r.Catalog != nil:
 		text += fmt.Sprintf("%s %s: cluster %s\n%s", did, r.Target, r.ClusterID, describeCatalog(r.Catalog))
+		if len(r.Catalog.Topics) > 0 {
+			text += "  the store has no records of disk topics: one whose disks are all lost comes back empty\n"
+		}
 	case r.Replaced != "":
 		text += fmt.Sprintf("\n%s %s: cluster %s\n", did, r.Target, r.ClusterID)
 	default:

@@ -50,7 +50,7 @@ func TestF60_AStopWhileTheObjectStoreDoesNotAnswerEndsAndLosesNothing(t *testing
 	n.killed = true
 	err = n.Close(over) // which returns, although nothing answers
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.EqualError(t, err, "the object store mem:// did not answer in time; what was acknowledged is in it, "+
+	require.EqualError(t, err, "the object store mem:// or the metadata did not answer in time; what was acknowledged is in the store, "+
 		"and the next start recovers it: context deadline exceeded")
 	n.member.Close()
 	require.NoError(t, n.log.Close())

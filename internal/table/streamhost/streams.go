@@ -315,7 +315,7 @@ func (s *Host) Close(ctx context.Context) error {
 		defer cancel()
 		err := s.engine.Close(committing)
 		if err != nil && ctx.Err() != nil {
-			err = fmt.Errorf("the object store %s did not answer in time; what was acknowledged is in it, and the next start recovers it: %w",
+			err = fmt.Errorf("the object store %s or the metadata did not answer in time; what was acknowledged is in the store, and the next start recovers it: %w",
 				s.store, err)
 		}
 		errs = append(errs, err)
