@@ -102,4 +102,5 @@ def idle(pg: Postgres, server: Tidemark) -> None:
 for step in rates, latency, transaction, idle:
     if step.__name__ in (sys.argv[1:] or [step.__name__]):
         with ExitStack() as stack:
-            step(Postgres(stack, "shared_buffers=256MB", "max_wal_size=4GB"), Tidemark(stack))
+            limit = ["--memory-limit", "128MiB"] if step is transaction else []  # the caches of tables would otherwise grow
+            step(Postgres(stack, "shared_buffers=256MB", "max_wal_size=4GB"), Tidemark(stack, *limit))
