@@ -60,9 +60,10 @@ class Rows(Scene):
         self.assertEqual(self.rows("t").num_rows, 301)
 
     def test_copies_page_by_enum_collated_and_composite_keys(self) -> None:
-        self.capture("""create extension citext; create type mood as enum ('z', 'a', 'm'); create domain feeling as mood;
+        collation = "und-x-icu" if self.sql("select 1 from pg_collation where collname = 'und-x-icu'") else "C"  # some builds lack ICU
+        self.capture(f"""create extension citext; create type mood as enum ('z', 'a', 'm'); create domain feeling as mood;
             create table e (m feeling, id int, primary key (m, id)); insert into e select m, i from unnest(enum_range(null::mood)) m, generate_series(1, 200) i;
-            create table c (id text collate "und-x-icu" primary key); insert into c select x || i from unnest('{a,B,ä,_,"c d"}'::text[]) x, generate_series(1, 150) i;
+            create table c (id text collate "{collation}" primary key); insert into c select x || i from unnest('{{a,B,ä,_,"c d"}}'::text[]) x, generate_series(1, 150) i;
             create table i (id citext primary key); insert into i table c;
             create table m (a timestamptz, b numeric(9, 2), c bytea, d uuid, e float8, f date, g bool, primary key (g, a, b, c, d, e, f));
             insert into m select now() + i % 3 * interval '1 us', i / -7.0, int4send(i), gen_random_uuid(), i / 3.0, current_date, i % 2 = 0 from generate_series(1, 700) i;
