@@ -125,6 +125,8 @@ class Slots(Scene):
 
 
 class Histories(Scene):
+    pg: Postgres
+
     def setUp(self) -> None:
         super().setUp()
         self.use_own_postgres()
