@@ -100,7 +100,7 @@ func serverKeys() []key {
 		choiceKey("log-format", func(s *Server) *string { return &s.LogFormat }, "text", []string{"text", "json"},
 			"The format of log messages."),
 		sizeKey("memory-limit", func(s *Server) *int64 { return &s.MemoryLimit }, 0, 0, math.MaxInt64,
-			"The memory to stay within, which buffers are sized by; 0 is GOMEMLIMIT, or nine tenths of the container's limit."),
+			"The memory to stay within, which buffers are sized by; 0 is GOMEMLIMIT, or nine tenths of the container's limit, less what sql reserves."),
 		numberKey("max-open-files", func(s *Server) *int32 { return &s.MaxOpenFiles }, 0, 0,
 			"How many files to keep open that are not being written; 0 is half of what the process may open."),
 		choiceKey("group-metrics", func(s *Server) *string { return &s.GroupMetrics }, "group",

@@ -31,7 +31,7 @@ func sqlKeys() []key {
 		textKey("sql-python", File, func(s *Server) *string { return &s.SQL.Python }, "python3", "The Python of SQL workers, with DuckDB and pyarrow."),
 		numberKey("sql-workers", func(s *Server) *int32 { return &s.SQL.Workers }, 4, 1, "The most SQL workers; further statements wait."),
 		sizeKey("sql-memory", func(s *Server) *int64 { return &s.SQL.Memory }, 2<<30, 256<<20, math.MaxInt64/4,
-			"The memory of each SQL worker, beside memory-limit."),
+			"The memory of each SQL worker, beside memory-limit; less if the container's limit leaves less."),
 		durationKey("sql-timeout", func(s *Server) *time.Duration { return &s.SQL.Timeout }, 10*time.Minute, time.Second,
 			"How long a statement of a SQL worker may take."),
 	}

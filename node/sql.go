@@ -25,13 +25,16 @@ type SQLConfig struct {
 	Workers int
 	// Memory [sql-memory, 2 GiB] bounds the bytes of each, beside [Config.MemoryLimit].
 	Memory int64
+	// TotalMemory bounds the resident bytes of this process and all workers together, on Linux; 0 is no bound. Above it, the
+	// largest statement fails.
+	TotalMemory int64
 	// Timeout [sql-timeout, 10 min] bounds a statement.
 	Timeout time.Duration
 }
 
 func (c SQLConfig) check() error {
-	if c.Workers < 0 || c.Timeout < 0 || (c.Memory != 0 && c.Memory < sqlpool.MinMemory) {
-		return errors.New("SQL.Workers and SQL.Timeout cannot be negative, and SQL.Memory is at least 256 MiB")
+	if c.Workers < 0 || c.Timeout < 0 || c.TotalMemory < 0 || (c.Memory != 0 && c.Memory < sqlpool.MinMemory) {
+		return errors.New("SQL.Workers, SQL.TotalMemory and SQL.Timeout cannot be negative, and SQL.Memory is at least 256 MiB")
 	}
 	return nil
 }
@@ -51,7 +54,7 @@ func (n *Node) openSQL(finished func(call, code string, took time.Duration)) {
 		return
 	}
 	pool := sqlpool.New(sqlpool.Options{
-		Python: c.Python, Workers: c.Workers, Memory: c.Memory, Timeout: c.Timeout, Log: n.log,
+		Python: c.Python, Workers: c.Workers, Memory: c.Memory, TotalMemory: c.TotalMemory, Timeout: c.Timeout, Log: n.log,
 		Finished: observe.SQLRequests(n.env.Reg),
 	})
 	observe.SQLWorkers(n.env.Reg, func() observe.SQLState { return observe.SQLState(pool.Stats()) })

@@ -22,6 +22,7 @@ type Limits struct {
 	connections  int   // open at once; 0: no limit
 	pending      int   // connections without a login, on each of Flight and HTTP; 0 for node's default
 	requestBytes int64 // memory of requests in progress; 0 for the broker's default
+	sql          sqlLimits
 }
 
 // Shares of the available resources.
@@ -42,11 +43,16 @@ func decideLimits(s config.Server, container, goLimit, descriptors int64) Limits
 		Memory: s.MemoryLimit, openFiles: int(s.MaxOpenFiles), connections: unlimited(s.MaxConnections),
 		requestBytes: s.QueuedMaxRequestBytes, pending: int(min(descriptors/pendingShare, maxPending)),
 	}
-	switch {
-	case goLimit > 0:
+	if goLimit > 0 {
 		l.Memory = goLimit
-	case l.Memory == 0:
-		l.Memory = int64(float64(container) * memoryShare)
+	}
+	usable := int64(float64(container) * memoryShare)
+	l.sql = decideSQL(s.SQL, usable, l.Memory)
+	if l.Memory == 0 {
+		l.Memory = usable
+		if s.SQL.Enabled == "true" { // with auto there may never be a worker, so workers get only what the server is not using
+			l.Memory -= l.sql.share
+		}
 	}
 	if l.openFiles == 0 {
 		l.openFiles = int(min(descriptors/openFilesShare, maxOpenFiles))
@@ -81,6 +87,7 @@ func (l Limits) Apply(s config.Server, logger *slog.Logger) {
 	}
 	logger.Info("limits", "memory", l.Memory, "open files", l.openFiles, "connections", l.connections,
 		"request bytes", l.requestBytes)
+	l.sql.report(s.SQL, logger)
 }
 
 // goMemoryLimit returns the value of GOMEMLIMIT, 0 without one.

@@ -24,7 +24,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		MirrorSecret:             strings.TrimSpace(s.MirrorSecret),
 		ExportUsers:              s.Security.ExportUsers,
 		Console:                  console(s.Console),
-		SQL:                      sqlSettings(s.SQL),
+		SQL:                      sqlSettings(s.SQL, l.sql),
 		MetaStore:                MetaStore(s),
 		Cluster:                  clusterSettings(s),
 		Rack:                     s.Rack,

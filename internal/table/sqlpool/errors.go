@@ -25,10 +25,6 @@ func timeoutError(limit time.Duration) error {
 	return tableservice.Errorf(tableservice.TimedOut, "the statement did not finish in %s, the server's sql-timeout", units.FormatDuration(limit))
 }
 
-func memoryError(limit int64) error {
-	return tableservice.Errorf(tableservice.Exhausted, "the statement needs more memory than %s, the server's sql-memory", units.FormatSize(limit))
-}
-
 // failure is a worker's report of an error. Kind is the name of an exception of the Python package, or MemoryError.
 type failure struct {
 	Kind    string `json:"kind"`
@@ -47,9 +43,9 @@ var failureKinds = map[string]tableservice.Kind{
 	"UnavailableError":       tableservice.Unavailable,
 }
 
-func (f failure) err(memory int64) error {
+func (f failure) err(tooLarge error) error {
 	if f.Kind == "MemoryError" {
-		return memoryError(memory)
+		return tooLarge
 	}
 	return tableservice.Errorf(failureKinds[f.Kind], "%.4000s", f.Message)
 }

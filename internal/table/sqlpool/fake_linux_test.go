@@ -89,6 +89,13 @@ func fakeWorker() {
 		case "grow":
 			held = bytes.Repeat([]byte{1}, 2*int(s.Memory))
 			continue
+		case "hold half": // of its memory, and stay idle
+			held = bytes.Repeat([]byte{1}, int(s.Memory/2))
+			replyText(fmt.Sprint(os.Getpid()))
+		case "hang with most":
+			held = bytes.Repeat([]byte{1}, int(s.Memory/4*3))
+			replyText(fmt.Sprint(os.Getpid()))
+			continue
 		case "crash":
 			fmt.Fprintln(os.Stderr, "first line\nlast words")
 			os.Exit(3)

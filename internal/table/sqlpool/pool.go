@@ -41,6 +41,9 @@ type Options struct {
 	Workers int
 	// Memory bounds the resident bytes of each worker.
 	Memory int64
+	// TotalMemory bounds the resident bytes of this process and all workers together; 0 is no bound. Above it, idle workers are
+	// killed, and then the largest busy one.
+	TotalMemory int64
 	// Timeout bounds a statement, including its wait for a worker and the sending of its result.
 	Timeout time.Duration
 	// Finished is told how each request ended: ok, error, canceled, timeout or memory. It may be nil.
@@ -90,6 +93,7 @@ type Pool struct {
 	warnOnce  sync.Once
 
 	mu      sync.Mutex
+	alive   []*worker // whose process runs
 	idle    []*worker // the most recently used last
 	waiting int
 	started int64
@@ -165,7 +169,7 @@ func (p *Pool) use(ctx context.Context, request func(w *worker, end func(cause e
 	defer release()
 	w.reusable.Store(false)
 	w.caller.Store(&ctx)
-	p.running.Go(func() { w.watchMemory(ctx, p.o.Memory, cancel) })
+	p.running.Go(func() { p.watchMemory(ctx, w, cancel) })
 	defer context.AfterFunc(ctx, release)()
 	return request(w, func(cause error) {
 		cancel(cause)
@@ -273,10 +277,18 @@ func (p *Pool) release(w *worker) {
 	}
 }
 
+// remember adds a worker whose process has started.
+func (p *Pool) remember(w *worker) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.alive = append(p.alive, w)
+}
+
 // forget removes a worker that has exited.
 func (p *Pool) forget(w *worker) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.alive = slices.DeleteFunc(p.alive, func(other *worker) bool { return other == w })
 	if i := slices.Index(p.idle, w); i >= 0 {
 		w.expiry.Stop()
 		p.idle = slices.Delete(p.idle, i, i+1)

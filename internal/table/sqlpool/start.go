@@ -105,7 +105,7 @@ func (p *Pool) start(ctx context.Context, user string) (*worker, error) {
 	}
 	dir, err := os.MkdirTemp("", "tidemark-sql-")
 	if err != nil {
-		return nil, fmt.Errorf("the socket of a SQL worker: %w", err)
+		return nil, fmt.Errorf("SQL workers need a writable temporary directory; mount one on /tmp, or set TMPDIR: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // an empty directory does no harm
 	address, err := filepath.Abs(filepath.Join(dir, "s"))
@@ -144,7 +144,7 @@ func (p *Pool) start(ctx context.Context, user string) (*worker, error) {
 
 // launch starts the process.
 func (p *Pool) launch(executable, user string) (*worker, error) {
-	w := &worker{user: user, memory: p.o.Memory, exited: make(chan struct{})}
+	w := &worker{user: user, tooLarge: p.memoryError(), exited: make(chan struct{})}
 	w.life, w.stop = context.WithCancel(p.life)
 	command := exec.CommandContext(w.life, executable, "-I", "-S", "-B", "-X", "utf8", "-c", bootstrap)
 	command.Env = environment
@@ -160,6 +160,7 @@ func (p *Pool) launch(executable, user string) (*worker, error) {
 		err := w.begin(command)
 		started <- err
 		if err == nil {
+			p.remember(w)
 			w.exit = command.Wait()
 		}
 		w.stop()

@@ -25,11 +25,8 @@ const (
 	replyDone       = 'D'
 )
 
-const (
-	// maxReplyBytes bounds a row, since a worker divides larger batches.
-	maxReplyBytes  = 64 << 20
-	memoryInterval = 20 * time.Millisecond
-)
+// maxReplyBytes bounds a row, since a worker divides larger batches.
+const maxReplyBytes = 64 << 20
 
 type request struct {
 	Statement
@@ -39,7 +36,7 @@ type request struct {
 // worker is a child process. It runs a user's statements, so its replies are checked like those of a client.
 type worker struct {
 	user     string
-	memory   int64
+	tooLarge error // for a statement that needs more memory than the worker has
 	pid      int
 	requests io.Writer
 	replies  io.Reader
@@ -59,22 +56,6 @@ type worker struct {
 func (w *worker) kill() {
 	w.stop()
 	<-w.exited
-}
-
-// watchMemory cancels the request when the process exceeds the limit. DuckDB's own limit covers only part of what it allocates.
-func (w *worker) watchMemory(ctx context.Context, limit int64, cancel context.CancelCauseFunc) {
-	ticker := time.NewTicker(memoryInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-		if residentBytes(w.pid) > limit {
-			cancel(memoryError(limit))
-		}
-	}
 }
 
 func (w *worker) greet(s settings) (confined sandbox, _ error) {
@@ -161,7 +142,7 @@ func (w *worker) exchange(r request, handle func(kind byte, payload []byte) erro
 				return unexpected(kind)
 			}
 			w.reusable.Store(true)
-			return f.err(w.memory)
+			return f.err(w.tooLarge)
 		}
 		if err := handle(kind, payload); err != nil {
 			return err
