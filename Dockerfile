@@ -5,6 +5,8 @@
 #
 # Clients are told localhost:9092, which is right for clients on the machine that runs Docker. For any others, and for other
 # containers, say how they reach it: -e TIDEMARK_KAFKA_ADVERTISE=broker:9092. See docs/operations.md.
+#
+# It writes only to /data and /tmp. Both are volumes, so it also runs with --read-only.
 
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 # BuildKit sets these two. A default here would win over the real platform.
@@ -23,7 +25,7 @@ RUN pip install --no-cache-dir --only-binary :all: duckdb==2.0.1 pyarrow==27.0.0
 COPY --from=build /src/bin/tidemark /tidemark
 COPY --from=build --chown=65532:65532 /empty /data
 USER 65532:65532
-VOLUME ["/data"]
+VOLUME ["/data", "/tmp"]
 EXPOSE 9092 9123 9180
 STOPSIGNAL SIGTERM
 ENV TIDEMARK_DATA_DIR=/data \
@@ -40,7 +42,7 @@ COPY --from=build /src/bin/tidemark /tidemark
 COPY --from=build --chown=65532:65532 /empty /data
 COPY --from=build --chown=65532:65532 /empty /tmp
 USER 65532:65532
-VOLUME ["/data"]
+VOLUME ["/data", "/tmp"]
 EXPOSE 9092 9123 9180
 STOPSIGNAL SIGTERM
 # The listeners stay unset, so that Flight and HTTP take the protocol of a secured Kafka listener.

@@ -50,7 +50,7 @@ func TestTheImageHoldsTheBinaryAndRunsItAsNobody(t *testing.T) {
 	require.Equal(t, "SIGTERM", found["STOPSIGNAL"])
 	data := regexp.MustCompile(`--chown=(\S+) /empty (\S+)`).FindStringSubmatch(text)
 	require.NotNil(t, data)
-	require.Equal(t, []string{found["USER"], "[\"" + data[2] + "\"]"}, []string{data[1], found["VOLUME"]}, "who runs must own the data")
+	require.Equal(t, []string{found["USER"], `["` + data[2] + `", "/tmp"]`}, []string{data[1], found["VOLUME"]}, "who runs must own the data")
 	require.Contains(t, text, "make build", "the image is built as the binary is")
 	goVersion := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindStringSubmatch(readFile(t, "go.mod"))[1]
 	require.Contains(t, text, "golang:"+goVersion+" ", "as go.mod asks for")
@@ -83,6 +83,7 @@ func TestTheUnitLeavesTimeToStopAndTellsWhenItIsReady(t *testing.T) {
 	require.Equal(t, "notify", unit["Type"])
 	require.Equal(t, "/usr/local/bin/tidemark serve", unit["ExecStart"])
 	require.Equal(t, "on-failure", unit["Restart"])
+	require.Equal(t, "continue", unit["OOMPolicy"], "a SQL worker's death must not stop the server")
 	require.NotEmpty(t, unit["LimitNOFILE"])
 	require.Contains(t, readFile(t, "cmd/tidemark/command/serve.go"), "closeTimeout = 20 * time.Second")
 	require.Equal(t, "30s", unit["TimeoutStopSec"], "more than closeTimeout")
