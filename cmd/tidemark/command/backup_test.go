@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,4 +32,22 @@ func TestARunningServerIsBackedUp(t *testing.T) {
 	require.Equal(t, ExitFailed, got.Code)
 	require.Contains(t, got.Err, "stop the server that uses it")
 	require.Contains(t, got.Err, "no server answers at "+filepath.Join(dir, "tidemark.sock"))
+}
+
+func TestABackupPassesThroughStandardOutputAndInput(t *testing.T) {
+	dir, fresh := usedDir(t), t.TempDir()
+	got := tidemark(t, "", "backup", "-", "--data-dir", dir)
+	require.Equal(t, ExitOK, got.Code, got.Err)
+	require.Contains(t, got.Err, "2 topics")
+
+	cut := tidemark(t, got.Out[:len(got.Out)-1], "restore", "-", "--data-dir", fresh, "--execute")
+	require.Equal(t, ExitFailed, cut.Code)
+	require.Contains(t, cut.Err, "standard input: ")
+	done(t, got.Out, "restore", "-", "--data-dir", fresh, "--execute")
+	topics := func(dir string) string {
+		_, list, _ := strings.Cut(done(t, "", "meta", "dump", "topics", "--data-dir", dir), "\n\n") // after the path and the index
+		return list
+	}
+	require.Contains(t, topics(fresh), "topics: 2")
+	require.Equal(t, topics(dir), topics(fresh))
 }

@@ -3,6 +3,7 @@ package metacmd
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"time"
@@ -23,7 +24,8 @@ func NewBackup(version string) *cobra.Command {
 		Short: "Write the metadata of a node or cluster to a file",
 		Long: `Back up a metadata log to FILE: topics with their ids and settings, node epochs, streams and which objects hold them.
 Records are not in it; they are in the data directory and the bucket. FILE is written atomically, replaces an older backup
-but no other file, and is on disk when the command ends. A damaged log is not backed up.
+but no other file, and is on disk when the command ends. A damaged log is not backed up. With - as FILE the backup goes to
+standard output, and the report to standard error.
 
 The log is the file in the data directory, or the one in etcd that --meta-url names. Servers may run meanwhile: one that
 runs on the data directory hands over a copy at the socket tidemark.sock in it, to its own user and to root. The backup
@@ -43,7 +45,8 @@ holds everything that was acknowledged before the command began.`,
 		if err != nil {
 			return err
 		}
-		if err := replaceable(args[0]); err != nil {
+		write, report, err := backupTarget(c, args[0])
+		if err != nil {
 			return err
 		}
 		found, online, err := inspectToBackUp(c, source)
@@ -58,15 +61,34 @@ holds everything that was acknowledged before the command began.`,
 		if err != nil {
 			return err
 		}
-		if err := vfs.WriteFileAtomic(vfs.OS(), args[0], b); err != nil {
+		if err := write(b); err != nil {
 			return err
 		}
-		return reportBackup(c, TakenBackup{
+		return reportBackup(report, TakenBackup{
 			File: args[0], Log: found.Where, ClusterID: found.ClusterID, Index: found.State.Index(),
 			Topics: found.State.TopicCount(), Streams: found.State.StreamCount(), Bytes: len(b), Online: online,
 		}, asJSON)
 	}
 	return c
+}
+
+// standardStream is the file name that stands for standard output or input. A container without a shell has no other way to pass a file.
+const standardStream = "-"
+
+// backupTarget returns the function that writes a backup, and where the report goes.
+func backupTarget(c *cobra.Command, name string) (write func([]byte) error, report io.Writer, _ error) {
+	out := c.OutOrStdout()
+	if name != standardStream {
+		return func(b []byte) error { return vfs.WriteFileAtomic(vfs.OS(), name, b) }, out, replaceable(name)
+	}
+	if render.IsTerminal(out) {
+		return nil, nil, cli.Usagef(c, "a backup is not text: redirect standard output to a file, and run kubectl or docker without -t")
+	}
+	write = func(b []byte) error {
+		_, err := out.Write(b)
+		return err
+	}
+	return write, c.ErrOrStderr(), nil
 }
 
 // inspectToBackUp reads a metadata log, from the server that is using it if one answers.
@@ -114,15 +136,15 @@ type TakenBackup struct {
 	Online bool `json:"online"`
 }
 
-func reportBackup(c *cobra.Command, b TakenBackup, asJSON bool) error {
+func reportBackup(out io.Writer, b TakenBackup, asJSON bool) error {
 	if asJSON {
-		return render.WriteJSON(c.OutOrStdout(), b)
+		return render.WriteJSON(out, b)
 	}
 	from := ""
 	if b.Online {
 		from = ", from the running server"
 	}
-	_, err := fmt.Fprintf(c.OutOrStdout(), "%s: cluster %s as of entry %d of %s, %s, %s, %s%s\n", b.File, b.ClusterID,
+	_, err := fmt.Fprintf(out, "%s: cluster %s as of entry %d of %s, %s, %s, %s%s\n", b.File, b.ClusterID,
 		b.Index, b.Log, render.Plural(b.Topics, "topic"), render.Plural(b.Streams, "stream"), render.Size(int64(b.Bytes)), from)
 	return err
 }

@@ -26,7 +26,7 @@ func NewRestore() *cobra.Command {
 		Use:   "restore FILE",
 		Short: "Restore a metadata log from a backup",
 		Long: `Restore the metadata log of a node or cluster from a FILE that 'tidemark backup' wrote, into the data directory or into
-etcd (--meta-url). An existing log is never replaced, and a failed restore leaves nothing behind.
+etcd (--meta-url). An existing log is never replaced, and a failed restore leaves nothing behind. The FILE - is standard input.
 
 Without --execute nothing changes: the command shows what would be restored, which partitions in the backup have no
 directory and would start empty, and which directories the backup does not know and the next start would move aside.
@@ -58,7 +58,7 @@ the logs in the data directory show to have begun since.`,
 		if err != nil {
 			return err
 		}
-		b, err := readBackup(args[0])
+		b, err := backupToRestore(c, args[0])
 		if err != nil {
 			return err
 		}
@@ -77,6 +77,17 @@ the logs in the data directory show to have begun since.`,
 		return report.print(c.OutOrStdout())
 	}
 	return c
+}
+
+func backupToRestore(c *cobra.Command, name string) (meta.Backup, error) {
+	if name != standardStream {
+		return readBackup(name)
+	}
+	b, err := meta.ReadBackup(c.InOrStdin())
+	if err != nil {
+		return meta.Backup{}, fmt.Errorf("standard input: %w", err)
+	}
+	return b, nil
 }
 
 func readBackup(name string) (meta.Backup, error) {
