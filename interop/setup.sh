@@ -216,6 +216,25 @@ install_debian() {
 	fi
 }
 
+# The modules of cert-manager and the Prometheus Operator have the schemas of the resources that the chart makes for them.
+peer_deploy() {
+	install_conda kubernetes kubernetes-helm=4.2.0 kubernetes-server=1.34.3 kubernetes-client=1.34.3
+	install_conda prometheus prometheus=2.34.0
+	install_debian buildah
+	install_debian openssl
+	command -v ip >/dev/null || install_debian iproute2
+	local crds=$cache/crds modules
+	local manager=github.com/cert-manager/cert-manager@v1.19.1 operator=github.com/prometheus-operator/prometheus-operator@v0.86.1
+	fresh "$crds.stamp" <(echo $manager $operator) && return
+	rm -rf "$crds" "$crds.stamp"
+	mkdir -p "$crds"
+	(cd / && persistently go mod download $manager $operator)
+	modules=$(go env GOMODCACHE)
+	install -m 644 "$modules/$manager"/deploy/crds/cert-manager.io_{certificates,issuers}.yaml \
+		"$modules/$operator"/example/prometheus-operator-crd/monitoring.coreos.com_{podmonitors,prometheusrules}.yaml "$crds"
+	stamp "$crds.stamp" <(echo $manager $operator)
+}
+
 case ${1:-} in
 seaweedfs) # all that `make cluster` needs
 	install_seaweedfs
