@@ -1,9 +1,65 @@
-# Three nodes without persistent volumes: topics, groups and transactions are in the bucket. Use it instead of tidemark.yaml, for a
-# new cluster on Kubernetes 1.28 or later. Set the image, etcd and the bucket, and put the bucket's AWS_* variables into the secret
-# tidemark-store. Clients use tidemark:9092 and tidemark:9123. The listeners are open: see docs/security.md.
+# Three secured nodes that keep topics, groups and transactions in the bucket. Only their etcd has volumes.
+# Generated from the Helm chart by scripts/manifests.sh, for the namespace tidemark. Set the image and the store, and first create
+# the Secrets tidemark-store, tidemark-admin, tidemark-tls and tidemark-etcd, as the manual's page on Kubernetes shows.
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: tidemark
+  labels:
+    app: tidemark
+    app.kubernetes.io/name: tidemark
+    app.kubernetes.io/instance: tidemark
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: tidemark}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: tidemark
+  labels:
+    app: tidemark
+    app.kubernetes.io/name: tidemark
+    app.kubernetes.io/instance: tidemark
+automountServiceAccountToken: false
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: tidemark
+  labels:
+    app: tidemark
+    app.kubernetes.io/name: tidemark
+    app.kubernetes.io/instance: tidemark
+data:
+  tidemark.yaml: |
+    diskless: true
+    etcd-dir: /etcd/data
+    etcd-voters:
+    - 0=tidemark-0.tidemark-nodes.tidemark.svc:2379
+    - 1=tidemark-1.tidemark-nodes.tidemark.svc:2379
+    - 2=tidemark-2.tidemark-nodes.tidemark.svc:2379
+    flight-listen: SASL_SSL://0.0.0.0:9123
+    http-listen: SASL_SSL://0.0.0.0:9180
+    kafka-listen:
+    - SASL_SSL://0.0.0.0:9092
+    meta-cacert: /etc/tidemark/etcd/ca.crt
+    meta-cert: /etc/tidemark/etcd/tls.crt
+    meta-key: /etc/tidemark/etcd/tls.key
+    store: s3://my-bucket
+    tls-cert: /etc/tidemark/tls/tls.crt
+    tls-key: /etc/tidemark/tls/tls.key
+---
 apiVersion: v1
 kind: Service
-metadata: {name: tidemark}
+metadata:
+  name: tidemark
+  labels:
+    app: tidemark
+    app.kubernetes.io/name: tidemark
+    app.kubernetes.io/instance: tidemark
 spec:
   selector: {app: tidemark}
   ports:
@@ -13,7 +69,12 @@ spec:
 ---
 apiVersion: v1
 kind: Service
-metadata: {name: tidemark-nodes}
+metadata:
+  name: tidemark-nodes
+  labels:
+    app: tidemark
+    app.kubernetes.io/name: tidemark
+    app.kubernetes.io/instance: tidemark
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # nodes reach each other while they start and stop
@@ -22,83 +83,122 @@ spec:
     - {name: kafka, port: 9092}
     - {name: flight, port: 9123}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: tidemark}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app: tidemark}
----
 apiVersion: apps/v1
-kind: StatefulSet # for the stable ids and names of its pods
-metadata: {name: tidemark}
+kind: StatefulSet
+metadata:
+  name: tidemark
+  labels:
+    app: tidemark
+    app.kubernetes.io/name: tidemark
+    app.kubernetes.io/instance: tidemark
 spec:
   serviceName: tidemark-nodes
   replicas: 3
-  podManagementPolicy: Parallel
+  podManagementPolicy: Parallel # no pod is ready before a majority runs
   minReadySeconds: 10 # time for clients to find a restarted node before the next one stops
   selector:
     matchLabels: {app: tidemark}
   template:
     metadata:
-      labels: {app: tidemark}
+      labels:
+        app: tidemark
+        app.kubernetes.io/instance: tidemark
+        app.kubernetes.io/name: tidemark
+      annotations:
+        checksum/settings: e80dce50d3f5405ce31e74344d588dc166de6917712ff6bcbec18d2d90e96531
     spec:
+      serviceAccountName: tidemark
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
       securityContext: # with that of the container, what the restricted Pod Security Standard requires
         runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app: tidemark}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app: tidemark}
-        - topologyKey: kubernetes.io/hostname
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {app: tidemark}
       containers:
         - name: tidemark
-          image: tidemark # built from the Dockerfile
-          args:
-            - serve
-            - --node.id=$(INDEX)
-            - --meta-url=etcd://etcd:2379/prod
-            - --store=s3://my-bucket
-            - --kafka-advertise=tidemark-$(INDEX).tidemark-nodes.$(NAMESPACE).svc:9092
-            - --flight-advertise=tidemark-$(INDEX).tidemark-nodes.$(NAMESPACE).svc:9123
-            - --diskless=true
+          image: "tidemark:0.5.0"
+          args: [serve]
+          # Settings are not in args, so that the commands of `kubectl exec` have them too.
           env:
-            - name: INDEX
+            - name: POD
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - name: TIDEMARK_NODE_ID
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
-            - name: NAMESPACE
-              valueFrom:
-                fieldRef: {fieldPath: metadata.namespace}
             - name: TIDEMARK_BROKER_RACK # Kubernetes gives pods this label from 1.35; without it the node has no rack
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            - {name: TIDEMARK_CONFIG, value: /etc/tidemark/settings/tidemark.yaml}
+            - {name: TIDEMARK_INSECURE_LISTEN, value: "false"}
+            - {name: TIDEMARK_KAFKA_ADVERTISE, value: "$(POD).tidemark-nodes.tidemark.svc:9092"}
+            - {name: TIDEMARK_FLIGHT_ADVERTISE, value: "$(POD).tidemark-nodes.tidemark.svc:9123"}
+            - name: TIDEMARK_CLIENT_PASSWORD
+              valueFrom:
+                secretKeyRef: {name: tidemark-admin, key: password}
+            - {name: TIDEMARK_BOOTSTRAP_USER, value: "admin:$(TIDEMARK_CLIENT_PASSWORD)"}
+            - {name: TIDEMARK_CLIENT_USER, value: admin}
+            - {name: TIDEMARK_CLIENT_CA, value: /etc/tidemark/tls/ca.crt}
+            - {name: TIDEMARK_SERVER, value: "$(POD).tidemark-nodes.tidemark.svc:9092"}
+            - {name: TIDEMARK_FLIGHT, value: "$(POD).tidemark-nodes.tidemark.svc:9123"}
           envFrom:
             - secretRef: {name: tidemark-store, optional: true}
+          ports:
+            - {name: kafka, containerPort: 9092}
+            - {name: flight, containerPort: 9123}
+            - {name: http, containerPort: 9180}
           securityContext:
             allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          readinessProbe:
-            httpGet: {path: /insync, port: 9180}
+          readinessProbe: # a rollout or an eviction waits while this node's replicas are out of sync
+            httpGet: {path: /insync, port: 9180, scheme: HTTPS}
             periodSeconds: 5
+            timeoutSeconds: 5
           livenessProbe:
-            httpGet: {path: /healthz, port: 9180}
+            httpGet: {path: /healthz, port: 9180, scheme: HTTPS}
+            timeoutSeconds: 5
             failureThreshold: 6
           resources:
-            requests: {cpu: "1", memory: 4Gi}
-            limits: {memory: 4Gi}
+            limits:
+              memory: 4Gi
+            requests:
+              cpu: "1"
+              memory: 4Gi
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
+            - {name: settings, mountPath: /etc/tidemark/settings, readOnly: true}
+            - {name: tls, mountPath: /etc/tidemark/tls, readOnly: true}
+            - {name: etcd-tls, mountPath: /etc/tidemark/etcd, readOnly: true}
+            - {name: etcd, mountPath: /etcd}
       volumes:
-        - name: data # caches, which a node can lose at any time
-          emptyDir: {}
+        - {name: data, emptyDir: {}} # caches, which a node can lose at any time
+        - {name: tmp, emptyDir: {}}
+        - name: settings
+          configMap: {name: tidemark}
+        - name: tls
+          secret: {secretName: tidemark-tls, defaultMode: 288} # 0440
+        - name: etcd-tls
+          secret: {secretName: tidemark-etcd, defaultMode: 288}
+  volumeClaimTemplates:
+    - metadata: {name: etcd}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: "4Gi"}
