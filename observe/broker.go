@@ -32,6 +32,9 @@ func Broker(registry prometheus.Registerer, log *slog.Logger) broker.Events {
 		blocked = f.counter("producers_blocked_total", "Requests to object topics that filled their producer's window.")
 		panics  = f.counter("panics_total", "Requests whose handling panicked. The connection was closed.")
 	)
+	for _, limit := range []string{"max.connections", "max.connections.per.ip"} {
+		refused.WithLabelValues(limit) // an alert cannot see the increase of a series that begins above 0
+	}
 	refusalLog, errorLog := ratelog.New(log), ratelog.New(log) // clients can cause these lines at will
 	return broker.Events{
 		ConnectionOpened: func(e broker.Connection) {

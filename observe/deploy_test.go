@@ -46,7 +46,7 @@ func parseQuery(text string) query {
 	text = promRange.ReplaceAllString(text, "")
 	for _, m := range promGrouping.FindAllStringSubmatch(text, -1) {
 		for label := range strings.SplitSeq(m[1], ",") {
-			q.groups = append(q.groups, strings.TrimSpace(label))
+			q.groups = append(q.groups, strings.Fields(label)...)
 		}
 	}
 	text = promGrouping.ReplaceAllString(text, "")

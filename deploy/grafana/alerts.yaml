@@ -1,5 +1,5 @@
 # Alert rules for Prometheus (rule_files) about Tidemark servers that are scraped by a job whose name begins with tidemark.
-# Each links to its runbook in docs/. "page" needs somebody now, "ticket" this week.
+# A job is one cluster. Each rule links to its runbook in docs/. "page" needs somebody now, "ticket" this week.
 groups:
   - name: tidemark
     rules:
@@ -10,6 +10,47 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           runbook: docs/troubleshooting.md#the-server-does-not-answer
+
+      - alert: TidemarkNodeMissing
+        # A pod that is deleted or cannot be scheduled is no target, so TidemarkDown misses it.
+        expr: max by (job) (tidemark_cluster_nodes - tidemark_cluster_nodes_active) > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "the cluster has been without {{ $value }} of its nodes for five minutes; tidemark cluster names them"
+          runbook: docs/monitoring.md#a-node-is-missing
+
+      - alert: TidemarkNoTargets
+        expr: max by (job) (max_over_time(up{job=~"tidemark.*"}[1h])) unless max by (job) (up{job=~"tidemark.*"})
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "Prometheus no longer finds any node of {{ $labels.job }}"
+          runbook: docs/monitoring.md#a-node-is-missing
+
+      - alert: TidemarkQuorumLost
+        expr: max by (job) (tidemark_etcd_voters_may_fail) < 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "most of etcd's voters are down, so nothing fails over and writes to tables wait"
+          runbook: docs/monitoring.md#etcd-has-no-quorum
+
+      - alert: TidemarkVoterMissing
+        expr: min by (job) (tidemark_etcd_voters - tidemark_etcd_voters_answering + tidemark_etcd_voters_joining) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} of etcd's voters do not answer or have not joined"
+          runbook: docs/monitoring.md#etcd-has-no-quorum
+
+      - alert: TidemarkEtcdAlarm
+        expr: max by (job) (tidemark_etcd_alarms > 0 and tidemark_etcd_voters_may_fail >= 0)
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "etcd refuses changes of the metadata; tidemark cluster says why"
+          runbook: docs/monitoring.md#etcd-has-raised-an-alarm
 
       - alert: TidemarkNotReady
         expr: tidemark_node_ready == 0
@@ -44,7 +85,7 @@ groups:
         expr: increase(tidemark_partition_read_failures_total[10m]) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} cannot read records of its disk; its log names file and position"
+          summary: "{{ $labels.instance }} cannot read records from its disk or the object store; its log says which"
           runbook: docs/troubleshooting.md#a-partition-refuses-appends
 
       - alert: TidemarkFilesSetAside
@@ -152,6 +193,21 @@ groups:
           summary: "{{ $labels.instance }} cannot take over the streams of a dead node; the log says why"
           runbook: docs/object-store.md#what-to-watch
 
+      - alert: TidemarkObjectStoreUnreachable
+        # Calls fail, time out or hang, and none succeeds. "for" exceeds the range, so that one cancelled call on an idle node is no alert.
+        # An upload can be created and aborted without a request.
+        expr: |
+          (
+            sum by (job, instance) (rate(tidemark_objstore_requests_total{result=~"cancelled|throttled|transient|denied|failed"}[2m])) > 0
+            or sum by (job, instance) (tidemark_stream_store_calls) > 0
+          )
+          unless sum by (job, instance) (rate(tidemark_objstore_requests_total{result=~"ok|exists|not_found", call!~"create|abort"}[2m])) > 0
+        for: 3m
+        labels: {severity: page}
+        annotations:
+          summary: "no call of {{ $labels.instance }} to the object store has succeeded for five minutes"
+          runbook: docs/monitoring.md#the-object-store-is-unreachable
+
       - alert: TidemarkObjectStoreFails
         expr: increase(tidemark_objstore_requests_total{result=~"throttled|transient|denied|failed"}[10m]) > 10
         for: 10m
@@ -223,13 +279,21 @@ groups:
           summary: "the TLS certificate of {{ $labels.instance }} expires within 14 days"
           runbook: docs/security.md#certificates
 
+      - alert: TidemarkLakeFails
+        expr: max by (job, table) (tidemark_lake_failing) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the Iceberg copy of {{ $labels.table }} gets no new rows; 'tidemark table describe' says why"
+          runbook: docs/monitoring.md#a-lake-fails-or-is-behind
+
       - alert: TidemarkLakeIsBehind
-        expr: tidemark_lake_lag_seconds - tidemark_lake_freshness_seconds > 900 or tidemark_lake_failing > 0
+        expr: tidemark_lake_lag_seconds - tidemark_lake_freshness_seconds > 900
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "the Iceberg copy of {{ $labels.table }} is behind or its rounds fail; 'tidemark table describe' says why"
-          runbook: docs/iceberg.md#monitoring
+          summary: "the Iceberg copy of {{ $labels.table }} is behind; 'tidemark table describe' says why"
+          runbook: docs/monitoring.md#a-lake-fails-or-is-behind
 
       - alert: TidemarkTieringFails
         expr: rate(tidemark_tier_failures_total[10m]) > 0

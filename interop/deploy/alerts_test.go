@@ -1,0 +1,117 @@
+//go:build peers
+
+package deploy
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// startMonitored returns a cluster under load, with a disk topic and an object topic. Each is ingested into a table with a lake.
+func startMonitored(t *testing.T) (*kubernetes, *prometheus, *load) {
+	k := startKubernetes(t)
+	installCRDs(t)
+	k.install("monitoring.podMonitor=true", "monitoring.rules=true", "monitoring.dashboard=true")
+	k.follow(blocks(t, kubernetesPage, "## Monitoring")[0])
+	p := startPrometheus(t)
+	k.tidemark("", "topic", "create", "orders", "--partitions=3")
+	k.tidemark("", "topic", "create", "clicks", "--partitions=3", "--config=tidemark.storage=object")
+	l := startLoad(t, asAdmin(t, insideAddress), "orders", "clicks")
+	k.tidemark("", "ingest", "create", "orders", "--format=json", "--lake", "--lake-freshness=20s", "--wait")
+	k.tidemark("", "ingest", "create", "clicks", "--format=json", "--table=latest", "--primary-key=n", "--lake", "--wait")
+	return k, p, l
+}
+
+// emptyPanels returns an error that names the queries of the chart's dashboard that have no data.
+func emptyPanels(t *testing.T, p *prometheus) (err error) {
+	var board struct {
+		Panels []struct {
+			Title   string
+			Targets []struct{ Expr string }
+		}
+	}
+	text := run(t, "kubectl", "get", "configmap/tidemark-dashboard", `--output=jsonpath={.data.tidemark\.json}`)
+	require.NoError(t, json.Unmarshal([]byte(text), &board))
+	require.NotEmpty(t, board.Panels)
+	variables := strings.NewReplacer("$job", "tidemark/tidemark/tidemark", "$instance", ".*", "$__rate_interval", "1m")
+	for _, panel := range board.Panels {
+		for _, target := range panel.Targets {
+			if len(p.query(variables.Replace(target.Expr))) == 0 {
+				err = errors.Join(err, fmt.Errorf("%s has no data for %s", panel.Title, target.Expr))
+			}
+		}
+	}
+	return err
+}
+
+func TestAHealthyClusterRaisesNoAlertAndFillsEveryPanel(t *testing.T) {
+	k, p, l := startMonitored(t)
+	await(t, 3*time.Minute, func() error { return emptyPanels(t, p) })
+	k.roll(restart)
+	p.awaitResult(`time() - max(process_start_time_seconds) > 60`) // the rules have seen the last restart
+	require.Empty(t, p.fired(p.started))
+	p.awaitQuiet()
+	l.finish()
+	require.Empty(t, p.fired(p.started))
+}
+
+func TestAStalledIngestionAFailingLakeAndASilentStoreRaiseTheirAlerts(t *testing.T) {
+	k, p, l := startMonitored(t)
+	k.tidemark("", "topic", "create", "visits", "--partitions=1")
+	k.tidemark(`{"n": 1}`+"\n", "produce", "visits")
+	k.tidemark("", "ingest", "create", "visits", "--format=json", "--on-error=pause", "--wait")
+	k.tidemark("no JSON\n", "produce", "visits")
+	k.store.denyParquet.Store(true)
+	p.awaitAlert("TidemarkIngestionStalled", `ingestion="visits"`)
+	p.awaitAlert("TidemarkLakeFails", `table=~".*orders"`)
+	assert.ElementsMatch(t, []string{"TidemarkIngestionStalled", "TidemarkLakeFails"}, p.fired(p.started))
+	k.store.denyParquet.Store(false)
+	k.tidemark("", "ingest", "resume", "visits", "--skip")
+	p.awaitResult(`vector(1) unless on () ALERTS{alertname=~"Tidemark(IngestionStalled|LakeFails)"}`)
+
+	silence := time.Now()
+	k.store.silent.Store(true)
+	for pod := range 3 {
+		p.awaitAlert("TidemarkObjectStoreUnreachable", fmt.Sprintf(`instance="tidemark-%d"`, pod))
+	}
+	fired := p.fired(silence)
+	t.Log("without a store:", fired)
+	for _, wrong := range []string{"TidemarkDown", "TidemarkNodeMissing", "TidemarkQuorumLost", "TidemarkNoController"} {
+		assert.NotContains(t, fired, wrong)
+	}
+	k.store.silent.Store(false)
+	p.awaitResult(`vector(1) unless on () ALERTS{alertname="TidemarkObjectStoreUnreachable"}`)
+	l.finish()
+}
+
+func TestADeadNodeADeletedPodAndALostQuorumRaiseTheirAlerts(t *testing.T) {
+	k, p, l := startMonitored(t)
+	k.kubelet.setDown("tidemark-2", true)
+	p.awaitAlert("TidemarkDown", `instance="tidemark-2"`)
+	run(t, "kubectl", "scale", "statefulset/tidemark", "--replicas=2")
+	p.awaitResult(`count(up) == 2`)
+	p.awaitAlert("TidemarkNodeMissing")
+	assert.ElementsMatch(t, []string{"TidemarkDown", "TidemarkNodeMissing"}, p.fired(p.started))
+
+	k.kubelet.setDown("tidemark-1", true)
+	p.awaitAlert("TidemarkQuorumLost")
+	t.Log("without a quorum:", p.fired(p.started))
+	assert.NotContains(t, p.fired(p.started), "TidemarkEtcdAlarm")
+
+	k.kubelet.setDown("tidemark-1", false)
+	k.kubelet.setDown("tidemark-2", false)
+	run(t, "kubectl", "scale", "statefulset/tidemark", "--replicas=3")
+	k.awaitHealthy()
+	p.awaitResult(`sum(up) == 3 unless on () ALERTS{alertname=~"Tidemark(Down|NodeMissing|QuorumLost)"}`)
+	l.finish()
+
+	run(t, "kubectl", "scale", "statefulset/tidemark", "--replicas=0")
+	p.awaitAlert("TidemarkNoTargets")
+}
