@@ -106,6 +106,7 @@ func Init(o Options) (Result, error) {
 		return Result{}, err
 	}
 	password := rand.Text()
+	secret := rand.Text()
 	for _, n := range nodes {
 		s := newSettings()
 		s.setNode(n, nodes, cmp.Or(o.DataDir, DefaultDataDir))
@@ -117,6 +118,7 @@ func Init(o Options) (Result, error) {
 			s.set("store.shared", "true")
 		}
 		s.set("bootstrap-user", adminUser+":"+password)
+		s.set("mirror-secret", secret)
 		if err := errors.Join(issued.issue(n, &out), s.addTo(&out, n)); err != nil {
 			return Result{}, err
 		}

@@ -71,6 +71,8 @@ func TestInitWritesSecuredNodesAndPrivateFiles(t *testing.T) {
 		s := settingsOf(t, o, name)
 		require.Equal(t, []int32{1, 2, 3}, voterIDs(s))
 		require.Equal(t, o.Store, s.Store)
+		require.NotEmpty(t, s.MirrorSecret)
+		require.Equal(t, settingsOf(t, o, "a.example").MirrorSecret, s.MirrorSecret)
 		require.Equal(t, DefaultDataDir, s.DataDir)
 		for _, listener := range []string{s.KafkaListen[0], s.FlightListen, s.HTTPListen} {
 			require.Contains(t, listener, "SASL_SSL://0.0.0.0:")
