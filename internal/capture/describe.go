@@ -98,6 +98,8 @@ func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, 
 	switch {
 	case d.Paused:
 		c.State = protocol.CapturePaused
+	case reported.Failure != "" && reported.Requested < asked.Count: // a client that waits must not get a failure from before its call
+		c.Reason = "trying again after: " + reported.Failure
 	case reported.Failure != "":
 		c.State = protocol.CaptureFailing
 		c.Reason = reported.Failure

@@ -121,6 +121,8 @@ type status struct {
 	IsStreaming   bool     `json:"streaming,omitempty"`
 	RetainedBytes int64    `json:"retained_bytes"`
 	Warnings      []string `json:"warnings,omitempty"`
+	// Requested is the count of requests when the session with the Failure began.
+	Requested int64 `json:"requested,omitempty"`
 }
 
 func encode(value any) []byte {

@@ -34,6 +34,8 @@ type worker struct {
 	isStreaming  atomic.Bool
 	changed      chan struct{}
 	slot         atomic.Pointer[slotReport]
+	// failedRequests is the count of requests when the last failed session began.
+	failedRequests atomic.Int64
 }
 
 // slotReport is what the source says about the WAL that it keeps.
@@ -62,10 +64,25 @@ func (w *worker) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		w.job.Retry(ctx, streamPart, func(ctx context.Context) error {
 			w.sessionStart = time.Now()
-			return w.runSession(ctx)
+			return w.trySession(ctx)
 		})
 	}
 	return nil
+}
+
+// trySession runs a session, and notes which requests came before it if it fails or panics.
+func (w *worker) trySession(ctx context.Context) error {
+	var asked requests
+	_, _ = load(w.service.o.Meta.View(), requestsKey(w.def.Name), &asked) // the session reads them again
+	hasFailed := true
+	defer func() {
+		if hasFailed {
+			w.failedRequests.Store(asked.Count)
+		}
+	}()
+	err := w.runSession(ctx)
+	hasFailed = err != nil
+	return err
 }
 
 // setStreaming is called by a session that has shown to work, and by one that ends.
@@ -92,6 +109,7 @@ func (w *worker) reportStatus(ctx context.Context) error {
 		now := status{Generation: w.def.Generation, IsStreaming: w.isStreaming.Load(), RetainedBytes: slot.retainedBytes, Warnings: slot.warnings}
 		if err := w.job.Failure(streamPart); err != nil {
 			now.Failure = fmt.Sprintf("%.2000s", tableservice.Message(err))
+			now.Requested = w.failedRequests.Load()
 		}
 		view := w.service.o.Meta.View()
 		stored, exists := view.Get(statusKey(w.def.Name))

@@ -98,6 +98,17 @@ class Slots(Scene):
     def slot(self) -> str:
         return self.db.captures.describe(self.name).slot
 
+    def test_a_wait_reports_only_a_failure_that_follows_it(self) -> None:
+        self.use_own_postgres()
+        self.capture(PLAIN)
+        self.pg.stop()
+        with self.assertRaisesRegex(tidemark.CaptureStoppedError, "failing"):
+            self.db.captures.wait(self.name)
+        self.pg.start()
+        self.sql(CHANGE)
+        self.db.captures.wait(self.name)
+        self.check()
+
     def test_a_recreated_slot_hides_no_gap(self) -> None:
         self.capture(PLAIN)
         with self.paused():
