@@ -83,7 +83,7 @@ func runRandom(t *testing.T, postgres, seed, rounds string) {
 		Install: install, Binary: binary, Dir: t.TempDir(),
 		Args: []string{"--store", "file://" + t.TempDir(), "--store.shared", "--wal.batch_interval=20ms", "--broker.session.timeout.ms=2s"},
 	})
-	defer c.Close()
+	t.Cleanup(c.Close) // also after an error
 	require.NoError(t, err)
 	require.NoError(t, c.Start(ctx, c.Nodes...))
 	var flights []string
