@@ -3,7 +3,7 @@ package meta
 import "math"
 
 // RaiseLeaderEpochsTo raises the leader epochs of a topic's partitions that are below Epoch to it, because clients may know the
-// lower ones from another cluster. From [LevelWidening] on it also raises those of an object topic's buckets. Result: nothing;
+// lower ones from another cluster. From [LevelRelease040] on it also raises those of an object topic's buckets. Result: nothing;
 // rejected as [TopicNotExist], or as [InvalidArgument] for 2^31-1.
 type RaiseLeaderEpochsTo struct {
 	ID    TopicID
@@ -32,7 +32,7 @@ func (c RaiseLeaderEpochsTo) apply(t *transition) Result {
 		raised.leaderEpochs[i] = max(epoch, c.Epoch)
 	}
 	t.putTopic(&raised)
-	if table, ok := t.next.ObjectTopicTable(c.ID); ok && t.next.level >= LevelWidening {
+	if table, ok := t.next.ObjectTopicTable(c.ID); ok && t.next.level >= LevelRelease040 {
 		t.raiseBucketEpochs(table, func(int32) int64 { return int64(c.Epoch) })
 	}
 	return Result{}

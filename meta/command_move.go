@@ -39,7 +39,7 @@ func (s *State) holdsTopic(table *Table) bool {
 
 // MoveTopic makes a disk topic an object topic, once its table has all its records. In one step it replaces the settings, removes
 // the replicas and Key, and gives each bucket a leader epoch above the partition's. The streams forget their earlier epochs, so
-// that every epoch which a client may know ends where the move did. It needs [LevelWidening].
+// that every epoch which a client may know ends where the move did. It needs [LevelRelease040].
 //
 // Result: nothing; rejected as [TopicNotExist], [TableNotExist], [InvalidArgument], or as [ConfigConflict] if the settings, the
 // key, the partitions or their leader epochs are not the expected ones.

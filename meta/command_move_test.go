@@ -10,8 +10,8 @@ func TestAMoveSwitchesATopicOnlyAsItWasCopied(t *testing.T) {
 	id := TopicID{1}
 	replicas := Assignment{Leader: -1, Replicas: []int32{1}, InSync: []int32{1}}
 	s, results := Empty().Apply(1, Entry{Commands: []Command{
-		RegisterNode{Node: 1, ExpectedEpoch: -1}, AnnounceLevel{Node: 1, Level: LevelWidening},
-		RaiseLevel{Level: LevelCluster, Nodes: []int32{1}}, RaiseLevel{Level: LevelWidening, Nodes: []int32{1}},
+		RegisterNode{Node: 1, ExpectedEpoch: -1}, AnnounceLevel{Node: 1, Level: LevelRelease040},
+		RaiseLevel{Level: LevelCluster, Nodes: []int32{1}}, RaiseLevel{Level: LevelRelease040, Nodes: []int32{1}},
 		PlacePartitions{ID: id, Name: "orders", Assignments: []Assignment{replicas}},
 		RaiseLeaderEpochsTo{ID: id, Epoch: 7},
 		CreateTable{Name: TopicTableName(id), Buckets: 1, Options: []byte("{}"), Schema: goldenSchema(7)},
@@ -32,7 +32,7 @@ func TestAMoveSwitchesATopicOnlyAsItWasCopied(t *testing.T) {
 		ID: id, Table: table.ID, LeaderEpochs: []int32{7}, Key: "move", KeyVersion: record.Version, ConfigVersion: 1,
 		Configs: map[string]string{"tidemark.storage": "object"},
 	}
-	require.Equal(t, LevelWidening, levelOf(move))
+	require.Equal(t, LevelRelease040, levelOf(move))
 	encoded, err := encodeCommand(move)
 	require.NoError(t, err)
 	require.Equal(t, move, decodeCommand(&reader{b: encoded}))

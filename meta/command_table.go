@@ -38,7 +38,7 @@ type CreateTable struct {
 type DropTable struct{ Table TableID }
 
 // AddSchema adds the next version of a table's schema (CAT-2). The same bytes as the newest version are no change.
-// [LevelRecovery] and [LevelWidening] admit more changes: see [tableschema.Schema.FollowsLosslessly] and
+// [LevelRecovery] and [LevelRelease040] admit more changes: see [tableschema.Schema.FollowsLosslessly] and
 // [tableschema.Schema.FollowsWidening].
 // Result: the version in ID; rejected as [TableNotExist], [SchemaConflict] when ExpectedLast is not the newest version,
 // [SchemaLimit], [InvalidArgument] for bytes that are no schema, or [SchemaIncompatible].
@@ -140,7 +140,7 @@ func (c DropTable) apply(t *transition) Result {
 	if table == nil {
 		return r
 	}
-	if t.next.level >= LevelWidening && t.next.holdsTopic(table) { // the command was planned before a move was complete
+	if t.next.level >= LevelRelease040 && t.next.holdsTopic(table) { // the command was planned before a move was complete
 		return reject(BucketConflict, "table %d has the records of a topic", c.Table)
 	}
 	var streams []catalog.StreamID
@@ -176,7 +176,7 @@ func (c AddSchema) apply(t *transition) Result {
 	if t.next.level >= LevelRecovery {
 		follows = schema.FollowsLosslessly
 	}
-	if t.next.level >= LevelWidening {
+	if t.next.level >= LevelRelease040 {
 		follows = schema.FollowsWidening
 	}
 	if err := follows(before, used); err != nil {

@@ -30,9 +30,11 @@ const (
 	// when no node of an earlier release is left, see [Member.Upgrade].
 	LevelRecovery Level = 4
 
-	// LevelWidening admits the formats and table options of release 0.4.0, such as columns that widen to text. It is raised like
-	// LevelRecovery.
-	LevelWidening Level = 5
+	// LevelRelease040 admits the formats and table options of release 0.4.0, such as columns that widen to text, moves of topics, and
+	// transactions in object topics. It is raised like LevelRecovery.
+	LevelRelease040 Level = 5
+	// LevelWidening is the name that LevelRelease040 has in release 0.4.0.
+	LevelWidening = LevelRelease040
 
 	// LevelRebuild admits the formats and options of release 0.5.0, such as tables that change their names. It is raised like
 	// LevelRecovery.
@@ -103,7 +105,7 @@ func levelOf(c Command) Level {
 	case numRaiseObjectIDs, numRaiseLeaderEpochsTo, numDropEmptyPartition, numChangePartitionsV2:
 		return LevelRecovery
 	case numMoveTopic:
-		return LevelWidening
+		return LevelRelease040
 	case numChangeTables, numReleasePrepared:
 		return LevelRebuild
 	}

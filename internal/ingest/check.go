@@ -106,7 +106,7 @@ func (d *definition) newestSetting() string {
 }
 
 func (s *Service) requireWidening(what string) error {
-	if s.o.Meta.View().Level() < meta.LevelWidening {
+	if s.o.Meta.View().Level() < meta.LevelRelease040 {
 		return fmt.Errorf("%w: %s needs every node of the cluster to run release 0.4.0 or later", meta.LevelTooLow, what)
 	}
 	return nil

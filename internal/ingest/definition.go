@@ -48,7 +48,7 @@ type definition struct {
 	// Obstacle is the record at which the ingestion has paused itself, or that is to be skipped.
 	Obstacle *obstacle `json:"obstacle,omitempty"`
 
-	// The fields below need meta.LevelWidening.
+	// The fields below need meta.LevelRelease040.
 
 	// Lost says for each partition that has lost records how that was found. Only a new start reads it again: once producers have
 	// filled the offsets, nothing may show any more that they are other records.

@@ -88,7 +88,7 @@ func (s *Service) retire(ctx context.Context, d *definition) error {
 func (s *Service) succeed(d, previous *definition, start []position) (obsolete []string) {
 	view := s.o.Meta.View()
 	if previous.stored != 0 {
-		if view.Level() >= meta.LevelWidening {
+		if view.Level() >= meta.LevelRelease040 {
 			d.inherit(previous, start)
 		}
 		return previous.sourceKeys()

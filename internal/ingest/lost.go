@@ -80,7 +80,7 @@ func (in input) lose(ctx context.Context, partition int32, finding string) error
 	}
 	w := in.worker
 	w.lost.Store(partition, finding)
-	if w.def.Lost[partition] == "" && w.o.Meta.View().Level() >= meta.LevelWidening {
+	if w.def.Lost[partition] == "" && w.o.Meta.View().Level() >= meta.LevelRelease040 {
 		changed := *w.def
 		changed.Lost = map[int32]string{partition: finding}
 		maps.Copy(changed.Lost, w.def.Lost)

@@ -28,7 +28,7 @@ func (r *run) bind(ctx context.Context, records []convert.Record) (plan, error) 
 		return plan{change: func(d *definition) { d.bindTo(t) }}, r.def.checkKeyed(t)
 	}
 	if r.def.Format == "" && len(r.def.KeyColumns) == 0 {
-		flattened := r.o.Meta.View().Level() >= meta.LevelWidening // older nodes reject such events
+		flattened := r.o.Meta.View().Level() >= meta.LevelRelease040 // older nodes reject such events
 		isDebezium, err := r.converter.IsDebezium(ctx, records, flattened)
 		if err != nil {
 			return plan{}, err

@@ -121,7 +121,7 @@ func (r *run) planTruncation(ctx context.Context, records []convert.Record, even
 	t.Pending = &restart{Replaces: r.def.Source, Progress: start}
 	r.log.Info("a Debezium event truncates the table", "table", r.def.Table, "partition", t.Partition, "offset", t.Offset)
 	return plan{change: func(d *definition) {
-		if r.o.Meta.View().Level() >= meta.LevelWidening {
+		if r.o.Meta.View().Level() >= meta.LevelRelease040 {
 			d.FormerSources = lastOf(d.ownSources(), maxFormerSources)
 		}
 		d.Source = rand.Uint64()

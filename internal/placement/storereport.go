@@ -16,7 +16,7 @@ type StoreReport struct {
 	// FailingSince, the outage is that node's alone.
 	ReachedAfter uint64 `json:"reached_after,omitempty"`
 	// Withdrawn says that the node has stopped its stream engine, and wants no work that needs the store. The lease holder then
-	// takes over its WAL of the epoch WALEpoch, and no later one. Nodes withdraw only from [meta.LevelWidening] on.
+	// takes over its WAL of the epoch WALEpoch, and no later one. Nodes withdraw only from [meta.LevelRelease040] on.
 	Withdrawn bool  `json:"withdrawn,omitempty"`
 	WALEpoch  int64 `json:"wal_epoch,omitempty"`
 }

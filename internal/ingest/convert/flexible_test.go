@@ -40,8 +40,8 @@ func newFilledTable(t testing.TB, spec protocol.IngestionSpec) *filledTable {
 	t.Cleanup(func() { _ = log.Close() })
 	for _, c := range []meta.Command{
 		meta.RegisterNode{Node: 1, ExpectedEpoch: -1, Incarnation: [16]byte{1}},
-		meta.AnnounceLevel{Node: 1, Incarnation: [16]byte{1}, Level: meta.LevelWidening},
-		meta.RaiseLevel{Level: meta.LevelWidening, Nodes: []int32{1}},
+		meta.AnnounceLevel{Node: 1, Incarnation: [16]byte{1}, Level: meta.LevelRelease040},
+		meta.RaiseLevel{Level: meta.LevelRelease040, Nodes: []int32{1}},
 	} {
 		_, err := log.Do(t.Context(), c)
 		require.NoError(t, err)

@@ -25,7 +25,7 @@ func TestReplaysUnderCrashesAndOtherWritersAgreeWithAModel(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(uint64(seed), 0))
-			level := []meta.Level{meta.LevelWidening, meta.LevelRebuild, meta.LevelRebuild}[seed%3]
+			level := []meta.Level{meta.LevelRelease040, meta.LevelRebuild, meta.LevelRebuild}[seed%3]
 			withRig(t, level, tables[seed%len(tables)], func(r *rig) {
 				m := &model{rig: r, random: random}
 				r.sweepRows = []int64{4, 1000}[random.IntN(2)]

@@ -14,7 +14,7 @@ import (
 
 // atEachLevel runs a test with an errors table that has only texts, and with one that has codes.
 func atEachLevel(t *testing.T, test func(*rig)) {
-	t.Run("texts", func(t *testing.T) { withRig(t, meta.LevelWidening, keyed, test) })
+	t.Run("texts", func(t *testing.T) { withRig(t, meta.LevelRelease040, keyed, test) })
 	t.Run("codes", func(t *testing.T) { withRig(t, meta.LevelRebuild, keyed, test) })
 }
 
@@ -85,7 +85,7 @@ func TestErrorsThatAreDeletedDuringAReplayAreNotCountedAsMoved(t *testing.T) {
 }
 
 func TestAnErrorsTableGainsCodesOnlyOnceEveryNodeKnowsThem(t *testing.T) {
-	withRig(t, meta.LevelWidening, keyed, func(r *rig) {
+	withRig(t, meta.LevelRelease040, keyed, func(r *rig) {
 		hasColumn := func() bool {
 			table, err := r.node.Catalog.Table("t_errors")
 			require.NoError(t, err)

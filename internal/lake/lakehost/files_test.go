@@ -77,7 +77,7 @@ func TestAPlanHasTheFilesWithoutTrimmedRowsAndTheRestOfTheLog(t *testing.T) {
 }
 
 func TestATableWhoseFilesAndLogsDoNotGiveItsRowsHasNoPlan(t *testing.T) {
-	runAt(t, meta.LevelWidening-1, logOptions(), func(r *rig) {
+	runAt(t, meta.LevelRelease040-1, logOptions(), func(r *rig) {
 		r.write("[1,1]")
 		r.sync()
 		require.Contains(r, r.planFiles().Reason, "not every node")

@@ -56,7 +56,7 @@ func TestALakeKeepsItsTimesUntilPortableTypesConvertThem(t *testing.T) {
 		r.add(unportableColumns)
 		r.write(unportableRow)
 		r.requireSameRowsFromTheLake()
-		_, err := r.node.Meta.Do(r.ctx, meta.RaiseLevel{Level: meta.LevelWidening, Nodes: []int32{hosttest.NodeID}})
+		_, err := r.node.Meta.Do(r.ctx, meta.RaiseLevel{Level: meta.LevelRelease040, Nodes: []int32{hosttest.NodeID}})
 		require.NoError(r, err)
 		require.NoError(r, r.alter(protocol.Alteration{Lake: new(true), Rename: map[string]string{"n": "o"}}))
 		require.Contains(r, r.sync().Notes, `column "s": Spark cannot read this type; --lake-portable-types converts it`)

@@ -236,7 +236,7 @@ func TestAPlanWaitsForTheRoundThatTrimsASortedFileAndStartsIt(t *testing.T) {
 
 func TestAPrimaryKeyTableIsSortedByItsKeyOnceEveryNodeCanReadThatUnlessToldOtherwise(t *testing.T) {
 	options := protocol.Options{Lake: true, LakeFreshnessMs: freshness.Milliseconds(), PrimaryKey: []string{"n"}}
-	runAt(t, meta.LevelWidening, options, func(r *rig) {
+	runAt(t, meta.LevelRelease040, options, func(r *rig) {
 		r.write("[3,1] [2,2] [1,4]")
 		r.sync()
 		r.write("[4,5] [0,3]")

@@ -174,7 +174,7 @@ func (p *pass) followTopic(ctx context.Context, source *kmsg.MetadataResponseTop
 	return p.updateTopic(ctx, source, local, p.wantedOverrides(settings, local.Config.Overrides()), record)
 }
 
-func (h *Host) fillsObjectTopics() bool { return h.options.Meta.View().Level() >= meta.LevelWidening }
+func (h *Host) fillsObjectTopics() bool { return h.options.Meta.View().Level() >= meta.LevelRelease040 }
 
 // withDefaultStorage puts a new topic on object storage if that is the default for its name and can hold it.
 func (p *pass) withDefaultStorage(source *kmsg.MetadataResponseTopic, onDisk map[string]string) map[string]string {

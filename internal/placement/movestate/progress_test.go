@@ -23,8 +23,8 @@ func TestOnlyReportsOfTheCurrentEpochTableAndFenceCount(t *testing.T) {
 	fieldID := arrow.MetadataFrom(map[string]string{"PARQUET:field_id": "1"})
 	schema := arrow.NewSchema([]arrow.Field{{Name: "id", Type: arrow.PrimitiveTypes.Int64, Metadata: fieldID}}, nil)
 	create := meta.CreateTable{Name: meta.TopicTableName(id), Buckets: 2, Options: []byte("{}"), Schema: arrowbatch.EncodeSchema(schema)}
-	apply(meta.RegisterNode{Node: 1, ExpectedEpoch: -1}, meta.AnnounceLevel{Node: 1, Level: meta.LevelWidening},
-		meta.RaiseLevel{Level: meta.LevelWidening, Nodes: []int32{1}},
+	apply(meta.RegisterNode{Node: 1, ExpectedEpoch: -1}, meta.AnnounceLevel{Node: 1, Level: meta.LevelRelease040},
+		meta.RaiseLevel{Level: meta.LevelRelease040, Nodes: []int32{1}},
 		meta.CreateTopic{ID: id, Name: "orders", Partitions: 2}, Move{Topic: id}.Save(), create)
 	progress := func() Progress {
 		topic, _ := view.TopicByID(id)

@@ -42,7 +42,7 @@ func TestTheStoredFormIsFixed(t *testing.T) {
 }
 
 func TestNothingIsStoredWhileANodeWouldTakeItForSettings(t *testing.T) {
-	require.Equal(t, settings, State{Replicas: 3}.Join(settings, meta.LevelWidening))
+	require.Equal(t, settings, State{Replicas: 3}.Join(settings, meta.LevelRelease040))
 }
 
 func TestNodesOfPartitionsThatWereNeverAddedAreDropped(t *testing.T) {

@@ -86,7 +86,7 @@ func (r *Registry) waitToParse(ctx context.Context, large bool) (done func(), er
 
 // checkLevel refuses to store what a node of release 0.3.0 could not parse.
 func (r *Registry) checkLevel(s *schema.Schema) error {
-	if (s.Novel || s.Flaw != nil) && r.log.View().Level() < meta.LevelWidening {
+	if (s.Novel || s.Flaw != nil) && r.log.View().Level() < meta.LevelRelease040 {
 		return wire.Errorf(wire.NotPermitted, "the registry takes this schema once every node of the cluster runs release 0.4.0 or later")
 	}
 	return nil

@@ -158,7 +158,7 @@ func (m *accessMonitor) reclaim(ctx context.Context, report placement.StoreRepor
 // othersReach reports whether a live node has reached the store after a metadata index, and not failed since.
 func (m *accessMonitor) othersReach(ctx context.Context, index uint64) bool {
 	view := m.host.log.View()
-	if view.Level() < meta.LevelWidening { // an older controller would not act on a withdrawal
+	if view.Level() < meta.LevelRelease040 { // an older controller would not act on a withdrawal
 		return false
 	}
 	live, _ := m.host.log.Live(ctx) // after an error nobody is known to be there

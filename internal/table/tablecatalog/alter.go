@@ -93,9 +93,9 @@ func (c *Catalog) checkUpgraded() error {
 	return nil
 }
 
-// CheckWidening returns an error that matches [meta.LevelTooLow] until the cluster has reached [meta.LevelWidening].
+// CheckWidening returns an error that matches [meta.LevelTooLow] until the cluster has reached [meta.LevelRelease040].
 func (c *Catalog) CheckWidening() error {
-	if c.log.View().Level() < meta.LevelWidening {
+	if c.log.View().Level() < meta.LevelRelease040 {
 		return fmt.Errorf("%w: this change needs every node of the cluster to run release 0.4.0 or later", meta.LevelTooLow)
 	}
 	return nil

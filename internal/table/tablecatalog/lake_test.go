@@ -10,7 +10,7 @@ import (
 )
 
 func TestASortOrderAndBloomFiltersWaitForTheUpgradeAndNeedColumnsThatStay(t *testing.T) {
-	a := newAltered(t, meta.LevelWidening, "n int64, x float64, l list<int64>, s string, b binary")
+	a := newAltered(t, meta.LevelRelease040, "n int64, x float64, l list<int64>, s string, b binary")
 	sorted := protocol.Alteration{Lake: new(true), SortBy: []string{"x", "n"}, BloomFilter: []string{"s"}}
 	require.ErrorIs(t, a.alter(sorted), meta.LevelTooLow)
 	a.raise(meta.LevelRebuild)
@@ -45,7 +45,7 @@ func TestHistoryAndStaleReadsWaitForTheUpgradeOfEveryNode(t *testing.T) {
 	_, err := a.Create(t.Context(), "other", a.current().Newest().Schema, protocol.Options{Lake: true, LakeHistoryMs: 1})
 	require.ErrorIs(t, err, meta.LevelTooLow)
 
-	a.raise(meta.LevelWidening)
+	a.raise(meta.LevelRelease040)
 	require.NoError(t, a.alter(history))
 	require.EqualValues(t, 1000, a.current().Options.LakeHistoryMs)
 	require.NoError(t, a.alter(protocol.Alteration{Lake: new(false)}))

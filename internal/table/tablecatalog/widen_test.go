@@ -26,12 +26,12 @@ func TestWideningToTextWaitsForTheUpgradeOfEveryNode(t *testing.T) {
 	a := newAltered(t, meta.LevelRecovery, "n int64, b bool")
 	require.ErrorIs(t, a.alter(widen("n float64")), meta.LevelTooLow)
 	require.ErrorIs(t, a.alter(widen("b string")), meta.LevelTooLow)
-	a.raise(meta.LevelWidening)
+	a.raise(meta.LevelRelease040)
 	require.NoError(t, a.alter(widen("n float64, b string")))
 }
 
 func TestValuesAreCheckedOnlyIfTheNewTypeMayNotHoldThem(t *testing.T) {
-	a := newAltered(t, meta.LevelWidening, "a int64, b int64, c int32, d list<decimal(38,0)>, e int64, f timestamp(us)")
+	a := newAltered(t, meta.LevelRelease040, "a int64, b int64, c int32, d list<decimal(38,0)>, e int64, f timestamp(us)")
 	var checked []string
 	_, err := a.Alter(t.Context(), a.current(), widen("a float64, b decimal(38,4), c float64, d list<decimal(38,1)>, e string, f timestamp(ns)"),
 		func(_ context.Context, _ *Table, _, to arrowcast.Version) error {
@@ -44,7 +44,7 @@ func TestValuesAreCheckedOnlyIfTheNewTypeMayNotHoldThem(t *testing.T) {
 
 func TestTheTextOfAValueIsTheSameFromEveryVersion(t *testing.T) {
 	const schema = "n int64, d duration(ms), s struct<a int32 not null, secret string, b date>, l list<decimal(9,2)>, raw binary, p struct<ok bool not null>"
-	a := newAltered(t, meta.LevelWidening, schema)
+	a := newAltered(t, meta.LevelRelease040, schema)
 	require.NoError(t, a.alter(widen("n float64, d duration(us), s.b string")))
 	require.NoError(t, a.alter(protocol.Alteration{Drop: []string{"s.secret"}, Rename: map[string]string{"s.a": "c"}}))
 	require.NoError(t, a.alter(widen("n string, d string, s string, l list<string>, raw string, p.ok string")))
@@ -79,7 +79,7 @@ func TestTheTextOfAValueIsTheSameFromEveryVersion(t *testing.T) {
 }
 
 func TestAReaderOfTheOldTypeStopsAtTextThatItCannotHold(t *testing.T) {
-	a := newAltered(t, meta.LevelWidening, "n int64")
+	a := newAltered(t, meta.LevelRelease040, "n int64")
 	require.NoError(t, a.alter(widen("n string")))
 	back := arrowcast.ByID(a.current().Newest(), a.current().Versions[0])
 	for _, text := range []string{`["007"]`, `["None"]`, `[""]`, `["1.5"]`} {
@@ -89,7 +89,7 @@ func TestAReaderOfTheOldTypeStopsAtTextThatItCannotHold(t *testing.T) {
 }
 
 func TestAColumnOfTheMergeRuleCannotBecomeText(t *testing.T) {
-	a := newAltered(t, meta.LevelWidening, "n int64")
+	a := newAltered(t, meta.LevelRelease040, "n int64")
 	keyed, err := a.Create(t.Context(), "keyed", arrowtest.Schema("k int64, v int64"), protocol.Options{PrimaryKey: []string{"k"}, VersionColumn: "v"})
 	require.NoError(t, err)
 	_, err = a.Alter(t.Context(), keyed, widen("v string"), nil)

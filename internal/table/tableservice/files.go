@@ -50,7 +50,7 @@ func (s *Service) PlanFiles(ctx context.Context, body protocol.OnLake) (protocol
 	if err := s.authorize(ctx, protocol.ActionPlanFiles, body.Name); err != nil {
 		return protocol.FilePlan{}, err
 	}
-	if s.o.Meta.View().Level() < meta.LevelWidening {
+	if s.o.Meta.View().Level() < meta.LevelRelease040 {
 		return withoutFiles("not every node can serve files yet"), nil
 	}
 	return onOwner(ctx, s, protocol.ActionPlanFiles, body, forwarded, func(id meta.TableID) (protocol.FilePlan, error) {

@@ -15,7 +15,7 @@ import (
 )
 
 func TestTheSnapshotAfterManyBytesWaitsForTheRateOfItsNode(t *testing.T) {
-	run(t, meta.LevelWidening, protocol.Options{Buckets: 1, Compression: "none"}, func(t *testing.T, r *rig) {
+	run(t, meta.LevelRelease040, protocol.Options{Buckets: 1, Compression: "none"}, func(t *testing.T, r *rig) {
 		b := r.hold(meta.BucketID{Table: r.table.ID, Partition: meta.NoPartition})
 		defer b.Release()
 		limit := r.Host.SnapshotRate()

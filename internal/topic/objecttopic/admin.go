@@ -41,7 +41,7 @@ func (h *Host) PlanTopic(t broker.CreateTopic) (broker.CreateTopic, error) {
 		return t, h.o.Catalog.CheckDiskTopicAllowed(view, t.Name, t.Overrides)
 	case storage == topicconfig.StorageChangelog:
 		return t, refuseStorage(storage, "the server creates such a topic for each primary-key table")
-	case topicview.InternalTopic(t.Name) && view.Level() < meta.LevelWidening:
+	case topicview.InternalTopic(t.Name) && view.Level() < meta.LevelRelease040:
 		return t, refuseStorage(storage, "internal topics are on disk until every node runs release 0.4.0")
 	case t.Partitions > meta.MaxBuckets:
 		return t, errTooManyBuckets

@@ -23,7 +23,7 @@ var errNoTransactions = fmt.Errorf("%w: topics on object storage take no transac
 
 // kafkaForm reports whether batches are stored as they came. Otherwise they become Arrow batches, which release 0.3.0 can read.
 func (b *backend) kafkaForm() bool {
-	return !b.readOnly() && (b.level() >= meta.LevelWidening || b.tablet.TakesKafka())
+	return !b.readOnly() && (b.level() >= meta.LevelRelease040 || b.tablet.TakesKafka())
 }
 
 func (b *backend) Append(ctx context.Context, records batch.Batch, o partition.AppendOptions) (*partition.Append, error) {

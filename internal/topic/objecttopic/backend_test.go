@@ -34,7 +34,7 @@ type fixture struct {
 }
 
 func newFixture(t testing.TB) *fixture {
-	f := &fixture{t: t, storage: tablettest.New(t, recordSchema), reached: meta.LevelWidening}
+	f := &fixture{t: t, storage: tablettest.New(t, recordSchema), reached: meta.LevelRelease040}
 	f.attach(recordFormat{})
 	return f
 }
@@ -116,7 +116,7 @@ func TestRecordsAndLookupsMatchAModelThroughCrashes(t *testing.T) {
 		f.reached = meta.LevelRecovery
 		for step := range 60 {
 			if step == 12*int(seed) { // the log continues in the new form
-				f.reached = meta.LevelWidening
+				f.reached = meta.LevelRelease040
 			}
 			now := f.storage.Clock.Add(10)
 			switch n := random.IntN(12); {

@@ -334,7 +334,7 @@ func TestBothFormsAreCompactedAndReadColdFromEveryOffset(t *testing.T) {
 		l.put("c=1", "d=stale")
 		l.put("a=2")
 		require.Zero(l, l.compact(), "a node of the last release could not read the result")
-		l.objects.reached = meta.LevelWidening
+		l.objects.reached = meta.LevelRelease040
 		require.True(l, l.compact().Installed)
 		l.put("b=2", "e=stale")
 		l.put("d=2", "e=2")

@@ -79,7 +79,7 @@ func TestBatchesComeBackAsTheyCameAfterArrowOnesFromEveryOffset(t *testing.T) {
 	for i := range 8 {
 		if i == 5 {
 			require.NoError(t, f.tablet.Snapshot(t.Context()))
-			f.reached = meta.LevelWidening
+			f.reached = meta.LevelRelease040
 		}
 		_, err := f.append(options(i), two...)
 		require.NoError(t, err)

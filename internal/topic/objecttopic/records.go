@@ -18,7 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/topic/inflate"
 )
 
-// recordSchema is schema 0 of an object topic's table. Below [meta.LevelWidening] each Kafka batch becomes a tablet
+// recordSchema is schema 0 of an object topic's table. Below [meta.LevelRelease040] each Kafka batch becomes a tablet
 // batch of these columns; from then on it is stored as it came. Numbers are little-endian.
 //
 //	headers   null if there are none, else: count u32, then for each: length u32, key, has value u8 [, length u32, value]

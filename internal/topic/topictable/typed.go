@@ -68,7 +68,7 @@ func (s topics) typedView(ctx context.Context, topic, view string) (*typedView, 
 	own := []arrow.Field{{Name: "error", Type: arrow.BinaryTypes.String, Nullable: true}, {Name: "key", Type: keyType, Nullable: true}}
 	own = append(own, schema.Fields()[headersColumn:]...)
 	mayCut := v.values.MayCut() || (v.keys != nil && v.keys.MayCut())
-	v.warns = mayCut && s.level() >= meta.LevelWidening // the nodes that serve one read must agree on its columns
+	v.warns = mayCut && s.level() >= meta.LevelRelease040 // the nodes that serve one read must agree on its columns
 	if v.warns {
 		own = append(own, arrow.Field{Name: "warning", Type: arrow.BinaryTypes.String, Nullable: true})
 	}

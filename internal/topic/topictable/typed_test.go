@@ -85,6 +85,6 @@ func TestARowWithACutTimeHasAWarningAndNoError(t *testing.T) {
 	require.Equal(t, array.NullValueStr, exact["_warning"])
 	exact["_warning"] = cutWarning
 	require.Equal(t, exact, cut)
-	r.level = meta.LevelWidening - 1
+	r.level = meta.LevelRelease040 - 1
 	require.NotContains(t, r.read(t.Context(), id+fine), "_warning")
 }

@@ -88,7 +88,7 @@ func leadByBuckets(s *meta.State, t *broker.Topic) {
 
 // Storable reports whether all nodes can serve a topic at a metadata level. Release 0.3.0 compacts and schedules on disk only.
 func Storable(c topicconfig.Config, level meta.Level) bool {
-	return c.Storage != topicconfig.StorageObject || level >= meta.LevelWidening ||
+	return c.Storage != topicconfig.StorageObject || level >= meta.LevelRelease040 ||
 		(!c.CleanupPolicy.Compacts() && c.DeliveryMode != topicconfig.DeliveryScheduled)
 }
 
@@ -105,7 +105,7 @@ func (c *Catalog) PinStorage(name string, overrides map[string]string, level met
 		pinned[topicconfig.StorageName] = string(config.Storage) // without surrounding spaces
 		inherited, _ := c.defaults(c.NodeConfigs(), name)        // Resolve has reported a conflict
 		_, ownPolicy := overrides["cleanup.policy"]
-		if config.Storage == topicconfig.StorageObject && level >= meta.LevelWidening && inherited.CleanupPolicy.Compacts() &&
+		if config.Storage == topicconfig.StorageObject && level >= meta.LevelRelease040 && inherited.CleanupPolicy.Compacts() &&
 			!ownPolicy && config.DeliveryMode != topicconfig.DeliveryScheduled {
 			pinned["cleanup.policy"] = inherited.Value("cleanup.policy")
 		}
@@ -118,7 +118,7 @@ func (c *Catalog) PinStorage(name string, overrides map[string]string, level met
 	if err == nil {
 		config, err = config.With(overrides)
 	}
-	if err != nil || config.Storage.OnDisk() || !Storable(config, level) || (InternalTopic(name) && level < meta.LevelWidening) {
+	if err != nil || config.Storage.OnDisk() || !Storable(config, level) || (InternalTopic(name) && level < meta.LevelRelease040) {
 		return overrides
 	}
 	pinned[topicconfig.StorageName] = string(config.Storage)

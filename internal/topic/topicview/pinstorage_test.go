@@ -31,7 +31,7 @@ func TestCompactedScheduledAndInternalTopicsFollowTheDefaultStorageOnceAllNodesS
 	} {
 		catalog := New(1, pairs(c.defaults+object), nil)
 		require.Equal(t, pairs(c.own), catalog.PinStorage(c.topic, pairs(c.own), meta.LevelRecovery), "%+v", c)
-		pinned := catalog.PinStorage(c.topic, pairs(c.own), meta.LevelWidening)
+		pinned := catalog.PinStorage(c.topic, pairs(c.own), meta.LevelRelease040)
 		require.Equal(t, pairs(c.upgraded), pinned, "%+v", c)
 		config, err := catalog.Resolve(c.topic, pinned)
 		require.NoError(t, err)
