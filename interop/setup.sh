@@ -190,6 +190,7 @@ peer_debezium() {
 peer_capture() {
 	install_conda postgresql-oldest postgresql=15
 	install_conda postgresql-newest postgresql=18 pgvector
+	install_pom debezium
 }
 
 peer_admintools() {

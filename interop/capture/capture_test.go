@@ -45,7 +45,7 @@ func python(postgres, script string, args ...string) *exec.Cmd {
 	if postgres != "" {
 		postgres = install.Path(postgres)
 	}
-	c.Env = append(c.Environ(), "TIDEMARK="+binary, "POSTGRESQL="+postgres, "PYTHONDONTWRITEBYTECODE=1",
+	c.Env = append(c.Environ(), "TIDEMARK="+binary, "POSTGRESQL="+postgres, "PYTHONDONTWRITEBYTECODE=1", "INTEROP_CACHE="+install.Path(),
 		"PYTHONPATH="+filepath.Join(install.Root(), "python", "src"))
 	return c
 }

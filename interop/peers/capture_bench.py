@@ -1,4 +1,7 @@
-"""Measures a capture beside PostgreSQL's own clients. Arguments: any of rates, latency, transaction and idle; the default is all."""
+"""Measures a capture beside PostgreSQL's own clients and Debezium, whose jars are in $INTEROP_CACHE.
+
+Arguments: any of rates, latency, transaction and idle; the default is all.
+"""
 
 import os
 import re
@@ -41,6 +44,53 @@ def measure(name: str, rows: int, pg: Postgres, server: Tidemark, work: Callable
     print(f"{name}: {rows / seconds:,.0f} rows/s in {seconds:.1f} s; CPU: Tidemark {ours:.2f} s, PostgreSQL {theirs:.2f} s; load {os.getloadavg()[0]:.1f}", flush=True)
 
 
+def start_debezium(stack: ExitStack, pg: Postgres, server: Tidemark) -> subprocess.Popen[bytes]:
+    """Runs Kafka Connect on the slot debezium, with JSON without schemas and large batches, which are its faster settings."""
+    cache = Path(os.environ["INTEROP_CACHE"])
+    plugin = server.directory / "plugins" / "debezium"
+    plugin.mkdir(parents=True)
+    for jar in (cache / "debezium").glob("*.jar"):
+        if not jar.name.startswith("jackson-"):  # a plugin shares its types with the worker's JsonConverter
+            (plugin / jar.name).symlink_to(jar)
+    worker = {
+        "bootstrap.servers": server.kafka, "listeners": "http://127.0.0.1:0", "offset.storage.file.filename": server.directory / "offsets",
+        "plugin.path": plugin.parent, "plugin.discovery": "service_load", "producer.batch.size": 1_000_000, "producer.linger.ms": 5,
+    }
+    for side in "key", "value":
+        worker |= {f"{side}.converter": "org.apache.kafka.connect.json.JsonConverter", f"{side}.converter.schemas.enable": "false"}
+    connector = {
+        "name": "peer", "topic.prefix": "peer", "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
+        "plugin.name": "pgoutput", "database.hostname": "127.0.0.1", "database.port": pg.port, "database.user": "postgres",
+        "database.dbname": "postgres", "slot.name": "debezium", "publication.name": "tidemark_bench", "snapshot.mode": "no_data",
+        "decimal.handling.mode": "string", "poll.interval.ms": 10,
+    }
+    files = {server.directory / "worker.properties": worker, server.directory / "connector.properties": connector}
+    for file, settings in files.items():
+        file.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+    process = subprocess.Popen(["java", "-Xmx1g", "-cp", cache / "kafka" / "*", "org.apache.kafka.connect.cli.ConnectStandalone", *files])
+    stack.callback(process.wait)
+    stack.callback(process.kill)
+    return process
+
+
+def through_debezium(pg: Postgres, server: Tidemark) -> None:
+    """Times the changes from the first stored row on, which leaves out the start of the JVM."""
+
+    def rows() -> int:
+        assert connect.poll() is None, "Kafka Connect has ended"
+        time.sleep(0.1)
+        return server.db.table("peer").count_rows() if "peer" in server.db.tables() else 0
+
+    server.run("topic", "create", "peer.public.orders", "--partitions", 1)
+    server.run("ingest", "create", "peer", "--topic", "peer.public.orders", "--format", "debezium")
+    with ExitStack() as stack:
+        connect = start_debezium(stack, pg, server)
+        until("Debezium sends a change", rows)
+        left = ROWS - rows()
+        measure("Debezium and an ingestion", left, pg, server, lambda: until("all changes are stored", lambda: rows() == ROWS))
+        print(f"CPU of Kafka Connect, with its start: {cpu_seconds(connect.pid):.1f} s", flush=True)
+
+
 def rates(pg: Postgres, server: Tidemark) -> None:
     def client(*args: object) -> Callable[[], object]:
         return lambda: subprocess.run(pg.client(*args), check=True, stdout=subprocess.DEVNULL)  # type: ignore[arg-type]
@@ -55,7 +105,8 @@ def rates(pg: Postgres, server: Tidemark) -> None:
     measure("first copy", ROWS, pg, server, lambda: server.db.captures.create("bench", pg.url("postgres"), "orders"))
     measure("verify", ROWS, pg, server, lambda: server.db.captures.verify("bench"))
     server.db.captures.pause("bench")
-    pg.sql("select pg_create_logical_replication_slot('peer', 'pgoutput')")
+    for slot in "peer", "debezium":
+        pg.sql(f"select pg_create_logical_replication_slot('{slot}', 'pgoutput')")
     with pg.connect() as connection:
         for first in range(0, ROWS // 2, 50):
             connection.execute(f"{insert(ROWS + first, 50)}; update orders set status = 'paid' where id between {first} and {first + 49}".encode())
@@ -64,6 +115,8 @@ def rates(pg: Postgres, server: Tidemark) -> None:
     measure("pg_recvlogical", ROWS, pg, server, client("pg_recvlogical", *options))
     measure("changes", ROWS, pg, server, catch_up)
     assert server.db.table("bench.orders").count_rows() == ROWS * 3 // 2
+    server.db.captures.pause("bench")
+    through_debezium(pg, server)
 
 
 def latency(pg: Postgres, server: Tidemark) -> None:
