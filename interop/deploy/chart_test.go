@@ -166,7 +166,10 @@ func TestAnOpenClusterGrowsShrinksAndOutlivesItsRelease(t *testing.T) {
 	k.tidemark("", "cluster", "drain", "1")
 	run(t, "helm", "upgrade", "tidemark", chart, "--wait", "--set", values)
 	run(t, "kubectl", "wait", "--for=delete", "pod/tidemark-1", "--timeout=5m")
-	k.tidemark("", "cluster", "remove", "1")
+	await(t, 5*time.Minute, func() error { // the controller may not have noted the stop yet
+		_, err := try(t.Context(), "", filepath.Join(k.kubelet.scripts, "tidemark-0"), "/tidemark", "cluster", "remove", "1")
+		return err
+	})
 
 	run(t, "helm", "uninstall", "tidemark", "--wait")
 	run(t, "kubectl", "wait", "--for=delete", "pod/tidemark-0", "--timeout=5m")
