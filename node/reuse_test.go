@@ -234,6 +234,11 @@ func readersAmongChanges(t *testing.T, addr string) {
 				return false
 			}
 		}
+		for _, b := range books {
+			if b.compared.Load() <= 300 && len(errs) == 0 {
+				return false
+			}
+		}
 		return true
 	}, 4*patience, 5*time.Millisecond)
 	close(over)
