@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -27,14 +26,15 @@ const patience = 2 * time.Minute
 // built is the program, built once for all tests.
 var built struct {
 	once   sync.Once
+	dir    string // temporary; $INTEROP_BINARY lies elsewhere
 	binary string
 	err    error
 }
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	if built.binary != "" {
-		_ = os.RemoveAll(filepath.Dir(built.binary)) // a build that is left over does no harm
+	if built.dir != "" {
+		_ = os.RemoveAll(built.dir) // a build that is left over does no harm
 	}
 	os.Exit(code)
 }
@@ -52,6 +52,7 @@ func binary(t *testing.T) string {
 			built.err = err
 			return
 		}
+		built.dir = dir
 		built.binary, built.err = server.BuildTidemark(install, dir)
 	})
 	require.NoError(t, built.err)
