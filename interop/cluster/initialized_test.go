@@ -244,7 +244,7 @@ func TestAnInitializedClusterIsSecuredAndGuardsItsQuorum(t *testing.T) {
 	s.refused("running", "cluster", "remove", "3")
 	s.stop(3)
 	s.awaitStatus(`^etcd: 3 voters, none may fail$`)
-	s.awaitStatus(`\bfenced\b`) // the controller notes the stop later if its write went to the voter that stopped
+	s.awaitStatus(`^3 [^\n]*\b(stopped|fenced)\b`) // the controller notes the stop later if its write went to the voter that stopped
 	s.refused("would lose its quorum", "cluster", "drain", "2")
 	s.refused("would lose its quorum", "cluster", "remove", "2")
 	s.cli("", "cluster", "remove", "3")
