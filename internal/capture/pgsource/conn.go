@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,8 +71,22 @@ func connect(ctx context.Context, a Address, replication bool) (*pgconn.PgConn, 
 	if replication {
 		config.RuntimeParams["replication"] = "database"
 	}
-	return pgconn.ConnectConfig(ctx, config)
+	pg, err := pgconn.ConnectConfig(ctx, config)
+	if err != nil {
+		return nil, connectError{cause: err}
+	}
+	return pg, nil
 }
+
+// connectError names each distinct attempt once, in one line. pgconn repeats equal ones, and indents them with tabs, which commands escape.
+type connectError struct{ cause error }
+
+func (e connectError) Error() string {
+	lines := strings.Split(e.cause.Error(), "\n\t")
+	return strings.Join(slices.Compact(lines), " ")
+}
+
+func (e connectError) Unwrap() error { return e.cause }
 
 // Close ends the connection.
 func (c *Conn) Close() { closeConn(c.pg) }

@@ -1,6 +1,7 @@
 package pgsource
 
 import (
+	"errors"
 	"math"
 	"testing"
 
@@ -92,4 +93,11 @@ func FuzzAnAcceptedAddressHasNoPassword(f *testing.F) {
 			require.Contains(t, sslModes, a.SSLMode)
 		}
 	})
+}
+
+func TestAFailedConnectionIsOneLineWithoutRepeats(t *testing.T) {
+	cause := errors.New("failed to connect:\n\ta: refused\n\ta: refused\n\tb: timeout")
+	err := connectError{cause: cause}
+	require.EqualError(t, err, "failed to connect: a: refused b: timeout")
+	require.ErrorIs(t, err, cause)
 }
