@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
-	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -32,50 +31,14 @@ func New() *cobra.Command {
 	return c
 }
 
-// call is one run of a subcommand.
-type call struct {
-	*cobra.Command
-	client *tableclient.Client
-	args   []string
-	asJSON bool
-}
-
-// connected gives c the --output flag and makes it run do with a client.
-func connected(c *cobra.Command, server *fclient.Flags, do func(context.Context, call) error) *cobra.Command {
-	output := cli.AddOutputFlag(c)
-	c.RunE = func(c *cobra.Command, args []string) error {
-		asJSON, err := output.JSON(c)
-		if err != nil {
-			return err
-		}
-		return server.With(c, func(ctx context.Context, client *tableclient.Client) error {
-			return do(ctx, call{c, client, args, asJSON})
-		})
-	}
-	return c
-}
-
-// each does something to every named capture, and reports those for which there was something to do.
-func (c call) each(done string, do func(name string) (didSomething bool, err error)) (failed error) {
-	var actions []cli.Action
-	for _, name := range c.args {
-		didSomething, err := do(name)
-		if didSomething {
-			actions = append(actions, cli.Action{Name: name, Done: done, Text: done + " " + name})
-		}
-		failed = errors.Join(failed, err)
-	}
-	return errors.Join(failed, cli.ReportActions(c.Command, actions, c.asJSON))
-}
-
 func newPause(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
 		Use: "pause NAME...", Short: "Stop captures until they are resumed; their sources keep WAL meanwhile", Args: cli.AtLeastOne("NAME"),
 		Example: "  tidemark capture pause shop",
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		return c.each("paused", func(name string) (bool, error) {
-			_, err := c.client.PauseCapture(ctx, name)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		return c.Each("paused", func(name string) (bool, error) {
+			_, err := c.Client.PauseCapture(ctx, name)
 			return err == nil, err
 		})
 	})
@@ -88,10 +51,10 @@ func newResume(server *fclient.Flags) *cobra.Command {
 	}
 	var body protocol.ResumeCapture
 	c.Flags().BoolVar(&body.AcceptNewSource, "accept-new-source", false, "make the tables equal to the source, although it is another database than they came from")
-	return connected(c, server, func(ctx context.Context, c call) error {
-		return c.each("resumed", func(name string) (bool, error) {
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		return c.Each("resumed", func(name string) (bool, error) {
 			body.Name = name
-			_, err := c.client.ResumeCapture(ctx, body)
+			_, err := c.Client.ResumeCapture(ctx, body)
 			return err == nil, err
 		})
 	})
@@ -105,9 +68,9 @@ func newDelete(server *fclient.Flags) *cobra.Command {
 		Example: "  tidemark capture delete shop",
 	}
 	ifExists := c.Flags().Bool("if-exists", false, "succeed if there is nothing to delete")
-	return connected(c, server, func(ctx context.Context, c call) error {
-		return c.each("deleted", func(name string) (bool, error) {
-			deleted, err := c.client.DeleteCapture(ctx, name)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		return c.Each("deleted", func(name string) (bool, error) {
+			deleted, err := c.Client.DeleteCapture(ctx, name)
 			switch {
 			case *ifExists && status.Code(err) == codes.NotFound:
 				return false, nil

@@ -52,26 +52,26 @@ the tables' keys. If something is missing, it changes nothing and prints the SQL
 		}
 		return s.readFiles(c)
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
 		done := "created"
-		err := c.create(ctx, s.body, *dryRun)
+		err := create(ctx, c, s.body, *dryRun)
 		if status.Code(err) == codes.AlreadyExists && *ifNotExists {
 			done = "kept"
 		} else if err != nil || *dryRun {
 			return err
 		}
-		if err := c.each(done, func(string) (bool, error) { return true, nil }); err != nil || !*wait {
+		if err := c.Each(done, func(string) (bool, error) { return true, nil }); err != nil || !*wait {
 			return err
 		}
 		progress := newProgress(c.ErrOrStderr())
 		defer progress.finish()
-		_, err = c.client.AwaitCapture(ctx, s.body.Name, progress.show)
+		_, err = c.Client.AwaitCapture(ctx, s.body.Name, progress.show)
 		return err
 	})
 }
 
-func (c call) create(ctx context.Context, body protocol.CreateCapture, dryRun bool) error {
-	plan, err := c.client.CheckCapture(ctx, body)
+func create(ctx context.Context, c fclient.Call, body protocol.CreateCapture, dryRun bool) error {
+	plan, err := c.Client.CheckCapture(ctx, body)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (c call) create(ctx context.Context, body protocol.CreateCapture, dryRun bo
 		cli.Warnf(c.Command, "%s", warning)
 	}
 	if dryRun {
-		if err := c.printPlan(plan); err != nil {
+		if err := printPlan(c, plan); err != nil {
 			return err
 		}
 	}
@@ -95,12 +95,12 @@ func (c call) create(ctx context.Context, body protocol.CreateCapture, dryRun bo
 			c.PrintErrln(render.Text(fmt.Sprintf("%s: left out, as excluded or generated: %s", t.Source, strings.Join(t.LeftOut, ", "))))
 		}
 	}
-	_, err = c.client.CreateCapture(ctx, body)
+	_, err = c.Client.CreateCapture(ctx, body)
 	return err
 }
 
-func (c call) printPlan(plan *protocol.CapturePlan) error {
-	if c.asJSON {
+func printPlan(c fclient.Call, plan *protocol.CapturePlan) error {
+	if c.AsJSON {
 		return render.WriteJSON(c.OutOrStdout(), plan)
 	}
 	out := render.NewTable(c.OutOrStdout(), "SOURCE", "TABLE", "ESTIMATED ROWS", "LEFT OUT")

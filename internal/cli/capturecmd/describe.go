@@ -18,12 +18,12 @@ import (
 
 func newList(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "List captures with their state and retained WAL", Args: cli.NoArguments, Example: "  tidemark capture list"}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		all, err := c.client.ListCaptures(ctx)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		all, err := c.Client.ListCaptures(ctx)
 		if err != nil {
 			return err
 		}
-		if c.asJSON {
+		if c.AsJSON {
 			return render.WriteJSON(c.OutOrStdout(), all)
 		}
 		out := render.NewTable(c.OutOrStdout(), "CAPTURE", "SOURCE", "STATE", "TABLES", "AS OF", "RETAINED WAL")
@@ -44,26 +44,26 @@ func newDescribe(server *fclient.Flags) *cobra.Command {
 		Example: "  tidemark capture describe shop\n  tidemark capture describe shop --wait --output json",
 	}
 	wait := addWaitFlag(c)
-	return connected(c, server, func(ctx context.Context, c call) (err error) {
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) (err error) {
 		var capture *protocol.Capture
 		if *wait {
 			progress := newProgress(c.ErrOrStderr())
-			capture, err = c.client.AwaitCapture(ctx, c.args[0], progress.show)
+			capture, err = c.Client.AwaitCapture(ctx, c.Args[0], progress.show)
 			progress.finish()
 		} else {
-			capture, err = c.client.DescribeCapture(ctx, c.args[0])
+			capture, err = c.Client.DescribeCapture(ctx, c.Args[0])
 		}
 		switch {
 		case capture == nil:
 			return err
-		case c.asJSON:
+		case c.AsJSON:
 			return errors.Join(err, render.WriteJSON(c.OutOrStdout(), capture))
 		}
-		return errors.Join(err, c.print(capture))
+		return errors.Join(err, printCapture(c, capture))
 	})
 }
 
-func (c call) print(capture *protocol.Capture) error {
+func printCapture(c fclient.Call, capture *protocol.Capture) error {
 	out := render.NewTable(c.OutOrStdout(), "capture", capture.Name)
 	optional := func(name string, value any, shown bool) {
 		if shown {

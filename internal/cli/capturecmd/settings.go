@@ -109,9 +109,9 @@ Another server, user, sslmode or authority needs the password again.
 		}
 		return s.readFiles(c)
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		return c.each("altered", func(string) (bool, error) {
-			_, err := c.client.AlterCapture(ctx, body)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		return c.Each("altered", func(string) (bool, error) {
+			_, err := c.Client.AlterCapture(ctx, body)
 			return err == nil, err
 		})
 	})

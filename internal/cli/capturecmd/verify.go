@@ -26,10 +26,10 @@ exits with 1 if a row differs and was not mended, or if a table is stopped.`,
 	c.Flags().StringSliceVar(&body.Tables, "tables", nil, "compare only the source's tables that match")
 	cli.NameValue(c.Flags(), "tables", "PATTERN,...")
 	c.Flags().BoolVar(&body.Repair, "repair", false, "mend the rows that differ")
-	return connected(c, server, func(ctx context.Context, c call) error {
-		body.Name = c.args[0]
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		body.Name = c.Args[0]
 		progress := newProgress(c.ErrOrStderr())
-		capture, err := c.client.VerifyCapture(ctx, body, progress.show)
+		capture, err := c.Client.VerifyCapture(ctx, body, progress.show)
 		progress.finish()
 		if capture == nil {
 			return err
@@ -50,12 +50,12 @@ exits with 1 if a row differs and was not mended, or if a table is stopped.`,
 		case unmended > 0:
 			err = errors.Join(err, fmt.Errorf("the tables differ from the source in %s; mend that with --repair", render.Plural(unmended, "row")))
 		}
-		return errors.Join(err, c.printVerified(verified))
+		return errors.Join(err, printVerified(c, verified))
 	})
 }
 
-func (c call) printVerified(tables []protocol.CapturedTable) error {
-	if c.asJSON {
+func printVerified(c fclient.Call, tables []protocol.CapturedTable) error {
+	if c.AsJSON {
 		return render.WriteJSON(c.OutOrStdout(), tables)
 	}
 	out := render.NewTable(c.OutOrStdout(), "TABLE", "ROWS", "RESULT")

@@ -54,20 +54,20 @@ schema. With a primary key, records are upserts and tombstones delete. The inges
 		body.From, err = from.parse(c)
 		return err
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		done := action("created", body.Name)
-		_, err := c.client.CreateIngestion(ctx, body)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		done := fclient.Action("created", body.Name)
+		_, err := c.Client.CreateIngestion(ctx, body)
 		if status.Code(err) == codes.AlreadyExists && *ifNotExists {
-			done = action("kept", body.Name)
+			done = fclient.Action("kept", body.Name)
 			err = nil
 		}
 		if err != nil {
 			return err
 		}
-		if err := cli.ReportActions(c.Command, []cli.Action{done}, c.asJSON); err != nil || !*wait {
+		if err := cli.ReportActions(c.Command, []cli.Action{done}, c.AsJSON); err != nil || !*wait {
 			return err
 		}
-		i, err := c.catchUp(ctx, body.Name)
+		i, err := catchUp(ctx, c, body.Name)
 		if err == nil && i.Records == 0 && i.Filtered > 0 {
 			cli.Warnf(c.Command, "--where has left out all %d records; names in it are case-sensitive, and text needs single quotes", i.Filtered)
 		}

@@ -19,12 +19,12 @@ import (
 
 func newList(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "List ingestions with their state and lag", Args: cli.NoArguments, Example: "  tidemark ingest list"}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		all, err := c.client.ListIngestions(ctx)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		all, err := c.Client.ListIngestions(ctx)
 		if err != nil {
 			return err
 		}
-		if c.asJSON {
+		if c.AsJSON {
 			return render.WriteJSON(c.OutOrStdout(), all)
 		}
 		out := render.NewTable(c.OutOrStdout(), "INGESTION", "TOPIC", "TABLE", "STATE", "LAG", "RECORDS", "ERRORS")
@@ -41,23 +41,23 @@ func newDescribe(server *fclient.Flags) *cobra.Command {
 		Example: "  tidemark ingest describe orders\n  tidemark ingest describe orders --wait --output json",
 	}
 	wait := addWaitFlag(c)
-	return connected(c, server, func(ctx context.Context, c call) error {
-		describe := c.client.DescribeIngestion
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		describe := c.Client.DescribeIngestion
 		if *wait {
-			describe = c.catchUp
+			describe = func(ctx context.Context, name string) (*protocol.Ingestion, error) { return catchUp(ctx, c, name) }
 		}
-		i, err := describe(ctx, c.args[0])
+		i, err := describe(ctx, c.Args[0])
 		if err != nil {
 			return err
 		}
-		if c.asJSON {
+		if c.AsJSON {
 			return render.WriteJSON(c.OutOrStdout(), i)
 		}
-		return c.print(i)
+		return printIngestion(c, i)
 	})
 }
 
-func (c call) print(i *protocol.Ingestion) error {
+func printIngestion(c fclient.Call, i *protocol.Ingestion) error {
 	out := render.NewTable(c.OutOrStdout(), "ingestion", i.Name)
 	optional := func(name string, value any, shown bool) {
 		if shown {
@@ -149,29 +149,29 @@ func errStopped(i *protocol.Ingestion) error {
 }
 
 // catchUpMembers waits for the ingestions of a pattern's topics.
-func (c call) catchUpMembers(ctx context.Context, pattern *protocol.Ingestion) (*protocol.Ingestion, error) {
+func catchUpMembers(ctx context.Context, c fclient.Call, pattern *protocol.Ingestion) (*protocol.Ingestion, error) {
 	for _, name := range pattern.Members {
-		if _, err := c.catchUp(ctx, name); err != nil {
+		if _, err := catchUp(ctx, c, name); err != nil {
 			return nil, err
 		}
 	}
-	return c.client.DescribeIngestion(ctx, pattern.Name)
+	return c.Client.DescribeIngestion(ctx, pattern.Name)
 }
 
 // catchUp waits until an ingestion has passed the ends that its partitions first report.
-func (c call) catchUp(ctx context.Context, name string) (*protocol.Ingestion, error) {
+func catchUp(ctx context.Context, c fclient.Call, name string) (*protocol.Ingestion, error) {
 	ends := map[int32]int64{}
 	behind := func(p protocol.IngestionPartition) bool {
 		end, known := ends[p.Partition]
 		return !known || p.Offset < end
 	}
 	for try := 0; ; try++ {
-		i, err := c.client.DescribeIngestion(ctx, name)
+		i, err := c.Client.DescribeIngestion(ctx, name)
 		if err != nil {
 			return nil, err
 		}
 		if i.Topics != "" && len(i.Pending) == 0 {
-			return c.catchUpMembers(ctx, i)
+			return catchUpMembers(ctx, c, i)
 		}
 		for _, p := range i.Partitions {
 			if _, known := ends[p.Partition]; !known && p.End >= 0 {

@@ -3,7 +3,6 @@ package ingestcmd
 
 import (
 	"context"
-	"errors"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
@@ -11,8 +10,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
-	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -33,52 +30,12 @@ func New() *cobra.Command {
 	return c
 }
 
-// call is one run of a subcommand.
-type call struct {
-	*cobra.Command
-	client *tableclient.Client
-	args   []string
-	asJSON bool
-}
-
-// connected gives c the --output flag and makes it run do with a client.
-func connected(c *cobra.Command, server *fclient.Flags, do func(context.Context, call) error) *cobra.Command {
-	output := cli.AddOutputFlag(c)
-	c.RunE = func(c *cobra.Command, args []string) error {
-		asJSON, err := output.JSON(c)
-		if err != nil {
-			return err
-		}
-		return server.With(c, func(ctx context.Context, client *tableclient.Client) error {
-			return do(ctx, call{c, client, args, asJSON})
-		})
-	}
-	return c
-}
-
-// each does something to every named ingestion, and reports those for which there was something to do.
-func (c call) each(done string, do func(name string) (didSomething bool, err error)) (failed error) {
-	var actions []cli.Action
-	for _, name := range c.args {
-		didSomething, err := do(name)
-		if err == nil && didSomething {
-			actions = append(actions, action(done, name))
-		}
-		failed = errors.Join(failed, err)
-	}
-	return errors.Join(failed, cli.ReportActions(c.Command, actions, c.asJSON))
-}
-
-func action(done, name string) cli.Action {
-	return cli.Action{Name: name, Done: done, Text: done + " " + render.Text(name)}
-}
-
 func newPause(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{Use: "pause NAME...", Short: "Stop ingestions until they are resumed", Args: cli.AtLeastOne("NAME"), Example: "  tidemark ingest pause orders"}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		return c.each("paused", func(name string) (bool, error) {
-			_, err := c.client.PauseIngestion(ctx, name)
-			return true, err
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		return c.Each("paused", func(name string) (bool, error) {
+			_, err := c.Client.PauseIngestion(ctx, name)
+			return err == nil, err
 		})
 	})
 }
@@ -104,11 +61,11 @@ func newResume(server *fclient.Flags) *cobra.Command {
 		body.From = &place
 		return err
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		return c.each("resumed", func(name string) (bool, error) {
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		return c.Each("resumed", func(name string) (bool, error) {
 			body.Name = name
-			_, err := c.client.ResumeIngestion(ctx, body)
-			return true, err
+			_, err := c.Client.ResumeIngestion(ctx, body)
+			return err == nil, err
 		})
 	})
 }
@@ -119,13 +76,13 @@ func newDelete(server *fclient.Flags) *cobra.Command {
 		Example: "  tidemark ingest delete orders",
 	}
 	ifExists := c.Flags().Bool("if-exists", false, "succeed if there is nothing to delete")
-	return connected(c, server, func(ctx context.Context, c call) error {
-		return c.each("deleted", func(name string) (bool, error) {
-			err := c.client.DeleteIngestion(ctx, name)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		return c.Each("deleted", func(name string) (bool, error) {
+			err := c.Client.DeleteIngestion(ctx, name)
 			if *ifExists && status.Code(err) == codes.NotFound {
 				return false, nil
 			}
-			return true, err
+			return err == nil, err
 		})
 	})
 }

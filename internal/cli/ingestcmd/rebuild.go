@@ -47,15 +47,15 @@ the server goes on.`,
 		body.RebuildTable, err = rebuild.Request(c, args[0], protocol.Reshape{BucketKey: o.BucketKey, PartitionBy: o.PartitionBy, PrimaryKey: o.PrimaryKey})
 		return err
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		ingestion, err := c.client.DescribeIngestion(ctx, c.args[0])
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		ingestion, err := c.Client.DescribeIngestion(ctx, c.Args[0])
 		if err != nil {
 			return err
 		}
 		return rebuild.Run(ctx, tablecmd.RebuildCall{
-			Command: c.Command, Client: c.client, AsJSON: c.asJSON, Table: ingestion.Table,
-			Check: func() (*protocol.RebuildCheck, error) { return c.client.CheckIngestionRebuild(ctx, body) },
-			Start: func() (*protocol.Rebuild, error) { return c.client.RebuildIngestion(ctx, body) },
+			Command: c.Command, Client: c.Client, AsJSON: c.AsJSON, Table: ingestion.Table,
+			Check: func() (*protocol.RebuildCheck, error) { return c.Client.CheckIngestionRebuild(ctx, body) },
+			Start: func() (*protocol.Rebuild, error) { return c.Client.RebuildIngestion(ctx, body) },
 		})
 	})
 }

@@ -32,11 +32,11 @@ func newAlter(server *fclient.Flags) *cobra.Command {
 		}
 		return err
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		return c.each("altered", func(name string) (bool, error) {
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		return c.Each("altered", func(name string) (bool, error) {
 			body.Name = name
-			_, err := c.client.AlterIngestion(ctx, body)
-			return true, err
+			_, err := c.Client.AlterIngestion(ctx, body)
+			return err == nil, err
 		})
 	})
 }
@@ -48,26 +48,26 @@ func newReplay(server *fclient.Flags) *cobra.Command {
 			"stay, with their current reason. The command waits; if it is interrupted, the server goes on.",
 		Example: "  tidemark ingest replay orders",
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		result, err := c.replay(ctx, c.args[0])
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		result, err := replay(ctx, c, c.Args[0])
 		if err != nil {
 			return err
 		}
-		if c.asJSON {
+		if c.AsJSON {
 			return render.WriteJSON(c.OutOrStdout(), result)
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "replayed %s: %s\n", render.Text(c.args[0]), replayText(result))
+		_, err = fmt.Fprintf(c.OutOrStdout(), "replayed %s: %s\n", render.Text(c.Args[0]), replayText(result))
 		return err
 	})
 }
 
 // replay waits for a replay, and returns the counts of that one alone.
-func (c call) replay(ctx context.Context, name string) (*protocol.IngestionReplay, error) {
-	before, err := c.client.DescribeIngestion(ctx, name)
+func replay(ctx context.Context, c fclient.Call, name string) (*protocol.IngestionReplay, error) {
+	before, err := c.Client.DescribeIngestion(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	i, err := c.client.ReplayIngestion(ctx, name)
+	i, err := c.Client.ReplayIngestion(ctx, name)
 	for try := 0; err == nil && i.Replay != nil && i.Replay.Running; try++ {
 		if i.State == protocol.IngestionFailing {
 			return nil, fmt.Errorf("the replay has not finished: %w", errStopped(i))
@@ -75,7 +75,7 @@ func (c call) replay(ctx context.Context, name string) (*protocol.IngestionRepla
 		if err := backoff.Sleep(ctx, polls.Delay(try)); err != nil {
 			return nil, err
 		}
-		i, err = c.client.DescribeIngestion(ctx, name)
+		i, err = c.Client.DescribeIngestion(ctx, name)
 	}
 	switch {
 	case err != nil:
@@ -86,16 +86,16 @@ func (c call) replay(ctx context.Context, name string) (*protocol.IngestionRepla
 		i.Replay.Moved -= before.Replay.Moved
 		i.Replay.Skipped -= before.Replay.Skipped
 	}
-	c.warnOfOtherRuns(ctx, i)
+	warnOfOtherRuns(ctx, c, i)
 	return i.Replay, nil
 }
 
 // warnOfOtherRuns keeps a replay that had nothing to do from looking like an empty errors table.
-func (c call) warnOfOtherRuns(ctx context.Context, i *protocol.Ingestion) {
+func warnOfOtherRuns(ctx context.Context, c fclient.Call, i *protocol.Ingestion) {
 	if i.ErrorsTable == "" { // a pattern has one for each topic
 		return
 	}
-	rows, err := c.client.Count(ctx, i.ErrorsTable, "")
+	rows, err := c.Client.Count(ctx, i.ErrorsTable, "")
 	if err == nil && rows > i.Replay.Kept { // without the table, or the right to read it, there is nothing to say
 		cli.Warnf(c.Command, "%s has %d more rows that this replay did not take: errors that came after it, those of another "+
 			"ingestion, or older ones that 'resume --from' may have stored since", fclient.ShortName(i.ErrorsTable), rows-i.Replay.Kept)

@@ -74,8 +74,8 @@ and partitions, see 'tidemark table rebuild'.
 		}
 		return nil
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		table, err := c.client.AlterTable(ctx, c.args[0], change)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		table, err := c.Client.AlterTable(ctx, c.Args[0], change)
 		if err != nil {
 			return err
 		}
@@ -86,8 +86,8 @@ and partitions, see 'tidemark table rebuild'.
 				}
 			}
 		}
-		printLakeNotes(ctx, c.Command, c.client, table)
-		return c.printTable(table, nil, nil)
+		printLakeNotes(ctx, c.Command, c.Client, table)
+		return printTable(c, table, nil, nil)
 	})
 }
 

@@ -153,13 +153,13 @@ func newCreate(server *fclient.Flags) *cobra.Command {
 		}
 		return err
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		done := action("created", c.args[0])
-		if _, err := definition.Create(ctx, c.client, c.args[0], schema); status.Code(err) == codes.AlreadyExists && *ifNotExists {
-			done = action("kept", c.args[0])
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		done := fclient.Action("created", c.Args[0])
+		if _, err := definition.Create(ctx, c.Client, c.Args[0], schema); status.Code(err) == codes.AlreadyExists && *ifNotExists {
+			done = fclient.Action("kept", c.Args[0])
 		} else if err != nil {
 			return err
 		}
-		return cli.ReportActions(c.Command, []cli.Action{done}, c.asJSON)
+		return cli.ReportActions(c.Command, []cli.Action{done}, c.AsJSON)
 	})
 }

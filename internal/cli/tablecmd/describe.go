@@ -85,8 +85,8 @@ func PrintSchema(w io.Writer, schema *arrow.Schema) error {
 	return out.Flush()
 }
 
-func (c call) printTable(table *protocol.Table, size *usage, lake *protocol.LakeStatus) error {
-	if c.asJSON {
+func printTable(c fclient.Call, table *protocol.Table, size *usage, lake *protocol.LakeStatus) error {
+	if c.AsJSON {
 		d := describe(table)
 		d.usage, d.Lake = size, lake
 		return render.WriteJSON(c.OutOrStdout(), d)
@@ -116,11 +116,11 @@ func newDescribe(server *fclient.Flags) *cobra.Command {
 		Use: "describe TABLE", Short: "Show a table's columns, settings and size", Args: cli.Exactly("TABLE"),
 		Example: "  tidemark table describe trips\n  tidemark table describe trips --output json",
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		table, err := c.client.DescribeTable(ctx, c.args[0])
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		table, err := c.Client.DescribeTable(ctx, c.Args[0])
 		if err != nil {
 			return err
 		}
-		return c.printTable(table, c.usageOf(ctx, table), c.lakeOf(ctx, table))
+		return printTable(c, table, usageOf(ctx, c, table), lakeOf(ctx, c, table))
 	})
 }

@@ -21,23 +21,23 @@ func newDrop(server *fclient.Flags) *cobra.Command {
 	c.Flags().StringArrayVar(&partitions, "partition", nil, "drop only this partition, as 'table offsets' names it; may be repeated")
 	cli.NameValue(c.Flags(), "partition", "COLUMN=VALUE")
 	ifExists := c.Flags().Bool("if-exists", false, "succeed if there is nothing to drop")
-	return connected(c, server, func(ctx context.Context, c call) (failed error) {
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) (failed error) {
 		var done []cli.Action
 		record := func(name string, err error) {
 			if err == nil {
-				done = append(done, action("dropped", name))
+				done = append(done, fclient.Action("dropped", name))
 			} else if !*ifExists || status.Code(err) != codes.NotFound {
 				failed = errors.Join(failed, err)
 			}
 		}
-		for _, name := range c.args {
+		for _, name := range c.Args {
 			if !c.Flags().Changed("partition") { // an empty variable in a script must not drop the table
-				record(name, c.client.DropTable(ctx, name))
+				record(name, c.Client.DropTable(ctx, name))
 			}
 			for _, partition := range partitions {
-				record(name+"/"+partition, c.client.DropPartition(ctx, name, partition))
+				record(name+"/"+partition, c.Client.DropPartition(ctx, name, partition))
 			}
 		}
-		return errors.Join(failed, cli.ReportActions(c.Command, done, c.asJSON))
+		return errors.Join(failed, cli.ReportActions(c.Command, done, c.AsJSON))
 	})
 }

@@ -104,13 +104,13 @@ func formatMs(ms int64) string {
 }
 
 // lakeOf returns the status of a table's lake. It returns nil if there is none, or with a warning if its owner does not answer.
-func (c call) lakeOf(ctx context.Context, table *protocol.Table) *protocol.LakeStatus {
+func lakeOf(ctx context.Context, c fclient.Call, table *protocol.Table) *protocol.LakeStatus {
 	if !table.Options.Lake {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
-	status, err := c.client.DescribeLake(ctx, table.Name)
+	status, err := c.Client.DescribeLake(ctx, table.Name)
 	if err != nil {
 		_, _ = fmt.Fprintf(c.ErrOrStderr(), "warning: the state of the lake is unknown: %v\n", err)
 		return nil
@@ -151,7 +151,7 @@ func sortedShare(s *protocol.LakeStatus) string {
 
 // printLakeNotes says which columns of a table Iceberg readers see differently. 'table describe' repeats it.
 func printLakeNotes(ctx context.Context, c *cobra.Command, client *tableclient.Client, table *protocol.Table) {
-	if status := (call{Command: c, client: client}).lakeOf(ctx, table); status != nil {
+	if status := lakeOf(ctx, fclient.Call{Command: c, Client: client}, table); status != nil {
 		for _, note := range status.Notes {
 			c.PrintErrf("note: %s\n", render.Text(note))
 		}
@@ -164,18 +164,18 @@ func newSync(server *fclient.Flags) *cobra.Command {
 		Long:    "Return once Iceberg readers see every row that was written before. The table needs --lake, which otherwise commits every\n--lake-freshness.",
 		Example: "  tidemark table sync flights",
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		status, err := c.client.SyncTable(ctx, c.args[0])
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		status, err := c.Client.SyncTable(ctx, c.Args[0])
 		if err != nil {
 			return err
 		}
-		if c.asJSON {
+		if c.AsJSON {
 			return render.WriteJSON(c.OutOrStdout(), status)
 		}
 		if status.Error != "" { // of work that new rows do not wait for
 			c.PrintErrf("warning: %s\n", render.Lines(status.Error))
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "synced %s: %s, %s\n", render.Text(c.args[0]), render.Plural(int(status.Files), "file"), render.Size(status.Bytes))
+		_, err = fmt.Fprintf(c.OutOrStdout(), "synced %s: %s, %s\n", render.Text(c.Args[0]), render.Plural(int(status.Files), "file"), render.Size(status.Bytes))
 		return err
 	})
 }

@@ -19,20 +19,20 @@ func newList(server *fclient.Flags) *cobra.Command {
 		Example: "  tidemark table list\n  tidemark table list --database kafka",
 	}
 	database := c.Flags().String("database", "", "only the tables of this `DATABASE` (default all but kafka)")
-	return connected(c, server, func(ctx context.Context, c call) error {
-		names, err := c.client.ListTables(ctx, *database)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		names, err := c.Client.ListTables(ctx, *database)
 		if err != nil {
 			return err
 		}
 		all := []description{}
 		for _, name := range names {
-			if table, err := c.client.DescribeTable(ctx, name); err == nil {
+			if table, err := c.Client.DescribeTable(ctx, name); err == nil {
 				all = append(all, describe(table))
 			} else if status.Code(err) != codes.NotFound { // dropped meanwhile
 				return err
 			}
 		}
-		if c.asJSON {
+		if c.AsJSON {
 			return render.WriteJSON(c.OutOrStdout(), all)
 		}
 		out := render.NewTable(c.OutOrStdout(), "TABLE", "COLUMNS", "BUCKETS", "PRIMARY KEY")

@@ -19,8 +19,8 @@ type bucketRow struct {
 	protocol.BucketState
 }
 
-func (c call) buckets(ctx context.Context, choice *fclient.BucketFlags) ([]bucketRow, error) {
-	table, err := c.client.DescribeTable(ctx, c.args[0])
+func describeBuckets(ctx context.Context, c fclient.Call, choice *fclient.BucketFlags) ([]bucketRow, error) {
+	table, err := c.Client.DescribeTable(ctx, c.Args[0])
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (c call) buckets(ctx context.Context, choice *fclient.BucketFlags) ([]bucke
 	}
 	rows := make([]bucketRow, len(chosen))
 	for i, p := range chosen {
-		state, err := c.client.DescribeBucket(ctx, p.Bucket)
+		state, err := c.Client.DescribeBucket(ctx, p.Bucket)
 		if err != nil {
 			return nil, err
 		}
@@ -46,12 +46,12 @@ func newOffsets(server *fclient.Flags) *cobra.Command {
 		Example: "  tidemark table offsets trips",
 	}
 	choice := fclient.AddBucketFlags(c)
-	return connected(c, server, func(ctx context.Context, c call) error {
-		rows, err := c.buckets(ctx, choice)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		rows, err := describeBuckets(ctx, c, choice)
 		if err != nil {
 			return err
 		}
-		if c.asJSON {
+		if c.AsJSON {
 			return render.WriteJSON(c.OutOrStdout(), rows)
 		}
 		out := render.NewTable(c.OutOrStdout(), "PARTITION", "BUCKET", "LEADER", "START", "END", "ROWS", "SIZE")

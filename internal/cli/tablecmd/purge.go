@@ -33,8 +33,8 @@ only if no copy is left. Otherwise it names each copy, and the exit code is 1.`,
 	execute := c.Flags().Bool("execute", false, cli.ExecuteHelp)
 	var timeout time.Duration
 	cli.DurationVar(c.Flags(), &timeout, "timeout", 24*time.Hour, "give up after this long")
-	return connected(c, server, func(ctx context.Context, c call) error {
-		table, err := c.client.DescribeTable(ctx, c.args[0])
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		table, err := c.Client.DescribeTable(ctx, c.Args[0])
 		if status.Code(err) == codes.NotFound {
 			return fmt.Errorf("%s. If it was dropped, purge any other table: that also erases what dropped tables have left",
 				render.Text(status.Convert(err).Message()))
@@ -43,18 +43,18 @@ only if no copy is left. Otherwise it names each copy, and the exit code is 1.`,
 			return err
 		}
 		if !*execute {
-			return cmp.Or(c.printPurgePlan(table), cli.DryRunNote(c.Command, false, "erased"))
+			return cmp.Or(printPurgePlan(c, table), cli.DryRunNote(c.Command, false, "erased"))
 		}
-		purge, err := c.purge(ctx, timeout)
+		purge, err := runPurge(ctx, c, timeout)
 		if err != nil {
 			return err
 		}
-		purge.Notes = append(purge.Notes, c.ingestionNotes(ctx, table)...)
-		if err := c.printPurge(table, purge); err != nil {
+		purge.Notes = append(purge.Notes, ingestionNotes(ctx, c, table)...)
+		if err := printPurge(c, table, purge); err != nil {
 			return err
 		}
 		if len(purge.Left) > 0 {
-			return fmt.Errorf("deleted rows of %s may be left", render.Text(c.args[0]))
+			return fmt.Errorf("deleted rows of %s may be left", render.Text(c.Args[0]))
 		}
 		return nil
 	})
@@ -63,22 +63,22 @@ only if no copy is left. Otherwise it names each copy, and the exit code is 1.`,
 // progressInterval is how often a purge is asked what it waits for.
 const progressInterval = 2 * time.Second
 
-// purge runs the purge, and prints its progress whenever that changes.
-func (c call) purge(ctx context.Context, timeout time.Duration) (protocol.Purge, error) {
+// runPurge runs the purge, and prints its progress whenever that changes.
+func runPurge(ctx context.Context, c fclient.Call, timeout time.Duration) (protocol.Purge, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	limit := time.AfterFunc(timeout, cancel)
 	var waiting string
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for backoff.Sleep(ctx, progressInterval) == nil {
-			progress, err := c.client.DescribePurge(ctx, c.args[0])
+			progress, err := c.Client.DescribePurge(ctx, c.Args[0])
 			if err == nil && progress.WaitingFor != "" && describeProgress(progress) != waiting {
 				waiting = describeProgress(progress)
 				c.PrintErrln(waiting)
 			}
 		}
 	})
-	purge, err := c.client.PurgeTable(ctx, c.args[0])
+	purge, err := c.Client.PurgeTable(ctx, c.Args[0])
 	timedOut := !limit.Stop()
 	cancel()
 	watching.Wait()
@@ -100,8 +100,8 @@ func describeProgress(p protocol.PurgeProgress) string {
 }
 
 // ingestionNotes names the ingestions that fill a table, as far as the caller may see them.
-func (c call) ingestionNotes(ctx context.Context, table *protocol.Table) (notes []string) {
-	ingestions, _ := c.client.ListIngestions(ctx) // the purge itself has succeeded
+func ingestionNotes(ctx context.Context, c fclient.Call, table *protocol.Table) (notes []string) {
+	ingestions, _ := c.Client.ListIngestions(ctx) // the purge itself has succeeded
 	for _, i := range ingestions {
 		if protocol.FullName(i.Table) == table.Name {
 			notes = append(notes, fmt.Sprintf("the topic of ingestion %s and its errors table keep the records that the rows were made of", i.Name))
@@ -110,7 +110,7 @@ func (c call) ingestionNotes(ctx context.Context, table *protocol.Table) (notes 
 	return notes
 }
 
-func (c call) printPurgePlan(table *protocol.Table) error {
+func printPurgePlan(c fclient.Call, table *protocol.Table) error {
 	deletes := []string{"every copy of the deleted rows and dropped columns"}
 	if len(table.Predecessors) > 0 {
 		deletes = append(deletes, "the old table that a rebuild has kept")
@@ -124,15 +124,15 @@ func (c call) printPurgePlan(table *protocol.Table) error {
 	if table.Options.Lake {
 		deletes = append(deletes, "all Iceberg snapshots so far, overriding --lake-history", "the files that a repair or recovery has set aside")
 	}
-	if c.asJSON {
+	if c.AsJSON {
 		return render.WriteJSON(c.OutOrStdout(), map[string][]string{"deletes": deletes})
 	}
-	_, err := fmt.Fprintf(c.OutOrStdout(), "a purge of %s deletes:\n  %s\n", render.Text(c.args[0]), strings.Join(deletes, "\n  "))
+	_, err := fmt.Fprintf(c.OutOrStdout(), "a purge of %s deletes:\n  %s\n", render.Text(c.Args[0]), strings.Join(deletes, "\n  "))
 	return err
 }
 
-func (c call) printPurge(table *protocol.Table, p protocol.Purge) error {
-	if c.asJSON {
+func printPurge(c fclient.Call, table *protocol.Table, p protocol.Purge) error {
+	if c.AsJSON {
 		return render.WriteJSON(c.OutOrStdout(), p)
 	}
 	var lines []string
@@ -153,7 +153,7 @@ func (c call) printPurge(table *protocol.Table, p protocol.Purge) error {
 		lines = append(lines, "left: "+render.Text(left))
 	}
 	if len(p.Left) == 0 {
-		lines = append(lines, "purged "+render.Text(c.args[0]))
+		lines = append(lines, "purged "+render.Text(c.Args[0]))
 	}
 	_, err := fmt.Fprintln(c.OutOrStdout(), strings.Join(lines, "\n"))
 	return err

@@ -53,11 +53,11 @@ Columns change in the order drop, rename, type, add, and the other flags use the
 		request, err = rebuild.Request(c, args[0], shape)
 		return err
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
 		return rebuild.Run(ctx, RebuildCall{
-			Command: c.Command, Client: c.client, AsJSON: c.asJSON, Table: c.args[0],
-			Check: func() (*protocol.RebuildCheck, error) { return c.client.CheckRebuild(ctx, request) },
-			Start: func() (*protocol.Rebuild, error) { return c.client.RebuildTable(ctx, request) },
+			Command: c.Command, Client: c.Client, AsJSON: c.AsJSON, Table: c.Args[0],
+			Check: func() (*protocol.RebuildCheck, error) { return c.Client.CheckRebuild(ctx, request) },
+			Start: func() (*protocol.Rebuild, error) { return c.Client.RebuildTable(ctx, request) },
 		})
 	})
 }

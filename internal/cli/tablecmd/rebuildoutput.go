@@ -122,7 +122,7 @@ func (c RebuildCall) printCheck(check *protocol.RebuildCheck) error {
 }
 
 func (c RebuildCall) printCheckText(table *protocol.Table, check *protocol.RebuildCheck) error {
-	if err := (call{Command: c.Command}).printTable(table, nil, nil); err != nil {
+	if err := printTable(fclient.Call{Command: c.Command}, table, nil, nil); err != nil {
 		return err
 	}
 	lines := []string{"", fmt.Sprintf("The table has %s. The new one needs about %s beside it.", render.Plural(check.Rows, "row"), render.Size(check.Bytes))}

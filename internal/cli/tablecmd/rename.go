@@ -19,13 +19,13 @@ func newRename(server *fclient.Flags) *cobra.Command {
 		Long:    "Give a table another name, also in another database.\n\n" + renameHelp,
 		Example: "  tidemark table rename trips taxi.trips",
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		if _, err := c.client.RenameTable(ctx, c.args[0], c.args[1]); err != nil {
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		if _, err := c.Client.RenameTable(ctx, c.Args[0], c.Args[1]); err != nil {
 			return err
 		}
-		done := action("renamed", c.args[0])
-		done.Text += " to " + render.Text(c.args[1])
-		return cli.ReportActions(c.Command, []cli.Action{done}, c.asJSON)
+		done := fclient.Action("renamed", c.Args[0])
+		done.Text += " to " + render.Text(c.Args[1])
+		return cli.ReportActions(c.Command, []cli.Action{done}, c.AsJSON)
 	})
 }
 
@@ -35,12 +35,12 @@ func newSwap(server *fclient.Flags) *cobra.Command {
 		Long:    "Exchange the names of two tables in one step, so that each name always has a table.\n\n" + renameHelp,
 		Example: "  tidemark table swap prices prices_next",
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		if err := c.client.SwapTables(ctx, c.args[0], c.args[1]); err != nil {
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		if err := c.Client.SwapTables(ctx, c.Args[0], c.Args[1]); err != nil {
 			return err
 		}
-		done := action("swapped", c.args[0])
-		done.Text += " and " + render.Text(c.args[1])
-		return cli.ReportActions(c.Command, []cli.Action{done}, c.asJSON)
+		done := fclient.Action("swapped", c.Args[0])
+		done.Text += " and " + render.Text(c.Args[1])
+		return cli.ReportActions(c.Command, []cli.Action{done}, c.AsJSON)
 	})
 }

@@ -24,15 +24,15 @@ has are named: reads of them fail, and the rest of the table goes on. Without --
 	var o tableclient.RepairOptions
 	c.Flags().BoolVar(&o.Execute, "execute", false, cli.ExecuteHelp)
 	c.Flags().BoolVar(&o.Quick, "quick", false, "read only the footers of data files, which misses damage in their rows")
-	return connected(c, server, func(ctx context.Context, c call) error {
-		repair, err := c.client.RepairTable(ctx, c.args[0], o)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		repair, err := c.Client.RepairTable(ctx, c.Args[0], o)
 		if err != nil {
 			return err
 		}
-		if c.asJSON {
+		if c.AsJSON {
 			err = render.WriteJSON(c.OutOrStdout(), repair)
 		} else {
-			_, err = fmt.Fprint(c.OutOrStdout(), describeRepair(c.args[0], repair, o))
+			_, err = fmt.Fprint(c.OutOrStdout(), describeRepair(c.Args[0], repair, o))
 		}
 		if err != nil || !repair.Needed {
 			return err

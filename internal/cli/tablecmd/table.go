@@ -2,14 +2,10 @@
 package tablecmd
 
 import (
-	"context"
-
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
-	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/tableclient"
 )
 
 // New returns the command `tidemark table`.
@@ -34,31 +30,4 @@ func New() *cobra.Command {
 		c.AddCommand(sub)
 	}
 	return c
-}
-
-// call is one run of a subcommand.
-type call struct {
-	*cobra.Command
-	client *tableclient.Client
-	args   []string
-	asJSON bool
-}
-
-// connected gives c the --output flag and makes it run do with a client.
-func connected(c *cobra.Command, server *fclient.Flags, do func(context.Context, call) error) *cobra.Command {
-	output := cli.AddOutputFlag(c)
-	c.RunE = func(c *cobra.Command, args []string) error {
-		asJSON, err := output.JSON(c)
-		if err != nil {
-			return err
-		}
-		return server.With(c, func(ctx context.Context, client *tableclient.Client) error {
-			return do(ctx, call{c, client, args, asJSON})
-		})
-	}
-	return c
-}
-
-func action(done, name string) cli.Action {
-	return cli.Action{Name: name, Done: done, Text: done + " " + render.Text(name)}
 }

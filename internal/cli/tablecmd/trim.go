@@ -33,14 +33,14 @@ func newTrim(server *fclient.Flags) *cobra.Command {
 		place, err = kclient.ParsePlace(c, "before", *before, time.Now())
 		return err
 	}
-	return connected(c, server, func(ctx context.Context, c call) error {
-		buckets, err := c.buckets(ctx, choice)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		buckets, err := describeBuckets(ctx, c, choice)
 		if err != nil {
 			return err
 		}
 		rows := make([]trimRow, len(buckets))
 		for i, b := range buckets {
-			offset, err := fclient.Resolve(ctx, c.client, b.id, b.BucketState, place)
+			offset, err := fclient.Resolve(ctx, c.Client, b.id, b.BucketState, place)
 			if err != nil {
 				return err
 			}
@@ -50,18 +50,18 @@ func newTrim(server *fclient.Flags) *cobra.Command {
 			rows[i] = trimRow{b, max(offset, b.LogStart)}
 		}
 		for i := 0; *execute && i < len(rows); i++ {
-			state, err := c.client.Trim(ctx, rows[i].id, rows[i].NewStart)
+			state, err := c.Client.Trim(ctx, rows[i].id, rows[i].NewStart)
 			if err != nil {
-				return cmp.Or(err, c.printTrim(rows[:i]))
+				return cmp.Or(err, printTrim(c, rows[:i]))
 			}
 			rows[i].NewStart = state.LogStart
 		}
-		return cmp.Or(c.printTrim(rows), cli.DryRunNote(c.Command, *execute, "deleted"))
+		return cmp.Or(printTrim(c, rows), cli.DryRunNote(c.Command, *execute, "deleted"))
 	})
 }
 
-func (c call) printTrim(rows []trimRow) error {
-	if c.asJSON {
+func printTrim(c fclient.Call, rows []trimRow) error {
+	if c.AsJSON {
 		return render.WriteJSON(c.OutOrStdout(), rows)
 	}
 	out := render.NewTable(c.OutOrStdout(), "PARTITION", "BUCKET", "START", "NEW START", "DELETED")

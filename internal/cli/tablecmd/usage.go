@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -24,7 +25,7 @@ type usage struct {
 }
 
 // usageOf sums up a table's buckets. If one does not answer, it warns and returns nil.
-func (c call) usageOf(ctx context.Context, table *protocol.Table) *usage {
+func usageOf(ctx context.Context, c fclient.Call, table *protocol.Table) *usage {
 	var live, stored atomic.Int64
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(usageCalls)
@@ -32,7 +33,7 @@ func (c call) usageOf(ctx context.Context, table *protocol.Table) *usage {
 		group.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 			defer cancel()
-			state, err := c.client.DescribeBucket(ctx, p.Bucket)
+			state, err := c.Client.DescribeBucket(ctx, p.Bucket)
 			// Topics and nodes of release 0.2.0 report only the size of the log.
 			live.Add(max(state.LiveBytes, state.Bytes))
 			stored.Add(max(state.StoredBytes, state.Bytes))
