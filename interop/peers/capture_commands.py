@@ -1,13 +1,15 @@
 """The commands as a user meets them: checks, rights, logins, verification, and what others read."""
 
 import json
+import os
 import re
 import shutil
 import subprocess
 import unittest
+from pathlib import Path
 
 import tidemark
-from capture_rig import OWNER, Scene, assert_equal, repeating, scratch, until
+from capture_rig import OWNER, TIMEOUT, Scene, assert_equal, repeating, scratch, until
 from pyiceberg.catalog import load_catalog
 
 ORDERS = """create table orders (id bigint primary key, status text, total numeric(9, 2), at timestamptz, tags text[]);
@@ -120,6 +122,17 @@ class Commands(Scene):
         report = self.server.run("capture", "delete", self.name, code=1)
         self.pg.start()
         self.sql("".join(re.findall(r"^    (.*;)$", report, re.MULTILINE)))
+        self.assertEqual(self.changed_in_source(), [])
+
+    def test_the_console_creates_changes_verifies_and_deletes_a_capture(self) -> None:
+        self.sql(ORDERS + "; create table unusable (id int primary key); alter table unusable replica identity nothing")
+        env = os.environ | {
+            "NODE_PATH": f"{os.environ['INTEROP_CACHE']}/browser/node_modules", "CHROMIUM": shutil.which("chromium") or "chromium",
+            "CAPTURE_NAME": self.name, "CAPTURE_SOURCE": self.pg.url(self.name),
+        }
+        script = Path(__file__).parent / "browser" / "console.test.js"
+        subprocess.run(["node", script, "capture", f"http://{self.server.http}"], env=env, check=True, timeout=TIMEOUT)
+        assert_equal(self.connect(), "public.orders", self.rows("orders"), ["tags"])
         self.assertEqual(self.changed_in_source(), [])
 
     def test_kafka_consumers_read_the_changes(self) -> None:

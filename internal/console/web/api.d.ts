@@ -74,10 +74,15 @@ declare namespace API {
   /** The schema registry's documents. */
   interface Reference { name: string; subject: string; version: number }
   interface Schema { subject: string; version: number; id: number; guid: string; schemaType: "AVRO" | "PROTOBUF" | "JSON"; schema: string; references?: Reference[] }
-  interface CapturedTable { name: string; source: string; state: string; reason?: string; read_rows: number; estimated_rows: number; left_out?: string[] }
+  interface CaptureProblem { text: string; sql?: string }
+  interface CapturedTable {
+    name: string; source: string; state: string; reason?: string; read_rows: number; estimated_rows: number; left_out?: string[];
+    verification?: { done: boolean; repair?: boolean; rows: number; differing: number; examples?: string[] };
+  }
   interface Capture {
     name: string; from: string; state: string; reason?: string; warnings?: string[]; slot: string; lsn?: string; committed_ms?: number;
-    retained_bytes: number; captured: CapturedTable[];
+    retained_bytes: number; captured: CapturedTable[]; publication: string; node: number;
+    ca?: string; tables: string[]; exclude_tables?: string[]; exclude?: string[]; text?: string[]; copy_rate?: number;
   }
   interface MirroredTopic {
     name: string; state: string; copied: number; lag: number; catch_up_rate: number; partitions: { source_end: number; reason?: string }[];
@@ -132,6 +137,14 @@ declare namespace API {
     "POST acl": {};
     "DELETE acl": {};
     "GET captures": { captures: Capture[] };
+    "GET capture": Capture;
+    "POST capture": Capture;
+    "POST capture/check": { problems?: CaptureProblem[]; warnings?: string[] };
+    "POST capture/pause": Capture;
+    "POST capture/resume": Capture;
+    "POST capture/verify": Capture;
+    "PATCH capture": Capture;
+    "DELETE capture": { left?: CaptureProblem[] };
     "GET mirrors": { mirrors: Mirror[] };
   }
 }

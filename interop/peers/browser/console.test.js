@@ -498,6 +498,38 @@ async function withoutRights() {
 }
 
 const scenarios = {
+  /** For capture_commands.py, whose database has the table orders, and the table unusable, which cannot be published. */
+  async capture() {
+    const { CAPTURE_NAME: name, CAPTURE_SOURCE: source } = process.env;
+    await signIn();
+    await visit("captures");
+    await click("Create capture");
+    await type("Name", name);
+    await type("Source", source);
+    await click("Create");
+    await see("REPLICA IDENTITY DEFAULT;");
+    await see("max_slot_wal_keep_size");
+    await look("create-capture");
+    await type("Tables to exclude", "unusable");
+    await submit("Create");
+    await see("following");
+    await submit("Pause");
+    await click("Settings");
+    await type("Columns to exclude", "orders.tags");
+    await submit("Save");
+    await submit("Resume");
+    await click("Verify");
+    await submit("Start");
+    await see(/^equal$/);
+    assert.deepEqual(await cells("Captured tables", 6), ["tags"]);
+    await look("capture");
+    await follow("Captures");
+    await follow(name);
+    await click("Delete capture");
+    await type(`Type ${name} to confirm`, name);
+    await submit("Delete");
+  },
+
   async flows() {
     await signIn("admin");
     for (const flow of [firstSteps, valuesWithoutAColumn, rebuilds, records, groups, tables, sql, problems, appearance, schemas, administration, withoutRights]) await flow();

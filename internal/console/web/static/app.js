@@ -4,7 +4,7 @@ import { message } from "./lib/format.js";
 import { href, View } from "./lib/view.js";
 import { heading, notice, select, toasts } from "./lib/widgets.js";
 import { access } from "./views/access.js";
-import { captures } from "./views/captures.js";
+import { capture, captures } from "./views/captures.js";
 import { group, groups } from "./views/groups.js";
 import { ingestion, ingestions } from "./views/ingestions.js";
 import { mirrors } from "./views/mirrors.js";
@@ -29,7 +29,7 @@ const sections = [
   { label: "SQL", pages: { sql } },
   { label: "Schemas", pages: { schemas, subject: subjectPage } },
   { label: "Ingestions", pages: { ingestions, ingestion } },
-  { label: "Captures", pages: { captures }, needsCluster: true },
+  { label: "Captures", pages: { captures, capture }, needsCluster: true },
   { label: "Groups", pages: { groups, group } },
   { label: "Transactions", pages: { transactions } },
   { label: "Mirrors", pages: { mirrors }, needsCluster: true },
