@@ -96,6 +96,7 @@ func (s *session) createTable(ctx context.Context, t *table, next *shape, option
 	if _, err := s.o.Tables.CreateTable(ctx, body); err != nil {
 		return nil, err
 	}
+	t.dropSuspended()
 	t.setRepair(&repair{Kind: copying, Passes: []pass{{}}})
 	return s.o.Catalog.Table(t.Name)
 }

@@ -47,6 +47,8 @@ func TestOnlyChangesThatMayHideRowsStartARepair(t *testing.T) {
 		{changes{func(t *pgsource.Table) { t.Columns[2].Number = 4 }}, "the column body is new"},
 		{changes{func(t *pgsource.Table) { t.Columns[1].Name, t.Columns[2].Name = "body", "note" }}, "the column body has the former name of another"},
 		{changes{func(t *pgsource.Table) { t.Membership++ }}, "its publication has changed"},
+		{changes{func(t *pgsource.Table) { t.SchemaMembership = "again" }}, "its publication has changed"},
+		{changes{func(t *pgsource.Table) { t.KeyConstraint++ }}, "its primary key was created again"},
 		{changes{func(t *pgsource.Table) { t.Texts = []uint32{6} }}, "a type of its columns has changed"},
 		{changes{func(t *pgsource.Table) { t.Texts = []uint32{5, 6} }}, "a type of its columns has a new label"},
 	} {

@@ -132,6 +132,9 @@ func (t *tableState) describe() protocol.CapturedTable {
 	case t.Stopped != "":
 		c.State = protocol.TableStopped
 		c.Reason = t.Stopped
+	case t.Rewrites.IsLocked && (t.Repair == nil || t.Repair.Kind == verifying):
+		c.State = protocol.TableRepairing
+		c.Reason = "waiting for a lock on the source's table, to see whether a rewrite has changed its rows"
 	case t.Repair != nil:
 		c.State = map[repairKind]string{copying: protocol.TableCopying, repairing: protocol.TableRepairing, verifying: protocol.TableFollowing}[t.Repair.Kind]
 		c.Reason = cmp.Or(t.Repair.Waiting, t.Repair.Reason)

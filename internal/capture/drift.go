@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
@@ -13,6 +14,8 @@ type drift struct {
 	// isTotal means that any row may be wrong. Otherwise passes mend it.
 	isTotal bool
 	passes  []pass
+	// rewritten has the relations whose new file may hide changes, and detached those that have left the table, even for a while.
+	rewritten, detached []uint32
 }
 
 // driftBetween compares two results of the catalog.
@@ -20,32 +23,66 @@ func driftBetween(before, after *shape) drift {
 	if reason := totalDrift(before, after); reason != "" {
 		return drift{reason: reason, isTotal: true}
 	}
-	d := drift{}
+	old, now := before.Source, after.Source
+	d := partitionDrift(before, after)
+	// PostgreSQL does not let a table become unlogged while a publication names it.
+	if now.Membership == 0 && old.File != now.File && !hasKeptToast(old.Toast, now.Toast) {
+		d.rewritten = append(d.rewritten, now.OID)
+	}
+	switch {
+	case len(now.Texts) > len(old.Texts): // the stream may have sent the label under another name, which the catalog does not show
+		d.reason = "a type of its columns has a new label"
+		d.passes = allPasses()
+	case old.KeyConstraint != now.KeyConstraint: // rows may have shared a key meanwhile
+		d.reason = "its primary key was created again"
+		d.passes = allPasses()
+	}
+	return d
+}
+
+func partitionDrift(before, after *shape) (d drift) {
 	known := map[uint32]pgsource.Partition{}
 	for _, p := range before.Source.Partitions {
 		known[p.OID] = p
 	}
-	hasLostRows := false
 	for _, p := range after.Source.Partitions {
 		old, existed := known[p.OID]
-		delete(known, p.OID)
 		if !existed || old.Attached != p.Attached {
 			d.passes = append(d.passes, pass{Partition: p.OID})
+			continue
 		}
-		// Through the root, a truncated partition is silent, and looks like one that was vacuumed.
-		hasLostRows = hasLostRows || (existed && (old.Attached != p.Attached || (after.ViaRoot && old.File != p.File)))
+		delete(known, p.OID)
+		if old.File != p.File && (after.ViaRoot || !hasKeptToast(old.Toast, p.Toast)) {
+			d.rewritten = append(d.rewritten, p.OID)
+		}
 	}
-	if hasLostRows || len(known) > 0 {
+	if len(known) > 0 {
+		d.detached = slices.Sorted(maps.Keys(known))
 		d.passes = append(d.passes, pass{IsSweep: true})
 	}
 	if len(d.passes) > 0 {
 		d.reason = "its partitions have changed"
 	}
-	// The catalog does not show whether a new label has had another name, under which the stream has sent it.
-	if len(after.Source.Texts) > len(before.Source.Texts) {
-		return drift{reason: "a type of its columns has a new label", passes: allPasses()}
-	}
 	return d
+}
+
+// hasKeptToast proves that a relation has not been unlogged.
+func hasKeptToast(before, after uint32) bool { return before != 0 && before == after }
+
+// takeDrift starts the work that a drift calls for. horizon is from before the former shape was last seen in the catalog.
+func (t *table) takeDrift(d drift, horizon pgsource.Horizon) {
+	switch {
+	case d.isTotal:
+		t.repairAll(d.reason)
+	case d.reason != "":
+		t.repairSome(d.reason, d.passes...)
+	}
+	for _, oid := range d.detached {
+		t.Rewrites.forget(oid)
+	}
+	for _, oid := range d.rewritten {
+		t.Rewrites.add(oid, horizon)
+	}
 }
 
 // totalDrift returns why any row may be wrong, or "".
@@ -58,14 +95,12 @@ func totalDrift(before, after *shape) string {
 	switch {
 	case old.OID != now.OID:
 		return "another table has taken its source's name"
-	case old.Membership != now.Membership || before.Stamp != after.Stamp:
+	case old.Membership != now.Membership || old.SchemaMembership != now.SchemaMembership || before.Stamp != after.Stamp:
 		return "its publication has changed"
 	case !slices.Equal(old.Key, now.Key):
 		return "its key has changed"
 	case slices.ContainsFunc(old.Texts, isLost):
 		return "a type of its columns has changed"
-	case now.Membership == 0 && old.File != now.File: // a publication of all tables omits one while it is unlogged
-		return "its source was rewritten"
 	}
 	for _, c := range after.columns() {
 		if reason := columnDrift(before, after, c); reason != "" {

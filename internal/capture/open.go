@@ -36,6 +36,7 @@ func (s *session) open(ctx context.Context) error {
 	s.sequence = s.last.Sequence
 	s.expectsAnchor = s.last != anchor{}
 	s.unseen = s.progress.Unseen
+	s.horizon = s.progress.Horizon
 	if err := s.stream.Start(ctx, s.def.Slot, s.def.Publication, s.last.Commit.LSN); err != nil {
 		return fmt.Errorf("starting to read the slot %s: %w", s.def.Slot, err)
 	}
@@ -158,6 +159,7 @@ func (s *session) forgetHistory(ctx context.Context, reason historyError) error 
 	s.progress.Anchor = anchor{}
 	s.progress.Checked = commit{}
 	s.progress.Unseen = nil
+	s.progress.Horizon = 0
 	return s.save(ctx)
 }
 

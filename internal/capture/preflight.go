@@ -112,6 +112,10 @@ func (s *Service) preflight(ctx context.Context, d *definition, address pgsource
 	d.OwnsPublication = mayOwn && catalog.Publication.OID == 0
 	usable := s.planTables(plan, d, catalog, chosen, address.User)
 	planPublication(plan, d, catalog.Publication, usable, server.MayCreate)
+	if !server.HasGuard && needsGuard(d.Publication, catalog.Publication, usable) {
+		plan.Warnings = append(plan.Warnings, "if a table's primary key is dropped, PostgreSQL refuses its updates until it is unpublished; "+
+			"to prevent that, a superuser runs the output of: tidemark capture guard-sql")
+	}
 	plan.Problems = append(plan.Problems, unmatchedColumns(d.CaptureSpec, chosen, catalog.Tables)...)
 	for i, pattern := range chosen.tables {
 		if !slices.ContainsFunc(catalog.Tables, func(t *pgsource.Table) bool { return pattern.MatchString(t.String()) }) {
@@ -133,7 +137,7 @@ func identify(ctx context.Context, address pgsource.Address) (string, error) {
 
 // sqlName returns the name of a capture's publication, with which that of its slot begins.
 func sqlName(capture string) string {
-	return "tidemark_" + strings.ReplaceAll(strings.ToLower(capture), "-", "_")
+	return pgsource.PublicationPrefix + strings.ReplaceAll(strings.ToLower(capture), "-", "_")
 }
 
 // planTables returns the tables that may be published.

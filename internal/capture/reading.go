@@ -244,7 +244,14 @@ func (s *session) readingFailed(ctx context.Context, r *reading, err error) erro
 		work.chunkRows = firstChunkRows
 	}
 	s.digest = ""
-	return s.checkCatalog(ctx)
+	if err := s.checkCatalog(ctx); err != nil {
+		return err
+	}
+	// After a pause, a table that changes often would have changed again.
+	if !sameDefinition(r.request.query.Table, t.Shape.Source) {
+		work.retryAfter = time.Time{}
+	}
+	return nil
 }
 
 // noteChange passes a change of the stream to the reading.

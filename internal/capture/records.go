@@ -68,6 +68,8 @@ type progress struct {
 	Checked commit `json:"checked,omitzero"`
 	// Unseen has the transactions up to the anchor that queries did not see yet.
 	Unseen []uint32 `json:"unseen,omitempty"`
+	// Horizon is from before a check of the catalog that the tables' states include.
+	Horizon pgsource.Horizon `json:"horizon,omitempty"`
 	// Synced is the last request that was met.
 	Synced int64 `json:"synced,omitempty"`
 }
@@ -98,7 +100,10 @@ type tableState struct {
 	IsRemoved bool   `json:"removed,omitempty"`
 	// Repair is nil while the table only follows the stream.
 	Repair       *repair                `json:"repair,omitempty"`
+	Rewrites     rewrites               `json:"rewrites,omitzero"`
 	Verification *protocol.Verification `json:"verification,omitempty"`
+	// Suspended is the work of a verification that goes on after the repair, or nil.
+	Suspended *repair `json:"suspended,omitempty"`
 }
 
 // requests is what clients wait for.

@@ -35,6 +35,9 @@ func (s *session) handleRelation(ctx context.Context, m *pglogrepl.RelationMessa
 			return err
 		}
 	}
+	if t := s.byRelation[m.RelationID]; t != nil {
+		t.noteRows(m.RelationID)
+	}
 	// Through the root, a partition is described after its table. One that is gone already has left rows behind.
 	root := s.byRelation[announced]
 	if root != nil && root.Shape.ViaRoot && root.Shape.Source.IsPartitioned && s.byRelation[m.RelationID] == nil {

@@ -116,12 +116,26 @@ func (t *table) repairAll(reason string) {
 	if t.Repair != nil && t.Repair.Kind == copying {
 		r.Kind = copying
 	}
+	t.Rewrites = rewrites{}
+	t.dropSuspended()
 	t.setRepair(r)
 }
 
-// repairSome lets a running repair finish first, so that frequent changes of partitions cannot keep it from ever ending.
+func (t *table) dropSuspended() {
+	if t.Suspended != nil {
+		t.Suspended.sweep.stop()
+	}
+	t.Suspended = nil
+}
+
+// repairSome lets a running repair finish first and a verification go on afterwards, so that frequent changes of partitions
+// cannot keep either from ever ending.
 func (t *table) repairSome(reason string, passes ...pass) {
-	if t.Repair == nil || t.Repair.Kind == verifying {
+	if t.Repair != nil && t.Repair.Kind == verifying {
+		t.Suspended = t.Repair
+		t.Repair = nil
+	}
+	if t.Repair == nil {
 		t.setRepair(&repair{Kind: repairing, Reason: reason})
 	}
 	for _, p := range passes {
@@ -133,6 +147,11 @@ func (t *table) repairSome(reason string, passes ...pass) {
 // startVerification begins one that was asked for, or that a repair has interrupted.
 func (t *table) startVerification() {
 	if t.Repair != nil || t.Verification == nil || t.Verification.Done {
+		return
+	}
+	if t.Suspended != nil {
+		t.setRepair(t.Suspended)
+		t.Suspended = nil
 		return
 	}
 	restarted := *t.Verification // a round may still add to the former one

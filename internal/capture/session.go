@@ -46,6 +46,8 @@ type session struct {
 	byRelation map[uint32]*table
 	digest     string
 	readAt     time.Time
+	// horizon is from before the last check of the catalog.
+	horizon pgsource.Horizon
 
 	follower
 	rounds         rounds
@@ -197,6 +199,9 @@ func (s *session) checkpoint(ctx context.Context) error {
 	s.unseen = snapshot.Unseen(s.unseen)
 	// Until the buckets' positions have all recurred, it is not known that what was skipped is what they have.
 	if s.hasAnchor && len(s.ahead) == 0 {
+		if s.progress.Anchor != s.last { // the horizon alone is not worth a write
+			s.progress.Horizon = s.horizon
+		}
 		s.progress.Anchor = s.last
 		s.progress.Checked = s.last.Commit
 		s.progress.Unseen = s.unseen
@@ -208,7 +213,7 @@ func (s *session) checkpoint(ctx context.Context) error {
 
 	isBusy := false
 	for _, t := range s.tables {
-		isBusy = isBusy || (t.Repair != nil && t.Stopped == "" && !t.IsRemoved)
+		isBusy = isBusy || t.Rewrites.IsLocked || (t.Repair != nil && t.Stopped == "" && !t.IsRemoved)
 	}
 	if s.hasAnchor && (!isBusy || s.hasCompared || time.Since(s.worker.sessionStart) > checkInterval) {
 		s.worker.setStreaming(true)
@@ -273,10 +278,13 @@ func (s *session) reachSync(ctx context.Context) error {
 
 // requestVerification replaces a verification that is running, whose client then gets the result of this one.
 func (t *table) requestVerification(request verifyRequest) {
-	if t.Repair != nil && t.Repair.Kind == verifying {
+	if t.Verification != nil && !t.Verification.Done {
 		request.Repair = request.Repair || t.Verification.Repair
+	}
+	if t.Repair != nil && t.Repair.Kind == verifying {
 		t.setRepair(nil)
 	}
+	t.dropSuspended()
 	t.Verification = &protocol.Verification{Request: request.Request, Repair: request.Repair}
 	t.isDirty = true
 }

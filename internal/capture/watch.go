@@ -18,6 +18,23 @@ const rereadInterval = time.Minute
 
 // checkCatalog makes the tables follow the source's catalog, and starts the repairs that its changes call for.
 func (s *session) checkCatalog(ctx context.Context) error {
+	horizon, err := s.control.Horizon(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.followCatalog(ctx); err != nil {
+		return err
+	}
+	s.horizon = horizon
+	for _, t := range s.tables {
+		if err := s.sampleRewrites(ctx, t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *session) followCatalog(ctx context.Context) error {
 	digest, err := s.control.Digest(ctx)
 	if err != nil {
 		return err
@@ -102,44 +119,52 @@ func (s *session) readCatalog(ctx context.Context) (*pgsource.Catalog, error) {
 	case !s.def.OwnsPublication:
 		return catalog, nil
 	}
-	hasChanged := false
-	for _, sql := range publicationChanges(s.def.Publication, catalog) {
-		err := s.control.Apply(ctx, sql)
-		switch {
-		case err == nil:
-			hasChanged = true
-		case s.control.IsClosed():
+	unpublish, publish := publicationChanges(catalog)
+	if len(unpublish)+len(publish) == 0 {
+		return catalog, nil
+	}
+	for _, r := range unpublish {
+		err := s.control.Apply(ctx, pgsource.UnpublishSQL(s.def.Publication, r))
+		if err := s.tolerateRefusal(r, err); err != nil {
 			return nil, err
-		default:
-			s.log.Warn("the publication could not be changed", "statement", sql, "error", err)
-			if pgsource.IsLocked(err) {
-				s.digest = ""
-			}
 		}
 	}
-	if !hasChanged {
-		return catalog, nil
+	for _, t := range publish {
+		err := s.control.Publish(ctx, s.def.Publication, t)
+		if err := s.tolerateRefusal(t.Relation, err); err != nil {
+			return nil, err
+		}
 	}
 	return s.control.Catalog(ctx, s.def.Publication, s.selection.selects)
 }
 
-// publicationChanges returns the statements that publish exactly the selected tables that have a key. A table that has lost its
-// key comes first, since the application cannot update it while it is published.
-func publicationChanges(publication string, catalog *pgsource.Catalog) (statements []string) {
+// tolerateRefusal takes the result of publishing or unpublishing a table, which must not hold up the others.
+func (s *session) tolerateRefusal(r pgsource.Relation, err error) error {
+	if err == nil || s.control.IsClosed() {
+		return err
+	}
+	s.log.Warn("the publication could not be changed", "source", r.String(), "error", err)
+	if pgsource.IsLocked(err) {
+		s.digest = ""
+	}
+	return nil
+}
+
+// publicationChanges returns what makes the publication have exactly the selected tables that have a key.
+func publicationChanges(catalog *pgsource.Catalog) (unpublish []pgsource.Relation, publish []*pgsource.Table) {
 	isWanted := map[uint32]bool{}
-	var additions []string
 	for _, t := range catalog.Tables {
 		isWanted[t.OID] = keyProblem(t) == nil
 		if isWanted[t.OID] && !t.IsPublished && t.IsOwned {
-			additions = append(additions, pgsource.PublishSQL(publication, t))
+			publish = append(publish, t)
 		}
 	}
 	for _, member := range catalog.Publication.Members {
 		if !isWanted[member.OID] {
-			statements = append(statements, pgsource.UnpublishSQL(publication, member))
+			unpublish = append(unpublish, member)
 		}
 	}
-	return append(statements, additions...)
+	return unpublish, publish
 }
 
 // followRenames renames the tables whose source was renamed, if both names are free otherwise. Other tables go by their names.
@@ -217,12 +242,7 @@ func (s *session) review(t *table, source *pgsource.Table, publication pgsource.
 		return nil
 	}
 	t.Stopped = ""
-	switch {
-	case d.isTotal:
-		t.repairAll(d.reason)
-	case d.reason != "":
-		t.repairSome(d.reason, d.passes...)
-	}
+	t.takeDrift(d, s.horizon)
 	return next
 }
 
@@ -233,6 +253,9 @@ func (s *session) obstacle(t *table, next *shape, publication pgsource.Publicati
 	_, exists := s.o.Meta.View().Table(t.Name)
 	switch {
 	case keyProblem(source) != nil: // it must not be published
+		if problem := refusedWrites(s.def.Publication, source); problem != nil {
+			problems = append(problems, *problem)
+		}
 	case !publication.IsComplete:
 		problems = append(problems, incompletePublication(s.def.Publication))
 	case !source.IsPublished:

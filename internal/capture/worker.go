@@ -57,7 +57,7 @@ func (w *worker) Run(ctx context.Context) error {
 	defer helpers.Wait()
 	defer cancel()
 	helpers.Go(func() { w.job.Retry(ctx, "status", w.reportStatus) })
-	helpers.Go(func() { w.job.Retry(ctx, "slot", w.watchSlot) })
+	helpers.Go(func() { w.job.Retry(ctx, "slot", w.watchSource) })
 	if w.def.Paused {
 		<-ctx.Done()
 	}
@@ -129,7 +129,8 @@ func (w *worker) reportStatus(ctx context.Context) error {
 	}
 }
 
-func (w *worker) watchSlot(ctx context.Context) error {
+// watchSource looks for what hurts the source: published tables without a key, and retained WAL.
+func (w *worker) watchSource(ctx context.Context) error {
 	defer w.slot.Store(&slotReport{retainedBytes: -1})
 	address, err := w.service.addressOf(w.def)
 	if err != nil {
@@ -140,26 +141,41 @@ func (w *worker) watchSlot(ctx context.Context) error {
 		return err
 	}
 	defer conn.Close()
+	var measured slotReport
+	var measuredAt time.Time
 	for {
-		server, err := conn.Server(ctx)
+		warnings, err := w.unpublishKeyless(ctx, conn)
 		if err != nil {
 			return err
 		}
-		slot, err := conn.Slot(ctx, w.def.Slot)
-		if err != nil {
-			return err
+		if measured.retainedBytes < 0 || time.Since(measuredAt) >= slotInterval {
+			measuredAt = time.Now()
+			measured, err = w.measureSlot(ctx, conn)
+			if err != nil {
+				return err
+			}
 		}
-		report := &slotReport{retainedBytes: (slot.RetainedBytes + retainedStep - 1) / retainedStep * retainedStep, warnings: serverWarnings(server)}
-		interval := slotInterval
-		if !slot.Exists && !w.def.Paused { // a session is about to create it
-			report.retainedBytes = -1
-			interval = statusInterval
-		}
-		w.slot.Store(report)
+		w.slot.Store(&slotReport{retainedBytes: measured.retainedBytes, warnings: append(warnings, measured.warnings...)})
 		w.job.Report("slot", nil)
 		w.notify()
-		if !w.job.Wait(ctx, interval, nil) {
+		if !w.job.Wait(ctx, keyInterval, nil) {
 			return nil
 		}
 	}
+}
+
+func (w *worker) measureSlot(ctx context.Context, conn *pgsource.Conn) (slotReport, error) {
+	server, err := conn.Server(ctx)
+	if err != nil {
+		return slotReport{}, err
+	}
+	slot, err := conn.Slot(ctx, w.def.Slot)
+	if err != nil {
+		return slotReport{}, err
+	}
+	report := slotReport{retainedBytes: (slot.RetainedBytes + retainedStep - 1) / retainedStep * retainedStep, warnings: serverWarnings(server)}
+	if !slot.Exists && !w.def.Paused { // a session is about to create it
+		report.retainedBytes = -1
+	}
+	return report, nil
 }

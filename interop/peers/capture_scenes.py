@@ -3,6 +3,7 @@
 import itertools
 import random
 import shlex
+import time
 import unittest
 
 import pyarrow as pa
@@ -218,6 +219,107 @@ class Tables(Scene):
         self.check()
 
 
+class Rewrites(Scene):
+    """The tables have only integers, and so no TOAST table that would tell one rewrite from another."""
+
+    TABLES = """create table t (id int primary key, n int); insert into t select i, i from generate_series(0, 199) i;
+        create table p (like t including all) partition by range (id); create table p1 partition of p for values from (0) to (100);
+        create table p2 partition of p for values from (100) to (200); insert into p table t"""
+
+    def follow_rewrites(self, published: str, *may_be_unlogged: str) -> None:
+        wide = "create table wide (like t including all, v text); insert into wide table t"
+        self.capture(f"{self.TABLES}; {wide}; create publication theirs for {published}", publication="theirs")
+        self.step("update t set n = 0 where id < 9", "vacuum full t, p, wide", "cluster t using t_pkey", "reindex table concurrently t")
+        with self.paused():
+            self.sql("vacuum (full, freeze) t, p")
+            self.sql("truncate wide")
+        self.check()
+        self.assertEqual([self.repairs(table) for table in ("t", "p", "wide")], [1, 1, 1])
+        with self.paused():
+            for table in may_be_unlogged:
+                self.sql(f"alter table {table} set unlogged")
+                self.sql(f"delete from {table} where id < 9; update {table} set n = -1 where id = 50; insert into {table} values (1, 7)")
+                self.sql(f"alter table {table} set logged")
+                self.sql(f"vacuum (full, freeze) {table}")
+        self.check()
+
+    def test_a_publication_of_all_tables_repairs_only_real_rewrites(self) -> None:
+        self.follow_rewrites("all tables", "t", "p1", "wide")
+
+    def test_a_publication_of_named_tables_repairs_only_real_rewrites(self) -> None:
+        self.follow_rewrites("table t, p, wide", "p1")
+
+    def test_a_publication_of_a_schema_through_roots_repairs_only_real_rewrites(self) -> None:
+        self.follow_rewrites("tables in schema public with (publish_via_partition_root)", "t", "p1", "wide")
+        self.step("create schema tenant; alter publication theirs add tables in schema tenant")
+        self.assertEqual(self.repairs("t"), 2)
+        self.step("create schema away; alter table t set schema away; delete from away.t where id > 150; alter table away.t set schema public")
+
+    def test_a_copy_and_a_verification_end_although_the_tables_are_vacuumed_all_the_time(self) -> None:
+        self.sql(f"{self.TABLES}; create table empty partition of p default; create publication theirs for all tables with (publish_via_partition_root)")
+        connection = self.connect()
+
+        def vacuum() -> None:
+            connection.execute("vacuum full t, p")
+            time.sleep(0.2)
+
+        with repeating(vacuum):
+            self.create(publication="theirs", copy_rate=400)
+            self.assertEqual({v.differing for v in self.db.captures.verify(self.name, timeout=TIMEOUT).values()}, {0})
+        self.step("insert into p values (500, 0); truncate empty")
+
+    def test_a_rewritten_table_that_is_locked_says_so_and_holds_up_no_other(self) -> None:
+        self.capture(f"{self.TABLES}; create publication theirs for all tables", publication="theirs")
+        connection = self.connect()
+        with self.paused():
+            self.sql("alter table t set unlogged; delete from t where id < 9; alter table t set logged")
+            connection.execute("begin; lock t")
+        until("the table waits", lambda: "waiting for a lock" in self.state("t").reason)
+        self.sql("delete from p where id = 1")
+        until("the other goes on", lambda: self.rows("p").num_rows == 199)
+        connection.execute("commit")
+        self.check()
+
+
+class DroppedKeys(Scene):
+    def published(self) -> set[str]:
+        return {name for (name,) in self.sql("select prrelid::regclass::text from pg_publication_rel")}
+
+    def test_with_the_guard_no_update_fails_even_within_the_migration(self) -> None:
+        self.sql(f"""create role {self.name}; grant create on schema public to {self.name}; set role {self.name}; {PARTITIONED};
+            create table "A b" (like t including all); insert into "A b" table t; create table kept (like t including all);
+            create table u (like t); create unique index by_id on u (id); alter table u replica identity using index by_id""")
+
+        def warnings() -> str:
+            return " ".join(self.db.captures.check(self.name, self.pg.url(self.name), "*").warnings)
+
+        self.assertIn("guard-sql", warnings())
+        self.sql(2 * self.server.run("capture", "guard-sql"))
+        self.assertNotIn("guard-sql", warnings())
+        self.create()
+        self.check()
+        self.sql(f"""set role {self.name}; alter table t drop constraint t_pkey; update t set v = 'x';
+            alter table "A b" replica identity nothing; delete from "A b" where id < 9; drop index by_id; delete from u""")
+        self.assertEqual(self.published(), {"kept"})
+        self.step('alter table t add primary key (id); alter table "A b" replica identity default; drop table u')
+        self.step("alter table t drop constraint t_pkey; update t set v = 'y'; alter table t add primary key (id)")
+
+    def test_a_paused_capture_unpublishes_the_table(self) -> None:
+        self.capture(PLAIN)
+        with self.paused():
+            self.sql("alter table t drop constraint t_pkey")
+            until("the table is unpublished", lambda: not self.published())
+            self.sql("update t set v = 'x'; alter table t add primary key (id)")
+        self.check()
+
+    def test_the_message_has_the_sql_for_a_publication_of_someone_else(self) -> None:
+        self.capture(PLAIN + "; create publication theirs for all tables", publication="theirs")
+        self.sql("alter table t drop constraint t_pkey")
+        self.sql(self.stopped().partition("must run: ")[2])
+        self.step("update t set v = 'x'", "alter table t add primary key (id)")
+        self.step("alter table t drop constraint t_pkey; insert into t values (1, 'twin'); delete from t where v = 'twin'; alter table t add primary key (id)")
+
+
 class Types(Scene):
     def test_every_type_arrives_exactly_whatever_the_databases_settings(self) -> None:
         values = {
@@ -232,10 +334,13 @@ class Types(Scene):
             "jsonb": ['{"n": 1e400}'], "jsonpath": ["$.a[*]"], "xml": ["<a>b</a>"], "macaddr": ["08:00:2b:01:02:03"], "cidr": ["10.0.0.0/8"],
             "bit(3)": ["101"], "varbit": [""], "point": ["(0.1,2)"], "box": ["(1,1),(0,0)"], "circle": ["<(0,0),1>"], "path": ["[(0,0),(1,1)]"],
             "tsvector": ["a:1 b"], "tsquery": ["a & b"], "pg_lsn": ["1/A"], "int4range": ["[1,5]", "empty"], "tstzrange": ["[2020-01-01,)"],
+            '"char"': ["a"], "line": ["{1,-1,0.1}"], "lseg": ["[(0,0),(1,1)]"], "polygon": ["((0,0),(1,1),(1,0))"], "macaddr8": ["08:00:2b:01:02:03:04:05"],
+            "xid": ["4294967295"], "xid8": ["18446744073709551615"], "tid": ["(1,2)"], "pg_snapshot": ["10:20:14"], "regclass": ["pg_class"],
+            "int2vector": ["1 2"], "numeric(3,-2)": ["-99900"], "numeric(2,5)": ["0.00099"], "numrange": ["(,1.50]"], "daterange": ["[2020-01-01,infinity]"],
             "int4multirange": ["{[1,2),[5,7)}"], "public.mood": ["sad"], "public.price": ["1.5"], "public.pair": ['(1,"a b")', "(,)"],
         }
         kinds = list(values)
-        in_arrays = [kind for kind in kinds if kind not in ("float4", "public.price")]
+        in_arrays = [kind for kind in kinds if kind not in ("float4", "int2vector", "public.price")]
         columns = [f"s{i} {kind}" for i, kind in enumerate(kinds)] + [f"a{i} {kind}[]" for i, kind in enumerate(in_arrays)]
         self.sql(f"""create type mood as enum ('sad'); create domain price as numeric(7, 2); create type pair as (a int, b text);
             create table t (id int primary key, padded char(4) default 'a', address inet default '::1', none int[] default '{{}}', {", ".join(columns)})""")

@@ -24,13 +24,19 @@ func (r Relation) Quoted() string { return Quote(r.Schema, r.Name) }
 type Table struct {
 	Relation
 	// File changes when the table is rewritten or truncated.
-	File          uint32   `json:"file,omitempty"`
+	File uint32 `json:"file,omitempty"`
+	// Toast is the OID of the table with its large values, or 0. A rewrite by ALTER TABLE changes it; VACUUM FULL and TRUNCATE do not.
+	Toast         uint32   `json:"toast,omitempty"`
 	IsPartitioned bool     `json:"partitioned,omitempty"`
 	Columns       []Column `json:"columns"`
 	// Key has the numbers of the columns that identify a row in the stream: those of the replica identity's index, or else of the
 	// primary key.
 	Key             []int16 `json:"key"`
 	IsKeyDeferrable bool    `json:"deferrable,omitempty"`
+	// KeyConstraint is the OID of the primary key, which REINDEX keeps, or 0.
+	KeyConstraint uint32 `json:"key_constraint,omitempty"`
+	// HasFullIdentity is set if the table, or else each partition, has REPLICA IDENTITY FULL.
+	HasFullIdentity bool `json:"full_identity,omitempty"`
 	// LacksIdentity is set if the table or one of its partitions has a replica identity without that key.
 	LacksIdentity bool `json:"lacks_identity,omitempty"`
 	// HasGeneratedIdentity is set for REPLICA IDENTITY FULL with a generated column, from PostgreSQL 18 on.
@@ -45,6 +51,9 @@ type Table struct {
 	IsPublished bool `json:"published,omitempty"`
 	// Membership identifies the entry that names the table in the publication. It is 0 if there is none, as with FOR ALL TABLES.
 	Membership uint32 `json:"membership,omitempty"`
+	// SchemaMembership is set if it is published only as part of its schema. It changes when the schema is published again, and
+	// when the table returns from another schema.
+	SchemaMembership string `json:"schema_membership,omitempty"`
 	// IsFiltered is set if the publication has a row filter or a column list for it.
 	IsFiltered bool `json:"filtered,omitempty"`
 
@@ -58,8 +67,9 @@ type Table struct {
 
 // Partition is a leaf of a partitioned table.
 type Partition struct {
-	OID  uint32 `json:"oid"`
-	File uint32 `json:"file"`
+	OID   uint32 `json:"oid"`
+	File  uint32 `json:"file"`
+	Toast uint32 `json:"toast,omitempty"`
 	// Attached changes when it, or a partition between it and the table, is attached again.
 	Attached int64 `json:"attached"`
 }
@@ -85,7 +95,7 @@ type Column struct {
 type Publication struct {
 	// OID is 0 if there is none with the name.
 	OID uint32 `json:"oid"`
-	// Stamp changes with its options and its schemas.
+	// Stamp changes with its options.
 	Stamp string `json:"stamp"`
 	// IsComplete is set if it publishes inserts, updates, deletes and truncations.
 	IsComplete bool `json:"complete"`
@@ -152,13 +162,14 @@ tree (root, oid, attached) AS (
 	FROM tree t JOIN pg_inherits i ON i.inhparent = t.oid JOIN pg_class c ON c.oid = i.inhrelid AND c.relispartition),
 parts AS (
 	SELECT t.root,
-		json_agg(json_build_object('oid', c.oid::int8, 'file', c.relfilenode::int8, 'attached', t.attached) ORDER BY c.oid)
+		json_agg(json_build_object('oid', c.oid::int8, 'file', c.relfilenode::int8, 'toast', c.reltoastrelid::int8, 'attached', t.attached) ORDER BY c.oid)
 			FILTER (WHERE c.relispartition AND c.relkind <> 'p') AS partitions,
 		bool_or(c.relkind = 'f' OR c.relpersistence <> 'p') AS unlogged,
 		bool_or(c.relreplident = 'n' OR (c.relreplident = 'i' AND NOT EXISTS (
 			SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indisreplident AND (i.indisprimary OR (c.oid = t.root AND c.relkind = 'r'))))) AS lacks_identity,
 		bool_or(c.relreplident = 'f' AND current_setting('server_version_num')::int >= 180000
 			AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped)) AS generated_identity,
+		bool_and(c.relreplident = 'f' OR c.relkind = 'p') AS full_identity,
 		bool_or(e.filtered) AS filtered,
 		bool_or(c.oid = t.root AND (e.oid IS NOT NULL OR c.relnamespace IN (SELECT oid FROM schemas))) OR (SELECT puballtables FROM publication) AS published,
 		max(e.oid::int8) FILTER (WHERE c.oid = t.root) AS membership,
@@ -173,12 +184,17 @@ used (oid) AS (
 schemas AS (SELECT s.oid AS entry, s.pnnspid AS oid FROM pg_publication_namespace s JOIN publication p ON p.oid = s.pnpubid)
 SELECT json_build_object(
 'publication', (SELECT json_build_object('oid', p.oid::int8, 'complete', p.complete, 'via_root', p.pubviaroot,
-	'stamp', concat(p.oid, ' ', p.xmin, ' ', (SELECT sum(entry::int8) FROM schemas)),
+	'stamp', concat(p.oid, ' ', p.xmin),
 	'members', (SELECT json_agg(json_build_object('oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname))
 		FROM entries e JOIN pg_class c ON c.oid = e.prrelid JOIN pg_namespace n ON n.oid = c.relnamespace)) FROM publication p),
 'tables', (SELECT json_agg(json_build_object('oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname, 'file', c.relfilenode::int8,
 	'partitioned', c.relkind = 'p', 'partitions', p.partitions, 'unlogged', p.unlogged, 'lacks_identity', p.lacks_identity,
 	'generated_identity', p.generated_identity, 'published', p.published, 'membership', p.membership, 'filtered', p.filtered, 'rows', p.rows,
+	'toast', c.reltoastrelid::int8, 'full_identity', p.full_identity,
+	'key_constraint', (SELECT oid::int8 FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p'),
+	'schema_membership', (SELECT concat(s.entry, ' ', (SELECT max(d.xmin::text) FROM pg_depend d
+			WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.refclassid = 'pg_namespace'::regclass))
+		FROM schemas s WHERE s.oid = c.relnamespace AND p.membership IS NULL),
 	'may_use_schema', has_schema_privilege(n.oid, 'USAGE'), 'may_select', has_table_privilege(c.oid, 'SELECT'),
 	'owned', pg_has_role(c.relowner, 'USAGE'), 'row_security', row_security_active(c.oid),
 	'key', (k.indkey::int2[])[0:k.indnkeyatts - 1], 'deferrable', NOT k.indimmediate,

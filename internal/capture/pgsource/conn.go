@@ -106,6 +106,17 @@ func (c *Conn) exec(ctx context.Context, sql string) error {
 	return c.pg.Exec(ctx, sql).Close()
 }
 
+// inTransaction commits what do has done, unless that fails.
+func (c *Conn) inTransaction(ctx context.Context, do func() error) error {
+	if err := c.exec(ctx, "BEGIN"); err != nil {
+		return err
+	}
+	if err := do(); err != nil {
+		return errors.Join(err, c.exec(ctx, "ROLLBACK"))
+	}
+	return c.exec(ctx, "COMMIT")
+}
+
 // eachRow passes the text of each row to visit, which must not keep it.
 func (c *Conn) eachRow(ctx context.Context, sql string, arguments []string, visit func(values [][]byte)) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)

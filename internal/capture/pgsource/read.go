@@ -59,10 +59,7 @@ func (c *Conn) Read(ctx context.Context, q Query, visit func(values [][]byte)) (
 
 // tryRead locks before it takes the snapshot, because one that is older than a rewrite would see an empty table.
 func (c *Conn) tryRead(ctx context.Context, q Query, asText bool, visit func(values [][]byte)) (Snapshot, error) {
-	from := "ONLY " + q.Table.Quoted()
-	if q.Table.IsPartitioned {
-		from = q.Table.Quoted()
-	}
+	from := q.Table.from()
 	if err := c.exec(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; LOCK TABLE "+from+" IN ACCESS SHARE MODE"); err != nil {
 		return Snapshot{}, err
 	}
@@ -82,20 +79,35 @@ func (c *Conn) tryRead(ctx context.Context, q Query, asText bool, visit func(val
 	}
 	conditions, arguments := q.conditions(asText)
 	if q.Partition != 0 {
-		// Reading through the table needs no rights on the partition, and its bounds let the planner skip the others.
-		bounds, err := c.text(ctx, "SELECT pg_get_partition_constraintdef($1::oid)", fmt.Sprint(q.Partition))
+		condition, err := c.relationCondition(ctx, q.Partition)
 		if err != nil {
 			return snapshot, err
 		}
-		conditions = append(conditions, fmt.Sprintf("tableoid = %d::oid", q.Partition))
-		if bounds != "" {
-			conditions = append(conditions, bounds)
-		}
+		conditions = append(conditions, condition)
 	}
 	if err := c.findOperators(ctx, q.Key); err != nil {
 		return snapshot, err
 	}
 	return snapshot, c.eachRow(ctx, q.sql(from, conditions), arguments, visit)
+}
+
+// from names the table with its partitions, but without the tables that inherit from it.
+func (t *Table) from() string {
+	if t.IsPartitioned {
+		return t.Quoted()
+	}
+	return "ONLY " + t.Quoted()
+}
+
+// relationCondition selects the rows of one relation. Reading a partition through its table needs no rights on the partition,
+// and its bounds let the planner skip the others.
+func (c *Conn) relationCondition(ctx context.Context, oid uint32) (string, error) {
+	condition := fmt.Sprintf("tableoid = %d::oid", oid)
+	bounds, err := c.text(ctx, "SELECT pg_get_partition_constraintdef($1::oid)", fmt.Sprint(oid))
+	if bounds != "" {
+		condition += " AND " + bounds
+	}
+	return condition, err
 }
 
 // findOperators puts the schemas of a key's types on the search path. Without that, a type such as citext would be sorted by

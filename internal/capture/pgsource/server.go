@@ -26,6 +26,7 @@ type Server struct {
 	Synchronous string `json:"synchronous"` // synchronous_standby_names
 	MayCreate   bool   `json:"may_create"`
 	MayEmit     bool   `json:"may_emit"`
+	HasGuard    bool   `json:"has_guard"` // the trigger of GuardSQL
 }
 
 // Server reads the settings and rights.
@@ -38,6 +39,7 @@ func (c *Conn) Server(ctx context.Context) (s Server, err error) {
 		'bounds_wal', current_setting('max_slot_wal_keep_size', true) <> '-1',
 		'synchronous', current_setting('synchronous_standby_names'),
 		'may_create', has_database_privilege(current_database(), 'CREATE'),
+		'has_guard', EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'tidemark_guard' AND evtenabled IN ('O', 'A')),
 		'may_emit', (SELECT bool_and(has_function_privilege(oid, 'EXECUTE')) FROM pg_proc WHERE proname = 'pg_logical_emit_message'))`)
 	return s, err
 }
@@ -108,7 +110,7 @@ func (c *Conn) Writers(ctx context.Context, t *Table) (ids []string, err error) 
 	return ids, err
 }
 
-// Apply runs a statement that this package has made, such as that of [PublishSQL].
+// Apply runs a statement that this package has made, such as that of [UnpublishSQL].
 func (c *Conn) Apply(ctx context.Context, sql string) error { return c.exec(ctx, sql) }
 
 // CreatePublicationSQL returns the statement that creates a publication of some tables, or of none. It publishes partitions under

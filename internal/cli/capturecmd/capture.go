@@ -27,7 +27,7 @@ func New() *cobra.Command {
 	}
 	server := fclient.AddFlags(c)
 	c.AddCommand(newCreate(server), newList(server), newDescribe(server), newVerify(server), newPause(server), newResume(server), newAlter(server),
-		newDelete(server))
+		newDelete(server), newGuardSQL())
 	return c
 }
 

@@ -1,0 +1,75 @@
+package capture
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func TestAVerificationGoesOnAfterAPartialRepairAndRestartsAfterATotalOne(t *testing.T) {
+	table := following(orders())
+	table.requestVerification(verifyRequest{Request: 1})
+	table.startVerification()
+	table.Repair.Passes[0].After = []string{"7"}
+	table.Verification.Differing = 1
+	require.Equal(t, protocol.TableFollowing, table.describe().State)
+
+	table.repairSome("a new partition", pass{Partition: 2})
+	require.Equal(t, protocol.TableRepairing, table.describe().State)
+	table = restarted(t, table)
+	table.setRepair(nil)
+	table.startVerification()
+	require.Equal(t, &repair{Kind: verifying, Passes: []pass{{After: []string{"7"}}, {IsSweep: true}}}, table.Repair)
+	require.EqualValues(t, 1, table.Verification.Differing)
+
+	table.repairSome("a new partition", pass{Partition: 3})
+	table.repairAll("a new column")
+	table.setRepair(nil)
+	table.startVerification()
+	require.Equal(t, allPasses(), table.Repair.Passes)
+	require.Zero(t, table.Verification.Differing)
+}
+
+func TestASecondVerificationKeepsTheFirstOnesRequestToMend(t *testing.T) {
+	table := following(orders())
+	table.requestVerification(verifyRequest{Request: 1, Repair: true})
+	table.requestVerification(verifyRequest{Request: 2})
+	require.True(t, table.Verification.Repair)
+	table.Verification.Done = true
+	table.requestVerification(verifyRequest{Request: 3})
+	require.False(t, table.Verification.Repair)
+}
+
+func TestTooManyMovedKeysBecomeAnotherPass(t *testing.T) {
+	r := &repair{Passes: []pass{{After: []string{"7"}}}}
+	for range 5 {
+		r.noteMove("from", strings.Repeat("k", maxRecheckBytes/2))
+	}
+	require.Len(t, r.Recheck, 2)
+	require.Equal(t, []pass{{After: []string{"7"}}, {}}, r.Passes)
+}
+
+func TestTheSmallestTableThatIsDueIsReadFirst(t *testing.T) {
+	now := time.Now()
+	s := &session{tables: map[string]*table{}}
+	for rows, name := range []string{"stopped", "waiting", "small", "large"} {
+		table := following(orders(func(t *pgsource.Table) { t.Rows = int64(rows) }))
+		table.target = &target{}
+		table.repairAll("")
+		s.tables[name] = table
+	}
+	s.tables["stopped"].target = nil
+	s.tables["waiting"].Repair.retryAfter = now.Add(time.Minute)
+	next, _ := s.nextRepair(now)
+	require.Same(t, s.tables["small"], next)
+
+	s.throttledUntil = now.Add(time.Second)
+	next, later := s.nextRepair(now)
+	require.Nil(t, next)
+	require.Equal(t, s.throttledUntil, later)
+}
