@@ -162,7 +162,7 @@ type catalogView struct{ *State }
 
 // Node implements [catalog.View].
 func (v catalogView) Node(id catalog.NodeID) (catalog.NodeState, bool) {
-	n, known := v.nodes.get(int32(id))
+	n, known := treeGet(v.nodes, int32(id))
 	if !known {
 		return catalog.NodeState{}, false
 	}

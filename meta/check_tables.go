@@ -9,9 +9,9 @@ import (
 // epoch that no leader was assigned, and a tombstone that nothing waits for.
 func (s *State) CheckTables() iter.Seq[error] {
 	return func(yield func(error) bool) {
-		for stream, id := range s.bucketOf.all() {
+		for stream, id := range treeAll(s.bucketOf) {
 			b, known := s.Bucket(id)
-			row, there := s.streams.get(stream)
+			row, there := treeGet(s.streams, stream)
 			var err error
 			switch {
 			case !known || b.Stream != stream:
@@ -25,8 +25,8 @@ func (s *State) CheckTables() iter.Seq[error] {
 				return
 			}
 		}
-		for stream, d := range s.dropped.all() {
-			if _, there := s.streams.get(stream); there || s.hasWriterSnapshot(d.WriterSnapshotKey()) {
+		for stream, d := range treeAll(s.dropped) {
+			if _, there := treeGet(s.streams, stream); there || s.hasWriterSnapshot(d.WriterSnapshotKey()) {
 				continue
 			}
 			if !yield(fmt.Errorf("the dropped bucket %s is gone, but its tombstone is not", d.BucketID)) {

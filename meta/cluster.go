@@ -91,12 +91,12 @@ type LogEnd struct {
 func (s *State) Clustered() bool { return s.clustered }
 
 // Broker returns the registration of a node.
-func (s *State) Broker(id int32) (Broker, bool) { return s.brokers.get(id) }
+func (s *State) Broker(id int32) (Broker, bool) { return treeGet(s.brokers, id) }
 
 // Brokers yields every registration in the order of ids.
 func (s *State) Brokers() iter.Seq[Broker] {
 	return func(yield func(Broker) bool) {
-		for _, b := range s.brokers.all() {
+		for _, b := range treeAll(s.brokers) {
 			if !yield(b) {
 				return
 			}
@@ -105,7 +105,7 @@ func (s *State) Brokers() iter.Seq[Broker] {
 }
 
 // BrokerCount is how many brokers are registered, alive or not.
-func (s *State) BrokerCount() int { return s.brokers.len() }
+func (s *State) BrokerCount() int { return treeLen(s.brokers) }
 
 // BrokersIndex is the index of the last entry that changed a broker.
 func (s *State) BrokersIndex() uint64 { return s.brokersIndex }
@@ -120,7 +120,7 @@ func (s *State) Leader(a Assignment) int32 {
 
 // Assignment returns the placement of a partition.
 func (t *Topic) Assignment(partition int32) Assignment {
-	if a, ok := t.assignments.get(partition); ok {
+	if a, ok := treeGet(t.assignments, partition); ok {
 		return *a
 	}
 	return Assignment{Leader: -1}
@@ -129,7 +129,7 @@ func (t *Topic) Assignment(partition int32) Assignment {
 // Assignments yields the partitions that were placed, in order.
 func (t *Topic) Assignments() iter.Seq2[int32, Assignment] {
 	return func(yield func(int32, Assignment) bool) {
-		for i, a := range t.assignments.all() {
+		for i, a := range treeAll(t.assignments) {
 			if !yield(i, *a) {
 				return
 			}

@@ -53,11 +53,11 @@ func (c LeadBucket) apply(t *transition) Result {
 	if table == nil {
 		return r
 	}
-	p, known := table.partitions.get(c.Bucket.Partition)
+	p, known := treeGet(table.partitions, c.Bucket.Partition)
 	if !known {
 		return reject(PartitionNotExist, "table %d has no partition %d", c.Bucket.Table, c.Bucket.Partition)
 	}
-	b, known := p.buckets.get(c.Bucket.Bucket)
+	b, known := treeGet(p.buckets, c.Bucket.Bucket)
 	switch {
 	case !known:
 		return reject(InvalidArgument, "table %d has no bucket %d", c.Bucket.Table, c.Bucket.Bucket)
@@ -66,9 +66,9 @@ func (c LeadBucket) apply(t *transition) Result {
 	}
 	b.LeaderEpoch, b.Node = b.LeaderEpoch+1, c.Node
 	led := *p
-	led.buckets = p.buckets.set(c.Bucket.Bucket, b)
+	led.buckets = treeSet(p.buckets, c.Bucket.Bucket, b)
 	changed := *table
-	changed.partitions = table.partitions.set(p.ID, &led)
+	changed.partitions = treeSet(table.partitions, p.ID, &led)
 	t.putTable(&changed)
 	return Result{ID: uint64(b.LeaderEpoch)}
 }

@@ -140,12 +140,12 @@ func applyEach[C Command](t *transition, commands []C) (r Result) {
 
 func (c ChangeTables) checkExpected(s *State) Result {
 	for _, k := range c.ExpectKeys {
-		if present, _ := s.kv.get(k.Key); present.Version != k.Version {
+		if present, _ := treeGet(s.kv, k.Key); present.Version != k.Version {
 			return reject(ConfigConflict, "the key %q was changed at the same time", k.Key)
 		}
 	}
 	for _, expected := range c.ExpectTables {
-		if table, exists := s.tables.get(expected.ID); !exists || table.Expected() != expected {
+		if table, exists := treeGet(s.tables, expected.ID); !exists || table.Expected() != expected {
 			return reject(ConfigConflict, "table %q was changed at the same time", expected.Name)
 		}
 	}
@@ -159,13 +159,13 @@ func (t *transition) renameTables(names []TableName) Result {
 		if table == nil {
 			return r
 		}
-		if _, named := t.next.tableNames.get(table.Name); !named || !isTableName(n.Name) || t.next.holdsTopic(table) {
+		if _, named := treeGet(t.next.tableNames, table.Name); !named || !isTableName(n.Name) || t.next.holdsTopic(table) {
 			return reject(InvalidArgument, "table %q cannot be renamed to %q", table.Name, n.Name)
 		}
-		t.next.tableNames = t.next.tableNames.remove(table.Name)
+		t.next.tableNames = treeRemove(t.next.tableNames, table.Name)
 	}
 	for _, n := range names {
-		if _, taken := t.next.tableNames.get(n.Name); taken {
+		if _, taken := treeGet(t.next.tableNames, n.Name); taken {
 			return reject(TableExists, "table %q exists", n.Name)
 		}
 		table, _ := t.findTable(n.ID)

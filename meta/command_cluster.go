@@ -95,12 +95,12 @@ func (c RegisterBroker) apply(t *transition) Result {
 		return reject(InvalidArgument, "broker %d has no address", b.ID)
 	}
 	b.Epoch, b.State = t.next.index, BrokerActive
-	t.next.brokers, t.next.brokersIndex = t.next.brokers.set(b.ID, b), t.next.index
+	t.next.brokers, t.next.brokersIndex = treeSet(t.next.brokers, b.ID, b), t.next.index
 	return Result{ID: b.Epoch}
 }
 
 func (c SetBrokerState) apply(t *transition) Result {
-	b, ok := t.next.brokers.get(c.Node)
+	b, ok := treeGet(t.next.brokers, c.Node)
 	switch {
 	case !ok || b.Epoch != c.Epoch:
 		return reject(NodeEpochMismatch, "broker %d is not at epoch %d", c.Node, c.Epoch)
@@ -108,18 +108,18 @@ func (c SetBrokerState) apply(t *transition) Result {
 		return reject(InvalidArgument, "broker %d is %s and cannot become %s", c.Node, b.State, c.State)
 	}
 	b.State = c.State
-	t.next.brokers, t.next.brokersIndex = t.next.brokers.set(b.ID, b), t.next.index
+	t.next.brokers, t.next.brokersIndex = treeSet(t.next.brokers, b.ID, b), t.next.index
 	return Result{}
 }
 
 func (c UnregisterBroker) apply(t *transition) Result {
-	switch b, ok := t.next.brokers.get(c.Node); {
+	switch b, ok := treeGet(t.next.brokers, c.Node); {
 	case !ok:
 		return reject(NodeEpochMismatch, "broker %d is not registered", c.Node)
 	case b.Alive():
 		return reject(InvalidArgument, "broker %d is running", c.Node)
 	}
-	t.next.brokers, t.next.brokersIndex = t.next.brokers.remove(c.Node), t.next.index
+	t.next.brokers, t.next.brokersIndex = treeRemove(t.next.brokers, c.Node), t.next.index
 	return Result{}
 }
 
@@ -141,7 +141,7 @@ func (c PlacePartitions) apply(t *transition) Result {
 	placed := *topic
 	for i, a := range c.Assignments {
 		a.Version, a.Eligible = 1, nil
-		placed.assignments = placed.assignments.set(c.Existing+int32(i), &a)
+		placed.assignments = treeSet(placed.assignments, c.Existing+int32(i), &a)
 	}
 	t.putTopic(&placed)
 	return Result{}
@@ -168,7 +168,7 @@ func (c ChangePartitions) apply(t *transition) Result {
 		}
 		next.leaderEpochs[i] += int32(change.SkipEpochs)
 		a.Version++
-		next.assignments = next.assignments.set(i, &a)
+		next.assignments = treeSet(next.assignments, i, &a)
 		r.Count++
 	}
 	t.putTopic(&next)
@@ -193,7 +193,7 @@ func distinctSubset(nodes, of []int32) bool {
 // admit a node that has come back with an empty disk.
 func (t *transition) stillRunning(a Assignment) bool {
 	return !slices.ContainsFunc(a.InSync, func(node int32) bool {
-		b, ok := t.next.brokers.get(node)
+		b, ok := treeGet(t.next.brokers, node)
 		return !ok || b.State == BrokerStopped || b.Epoch > a.Verified
 	})
 }

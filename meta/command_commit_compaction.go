@@ -14,7 +14,7 @@ func (c CommitObjects) replaceSets(t *transition) Result {
 	var sources []catalog.Range
 	seen := make(map[catalog.ObjectID]struct{}, len(c.Compacted))
 	for _, id := range c.Compacted {
-		set, known := t.next.sets.get(id)
+		set, known := treeGet(t.next.sets, id)
 		if _, twice := seen[id]; twice || !known {
 			return reject(InvalidArgument, "object %d is not a stream-set object", id)
 		}
@@ -27,7 +27,7 @@ func (c CommitObjects) replaceSets(t *transition) Result {
 		if out.End <= out.Start {
 			return reject(InvalidArgument, "stream %d from %d to %d", out.Stream, out.Start, out.End)
 		}
-		if row, known := t.next.streams.get(out.Stream); known && out.End > row.End {
+		if row, known := treeGet(t.next.streams, out.Stream); known && out.End > row.End {
 			return reject(OffsetOutOfRange, "stream %d ends at %d, not at %d", out.Stream, row.End, out.End)
 		}
 	}
@@ -65,7 +65,7 @@ func (c CommitObjects) addLive(t *transition, dataMs int64) {
 
 // isAlive reports whether records that end at an offset of a stream are above its start.
 func (t *transition) isAlive(id catalog.StreamID, end int64) bool {
-	row, known := t.next.streams.get(id)
+	row, known := treeGet(t.next.streams, id)
 	return known && end > row.Start
 }
 
@@ -101,7 +101,7 @@ type run struct {
 func (t *transition) liveRuns(ranges []catalog.Range) ([]run, Result) {
 	var cut []run
 	for _, r := range ranges {
-		if row, known := t.next.streams.get(r.Stream); known && r.End > row.Start {
+		if row, known := treeGet(t.next.streams, r.Stream); known && r.End > row.Start {
 			cut = append(cut, run{r.Stream, max(r.Start, row.Start), r.End})
 		}
 	}

@@ -53,7 +53,7 @@ func (c CompactStream) apply(t *transition) Result {
 	if r := t.checkNode(c.Node, c.NodeEpoch); r.Code != OK {
 		return r
 	}
-	if o, live := t.next.objects.get(c.Object); live && o.Stream == c.Stream {
+	if o, live := treeGet(t.next.objects, c.Object); live && o.Stream == c.Stream {
 		return reject(Redundant, "object %d is part of stream %d", c.Object, c.Stream)
 	}
 	row, r := t.findStream(c.Stream)
@@ -88,7 +88,7 @@ func (c CompactStream) sources(t *transition) ([]*catalog.StreamObjectState, Res
 		if c.isNewComponent(t, i) {
 			continue
 		}
-		o, known := t.next.objects.get(id)
+		o, known := treeGet(t.next.objects, id)
 		if _, twice := replaced[id]; twice || !known || o.Stream != c.Stream {
 			return nil, reject(InvalidArgument, "object %d does not belong to stream %d", id, c.Stream)
 		}

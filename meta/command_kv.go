@@ -75,7 +75,7 @@ func (c PutKvIfAbsent) apply(t *transition) Result {
 	if r := t.checkPut(c.Key, c.Value); r.Code != OK {
 		return r
 	}
-	if present, ok := t.next.kv.get(c.Key); ok {
+	if present, ok := treeGet(t.next.kv, c.Key); ok {
 		return present.result()
 	}
 	return t.putKv(c.Key, c.Value)
@@ -85,11 +85,11 @@ func (c DeleteKv) apply(t *transition) Result {
 	if r := checkPair(c.Key, nil); r.Code != OK {
 		return r
 	}
-	present, ok := t.next.kv.get(c.Key)
+	present, ok := treeGet(t.next.kv, c.Key)
 	if !ok {
 		return Result{}
 	}
-	t.next.kv = t.next.kv.remove(c.Key)
+	t.next.kv = treeRemove(t.next.kv, c.Key)
 	t.keyRemoved(c.Key)
 	return present.result()
 }
@@ -98,14 +98,14 @@ func (c DeleteKvIfMatches) apply(t *transition) Result {
 	if r := checkPair(c.Key, c.Value); r.Code != OK {
 		return r
 	}
-	present, ok := t.next.kv.get(c.Key)
+	present, ok := treeGet(t.next.kv, c.Key)
 	if !ok {
 		return Result{}
 	}
 	if !bytes.Equal(present.Value, c.Value) {
 		return reject(Redundant, "key %q has another value", c.Key)
 	}
-	t.next.kv = t.next.kv.remove(c.Key)
+	t.next.kv = treeRemove(t.next.kv, c.Key)
 	t.keyRemoved(c.Key)
 	return present.result()
 }
@@ -114,7 +114,7 @@ func (c CasKv) apply(t *transition) Result {
 	if r := t.checkPut(c.Key, c.Value); r.Code != OK {
 		return r
 	}
-	present, _ := t.next.kv.get(c.Key)
+	present, _ := treeGet(t.next.kv, c.Key)
 	if present.Version != c.Expected {
 		return present.result()
 	}
@@ -154,7 +154,7 @@ func (t *transition) checkPut(key string, value []byte) Result {
 func (t *transition) putKv(key string, value []byte) Result {
 	t.next.kvVersion++
 	v := KV{Value: bytes.Clone(value), Version: t.next.kvVersion} // not the entry's bytes: they would stay with it
-	t.next.kv = t.next.kv.set(key, v)
+	t.next.kv = treeSet(t.next.kv, key, v)
 	return v.result()
 }
 

@@ -64,7 +64,7 @@ func (r *reader) level() Level {
 }
 
 func (c AnnounceLevel) apply(t *transition) Result {
-	row, known := t.next.nodes.get(c.Node)
+	row, known := treeGet(t.next.nodes, c.Node)
 	switch {
 	case !known || row.Incarnation != c.Incarnation:
 		return reject(NodeEpochMismatch, "node %d is another process now", c.Node)
@@ -73,7 +73,7 @@ func (c AnnounceLevel) apply(t *transition) Result {
 	case c.Level < t.next.level:
 		return reject(LevelTooLow, "the log is at level %d, node %d understands %d", t.next.level, c.Node, c.Level)
 	}
-	t.next.levels = t.next.levels.set(c.Node, NodeLevel{
+	t.next.levels = treeSet(t.next.levels, c.Node, NodeLevel{
 		Node: c.Node, Level: c.Level, Build: c.Build, incarnation: c.Incarnation,
 	})
 	return Result{ID: uint64(t.next.level)}

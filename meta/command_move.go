@@ -95,7 +95,7 @@ func (c MoveTopic) apply(t *transition) Result {
 	if table == nil {
 		return r
 	}
-	record, found := t.next.kv.get(c.Key)
+	record, found := treeGet(t.next.kv, c.Key)
 	switch {
 	case table.Name != TopicTableName(c.ID) || table.Partitioned || c.Configs[storageSetting] != "object":
 		return reject(InvalidArgument, "table %d and the settings do not make %q an object topic", c.Table, topic.Name)
@@ -121,7 +121,7 @@ func (c MoveTopic) apply(t *transition) Result {
 	moved.configs = sortedConfigs(c.Configs)
 	moved.assignments = tree[int32, *Assignment]{}
 	t.putTopic(&moved)
-	t.next.kv = t.next.kv.remove(c.Key)
+	t.next.kv = treeRemove(t.next.kv, c.Key)
 	t.keyRemoved(c.Key)
 	return Result{}
 }
@@ -133,9 +133,9 @@ func (t *transition) raiseBucketEpochs(table *Table, floor func(bucket int32) in
 		raised := *p
 		for i, b := range p.Buckets() {
 			b.LeaderEpoch = max(b.LeaderEpoch, floor(i))
-			raised.buckets = raised.buckets.set(i, b)
+			raised.buckets = treeSet(raised.buckets, i, b)
 		}
-		changed.partitions = changed.partitions.set(p.ID, &raised)
+		changed.partitions = treeSet(changed.partitions, p.ID, &raised)
 	}
 	t.putTable(&changed)
 }
@@ -143,7 +143,7 @@ func (t *transition) raiseBucketEpochs(table *Table, floor func(bucket int32) in
 func (t *transition) forgetStreamEpochs(table *Table) {
 	for p := range table.Partitions() {
 		for _, b := range p.Buckets() {
-			if row, ok := t.next.streams.get(b.Stream); ok {
+			if row, ok := treeGet(t.next.streams, b.Stream); ok {
 				changed := *row
 				changed.Epochs = nil
 				t.putStream(&changed)

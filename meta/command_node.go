@@ -60,7 +60,7 @@ func (c RegisterNode) apply(t *transition) Result {
 	if c.Node < 0 {
 		return reject(InvalidArgument, "node id %d is negative", c.Node)
 	}
-	row, known := t.next.nodes.get(c.Node)
+	row, known := treeGet(t.next.nodes, c.Node)
 	switch {
 	case known && row.Incarnation == c.Incarnation:
 	case c.ExpectedEpoch >= 0 && !known:
@@ -77,7 +77,7 @@ func (c RegisterNode) apply(t *transition) Result {
 		row.Address = c.Address
 	}
 	row.Slots = c.Slots
-	t.next.nodes = t.next.nodes.set(c.Node, row)
+	t.next.nodes = treeSet(t.next.nodes, c.Node, row)
 	return Result{ID: uint64(row.Epoch)}
 }
 
@@ -98,7 +98,7 @@ func (c AllocateProducerIDs) apply(t *transition) Result {
 
 // checkNode rejects a command of a node that is unknown or at another epoch: equal, not "at least".
 func (t *transition) checkNode(node int32, epoch int64) Result {
-	row, known := t.next.nodes.get(node)
+	row, known := treeGet(t.next.nodes, node)
 	if !known {
 		return reject(NodeEpochMismatch, "node %d is unknown", node)
 	}

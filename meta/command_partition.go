@@ -79,7 +79,7 @@ func (c CreatePartition) apply(t *transition) Result {
 	if table == nil {
 		return r
 	}
-	id, exists := table.keys.get(c.Key)
+	id, exists := treeGet(table.keys, c.Key)
 	switch {
 	case !table.Partitioned:
 		return reject(InvalidArgument, "table %d is not partitioned", c.Table)
@@ -101,13 +101,13 @@ func (c DropPartition) apply(t *transition) Result {
 	if table == nil {
 		return r
 	}
-	p, known := table.partitions.get(c.Partition)
+	p, known := treeGet(table.partitions, c.Partition)
 	if !known || c.Partition == NoPartition {
 		return reject(PartitionNotExist, "table %d has no partition %d", c.Table, c.Partition)
 	}
 	changed := *table
-	changed.partitions = table.partitions.remove(p.ID)
-	changed.keys = table.keys.remove(p.Key)
+	changed.partitions = treeRemove(table.partitions, p.ID)
+	changed.keys = treeRemove(table.keys, p.Key)
 	streams := t.dropPartition(table, p)
 	t.putTable(&changed)
 	return Result{Streams: streams}
@@ -118,7 +118,7 @@ func (c DropEmptyPartition) apply(t *transition) Result {
 	if table == nil {
 		return r
 	}
-	p, known := table.partitions.get(c.Partition)
+	p, known := treeGet(table.partitions, c.Partition)
 	if !known {
 		return reject(PartitionNotExist, "table %d has no partition %d", c.Table, c.Partition)
 	}

@@ -52,7 +52,7 @@ func (c PrepareObjects) apply(t *transition) Result {
 	}
 	first := t.next.nextObjectID
 	for range c.Count {
-		t.next.prepared = t.next.prepared.set(catalog.ObjectID(t.next.nextObjectID), t.next.clockMs+max(0, c.TTLMs))
+		t.next.prepared = treeSet(t.next.prepared, catalog.ObjectID(t.next.nextObjectID), t.next.clockMs+max(0, c.TTLMs))
 		t.next.nextObjectID++
 	}
 	return Result{ID: first, Count: uint64(c.Count)}
@@ -60,7 +60,7 @@ func (c PrepareObjects) apply(t *transition) Result {
 
 func (ExpirePrepared) apply(t *transition) Result {
 	var expired []catalog.ObjectID
-	for id, deadlineMs := range t.next.prepared.all() {
+	for id, deadlineMs := range treeAll(t.next.prepared) {
 		if deadlineMs <= t.next.clockMs {
 			expired = append(expired, id)
 		}
@@ -74,12 +74,12 @@ func (ExpirePrepared) apply(t *transition) Result {
 func (c CleanDestroyed) apply(t *transition) Result {
 	cleaned := uint64(0)
 	for _, id := range c.Objects {
-		seq, marked := t.next.marks.get(id)
+		seq, marked := treeGet(t.next.marks, id)
 		if !marked {
 			continue
 		}
-		t.next.marks = t.next.marks.remove(id)
-		t.next.destroyed = t.next.destroyed.remove(seq)
+		t.next.marks = treeRemove(t.next.marks, id)
+		t.next.destroyed = treeRemove(t.next.destroyed, seq)
 		cleaned++
 	}
 	return Result{Count: cleaned}

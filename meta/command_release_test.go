@@ -11,12 +11,12 @@ import (
 
 func TestOnlyReservedObjectsAreReleased(t *testing.T) {
 	s := Empty()
-	s.prepared = s.prepared.set(1, 1000).set(2, 1000)
+	s.prepared = treeSet(treeSet(s.prepared, 1, 1000), 2, 1000)
 	s, results := s.Apply(1, Entry{Commands: []Command{ReleasePrepared{Objects: []catalog.ObjectID{1, 1, 3}}}})
 	require.EqualValues(t, 1, results[0].Count)
 	require.False(t, s.IsPrepared(1))
 	require.True(t, s.IsPrepared(2))
-	require.Equal(t, 1, s.destroyed.len())
+	require.Equal(t, 1, treeLen(s.destroyed))
 }
 
 func TestTheStoredFormOfAReleaseStays(t *testing.T) {

@@ -151,8 +151,8 @@ func (c OpenStream) apply(t *transition) Result {
 		return reject(StreamNotClosed, "stream %d is open on node %d", c.Stream, row.Node)
 	}
 	t.leavePlace(row)
-	if pending, is := t.next.transfers.get(c.Stream); is && pending.To == catalog.NodeID(c.Node) {
-		t.next.transfers = t.next.transfers.remove(c.Stream)
+	if pending, is := treeGet(t.next.transfers, c.Stream); is && pending.To == catalog.NodeID(c.Node) {
+		t.next.transfers = treeRemove(t.next.transfers, c.Stream)
 	}
 	opened := *row
 	opened.Epoch, opened.Opened, opened.Node = c.Epoch, true, catalog.NodeID(c.Node)
@@ -188,7 +188,7 @@ func (c CloseStream) apply(t *transition) Result {
 	if r := t.checkNode(c.Node, c.NodeEpoch); r.Code != OK {
 		return r
 	}
-	if row, known := t.next.streams.get(c.Stream); known && !row.Opened && row.Epoch == c.Epoch {
+	if row, known := treeGet(t.next.streams, c.Stream); known && !row.Opened && row.Epoch == c.Epoch {
 		return Result{}
 	}
 	row, r := t.ownStream(c.Node, c.Stream, c.Epoch)
@@ -206,7 +206,7 @@ func (c DeleteStream) apply(t *transition) Result {
 	if r := t.checkNode(c.Node, c.NodeEpoch); r.Code != OK {
 		return r
 	}
-	row, known := t.next.streams.get(c.Stream)
+	row, known := treeGet(t.next.streams, c.Stream)
 	switch {
 	case !known:
 		return Result{}
@@ -215,12 +215,12 @@ func (c DeleteStream) apply(t *transition) Result {
 	case row.Epoch != c.Epoch:
 		return reject(ExpiredEpoch, "stream %d is at epoch %d, not %d", c.Stream, row.Epoch, c.Epoch)
 	}
-	if id, is := t.next.bucketOf.get(c.Stream); is {
+	if id, is := treeGet(t.next.bucketOf, c.Stream); is {
 		return reject(InvalidArgument, "stream %d is bucket %s", c.Stream, id)
 	}
 	t.leavePlace(row)
-	t.next.streams = t.next.streams.remove(c.Stream)
-	t.next.transfers = t.next.transfers.remove(c.Stream)
+	t.next.streams = treeRemove(t.next.streams, c.Stream)
+	t.next.transfers = treeRemove(t.next.transfers, c.Stream)
 	t.destroyObjectsOf(row)
 	t.releaseSetsOf(row)
 	t.forgetDropped(c.Stream)
@@ -230,7 +230,7 @@ func (c DeleteStream) apply(t *transition) Result {
 // destroyObjectsOf marks the stream objects of a stream that was removed, composites with all that they link (GC-1).
 func (t *transition) destroyObjectsOf(row *streamRow) {
 	var objects []*catalog.StreamObjectState
-	for _, p := range row.parts.all() {
+	for _, p := range treeAll(row.parts) {
 		if p.object != nil {
 			objects = append(objects, p.object)
 		}
@@ -248,18 +248,18 @@ func (t *transition) destroyObjectsOf(row *streamRow) {
 // releaseSetsOf removes a deleted stream from the stream-set objects that hold it, and marks those that hold no other.
 func (t *transition) releaseSetsOf(row *streamRow) {
 	var ids []catalog.ObjectID
-	for _, p := range row.parts.all() {
+	for _, p := range treeAll(row.parts) {
 		if p.set != nil {
 			ids = append(ids, p.set.Object)
 		}
 	}
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
-		set, _ := t.next.sets.get(id)
+		set, _ := treeGet(t.next.sets, id)
 		if set.streams--; set.streams == 0 {
 			t.destroy(id, catalog.Delete)
 			continue
 		}
-		t.next.sets = t.next.sets.set(id, set)
+		t.next.sets = treeSet(t.next.sets, id, set)
 	}
 }

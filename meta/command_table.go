@@ -81,7 +81,7 @@ func (c AddSchema) encode(w *writer) {
 }
 
 func (c CreateTable) apply(t *transition) Result {
-	if _, taken := t.next.tableNames.get(c.Name); taken {
+	if _, taken := treeGet(t.next.tableNames, c.Name); taken {
 		return reject(TableExists, "table %q exists", c.Name)
 	}
 	schema, r := c.check()
@@ -147,8 +147,8 @@ func (c DropTable) apply(t *transition) Result {
 	for p := range table.Partitions() {
 		streams = append(streams, t.dropPartition(table, p)...)
 	}
-	t.next.tables = t.next.tables.remove(table.ID)
-	t.next.tableNames = t.next.tableNames.remove(table.Name)
+	t.next.tables = treeRemove(t.next.tables, table.ID)
+	t.next.tableNames = treeRemove(t.next.tableNames, table.Name)
 	return Result{Streams: streams}
 }
 
@@ -171,7 +171,7 @@ func (c AddSchema) apply(t *transition) Result {
 	if err != nil {
 		return reject(InvalidArgument, "the schema: %v", err)
 	}
-	used := func(id int32) bool { _, is := table.fieldIDs.get(id); return is }
+	used := func(id int32) bool { _, is := treeGet(table.fieldIDs, id); return is }
 	follows := schema.Follows
 	if t.next.level >= LevelRecovery {
 		follows = schema.FollowsLosslessly

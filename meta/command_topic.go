@@ -173,16 +173,16 @@ func (c CreateTopic) apply(t *transition) Result {
 	if r := checkNewTopic(c); r.Code != OK {
 		return r
 	}
-	if present, ok := t.next.topics.get(c.Name); ok {
+	if present, ok := treeGet(t.next.topics, c.Name); ok {
 		if present.ID == c.ID {
 			return reject(Redundant, "topic %q with this id exists", c.Name)
 		}
 		return reject(TopicExists, "topic %q exists", c.Name)
 	}
-	if other, ok := t.next.topicNames.get(collisionKey(c.Name)); ok {
+	if other, ok := treeGet(t.next.topicNames, collisionKey(c.Name)); ok {
 		return reject(TopicNameCollides, "topic %q collides with %q", c.Name, other)
 	}
-	if other, ok := t.next.topicIDs.get(string(c.ID[:])); ok {
+	if other, ok := treeGet(t.next.topicIDs, string(c.ID[:])); ok {
 		return reject(TopicIDInUse, "the id is that of topic %q", other.Name)
 	}
 	t.addTopic(&Topic{
@@ -197,9 +197,9 @@ func (c DeleteTopic) apply(t *transition) Result {
 	if topic == nil {
 		return r
 	}
-	t.next.topics = t.next.topics.remove(topic.Name)
-	t.next.topicIDs = t.next.topicIDs.remove(string(topic.ID[:]))
-	t.next.topicNames = t.next.topicNames.remove(collisionKey(topic.Name))
+	t.next.topics = treeRemove(t.next.topics, topic.Name)
+	t.next.topicIDs = treeRemove(t.next.topicIDs, string(topic.ID[:]))
+	t.next.topicNames = treeRemove(t.next.topicNames, collisionKey(topic.Name))
 	t.next.partitions -= int64(topic.Partitions())
 	return Result{}
 }
@@ -250,7 +250,7 @@ func (c RaiseLeaderEpochs) apply(t *transition) Result {
 	}
 	before, raised := t.next, uint64(0)
 	for _, tp := range c.Topics {
-		topic, ok := t.next.topicIDs.get(string(tp.ID[:]))
+		topic, ok := treeGet(t.next.topicIDs, string(tp.ID[:]))
 		if !ok {
 			continue
 		}
@@ -289,7 +289,7 @@ func (t *Topic) raised(partitions []int32) (after *Topic, n uint64, ok bool) {
 
 // topic returns the topic with the id, or nil and the rejection.
 func (t *transition) topic(id TopicID) (*Topic, Result) {
-	topic, ok := t.next.topicIDs.get(string(id[:]))
+	topic, ok := treeGet(t.next.topicIDs, string(id[:]))
 	if !ok {
 		return nil, reject(TopicNotExist, "no topic has the id %s", id)
 	}
@@ -299,14 +299,14 @@ func (t *transition) topic(id TopicID) (*Topic, Result) {
 // addTopic puts a topic that was not there in every index.
 func (t *transition) addTopic(topic *Topic) {
 	t.putTopic(topic)
-	t.next.topicNames = t.next.topicNames.set(collisionKey(topic.Name), topic.Name)
+	t.next.topicNames = treeSet(t.next.topicNames, collisionKey(topic.Name), topic.Name)
 	t.next.partitions += int64(topic.Partitions())
 }
 
 // putTopic puts a new version of a topic in both trees.
 func (t *transition) putTopic(topic *Topic) {
-	t.next.topics = t.next.topics.set(topic.Name, topic)
-	t.next.topicIDs = t.next.topicIDs.set(string(topic.ID[:]), topic)
+	t.next.topics = treeSet(t.next.topics, topic.Name, topic)
+	t.next.topicIDs = treeSet(t.next.topicIDs, string(topic.ID[:]), topic)
 }
 
 func checkNewTopic(c CreateTopic) Result {

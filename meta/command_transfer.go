@@ -55,8 +55,8 @@ func (c TransferStream) apply(t *transition) Result {
 		return r
 	}
 	wanted := Transfer{catalog.NodeID(c.From), catalog.NodeID(c.To)}
-	pending, is := t.next.transfers.get(c.Stream)
-	target, known := t.next.nodes.get(c.To)
+	pending, is := treeGet(t.next.transfers, c.Stream)
+	target, known := treeGet(t.next.nodes, c.To)
 	switch {
 	case is && pending == wanted:
 		return Result{}
@@ -69,7 +69,7 @@ func (c TransferStream) apply(t *transition) Result {
 	case !row.Opened || row.Node != wanted.From:
 		return reject(StreamNotOpened, "stream %d is not open on node %d", c.Stream, c.From)
 	}
-	t.next.transfers = t.next.transfers.set(c.Stream, wanted)
+	t.next.transfers = treeSet(t.next.transfers, c.Stream, wanted)
 	return Result{}
 }
 
@@ -78,7 +78,7 @@ func (c CompleteTransfer) apply(t *transition) Result {
 	if row == nil {
 		return r
 	}
-	pending, is := t.next.transfers.get(c.Stream)
+	pending, is := treeGet(t.next.transfers, c.Stream)
 	switch {
 	case !is:
 		return reject(Redundant, "stream %d is not being transferred", c.Stream)
@@ -90,7 +90,7 @@ func (c CompleteTransfer) apply(t *transition) Result {
 	moved := *row
 	moved.Node = pending.To
 	t.putStream(&moved)
-	t.next.transfers = t.next.transfers.remove(c.Stream)
+	t.next.transfers = treeRemove(t.next.transfers, c.Stream)
 	return Result{}
 }
 
@@ -123,7 +123,7 @@ const neverOpened = -1
 // leastLoaded is the node with the fewest streams for its slots, the lowest of several.
 func (t *transition) leastLoaded() (catalog.NodeID, bool) {
 	var candidates []Node
-	for _, n := range t.next.nodes.all() {
+	for _, n := range treeAll(t.next.nodes) {
 		if n.Slots > 0 {
 			candidates = append(candidates, n)
 		}
@@ -137,8 +137,8 @@ func (t *transition) leastLoaded() (catalog.NodeID, bool) {
 
 // load is the streams that a node has open or was given, in thousandths of its slots.
 func (t *transition) load(n Node) int {
-	opened, _ := t.next.opened.get(catalog.NodeID(n.ID))
-	placed, _ := t.next.placed.get(catalog.NodeID(n.ID))
+	opened, _ := treeGet(t.next.opened, catalog.NodeID(n.ID))
+	placed, _ := treeGet(t.next.placed, catalog.NodeID(n.ID))
 	return (opened + placed) * 1000 / int(n.Slots)
 }
 
@@ -156,9 +156,9 @@ func (t *transition) countPlaced(node catalog.NodeID, change int) {
 
 // counted returns the counts with one changed; those of zero are left out.
 func counted(counts tree[catalog.NodeID, int], node catalog.NodeID, change int) tree[catalog.NodeID, int] {
-	n, _ := counts.get(node)
+	n, _ := treeGet(counts, node)
 	if n += change; n == 0 {
-		return counts.remove(node)
+		return treeRemove(counts, node)
 	}
-	return counts.set(node, n)
+	return treeSet(counts, node, n)
 }

@@ -100,7 +100,7 @@ func TestMD14_AStreamGoesOverWhenItsOwnerHasClosedIt(t *testing.T) {
 	p.refused(Redundant, CompleteTransfer{Stream: 0, Epoch: 4})
 	row, _ := p.s.Stream(0)
 	require.Equal(t, catalog.NodeID(2), row.Node)
-	require.Zero(t, p.s.transfers.len())
+	require.Zero(t, treeLen(p.s.transfers))
 }
 
 func TestMD14_OpeningOnTheTargetAndDeletingEndATransfer(t *testing.T) {
@@ -112,7 +112,7 @@ func TestMD14_OpeningOnTheTargetAndDeletingEndATransfer(t *testing.T) {
 	}
 	p.must(OpenStream{Node: 2, NodeEpoch: 1, Stream: 0, Epoch: 2})
 	p.must(DeleteStream{Node: 1, NodeEpoch: 1, Stream: 1, Epoch: 1})
-	require.Zero(t, p.s.transfers.len())
+	require.Zero(t, treeLen(p.s.transfers))
 }
 
 func TestTransfersAreInTheGoldenForm(t *testing.T) {

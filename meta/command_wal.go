@@ -39,7 +39,7 @@ func (c CloseWAL) apply(t *transition) Result {
 	if r := t.checkNode(c.Node, c.NodeEpoch); r.Code != OK {
 		return r
 	}
-	if n, _ := t.next.opened.get(catalog.NodeID(c.Node)); n > 0 {
+	if n, _ := treeGet(t.next.opened, catalog.NodeID(c.Node)); n > 0 {
 		return reject(StreamNotClosed, "node %d has %d streams open", c.Node, n)
 	}
 	return t.placeWAL(c.Node, cleanWAL, c.Start)
@@ -50,12 +50,12 @@ const cleanWAL = -1
 
 // placeWAL records where a node's log begins.
 func (t *transition) placeWAL(node int32, epoch, start int64) Result {
-	row, _ := t.next.nodes.get(node)
+	row, _ := treeGet(t.next.nodes, node)
 	if start < 0 || uint64(start) < row.WALStart || start%catalog.Window != 0 {
 		return reject(InvalidArgument, "the log of node %d begins at %d, not at %d; windows have %d bytes", node, row.WALStart,
 			start, catalog.Window)
 	}
 	row.WALEpoch, row.WALStart = epoch, uint64(start)
-	t.next.nodes = t.next.nodes.set(node, row)
+	t.next.nodes = treeSet(t.next.nodes, node, row)
 	return Result{}
 }

@@ -227,7 +227,7 @@ func (s *State) dump() map[string]any {
 	for t := range s.Topics() {
 		byID, _ := s.TopicByID(t.ID)
 		out["topic "+t.Name] = []Topic{*t, *byID}
-		out["name "+collisionKey(t.Name)], _ = s.topicNames.get(collisionKey(t.Name))
+		out["name "+collisionKey(t.Name)], _ = treeGet(s.topicNames, collisionKey(t.Name))
 	}
 	for n := range s.Nodes() {
 		out[fmt.Sprint("node ", n.ID)] = n
@@ -239,25 +239,25 @@ func (s *State) dump() map[string]any {
 		out[fmt.Sprint("stream ", row.ID)] = []any{row, s.StreamObjects(row.ID), s.Objects(row.ID, row.Start, row.End, 100)}
 	}
 	for set := range s.StreamSets() {
-		counted, _ := s.sets.get(set.Object)
+		counted, _ := treeGet(s.sets, set.Object)
 		out[fmt.Sprint("set ", set.Object)] = []any{set, counted.streams}
 	}
-	for id, o := range s.objects.all() {
+	for id, o := range treeAll(s.objects) {
 		out[fmt.Sprint("object ", id)] = *o
 	}
 	for id, at := range s.Prepared() {
 		out[fmt.Sprint("prepared ", id)] = at
 	}
-	for id, mark := range s.marks.all() {
+	for id, mark := range treeAll(s.marks) {
 		out[fmt.Sprint("marked ", id)] = mark
 	}
-	for id, n := range s.opened.all() {
+	for id, n := range treeAll(s.opened) {
 		out[fmt.Sprint("opened ", id)] = n
 	}
 	for l := range s.NodeLevels() {
 		out[fmt.Sprint("level of ", l.Node)] = l
 	}
-	for id, n := range s.placed.all() {
+	for id, n := range treeAll(s.placed) {
 		out[fmt.Sprint("placed ", id)] = n
 	}
 	for id, transfer := range s.Transfers() {
@@ -268,25 +268,25 @@ func (s *State) dump() map[string]any {
 		out[fmt.Sprint("table ", t.ID)] = t.dump()
 		out[fmt.Sprint("named ", t.Name)] = byName.dump()
 	}
-	for stream, id := range s.bucketOf.all() {
+	for stream, id := range treeAll(s.bucketOf) {
 		out[fmt.Sprint("bucket of ", stream)] = id
 	}
 	for d := range s.Dropped() {
-		stream, _ := s.droppedKeys.get(d.WriterSnapshotKey())
+		stream, _ := treeGet(s.droppedKeys, d.WriterSnapshotKey())
 		out[fmt.Sprint("dropped ", d.Stream)] = []any{d, stream}
 	}
-	out["tables"] = []any{s.lastTable, s.coordinator, s.tableNames.len(), s.droppedKeys.len()}
+	out["tables"] = []any{s.lastTable, s.coordinator, treeLen(s.tableNames), treeLen(s.droppedKeys)}
 	out["marks"], out["level"] = s.Destroyed(1000), s.level
-	out["sizes"] = []int{s.topics.len(), s.topicIDs.len(), s.topicNames.len(), s.nodes.len(), s.kv.len()}
+	out["sizes"] = []int{treeLen(s.topics), treeLen(s.topicIDs), treeLen(s.topicNames), treeLen(s.nodes), treeLen(s.kv)}
 	return out
 }
 
 func (t *Table) dump() []any {
 	out := []any{t.ID, t.Name, t.Kind, t.Partitioned, t.Buckets, string(t.Options), t.CreatedMs, t.nextPartition}
-	for version, b := range t.schemas.all() {
+	for version, b := range treeAll(t.schemas) {
 		out = append(out, version, string(b))
 	}
-	for id := range t.fieldIDs.all() {
+	for id := range treeAll(t.fieldIDs) {
 		out = append(out, id)
 	}
 	for p := range t.Partitions() {
@@ -295,7 +295,7 @@ func (t *Table) dump() []any {
 			out = append(out, n, b)
 		}
 	}
-	for key, id := range t.keys.all() {
+	for key, id := range treeAll(t.keys) {
 		out = append(out, key, id)
 	}
 	return out

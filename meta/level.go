@@ -72,8 +72,8 @@ func (s *State) admits(level Level) bool {
 // nothing and counts as understanding [LevelTopics] only.
 func (s *State) NodeLevels() iter.Seq[NodeLevel] {
 	return func(yield func(NodeLevel) bool) {
-		for id, n := range s.nodes.all() {
-			if l, ok := s.levels.get(id); ok && l.incarnation == n.Incarnation && !yield(l) {
+		for id, n := range treeAll(s.nodes) {
+			if l, ok := treeGet(s.levels, id); ok && l.incarnation == n.Incarnation && !yield(l) {
 				return
 			}
 		}
@@ -82,8 +82,8 @@ func (s *State) NodeLevels() iter.Seq[NodeLevel] {
 
 // nodeLevel is the level of a node, as far as it is known.
 func (s *State) nodeLevel(node int32) Level {
-	n, known := s.nodes.get(node)
-	l, announced := s.levels.get(node)
+	n, known := treeGet(s.nodes, node)
+	l, announced := treeGet(s.levels, node)
 	if !known || !announced || l.incarnation != n.Incarnation {
 		return LevelTopics
 	}

@@ -49,7 +49,7 @@ func (s *State) SameContent(other *State, ignoredKey string) bool {
 // pairsDigest is the number of pairs and their newest version. Every put raises the second, and deletions alone lower the
 // first.
 func (s *State) pairsDigest(ignoredKey string) (digest [2]uint64) {
-	for key, pair := range s.kv.all() {
+	for key, pair := range treeAll(s.kv) {
 		if key != ignoredKey {
 			digest = [2]uint64{digest[0] + 1, max(digest[1], pair.Version)}
 		}

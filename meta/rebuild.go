@@ -28,7 +28,7 @@ type StreamTables struct {
 // says which rule of streams the tables break: an id that comes twice or is not below the next one, an object of a stream
 // that is not there, offsets that no object or two objects hold.
 func (s *State) WithStreams(tables StreamTables) (*State, error) {
-	if s.streams.len() > 0 || s.sets.len() > 0 || s.objects.len() > 0 || s.prepared.len() > 0 || s.destroyed.len() > 0 {
+	if treeLen(s.streams) > 0 || treeLen(s.sets) > 0 || treeLen(s.objects) > 0 || treeLen(s.prepared) > 0 || treeLen(s.destroyed) > 0 {
 		return nil, errors.New("meta: the state has streams already")
 	}
 	next := *s
@@ -48,10 +48,10 @@ func (s *State) WithStreams(tables StreamTables) (*State, error) {
 
 func (s *State) putNodes(nodes []catalog.NodeState) error {
 	for _, n := range nodes {
-		if _, known := s.nodes.get(int32(n.ID)); known || n.ID < 0 {
+		if _, known := treeGet(s.nodes, int32(n.ID)); known || n.ID < 0 {
 			return fmt.Errorf("meta: node %d exists already", n.ID)
 		}
-		s.nodes = s.nodes.set(int32(n.ID), Node{
+		s.nodes = treeSet(s.nodes, int32(n.ID), Node{
 			ID: int32(n.ID), Epoch: n.Epoch, Incarnation: n.Incarnation, Address: n.Address, Slots: uint32(n.Slots),
 			WALEpoch: n.WALEpoch, WALStart: uint64(n.WALStart),
 		})
@@ -83,7 +83,7 @@ func (s *State) putObjects(tables StreamTables) error {
 	s.sets = sets.tree()
 	var objects treeBuilder[catalog.ObjectID, *catalog.StreamObjectState]
 	for _, o := range sorted(tables.Objects, func(o catalog.StreamObjectState) catalog.ObjectID { return o.Object }) {
-		if _, known := s.streams.get(o.Stream); !known || !objects.add(o.Object, &o) {
+		if _, known := treeGet(s.streams, o.Stream); !known || !objects.add(o.Object, &o) {
 			return fmt.Errorf("meta: object %d appears twice, or belongs to stream %d, which does not exist", o.Object, o.Stream)
 		}
 	}

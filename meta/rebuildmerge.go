@@ -11,7 +11,7 @@ import (
 // stay deleted. A stream of which no object is left becomes empty at its end.
 func (s *State) WithRebuiltStreams(tables StreamTables) (*State, error) {
 	deleted := func(id catalog.StreamID) bool {
-		_, known := s.streams.get(id)
+		_, known := treeGet(s.streams, id)
 		return !known && uint64(id) < s.nextStreamID
 	}
 	tables.Streams = slices.DeleteFunc(s.mergedStreams(tables.Streams), func(row catalog.Stream) bool { return deleted(row.ID) })
@@ -37,7 +37,7 @@ func (s *State) WithRebuiltStreams(tables StreamTables) (*State, error) {
 		return nil, err
 	}
 	t := transition{next: *merged}
-	for stream, id := range merged.bucketOf.all() {
+	for stream, id := range treeAll(merged.bucketOf) {
 		row, _ := merged.Stream(stream)
 		t.raiseLeaderEpoch(id, row.Epoch)
 	}
@@ -84,15 +84,15 @@ func (s *State) mergedNodes(rebuilt []catalog.NodeState) []catalog.NodeState {
 
 // raiseLeaderEpoch makes the leader epoch of an existing bucket at least epoch.
 func (t *transition) raiseLeaderEpoch(id BucketID, epoch int64) {
-	table, _ := t.next.tables.get(id.Table)
-	p, _ := table.partitions.get(id.Partition)
-	b, _ := p.buckets.get(id.Bucket)
+	table, _ := treeGet(t.next.tables, id.Table)
+	p, _ := treeGet(table.partitions, id.Partition)
+	b, _ := treeGet(p.buckets, id.Bucket)
 	if b.LeaderEpoch >= epoch {
 		return
 	}
 	b.LeaderEpoch = epoch
 	raised, changed := *p, *table
-	raised.buckets = p.buckets.set(id.Bucket, b)
-	changed.partitions = table.partitions.set(p.ID, &raised)
+	raised.buckets = treeSet(p.buckets, id.Bucket, b)
+	changed.partitions = treeSet(table.partitions, p.ID, &raised)
 	t.putTable(&changed)
 }

@@ -55,17 +55,17 @@ type section struct {
 
 func sections() []section {
 	return []section{
-		{"streams", func(s *State) int { return s.streams.len() }, encodeStreams, decodeStreams, 41},
-		{"nodes", func(s *State) int { return s.nodes.len() }, encodeNodes, decodeNodes, 52},
-		{"prepared objects", func(s *State) int { return s.prepared.len() }, encodePrepared, decodePrepared, 16},
-		{"stream-set objects", func(s *State) int { return s.sets.len() }, encodeSets, decodeSets, 44},
-		{"stream objects", func(s *State) int { return s.objects.len() }, encodeStreamObjects, decodeStreamObjects, 60},
-		{"destroyed objects", func(s *State) int { return s.destroyed.len() }, encodeDestroyed, decodeDestroyed, 25},
-		{"kv", func(s *State) int { return s.kv.len() }, encodeKVs, decodeKVs, 17},
-		{"transfers", func(s *State) int { return s.transfers.len() }, encodeTransfers, decodeTransfers, 16},
+		{"streams", func(s *State) int { return treeLen(s.streams) }, encodeStreams, decodeStreams, 41},
+		{"nodes", func(s *State) int { return treeLen(s.nodes) }, encodeNodes, decodeNodes, 52},
+		{"prepared objects", func(s *State) int { return treeLen(s.prepared) }, encodePrepared, decodePrepared, 16},
+		{"stream-set objects", func(s *State) int { return treeLen(s.sets) }, encodeSets, decodeSets, 44},
+		{"stream objects", func(s *State) int { return treeLen(s.objects) }, encodeStreamObjects, decodeStreamObjects, 60},
+		{"destroyed objects", func(s *State) int { return treeLen(s.destroyed) }, encodeDestroyed, decodeDestroyed, 25},
+		{"kv", func(s *State) int { return treeLen(s.kv) }, encodeKVs, decodeKVs, 17},
+		{"transfers", func(s *State) int { return treeLen(s.transfers) }, encodeTransfers, decodeTransfers, 16},
 		{"tables", (*State).TableCount, encodeTables, decodeTables, 46},
 		{"buckets", (*State).bucketCount, encodeBuckets, decodeBuckets, 40},
-		{"topics", func(s *State) int { return s.topics.len() }, encodeTopics, decodeTopics, 49},
+		{"topics", func(s *State) int { return treeLen(s.topics) }, encodeTopics, decodeTopics, 49},
 		comingSection("users"),
 		comingSection("ACLs"),
 		comingSection("quotas"),
@@ -77,13 +77,13 @@ func comingSection(name string) section {
 }
 
 func levelSection() section {
-	return section{"levels", func(s *State) int { return s.levels.len() }, encodeLevels, decodeLevels, 28}
+	return section{"levels", func(s *State) int { return treeLen(s.levels) }, encodeLevels, decodeLevels, 28}
 }
 
 // EncodeSnapshot returns the state's bytes. Equal states give equal bytes.
 func (s *State) EncodeSnapshot() []byte {
 	version := s.snapshotVersion()
-	w := writer{b: make([]byte, 0, 128+s.streams.len()*64+s.objects.len()*(streamObjectSize+8)+s.prepared.len()*16)}
+	w := writer{b: make([]byte, 0, 128+treeLen(s.streams)*64+treeLen(s.objects)*(streamObjectSize+8)+treeLen(s.prepared)*16)}
 	w.raw([]byte(snapshotMagic))
 	w.u8(version)
 	w.u64(s.index)
@@ -120,7 +120,7 @@ func (s *State) snapshotVersion() uint8 {
 	if s.hasTables() {
 		return 3
 	}
-	if s.level > LevelTopics || s.levels.len() > 0 {
+	if s.level > LevelTopics || treeLen(s.levels) > 0 {
 		return 2
 	}
 	return 1
@@ -187,7 +187,7 @@ func (sec section) read(s *State, r *reader) {
 }
 
 func encodeNodes(s *State, w *writer) {
-	for _, n := range s.nodes.all() {
+	for _, n := range treeAll(s.nodes) {
 		w.i32(n.ID)
 		w.i64(n.Epoch)
 		w.raw(n.Incarnation[:])
@@ -209,13 +209,13 @@ func decodeNodes(s *State, r *reader, rows int) {
 		if r.err != nil {
 			return
 		}
-		s.nodes = s.nodes.set(n.ID, n)
+		s.nodes = treeSet(s.nodes, n.ID, n)
 		last = n.ID
 	}
 }
 
 func encodeKVs(s *State, w *writer) {
-	for key, v := range s.kv.all() {
+	for key, v := range treeAll(s.kv) {
 		w.str(key)
 		w.u64(v.Version)
 		w.blob(v.Value)
@@ -236,13 +236,13 @@ func decodeKVs(s *State, r *reader, rows int) {
 		if r.err != nil {
 			return
 		}
-		s.kv = s.kv.set(key, v)
+		s.kv = treeSet(s.kv, key, v)
 		last = key
 	}
 }
 
 func encodeTopics(s *State, w *writer) {
-	for _, t := range s.topics.all() {
+	for _, t := range treeAll(s.topics) {
 		w.raw(t.ID[:])
 		w.str(t.Name)
 		w.i64(t.CreatedMs)
@@ -267,11 +267,11 @@ func decodeTopics(s *State, r *reader, rows int) {
 			r.fail("topic %q is out of order", topic.Name)
 			return
 		}
-		if other, ok := t.next.topicNames.get(collisionKey(topic.Name)); ok {
+		if other, ok := treeGet(t.next.topicNames, collisionKey(topic.Name)); ok {
 			r.fail("topic %q collides with %q", topic.Name, other)
 			return
 		}
-		if other, ok := t.next.topicIDs.get(string(topic.ID[:])); ok {
+		if other, ok := treeGet(t.next.topicIDs, string(topic.ID[:])); ok {
 			r.fail("topic %q has the id of %q", topic.Name, other.Name)
 			return
 		}

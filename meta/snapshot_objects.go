@@ -8,7 +8,7 @@ import (
 )
 
 func encodeStreams(s *State, w *writer) {
-	for _, row := range s.streams.all() {
+	for _, row := range treeAll(s.streams) {
 		w.i64(int64(row.ID))
 		w.i64(row.Epoch)
 		w.i64(row.Start)
@@ -48,15 +48,15 @@ func decodeStreams(s *State, r *reader, rows int) {
 	}
 	s.streams = b.tree()
 	for node, n := range opened {
-		s.opened = s.opened.set(node, n)
+		s.opened = treeSet(s.opened, node, n)
 	}
 	for node, n := range placed {
-		s.placed = s.placed.set(node, n)
+		s.placed = treeSet(s.placed, node, n)
 	}
 }
 
 func encodeTransfers(s *State, w *writer) {
-	for id, transfer := range s.transfers.all() {
+	for id, transfer := range treeAll(s.transfers) {
 		w.i64(int64(id))
 		w.i32(int32(transfer.From))
 		w.i32(int32(transfer.To))
@@ -78,7 +78,7 @@ func decodeTransfers(s *State, r *reader, rows int) {
 }
 
 func encodePrepared(s *State, w *writer) {
-	for id, deadlineMs := range s.prepared.all() {
+	for id, deadlineMs := range treeAll(s.prepared) {
 		w.i64(int64(id))
 		w.i64(deadlineMs)
 	}
@@ -98,7 +98,7 @@ func decodePrepared(s *State, r *reader, rows int) {
 }
 
 func encodeSets(s *State, w *writer) {
-	for id, set := range s.sets.all() {
+	for id, set := range treeAll(s.sets) {
 		w.i64(int64(id))
 		w.i32(int32(set.Node))
 		w.i64(set.Size)
@@ -130,7 +130,7 @@ func decodeSets(s *State, r *reader, rows int) {
 func (s *State) countStreams(ranges []catalog.Range) int {
 	streams := make(map[catalog.StreamID]struct{}, len(ranges))
 	for _, r := range ranges {
-		if _, known := s.streams.get(r.Stream); known {
+		if _, known := treeGet(s.streams, r.Stream); known {
 			streams[r.Stream] = struct{}{}
 		}
 	}
@@ -138,8 +138,8 @@ func (s *State) countStreams(ranges []catalog.Range) int {
 }
 
 func encodeStreamObjects(s *State, w *writer) {
-	for _, row := range s.streams.all() {
-		for _, p := range row.parts.all() {
+	for _, row := range treeAll(s.streams) {
+		for _, p := range treeAll(row.parts) {
 			if p.object != nil {
 				w.streamObject(p.object.StreamObject)
 				w.i64(p.object.DataMs)
@@ -156,7 +156,7 @@ func decodeStreamObjects(s *State, r *reader, rows int) {
 		if cmp.Or(cmp.Compare(before.Stream, o.Stream), cmp.Compare(before.End, o.End)) >= 0 {
 			r.fail("object %d of stream %d is out of order", o.Object, o.Stream)
 		}
-		if _, known := s.streams.get(o.Stream); !known {
+		if _, known := treeGet(s.streams, o.Stream); !known {
 			r.fail("object %d belongs to stream %d, which does not exist", o.Object, o.Stream)
 		}
 		if r.err != nil {
@@ -176,7 +176,7 @@ func decodeStreamObjects(s *State, r *reader, rows int) {
 }
 
 func encodeDestroyed(s *State, w *writer) {
-	for mark, d := range s.destroyed.all() {
+	for mark, d := range treeAll(s.destroyed) {
 		w.u64(mark)
 		w.i64(int64(d.Object))
 		w.u8(uint8(d.Operation))
@@ -189,20 +189,20 @@ func decodeDestroyed(s *State, r *reader, rows int) {
 	for range rows {
 		mark := r.u64()
 		d := catalog.DestroyedObject{Object: r.object(), Operation: catalog.Operation(r.u8()), MarkedMs: r.i64()}
-		_, twice := s.marks.get(d.Object)
+		_, twice := treeGet(s.marks, d.Object)
 		if r.err == nil && (twice || d.Operation > catalog.DeepDelete || mark >= s.nextDestroyedSeq || !b.add(mark, d)) {
 			r.fail("the mark %d of object %d is out of order", mark, d.Object)
 		}
 		if r.err != nil {
 			return
 		}
-		s.marks = s.marks.set(d.Object, mark)
+		s.marks = treeSet(s.marks, d.Object, mark)
 	}
 	s.destroyed = b.tree()
 }
 
 func encodeLevels(s *State, w *writer) {
-	for id, l := range s.levels.all() {
+	for id, l := range treeAll(s.levels) {
 		w.i32(id)
 		w.raw(l.incarnation[:])
 		w.u32(uint32(l.Level))
@@ -235,16 +235,16 @@ func (s *State) linkParts(r *reader) {
 	if r.err != nil {
 		return
 	}
-	parts := make(map[catalog.StreamID][]endedPart, s.streams.len())
-	for _, set := range s.sets.all() {
+	parts := make(map[catalog.StreamID][]endedPart, treeLen(s.streams))
+	for _, set := range treeAll(s.sets) {
 		for _, p := range set.Ranges {
 			parts[p.Stream] = append(parts[p.Stream], endedPart{p.End, part{set: set.StreamSetState, start: p.Start}})
 		}
 	}
-	for _, o := range s.objects.all() {
+	for _, o := range treeAll(s.objects) {
 		parts[o.Stream] = append(parts[o.Stream], endedPart{o.End, part{object: o, start: o.Start}})
 	}
-	for id, row := range s.streams.all() {
+	for id, row := range treeAll(s.streams) {
 		of := parts[id]
 		slices.SortFunc(of, func(a, b endedPart) int { return cmp.Compare(a.end, b.end) })
 		var b treeBuilder[int64, part]

@@ -7,11 +7,11 @@ import (
 
 // hasTables reports whether a state says anything of tables, which needs version 3 of a snapshot.
 func (s *State) hasTables() bool {
-	return s.level >= LevelTables || s.lastTable > 0 || s.tables.len() > 0 || s.coordinator != Coordinator{} || s.dropped.len() > 0
+	return s.level >= LevelTables || s.lastTable > 0 || treeLen(s.tables) > 0 || s.coordinator != Coordinator{} || treeLen(s.dropped) > 0
 }
 
 func encodeTables(s *State, w *writer) {
-	for _, t := range s.tables.all() {
+	for _, t := range treeAll(s.tables) {
 		w.u64(uint64(t.ID))
 		w.str(t.Name)
 		w.u8(uint8(t.Kind))
@@ -19,13 +19,13 @@ func encodeTables(s *State, w *writer) {
 		w.i32(t.Buckets)
 		w.i64(t.CreatedMs)
 		w.blob(t.Options)
-		w.count(t.schemas.len())
-		for _, schema := range t.schemas.all() {
+		w.count(treeLen(t.schemas))
+		for _, schema := range treeAll(t.schemas) {
 			w.blob(schema)
 		}
 		w.i64(int64(t.nextPartition))
-		w.count(t.keys.len())
-		for _, p := range t.partitions.all() {
+		w.count(treeLen(t.keys))
+		for _, p := range treeAll(t.partitions) {
 			if p.ID != NoPartition {
 				w.i64(int64(p.ID))
 				w.str(p.Key)
@@ -41,13 +41,13 @@ func decodeTables(s *State, r *reader, rows int) {
 		if r.err != nil {
 			return
 		}
-		if _, twice := s.tableNames.get(t.Name); twice || t.ID <= last {
+		if _, twice := treeGet(s.tableNames, t.Name); twice || t.ID <= last {
 			r.fail("table %d, %q, is out of order", t.ID, t.Name)
 			return
 		}
 		last = t.ID
-		s.tables = s.tables.set(t.ID, t)
-		s.tableNames = s.tableNames.set(t.Name, t.ID)
+		s.tables = treeSet(s.tables, t.ID, t)
+		s.tableNames = treeSet(s.tableNames, t.Name, t.ID)
 	}
 }
 
@@ -70,7 +70,7 @@ func decodeTable(r *reader) *Table {
 		}
 		schema, err := tableschema.Decode(data)
 		if err != nil {
-			r.fail("schema %d of table %d: %v", t.schemas.len(), t.ID, err)
+			r.fail("schema %d of table %d: %v", treeLen(t.schemas), t.ID, err)
 			return t
 		}
 		t.withSchema(data, schema)
@@ -84,29 +84,29 @@ func (t *Table) decodePartitions(r *reader) {
 	last := NoPartition
 	n := r.count(12)
 	if !t.Partitioned && n == 0 {
-		t.partitions = t.partitions.set(NoPartition, &Partition{ID: NoPartition})
+		t.partitions = treeSet(t.partitions, NoPartition, &Partition{ID: NoPartition})
 	}
 	for range n {
 		p := &Partition{ID: PartitionID(r.i64()), Key: r.str()}
 		if r.err != nil {
 			return
 		}
-		if _, twice := t.keys.get(p.Key); twice || !t.Partitioned || p.ID <= last || p.ID >= t.nextPartition {
+		if _, twice := treeGet(t.keys, p.Key); twice || !t.Partitioned || p.ID <= last || p.ID >= t.nextPartition {
 			r.fail("partition %d of table %d, %q, is out of order", p.ID, t.ID, p.Key)
 			return
 		}
 		last = p.ID
-		t.partitions, t.keys = t.partitions.set(p.ID, p), t.keys.set(p.Key, p.ID)
+		t.partitions, t.keys = treeSet(t.partitions, p.ID, p), treeSet(t.keys, p.Key, p.ID)
 	}
 }
 
 // bucketCount is how many buckets all tables have together.
-func (s *State) bucketCount() int { return s.bucketOf.len() }
+func (s *State) bucketCount() int { return treeLen(s.bucketOf) }
 
 func encodeBuckets(s *State, w *writer) {
-	for _, t := range s.tables.all() {
-		for _, p := range t.partitions.all() {
-			for n, b := range p.buckets.all() {
+	for _, t := range treeAll(s.tables) {
+		for _, p := range treeAll(t.partitions) {
+			for n, b := range treeAll(p.buckets) {
 				w.bucket(BucketID{t.ID, p.ID, n})
 				w.i64(int64(b.Stream))
 				w.i64(b.LeaderEpoch)
@@ -118,8 +118,8 @@ func encodeBuckets(s *State, w *writer) {
 
 // decodeBuckets reads the rows of each bucket that the tables must have, which are in the order of the tables.
 func decodeBuckets(s *State, r *reader, rows int) {
-	for _, t := range s.tables.all() {
-		for _, p := range t.partitions.all() {
+	for _, t := range treeAll(s.tables) {
+		for _, p := range treeAll(t.partitions) {
 			var buckets treeBuilder[int32, Bucket]
 			for n := range t.Buckets {
 				want := BucketID{t.ID, p.ID, n}
@@ -131,11 +131,11 @@ func decodeBuckets(s *State, r *reader, rows int) {
 				if r.err != nil {
 					return
 				}
-				if _, twice := s.bucketOf.get(b.Stream); twice || id != want || uint64(b.Stream) >= s.nextStreamID {
+				if _, twice := treeGet(s.bucketOf, b.Stream); twice || id != want || uint64(b.Stream) >= s.nextStreamID {
 					r.fail("bucket %s with stream %d is out of order", id, b.Stream)
 					return
 				}
-				s.bucketOf = s.bucketOf.set(b.Stream, id)
+				s.bucketOf = treeSet(s.bucketOf, b.Stream, id)
 				buckets.add(n, b)
 			}
 			p.buckets = buckets.tree() // nobody else has seen the table yet
@@ -157,7 +157,7 @@ func (s *State) writeTableCounters(w *writer) {
 func (s *State) readTableCounters(r *reader) {
 	s.lastTable = TableID(r.u64())
 	s.coordinator = Coordinator{Epoch: r.i64(), Node: r.i32()}
-	for id := range s.tables.all() {
+	for id := range treeAll(s.tables) {
 		if r.err == nil && id > s.lastTable {
 			r.fail("table %d is above the last one, %d", id, s.lastTable)
 		}
@@ -170,7 +170,7 @@ func droppedSection() section {
 }
 
 func encodeDropped(s *State, w *writer) {
-	for stream, d := range s.dropped.all() {
+	for stream, d := range treeAll(s.dropped) {
 		w.i64(int64(stream))
 		w.bucket(d.BucketID)
 		w.str(d.Name)
@@ -185,8 +185,8 @@ func decodeDropped(s *State, r *reader, rows int) {
 		if r.err != nil {
 			return
 		}
-		_, live := s.bucketOf.get(d.Stream)
-		_, twice := s.droppedKeys.get(d.WriterSnapshotKey())
+		_, live := treeGet(s.bucketOf, d.Stream)
+		_, twice := treeGet(s.droppedKeys, d.WriterSnapshotKey())
 		if live || twice || d.Stream <= last || uint64(d.Stream) >= s.nextStreamID {
 			r.fail("the dropped bucket %s with stream %d is out of order", d.BucketID, d.Stream)
 			return

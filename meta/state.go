@@ -101,15 +101,15 @@ func (s *State) ClockMs() int64 { return s.clockMs }
 func (s *State) NextProducerID() uint64 { return s.nextProducerID }
 
 // Topic returns the topic with this name.
-func (s *State) Topic(name string) (*Topic, bool) { return s.topics.get(name) }
+func (s *State) Topic(name string) (*Topic, bool) { return treeGet(s.topics, name) }
 
 // TopicByID returns the topic with this id.
-func (s *State) TopicByID(id TopicID) (*Topic, bool) { return s.topicIDs.get(string(id[:])) }
+func (s *State) TopicByID(id TopicID) (*Topic, bool) { return treeGet(s.topicIDs, string(id[:])) }
 
 // Topics yields every topic in the order of their names.
 func (s *State) Topics() iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
-		for _, t := range s.topics.all() {
+		for _, t := range treeAll(s.topics) {
 			if !yield(t) {
 				return
 			}
@@ -118,7 +118,7 @@ func (s *State) Topics() iter.Seq[*Topic] {
 }
 
 // TopicCount is how many topics there are.
-func (s *State) TopicCount() int { return s.topics.len() }
+func (s *State) TopicCount() int { return treeLen(s.topics) }
 
 // PartitionCount is how many partitions all topics have together.
 func (s *State) PartitionCount() int64 { return s.partitions }
@@ -126,17 +126,17 @@ func (s *State) PartitionCount() int64 { return s.partitions }
 // CollidingTopic returns a topic whose name is another and differs only in . and _, which keeps a topic of this name
 // from being created.
 func (s *State) CollidingTopic(name string) (string, bool) {
-	other, ok := s.topicNames.get(collisionKey(name))
+	other, ok := treeGet(s.topicNames, collisionKey(name))
 	return other, ok && other != name
 }
 
 // Node returns the node with this id.
-func (s *State) Node(id int32) (Node, bool) { return s.nodes.get(id) }
+func (s *State) Node(id int32) (Node, bool) { return treeGet(s.nodes, id) }
 
 // Nodes yields every node in the order of their ids.
 func (s *State) Nodes() iter.Seq[Node] {
 	return func(yield func(Node) bool) {
-		for _, n := range s.nodes.all() {
+		for _, n := range treeAll(s.nodes) {
 			if !yield(n) {
 				return
 			}
@@ -145,12 +145,12 @@ func (s *State) Nodes() iter.Seq[Node] {
 }
 
 // Get returns the value of a key.
-func (s *State) Get(key string) (KV, bool) { return s.kv.get(key) }
+func (s *State) Get(key string) (KV, bool) { return treeGet(s.kv, key) }
 
 // List yields the keys that begin with prefix, and their values, in key order.
 func (s *State) List(prefix string) iter.Seq2[string, KV] {
 	return func(yield func(string, KV) bool) {
-		for key, v := range s.kv.from(prefix) {
+		for key, v := range treeFrom(s.kv, prefix) {
 			if !strings.HasPrefix(key, prefix) || !yield(key, v) {
 				return
 			}

@@ -31,7 +31,7 @@ type setRow struct {
 
 // Stream returns the stream with this id.
 func (s *State) Stream(id catalog.StreamID) (catalog.Stream, bool) {
-	row, ok := s.streams.get(id)
+	row, ok := treeGet(s.streams, id)
 	if !ok {
 		return catalog.Stream{}, false
 	}
@@ -41,7 +41,7 @@ func (s *State) Stream(id catalog.StreamID) (catalog.Stream, bool) {
 // Streams yields every stream in the order of their ids.
 func (s *State) Streams() iter.Seq[catalog.Stream] {
 	return func(yield func(catalog.Stream) bool) {
-		for _, row := range s.streams.all() {
+		for _, row := range treeAll(s.streams) {
 			if !yield(row.Stream) {
 				return
 			}
@@ -50,20 +50,20 @@ func (s *State) Streams() iter.Seq[catalog.Stream] {
 }
 
 // Transfers yields the streams that are asked to go over to another node, in the order of their ids.
-func (s *State) Transfers() iter.Seq2[catalog.StreamID, Transfer] { return s.transfers.all() }
+func (s *State) Transfers() iter.Seq2[catalog.StreamID, Transfer] { return treeAll(s.transfers) }
 
 // StreamCount is how many streams there are.
-func (s *State) StreamCount() int { return s.streams.len() }
+func (s *State) StreamCount() int { return treeLen(s.streams) }
 
 // Objects returns the objects that hold a stream's records from start to end, at most limit of them, in the order of the
 // offsets. Its cost depends on what it returns and not on how much there is.
 func (s *State) Objects(id catalog.StreamID, start, end int64, limit int) []catalog.ObjectRange {
-	row, known := s.streams.get(id)
+	row, known := treeGet(s.streams, id)
 	if !known || start < row.Start || start >= end {
 		return nil
 	}
 	var found []catalog.ObjectRange
-	for partEnd, p := range row.parts.from(start + 1) {
+	for partEnd, p := range treeFrom(row.parts, start+1) {
 		if p.start >= end || len(found) >= limit {
 			break
 		}
@@ -85,12 +85,12 @@ func (p part) objectRange(end int64) catalog.ObjectRange {
 
 // StreamObjects returns all stream objects of a stream in the order of the offsets, those below its start included.
 func (s *State) StreamObjects(id catalog.StreamID) []catalog.StreamObjectState {
-	row, known := s.streams.get(id)
+	row, known := treeGet(s.streams, id)
 	if !known {
 		return nil
 	}
 	var found []catalog.StreamObjectState
-	for _, p := range row.parts.all() {
+	for _, p := range treeAll(row.parts) {
 		if p.object != nil {
 			found = append(found, *p.object)
 		}
@@ -101,11 +101,11 @@ func (s *State) StreamObjects(id catalog.StreamID) []catalog.StreamObjectState {
 
 // StreamBytes returns how many bytes of objects in use belong to a stream, trimmed records included.
 func (s *State) StreamBytes(id catalog.StreamID) (bytes int64) {
-	row, known := s.streams.get(id)
+	row, known := treeGet(s.streams, id)
 	if !known {
 		return 0
 	}
-	for _, p := range row.parts.all() {
+	for _, p := range treeAll(row.parts) {
 		if p.object != nil {
 			bytes += p.object.Size
 			continue
@@ -122,12 +122,12 @@ func (s *State) StreamBytes(id catalog.StreamID) (bytes int64) {
 }
 
 // StreamObjectCount is how many stream objects there are.
-func (s *State) StreamObjectCount() int { return s.objects.len() }
+func (s *State) StreamObjectCount() int { return treeLen(s.objects) }
 
 // StreamSets yields all stream-set objects in the order of their ids.
 func (s *State) StreamSets() iter.Seq[catalog.StreamSetState] {
 	return func(yield func(catalog.StreamSetState) bool) {
-		for _, set := range s.sets.all() {
+		for _, set := range treeAll(s.sets) {
 			if !yield(*set.StreamSetState) {
 				return
 			}
@@ -136,25 +136,25 @@ func (s *State) StreamSets() iter.Seq[catalog.StreamSetState] {
 }
 
 // StreamSetCount is how many stream-set objects there are.
-func (s *State) StreamSetCount() int { return s.sets.len() }
+func (s *State) StreamSetCount() int { return treeLen(s.sets) }
 
 // Prepared yields the ids that are reserved and neither committed nor given up, and when each is given up, in ms since
 // 1970, in the order of the ids.
-func (s *State) Prepared() iter.Seq2[catalog.ObjectID, int64] { return s.prepared.all() }
+func (s *State) Prepared() iter.Seq2[catalog.ObjectID, int64] { return treeAll(s.prepared) }
 
 // PreparedCount is how many ids are reserved.
-func (s *State) PreparedCount() int { return s.prepared.len() }
+func (s *State) PreparedCount() int { return treeLen(s.prepared) }
 
 // IsPrepared reports whether an id is reserved and neither committed nor given up.
 func (s *State) IsPrepared(id catalog.ObjectID) bool {
-	_, ok := s.prepared.get(id)
+	_, ok := treeGet(s.prepared, id)
 	return ok
 }
 
 // Destroyed returns the oldest marks, at most limit.
 func (s *State) Destroyed(limit int) []catalog.DestroyedObject {
 	var found []catalog.DestroyedObject
-	for _, d := range s.destroyed.all() {
+	for _, d := range treeAll(s.destroyed) {
 		if len(found) >= limit {
 			break
 		}
@@ -164,14 +164,14 @@ func (s *State) Destroyed(limit int) []catalog.DestroyedObject {
 }
 
 // DestroyedCount is how many objects wait for their bytes to be removed.
-func (s *State) DestroyedCount() int { return s.destroyed.len() }
+func (s *State) DestroyedCount() int { return treeLen(s.destroyed) }
 
 // NextObject is the id that the next prepared object gets.
 func (s *State) NextObject() catalog.ObjectID { return catalog.ObjectID(s.nextObjectID) }
 
 // isLive reports whether an object is committed and in use.
 func (s *State) isLive(id catalog.ObjectID) bool {
-	_, set := s.sets.get(id)
-	_, object := s.objects.get(id)
+	_, set := treeGet(s.sets, id)
+	_, object := treeGet(s.objects, id)
 	return set || object
 }

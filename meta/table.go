@@ -120,7 +120,7 @@ type Coordinator struct {
 
 // Table returns the table with this name.
 func (s *State) Table(name string) (*Table, bool) {
-	id, known := s.tableNames.get(name)
+	id, known := treeGet(s.tableNames, name)
 	if !known {
 		return nil, false
 	}
@@ -128,12 +128,12 @@ func (s *State) Table(name string) (*Table, bool) {
 }
 
 // TableByID returns the table with this id.
-func (s *State) TableByID(id TableID) (*Table, bool) { return s.tables.get(id) }
+func (s *State) TableByID(id TableID) (*Table, bool) { return treeGet(s.tables, id) }
 
 // Tables yields every table in the order of their ids.
 func (s *State) Tables() iter.Seq[*Table] {
 	return func(yield func(*Table) bool) {
-		for _, t := range s.tables.all() {
+		for _, t := range treeAll(s.tables) {
 			if !yield(t) {
 				return
 			}
@@ -142,18 +142,20 @@ func (s *State) Tables() iter.Seq[*Table] {
 }
 
 // TableCount is how many tables there are.
-func (s *State) TableCount() int { return s.tables.len() }
+func (s *State) TableCount() int { return treeLen(s.tables) }
 
 // BucketOf returns the bucket that a stream is the log of. A dropped one is none.
-func (s *State) BucketOf(stream catalog.StreamID) (BucketID, bool) { return s.bucketOf.get(stream) }
+func (s *State) BucketOf(stream catalog.StreamID) (BucketID, bool) {
+	return treeGet(s.bucketOf, stream)
+}
 
 // Bucket returns the bucket with this name.
 func (s *State) Bucket(id BucketID) (Bucket, bool) {
-	t, known := s.tables.get(id.Table)
+	t, known := treeGet(s.tables, id.Table)
 	if !known {
 		return Bucket{}, false
 	}
-	p, known := t.partitions.get(id.Partition)
+	p, known := treeGet(t.partitions, id.Partition)
 	if !known {
 		return Bucket{}, false
 	}
@@ -162,14 +164,14 @@ func (s *State) Bucket(id BucketID) (Bucket, bool) {
 
 // OpensOnDemand reports whether the leaders of a table's buckets close their streams while they are idle.
 func (s *State) OpensOnDemand(id TableID) bool {
-	t, known := s.tables.get(id)
+	t, known := treeGet(s.tables, id)
 	return known && t.Partitioned && s.level >= LevelRecovery
 }
 
 // Dropped yields the buckets whose table or partition was dropped and that are not gone yet, in the order of their streams.
 func (s *State) Dropped() iter.Seq[DroppedBucket] {
 	return func(yield func(DroppedBucket) bool) {
-		for _, d := range s.dropped.all() {
+		for _, d := range treeAll(s.dropped) {
 			if !yield(d) {
 				return
 			}
@@ -178,17 +180,17 @@ func (s *State) Dropped() iter.Seq[DroppedBucket] {
 }
 
 // DroppedCount is how many such buckets there are.
-func (s *State) DroppedCount() int { return s.dropped.len() }
+func (s *State) DroppedCount() int { return treeLen(s.dropped) }
 
 // Coordinator is who was last made the coordinator.
 func (s *State) Coordinator() Coordinator { return s.coordinator }
 
 // Schema returns a version of the table's schema, as an Arrow IPC message. It is shared: read only.
-func (t *Table) Schema(version int16) ([]byte, bool) { return t.schemas.get(version) }
+func (t *Table) Schema(version int16) ([]byte, bool) { return treeGet(t.schemas, version) }
 
 // Columns returns what a version of the table's schema says.
 func (t *Table) Columns(version int16) ([]tableschema.Column, bool) {
-	data, known := t.schemas.get(version)
+	data, known := treeGet(t.schemas, version)
 	if !known {
 		return nil, false
 	}
@@ -197,12 +199,12 @@ func (t *Table) Columns(version int16) ([]tableschema.Column, bool) {
 }
 
 // NewestSchema is the version of the schema that was added last, from 0.
-func (t *Table) NewestSchema() int16 { return int16(t.schemas.len() - 1) }
+func (t *Table) NewestSchema() int16 { return int16(treeLen(t.schemas) - 1) }
 
 // Partitions yields the table's partitions in the order of their ids: [NoPartition] alone for a table without.
 func (t *Table) Partitions() iter.Seq[*Partition] {
 	return func(yield func(*Partition) bool) {
-		for _, p := range t.partitions.all() {
+		for _, p := range treeAll(t.partitions) {
 			if !yield(p) {
 				return
 			}
@@ -211,43 +213,43 @@ func (t *Table) Partitions() iter.Seq[*Partition] {
 }
 
 // PartitionCount is how many partitions there are; 1 for a table without.
-func (t *Table) PartitionCount() int { return t.partitions.len() }
+func (t *Table) PartitionCount() int { return treeLen(t.partitions) }
 
 // Partition returns the partition with this id.
-func (t *Table) Partition(id PartitionID) (*Partition, bool) { return t.partitions.get(id) }
+func (t *Table) Partition(id PartitionID) (*Partition, bool) { return treeGet(t.partitions, id) }
 
 // PartitionDropped reports whether the table once had a partition with this id.
 func (t *Table) PartitionDropped(id PartitionID) bool {
-	_, exists := t.partitions.get(id)
+	_, exists := treeGet(t.partitions, id)
 	return !exists && id >= 0 && id < t.nextPartition
 }
 
 // PartitionOf returns the partition with this key.
 func (t *Table) PartitionOf(key string) (*Partition, bool) {
-	id, known := t.keys.get(key)
+	id, known := treeGet(t.keys, key)
 	if !known {
 		return nil, false
 	}
-	return t.partitions.get(id)
+	return treeGet(t.partitions, id)
 }
 
 // Bucket returns a bucket by its number.
-func (p *Partition) Bucket(n int32) (Bucket, bool) { return p.buckets.get(n) }
+func (p *Partition) Bucket(n int32) (Bucket, bool) { return treeGet(p.buckets, n) }
 
 // Buckets yields the buckets in the order of their numbers.
-func (p *Partition) Buckets() iter.Seq2[int32, Bucket] { return p.buckets.all() }
+func (p *Partition) Buckets() iter.Seq2[int32, Bucket] { return treeAll(p.buckets) }
 
 // withSchema adds a version that was read already. The bytes are kept.
 func (t *Table) withSchema(data []byte, schema tableschema.Schema) {
-	t.schemas = t.schemas.set(int16(t.schemas.len()), data)
+	t.schemas = treeSet(t.schemas, int16(treeLen(t.schemas)), data)
 	for _, c := range schema.Columns {
-		t.fieldIDs = t.fieldIDs.set(c.ID, true)
+		t.fieldIDs = treeSet(t.fieldIDs, c.ID, true)
 	}
 }
 
 // newest returns the newest version of the schema and its bytes.
 func (t *Table) newest() (tableschema.Schema, []byte) {
-	data, _ := t.schemas.get(t.NewestSchema())
+	data, _ := treeGet(t.schemas, t.NewestSchema())
 	schema, _ := tableschema.Decode(data) // it was read before it was put there
 	return schema, data
 }
@@ -283,7 +285,7 @@ func parseWriterSnapshotKey(root string) (id BucketID, is bool) {
 
 // hasWriterSnapshot reports whether the snapshot of a bucket's writers is there, or a piece of it.
 func (s *State) hasWriterSnapshot(root string) bool {
-	if _, is := s.kv.get(root); is {
+	if _, is := treeGet(s.kv, root); is {
 		return true
 	}
 	for range s.List(root + "/") {

@@ -309,7 +309,7 @@ func TestF52_ASnapshotOfWritersIsOfALiveBucket(t *testing.T) {
 		step{PutKv{Key: part + "/7/0"}, Result{Version: 2}},
 		step{PutKvIfAbsent{Key: "mink/writers"}, Result{Version: 3}}, // of no bucket
 	)
-	require.Equal(t, 3, written.kv.len())
+	require.Equal(t, 3, treeLen(written.kv))
 	refused := func(s *State, keys ...string) {
 		t.Helper()
 		for _, key := range keys {
@@ -368,8 +368,8 @@ func TestKV5_LeaderAndCoordinatorEpochsRise(t *testing.T) {
 	changed := *worn
 	p, _ := worn.Partition(NoPartition)
 	last := *p
-	last.buckets = p.buckets.set(0, Bucket{LeaderEpoch: math.MaxInt32})
-	changed.partitions = worn.partitions.set(NoPartition, &last)
+	last.buckets = treeSet(p.buckets, 0, Bucket{LeaderEpoch: math.MaxInt32})
+	changed.partitions = treeSet(worn.partitions, NoPartition, &last)
 	tr := transition{next: *s}
 	tr.putTable(&changed)
 	play(t, &tr.next, step{lead(1, 0, 2), Result{Code: InvalidArgument, Detail: "would pass 2147483647"}})
@@ -411,9 +411,9 @@ func TestKV6_ABucketsStreamIsOpenedInItsLeaderEpoch(t *testing.T) {
 func TestTheCheckOfTablesNamesWhatContradictsItself(t *testing.T) {
 	s := play(t, twoNodes(t), step{table("t", 2), Result{ID: 1, Streams: streams(0, 1)}})
 	broken := transition{next: *s}
-	broken.next.streams = s.streams.remove(0)
+	broken.next.streams = treeRemove(s.streams, 0)
 	broken.putStream(&streamRow{Stream: catalog.Stream{ID: 1, Epoch: 7}})
-	broken.next.bucketOf = s.bucketOf.set(5, BucketID{1, NoPartition, 1})
+	broken.next.bucketOf = treeSet(s.bucketOf, 5, BucketID{1, NoPartition, 1})
 	broken.next.bury(DroppedBucket{BucketID: BucketID{9, NoPartition, 0}, Stream: 9})
 	var got []string
 	for err := range broken.next.CheckTables() {
@@ -440,7 +440,7 @@ func TestASnapshotWhoseTablesContradictEachOtherIsRefused(t *testing.T) {
 		changed := *was
 		f(&changed)
 		tr := transition{next: *s}
-		tr.next.tables = s.tables.set(id, &changed)
+		tr.next.tables = treeSet(s.tables, id, &changed)
 		return &tr.next
 	}
 	next := func(f func(*State)) *State { c := *s; f(&c); return &c }
@@ -450,7 +450,7 @@ func TestASnapshotWhoseTablesContradictEachOtherIsRefused(t *testing.T) {
 		"with 4097 buckets":       change(1, func(t *Table) { t.Buckets = 4097 }),
 		"is a kind 9":             change(1, func(t *Table) { t.Kind = 9 }),
 		"has 0 schemas":           change(1, func(t *Table) { t.schemas = tree[int16, []byte]{} }),
-		"schema 0 of table 1":     change(1, func(t *Table) { t.schemas = t.schemas.set(0, []byte("x")) }),
+		"schema 0 of table 1":     change(1, func(t *Table) { t.schemas = treeSet(t.schemas, 0, []byte("x")) }),
 		"partition 1 of table 2":  change(2, func(t *Table) { t.nextPartition = 1 }),
 		"partition 0 of table 2":  change(2, func(t *Table) { t.Partitioned = false }),
 		"bucket 1/-/2 is missing": change(2, func(t *Table) { t.partitions, t.keys = tree[PartitionID, *Partition]{}, tree[string, PartitionID]{} }),
@@ -462,8 +462,8 @@ func TestASnapshotWhoseTablesContradictEachOtherIsRefused(t *testing.T) {
 			was, _ := bad.TableByID(1)
 			more := *was
 			more.Buckets = 3
-			bad.tables = bad.tables.set(1, &more)
-			bad.bucketOf = bad.bucketOf.remove(2).remove(3)
+			bad.tables = treeSet(bad.tables, 1, &more)
+			bad.bucketOf = treeRemove(treeRemove(bad.bucketOf, 2), 3)
 		}
 		_, err := DecodeSnapshot(bad.EncodeSnapshot())
 		require.ErrorContains(t, err, want)

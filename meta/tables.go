@@ -53,7 +53,7 @@ func (t *Tables) drop(ctx context.Context, c Command) ([]DroppedBucket, error) {
 	var left []DroppedBucket
 	view := t.log.View()
 	for _, stream := range done.Streams {
-		if d, is := view.dropped.get(stream); is {
+		if d, is := treeGet(view.dropped, stream); is {
 			left = append(left, d)
 		}
 	}

@@ -4,7 +4,7 @@ import "github.com/tidemark-io/tidemark/stream/catalog"
 
 // findStream returns the stream with the id, or nil and the rejection.
 func (t *transition) findStream(id catalog.StreamID) (*streamRow, Result) {
-	row, known := t.next.streams.get(id)
+	row, known := treeGet(t.next.streams, id)
 	if !known {
 		return nil, reject(StreamNotExist, "no stream has the id %d", id)
 	}
@@ -29,7 +29,7 @@ func (t *transition) ownStream(node int32, id catalog.StreamID, epoch int64) (*s
 }
 
 // putStream puts a new version of a stream's row in place.
-func (t *transition) putStream(row *streamRow) { t.next.streams = t.next.streams.set(row.ID, row) }
+func (t *transition) putStream(row *streamRow) { t.next.streams = treeSet(t.next.streams, row.ID, row) }
 
 // countOpened adds to the number of streams that a node has open.
 func (t *transition) countOpened(node catalog.NodeID, change int) {
@@ -38,21 +38,21 @@ func (t *transition) countOpened(node catalog.NodeID, change int) {
 
 // addPart makes records known as part of a stream that exists. Those behind its end move the end.
 func (t *transition) addPart(id catalog.StreamID, end int64, p part) {
-	row, _ := t.next.streams.get(id)
+	row, _ := treeGet(t.next.streams, id)
 	changed := *row
 	changed.End = max(row.End, end)
-	changed.parts = row.parts.set(end, p)
+	changed.parts = treeSet(row.parts, end, p)
 	t.putStream(&changed)
 }
 
 // removePart forgets the part of a stream that ends at an offset, if the stream is still there.
 func (t *transition) removePart(id catalog.StreamID, end int64) {
-	row, known := t.next.streams.get(id)
+	row, known := treeGet(t.next.streams, id)
 	if !known {
 		return
 	}
 	changed := *row
-	changed.parts = row.parts.remove(end)
+	changed.parts = treeRemove(row.parts, end)
 	t.putStream(&changed)
 }
 
@@ -60,34 +60,34 @@ func (t *transition) removePart(id catalog.StreamID, end int64) {
 func (t *transition) addSet(set *catalog.StreamSetState) {
 	streams := map[catalog.StreamID]struct{}{}
 	for _, r := range set.Ranges {
-		if _, known := t.next.streams.get(r.Stream); known {
+		if _, known := treeGet(t.next.streams, r.Stream); known {
 			t.addPart(r.Stream, r.End, part{set: set, start: r.Start})
 			streams[r.Stream] = struct{}{}
 		}
 	}
-	t.next.prepared = t.next.prepared.remove(set.Object)
-	t.next.sets = t.next.sets.set(set.Object, setRow{set, len(streams)})
+	t.next.prepared = treeRemove(t.next.prepared, set.Object)
+	t.next.sets = treeSet(t.next.sets, set.Object, setRow{set, len(streams)})
 }
 
 // addObject makes a stream object part of its stream, which exists.
 func (t *transition) addObject(o *catalog.StreamObjectState) {
 	t.addPart(o.Stream, o.End, part{object: o, start: o.Start})
-	t.next.prepared = t.next.prepared.remove(o.Object)
-	t.next.objects = t.next.objects.set(o.Object, o)
+	t.next.prepared = treeRemove(t.next.prepared, o.Object)
+	t.next.objects = treeSet(t.next.objects, o.Object, o)
 }
 
 // retire takes an object out of use, whatever it is used for.
 func (t *transition) retire(id catalog.ObjectID) {
-	t.next.prepared = t.next.prepared.remove(id)
-	if o, live := t.next.objects.get(id); live {
+	t.next.prepared = treeRemove(t.next.prepared, id)
+	if o, live := treeGet(t.next.objects, id); live {
 		t.removePart(o.Stream, o.End)
-		t.next.objects = t.next.objects.remove(id)
+		t.next.objects = treeRemove(t.next.objects, id)
 	}
-	if set, live := t.next.sets.get(id); live {
+	if set, live := treeGet(t.next.sets, id); live {
 		for _, r := range set.Ranges {
 			t.removePart(r.Stream, r.End)
 		}
-		t.next.sets = t.next.sets.remove(id)
+		t.next.sets = treeRemove(t.next.sets, id)
 	}
 }
 
@@ -98,16 +98,16 @@ func (t *transition) destroy(id catalog.ObjectID, o catalog.Operation) {
 	if o == catalog.KeepData {
 		return
 	}
-	if seq, marked := t.next.marks.get(id); marked {
-		d, _ := t.next.destroyed.get(seq)
+	if seq, marked := treeGet(t.next.marks, id); marked {
+		d, _ := treeGet(t.next.destroyed, seq)
 		d.Operation = d.Operation.Stronger(o)
-		t.next.destroyed = t.next.destroyed.set(seq, d)
+		t.next.destroyed = treeSet(t.next.destroyed, seq, d)
 		return
 	}
 	seq := t.next.nextDestroyedSeq
 	t.next.nextDestroyedSeq++
-	t.next.marks = t.next.marks.set(id, seq)
-	t.next.destroyed = t.next.destroyed.set(seq, catalog.DestroyedObject{Object: id, Operation: o, MarkedMs: t.next.clockMs})
+	t.next.marks = treeSet(t.next.marks, id, seq)
+	t.next.destroyed = treeSet(t.next.destroyed, seq, catalog.DestroyedObject{Object: id, Operation: o, MarkedMs: t.next.clockMs})
 }
 
 // checkFresh rejects ids that are used twice or that nobody reserved (MD-9 step 3).
@@ -117,7 +117,7 @@ func (t *transition) checkFresh(ids []catalog.ObjectID) Result {
 		if _, twice := seen[id]; twice || t.next.isLive(id) {
 			return reject(ObjectIDInUse, "object %d", id)
 		}
-		if _, prepared := t.next.prepared.get(id); !prepared {
+		if _, prepared := treeGet(t.next.prepared, id); !prepared {
 			return reject(ObjectNotPrepared, "object %d", id)
 		}
 		seen[id] = struct{}{}

@@ -5,8 +5,11 @@ import (
 	"iter"
 )
 
-// tree is an ordered map that never changes: set and remove return a new one that shares all but the O(log n) nodes on
+// tree is an ordered map that never changes: treeSet and treeRemove return a new one that shares all but the O(log n) nodes on
 // the path to the key. It is an AVL tree; the zero tree is empty.
+//
+// Neither it nor its nodes have methods: Go would compile those again, for each of the two dozen kinds of tree in a State, in
+// every package that can reach one.
 type tree[K cmp.Ordered, V any] struct {
 	root *treeNode[K, V]
 	n    int
@@ -19,9 +22,9 @@ type treeNode[K cmp.Ordered, V any] struct {
 	value       V
 }
 
-func (t tree[K, V]) len() int { return t.n }
+func treeLen[K cmp.Ordered, V any](t tree[K, V]) int { return t.n }
 
-func (t tree[K, V]) get(key K) (value V, ok bool) {
+func treeGet[K cmp.Ordered, V any](t tree[K, V], key K) (value V, ok bool) {
 	for n := t.root; n != nil; {
 		switch {
 		case key < n.key:
@@ -35,32 +38,32 @@ func (t tree[K, V]) get(key K) (value V, ok bool) {
 	return value, false
 }
 
-func (t tree[K, V]) set(key K, value V) tree[K, V] {
-	root, added := t.root.set(key, value)
+func treeSet[K cmp.Ordered, V any](t tree[K, V], key K, value V) tree[K, V] {
+	root, added := nodeSet(t.root, key, value)
 	if added {
 		t.n++
 	}
 	return tree[K, V]{root: root, n: t.n}
 }
 
-func (t tree[K, V]) remove(key K) tree[K, V] {
-	if _, ok := t.get(key); !ok {
+func treeRemove[K cmp.Ordered, V any](t tree[K, V], key K) tree[K, V] {
+	if _, ok := treeGet(t, key); !ok {
 		return t
 	}
-	return tree[K, V]{root: t.root.remove(key), n: t.n - 1}
+	return tree[K, V]{root: nodeRemove(t.root, key), n: t.n - 1}
 }
 
-// from yields the pairs with keys at or after start, in key order.
-func (t tree[K, V]) from(start K) iter.Seq2[K, V] {
-	return func(yield func(K, V) bool) { t.root.from(start, yield) }
+// treeFrom yields the pairs with keys at or after start, in key order.
+func treeFrom[K cmp.Ordered, V any](t tree[K, V], start K) iter.Seq2[K, V] {
+	return func(yield func(K, V) bool) { nodeFrom(t.root, start, yield) }
 }
 
-// all yields every pair in key order.
-func (t tree[K, V]) all() iter.Seq2[K, V] {
-	return func(yield func(K, V) bool) { t.root.walk(yield) }
+// treeAll yields every pair in key order.
+func treeAll[K cmp.Ordered, V any](t tree[K, V]) iter.Seq2[K, V] {
+	return func(yield func(K, V) bool) { nodeWalk(t.root, yield) }
 }
 
-func (n *treeNode[K, V]) set(key K, value V) (*treeNode[K, V], bool) {
+func nodeSet[K cmp.Ordered, V any](n *treeNode[K, V], key K, value V) (*treeNode[K, V], bool) {
 	if n == nil {
 		return &treeNode[K, V]{height: 1, key: key, value: value}, true
 	}
@@ -68,104 +71,106 @@ func (n *treeNode[K, V]) set(key K, value V) (*treeNode[K, V], bool) {
 	var added bool
 	switch {
 	case key < n.key:
-		c.left, added = n.left.set(key, value)
+		c.left, added = nodeSet(n.left, key, value)
 	case key > n.key:
-		c.right, added = n.right.set(key, value)
+		c.right, added = nodeSet(n.right, key, value)
 	default:
 		c.value = value
 		return &c, false
 	}
-	return c.balanced(), added
+	return nodeBalanced(&c), added
 }
 
-// remove returns the subtree without key, which is in it.
-func (n *treeNode[K, V]) remove(key K) *treeNode[K, V] {
+// nodeRemove returns the subtree without key, which is in it.
+func nodeRemove[K cmp.Ordered, V any](n *treeNode[K, V], key K) *treeNode[K, V] {
 	c := *n
 	switch {
 	case key < n.key:
-		c.left = n.left.remove(key)
+		c.left = nodeRemove(n.left, key)
 	case key > n.key:
-		c.right = n.right.remove(key)
+		c.right = nodeRemove(n.right, key)
 	case n.left == nil:
 		return n.right
 	case n.right == nil:
 		return n.left
 	default:
-		next := n.right.first()
+		next := nodeFirst(n.right)
 		c.key, c.value = next.key, next.value
-		c.right = n.right.remove(next.key)
+		c.right = nodeRemove(n.right, next.key)
 	}
-	return c.balanced()
+	return nodeBalanced(&c)
 }
 
-func (n *treeNode[K, V]) first() *treeNode[K, V] {
+func nodeFirst[K cmp.Ordered, V any](n *treeNode[K, V]) *treeNode[K, V] {
 	for n.left != nil {
 		n = n.left
 	}
 	return n
 }
 
-func (n *treeNode[K, V]) heightOf() int {
+func nodeHeight[K cmp.Ordered, V any](n *treeNode[K, V]) int {
 	if n == nil {
 		return 0
 	}
 	return n.height
 }
 
-func (n *treeNode[K, V]) measure() { n.height = 1 + max(n.left.heightOf(), n.right.heightOf()) }
+func nodeMeasure[K cmp.Ordered, V any](n *treeNode[K, V]) {
+	n.height = 1 + max(nodeHeight(n.left), nodeHeight(n.right))
+}
 
-// balanced restores the AVL rule at n, a node that nobody else has seen yet. Children that it rotates are copied.
-func (n *treeNode[K, V]) balanced() *treeNode[K, V] {
-	n.measure()
-	switch n.left.heightOf() - n.right.heightOf() {
+// nodeBalanced restores the AVL rule at n, a node that nobody else has seen yet. Children that it rotates are copied.
+func nodeBalanced[K cmp.Ordered, V any](n *treeNode[K, V]) *treeNode[K, V] {
+	nodeMeasure(n)
+	switch nodeHeight(n.left) - nodeHeight(n.right) {
 	case 2:
 		left := *n.left
-		if left.left.heightOf() < left.right.heightOf() {
-			left = *left.rotateLeft()
+		if nodeHeight(left.left) < nodeHeight(left.right) {
+			left = *rotateLeft(&left)
 		}
 		n.left = &left
-		return n.rotateRight()
+		return rotateRight(n)
 	case -2:
 		right := *n.right
-		if right.right.heightOf() < right.left.heightOf() {
-			right = *right.rotateRight()
+		if nodeHeight(right.right) < nodeHeight(right.left) {
+			right = *rotateRight(&right)
 		}
 		n.right = &right
-		return n.rotateLeft()
+		return rotateLeft(n)
 	}
 	return n
 }
 
-func (n *treeNode[K, V]) rotateRight() *treeNode[K, V] {
+func rotateRight[K cmp.Ordered, V any](n *treeNode[K, V]) *treeNode[K, V] {
 	up, down := *n.left, *n
 	down.left = up.right
-	down.measure()
+	nodeMeasure(&down)
 	up.right = &down
-	up.measure()
+	nodeMeasure(&up)
 	return &up
 }
 
-func (n *treeNode[K, V]) rotateLeft() *treeNode[K, V] {
+func rotateLeft[K cmp.Ordered, V any](n *treeNode[K, V]) *treeNode[K, V] {
 	up, down := *n.right, *n
 	down.right = up.left
-	down.measure()
+	nodeMeasure(&down)
 	up.left = &down
-	up.measure()
+	nodeMeasure(&up)
 	return &up
 }
 
-func (n *treeNode[K, V]) walk(yield func(K, V) bool) bool {
-	return n == nil || n.left.walk(yield) && yield(n.key, n.value) && n.right.walk(yield)
+func nodeWalk[K cmp.Ordered, V any](n *treeNode[K, V], yield func(K, V) bool) bool {
+	return n == nil || nodeWalk(n.left, yield) && yield(n.key, n.value) && nodeWalk(n.right, yield)
 }
 
-func (n *treeNode[K, V]) from(start K, yield func(K, V) bool) bool {
+func nodeFrom[K cmp.Ordered, V any](n *treeNode[K, V], start K, yield func(K, V) bool) bool {
 	if n == nil {
 		return true
 	}
 	if n.key < start {
-		return n.right.from(start, yield)
+		return nodeFrom(n.right, start, yield)
 	}
-	return n.left.from(start, yield) && yield(n.key, n.value) && n.right.walk(yield)
+	return nodeFrom(n.left, start, yield) && yield(n.key, n.value) && nodeWalk(n.right, yield)
 }
 
 // treeBuilder makes a tree of pairs that come in the order of their keys, in time for each pair that does not grow with
@@ -194,6 +199,6 @@ func balancedOver[K cmp.Ordered, V any](pairs []treeNode[K, V]) *treeNode[K, V] 
 	middle := len(pairs) / 2
 	root := pairs[middle] // a copy: the slice would keep all of them alive
 	root.left, root.right = balancedOver(pairs[:middle]), balancedOver(pairs[middle+1:])
-	root.measure()
+	nodeMeasure(&root)
 	return &root
 }

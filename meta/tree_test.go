@@ -22,7 +22,7 @@ func checkTree(t require.TestingT, n *treeNode[int, int]) (height int) {
 	return n.height
 }
 
-func contents(tr tree[int, int]) map[int]int { return maps.Collect(tr.all()) }
+func contents(tr tree[int, int]) map[int]int { return maps.Collect(treeAll(tr)) }
 
 func TestTreeIsAMapAndItsOldVersionsStay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -33,15 +33,15 @@ func TestTreeIsAMapAndItsOldVersionsStay(t *testing.T) {
 		for range rapid.IntRange(0, 200).Draw(t, "ops") {
 			key := rapid.IntRange(0, 60).Draw(t, "key")
 			if rapid.IntRange(0, 2).Draw(t, "op") == 0 {
-				tr = tr.remove(key)
+				tr = treeRemove(tr, key)
 				delete(model, key)
 			} else {
 				value := rapid.Int().Draw(t, "value")
-				tr = tr.set(key, value)
+				tr = treeSet(tr, key, value)
 				model[key] = value
 			}
 			checkTree(t, tr.root)
-			require.Equal(t, len(model), tr.len())
+			require.Equal(t, len(model), treeLen(tr))
 			versions, models = append(versions, tr), append(models, maps.Clone(model))
 		}
 		for i := range versions {
@@ -50,7 +50,7 @@ func TestTreeIsAMapAndItsOldVersionsStay(t *testing.T) {
 		keys := slices.Sorted(maps.Keys(model))
 		start := rapid.IntRange(-1, 61).Draw(t, "start")
 		var from []int
-		for key := range tr.from(start) {
+		for key := range treeFrom(tr, start) {
 			from = append(from, key)
 		}
 		at, _ := slices.BinarySearch(keys, start)
@@ -61,10 +61,10 @@ func TestTreeIsAMapAndItsOldVersionsStay(t *testing.T) {
 func TestTreeStopsYieldingWhenAsked(t *testing.T) {
 	var tr tree[int, int]
 	for i := range 100 {
-		tr = tr.set(i, i)
+		tr = treeSet(tr, i, i)
 	}
 	var seen []int
-	for key := range tr.from(40) {
+	for key := range treeFrom(tr, 40) {
 		if seen = append(seen, key); len(seen) == 3 {
 			break
 		}

@@ -45,7 +45,7 @@ func (m *Member) Upgrade(ctx context.Context) error {
 	brokers := map[int32]Live{}
 	for b := range view.Brokers() {
 		if b.ID != m.o.Node {
-			announced, _ := view.levels.get(b.ID)
+			announced, _ := treeGet(view.levels, b.ID)
 			brokers[b.ID] = Live{Node: b.ID, Build: announced.Build}
 		}
 	}

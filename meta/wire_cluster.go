@@ -145,7 +145,7 @@ func (s *State) writeCluster(w *writer) {
 	w.u64(s.brokersIndex)
 	writeList(w, slices.Collect(s.Brokers()), w.broker)
 	for t := range s.Topics() {
-		w.count(t.assignments.len())
+		w.count(treeLen(t.assignments))
 		for i, a := range t.Assignments() {
 			w.i32(i)
 			w.assignment(a)
