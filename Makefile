@@ -39,10 +39,10 @@ test: ## unit, property, fault and crash tests
 
 # The packages that share state between goroutines, the slowest first so that they do not end alone on one core. Those that only
 # call them, such as the commands, run under the race detector in `make nightly`.
-RACE_PACKAGES := ./tableclient ./node ./stream ./stream/internal/cache ./stream/internal/wal ./kafkalog ./internal/kafka/filecache \
-	./internal/kafka/index ./partition ./broker ./coordinator/runner ./meta ./objstore ./internal/cluster ./internal/ingest \
+RACE_PACKAGES := ./internal/testing/integration ./tableclient ./node ./stream ./stream/internal/cache ./stream/internal/wal \
+	./kafkalog ./internal/kafka/filecache ./internal/kafka/index ./partition ./broker ./coordinator/runner ./meta ./objstore ./internal/ingest \
 	./internal/lake/lakehost ./internal/mirror/mirrorfetch ./internal/placement/reconcile ./internal/placement/supervisor \
-	./internal/schema/registry ./internal/group/share/sharefetch ./internal/group/txnhost \
+	./internal/schema/registry \
 	$(addprefix ./internal/cluster/,controller peer replication) \
 	$(addprefix ./internal/base/,budget lazymem parallel readcache) $(addprefix ./internal/topic/,hosting objecttopic tier topicmove) \
 	$(addprefix ./internal/table/,flightlimit kvtablet logstats rebuild storecatalog streamhost tableservice tablet tablethost)
@@ -56,6 +56,9 @@ RACE_SKIP := $(RACE_SKIP)|SnappyAgreesWithTheLibrary|LargeBatchesSpanBlocks
 
 # Long runs of code that shorter tests also run concurrently.
 RACE_SKIP := $(RACE_SKIP)|RetriesOverKillsAndRestarts|AColdScanComesClose|HalvesABatchWithTooManyChanges
+
+# Subjects of the integration tests that only call the concurrent packages.
+RACE_SKIP := $(RACE_SKIP)|^TestAccess_|^TestConsole_|^TestGroup_
 
 race: ## the concurrent packages with the race detector; needs a C compiler
 	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 $(GO) test -race -exec '$(CURDIR)/scripts/race-exec.sh' \

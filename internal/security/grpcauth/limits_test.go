@@ -2,19 +2,13 @@ package grpcauth_test
 
 import (
 	"context"
-	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"sync"
 	"testing"
 
-	"github.com/apache/arrow-go/v18/arrow/flight"
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
@@ -25,9 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/grpcauth"
 	"github.com/tidemark-io/tidemark/internal/security/securitytest"
-	"github.com/tidemark-io/tidemark/internal/security/userlist"
 	"github.com/tidemark-io/tidemark/internal/table/flightlimit"
-	"github.com/tidemark-io/tidemark/node/nodetest"
 )
 
 // serveHealth serves gRPC's health service behind a SASL gate. Its method List needs a login.
@@ -97,62 +89,4 @@ func TestSilentConnectionsAndStalledProbesDisplaceNobodyWhoLoggedIn(t *testing.T
 	require.NoError(t, err)
 	require.NoError(t, watch.Context().Err())
 	require.Empty(t, closed, "the others ended by eviction, not by the timeout of these two")
-}
-
-type lockedText struct {
-	sync.Mutex
-	text strings.Builder
-}
-
-func (l *lockedText) Write(p []byte) (int, error) {
-	l.Lock()
-	defer l.Unlock()
-	return l.text.Write(p)
-}
-
-func TestDestructiveActionsAreLoggedWithTheirUser(t *testing.T) {
-	m, log := nodetest.New(t), &lockedText{}
-	m.Config.Log, m.Config.Groups.OffsetsPartitions = slog.New(slog.NewTextHandler(log, nil)), 1
-	s := newSite(t, m)
-	s.allow(kadm.OpAll, "secret", "default.secret")
-	_, err := s.admin.CreateACLs(s.ctx, kadm.NewACLs().Allow("User:alice").AllowHosts("*").Groups("g").Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral))
-	require.NoError(t, err)
-	client := s.kafka("alice")
-	alice, offsets := kadm.NewClient(client), kadm.Offsets{}
-	offsets.AddOffset("secret", 0, 1, -1)
-	must := func(_ any, err error) { require.NoError(t, err) }
-	act := func(action, body string) (string, error) {
-		return call(s.as("alice"), s.flight(0), "DoAction", &flight.Action{Type: action, Body: []byte(body)})
-	}
-	require.NoError(t, client.ProduceSync(s.ctx, &kgo.Record{Topic: "secret"}).FirstErr())
-	must(alice.AlterTopicConfigs(s.ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: new("3600000")}}, "secret"))
-	must(alice.DeleteRecords(s.ctx, offsets))
-	must(alice.CommitOffsets(s.ctx, "g", offsets))
-	must(alice.DeleteOffsets(s.ctx, "g", offsets.TopicsSet()))
-	must(alice.DeleteGroups(s.ctx, "g"))
-	must(alice.DeleteTopics(s.ctx, "secret", "forbidden"))
-	require.NoError(t, put(s.as("alice"), s.flight(0)))
-	must(act("trim", fmt.Sprintf(`{"bucket":{"table":%d},"offset":1}`, s.table.ID)))
-	must(act("alter_table", `{"name":"secret","retention_ms":5000}`))
-	must(act("drop_table", `{"name":"secret"}`))
-
-	log.Lock()
-	defer log.Unlock()
-	for _, want := range []string{
-		`"configure topic" name=secret detail="retention.ms=3600000"`, `"delete records" name=secret`, `"set offsets" name=g`,
-		`"delete offsets" name=g`, `"delete group" name=g`, `"delete topic" name=secret`,
-		`"trim table" name=default.secret`, `"alter table" name=default.secret .*5000`, `"drop table" name=default.secret`,
-	} {
-		require.Regexp(t, "action="+want+".* user=alice", log.text.String())
-	}
-	require.NotRegexp(t, "admin action.*forbidden", log.text.String())
-}
-
-func TestListsOfUsersMarkSuperUsers(t *testing.T) {
-	s := newSite(t, nodetest.New(t))
-	users, err := userlist.Fetch(s.ctx, s.kafka("admin"))
-	require.NoError(t, err)
-	require.Equal(t, []userlist.User{
-		{Name: "admin", Mechanisms: []string{"SCRAM-SHA-256", "SCRAM-SHA-512"}, Super: true}, {Name: "alice", Mechanisms: []string{"SCRAM-SHA-256"}},
-	}, users)
 }

@@ -1,0 +1,78 @@
+package integration
+
+import (
+	"path"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// loseRecords restarts the node with an empty partition 0.
+func (r *ingestRig) loseRecords() {
+	r.Stop()
+	directory := path.Join(nodetest.DataDir, "t-0")
+	files, err := r.FS.List(directory)
+	require.NoError(r.t, err)
+	for _, file := range files {
+		if file.Name() != "partition.metadata" {
+			require.NoError(r.t, r.FS.Remove(path.Join(directory, file.Name())))
+		}
+	}
+	r.start()
+}
+
+// commit writes a transaction of one record to partition 0, so that the offset after it is a marker's.
+func (r *ingestRig) commit(value string) {
+	producer, err := kgo.NewClient(kgo.SeedBrokers(r.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("till"),
+		kgo.MetadataMinAge(10*time.Millisecond))
+	require.NoError(r.t, err)
+	defer producer.Close()
+	require.NoError(r.t, producer.BeginTransaction())
+	require.NoError(r.t, producer.ProduceSync(r.ctx, &kgo.Record{Topic: "t", Value: []byte(value)}).FirstErr())
+	require.NoError(r.t, producer.EndTransaction(r.ctx, kgo.TryCommit))
+}
+
+func TestIngest_ALostPositionStaysLostUntilAPersonGivesAnother(t *testing.T) {
+	r := newIngestRig(t, 2)
+	r.produce(0, `{"n":1}`, `{"n":2}`)
+	r.create(protocol.IngestionSpec{})
+	r.caughtUp()
+	r.loseRecords()
+	r.await(func(i *protocol.Ingestion) bool {
+		return i.State == protocol.IngestionFailing && i.Partitions[0].End < 0
+	})
+
+	// Once the new records have expired too, nothing in the topic shows that they were others.
+	r.commit(`{"n":3}`)
+	r.deleteRecords(2)
+	r.commit(`{"n":4}`)
+	r.Stop()
+	r.start()
+	r.resume(protocol.ResumeIngestion{})
+	r.produce(1, `{"n":5}`)
+	i := r.await(func(i *protocol.Ingestion) bool { return i.Partitions[1].Offset == 1 })
+	require.Contains(t, i.Reason, "partition 0 ended at offset 0, but was read up to 2, so it has lost records")
+	require.Equal(t, []string{`{"n":1}`, `{"n":2}`, `{"n":5}`}, r.read("rows"))
+
+	r.resume(protocol.ResumeIngestion{From: &protocol.Place{Offsets: &protocol.PartitionOffsets{0: 2}}})
+	r.caughtUp()
+	require.Equal(t, []string{`{"n":1}`, `{"n":2}`, `{"n":5}`, `{"n":4}`}, r.read("rows"))
+}
+
+func TestIngest_AMarkerInPlaceOfTheLastStoredRecordShowsALoss(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.produce(0, `{"n":1}`, `{"n":2}`)
+	r.create(protocol.IngestionSpec{})
+	r.caughtUp()
+	r.must(r.tables.PauseIngestion(r.ctx, "i"))
+	r.loseRecords()
+	r.commit(`{"n":3}`)
+	r.commit(`{"n":4}`)
+	r.resume(protocol.ResumeIngestion{})
+	r.stopped(protocol.IngestionFailing, "no longer has the record at offset 1")
+}

@@ -1,0 +1,317 @@
+package integration
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func (r *ingestRig) startTableRebuild(shape protocol.Reshape) *protocol.Rebuild {
+	r.t.Helper()
+	started, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: shape})
+	require.NoError(r.t, err)
+	return started
+}
+
+func (r *ingestRig) startRebuild(body protocol.RebuildIngestion, settings string) (*protocol.Rebuild, error) {
+	body.Name = "i"
+	require.NoError(r.t, json.Unmarshal([]byte(settings), &body.Set))
+	return r.tables.RebuildIngestion(r.ctx, body)
+}
+
+func (r *ingestRig) awaitRebuild(started *protocol.Rebuild, state string) *protocol.Rebuild {
+	r.t.Helper()
+	ended, err := r.tables.AwaitRebuild(r.ctx, started, nil)
+	require.NoError(r.t, err)
+	require.Equal(r.t, state, ended.State, "%+v", ended)
+	return ended
+}
+
+func (r *ingestRig) rebuild(body protocol.RebuildIngestion, settings, state string) *protocol.Rebuild {
+	r.t.Helper()
+	started, err := r.startRebuild(body, settings)
+	require.NoError(r.t, err)
+	return r.awaitRebuild(started, state)
+}
+
+// awaitCleanup waits until the ingestion is the only one, and the errors table has these offsets.
+func (r *ingestRig) awaitCleanup(offsets ...int) {
+	r.t.Helper()
+	var want []string
+	for _, offset := range offsets {
+		want = append(want, fmt.Sprintf(`{"offset":%d}`, offset))
+	}
+	require.EventuallyWithT(r.t, func(t *assert.CollectT) {
+		all, err := r.tables.ListIngestions(r.ctx)
+		require.NoError(t, err)
+		require.Len(t, all, 1)
+		require.ElementsMatch(t, want, r.read("rows_errors", "offset"))
+	}, patience, 10*time.Millisecond)
+}
+
+func withColumns(t *testing.T, text string) protocol.RebuildIngestion {
+	return protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: protocol.Reshape{Add: columns(t, text)}}}
+}
+
+func TestIngest_RebuildsOfBothKindsStoreEachRecordOnceThroughPowerCuts(t *testing.T) {
+	r := newIngestRig(t, 2)
+	r.create(protocol.IngestionSpec{
+		Schema: columns(t, "k int32, n int64"), Options: protocol.Options{PrimaryKey: []string{"k"}, Aggregates: map[string]string{"n": "sum"}},
+	})
+	var each int
+	produce := func() {
+		each++
+		for k := range int32(4) {
+			r.produce(k%2, fmt.Sprintf(`{"k":%d,"n":1}`, k))
+		}
+	}
+	produce()
+	r.caughtUp()
+	for round := range 6 {
+		shape := protocol.Reshape{Buckets: int32(1 + round%3)}
+		var started *protocol.Rebuild
+		if round == 0 || round == 3 || round == 4 {
+			var err error
+			started, err = r.startRebuild(protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: shape}}, `{}`)
+			require.NoError(t, err)
+		} else {
+			started = r.startTableRebuild(shape)
+		}
+		for range round {
+			produce()
+		}
+		if round > 1 {
+			r.CutPower(nodetest.Cut{Seed: uint64(round), Keep: 0.5})
+			r.start()
+		}
+		ended, err := r.tables.AwaitRebuild(r.ctx, started, func(*protocol.Rebuild) { produce() })
+		require.NoError(t, err)
+		require.Equal(t, protocol.RebuildDone, ended.State, "%+v", ended)
+		produce()
+		r.caughtUp()
+		var want []string
+		for k := range 4 {
+			want = append(want, fmt.Sprintf(`{"k":%d,"n":%d}`, k, each))
+		}
+		require.ElementsMatch(t, want, r.read("rows"), "round %d", round)
+	}
+}
+
+func TestIngest_ARebuildDecodesRecordsThatWereErrors(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(narrow(t, protocol.Options{}))
+	r.produce(0, `{"n":1}`, `{"n":1000}`, "garbage")
+	require.EqualValues(t, 2, r.caughtUp().Errors)
+	ended := r.rebuild(withColumns(t, "n int64"), `{"include":["offset"]}`, protocol.RebuildDone)
+	r.produce(0, `{"n":2000}`)
+	i := r.caughtUp()
+	require.Equal(t, []string{`{"_offset":0,"n":1}`, `{"_offset":1,"n":1000}`, `{"_offset":3,"n":2000}`}, r.read("rows"))
+	require.Equal(t, []string{`{"n":1}`}, r.read(ended.OldTable))
+	require.Equal(t, [2]int64{3, 1}, [2]int64{i.Records, i.Errors})
+	r.awaitCleanup(2)
+}
+
+func TestIngest_ARebuildStopsAtRecordsThatOnlyTheOldTableTakes(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{Schema: columns(t, "n int64"), Strict: true})
+	r.produce(0, `{"n":1}`, `{"n":1000}`, "garbage")
+	r.caughtUp()
+	body := withColumns(t, "n int8")
+	ended := r.rebuild(body, `{}`, protocol.RebuildStopped)
+	require.Contains(t, strings.Join(ended.Findings, "\n"), "partition 0, offset 1")
+	require.Len(t, ended.Findings, 1)
+	r.awaitCleanup(2)
+	require.Equal(t, []string{`{"n":1}`, `{"n":1000}`}, r.read("rows"))
+
+	body.AllowLoss = true
+	r.rebuild(body, `{}`, protocol.RebuildDone)
+	r.awaitCleanup(1, 2)
+	require.Equal(t, []string{`{"n":1}`}, r.read("rows"))
+}
+
+func TestIngest_ARebuildRefusesWhenTheTopicLacksWhatTheTableHolds(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{})
+	r.produce(0, `{"n":1}`, `{"n":2}`)
+	r.caughtUp()
+	r.deleteRecords(1)
+	_, err := r.startRebuild(protocol.RebuildIngestion{}, `{}`)
+	require.ErrorContains(t, err, "partition 0 begins at offset 1")
+	r.rebuild(protocol.RebuildIngestion{AllowLoss: true}, `{}`, protocol.RebuildDone)
+	require.Equal(t, []string{`{"n":2}`}, r.read("rows"))
+}
+
+func TestIngest_ARebuildStopsWhenItsTopicTurnsOutToHaveLostRecords(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.produce(0, `{"n":1}`, `{"n":2}`)
+	r.create(protocol.IngestionSpec{})
+	r.caughtUp()
+	r.must(r.tables.PauseIngestion(r.ctx, "i")) // so that the loss is not found yet
+	r.loseRecords()
+	started, err := r.startRebuild(protocol.RebuildIngestion{}, `{}`)
+	require.NoError(t, err)
+	require.Eventually(t, func() bool {
+		_, err := r.tables.DescribeIngestion(r.ctx, "rebuild@i")
+		return err == nil
+	}, patience, 10*time.Millisecond)
+	_, err = r.tables.ResumeIngestion(r.ctx, protocol.ResumeIngestion{Named: protocol.Named{Name: "i"}, From: &protocol.Place{}})
+	require.ErrorContains(t, err, "is being rebuilt")
+	r.resume(protocol.ResumeIngestion{})
+	require.Contains(t, r.awaitRebuild(started, protocol.RebuildStopped).Reason, "has lost records")
+	require.Len(t, r.read("rows"), 2)
+
+	r.rebuild(protocol.RebuildIngestion{AllowLoss: true}, `{}`, protocol.RebuildDone)
+	r.produce(0, `{"n":3}`)
+	r.caughtUp()
+	require.Equal(t, []string{`{"n":3}`}, r.read("rows"))
+}
+
+func TestIngest_ARebuildBeginsWhereItsIngestionBegan(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.produce(0, `{"n":1}`, `{"n":2}`, `{"n":3}`)
+	spec := protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows"}
+	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec, From: protocol.Place{Offset: new(int64(2))}}))
+	r.caughtUp()
+	r.deleteRecords(1)
+	for range 2 {
+		r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildDone)
+		require.Equal(t, []string{`{"n":3}`}, r.read("rows"))
+	}
+}
+
+func TestIngest_ARebuildStopsAtTheRowsOfAnotherWriter(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"k"}}})
+	r.produce(0, `{"k":1,"n":1}`)
+	r.caughtUp()
+	r.write("rows", arrowtest.Rows(t, arrowtest.Schema("k int64, n int64"), "[1,2]"))
+	ended := r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildStopped)
+	require.Contains(t, ended.Reason, "another writer")
+	for range 2 { // the copied rows do not show their writer
+		r.awaitRebuild(r.startTableRebuild(protocol.Reshape{}), protocol.RebuildDone)
+		r.caughtUp()
+	}
+	require.Contains(t, r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildStopped).Reason, "another writer")
+	require.Equal(t, []string{`{"k":1,"n":2}`}, r.read("rows"))
+}
+
+func TestIngest_ARebuildStopsIfItsNewKeyMergesRows(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"k"}}})
+	r.produce(0, `{"k":1,"n":1}`, `{"k":2,"n":1}`)
+	r.caughtUp()
+	ended := r.rebuild(protocol.RebuildIngestion{}, `{"options":{"primary_key":["n"]}}`, protocol.RebuildStopped)
+	require.Contains(t, ended.Reason, "would merge")
+	require.Len(t, ended.Findings, 1)
+	byN := protocol.RebuildTable{Named: protocol.Named{Name: "i"}, Reshape: protocol.Reshape{PrimaryKey: []string{"n"}}}
+	check, err := r.tables.CheckIngestionRebuild(r.ctx, protocol.RebuildIngestion{RebuildTable: byN})
+	require.NoError(t, err)
+	require.Equal(t, ended.Findings, check.Findings)
+	require.Len(t, r.read("rows"), 2)
+}
+
+func TestIngest_ADryRunNamesTheRecordsThatWouldStopTheRebuild(t *testing.T) {
+	r := newIngestRig(t, 2)
+	r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"k"}}})
+	r.produce(0, `{"k":1,"n":1}`, `not JSON`, `{"k":2,"n":2,"more":{"a":1}}`)
+	r.produce(1, `{"k":3,"n":3}`, `{"k":4,"m":4}`)
+	r.caughtUp()
+	before := r.read("rows")
+	body := protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Named: protocol.Named{Name: "i"}, Reshape: protocol.Reshape{Drop: []string{"more"}}}}
+	check, err := r.tables.CheckIngestionRebuild(r.ctx, body)
+	require.NoError(t, err)
+	require.Empty(t, check.Reason, "a record that the old table lacks too stops nothing")
+
+	body.Reshape = protocol.Reshape{}
+	body.Set = map[string]json.RawMessage{"format": json.RawMessage(`"avro"`)}
+	check, err = r.tables.CheckIngestionRebuild(r.ctx, body)
+	require.NoError(t, err)
+	require.Equal(t, before, r.read("rows"))
+	ended := r.rebuild(protocol.RebuildIngestion{}, `{"format":"avro"}`, protocol.RebuildStopped)
+	require.Contains(t, check.Reason, "do not fit the new table: 4;")
+	require.Equal(t, ended.Reason, check.Reason)
+	require.ElementsMatch(t, ended.Findings, check.Findings)
+}
+
+func TestIngest_ARebuildStopsIfAFieldWasRenamedOnlyInTheTable(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{})
+	r.produce(0, `{"k":1,"cust":"a","u":{"y":1}}`, `{"k":2,"cust":"b"}`, `{"k":3,"u":{"y":null}}`)
+	r.caughtUp()
+	r.awaitRebuild(r.startTableRebuild(protocol.Reshape{Rename: map[string]string{"cust": "customer", "u": "user"}}), protocol.RebuildDone)
+	r.caughtUp()
+	before := r.read("rows")
+	ended := r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildStopped)
+	require.Equal(t, []string{
+		`rows with a value in "customer": 2 in the table, 0 from the topic`,
+		`rows with a value in "user.y": 1 in the table, 0 from the topic`,
+	}, ended.Findings)
+	require.Equal(t, before, r.read("rows"))
+
+	r.rebuild(protocol.RebuildIngestion{}, `{"columns":[{"name":"customer","path":"cust"},{"name":"user","path":"u"}]}`, protocol.RebuildDone)
+	require.Equal(t, before, r.read("rows", "k", "customer", "user"))
+}
+
+func TestIngest_ARebuildLeavesOutWhatNewSettingsExclude(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{})
+	r.produce(0, `{"n":1,"secret":"a"}`, `{"n":2,"secret":"b"}`)
+	r.caughtUp()
+	r.rebuild(protocol.RebuildIngestion{}, `{"exclude":["secret"],"where":"n > 1"}`, protocol.RebuildDone)
+	require.Equal(t, []string{`{"n":2}`}, r.read("rows", "n"))
+	require.NotContains(t, r.read("rows")[0], `"b"`)
+}
+
+func TestIngest_ARebuildKeepsATruncationAndAPause(t *testing.T) {
+	r := newIngestRig(t, 1)
+	event := func(op string, id int) string {
+		return fmt.Sprintf(`{"op":%q,"source":{},"before":null,"after":{"id":%d}}`, op, id)
+	}
+	r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium, Options: protocol.Options{PrimaryKey: []string{"id"}}})
+	r.produce(0, event("c", 1), event("t", 0), event("c", 2))
+	r.caughtUp()
+	r.must(r.tables.PauseIngestion(r.ctx, "i"))
+	r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildDone)
+	r.stopped(protocol.IngestionPaused, "")
+	require.Equal(t, []string{`{"id":2}`}, r.read("rows", "id"))
+	r.resume(protocol.ResumeIngestion{})
+	r.produce(0, event("c", 3), event("t", 0), event("c", 4))
+	r.caughtUp()
+	require.Equal(t, []string{`{"id":4}`}, r.read("rows", "id"))
+}
+
+func TestIngest_ARebuildNeedsTheRightToReadTheTopic(t *testing.T) {
+	r := newIngestRig(t, 1, enforceACLs)
+	r.create(protocol.IngestionSpec{})
+	r.produce(0, `{"n":1}`)
+	r.caughtUp()
+	r.deny("t", kadm.OpRead)
+	_, err := r.startRebuild(protocol.RebuildIngestion{}, `{}`)
+	require.Equal(t, codes.PermissionDenied, status.Code(err), err)
+}
+
+func TestIngest_AnIngestionStaysWithARenamedTable(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{})
+	r.produce(0, `{"n":1}`, "garbage")
+	r.caughtUp()
+	r.must(r.tables.RenameTable(r.ctx, "rows", "shop.orders"))
+	r.produce(0, `{"n":2}`, "garbage")
+	require.Equal(t, "shop.orders", r.caughtUp().Table)
+	require.Equal(t, []string{`{"n":1}`, `{"n":2}`}, r.read("shop.orders"))
+	r.awaitCleanup(1, 3)
+	_, err := r.tables.DescribeTable(r.ctx, "rows")
+	require.Equal(t, codes.NotFound, status.Code(err))
+}
