@@ -168,7 +168,36 @@ func TestGroupsThatCommitUnchangedOffsetsCostAnIdleNodeNothing(t *testing.T) {
 				})
 			})
 			assert.Positive(t, changed[walPuts]+changed[offsetPuts])
-			assert.LessOrEqual(t, changed[offsetPuts], 3*10, "a group's partition is saved every 20 s")
+			assert.LessOrEqual(t, changed[offsetPuts], 3, "all groups are saved together, every 20 s")
+			n.stop()
+		}
+	})
+}
+
+// commitInGroups commits an offset in each of the groups 0 to count-1.
+func (u *topicUser) commitInGroups(count int, offset int64) {
+	for group := range count {
+		require.NoError(u.t, u.admin.CommitAllOffsets(u.ctx, fmt.Sprint("group", group), kadm.OffsetsList{{Topic: "t", At: offset}}.Offsets()))
+	}
+}
+
+func TestOffsetsOnDiskCostAQuietNodeTheSameForAnyNumberOfGroups(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		for _, c := range []struct{ nodes, groups int }{{1, 1}, {1, 100}, {3, 100}} {
+			n := startMetered(t, c.nodes, "disk", 1)
+			offset := int64(0)
+			commit := func() {
+				offset++
+				n.u.commitInGroups(c.groups, offset)
+			}
+			every(20*time.Second, time.Minute, commit)
+			made := n.cost(fmt.Sprintf("ten minutes in which %d groups commit new offsets", c.groups), func() {
+				every(20*time.Second, 10*time.Minute, commit)
+			})
+			assert.InDelta(t, c.nodes*30, made[offsetPuts], float64(c.nodes), "each node saves every 20 s")
+			assert.LessOrEqual(t, made.billed(), c.nodes*70)
+			assert.LessOrEqual(t, made[reads], c.nodes*330)
+			assert.LessOrEqual(t, made[deletes], c.nodes*40)
 			n.stop()
 		}
 	})

@@ -27,6 +27,7 @@ import (
 const (
 	backupInterval = 20 * time.Second
 	lastBackupTime = 2 * time.Second
+	watermarkWait  = time.Second // for all partitions of a backup together
 	backupVersion  = 1
 )
 
@@ -34,7 +35,8 @@ const (
 type Backups interface {
 	// InUse reports whether the cluster keeps anything in an object store.
 	InUse() bool
-	Attach(ctx context.Context, name string, value []byte) error
+	// Attach is [storecatalog.Keeper.Attach].
+	Attach(ctx context.Context, node int32, owned *meta.State, values map[string][]byte) error
 }
 
 // savedOffsets is the attachment of one partition, as JSON: the current records in the order of the log.
@@ -54,11 +56,12 @@ func attachmentName(partition int32) string { return fmt.Sprintf("offsets-%d", p
 
 // offsetTable is the offsets that a partition holds up to a position in its log.
 type offsetTable struct {
-	epoch   int32
-	next    int64
-	unsaved bool
-	current map[string]savedRecord
-	pending map[int64][]savedRecord // by the producer of an open transaction
+	epoch    int32
+	next     int64
+	firstEnd int64 // the log end when the table was begun
+	unsaved  bool
+	current  map[string]savedRecord
+	pending  map[int64][]savedRecord // by the producer of an open transaction
 }
 
 func newOffsetTable(epoch int32) *offsetTable {
@@ -133,10 +136,46 @@ func (h *Host) keepBackups(life context.Context) {
 	_ = h.backUp(last, tables) // the previous backup is recent
 }
 
-func (h *Host) backUp(ctx context.Context, tables map[int32]*offsetTable) (failed error) {
+// backUp saves all partitions whose offsets have changed in one call, so that its cost does not depend on their number.
+func (h *Host) backUp(ctx context.Context, tables map[int32]*offsetTable) error {
 	if !h.config.Backups.InUse() {
 		return nil
 	}
+	failed := h.catchUp(ctx, tables)
+	owned := h.config.Meta.View()
+	values := map[string][]byte{}
+	var saved []*offsetTable
+	for partition, t := range tables {
+		if !t.unsaved || t.next < t.firstEnd { // a new leader's high watermark may be behind the last backup
+			continue
+		}
+		// An epoch that this node led both before and after it took the view is the view's.
+		if log, err := h.topic.Open(partition); err != nil || log.LeaderEpoch() != t.epoch {
+			continue
+		}
+		value, err := t.encode()
+		if err != nil {
+			return errors.Join(failed, err)
+		}
+		values[attachmentName(partition)] = value
+		saved = append(saved, t)
+	}
+	if len(saved) == 0 {
+		return failed
+	}
+	if err := h.config.Backups.Attach(ctx, h.config.Env.NodeID, owned, values); err != nil {
+		return errors.Join(failed, err)
+	}
+	for _, t := range saved {
+		t.unsaved = false
+	}
+	return failed
+}
+
+// catchUp leaves a table for each partition on disk that this node leads, with what is committed now.
+func (h *Host) catchUp(ctx context.Context, tables map[int32]*offsetTable) (failed error) {
+	briefly, cancel := context.WithTimeout(ctx, watermarkWait)
+	defer cancel()
 	for partition := range h.topic.Partitions() {
 		log, err := h.topic.Open(partition)
 		if err != nil || !log.OnDisk() || storecatalog.Recovered(h.config.Meta.View(), attachmentName(partition)) != nil {
@@ -146,40 +185,17 @@ func (h *Host) backUp(ctx context.Context, tables map[int32]*offsetTable) (faile
 		t := tables[partition]
 		if t == nil || t.epoch != log.LeaderEpoch() {
 			t = newOffsetTable(log.LeaderEpoch())
+			t.firstEnd = log.End()
+			tables[partition] = t
+			_ = log.AwaitCommitted(briefly) // otherwise a later backup has the partition
 		}
-		tables[partition] = t
-		if err := t.catchUp(ctx, log); err != nil {
+		t.next, err = log.ReplayFrom(ctx, t.next, t.replay)
+		if err != nil {
 			delete(tables, partition)
 			failed = errors.Join(failed, err)
-			continue
 		}
-		if !t.unsaved {
-			continue
-		}
-		value, err := t.encode()
-		if err == nil {
-			err = h.config.Backups.Attach(ctx, attachmentName(partition), value)
-		}
-		if err != nil {
-			return errors.Join(failed, err) // the store would fail the others too
-		}
-		t.unsaved = false
 	}
 	return failed
-}
-
-// catchUp reads what was committed since the last call. The first waits for a new leader's high watermark, which may be behind
-// the last backup.
-func (t *offsetTable) catchUp(ctx context.Context, log statetopic.Log) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, backupInterval)
-	defer cancel()
-	if t.next == 0 {
-		if err := log.AwaitCommitted(ctx); err != nil {
-			return err
-		}
-	}
-	t.next, err = log.ReplayFrom(ctx, t.next, t.replay)
-	return err
 }
 
 // recoveringLog is a partition of the offsets topic that takes back recovered offsets before it is read.

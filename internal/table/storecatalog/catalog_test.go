@@ -208,7 +208,7 @@ func TestAnObjectOfANewerVersionIsRefused(t *testing.T) {
 func TestAnAttachmentComesBackInTheMetadata(t *testing.T) {
 	store, value := mem.New(), bytes.Repeat([]byte("abc"), meta.MaxValueBytes)
 	n := newTestNode(t, metatest.NewMemory("c"), store)
-	require.NoError(t, n.Attach(t.Context(), "a", value))
+	require.NoError(t, n.attach(string(value), "a"))
 	state, damage, err := WithAttachments(t.Context(), store, "c", meta.Empty())
 	require.NoError(t, err)
 	require.NoError(t, damage)

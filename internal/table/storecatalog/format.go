@@ -10,17 +10,18 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Objects, with decimal numbers of 20 digits:
+// Objects, with decimal numbers, which have 20 digits except for NODE and COUNT:
 //
-//	tidemark-catalog/CLUSTER/log/GENERATION-SEQUENCE-FROM-TO   the entries FROM to TO; with FROM 0, a snapshot as of TO
-//	tidemark-catalog/CLUSTER/attachments/NAME                  bytes of another package
+//	tidemark-catalog/CLUSTER/log/GENERATION-SEQUENCE-FROM-TO                    the entries FROM to TO; with FROM 0, a snapshot as of TO
+//	tidemark-catalog/CLUSTER/attachments/GENERATION-INDEX-SEQUENCE-NODE-COUNT   a [bundle] of COUNT attachments, from level 6
+//	tidemark-catalog/CLUSTER/attachments/NAME                                   one attachment, below level 6
 //
 // Each holds
 //
 //	"TMCA" | version u8 = 1 | a zstd frame, with its checksum, of a list of (length uvarint | bytes)
 //
 // The first item is the object's own key below CLUSTER/, so that a misnamed copy is noticed. The others are entries, or one
-// snapshot or attachment.
+// snapshot or attachment, or the name and the value of each attachment of a bundle.
 const (
 	// Prefix begins the keys of all catalogs in a store.
 	Prefix = "tidemark-catalog/"

@@ -46,6 +46,8 @@ type Keeper struct {
 
 	renewed  *meta.State // what the last renewal saved; guarded by turn
 	renewals int         // how many in a row have saved that content; guarded by turn
+
+	bundles knownBundles
 }
 
 // NewKeeper returns a keeper that has not looked at the store yet.

@@ -64,8 +64,8 @@ func (s *Host) InUse() bool { return StoreInUse(s.log.View()) }
 
 // Attach saves state that lives outside the metadata log with the catalog; see [storecatalog.Keeper.Attach]. It fails unless
 // [Host.InUse].
-func (s *Host) Attach(ctx context.Context, name string, value []byte) error {
-	return s.catalog.Attach(ctx, name, value)
+func (s *Host) Attach(ctx context.Context, node int32, owned *meta.State, values map[string][]byte) error {
+	return s.catalog.Attach(ctx, node, owned, values)
 }
 
 // keepCatalog saves the catalog as soon as the store is in use, then whenever appends are about to need it, and periodically

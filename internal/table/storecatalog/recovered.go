@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -15,39 +15,16 @@ import (
 // metadata, in pieces under catalog/recovered/NAME/PIECE, so that its owner gets it back without access to the store.
 const recoveredPrefix = "catalog/recovered/"
 
-// Attach saves the metadata and then replaces an attachment. The name is one element of a key.
-func (k *Keeper) Attach(ctx context.Context, name string, value []byte) error {
-	if err := k.Save(ctx); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
-	defer cancel()
-	store, err := k.o.Store(ctx)
-	if err != nil {
-		return err
-	}
-	data, err := encodeObject(attachmentDir+name, value)
-	if err != nil {
-		return err
-	}
-	return store.Put(ctx, clusterPrefix(k.o.Log.ClusterID())+attachmentDir+name, data)
-}
-
 // WithAttachments returns a state with the attachments of a cluster, for [Recovered]. Corrupt ones are left out and reported
-// in damage.
+// in damage. No node may be saving.
 func WithAttachments(ctx context.Context, store objstore.Store, cluster string, s *meta.State) (_ *meta.State, damage, err error) {
-	objects, err := objstore.ListAll(ctx, store.List, clusterPrefix(cluster)+attachmentDir)
+	bundles, err := listBundles(ctx, store, cluster)
 	if err != nil {
 		return nil, nil, err
 	}
-	var commands []meta.Command
-	for _, o := range objects {
-		name := strings.TrimPrefix(o.Key, clusterPrefix(cluster)+attachmentDir)
-		data, err := store.Get(ctx, o.Key)
-		if err != nil {
-			return nil, nil, err
-		}
-		items, err := decodeObject(attachmentDir+name, data, 1)
+	newest := map[string][]byte{}
+	for _, b := range slices.Backward(bundles) {
+		values, err := b.read(ctx, store, cluster)
 		if errors.Is(err, ErrCorrupt) {
 			damage = errors.Join(damage, err)
 			continue
@@ -55,8 +32,12 @@ func WithAttachments(ctx context.Context, store objstore.Store, cluster string, 
 		if err != nil {
 			return nil, nil, err
 		}
+		maps.Copy(newest, values)
+	}
+	var commands []meta.Command
+	for _, name := range slices.Sorted(maps.Keys(newest)) {
 		commands = append(commands, Forget(s, name)...)
-		for i, piece := range slices.Collect(slices.Chunk(items[0], meta.MaxValueBytes)) {
+		for i, piece := range slices.Collect(slices.Chunk(newest[name], meta.MaxValueBytes)) {
 			commands = append(commands, meta.PutKv{Key: fmt.Sprintf("%s%s/%06d", recoveredPrefix, name, i), Value: piece})
 		}
 	}
