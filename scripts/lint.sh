@@ -20,6 +20,13 @@ lint_format() {
 	[ -z "$unformatted" ] || { printf 'not formatted by gofmt:\n%s\n' "$unformatted"; return 1; }
 }
 
+# golangci_config MODULE: the settings, with the older files as paths from that module's directory.
+golangci_config() {
+	cat .golangci.yml
+	sed -n "s#^#./#; s#^$1/\(.*\.go\)\$#\1#p" "$older" |
+		sed "s/.*/      - {path: '^&\$', linters: [errcheck, ineffassign, staticcheck, unused]}/"
+}
+
 lint_go() {
 	local dir=$tools/golangci-lint-$golangci
 	if [ ! -x "$dir/bin/golangci-lint" ]; then
@@ -27,15 +34,12 @@ lint_go() {
 		micromamba create -y -p "$dir" -c conda-forge "golangci-lint=$golangci" >/dev/null 2>&1 ||
 			GOBIN=$dir/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$golangci"
 	fi
-	{
-		cat .golangci.yml
-		grep '\.go$' "$older" | sed "s/.*/      - {path: '^&\$', linters: [errcheck, ineffassign, staticcheck, unused]}/"
-	} >"$tools/golangci.yml"
 	# Cached findings carry absolute paths, so those of another checkout would not match the exclusions.
 	GOLANGCI_LINT_CACHE=$tools/cache-$(cksum <<<"$PWD" | cut -d' ' -f1)
 	export GOLANGCI_LINT_CACHE
 	local module failed=0
-	for module in . interop; do
+	for module in . ./interop; do
+		golangci_config "$module" >"$tools/golangci.yml"
 		(cd "$module" && "$dir/bin/golangci-lint" run --config "$tools/golangci.yml" ./...) || failed=1
 	done
 	return $failed
