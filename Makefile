@@ -7,11 +7,8 @@ FUZZTIME ?= 60s
 CUTS    ?= 100
 CUTS_SEED ?= $(shell date +%s)
 
-# All targets build alike, so they share compiled packages; lint runs vet. The first tag drops the GCS client's unused gRPC extras,
-# and the second keeps Pebble from compiling zstd in C when the race detector turns cgo on.
-# Binaries are stripped, and debugging information costs a fifth of the compiler's time.
 export CGO_ENABLED := 0
-export GOFLAGS += -trimpath -vet=off -tags=disable_grpc_modules,pebblegozstd -gcflags=all=-dwarf=false
+export GOFLAGS := $(GOFLAGS) $(shell ./scripts/goflags.sh)
 
 .PHONY: build demo cluster release cross test race race-build compat cuts ext4 starts lint docs interop peers bench bench-kafka bench-flusher nightly fuzz clean
 

@@ -8,7 +8,8 @@ output=$(realpath -m "${1:?usage: bench/all.sh DIR [NAME...]}")
 shift
 cd "$(dirname "$0")/.."
 
-export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath -vet=off -tags=disable_grpc_modules,pebblegozstd -gcflags=all=-dwarf=false"
+GOFLAGS="${GOFLAGS:-} $(scripts/goflags.sh)"
+export CGO_ENABLED=0 GOFLAGS
 export INTEROP_CACHE=${INTEROP_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-interop} INTEROP_BINARY=$PWD/bin/tidemark
 
 # package_bench PACKAGE PATTERN COUNT [FLAG...] runs Go benchmarks.
