@@ -10,7 +10,8 @@ CUTS_SEED ?= $(shell date +%s)
 export CGO_ENABLED := 0
 export GOFLAGS := $(GOFLAGS) $(shell ./scripts/goflags.sh)
 
-.PHONY: build demo cluster release cross test race race-build compat cuts ext4 starts lint docs interop peers bench bench-kafka bench-flusher nightly fuzz clean
+.PHONY: build demo cluster release cross test race race-build compat compat-api compat-servers compat-upgrade cuts ext4 starts lint docs
+.PHONY: setup interop interop-build peers bench bench-kafka bench-flusher nightly fuzz clean
 
 build: ## bin/tidemark, static
 	@test -e bin/tidemark || echo 'Building bin/tidemark. With empty caches that takes five to ten minutes on two cores, and the compiler prints nothing meanwhile.'
@@ -64,9 +65,15 @@ race: ## the concurrent packages with the race detector; needs a C compiler
 race-build: ## compiles what race needs, and links nothing
 	CGO_ENABLED=1 $(GO) list -race -export -test -deps $(RACE_PACKAGES) >/dev/null
 
-compat: build ## every release's API, commands, routes, metrics and stored data still work, and a cluster upgrades
-	./interop/setup.sh
-	cd interop && $(GO) test -count=1 -timeout 20m ./compat/
+compat: compat-api compat-servers compat-upgrade ## every release's API, commands, routes, metrics and stored data still work, and a cluster upgrades
+
+compat-api: build ## builds the releases and compares their Go API; starts no server
+	cd interop && $(GO) test -count=1 -timeout 90m -run ExportedGoAPI ./compat/
+
+compat-servers: build setup
+	cd interop && $(GO) test -count=1 -timeout 20m -skip ExportedGoAPI ./compat/
+
+compat-upgrade: build setup
 	cd interop && $(GO) test -count=1 -timeout 20m -run RollingUpgrade ./cluster/
 
 cuts: ## 100 power cuts of the whole server under load, others each time; CUTS=10000 is the full count, CUTS_SEED=n repeats a run
@@ -85,9 +92,14 @@ lint: ## formatting and vet; linters and type checkers on files newer than 58bf6
 docs: ## site/: the manual with search; fails on a broken link
 	./scripts/site/build.sh
 
-interop compat: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
-interop: build ## real clients, a real Apache Kafka, kill -9, and faults of the machine; installs the peers first
+setup: ## installs the peers of interop and compat
 	./interop/setup.sh
+
+interop-build: ## compiles what interop needs, and links nothing
+	cd interop && $(GO) list -export -test -deps ./... >/dev/null
+
+interop compat-api compat-servers compat-upgrade: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
+interop: build setup ## real clients, a real Apache Kafka, kill -9, and faults of the machine; installs the peers first
 	cd interop && $(GO) test -p 2 -count=1 -timeout 60m -skip RollingUpgrade $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
 	cd interop && $(GO) test -count=1 -timeout 10m -v ./faults/
 

@@ -20,7 +20,7 @@ const closeDeadline = 20 * time.Second
 
 func TestTheRealProcessClosesOnSIGTERMWithClientsConnected(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "tidemark")
-	compile := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "..")
+	compile := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", binary, "..")
 	compile.Env = append(compile.Environ(), "CGO_ENABLED=0") // as released, also when the test runs with the race detector
 	build, err := compile.CombinedOutput()
 	require.NoError(t, err, string(build))
