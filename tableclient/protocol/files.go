@@ -23,6 +23,8 @@ type FilePlan struct {
 	// Tickets return the TailRows rows that follow the files, or with a primary key the changes. Any node serves them.
 	Tickets  []Scan `json:"tickets,omitempty"`
 	TailRows int64  `json:"tail_rows,omitempty"`
+	// Located says that [DataFile.Replaced] has all rows that those changes update or delete. Otherwise the client finds them by key.
+	Located bool `json:"located,omitempty"`
 }
 
 // FileColumn finds a column in the files. Where a file lacks it, it is null.
@@ -47,6 +49,8 @@ type DataFile struct {
 	LakeFile
 	Skip    int64      `json:"skip,omitempty"`
 	Deletes []LakeFile `json:"deletes,omitempty"`
+	// Replaced has the positions of further rows to leave out, in ascending order, if the plan is [FilePlan.Located].
+	Replaced []int64 `json:"replaced,omitempty"`
 }
 
 // HoldFiles is the body of hold_files.

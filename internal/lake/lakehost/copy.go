@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -168,7 +169,7 @@ func (r *round) write(ctx context.Context, targets []target, t task) (changes []
 	failed = r.host.eachBucket(targets, func(i int) (err error) {
 		t := t
 		t.End = targets[i].end
-		written[i], err = askLeader[laketable.Change](ctx, r, targets[i].id, t)
+		written[i], err = askLeader[laketable.Change](ctx, r.host, r.state, targets[i].id, t)
 		return err
 	})
 	for _, change := range written {
@@ -179,12 +180,12 @@ func (r *round) write(ctx context.Context, targets []target, t task) (changes []
 	return changes, failed
 }
 
-// askLeader sends a task for the round's version of the lake to a bucket's leader. The reply may be nil.
-func askLeader[Reply any](ctx context.Context, r *round, id meta.BucketID, t task) (*Reply, error) {
-	t.Prefix = r.state.Prefix
-	t.MetadataKey = r.state.MetadataKey
+// askLeader sends a task for a version of the lake to a bucket's leader. The reply may be nil.
+func askLeader[Reply any](ctx context.Context, h *Host, state lakestate.State, id meta.BucketID, t task) (*Reply, error) {
+	t.Prefix = state.Prefix
+	t.MetadataKey = state.MetadataKey
 	request, _ := json.Marshal(t) // which cannot fail
-	text, err := r.host.leaders.WriteLakeAtLeader(ctx, id, request)
+	text, err := h.leaders.WriteLakeAtLeader(ctx, id, request)
 	if err != nil {
 		return nil, err
 	}

@@ -72,17 +72,24 @@ func (h *Host) Snapshot(ctx context.Context, id meta.TableID) (tableservice.Snap
 	if err != nil {
 		return nil, err
 	}
-	lake, err := h.current(ctx, id)
-	if lake == nil || err != nil {
+	state, err := lakestate.Get(h.o.Meta.View(), id)
+	if err != nil || !state.Published() {
+		return nil, err
+	}
+	lake, err := h.load(ctx, id, state)
+	if err != nil {
 		return nil, err
 	}
 	o.holds.add(lake.Version(), h.o.Now())
-	return snapshot{owner: o, lake: lake}, nil
+	return snapshot{owner: o, state: state, lake: lake, replaced: o.knownReplaced(state.MetadataKey)}, nil
 }
 
 type snapshot struct {
 	owner *owner
+	state lakestate.State
 	lake  *laketable.Table
+	// replaced is taken before the plan asks for the ends of the logs, so it reflects no change beyond them.
+	replaced *replacedRows
 }
 
 func (s snapshot) Version() int64 { return s.lake.Version() }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
@@ -32,6 +33,8 @@ type owner struct {
 	wake  chan struct{}
 	loads loadQueue
 	holds holds
+	// replaced is nil before the first plan that looks for positions.
+	replaced atomic.Pointer[replacedRows]
 
 	// turn is held by a round, a repair or a purge, and guards the fields after it.
 	turn        chan struct{}

@@ -360,7 +360,7 @@ func (l *logRebuild) writeBucket(ctx context.Context, b salvagedBucket) (change 
 // copyFromLog adds to a change what a bucket's log has of some offsets, and returns those.
 func (l *logRebuild) copyFromLog(ctx context.Context, id meta.BucketID, wanted laketable.Range, into *laketable.Change) (copied []laketable.Range, err error) {
 	for wanted.Rows() > 0 {
-		part, err := askLeader[laketable.Change](ctx, l.repair.round, id, task{Rebuild: true, From: wanted.From, End: wanted.To})
+		part, err := askLeader[laketable.Change](ctx, l.repair.round.host, l.repair.round.state, id, task{Rebuild: true, From: wanted.From, End: wanted.To})
 		if err != nil || part == nil {
 			return copied, err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
@@ -31,6 +32,18 @@ const (
 // fetched is the reply to a task with FetchBytes. Without batches, the changes are larger than that or have been trimmed.
 type fetched struct {
 	Batches []arrowbatch.Batch `json:"batches"`
+}
+
+// source takes the batches out of f one by one.
+func (f *fetched) source(table *tablecatalog.Table) laketable.Source {
+	return func(context.Context) (laketable.Batch, error) {
+		if len(f.Batches) == 0 {
+			return laketable.Batch{}, io.EOF
+		}
+		stored := f.Batches[0]
+		f.Batches = f.Batches[1:]
+		return decodeBatch(table, stored)
+	}
 }
 
 // fetchChanges reads what a task with FetchBytes asks for.
@@ -149,7 +162,7 @@ func (p *sharedPartition) applyChangelogs(ctx context.Context) (behind []target,
 	p.failed = r.host.eachBucket(p.targets, func(i int) (err error) {
 		t := p.targets[i]
 		request := task{From: r.lake.Offset(bucketOf(t.id)), End: t.end, FetchBytes: maxFetchedBytes / len(p.targets)}
-		replies[i], err = askLeader[fetched](ctx, r, t.id, request)
+		replies[i], err = askLeader[fetched](ctx, r.host, r.state, t.id, request)
 		return err
 	})
 	if err := r.host.catchUp(ctx); err != nil {
@@ -166,14 +179,7 @@ func (p *sharedPartition) applyChangelogs(ctx context.Context) (behind []target,
 		case len(reply.Batches) == 0:
 			behind = append(behind, p.targets[i])
 		default:
-			sources[bucketOf(p.targets[i].id)] = func(context.Context) (laketable.Batch, error) {
-				if len(reply.Batches) == 0 {
-					return laketable.Batch{}, io.EOF
-				}
-				stored := reply.Batches[0]
-				reply.Batches = reply.Batches[1:]
-				return decodeBatch(table, stored)
-			}
+			sources[bucketOf(p.targets[i].id)] = reply.source(table)
 		}
 	}
 	unshares := len(behind) > 0 && !p.unreachable && len(p.failed) == 0

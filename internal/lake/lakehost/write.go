@@ -37,6 +37,8 @@ type task struct {
 	From    int64 `json:"from,omitempty"`
 	// FetchBytes asks for a changelog's batches in [From, End) instead, if they have no more bytes. The reply is a [fetched].
 	FetchBytes int `json:"fetch_bytes,omitempty"`
+	// Locate, with FetchBytes, asks for the rows that those changes replace instead. The reply is a [laketable.Positions].
+	Locate bool `json:"locate,omitempty"`
 }
 
 // WriteBucket writes the next rows of a bucket that this node leads. The files mean nothing until the owner commits them.
@@ -66,6 +68,9 @@ func (h *Host) WriteBucket(ctx context.Context, id meta.BucketID, request json.R
 		reply, err := fetchChanges(ctx, w.bucket.Log, t)
 		if err != nil {
 			return nil, err
+		}
+		if t.Locate {
+			return h.replyWithPositions(ctx, state, id, t, &reply)
 		}
 		return json.Marshal(reply)
 	}

@@ -99,7 +99,7 @@ func (t *Table) applyChanges(ctx context.Context, def Definition, change *Change
 	if len(reduced.batches) == 0 {
 		return nil
 	}
-	replaced, err := index.locate(ctx, t, def, change.Bucket, slices.Sorted(maps.Keys(reduced.last)))
+	replaced, err := index.locate(ctx, t, def, change.Bucket, slices.Sorted(maps.Keys(reduced.last)), forRound)
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ type Index struct {
 	dir    string
 	memory int64
 
-	// The order of locks is using, a bucket's mutex, mu.
+	// The order of locks is using, a bucket's lock, mu.
 	using sync.RWMutex // shared while db is in use
 	db    *indexDB     // nil if closed, or if it could not be opened again
 	ended bool
@@ -54,7 +54,7 @@ type bucketIndex struct {
 	users int
 	used  time.Time
 
-	mu      sync.Mutex
+	lock    chan struct{} // guards the fields below; a query waits for it only briefly
 	prefix  uint64
 	version int64
 	written int64 // entries
@@ -157,30 +157,52 @@ func (x *Index) replaceDB() error {
 	return err
 }
 
-func (x *Index) acquire(key indexKey) (b *bucketIndex, release func()) {
+// purpose says whether a lookup waits for the index, and reads all files that the index lacks.
+type purpose int
+
+const (
+	forRound purpose = iota
+	forQuery         // which gets [ErrNotIndexed] instead
+)
+
+// acquire locks the entries of a bucket.
+func (x *Index) acquire(key indexKey, p purpose) (b *bucketIndex, release func(), err error) {
 	x.mu.Lock()
 	if now := time.Now(); now.Sub(x.pruned) > unusedFor/24 {
 		x.pruned = now
 		x.free(func(_ indexKey, b *bucketIndex) bool { return now.Sub(b.used) > unusedFor })
 	}
 	if x.buckets[key] == nil {
-		x.buckets[key] = &bucketIndex{}
+		x.buckets[key] = &bucketIndex{lock: make(chan struct{}, 1)}
 	}
 	b = x.buckets[key]
 	b.users++
 	x.mu.Unlock()
-	b.mu.Lock()
-	return b, func() {
-		b.mu.Unlock()
+	leave := func() {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		b.users--
 		b.used = time.Now()
 	}
+	release = func() {
+		<-b.lock
+		leave()
+	}
+	var timeout <-chan time.Time
+	if p == forQuery {
+		timeout = time.After(queryIndexWait)
+	}
+	select {
+	case b.lock <- struct{}{}:
+		return b, release, nil
+	case <-timeout:
+		leave()
+		return nil, nil, ErrNotIndexed
+	}
 }
 
 // locate returns the positions of the rows that sorted keys have in a committed table, by the id of their data file.
-func (x *Index) locate(ctx context.Context, t *Table, def Definition, bucket Bucket, keys []string) (map[uint64][]int64, error) {
+func (x *Index) locate(ctx context.Context, t *Table, def Definition, bucket Bucket, keys []string, p purpose) (map[uint64][]int64, error) {
 	if len(t.files[bucket]) == 0 {
 		return nil, nil
 	}
@@ -192,8 +214,14 @@ func (x *Index) locate(ctx context.Context, t *Table, def Definition, bucket Buc
 	if x.db == nil {
 		return nil, errors.New("the index of row positions is closed")
 	}
-	b, release := x.acquire(indexKey{t.storage.Prefix, bucket})
+	b, release, err := x.acquire(indexKey{t.storage.Prefix, bucket}, p)
+	if err != nil {
+		return nil, err
+	}
 	defer release()
+	if p == forQuery && !b.isNear(t.version, t.files[bucket]) {
+		return nil, ErrNotIndexed
+	}
 	if err := x.catchUp(ctx, b, t, def, t.files[bucket]); err != nil {
 		return nil, err
 	}
@@ -221,13 +249,11 @@ func (x *Index) locate(ctx context.Context, t *Table, def Definition, bucket Buc
 
 // catchUp makes b reflect the files of a bucket.
 func (x *Index) catchUp(ctx context.Context, b *bucketIndex, t *Table, def Definition, files []*dataFile) error {
-	var rows int64
 	present := map[uint64]bool{}
 	for _, f := range files {
-		rows += f.entry.rows - f.dead
 		present[f.entry.dataID] = true
 	}
-	if b.files == nil || t.version < b.version || b.written > rebuildFactor*rows+rebuildSlack {
+	if b.files == nil || t.version < b.version || b.isWasteful(files) {
 		x.reset(b)
 	}
 	b.version = t.version
@@ -248,6 +274,15 @@ func (x *Index) catchUp(ctx context.Context, b *bucketIndex, t *Table, def Defin
 		}
 	}
 	return nil
+}
+
+// isWasteful reports whether so many entries are of deleted keys that building all anew pays.
+func (b *bucketIndex) isWasteful(files []*dataFile) bool {
+	var rows int64
+	for _, f := range files {
+		rows += f.entry.rows - f.dead
+	}
+	return b.written > rebuildFactor*rows+rebuildSlack
 }
 
 func (x *Index) reset(b *bucketIndex) {

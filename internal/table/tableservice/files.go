@@ -23,7 +23,9 @@ const (
 	// maxPlannedFiles keeps a plan within gRPC's default limit of 4 MiB for a message.
 	maxPlannedFiles = 15_000
 	// roundAfterRows is the length of a plan's tail from which it starts a round, so that later statements find those rows in files.
-	roundAfterRows = 1 << 16
+	roundAfterRows = 1 << 13
+	// maxLocatedChanges bounds the positions in a plan, and the lookups for one.
+	maxLocatedChanges = 1 << 15
 	// A ticket of the tail takes further buckets until it has so many rows, or bytes of ranges.
 	tailTicketRows, tailTicketBytes = 1 << 16, 4 << 10
 )
@@ -39,6 +41,10 @@ type Snapshot interface {
 	LogFiles(id meta.BucketID, start int64) (files []protocol.DataFile, complete bool)
 	// KeyedFiles returns the files of a primary-key bucket. Those that a partition shares come with its first.
 	KeyedFiles(id meta.BucketID) []protocol.DataFile
+	// Replaced returns the rows of a primary-key table that the changes from End up to some offsets update or delete, as ascending
+	// positions by the name of their file. The offsets were read after the snapshot was taken. It keeps ends, and the result is
+	// read-only. It fails rather than take long.
+	Replaced(ctx context.Context, ends map[meta.BucketID]int64) (map[string][]int64, error)
 	// RequestRound has new rows committed soon, and does not wait for that.
 	RequestRound()
 }
@@ -111,7 +117,26 @@ func (s *Service) planFiles(ctx context.Context, id meta.TableID) (protocol.File
 	if countFiles(plan.Files) > maxPlannedFiles {
 		return withoutFiles("the lake has more than %d files", maxPlannedFiles), nil
 	}
+	if t.Keyed() && plan.TailRows <= maxLocatedChanges && s.o.Meta.View().Level() >= meta.LevelRebuild {
+		locateReplaced(ctx, snapshot, tail, &plan)
+	}
 	return plan, nil
+}
+
+// locateReplaced saves the client a join on the primary key, if the lake can say at once which rows the tail replaces.
+func locateReplaced(ctx context.Context, snapshot Snapshot, tail []protocol.Scan, plan *protocol.FilePlan) {
+	ends := make(map[meta.BucketID]int64, len(tail))
+	for _, ticket := range tail {
+		ends[bucketID(ticket.Bucket)] = *ticket.To
+	}
+	replaced, err := snapshot.Replaced(ctx, ends)
+	if err != nil { // the plan is right without them, and rounds report what is wrong with a lake
+		return
+	}
+	plan.Located = true
+	for i, file := range plan.Files {
+		plan.Files[i].Replaced = replaced[file.Name]
+	}
 }
 
 // splitAtLake divides the pinned ticket of a whole log or changelog into files and a ticket for what follows them.
