@@ -2,6 +2,7 @@
 
 import datetime as dt
 import gc
+import random
 import sys
 import tempfile
 import uuid
@@ -104,6 +105,14 @@ class LakeTest(ServerTest):
         self.assertEqual(dict(zip(conditions, got, strict=True)), dict(zip(conditions, want, strict=True)))
         self.db.write(self.name, rows)
         self.check("describe T", "select columns(*)::varchar from T", "select count(*) from (from T)")
+        for limit in "_SHORT_TAIL_ROWS", "_SHORT_TAIL_BYTES":
+            with mock.patch(f"tidemark._lake.{limit}", 0):
+                self.check("describe T", "select columns(*)::varchar from T", "select count(*) from (from T)")
+
+    def test_any_text_can_name_a_nested_field(self) -> None:
+        names = ["it's", 'a"b', "back\\slash", "\\'", "{x=1}, [", "NULL", " é\n"]
+        self.create(pa.table({"s'\\": [dict.fromkeys(names, 1)]}))
+        self.check("describe T", "from T")
 
     def test_the_changed_rows_of_a_primary_key_have_the_same_types(self) -> None:
         rows = pa.table(FROM_FILES)
@@ -178,6 +187,40 @@ class LakeTest(ServerTest):
             self.check("select k, v from T order by encode(k)", "select count(*) from (from T)")
             self.sync()
             self.check("select k, v from T order by encode(k)", "select count(*) from T where v = 0")
+
+    def test_random_changes_give_duckdbs_rows_whether_found_by_position_or_by_key(self) -> None:
+        action_once = Connection.action_once
+        positions = []
+
+        def without_positions(connection: Connection, action: str, /, **body: Any) -> Any:
+            result = action_once(connection, action, **body)
+            result.pop("located", None)
+            for file in result.get("files", []):
+                positions.extend(file.pop("replaced", []))
+            return result
+
+        rng = random.Random(1)
+        reference = duckdb.connect()
+        reference.execute(f"create table {self.name} (k bigint primary key, v bigint)")
+        reference.execute(f"insert into {self.name} select range, 0 from range(200)")
+        self.create(reference.table(self.name), primary_key="k", buckets=2, sort_by="v")
+        for step in range(30):
+            keys = rng.sample(range(250), rng.randint(1, 12))
+            if rng.random() < 0.3:
+                self.db.delete(self.name, keys)
+                reference.execute(f"delete from {self.name} where k in {keys}")
+            else:
+                self.db.write(self.name, {"k": keys, "v": [step] * len(keys)})
+                reference.execute(f"insert or replace into {self.name} select unnest({keys}), {step}")
+            if rng.random() < 0.25:
+                self.sync()
+            query = f"from {self.name} where v >= {rng.choice([0, step // 2])} order by k"
+            want = reference.sql(query).fetchall()
+            with mock.patch("tidemark._lakeplan._ROWS_PER_SCAN", rng.choice([0, 1000])):
+                self.assertEqual(self.db.sql(query).fetchall(), want, step)
+            with mock.patch.object(Connection, "action_once", without_positions):
+                self.assertEqual(self.db.sql(query).fetchall(), want, step)
+        self.assertTrue(positions)
 
     def test_lookups_and_few_of_many_partitions_are_left_to_the_server(self) -> None:
         self.create({"id": range(40), "p": range(40), "v": range(40)}, primary_key=["id", "p"], partition_by="p")

@@ -142,6 +142,8 @@ def without_float16(field: pa.Field) -> pa.Field:
     kind = field.type
     if pa.types.is_float16(kind):
         kind = pa.float32()
+    elif kind.num_fields == 0:
+        return field
     elif pa.types.is_struct(kind):
         kind = pa.struct([without_float16(child) for child in kind])
     elif pa.types.is_map(kind):

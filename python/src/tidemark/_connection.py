@@ -42,9 +42,13 @@ def encode_schema(schema: pa.Schema) -> str:
     return base64.b64encode(schema.serialize()).decode()
 
 
-def _with_extensions(schema: pa.Schema) -> pa.Schema:
+def _decode_schema(encoded: str) -> pa.Schema:
     """Gives columns the extension types, such as UUID, that they have in reads. A description only names them."""
     kept, active = b"tidemark:extension:", b"ARROW:extension:"
+    serialized = base64.b64decode(encoded)
+    schema = pa.ipc.read_schema(pa.py_buffer(serialized))
+    if kept not in serialized:
+        return schema
     fields = [
         field.with_metadata({key.replace(kept, active, 1): value for key, value in field.metadata.items()})
         if field.metadata
@@ -209,7 +213,7 @@ class Connection:
         leaders = {placement["leader"].get("address") for placement in table["buckets"]}
         with self._lock:
             self._nodes += [address for address in leaders if address and address not in self._nodes]
-        schema = _with_extensions(pa.ipc.read_schema(pa.py_buffer(base64.b64decode(table["schemas"][-1]))))
+        schema = _decode_schema(table["schemas"][-1])
         schema_id = len(table["schemas"]) - 1
         return Description(
             name=table["name"],

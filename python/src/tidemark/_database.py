@@ -332,7 +332,7 @@ class Database:
     def _open(self, name: str) -> tuple[Description, Source]:
         table = self._connection.describe(name)
         schema = pa.schema(map(without_float16, table.schema), table.schema.metadata)
-        widened = frozenset(f.name for f in schema if f.type != table.schema.field(f.name).type)
+        widened = frozenset(f.name for f, stored in zip(schema, table.schema, strict=True) if f != stored)
         return table, replace(self._source(table, {}), schema=schema, widened=widened)
 
     def _source(self, table: Description, selection: Document) -> Source:

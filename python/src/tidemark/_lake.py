@@ -2,7 +2,7 @@
 
 import logging
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import pyarrow as pa
@@ -13,8 +13,9 @@ from ._connection import Connection, Description, Document, encode
 from ._errors import Error
 from ._lakecolumns import FileColumns, file_columns
 from ._lakeholds import Holds
-from ._pushdown import quote_name, quote_text
+from ._lakeplan import LakePlan
 from ._scan import fetch
+from ._sqlnames import INTERNAL
 
 if TYPE_CHECKING:
     import duckdb
@@ -23,7 +24,9 @@ _PLAN_SECONDS = 20.0
 # The changes that the lake lacks are held in memory.
 _MAX_CHANGES = 1 << 21
 _MAX_CHANGE_BYTES = 256 << 20
-_POSITION_BITS = 40
+# Up to these sizes, fetching all newer rows of a log table costs less than a scan of the columns and rows needed.
+_SHORT_TAIL_ROWS = 1 << 13
+_SHORT_TAIL_BYTES = 2 << 20
 _BLOCK_BYTES = 2 << 20
 _FEW_FILES = 32
 _ROWS_PER_FOOTER = 2000  # that take as long over Flight
@@ -33,79 +36,6 @@ _log = logging.getLogger("tidemark")
 
 class _NoPlanError(Error):
     """The table must be read over Flight."""
-
-
-@dataclass(frozen=True, eq=False)
-class LakePlan:
-    """One state of a table."""
-
-    table: Description
-    columns: FileColumns
-    files: list[Document]
-    tail: list[flight.FlightEndpoint]
-    """The rows that follow the files of a log table."""
-    tail_rows: int
-    changed: pa.Table | None
-    """The current rows of the keys that have changed since the files were written."""
-    replaced: pa.Table | None
-    """The keys whose rows in the files, if any, are out of date."""
-    anchor: pa.Table
-    """The files are held while this exists."""
-
-    def selects(self, cursor: "duckdb.DuckDBPyConnection", prefix: str) -> list[str]:
-        """Returns queries for all rows but the tail. What they need is put into the cursor, under names with a prefix."""
-        cursor.register(f"{prefix}:anchor", self.anchor)
-        whole = [file for file in self.files if not file.get("skip") and not file.get("deletes")]
-        trimmed = [file for file in self.files if file.get("skip")]
-        deleted = [file for file in self.files if file.get("deletes")]
-        sources = []
-        if trimmed:  # first, which keeps each bucket's rows in order
-            skips = [file["skip"] for file in trimmed]
-            sources.append(f"{self._read(trimmed)} WHERE file_row_number >= {skips}[file_index::BIGINT + 1]")
-        if deleted:
-            row = f"(data.file_index::BIGINT << {_POSITION_BITS}) + data.file_row_number"
-            sources.append(f"{self._read(deleted)} AS data ANTI JOIN ({self._deletes(deleted)}) ON {row} = deleted")
-        if whole:
-            sources.append(self._read(whole))
-        selects = [f"SELECT {', '.join(self.columns.values)} FROM {source}" for source in sources]
-        if self.replaced is not None:
-            keys = _copy(cursor, f"{prefix}:replaced", self.replaced)
-            same = " AND ".join(map(_same_key, self.replaced.schema))
-            selects = [f"SELECT * FROM ({' UNION ALL '.join(selects)}) AS data ANTI JOIN {keys} AS keys ON {same}"]
-        if self.changed is not None:
-            selects.append(f"SELECT * FROM {_copy(cursor, f'{prefix}:changed', self.changed)}")
-        return selects
-
-    def _paths(self, files: list[Document]) -> str:
-        paths = (f"tidemark://{self.table.id}/{file['bytes']}/{file['name']}" for file in files)
-        return f"[{', '.join(map(quote_text, paths))}], hive_partitioning = false"
-
-    def _read(self, files: list[Document]) -> str:
-        # Parquet's statistics leave out NaN, so DuckDB would skip row groups that have it.
-        options = f"schema = {self.columns.fields}, can_have_nan = true, binary_as_string = false"
-        rows = sum(file["rows"] for file in files)
-        return f"read_parquet({self._paths(files)}, {options}, explicit_cardinality = {rows})"
-
-    def _deletes(self, files: list[Document]) -> str:
-        """Returns a query for the deleted rows, each as the index of its file and its position in one number."""
-        deletes = [each for file in files for each in file["deletes"]]
-        starts = [at << _POSITION_BITS for at, file in enumerate(files) for _ in file["deletes"]]
-        source = f"read_parquet({self._paths(deletes)}, explicit_cardinality = {sum(d['rows'] for d in deletes)})"
-        return f"SELECT {starts}[file_index::BIGINT + 1] + pos AS deleted FROM {source}"
-
-
-def _same_key(field: pa.Field) -> str:
-    is_text = field.type in (pa.string(), pa.large_string())
-    collation = ' COLLATE "binary"' if is_text else ""  # whatever the setting default_collation
-    return f"data.{quote_name(field.name)}{collation} = keys.{quote_name(field.name)}"
-
-
-def _copy(cursor: "duckdb.DuckDBPyConnection", name: str, rows: pa.Table) -> str:
-    """Makes a table that ends with the cursor. DuckDB knows its size, and filters it without pyarrow."""
-    cursor.register(f"{name}:arrow", rows)
-    cursor.execute(f"CREATE TEMP TABLE {quote_name(name)} AS FROM {quote_name(f'{name}:arrow')}")
-    cursor.unregister(f"{name}:arrow")
-    return quote_name(name)
 
 
 class Lakes:
@@ -128,7 +58,17 @@ class Lakes:
         if root.execute("FROM duckdb_settings() WHERE name = 'cache_local_files'").fetchall():
             root.execute("SET GLOBAL cache_local_files = true")
             root.execute(f"SET GLOBAL external_file_cache_local_max_block_size = {_BLOCK_BYTES}")
+        root.execute("SET GLOBAL parquet_metadata_cache = true")
         self._is_registered = True
+
+    def hold(self, cursor: "duckdb.DuckDBPyConnection", plans: list[LakePlan]) -> None:
+        """Has the server keep the files of some plans while a cursor, or a result of it, exists."""
+        if not plans:
+            return
+        anchor = pa.table({"anchor": pa.nulls(0)})
+        cursor.register(f"{INTERNAL}:anchor", anchor)
+        for plan in plans:
+            self._holds.add(anchor, plan.table.name, plan.version, plan.hold_seconds)
 
     def plan(
         self, cursor: "duckdb.DuckDBPyConnection", table: Description, restricted: dict[str, str]
@@ -158,15 +98,20 @@ class Lakes:
         if _has_small_partitions(table, plan["files"]) and not _partition_columns(table).isdisjoint(restricted):
             raise _NoPlanError("the server skips partitions faster")
         columns = self._columns_of(cursor, table, plan["columns"])
-        tail = [flight.FlightEndpoint(encode(ticket), []) for ticket in plan.get("tickets", [])]
-        tail_rows = plan.get("tail_rows", 0)
-        changed = replaced = None
-        if table.primary_key and tail:
-            changed, replaced = _reduce(self._read_changes(tail, tail_rows), table.primary_key)
-            tail = []
-        anchor = pa.table({"anchor": pa.nulls(0)})
-        self._holds.add(anchor, table.name, plan["version"], plan["hold_ms"] / 1000)
-        return LakePlan(table, columns, plan["files"], tail, tail_rows, changed, replaced, anchor)
+        files = LakePlan(table, columns, plan["version"], plan["hold_ms"] / 1000, plan["files"])
+        return self._with_newer_rows(files, plan) if plan.get("tickets") else files
+
+    def _with_newer_rows(self, files: LakePlan, plan: Document) -> LakePlan:
+        tail = [flight.FlightEndpoint(encode(ticket), []) for ticket in plan["tickets"]]
+        count = plan["tail_rows"]
+        if not files.table.primary_key:
+            rows = self._fetch(tail, _SHORT_TAIL_BYTES) if count <= _SHORT_TAIL_ROWS else None
+            return replace(files, tail=tail, tail_rows=count) if rows is None else replace(files, newer=rows)
+        changes = self._fetch(tail, _MAX_CHANGE_BYTES) if count <= _MAX_CHANGES else None
+        if changes is None:
+            raise _NoPlanError("its lake is far behind")
+        rows, replaced = _reduce(changes, files.table.primary_key)
+        return replace(files, newer=rows, replaced_keys=None if plan.get("located") else replaced)
 
     def _columns_of(
         self, cursor: "duckdb.DuckDBPyConnection", table: Description, stored: list[Document]
@@ -179,18 +124,17 @@ class Lakes:
             raise _NoPlanError("DuckDB would read a column of its files differently")
         return columns
 
-    def _read_changes(self, tail: list[flight.FlightEndpoint], rows: int) -> pa.Table:
-        if rows > _MAX_CHANGES:
-            raise _NoPlanError("its lake is far behind")
-        changes = []
+    def _fetch(self, tail: list[flight.FlightEndpoint], max_bytes: int) -> pa.Table | None:
+        """Returns None if the rows are larger than that."""
+        fetched = []
         size = 0
         with closing(fetch(self._connection, tail)) as batches:
             for batch in batches:
-                changes.append(batch)
-                size += batch.nbytes
-                if size > _MAX_CHANGE_BYTES:
-                    raise _NoPlanError("its lake is far behind")
-        return pa.Table.from_batches(changes)
+                fetched.append(batch)
+                size += batch.get_total_buffer_size()
+                if size > max_bytes:
+                    return None
+        return pa.Table.from_batches(fetched)
 
 
 def _partition_columns(table: Description) -> set[str]:

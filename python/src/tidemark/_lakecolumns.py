@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     import duckdb
 
 _MICROSECONDS = {"s": 1_000_000, "ms": 1000, "us": 1}
+_SCHEMA_TYPE = "MAP(INTEGER, STRUCT(name VARCHAR, type VARCHAR, default_value VARCHAR))"
 
 
 @dataclass(frozen=True)
@@ -45,7 +46,11 @@ def file_columns(cursor: "duckdb.DuckDBPyConnection", schema: pa.Schema, stored:
         if field_id := column.get("exact_id", column["field_id"]):
             fields.append(f"{field_id}: {{name: 'c{at}', type: {quote_text(kind)}, default_value: NULL}}")
         values.append(f"{value} AS {quote_name(over_flight.columns[at])}")
-    return FileColumns(f"MAP {{{', '.join(fields)}}}", values) if fields else None
+    if not fields:
+        return None
+    # A statement binds this twice, and one cast of text takes less time than an expression for each column.
+    ((text,),) = cursor.execute(f"SELECT MAP {{{', '.join(fields)}}}::VARCHAR").fetchall()
+    return FileColumns(f"{quote_text(text)}::{_SCHEMA_TYPE}", values)
 
 
 def _is_readable(field: pa.Field) -> bool:

@@ -19,7 +19,7 @@ from ._pushdown import quote_name, quote_text
 from ._scan import Source
 from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms, lists_tables, with_own_listings
 from ._sqlparameters import exact_parameters
-from ._sqlscan import register_handle, register_plan, register_rows
+from ._sqlscan import register_handle, select_plan, select_rows
 from ._sqltypes import is_duckdb_1
 from ._statement import Statement, split
 from ._table import Table
@@ -131,19 +131,22 @@ class Engine:
         may_join = len(mentioned) + len(frames) > 1
         is_counted = len(statements) == 1 and statement.is_bare_count()  # by the server, without reading a file
         sources = []
+        plans = []
         for name in _without_namesakes(listed, statements):
             table, source = self._open_table(name)
             is_repeated = repeats_all or uses[table.path[1].lower()] > 1
             restricted = {} if is_repeated else statement.restrictions()
             plan = self._lakes.plan(cursor, table, restricted) if name in mentioned and not is_counted else None
+            registered = _registered(source.name)
             if plan is None:
                 joins = may_join and name in mentioned
-                register_rows(
-                    cursor, _registered(source.name), source, report_cut, is_repeated=is_repeated, may_join=joins
-                )
+                select = select_rows(cursor, registered, source, report_cut, is_repeated=is_repeated, may_join=joins)
             else:
-                register_plan(cursor, _registered(source.name), source, plan, report_cut)
+                select = select_plan(cursor, registered, source, plan, report_cut)
+                plans.append(plan)
+            cursor.execute(f"SET VARIABLE {quote_name(registered)} = ?", [select])
             sources.append(source)
+        self._lakes.hold(cursor, plans)
         with self._lock:
             for dropped in {name for name in self._attached if not name.startswith("kafka.")} - set(map(_full, tables)):
                 self._attached.remove(dropped)
@@ -247,7 +250,7 @@ def _settings_of(cursor: "duckdb.DuckDBPyConnection", fresh: "duckdb.DuckDBPyCon
     query = "SELECT name, value FROM duckdb_settings() WHERE value IS NOT NULL AND name <> 'schema'"
     changed = sorted(set(cursor.sql(query).fetchall()) - set(fresh.sql(query).fetchall()))
     settings = [f"SET SESSION {quote_name(name)} = {quote_text(value)}" for name, value in changed]
-    query = "SELECT name, type FROM duckdb_variables()"
+    query = f"SELECT name, type FROM duckdb_variables() WHERE NOT starts_with(name, '{INTERNAL}')"
     for name, kind in cursor.sql(query).fetchall():
         (value,) = cursor.sql(f"SELECT getvariable({quote_text(name)})::VARCHAR").fetchall()[0]
         literal = "NULL" if value is None else f"{quote_text(value)}::{kind}"
@@ -288,9 +291,12 @@ def _registered(name: str) -> str:
 
 
 def _attach(cursor: "duckdb.DuckDBPyConnection", source: Source) -> None:
-    """Makes a view of a table. The view is shared, but resolves to what each cursor has registered."""
+    """Makes a view of a table. The view is shared, but runs the query that each cursor has in a variable.
+
+    A temporary view would do as well as the variable, but DuckDB would bind its query once more to create it.
+    """
     views = _views(source.name)
-    registered = _registered(source.name)
+    rows = f"system.main.query(system.main.getvariable({quote_text(_registered(source.name))}))"
     cursor.execute(f"CREATE SCHEMA IF NOT EXISTS memory.{quote_name(source.name.split('.', 1)[0])}")
     for view in views:
-        cursor.execute(f"CREATE OR REPLACE VIEW {view} AS SELECT * EXCLUDE ({ROW}) FROM {quote_name(registered)}")
+        cursor.execute(f"CREATE OR REPLACE VIEW {view} AS SELECT * EXCLUDE ({ROW}) FROM {rows}")

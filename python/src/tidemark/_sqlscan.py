@@ -1,5 +1,6 @@
-"""Gives a cursor of DuckDB the rows of a table under a name, with the hidden first column.
+"""Makes queries for the rows of a table, with the hidden first column.
 
+What a query needs is put into a cursor of DuckDB, under names with a prefix.
 report_cut is told of nanoseconds that DuckDB is about to drop. Its exception ends the statement.
 """
 
@@ -12,7 +13,7 @@ import pyarrow.compute as pc
 import pyarrow.dataset as ds
 
 from ._errors import Error
-from ._lake import LakePlan
+from ._lakeplan import LakePlan
 from ._pinned import PinnedState
 from ._pushdown import quote_name
 from ._scan import Scan, Source
@@ -27,40 +28,37 @@ _COUNT_BATCH_ROWS = 1 << 20
 _ESTIMATE_SECONDS = 2
 
 
-def _register(cursor: "duckdb.DuckDBPyConnection", name: str, schema: pa.Schema, rows: "_CountingTable") -> None:
-    """Gives the rows of a table, whose own columns are those of the schema, a name in the cursor."""
+def _register(cursor: "duckdb.DuckDBPyConnection", name: str, schema: pa.Schema, rows: "_CountingTable") -> str:
+    """Returns a query for the rows of a table, whose own columns are those of the schema."""
+    cursor.register(name, rows)
     values = select_list(schema)
     if values is None:
-        cursor.register(name, rows)
-        return
-    cursor.register(f"{name}:rows", rows)
-    select = f"SELECT {ROW}, {', '.join(values)} FROM {quote_name(f'{name}:rows')}"
-    cursor.execute(f"CREATE TEMP VIEW {quote_name(name)} AS {select}")
+        return f"FROM {quote_name(name)}"
+    return f"SELECT {ROW}, {', '.join(values)} FROM {quote_name(name)}"
 
 
-def register_rows(
+def select_rows(
     cursor: "duckdb.DuckDBPyConnection",
-    name: str,
+    prefix: str,
     source: Source,
     report_cut: Callable[[str], None],
     *,
     is_repeated: bool,
     may_join: bool,
-) -> None:
-    """Names the rows that the server sends. Repeated scans get the same state."""
+) -> str:
+    """Returns a query for the rows that the server sends. Repeated scans get the same state."""
     shown = readable(source)
     rows = _CountingTable(shown, PinnedState(shown) if is_repeated else None, report_cut)
+    scan = _register(cursor, f"{prefix}:scan", source.schema, rows)
     size = _size(source) if may_join else 0
     if not size:
-        _register(cursor, name, source.schema, rows)
-        return
+        return scan
     # DuckDB expects one row of an Arrow scan, and so may join large tables without a condition. It has no way to be
     # told better, except a union with something that it expects to have so many distinct rows, and that has none.
-    _register(cursor, f"{name}:scan", source.schema, rows)
-    _register(cursor, f"{name}:none", source.schema, _EmptyTable(shown, None, report_cut))
-    tables = f"system.main.range({size}) AS numbers(n), {quote_name(f'{name}:none')} AS nothing"
+    nothing = _register(cursor, f"{prefix}:none", source.schema, _EmptyTable(shown, None, report_cut))
+    tables = f"system.main.range({size}) AS numbers(n), ({nothing}) AS nothing"
     expected = f"SELECT CASE WHEN system.main.hash(numbers.n) = 0 THEN COLUMNS(nothing.*) END FROM {tables}"
-    cursor.execute(f"CREATE TEMP VIEW {quote_name(name)} AS {expected} UNION ALL FROM {quote_name(f'{name}:scan')}")
+    return f"{expected} UNION ALL {scan}"
 
 
 def _size(source: Source) -> int:
@@ -71,26 +69,24 @@ def _size(source: Source) -> int:
         return 0
 
 
-def register_plan(
-    cursor: "duckdb.DuckDBPyConnection", name: str, source: Source, plan: LakePlan, report_cut: Callable[[str], None]
-) -> None:
-    """Names the rows of a lake's files and of the rest of its log."""
-    selects = [f"SELECT NULL AS {ROW}, * FROM ({select})" for select in plan.selects(cursor, name)]
+def select_plan(
+    cursor: "duckdb.DuckDBPyConnection", prefix: str, source: Source, plan: LakePlan, report_cut: Callable[[str], None]
+) -> str:
+    """Returns a query for the rows of a lake's files and of the rest of its log."""
+    selects = plan.selects(cursor, prefix)
     if plan.tail:
         shown = readable(source)
         tail = _CountingTable(shown, PinnedState(shown, plan.tail, plan.tail_rows), report_cut)
-        _register(cursor, f"{name}:tail", source.schema, tail)
-        selects.append(f"SELECT * FROM {quote_name(f'{name}:tail')}")
-    cursor.execute(f"CREATE TEMP VIEW {quote_name(name)} AS {' UNION ALL '.join(selects)}")
+        selects.append(_register(cursor, f"{prefix}:tail", source.schema, tail))
+    return " UNION ALL ".join(selects)
 
 
 def register_handle(
     cursor: "duckdb.DuckDBPyConnection", name: str, source: Source, report_cut: Callable[[str], None], may_join: bool
 ) -> None:
     """Gives DuckDB the result of db.table() with the same care as a table that a statement names."""
-    registered = f"{INTERNAL}handle:{name}"
-    register_rows(cursor, registered, source, report_cut, is_repeated=False, may_join=may_join)
-    cursor.execute(f"CREATE TEMP VIEW {quote_name(name)} AS SELECT * EXCLUDE ({ROW}) FROM {quote_name(registered)}")
+    select = select_rows(cursor, f"{INTERNAL}handle:{name}", source, report_cut, is_repeated=False, may_join=may_join)
+    cursor.execute(f"CREATE TEMP VIEW {quote_name(name)} AS SELECT * EXCLUDE ({ROW}) FROM ({select})")
 
 
 class _CountingTable(Table):
