@@ -54,11 +54,23 @@ func (e *notFoundError) Error() string {
 // Unwrap returns the server's code.
 func (e *notFoundError) Unwrap() error { return e.code }
 
-// PlainError returns the text of an error, in plain words where the client library's are about request versions.
+// PlainError returns the text of an error, in plain words where the client library's are about request versions or shards.
 func PlainError(err error) string {
 	var shards *kadm.ShardErrors
 	if errors.As(err, &shards) && strings.Contains(err.Error(), "broker is too old") {
 		return fmt.Sprintf("this server does not answer %s requests", shards.Name)
 	}
-	return err.Error()
+	text := err.Error()
+	if shards != nil && len(shards.Errs) > 0 {
+		text = strings.Replace(text, shards.Error(), shards.Errs[0].Err.Error(), 1)
+	}
+	if isDenial(err) {
+		text += "\nYour login lacks a right. The server logs which as 'access denied', and 'tidemark acl allow' grants it."
+	}
+	return text
+}
+
+func isDenial(err error) bool {
+	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.GroupAuthorizationFailed) ||
+		errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.Is(err, kerr.TransactionalIDAuthorizationFailed)
 }
