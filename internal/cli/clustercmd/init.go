@@ -41,12 +41,16 @@ The nodes run etcd themselves. TLS, logins and ACLs are on. The command contacts
 		if err != nil {
 			return err
 		}
+		variables := "TIDEMARK_CLIENT_CONFIG=" + result.Profile
+		if result.Flight != "" {
+			variables += " TIDEMARK_FLIGHT=" + result.Flight
+		}
 		return printFiles(c, result, fmt.Sprintf(`Copy each node's directory to its machine, and start every node:
   tidemark serve --config %s
 Then connect as the administrator:
-  export TIDEMARK_CLIENT_CONFIG=%s
+  export %s
   tidemark cluster
-Keep %s private: it can issue certificates.`, result.Nodes[0].Settings, result.Profile, o.Dir))
+Keep %s private: it can issue certificates.`, result.Nodes[0].Settings, variables, o.Dir))
 	})
 	return c
 }

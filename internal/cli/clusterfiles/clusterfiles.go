@@ -59,6 +59,8 @@ type Options struct {
 type Result struct {
 	Nodes   []Node
 	Profile string // the file of the administrator's profile
+	// Flight lists the Flight listeners of a new cluster, unless all have the default port, at which commands find them.
+	Flight string
 	// Expires is when the certificates expire that were issued.
 	Expires time.Time
 	// VotersChanged says that the settings of existing nodes were changed.
@@ -78,6 +80,9 @@ type Node struct {
 
 func newResult(dir string, nodes []node, old int, voters []config.EtcdVoter, issued *issuer) Result {
 	r := Result{Profile: filepath.Join(dir, profileFile), Expires: issued.expires(), ListenersKept: !issued.coversListeners()}
+	if old == 0 {
+		r.Flight = unusualFlightAddresses(nodes)
+	}
 	for i, n := range nodes {
 		r.Nodes = append(r.Nodes, Node{
 			ID: n.id, Address: n.kafka, Settings: filepath.Join(dir, n.name, settingsFile), New: i >= old,

@@ -59,8 +59,9 @@ func edit(t *testing.T, file, old, replacement string) {
 func TestInitWritesSecuredNodesAndPrivateFiles(t *testing.T) {
 	o := options(t, "A.example", "10.0.0.2", "fd00::3", "d.example:7000")
 	o.Store = "s3://bucket?region=eu: #1"
-	_, err := Init(o)
+	result, err := Init(o)
 	require.NoError(t, err)
+	require.Equal(t, "a.example:9123,10.0.0.2:9123,[fd00::3]:9123,d.example:7001", result.Flight)
 	ca := filepath.Join(o.Dir, caFile)
 	profile := properties.MustLoadFile(filepath.Join(o.Dir, profileFile), properties.UTF8)
 	require.Equal(t, "a.example:9092,10.0.0.2:9092,[fd00::3]:9092,d.example:7000", profile.MustGet("bootstrap.servers"))

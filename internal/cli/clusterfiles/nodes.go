@@ -46,6 +46,19 @@ func (n node) ports() ports {
 	return portsFrom(kafka)
 }
 
+// unusualFlightAddresses returns the Flight listeners of all nodes with commas, or nothing if all have the default port.
+func unusualFlightAddresses(nodes []node) string {
+	if !slices.ContainsFunc(nodes, func(n node) bool { return n.ports().kafka != defaultPort }) {
+		return ""
+	}
+	addresses := make([]string, len(nodes))
+	for i, n := range nodes {
+		host, _, _ := net.SplitHostPort(n.kafka) // it was checked
+		addresses[i] = join(host, n.ports().flight)
+	}
+	return strings.Join(addresses, ",")
+}
+
 func (p ports) all() []int { return []int{p.kafka, p.flight, p.http, p.etcd, p.etcd + 1} }
 
 func hostOf(address string) string {
