@@ -62,6 +62,8 @@ type Store struct {
 	lock io.Closer
 	next atomic.Uint64 // names the next unfinished object or pin
 
+	linkFailed atomic.Bool // the sync of a linked file has failed
+
 	incarnation string // distinguishes this holder of the slot from earlier ones
 	pinPrefix   string // begins the names of this store's pins: slot and incarnation
 

@@ -211,6 +211,9 @@ func (s *Store) Create(ctx context.Context, key string) (objstore.Upload, error)
 	if err := s.writable(ctx, objstore.OpCreate, key); err != nil {
 		return nil, err
 	}
+	if linked := s.linkSource(ctx, key); linked != nil {
+		return linked, nil
+	}
 	t, err := s.newTemp()
 	if err != nil {
 		return nil, s.fail(objstore.OpCreate, key, err)
