@@ -7,7 +7,7 @@ import (
 )
 
 // The garbage that may gather between two collections is at least minGarbageBytes, and minGCPercent of the live heap.
-const minGarbageBytes, minGCPercent = 48 << 20, 20
+const minGarbageBytes, minGCPercent = 48 << 20, 10
 
 // gcPercent returns the GOGC for a live heap of which scannable bytes hold pointers. Go's default doubles the heap, but the caches
 // that make up most of a large one have no pointers and cost a collection nothing, so they need not be doubled.
