@@ -49,9 +49,14 @@ type Env struct {
 
 	compactionSlots chan struct{}
 
-	mu                      sync.Mutex
-	memtables, freeMemtable int64                // bytes
-	tablets                 map[*Tablet]struct{} // that are open
+	memtables     int64 // bytes
+	minBlockBytes int64
+	snapshotBytes atomic.Int64 // of the open tablets
+	reserved      reservation
+
+	mu           sync.Mutex
+	freeMemtable atomic.Int64         // bytes; may be read without mu
+	tablets      map[*Tablet]struct{} // that are open
 }
 
 // NewEnv returns an environment with the plan's shares for primary-key buckets. Of the files in dir, only the copies of snapshots
@@ -69,9 +74,11 @@ func NewEnv(dir string, plan memplan.Plan, counters *Counters, log *slog.Logger)
 	}
 	memory := plan.Bytes(memplan.KeyedBuckets)
 	e.prewrite, e.rows = budget.New(memory/8), newRowCache(memory*3/8)
-	e.memtables, e.freeMemtable = memory*3/8, memory*3/8
+	e.memtables = memory * 3 / 8
+	e.freeMemtable.Store(e.memtables)
 	e.merging = NewWorkspace(plan.NewBudget(memplan.KeyedWrites), smallWriteBytes)
 	e.cache, e.files = pebble.NewCache(memory/2), pebble.NewFileCache(4, maxOpenFiles)
+	e.minBlockBytes = blockBytesPerProcessor * int64(runtime.GOMAXPROCS(0))
 	e.compactionSlots = make(chan struct{}, max(2, runtime.GOMAXPROCS(0)/2))
 	return e, nil
 }
@@ -89,9 +96,9 @@ func (e *Env) register(t *Tablet, tablets int) int64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.tablets[t] = struct{}{}
-	size := min(e.memtables/int64(max(tablets, 1)), e.freeMemtable) / 2 / memtablesPerTablet
+	size := min(e.memtables/int64(max(tablets, 1)), e.freeMemtable.Load()) / 2 / memtablesPerTablet
 	size = min(max(size, minMemtable), maxMemtable)
-	e.freeMemtable -= size * memtablesPerTablet
+	e.freeMemtable.Add(-size * memtablesPerTablet)
 	return size
 }
 
@@ -99,17 +106,20 @@ func (e *Env) unregister(t *Tablet) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.tablets, t)
-	e.freeMemtable += t.memtable * memtablesPerTablet
+	e.freeMemtable.Add(t.memtable * memtablesPerTablet)
+	e.snapshotBytes.Add(-t.snapshotBytes.Load())
 }
 
 // openPebble opens a database that reports its background errors to fail, and the end of each compaction to compacted.
-func (e *Env) openPebble(dir string, memtable int64, compacted chan<- struct{}, fail func(error)) (*pebble.DB, error) {
+func (e *Env) openPebble(dir string, memtable int64, fail func(error), compacted ...chan<- struct{}) (*pebble.DB, error) {
 	o, scheduler := e.pebbleOptions(memtable, fail), newCompactions(e.compactionSlots)
 	o.Experimental.CompactionScheduler = scheduler
 	o.EventListener.CompactionEnd = func(pebble.CompactionInfo) {
-		select {
-		case compacted <- struct{}{}:
-		default:
+		for _, c := range compacted {
+			select {
+			case c <- struct{}{}:
+			default:
+			}
 		}
 	}
 	db, err := pebble.Open(dir, o)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"slices"
 	"time"
 
@@ -115,8 +114,8 @@ func (t *Tablet) collectOutdated(it *pebble.Iterator, r *rewrite, batch *pebble.
 		case isTombstone(value):
 			r.kept.Count++
 			r.kept.ExpireMs = max(r.kept.ExpireMs, deletedAt(value)+t.o.Table.DeleteRetentionMs)
-		case outdated[binary.LittleEndian.Uint16(value)]:
-			if value, err = rows.upgrade(value); err == nil {
+		case outdated[schemaIDOf(value)]:
+			if value, err = rows.upgrade(rows.values.plain(value)); err == nil {
 				err = batch.Set(it.Key(), value, nil)
 			}
 		}

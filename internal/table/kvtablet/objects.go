@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"path/filepath"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/uploadsource"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -45,7 +47,11 @@ func (t *Tablet) upload(ctx context.Context, dir string, f *file) error {
 }
 
 func (t *Tablet) uploadOnce(ctx context.Context, dir string, f *file) error {
-	local, err := t.o.Env.fs.Open(t.o.Env.fs.PathJoin(dir, f.Name))
+	name := t.o.Env.fs.PathJoin(dir, f.Name)
+	if f.isTable() && filepath.IsAbs(name) { // the others are in memory
+		ctx = uploadsource.With(ctx, t.objectKey(*f), name)
+	}
+	local, err := t.o.Env.fs.Open(name)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 	"time"
-	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -12,8 +11,8 @@ import (
 // entry is the stored value of a key, which may be a tombstone, or nil if it has none.
 type entry struct{ key, value []byte }
 
-// entryOverhead estimates the memory of an entry beside its bytes.
-const entryOverhead = 100
+// Estimates of the memory of an entry beside its bytes, in the prewrite buffer and in a memtable.
+const entryOverhead, memtableOverhead = 100, 48
 
 // update is the effect of one changelog batch, or of several that are replayed.
 type update struct {
@@ -30,36 +29,29 @@ type update struct {
 }
 
 func newUpdate(entries []entry) *update {
-	u := &update{entries: entries, done: make(chan struct{})}
-	for _, e := range entries {
-		u.bytes += len(e.key) + len(e.value)
-	}
-	return u
+	return &update{entries: entries, bytes: entryBytes(entries), done: make(chan struct{})}
 }
 
-func (u *update) memtableBytes() int64 {
-	const entryOverhead = 48
-	return int64(u.bytes + entryOverhead*len(u.entries))
+func entryBytes(entries []entry) (n int) {
+	for _, e := range entries {
+		n += len(e.key) + len(e.value)
+	}
+	return n
 }
 
 // prewrite holds the updates that are in the changelog but not yet in Pebble.
 type prewrite struct {
 	wake chan struct{}
 
-	mu     sync.Mutex
-	queue  []*update
-	newest map[string]*entry
+	mu    sync.Mutex
+	queue []*update
+	keys  pendingKeys
 }
 
 func (p *prewrite) push(u *update) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.newest == nil {
-		p.newest = make(map[string]*entry, len(u.entries))
-	}
-	for i, e := range u.entries {
-		p.newest[unsafe.String(&e.key[0], len(e.key))] = &u.entries[i] // keys never change
-	}
+	p.keys.add(u.entries)
 	p.queue = append(p.queue, u)
 	select {
 	case p.wake <- struct{}{}:
@@ -92,15 +84,7 @@ func (p *prewrite) pop() {
 	u := p.queue[0]
 	p.queue[0] = nil
 	p.queue = p.queue[1:]
-	if len(p.queue) == 0 {
-		p.newest = nil
-		return
-	}
-	for i, e := range u.entries {
-		if p.newest[string(e.key)] == &u.entries[i] {
-			delete(p.newest, string(e.key))
-		}
-	}
+	p.keys.dropOldest(len(u.entries))
 }
 
 // resolve fills in the values that the buffer has, and returns the indices of the other entries.
@@ -109,7 +93,7 @@ func (p *prewrite) resolve(entries []entry) (missing []int32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, e := range entries {
-		if found := p.newest[string(e.key)]; found != nil {
+		if found := p.keys.newest(e.key); found != nil {
 			entries[i].value = found.value
 		} else {
 			missing = append(missing, int32(i))
@@ -145,9 +129,9 @@ func (t *Tablet) finish(u *update) {
 }
 
 // makeRoom bounds the memtables and level 0. Pebble's own write stall cannot be interrupted, and on a full disk it never ends.
-func (t *Tablet) makeRoom(u *update) error {
+func (t *Tablet) makeRoom(bytes int64) error {
 	t.applying.RLock()
-	fits, flushed := t.unflushed+u.memtableBytes() <= t.memtable, t.flushed
+	fits, flushed := t.unflushed+bytes <= t.memtable, t.flushed
 	t.applying.RUnlock()
 	if fits {
 		return nil
@@ -175,20 +159,29 @@ func (t *Tablet) startFlush() (<-chan struct{}, error) {
 		return nil, t.fail(err)
 	}
 	t.unflushed, t.flushed = 0, flushed
+	t.flushPoint = t.appliedPoint()
 	t.unflushedKeys.rotate(flushed)
 	return flushed, nil
 }
 
 func (t *Tablet) apply(u *update) error {
-	if err := t.makeRoom(u); err != nil {
+	p := packers.Get().(*packer)
+	defer p.release()
+	entries := u.entries
+	if t.o.MayPack == nil || t.o.MayPack() {
+		entries = p.pack(entries)
+	}
+	size := entryBytes(entries)
+	memtableBytes := int64(size + memtableOverhead*len(entries))
+	if err := t.makeRoom(memtableBytes); err != nil {
 		return err
 	}
-	batch := t.db.NewBatchWithSize(u.bytes + 12*len(u.entries) + 64)
+	batch := t.db.NewBatchWithSize(size + 12*len(entries) + 64)
 	defer func() { _ = batch.Close() }()
 	if err := t.expireTombstones(batch, u); err != nil { // first, so that the update overrides it
 		return err
 	}
-	for _, e := range u.entries {
+	for _, e := range entries {
 		var err error
 		if e.value == nil {
 			err = batch.Delete(e.key, nil)
@@ -204,12 +197,14 @@ func (t *Tablet) apply(u *update) error {
 	if err := batch.Commit(pebble.NoSync); err != nil {
 		return t.fail(err)
 	}
-	t.unflushed += u.memtableBytes()
+	t.unflushed += memtableBytes
 	t.unflushedKeys.add(u.entries)
 	if !u.replayed {
-		t.cached.store(u.entries)
+		t.cached.store(entries)
+		t.o.Env.fitBlockCache()
 	}
 	t.applied, t.unpurged, t.count = u.end, min(t.unpurged, u.replacing), t.count.after(u)
+	t.appliedCost += u.replayCost
 	t.unsaved.Add(u.replayCost)
 	return nil
 }

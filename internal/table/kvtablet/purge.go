@@ -91,6 +91,22 @@ func (t *Tablet) dropReplaced(ctx context.Context) (err error) {
 	return t.compactAll(ctx)
 }
 
+// Shrink merges all files into the last level if rows were replaced and the other levels have a fifth of the bytes. It is for a
+// tablet that is no longer written, where Pebble starts no more compactions. A snapshot may be due afterwards.
+func (t *Tablet) Shrink(ctx context.Context) error {
+	return t.save(ctx, func(ctx context.Context) error {
+		t.applying.RLock()
+		replaced := t.unpurged != purged
+		t.applying.RUnlock()
+		metrics := t.db.Metrics()
+		all := metrics.Total().TablesSize
+		if !replaced || !worthFreeing(all-metrics.Levels[len(metrics.Levels)-1].TablesSize, all) {
+			return nil
+		}
+		return t.compactAll(ctx)
+	})
+}
+
 // compactAll moves everything that has been applied to the last level.
 func (t *Tablet) compactAll(ctx context.Context) error {
 	if err := t.flush(ctx); err != nil {

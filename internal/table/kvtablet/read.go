@@ -49,12 +49,13 @@ func (t *Tablet) closeIterator(it *pebble.Iterator) error {
 
 // seekAll reads the values of the entries at the given indices, and copies them to memory.
 func seekAll(it *pebble.Iterator, entries []entry, indices []int32, memory *arena, limit int) error {
+	var values unpacker
 	for _, i := range indices {
 		if memory.size > limit {
 			break
 		}
 		if it.SeekPrefixGE(entries[i].key) {
-			entries[i].value = memory.copy(it.Value())
+			entries[i].value = memory.copy(values.plain(it.Value()))
 		}
 		if err := it.Error(); err != nil { // the next seek would clear it
 			return err
@@ -87,10 +88,7 @@ func (t *Tablet) readStored(entries []entry, indices []int32, limit int, pinned 
 // get reads the values of all entries as of one offset. It never waits for an update that is being applied: while the row
 // cache and Pebble may differ, it reads only Pebble.
 func (t *Tablet) get(entries []entry, limit int) error {
-	all := make([]int32, len(entries))
-	for i := range all {
-		all[i] = int32(i)
-	}
+	all := allIndices(entries)
 	if !t.applying.TryRLock() {
 		return t.iterate(t.db, func(it *pebble.Iterator) error { return seekAll(it, entries, all, &arena{}, limit) })
 	}
@@ -119,7 +117,10 @@ func (t *Tablet) cacheRead(entries []entry, indices []int32, offset int64) {
 			read = append(read, entries[i])
 		}
 	}
-	t.cached.store(read)
+	p := packers.Get().(*packer)
+	defer p.release()
+	t.cached.store(p.pack(read))
+	t.o.Env.fitBlockCache()
 }
 
 // Lookup returns the durable rows that match keys, in the keys' order. keys has the first columns of the primary key,

@@ -32,7 +32,8 @@ func (t *Tablet) recover(ctx context.Context) error {
 	if start, hw := t.o.Log.LogStart(), t.o.Log.HighWatermark(); t.manifest.Offset < start || t.manifest.Offset > hw {
 		return fmt.Errorf("%w: snapshot %s is at offset %d, the changelog has %d to %d", tablet.ErrDataLoss, t.o.ManifestKey, t.manifest.Offset, start, hw)
 	}
-	if t.db, err = t.o.Env.openPebble(t.dir, t.memtable, t.compacted, func(err error) { _ = t.fail(err) }); err != nil {
+	t.countSnapshotBytes()
+	if t.db, err = t.o.Env.openPebble(t.dir, t.memtable, func(err error) { _ = t.fail(err) }, t.compacted, t.filesReplaced); err != nil {
 		return err
 	}
 	t.applied, t.unpurged, t.count = t.manifest.Offset, purged, newRowCount(t.manifest.rows())

@@ -11,6 +11,12 @@ const (
 	maxNodeReplayBytes             = 2 * maxReplayBytes
 )
 
+// minFreedBytes is the least space that is worth a snapshot.
+const minFreedBytes = 1 << 20
+
+// worthFreeing bounds the bytes that are written for each byte that is freed.
+func worthFreeing(bytes, of int64) bool { return bytes >= max(of/5, minFreedBytes) }
+
 func replayCost(changes arrow.RecordBatch) int64 {
 	return int64(BatchBytes(changes)) + changeReplayBytes*changes.NumRows() + batchReplayBytes
 }
@@ -18,9 +24,30 @@ func replayCost(changes arrow.RecordBatch) int64 {
 // ReplayBytes estimates the work of the next open on the changelog, as bytes of wide rows that would take as long.
 func (t *Tablet) ReplayBytes() int64 { return t.unsaved.Load() }
 
-// SnapshotDue reports whether the replay after a crash would take too long: that of this tablet, or that of all in its
+// SnapshotDue reports whether a snapshot would shorten a long replay, or free much space. That can change with each write, and when
+// [Tablet.FilesReplaced] delivers.
+func (t *Tablet) SnapshotDue() bool { return t.replayTooLong() || t.snapshotTooLarge() }
+
+// FilesReplaced delivers a value to one receiver after a compaction.
+func (t *Tablet) FilesReplaced() <-chan struct{} { return t.filesReplaced }
+
+// snapshotTooLarge reports whether compactions have made the files a fifth smaller than the snapshot, which keeps the replaced ones.
+func (t *Tablet) snapshotTooLarge() bool {
+	stored := t.snapshotBytes.Load()
+	if stored < minFreedBytes {
+		return false
+	}
+	var live int64
+	err := t.use(func() error {
+		live = t.db.Metrics().Total().TablesSize
+		return nil
+	})
+	return err == nil && worthFreeing(stored-live, stored)
+}
+
+// replayTooLong reports whether the replay after a crash would take too long: that of this tablet, or that of all in its
 // environment, of which this one has at least an average share.
-func (t *Tablet) SnapshotDue() bool {
+func (t *Tablet) replayTooLong() bool {
 	own := t.ReplayBytes()
 	if own < minReplayBytes || own >= maxReplayBytes {
 		return own >= maxReplayBytes

@@ -11,7 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 )
 
-// A value in Pebble is a little-endian schema id and then the cells of that version's columns.
+// A plain value is a little-endian schema id and then the cells of that version's columns. A stored one may be packed.
 const schemaIDSize = 2
 
 // MaxResultBytes bounds the rows that one lookup returns, or one write replaces.
@@ -44,6 +44,7 @@ type rowSet struct {
 	versions  []arrowcast.Version
 	newest    arrowcast.Version
 	upgrades  map[int16]rowcodec.Converter // from older versions
+	values    unpacker
 	rows      [][]byte
 	nullBytes int // what a decoded row can take beyond its cells
 }
@@ -57,7 +58,7 @@ func newRowSet(versions []arrowcast.Version) *rowSet {
 	return s
 }
 
-// upgrade returns a value in the newest schema.
+// upgrade returns a plain value in the newest schema.
 func (s *rowSet) upgrade(value []byte) ([]byte, error) {
 	id := int16(binary.LittleEndian.Uint16(value))
 	if id == s.newest.ID {
@@ -77,12 +78,12 @@ func (s *rowSet) upgrade(value []byte) ([]byte, error) {
 	return out, nil
 }
 
-// addCopy adds a value of any version, unless it is a tombstone.
+// addCopy adds a stored value of any version, unless it is a tombstone.
 func (s *rowSet) addCopy(value []byte) error {
 	if isTombstone(value) {
 		return nil
 	}
-	value, err := s.upgrade(value)
+	value, err := s.upgrade(s.values.plain(value))
 	if err == nil {
 		s.add(s.copy(value))
 	}

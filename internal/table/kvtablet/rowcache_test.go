@@ -28,7 +28,7 @@ func TestTheRowCacheReturnsOnlyNewestValuesAndStaysWithinItsMemory(t *testing.T)
 		}
 		var value []byte
 		if size := []int{0, 10, 20, 100, 200, maxCachedRow}[random.IntN(6)]; size > 0 {
-			value = bytes.Repeat([]byte{byte(step)}, size)
+			value = bytes.Repeat([]byte{byte(step % 128)}, size)
 		}
 		views[tablet].store([]entry{{key, value}})
 		models[tablet][string(key)] = value
@@ -37,9 +37,50 @@ func TestTheRowCacheReturnsOnlyNewestValuesAndStaysWithinItsMemory(t *testing.T)
 	used := 0
 	for i := range cache.shards {
 		s := &cache.shards[i]
-		used += cap(s.young.data) + cap(s.old.data) + indexEntryBytes*(len(s.young.index)+len(s.old.index))
+		for _, g := range []*generation{&s.young, &s.old} {
+			used += slotBytes * len(g.slots)
+			for _, page := range g.pages {
+				used += cap(page)
+			}
+		}
 	}
+	require.EqualValues(t, used, cache.allocated.Load())
 	require.LessOrEqual(t, used, memory)
+}
+
+func TestKeysWithOneHashNeverGetAnOlderOrForeignValue(t *testing.T) {
+	shard, random := &newRowCache(64 << 10).shards[0], rand.New(rand.NewPCG(2, 2))
+	model, hits := map[byte][]byte{}, 0
+	for step := range 20_000 {
+		key := byte(random.IntN(24))
+		hash := math.MaxUint32 - uint32(key/2) // probing wraps around
+		if row := shard.find(hash, []byte{key}); row != nil {
+			hits++
+			require.Equal(t, model[key], row.value())
+		}
+		model[key] = nil
+		if random.IntN(5) > 0 {
+			model[key] = bytes.Repeat(fmt.Append(nil, step), 1+random.IntN(4))
+		}
+		shard.put(hash, []byte{key}, model[key])
+	}
+	require.Greater(t, hits, 5000)
+}
+
+func TestTheBlockCacheGivesWayToCachedRowsUnlessTablesAreLarge(t *testing.T) {
+	r := newRig(t, "", protocol.Options{})
+	env := r.options.Env
+	env.minBlockBytes = 32 << 20
+	reservedMiB := func(rows, snapshots int64) int64 {
+		env.rows.allocated.Store(rows << 20)
+		env.snapshotBytes.Store(snapshots << 20)
+		env.fitBlockCache()
+		return env.reserved.bytes.Load() >> 20
+	}
+	require.EqualValues(t, 50, reservedMiB(50, 20))
+	require.EqualValues(t, 256-64-32, reservedMiB(192, 20))
+	require.EqualValues(t, 256-64-100, reservedMiB(192, 200))
+	require.Zero(t, reservedMiB(192, 1000))
 }
 
 func TestLookupsSeeWholeWritesWhetherOrNotTheirRowsAreCached(t *testing.T) {

@@ -45,6 +45,15 @@ func (m manifest) rows() *int64 {
 	return m.Rows
 }
 
+func (m manifest) tableBytes() (n int64) {
+	for _, f := range m.Files {
+		if f.isTable() {
+			n += f.Size
+		}
+	}
+	return n
+}
+
 type file struct {
 	Dir  string `json:"dir"`
 	Name string `json:"name"`
@@ -195,9 +204,50 @@ func (t *Tablet) save(ctx context.Context, f func(context.Context) error) error 
 	return t.use(func() error { return f(ctx) })
 }
 
+// savePoint is an offset at which a snapshot can be taken.
+type savePoint struct {
+	offset int64
+	count  rowCount
+	cost   int64 // Tablet.appliedCost
+}
+
+// appliedPoint needs t.applying.
+func (t *Tablet) appliedPoint() savePoint {
+	return savePoint{offset: t.applied, count: t.count, cost: t.appliedCost}
+}
+
+// manifestAt returns a manifest without files, and the replayCost that it saves. It needs t.saving and t.applying.
+func (t *Tablet) manifestAt(p savePoint) (m manifest, saved int64) {
+	m = manifest{Offset: p.offset, Purged: min(t.unpurged, p.offset), Rows: p.count.rows()}
+	return m, t.unsaved.Load() - (t.appliedCost - p.cost)
+}
+
+// SnapshotFlushed takes the snapshot that [Tablet.SnapshotDue] asks for. It leaves the memtable to the replay if it can: flushing
+// one that is nearly empty brings the next compaction as much closer as flushing a full one.
+func (t *Tablet) SnapshotFlushed(ctx context.Context) error {
+	return t.save(ctx, func(ctx context.Context) error {
+		var next manifest
+		var saved int64
+		t.applying.Lock()
+		flushed := t.flushed
+		if flushed != nil {
+			next, saved = t.manifestAt(t.flushPoint)
+		}
+		t.applying.Unlock()
+		mayBeEmpty := next.Rows == nil || *next.Rows == 0
+		if mayBeEmpty || (t.replayTooLong() && saved < t.ReplayBytes()/2) {
+			return t.snapshot(ctx)
+		}
+		if err := cmp.Or(t.await(ctx, flushed), t.Err()); err != nil {
+			return err
+		}
+		return t.publish(ctx, next, saved)
+	})
+}
+
 func (t *Tablet) snapshot(ctx context.Context) (err error) {
 	t.applying.Lock()
-	next, unsaved := manifest{Offset: t.applied, Purged: min(t.unpurged, t.applied), Rows: t.count.rows()}, t.unsaved.Load()
+	next, saved := t.manifestAt(t.appliedPoint())
 	rows := t.db.NewSnapshot()
 	t.applying.Unlock()
 	err = t.iterate(rows, func(it *pebble.Iterator) error {
@@ -207,6 +257,14 @@ func (t *Tablet) snapshot(ctx context.Context) (err error) {
 	if err := cmp.Or(err, t.fail(rows.Close())); err != nil {
 		return err
 	}
+	if err := t.flush(ctx); err != nil {
+		return cmp.Or(t.Err(), err)
+	}
+	return t.publish(ctx, next, saved)
+}
+
+// publish makes Pebble's files the snapshot. They must have all changes below the manifest's offset.
+func (t *Tablet) publish(ctx context.Context, next manifest, saved int64) (err error) {
 	t.unsettled = true
 	if next.Files, err = t.uploadCheckpoint(ctx); err != nil {
 		return cmp.Or(t.Err(), err)
@@ -216,9 +274,17 @@ func (t *Tablet) snapshot(ctx context.Context) (err error) {
 	}
 	clear(t.uploaded)
 	t.unsettled, t.swept = false, false
-	t.unsaved.Add(-unsaved)
+	t.unsaved.Add(-saved)
+	t.countSnapshotBytes()
 	t.o.Env.counters.Snapshots.Add(1)
 	return errors.Join(t.pruneKept(), t.sweep(ctx))
+}
+
+func (t *Tablet) countSnapshotBytes() {
+	size := t.manifest.tableBytes()
+	before := t.snapshotBytes.Swap(size)
+	t.o.Env.snapshotBytes.Add(size - before)
+	t.o.Env.fitBlockCache()
 }
 
 // sweep deletes the files that the manifest does not list, except those of later leaders.
@@ -249,9 +315,6 @@ func (t *Tablet) flush(ctx context.Context) error {
 }
 
 func (t *Tablet) uploadCheckpoint(ctx context.Context) (files []file, err error) {
-	if err := t.flush(ctx); err != nil {
-		return nil, err
-	}
 	fs, attempt := t.o.Env.fs, rand.Text()[:10]
 	scratch, dir := fs.PathJoin(t.dir, "copy-"+attempt), fs.PathJoin(t.dir, "checkpoint-"+attempt)
 	defer func() { err = errors.Join(err, fs.RemoveAll(scratch), fs.RemoveAll(dir)) }()

@@ -40,6 +40,8 @@ type Options struct {
 	Prefix      string
 	Store       tablet.Store
 	ManifestKey string
+	// MayPack reports whether all nodes that may open a snapshot can read packed rows, as 0.4.0 cannot. Nil means that they can.
+	MayPack func() bool
 	// ReadOnly is for a changelog that no node has open. The tablet stores nothing, and must only be read and closed.
 	ReadOnly bool
 }
@@ -51,7 +53,7 @@ type Options struct {
 //  1. writing (one write at a time) or saving (one snapshot or purge at a time), never both;
 //  2. using, shared, which keeps Pebble open; only Close takes it exclusively;
 //  3. one of applying (Pebble, the row cache, the count and their offset change together), the buffer's, or the changelog's;
-//  4. a shard of the row cache.
+//  4. a shard of the row cache, or the block cache's reservation.
 type Tablet struct {
 	o        Options
 	dir      string
@@ -73,12 +75,15 @@ type Tablet struct {
 	cached        cacheView       // agrees with Pebble, but may keep an expired tombstone
 	scans         map[*Scan]int64 // the offset of the oldest change whose replaced row each keeps
 	unpurged      int64           // offset of the oldest change whose replaced row Pebble's files may hold, or purged
+	appliedCost   int64           // the replayCost of all that was applied
 	unsaved       atomic.Int64    // the replayCost of what was applied since the last snapshot
 	unflushed     int64           // memtable bytes since the last startFlush
 	flushed       <-chan struct{} // closed when that is done
+	flushPoint    savePoint       // what the files have then
 	unflushedKeys *unflushedKeys
 
-	compacted chan struct{} // holds a token after a compaction has ended
+	compacted, filesReplaced chan struct{} // hold a token after a compaction has ended, for the applier and the host
+	snapshotBytes            atomic.Int64  // of the manifest's table files
 
 	sweepFrom []byte // the next key to check for an expired tombstone; only the applier uses it
 
@@ -99,6 +104,7 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 	t.unflushedKeys = newUnflushedKeys(t.memtable)
 	t.life, t.stop = context.WithCancelCause(context.Background())
 	t.prewrite.wake, t.compacted = make(chan struct{}, 1), make(chan struct{}, 1)
+	t.filesReplaced = make(chan struct{}, 1)
 	t.uploaded = map[string]file{}
 	if err := t.recover(ctx); err != nil {
 		return nil, errors.Join(err, t.Close())

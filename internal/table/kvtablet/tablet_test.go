@@ -267,6 +267,10 @@ func TestSumsMatchAMapThroughRetriesCrashesAndFailover(t *testing.T) {
 			require.NoError(t, r.reopen())
 		case 4:
 			require.NoError(t, r.Trim(t.Context(), offset))
+		case 5:
+			require.NoError(t, r.flush(t.Context()))
+		case 6:
+			require.NoError(t, r.SnapshotFlushed(t.Context()))
 		}
 		var last *Pending
 		for _, w := range inFlight {

@@ -37,6 +37,7 @@ func (h *Host) retention(id meta.TableID) tablet.Retention {
 type upkeep struct {
 	snapshotted, retained, purged time.Time
 	retention                     tablet.Retention
+	logEnd                        int64 // at snapshotted
 }
 
 // interval returns the time between two checks of a retention.
@@ -54,16 +55,18 @@ func (h *Host) purgeInterval() time.Duration { return cmp.Or(h.o.PurgeInterval, 
 
 // maintain snapshots and trims a bucket until ctx ends, which it does once the bucket is idle, or the bucket fails.
 func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
-	var kvFailed <-chan struct{}
+	var kvFailed, compacted <-chan struct{}
 	if b.KV != nil {
 		kvFailed = b.KV.Done()
+		compacted = b.KV.FilesReplaced()
 	}
 	defer b.Log.Watch(s.poke)()
 	hurried := false
-	wait := func(d time.Duration, wake <-chan struct{}) {
+	wait := func(d time.Duration, wake, compacted <-chan struct{}) {
 		select {
 		case <-time.After(d):
 		case <-wake:
+		case <-compacted:
 		case <-s.hurry:
 			hurried = true
 		case <-kvFailed:
@@ -82,10 +85,10 @@ func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
 		untilIdle := h.stopIfIdle(ctx, s, b, u.retention)
 		hurried = false
 		if failures > 0 || !h.isUrgent(s) {
-			wait(pauses.Delay(failures), nil) // every append pokes
+			wait(pauses.Delay(failures), nil, nil) // every append pokes
 		}
 		if !hurried {
-			wait(min(interval(u.retention), h.purgeInterval(), untilIdle), s.wake)
+			wait(min(interval(u.retention), h.purgeInterval(), untilIdle), s.wake, compacted)
 		}
 	}
 	return b.Err()
@@ -102,8 +105,16 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 	if due || b.Log.ReplayBytes() >= snapshotBytes {
 		_, err = b.Log.SnapshotPast(ctx, b.Log.LogEnd())
 	}
-	if b.KV != nil && (due || b.KV.SnapshotDue()) {
+	if b.KV != nil && due {
+		end := b.Log.LogEnd()
+		if end == u.logEnd {
+			err = errors.Join(err, limited(ctx, h.snapshots, b.KV.Shrink))
+		}
+		u.logEnd = end
 		err = errors.Join(err, limited(ctx, h.snapshots, b.KV.Snapshot))
+	}
+	if b.KV != nil && !due && b.KV.SnapshotDue() {
+		err = errors.Join(err, limited(ctx, h.snapshots, b.KV.SnapshotFlushed))
 	}
 	if b.KV != nil && time.Since(u.purged) >= h.purgeInterval() {
 		u.purged = time.Now()

@@ -85,6 +85,7 @@ func (h *Host) kvOptions(
 	return kvtablet.Options{
 		Name: fmt.Sprint(streamID), Log: log, Table: table.Options, Versions: versions,
 		Prefix: h.snapshotPrefix(streamID), Store: store{h.o.Meta}, ManifestKey: manifestKey(id),
+		MayPack: func() bool { return h.o.Meta.View().Level() >= meta.LevelRebuild },
 	}
 }
 
