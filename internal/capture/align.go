@@ -27,6 +27,7 @@ func isRefusal(err error) bool {
 }
 
 // align creates or alters a table so that it has a shape, and binds the session to it. A table that cannot have it is stopped.
+// It changes only t, so it may run for several tables at once.
 func (s *session) align(ctx context.Context, t *table, next *shape) error {
 	t.isDirty = true
 	stored, err := s.alignTable(ctx, t, next)

@@ -328,7 +328,9 @@ func (s *session) finishRepair(t *table) {
 	}
 	s.log.Info("a captured table was compared with its source", "table", t.Name, "work", t.Repair.Kind, "reason", t.Repair.Reason, "rows", t.Repair.Rows)
 	t.setRepair(nil)
-	s.checkSoon()
+	if !s.isBusy() { // otherwise the tables that finish share the next checkpoint
+		s.checkSoon()
+	}
 }
 
 // stopTable stops writing a table until the definition or its columns change.

@@ -211,10 +211,7 @@ func (s *session) checkpoint(ctx context.Context) error {
 	}
 	s.stream.Confirm(s.progress.Anchor.Commit.LSN)
 
-	isBusy := false
-	for _, t := range s.tables {
-		isBusy = isBusy || t.Rewrites.IsLocked || (t.Repair != nil && t.Stopped == "" && !t.IsRemoved)
-	}
+	isBusy := s.isBusy()
 	if s.hasAnchor && (!isBusy || s.hasCompared || time.Since(s.worker.sessionStart) > checkInterval) {
 		s.worker.setStreaming(true)
 	}
@@ -229,6 +226,16 @@ func (s *session) checkpoint(ctx context.Context) error {
 	}
 	s.scheduleCheck(checkInterval)
 	return nil
+}
+
+// isBusy reports whether a table is being copied, repaired or verified.
+func (s *session) isBusy() bool {
+	for _, t := range s.tables {
+		if t.Rewrites.IsLocked || (t.Repair != nil && t.Stopped == "" && !t.IsRemoved) {
+			return true
+		}
+	}
+	return false
 }
 
 // askForSync emits a marker if a client waits for the present.

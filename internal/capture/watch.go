@@ -16,6 +16,9 @@ import (
 // rereadInterval is that of reading a catalog whose digest is the same, for the rights of roles and the estimates.
 const rereadInterval = time.Minute
 
+// concurrentAlignments lets new tables share the saves of the metadata, and the passes over all tables that follow each change of it.
+const concurrentAlignments = 32
+
 // checkCatalog makes the tables follow the source's catalog, and starts the repairs that its changes call for.
 func (s *session) checkCatalog(ctx context.Context) error {
 	horizon, err := s.control.Horizon(ctx)
@@ -72,8 +75,9 @@ func (s *session) followCatalog(ctx context.Context) error {
 		return err
 	}
 	s.byRelation = map[uint32]*table{}
-	for t, next := range wanted {
-		if err := s.align(ctx, t, next); err != nil {
+	for group := range slices.Chunk(slices.Collect(maps.Keys(wanted)), concurrentAlignments) {
+		err := concurrently(s.log, len(group), func(i int) error { return s.align(ctx, group[i], wanted[group[i]]) })
+		if err != nil {
 			return err
 		}
 	}

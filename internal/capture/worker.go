@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -143,10 +144,19 @@ func (w *worker) watchSource(ctx context.Context) error {
 	defer conn.Close()
 	var measured slotReport
 	var measuredAt time.Time
+	var checked pgsource.Snapshot
+	var warnings []string
 	for {
-		warnings, err := w.unpublishKeyless(ctx, conn)
+		snapshot, err := conn.Snapshot(ctx)
 		if err != nil {
 			return err
+		}
+		if !snapshot.Equal(checked) || len(warnings) > 0 {
+			checked = snapshot
+			warnings, err = w.unpublishKeyless(ctx, conn)
+			if err != nil {
+				return err
+			}
 		}
 		if measured.retainedBytes < 0 || time.Since(measuredAt) >= slotInterval {
 			measuredAt = time.Now()
@@ -155,7 +165,7 @@ func (w *worker) watchSource(ctx context.Context) error {
 				return err
 			}
 		}
-		w.slot.Store(&slotReport{retainedBytes: measured.retainedBytes, warnings: append(warnings, measured.warnings...)})
+		w.slot.Store(&slotReport{retainedBytes: measured.retainedBytes, warnings: slices.Concat(warnings, measured.warnings)})
 		w.job.Report("slot", nil)
 		w.notify()
 		if !w.job.Wait(ctx, keyInterval, nil) {

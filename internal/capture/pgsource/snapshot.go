@@ -25,6 +25,11 @@ func (s Snapshot) Sees(xid uint32) bool {
 	return int32(xid-s.next) < 0 && !slices.Contains(s.running, xid)
 }
 
+// Equal reports whether no transaction that writes has ended between two snapshots.
+func (s Snapshot) Equal(other Snapshot) bool {
+	return s.next == other.next && slices.Equal(s.running, other.running)
+}
+
 // Unseen returns those of some committed transactions that the snapshot does not show.
 func (s Snapshot) Unseen(xids []uint32) (unseen []uint32) {
 	for _, xid := range xids {
