@@ -189,7 +189,7 @@ peer_debezium() {
 # The oldest and the newest PostgreSQL that a capture supports.
 peer_capture() {
 	install_conda postgresql-oldest postgresql=15
-	install_conda postgresql-newest postgresql=18 pgvector
+	install_conda postgresql-newest postgresql=18 pgvector postgis
 	install_pom debezium
 }
 

@@ -12,9 +12,9 @@ func TestEverySceneOnTheOldestAndTheNewestPostgreSQL(t *testing.T) {
 	for _, postgres := range []string{"postgresql-oldest", "postgresql-newest"} {
 		t.Run(postgres, func(t *testing.T) {
 			for _, script := range []string{"capture_scenes.py", "capture_faults.py", "capture_commands.py", "capture_samples.py"} {
-				run(t, python(postgres, script))
+				t.Run(script, func(t *testing.T) { run(t, python(postgres, script)) })
 			}
-			runRandom(t, postgres, cmp.Or(os.Getenv("SEED"), "2"), "8")
+			t.Run("random", func(t *testing.T) { runRandom(t, postgres, cmp.Or(os.Getenv("SEED"), "2"), "8") })
 		})
 	}
 }

@@ -85,6 +85,7 @@ class Migrations:
             f"alter table {r.choice(['plain', 'wide'])} alter id type {r.choice(['int', 'bigint'])}",
             f"alter type mood rename value '{label}' to 'm{n}'",
             f"vacuum full {table}",
+            f"alter table p{i} set unlogged; update p{i} set n = -2; delete from p{i} where id % 7 = 0; alter table p{i} set logged",
             f"truncate {r.choice([table, f'p{i}'])}",
             f"drop table p{i}; create table p{i} partition of parts {bounds}",
             f"alter table parts detach partition p{i}; update p{i} set n = -1; delete from p{i} where id % 3 = 0; alter table parts attach partition p{i} {bounds}",

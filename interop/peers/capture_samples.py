@@ -40,9 +40,29 @@ class Samples(Scene):
         self.check()
         self.step(*(f"update of_{name} set id = 2" for name in available))
 
+    def test_the_types_of_postgis_arrive_as_text(self) -> None:
+        if not os.environ.get("POSTGRESQL", "").endswith("newest"):
+            self.skipTest("only the newest installation has PostGIS")
+
+        def insert(first: int) -> str:
+            return f"""insert into places select i, p, p::geography, array[p, null, 'POINT EMPTY', 'LINESTRING ZM (0 0 1 2, 1 1 3 4)'],
+                st_buffer(p, 1, case when i % 50 = 0 then 300 else 2 end), box2d(p)
+                from generate_series({first}, {first + 299}) i, st_point(i / 7.0, i / -11.0, 4326) p;
+                insert into points select at from places where id >= {first}"""
+
+        self.capture(f"""create extension postgis; create table points (at geometry primary key);
+            create table places (id int primary key, at geometry(point, 4326), globe geography, parts geometry[], area geometry, box box2d);
+            {insert(0)}""")
+        self.assertEqual(self.db.tables(self.name), [f"{self.name}.places", f"{self.name}.points"])  # not spatial_ref_sys
+        self.step(insert(300), "update places set id = -id where id % 50 = 0", "delete from points where st_x(at) < 9")
+        self.step("alter table places alter at type geometry(pointz, 4326) using st_force3d(at)")
+        stored = [bytes.fromhex(text) for text in self.rows("places").sort_by("id")["area"].to_pylist()]
+        self.assertEqual(stored, [area for (area,) in self.sql("select st_asewkb(area) from places order by id")])
+        self.assert_verified()
+
+    @unittest.skipUnless(os.environ.get("CAPTURE_SAMPLES"), "CAPTURE_SAMPLES is not set")
     def test_samples_are_copied_and_streamed(self) -> None:
-        directory = os.environ.get("CAPTURE_SAMPLES")
-        for file in sorted(Path(directory).glob("*.sql")) if directory else []:
+        for file in sorted(Path(os.environ["CAPTURE_SAMPLES"]).glob("*.sql")):
             with self.subTest(file.name):
                 self.setUp()
                 self.run_client("psql", "-v", "ON_ERROR_STOP=1", "-f", file)
