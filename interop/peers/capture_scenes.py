@@ -303,6 +303,8 @@ class DroppedKeys(Scene):
         self.assertEqual(self.published(), {"kept"})
         self.step('alter table t add primary key (id); alter table "A b" replica identity default; drop table u')
         self.step("alter table t drop constraint t_pkey; update t set v = 'y'; alter table t add primary key (id)")
+        self.sql("alter table kept drop constraint kept_pkey, add twice int generated always as (2 * id) stored primary key; delete from kept")
+        self.assertIn("generated column", self.stopped())
 
     def test_a_paused_capture_unpublishes_the_table(self) -> None:
         self.capture(PLAIN)

@@ -14,7 +14,9 @@ const keylessSQL = `WITH RECURSIVE tree (publication, root, oid) AS (
       FROM tree t JOIN pg_inherits i ON i.inhparent = t.oid JOIN pg_class c ON c.oid = i.inhrelid AND c.relispartition)
     SELECT DISTINCT t.publication, t.root FROM tree t JOIN pg_class c ON c.oid = t.oid AND c.relkind = 'r'
     WHERE NOT EXISTS (SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indimmediate
-        AND CASE c.relreplident WHEN 'd' THEN i.indisprimary WHEN 'i' THEN i.indisreplident END)
+        AND CASE c.relreplident WHEN 'd' THEN i.indisprimary WHEN 'i' THEN i.indisreplident END
+        AND (current_setting('server_version_num')::int < 180000 OR NOT EXISTS (SELECT FROM pg_attribute
+          WHERE attrelid = c.oid AND attgenerated <> '' AND attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]))))
       AND (c.relreplident <> 'f' OR (current_setting('server_version_num')::int >= 180000
         AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped)))`
 
