@@ -263,5 +263,6 @@ func (c Config) walLimits() wal.Limits {
 		MaxUnflushed:    math.MaxInt64,
 		Inflight:        int64(c.WALInflight),
 		MaxPutAge:       c.WALMaxPutAge,
+		IdleBytes:       c.CacheWALSize / 4,
 	}
 }

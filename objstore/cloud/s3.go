@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -28,7 +29,8 @@ type s3Bucket struct {
 	encryption    types.ServerSideEncryption
 	encryptionKey *string
 	checksum      types.ChecksumAlgorithm // of parts; empty for none
-	parts         *partPool               // memory of uploads
+	partBytes     int
+	parts         *bufpool.Pool // memory of uploads
 
 	// trial holds a value, which who tries out how uploads in parts are finished takes and puts back.
 	trial chan struct{}
@@ -39,7 +41,8 @@ type s3Bucket struct {
 // newS3Bucket returns the bucket of a URL with such a query; every key gets the prefix. Uploads are sent in parts of that
 // many bytes, with checksums if the store knows those.
 func newS3Bucket(client *s3.Client, bucket, prefix string, query url.Values, part int, checksums bool) *s3Bucket {
-	b := &s3Bucket{client: client, bucket: bucket, prefix: prefix, parts: newPartPool(part), trial: make(chan struct{}, 1)}
+	b := &s3Bucket{client: client, bucket: bucket, prefix: prefix, partBytes: part, trial: make(chan struct{}, 1)}
+	b.parts = bufpool.New(idleParts * int64(part))
 	b.trial <- struct{}{}
 	if checksums {
 		b.checksum = types.ChecksumAlgorithmCrc32

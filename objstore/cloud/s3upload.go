@@ -10,13 +10,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"github.com/tidemark-io/tidemark/internal/base/poison"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
 const (
 	// partsAtOnce is how many parts of an upload are sent at the same time, while one more is filled.
 	partsAtOnce = 5
+	// idleParts is how many buffers are kept for the next uploads. All have one size, so keeping them does not raise the peak.
+	idleParts = 4
 	// abortTime bounds an abort of an upload; what the store keeps after it, its own rules remove.
 	abortTime = 10 * time.Second
 	// lateTime is that bound for what is tested after the caller's context has ended.
@@ -52,16 +53,16 @@ func newPartWriter(ctx context.Context, b *s3Bucket, key string, id writeID, abs
 func (w *partWriter) Write(p []byte) (int, error) {
 	n := 0
 	for n < len(p) {
-		if len(w.part) == w.bucket.parts.size { // more comes: it is not the last part
+		if len(w.part) == w.bucket.partBytes { // more comes: it is not the last part
 			if err := w.send(); err != nil {
 				w.fail(err) // the object must not be made without it
 				return n, err
 			}
 		}
 		if w.part == nil {
-			w.part = w.bucket.parts.get()
+			w.part = w.bucket.parts.Get(w.bucket.partBytes)[:0]
 		}
-		taken := min(w.bucket.parts.size-len(w.part), len(p)-n)
+		taken := min(w.bucket.partBytes-len(w.part), len(p)-n)
 		w.part = append(w.part, p[n:n+taken]...)
 		n += taken
 	}
@@ -99,7 +100,7 @@ func (w *partWriter) send() error {
 	w.all.Go(func() {
 		defer func() { <-w.slots }()
 		defer release()
-		defer w.bucket.parts.put(part)
+		defer w.bucket.parts.Put(part)
 		if err := w.sendPart(part, done); err != nil {
 			w.fail(err)
 		}
@@ -127,7 +128,7 @@ func (w *partWriter) Close() error {
 	err := w.finish()
 	w.fail(context.Canceled) // releases the context
 	w.all.Wait()
-	w.bucket.parts.put(w.part)
+	w.bucket.parts.Put(w.part)
 	w.part = nil
 	return err
 }
@@ -179,31 +180,4 @@ func (w *partWriter) abort() {
 	_, _ = w.bucket.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{
 		Bucket: &w.bucket.bucket, Key: w.bucket.name(w.key), UploadId: w.upload,
 	})
-}
-
-// partPool lends out the memory of parts, and frees it when it has not been needed for a while. It is safe for concurrent
-// use.
-type partPool struct {
-	size int
-	pool sync.Pool // of *[]byte
-}
-
-func newPartPool(size int) *partPool { return &partPool{size: size} }
-
-// get returns an empty slice with room for a part.
-func (p *partPool) get() []byte {
-	if b, ok := p.pool.Get().(*[]byte); ok {
-		return (*b)[:0]
-	}
-	return make([]byte, 0, p.size)
-}
-
-// put returns a part that is no longer used; nil does nothing.
-func (p *partPool) put(b []byte) {
-	if b == nil {
-		return
-	}
-	b = b[:cap(b)]
-	poison.Fill(b)
-	p.pool.Put(&b)
 }

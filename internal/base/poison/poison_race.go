@@ -11,11 +11,4 @@ const On = true
 const Byte = 0xDB
 
 // Fill overwrites bytes that must not be used any more.
-func Fill(b []byte) {
-	if len(b) > 0 {
-		b[0] = Byte
-	}
-	for n := 1; n < len(b); n *= 2 {
-		copy(b[n:], b[:n])
-	}
-}
+func Fill(b []byte) { Overwrite(b) }

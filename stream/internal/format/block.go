@@ -24,16 +24,21 @@ const (
 
 // AppendBlock appends the block of records, which are of one stream and in order, to b.
 func AppendBlock(b []byte, records []Record) []byte {
-	start := len(b)
-	b = append(b, make([]byte, BlockHeaderSize)...)
+	b = appendBlockHeader(b, records)
 	for _, r := range records {
 		b = r.AppendTo(b)
 	}
-	header := b[start : start+BlockHeaderSize]
-	header[0], header[1] = BlockMagic, BlockFlag
-	binary.BigEndian.PutUint32(header[2:], uint32(len(records)))
-	binary.BigEndian.PutUint32(header[6:], uint32(len(b)-start-BlockHeaderSize))
 	return b
+}
+
+func appendBlockHeader(b []byte, records []Record) []byte {
+	size := 0
+	for _, r := range records {
+		size += r.EncodedLen()
+	}
+	b = append(b, BlockMagic, BlockFlag)
+	b = binary.BigEndian.AppendUint32(b, uint32(len(records)))
+	return binary.BigEndian.AppendUint32(b, uint32(size))
 }
 
 // DecodeBlock decodes the block at the front of b, which lies at a position of an object, and returns what follows it.

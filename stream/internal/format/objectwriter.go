@@ -76,13 +76,42 @@ func (o *ObjectWriter) cut() error {
 	if len(records) == 0 {
 		return nil
 	}
-	o.buf = AppendBlock(o.buf[:0], records)
+	position := o.position
+	if err := o.writeBlock(records); err != nil {
+		return err
+	}
 	o.index = append(o.index, IndexEntry{
 		Stream: o.block.stream(), Start: records[0].Base, Delta: int32(o.block.end() - records[0].Base),
-		Records: int32(len(records)), Position: o.position, Size: int32(len(o.buf)),
+		Records: int32(len(records)), Position: position, Size: int32(o.position - position),
 	})
 	clear(records)
 	o.block = blockBuilder{records: records[:0]}
+	return nil
+}
+
+// uncopiedBytes is the size from which a write of its own costs less than copying a payload.
+const uncopiedBytes = 512 << 10
+
+// writeBlock writes the bytes of [AppendBlock].
+func (o *ObjectWriter) writeBlock(records []Record) error {
+	o.buf = appendBlockHeader(o.buf[:0], records)
+	for _, r := range records {
+		if len(r.Payload) < uncopiedBytes {
+			o.buf = r.AppendTo(o.buf)
+			continue
+		}
+		o.buf = r.appendHeader(o.buf)
+		if err := o.write(o.buf); err != nil {
+			return err
+		}
+		if err := o.write(r.Payload); err != nil {
+			return err
+		}
+		o.buf = o.buf[:0]
+	}
+	if len(o.buf) == 0 {
+		return nil
+	}
 	return o.write(o.buf)
 }
 

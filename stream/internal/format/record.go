@@ -70,14 +70,15 @@ func (r Record) CheckAppend() error {
 }
 
 // AppendTo appends the encoded record to b.
-func (r Record) AppendTo(b []byte) []byte {
+func (r Record) AppendTo(b []byte) []byte { return append(r.appendHeader(b), r.Payload...) }
+
+func (r Record) appendHeader(b []byte) []byte {
 	b = append(b, recordMagic)
 	b = binary.BigEndian.AppendUint64(b, uint64(r.Stream))
 	b = binary.BigEndian.AppendUint64(b, uint64(r.Epoch))
 	b = binary.BigEndian.AppendUint64(b, uint64(r.Base))
 	b = binary.BigEndian.AppendUint32(b, uint32(r.Count))
-	b = binary.BigEndian.AppendUint32(b, uint32(len(r.Payload)))
-	return append(b, r.Payload...)
+	return binary.BigEndian.AppendUint32(b, uint32(len(r.Payload)))
 }
 
 // DecodeRecord decodes the record at the front of b, which lies at a position of an object, and returns what follows it

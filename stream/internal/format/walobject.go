@@ -3,6 +3,7 @@ package format
 import (
 	"encoding/binary"
 
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 )
 
@@ -132,13 +133,18 @@ func (h WALHeader) Check(object string, node catalog.NodeID, key WALKey, size in
 // EncodeWALObject returns the object of records from start on, with the frames in the order of the records. BodyLen and
 // Version of the header are set.
 func EncodeWALObject(h WALHeader, records []Record) []byte {
+	return EncodePooledWALObject(nil, h, records)
+}
+
+// EncodePooledWALObject is [EncodeWALObject] into a buffer of a pool, which the caller then owns.
+func EncodePooledWALObject(pool *bufpool.Pool, h WALHeader, records []Record) []byte {
 	h.Version = 1
 	size := WALHeaderSizeV1
 	for _, r := range records {
 		size += FrameLen(r)
 	}
 	h.BodyLen = int64(size - WALHeaderSizeV1)
-	b := h.AppendTo(make([]byte, 0, size))
+	b := h.AppendTo(pool.Get(size)[:0])
 	for _, r := range records {
 		b = AppendFrame(b, h.Start+int64(len(b)-WALHeaderSizeV1), r)
 	}

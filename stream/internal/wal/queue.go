@@ -25,6 +25,8 @@ type Limits struct {
 	Inflight int64
 	// MaxPutAge bounds how old the proof of the node's epoch may be when a group is acknowledged.
 	MaxPutAge time.Duration
+	// IdleBytes bounds the buffers that are kept for the next objects.
+	IdleBytes int64
 }
 
 // walItem is a record in flight. Its position in the log is known once its group is sealed.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
@@ -25,6 +26,7 @@ type Writer struct {
 	epoch  int64
 	keys   string // begins the epoch's keys
 	hooks  Hooks
+	pool   *bufpool.Pool   // each upload owns the buffer of its object
 	ctx    context.Context // ends the uploads
 	cancel context.CancelFunc
 	wake   chan struct{} // signals that the deadline has changed
@@ -63,6 +65,7 @@ func NewWriter(
 ) *Writer {
 	w := &Writer{
 		store: store, prefix: prefix, epoch: epoch, keys: prefix.Epoch(epoch), hooks: hooks, wake: make(chan struct{}, 1),
+		pool: bufpool.New(limits.IdleBytes),
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.mu.queue = newWALQueue(limits, start)
@@ -220,11 +223,14 @@ func (w *Writer) key(window int64) string {
 func (w *Writer) upload(g *Group) {
 	key := w.key(g.Window)
 	header := format.WALHeader{Start: g.Window, Node: w.prefix.Node, Epoch: w.epoch, Trim: g.trim}
-	object := format.EncodeWALObject(header, g.object())
+	object := format.EncodePooledWALObject(w.pool, header, g.object())
 	for try := 0; ; try++ {
 		err := w.put(key, object)
 		switch {
 		case err == nil:
+			if try == 0 { // a request that failed may still be under way
+				w.pool.Put(object)
+			}
 			w.finish(g)
 			return
 		case errors.Is(err, errPutAgain):
