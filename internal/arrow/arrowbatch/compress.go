@@ -67,7 +67,12 @@ func (m Message) Recompress(codec Codec) (Message, error) {
 	if m.Codec == codec {
 		return m, nil
 	}
-	r := recompression{from: m, to: codec, buffers: make([][]byte, len(m.buffers))}
+	return m.recompress(codec, make([][]byte, len(m.buffers)))
+}
+
+// recompress decompresses each buffer into its element of spaces, unless that is nil. The result takes spaces over.
+func (m Message) recompress(codec Codec, spaces [][]byte) (Message, error) {
+	r := recompression{from: m, to: codec, buffers: spaces}
 	wait := func() {}
 	var otherErr error
 	if m.DecodedSize() >= parallelBytes {
@@ -96,7 +101,7 @@ func (r *recompression) run() error {
 		if i >= len(r.buffers) {
 			return nil
 		}
-		raw, err := r.from.Codec.decompress(r.from.buffers[i])
+		raw, err := r.from.Codec.decompress(r.from.buffers[i], r.buffers[i])
 		if err != nil {
 			return corrupt("decompressing buffer %d: %v", i, err)
 		}
@@ -147,16 +152,27 @@ func (c Codec) compress(raw []byte) ([]byte, error) {
 	return out, nil
 }
 
-func (c Codec) decompress(b []byte) ([]byte, error) {
+// spaceFor returns the bytes that decompressing a buffer needs, a multiple of Arrow's alignment.
+func (c Codec) spaceFor(b []byte) int {
+	if c == None || len(b) == 0 || le.Uint64(b) == storedRaw {
+		return 0
+	}
+	const slack = 32 // lets zstd copy in whole words, which is faster
+	return (int(c.decodedSize(b)) + slack + 7) &^ 7
+}
+
+// decompress returns a part of b or of space, which is nil or has the capacity that spaceFor asks for.
+func (c Codec) decompress(b, space []byte) ([]byte, error) {
 	switch {
 	case c == None || len(b) == 0:
 		return b, nil
 	case le.Uint64(b) == storedRaw:
 		return b[8:], nil
 	}
-	const slack = 32 // lets zstd copy in whole words, which is faster
-	size := c.decodedSize(b)
-	raw := make([]byte, size, size+slack)
+	if space == nil {
+		space = make([]byte, c.spaceFor(b))
+	}
+	raw := space[:c.decodedSize(b)]
 	if c == LZ4 {
 		r := lz4Readers.Get().(*lz4.Reader)
 		defer lz4Readers.Put(r)

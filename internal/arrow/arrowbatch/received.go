@@ -10,8 +10,6 @@ const maxPadding = 64
 type Received struct {
 	// Codec is the compression that the message arrived with.
 	Codec Codec
-	// Bytes is the size of the message before and after decompression together.
-	Bytes int64
 
 	buffers map[*byte]receivedBuffer // by the first decompressed byte
 }
@@ -21,10 +19,27 @@ type receivedBuffer struct {
 	decodedSize int
 }
 
-// Decompress returns the message without compression, and its former buffers. Neither may be changed afterwards.
-func (m Message) Decompress() (Message, Received, error) {
-	plain, err := m.Recompress(None)
-	received := Received{Codec: m.Codec, Bytes: int64(m.Size()) + m.DecodedSize()}
+// DecompressSpace returns how many bytes [Message.Decompress] needs.
+func (m Message) DecompressSpace() (n int) {
+	for _, b := range m.buffers {
+		n += m.Codec.spaceFor(b)
+	}
+	return n
+}
+
+// Decompress returns the message without compression, and its former buffers. Both alias m and space, which has
+// [Message.DecompressSpace] bytes of any content.
+func (m Message) Decompress(space []byte) (Message, Received, error) {
+	if m.Codec == None {
+		return m, Received{}, nil
+	}
+	spaces := make([][]byte, len(m.buffers))
+	for i, b := range m.buffers {
+		n := m.Codec.spaceFor(b)
+		spaces[i], space = space[:n:n], space[n:]
+	}
+	plain, err := m.recompress(None, spaces)
+	received := Received{Codec: m.Codec}
 	// LZ4 is encoded anew, because our decoder accepts sequences of frames that Arrow's C++ library refuses.
 	if err != nil || m.Codec != Zstd {
 		return plain, received, err

@@ -40,7 +40,7 @@ func receiveForeign(t *testing.T, rows arrow.RecordBatch, extra int) (Message, a
 		}
 		sent.buffers[i] = frames
 	}
-	plain, received, err := sent.Decompress()
+	plain, received, err := sent.Decompress(bytes.Repeat([]byte{0xff}, sent.DecompressSpace()))
 	require.NoError(t, err)
 	decoded, err := plain.Decode(rows.Schema())
 	require.NoError(t, err)

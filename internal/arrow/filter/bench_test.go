@@ -38,6 +38,6 @@ func BenchmarkColumns(b *testing.B) {
 		run(text, func() { selectRows(p, rows) })
 	}
 	for _, name := range []string{"n", "delay", "tail"} {
-		run("summary of "+name, func() { new(Summary).Add(rows, []string{name}) })
+		run("summary of "+name, func() { new(Summary).AddRange(rows, []string{name}, 0, int(rows.NumRows())) })
 	}
 }

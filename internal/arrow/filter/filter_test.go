@@ -138,7 +138,7 @@ func statsOf(rows arrow.RecordBatch) func([]string) Stats {
 	return func(path []string) Stats {
 		var s Summary
 		for row := range rows.NumRows() {
-			s.Add(rows.NewSlice(row, row+1), path)
+			s.AddRange(rows, path, int(row), int(row)+1)
 		}
 		return s.Stats()
 	}

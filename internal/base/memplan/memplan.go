@@ -60,6 +60,7 @@ var (
 	LakeIndex        = fixed(Share{use: "the lakes' index of primary keys", divisor: 64, least: 4 * mib, unlimited: 128 * mib})
 	LakeManifests    = fixed(Share{use: "statistics of lakes' files", divisor: 128, unlimited: 64 * mib})
 	Statistics       = fixed(Share{use: "[statistics](filters.md#what-is-skipped) for filters", divisor: 128, unlimited: 32 * mib})
+	IdleBuffers      = fixed(Share{use: "buffers kept for the next Flight writes", divisor: 128, most: 32 * mib, unlimited: 32 * mib})
 )
 
 // The pool is poolEighths/8 of the limit: what Requests and Unsynced can take together, since they do not wait for it.

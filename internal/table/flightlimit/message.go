@@ -54,7 +54,7 @@ func (r *Receiver) RecvMsg(m any) error {
 	if err := r.acquire(budgets.forSize(size), size); err != nil {
 		return err
 	}
-	if h.compressed || size > chunkBytes {
+	if h.compressed || size > chunkBytes || r.pool != nil {
 		err = r.receiveWhole(m, h, budgets, limit, tooLarge)
 	} else {
 		err = r.receiveChunk(m, size)
@@ -141,7 +141,7 @@ func (r *Receiver) receiveChunk(m any, size int) error {
 }
 
 func (r *Receiver) receiveWhole(m any, h header, budgets *budgets, limit int, tooLarge codes.Code) error {
-	message := flightrpc.NewMessageBuffer(int(h.size))
+	message, buffer := flightrpc.NewMessageBuffer(r.pool, int(h.size))
 	for rest := message; len(rest) > 0; {
 		data, err := r.read(min(len(rest), chunkBytes))
 		if err != nil {
@@ -151,6 +151,7 @@ func (r *Receiver) receiveWhole(m any, h header, budgets *budgets, limit int, to
 		data.Free()
 	}
 	if !h.compressed {
+		r.keepBuffer(buffer)
 		return malformed(flightrpc.UnmarshalInPlace(message, m))
 	}
 	// The message is decompressed twice: first only to learn how much memory to wait for.
@@ -168,7 +169,7 @@ func (r *Receiver) receiveWhole(m any, h header, budgets *budgets, limit int, to
 	if err := r.acquire(budgets.decompressed, int(size)); err != nil {
 		return err
 	}
-	plain := flightrpc.NewMessageBuffer(int(size))
+	plain, plainBuffer := flightrpc.NewMessageBuffer(r.pool, int(size))
 	err = r.decompress(message, func(from io.Reader) error {
 		_, err := io.ReadFull(from, plain)
 		return err
@@ -176,7 +177,16 @@ func (r *Receiver) receiveWhole(m any, h header, budgets *budgets, limit int, to
 	if err != nil {
 		return err
 	}
+	r.pool.Put(buffer)
+	r.keepBuffer(plainBuffer)
 	return malformed(flightrpc.UnmarshalInPlace(plain, m))
+}
+
+// keepBuffer keeps a pooled buffer for [Receiver.TakeBuffer].
+func (r *Receiver) keepBuffer(buffer []byte) {
+	if r.pool != nil {
+		r.buffer = buffer
+	}
 }
 
 // decompress passes the content of a compressed message to use.

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 )
 
 // stallTimeout is how long a client may take for each chunk of a message while others wait for the memory that it holds.
@@ -31,6 +32,8 @@ type Receiver struct {
 	transport   transport // nil if gRPC has none
 	single      bool      // the client sends exactly one message
 	maxDocument int
+	pool        *bufpool.Pool // may be nil
+	buffer      []byte        // of the last message, until it is taken
 
 	mu      sync.Mutex
 	batches *budgets // nil until the call is authorized to send any
@@ -61,6 +64,16 @@ func (r *Receiver) AdmitBatches(scope Scope) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.batches = &r.limiter.batches[scope]
+}
+
+// UsePool makes later messages arrive in buffers of a pool. No RecvMsg may be in progress.
+func (r *Receiver) UsePool(pool *bufpool.Pool) { r.pool = pool }
+
+// TakeBuffer hands the caller of RecvMsg the buffer that the body of the last message may alias, or nil.
+func (r *Receiver) TakeBuffer() []byte {
+	buffer := r.buffer
+	r.buffer = nil
+	return buffer
 }
 
 // Last returns the function that releases the memory of the batch that was received last. It may be called repeatedly, from any

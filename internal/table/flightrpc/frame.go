@@ -4,6 +4,7 @@ package flightrpc
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/flight"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -99,10 +101,12 @@ func (Codec) Unmarshal(data mem.BufferSlice, v any) error {
 // bodyAlignment is that of Arrow's buffers.
 const bodyAlignment = 8
 
-// NewMessageBuffer returns a buffer for a received message of n bytes. Its end is aligned, and so is an Arrow body that ends there.
-func NewMessageBuffer(n int) []byte {
+// NewMessageBuffer takes a buffer from a pool, which may be nil, and returns its last n bytes for a received message. Their end is
+// aligned, and so is an Arrow body that ends there.
+func NewMessageBuffer(pool *bufpool.Pool, n int) (message, buffer []byte) {
 	padding := -n & (bodyAlignment - 1)
-	return make([]byte, padding+n)[padding:]
+	buffer = pool.Get(padding + n)
+	return slices.Clip(buffer[padding:]), buffer
 }
 
 // UnmarshalInPlace is [Codec.Unmarshal] for a message in a buffer from [NewMessageBuffer]. The body of FlightData may share it.

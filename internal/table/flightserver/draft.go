@@ -38,7 +38,7 @@ func (s *service) checkRows(ctx context.Context, stream flight.FlightService_DoP
 }
 
 // writeAll passes a call's batches to write, with the writer that open returns. If that creates a table, draft is set, and open is
-// called only once the first batch has passed it, or the client has ended the call without one.
+// called only once the first batch has passed it, or the client has ended the call without one. write must not keep a batch.
 func (in *inbox) writeAll(
 	ctx context.Context, oneBucket bool, draft *tableservice.Draft,
 	open func() (*tableservice.Writer, error), write func(*tableservice.Writer, input) error,
@@ -61,6 +61,7 @@ func (in *inbox) writeAll(
 		}
 		return write(writer, batch)
 	}
+	in.reuseBuffers()
 	err = in.service.guarded(func() error { return in.each(ctx, oneBucket, handle) })
 	go in.discard()
 	if writer == nil && err == nil {

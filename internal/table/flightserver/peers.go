@@ -1,6 +1,7 @@
 package flightserver
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -119,10 +120,17 @@ func (p peer) OpenWriter(ctx context.Context, command protocol.Put, schema *arro
 
 type peerWriter struct{ *flightrpc.PutStream }
 
-func (w peerWriter) Send(m arrowbatch.Message) { w.PutStream.Send(flightrpc.BatchFrame(m, nil)) }
+func (w peerWriter) Send(m arrowbatch.Message) { w.PutStream.Send(copiedFrame(m, nil)) }
 
 func (w peerWriter) SendWith(m arrowbatch.Message, info protocol.PutBatch) {
-	w.PutStream.Send(flightrpc.BatchFrame(m, flightrpc.JSON(info)))
+	w.PutStream.Send(copiedFrame(m, flightrpc.JSON(info)))
+}
+
+// copiedFrame shares nothing with m, whose buffers may be reused before gRPC has read them.
+func copiedFrame(m arrowbatch.Message, metadata []byte) *flightrpc.Frame {
+	frame := flightrpc.BatchFrame(m, metadata)
+	frame.Body = [][]byte{bytes.Join(frame.Body, nil)}
+	return frame
 }
 
 func (w peerWriter) Ack() (protocol.Appended, error) {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/internal/table/flightlimit"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
@@ -39,12 +40,14 @@ type inbox struct {
 	asked    bool  // for a message that was not taken yet
 	err      error // that ended the messages
 	decoder  *arrowbatch.StreamDecoder
+	pool     *bufpool.Pool // nil unless reuseBuffers was called
 }
 
 // message is the result of one read.
 type message struct {
 	*flight.FlightData
-	release func() // of its memory
+	buffer  []byte // from the pool, or nil; the body may alias it
+	release func() // of its share of memory
 	err     error
 }
 
@@ -76,7 +79,7 @@ func (in *inbox) read() {
 		if err != nil {
 			release()
 		}
-		in.messages <- message{data, release, err} // there is space for the one that was asked for
+		in.messages <- message{data, in.receiver.TakeBuffer(), release, err} // there is space for the one that was asked for
 	}
 }
 
@@ -147,7 +150,13 @@ type input struct {
 	rows     arrow.RecordBatch
 	received arrowbatch.Received
 	metadata []byte
-	release  func() // of its memory; a handler calls it early if it goes on to wait for the client
+	release  func() // of its share of memory; a handler calls it early if it goes on to wait for the client
+}
+
+// reuseBuffers limits the life of each batch: once its handler has returned nil, the rows are overwritten. Call it before each.
+func (in *inbox) reuseBuffers() {
+	in.pool = in.service.buffers
+	in.receiver.UsePool(in.pool)
 }
 
 // each calls handle for every batch until the client has finished. The call must be authorized. If its batches are for one
@@ -172,6 +181,7 @@ func (in *inbox) each(ctx context.Context, oneBucket bool, handle func(input) er
 	}
 }
 
+// decode owns the buffers of a message. After an error it leaves them to the garbage collector, since the error may refer to them.
 func (in *inbox) decode(ctx context.Context, data message, handle func(input) error) error {
 	defer data.release()
 	release := data.release
@@ -196,13 +206,19 @@ func (in *inbox) decode(ctx context.Context, data message, handle func(input) er
 		})
 		defer release()
 	}
-	m, received, err := m.Decompress()
+	space := in.pool.Get(m.DecompressSpace())
+	m, received, err := m.Decompress(space)
 	if err != nil {
 		return err
 	}
 	rows, err := in.decoder.Decode(m)
-	if err != nil || rows == nil {
+	if err == nil && rows != nil { // the decoder copies a dictionary
+		err = handle(input{rows, received, data.AppMetadata, release})
+	}
+	if err != nil {
 		return err
 	}
-	return handle(input{rows, received, data.AppMetadata, release})
+	in.pool.Put(space)
+	in.pool.Put(data.buffer)
+	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 	"github.com/tidemark-io/tidemark/internal/table/flightlimit"
@@ -58,6 +59,7 @@ type service struct {
 	flight.BaseFlightServer
 	o        Options
 	decoding *budget.Budget
+	buffers  *bufpool.Pool // for the batches of writes
 	sql      *sqlserver.Server
 }
 
@@ -69,7 +71,7 @@ func New(o Options) *Server {
 // newServer returns a server of the calls that offer selects.
 func newServer(o Options, offer func(*service) flightpb.FlightServiceServer) *Server {
 	o.Log = ratelog.New(o.Log) // clients can cause its lines at will
-	s := &service{o: o, decoding: o.Memory.NewBudget(memplan.Decoding), sql: o.SQL}
+	s := &service{o: o, decoding: o.Memory.NewBudget(memplan.Decoding), buffers: bufpool.New(o.Memory.Bytes(memplan.IdleBuffers)), sql: o.SQL}
 	server := &Server{service: s, health: health.NewServer(), grpc: grpc.NewServer(slices.Concat([]grpc.ServerOption{
 		grpc.ForceServerCodecV2(flightrpc.Codec{}), grpc.WaitForHandlers(true),
 		grpc.ReadBufferSize(flightrpc.BufferBytes), grpc.WriteBufferSize(flightrpc.BufferBytes),

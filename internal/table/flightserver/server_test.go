@@ -29,6 +29,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/logstats"
 	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost/hosttest"
@@ -52,6 +53,7 @@ func run(t *testing.T, test func(*rig)) {
 		log := slog.New(slog.DiscardHandler)
 		tables := tableservice.New(tableservice.Options{
 			NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now, Log: log,
+			Statistics: logstats.Options{MemoryBytes: 1 << 20, Log: log},
 			Advertised: "node1:9123", Address: func(int32) string { return "" },
 			NewWriterID: func(context.Context) (int64, error) { return 1, nil },
 		})

@@ -51,7 +51,7 @@ type Cache struct {
 	erasures chan erasure
 	abort    context.CancelFunc
 	running  sync.WaitGroup
-	decoded  decoded
+	offered  offered
 
 	mu     sync.Mutex // guards the pages' contents too
 	pages  map[pageID]*page

@@ -34,7 +34,7 @@ func (c *Cache) erase(table meta.TableID) error {
 		_, exists := c.logs.Start(id.bucket)
 		return id.bucket.Table == table || !exists
 	}
-	c.decoded.clear()
+	c.offered.clear()
 	for _, p := range c.pagesInMemory() {
 		if !unwanted(p.id) {
 			continue

@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/base/poison"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -54,7 +55,7 @@ func (l *fakeLogs) append(t *testing.T, rows int, row string) {
 	b, err := arrowbatch.Encode(arrowbatch.Header{SchemaID: v.ID, WriterID: -1, Sequence: -1}, arrowtest.Rows(t, v.Schema, strings.Repeat(row, rows)), nil, arrowbatch.LZ4)
 	require.NoError(t, err)
 	b.Stamp(l.end, 1, 0)
-	l.batches, l.end = append(l.batches, b), l.end+int64(rows)
+	l.batches, l.end = append(l.batches, b), b.Header().End()
 }
 
 // threeZones has n = first, first+1 and first+2, in batches that do not end with the zones, and 4 more rows.
@@ -134,23 +135,60 @@ func TestStatisticsOutliveTheCompressionOfTheirBatches(t *testing.T) {
 	})
 }
 
-func TestOfferedMessagesAreUsedOnceAndBounded(t *testing.T) {
+func offer(t *testing.T, c *Cache, l *fakeLogs, b arrowbatch.Batch) {
+	m, err := b.Message()
+	require.NoError(t, err)
+	space := make([]byte, m.DecompressSpace())
+	m, _, err = m.Decompress(space)
+	require.NoError(t, err)
+	c.Offer(bucket, b, m, l.table.Newest())
+	poison.Overwrite(space)
+}
+
+func TestOfferedSummariesAreUsedOnceAndBounded(t *testing.T) {
 	l := threeZones(t, 10)
 	c := open(l, "")
 	defer c.Close()
-	for _, b := range l.batches[:3] {
-		c.Offer(bucket, b, arrowbatch.Message{}, 400)
+	for _, b := range l.batches[:4] {
+		offer(t, c, l, b)
 	}
-	offered := func(id meta.BucketID, i int, last bool) bool {
-		m, err := c.decoded.message(id, l.batches[i], last)
-		require.NoError(t, err)
-		return m.Rows == 0
-	}
+	offered := func(id meta.BucketID, i int, last bool) bool { return c.offered.find(id, l.batches[i], last) != nil }
 	require.False(t, offered(bucket, 0, false), "evicted")
 	require.False(t, offered(meta.BucketID{Table: 8}, 1, false))
 	require.True(t, offered(bucket, 1, false))
 	require.True(t, offered(bucket, 1, true))
 	require.False(t, offered(bucket, 1, true))
+}
+
+func TestOfferedBatchesGiveTheSameZonesAsStoredOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &fakeLogs{table: &tablecatalog.Table{}}
+		l.addVersion("n int32, s string", 0, 1)
+		options := Options{MemoryBytes: 1 << 20, Log: slog.New(slog.DiscardHandler)}
+		offered, stored := New(l, options), New(l, options)
+		defer offered.Close()
+		defer stored.Close()
+		for i, n := range []int64{100, 2*ZoneRows + 7, ZoneRows - 107, ZoneRows, 1, ZoneRows + 50, 300, ZoneRows, ZoneRows} {
+			from := l.end
+			var rows strings.Builder
+			for offset := from; offset < from+n; offset++ {
+				fmt.Fprintf(&rows, `[%d, "%[1]d"]`, offset)
+			}
+			l.append(t, 1, rows.String())
+			if i != 4 {
+				offer(t, offered, l, l.batches[i])
+			}
+			if i == 7 { // between an offer and its use
+				l.addVersion("n float64, s string", 0, 1)
+			}
+			offered.Written(bucket, from, l.end)
+			stored.Written(bucket, from, l.end)
+			synctest.Wait()
+		}
+		want := stored.cached(pageOf(bucket, 0), nil).zones
+		require.Len(t, want, int(l.end/ZoneRows))
+		require.Equal(t, want, offered.cached(pageOf(bucket, 0), nil).zones)
+	})
 }
 
 func TestDamagedFileCountsAsMissing(t *testing.T) {

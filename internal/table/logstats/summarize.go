@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -123,7 +124,7 @@ func (c *Cache) run(ctx context.Context) {
 			c.saveAll()
 			return
 		case <-saves.C:
-			c.decoded.clear()
+			c.offered.clear()
 			c.saveAll()
 		case request := <-c.erasures:
 			request.done <- c.erase(request.table)
@@ -194,11 +195,12 @@ func (c *Cache) summarize(ctx context.Context, bucket meta.BucketID, next, to in
 	}
 	newest := table.Newest()
 	builder := newZoneBuilder(newest)
-	add := func(b arrowbatch.Batch, rows arrow.RecordBatch) error {
-		for at := int64(0); at < rows.NumRows(); {
-			n := min(rows.NumRows()-at, ZoneRows-next%ZoneRows)
-			builder.add(rows.NewSlice(at, at+n))
-			at, next = at+n, next+n
+	// advance goes through a batch up to the offset end, and calls add with the offsets that belong to each zone.
+	advance := func(b arrowbatch.Batch, end int64, add func(from, to int64)) error {
+		for next < end {
+			from := next
+			next = min(zoneEnd(from), end)
+			add(from, next)
 			if next%ZoneRows != 0 {
 				continue
 			}
@@ -208,30 +210,45 @@ func (c *Cache) summarize(ctx context.Context, bucket meta.BucketID, next, to in
 		}
 		return nil
 	}
+	addBatch := func(b arrowbatch.Batch) error {
+		h := b.Header()
+		end := min(to, h.End())
+		if summaries := c.offered.find(bucket, b, h.End() <= to); summaries != nil && h.SchemaID == newest.ID {
+			return advance(b, end, func(from, _ int64) { builder.merge(summaries, from/ZoneRows-h.BaseOffset/ZoneRows) })
+		}
+		return eachAsNewest(table, b, next, end, func(rows arrow.RecordBatch) error {
+			first := next
+			return advance(b, first+rows.NumRows(), func(from, to int64) { builder.add(rows, from-first, to-first) })
+		})
+	}
 	for next < to {
 		batches, err := c.logs.Read(ctx, bucket, next, to, readBytes)
 		if err != nil || len(batches) == 0 {
 			return err
 		}
 		for _, b := range batches {
-			h := b.Header()
-			stored, err := table.Version(h.SchemaID)
-			if err != nil {
-				return err
-			}
-			m, err := c.decoded.message(bucket, b, h.End() <= to)
-			if err != nil {
-				return err
-			}
-			rows, err := m.View(stored.Schema)
-			if err != nil {
-				return err
-			}
-			rows = rows.NewSlice(next-h.BaseOffset, min(to, h.End())-h.BaseOffset)
-			if err := arrowcast.ByID(stored, newest).Each(rows, func(rows arrow.RecordBatch) error { return add(b, rows) }); err != nil {
+			if err := addBatch(b); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// eachAsNewest passes a batch's rows at the offsets [from, to) to use, in the table's newest schema.
+func eachAsNewest(table *tablecatalog.Table, b arrowbatch.Batch, from, to int64, use func(arrow.RecordBatch) error) error {
+	h := b.Header()
+	stored, err := table.Version(h.SchemaID)
+	if err != nil {
+		return err
+	}
+	m, err := b.Message()
+	if err != nil {
+		return err
+	}
+	rows, err := m.View(stored.Schema)
+	if err != nil {
+		return err
+	}
+	return arrowcast.ByID(stored, table.Newest()).Each(rows.NewSlice(from-h.BaseOffset, to-h.BaseOffset), use)
 }

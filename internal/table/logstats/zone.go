@@ -58,21 +58,38 @@ type zoneBuilder struct {
 	summaries []filter.Summary
 }
 
-func newZoneBuilder(v arrowcast.Version) *zoneBuilder {
+// zoneFields returns the fields that have statistics.
+func zoneFields(v arrowcast.Version) []field {
 	fields := fieldsOf(v)
-	fields = fields[:min(len(fields), maxFields)]
+	return fields[:min(len(fields), maxFields)]
+}
+
+// zoneEnd returns the offset after the zone that has an offset.
+func zoneEnd(offset int64) int64 { return offset - offset%ZoneRows + ZoneRows }
+
+func newZoneBuilder(v arrowcast.Version) *zoneBuilder {
+	fields := zoneFields(v)
 	return &zoneBuilder{v.ID, fields, make([]filter.Summary, len(fields))}
 }
 
-func (b *zoneBuilder) add(rows arrow.RecordBatch) {
+// add takes the rows [from, to) into account.
+func (b *zoneBuilder) add(rows arrow.RecordBatch, from, to int64) {
 	for i, f := range b.fields {
-		b.summaries[i].Add(rows, f.path)
+		b.summaries[i].AddRange(rows, f.path, int(from), int(to))
+	}
+}
+
+// merge takes the nth zone of an offered batch into account.
+func (b *zoneBuilder) merge(offered []filter.Summary, nth int64) {
+	offered = offered[int(nth)*len(b.fields):]
+	for i := range b.summaries {
+		b.summaries[i].Merge(offered[i])
 	}
 }
 
 // finish returns the encoded zone and starts the next.
 func (b *zoneBuilder) finish() []byte {
-	zone := binary.LittleEndian.AppendUint16(nil, uint16(b.schemaID))
+	zone := binary.LittleEndian.AppendUint16(make([]byte, 0, 512), uint16(b.schemaID))
 	for i := range b.summaries {
 		s := b.summaries[i].Stats()
 		zone = append(zone, flag(s.NoNulls, noNulls)|flag(s.AllNull, allNull)|flag(s.NoNaNs, noNaNs))

@@ -40,7 +40,7 @@ type PeerScan interface {
 
 // PeerWriter appends to a bucket on another node. One goroutine may send while another waits for acknowledgements.
 type PeerWriter interface {
-	// Send reports a failure through Ack.
+	// Send keeps no reference to the message, and reports a failure through Ack.
 	Send(arrowbatch.Message)
 	// SendWith is Send for a batch with metadata.
 	SendWith(arrowbatch.Message, protocol.PutBatch)

@@ -209,7 +209,7 @@ func (s *sink) append(ctx context.Context, info protocol.PutBatch, c compression
 	s.writer.overlapped = pending.Batches[0].Overlap != nil
 	if s.writer.service.statistics != nil && c.received.Codec != arrowbatch.None && c.codec != arrowbatch.None && !pending.Batches[0].Duplicate {
 		for i, m := range messages {
-			s.writer.service.statistics.Offer(bucketID(s.bucket), batches[i], m, max(c.received.Bytes, int64(m.Size())))
+			s.writer.service.statistics.Offer(bucketID(s.bucket), batches[i], m, s.writer.table.Newest())
 		}
 	}
 	return func() (protocol.Appended, error) {

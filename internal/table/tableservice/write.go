@@ -27,7 +27,7 @@ type WriterOptions struct {
 	Failed func()
 }
 
-// Input is a validated batch to write.
+// Input is a validated batch to write. [Writer.Write] copies what it keeps, so the caller may then reuse the buffers of the rows.
 type Input struct {
 	Rows arrow.RecordBatch
 	// Received has the compression to store it with, unless the table has its own.
