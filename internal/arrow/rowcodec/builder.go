@@ -47,30 +47,6 @@ func finishBatch(schema *arrow.Schema, builders []builder, rows int) arrow.Recor
 	return array.NewRecordBatch(schema, columns, int64(rows))
 }
 
-// Concatenate copies plain arrays of one type into a new one. Unlike arrow-go's, it takes unions.
-func Concatenate(parts ...arrow.Array) arrow.Array {
-	length := 0
-	for _, part := range parts {
-		length += part.Len()
-	}
-	b := newBuilder(parts[0].DataType(), length)
-	var cell []byte
-	for _, part := range parts {
-		if b.width > 0 && part.NullN() == 0 && part.Len() > 0 {
-			data := part.Data()
-			b.values = append(b.values, data.Buffers()[1].Bytes()[data.Offset()*b.width:][:part.Len()*b.width]...)
-			b.length += part.Len()
-			continue
-		}
-		value := Values(part)
-		for i := range part.Len() {
-			cell = AppendCell(cell[:0], value(i))
-			b.appendCell(cell)
-		}
-	}
-	return array.MakeFromData(b.finish())
-}
-
 // builder turns values back into the buffers of an array.
 type builder struct {
 	t               arrow.DataType
