@@ -346,6 +346,31 @@ def sorted_files() -> None:
     assert [table.schema().find_column_name(field.source_id) for field in table.sort_order().fields] == ["m"]
 
 
+def sorted_runs() -> None:
+    """A run of several files, through a trim and a purge. With eight Bloom filters, 262,144 rows fill a file."""
+    generator = random.Random(3)
+    count = 300_000
+    filtered = {name: pa.repeat(1, count) for name in "abcdefgh"}
+    rows = pa.table({"id": range(count), "plane": [f"N{generator.randrange(3000)}" for _ in range(count)], **filtered})
+    create("runs", rows)
+    action("sync_table", name="runs")
+    shell(f"tidemark table alter runs --sort-by plane --bloom-filter {','.join(filtered)}")
+    db = attach()
+    for start, command in ((0, "sync runs"), (1234, "trim runs --before 1234 --execute"), (1234, "purge runs --execute")):
+        shell(f"tidemark table {command}")
+        action("sync_table", name="runs")
+        table = open_catalog().load_table("default.runs")
+        paths = [task.file.file_path.removeprefix("file://") for task in table.scan().plan_files()]
+        low, high = db.execute("SELECT min(plane), max(plane) FROM read_parquet(?) GROUP BY filename ORDER BY 1", [paths]).fetchall()
+        assert low[1] < high[0], f"{low} and {high} overlap"
+        want = rows.slice(start).select(["id", "plane"])
+        assert db.sql('SELECT id, plane FROM lake."default".runs ORDER BY id').to_arrow_table().equals(want)
+        for plane in (low[1], high[0]):
+            scan = table.scan(row_filter=f"plane = '{plane}'")
+            assert len(list(scan.plan_files())) == 1
+            assert scan.to_arrow()["id"].to_pylist() == want.filter(pc.field("plane") == plane)["id"].to_pylist()
+
+
 def require_sorted(path: str, columns: list[str]) -> None:
     """DuckDB is the reference for the order."""
     order = ", ".join(f'"{name}" NULLS FIRST' for name in columns)

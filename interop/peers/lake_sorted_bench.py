@@ -74,8 +74,8 @@ def read_by_offset(name: str) -> None:
     figures[f"{name}-read-filtered-cpu-ms"] = cpu_ms(partial(read, filter="tailnum = 'N14228'"))
 
 
-def query(name: str) -> None:
-    """Before each query, a row that it matches is written."""
+def query(name: str, pause: float) -> None:
+    """Before each query, a row that it matches is written. Within a second of the last load, a load waits for its round."""
     engine = attach()
     ways = {
         "plain": lambda: local.sql(QUERY.format("'flights.parquet'")).to_arrow_table(),
@@ -83,13 +83,20 @@ def query(name: str) -> None:
         "iceberg": lambda: engine.sql(QUERY.format(f'lake."default".{name}')).to_arrow_table(),
     }
     samples: dict[str, list[float]] = {way: [] for way in ways}
-    for written in range(1, 8):
+    elapsed: dict[str, list[float]] = {way: [] for way in ways}
+    earlier = db.sql(QUERY.format(name) + " AND id < 0").to_arrow_table().num_rows
+    for written in range(earlier + 1, earlier + 8):
+        time.sleep(pause)
         db.write(name, [{"id": -written, "tailnum": "N14228"}])
         for way, run in ways.items():
+            began = time.perf_counter()
             samples[way].append(cpu_ms(run))
+            elapsed[way].append(1000 * (time.perf_counter() - began))
     assert ways["sql"]().num_rows == ways["iceberg"]().num_rows == ways["plain"]().num_rows + written
     for way, times in samples.items():
-        figures[f"{name}-{way}-cpu-ms"] = statistics.median(times)
+        label = f"{name}-{way}-after-pause" if pause else f"{name}-{way}"
+        figures[f"{label}-cpu-ms"] = statistics.median(times)
+        figures[f"{label}-ms"] = statistics.median(elapsed[way])
     engine.close()
 
 
@@ -97,7 +104,8 @@ write_plain_file()
 for table, order in (("unsorted", []), ("sorted", ["tailnum"])):
     load(table, order)
     read_by_offset(table)
-    query(table)
+    query(table, pause=0)
+query("sorted", pause=1)
 print(json.dumps(figures), flush=True)
 db.close()
 local.close()

@@ -30,6 +30,7 @@ func (h *Host) definition(t *tablecatalog.Table) laketable.Definition {
 	if h.o.Meta.View().Level() < meta.LevelRebuild { // older nodes refuse the names of such files
 		return d
 	}
+	d.Expires = !t.Keyed() && (t.Options.RetentionMs > 0 || t.Options.RetentionBytes > 0)
 	d.BloomFilter = t.Options.BloomFilter
 	switch {
 	case len(t.Options.SortBy) == 0:

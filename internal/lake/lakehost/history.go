@@ -107,7 +107,7 @@ func (h *history) take(r tableservice.ReadRequest) tableservice.ReadResult {
 	h.next = min(h.rows.Next, r.To)
 	first, end := h.indexOf(r.From), h.indexOf(h.next)
 	if h.rows.Batch == nil || first == end {
-		return tableservice.ReadResult{Next: h.next}
+		return tableservice.ReadResult{Next: h.next, Counted: h.rows.Counted}
 	}
 	count := min(end-first, r.MaxRows, max(int64(r.MaxBytes)/h.rowBytes, 1))
 	times := h.rows.Times[first:][:count]
@@ -188,7 +188,7 @@ func (h *history) fetch(ctx context.Context, r tableservice.ReadRequest) (err er
 				return err
 			}
 			h.reader = h.lake.Read(definition, bucketOf(h.id), laketable.ReadOptions{
-				From: r.From, To: r.To, Columns: r.Columns, Times: true, Filter: r.Filter, Limit: r.MaxRows, Reserve: h.reserve,
+				From: r.From, To: r.To, Columns: r.Columns, Times: true, Filter: r.Filter, Count: r.Count, Limit: r.MaxRows, Reserve: h.reserve,
 			})
 		}
 		h.rows, err = h.reader.Next(ctx)
@@ -254,6 +254,7 @@ func (h *history) count(r tableservice.ReadRequest) {
 	r.Counters.RowGroups += read.RowGroups - read.RowGroupsSkipped
 	r.Counters.RowGroupsSkipped += read.RowGroupsSkipped
 	r.Counters.RowsSkipped += read.RowsSkipped
+	r.Counters.RowsRead += read.RowsFiltered
 	r.Counters.BytesRead += read.BytesRead
 }
 

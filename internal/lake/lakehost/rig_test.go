@@ -90,7 +90,7 @@ func (r *rig) newHost() *Host {
 		NodeID: hosttest.NodeID, Meta: r.node.Meta, Catalog: r.node.Catalog, Standalone: true, Memory: 64 << 20, ReadBytes: 1,
 		Store:    func(context.Context) (objstore.Store, error) { return r.store, nil },
 		Location: func() (string, error) { return "s3://bucket/", nil },
-		Policy:   laketable.Policy{SnapshotRetention: freshness, Grace: freshness},
+		Policy:   laketable.Policy{SnapshotRetention: freshness, Grace: freshness, SortedFileBytes: 4 << 10},
 		Now:      time.Now, Log: slog.New(slog.NewTextHandler(r.Output(), nil)),
 	})
 }

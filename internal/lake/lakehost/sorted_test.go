@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -110,6 +111,9 @@ func (m *sortedModel) checkRead() {
 	require.Equal(m, want, m.read(protocol.Selection{Offset: new(int64(from)), To: new(int64(to))}))
 	require.Equal(m, want, m.read(protocol.Selection{Offset: new(int64(from)), Limit: new(int64(to - from))}))
 	require.Equal(m, want, m.read(protocol.Selection{Filter: fmt.Sprintf("n >= %d and n < %d", from, to)}))
+	counted, err := m.Count(m.ctx, m.table().Name, protocol.Selection{Offset: new(int64(from)), Filter: fmt.Sprint("n < ", to)})
+	require.NoError(m, err)
+	require.EqualValues(m, to-from, counted.Rows)
 	first := max(slices.Index(m.times, m.times[from]), m.start)
 	require.Equal(m, m.lines(first, first+1)[0], m.read(protocol.Selection{Timestamp: &m.times[from], Limit: new(int64(1))}))
 }
@@ -138,12 +142,15 @@ func TestASortedLogStaysTheSameThroughTrimsRepairsPurgesAndChanges(t *testing.T)
 	for seed := range uint64(2) {
 		run(t, options, func(r *rig) {
 			m := &sortedModel{rig: r, random: rand.New(rand.NewPCG(7, seed))}
+			mostFiles := 0
 			for range 20 {
 				m.append()
 				m.change()
 				m.checkRead()
 				m.checkEngine()
+				mostFiles = max(mostFiles, m.engine().LongestRun())
 			}
+			require.Greater(r, mostFiles, 1)
 			require.Empty(r, r.check(true))
 		})
 	}
@@ -256,5 +263,23 @@ func TestAPrimaryKeyTableIsSortedByItsKeyOnceEveryNodeCanReadThatUnlessToldOther
 		require.Empty(r, r.sync().SortedBy)
 		require.Zero(r, r.engine().SortOrderID)
 		require.Equal(r, "[0,3] [1,4] [11,2] [3,1] [4,5]", r.inLake())
+	})
+}
+
+func TestRowsThatOnlyASortedLakeHasAreOneEndpoint(t *testing.T) {
+	run(t, sortedOptions("day"), func(r *rig) {
+		const million = 1 << 20
+		plan := r.plan(protocol.Selection{})
+		plan.Tickets[0].Pinned = true
+		plan.Tickets[0].Offset = new(int64(0))
+		plan.Tickets[0].To = new(int64(3 * million))
+		require.Len(r, r.Endpoints(plan), 6)
+		id := meta.BucketID{Table: r.table().ID, Partition: meta.NoPartition}
+		require.NoError(r, tablethost.RaiseExtent(r.ctx, r.node.Meta, id, tablethost.Extent{Evicted: 2 * million}))
+		var bounds []int64
+		for _, e := range r.Endpoints(plan) {
+			bounds = append(bounds, *e.Ticket.Offset, *e.Ticket.To)
+		}
+		require.Equal(r, []int64{0, 2.5 * million, 2.5 * million, 3 * million}, bounds)
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -107,6 +108,33 @@ func BenchmarkFlightsOnOneCore(b *testing.B) {
 	b.Run("read", func(b *testing.B) {
 		rate(b, func() { f.read(first, laketable.ReadOptions{To: offset, Columns: f.newest(), Times: true}) })
 	})
+}
+
+// BenchmarkSortedFlights gives the CPU time that each step takes for a row, with the flights of three years in five rounds.
+func BenchmarkSortedFlights(b *testing.B) {
+	batches, _, _ := flights(b)
+	for b.Loop() {
+		f := newFixture(b, batches[0].Schema())
+		f.def.SortBy = []string{"tailnum"}
+		f.sortIn(0)
+		var rows int64
+		measure := func(step string, run func()) {
+			cpu := cpuTime(run)
+			b.ReportMetric(float64(cpu)/float64(rows), step+"-ns/row")
+		}
+		measure("round", func() {
+			for round := range slices.Chunk(slices.Repeat(batches, 3), 30) {
+				var log []laketable.Batch
+				for _, batch := range round {
+					log = append(log, laketable.Batch{Rows: batch, Offset: rows, Time: rows})
+					rows += batch.NumRows()
+				}
+				f.commit(f.write(first, log...))
+			}
+		})
+		measure("merge", func() { require.Positive(b, f.maintain(0)) })
+		measure("read", func() { f.read(first, laketable.ReadOptions{To: rows, Columns: f.newest(), Times: true}) })
+	}
 }
 
 // BenchmarkFlightsIn500Rounds compares the table with DuckDB's zstd Parquet file of the same rows.

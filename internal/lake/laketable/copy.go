@@ -29,15 +29,17 @@ func (w *dataWriter) writeCopy(ctx context.Context, from *scan, rows arrow.Recor
 	return w.write(ctx, rows, w.def.newest().ID, offset, times)
 }
 
-// copyRange writes the rows of a log table's file whose offsets are [from, to) above its first. It reads no row group without any.
-func (w *dataWriter) copyRange(ctx context.Context, f *dataFile, from, to int64) error {
+// copyRange writes some offsets of a log table's run. It reads no row group without any.
+func (w *dataWriter) copyRange(ctx context.Context, r fileRun, offsets Range) error {
+	if r.isSorted() {
+		return w.copySorted(ctx, &runScan{table: w.table, def: w.def, run: r, columns: w.def.newest(), offsets: offsets})
+	}
+	f := r.files[0]
 	s, err := w.openCopy(ctx, f)
 	if err != nil {
 		return err
 	}
-	if s.offsets {
-		return w.copySorted(ctx, s, Range{From: f.entry.offset + from, To: f.entry.offset + to})
-	}
+	from, to := offsets.From-f.entry.offset, offsets.To-f.entry.offset
 	s.seek(from)
 	for s.position < to {
 		part, err := s.next(ctx)
@@ -55,15 +57,15 @@ func (w *dataWriter) copyRange(ctx context.Context, f *dataFile, from, to int64)
 	return nil
 }
 
-// copySorted writes some offsets of a sorted file. It restores their order only if they do not all go into one sorted file.
-func (w *dataWriter) copySorted(ctx context.Context, s *scan, offsets Range) error {
+// copySorted writes some offsets of a sorted run. It restores their order only if they do not all go into one sorted run.
+func (w *dataWriter) copySorted(ctx context.Context, s *runScan) error {
 	if err := w.flush(ctx); err != nil {
 		return err
 	}
-	if w.arrangement.sorts() && !w.isFull(offsets.Rows()) {
-		return w.collectSorted(ctx, s, offsets)
+	if w.arrangement.sorts() && !w.isFull(s.offsets.Rows()) {
+		return w.collectSorted(ctx, s)
 	}
-	rows, err := s.sortByOffset(ctx, w.table.storage.sortSpace(), offsets, everyGroup)
+	rows, err := s.sortByOffset(ctx)
 	if err != nil {
 		return err
 	}
@@ -74,7 +76,7 @@ func (w *dataWriter) copySorted(ctx context.Context, s *scan, offsets Range) err
 			return nil
 		}
 		if err == nil {
-			err = w.writeCopy(ctx, s, part.rows, part.offsets[0], part.times)
+			err = w.writeCopy(ctx, s.file, part.rows, part.offsets[0], part.times)
 		}
 		if err != nil {
 			return err
@@ -82,31 +84,37 @@ func (w *dataWriter) copySorted(ctx context.Context, s *scan, offsets Range) err
 	}
 }
 
-// collectSorted adds some offsets of a sorted file to the next sorted file.
-func (w *dataWriter) collectSorted(ctx context.Context, s *scan, offsets Range) error {
+// collectSorted adds some offsets of a sorted run to the next sorted run.
+func (w *dataWriter) collectSorted(ctx context.Context, s *runScan) error {
 	var copied int64
-	err := s.eachWithin(ctx, offsets, everyGroup, func(part scanned) (err error) {
-		if part.rows, err = laketypes.Convert(part.rows, s.columns, w.def.newest()); err != nil {
-			return fmt.Errorf("%s: %w", s.key, err)
+	err := s.each(ctx, func(part scanned) (err error) {
+		if part.rows, err = laketypes.Convert(part.rows, s.file.columns, w.def.newest()); err != nil {
+			return fmt.Errorf("%s: %w", s.file.key, err)
 		}
 		partition, _ := leadingPartition(part.rows, w.def.declaredPartitions())
-		if copied == 0 && (offsets.From != w.offset || !w.isIn(partition)) {
-			if err := w.endFile(ctx); err != nil {
+		if copied == 0 && (s.offsets.From != w.offset || !w.isIn(partition)) {
+			if err := w.endRun(ctx); err != nil {
 				return err
 			}
 		}
 		copied += part.rows.NumRows()
 		return w.collect(ctx, part, partition)
 	})
-	if err == nil && copied != offsets.Rows() {
-		return fmt.Errorf("%s: it has %d rows for the %s", s.key, copied, offsets)
-	}
-	w.offset = offsets.To
+	w.offset = s.offsets.To
 	return err
 }
 
-// copyLive writes the rows of a primary-key table's file that are not deleted.
-func (w *dataWriter) copyLive(ctx context.Context, f *dataFile) error {
+// copyLive writes the rows of a primary-key table's run that are not deleted.
+func (w *dataWriter) copyLive(ctx context.Context, r fileRun) error {
+	for _, f := range r.files {
+		if err := w.copyLiveOf(ctx, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *dataWriter) copyLiveOf(ctx context.Context, f *dataFile) error {
 	deleted := newRowSet(f)
 	if err := w.table.readDeletes(ctx, f, f.deletes, deleted); err != nil {
 		return err

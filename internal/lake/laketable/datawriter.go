@@ -24,7 +24,7 @@ const (
 // sliceRows bounds how far one batch overfills a row group.
 const sliceRows = 32 << 10
 
-// maxFileWeight bounds a file by [arrangement.weigh]. It is above what a merge plans, which therefore writes one file.
+// maxFileWeight bounds an unsorted file by [arrangement.weigh]. It is above what a merge plans, which therefore writes one run.
 const maxFileWeight = 2 * defaultFileBytes
 
 // timeField has the commit time of each row of a log table, in ms since 1970. Engines do not see it.
@@ -37,7 +37,8 @@ type dataWriter struct {
 	bucket      Bucket
 	mapping     *laketypes.Mapping
 	arrangement arrangement
-	fileBytes   int64
+	fileBytes   int64 // of a run
+	shape       runShape
 
 	// The rows that are not encoded yet. In a log table they start at offset and have times.
 	pending                   []arrow.RecordBatch
@@ -46,8 +47,8 @@ type dataWriter struct {
 	offset                    int64
 	times                     []int64
 
-	// The file that is being written is unsorted until it has all its rows, if there is a sort order, and otherwise open.
-	unsorted *unsortedFile
+	// The run that is being written is unsorted until it has all its rows, if there is a sort order, and otherwise open.
+	unsorted *unsortedRun
 	open     *lakefile.Writer
 	file     File // the open one
 	files    []File
@@ -55,7 +56,7 @@ type dataWriter struct {
 
 func (t *Table) newDataWriter(def Definition, b Bucket, fileBytes int64) (*dataWriter, error) {
 	mapping, err := laketypes.New(def.newest())
-	return &dataWriter{table: t, def: def, bucket: b, mapping: mapping, arrangement: def.arrangement(), fileBytes: fileBytes}, err
+	return &dataWriter{table: t, def: def, bucket: b, mapping: mapping, arrangement: def.arrangement(), fileBytes: fileBytes, shape: defaultShape}, err
 }
 
 // write adds rows. offset and times are for a log table.
@@ -69,7 +70,7 @@ func (w *dataWriter) write(ctx context.Context, rows arrow.RecordBatch, schemaID
 		}
 	}
 	if gap {
-		if err := w.endFile(ctx); err != nil {
+		if err := w.endRun(ctx); err != nil {
 			return err
 		}
 		w.offset = offset
@@ -121,7 +122,7 @@ func (w *dataWriter) flush(ctx context.Context) error {
 // add writes rows of one partition, which are the pending ones from a position on.
 func (w *dataWriter) add(ctx context.Context, rows arrow.RecordBatch, partition Partition, from int64) error {
 	if w.isFull(0) || !w.isIn(partition) {
-		if err := w.endFile(ctx); err != nil {
+		if err := w.endRun(ctx); err != nil {
 			return err
 		}
 	}
@@ -139,6 +140,7 @@ func (w *dataWriter) add(ctx context.Context, rows arrow.RecordBatch, partition 
 		return w.collect(ctx, part, partition)
 	}
 	if w.open == nil {
+		name.dataID = rand.Uint64()
 		if err := w.startFile(ctx, name, partition, 0); err != nil {
 			return err
 		}
@@ -146,7 +148,7 @@ func (w *dataWriter) add(ctx context.Context, rows arrow.RecordBatch, partition 
 	return w.encode(part, w.pendingBytes*rows.NumRows()/w.pendingRows)
 }
 
-// isFull reports whether the file that is being written has reached its size, or would with so many further rows.
+// isFull reports whether the run that is being written has reached its size, or would with so many further rows.
 func (w *dataWriter) isFull(further int64) bool {
 	var rows, bytes int64
 	switch {
@@ -155,10 +157,14 @@ func (w *dataWriter) isFull(further int64) bool {
 	case w.open != nil:
 		rows, bytes = w.file.Rows, w.open.Size()
 	}
-	return bytes >= w.fileBytes || w.arrangement.weigh(rows+further) >= maxFileWeight
+	maxWeight := int64(maxFileWeight)
+	if w.arrangement.sorts() {
+		maxWeight *= targetsPerRun
+	}
+	return bytes >= w.fileBytes || w.arrangement.weigh(rows+further) >= maxWeight
 }
 
-// isIn reports whether the file that is being written, if any, is of a partition.
+// isIn reports whether the run that is being written, if any, is of a partition.
 func (w *dataWriter) isIn(partition Partition) bool {
 	if w.unsorted != nil {
 		return partition.equal(w.unsorted.partition)
@@ -176,7 +182,7 @@ func (w *dataWriter) encode(part scanned, arrowBytes int64) error {
 	return w.open.Write(append(columns, part.hiddenColumns()...), part.rows.NumRows(), arrowBytes)
 }
 
-// startFile takes the offset, time and order from name. groupRows may be 0.
+// startFile adds the bucket and the Bloom filters to name. groupRows may be 0.
 func (w *dataWriter) startFile(ctx context.Context, name fileName, partition Partition, groupRows int64) (err error) {
 	layout := lakefile.Layout{
 		Fields: w.mapping.Stored(), SchemaID: w.def.newest().ID, Ascending: timeField.Name,
@@ -191,19 +197,22 @@ func (w *dataWriter) startFile(ctx context.Context, name fileName, partition Par
 		layout.Fields = append(layout.Fields, timeField)
 	}
 	name.bucket = w.bucket
-	name.dataID = rand.Uint64()
 	name.bloomID = w.arrangement.bloom.id
 	w.file = File{Name: name.format(w.table.version + 1), Partition: partition}
 	w.open, err = lakefile.Create(ctx, w.table.storage.Store, w.table.storage.key(w.file.Name), layout)
 	return err
 }
 
-func (w *dataWriter) endFile(ctx context.Context) error {
+func (w *dataWriter) endRun(ctx context.Context) error {
 	if w.unsorted != nil {
 		if err := w.writeSorted(ctx); err != nil {
 			return err
 		}
 	}
+	return w.endFile()
+}
+
+func (w *dataWriter) endFile() error {
 	if w.open == nil {
 		return nil
 	}
@@ -219,7 +228,7 @@ func (w *dataWriter) finish(ctx context.Context) ([]File, error) {
 	if err := w.flush(ctx); err != nil {
 		return nil, err
 	}
-	if err := w.endFile(ctx); err != nil {
+	if err := w.endRun(ctx); err != nil {
 		return nil, err
 	}
 	return slices.Clip(w.files), nil

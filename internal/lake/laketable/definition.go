@@ -19,8 +19,10 @@ type Definition struct {
 	PartitionBy []PartitionField
 	// History is how long a snapshot of each hour is kept, if that is longer than [Policy.SnapshotRetention].
 	History time.Duration
-	// SortBy names the columns by which each data file is sorted, and BloomFilter those that have Bloom filters.
+	// SortBy names the columns by which data files are sorted, and BloomFilter those that have Bloom filters.
 	SortBy, BloomFilter []string
+	// Expires is set if the rows of a log table have a retention.
+	Expires bool
 }
 
 func (d Definition) newest() arrowcast.Version { return d.Versions[len(d.Versions)-1] }

@@ -22,28 +22,30 @@ func (t *Table) LogFiles(b Bucket, start int64) (files []protocol.DataFile, comp
 		return nil, false
 	}
 	next := start
-	for _, f := range t.files[b] {
-		if f.end() <= next {
+	for _, r := range runsOf(t.files[b]) {
+		if r.live().To <= next {
 			continue
 		}
-		if f.entry.offset+f.dead > next {
+		if r.live().From > next {
 			return nil, false
 		}
-		file := protocol.DataFile{LakeFile: f.entry.described(), Skip: next - f.entry.offset}
-		if f.entry.orderID != 0 {
-			file = f.withDeletes()
+		for _, f := range r.files {
+			file := protocol.DataFile{LakeFile: f.entry.described(), Skip: next - f.entry.offset}
+			if r.isSorted() {
+				file = f.withDeletes()
+			}
+			files = append(files, file)
 		}
-		files = append(files, file)
-		next = f.end()
+		next = r.live().To
 	}
 	return files, next >= t.Offset(b)
 }
 
-// AwaitsTrim reports whether a sorted file of a log table's bucket has rows both below and from start on, of which the former are not
+// AwaitsTrim reports whether a sorted run of a log table's bucket has rows both below and from start on, of which the former are not
 // all deleted yet. Only a delete file can say where those are.
 func (t *Table) AwaitsTrim(b Bucket, start int64) bool {
-	return slices.ContainsFunc(t.files[b], func(f *dataFile) bool {
-		return f.entry.orderID != 0 && f.entry.offset+f.dead < start && start < f.end()
+	return slices.ContainsFunc(runsOf(t.files[b]), func(r fileRun) bool {
+		return r.isSorted() && r.live().From < start && start < r.live().To
 	})
 }
 

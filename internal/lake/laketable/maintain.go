@@ -21,7 +21,7 @@ const (
 )
 
 // Maintenance writes the files of one commit that removes trimmed rows and compacts. It rewrites about twice
-// [Policy.TargetFileBytes], and leaves the rest to the next one. It is not safe for concurrent use.
+// [Policy.TargetFileBytes] or one sorted run, and leaves the rest to the next one. It is not safe for concurrent use.
 type Maintenance struct {
 	// Outdated is nil, or a result of [Table.FilesWithDroppedColumns].
 	Outdated map[string]bool
@@ -32,6 +32,7 @@ type Maintenance struct {
 	nowMs       int64
 	retention   time.Duration // of snapshots
 	target      int64         // bytes
+	sortedFile  int64         // bytes
 	budget      int64         // bytes
 }
 
@@ -40,7 +41,7 @@ func (t *Table) NewMaintenance(def Definition, policy Policy) *Maintenance {
 	policy = policy.withDefaults()
 	return &Maintenance{
 		table: t, def: def, arrangement: def.arrangement(), nowMs: policy.Now().UnixMilli(), retention: policy.SnapshotRetention,
-		target: policy.TargetFileBytes, budget: 2 * policy.TargetFileBytes,
+		target: policy.TargetFileBytes, sortedFile: policy.SortedFileBytes, budget: 2 * policy.TargetFileBytes,
 	}
 }
 
@@ -52,19 +53,43 @@ func (m *Maintenance) Drop(b Bucket) Change {
 	return change
 }
 
-// candidate is a data file with the rows that are dead after a trim.
+// candidate is a run with the rows that are dead after a trim.
 type candidate struct {
-	file *dataFile
+	run  fileRun
 	dead int64
 }
 
-func (c candidate) liveBytes() int64 {
-	return int64(float64(c.file.entry.bytes) * float64(c.file.entry.rows-c.dead) / float64(c.file.entry.rows))
+func trimmedTo(r fileRun, start int64) candidate {
+	return candidate{run: r, dead: max(r.dead, start-r.first.offset)}
 }
 
-// size is what a file counts as in a merge.
+// live returns the offsets that stay in a log table.
+func (c candidate) live() Range {
+	return Range{From: c.run.first.offset + c.dead, To: c.run.offsets().To}
+}
+
+func (c candidate) liveBytes() int64 {
+	return int64(float64(c.run.bytes) * float64(c.run.rows-c.dead) / float64(c.run.rows))
+}
+
+// size is what a run counts as in a merge.
 func (m *Maintenance) size(c candidate) int64 {
-	return max(c.liveBytes(), m.arrangement.weigh(c.file.entry.rows-c.dead))
+	return max(c.liveBytes(), m.arrangement.weigh(c.run.rows-c.dead))
+}
+
+func (m *Maintenance) inputs(group []candidate) []mergeInput {
+	inputs := make([]mergeInput, len(group))
+	for i, c := range group {
+		inputs[i] = mergeInput{size: m.size(c), merges: c.run.first.run.merges}
+	}
+	return inputs
+}
+
+func (m *Maintenance) rule() mergeRule {
+	if m.arrangement.sorts() {
+		return sortedRule(m.target, m.def)
+	}
+	return dataRule(m.target)
 }
 
 // Bucket removes the rows of a log table's bucket below start, which a primary-key table ignores, and compacts. It does no I/O if
@@ -77,68 +102,72 @@ func (m *Maintenance) Bucket(ctx context.Context, b Bucket, start int64, effort 
 	change := m.table.newChange(m.def, b)
 	change.To = max(change.To, start)
 	change.SameRows = start <= m.table.Start(b)
-	var files []candidate
-	for _, f := range m.table.files[b] {
-		c := candidate{file: f, dead: max(f.dead, start-f.entry.offset)}
-		if c.dead < f.entry.rows {
-			files = append(files, c)
+	var runs []candidate
+	for _, r := range runsOf(m.table.files[b]) {
+		c := trimmedTo(r, start)
+		if c.dead < r.rows {
+			runs = append(runs, c)
 		} else {
-			change.Removed = append(change.Removed, f.names()...)
+			change.Removed = append(change.Removed, r.names()...)
 		}
 	}
 	var failure error
-	rewritten := map[*dataFile]bool{}
-	for _, group := range m.plan(files, effort) {
+	rewritten := map[*entry]bool{}
+	for _, group := range m.plan(runs, effort) {
 		if m.budget <= 0 {
 			break
 		}
-		added, err := m.table.rewriteFiles(ctx, m.def, b, group)
+		shape := runShape{fileBytes: m.sortedFile, merges: m.rule().mergesAfter(m.inputs(group))}
+		added, err := m.table.rewriteRuns(ctx, m.def, b, group, shape)
 		if err != nil {
 			failure = cmp.Or(failure, err)
 			continue
 		}
 		change.Added = append(change.Added, added...)
 		for _, c := range group {
-			m.spend(max(c.file.entry.bytes, m.size(c)))
-			rewritten[c.file] = true
-			change.Removed = append(change.Removed, c.file.names()...)
+			m.spend(max(c.run.bytes, m.size(c)))
+			rewritten[c.run.first] = true
+			change.Removed = append(change.Removed, c.run.names()...)
 		}
 	}
-	for _, c := range files {
-		if rewritten[c.file] {
+	for _, c := range runs {
+		if rewritten[c.run.first] {
 			continue
 		}
 		failure = cmp.Or(failure, m.markTrimmed(ctx, &change, c))
-		if effort >= Compact {
-			failure = cmp.Or(failure, m.compactDeletes(ctx, &change, c.file))
+		if effort == TrimOnly {
+			continue
+		}
+		for _, f := range c.run.files {
+			failure = cmp.Or(failure, m.compactDeletes(ctx, &change, f))
 		}
 	}
 	return change, failure
 }
 
-// plan returns the groups of files that are each to be rewritten as one.
-func (m *Maintenance) plan(files []candidate, effort Effort) (groups [][]candidate) {
+// plan returns the groups of runs that are each to be rewritten as one.
+func (m *Maintenance) plan(runs []candidate, effort Effort) (groups [][]candidate) {
 	if effort == TrimOnly {
 		return nil
 	}
-	rule := dataRule(m.target)
-	rule.idle = m.idle(files)
-	if m.def.keyed() { // any files can be merged, so put those of a size together
-		slices.SortStableFunc(files, func(a, b candidate) int { return cmp.Compare(m.size(b), m.size(a)) })
+	rule := m.rule()
+	rule.idle = m.idle(runs)
+	if m.def.keyed() { // any runs can be merged, so put those of a size together
+		slices.SortStableFunc(runs, func(a, b candidate) int { return cmp.Compare(m.size(b), m.size(a)) })
 	}
-	for len(files) > 0 {
-		sizes := []int64{m.size(files[0])}
-		for i := 1; i < min(len(files), maxMerged) && m.adjacent(files[i-1].file, files[i].file); i++ {
-			sizes = append(sizes, m.size(files[i]))
+	for len(runs) > 0 {
+		adjacent := 1
+		for adjacent < min(len(runs), maxMerged) && m.adjacent(runs[adjacent-1].run, runs[adjacent].run) {
+			adjacent++
 		}
-		count := rule.leading(sizes)
-		if count == 0 && (m.isOutdated(files[0].file.entry) || m.wasteful(files[0], effort)) {
+		count := rule.leading(m.inputs(runs[:adjacent]))
+		if count == 0 && (m.isOutdated(runs[0].run.first) || m.wasteful(runs[0], effort)) {
 			count = 1
 		}
 		if count > 0 {
-			groups = append(groups, files[:count])
+			groups = append(groups, runs[:count])
 		}
-		files = files[max(count, 1):]
+		runs = runs[max(count, 1):]
 	}
 	return groups
 }
@@ -150,55 +179,60 @@ func (m *Maintenance) isOutdated(e *entry) bool {
 }
 
 // idle reports whether a bucket has got no file within the retention of snapshots.
-func (m *Maintenance) idle(files []candidate) bool {
+func (m *Maintenance) idle(runs []candidate) bool {
 	snapshots := m.table.metadata.Snapshots
 	oldest := snapshots[currentAt(snapshots, m.nowMs-m.retention.Milliseconds())].SequenceNumber
-	return !slices.ContainsFunc(files, func(c candidate) bool { return c.file.entry.sequence > oldest })
+	return !slices.ContainsFunc(runs, func(c candidate) bool { return c.run.first.sequence > oldest })
 }
 
-func (m *Maintenance) adjacent(a, b *dataFile) bool {
-	return a.entry.partition.equal(b.entry.partition) && (m.def.keyed() || a.end() == b.entry.offset)
+func (m *Maintenance) adjacent(a, b fileRun) bool {
+	return a.first.partition.equal(b.first.partition) && (m.def.keyed() || a.offsets().To == b.offsets().From)
 }
 
-// wasteful reports whether a file is worth rewriting for its dead rows alone.
+// wasteful reports whether a run is worth rewriting for its dead rows alone.
 func (m *Maintenance) wasteful(c candidate, effort Effort) bool {
 	if c.dead == 0 {
 		return false
 	}
 	// Rewriting a tiny file costs no more than a delete file. In a primary-key table it would also cost a new index.
-	tiny := !m.def.keyed() && c.file.entry.bytes <= dataRule(m.target).floor
-	overdue := len(c.file.deletes) > 0 && m.nowMs-oldestDelete(c.file.deletes) >= purgeAfter.Milliseconds()
-	return effort == Purge || tiny || overdue || float64(c.dead) >= maxDeadShare*float64(c.file.entry.rows)
+	tiny := !m.def.keyed() && c.run.bytes <= dataRule(m.target).floor
+	overdue := c.run.hasFile(func(f *dataFile) bool {
+		return len(f.deletes) > 0 && m.nowMs-oldestDelete(f.deletes) >= purgeAfter.Milliseconds()
+	})
+	return effort == Purge || tiny || overdue || float64(c.dead) >= maxDeadShare*float64(c.run.rows)
 }
 
 // spend counts at least a fixed share for each file, which stands for its requests.
 func (m *Maintenance) spend(bytes int64) { m.budget -= max(bytes, m.target/512) }
 
-// markTrimmed adds a delete file for the newly trimmed rows of a file that stays.
+// markTrimmed adds delete files for the newly trimmed rows of a run that stays. It adds all or none, since only the lowest offsets
+// of a run may be dead.
 func (m *Maintenance) markTrimmed(ctx context.Context, change *Change, c candidate) error {
-	if c.dead == c.file.dead {
+	trimmed := Range{From: c.run.live().From, To: c.live().From}
+	if trimmed.Rows() == 0 {
 		return nil
 	}
-	positions := func(yield func(int64) bool) {
-		for position := c.file.dead; position < c.dead; position++ {
-			if !yield(position) {
-				return
-			}
-		}
-	}
-	if m.def.hasOffsets(c.file) {
-		first := c.file.entry.offset
-		scattered, err := m.table.positionsOf(ctx, m.def, c.file, Range{From: first + c.file.dead, To: first + c.dead})
+	var added []File
+	var found int64
+	for _, f := range c.run.files {
+		positions, count, err := m.table.positionsOf(ctx, m.def, f, trimmed)
 		if err != nil {
 			return err
 		}
-		positions = scattered.all
+		if count == 0 {
+			continue
+		}
+		deletes, err := m.table.writeDeletes(ctx, f, positions, m.nowMs)
+		if err != nil {
+			return err
+		}
+		added = append(added, deletes)
+		found += count
 	}
-	trimmed, err := m.table.writeDeletes(ctx, c.file, positions, m.nowMs)
-	if err != nil {
+	if err := m.table.checkFound(c.run, found, trimmed); err != nil {
 		return err
 	}
-	change.Added = append(change.Added, trimmed)
+	change.Added = append(change.Added, added...)
 	return nil
 }
 
@@ -206,11 +240,11 @@ func (m *Maintenance) markTrimmed(ctx context.Context, change *Change, c candida
 func (m *Maintenance) compactDeletes(ctx context.Context, change *Change, f *dataFile) error {
 	deletes := slices.SortedFunc(slices.Values(f.deletes), func(a, b *entry) int { return cmp.Compare(b.rows, a.rows) })
 	for ; len(deletes) > 1 && m.budget > 0; deletes = deletes[1:] {
-		sizes := make([]int64, min(len(deletes), maxMerged))
-		for i := range sizes {
-			sizes[i] = deletes[i].rows
+		inputs := make([]mergeInput, min(len(deletes), maxMerged))
+		for i := range inputs {
+			inputs[i].size = deletes[i].rows
 		}
-		group := deletes[:deletesRule.leading(sizes)]
+		group := deletes[:deletesRule.leading(inputs)]
 		if len(group) == 0 {
 			continue
 		}

@@ -46,6 +46,7 @@ type entry struct {
 	dataID           uint64
 	offset, time     int64
 	orderID, bloomID int32
+	run              runPart
 
 	snapshotID, sequence int64 // of the commit that added it
 	// metrics stands for columns if those are in a [MetricsCache].
@@ -60,7 +61,7 @@ func newEntry(f File, snapshotID, sequence int64) (*entry, error) {
 	return &entry{
 		name: f.Name, partition: f.Partition, rows: f.Rows, bytes: f.Bytes, splits: f.Splits, columns: f.Columns,
 		bucket: parsed.bucket, isDeletes: parsed.isDeletes, dataID: parsed.dataID, offset: parsed.offset, time: parsed.time,
-		orderID: parsed.orderID, bloomID: parsed.bloomID, snapshotID: snapshotID, sequence: sequence,
+		orderID: parsed.orderID, bloomID: parsed.bloomID, run: parsed.run, snapshotID: snapshotID, sequence: sequence,
 	}, nil
 }
 

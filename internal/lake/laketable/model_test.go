@@ -270,11 +270,17 @@ func TestSortedFilesKeepEachRowOnceAndAtItsOffsetThroughFaultsAndChangesOfTheOrd
 			m.sorts = true
 			m.def.SortBy = []string{"v"}
 			m.policy.TargetFileBytes = []int64{64 << 10, 8 << 20, 256 << 10}[seed] // which decides if a trimmed file is rewritten at once
+			m.policy.SortedFileBytes = 256
+			mostFiles := 0
 			space := m.sortIn(4 << 10)
 			for range 40 {
 				m.step()
 				require.Zero(t, space.Used())
+				if m.table.Pointer() != "" {
+					mostFiles = max(mostFiles, m.engine().LongestRun())
+				}
 			}
+			require.Greater(t, mostFiles, 1)
 			require.Greater(t, len(m.expected), 5)
 			m.def.SortBy = []string{"k"}
 			m.requireSettles()

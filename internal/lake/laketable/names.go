@@ -13,13 +13,13 @@ import (
 //	metadata/VERSION-CHECKSUM.metadata.json
 //	metadata/VERSION-CHECKSUM.list.avro
 //	metadata/VERSION-CHECKSUM.manifest.avro
-//	data/VERSION-PARTITION-BUCKET-OFFSET-TIME-ID[.sORDER][.bFILTERS].parquet
+//	data/VERSION-PARTITION-BUCKET-OFFSET-TIME-ID[.sORDER.rINDEX-ROWS-MERGES][.bFILTERS].parquet
 //	data/VERSION-PARTITION-BUCKET-RANDOM-TIME-ID.deletes.parquet
 //
-// VERSION is the one that the file was written for. A log table's data file has consecutive offsets from OFFSET on, the
+// VERSION is the one that the file was written for. A log table's [fileRun] has consecutive offsets from OFFSET on, the
 // first committed at TIME; both are 0 in a primary-key table. A delete file has the ID of its data file, and
 // the TIME of its oldest delete. Times are in ms since 1970. ORDER is the id of a data file's sort order, and FILTERS that of the list
-// of its columns with Bloom filters.
+// of its columns with Bloom filters. INDEX, ROWS and MERGES are a [runPart].
 const (
 	metadataSuffix = ".metadata.json"
 	listSuffix     = ".list.avro"
@@ -34,11 +34,23 @@ type fileName struct {
 	offset, time int64
 	// orderID and bloomID are those of a [columnList].
 	orderID, bloomID int32
+	run              runPart
+}
+
+// runPart is what a sorted file's name says of its run. It is zero for other files.
+type runPart struct {
+	// index counts the files before this one. Their ids are consecutive.
+	index int32
+	// merges is the most that any row of the run has been through; see [mergeRule].
+	merges int32
+	// rows is the number in all files, by which a repair can tell that it has found them.
+	rows int64
 }
 
 var (
 	metadataPattern = regexp.MustCompile(`^metadata/(\d+)-[0-9a-f]{16}\.(?:metadata\.json|list\.avro|manifest\.avro)$`)
-	dataPattern     = regexp.MustCompile(`^data/(\d+)-(\d+)-(\d+)-(\d+)-(\d+)-([0-9a-f]{16})(?:\.s(\d+))?(?:\.b(\d+))?(\.deletes)?\.parquet$`)
+	dataPattern     = regexp.MustCompile(`^data/(\d+)-(\d+)-(\d+)-(\d+)-(\d+)-([0-9a-f]{16})` +
+		`(?:\.s(\d+))?(?:\.r(\d+)-(\d+)-(\d+))?(?:\.b(\d+))?(\.deletes)?\.parquet$`)
 )
 
 func (n fileName) format(version int64) string {
@@ -48,7 +60,7 @@ func (n fileName) format(version int64) string {
 	}
 	name := fmt.Sprintf("%s-%d-%d-%016x", prefix, n.offset, max(n.time, 0), n.dataID)
 	if n.orderID != 0 {
-		name += fmt.Sprint(".s", n.orderID)
+		name += fmt.Sprintf(".s%d.r%d-%d-%d", n.orderID, n.run.index, n.run.rows, n.run.merges)
 	}
 	if n.bloomID != 0 {
 		name += fmt.Sprint(".b", n.bloomID)
@@ -68,8 +80,9 @@ func parseFileName(name string) (fileName, error) {
 	id, err := strconv.ParseUint(parts[6], 16, 64)
 	bucket := Bucket{number(parts[2]), int32(number(parts[3]))}
 	return fileName{
-		bucket: bucket, isDeletes: parts[9] != "", dataID: id, offset: number(parts[4]), time: number(parts[5]),
-		orderID: int32(number(parts[7])), bloomID: int32(number(parts[8])),
+		bucket: bucket, isDeletes: parts[12] != "", dataID: id, offset: number(parts[4]), time: number(parts[5]),
+		orderID: int32(number(parts[7])), bloomID: int32(number(parts[11])),
+		run: runPart{index: int32(number(parts[8])), rows: number(parts[9]), merges: int32(number(parts[10]))},
 	}, err
 }
 

@@ -5,7 +5,10 @@ import (
 	"time"
 )
 
-const defaultFileBytes = 128 << 20
+const (
+	defaultFileBytes       = 128 << 20
+	defaultSortedFileBytes = 32 << 20
+)
 
 // Policy sets how a table is maintained. A field that is zero has its default.
 type Policy struct {
@@ -19,8 +22,10 @@ type Policy struct {
 	// Grace is how long a file stays after it was found to be unreferenced. The default is 10 minutes.
 	Grace time.Duration
 	// TargetFileBytes is the size that compaction aims at. The default is 128 MiB. One [Maintenance] rewrites
-	// about twice as much.
+	// about twice as much. A sorted run has four times as much.
 	TargetFileBytes int64
+	// SortedFileBytes is the size of the files of a merged run. The default is only 32 MiB, since a lookup reads a whole footer.
+	SortedFileBytes int64
 	// Now is the clock.
 	Now func() time.Time
 }
@@ -30,6 +35,7 @@ func (p Policy) withDefaults() Policy {
 	p.MaxChain = cmp.Or(p.MaxChain, 4096)
 	p.Grace = cmp.Or(p.Grace, 10*time.Minute)
 	p.TargetFileBytes = cmp.Or(p.TargetFileBytes, defaultFileBytes)
+	p.SortedFileBytes = cmp.Or(p.SortedFileBytes, defaultSortedFileBytes)
 	if p.Now == nil {
 		p.Now = time.Now
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
-	"github.com/tidemark-io/tidemark/internal/lake/lakefile"
 	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
 )
 
@@ -24,11 +23,13 @@ type ReadOptions struct {
 	Columns arrowcast.Version
 	// Times asks for the commit times.
 	Times bool
-	// Filter, if set, skips files and row groups in which no row matches. Its paths are names of Columns.
+	// Filter, if set, skips files and row groups in which no row matches, and in a sorted run all other rows. Its paths are names of Columns.
 	Filter *filter.Predicate
-	// Limit, unless it is 0, is the most rows that the caller expects to read. No more of a sorted file are sorted at a time.
+	// Count allows [Rows.Counted] in place of rows.
+	Count bool
+	// Limit, unless it is 0, is the most rows that the caller expects to read. No more of a sorted run are sorted at a time.
 	Limit int64
-	// Reserve, if set, is called before a row group is fetched or a file is sorted, with the bytes of memory that it takes. The
+	// Reserve, if set, is called before a row group is fetched or a run is sorted, with the bytes of memory that it takes. The
 	// one before it is no longer held then.
 	Reserve func(ctx context.Context, bytes int64) error
 }
@@ -40,30 +41,35 @@ type Rows struct {
 	Offset, Next int64
 	// Times has each row's commit time in ms since 1970, if that was asked for.
 	Times []int64
-	// Offsets has each row's offset if the filter has skipped rows between them, which happens only in a sorted file.
+	// Offsets has each row's offset if the filter has skipped rows between them, which happens only in a sorted run.
 	Offsets []int64
+	// Counted is the number of matching rows in a range without a Batch.
+	Counted int64
 }
 
 // Counters says what a [Reader] has done. Files and RowGroups include the skipped ones.
 type Counters struct {
 	Files, FilesSkipped, RowGroups, RowGroupsSkipped, RowsSkipped, BytesRead int64
+	// RowsFiltered counts the rows that were given to the filter and are not returned.
+	RowsFiltered int64
 }
 
-// Reader reads a bucket of a log table in the order of its offsets. It holds one row group. A sorted file is first sorted by its
+// Reader reads a bucket of a log table in the order of its offsets. It holds one row group. A sorted run is first sorted by its
 // offsets, in bounded memory. It is not safe for concurrent use, and must be closed.
 type Reader struct {
-	table     *Table
-	def       Definition
-	options   ReadOptions   // From is the next offset
-	end       int64         // [Table.Offset]
-	passed    int64         // the end of the file before the current one
-	metrics   columnMetrics // of the current file, if there is a filter
-	files     []*dataFile   // from the current one on
-	scan      *scan         // of files[0], or nil
-	sorted    *byOffset     // rows of scan, or nil
-	suspended bool
-	newest    *laketypes.Mapping
-	counters  Counters
+	table      *Table
+	def        Definition
+	options    ReadOptions   // From is the next offset
+	end        int64         // [Table.Offset]
+	passed     int64         // the end of the run before the current one
+	metrics    columnMetrics // of the current file, if there is a filter
+	runs       []fileRun     // from the current one on
+	scan       *scan         // of a file of runs[0], or nil
+	sorted     *byOffset     // rows of runs[0], or nil
+	suspended  bool
+	isReserved bool // for the sorted run that is being read
+	newest     *laketypes.Mapping
+	counters   Counters
 }
 
 // Read returns a reader. It does no I/O.
@@ -72,7 +78,7 @@ func (t *Table) Read(def Definition, b Bucket, o ReadOptions) *Reader {
 	if o.Columns.Schema == nil {
 		o.Columns = def.newest().At(nil)
 	}
-	return &Reader{table: t, def: def, options: o, end: t.Offset(b), files: t.files[b]}
+	return &Reader{table: t, def: def, options: o, end: t.Offset(b), runs: runsOf(t.files[b])}
 }
 
 // Close frees the temporary file, if there is one.
@@ -103,28 +109,35 @@ func (r *Reader) Next(ctx context.Context) (Rows, error) {
 	if from >= r.options.To {
 		return Rows{}, io.EOF
 	}
-	for len(r.files) > 0 && r.files[0].end() <= from {
-		r.passed = r.files[0].end()
-		r.files = r.files[1:]
+	for len(r.runs) > 0 && r.runs[0].live().To <= from {
+		r.passed = r.runs[0].live().To
+		r.runs = r.runs[1:]
 		r.closeFile()
 	}
-	if len(r.files) == 0 {
+	if len(r.runs) == 0 {
 		return Rows{}, &UnreadableError{Offsets: Range{From: r.passed, To: r.end}, Err: ErrTrimmed}
 	}
-	f := r.files[0]
-	if from < f.entry.offset+f.dead {
-		return Rows{}, &UnreadableError{Offsets: Range{From: r.passed, To: f.entry.offset + f.dead}, Err: ErrTrimmed}
+	run := r.runs[0]
+	if from < run.live().From {
+		return Rows{}, &UnreadableError{Offsets: Range{From: r.passed, To: run.live().From}, Err: ErrTrimmed}
 	}
-	rows, err := r.readFile(ctx, f)
+	read := r.readFile
+	if run.isSorted() {
+		read = r.readSorted
+	}
+	rows, err := read(ctx, run)
 	if r.scan != nil {
 		r.counters.BytesRead += r.scan.file.TakeBytesRead()
 	}
 	if err != nil {
 		r.closeFile()
+		if conversion, is := errors.AsType[conversionError](err); is {
+			return Rows{}, conversion.error
+		}
 		if errors.Is(err, ErrTemporaryFile) {
 			return Rows{}, err
 		}
-		return Rows{}, &UnreadableError{Offsets: Range{From: f.entry.offset + f.dead, To: f.end()}, Err: err}
+		return Rows{}, &UnreadableError{Offsets: run.live(), Err: err}
 	}
 	if rows.Batch == nil {
 		return rows, nil
@@ -138,35 +151,28 @@ func (r *Reader) Next(ctx context.Context) (Rows, error) {
 	return rows, nil
 }
 
-// readFile returns rows with the types that the file has.
-func (r *Reader) readFile(ctx context.Context, f *dataFile) (_ Rows, err error) {
+// readFile returns rows of an unsorted run, with the types that its file has.
+func (r *Reader) readFile(ctx context.Context, run fileRun) (_ Rows, err error) {
+	f := run.files[0]
 	if r.scan == nil {
-		if err := r.prepareFilter(ctx, f); err != nil {
+		wanted, err := r.wantsFile(ctx, f)
+		if err != nil {
 			return Rows{}, err
 		}
-		r.counters.Files++
-		if !r.mayMatch(f.entry.rows, func(id int32) (lakefile.Metrics, bool) { m, ok := r.metrics[int(id)]; return m, ok }) {
-			r.counters.FilesSkipped++
-			return r.skipTo(f.end()), nil
+		if !wanted {
+			return r.skipTo(run.live().To), nil
 		}
-		if r.scan, err = r.table.openScan(ctx, r.def, f, r.options.Columns, r.options.Times || r.def.hasOffsets(f)); err != nil {
+		if r.scan, err = r.table.openScan(ctx, r.def, f, r.options.Columns, r.options.Times); err != nil {
 			return Rows{}, err
 		}
 		r.scan.keepStoredTypes()
 	}
 	s := r.scan
-	if s.offsets {
-		return r.readSorted(ctx, f)
-	}
 	position := r.options.From - f.entry.offset
 	s.seek(position)
-	if rows := s.atGroup(); rows > 0 {
-		r.counters.RowGroups++
-		if !r.mayMatch(rows, func(id int32) (lakefile.Metrics, bool) { return s.file.Metrics(s.nextGroup, id) }) {
-			r.counters.RowGroupsSkipped++
-			s.skipGroup()
-			return r.skipTo(f.entry.offset + s.position), nil
-		}
+	if s.atGroup() > 0 && !r.wantsGroup(s) {
+		s.skipGroup()
+		return r.skipTo(f.entry.offset + s.position), nil
 	}
 	if s.group == nil {
 		if err := r.reserve(ctx, s.file.MemoryToRead(s.nextGroup, s.fieldIDs())); err != nil {
@@ -207,33 +213,34 @@ func (r *Reader) Counters() Counters {
 }
 
 // OffsetForTime returns the first offset of a log table's bucket that was committed at or after a time in ms since 1970,
-// or else [Table.Offset]. It reads the commit times of at most one row group, or of one sorted file. With an error, the offset is one
+// or else [Table.Offset]. It reads the commit times of at most one row group, or of one sorted run. With an error, the offset is one
 // below which all rows are older.
 func (t *Table) OffsetForTime(ctx context.Context, def Definition, b Bucket, ms int64) (offset int64, found bool, err error) {
-	files := t.files[b]
-	later := sort.Search(len(files), func(i int) bool { return files[i].entry.time >= ms })
+	runs := runsOf(t.files[b])
+	later := sort.Search(len(runs), func(i int) bool { return runs[i].first.time >= ms })
+	next := t.Offset(b)
+	if later < len(runs) {
+		next = runs[later].live().From
+	}
 	if later > 0 {
-		f := files[later-1]
-		position, err := t.positionForTime(ctx, def, f, ms)
-		if err != nil || position < f.entry.rows {
-			return f.entry.offset + max(position, f.dead), err == nil, err
+		r := runs[later-1]
+		var older int64
+		for _, f := range r.files {
+			count, err := t.rowsBefore(ctx, def, f, ms)
+			if err != nil {
+				return r.live().From, false, err
+			}
+			older += count
 		}
-		if f.end() < t.startOfFile(b, later) { // the times of the rows in a gap are unknown
-			return f.end(), true, nil
+		if older < r.rows || r.live().To < next { // the times of the rows in a gap are unknown
+			return r.first.offset + max(older, r.dead), true, nil
 		}
 	}
-	return t.startOfFile(b, later), later < len(files), nil
+	return next, later < len(runs), nil
 }
 
-// startOfFile returns the first offset of a bucket's nth file that is not deleted, or [Table.Offset] after the last file.
-func (t *Table) startOfFile(b Bucket, n int) int64 {
-	if n == len(t.files[b]) {
-		return t.Offset(b)
-	}
-	return t.files[b][n].entry.offset + t.files[b][n].dead
-}
-
-func (t *Table) positionForTime(ctx context.Context, def Definition, f *dataFile, ms int64) (int64, error) {
+// rowsBefore returns how many rows of a file were committed before a time in ms.
+func (t *Table) rowsBefore(ctx context.Context, def Definition, f *dataFile, ms int64) (int64, error) {
 	s, err := t.openScan(ctx, def, f, def.newest().At(nil), true)
 	if err != nil {
 		return 0, err

@@ -61,13 +61,13 @@ func (t *Table) FilesWithDroppedColumns(ctx context.Context, def Definition) (ma
 type Rewrite struct {
 	table *Table
 	def   Definition
-	// replacements has an entry for each data file that was examined. It is empty for one that can stay.
-	replacements map[*dataFile][]File
+	// replacements has an entry for the first file of each run that was examined. It is empty for one that can stay.
+	replacements map[*entry][]File
 }
 
 // NewRewrite does no I/O.
 func (t *Table) NewRewrite(def Definition) *Rewrite {
-	return &Rewrite{table: t, def: def, replacements: map[*dataFile][]File{}}
+	return &Rewrite{table: t, def: def, replacements: map[*entry][]File{}}
 }
 
 // Continues reports whether the work done so far is valid for a table and its definition. r may be nil.
@@ -79,27 +79,27 @@ func (r *Rewrite) Continues(t *Table, def Definition) bool {
 type Admit func(ctx context.Context, fileBytes int64, rewrite func(context.Context) error) error
 
 // Bucket returns the change that replaces a bucket's files. It leaves out the rows of a log table below start. After an error it may
-// be called again, and goes on with the file that failed.
+// be called again, and goes on with the run that failed.
 func (r *Rewrite) Bucket(ctx context.Context, b Bucket, start int64, admit Admit) (Change, error) {
 	if r.def.keyed() {
 		start = 0
 	}
 	change := r.table.newChange(r.def, b)
 	change.SameRows = start <= r.table.Start(b)
-	for _, f := range r.table.files[b] {
-		c := candidate{file: f, dead: max(f.dead, start-f.entry.offset)}
-		if c.dead >= f.entry.rows {
-			change.Removed = append(change.Removed, f.names()...)
+	for _, run := range runsOf(r.table.files[b]) {
+		c := trimmedTo(run, start)
+		if c.dead >= run.rows {
+			change.Removed = append(change.Removed, run.names()...)
 			continue
 		}
-		if _, examined := r.replacements[f]; !examined {
-			if err := admit(ctx, f.entry.bytes, func(ctx context.Context) error { return r.replace(ctx, b, c) }); err != nil {
+		if _, examined := r.replacements[run.first]; !examined {
+			if err := admit(ctx, run.bytes, func(ctx context.Context) error { return r.replace(ctx, b, c) }); err != nil {
 				return Change{}, err
 			}
 		}
-		if added := r.replacements[f]; len(added) > 0 {
+		if added := r.replacements[run.first]; len(added) > 0 {
 			change.Added = append(change.Added, added...)
-			change.Removed = append(change.Removed, f.names()...)
+			change.Removed = append(change.Removed, run.names()...)
 		}
 	}
 	return change, nil
@@ -107,33 +107,34 @@ func (r *Rewrite) Bucket(ctx context.Context, b Bucket, start int64, admit Admit
 
 func (r *Rewrite) replace(ctx context.Context, b Bucket, c candidate) error {
 	storage := r.table.storage
-	footer, err := lakefile.Open(ctx, storage.Store, storage.key(c.file.entry.name), c.file.entry.bytes)
+	footer, err := lakefile.Open(ctx, storage.Store, storage.key(c.run.first.name), c.run.first.bytes)
 	if err != nil {
 		return err
 	}
 	if checkFollows(r.def, footer.SchemaID) == nil { // it is older than the column
-		r.replacements[c.file] = nil
+		r.replacements[c.run.first] = nil
 		return nil
 	}
-	added, err := r.table.rewriteFiles(ctx, r.def, b, []candidate{c})
+	added, err := r.table.rewriteRuns(ctx, r.def, b, []candidate{c}, defaultShape)
 	if err == nil {
-		r.replacements[c.file] = added
+		r.replacements[c.run.first] = added
 	}
 	return err
 }
 
-// rewriteFiles writes the rows of some files that are not dead as files of a bucket.
-func (t *Table) rewriteFiles(ctx context.Context, def Definition, b Bucket, group []candidate) ([]File, error) {
+// rewriteRuns writes the rows of some runs that are not dead as files of a bucket.
+func (t *Table) rewriteRuns(ctx context.Context, def Definition, b Bucket, group []candidate, shape runShape) ([]File, error) {
 	w, err := t.newDataWriter(def, b, math.MaxInt64)
 	if err != nil {
 		return nil, err
 	}
 	defer w.abort()
+	w.shape = shape
 	for _, c := range group {
 		if def.keyed() {
-			err = w.copyLive(ctx, c.file)
+			err = w.copyLive(ctx, c.run)
 		} else {
-			err = w.copyRange(ctx, c.file, c.dead, c.file.entry.rows)
+			err = w.copyRange(ctx, c.run, c.live())
 		}
 		if err != nil {
 			return nil, err

@@ -3,6 +3,8 @@ package laketable
 import (
 	"cmp"
 	"context"
+	"errors"
+	"maps"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakefile"
@@ -20,15 +22,15 @@ type Salvage struct {
 	bucket Bucket
 	kept   []*dataFile // of the current snapshot
 	pieces []piece     // of other files
-	// unreadable names the data files of the bucket that cannot be read in full.
+	// unreadable names the data files of the bucket's runs that cannot be read in full.
 	unreadable []string
 }
 
-// piece is readable rows of a data file.
+// piece is readable rows of a run.
 type piece struct {
-	file    *dataFile
+	run     fileRun
 	offsets Range
-	// whole says that the file can be listed as it is.
+	// whole says that the run can be listed as it is.
 	whole bool
 }
 
@@ -37,11 +39,12 @@ type piece struct {
 func (s *Survey) Salvage(ctx context.Context, b Bucket, wanted Range) (*Salvage, error) {
 	result := &Salvage{survey: s, bucket: b}
 	var covered []Range
-	for _, f := range s.files[b] {
-		// A file with rows below the range is copied like any other, so that they stay deleted.
-		if s.isSound(f) && f.entry.offset+f.dead >= wanted.From {
-			result.kept = append(result.kept, f)
-			covered = append(covered, Range{From: f.entry.offset + f.dead, To: f.end()})
+	for _, r := range runsOf(s.files[b]) {
+		isSound := r.isComplete() && !r.hasFile(func(f *dataFile) bool { return !s.isSound(f) })
+		// A run with rows below the range is copied like any other, so that they stay deleted.
+		if isSound && r.live().From >= wanted.From {
+			result.kept = append(result.kept, r.files...)
+			covered = append(covered, r.live())
 		}
 	}
 	gaps := wanted.Without(covered)
@@ -58,18 +61,29 @@ func (s *Survey) Salvage(ctx context.Context, b Bucket, wanted Range) (*Salvage,
 	return result, nil
 }
 
-// dataFilesOf returns the names of a bucket's data files in the store, the newest first.
-func (s *Survey) dataFilesOf(b Bucket) []string {
+// storedRuns returns the names of a bucket's data files in the store, run by run, the newest first.
+func (s *Survey) storedRuns(b Bucket) [][]string {
 	if s.stored == nil {
-		s.stored = map[Bucket][]string{}
-		for name := range s.sizes {
+		s.stored = map[Bucket][][]string{}
+		var previous fileName
+		for _, name := range slices.Sorted(maps.Keys(s.sizes)) {
 			parsed, err := parseFileName(name)
-			if err == nil && !parsed.isDeletes {
-				s.stored[parsed.bucket] = append(s.stored[parsed.bucket], name)
+			if err != nil || parsed.isDeletes {
+				continue
 			}
+			runs := s.stored[parsed.bucket]
+			if len(runs) == 0 || parsed.runID() != previous.runID() {
+				runs = append(runs, nil)
+			}
+			runs[len(runs)-1] = append(runs[len(runs)-1], name)
+			s.stored[parsed.bucket] = runs
+			previous = parsed
+		}
+		for _, runs := range s.stored {
+			slices.Reverse(runs)
 		}
 	}
-	return slices.SortedFunc(slices.Values(s.stored[b]), func(a, b string) int { return cmp.Compare(b, a) })
+	return s.stored[b]
 }
 
 // findPieces reads the files that have offsets in the gaps.
@@ -78,20 +92,20 @@ func (v *Salvage) findPieces(ctx context.Context, gaps []Range) (found []piece, 
 	for _, f := range v.kept {
 		kept[f.entry.name] = true
 	}
-	for _, name := range v.survey.dataFilesOf(v.bucket) {
-		if kept[name] || len(gaps) == 0 {
+	for _, names := range v.survey.storedRuns(v.bucket) {
+		if kept[names[0]] || len(gaps) == 0 {
 			continue
 		}
 		var pieces []piece
-		err := v.survey.admit(ctx, v.survey.sizes[name], func(ctx context.Context) (err error) {
-			pieces, err = v.survey.readPieces(ctx, name, gaps)
+		err := v.survey.admit(ctx, v.survey.sizes[names[0]], func(ctx context.Context) (err error) {
+			pieces, err = v.survey.readPieces(ctx, names, gaps)
 			return err
 		})
 		if IsStoreFailure(err) || ctx.Err() != nil {
 			return nil, cmp.Or(err, context.Cause(ctx))
 		}
 		if err != nil {
-			v.unreadable = append(v.unreadable, name)
+			v.unreadable = append(v.unreadable, names...)
 		}
 		found = append(found, pieces...)
 		for _, p := range pieces { // so that the files which a newer one has replaced are not decoded
@@ -108,29 +122,58 @@ func withoutRange(ranges []Range, taken Range) (left []Range) {
 	return left
 }
 
-// readPieces returns a file that has offsets in the gaps as one piece, or with an error those of its row groups that can be read,
+// readPieces returns a run that has offsets in the gaps as one piece, or with an error those of its row groups that can be read,
 // unless it is sorted.
-func (s *Survey) readPieces(ctx context.Context, name string, gaps []Range) (pieces []piece, damage error) {
+func (s *Survey) readPieces(ctx context.Context, names []string, gaps []Range) (_ []piece, damage error) {
 	defer recoverCorrupt(&damage)
+	var files []*dataFile
+	whole := true
+	for _, name := range names {
+		f, schemaID, err := s.describeStored(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, f)
+		offsets := firstRun(files).offsets()
+		if !slices.ContainsFunc(gaps, func(gap Range) bool { return gap.From < offsets.To && offsets.From < gap.To }) {
+			return nil, nil
+		}
+		// A finding may be about the footer's statistics, and Iceberg may be unable to follow from a schema that is not the newest.
+		sound, examined := s.sound[name]
+		whole = whole && (sound || !examined) && checkFollows(s.def, schemaID) == nil && s.history.allows(name)
+	}
+	r := firstRun(files)
+	if !r.isComplete() {
+		return nil, errors.New("a file of the sorted run is missing")
+	}
+	for _, f := range files {
+		if pieces, err := s.readGroups(ctx, r, f); err != nil {
+			return pieces, err
+		}
+	}
+	return []piece{{run: r, offsets: r.offsets(), whole: whole}}, nil
+}
+
+// describeStored returns what the name and the footer of a data file say, which is all but its partition.
+func (s *Survey) describeStored(ctx context.Context, name string) (_ *dataFile, schemaID int16, _ error) {
 	footer, err := lakefile.Open(ctx, s.storage.Store, s.storage.key(name), s.sizes[name])
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	summary, err := footer.Summary()
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	file := File{Name: name}
 	file.setSummary(summary)
+	file.Rows = footer.Rows()
 	e, err := newEntry(file, 0, 0)
-	if err != nil {
-		return nil, err
-	}
-	f := &dataFile{entry: e}
-	if !slices.ContainsFunc(gaps, func(gap Range) bool { return gap.From < f.end() && e.offset < gap.To }) {
-		return nil, nil
-	}
-	f.entry.rows = footer.Rows()
+	return &dataFile{entry: e}, footer.SchemaID, err
+}
+
+// readGroups decodes a file of a run and sets its partition. It returns the readable row groups that have consecutive offsets, as
+// those of a sorted file do not.
+func (s *Survey) readGroups(ctx context.Context, r fileRun, f *dataFile) (pieces []piece, damage error) {
 	scan, err := s.openAll(ctx, f)
 	if err != nil {
 		return nil, err
@@ -147,18 +190,11 @@ func (s *Survey) readPieces(ctx context.Context, name string, gaps []Range) (pie
 			continue
 		}
 		f.entry.partition = partition
-		pieces = append(pieces, piece{file: f, offsets: offsets})
+		if !r.isSorted() {
+			pieces = append(pieces, piece{run: r, offsets: offsets})
+		}
 	}
-	if damage != nil && s.def.hasOffsets(f) { // the offsets of a row group are scattered over all of the file's
-		return nil, damage
-	}
-	if damage != nil {
-		return pieces, damage
-	}
-	// A finding may be about the footer's statistics, and Iceberg may be unable to follow from a schema that is not the newest.
-	sound, examined := s.sound[name]
-	whole := (sound || !examined) && checkFollows(s.def, footer.SchemaID) == nil && s.history.allows(name)
-	return []piece{{file: f, offsets: Range{From: f.entry.offset, To: f.end()}, whole: whole}}, nil
+	return pieces, damage
 }
 
 // fill covers a gap with pieces, each time with the one that reaches furthest.
@@ -173,13 +209,13 @@ func (v *Salvage) fill(gap Range, found []piece) {
 				best = p
 			}
 		}
-		if best.file == nil {
+		if best.run.files == nil {
 			v.Gaps = append(v.Gaps, Range{From: at, To: next})
 			at = next
 			continue
 		}
 		used := Range{From: at, To: min(best.offsets.To, gap.To)}
-		v.pieces = append(v.pieces, piece{file: best.file, offsets: used, whole: best.whole && used == best.offsets})
+		v.pieces = append(v.pieces, piece{run: best.run, offsets: used, whole: best.whole && used == best.offsets})
 		at = used.To
 	}
 }
@@ -210,8 +246,10 @@ func (v *Salvage) Write(ctx context.Context, end int64) (change Change, err erro
 	defer w.abort()
 	for _, p := range v.pieces {
 		if p.whole {
-			change.Added = append(change.Added, p.file.entry.file())
-		} else if err := w.copyRange(ctx, p.file, p.offsets.From-p.file.entry.offset, p.offsets.To-p.file.entry.offset); err != nil {
+			for _, f := range p.run.files {
+				change.Added = append(change.Added, f.entry.file())
+			}
+		} else if err := w.copyRange(ctx, p.run, p.offsets); err != nil {
 			return Change{}, err
 		}
 	}
@@ -220,7 +258,7 @@ func (v *Salvage) Write(ctx context.Context, end int64) (change Change, err erro
 	return change, err
 }
 
-// Quarantine copies the bucket's damaged data files to where no [Sweeper] deletes them, and returns the keys of the copies. They may
+// Quarantine copies all files of the bucket's damaged runs to where no [Sweeper] deletes them, and returns the keys of the copies. They may
 // be all that is left of some rows.
 func (v *Salvage) Quarantine(ctx context.Context) (keys []string, err error) {
 	for _, name := range v.unreadable {

@@ -40,19 +40,19 @@ func withShared(offsets map[Bucket]int64, files map[Bucket][]*dataFile) map[Buck
 
 // Share returns the changes that move the rows of all buckets of a partition, which are given, to shared files.
 func (t *Table) Share(ctx context.Context, def Definition, buckets []Bucket) (changes []Change, err error) {
-	var files []candidate
+	var runs []candidate
 	for _, b := range buckets {
 		change := t.newChange(def, b)
 		change.SameRows = true
 		change.Removed = t.namesIn(b)
 		changes = append(changes, change)
-		for _, f := range t.files[b] {
-			files = append(files, candidate{file: f, dead: f.dead})
+		for _, r := range runsOf(t.files[b]) {
+			runs = append(runs, candidate{run: r, dead: r.dead})
 		}
 	}
 	shared := t.newChange(def, buckets[0].Shared())
 	shared.SameRows = true
-	shared.Added, err = t.rewriteFiles(ctx, def, shared.Bucket, files)
+	shared.Added, err = t.rewriteRuns(ctx, def, shared.Bucket, runs, defaultShape)
 	return append(changes, shared), err
 }
 

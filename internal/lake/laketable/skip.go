@@ -12,6 +12,29 @@ import (
 	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
 )
 
+// wantsFile reports whether a row of a file may match, and makes it the current one.
+func (r *Reader) wantsFile(ctx context.Context, f *dataFile) (bool, error) {
+	if err := r.prepareFilter(ctx, f); err != nil {
+		return false, err
+	}
+	r.counters.Files++
+	matches := r.mayMatch(f.entry.rows, func(id int32) (lakefile.Metrics, bool) { m, ok := r.metrics[int(id)]; return m, ok })
+	if !matches {
+		r.counters.FilesSkipped++
+	}
+	return matches, nil
+}
+
+// wantsGroup reports whether a row of the current file's next row group may match.
+func (r *Reader) wantsGroup(s *scan) bool {
+	r.counters.RowGroups++
+	matches := r.mayMatch(s.atGroup(), func(id int32) (lakefile.Metrics, bool) { return s.file.Metrics(s.nextGroup, id) })
+	if !matches {
+		r.counters.RowGroupsSkipped++
+	}
+	return matches
+}
+
 // prepareFilter gets the metrics of a file, and maps the newest schema, under which the bounds of every file can be read.
 func (r *Reader) prepareFilter(ctx context.Context, f *dataFile) (err error) {
 	if r.options.Filter == nil {

@@ -135,7 +135,7 @@ func TestAFilterOnTheSortColumnReadsOneRowGroupAndKeepsTheOrderOfOffsets(t *test
 	for _, some := range all {
 		offsets = append(offsets, requireScattered(t, some)...)
 	}
-	require.EqualValues(t, rows-1500, counters.RowsSkipped+int64(len(offsets)))
+	require.EqualValues(t, rows-1500, counters.RowsSkipped+counters.RowsFiltered+int64(len(offsets)))
 	require.True(t, slices.IsSorted(offsets))
 	matches := slices.DeleteFunc(offsets, func(offset int64) bool { return scatteredKey(offset) != 500 })
 	require.Len(t, matches, rows/1000-1)
@@ -326,12 +326,14 @@ func TestABloomFilterHasEveryValueAlsoBeyondTheDictionaryAndFewOthers(t *testing
 func TestSortedMergesRewriteAByteAtMostFiveTimes(t *testing.T) {
 	f := newFixture(t, pairs)
 	f.def.SortBy = []string{"v"}
-	f.policy.TargetFileBytes = 2 << 20
+	f.policy.TargetFileBytes = 512 << 10
+	f.policy.SnapshotRetention = time.Minute
 	var appended, rewritten int64
 	for range 130 {
 		change := f.write(first, f.batch(first, pairRows(1000, keysFrom(f.table.Offset(first)))))
 		f.commit(change)
 		appended += addedBytes(change)
+		f.now = f.now.Add(time.Hour) // an idle bucket is merged most eagerly
 		rewritten += f.maintain(0)
 		require.LessOrEqual(t, f.table.Stats().DataFiles, int64(14))
 	}

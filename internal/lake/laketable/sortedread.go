@@ -4,16 +4,20 @@ import (
 	"context"
 	"io"
 
-	"github.com/tidemark-io/tidemark/internal/lake/lakefile"
+	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
 )
 
-// partsOfFile is the number of parts in which a file is sorted while the [SortSpace] is full. Each decodes the whole file.
-const partsOfFile = 16
+// A run is sorted in parts, each of which decodes all of it: in parts of maxFileWeight, which bounds the temporary file, and in
+// so many while the [SortSpace] is full.
+const partsWhenFull = 16
 
-// readSorted is [Reader.readFile] for a sorted file that is open.
-func (r *Reader) readSorted(ctx context.Context, f *dataFile) (Rows, error) {
+// readSorted is [Reader.readFile] for a sorted run.
+func (r *Reader) readSorted(ctx context.Context, run fileRun) (Rows, error) {
+	if r.options.Count {
+		return r.countSorted(ctx, run)
+	}
 	if r.sorted == nil {
-		if err := r.sortRange(ctx, f); err != nil {
+		if err := r.sortRange(ctx, run); err != nil {
 			return Rows{}, err
 		}
 	} else if r.suspended {
@@ -35,7 +39,6 @@ func (r *Reader) readSorted(ctx context.Context, f *dataFile) (Rows, error) {
 	}
 	if r.sorted.sparse {
 		rows.Offsets = part.offsets
-		r.counters.RowsSkipped += rows.Next - rows.Offset - int64(len(part.offsets))
 	}
 	if rows.Next == r.sorted.left.To {
 		r.closeSorted()
@@ -44,36 +47,86 @@ func (r *Reader) readSorted(ctx context.Context, f *dataFile) (Rows, error) {
 	return rows, nil
 }
 
-// sortRange sorts the next rows of the open file by their offsets.
-func (r *Reader) sortRange(ctx context.Context, f *dataFile) (err error) {
-	s := r.scan
-	space := r.table.storage.sortSpace()
-	offsets := Range{From: r.options.From, To: min(r.options.To, f.end())}
+// sortRange sorts the next rows of the current run by their offsets.
+func (r *Reader) sortRange(ctx context.Context, run fileRun) (err error) {
+	offsets := Range{From: r.options.From, To: min(r.options.To, run.live().To)}
 	if limit := r.options.Limit; limit > 0 && limit < offsets.Rows() {
 		offsets.To = offsets.From + limit
 	}
-	if space.isFull() {
-		offsets.To = min(offsets.To, offsets.From+f.entry.rows/partsOfFile+1)
+	parts := 1 + max(run.bytes, rowWeight*run.rows)/maxFileWeight
+	if r.table.storage.sortSpace().isFull() {
+		parts = partsWhenFull
 	}
+	offsets.To = min(offsets.To, offsets.From+run.rows/parts+1)
+	r.isReserved = false
+	s := &runScan{table: r.table, def: r.def, run: run, columns: r.options.Columns, offsets: offsets, selector: r}
+	r.sorted, err = s.sortByOffset(ctx)
+	r.scan = s.file
+	r.counters.BytesRead += s.bytesRead
+	if err == nil {
+		r.counters.RowsSkipped += offsets.Rows() - s.found
+		r.counters.RowsFiltered += s.found - r.sorted.sorter.rows
+	}
+	return err
+}
+
+// countSorted counts the matching rows of the current run, for which it need not sort them.
+func (r *Reader) countSorted(ctx context.Context, run fileRun) (Rows, error) {
+	offsets := Range{From: r.options.From, To: min(r.options.To, run.live().To)}
+	rows := Rows{Offset: offsets.From, Next: offsets.To}
+	r.isReserved = false
+	s := &runScan{table: r.table, def: r.def, run: run, columns: r.options.Columns, offsets: offsets, selector: r}
+	err := s.each(ctx, func(part scanned) error {
+		rows.Counted += part.rows.NumRows()
+		return nil
+	})
+	r.counters.BytesRead += s.bytesRead
+	if err != nil {
+		return Rows{}, err
+	}
+	r.counters.RowsSkipped += offsets.Rows() - s.found
+	r.counters.RowsFiltered += s.found
+	r.options.From = rows.Next
+	return rows, nil
+}
+
+// opened reserves the memory for a run, going by its first file. Reserving again would give up that of the rows collected so far.
+func (r *Reader) opened(ctx context.Context, s *scan) error {
+	if r.isReserved {
+		return nil
+	}
+	r.isReserved = true
 	var largest, total int64
 	for group := range s.file.Groups() {
 		bytes := s.file.MemoryToRead(group, s.fieldIDs())
 		largest = max(largest, bytes)
 		total += bytes
 	}
-	const decodedPerRead = 8 // a read holds only some of a row group's batches
-	if err := r.reserve(ctx, largest+min(decodedPerRead*total, space.memory())); err != nil {
-		return err
+	if r.options.Count {
+		return r.reserve(ctx, largest)
 	}
-	r.sorted, err = s.sortByOffset(ctx, space, offsets, func() bool {
-		r.counters.RowGroups++
-		matches := r.mayMatch(s.atGroup(), func(id int32) (lakefile.Metrics, bool) { return s.file.Metrics(s.nextGroup, id) })
-		if !matches {
-			r.counters.RowGroupsSkipped++
-		}
-		return matches
-	})
-	return err
+	const decodedPerRead = 8 // a read holds only some of a row group's batches
+	total *= decodedPerRead * int64(len(r.runs[0].files))
+	return r.reserve(ctx, largest+min(total, r.table.storage.sortSpace().memory()))
+}
+
+// conversionError is a value that does not fit the types of a reader's columns. It is no damage of a file.
+type conversionError struct{ error }
+
+// wantedRows applies the filter, so that only matching rows are sorted.
+func (r *Reader) wantedRows(ctx context.Context, s *scan, part scanned) (scanned, error) {
+	if r.options.Filter == nil {
+		return part, nil
+	}
+	rows, err := laketypes.Convert(part.rows, s.columns, r.options.Columns)
+	if err != nil {
+		return scanned{}, conversionError{err}
+	}
+	matches, err := r.options.Filter.Select(ctx, rows)
+	if err != nil {
+		return scanned{}, err
+	}
+	return part.take(matches)
 }
 
 // Suspend frees the memory that was reserved last, if the rows can be had again from a temporary file. The next read reserves it

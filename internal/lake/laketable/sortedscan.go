@@ -3,7 +3,7 @@ package laketable
 import (
 	"context"
 	"encoding/binary"
-	"fmt"
+	"iter"
 	"math"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -11,9 +11,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
 )
-
-// A sorted file of a log table has consecutive offsets like any other, but in another order. So each row has its offset in a hidden
-// column. Its dead rows are those with the lowest offsets, wherever they are.
 
 // offsetField has the offset of each row of a sorted file of a log table. Engines do not see it.
 var offsetField = laketypes.StoredField(laketypes.HiddenPrefix+"offset", arrow.PrimitiveTypes.Int64, false, laketypes.OffsetID)
@@ -54,110 +51,80 @@ func (s *scan) eachOfGroups(ctx context.Context, wanted func() bool, use func(sc
 	return nil
 }
 
-// eachWithin passes the rows that have some offsets to use, in the order of the file. It skips the row groups that wanted refuses.
-func (s *scan) eachWithin(ctx context.Context, offsets Range, wanted func() bool, use func(scanned) error) error {
-	return s.eachOfGroups(ctx, func() bool { return s.mayHave(offsets) && wanted() }, func(part scanned) error {
-		part, err := part.within(offsets)
-		if err != nil || len(part.offsets) == 0 {
-			return err
-		}
-		return use(part)
-	})
-}
-
-func everyGroup() bool { return true }
-
 func (r Range) has(offset int64) bool { return r.From <= offset && offset < r.To }
 
-// within returns the rows that have some offsets. Their position is lost.
-func (s scanned) within(offsets Range) (kept scanned, err error) {
-	var rows []int32
+// endOfOffsets returns the position after the last row of the next row group that has one of some offsets, or else the scan's
+// position. It reads only the offsets, and does not move the scan.
+func (s *scan) endOfOffsets(ctx context.Context, offsets Range) (end int64, err error) {
+	group, err := s.file.Read(ctx, s.nextGroup, []int32{laketypes.FieldID(offsetField)})
+	if err != nil {
+		return 0, err
+	}
+	end = s.position
+	for position := s.position; position < s.position+s.atGroup(); {
+		stored, count, err := group.Next()
+		if err != nil {
+			return 0, err
+		}
+		_, values, err := s.cutHidden(stored)
+		if err != nil {
+			return 0, err
+		}
+		for row, offset := range values {
+			if offsets.has(offset) {
+				end = position + int64(row) + 1
+			}
+		}
+		position += count
+	}
+	return end, nil
+}
+
+// within returns the rows that have some offsets.
+func (s scanned) within(offsets Range) (scanned, error) {
+	rows := make([]int32, 0, min(int64(len(s.offsets)), offsets.Rows()))
 	for row, offset := range s.offsets {
 		if offsets.has(offset) {
 			rows = append(rows, int32(row))
-			kept.times = append(kept.times, s.times[row])
-			kept.offsets = append(kept.offsets, offset)
 		}
 	}
-	kept.rows = s.rows
-	if len(rows) > 0 && len(rows) < len(s.offsets) {
-		kept.rows, err = arrowcast.Take(s.rows, rows)
+	return s.take(rows)
+}
+
+// take returns the rows with some ascending indices. Their position is lost.
+func (s scanned) take(rows []int32) (kept scanned, err error) {
+	switch len(rows) {
+	case 0:
+		return scanned{}, nil
+	case len(s.offsets):
+		return s, nil
 	}
+	kept = scanned{times: make([]int64, len(rows)), offsets: make([]int64, len(rows))}
+	for i, row := range rows {
+		kept.times[i] = s.times[row]
+		kept.offsets[i] = s.offsets[row]
+	}
+	kept.rows, err = arrowcast.Take(s.rows, rows)
 	return kept, err
 }
 
-// byOffset returns rows of a sorted file in the order of their offsets.
-type byOffset struct {
-	sorter sorter
-	key    string // of the file
-	schema *arrow.Schema
-	// left is the offsets that have not been returned. If sparse is set, those of some row groups are missing.
-	left   Range
-	sparse bool
-}
-
-// sortByOffset reads the rows that have some offsets, but no row group that wanted refuses. The caller closes the result.
-func (s *scan) sortByOffset(ctx context.Context, space *SortSpace, offsets Range, wanted func() bool) (*byOffset, error) {
-	b := &byOffset{sorter: sorter{space: space}, key: s.key, left: offsets}
-	reads := func() bool {
-		isWanted := wanted()
-		b.sparse = b.sparse || !isWanted
-		return isWanted
+// positionsOf returns where a file has some offsets of its run, and how many. It reads only their column, and only of a sorted file.
+func (t *Table) positionsOf(ctx context.Context, def Definition, f *dataFile, offsets Range) (_ iter.Seq[int64], found int64, _ error) {
+	if !def.hasOffsets(f) {
+		return func(yield func(int64) bool) {
+			for offset := offsets.From; offset < offsets.To; offset++ {
+				if !yield(offset - f.entry.offset) {
+					return
+				}
+			}
+		}, offsets.Rows(), nil
 	}
-	err := s.eachWithin(ctx, offsets, reads, func(part scanned) error {
-		b.schema = part.rows.Schema()
-		return b.sorter.add(ctx, part.packed(offsetKeys(part.offsets)))
-	})
-	if err == nil && !b.sparse && b.sorter.rows != offsets.Rows() {
-		err = fmt.Errorf("%s: it has %d rows for the %s", s.key, b.sorter.rows, offsets)
-	}
-	if err == nil {
-		err = b.sorter.finish(ctx)
-	}
-	if err != nil {
-		b.close()
-		return nil, err
-	}
-	return b, nil
-}
-
-func offsetKeys(offsets []int64) arrow.Array {
-	keys := make([]byte, 0, 8*len(offsets))
-	ends := make([]int32, 1, len(offsets)+1)
-	for _, offset := range offsets {
-		keys = binary.BigEndian.AppendUint64(keys, uint64(offset))
-		ends = append(ends, int32(len(keys)))
-	}
-	return binaryArray(keys, ends)
-}
-
-// next returns further rows, or io.EOF.
-func (b *byOffset) next() (scanned, error) {
-	sorted, err := b.sorter.next()
-	if err != nil {
-		return scanned{}, err
-	}
-	part := unpacked(sorted, b.schema)
-	for _, offset := range part.offsets {
-		if offset < b.left.From { // and so another is missing
-			return scanned{}, fmt.Errorf("%s: it has offset %d twice", b.key, offset)
-		}
-		b.left.From = offset + 1
-	}
-	return part, nil
-}
-
-func (b *byOffset) close() { b.sorter.close() }
-
-// positionsOf returns where a sorted file has some offsets. It reads only their column.
-func (t *Table) positionsOf(ctx context.Context, def Definition, f *dataFile, offsets Range) (rowSet, error) {
 	s, err := t.openScan(ctx, def, f, def.newest().At(nil), true)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	s.times = false
 	positions := newRowSet(f)
-	var found int64
 	err = s.eachOfGroups(ctx, func() bool { return s.mayHave(offsets) }, func(part scanned) error {
 		for row, offset := range part.offsets {
 			if offsets.has(offset) {
@@ -167,10 +134,7 @@ func (t *Table) positionsOf(ctx context.Context, def Definition, f *dataFile, of
 		}
 		return nil
 	})
-	if err == nil && found != offsets.Rows() {
-		err = fmt.Errorf("%s: it has %d rows for the %s", s.key, found, offsets)
-	}
-	return positions, err
+	return positions.all, found, err
 }
 
 // countBefore returns how many rows of a sorted file were committed before a time in ms. Those have its lowest offsets.

@@ -1,11 +1,14 @@
 package laketable
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"math"
+	"math/rand/v2"
 	"slices"
+	"sort"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -13,23 +16,35 @@ import (
 	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
 )
 
-// A sorted file has about so many row groups, of which a filter on the first sort column reads one. Smaller ones than minGroupRows
-// would compress badly.
+// A sorted run has about so many row groups, of which a filter on the first sort column reads one. With smaller ones, engines would
+// spend more on the footer than they save.
 const (
 	sortedGroups = 32
 	minGroupRows = 32 << 10
+	maxGroupRows = 128 << 10
 )
 
-// unsortedFile collects the rows of the next sorted file.
-type unsortedFile struct {
+// runShape is how a sorted run is written.
+type runShape struct {
+	fileBytes int64
+	merges    int32 // for [runPart]
+}
+
+var defaultShape = runShape{fileBytes: defaultSortedFileBytes}
+
+// unsortedRun collects the rows of the next sorted run.
+type unsortedRun struct {
 	sorter    sorter
 	partition Partition
 	keys      *laketypes.Mapping // of the sort columns
 	// In a log table, the lowest offset with its time, and the highest.
 	first, time, last int64
+	// Once the rows are sorted, the name of the next file and the key that was written last.
+	name    fileName
+	lastKey []byte
 }
 
-// collect adds rows of one partition to the next sorted file. In a log table, that must get consecutive offsets, in any order.
+// collect adds rows of one partition to the next sorted run. In a log table, that must get consecutive offsets, in any order.
 func (w *dataWriter) collect(ctx context.Context, part scanned, partition Partition) error {
 	order := w.arrangement.order
 	if w.unsorted == nil {
@@ -37,7 +52,7 @@ func (w *dataWriter) collect(ctx context.Context, part scanned, partition Partit
 		if err != nil {
 			return err
 		}
-		w.unsorted = &unsortedFile{sorter: sorter{space: w.table.storage.sortSpace()}, partition: partition, keys: keys, first: math.MaxInt64}
+		w.unsorted = &unsortedRun{sorter: sorter{space: w.table.storage.sortSpace()}, partition: partition, keys: keys, first: math.MaxInt64}
 	}
 	f := w.unsorted
 	// The keys are of the values that engines see, such as times that are rounded down, so that the declared order is true.
@@ -55,23 +70,21 @@ func (w *dataWriter) collect(ctx context.Context, part scanned, partition Partit
 	return f.sorter.add(ctx, part.packed(sortKeys(stored[:len(order.positions)])))
 }
 
-// writeSorted sorts the collected rows into a new open file.
+// writeSorted sorts the collected rows into files, and leaves the last one open.
 func (w *dataWriter) writeSorted(ctx context.Context) error {
 	f := w.unsorted
 	w.unsorted = nil
 	defer f.sorter.close()
-	name := fileName{orderID: w.arrangement.order.id}
+	// The ids of a run must not wrap around, since its names sort by them.
+	f.name = fileName{dataID: uint64(rand.Int64()), orderID: w.arrangement.order.id, run: runPart{rows: f.sorter.rows, merges: w.shape.merges}}
 	if !w.def.keyed() {
 		if f.last-f.first+1 != f.sorter.rows {
 			return fmt.Errorf("there are %d rows for the offsets %d to %d of bucket %s", f.sorter.rows, f.first, f.last, w.bucket)
 		}
-		name.offset = f.first
-		name.time = f.time
+		f.name.offset = f.first
+		f.name.time = f.time
 	}
 	if err := f.sorter.finish(ctx); err != nil {
-		return err
-	}
-	if err := w.startFile(ctx, name, f.partition, max(f.sorter.rows/sortedGroups, minGroupRows)); err != nil {
 		return err
 	}
 	for ctx.Err() == nil {
@@ -79,15 +92,55 @@ func (w *dataWriter) writeSorted(ctx context.Context) error {
 		if err == io.EOF {
 			return nil
 		}
-		if err != nil {
-			return err
+		if err == nil {
+			err = w.writeToRun(ctx, f, sorted)
 		}
-		part := unpacked(sorted, w.def.newest().Schema)
-		if err := w.encode(part, sizeOf(part.rows)); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
+}
+
+// writeToRun writes the next rows of a sorter, and begins a file whenever one is full.
+func (w *dataWriter) writeToRun(ctx context.Context, f *unsortedRun, sorted arrow.RecordBatch) error {
+	rowBytes := meanRowBytes(sorted)
+	for sorted.NumRows() > 0 {
+		if w.open == nil {
+			if err := w.startFile(ctx, f.name, f.partition, min(max(f.sorter.rows/sortedGroups, minGroupRows), maxGroupRows)); err != nil {
+				return err
+			}
+			f.name.dataID++
+			f.name.run.index++
+		}
+		keys := keysOf(sorted)
+		count := w.rowsThatFit(keys, f.lastKey)
+		if count == 0 {
+			if err := w.endFile(); err != nil {
+				return err
+			}
+			continue
+		}
+		if err := w.encode(unpacked(sorted.NewSlice(0, count), w.def.newest().Schema), count*rowBytes); err != nil {
+			return err
+		}
+		f.lastKey = keys.Value(int(count) - 1)
+		sorted = sorted.NewSlice(count, sorted.NumRows())
+	}
+	return nil
+}
+
+// rowsThatFit returns how many of the next rows belong in the open file. A full one still takes those with its last key, so that no
+// key is in two files, but only up to twice its size.
+func (w *dataWriter) rowsThatFit(keys *array.Binary, lastKey []byte) int64 {
+	room := w.shape.fileBytes - max(w.open.Size(), w.arrangement.weigh(w.file.Rows))
+	switch {
+	case room > 0 || w.file.Rows == 0:
+		return min(max(room/w.arrangement.weigh(1), 1), int64(keys.Len()))
+	case room <= -w.shape.fileBytes:
+		return 0
+	}
+	return int64(sort.Search(keys.Len(), func(i int) bool { return !bytes.Equal(keys.Value(i), lastKey) }))
 }
 
 // consecutive returns so many offsets from the first on.

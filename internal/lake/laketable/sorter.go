@@ -34,6 +34,7 @@ type sorter struct {
 	pendingBytes int64
 	file         *spillFile // nil before the first run
 	runs         [][]block
+	lastKey      []byte // of the last run
 
 	// After finish, one of them has the rows.
 	inMemory *sortedRun
@@ -53,7 +54,7 @@ func (s *sorter) spilledBytes() int64 {
 	return s.file.size
 }
 
-// add keeps the rows. All have one schema.
+// add keeps the rows, of which there is at least one. All have one schema.
 func (s *sorter) add(ctx context.Context, rows arrow.RecordBatch) error {
 	size := sizeOf(rows)
 	if s.pendingBytes+size > s.runBytes() {
@@ -77,9 +78,33 @@ func (s *sorter) spill(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	run, err := s.writeRun(ctx, s.sortPending().next)
-	s.runs = append(s.runs, run)
+	rows, err := s.sortPending().all()
+	if err != nil {
+		return err
+	}
+	keys := keysOf(rows)
+	// Rows that arrive in order, as those of a sorted file do, extend the last run.
+	if len(s.runs) == 0 || bytes.Compare(keys.Value(0), s.lastKey) < 0 {
+		s.runs = append(s.runs, nil)
+	}
+	s.lastKey = bytes.Clone(keys.Value(keys.Len() - 1))
+	blocks, err := s.writeRun(ctx, slicesOf(rows))
+	s.runs[len(s.runs)-1] = append(s.runs[len(s.runs)-1], blocks...)
 	return err
+}
+
+// slicesOf returns a function that returns about so many further bytes of some rows, or io.EOF.
+func slicesOf(rows arrow.RecordBatch) func(maxBytes int64) (arrow.RecordBatch, error) {
+	rowBytes := meanRowBytes(rows)
+	var end int64
+	return func(maxBytes int64) (arrow.RecordBatch, error) {
+		if end == rows.NumRows() {
+			return nil, io.EOF
+		}
+		start := end
+		end = min(start+max(maxBytes/rowBytes, 1), rows.NumRows())
+		return rows.NewSlice(start, end), nil
+	}
 }
 
 // writeRun stores batches until next returns io.EOF.
@@ -187,6 +212,14 @@ func (s *sorter) sortPending() *sortedRun {
 		order[i] = sorted.row
 	}
 	return &sortedRun{rows: rows, order: order}
+}
+
+// all is much faster than many calls of next, since each column stays in the processor's cache while it is copied.
+func (r *sortedRun) all() (arrow.RecordBatch, error) {
+	if slices.IsSorted(r.order) {
+		return r.rows, nil
+	}
+	return arrowcast.Take(r.rows, r.order)
 }
 
 func (r *sortedRun) next(maxBytes int64) (arrow.RecordBatch, error) {

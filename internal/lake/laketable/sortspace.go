@@ -1,15 +1,16 @@
 package laketable
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"os"
+	"slices"
 	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/klauspost/compress/s2"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 )
@@ -28,7 +29,7 @@ type SortSpace struct {
 	Dir string
 	// MemoryBytes is about the most that one sort holds. The default is 32 MiB.
 	MemoryBytes int64
-	// DiskBytes is the size of all temporary files above which a [Reader] sorts only a part of a file at a time. The default is 1 GiB.
+	// DiskBytes is the size of all temporary files above which a [Reader] sorts only a part of a run at a time. The default is 1 GiB.
 	DiskBytes int64
 
 	used atomic.Int64
@@ -43,12 +44,14 @@ func (s *SortSpace) isFull() bool { return s.Used() >= cmp.Or(s.DiskBytes, defau
 
 func (s Storage) sortSpace() *SortSpace { return cmp.Or(s.Sorts, &SortSpace{}) }
 
-// spillFile holds compressed batches until it is closed.
+// spillFile holds compressed batches until it is closed. S2 takes a fraction of the time of zstd, for more space.
 type spillFile struct {
 	space  *SortSpace
 	file   *os.File // nil if memory has the content
 	memory []byte
 	size   int64
+	// raw and compressed are reused for each block.
+	raw, compressed []byte
 }
 
 // block is where a batch is in a [spillFile].
@@ -76,12 +79,18 @@ func (s *SortSpace) newFile() (*spillFile, error) {
 }
 
 func (f *spillFile) write(rows arrow.RecordBatch) (block, error) {
-	message, err := arrowbatch.NewMessage(rows, arrowbatch.Zstd)
+	message, err := arrowbatch.NewMessage(rows, arrowbatch.None)
 	if err != nil {
 		return block{}, err
 	}
 	metadata := message.Metadata()
-	data := bytes.Join(append([][]byte{metadata}, message.Body()...), nil)
+	f.raw = f.raw[:0]
+	for _, part := range message.Body() { // first, which keeps its buffers aligned
+		f.raw = append(f.raw, part...)
+	}
+	f.raw = append(f.raw, metadata...)
+	f.compressed = s2.Encode(f.compressed[:cap(f.compressed)], f.raw)
+	data := f.compressed
 	if f.file == nil {
 		f.memory = append(f.memory, data...)
 	} else if _, err := f.file.WriteAt(data, f.size); err != nil {
@@ -94,7 +103,8 @@ func (f *spillFile) write(rows arrow.RecordBatch) (block, error) {
 }
 
 func (f *spillFile) read(b block, schema *arrow.Schema) (arrow.RecordBatch, error) {
-	data := make([]byte, b.bytes)
+	f.compressed = slices.Grow(f.compressed[:0], b.bytes)
+	data := f.compressed[:b.bytes]
 	if f.file == nil {
 		copy(data, f.memory[b.start:])
 	} else if _, err := f.file.ReadAt(data, b.start); err != nil {
@@ -103,7 +113,12 @@ func (f *spillFile) read(b block, schema *arrow.Schema) (arrow.RecordBatch, erro
 	if crc32.Checksum(data, castagnoli) != b.checksum {
 		return nil, fmt.Errorf("%w: it does not have what was written", ErrTemporaryFile)
 	}
-	message, err := arrowbatch.ParseMessage(data[:b.metadataBytes], data[b.metadataBytes:])
+	raw, err := s2.Decode(nil, data)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrTemporaryFile, err)
+	}
+	bodyBytes := len(raw) - b.metadataBytes
+	message, err := arrowbatch.ParseMessage(raw[bodyBytes:], raw[:bodyBytes])
 	if err != nil {
 		return nil, err
 	}

@@ -66,10 +66,10 @@ type Survey struct {
 	def     Definition
 	depth   Depth
 	admit   Admit
-	known   map[string]Finding  // by key, from an earlier survey
-	sizes   map[string]int64    // of the table's files in the store, by name
-	sound   map[string]bool     // by name, for the files that were examined
-	stored  map[Bucket][]string // the names of the data files in the store; nil before its first use
+	known   map[string]Finding    // by key, from an earlier survey
+	sizes   map[string]int64      // of the table's files in the store, by name
+	sound   map[string]bool       // by name, for the files that were examined
+	stored  map[Bucket][][]string // for [Survey.storedRuns]; nil before its first use
 
 	metadata *metadata // nil if it is lost
 	// files has what the readable manifests of the current snapshot list, and allListed says that those are all.
@@ -330,8 +330,8 @@ func (t *Table) Gaps(b Bucket, r Range) []Range { return gaps(t.files[b], r) }
 
 func gaps(files []*dataFile, r Range) []Range {
 	var covered []Range
-	for _, f := range files {
-		covered = append(covered, Range{From: f.entry.offset + f.dead, To: f.end()})
+	for _, run := range runsOf(files) {
+		covered = append(covered, run.live())
 	}
 	return r.Without(covered)
 }

@@ -95,14 +95,12 @@ type Table struct {
 	rewritten bool
 }
 
-// dataFile is a data file of the current snapshot. Those of a log table's bucket are in the order of their offsets.
+// dataFile is a data file of the current snapshot. Those of a bucket are in the order of [compareFiles].
 type dataFile struct {
 	entry   *entry
 	deletes []*entry
 	dead    int64 // deleted rows; in a log table, those with the lowest offsets
 }
-
-func (f *dataFile) end() int64 { return f.entry.offset + f.entry.rows }
 
 // names returns the file and its delete files.
 func (f *dataFile) names() []string {
@@ -182,9 +180,7 @@ func (t *Table) groupFiles() error {
 		f.dead += e.rows
 	}
 	for _, files := range t.files {
-		slices.SortFunc(files, func(a, b *dataFile) int {
-			return cmp.Or(cmp.Compare(a.entry.offset, b.entry.offset), cmp.Compare(a.entry.name, b.entry.name))
-		})
+		slices.SortFunc(files, compareFiles)
 	}
 	return nil
 }
@@ -220,7 +216,12 @@ func (t *Table) Ends() Ends { return Ends{Pointer: t.pointer, Offsets: t.metadat
 func (t *Table) Offsets() map[Bucket]int64 { return withShared(t.metadata.offsets, t.files) }
 
 // Start returns the first offset that a log table has of a bucket, or [Table.Offset] if it has no rows.
-func (t *Table) Start(b Bucket) int64 { return t.startOfFile(b, 0) }
+func (t *Table) Start(b Bucket) int64 {
+	if len(t.files[b]) == 0 {
+		return t.Offset(b)
+	}
+	return firstRun(t.files[b]).live().From
+}
 
 // Bytes returns the size of a bucket's data files.
 func (t *Table) Bytes(b Bucket) (bytes int64) {
@@ -231,16 +232,16 @@ func (t *Table) Bytes(b Bucket) (bytes int64) {
 }
 
 // OffsetForBytes returns the highest offset of a log table's bucket from which on it has at least keep bytes, taking the
-// rows of a file to be of one size. It is [Table.Start] if the bucket is smaller.
+// rows of a run to be of one size. It is [Table.Start] if the bucket is smaller.
 func (t *Table) OffsetForBytes(b Bucket, keep int64) int64 {
 	if keep <= 0 {
 		return t.Offset(b)
 	}
-	for _, f := range slices.Backward(t.files[b]) {
-		if f.entry.bytes >= keep {
-			return f.entry.offset + max(int64(float64(f.entry.rows)*float64(f.entry.bytes-keep)/float64(f.entry.bytes)), f.dead)
+	for _, r := range slices.Backward(runsOf(t.files[b])) {
+		if r.bytes >= keep {
+			return r.first.offset + max(int64(float64(r.rows)*float64(r.bytes-keep)/float64(r.bytes)), r.dead)
 		}
-		keep -= f.entry.bytes
+		keep -= r.bytes
 	}
 	return t.Start(b)
 }

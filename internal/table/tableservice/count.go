@@ -44,7 +44,7 @@ func (s *Service) Count(ctx context.Context, name string, selection protocol.Sel
 	var mu sync.Mutex
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(concurrentCounts)
-	for _, e := range splitLarge(whole) {
+	for _, e := range s.splitLarge(p, whole) {
 		group.Go(func() error {
 			counted, err := s.countTicket(ctx, e.Ticket)
 			mu.Lock()

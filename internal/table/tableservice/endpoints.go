@@ -9,6 +9,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -48,7 +50,7 @@ func (s *Service) Endpoints(p *Plan) []Endpoint {
 	if grouped {
 		endpoints = groupEndpoints(endpoints)
 	} else {
-		endpoints = splitLarge(endpoints)
+		endpoints = s.splitLarge(p, endpoints)
 	}
 	nodes := s.liveAddresses()
 	for i := range endpoints {
@@ -64,12 +66,12 @@ func (s *Service) Endpoints(p *Plan) []Endpoint {
 }
 
 // splitLarge divides the ranges of pinned tickets. One with a limit or of stored batches stays whole.
-func splitLarge(whole []Endpoint) (split []Endpoint) {
+func (s *Service) splitLarge(p *Plan, whole []Endpoint) (split []Endpoint) {
 	rowsOf := func(t protocol.Scan) int64 {
 		if !t.Pinned || !t.Merge || t.Limit != nil {
 			return 0
 		}
-		return *t.To - *t.Offset
+		return *t.To - s.splittableFrom(p, t)
 	}
 	var total int64
 	for _, e := range whole {
@@ -79,13 +81,25 @@ func splitLarge(whole []Endpoint) (split []Endpoint) {
 		rows := rowsOf(e.Ticket)
 		for parts := rows / max(splitRows, total/splitEndpoints); parts > 1; parts-- {
 			first, from, to := e, *e.Ticket.Offset, *e.Ticket.To
-			setRange(&first.Ticket, from, from+(to-from)/parts)
+			rows -= rows / parts
+			setRange(&first.Ticket, from, to-rows)
 			setRange(&e.Ticket, *first.Ticket.To, to)
 			split = append(split, first)
 		}
 		split = append(split, e)
 	}
 	return split
+}
+
+// splittableFrom returns the offset from which a pinned ticket may be divided. Rows that only a sorted lake has stay together, since
+// each part would decode the same files.
+func (s *Service) splittableFrom(p *Plan, t protocol.Scan) int64 {
+	sortBy := p.Table.Options.SortBy
+	if len(sortBy) == 0 || tablecatalog.IsUnsorted(sortBy) {
+		return *t.Offset
+	}
+	extent, _ := tablethost.ExtentOf(s.o.Meta.View(), bucketID(t.Bucket)) // the read reports the error
+	return min(max(*t.Offset, extent.Evicted), *t.To)
 }
 
 func (s *Service) liveAddresses() (addresses []string) {

@@ -125,7 +125,8 @@ func TestFilterSkipsRangesOfTheLog(t *testing.T) {
 func TestLargeRangesAreSplitIntoEndpoints(t *testing.T) {
 	ticket := protocol.Scan{Pinned: true, Merge: true}
 	setRange(&ticket, 7, 7+3*splitRows+2)
-	parts := splitLarge([]Endpoint{{Ticket: ticket}})
+	s, plan := &Service{}, &Plan{Table: &protocol.Table{}}
+	parts := s.splitLarge(plan, []Endpoint{{Ticket: ticket}})
 	require.Len(t, parts, 3)
 	next := *ticket.Offset
 	for _, e := range parts {
@@ -135,5 +136,5 @@ func TestLargeRangesAreSplitIntoEndpoints(t *testing.T) {
 	require.Equal(t, *ticket.To, next)
 
 	ticket.Limit = new(int64(5))
-	require.Len(t, splitLarge([]Endpoint{{Ticket: ticket}}), 1)
+	require.Len(t, s.splitLarge(plan, []Endpoint{{Ticket: ticket}}), 1)
 }

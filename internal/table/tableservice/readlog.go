@@ -20,6 +20,7 @@ func (sc *scanner) read(ctx context.Context, to int64) error {
 	request := ReadRequest{
 		From: sc.next, To: to, MaxRows: sc.sender.maxRows(), MaxBytes: int(min(readBytes, sc.sender.bytesLeft)),
 		Columns: sc.columns.selected, Filter: sc.columns.filter, Counters: &sc.sender.counted.ScanCounters, Merge: sc.ticket.Merge,
+		Count: sc.ticket.Count,
 	}
 	read, err := sc.readSource(ctx, request)
 	if err != nil {
@@ -36,6 +37,7 @@ func (sc *scanner) read(ctx context.Context, to int64) error {
 	}
 	info := protocol.Batch{BaseOffset: sc.next, LastOffset: read.Next - 1, CommitTimestamp: valueOr(read.CommitTimestamp, -1), Changes: read.Changes}
 	sc.next = read.Next
+	sc.sender.count(read.Counted)
 	if read.Rows == nil {
 		return nil
 	}

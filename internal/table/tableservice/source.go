@@ -62,6 +62,8 @@ type ReadRequest struct {
 	Counters *protocol.ScanCounters
 	// Merge allows decoded rows of several commits in one result.
 	Merge bool
+	// Count says that the reader needs only the number of matching rows, and allows [ReadResult.Counted].
+	Count bool
 }
 
 // ReadResult has the rows in [From, Next), as stored batches or decoded. It has neither if no record there is
@@ -73,6 +75,8 @@ type ReadResult struct {
 	Rows arrow.RecordBatch
 	// Offsets has the offset of each of the Rows if the source has used the filter to skip rows between them.
 	Offsets []int64
+	// Counted is the number of matching rows that the source has counted instead of returning them.
+	Counted int64
 	// Version has the field ids of Rows. If nil, they are the columns' positions.
 	Version *arrowcast.Version
 	// Changes has the change type of each of the Rows of a changelog.
