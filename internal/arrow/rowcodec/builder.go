@@ -24,15 +24,20 @@ func Decode(schema *arrow.Schema, rows [][]byte) arrow.RecordBatch {
 }
 
 // DecodeSome is [Decode] for the cells at ascending positions, whose columns are those of schema. It skips the other cells.
-func DecodeSome(schema *arrow.Schema, positions []int, rows [][]byte) arrow.RecordBatch {
+// packed says for each row whether it is in the form of [AppendPacked].
+func DecodeSome(schema *arrow.Schema, positions []int, rows [][]byte, packed []bool) arrow.RecordBatch {
 	builders := make([]builder, len(positions))
 	for c := range builders {
 		builders[c] = newBuilder(schema.Field(c).Type, len(rows))
 	}
-	for _, row := range rows {
+	for i, row := range rows {
 		next := 0
 		for c, position := range positions {
-			row = builders[c].appendCell(skipCells(row, position-next))
+			if packed[i] {
+				row = builders[c].appendPacked(skipPacked(row, position-next))
+			} else {
+				row = builders[c].appendCell(skipCells(row, position-next))
+			}
 			next = position + 1
 		}
 	}

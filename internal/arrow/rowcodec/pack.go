@@ -70,13 +70,9 @@ func AppendUnpacked(row, packed []byte) []byte {
 			row = appendInteger(row, int64(tag-tagTwoByte)<<8|int64(packed[at+1]), 8)
 			at += 2
 		case tag > tagLong:
-			last := at + int(tag&7)
-			n := int64(int8(packed[last]))
-			for i := last - 1; i > at; i-- {
-				n = n<<8 | int64(packed[i])
-			}
-			row = appendInteger(row, n, 4<<(tag>>3&3))
-			at = last + 1
+			end := at + int(packedSizes[tag])
+			row = appendInteger(row, signExtended(packed[at+1:end]), 4<<(tag>>3&3))
+			at = end
 		case tag == tagLong:
 			end := len(packed) - len(skipCells(packed[at+1:], 1))
 			row = append(row, packed[at+1:end]...)
@@ -88,6 +84,70 @@ func AppendUnpacked(row, packed []byte) []byte {
 		}
 	}
 	return row
+}
+
+func signExtended(low []byte) int64 {
+	n := int64(int8(low[len(low)-1]))
+	for i := len(low) - 2; i >= 0; i-- {
+		n = n<<8 | int64(low[i])
+	}
+	return n
+}
+
+// packedSizes has the size of a packed cell by its first byte, except for tagLong.
+var packedSizes = func() (sizes [256]byte) {
+	for tag := range sizes {
+		switch {
+		case tag >= tagOneByte:
+			sizes[tag] = 1
+		case tag >= tagTwoByte:
+			sizes[tag] = 2
+		case tag >= tagLong:
+			sizes[tag] = byte(1 + tag&7)
+		default:
+			sizes[tag] = byte(max(tag, 1))
+		}
+	}
+	return sizes
+}()
+
+// skipPacked returns a packed row without its first n cells.
+func skipPacked(packed []byte, n int) []byte {
+	for range n {
+		if packed[0] == tagLong {
+			packed = skipCells(packed[1:], 1)
+		} else {
+			packed = packed[packedSizes[packed[0]]:]
+		}
+	}
+	return packed
+}
+
+// appendPacked appends the first cell of a packed row and returns the others.
+func (b *builder) appendPacked(packed []byte) (rest []byte) {
+	tag := packed[0]
+	size, width := packedSizes[tag], 8
+	var n int64
+	switch {
+	case tag >= tagOneByte:
+		n = int64(tag-tagOneByte) + minOneByte
+	case tag >= tagTwoByte:
+		n = int64(tag-tagTwoByte)<<8 | int64(packed[1])
+	case tag > tagLong:
+		n, width = signExtended(packed[1:size]), 4<<(tag>>3&3)
+	case tag == tagLong:
+		return b.appendCell(packed[1:])
+	default:
+		return b.appendCell(packed)
+	}
+	if b.width == 8 {
+		b.values = binary.LittleEndian.AppendUint64(b.values, uint64(n))
+		b.length++
+	} else {
+		var cell [17]byte
+		b.appendCell(appendInteger(cell[:0], n, width))
+	}
+	return packed[size:]
 }
 
 // appendInteger appends the cell of an integer of 4, 8 or 16 bytes.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 )
 
@@ -57,6 +58,16 @@ func TestUnpackingRestoresEveryRow(t *testing.T) {
 			}
 			row = AppendCell(row, value)
 		}
-		require.Equal(t, row, AppendUnpacked(nil, AppendPacked(nil, row)))
+		packed := AppendPacked(nil, row)
+		require.Equal(t, row, AppendUnpacked(nil, packed))
+
+		value, rest := NextCell(row)
+		b := newBuilder(arrow.BinaryTypes.Binary, 1)
+		if len(value) > 0 && random.IntN(2) == 0 {
+			b = newBuilder(&arrow.FixedSizeBinaryType{ByteWidth: len(value)}, 1)
+		}
+		require.Equal(t, skipPacked(packed, 1), b.appendPacked(packed))
+		require.Equal(t, string(value), string(b.values))
+		require.Equal(t, rest, AppendUnpacked([]byte{}, skipPacked(packed, 1)))
 	}
 }

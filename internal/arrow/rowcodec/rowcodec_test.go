@@ -37,6 +37,17 @@ func TestRowsOfAnyTypeRoundTrip(t *testing.T) {
 		decoded := Decode(rows.Schema(), encode(rows))
 		require.NoError(t, array.ValidateRecordFull(decoded))
 		require.Equal(t, arrowtest.Lines(rows), arrowtest.Lines(decoded))
+
+		mixed, packed := encode(rows), make([]bool, rows.NumRows())
+		for i := 0; i < len(mixed); i += 2 {
+			mixed[i] = AppendPacked(nil, mixed[i])
+			packed[i] = true
+		}
+		for at, field := range rows.Schema().Fields() {
+			schema := arrow.NewSchema([]arrow.Field{field}, nil)
+			column := array.NewRecordBatch(schema, rows.Columns()[at:at+1], rows.NumRows())
+			require.Equal(t, arrowtest.Lines(column), arrowtest.Lines(DecodeSome(schema, []int{at}, mixed, packed)))
+		}
 	}
 }
 

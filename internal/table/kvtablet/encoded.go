@@ -14,6 +14,7 @@ import (
 type scanBuffer struct {
 	values []byte
 	rows   [][]byte
+	packed []bool // for each row
 }
 
 var scanBuffers = sync.Pool{New: func() any { return &scanBuffer{values: make([]byte, 0, scanBytes)} }}
@@ -32,6 +33,29 @@ func newEncodedRows(versions []arrowcast.Version) *EncodedRows {
 	return e
 }
 
+// add copies a stored value, unless it is a tombstone. One of the newest schema stays packed, since most of its cells may never be read.
+func (e *EncodedRows) add(value []byte) error {
+	if isTombstone(value) {
+		return nil
+	}
+	packed := isPacked(value) && schemaIDOf(value) == e.rows.newest.ID
+	e.buffer.packed = append(e.buffer.packed, packed)
+	if !packed {
+		return e.rows.addCopy(value)
+	}
+	e.rows.add(e.rows.copy(value))
+	return nil
+}
+
+func (e *EncodedRows) decodeAll() arrow.RecordBatch {
+	schema := e.Version().Schema
+	positions := make([]int, schema.NumFields())
+	for i := range positions {
+		positions[i] = i
+	}
+	return rowcodec.DecodeSome(schema, positions, e.rows.rows, e.buffer.packed)
+}
+
 // Version returns the schema version that was the newest when the scan began.
 func (e *EncodedRows) Version() arrowcast.Version { return e.rows.newest }
 
@@ -43,6 +67,7 @@ func (e *EncodedRows) Keep(indices []int32) {
 	rows := e.rows.rows
 	for to, from := range indices {
 		rows[to] = rows[from]
+		e.buffer.packed[to] = e.buffer.packed[from]
 	}
 	clear(rows[len(indices):])
 	e.rows.rows = rows[:len(indices)]
@@ -54,12 +79,13 @@ func (e *EncodedRows) Decode(wanted arrowcast.Version) (arrow.RecordBatch, error
 	slices.Sort(positions)
 	positions = slices.Compact(positions)
 	stored := e.Version().At(positions)
-	return arrowcast.ByID(stored, wanted).Convert(rowcodec.DecodeSome(stored.Schema, positions, e.rows.rows))
+	return arrowcast.ByID(stored, wanted).Convert(rowcodec.DecodeSome(stored.Schema, positions, e.rows.rows, e.buffer.packed))
 }
 
 // Release returns the memory of the rows. Call it once, as the last call.
 func (e *EncodedRows) Release() {
 	clear(e.rows.rows) // a row that did not fit the buffer has memory of its own
 	e.buffer.rows = e.rows.rows[:0]
+	e.buffer.packed = e.buffer.packed[:0]
 	scanBuffers.Put(e.buffer)
 }

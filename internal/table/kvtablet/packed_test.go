@@ -44,6 +44,17 @@ func TestRowsArePackedOnlyOnceAllNodesCanReadThem(t *testing.T) {
 	upgraded.Store(true)
 	r.upsert("k n", `[2,-500]`)
 	check(`[1,2,"a"] [2,-1000,""]`, false, true)
+
+	scan, err := r.Scan()
+	require.NoError(t, err)
+	defer scan.Close()
+	encoded, err := scan.NextEncoded(2)
+	require.NoError(t, err)
+	defer encoded.Release()
+	encoded.Keep([]int32{1})
+	rows, err := encoded.Decode(version.At([]int{1}))
+	require.NoError(t, err)
+	require.Equal(t, `[-1000]`, arrowtest.Text(rows))
 }
 
 func TestPackingNeverMakesOrChangesATombstone(t *testing.T) {

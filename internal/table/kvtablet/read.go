@@ -247,14 +247,14 @@ func (s *Scan) Next(limit int64) (Rows, error) {
 		return Rows{}, err
 	}
 	defer encoded.Release()
-	return Rows{encoded.rows.decode(), encoded.Version()}, nil
+	return Rows{encoded.decodeAll(), encoded.Version()}, nil
 }
 
 // NextEncoded is [Scan.Next] for a caller that needs only some of the columns or rows. Unless it fails, release the result.
 func (s *Scan) NextEncoded(limit int64) (*EncodedRows, error) {
 	encoded := newEncodedRows(s.versions)
 	found := encoded.rows
-	err := s.each(func() bool { return found.bytes() < scanBytes && int64(len(found.rows)) < limit }, found.addCopy)
+	err := s.each(func() bool { return found.bytes() < scanBytes && int64(len(found.rows)) < limit }, encoded.add)
 	if err != nil {
 		encoded.Release()
 		return nil, err
