@@ -6,6 +6,12 @@ set -euo pipefail
 # when the race detector turns cgo on. Binaries are stripped, and debugging information costs a fifth of the compiler's time.
 flags=(-trimpath -vet=off '-tags=disable_grpc_modules,pebblegozstd' -gcflags=all=-dwarf=false)
 
+# Inlining takes half or more of the time to compile these. Parquet uses the first for dictionary arrays and fixed-size lists, and
+# pgconn takes one constant from the second.
+for package in github.com/apache/arrow-go/v18/arrow/compute/internal/kernels github.com/jackc/pgx/v5/pgtype; do
+	flags+=("'-gcflags=$package=-dwarf=false -l'")
+done
+
 # has_memory BYTES: whether the machine, and the container if there is one, are known to have that much.
 has_memory() {
 	local pages file limit
