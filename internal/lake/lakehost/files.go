@@ -101,6 +101,7 @@ func (s snapshot) RequestRound() { s.owner.loads.join(s.owner.wake) }
 func (s snapshot) Columns(t *tablecatalog.Table) ([]protocol.FileColumn, error) {
 	definition := definitionOf(t)
 	if s.lake.NeedsRewrite(definition) {
+		s.RequestRound() // until then the table is read without its files
 		return nil, laketable.ErrWidened
 	}
 	return laketable.FileColumns(definition)

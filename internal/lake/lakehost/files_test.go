@@ -88,11 +88,13 @@ func TestATableWhoseFilesAndLogsDoNotGiveItsRowsHasNoPlan(t *testing.T) {
 		r.write("[2,1]")
 		require.Equal(r, `[1,1,"-U"] [2,1,"+U"]`, r.tailOf(r.planFiles()))
 		r.trim(3)
-		require.Contains(r, r.planFiles().Reason, "do not join up")
+		require.Contains(r, r.planFiles().Reason, "was trimmed")
 		r.sync()
 		require.Len(r, r.planFiles().Files, 1)
 		require.NoError(r, r.alter(protocol.Alteration{Widen: protocol.Schema{Schema: arrowtest.Schema("day string")}}))
 		require.Contains(r, r.planFiles().Reason, "widened")
+		r.pass(2 * time.Second)
+		require.Len(r, r.planFiles().Files, 1, "the plan has started the rewrite")
 	})
 }
 

@@ -102,7 +102,7 @@ func (s *Service) planFiles(ctx context.Context, id meta.TableID) (protocol.File
 	for _, whole := range logs.Tickets {
 		files, rest, complete := splitAtLake(snapshot, whole)
 		if !complete {
-			return withoutFiles("the lake and the log of bucket %s do not join up", whole.Bucket), nil
+			return withoutFiles("bucket %s was trimmed since the last round, or its lake has lost rows", whole.Bucket), nil
 		}
 		plan.Files = append(plan.Files, files...)
 		if rows := *rest.To - *rest.Offset; rows > 0 {

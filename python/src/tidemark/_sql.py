@@ -242,7 +242,8 @@ def _with_suggestion(error: Exception, tables: list[str]) -> Exception:
     by_last_part = {table.rpartition(".")[2].lower(): table for table in tables}
     close = get_close_matches(name.lower(), by_last_part, n=1)
     advice = f"Did you mean {by_last_part[close[0]]}? " if close else ""
-    return type(error)(f"Table with name {missing[1]} does not exist. {advice}db.tables() lists the tables.")
+    advice += "db.tables() lists the tables that you have the right to describe."
+    return type(error)(f"Table with name {missing[1]} does not exist. {advice}")
 
 
 def _settings_of(cursor: "duckdb.DuckDBPyConnection", fresh: "duckdb.DuckDBPyConnection") -> list[str]:
