@@ -34,7 +34,11 @@ run_tables() {
 	package_bench ./internal/table/tablet Requests 1024x
 }
 run_partitions() { package_bench ./tableclient 'Partitioned|SmallWrites' 1x; }
-run_flights() { (cd interop && package_bench ./flights 'IntoPyarrow|Memory|SQL' 1x); }
+run_flights() { (cd interop && TPCH_SCALE=0.1 package_bench ./flights 'IntoPyarrow|Memory|SQL' 1x); }
+run_sorted() { (cd interop && package_bench ./lake SortedLake 1x); }
+run_oldpartitions() { (cd interop && package_bench ./lake OldPartitions 1x -timeout 1h); }
+run_disk() { package_bench ./partition BesideTheDisk 8x; }
+run_capture() { TIDEMARK=$INTEROP_BINARY PYTHONPATH=python/src "$INTEROP_CACHE/venv-lake/bin/python" -B interop/peers/capture_bench.py; }
 run_rebuild() { (cd interop && package_bench ./flights Rebuild 1x -timeout 1h); }
 run_lake() {
 	package_bench ./internal/lake/laketable . 1x
@@ -59,6 +63,7 @@ if [ $# = 0 ]; then
 fi
 interop/setup.sh peers fluss
 interop/setup.sh peers mirrormaker
+interop/setup.sh peers capture
 make build
 mkdir -p "$output"
 for name in "$@"; do
