@@ -708,6 +708,7 @@ type modelStore struct {
 
 func (s *modelStore) PutIfAbsent(ctx context.Context, key string, data []byte) error {
 	w := s.actor.world
+	data = slices.Clone(data) // the network repeats the bytes that were sent, after the caller has reused its buffer
 	put := func() error {
 		switch {
 		case w.model.noFences && isFence(key, data):
