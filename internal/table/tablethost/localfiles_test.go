@@ -24,8 +24,9 @@ func TestLocalCopiesOfSnapshotsOutliveARestartButNotTheirBucket(t *testing.T) {
 			r.Pass(kvtablet.KeepTime + time.Second)
 		},
 	} {
+		dir := t.TempDir() // of the outer test, so that it is removed after the host has closed
 		run(t, meta.NewestLevel, protocol.Options{PartitionBy: byDay, PrimaryKey: byDay}, func(t *testing.T, r *rig) {
-			r.KVDir = t.TempDir()
+			r.KVDir = dir
 			copies := func() []string {
 				names, err := filepath.Glob(filepath.Join(r.KVDir, "snapshots", "*", "*"))
 				require.NoError(t, err)
