@@ -10,7 +10,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from capture_rig import Postgres, Tidemark, until
@@ -25,9 +25,13 @@ def insert(first: int, count: int) -> str:
 
 def cpu_seconds(pid: int) -> float:
     """Counts the process's children too."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    own = sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
-    return own + sum(cpu_seconds(int(child)) for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split())
+    while True:
+        children = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        own = sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
+        # The time of a child that has just ended is now in its parent's total, so read both again.
+        with suppress(FileNotFoundError, ProcessLookupError):
+            return own + sum(cpu_seconds(int(child)) for child in children)
 
 
 def peak_mib(pid: int) -> int:
