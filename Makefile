@@ -37,7 +37,7 @@ test: ## unit, property, fault and crash tests
 
 # The packages that share state between goroutines, the slowest first so that they do not end alone on one core. Those that only
 # call them, such as the commands, run under the race detector in `make nightly`.
-RACE_PACKAGES := ./internal/testing/integration ./tableclient ./node ./stream ./stream/internal/cache ./stream/internal/wal \
+RACE_PACKAGES := ./internal/testing/integration ./node ./stream ./stream/internal/cache ./stream/internal/wal ./tableclient \
 	./kafkalog ./internal/kafka/filecache ./internal/kafka/index ./partition ./broker ./coordinator/runner ./meta ./objstore ./internal/ingest \
 	./internal/lake/lakehost ./internal/mirror/mirrorfetch ./internal/placement/reconcile ./internal/placement/supervisor \
 	./internal/schema/registry \

@@ -14,6 +14,7 @@ export INTEROP_CACHE=${INTEROP_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-i
 
 # package_bench PACKAGE PATTERN COUNT [FLAG...] runs Go benchmarks.
 package_bench() { go test -run '^$' -bench "$2" -benchtime "$3" "${@:4}" "$1"; }
+integration_bench() { package_bench ./internal/testing/integration "$@"; }
 peer_bench() { (cd interop && package_bench ./heavy "$1" 1x -tags disable_grpc_modules,pebblegozstd,peers); }
 program() { (cd interop && go run "$@"); }
 
@@ -28,12 +29,12 @@ run_groups() { bench/groups.sh -settle 5s -idle 5s; }
 run_profile() { INTEROP_BINARY="" bench/profile.sh -phase 4s -warm 5s; } # builds a binary with symbols
 run_streams() { bench/streams.sh -phase 2s -bytes 268435456; }
 run_tables() {
-	package_bench ./tableclient 'kRead$' 100x
-	package_bench ./tableclient 'kWrite$' 20x
-	package_bench ./tableclient OneLookup 20000x
+	integration_bench 'Table_Read$' 100x
+	integration_bench 'Table_Write$' 20x
+	integration_bench OneLookup 20000x
 	package_bench ./internal/table/tablet Requests 1024x
 }
-run_partitions() { package_bench ./tableclient 'Partitioned|SmallWrites' 1x; }
+run_partitions() { integration_bench 'Partitioned|SmallWrites' 1x; }
 run_flights() { (cd interop && TPCH_SCALE=0.1 package_bench ./flights 'IntoPyarrow|Memory|SQL' 1x); }
 run_sorted() { (cd interop && package_bench ./lake SortedLake 1x); }
 run_oldpartitions() { (cd interop && package_bench ./lake OldPartitions 1x -timeout 1h); }
@@ -42,7 +43,7 @@ run_capture() { TIDEMARK=$INTEROP_BINARY PYTHONPATH=python/src "$INTEROP_CACHE/v
 run_rebuild() { (cd interop && package_bench ./flights Rebuild 1x -timeout 1h); }
 run_lake() {
 	package_bench ./internal/lake/laketable . 1x
-	package_bench ./tableclient AppendsDuringLakeRounds 1x
+	integration_bench AppendsDuringLakeRounds 1x
 	(cd interop && package_bench ./lake Load 15x)
 }
 run_ingest() { "$INTEROP_CACHE/venv/bin/python" interop/peers/ingest_bench.py "$INTEROP_BINARY" 1000000 10; }

@@ -7,11 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/console/browse"
-	"github.com/tidemark-io/tidemark/node/nodetest"
 )
 
 // rig searches a topic through a connection that can fail one fetch.
@@ -25,13 +25,12 @@ type rig struct {
 }
 
 func newRig(t *testing.T, partitions, records int32) *rig {
-	m := nodetest.New(t)
-	m.Start()
-	client, err := kgo.NewClient(kgo.SeedBrokers(m.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, "t"))
+	require.NoError(t, err)
+	t.Cleanup(cluster.Close)
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
-	_, err = kadm.NewClient(client).CreateTopic(t.Context(), partitions, 1, nil, "t")
-	require.NoError(t, err)
 	var all []*kgo.Record
 	for i := range records {
 		all = append(all, &kgo.Record{Topic: "t", Partition: i % partitions, Value: []byte("v")})

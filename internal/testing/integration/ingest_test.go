@@ -29,8 +29,6 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-const patience = 2 * time.Minute
-
 // ingestRig is a node with the topic "t", which the ingestion "i" copies into the table "rows".
 type ingestRig struct {
 	*nodetest.Machine

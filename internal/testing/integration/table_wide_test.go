@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"fmt"
@@ -16,13 +16,13 @@ import (
 const wideSchema = "k int64, n int64, s string"
 
 // createWide creates a table whose key 1 has a row of 1 MiB.
-func (f *fixture) createWide() {
+func (f *tableFixture) createWide() {
 	f.create(wideSchema, protocol.Options{PrimaryKey: []string{"k"}, Aggregates: map[string]string{"n": "sum"}, Compression: "lz4"})
 	f.write(wideSchema, fmt.Sprintf(`[1,0,"%s"]`, strings.Repeat("x", 1<<20)))
 }
 
-func TestAWriterHalvesABatchWithTooManyChangesAndStoresEachRowOnce(t *testing.T) {
-	f := start(t)
+func TestTable_AWriterHalvesABatchWithTooManyChangesAndStoresEachRowOnce(t *testing.T) {
+	f := startTables(t)
 	f.createWide()
 	w := f.writer(tableclient.WriterOptions{})
 	add := func(rows string) { require.NoError(t, w.Write(f.rows("k int64, n int64", rows))) }
@@ -37,13 +37,13 @@ func TestAWriterHalvesABatchWithTooManyChangesAndStoresEachRowOnce(t *testing.T)
 	require.Equal(t, `[1,64] [2,8]`, f.read(tableclient.ReadOptions{Columns: []string{"k", "n"}}))
 }
 
-func TestLookupsOnEveryNodeGrowUpToTheResultLimit(t *testing.T) {
+func TestTable_LookupsOnEveryNodeGrowUpToTheResultLimit(t *testing.T) {
 	machines := nodetest.NewCluster(t, 2)
 	nodetest.ShareStore(machines)
-	var nodes []*fixture
+	var nodes []*tableFixture
 	for _, m := range machines {
 		m.Config.Cluster.SessionTimeout = patience
-		nodes = append(nodes, startOn(t, m))
+		nodes = append(nodes, startTablesOn(t, m))
 	}
 	nodes[0].createWide()
 	for _, f := range nodes { // one of them forwards

@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"errors"
@@ -16,16 +16,16 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func (f *fixture) delete(keys string) {
+func (f *tableFixture) delete(keys string) {
 	f.t.Helper()
 	w := f.writer(tableclient.WriterOptions{Delete: true})
 	require.NoError(f.t, errors.Join(w.Write(f.rows("k int64", keys)), w.Close()))
 }
 
-func TestWritesThatTheMergeRuleIgnoresStallNoReader(t *testing.T) {
+func TestTable_WritesThatTheMergeRuleIgnoresStallNoReader(t *testing.T) {
 	const schema = "k int64, v int64, s string"
 	for _, options := range []protocol.Options{{Merge: protocol.MergeFirst}, {VersionColumn: "v"}} {
-		f, only := start(t), []string{"s"}
+		f, only := startTables(t), []string{"s"}
 		options.PrimaryKey = []string{"k"}
 		f.create(schema, options)
 		f.write(schema, `[1,5,"kept"]`)
@@ -42,8 +42,8 @@ func TestWritesThatTheMergeRuleIgnoresStallNoReader(t *testing.T) {
 	}
 }
 
-func TestLimitsAndColumnSubsetsAfterDeletesAndASnapshot(t *testing.T) {
-	f, random, model := start(t), rand.New(rand.NewPCG(1, 2)), map[int]int{}
+func TestTable_LimitsAndColumnSubsetsAfterDeletesAndASnapshot(t *testing.T) {
+	f, random, model := startTables(t), rand.New(rand.NewPCG(1, 2)), map[int]int{}
 	f.create("k int64, v int64", protocol.Options{PrimaryKey: []string{"k"}})
 	change := func() {
 		var upserts, deletes []string
@@ -75,11 +75,11 @@ func TestLimitsAndColumnSubsetsAfterDeletesAndASnapshot(t *testing.T) {
 	}
 }
 
-func TestRowsOfAnOlderSchemaAreUpdatedAndDeleted(t *testing.T) {
-	f := start(t)
+func TestTable_RowsOfAnOlderSchemaAreUpdatedAndDeleted(t *testing.T) {
+	f := startTables(t)
 	f.create("k int64, n int8", protocol.Options{PrimaryKey: []string{"k"}})
 	f.write("k int64, n int8", `[1,-1] [2,-2] [3,-3]`)
-	f.alter(protocol.Alteration{Add: columns("s string"), Widen: columns("n int64")})
+	f.alter(protocol.Alteration{Add: columnsOf("s string"), Widen: columnsOf("n int64")})
 	f.write("k int64, s string", `[1,"old"] [4,"new"]`)
 	f.delete(`[2]`)
 	check := func() {
@@ -93,8 +93,8 @@ func TestRowsOfAnOlderSchemaAreUpdatedAndDeleted(t *testing.T) {
 	check()
 }
 
-func TestDeleteCreatesNoPartition(t *testing.T) {
-	f := start(t)
+func TestTable_DeleteCreatesNoPartition(t *testing.T) {
+	f := startTables(t)
 	f.create("k int64", protocol.Options{PrimaryKey: []string{"k"}, PartitionBy: []string{"k"}})
 	w := f.writer(tableclient.WriterOptions{Delete: true})
 	f.write("k int64", `[1] [2] [3]`) // partitions that w has not seen
@@ -102,7 +102,7 @@ func TestDeleteCreatesNoPartition(t *testing.T) {
 	require.NoError(t, errors.Join(w.Write(f.rows("k int64", `[1] [8]`)), w.Close()))
 	require.EqualValues(t, 2, w.Acknowledged())
 	command := &flight.FlightDescriptor{Type: flight.DescriptorCMD, Cmd: []byte(`{"op": "append_table", "path": ["t"], "delete": true}`)}
-	require.NoError(t, put(f.ctx, f.plain, command, "", f.rows("k int64", `[9] [2]`)))
+	require.NoError(t, putBatches(f.ctx, f.plain, command, "", f.rows("k int64", `[9] [2]`)))
 
 	require.Equal(t, `[3]`, f.all())
 	table, err := f.DescribeTable(f.ctx, "t")

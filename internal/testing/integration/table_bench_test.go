@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"context"
@@ -54,22 +54,22 @@ func (*bareServer) GetSchema(context.Context, *flight.FlightDescriptor) (*flight
 	return &flight.SchemaResult{}, nil
 }
 
-// bench is a node on a real disk beside a bare server, and batches of 20 columns.
-type bench struct {
+// tableBench is a node on a real disk beside a bare server, and batches of 20 columns.
+type tableBench struct {
 	address    string
 	ours, bare flight.Client
 	batches    []arrow.RecordBatch
 	megabytes  float64
 }
 
-func newBench(b *testing.B) *bench {
+func newTableBench(b *testing.B) *tableBench {
 	const loopback = "127.0.0.1:0"
 	n, err := node.Open(b.Context(), node.Config{
 		DataDir: b.TempDir(), Kafka: []node.Listener{{Listen: loopback}}, Tables: node.TableConfig{Flight: node.Listener{Listen: loopback}},
 	})
 	require.NoError(b, err)
 	b.Cleanup(func() { require.NoError(b, n.Close(context.Background())) })
-	f := &bench{address: n.Addrs().Flight.String()}
+	f := &tableBench{address: n.Addrs().Flight.String()}
 	for range 40 {
 		f.batches = append(f.batches, wideBatch())
 		m, err := arrowbatch.NewMessage(f.batches[0], arrowbatch.None)
@@ -81,7 +81,7 @@ func newBench(b *testing.B) *bench {
 	server.RegisterFlightService(&bareServer{batches: f.batches})
 	go func() { _ = server.Serve() }()
 	b.Cleanup(server.Shutdown)
-	f.ours, f.bare = flight.NewClientFromConn(dial(b, f.address), nil), flight.NewClientFromConn(dial(b, server.Addr().String()), nil)
+	f.ours, f.bare = flight.NewClientFromConn(dialFlight(b, f.address), nil), flight.NewClientFromConn(dialFlight(b, server.Addr().String()), nil)
 	return f
 }
 
@@ -123,12 +123,12 @@ func alternate(b *testing.B, candidates ...func() error) []float64 {
 	return seconds
 }
 
-func BenchmarkRead(b *testing.B) {
-	f := newBench(b)
-	require.NoError(b, put(b.Context(), f.ours, path("t"), "", f.batches...))
+func BenchmarkTable_Read(b *testing.B) {
+	f := newTableBench(b)
+	require.NoError(b, putBatches(b.Context(), f.ours, pathDescriptor("t"), "", f.batches...))
 	read := func(c flight.Client, columns string) func() error {
 		ticket := fmt.Sprintf(`{"op":"tail",%s,"to":%d,"columns":[%s]}`, firstBucket, 8192*len(f.batches), columns)
-		return func() error { return get(b.Context(), c, ticket, ignore) }
+		return func() error { return readTicket(b.Context(), c, ticket, ignore) }
 	}
 	seconds := alternate(b, read(f.bare, ""), read(f.ours, ""), read(f.ours, `"c3","c9"`))
 	b.ReportMetric(f.megabytes/seconds[0], "bare-MB/s")
@@ -137,20 +137,20 @@ func BenchmarkRead(b *testing.B) {
 	b.ReportMetric(seconds[1]/seconds[2], "2-of-20-speedup(min5)")
 }
 
-// BenchmarkWrite measures Tidemark last, because its uploads continue in the background.
-func BenchmarkWrite(b *testing.B) {
-	f := newBench(b)
+// BenchmarkTable_Write measures Tidemark last, because its uploads continue in the background.
+func BenchmarkTable_Write(b *testing.B) {
+	f := newTableBench(b)
 	store, err := dir.Open(vfs.OS(), b.TempDir())
 	require.NoError(b, err)
 	defer func() { _ = store.Close() }()
-	require.NoError(b, put(b.Context(), f.ours, path("t"), "", f.batches[0]))
+	require.NoError(b, putBatches(b.Context(), f.ours, pathDescriptor("t"), "", f.batches[0]))
 	batches, megabytes := slices.Repeat(f.batches, b.N), f.megabytes*float64(b.N)
 	rate := func(run func() error) float64 {
 		began := time.Now()
 		require.NoError(b, run())
 		return megabytes / time.Since(began).Seconds()
 	}
-	bare := rate(func() error { return put(b.Context(), f.bare, path("t"), "", batches...) })
+	bare := rate(func() error { return putBatches(b.Context(), f.bare, pathDescriptor("t"), "", batches...) })
 	object := slices.Repeat([]byte{1}, int(f.megabytes*1e6/8))
 	stored := rate(func() error {
 		var puts errgroup.Group
@@ -160,21 +160,21 @@ func BenchmarkWrite(b *testing.B) {
 		}
 		return puts.Wait()
 	})
-	ours := rate(func() error { return put(b.Context(), f.ours, path("t"), "", batches...) })
+	ours := rate(func() error { return putBatches(b.Context(), f.ours, pathDescriptor("t"), "", batches...) })
 	b.ReportMetric(bare, "bare-MB/s")
 	b.ReportMetric(stored, "store-MB/s")
 	b.ReportMetric(ours, "write-MB/s")
 	b.ReportMetric(ours/min(bare, stored), "of-limit(min0.5)")
 }
 
-func BenchmarkOneLookup(b *testing.B) {
-	f, ctx := newBench(b), b.Context()
+func BenchmarkTable_OneLookup(b *testing.B) {
+	f, ctx := newTableBench(b), b.Context()
 	c, err := tableclient.Dial(f.address)
 	require.NoError(b, err)
 	defer func() { _ = c.Close() }()
 	row := arrowtest.Rows(b, arrowtest.Schema("k int64, n int64, s string"), `[1,2,"three"]`)
 	_, err = c.CreateTable(ctx, "t", row.Schema(), protocol.Options{PrimaryKey: []string{"k"}})
-	require.NoError(b, errors.Join(err, put(ctx, f.ours, path("t"), "", row)))
+	require.NoError(b, errors.Join(err, putBatches(ctx, f.ours, pathDescriptor("t"), "", row)))
 	key := arrowtest.Rows(b, arrowtest.Schema("k int64"), `[1]`)
 	seconds := alternate(b, func() error {
 		_, err := f.bare.GetSchema(ctx, &flight.FlightDescriptor{})

@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"context"
@@ -19,7 +19,7 @@ import (
 )
 
 // writeTrips creates a table with a small batch and a large one.
-func (f *fixture) writeTrips(name, tableCodec, writerCodec string) protocol.Bucket {
+func (f *tableFixture) writeTrips(name, tableCodec, writerCodec string) protocol.Bucket {
 	table, err := f.CreateTable(f.ctx, name, sampledata.TripSchema, protocol.Options{Compression: tableCodec})
 	require.NoError(f.t, err)
 	w, err := f.NewWriter(f.ctx, name, tableclient.WriterOptions{Compression: writerCodec})
@@ -29,11 +29,11 @@ func (f *fixture) writeTrips(name, tableCodec, writerCodec string) protocol.Buck
 }
 
 // tripCodecs checks the rows of a bucket, and returns the codec of each batch.
-func (f *fixture) tripCodecs(bucket protocol.Bucket) []arrowbatch.Codec {
+func (f *tableFixture) tripCodecs(bucket protocol.Bucket) []arrowbatch.Codec {
 	return f.tripCodecsWith(metadata.AppendToOutgoingContext(f.ctx, protocol.AcceptCompressionHeader, "zstd"), bucket)
 }
 
-func (f *fixture) tripCodecsWith(ctx context.Context, bucket protocol.Bucket) (codecs []arrowbatch.Codec) {
+func (f *tableFixture) tripCodecsWith(ctx context.Context, bucket protocol.Bucket) (codecs []arrowbatch.Codec) {
 	ticket := fmt.Sprintf(`{"op":"scan","bucket":{"table":%d,"bucket":0}}`, bucket.Table)
 	stream, err := f.plain.DoGet(ctx, &flight.Ticket{Ticket: []byte(ticket)})
 	require.NoError(f.t, err)
@@ -54,9 +54,9 @@ func (f *fixture) tripCodecsWith(ctx context.Context, bucket protocol.Bucket) (c
 	}
 }
 
-func TestWritersCompressLargeBatchesUnlessTheyOrTheTableSayOtherwise(t *testing.T) {
+func TestTable_WritersCompressLargeBatchesUnlessTheyOrTheTableSayOtherwise(t *testing.T) {
 	const none, lz4, zstd = arrowbatch.None, arrowbatch.LZ4, arrowbatch.Zstd
-	f := start(t)
+	f := startTables(t)
 	for i, c := range []struct {
 		table, writer string
 		want          []arrowbatch.Codec
@@ -72,16 +72,16 @@ func TestWritersCompressLargeBatchesUnlessTheyOrTheTableSayOtherwise(t *testing.
 	}
 }
 
-func TestRawBatchesAreStoredCompressedUnlessTheTableSaysNone(t *testing.T) {
-	f := start(t)
+func TestTable_RawBatchesAreStoredCompressedUnlessTheTableSaysNone(t *testing.T) {
+	f := startTables(t)
 	unset, none := f.writeTrips("unset", "", "none"), f.writeTrips("none", "none", "none")
 	f.restart()
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.Zstd}, f.tripCodecs(unset))
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.None}, f.tripCodecs(none))
 }
 
-func TestAReaderThatDoesNotAskForZstdGetsItOnlyFromATableThatDoes(t *testing.T) {
-	f := start(t)
+func TestTable_AReaderThatDoesNotAskForZstdGetsItOnlyFromATableThatDoes(t *testing.T) {
+	f := startTables(t)
 	unset, zstd := f.writeTrips("unset", "", "zstd"), f.writeTrips("zstd", "zstd", "none")
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.None}, f.tripCodecsWith(f.ctx, unset))
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.Zstd, arrowbatch.Zstd}, f.tripCodecsWith(f.ctx, zstd))

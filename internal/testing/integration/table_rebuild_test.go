@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"errors"
@@ -17,7 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func (f *fixture) rebuild(shape protocol.Reshape) *protocol.Rebuild {
+func (f *tableFixture) rebuild(shape protocol.Reshape) *protocol.Rebuild {
 	f.t.Helper()
 	started, err := f.RebuildTable(f.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "t"}, Reshape: shape})
 	require.NoError(f.t, err)
@@ -27,17 +27,17 @@ func (f *fixture) rebuild(shape protocol.Reshape) *protocol.Rebuild {
 	return ended
 }
 
-func TestAWriterStoresEachRowOnceThroughRebuilds(t *testing.T) {
+func TestTable_AWriterStoresEachRowOnceThroughRebuilds(t *testing.T) {
 	const schema = "n int32, p int32"
 	for _, gather := range []bool{false, true} {
-		f := start(t)
+		f := startTables(t)
 		f.create(schema, protocol.Options{Buckets: 2, PartitionBy: []string{"p"}})
 		w := f.writer(tableclient.WriterOptions{Gather: gather})
 		rebuilt := make(chan struct{})
 		go func() {
 			defer close(rebuilt)
 			f.rebuild(protocol.Reshape{Buckets: 3, PartitionBy: []string{}, Rename: map[string]string{"n": "m"}})
-			f.rebuild(protocol.Reshape{PartitionBy: []string{"p"}, Types: columns("m int64")})
+			f.rebuild(protocol.Reshape{PartitionBy: []string{"p"}, Types: columnsOf("m int64")})
 		}()
 		var want []string
 		for isLast := false; !isLast; {
@@ -59,14 +59,14 @@ func TestAWriterStoresEachRowOnceThroughRebuilds(t *testing.T) {
 	}
 }
 
-func TestPatchesAndDeletesOfAnOpenWriterReachTheRebuiltTable(t *testing.T) {
+func TestTable_PatchesAndDeletesOfAnOpenWriterReachTheRebuiltTable(t *testing.T) {
 	const schema = "k int32, a string, b string"
-	f := start(t)
+	f := startTables(t)
 	f.create(schema, protocol.Options{PrimaryKey: []string{"k"}})
 	f.write(schema, `[1,"a","b"] [2,"a","b"] [3,"a","b"] [4,"a","b"]`)
 	patches, partial := f.writer(tableclient.WriterOptions{}), f.writer(tableclient.WriterOptions{})
 	deletes := f.writer(tableclient.WriterOptions{Delete: true})
-	f.rebuild(protocol.Reshape{Buckets: 3, Rename: map[string]string{"k": "id", "a": "b", "b": "a"}, Types: columns("id string")})
+	f.rebuild(protocol.Reshape{Buckets: 3, Rename: map[string]string{"k": "id", "a": "b", "b": "a"}, Types: columnsOf("id string")})
 
 	omitted := map[string][]bool{"a": {true, false}, "b": {false, true}}
 	require.NoError(t, errors.Join(patches.WritePatches(f.rows(schema, `[1,"x","B"] [2,"A","x"]`), omitted), patches.Close()))
@@ -75,9 +75,9 @@ func TestPatchesAndDeletesOfAnOpenWriterReachTheRebuiltTable(t *testing.T) {
 	require.Equal(t, `["1","a","B"] ["2","A","b"] ["3",null,"b"]`, f.all())
 }
 
-func TestRowsThatTheRebuiltTableCannotTakeAreAnError(t *testing.T) {
+func TestTable_RowsThatTheRebuiltTableCannotTakeAreAnError(t *testing.T) {
 	const schema = "k int64, zone string, note string"
-	f := start(t)
+	f := startTables(t)
 	f.create(schema, protocol.Options{PrimaryKey: []string{"k"}})
 	f.write(schema, `[1,"eu",null]`)
 	deletes, notes := f.writer(tableclient.WriterOptions{Delete: true}), f.writer(tableclient.WriterOptions{})
@@ -89,8 +89,8 @@ func TestRowsThatTheRebuiltTableCannotTakeAreAnError(t *testing.T) {
 	require.Equal(t, `[1,"eu"]`, f.all())
 }
 
-func TestAnIdleWriterGoesOnAfterTheOldTableIsGone(t *testing.T) {
-	f := start(t)
+func TestTable_AnIdleWriterGoesOnAfterTheOldTableIsGone(t *testing.T) {
+	f := startTables(t)
 	f.create("n int64", protocol.Options{})
 	w := f.writer(tableclient.WriterOptions{})
 	require.NoError(t, errors.Join(w.Write(f.rows("n int64", "[1]")), w.Flush()))
@@ -99,8 +99,8 @@ func TestAnIdleWriterGoesOnAfterTheOldTableIsGone(t *testing.T) {
 	require.Equal(t, "[1] [2]", f.all())
 }
 
-func TestAWriterDoesNotGoOnInAnUnrelatedTableOfTheName(t *testing.T) {
-	f := start(t)
+func TestTable_AWriterDoesNotGoOnInAnUnrelatedTableOfTheName(t *testing.T) {
+	f := startTables(t)
 	f.create("n int64", protocol.Options{})
 	w := f.writer(tableclient.WriterOptions{})
 	f.rebuild(protocol.Reshape{})
@@ -110,9 +110,9 @@ func TestAWriterDoesNotGoOnInAnUnrelatedTableOfTheName(t *testing.T) {
 	require.Empty(t, f.all())
 }
 
-func TestAFollowerIsToldThatTheOffsetsBeginAnew(t *testing.T) {
+func TestTable_AFollowerIsToldThatTheOffsetsBeginAnew(t *testing.T) {
 	for _, key := range [][]string{nil, {"n"}} {
-		f := start(t)
+		f := startTables(t)
 		f.create("n int64", protocol.Options{Buckets: 2, PrimaryKey: key})
 		f.write("n int64", "[1]")
 		follower := f.reader(tableclient.ReadOptions{Follow: true})
@@ -124,9 +124,9 @@ func TestAFollowerIsToldThatTheOffsetsBeginAnew(t *testing.T) {
 	}
 }
 
-func TestTheChangelogTopicOfARebuiltTableBeginsAnew(t *testing.T) {
+func TestTable_TheChangelogTopicOfARebuiltTableBeginsAnew(t *testing.T) {
 	const topic = "default.t"
-	f := start(t)
+	f := startTables(t)
 	f.create("k int64, v int64", protocol.Options{PrimaryKey: []string{"k"}})
 	f.write("k int64, v int64", "[1,1]")
 	f.write("k int64, v int64", "[1,2]")
@@ -156,11 +156,11 @@ func TestTheChangelogTopicOfARebuiltTableBeginsAnew(t *testing.T) {
 	require.Contains(t, string(records[0].Value), `"after":{"k":1,"w":2}`)
 }
 
-func TestAWriterStaysWithARenamedTable(t *testing.T) {
-	f := start(t)
+func TestTable_AWriterStaysWithARenamedTable(t *testing.T) {
+	f := startTables(t)
 	f.create("n int64", protocol.Options{})
 	w := f.writer(tableclient.WriterOptions{})
-	_, err := f.CreateTable(f.ctx, "other", columns("n int64").Schema, protocol.Options{})
+	_, err := f.CreateTable(f.ctx, "other", columnsOf("n int64").Schema, protocol.Options{})
 	require.NoError(t, err)
 	require.NoError(t, f.SwapTables(f.ctx, "t", "other"))
 	require.NoError(t, errors.Join(w.Write(f.rows("n int64", "[1]")), w.Close()))

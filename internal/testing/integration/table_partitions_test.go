@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"errors"
@@ -17,8 +17,8 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func TestWritersAndFollowersOutliveADroppedPartitionInACluster(t *testing.T) {
-	nodes := startCluster(t)
+func TestTable_WritersAndFollowersOutliveADroppedPartitionInACluster(t *testing.T) {
+	nodes := startTableCluster(t)
 	f, schema := nodes[0], "day int64, k int64"
 	f.create(schema, protocol.Options{Buckets: 3, PartitionBy: []string{"day"}, PrimaryKey: []string{"day", "k"}})
 	w, deleter := f.writer(tableclient.WriterOptions{}), f.writer(tableclient.WriterOptions{Delete: true})
@@ -29,13 +29,13 @@ func TestWritersAndFollowersOutliveADroppedPartitionInACluster(t *testing.T) {
 
 	require.NoError(t, nodes[1].DropPartition(f.ctx, "t", "day=1"))
 	require.NoError(t, nodes[2].DropPartition(f.ctx, "t", "day=2"))
-	require.Equal(t, `[1,1,"-D"] [1,2,"-D"] [1,3,"-D"] [2,1,"-D"]`, sorted(f.next(follower, 4)))
+	require.Equal(t, `[1,1,"-D"] [1,2,"-D"] [1,3,"-D"] [2,1,"-D"]`, sortedRows(f.next(follower, 4)))
 	require.NoError(t, errors.Join(deleter.Write(f.rows(schema, "[2,1] [2,2]")), deleter.Close()))
 	require.EqualValues(t, 3, deleter.Acknowledged())
 	require.NoError(t, errors.Join(w.Write(f.rows(schema, "[1,2]")), w.Close()))
 	require.Equal(t, `[1,2,"+I"]`, f.next(follower, 1))
 
-	info, err := f.plain.GetFlightInfo(f.ctx, path("t"))
+	info, err := f.plain.GetFlightInfo(f.ctx, pathDescriptor("t"))
 	require.NoError(t, err)
 	require.Len(t, info.Endpoint, 3)
 	for _, e := range info.Endpoint {
@@ -44,8 +44,8 @@ func TestWritersAndFollowersOutliveADroppedPartitionInACluster(t *testing.T) {
 	}
 }
 
-func TestAKeyedTableIsPartitionedByTheDayOfAKeyColumn(t *testing.T) {
-	f, schema := start(t), "ts timestamp, n int64"
+func TestTable_AKeyedTableIsPartitionedByTheDayOfAKeyColumn(t *testing.T) {
+	f, schema := startTables(t), "ts timestamp, n int64"
 	for text, options := range map[string]protocol.Options{
 		"use hour(ts)":       {PartitionBy: []string{"ts"}},
 		"cannot be used":     {PartitionBy: []string{"day(n)"}},
@@ -68,8 +68,8 @@ func TestAKeyedTableIsPartitionedByTheDayOfAKeyColumn(t *testing.T) {
 	}
 }
 
-func TestGatheredRowsMakeFewBatchesAndKeepTheirOrder(t *testing.T) {
-	f, schema := start(t), "day int64, n int64"
+func TestTable_GatheredRowsMakeFewBatchesAndKeepTheirOrder(t *testing.T) {
+	f, schema := startTables(t), "day int64, n int64"
 	f.create(schema, protocol.Options{PartitionBy: []string{"day"}})
 	batches := 0
 	w := f.writer(tableclient.WriterOptions{Gather: true, OnAck: func(protocol.RoutedRows) { batches++ }})
@@ -81,8 +81,8 @@ func TestGatheredRowsMakeFewBatchesAndKeepTheirOrder(t *testing.T) {
 	require.Equal(t, "[1,0] [1,1] [1,2] [1,3] [2,0] [2,1] [2,2] [2,3]", f.read(tableclient.ReadOptions{Merge: true}))
 }
 
-func TestAnyNodeTakesTheLateBatchesOfADroppedPartitionOnce(t *testing.T) {
-	nodes := startCluster(t)
+func TestTable_AnyNodeTakesTheLateBatchesOfADroppedPartitionOnce(t *testing.T) {
+	nodes := startTableCluster(t)
 	f, schema := nodes[0], "day int64, n int64"
 	table := f.create(schema, protocol.Options{PartitionBy: []string{"day"}})
 	f.write(schema, "[1,1]")
@@ -92,14 +92,14 @@ func TestAnyNodeTakesTheLateBatchesOfADroppedPartitionOnce(t *testing.T) {
 		_, err := node.DescribeTable(f.ctx, "t") // so that it knows of the drop
 		require.NoError(t, err)
 		to := &flight.FlightDescriptor{Type: flight.DescriptorCMD, Cmd: command}
-		require.NoError(t, put(f.ctx, node.plain, to, `{"batch_sequence":5}`, f.rows(schema, "[1,2]")))
+		require.NoError(t, putBatches(f.ctx, node.plain, to, `{"batch_sequence":5}`, f.rows(schema, "[1,2]")))
 	}
 	require.Equal(t, "[1,2]", f.all())
 
 	batches := slices.Repeat([]arrow.RecordBatch{f.rows(schema, "[1,3]")}, 300)
 	var puts errgroup.Group
 	for _, node := range nodes {
-		puts.Go(func() error { return put(f.ctx, node.plain, path("t"), "", batches...) })
+		puts.Go(func() error { return putBatches(f.ctx, node.plain, pathDescriptor("t"), "", batches...) })
 	}
 	done := make(chan error, 1)
 	go func() { done <- puts.Wait() }()

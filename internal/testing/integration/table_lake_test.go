@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"context"
@@ -57,18 +57,18 @@ func (f trapped) after(name string, err error) error {
 	return err
 }
 
-func TestEachSnapshotIsAPrefixOfTheLogWhereverARoundIsKilled(t *testing.T) {
+func TestTable_EachSnapshotIsAPrefixOfTheLogWhereverARoundIsKilled(t *testing.T) {
 	machines := nodetest.NewCluster(t, 3)
 	nodetest.ShareStore(machines)
 	var armed atomic.Pointer[trap]
-	var nodes []*fixture
+	var nodes []*tableFixture
 	var addresses []string
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute) // six failovers outlast the fixture's deadline on a slow machine
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute) // six failovers outlast the tableFixture's deadline on a slow machine
 	defer cancel()
 	for i, m := range machines {
 		shared := m.Wrap
 		m.Wrap = func(disk vfs.FS) vfs.FS { return trapped{shared(disk), i, &armed} }
-		nodes = append(nodes, startOn(t, m))
+		nodes = append(nodes, startTablesOn(t, m))
 		nodes[i].ctx = ctx
 		addresses = append(addresses, nodes[i].address)
 	}
@@ -107,22 +107,22 @@ func TestEachSnapshotIsAPrefixOfTheLogWhereverARoundIsKilled(t *testing.T) {
 	f.checkSnapshots(store, "t_sums", true)
 }
 
-// change is a row of a log or changelog.
-type change struct {
+// loggedRow is a row of a log or changelog.
+type loggedRow struct {
 	row     string
 	removes bool
 }
 
-func (f *fixture) changes(table string, keyed bool) map[int32][]change {
+func (f *tableFixture) changes(table string, keyed bool) map[int32][]loggedRow {
 	r, err := f.Read(f.ctx, table, tableclient.ReadOptions{Changes: keyed})
 	require.NoError(f.t, err)
 	defer r.Release()
-	logs := map[int32][]change{}
+	logs := map[int32][]loggedRow{}
 	for r.Next() {
 		for _, line := range arrowtest.Lines(r.RecordBatch()) {
-			c := change{row: line}
+			c := loggedRow{row: line}
 			if row, kind, found := strings.Cut(line, `,"`); found {
-				c = change{row + "]", kind[0] == '-'}
+				c = loggedRow{row + "]", kind[0] == '-'}
 			}
 			logs[r.Bucket().Bucket] = append(logs[r.Bucket().Bucket], c)
 		}
@@ -132,7 +132,7 @@ func (f *fixture) changes(table string, keyed bool) map[int32][]change {
 }
 
 // checkSnapshots compares each snapshot of a table's lake with its logs up to that snapshot's offsets.
-func (f *fixture) checkSnapshots(store objstore.Store, table string, keyed bool) {
+func (f *tableFixture) checkSnapshots(store objstore.Store, table string, keyed bool) {
 	status, err := f.SyncTable(f.ctx, table)
 	require.NoError(f.t, err)
 	lake := laketest.Open(f.t, store, status.MetadataLocation[strings.LastIndex(status.MetadataLocation, "lake/default/"):])
@@ -156,8 +156,8 @@ func (f *fixture) checkSnapshots(store objstore.Store, table string, keyed bool)
 	}
 }
 
-func TestSyncNeedsALake(t *testing.T) {
-	f := start(t)
+func TestTable_SyncNeedsALake(t *testing.T) {
+	f := startTables(t)
 	f.create("n int64", protocol.Options{})
 	_, err := f.SyncTable(f.ctx, "t")
 	requireStatus(t, err, codes.FailedPrecondition, "does not have the option lake")

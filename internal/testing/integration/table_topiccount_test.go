@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"encoding/json"
@@ -18,7 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func (f *fixture) countRows(topic string, selection protocol.Selection) (counted protocol.Counted) {
+func (f *tableFixture) countRows(topic string, selection protocol.Selection) (counted protocol.Counted) {
 	body, err := json.Marshal(protocol.CountRows{Named: protocol.Named{Name: "kafka." + topic}, Selection: selection})
 	require.NoError(f.t, err)
 	stream, err := f.plain.DoAction(f.ctx, &flight.Action{Type: protocol.ActionCountRows, Body: body})
@@ -30,7 +30,7 @@ func (f *fixture) countRows(topic string, selection protocol.Selection) (counted
 }
 
 // requireCounts waits until a topic has so many rows, and compares the count of each range below an offset with its read.
-func (f *fixture) requireCounts(topic string, rows int, end int64) {
+func (f *tableFixture) requireCounts(topic string, rows int, end int64) {
 	f.t.Helper()
 	var offsets []string
 	require.Eventually(f.t, func() bool {
@@ -56,10 +56,10 @@ func (f *fixture) requireCounts(topic string, rows int, end int64) {
 	}
 }
 
-func TestATopicIsCountedWithoutReadingRecords(t *testing.T) {
+func TestTable_ATopicIsCountedWithoutReadingRecords(t *testing.T) {
 	m := nodetest.New(t)
 	m.Config.Cleaner.Backoff = poll
-	f := startOn(t, m)
+	f := startTablesOn(t, m)
 	connect := func(options ...kgo.Opt) *kgo.Client {
 		client, err := kgo.NewClient(append(options, kgo.SeedBrokers(m.Addr()), kgo.ManualFlushing())...)
 		require.NoError(t, err)

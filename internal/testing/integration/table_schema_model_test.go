@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"bytes"
@@ -188,7 +188,7 @@ type liveWriter struct {
 type schemaModel struct {
 	t        *testing.T
 	r        *rand.Rand
-	nodes    []*fixture
+	nodes    []*tableFixture
 	keyed    bool
 	root     *modelField
 	lastID   int
@@ -200,7 +200,7 @@ type schemaModel struct {
 	stored, refused int
 }
 
-func (m *schemaModel) node() *fixture { return m.nodes[m.r.IntN(len(m.nodes))] }
+func (m *schemaModel) node() *tableFixture { return m.nodes[m.r.IntN(len(m.nodes))] }
 
 // freeName returns one of few names, so that they are often used again; "" if the parent has that one.
 func (m *schemaModel) freeName(parent *modelField, kind byte) string {
@@ -240,11 +240,11 @@ func (m *schemaModel) alter() {
 	var change protocol.Alteration
 	added := func(f *modelField) {
 		if parent == m.root {
-			change.Add = columns(f.name + " " + f.typeText())
+			change.Add = columnsOf(f.name + " " + f.typeText())
 			return
 		}
 		m.r.Shuffle(len(parent.children), func(i, j int) { parent.children[i], parent.children[j] = parent.children[j], parent.children[i] })
-		change.Widen = columns(strings.TrimSuffix(prefix, ".") + " " + parent.typeText())
+		change.Widen = columnsOf(strings.TrimSuffix(prefix, ".") + " " + parent.typeText())
 	}
 	switch choice := m.r.IntN(8); {
 	case choice < 2 && len(parent.children) > 1:
@@ -262,10 +262,10 @@ func (m *schemaModel) alter() {
 		f.name = name
 	case choice == 3 && f.required:
 		f.required = false
-		change.Widen = columns(prefix + f.name + " " + f.typeText())
+		change.Widen = columnsOf(prefix + f.name + " " + f.typeText())
 	case choice < 7 && widerTypes[f.leaf] != nil:
 		f.leaf = widerTypes[f.leaf][m.r.IntN(len(widerTypes[f.leaf]))]
-		change.Widen = columns(prefix + f.name + " " + f.typeText())
+		change.Widen = columnsOf(prefix + f.name + " " + f.typeText())
 	default:
 		f = m.addRandomField(parent, depth)
 		if f == nil {
@@ -343,7 +343,7 @@ func (m *schemaModel) expect(key int) any {
 
 // decode checks that rows have the current types, and returns their values.
 func (m *schemaModel) decode(rows arrow.RecordBatch) (decoded []any) {
-	fields := columns(m.root.schemaText()).Fields()
+	fields := columnsOf(m.root.schemaText()).Fields()
 	for c, f := range fields {
 		require.True(m.t, arrow.TypeEqual(f.Type, rows.Column(c).DataType()), "%s is %s", f, rows.Column(c).DataType())
 	}
@@ -379,7 +379,7 @@ func (m *schemaModel) checkAll() {
 	}
 }
 
-func runSchemaModel(t *testing.T, nodes []*fixture, seed uint64, keyed bool) {
+func runSchemaModel(t *testing.T, nodes []*tableFixture, seed uint64, keyed bool) {
 	m := &schemaModel{t: t, r: rand.New(rand.NewPCG(seed, 0)), nodes: nodes, keyed: keyed, root: &modelField{}, rows: map[int]modelRow{}}
 	for _, name := range []string{"n0", "t0", "s0", "u0", "l0"} {
 		m.addField(m.root, name, 0)
@@ -410,14 +410,14 @@ func runSchemaModel(t *testing.T, nodes []*fixture, seed uint64, keyed bool) {
 	require.Positive(t, m.refused)
 }
 
-func TestRandomSchemaChangesAmongLiveWritersFollowersAndLookups(t *testing.T) {
+func TestTable_RandomSchemaChangesAmongLiveWritersFollowersAndLookups(t *testing.T) {
 	for seed := range uint64(6) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runSchemaModel(t, []*fixture{start(t)}, seed, seed%2 == 0) })
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runSchemaModel(t, []*tableFixture{startTables(t)}, seed, seed%2 == 0) })
 	}
 }
 
-func TestRandomSchemaChangesThroughAnyNodeOfACluster(t *testing.T) {
-	nodes := startCluster(t)
+func TestTable_RandomSchemaChangesThroughAnyNodeOfACluster(t *testing.T) {
+	nodes := startTableCluster(t)
 	for seed := range uint64(2) {
 		runSchemaModel(t, nodes, 100+seed, seed == 0)
 		require.NoError(t, nodes[0].DropTable(nodes[0].ctx, "t"))

@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"context"
@@ -25,10 +25,10 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-const patience, poll = 3 * time.Minute, 10 * time.Millisecond
+const poll = 10 * time.Millisecond
 
-// fixture is a node with a table client and a plain Flight client.
-type fixture struct {
+// tableFixture is a node with a table client and a plain Flight client.
+type tableFixture struct {
 	*tableclient.Client
 	t       *testing.T
 	ctx     context.Context
@@ -38,65 +38,65 @@ type fixture struct {
 	plain   flight.Client
 }
 
-func start(t *testing.T) *fixture { return startOn(t, nodetest.New(t)) }
+func startTables(t *testing.T) *tableFixture { return startTablesOn(t, nodetest.New(t)) }
 
-func startOn(t *testing.T, m *nodetest.Machine) *fixture {
+func startTablesOn(t *testing.T, m *nodetest.Machine) *tableFixture {
 	m.Config.Tables.Flight.Listen = nodetest.FreePort()
 	m.Config.Log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
-	f := &fixture{t: t, ctx: ctx, machine: m, address: m.Start().Addrs().Flight.String()}
+	f := &tableFixture{t: t, ctx: ctx, machine: m, address: m.Start().Addrs().Flight.String()}
 	var err error
 	f.Client, err = tableclient.Dial(f.address, grpc.WithDefaultCallOptions(grpc.WaitForReady(!m.Config.Cluster.Enabled)))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = f.Close() })
-	f.conn = dial(t, f.address)
+	f.conn = dialFlight(t, f.address)
 	f.plain = flight.NewClientFromConn(f.conn, nil)
 	return f
 }
 
-func dial(t testing.TB, address string) *grpc.ClientConn {
+func dialFlight(t testing.TB, address string) *grpc.ClientConn {
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	return conn
 }
 
-func (f *fixture) restart() {
+func (f *tableFixture) restart() {
 	f.machine.Stop()
 	f.machine.Start()
 }
 
-func (f *fixture) create(schema string, options protocol.Options) *protocol.Table {
+func (f *tableFixture) create(schema string, options protocol.Options) *protocol.Table {
 	f.t.Helper()
 	table, err := f.CreateTable(f.ctx, "t", arrowtest.Schema(schema), options)
 	require.NoError(f.t, err)
 	return table
 }
 
-func (f *fixture) alter(change protocol.Alteration) {
+func (f *tableFixture) alter(change protocol.Alteration) {
 	f.t.Helper()
 	_, err := f.AlterTable(f.ctx, "t", change)
 	require.NoError(f.t, err)
 }
 
-func (f *fixture) rows(schema, text string) arrow.RecordBatch {
+func (f *tableFixture) rows(schema, text string) arrow.RecordBatch {
 	return arrowtest.Rows(f.t, arrowtest.Schema(schema), text)
 }
 
-func (f *fixture) writer(options tableclient.WriterOptions) *tableclient.Writer {
+func (f *tableFixture) writer(options tableclient.WriterOptions) *tableclient.Writer {
 	w, err := f.NewWriter(f.ctx, "t", options)
 	require.NoError(f.t, err)
 	return w
 }
 
-func (f *fixture) write(schema, text string) {
+func (f *tableFixture) write(schema, text string) {
 	f.t.Helper()
 	w := f.writer(tableclient.WriterOptions{})
 	require.NoError(f.t, errors.Join(w.Write(f.rows(schema, text)), w.Close()))
 }
 
-func (f *fixture) reader(options tableclient.ReadOptions) *tableclient.Reader {
+func (f *tableFixture) reader(options tableclient.ReadOptions) *tableclient.Reader {
 	r, err := f.Read(f.ctx, "t", options)
 	require.NoError(f.t, err)
 	f.t.Cleanup(r.Release)
@@ -104,7 +104,7 @@ func (f *fixture) reader(options tableclient.ReadOptions) *tableclient.Reader {
 }
 
 // next returns n rows of a reader, or all for -1.
-func (f *fixture) next(r *tableclient.Reader, n int) string {
+func (f *tableFixture) next(r *tableclient.Reader, n int) string {
 	f.t.Helper()
 	var lines []string
 	for (n < 0 || len(lines) < n) && r.Next() {
@@ -114,27 +114,29 @@ func (f *fixture) next(r *tableclient.Reader, n int) string {
 	return strings.Join(lines, " ")
 }
 
-func (f *fixture) read(options tableclient.ReadOptions) string { return f.next(f.reader(options), -1) }
+func (f *tableFixture) read(options tableclient.ReadOptions) string {
+	return f.next(f.reader(options), -1)
+}
 
-func (f *fixture) all() string { return sorted(f.read(tableclient.ReadOptions{})) }
+func (f *tableFixture) all() string { return sortedRows(f.read(tableclient.ReadOptions{})) }
 
-func (f *fixture) lookup(schema, keys string) string {
+func (f *tableFixture) lookup(schema, keys string) string {
 	f.t.Helper()
 	rows, err := f.Lookup(f.ctx, "t", f.rows(schema, keys))
 	require.NoError(f.t, err)
 	return arrowtest.Text(rows)
 }
 
-func sorted(rows string) string { return strings.Join(slices.Sorted(strings.FieldsSeq(rows)), " ") }
+func sortedRows(rows string) string { return strings.Join(slices.Sorted(strings.FieldsSeq(rows)), " ") }
 
-func columns(text string) protocol.Schema { return protocol.Schema{Schema: arrowtest.Schema(text)} }
+func columnsOf(text string) protocol.Schema { return protocol.Schema{Schema: arrowtest.Schema(text)} }
 
-func path(name string) *flight.FlightDescriptor {
+func pathDescriptor(name string) *flight.FlightDescriptor {
 	return &flight.FlightDescriptor{Type: flight.DescriptorPATH, Path: []string{name}}
 }
 
-// put writes batches with arrow-go's client, and returns when they are acknowledged.
-func put(ctx context.Context, c flight.Client, to *flight.FlightDescriptor, metadata string, batches ...arrow.RecordBatch) error {
+// putBatches writes batches with arrow-go's client, and returns when they are acknowledged.
+func putBatches(ctx context.Context, c flight.Client, to *flight.FlightDescriptor, metadata string, batches ...arrow.RecordBatch) error {
 	stream, err := c.DoPut(ctx)
 	if err != nil {
 		return err
@@ -153,8 +155,8 @@ func put(ctx context.Context, c flight.Client, to *flight.FlightDescriptor, meta
 	return err
 }
 
-// get reads a ticket with arrow-go's client.
-func get(ctx context.Context, c flight.Client, ticket string, visit func(arrow.RecordBatch)) error {
+// readTicket reads a ticket with arrow-go's client.
+func readTicket(ctx context.Context, c flight.Client, ticket string, visit func(arrow.RecordBatch)) error {
 	stream, err := c.DoGet(ctx, &flight.Ticket{Ticket: []byte(ticket)})
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"errors"
@@ -20,17 +20,17 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// startWithClock returns a function that moves the node's clock forward and returns its time.
-func startWithClock(t *testing.T) (*fixture, func(time.Duration) time.Time) {
+// startTablesWithClock returns a function that moves the node's clock forward and returns its time.
+func startTablesWithClock(t *testing.T) (*tableFixture, func(time.Duration) time.Time) {
 	var ahead atomic.Int64
 	advance := func(d time.Duration) time.Time { return time.Now().Add(time.Duration(ahead.Add(int64(d)))) }
 	m := nodetest.New(t)
 	m.Config.Now = func() time.Time { return advance(0) }
-	return startOn(t, m), advance
+	return startTablesOn(t, m), advance
 }
 
-func TestReadsSelectByOffsetTimeColumnsAndLimit(t *testing.T) {
-	f, advance := startWithClock(t)
+func TestTable_ReadsSelectByOffsetTimeColumnsAndLimit(t *testing.T) {
+	f, advance := startTablesWithClock(t)
 	f.create("n int64, s string", protocol.Options{Compression: "zstd"})
 	f.write("n int64, s string", `[0,"a"] [1,"b"]`)
 	between := advance(time.Hour)
@@ -46,16 +46,16 @@ func TestReadsSelectByOffsetTimeColumnsAndLimit(t *testing.T) {
 	}
 }
 
-func TestRowsOfEverySchemaVersionReadInTheNewest(t *testing.T) {
+func TestTable_RowsOfEverySchemaVersionReadInTheNewest(t *testing.T) {
 	for _, key := range [][]string{nil, {"k"}} {
-		f := start(t)
+		f := startTables(t)
 		const old = "k int64, n int8, f float32, d decimal(3,1), s string, gone bool"
 		f.create(old, protocol.Options{PrimaryKey: key})
 		f.write(old, `[1,-1,0.5,"-1.5","a",true]`)
 		stale := f.writer(tableclient.WriterOptions{})
 		f.alter(protocol.Alteration{
-			Drop: []string{"gone"}, Rename: map[string]string{"s": "text"}, Add: columns("gone bool"),
-			Widen: columns("n int64, f float64, d decimal(50,1), text large_string"),
+			Drop: []string{"gone"}, Rename: map[string]string{"s": "text"}, Add: columnsOf("gone bool"),
+			Widen: columnsOf("n int64, f float64, d decimal(50,1), text large_string"),
 		})
 		require.NoError(t, errors.Join(stale.Write(f.rows(old, `[2,2,2,"2","b",null]`)), stale.Close()))
 		f.write("k int64, n int64, gone bool", `[3,300,false]`)
@@ -67,8 +67,8 @@ func TestRowsOfEverySchemaVersionReadInTheNewest(t *testing.T) {
 	}
 }
 
-func TestBadDefinitionsChangeNothing(t *testing.T) {
-	f := start(t)
+func TestTable_BadDefinitionsChangeNothing(t *testing.T) {
+	f := startTables(t)
 	const schema = "k int64, f float64, s string"
 	key := []string{"k"}
 	for want, options := range map[string]protocol.Options{
@@ -86,11 +86,11 @@ func TestBadDefinitionsChangeNothing(t *testing.T) {
 	}
 	created := f.create(schema, protocol.Options{PrimaryKey: key})
 	for want, change := range map[string]protocol.Alteration{
-		"cannot change":     {Widen: columns("k int64")},
-		"not wider":         {Widen: columns("f int64"), RetentionMs: new(int64(1))},
-		"not nullable":      {Add: columns("x int8 not null")},
+		"cannot change":     {Widen: columnsOf("k int64")},
+		"not wider":         {Widen: columnsOf("f int64"), RetentionMs: new(int64(1))},
+		"not nullable":      {Add: columnsOf("x int8 not null")},
 		`"s" appears twice`: {Rename: map[string]string{"f": "s"}},
-		"reserved":          {Add: columns("_change string")},
+		"reserved":          {Add: columnsOf("_change string")},
 		"move the keys":     {Buckets: 2, Drop: []string{"s"}},
 	} {
 		_, err := f.AlterTable(f.ctx, "t", change)
@@ -101,8 +101,8 @@ func TestBadDefinitionsChangeNothing(t *testing.T) {
 	require.Equal(t, created, described)
 }
 
-func TestDatabases(t *testing.T) {
-	f := start(t)
+func TestTable_Databases(t *testing.T) {
+	f := startTables(t)
 	create := func(name string) error {
 		_, err := f.CreateTable(f.ctx, name, arrowtest.Schema("n int8"), protocol.Options{})
 		return err
@@ -119,8 +119,8 @@ func TestDatabases(t *testing.T) {
 	require.Equal(t, []string{"a", "default", "kafka"}, names, err)
 }
 
-func TestRoutingIsStable(t *testing.T) {
-	f := start(t)
+func TestTable_RoutingIsStable(t *testing.T) {
+	f := startTables(t)
 	const schema = "k int64, day date32, s string"
 	f.create(schema, protocol.Options{Buckets: 3, BucketKey: []string{"k"}, PartitionBy: []string{"day", "s"}})
 	for k := range 6 {
@@ -136,8 +136,8 @@ func TestRoutingIsStable(t *testing.T) {
 	require.Equal(t, []string{"[1] [3]", "[0]", "[2] [4] [5]"}, keys)
 }
 
-func TestAFollowerOutlivesRestartsAndPartitions(t *testing.T) {
-	f := start(t)
+func TestTable_AFollowerOutlivesRestartsAndPartitions(t *testing.T) {
+	f := startTables(t)
 	f.create("p int8", protocol.Options{PartitionBy: []string{"p"}})
 	f.write("p int8", `[1]`)
 	r := f.reader(tableclient.ReadOptions{Follow: true})
@@ -149,9 +149,9 @@ func TestAFollowerOutlivesRestartsAndPartitions(t *testing.T) {
 	require.Equal(t, `[2]`, f.all())
 }
 
-func TestRetentionTrimsTheLogButNotCurrentRows(t *testing.T) {
+func TestTable_RetentionTrimsTheLogButNotCurrentRows(t *testing.T) {
 	for want, key := range map[string][]string{`[2]`: nil, `[1] [2]`: {"n"}} {
-		f, advance := startWithClock(t)
+		f, advance := startTablesWithClock(t)
 		bucket := f.create("n int8", protocol.Options{PrimaryKey: key}).Buckets[0].Bucket
 		f.write("n int8", `[1]`)
 		advance(2 * time.Hour)
@@ -167,8 +167,8 @@ func TestRetentionTrimsTheLogButNotCurrentRows(t *testing.T) {
 	}
 }
 
-func TestADroppedTableLeavesNothingToItsSuccessor(t *testing.T) {
-	f := start(t)
+func TestTable_ADroppedTableLeavesNothingToItsSuccessor(t *testing.T) {
+	f := startTables(t)
 	options := protocol.Options{PrimaryKey: []string{"n"}, Buckets: 2}
 	f.create("n int8", options)
 	f.write("n int8", `[1] [2] [3] [4] [5]`)
@@ -186,7 +186,7 @@ func TestADroppedTableLeavesNothingToItsSuccessor(t *testing.T) {
 	}, patience, poll)
 }
 
-func (f *fixture) files(dir string) (n int) {
+func (f *tableFixture) files(dir string) (n int) {
 	entries, _ := f.machine.FS.List(dir)
 	for _, e := range entries {
 		if e.IsDir() {
@@ -198,7 +198,7 @@ func (f *fixture) files(dir string) (n int) {
 	return n
 }
 
-func (f *fixture) metrics() string {
+func (f *tableFixture) metrics() string {
 	response, err := http.Get("http://" + f.machine.HTTPAddr() + "/metrics")
 	require.NoError(f.t, err)
 	defer func() { _ = response.Body.Close() }()
@@ -207,27 +207,27 @@ func (f *fixture) metrics() string {
 	return string(text)
 }
 
-func TestLookupsByKeyAndPrefix(t *testing.T) {
+func TestTable_LookupsByKeyAndPrefix(t *testing.T) {
 	const key = "a string, b int32"
 	for _, options := range []protocol.Options{{}, {Buckets: 3}, {Buckets: 3, BucketKey: []string{"a"}, PartitionBy: []string{"b"}}} {
-		f := start(t)
+		f := startTables(t)
 		options.PrimaryKey = []string{"a", "b"}
 		f.create(key, options)
 		f.write(key, `["x",1] ["x",2] ["x",3] ["xy",1]`)
 		w := f.writer(tableclient.WriterOptions{Delete: true})
 		require.NoError(t, errors.Join(w.Write(f.rows(key, `["x",3]`)), w.Close()))
-		require.Equal(t, `["x",2] ["xy",1]`, sorted(f.lookup("b int64, a string", `[1,"xy"] [3,"x"] [9,"x"] [2,"x"]`)))
-		require.Equal(t, `["x",1] ["x",2]`, sorted(f.lookup("a string", `["x"]`)))
-		f.alter(protocol.Alteration{Add: columns("v bool")})
+		require.Equal(t, `["x",2] ["xy",1]`, sortedRows(f.lookup("b int64, a string", `[1,"xy"] [3,"x"] [9,"x"] [2,"x"]`)))
+		require.Equal(t, `["x",1] ["x",2]`, sortedRows(f.lookup("a string", `["x"]`)))
+		f.alter(protocol.Alteration{Add: columnsOf("v bool")})
 		f.write(key+", v bool", `["x",1,true]`)
-		require.Equal(t, `["x",1,true] ["x",2,null]`, sorted(f.lookup("a string", `["x"]`)))
+		require.Equal(t, `["x",1,true] ["x",2,null]`, sortedRows(f.lookup("a string", `["x"]`)))
 		_, err := f.Lookup(f.ctx, "t", f.rows("b int32", `[1]`))
 		requireStatus(t, err, codes.InvalidArgument, "first columns")
 	}
 }
 
-func TestScanThenFollowHasNoGapOrOverlap(t *testing.T) {
-	f := start(t)
+func TestTable_ScanThenFollowHasNoGapOrOverlap(t *testing.T) {
+	f := startTables(t)
 	f.create("k int8, n int64", protocol.Options{PrimaryKey: []string{"k"}, Aggregates: map[string]string{"n": "sum"}})
 	const last = 40
 	var readers []*tableclient.Reader
@@ -247,8 +247,8 @@ func TestScanThenFollowHasNoGapOrOverlap(t *testing.T) {
 	}
 }
 
-func TestWritersRetryThroughRestarts(t *testing.T) {
-	f := start(t)
+func TestTable_WritersRetryThroughRestarts(t *testing.T) {
+	f := startTables(t)
 	load, err := ledger.StartTables(f.ctx, ledger.TableOptions{Addrs: []string{f.address}, Table: "t", Buckets: 2, Writers: 2})
 	require.NoError(t, err)
 	defer load.Stop()
@@ -259,11 +259,11 @@ func TestWritersRetryThroughRestarts(t *testing.T) {
 	require.NoError(t, load.Finish(f.ctx))
 }
 
-func TestAFollowerNeverRoundsAWidenedColumn(t *testing.T) {
-	f := start(t)
+func TestTable_AFollowerNeverRoundsAWidenedColumn(t *testing.T) {
+	f := startTables(t)
 	f.create("x float32", protocol.Options{})
 	r := f.reader(tableclient.ReadOptions{Follow: true})
-	f.alter(protocol.Alteration{Widen: columns("x float64")})
+	f.alter(protocol.Alteration{Widen: columnsOf("x float64")})
 	f.write("x float64", `[16777217]`)
 	require.False(t, r.Next())
 	require.ErrorContains(t, r.Err(), "does not fit")

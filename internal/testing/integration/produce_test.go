@@ -1,4 +1,4 @@
-package recordcmd
+package integration
 
 import (
 	"io"
@@ -9,10 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/cli/recordcmd"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 )
 
-func TestProduceNamesTheRecordThatTheServerRefusedAndItsReason(t *testing.T) {
+func TestProduce_NamesTheRecordThatTheServerRefusedAndItsReason(t *testing.T) {
 	m := nodetest.New(t)
 	m.Start()
 	kc, err := kgo.NewClient(kgo.SeedBrokers(m.Addr()))
@@ -24,7 +25,7 @@ func TestProduceNamesTheRecordThatTheServerRefusedAndItsReason(t *testing.T) {
 	} {
 		_, err = kadm.NewClient(kc).CreateTopic(t.Context(), 1, 1, map[string]*string{c.setting: &c.value}, topic)
 		require.NoError(t, err)
-		produce := NewProduce()
+		produce := recordcmd.NewProduce()
 		produce.SetArgs([]string{topic, "--server", m.Addr(), "--input", "json"})
 		produce.SetIn(strings.NewReader(`{"key":"a","value":null}` + "\n" + `{"key":"b","value":"x"}` + "\n" + `{"value":"y"}` + "\n"))
 		produce.SetOut(io.Discard)

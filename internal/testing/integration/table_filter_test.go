@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"context"
@@ -14,8 +14,8 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func TestAFilteredFollowerSurvivesARestartARenameAndNewPartitions(t *testing.T) {
-	f := start(t)
+func TestTable_AFilteredFollowerSurvivesARestartARenameAndNewPartitions(t *testing.T) {
+	f := startTables(t)
 	f.create("day int8, n int8", protocol.Options{PartitionBy: []string{"day"}})
 	f.write("day int8, n int8", `[1,1] [1,9] [2,9]`)
 	r := f.reader(tableclient.ReadOptions{Filter: "day != 2 and n > 5", Columns: []string{"day"}, Follow: true, FollowSchema: true})
@@ -34,8 +34,8 @@ func TestAFilteredFollowerSurvivesARestartARenameAndNewPartitions(t *testing.T) 
 	requireStatus(t, err, codes.InvalidArgument, `position 1: there is no column "n"`)
 }
 
-func TestAFilteredFollowerOfCurrentRowsSeesRowsEnterAndLeave(t *testing.T) {
-	f := start(t)
+func TestTable_AFilteredFollowerOfCurrentRowsSeesRowsEnterAndLeave(t *testing.T) {
+	f := startTables(t)
 	f.create("id int8, n int8", protocol.Options{PrimaryKey: []string{"id"}})
 	f.write("id int8, n int8", `[1,9] [2,1]`)
 	r := f.reader(tableclient.ReadOptions{Filter: "n > 5", Follow: true})
@@ -44,8 +44,8 @@ func TestAFilteredFollowerOfCurrentRowsSeesRowsEnterAndLeave(t *testing.T) {
 	require.Equal(t, `[1,9,"-U"] [2,8,"+U"]`, f.next(r, 2))
 }
 
-func TestAFilteredTopicReadResumesAfterItsLimitDespiteGaps(t *testing.T) {
-	f := start(t)
+func TestTable_AFilteredTopicReadResumesAfterItsLimitDespiteGaps(t *testing.T) {
+	f := startTables(t)
 	kafka, err := kgo.NewClient(kgo.SeedBrokers(f.machine.Addr()), kgo.DefaultProduceTopic("t"), kgo.AllowAutoTopicCreation(), kgo.TransactionalID("t"))
 	require.NoError(t, err)
 	defer kafka.Close()
@@ -75,8 +75,8 @@ func TestAFilteredTopicReadResumesAfterItsLimitDespiteGaps(t *testing.T) {
 	require.EqualValues(t, 4, r.Counted().RowsSkipped)
 }
 
-func TestAServerWithoutFiltersFailsTheRead(t *testing.T) {
-	f := start(t)
+func TestTable_AServerWithoutFiltersFailsTheRead(t *testing.T) {
+	f := startTables(t)
 	f.create("n int8", protocol.Options{})
 	asRelease020 := func(ctx context.Context, d *grpc.StreamDesc, c *grpc.ClientConn, method string, next grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
 		if d.StreamName != "DoAction" {

@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"testing"
@@ -12,11 +12,11 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func TestARefusedFirstBatchLeavesNoTable(t *testing.T) {
-	f := start(t)
+func TestTable_ARefusedFirstBatchLeavesNoTable(t *testing.T) {
+	f := startTables(t)
 	required := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
 	null := array.NewRecordBatch(required, f.rows("n int64", "[null]").Columns(), 1)
-	requireStatus(t, put(f.ctx, f.plain, path("t"), "", null), codes.InvalidArgument, "null")
+	requireStatus(t, putBatches(f.ctx, f.plain, pathDescriptor("t"), "", null), codes.InvalidArgument, "null")
 
 	schema := arrowtest.Schema("k int64, v int64")
 	versioned := protocol.Options{PrimaryKey: []string{"k"}, VersionColumn: "v"}
@@ -25,6 +25,6 @@ func TestARefusedFirstBatchLeavesNoTable(t *testing.T) {
 	_, err := f.DescribeTable(f.ctx, "t")
 	requireStatus(t, err, codes.NotFound, "does not exist")
 
-	require.NoError(t, put(f.ctx, f.plain, path("t"), "", f.rows("n int64", "[1]")))
+	require.NoError(t, putBatches(f.ctx, f.plain, pathDescriptor("t"), "", f.rows("n int64", "[1]")))
 	require.Equal(t, "[1]", f.all())
 }

@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"context"
@@ -14,10 +14,10 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// BenchmarkAppendsDuringLakeRounds compares the latency of small appends during a backfill with that just before it.
-func BenchmarkAppendsDuringLakeRounds(b *testing.B) {
+// BenchmarkTable_AppendsDuringLakeRounds compares the latency of small appends during a backfill with that just before it.
+func BenchmarkTable_AppendsDuringLakeRounds(b *testing.B) {
 	const copies = 8 // of the batches in the table that is backfilled
-	f, ctx := newBench(b), b.Context()
+	f, ctx := newTableBench(b), b.Context()
 	client, err := tableclient.Dial(f.address)
 	require.NoError(b, err)
 	defer func() { _ = client.Close() }()

@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"errors"
@@ -45,13 +45,13 @@ func usedCPU(b *testing.B) time.Duration {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
-// BenchmarkPartitionedWrite writes 1,000 rows to each of one and ten years of days, in random order. The CPU time is that
+// BenchmarkTable_PartitionedWrite writes 1,000 rows to each of one and ten years of days, in random order. The CPU time is that
 // of client and server together.
-func BenchmarkPartitionedWrite(b *testing.B) {
+func BenchmarkTable_PartitionedWrite(b *testing.B) {
 	const rowsPerDay, batchRows = 1000, 10_000
 	for _, days := range []int{365, 3650} {
 		b.Run(fmt.Sprint(days, "days"), func(b *testing.B) {
-			client, err := tableclient.Dial(newBench(b).address)
+			client, err := tableclient.Dial(newTableBench(b).address)
 			require.NoError(b, err)
 			defer func() { _ = client.Close() }()
 			rows, tables, began := randomDays(batchRows, days), 0, processCPU(b)
@@ -71,13 +71,13 @@ func BenchmarkPartitionedWrite(b *testing.B) {
 	}
 }
 
-// BenchmarkPartitionedPut sends the rows of [BenchmarkPartitionedWrite] with a plain DoPut, as pyarrow does, so that the server
+// BenchmarkTable_PartitionedPut sends the rows of [BenchmarkPartitionedWrite] with a plain DoPut, as pyarrow does, so that the server
 // routes them batch by batch.
-func BenchmarkPartitionedPut(b *testing.B) {
+func BenchmarkTable_PartitionedPut(b *testing.B) {
 	const rowsPerDay, batchRows = 1000, 10_000
 	for _, days := range []int{365, 3650} {
 		b.Run(fmt.Sprint(days, "days"), func(b *testing.B) {
-			f := newBench(b)
+			f := newTableBench(b)
 			client, err := tableclient.Dial(f.address)
 			require.NoError(b, err)
 			defer func() { _ = client.Close() }()
@@ -88,23 +88,23 @@ func BenchmarkPartitionedPut(b *testing.B) {
 				name := fmt.Sprint("t", tables)
 				_, err := client.CreateTable(b.Context(), name, fourNumbers, protocol.Options{PartitionBy: []string{"day"}})
 				require.NoError(b, err)
-				require.NoError(b, put(b.Context(), f.ours, path(name), "", batches...))
+				require.NoError(b, putBatches(b.Context(), f.ours, pathDescriptor(name), "", batches...))
 			}
 			b.ReportMetric(float64((processCPU(b)-began).Microseconds())/float64(tables*days), "cpu-µs/partition")
 		})
 	}
 }
 
-// BenchmarkSmallWritesReadBack reads 50,000 rows that were written one at a time, as stored and merged, beside the same rows
+// BenchmarkTable_SmallWritesReadBack reads 50,000 rows that were written one at a time, as stored and merged, beside the same rows
 // in one batch.
-func BenchmarkSmallWritesReadBack(b *testing.B) {
+func BenchmarkTable_SmallWritesReadBack(b *testing.B) {
 	const total = 50_000
-	f, ctx, rows := newBench(b), b.Context(), randomDays(total, 1000)
+	f, ctx, rows := newTableBench(b), b.Context(), randomDays(total, 1000)
 	single := make([]arrow.RecordBatch, total)
 	for i := range single {
 		single[i] = rows.NewSlice(int64(i), int64(i+1))
 	}
-	require.NoError(b, errors.Join(put(ctx, f.ours, path("large"), "", rows), put(ctx, f.ours, path("small"), "", single...)))
+	require.NoError(b, errors.Join(putBatches(ctx, f.ours, pathDescriptor("large"), "", rows), putBatches(ctx, f.ours, pathDescriptor("small"), "", single...)))
 	read := func(table string, stored bool) func() error {
 		descriptor := &flight.FlightDescriptor{Type: flight.DescriptorCMD, Cmd: fmt.Appendf(nil, `{"op":"read","path":[%q],"stored_batches":%t}`, table, stored)}
 		return func() error {
@@ -112,7 +112,7 @@ func BenchmarkSmallWritesReadBack(b *testing.B) {
 			if err != nil {
 				return err
 			}
-			return get(ctx, f.ours, string(info.Endpoint[0].Ticket.Ticket), ignore)
+			return readTicket(ctx, f.ours, string(info.Endpoint[0].Ticket.Ticket), ignore)
 		}
 	}
 	seconds := alternate(b, read("large", false), read("small", false), read("small", true))

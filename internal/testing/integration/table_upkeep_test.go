@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"fmt"
@@ -17,13 +17,13 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func TestAnyNodeRepairsAndPurgesATableThatAllNodesLead(t *testing.T) {
+func TestTable_AnyNodeRepairsAndPurgesATableThatAllNodesLead(t *testing.T) {
 	const schema, secret = "k int64, v string", "0qX7vZp1LkW9"
 	machines := nodetest.NewCluster(t, 3)
 	nodetest.ShareStore(machines)
-	var nodes []*fixture
+	var nodes []*tableFixture
 	for _, m := range machines {
-		nodes = append(nodes, startOn(t, m))
+		nodes = append(nodes, startTablesOn(t, m))
 	}
 	f := nodes[0]
 	require.EventuallyWithT(t, func(t *assert.CollectT) { // until the metadata has the level for it

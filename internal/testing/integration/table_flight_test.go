@@ -1,4 +1,4 @@
-package tableclient_test
+package integration
 
 import (
 	"context"
@@ -26,19 +26,21 @@ import (
 
 const firstBucket = `"bucket":{"table":1,"partition":null,"bucket":0}`
 
-func command(text string) *flight.FlightDescriptor {
+func commandDescriptor(text string) *flight.FlightDescriptor {
 	return &flight.FlightDescriptor{Type: flight.DescriptorCMD, Cmd: []byte(text)}
 }
 
-func TestBadCallsGetTheirStatusAndStoreNothing(t *testing.T) {
+func TestTable_BadCallsGetTheirStatusAndStoreNothing(t *testing.T) {
 	m := nodetest.New(t)
 	m.Config.Tables.DisableAutoCreate = true
-	f := startOn(t, m)
+	f := startTablesOn(t, m)
 	f.create("n int64", protocol.Options{Buckets: 2, BucketKey: []string{"n"}})
-	scan := func(fields string) error { return get(f.ctx, f.plain, `{"op":"scan",`+firstBucket+fields+`}`, ignore) }
+	scan := func(fields string) error {
+		return readTicket(f.ctx, f.plain, `{"op":"scan",`+firstBucket+fields+`}`, ignore)
+	}
 	rows := f.rows("n int32", `[1] [2] [3] [4] [5] [6]`)
 	appendTo := func(fields, metadata string) error {
-		return put(f.ctx, f.plain, command(`{"op":"append",`+firstBucket+fields+`}`), metadata, rows)
+		return putBatches(f.ctx, f.plain, commandDescriptor(`{"op":"append",`+firstBucket+fields+`}`), metadata, rows)
 	}
 	requireStatus(t, scan(`,"isolation":"log_end"`), codes.InvalidArgument, "unknown field")
 	requireStatus(t, scan(`,"op":"trim"`), codes.InvalidArgument, "unknown op")
@@ -52,15 +54,15 @@ func TestBadCallsGetTheirStatusAndStoreNothing(t *testing.T) {
 	requireStatus(t, appendTo("", `{"batch_sequence":0}`), codes.InvalidArgument, "go together")
 	requireStatus(t, appendTo("", `{"changes":"BAQEBAQE"}`), codes.InvalidArgument, "only appends")
 	requireStatus(t, appendTo("", ""), codes.InvalidArgument, "has rows of bucket 1")
-	requireStatus(t, put(f.ctx, f.plain, path("other"), "", rows), codes.NotFound, "default.other")
-	requireStatus(t, put(f.ctx, f.plain, nil, "", rows), codes.InvalidArgument, "a path is")
+	requireStatus(t, putBatches(f.ctx, f.plain, pathDescriptor("other"), "", rows), codes.NotFound, "default.other")
+	requireStatus(t, putBatches(f.ctx, f.plain, nil, "", rows), codes.InvalidArgument, "a path is")
 	require.Empty(t, f.all())
 }
 
-func TestAPutEndsAtItsFirstFailure(t *testing.T) {
-	f := start(t)
+func TestTable_APutEndsAtItsFirstFailure(t *testing.T) {
+	f := startTables(t)
 	f.create("n int8", protocol.Options{})
-	err := put(f.ctx, f.plain, path("t"), "", f.rows("n int64", `[1]`), f.rows("n int64", `[2] [200]`), f.rows("n int64", `[3]`))
+	err := putBatches(f.ctx, f.plain, pathDescriptor("t"), "", f.rows("n int64", `[1]`), f.rows("n int64", `[2] [200]`), f.rows("n int64", `[3]`))
 	requireStatus(t, err, codes.InvalidArgument, "does not fit")
 	require.Equal(t, `[1]`, f.all())
 }
@@ -70,25 +72,25 @@ type fullDisk struct{ vfs.FS }
 
 func (fullDisk) Space(string) (free, total int64, err error) { return 0, 1 << 40, nil }
 
-func TestTheDefaultStoreLeavesTheDiskReserveFree(t *testing.T) {
-	f := start(t)
+func TestTable_TheDefaultStoreLeavesTheDiskReserveFree(t *testing.T) {
+	f := startTables(t)
 	rows := f.rows("n int8", `[1]`)
-	require.NoError(t, put(f.ctx, f.plain, path("t"), "", rows))
+	require.NoError(t, putBatches(f.ctx, f.plain, pathDescriptor("t"), "", rows))
 	f.machine.Wrap = func(disk vfs.FS) vfs.FS { return faultfs.New(fullDisk{disk}, nil) }
 	f.restart()
-	requireStatus(t, put(f.ctx, flight.NewClientFromConn(dial(t, f.address), nil), path("t"), "", rows), codes.ResourceExhausted, "free")
+	requireStatus(t, putBatches(f.ctx, flight.NewClientFromConn(dialFlight(t, f.address), nil), pathDescriptor("t"), "", rows), codes.ResourceExhausted, "free")
 }
 
-func TestSplitBatchesFitTheDefaultMessageLimit(t *testing.T) {
-	f := start(t)
-	require.NoError(t, put(f.ctx, f.plain, path("t"), "", f.rows("s string", strings.Repeat(`["`+strings.Repeat("x", 1<<19)+`"]`, 10))))
+func TestTable_SplitBatchesFitTheDefaultMessageLimit(t *testing.T) {
+	f := startTables(t)
+	require.NoError(t, putBatches(f.ctx, f.plain, pathDescriptor("t"), "", f.rows("s string", strings.Repeat(`["`+strings.Repeat("x", 1<<19)+`"]`, 10))))
 	var sizes []int64
-	require.NoError(t, get(f.ctx, f.plain, `{"op":"scan",`+firstBucket+`}`, func(rows arrow.RecordBatch) { sizes = append(sizes, rows.NumRows()) }))
+	require.NoError(t, readTicket(f.ctx, f.plain, `{"op":"scan",`+firstBucket+`}`, func(rows arrow.RecordBatch) { sizes = append(sizes, rows.NumRows()) }))
 	require.Equal(t, []int64{5, 5}, sizes)
 }
 
-func TestWritersAndKafkaProducersShareOneAllocator(t *testing.T) {
-	f := start(t)
+func TestTable_WritersAndKafkaProducersShareOneAllocator(t *testing.T) {
+	f := startTables(t)
 	kafka, err := kgo.NewClient(kgo.SeedBrokers(f.machine.Addr()))
 	require.NoError(t, err)
 	defer kafka.Close()
@@ -107,20 +109,20 @@ func TestWritersAndKafkaProducersShareOneAllocator(t *testing.T) {
 	require.Equal(t, []int64{ids[0], ids[0] + 1, ids[0] + 2, ids[0] + 3}, ids)
 }
 
-func TestALimitEndsATopicScanInsideABatch(t *testing.T) {
-	f := start(t)
+func TestTable_ALimitEndsATopicScanInsideABatch(t *testing.T) {
+	f := startTables(t)
 	kafka, err := kgo.NewClient(kgo.SeedBrokers(f.machine.Addr()), kgo.DefaultProduceTopic("t"), kgo.AllowAutoTopicCreation())
 	require.NoError(t, err)
 	defer kafka.Close()
 	require.NoError(t, kafka.ProduceSync(f.ctx, kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c")).FirstErr())
 	var count int64
 	ticket := `{"op":"scan","bucket":{"topic":"t"},"columns":["value"],"limit":2}`
-	require.NoError(t, get(f.ctx, f.plain, ticket, func(rows arrow.RecordBatch) { count += rows.NumRows() }))
+	require.NoError(t, readTicket(f.ctx, f.plain, ticket, func(rows arrow.RecordBatch) { count += rows.NumRows() }))
 	require.EqualValues(t, 2, count)
 }
 
-func TestHealthAndTheAppliedIndex(t *testing.T) {
-	f := start(t)
+func TestTable_HealthAndTheAppliedIndex(t *testing.T) {
+	f := startTables(t)
 	var header metadata.MD
 	check := func(index string) error {
 		ctx := metadata.AppendToOutgoingContext(f.ctx, protocol.MinAppliedIndexHeader, index)
@@ -133,9 +135,9 @@ func TestHealthAndTheAppliedIndex(t *testing.T) {
 	requireStatus(t, check("x"), codes.InvalidArgument, "not a number")
 }
 
-func TestAbandonedCallsLeaveNoGoroutines(t *testing.T) {
-	f := start(t)
-	require.NoError(t, put(f.ctx, f.plain, path("t"), "", f.rows("n int8", `[1]`)))
+func TestTable_AbandonedCallsLeaveNoGoroutines(t *testing.T) {
+	f := startTables(t)
+	require.NoError(t, putBatches(f.ctx, f.plain, pathDescriptor("t"), "", f.rows("n int8", `[1]`)))
 	before := runtime.NumGoroutine()
 	for range 100 {
 		ctx, cancel := context.WithCancel(f.ctx)
@@ -144,7 +146,7 @@ func TestAbandonedCallsLeaveNoGoroutines(t *testing.T) {
 		w, err := f.NewWriter(ctx, "t", tableclient.WriterOptions{})
 		require.NoError(t, err)
 		require.NoError(t, w.Write(f.rows("n int8", `[1]`)))
-		require.Error(t, get(ctx, f.plain, `{"op":"tail",`+firstBucket+`}`, func(arrow.RecordBatch) { cancel() }))
+		require.Error(t, readTicket(ctx, f.plain, `{"op":"tail",`+firstBucket+`}`, func(arrow.RecordBatch) { cancel() }))
 		cancel()
 	}
 	require.Eventually(t, func() bool { return runtime.NumGoroutine() < before+30 }, patience, poll)

@@ -1,0 +1,108 @@
+package tableclient_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow/flight"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+var numbers = arrowtest.Schema("n int64")
+
+// fakeServer has one table of one bucket, and fails the batches that a test chooses. The tests of this client against a real
+// server are in internal/testing/integration.
+type fakeServer struct {
+	flight.BaseFlightServer
+	address string
+
+	mu       sync.Mutex
+	leader   protocol.Node // the answer to find_leader
+	answers  []error       // for the next batches; later ones are acknowledged
+	received []string
+}
+
+func startFakeServer(t *testing.T, answers ...error) *fakeServer {
+	server := flight.NewServerWithMiddleware(nil)
+	require.NoError(t, server.Init("127.0.0.1:0"))
+	fake := &fakeServer{address: server.Addr().String(), answers: answers}
+	server.RegisterFlightService(fake)
+	var serving sync.WaitGroup
+	serving.Go(func() { assert.NoError(t, server.Serve()) })
+	t.Cleanup(serving.Wait)
+	t.Cleanup(server.Shutdown)
+	return fake
+}
+
+func (s *fakeServer) DoAction(action *flight.Action, stream flight.FlightService_DoActionServer) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	results := map[string]any{
+		protocol.ActionInitWriter: protocol.Writer{ID: 7},
+		protocol.ActionFindLeader: s.leader,
+		protocol.ActionDescribeTable: protocol.Table{
+			Name: "default.t", ID: 1, Options: protocol.Options{Buckets: 1},
+			Schemas: []protocol.Schema{{Schema: numbers}}, Buckets: []protocol.Placement{{Bucket: protocol.Bucket{Table: 1}}},
+		},
+	}
+	return stream.Send(&flight.Result{Body: flightrpc.JSON(results[action.Type])})
+}
+
+func (s *fakeServer) DoPut(stream flight.FlightService_DoPutServer) error {
+	reader, err := flight.NewRecordReader(stream)
+	if err != nil {
+		return err
+	}
+	defer reader.Release()
+	var put protocol.Put
+	if err := json.Unmarshal(reader.LatestFlightDescriptor().Cmd, &put); err != nil {
+		return err
+	}
+	for reader.Next() {
+		var batch protocol.PutBatch
+		if err := json.Unmarshal(reader.LatestAppMetadata(), &batch); err != nil {
+			return err
+		}
+		text := fmt.Sprintf("epoch %d, sequence %d: %s", *put.WriterID>>48, *batch.Sequence, arrowtest.Text(reader.RecordBatch()))
+		if err := s.answer(text); err != nil {
+			return err
+		}
+		if err := stream.Send(&flight.PutResult{AppMetadata: flightrpc.JSON(protocol.Appended{})}); err != nil {
+			return err
+		}
+	}
+	return reader.Err()
+}
+
+func (s *fakeServer) answer(batch string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.received = append(s.received, batch)
+	if len(s.answers) == 0 {
+		return nil
+	}
+	err := s.answers[0]
+	s.answers = s.answers[1:]
+	return err
+}
+
+func (s *fakeServer) setLeader(leader *fakeServer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.leader = protocol.Node{Address: leader.address}
+}
+
+// batches returns every batch that has arrived, whether or not it was acknowledged.
+func (s *fakeServer) batches() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.received)
+}

@@ -1,0 +1,81 @@
+package tableclient_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+var (
+	errUnavailable = status.Error(codes.Unavailable, "the node is stopping")
+	errTooLarge    = status.Error(codes.InvalidArgument, arrowbatch.ErrTooLarge.Error())
+)
+
+// write returns a writer that has been given the batches, but not flushed.
+func write(t *testing.T, server *fakeServer, options tableclient.WriterOptions, batches ...string) *tableclient.Writer {
+	client, err := tableclient.Dial(server.address)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, client.Close()) })
+	writer, err := client.NewWriter(t.Context(), "t", options)
+	require.NoError(t, err)
+	for _, batch := range batches {
+		require.NoError(t, writer.Write(arrowtest.Rows(t, numbers, batch)))
+	}
+	return writer
+}
+
+func TestUnacknowledgedBatchesGoToTheNewLeaderWithTheirSequenceNumbers(t *testing.T) {
+	for _, failure := range []error{errUnavailable, flightrpc.Redirect(protocol.Bucket{Table: 1}, protocol.Node{})} {
+		first := startFakeServer(t, nil, failure)
+		second := startFakeServer(t)
+		first.setLeader(second)
+		writer := write(t, first, tableclient.WriterOptions{}, "[1]", "[2]", "[3]")
+		require.NoError(t, writer.Close())
+		require.Equal(t, []string{"epoch 0, sequence 1: [2]", "epoch 0, sequence 2: [3]"}, second.batches())
+		require.EqualValues(t, 3, writer.Acknowledged())
+	}
+}
+
+func TestABatchThatIsTooLargeIsHalvedAndLaterOnesAreRenumbered(t *testing.T) {
+	server := startFakeServer(t, errTooLarge)
+	require.NoError(t, write(t, server, tableclient.WriterOptions{}, "[1] [2]", "[3]").Close())
+	require.Equal(t, []string{
+		"epoch 0, sequence 0: [1] [2]", "epoch 0, sequence 0: [1]", "epoch 0, sequence 1: [2]", "epoch 0, sequence 2: [3]",
+	}, server.batches())
+}
+
+func TestRenumberingAfterABrokenStreamTakesANewEpoch(t *testing.T) {
+	server := startFakeServer(t, errUnavailable, errTooLarge)
+	require.NoError(t, write(t, server, tableclient.WriterOptions{}, "[1] [2]").Close())
+	require.Equal(t, []string{"epoch 1, sequence 0: [1]", "epoch 1, sequence 1: [2]"}, server.batches()[2:])
+}
+
+func TestARefusalIsNotRetriedAndEndsTheWriter(t *testing.T) {
+	for _, refusal := range []error{errTooLarge, status.Error(codes.PermissionDenied, "no right to write")} {
+		server := startFakeServer(t, nil, refusal)
+		writer := write(t, server, tableclient.WriterOptions{}, "[1]", "[2]")
+		for _, err := range []error{writer.Flush(), writer.Write(arrowtest.Rows(t, numbers, "[3]")), writer.Close()} {
+			require.EqualError(t, err, status.Convert(refusal).Message())
+			require.Equal(t, status.Code(refusal), status.Code(err))
+		}
+		require.Len(t, server.batches(), 2)
+		require.EqualValues(t, 1, writer.Acknowledged())
+	}
+}
+
+func TestRetriesEndAtTheRetryTimeout(t *testing.T) {
+	server := startFakeServer(t, slices.Repeat([]error{errUnavailable}, 20)...)
+	writer := write(t, server, tableclient.WriterOptions{RetryTimeout: time.Millisecond}, "[1]")
+	require.Equal(t, codes.Unavailable, status.Code(writer.Close()))
+	require.Zero(t, writer.Acknowledged())
+}
