@@ -6,9 +6,18 @@ set -euo pipefail
 # when the race detector turns cgo on. Binaries are stripped, and debugging information costs a fifth of the compiler's time.
 flags=(-trimpath -vet=off '-tags=disable_grpc_modules,pebblegozstd' -gcflags=all=-dwarf=false)
 
-# Inlining takes half or more of the time to compile these. Parquet uses the first for dictionary arrays and fixed-size lists, and
-# pgconn takes one constant from the second.
-for package in github.com/apache/arrow-go/v18/arrow/compute/internal/kernels github.com/jackc/pgx/v5/pgtype; do
+# Inlining takes a third to a half of the time to compile these, and gains little in them.
+not_inlined=(
+	# Parquet uses this only for dictionary arrays and fixed-size lists.
+	github.com/apache/arrow-go/v18/arrow/compute/internal/kernels
+	# pgconn takes one constant from this.
+	github.com/jackc/pgx/v5/pgtype
+	# The clients of object stores and their tracing only prepare requests. The standard library hashes and sends the data.
+	github.com/aws/... github.com/Azure/... github.com/AzureAD/... gocloud.dev/...
+	cloud.google.com/... google.golang.org/api/... google.golang.org/genproto/... github.com/google/s2a-go/...
+	go.opentelemetry.io/... github.com/felixge/httpsnoop
+)
+for package in "${not_inlined[@]}"; do
 	flags+=("'-gcflags=$package=-dwarf=false -l'")
 done
 
