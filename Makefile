@@ -14,7 +14,7 @@ export GOFLAGS := $(GOFLAGS) $(shell ./scripts/goflags.sh)
 .PHONY: setup interop interop-build peers bench bench-kafka bench-flusher nightly fuzz clean
 
 build: ## bin/tidemark, static
-	@test -e bin/tidemark || echo 'Building bin/tidemark. With empty caches that takes five to ten minutes on two cores, and the compiler prints nothing meanwhile.'
+	@test -e bin/tidemark || echo 'Building bin/tidemark. With empty caches that takes three to eight minutes on two cores, and the compiler prints nothing meanwhile.'
 	$(GO) build -ldflags '$(LDFLAGS)' -o bin/tidemark ./cmd/tidemark
 
 demo: build ## writes and reads a topic and a table on a temporary server

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the benchmarks of docs/benchmarks.md, or the named ones, and writes the output of each to DIR/NAME.txt. Those of disk
-# topics also replace their tables and charts in docs/. Takes more than an hour on an otherwise idle machine.
+# topics also replace their tables and charts in docs/. Takes almost two hours on an otherwise idle machine.
 #
 #   bench/all.sh DIR [NAME...]
 set -euo pipefail
