@@ -86,6 +86,10 @@ var (
 // FlightWindow is what each Flight call may hold of a message that waits. It is in no sum, since calls are not counted.
 var FlightWindow = Share{divisor: 4096, least: 64 * kib, most: 4 * mib, unlimited: mib}
 
+// OpenBuckets is what the goroutines and state of open buckets may take before unused ones close early. It is in no sum, since only
+// a burst of writes to thousands of partitions reaches it.
+var OpenBuckets = Share{divisor: 4, unlimited: gib}
+
 // Plan is the memory of one node. The zero value has no limit.
 type Plan struct {
 	limit int64

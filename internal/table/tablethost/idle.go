@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
@@ -14,6 +15,8 @@ const (
 	// A bucket that opens on demand is closed after idleTime without use, and later the more its next open would download.
 	idleTime       = 30 * time.Second
 	idleTimePerMiB = 5 * time.Second
+	// openBucketBytes is the least memory that an open bucket takes, mostly for the stacks of its goroutines.
+	openBucketBytes = 24 << 10
 )
 
 // Hold keeps the bucket from being closed as idle until Release. It returns false if that has happened already, or the
@@ -57,6 +60,8 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 	}
 	limit := idleTime
 	switch {
+	case b.KV == nil && h.hasTooManyOpen(): // primary-key buckets have their own bound
+		limit = minInterval
 	case r.Age > 0 && b.Log.LogStart() == b.Log.LogEnd() && (b.KV == nil || h.HasNoRows(s.id, b.Log.LogEnd())):
 		limit = min(limit, max(r.Age, minInterval)) // so that the partition is removed in proportion to its retention
 	case b.KV != nil:
@@ -92,6 +97,13 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 	s.stop()
 	h.idle[s.id] = idleBucket{Summary: b.Log.Summary(), retained: r}
 	return 0
+}
+
+// hasTooManyOpen reports whether the open buckets exceed their share of the memory. A backfill can open thousands within idleTime.
+func (h *Host) hasTooManyOpen() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return int64(len(h.slots))*openBucketBytes > h.o.Memory.Bytes(memplan.OpenBuckets)
 }
 
 // eraseTrimmed rewrites the snapshot and the objects of a primary-key bucket now. If that fails, a later sweep opens the bucket again.

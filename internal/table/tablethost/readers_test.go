@@ -101,6 +101,27 @@ func TestABackfillKeepsFewKeyedBucketsOpenAndUploadsNoSnapshotOfTinyOnes(t *test
 	})
 }
 
+func TestLogBucketsBeyondTheirShareOfMemoryCloseEarly(t *testing.T) {
+	run(t, meta.NewestLevel, protocol.Options{PartitionBy: byDay}, func(t *testing.T, r *rig) {
+		r.MemoryLimit = 4 << 20 // enough for 42 buckets
+		r.Restart()
+		for day := range 40 {
+			r.write(r.partition(day))
+		}
+		r.Pass(5 * time.Second)
+		require.Equal(t, 40, r.open())
+
+		for day := 40; day < 200; day++ {
+			r.write(r.partition(day))
+		}
+		r.Pass(5 * time.Second)
+		require.LessOrEqual(t, r.open(), 42)
+		for day := range 200 {
+			require.EqualValues(t, 1, r.read(r.partition(day)))
+		}
+	})
+}
+
 func TestKeyedBucketsThatAreAllHeldDoNotKeepAnotherFromOpening(t *testing.T) {
 	run(t, meta.NewestLevel, protocol.Options{PartitionBy: byDay, PrimaryKey: dayAndNKey}, func(t *testing.T, r *rig) {
 		for day := range 100 {

@@ -38,6 +38,8 @@ type Node struct {
 	Lake tablethost.Lake
 	// KVDir does too. While it is empty, the files of primary-key buckets are in memory.
 	KVDir string
+	// MemoryLimit, in bytes, does too.
+	MemoryLimit int64
 
 	t       *testing.T
 	member  *meta.Member
@@ -56,7 +58,7 @@ func (s streams) Bucket(context.Context) (objstore.Store, error) { return s.obje
 
 // Start returns a node without tables whose metadata is at a level.
 func Start(t *testing.T, level meta.Level) *Node {
-	n := &Node{t: t, streams: streams{objects: faultstore.New(mem.New(), nil)}}
+	n := &Node{MemoryLimit: 512 << 20, t: t, streams: streams{objects: faultstore.New(mem.New(), nil)}}
 	n.clock.Store(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
 	var err error
 	n.Meta, err = meta.Open(t.Context(), metatest.NewMemory("test").Join(), meta.Options{Node: NodeID})
@@ -83,7 +85,7 @@ func Start(t *testing.T, level meta.Level) *Node {
 func (n *Node) startHost() {
 	host := tablethost.New(tablethost.Options{
 		NodeID: NodeID, NodeEpoch: n.member.Epoch, Meta: n.Meta, Catalog: n.Catalog, Streams: n.streams, Standalone: true,
-		Lake: n.Lake, KVDir: n.KVDir, Memory: memplan.New(512 << 20), Now: n.Now, Log: slog.New(slog.NewTextHandler(n.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Lake: n.Lake, KVDir: n.KVDir, Memory: memplan.New(n.MemoryLimit), Now: n.Now, Log: slog.New(slog.NewTextHandler(n.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
