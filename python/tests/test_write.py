@@ -1,5 +1,8 @@
 import datetime as dt
+import subprocess
+import sys
 import threading
+import types
 import warnings
 from collections.abc import Iterator
 from decimal import Decimal
@@ -19,6 +22,24 @@ from tidemark import _feed, _write
 class WriteTest(ServerTest):
     def rows(self, order: str) -> list[dict[str, Any]]:
         return list(self.db.table(self.name).to_arrow().sort_by(order).to_pylist())
+
+    def test_a_write_works_while_another_thread_imports_polars(self) -> None:
+        with mock.patch.dict(sys.modules, polars=types.ModuleType("polars")):
+            self.db.write(self.name, {"n": [1]})
+        self.assertEqual(self.rows("n"), [{"n": 1}])
+
+    def test_a_thread_writes_after_the_main_thread_has_ended(self) -> None:
+        script = f"""if True:
+            import threading, tidemark
+            db = tidemark.connect()
+            db.write("{self.name}", [dict(n=0)], buckets=3, bucket_key="n")
+            def write_later():
+                threading.main_thread().join()
+                db.write("{self.name}", dict(n=range(1, 20)))
+            threading.Thread(target=write_later).start()
+        """
+        subprocess.run([sys.executable, "-c", script], check=True)
+        self.assertEqual(self.rows("n"), [{"n": n} for n in range(20)])
 
     def test_a_dict_of_strings_is_not_split_into_characters(self) -> None:
         with self.assertRaisesRegex(tidemark.InvalidError, "for one row"):

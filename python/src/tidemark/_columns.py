@@ -1,13 +1,13 @@
 """Gives columns the types of a table where a library has no way to, and no value changes."""
 
 import math
-import sys
 import uuid
 from typing import Any
 
 import pyarrow as pa
 
 from ._errors import InvalidError
+from ._optional import is_instance
 
 
 def from_values(values: Any, kind: pa.DataType | None) -> Any:
@@ -17,8 +17,7 @@ def from_values(values: Any, kind: pa.DataType | None) -> Any:
     """
     if isinstance(values, pa.Array | pa.ChunkedArray):
         return values
-    pandas = sys.modules.get("pandas")
-    is_series = pandas is not None and isinstance(values, pandas.Series)
+    is_series = is_instance(values, "pandas", "Series")
     if is_series and values.dtype != object:
         return pa.array(values)
     if kind is not None and pa.types.is_map(kind):

@@ -8,6 +8,7 @@ import pyarrow as pa
 
 from ._columns import conform, from_values
 from ._errors import InvalidError
+from ._optional import is_instance
 from ._pandas import from_pandas
 
 
@@ -19,12 +20,10 @@ def to_reader(
     schema is None for a new table. takes_column tells which levels of a pandas index fit.
     """
     types = {field.name: field.type for field in schema or ()}
-    pandas = sys.modules.get("pandas")
-    polars = sys.modules.get("polars")
     try:
-        if pandas and isinstance(data, pandas.DataFrame):
+        if is_instance(data, "pandas", "DataFrame"):
             data = from_pandas(data, types, takes_column, index)
-        elif polars and isinstance(data, polars.DataFrame | polars.LazyFrame):
+        elif is_instance(data, "polars", "DataFrame", "LazyFrame"):
             data = data.lazy().collect().to_arrow()
         elif isinstance(data, Mapping):
             for name, values in data.items():

@@ -15,6 +15,7 @@ from ._connection import Description
 from ._constants import check_constants
 from ._errors import InvalidError
 from ._lake import Lakes
+from ._optional import is_instance
 from ._pushdown import quote_name, quote_text
 from ._scan import Source
 from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms, lists_tables, with_own_listings
@@ -207,8 +208,7 @@ class Engine:
 
 def _portable(frame: Any) -> Any:
     """Runs a relation, which only the cursor that made it can use."""
-    module = sys.modules.get("duckdb")
-    return frame.to_arrow_table() if module and isinstance(frame, module.DuckDBPyRelation) else frame
+    return frame.to_arrow_table() if is_instance(frame, "duckdb", "DuckDBPyRelation") else frame
 
 
 def _text_to_run(statement: Statement, tables: list[str]) -> str:

@@ -163,7 +163,7 @@ class Writer:
         """Returns once the rows are durable. Those that a replaced table does not have go to its successor."""
         while True:
             if self._try_enqueue(rows):
-                list(pool.map(self._flush, [bucket for bucket in self._buckets.values() if bucket.pending]))
+                self._flush_all(pool)
                 refused = [batch for bucket in self._buckets.values() for batch in bucket.pending]
                 if not refused or self._stopped.is_set():
                     return
@@ -245,6 +245,23 @@ class Writer:
     def _acknowledge(self, rows: int) -> None:
         with self._progress_lock:
             self._progress.add(rows)
+
+    def _flush_all(self, pool: ThreadPoolExecutor) -> None:
+        flushes = []
+        for bucket in [bucket for bucket in self._buckets.values() if bucket.pending]:
+            try:
+                flushes.append(pool.submit(self._flush, bucket))
+            except RuntimeError as error:
+                # Python closes all pools when the main thread ends. After other errors the pool may still do the work.
+                if "cannot schedule new futures" not in str(error):
+                    raise
+                self._flush(bucket)
+        try:
+            for flush in flushes:
+                flush.result()
+        finally:
+            for flush in flushes:
+                flush.cancel()
 
     def _flush(self, bucket: _Bucket) -> None:
         """Leaves batches pending only if a rebuild has replaced the table, and the bucket does not have them."""
