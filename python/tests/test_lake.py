@@ -244,6 +244,15 @@ class LakeTest(ServerTest):
             self.assertEqual(self.db.sql(f"select count(*) from {self.name}").fetchall(), [(11,)])
         self.assertNotIn("plan_files", [call.args[1] for call in action.call_args_list])
 
+    def test_a_bare_count_is_that_of_the_call(self) -> None:
+        for options in {}, {"primary_key": "n"}:
+            self.name += "x"
+            self.create({"n": [1, 2]}, **options)
+            before = self.db.sql(f"select count(*) from {self.name}")
+            self.db.write(self.name, {"n": [3]})
+            after = self.db.sql(f"select count(*) from {self.name}")
+            self.assertEqual((before.fetchall(), after.fetchall()), ([(2,)], [(3,)]))
+
     def test_a_result_keeps_its_state_and_holds_its_files(self) -> None:
         for options in {}, {"primary_key": "n"}:
             self.name += "x"

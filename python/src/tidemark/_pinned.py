@@ -45,6 +45,26 @@ class PinnedState:
             return _RangeScan(self._source, columns, filter, self._ranges, self._count)
 
 
+class PinnedCount:
+    """The number of a table's rows now. A scan that needs more than that reads the newest rows."""
+
+    def __init__(self, source: Source) -> None:
+        self._source = source
+        self._count = Scan(source).count_rows()
+
+    def scan(self, columns: Sequence[str], filter: pc.Expression | None) -> Scan:
+        return _CountedScan(self._source, columns, filter, self._count)
+
+
+class _CountedScan(Scan):
+    def __init__(self, source: Source, columns: Sequence[str], filter: pc.Expression | None, count: int) -> None:
+        super().__init__(source, columns, filter)
+        self._count = count
+
+    def count_rows(self) -> int:
+        return self._count if self._filter is None else super().count_rows()
+
+
 def _spool(reader: pa.RecordBatchReader) -> pa.Table:
     with tempfile.TemporaryFile() as file:
         with pa.ipc.new_stream(file, reader.schema) as writer:

@@ -20,7 +20,7 @@ from ._pushdown import quote_name, quote_text
 from ._scan import Source
 from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms, lists_tables, with_own_listings
 from ._sqlparameters import exact_parameters
-from ._sqlscan import register_handle, select_plan, select_rows
+from ._sqlscan import register_handle, select_counted, select_plan, select_rows
 from ._sqltypes import is_duckdb_1
 from ._statement import Statement, split
 from ._table import Table
@@ -139,7 +139,9 @@ class Engine:
             restricted = {} if is_repeated else statement.restrictions()
             plan = self._lakes.plan(cursor, table, restricted) if name in mentioned and not is_counted else None
             registered = _registered(source.name)
-            if plan is None:
+            if is_counted and table.options.get("lake"):
+                select = select_counted(cursor, registered, source, report_cut)
+            elif plan is None:
                 joins = may_join and name in mentioned
                 select = select_rows(cursor, registered, source, report_cut, is_repeated=is_repeated, may_join=joins)
             else:

@@ -14,7 +14,7 @@ import pyarrow.dataset as ds
 
 from ._errors import Error
 from ._lakeplan import LakePlan
-from ._pinned import PinnedState
+from ._pinned import PinnedCount, PinnedState
 from ._pushdown import quote_name
 from ._scan import Scan, Source
 from ._sqlnames import INTERNAL, ROW
@@ -61,6 +61,18 @@ def select_rows(
     return f"{expected} UNION ALL {scan}"
 
 
+def select_counted(
+    cursor: "duckdb.DuckDBPyConnection", prefix: str, source: Source, report_cut: Callable[[str], None]
+) -> str:
+    """Returns a query for rows that a statement only counts. Like a lake's files, they are those of this moment."""
+    shown = readable(source)
+    try:
+        state = PinnedCount(shown)
+    except Error:  # a scan raises it again, if the statement needs one
+        state = None
+    return _register(cursor, f"{prefix}:scan", source.schema, _CountingTable(shown, state, report_cut))
+
+
 def _size(source: Source) -> int:
     """Returns the number of a table's rows, or 0 if the server does not tell it at once."""
     try:
@@ -92,7 +104,9 @@ def register_handle(
 class _CountingTable(Table):
     """A table with the hidden first column."""
 
-    def __init__(self, source: Source, state: PinnedState | None, report_cut: Callable[[str], None]) -> None:
+    def __init__(
+        self, source: Source, state: PinnedState | PinnedCount | None, report_cut: Callable[[str], None]
+    ) -> None:
         super().__init__(replace(source, schema=source.schema.insert(0, pa.field(ROW, pa.null()))), {})
         self._rows = source
         self._state = state
