@@ -135,7 +135,7 @@ func (h *Host) ReadFile(ctx context.Context, id meta.TableID, name string, p []b
 		return err
 	}
 	if !state.Published() {
-		return tableservice.Errorf(tableservice.NotFound, "table %d has no lake", id)
+		return tableservice.Errorf(tableservice.NotFound, "table %d has no lake: if it was just turned off, run the statement again", id)
 	}
 	c, err := h.cached(ctx, id, state.Prefix)
 	if err != nil {
