@@ -371,6 +371,19 @@ def sorted_runs() -> None:
             assert scan.to_arrow()["id"].to_pylist() == want.filter(pc.field("plane") == plane)["id"].to_pylist()
 
 
+def sorted_urls() -> None:
+    site = "https://shop.example/catalog/garden/furniture/"
+    create("urls", pa.table({"url": [f"{site}benches/{n}" for n in range(100)]}), "--sort-by url")
+    action("sync_table", name="urls")
+    put("urls", pa.table({"url": [f"{site}tables/{n}" for n in range(100)]}))
+    action("sync_table", name="urls")
+    table = open_catalog().load_table("default.urls")
+    scan = table.scan(row_filter=f"url = '{site}tables/7'")
+    assert len(list(table.scan().plan_files())) == 2
+    assert len(list(scan.plan_files())) == 1
+    assert scan.to_arrow().num_rows == 1
+
+
 def require_sorted(path: str, columns: list[str]) -> None:
     """DuckDB is the reference for the order."""
     order = ", ".join(f'"{name}" NULLS FIRST' for name in columns)

@@ -127,6 +127,25 @@ func TestBoundsEncloseAllRowGroupsInIcebergsEncoding(t *testing.T) {
 	}
 }
 
+func TestLongValuesKeepTheirBoundsInTheSortColumnAndInRowGroups(t *testing.T) {
+	schema := arrowtest.Schema("url string, other string")
+	layout := layoutOf(schema)
+	layout.SortedBy = []int32{1, 2}
+	url := strings.Repeat("x", 200)
+	store := mem.New()
+	summary, err := write(t, store, layout, arrowtest.Rows(t, schema, fmt.Sprintf("[%q,%[1]q] [%q,%[2]q]", url, url+url)))
+	require.NoError(t, err)
+	require.Equal(t, url, string(summary.Columns[1].Lower))
+	require.Equal(t, strings.Repeat("x", 255)+"y", string(summary.Columns[1].Upper))
+	require.Len(t, summary.Columns[2].Lower, 32)
+
+	r, err := lakefile.Open(t.Context(), store, key, summary.Bytes)
+	require.NoError(t, err)
+	require.NoError(t, r.CheckMetrics(summary.Columns))
+	group, _ := r.Metrics(0, 2)
+	require.Equal(t, url+url, string(group.Upper))
+}
+
 func TestNullsAndNaNsAreCountedButNotInListsOrHiddenColumns(t *testing.T) {
 	schema := arrowtest.Schema("f float32, n int64, l list<int64>, hidden int64")
 	layout := layoutOf(schema)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strconv"
 	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -19,6 +20,8 @@ import (
 const (
 	maxMetricsColumns = 100 // Iceberg's default, which keeps the manifests of wide tables small
 	maxBoundBytes     = 32
+	// maxSortedBoundBytes is for the first sort column, whose neighbouring values often begin alike, as URLs do.
+	maxSortedBoundBytes = 256
 )
 
 // Summary is what a manifest says about a file.
@@ -77,7 +80,7 @@ func summarize(footer *metadata.FileMetaData, nanCounts map[int]int64) Summary {
 		if column.MaxRepetitionLevel() > 0 || id >= laketypes.HiddenIDs {
 			continue
 		}
-		m := measure(footer, leaf, 0, footer.NumRowGroups())
+		m := measure(footer, leaf, 0, footer.NumRowGroups(), boundBytes(footer, id))
 		if count, isFloat := nanCounts[id]; isFloat {
 			m.NaNs = count
 		}
@@ -89,8 +92,17 @@ func summarize(footer *metadata.FileMetaData, nanCounts map[int]int64) Summary {
 	return s
 }
 
-// measure merges the statistics of a column over the row groups [from, to).
-func measure(footer *metadata.FileMetaData, leaf, from, to int) Metrics {
+// boundBytes returns the length at which a manifest's bounds of a field are cut. It depends only on the footer, so that a check gets the same.
+func boundBytes(footer *metadata.FileMetaData, id int) int {
+	sortedBy := footer.KeyValueMetadata().FindValue(sortedByKey)
+	if sortedBy != nil && *sortedBy == strconv.Itoa(id) {
+		return maxSortedBoundBytes
+	}
+	return maxBoundBytes
+}
+
+// measure merges the statistics of a column over the row groups [from, to), and cuts the bounds at about maxBytes.
+func measure(footer *metadata.FileMetaData, leaf, from, to, maxBytes int) Metrics {
 	m := Metrics{NaNs: -1}
 	bounded := true
 	var merged metadata.TypedStatistics
@@ -116,7 +128,7 @@ func measure(footer *metadata.FileMetaData, leaf, from, to int) Metrics {
 		}
 	}
 	if bounded && merged != nil {
-		m.Lower, m.Upper = icebergBounds(footer.Schema.Column(leaf), merged.EncodeMin(), merged.EncodeMax())
+		m.Lower, m.Upper = icebergBounds(footer.Schema.Column(leaf), merged.EncodeMin(), merged.EncodeMax(), maxBytes)
 	}
 	return m
 }
@@ -125,7 +137,7 @@ func measure(footer *metadata.FileMetaData, leaf, from, to int) Metrics {
 func isCutOff(stats metadata.TypedStatistics) bool { return len(stats.EncodeMax()) == 0 }
 
 // icebergBounds converts Parquet's bounds. Only decimals are encoded differently.
-func icebergBounds(column *schema.Column, low, high []byte) (lower, upper []byte) {
+func icebergBounds(column *schema.Column, low, high []byte, maxBytes int) (lower, upper []byte) {
 	lower, upper = append([]byte{}, low...), append([]byte{}, high...)
 	_, isDecimal := column.LogicalType().(schema.DecimalLogicalType)
 	_, isText := column.LogicalType().(schema.StringLogicalType)
@@ -137,17 +149,17 @@ func icebergBounds(column *schema.Column, low, high []byte) (lower, upper []byte
 		}
 		return laketypes.ShortestDecimal(lower), laketypes.ShortestDecimal(upper)
 	case isText:
-		return textPrefix(lower), textAbove(upper)
+		return textPrefix(lower, maxBytes), textAbove(upper, maxBytes)
 	case kind == parquet.Types.ByteArray:
-		return lower[:min(len(lower), maxBoundBytes)], bytesAbove(upper)
-	case len(lower) > maxBoundBytes: // a fixed value cannot be shortened
+		return lower[:min(len(lower), maxBytes)], bytesAbove(upper, maxBytes)
+	case len(lower) > maxBytes: // a fixed value cannot be shortened
 		return nil, nil
 	}
 	return lower, upper
 }
 
-func textPrefix(text []byte) []byte {
-	end := min(len(text), maxBoundBytes)
+func textPrefix(text []byte, maxBytes int) []byte {
+	end := min(len(text), maxBytes)
 	for end > 0 && end < len(text) && !utf8.RuneStart(text[end]) {
 		end--
 	}
@@ -155,11 +167,11 @@ func textPrefix(text []byte) []byte {
 }
 
 // textAbove returns short text that is not below the given one, or nil.
-func textAbove(text []byte) []byte {
-	if len(text) <= maxBoundBytes {
+func textAbove(text []byte, maxBytes int) []byte {
+	if len(text) <= maxBytes {
 		return text
 	}
-	for prefix := textPrefix(text); len(prefix) > 0; {
+	for prefix := textPrefix(text, maxBytes); len(prefix) > 0; {
 		last, size := utf8.DecodeLastRune(prefix)
 		prefix = prefix[:len(prefix)-size]
 		if last != utf8.RuneError && utf8.ValidRune(last+1) {
@@ -169,11 +181,11 @@ func textAbove(text []byte) []byte {
 	return nil
 }
 
-func bytesAbove(value []byte) []byte {
-	if len(value) <= maxBoundBytes {
+func bytesAbove(value []byte, maxBytes int) []byte {
+	if len(value) <= maxBytes {
 		return value
 	}
-	for end := maxBoundBytes; end > 0; end-- {
+	for end := maxBytes; end > 0; end-- {
 		if value[end-1] < 0xff {
 			return append(bytes.Clone(value[:end-1]), value[end-1]+1)
 		}

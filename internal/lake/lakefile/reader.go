@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strconv"
 
@@ -97,7 +98,7 @@ func (r *Reader) TakeBytesRead() int64 {
 func (r *Reader) Metrics(group int, id int32) (Metrics, bool) {
 	for leaf := range r.footer.Schema.NumColumns() {
 		if column := r.footer.Schema.Column(leaf); column.SchemaNode().FieldID() == id && column.MaxRepetitionLevel() == 0 {
-			return measure(r.footer, leaf, group, group+1), true
+			return measure(r.footer, leaf, group, group+1, math.MaxInt), true
 		}
 	}
 	return Metrics{}, false

@@ -26,6 +26,7 @@ import (
 const (
 	formatKey   = "tidemark.format"
 	schemaIDKey = "tidemark.schema-id"
+	sortedByKey = "tidemark.sorted-by"
 )
 
 const formatVersion = 1
@@ -46,6 +47,8 @@ type Layout struct {
 	SchemaID int16
 	// Ascending names an int64 column whose values are mostly in order.
 	Ascending string
+	// SortedBy has the field ids of the columns that the rows are sorted by, if any.
+	SortedBy []int32
 	// GroupRows, unless it is 0, lowers the number of rows after which a row group ends.
 	GroupRows int64
 	// BloomFilters has the field ids of the columns that get them. The writer holds up to 5 bytes a row for each.
@@ -53,6 +56,14 @@ type Layout struct {
 }
 
 func (l Layout) groupRows() int64 { return min(cmp.Or(l.GroupRows, rowGroupRows), rowGroupRows) }
+
+func (l Layout) footer() arrow.Metadata {
+	values := map[string]string{formatKey: strconv.Itoa(formatVersion), schemaIDKey: strconv.Itoa(int(l.SchemaID))}
+	if len(l.SortedBy) > 0 {
+		values[sortedByKey] = strconv.Itoa(int(l.SortedBy[0]))
+	}
+	return arrow.MetadataFrom(values)
+}
 
 // Writer writes one file. End it with [Writer.Finish] or [Writer.Abort].
 type Writer struct {
@@ -86,7 +97,7 @@ func Create(ctx context.Context, store objstore.Store, key string, layout Layout
 	if err != nil {
 		return nil, err
 	}
-	footer := arrow.NewMetadata([]string{formatKey, schemaIDKey}, []string{strconv.Itoa(formatVersion), strconv.Itoa(int(layout.SchemaID))})
+	footer := layout.footer()
 	w := &Writer{key: key, upload: upload, sink: &sink{to: upload}, schema: arrow.NewSchema(layout.Fields, &footer), nans: map[int]int64{}}
 	w.maxGroupRows = layout.groupRows()
 	w.out = bufio.NewWriterSize(w.sink, 64<<10)

@@ -186,7 +186,7 @@ func (w *dataWriter) encode(part scanned, arrowBytes int64) error {
 func (w *dataWriter) startFile(ctx context.Context, name fileName, partition Partition, groupRows int64) (err error) {
 	layout := lakefile.Layout{
 		Fields: w.mapping.Stored(), SchemaID: w.def.newest().ID, Ascending: timeField.Name,
-		GroupRows: groupRows, BloomFilters: w.arrangement.bloom.fieldIDs,
+		GroupRows: groupRows, SortedBy: w.arrangement.order.fieldIDs, BloomFilters: w.arrangement.bloom.fieldIDs,
 	}
 	switch {
 	case w.def.keyed():

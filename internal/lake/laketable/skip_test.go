@@ -75,7 +75,8 @@ func TestBoundsOfLongTextAndOfPromotedColumns(t *testing.T) {
 	f.append(first, f.rows(`[{"text":"`+long[:100]+`","n":7}, 3]`))
 	f.alter(arrowtest.Schema("s struct<text string, n int64>, x float64, added string"))
 	for text, files := range map[string]int{
-		"s.text = '" + long + "'": 2, "s.text > 'n'": 1, "s.n = -5": 1, "s.n > 7": 0, "s.n is null": 1, "x < 1.5": 0, "x > 2": 1, "added is null": 2,
+		"s.text = '" + long + "'": 1, "s.text = '" + long[:100] + "'": 2,
+		"s.text > 'n'": 1, "s.n = -5": 1, "s.n > 7": 0, "s.n is null": 1, "x < 1.5": 0, "x > 2": 1, "added is null": 2,
 	} {
 		all, _ := f.filtered(text)
 		require.Len(t, all, files, text[:min(len(text), 20)])
