@@ -204,6 +204,24 @@ def types() -> None:
         assert got.to_pylist() == [want], f"{engine}: {got}"
 
 
+def nans() -> None:
+    """DuckDB finds the same rows as in a table of its own, where NaN is greater than every number."""
+    values = pa.array([1.0, 1.0, float("nan"), None])
+    rows = pa.table({
+        "id": range(4), "d": values, "f": values.cast(pa.float32()),
+        "s": pa.StructArray.from_arrays([values], ["x"]), "l": pa.ListArray.from_arrays(list(range(5)), values),
+    })
+    create("nans", rows)
+    action("sync_table", name="nans")
+    db = attach()
+    db.from_arrow(rows).create("reference")
+    for column in "d", "f", "s.x", "l[1]":
+        for condition in "= 'NaN'", "> 5", "!= 1", "< 5", "is null":
+            query = f"SELECT id FROM {{}} WHERE {column} {condition} ORDER BY id"
+            got, want = (db.sql(query.format(table)).fetchall() for table in ('lake."default".nans', "reference"))
+            assert got == want, (query, got, want)
+
+
 def partitions() -> None:
     times = [datetime.datetime(1969, 12, 31, 23, 30, tzinfo=UTC), datetime.datetime(2025, 3, 1, tzinfo=UTC), datetime.datetime(2025, 4, 2, 5, tzinfo=UTC)]
     rows = pa.table({

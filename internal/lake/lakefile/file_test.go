@@ -158,6 +158,20 @@ func TestNullsAndNaNsAreCountedButNotInListsOrHiddenColumns(t *testing.T) {
 	require.Equal(t, []int64{4, -1}, []int64{summary.Columns[2].Nulls, summary.Columns[2].NaNs})
 }
 
+func TestOnlyChunksWithANaNLackBounds(t *testing.T) {
+	store := mem.New()
+	summary := summaryOf(t, store, "a float64, b float32", `[1,1] ["NaN",2] [null,3]`, `[1,1]`, `[1,"NaN"] [2,2]`)
+	r, err := lakefile.Open(t.Context(), store, key, summary.Bytes)
+	require.NoError(t, err)
+	require.NoError(t, r.CheckMetrics(summary.Columns))
+	for group, bounded := range [][]bool{{false, true}, {true, true}, {true, false}} {
+		a, _ := r.Metrics(group, 1)
+		b, _ := r.Metrics(group, 2)
+		require.Equal(t, bounded, []bool{a.Upper != nil, b.Upper != nil}, "row group %d", group)
+		require.NoError(t, r.CheckColumns(t.Context(), group, r.FieldIDs()))
+	}
+}
+
 func TestOneColumnIsFetchedByOneRequestWithoutTheOthers(t *testing.T) {
 	store := faultstore.New(mem.New(), nil)
 	rows := noise(50_000)

@@ -3,13 +3,10 @@ package lakefile
 import (
 	"bytes"
 	"cmp"
-	"math"
 	"slices"
 	"strconv"
 	"unicode/utf8"
 
-	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/metadata"
 	"github.com/apache/arrow-go/v18/parquet/schema"
@@ -43,29 +40,6 @@ type Metrics struct {
 	// Lower and Upper are in Iceberg's encoding of single values, or nil if unknown.
 	Lower []byte `json:"lower"`
 	Upper []byte `json:"upper"`
-}
-
-func countNaNs(counts map[int]int64, f arrow.Field, column arrow.Array) {
-	id := int(laketypes.FieldID(f))
-	switch a := column.(type) {
-	case *array.Float32:
-		counts[id] += nans(a, a.Float32Values())
-	case *array.Float64:
-		counts[id] += nans(a, a.Float64Values())
-	case *array.Struct:
-		for i, child := range f.Type.(*arrow.StructType).Fields() {
-			countNaNs(counts, child, a.Field(i))
-		}
-	}
-}
-
-func nans[T float32 | float64](a arrow.Array, values []T) (count int64) {
-	for i, value := range values {
-		if math.IsNaN(float64(value)) && a.IsValid(i) {
-			count++
-		}
-	}
-	return count
 }
 
 func summarize(footer *metadata.FileMetaData, nanCounts map[int]int64) Summary {

@@ -4,6 +4,7 @@ package lakefile
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -73,8 +74,9 @@ type Writer struct {
 	out    *bufio.Writer
 	file   *pqarrow.FileWriter
 	schema *arrow.Schema
-	nans   map[int]int64
+	nans   nanCounter
 
+	group                 int // the index of the open row group
 	maxGroupRows          int64
 	groupRows, groupBytes int64
 }
@@ -98,7 +100,7 @@ func Create(ctx context.Context, store objstore.Store, key string, layout Layout
 		return nil, err
 	}
 	footer := layout.footer()
-	w := &Writer{key: key, upload: upload, sink: &sink{to: upload}, schema: arrow.NewSchema(layout.Fields, &footer), nans: map[int]int64{}}
+	w := &Writer{key: key, upload: upload, sink: &sink{to: upload}, schema: arrow.NewSchema(layout.Fields, &footer), nans: newNaNCounter()}
 	w.maxGroupRows = layout.groupRows()
 	w.out = bufio.NewWriterSize(w.sink, 64<<10)
 	w.file, err = pqarrow.NewFileWriter(w.schema, w.out, properties(layout), pqarrow.DefaultWriterProps())
@@ -137,13 +139,14 @@ func (w *Writer) Write(columns []arrow.Array, rows, arrowBytes int64) error {
 		if err := w.file.NewBufferedRowGroupChecked(); err != nil {
 			return fmt.Errorf("%s: %w", w.key, err)
 		}
+		w.group++
 		w.groupRows = 0
 		w.groupBytes = 0
 	}
 	w.groupRows += rows
 	w.groupBytes += arrowBytes
 	for i, column := range columns {
-		countNaNs(w.nans, w.schema.Field(i), column)
+		w.nans.add(w.group, w.schema.Field(i), column)
 	}
 	if err := w.file.WriteBuffered(array.NewRecordBatch(w.schema, columns, rows)); err != nil {
 		return fmt.Errorf("%s: %w", w.key, err)
@@ -157,7 +160,7 @@ func (w *Writer) Size() int64 { return w.sink.size + w.file.RowGroupTotalBytesWr
 // Finish makes the file durable and describes it.
 func (w *Writer) Finish() (Summary, error) {
 	defer w.Abort()
-	if err := w.file.Close(); err != nil {
+	if err := w.close(); err != nil {
 		return Summary{}, fmt.Errorf("%s: %w", w.key, err)
 	}
 	if err := w.out.Flush(); err != nil {
@@ -167,9 +170,33 @@ func (w *Writer) Finish() (Summary, error) {
 	if err != nil {
 		return Summary{}, fmt.Errorf("%s: %w", w.key, err)
 	}
-	summary := summarize(footer, w.nans)
+	summary := summarize(footer, w.nans.byField)
 	summary.Bytes = w.sink.size
 	return summary, w.upload.Finish()
+}
+
+// close writes the last row group and the footer to w.out.
+func (w *Writer) close() error {
+	if len(w.nans.chunks) == 0 {
+		return w.file.Close()
+	}
+	if err := w.out.Flush(); err != nil {
+		return err
+	}
+	var tail bytes.Buffer
+	w.out.Reset(&tail)
+	if err := w.file.Close(); err != nil {
+		return err
+	}
+	if err := w.out.Flush(); err != nil {
+		return err
+	}
+	w.out.Reset(w.sink)
+	if err := w.nans.removeBounds(&tail); err != nil {
+		return err
+	}
+	_, err := tail.WriteTo(w.out)
+	return err
 }
 
 // Abort discards an unfinished file.
