@@ -98,7 +98,8 @@ func (m *Machine) TryStart(ctx context.Context) (*node.Node, error) {
 	if m.Wrap != nil {
 		c.FS = m.Wrap(m.FS)
 	}
-	c.Kafka, c.HTTP = append([]node.Listener{{Listen: m.Protocol + m.addr}}, c.Kafka...), m.http
+	c.Kafka, c.HTTP = append([]node.Listener{{Listen: m.Protocol + withOwnPort(m.addr)}}, c.Kafka...), withOwnPort(m.http)
+	c.Tables.Flight.Listen = withOwnPort(c.Tables.Flight.Listen)
 	n, err := node.Open(ctx, c)
 	if err != nil {
 		_ = backend.Close() // the node's error says more

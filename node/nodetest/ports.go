@@ -1,0 +1,26 @@
+package nodetest
+
+import (
+	"runtime"
+	"strconv"
+	"strings"
+	"sync/atomic"
+)
+
+// By default, Linux gives no port from firstOwnPort on to a listener that asks for a free one.
+const (
+	firstOwnPort = 61000
+	ownPorts     = 1<<16 - firstOwnPort
+)
+
+var portsTaken atomic.Int64
+
+// withOwnPort gives an address from [FreePort] a port that no other machine of this process has. The kernel would also choose the port
+// of a machine that a parallel test has switched off. Other addresses are returned as they are.
+func withOwnPort(address string) string {
+	if runtime.GOOS != "linux" || !strings.HasSuffix(address, FreePort()) {
+		return address
+	}
+	port := firstOwnPort + portsTaken.Add(1)%ownPorts
+	return strings.TrimSuffix(address, "0") + strconv.FormatInt(port, 10)
+}
