@@ -253,6 +253,12 @@ class LakeTest(ServerTest):
             after = self.db.sql(f"select count(*) from {self.name}")
             self.assertEqual((before.fetchall(), after.fetchall()), ([(2,)], [(3,)]))
 
+    def test_counting_the_tables_does_not_count_their_rows(self) -> None:
+        self.create({"n": [1]})
+        with mock.patch.object(Connection, "action", autospec=True, side_effect=Connection.action) as action:
+            self.db.sql("select count(*) from information_schema.tables").fetchall()
+        self.assertNotIn("count_rows", {call.args[1] for call in action.call_args_list})
+
     def test_a_result_keeps_its_state_and_holds_its_files(self) -> None:
         for options in {}, {"primary_key": "n"}:
             self.name += "x"

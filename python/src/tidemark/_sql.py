@@ -139,7 +139,7 @@ class Engine:
             restricted = {} if is_repeated else statement.restrictions()
             plan = self._lakes.plan(cursor, table, restricted) if name in mentioned and not is_counted else None
             registered = _registered(source.name)
-            if is_counted and table.options.get("lake"):
+            if is_counted and name in mentioned and table.options.get("lake"):
                 select = select_counted(cursor, registered, source, report_cut)
             elif plan is None:
                 joins = may_join and name in mentioned
