@@ -138,6 +138,9 @@ func TestLongValuesKeepTheirBoundsInTheSortColumnAndInRowGroups(t *testing.T) {
 	require.Equal(t, url, string(summary.Columns[1].Lower))
 	require.Equal(t, strings.Repeat("x", 255)+"y", string(summary.Columns[1].Upper))
 	require.Len(t, summary.Columns[2].Lower, 32)
+	stored, err := store.Get(t.Context(), key)
+	require.NoError(t, err)
+	require.Contains(t, string(stored), "tidemark.sorted-by\x18\x011", "the check of stored files depends on this key")
 
 	r, err := lakefile.Open(t.Context(), store, key, summary.Bytes)
 	require.NoError(t, err)
