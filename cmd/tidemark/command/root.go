@@ -14,7 +14,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/benchcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/capturecmd"
 	"github.com/tidemark-io/tidemark/internal/cli/clustercmd"
-	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/etcdcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/groupcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/importcmd"
@@ -137,7 +136,7 @@ type commandGroup struct {
 // commandGroups lists every command.
 func commandGroups() []commandGroup {
 	return []commandGroup{
-		{"A server:", []*cobra.Command{newServe(), newDemo(), newConfig(), doctorcmd.New(), etcdcmd.New()}},
+		{"A server:", []*cobra.Command{newServe(), newDemo(), newConfig(), newDoctor(), etcdcmd.New()}},
 		{"Topics, records and groups of a running server:", []*cobra.Command{
 			topiccmd.New(), recordcmd.NewProduce(), recordcmd.NewConsume(), schemacmd.New(), groupcmd.New(), txncmd.New(), clustercmd.New(), benchcmd.New(),
 			mirrorcmd.New(),

@@ -8,10 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 )
 
 // Finding is the result of one check of the doctor.
@@ -41,8 +39,8 @@ func fail(check, format string, args ...any) Finding {
 	return Finding{check, StatusFail, fmt.Sprintf(format, args...)}
 }
 
-// New returns the command `tidemark doctor`.
-func New() *cobra.Command {
+// New returns the command `tidemark doctor`. The caller adds the server's flags, which load reads when the command runs.
+func New(load func(*cobra.Command) (Server, error)) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check the machine, the data directory, the addresses and the object store of a server",
@@ -62,18 +60,17 @@ The exit code is 1 if a check fails; warnings do not change it.`,
   tidemark doctor --kafka-listen 0.0.0.0:9092 --kafka-advertise broker1:9092 --output json`,
 		Args: cli.NoArguments,
 	}
-	settings := serverconf.AddFlags(c)
 	output := cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		asJSON, err := output.JSON(c)
 		if err != nil {
 			return err
 		}
-		loaded, err := settings.Load(c)
+		server, err := load(c)
 		if err != nil {
 			return err
 		}
-		findings := examine(c.Context(), loaded.Server)
+		findings := examine(c.Context(), server)
 		if asJSON {
 			err = render.WriteJSON(c.OutOrStdout(), findings)
 		} else {
@@ -85,18 +82,19 @@ The exit code is 1 if a check fails; warnings do not change it.`,
 }
 
 // examine runs every check.
-func examine(ctx context.Context, s config.Server) []Finding {
+func examine(ctx context.Context, server Server) []Finding {
+	s := server.Settings
 	var all []Finding
 	all = append(all, examineData(s.DataDir)...)
 	all = append(all, examineJournal(ctx, s.DataDir)...)
-	all = append(all, examineDescriptors(serverconf.DescriptorLimit()), examineMemory(serverconf.MachineLimits(s)))
+	all = append(all, examineDescriptors(server.Descriptors), examineMemory(server.MemoryBytes))
 	all = append(all, examineClock(s.DataDir, time.Now())...)
-	all = append(all, examineCertificates(ctx, s, time.Now())...)
+	all = append(all, examineCertificates(ctx, server, time.Now())...)
 	all = append(all, examineEtcdCertificate(s, time.Now())...)
-	all = append(all, examineOpenListeners(s)...)
-	all = append(all, examineKafka(ctx, s)...)
+	all = append(all, examineOpenListeners(s, server.Security)...)
+	all = append(all, examineKafka(ctx, server.Kafka)...)
 	if s.MetaURL != "" {
-		all = append(all, examineEtcd(ctx, serverconf.MetaStore(s)))
+		all = append(all, examineEtcd(ctx, server.MetaStore))
 	}
 	if s.Store != "" {
 		all = append(all, examineStore(ctx, s)...)

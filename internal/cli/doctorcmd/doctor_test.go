@@ -5,9 +5,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
-	"github.com/tidemark-io/tidemark/node"
 )
 
 func TestTheDoctorKnowsTheMistakesOfBeginners(t *testing.T) {
@@ -20,7 +17,7 @@ func TestTheDoctorKnowsTheMistakesOfBeginners(t *testing.T) {
 		{"[::]:9092", "[::1]:9092", StatusWarn, "leads clients on other machines to themselves"},
 		{"10.0.0.1:9092", "0.0.0.0:9092", StatusFail, "is not an address that a client can connect to"},
 	} {
-		found := adviseAdvertised(node.Listener{Listen: test.listen, Advertise: test.advertise})
+		found := adviseAdvertised(Listener{Listen: test.listen, Advertise: test.advertise})
 		if test.status == "" {
 			require.Empty(t, found)
 			continue
@@ -39,6 +36,6 @@ func TestTheDoctorJudgesNumbers(t *testing.T) {
 	require.Equal(t, StatusWarn, examineDescriptors(0).Status)
 	require.Equal(t, StatusWarn, examineDescriptors(1024).Status)
 	require.Equal(t, StatusOK, examineDescriptors(1<<20).Status)
-	require.Equal(t, Okay("memory", "limited to 1.0 GiB"), examineMemory(serverconf.Limits{Memory: 1 << 30}))
+	require.Equal(t, Okay("memory", "limited to 1.0 GiB"), examineMemory(1<<30))
 	require.Equal(t, StatusFail, examineClock(t.TempDir(), time.Unix(0, 0))[0].Status)
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/offline"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -14,11 +14,11 @@ import (
 // journal.
 func examineJournal(ctx context.Context, dataDir string) []Finding {
 	const check = "journal"
-	if !node.IsDataDir(dataDir) {
+	if !offline.IsDataDir(dataDir) {
 		return nil
 	}
 	var left []string
-	data, err := node.TakeStopped(ctx, dataDir, false, func(file, reason string) { left = append(left, file+": "+reason) })
+	data, err := offline.TakeStopped(ctx, dataDir, false, func(file, reason string) { left = append(left, file+": "+reason) })
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
 		return []Finding{Okay(check, "in use by a server")}

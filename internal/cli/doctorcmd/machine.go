@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 )
 
 // examineData checks the data directory, or where it would be created.
@@ -132,11 +131,11 @@ func examineDescriptors(limit int64) Finding {
 	return Okay(check, "at most %s open", render.Count(limit))
 }
 
-func examineMemory(l serverconf.Limits) Finding {
-	if l.Memory == 0 {
+func examineMemory(limit int64) Finding {
+	if limit == 0 {
 		return Okay("memory", "no limit")
 	}
-	return Okay("memory", "limited to %s", render.Size(l.Memory))
+	return Okay("memory", "limited to %s", render.Size(limit))
 }
 
 // Limits within which a clock is plausible.

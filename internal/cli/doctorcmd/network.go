@@ -19,19 +19,17 @@ import (
 
 	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/node"
 )
 
 // answerTime is how long an address may take to answer.
 const answerTime = 3 * time.Second
 
 // examineKafka checks the Kafka listeners and their advertised addresses, whether a server is running or not.
-func examineKafka(ctx context.Context, s config.Server) []Finding {
+func examineKafka(ctx context.Context, listeners []Listener) []Finding {
 	var findings []Finding
 	var first *kadm.Metadata // from the first listener that answers
-	for _, l := range serverconf.KafkaListeners(s) {
+	for _, l := range listeners {
 		found, asked := examineListener(ctx, l)
 		switch {
 		case asked == nil:
@@ -47,7 +45,7 @@ func examineKafka(ctx context.Context, s config.Server) []Finding {
 }
 
 // examineListener checks one Kafka listener. It returns the metadata of the server there, or nil if there is none.
-func examineListener(ctx context.Context, l node.Listener) ([]Finding, *kadm.Metadata) {
+func examineListener(ctx context.Context, l Listener) ([]Finding, *kadm.Metadata) {
 	local := localAddress(l.Listen)
 	findings := adviseAdvertised(l)
 	if !answers(ctx, local) {
@@ -133,7 +131,7 @@ func examineAdvertised(ctx context.Context, told string, node int32, asked kadm.
 }
 
 // adviseAdvertised checks the configuration alone for common mistakes.
-func adviseAdvertised(l node.Listener) []Finding {
+func adviseAdvertised(l Listener) []Finding {
 	const check = "advertised address"
 	listen, _, _ := net.SplitHostPort(auth.Address(l.Listen)) // the configuration was checked
 	told, _, _ := net.SplitHostPort(l.Advertise)

@@ -7,22 +7,21 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
-	"github.com/tidemark-io/tidemark/node"
 )
 
 // renewalTime is how long before its expiry a certificate gets a warning.
 const renewalTime = 14 * 24 * time.Hour
 
 // examineOpenListeners fails for each listener that gives everyone full access while another one asks for a login.
-func examineOpenListeners(s config.Server) (open []Finding) {
-	settings, secured := serverconf.Security(s), false
+func examineOpenListeners(s config.Server, settings security.Config) (open []Finding) {
+	secured := false
 	examine := func(key string, listeners ...string) {
 		for _, l := range listeners {
 			switch {
@@ -45,12 +44,12 @@ func examineOpenListeners(s config.Server) (open []Finding) {
 }
 
 // examineCertificates checks the TLS files, and that the running listeners serve them.
-func examineCertificates(ctx context.Context, s config.Server, now time.Time) []Finding {
+func examineCertificates(ctx context.Context, server Server, now time.Time) []Finding {
 	const check = "certificate"
-	if err := serverconf.NodeSettings(s, serverconf.Limits{}).CheckSecurity(); err != nil {
+	if err := server.SecurityError; err != nil {
 		return []Finding{fail("security settings", "%v", err)}
 	}
-	files := serverconf.Security(s).Files()
+	files := server.Security.Files()
 	if files.Cert == "" {
 		return nil
 	}
@@ -74,8 +73,9 @@ func examineCertificates(ctx context.Context, s config.Server, now time.Time) []
 	if info, err := os.Stat(files.Key); err == nil && info.Mode()&0o004 != 0 && runtime.GOOS != "windows" {
 		all = append(all, warn("private key", "every user of this machine can read %s", files.Key))
 	}
-	others := []node.Listener{{Listen: s.FlightListen, Advertise: s.FlightAdvertise}, {Listen: s.HTTPListen}}
-	for _, l := range append(serverconf.KafkaListeners(s), others...) {
+	s := server.Settings
+	others := []Listener{{Listen: s.FlightListen, Advertise: s.FlightAdvertise}, {Listen: s.HTTPListen}}
+	for _, l := range slices.Concat(server.Kafka, others) {
 		if auth.ProtocolOf(l.Listen).TLS() {
 			all = append(all, examineTLSListener(ctx, l, bundle.Certificate.Leaf)...)
 		}
@@ -109,7 +109,7 @@ func examineValidity(check string, c *x509.Certificate, now time.Time) Finding {
 	return Okay(check, "%s is valid until %s", subject, until)
 }
 
-func examineTLSListener(ctx context.Context, l node.Listener, leaf *x509.Certificate) (all []Finding) {
+func examineTLSListener(ctx context.Context, l Listener, leaf *x509.Certificate) (all []Finding) {
 	address, report := l.Advertise, fail
 	if address == "" {
 		address, report = l.Listen, warn // clients may know it by another name
@@ -141,7 +141,7 @@ func servedCertificate(ctx context.Context, address string) (leaf *x509.Certific
 }
 
 // examineSecuredListener checks a running Kafka listener as far as that is possible without credentials.
-func examineSecuredListener(ctx context.Context, l node.Listener) []Finding {
+func examineSecuredListener(ctx context.Context, l Listener) []Finding {
 	all := []Finding{Okay("kafka listener", "%s accepts connections; not logged in to %s", localAddress(l.Listen), auth.ProtocolOf(l.Listen))}
 	if l.Advertise != "" && !answers(ctx, l.Advertise) {
 		all = append(all, fail("advertised address", "%s is advertised, but nothing answers there from here", l.Advertise))

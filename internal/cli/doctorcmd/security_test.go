@@ -7,19 +7,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
 )
 
 func TestAnOpenListenerFailsOnlyBesideASecuredOne(t *testing.T) {
 	s := config.Server{KafkaListen: []string{"0.0.0.0:9092"}, FlightListen: "0.0.0.0:9123"}
-	require.Empty(t, examineOpenListeners(s))
+	require.Empty(t, examineOpenListeners(s, security.Config{}))
 	s.KafkaListen[0] = "SASL_SSL://0.0.0.0:9092"
-	findings := examineOpenListeners(s)
+	findings := examineOpenListeners(s, security.Config{})
 	require.Len(t, findings, 1)
 	require.Equal(t, StatusFail, findings[0].Status)
 	require.Contains(t, findings[0].Detail, "flight-listen 0.0.0.0:9123")
-	s.Security.EnforceACLs = "all"
-	require.Empty(t, examineOpenListeners(s))
+	require.Empty(t, examineOpenListeners(s, security.Config{EnforceACLs: security.EnforceAll}))
 }
 
 func TestTheCertificateForEtcdIsExaminedToo(t *testing.T) {

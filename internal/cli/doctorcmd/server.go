@@ -1,0 +1,25 @@
+package doctorcmd
+
+import (
+	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
+	"github.com/tidemark-io/tidemark/internal/security"
+)
+
+// Server is what the doctor examines: the settings, and what a start would derive from them. The caller derives that, so that this
+// package does not link the server.
+type Server struct {
+	Settings      config.Server
+	Kafka         []Listener
+	MetaStore     metastore.MetaStore
+	Security      security.Config
+	SecurityError error // why a start would refuse the security settings, or nil
+	MemoryBytes   int64 // the limit; 0 for none
+	Descriptors   int64 // the limit; 0 if unknown
+}
+
+// Listener is an address to listen on, and the one that it advertises, which may be empty.
+type Listener struct {
+	Listen    string
+	Advertise string
+}
