@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/cli/logdump"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -58,7 +58,7 @@ func partitionDirs(path string) ([]string, error) {
 	}
 	var dirs []string
 	for _, e := range entries {
-		if isOfPartition(e) {
+		if logdump.IsOfPartition(e) {
 			return []string{path}, nil
 		}
 		if !e.IsDir() {
@@ -72,7 +72,7 @@ func partitionDirs(path string) ([]string, error) {
 			return nil, err
 		}
 		for _, f := range below {
-			if isOfPartition(f) {
+			if logdump.IsOfPartition(f) {
 				dirs = append(dirs, filepath.Join(path, e.Name()))
 				break
 			}
@@ -92,9 +92,4 @@ func partitionDirs(path string) ([]string, error) {
 // noPartition is the error for a path that does not exist.
 func noPartition(path string) error {
 	return fmt.Errorf("%s does not exist; name the directory of a partition, or one that holds partitions", path)
-}
-
-// isOfPartition reports whether an entry marks a partition's directory. Before the first record there is no .log file.
-func isOfPartition(e fs.DirEntry) bool {
-	return !e.IsDir() && (strings.HasSuffix(e.Name(), ".log") || e.Name() == "partition.metadata")
 }

@@ -35,7 +35,8 @@ func Quorum(s config.Server) (*quorum.Client, error) {
 	return client, nil
 }
 
-func checkEtcd(s config.Server) error {
+// CheckEtcd refuses settings of the embedded etcd that are incomplete or would have no effect.
+func CheckEtcd(s config.Server) error {
 	embedded := len(s.EtcdVoters) > 0
 	switch {
 	case !embedded && s.EtcdDir != "":

@@ -173,5 +173,5 @@ func checkTogether(s config.Server) error {
 		}
 	}
 	settings := NodeSettings(s, MachineLimits(s))
-	return errors.Join(append(wrong, checkEtcd(s), settings.CheckStreams(), settings.CheckDiskless())...)
+	return errors.Join(append(wrong, CheckEtcd(s), settings.CheckStreams(), settings.CheckDiskless())...)
 }

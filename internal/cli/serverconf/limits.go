@@ -1,17 +1,14 @@
 package serverconf
 
 import (
-	"bufio"
-	"io/fs"
 	"log/slog"
 	"math"
 	"os"
-	"path"
 	"runtime/debug"
-	"strconv"
-	"strings"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/base/cgroup"
+	"github.com/tidemark-io/tidemark/internal/base/gctune"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 )
 
@@ -36,9 +33,9 @@ const (
 	goMemoryVariable = "GOMEMLIMIT"
 )
 
-// decideLimits derives what the configuration leaves to the machine. container is the memory that a control group allows,
+// DecideLimits derives what the configuration leaves to the machine. container is the memory that a control group allows,
 // goLimit the value of GOMEMLIMIT, and descriptors how many the process may have; 0 is no limit or unknown.
-func decideLimits(s config.Server, container, goLimit, descriptors int64) Limits {
+func DecideLimits(s config.Server, container, goLimit, descriptors int64) Limits {
 	l := Limits{
 		Memory: s.MemoryLimit, openFiles: int(s.MaxOpenFiles), connections: unlimited(s.MaxConnections),
 		requestBytes: s.QueuedMaxRequestBytes, pending: int(min(descriptors/pendingShare, maxPending)),
@@ -69,9 +66,9 @@ func decideLimits(s config.Server, container, goLimit, descriptors int64) Limits
 	return l
 }
 
-// MachineLimits calls decideLimits for this process.
+// MachineLimits calls DecideLimits for this process.
 func MachineLimits(s config.Server) Limits {
-	return decideLimits(s, containerMemory(os.DirFS("/")), goMemoryLimit(), DescriptorLimit())
+	return DecideLimits(s, cgroup.MemoryLimit(os.DirFS("/")), goMemoryLimit(), DescriptorLimit())
 }
 
 // Apply sets the Go runtime's memory limit, unless GOMEMLIMIT has done so, tunes the collector, unless GOGC is
@@ -83,7 +80,7 @@ func (l Limits) Apply(s config.Server, logger *slog.Logger) {
 		logger.Warn("memory-limit has no effect: GOMEMLIMIT is set and stronger", "GOMEMLIMIT", goLimit)
 	}
 	if os.Getenv("GOGC") == "" {
-		tuneGC()
+		gctune.Start()
 	}
 	logger.Info("limits", "memory", l.Memory, "open files", l.openFiles, "connections", l.connections,
 		"request bytes", l.requestBytes)
@@ -99,65 +96,4 @@ func goMemoryLimit() int64 {
 		return limit
 	}
 	return 0
-}
-
-// containerMemory returns the smallest memory limit of the control groups of this process, 0 when there is no limit. The
-// root of fsys is that of the machine.
-func containerMemory(fsys fs.FS) int64 {
-	file, err := fsys.Open("proc/self/cgroup")
-	if err != nil {
-		return 0
-	}
-	defer file.Close()
-	var least int64
-	lines := bufio.NewScanner(file)
-	for lines.Scan() {
-		dir, name, ok := memoryGroup(lines.Text())
-		if !ok {
-			continue
-		}
-		for {
-			if limit := readLimit(fsys, path.Join(dir, name)); limit > 0 && (least == 0 || limit < least) {
-				least = limit
-			}
-			if dir == cgroupRoot || dir == cgroupRoot+"/memory" || dir == "." {
-				break
-			}
-			dir = path.Dir(dir)
-		}
-	}
-	return least
-}
-
-const cgroupRoot = "sys/fs/cgroup"
-
-// memoryGroup parses a line of /proc/self/cgroup: ID:CONTROLLERS:PATH. It returns the group's directory and the name of
-// the file that holds its limit, for version 2 of control groups (0::PATH) and version 1 (N:memory:PATH).
-func memoryGroup(line string) (dir, file string, ok bool) {
-	fields := strings.SplitN(line, ":", 3)
-	if len(fields) != 3 {
-		return "", "", false
-	}
-	if fields[0] == "0" && fields[1] == "" {
-		return path.Join(cgroupRoot, fields[2]), "memory.max", true
-	}
-	for controller := range strings.SplitSeq(fields[1], ",") {
-		if controller == "memory" {
-			return path.Join(cgroupRoot, "memory", fields[2]), "memory.limit_in_bytes", true
-		}
-	}
-	return "", "", false
-}
-
-// readLimit reads a file that holds a number of bytes, or max. Version 1 writes a number near 2^63 for no limit.
-func readLimit(fsys fs.FS, name string) int64 {
-	text, err := fs.ReadFile(fsys, name)
-	if err != nil {
-		return 0
-	}
-	limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
-	if err != nil || limit > math.MaxInt64/2 {
-		return 0
-	}
-	return limit
 }

@@ -1,32 +1,38 @@
 package house
 
 import (
-	"path/filepath"
-	"regexp"
 	"slices"
 	"testing"
-
-	"github.com/stretchr/testify/require"
 )
 
-const sharedTests = "internal/testing/integration"
+// The test binaries that other packages' tests share, since linking the server takes seconds and 100 MB each time.
+const (
+	subsystemTests = "internal/testing/integration"
+	commandTests   = "cmd/tidemark/command"
+)
 
-// startingNodes lists the packages whose tests may start a node, since each links the whole server again.
-var startingNodes = []string{sharedTests, "node", "node/importer", "cmd/tidemark/command"}
+// linkingServer lists the packages whose tests may link the server.
+var linkingServer = []string{subsystemTests, commandTests, "node", "node/importer"}
 
-var startOfNode = regexp.MustCompile(`\bnode\.Open\(|\bnodetest\.New`)
+func (p goPackage) linksServer() bool {
+	return p.room() == "node" || slices.Contains(p.Deps, module+"/node")
+}
 
-func TestTestsThatStartANodeShareABinary(t *testing.T) {
-	for _, p := range listPackages(t) {
-		if slices.Contains(startingNodes, p.room()) {
+func (p goPackage) hasTests() bool { return len(p.TestGoFiles)+len(p.XTestGoFiles) > 0 }
+
+func TestTestsThatLinkTheServerShareABinary(t *testing.T) {
+	packages := listPackages(t)
+	links := map[string]bool{}
+	for _, p := range packages {
+		links[p.ImportPath] = p.linksServer()
+	}
+	for _, p := range packages {
+		if !p.hasTests() || slices.Contains(linkingServer, p.room()) {
 			continue
 		}
-		tests, err := filepath.Glob(filepath.Join(p.Dir, "*_test.go"))
-		require.NoError(t, err)
-		for _, test := range tests {
-			name := filepath.Join(p.room(), filepath.Base(test))
-			if startOfNode.MatchString(readFile(t, name)) {
-				t.Errorf("%s starts a node: move it to %s", name, sharedTests)
+		for _, imported := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
+			if links[imported] {
+				t.Errorf("the tests of %s link the server through %s: move them to %s or %s", p.room(), imported, subsystemTests, commandTests)
 			}
 		}
 	}

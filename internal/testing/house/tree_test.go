@@ -21,6 +21,9 @@ type goPackage struct {
 	GoFiles    []string
 	Imports    []string
 	Deps       []string
+
+	TestGoFiles, XTestGoFiles []string
+	TestImports, XTestImports []string
 }
 
 // room is the package's path below the module: "kafkalog", "meta/embedded", "" for the root.
@@ -41,7 +44,7 @@ func (p goPackage) ours() []string {
 
 // goList runs once, since it takes a second.
 var goList = sync.OnceValues(func() ([]byte, error) {
-	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,GoFiles,Imports,Deps", module+"/...")
+	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,GoFiles,Imports,Deps,TestGoFiles,XTestGoFiles,TestImports,XTestImports", module+"/...")
 	cmd.Env = append(cmd.Environ(), "GOOS=linux", "CGO_ENABLED=0")
 	return cmd.Output()
 })

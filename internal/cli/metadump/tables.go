@@ -1,4 +1,4 @@
-package metacmd
+package metadump
 
 import (
 	"encoding/hex"

@@ -1,10 +1,12 @@
-package serverconf
+package command
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 )
 
 func TestABooleanSettingNeedsNoValue(t *testing.T) {
@@ -15,6 +17,6 @@ func TestABooleanSettingNeedsNoValue(t *testing.T) {
 		"serve --store.shared=false":       "serve --store.shared=false",
 		"produce -- --store.shared":        "produce -- --store.shared",
 	} {
-		require.Equal(t, want, strings.Join(CompleteSwitches(strings.Fields(given)), " "))
+		require.Equal(t, want, strings.Join(serverconf.CompleteSwitches(strings.Fields(given)), " "))
 	}
 }

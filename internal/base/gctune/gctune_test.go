@@ -1,4 +1,4 @@
-package serverconf
+package gctune
 
 import (
 	"testing"

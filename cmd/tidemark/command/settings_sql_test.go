@@ -1,15 +1,21 @@
-package serverconf
+package command
 
 import (
+	"runtime/debug"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 )
 
 func TestOneContainerLimitCoversTheServerAndItsSQLWorkers(t *testing.T) {
+	t.Setenv("GOMEMLIMIT", "")
+	before := debug.SetMemoryLimit(-1)
+	defer debug.SetMemoryLimit(before)
+
 	const mib = 1 << 20
 	type plan struct {
 		server, each, total int64 // MiB
@@ -36,12 +42,12 @@ func TestOneContainerLimitCoversTheServerAndItsSQLWorkers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			loaded, err := config.Load(config.Sources{Flags: test.flags})
 			require.NoError(t, err)
-			limits := decideLimits(loaded.Server, test.containerMiB*mib, 0, 0)
+			limits := serverconf.DecideLimits(loaded.Server, test.containerMiB*mib, 0, 0)
 			var log strings.Builder
-			logger, _, err := NewLogger(&log, loaded.Server)
+			logger, _, err := serverconf.NewLogger(&log, loaded.Server)
 			require.NoError(t, err)
-			limits.sql.report(loaded.Server.SQL, logger)
-			settings := NodeSettings(loaded.Server, limits)
+			limits.Apply(loaded.Server, logger)
+			settings := serverconf.NodeSettings(loaded.Server, limits)
 			require.NoError(t, settings.CheckStreams())
 			require.Equal(t, test.want, plan{
 				server: settings.MemoryLimit / mib, each: settings.SQL.Memory / mib, total: settings.SQL.TotalMemory / mib,

@@ -1,4 +1,5 @@
-package serverconf
+// Package gctune has a large heap with few pointers collected sooner than Go would.
+package gctune
 
 import (
 	"runtime"
@@ -16,10 +17,10 @@ func gcPercent(live, scannable uint64) int {
 	return int(min(max(100*garbage/max(live, 1), minGCPercent), 100))
 }
 
-// tuneGC sets GOGC now and after each collection, for the life of the process.
-func tuneGC() {
+// Start sets GOGC now and after each collection, for the life of the process.
+func Start() {
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}}
 	metrics.Read(samples)
 	debug.SetGCPercent(gcPercent(samples[0].Value.Uint64(), samples[1].Value.Uint64()))
-	runtime.AddCleanup(new(*byte), func(struct{}) { tuneGC() }, struct{}{})
+	runtime.AddCleanup(new(*byte), func(struct{}) { Start() }, struct{}{})
 }

@@ -1,4 +1,4 @@
-package logcmd
+package logcheck
 
 import (
 	"testing"
@@ -7,43 +7,42 @@ import (
 )
 
 func TestTheSummaryOfACheckSaysWhatToDoNext(t *testing.T) {
-	partition := func(problems, repairs int, loses bool) checkedLog {
-		return checkedLog{
+	partition := func(problems, repairs int, loses bool) Result {
+		return Result{
 			Segments: 2, Batches: 3, Records: 4, Bytes: 500, loses: loses,
 			Problems: make([]string, problems), Repairs: make([]string, repairs),
 		}
 	}
-	shared := checkedLog{shared: true, Bytes: 1 << 20, Repairs: make([]string, 1)}
+	shared := Result{shared: true, Bytes: 1 << 20, Repairs: make([]string, 1)}
 	for name, test := range map[string]struct {
-		checked     []checkedLog
+		checked     []Result
 		text, wrong string
 	}{
 		"nothing": {nil, "checked 0 partitions: 0 segments, 0 batches, 0 records, 0 B\nfound nothing wrong\n", ""},
-		"sound": {[]checkedLog{partition(0, 0, false), partition(0, 0, false)},
+		"sound": {[]Result{partition(0, 0, false), partition(0, 0, false)},
 			"checked 2 partitions: 4 segments, 6 batches, 8 records, 1000 B\nfound nothing wrong\n", ""},
-		"a note": {[]checkedLog{{Notes: make([]string, 1)}},
+		"a note": {[]Result{{Notes: make([]string, 1)}},
 			"checked 1 partition: 0 segments, 0 batches, 0 records, 0 B\nfound nothing wrong; 1 note\n", ""},
-		"a torn end": {[]checkedLog{partition(0, 1, false), partition(0, 0, false)},
+		"a torn end": {[]Result{partition(0, 1, false), partition(0, 0, false)},
 			"checked 2 partitions: 4 segments, 6 batches, 8 records, 1000 B\nfound 1 fault that a start repairs, 0 that it does not\n",
 			"1 of 2 partitions not sound; the next start of the server repairs that: 'tidemark log repair a b' shows how, and changes nothing without --apply"},
-		"a torn end before intact batches": {[]checkedLog{partition(0, 1, true)},
+		"a torn end before intact batches": {[]Result{partition(0, 1, true)},
 			"checked 1 partition: 2 segments, 3 batches, 4 records, 500 B\nfound 1 fault that a start repairs, 0 that it does not\n",
 			"1 of 1 partition not sound; repair before the server starts: 'tidemark log repair a b' shows how, and changes nothing without --apply"},
-		"damage": {[]checkedLog{partition(3, 2, false), shared},
+		"damage": {[]Result{partition(3, 2, false), shared},
 			"checked 1 partition: 2 segments, 3 batches, 4 records, 500 B\nfound 3 faults that a start repairs, 3 that it does not\n",
 			"1 of 1 partition and 1 shared file not sound; repair before the server starts: 'tidemark log repair a b' shows how, and changes nothing without --apply"},
-		"a damaged checkpoint": {[]checkedLog{partition(0, 0, false), shared},
+		"a damaged checkpoint": {[]Result{partition(0, 0, false), shared},
 			"checked 1 partition: 2 segments, 3 batches, 4 records, 500 B\nfound 1 fault that a start repairs, 0 that it does not\n",
 			"1 shared file not sound; the next start of the server repairs that"},
-		"a damaged journal": {[]checkedLog{{shared: true, Problems: make([]string, 1)}},
+		"a damaged journal": {[]Result{{shared: true, Problems: make([]string, 1)}},
 			"checked 0 partitions: 0 segments, 0 batches, 0 records, 0 B\nfound 0 faults that a start repairs, 1 that it does not\n",
 			"1 shared file not sound; each problem above says what to do"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run := checkRun{checked: test.checked}
-			s := run.summary([]string{"a", "b"})
-			require.Equal(t, test.text, s.text())
-			if err := s.err(); test.wrong == "" {
+			s := Summarize(test.checked, []string{"a", "b"})
+			require.Equal(t, test.text, s.Text())
+			if err := s.Err(); test.wrong == "" {
 				require.NoError(t, err)
 			} else {
 				require.EqualError(t, err, test.wrong)

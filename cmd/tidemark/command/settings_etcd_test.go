@@ -1,4 +1,4 @@
-package serverconf
+package command
 
 import (
 	"path/filepath"
@@ -7,17 +7,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 )
 
 func TestSettingsOfEtcdThatWouldDoNothingAreRefused(t *testing.T) {
 	voter := config.Server{
 		NodeID: 1, DataDir: "data", EtcdVoters: []config.EtcdVoter{{NodeID: 1, Address: "h:1"}}, MetaCACert: "ca", MetaCert: "cert", MetaKey: "key",
 	}
-	require.NoError(t, checkEtcd(voter))
-	require.True(t, IsVoter(voter))
-	require.Equal(t, filepath.Join("data", "tidemark-etcd"), EtcdDir(voter))
+	require.NoError(t, serverconf.CheckEtcd(voter))
+	require.True(t, serverconf.IsVoter(voter))
+	require.Equal(t, filepath.Join("data", "tidemark-etcd"), serverconf.EtcdDir(voter))
 	voter.EtcdDir = "fast"
-	require.Equal(t, "fast", EtcdDir(voter))
+	require.Equal(t, "fast", serverconf.EtcdDir(voter))
 
 	for want, change := range map[string]func(*config.Server){
 		"etcd-dir needs etcd-voters": func(s *config.Server) { s.EtcdVoters = nil },
@@ -27,6 +28,6 @@ func TestSettingsOfEtcdThatWouldDoNothingAreRefused(t *testing.T) {
 	} {
 		s := voter
 		change(&s)
-		require.ErrorContains(t, checkEtcd(s), want)
+		require.ErrorContains(t, serverconf.CheckEtcd(s), want)
 	}
 }

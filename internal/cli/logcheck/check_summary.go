@@ -1,4 +1,4 @@
-package logcmd
+package logcheck
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 
 // CheckOutput is the JSON of a check.
 type CheckOutput struct {
-	Checked []checkedLog `json:"checked"`
+	Checked []Result     `json:"checked"`
 	Summary CheckSummary `json:"summary"`
 }
 
@@ -29,10 +29,10 @@ type CheckSummary struct {
 	Next     string `json:"next"` // empty if nothing is wrong
 }
 
-// summary adds up the results of checking some paths.
-func (k *checkRun) summary(paths []string) CheckSummary {
+// Summarize adds up the results of checking some paths.
+func Summarize(checked []Result, paths []string) CheckSummary {
 	s, byHand := CheckSummary{}, false
-	for _, r := range k.checked {
+	for _, r := range checked {
 		s.Repairs, s.Problems, s.Notes = s.Repairs+len(r.Repairs), s.Problems+len(r.Problems), s.Notes+len(r.Notes)
 		switch {
 		case r.shared && !r.ok():
@@ -61,8 +61,8 @@ func (k *checkRun) summary(paths []string) CheckSummary {
 	return s
 }
 
-// text is the summary in a few lines.
-func (s CheckSummary) text() string {
+// Text is the summary in a few lines.
+func (s CheckSummary) Text() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "checked %s: %s, %s, %s, %s\n", render.Plural(s.Partitions, "partition"), render.Plural(s.Segments, "segment"),
 		render.Plural(s.Batches, "batch"), render.Plural(s.Records, "record"), render.Size(s.Bytes))
@@ -78,8 +78,8 @@ func (s CheckSummary) text() string {
 	return b.String()
 }
 
-// err is the error of a check that found something wrong, or nil.
-func (s CheckSummary) err() error {
+// Err is the error of a check that found something wrong, or nil.
+func (s CheckSummary) Err() error {
 	var what []string
 	if s.Unsound > 0 {
 		what = append(what, fmt.Sprintf("%d of %s", s.Unsound, render.Plural(s.Partitions, "partition")))
