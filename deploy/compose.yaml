@@ -3,7 +3,7 @@
 #   docker compose -f deploy/compose.yaml up
 #
 # Clients on the host use localhost:19092 for Kafka and localhost:19123 for Flight; containers use node1:9092 and node1:9123.
-# See docs/cluster.md.
+# See docs/running-it/cluster.md.
 name: tidemark
 
 x-node: &node

@@ -6,7 +6,7 @@
 //	go test ./...
 //
 // in this directory builds tidemark from the tree around it and starts it on free ports. A peer that is missing fails the
-// tests; nothing is skipped. docs/testing.md says what each folder proves.
+// tests; nothing is skipped. docs/developing/testing.md says what each folder proves.
 //
 // INTEROP_SERVER=kafka runs clients, answers and diskformat with Apache Kafka as the server, which shows that they require
 // nothing that Kafka itself does not do.

@@ -14,7 +14,7 @@
 // to a socket without a copy. [Log.Sync] makes everything appended so far durable; nothing is guaranteed to be
 // durable before that, unless the [Config] says so.
 //
-// [Log.Tick] applies retention and [Log.Compact] compaction; the log runs neither by itself. docs/embedding.md describes these,
+// [Log.Tick] applies retention and [Log.Compact] compaction; the log runs neither by itself. docs/developing/embedding.md describes these,
 // scheduled delivery, commit stamps and direct I/O.
 //
 // # What is promised

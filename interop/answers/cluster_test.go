@@ -27,7 +27,7 @@ import (
 type difference struct {
 	storage    string // empty for both
 	fields     string // a regular expression for "QUESTION: FIELD"
-	documented string // words of docs/kafka-differences.md
+	documented string // words of docs/coming-from-kafka/kafka-differences.md
 }
 
 var differences = []difference{
@@ -50,7 +50,7 @@ func TestClusterAnswersDifferFromKafkasOnlyAsDocumented(t *testing.T) {
 		compareWithKafkas(t, "cluster.txt", c.recorded.String())
 		return
 	}
-	manual, err := os.ReadFile("../../docs/kafka-differences.md")
+	manual, err := os.ReadFile("../../docs/coming-from-kafka/kafka-differences.md")
 	require.NoError(t, err)
 	for _, d := range differences {
 		require.Contains(t, strings.Join(strings.Fields(string(manual)), " "), d.documented)

@@ -16,7 +16,7 @@ import (
 )
 
 func TestTheClusterLostEtcd(t *testing.T) {
-	blocks, err := docsteps.Blocks(filepath.Join(install.Root(), "docs", "recovery.md"), "## The cluster lost etcd")
+	blocks, err := docsteps.Blocks(filepath.Join(install.Root(), "docs", "when-it-breaks", "recovery.md"), "## The cluster lost etcd")
 	require.NoError(t, err)
 	require.Len(t, blocks, 3)
 	for way, commands := range map[string]string{"backup": blocks[0], "no backup": blocks[1], "snapshot of etcd": ""} {

@@ -212,7 +212,7 @@ func (s *site) destroy(ids ...int) {
 // follow runs a block of commands of etcd.md for a node.
 func (s *site) follow(heading string, block, id int, env ...string) {
 	s.t.Helper()
-	blocks, err := docsteps.Blocks(filepath.Join(install.Root(), "docs", "etcd.md"), heading)
+	blocks, err := docsteps.Blocks(filepath.Join(install.Root(), "docs", "running-it", "etcd.md"), heading)
 	require.NoError(s.t, err)
 	env = append(env, "CONFIG="+s.config(id), "DATA_DIR="+s.dataDir(id), "BACKUP="+filepath.Join(s.t.TempDir(), "tidemark.meta"))
 	_, err = docsteps.Run(s.ctx, blocks[block], program, env...)

@@ -16,7 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
-// production follows docs/production.md. Each machine is a directory that stands for its root, and the test does systemd's work.
+// production follows docs/running-it/production.md. Each machine is a directory that stands for its root, and the test does systemd's work.
 type production struct {
 	*site
 	env []string // the variables that the page names, and the store's keys
@@ -42,7 +42,7 @@ func newProduction(t *testing.T) *production {
 func (p *production) root(id int) string { return filepath.Join(p.dir, fmt.Sprint("machine", id)) }
 
 func (p *production) block(heading string, index int) string {
-	blocks, err := docsteps.Blocks(filepath.Join(install.Root(), "docs", "production.md"), heading)
+	blocks, err := docsteps.Blocks(filepath.Join(install.Root(), "docs", "running-it", "production.md"), heading)
 	require.NoError(p.t, err)
 	return regexp.MustCompile(`(?m)^    `).ReplaceAllString(blocks[index], "")
 }

@@ -18,7 +18,7 @@ import (
 
 const (
 	chart          = "deploy/helm/tidemark"
-	kubernetesPage = "docs/kubernetes.md"
+	kubernetesPage = "docs/running-it/kubernetes.md"
 	insideAddress  = "tidemark.tidemark.svc:9092"
 )
 

@@ -98,9 +98,9 @@ func TestFlightsEqualDuckDBsAfterAKillOnS3(t *testing.T) {
 }
 
 func TestTheRecipesOfTheManualRun(t *testing.T) {
-	newWorkspace(t).python("recipes", filepath.Join(install.Root(), "docs", "tables.md"))
+	newWorkspace(t).python("recipes", filepath.Join(install.Root(), "docs", "tables", "tables.md"))
 }
 
 func TestTheExamplesOfRebuildsRun(t *testing.T) {
-	newWorkspace(t).python("recipes", filepath.Join(install.Root(), "docs", "rebuild.md"))
+	newWorkspace(t).python("recipes", filepath.Join(install.Root(), "docs", "tables", "rebuild.md"))
 }

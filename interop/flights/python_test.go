@@ -61,5 +61,5 @@ func TestThePythonPackageAndADBCLogInAndObeyACLs(t *testing.T) {
 
 func TestTheExamplesOfThePythonAndFlightSQLPagesRun(t *testing.T) {
 	docs := filepath.Join(install.Root(), "docs")
-	newWorkspace(t).python("recipes", filepath.Join(docs, "python.md"), filepath.Join(docs, "flight-sql.md"))
+	newWorkspace(t).python("recipes", filepath.Join(docs, "tables", "python.md"), filepath.Join(docs, "tables", "flight-sql.md"))
 }

@@ -23,7 +23,7 @@ import (
 
 // The commands run as they are printed, except that the server listens on free loopback ports.
 func TestTheFiveCommandsOfTheGuideWorkAndLeakNoSecret(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(install.Root(), "docs", "security.md"))
+	page, err := os.ReadFile(filepath.Join(install.Root(), "docs", "running-it", "security.md"))
 	require.NoError(t, err)
 	block := regexp.MustCompile("(?s)```sh\n(.*?)\n```").FindSubmatch(page)[1]
 	commands := strings.Split(strings.ReplaceAll(string(block), "\\\n", ""), "\n")

@@ -19,7 +19,7 @@ import (
 const storesVariable = "TIDEMARK_TEST_STORES"
 
 // TestStoresOfTheEnvironmentPassTheSuite runs against any store that the environment names and has credentials for. That is
-// how Google's and Azure's, and their emulators, are tried; see docs/testing.md.
+// how Google's and Azure's, and their emulators, are tried; see docs/developing/testing.md.
 func TestStoresOfTheEnvironmentPassTheSuite(t *testing.T) {
 	urls := strings.Fields(os.Getenv(storesVariable))
 	if len(urls) == 0 {

@@ -1,10 +1,12 @@
 """Makes a site of pages that are written to be read in the repository."""
 
+import posixpath
 import re
 from pathlib import Path
 
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
+from mkdocs.structure.pages import Page
 
 # Pages of the manual that by convention lie at the top of the repository.
 TOP_PAGES = ("CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")
@@ -28,13 +30,18 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
         files.append(File.generated(config, name, content=text))
 
 
-def on_page_markdown(markdown: str, config: MkDocsConfig, **_: object) -> str:
-    """Points links that leave docs/ at the top pages, or else at the repository."""
+def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, **_: object) -> str:
+    """Points links that leave docs/ at the top pages, or else at the repository. Keeps forwarding pages out of the search."""
+    if page.parent is None and not page.is_homepage:
+        page.meta["search"] = {"exclude": True}
+    folder = posixpath.dirname(page.file.src_uri)
 
     def relink(link: re.Match[str]) -> str:
-        path = link[1]
+        path = posixpath.normpath(posixpath.join("docs", folder, link[1]))
+        if path.startswith("docs/"):
+            return link[0]
         if path.startswith(TOP_PAGES):
-            return f"]({path})"
+            return f"]({link[1].removeprefix('../')})"
         return f"]({config.repo_url}/blob/main/{path})"
 
-    return re.sub(r"\]\(\.\./([^)]*)\)", relink, markdown)
+    return re.sub(r"\]\((\.\./[^)]*)\)", relink, markdown)

@@ -124,7 +124,7 @@ type Selection struct {
 	Limit       *int64   `json:"limit,omitempty"`
 	// Changes adds [ChangeColumn].
 	Changes bool `json:"changes,omitempty"`
-	// Filter keeps the rows for which a condition is true; see docs/filters.md. Limit counts those rows.
+	// Filter keeps the rows for which a condition is true; see docs/tables/filters.md. Limit counts those rows.
 	Filter string `json:"filter,omitempty"`
 }
 

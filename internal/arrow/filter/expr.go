@@ -1,6 +1,6 @@
 // Package filter is the language that picks rows: the conditions of SQL's WHERE on columns and constants. [Parse] gives
 // an [Expr], and [Expr.Compile] ties that to a schema. The resulting [Predicate] selects rows, and tells from statistics
-// or keys which data cannot match. docs/filters.md is the reference.
+// or keys which data cannot match. docs/tables/filters.md is the reference.
 //
 // Null follows SQL: a row is selected only if the condition is true. NaN equals NaN and is above every number.
 package filter

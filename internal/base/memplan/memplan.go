@@ -49,9 +49,9 @@ func pooled(s Share) Share {
 
 // The shares that are outside the pool. What they and the pool leave is for connections, groups, metadata and garbage.
 var (
-	Streams          = fixed(Share{use: "the [stream engine](object-store.md#settings)", divisor: 4, least: 16 * mib})
+	Streams          = fixed(Share{use: "the [stream engine](running-it/object-store.md#settings)", divisor: 4, least: 16 * mib})
 	KeyedBuckets     = fixed(Share{use: "primary-key buckets, of which each takes 1 MiB or more; 3/8 of it caches rows", divisor: 8, unlimited: 512 * mib})
-	Ingestion        = fixed(Share{use: "records in [ingestion](ingest.md); their rows", divisor: 32, least: 8 * mib, unlimited: 128 * mib, copies: 2})
+	Ingestion        = fixed(Share{use: "records in [ingestion](tables/ingest.md); their rows", divisor: 32, least: 8 * mib, unlimited: 128 * mib, copies: 2})
 	Uploads          = fixed(Share{use: "parts of tier and snapshot uploads", divisor: 32, least: 10 * mib})
 	TierCache        = fixed(Share{use: "tiered reads", divisor: 32, most: 256 * mib, unlimited: 256 * mib})
 	CompactionKeys   = fixed(Share{use: "keys of topics being compacted", divisor: 32, most: 64 * mib, unlimited: 64 * mib})
@@ -59,7 +59,7 @@ var (
 	ObjectTopicCache = fixed(Share{use: "reads of object topics", divisor: 64, most: 64 * mib, unlimited: 64 * mib})
 	LakeIndex        = fixed(Share{use: "the lakes' index of primary keys", divisor: 64, least: 4 * mib, unlimited: 128 * mib})
 	LakeManifests    = fixed(Share{use: "statistics of lakes' files", divisor: 128, unlimited: 64 * mib})
-	Statistics       = fixed(Share{use: "[statistics](filters.md#what-is-skipped) for filters", divisor: 128, unlimited: 32 * mib})
+	Statistics       = fixed(Share{use: "[statistics](tables/filters.md#what-is-skipped) for filters", divisor: 128, unlimited: 32 * mib})
 	IdleBuffers      = fixed(Share{use: "buffers kept for the next Flight writes", divisor: 128, most: 32 * mib, unlimited: 32 * mib})
 )
 
@@ -73,8 +73,8 @@ var (
 	LakeRounds    = pooled(Share{use: "rounds of lakes", divisor: 8, unlimited: 512 * mib})
 	LakeReads     = pooled(Share{use: "reads of rows that have left the log for the lake", divisor: 4, unlimited: gib})
 	LakeFiles     = pooled(Share{use: "lists of lakes' files, 0.6 KiB each; those in use may exceed it", divisor: 8, unlimited: 512 * mib})
-	Rebuilds      = pooled(Share{use: "rows in [rebuilds](rebuild.md), of which two run at once", divisor: 16, unlimited: 128 * mib})
-	SchemaParsing = pooled(Share{use: "parsing new [schemas](schemas.md#limits-and-differences); half as much again keeps parsed ones", divisor: 6, least: 32 * mib})
+	Rebuilds      = pooled(Share{use: "rows in [rebuilds](tables/rebuild.md), of which two run at once", divisor: 16, unlimited: 128 * mib})
+	SchemaParsing = pooled(Share{use: "parsing new [schemas](topics/schemas.md#limits-and-differences); half as much again keeps parsed ones", divisor: 6, least: 32 * mib})
 	KeyedWrites   = pooled(Share{use: "large writes to primary-key buckets", divisor: 16, unlimited: 256 * mib})
 	Lookups       = pooled(Share{use: "large lookups; forwarded ones", divisor: 16, unlimited: 256 * mib, copies: 2})
 	Decoding      = pooled(Share{use: "decoding large Flight batches", divisor: 16, unlimited: 256 * mib})

@@ -2,7 +2,7 @@
 // schema that a record names as Confluent's serializers do, with a subject's schema, or, for JSON, without one.
 //
 // The libraries parse schemas. Values go from the wire into Arrow buffers here, because the libraries decode only into Go values,
-// which takes several times as long. docs/schemas.md lists the types.
+// which takes several times as long. docs/topics/schemas.md lists the types.
 package decode
 
 import (

@@ -1,5 +1,5 @@
 // Package flightserver decodes Arrow Flight calls for the table service, and encodes its results and errors.
-// docs/flight.md describes the protocol, and package protocol defines its documents.
+// docs/tables/flight.md describes the protocol, and package protocol defines its documents.
 package flightserver
 
 import (

@@ -1,9 +1,11 @@
 package house
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,42 +20,66 @@ var (
 	punctuation = regexp.MustCompile(`[^\w -]`)
 )
 
+const (
+	manualIndex   = "docs/README.md"
+	releasedLinks = "internal/testing/house/testdata/released_links.txt"
+)
+
+// topPages stay at the top of docs/, where the first release had them. Binaries print some of these paths.
+var topPages = []string{"benchmarks.md", "cli.md", "clients.md", "design.md", "import.md", "metrics.md", "operations.md", "rules.md"}
+
+// glob returns the files that match, as paths from the top of the repository.
+func glob(t *testing.T, pattern string) []string {
+	t.Helper()
+	files, err := fs.Glob(os.DirFS("../../.."), pattern)
+	require.NoError(t, err)
+	require.NotEmpty(t, files, pattern)
+	return files
+}
+
+func manualPages(t *testing.T) []string {
+	return slices.Concat(glob(t, "docs/*.md"), glob(t, "docs/*/*.md"))
+}
+
+// groupsInIndex returns the group of each page that the index lists, in lower case.
+func groupsInIndex(t *testing.T) map[string]string {
+	groups := map[string]string{}
+	for _, section := range strings.Split(readFile(t, manualIndex), "\n## ")[1:] {
+		group, items, _ := strings.Cut(section, "\n")
+		for _, m := range localLink.FindAllStringSubmatch(items, -1) {
+			groups[filepath.Join("docs", m[1])] = strings.ToLower(group)
+		}
+	}
+	return groups
+}
+
+// forwards reports whether a page only leads the links of releases on to a page in a group's folder.
+func forwards(t *testing.T, page string) bool {
+	released := strings.Contains(readFile(t, releasedLinks), page+"#")
+	return released && strings.Contains(readFile(t, page), "\n\nThis page is at [")
+}
+
 func TestLinksBetweenPagesResolve(t *testing.T) {
-	for _, pattern := range []string{"../../../*.md", "../../../docs/*.md"} {
-		pages, err := filepath.Glob(pattern)
-		require.NoError(t, err)
-		require.NotEmpty(t, pages)
-		for _, page := range pages {
-			text, err := os.ReadFile(page)
-			require.NoError(t, err)
-			for _, m := range localLink.FindAllStringSubmatch(string(text), -1) {
-				target := page
-				if m[1] != "" {
-					target = filepath.Join(filepath.Dir(page), m[1])
-				}
-				checkLink(t, page, target, m[2])
+	for _, page := range slices.Concat(glob(t, "*.md"), manualPages(t)) {
+		for _, m := range localLink.FindAllStringSubmatch(readFile(t, page), -1) {
+			target := page
+			if m[1] != "" {
+				target = filepath.Join(filepath.Dir(page), m[1])
 			}
+			checkLink(t, page, target, m[2])
+			assert.False(t, forwards(t, target), "%s links to %s, which only forwards", page, target)
 		}
 	}
 }
 
 func TestLinksThatReleasesGiveOutResolve(t *testing.T) {
-	const list = "internal/testing/house/testdata/released_links.txt"
-	for _, link := range strings.Fields(readFile(t, list)) {
+	for _, link := range strings.Fields(readFile(t, releasedLinks)) {
 		page, anchor, _ := strings.Cut(link, "#")
-		checkLink(t, list, filepath.Join("../../..", page), anchor)
+		checkLink(t, releasedLinks, page, anchor)
 	}
 }
 
-// The site's navigation is made from the index, so this also keeps that complete.
 func TestTheIndexAndTheREADMEHaveEveryPageInTheSameGroup(t *testing.T) {
-	inIndex := map[string]string{}
-	for _, section := range strings.Split(readFile(t, "docs/README.md"), "\n## ")[1:] {
-		group, items, _ := strings.Cut(section, "\n")
-		for _, m := range localLink.FindAllStringSubmatch(items, -1) {
-			inIndex[filepath.Join("docs", m[1])] = strings.ToLower(group)
-		}
-	}
 	inREADME := map[string]string{}
 	_, table, _ := strings.Cut(readFile(t, "README.md"), "| subject | pages |\n")
 	for _, row := range regexp.MustCompile(`(?m)^\| (.+?) \|(.*)`).FindAllStringSubmatch(table, -1) {
@@ -61,18 +87,29 @@ func TestTheIndexAndTheREADMEHaveEveryPageInTheSameGroup(t *testing.T) {
 			inREADME[m[1]] = strings.ToLower(row[1])
 		}
 	}
-	require.Equal(t, inIndex, inREADME, "docs/README.md, and the table in README.md")
+	require.Equal(t, groupsInIndex(t), inREADME, "docs/README.md, and the table in README.md")
+}
 
-	pages, err := filepath.Glob("../../../docs/*.md")
-	require.NoError(t, err)
-	for _, page := range pages {
-		name := "docs/" + filepath.Base(page)
-		assert.True(t, name == "docs/README.md" || inIndex[name] != "", "list %s in docs/README.md and in README.md", name)
+// The site's navigation is made from the index, so this also keeps that complete.
+func TestEveryPageIsListedAndLiesInTheFolderOfItsGroup(t *testing.T) {
+	groups := groupsInIndex(t)
+	for _, page := range manualPages(t) {
+		if page == manualIndex || forwards(t, page) {
+			continue
+		}
+		require.NotEmpty(t, groups[page], "list %s in docs/README.md and in README.md", page)
+		name := filepath.Base(page)
+		folder := strings.ReplaceAll(groups[page], " ", "-")
+		if slices.Contains(topPages, name) {
+			folder = ""
+		}
+		assert.Equal(t, filepath.Join("docs", folder, name), page)
 	}
 }
 
 func checkLink(t *testing.T, source, target, anchor string) {
 	t.Helper()
+	target = filepath.Join("../../..", target)
 	if _, err := os.Stat(target); !assert.NoError(t, err, source) || anchor == "" {
 		return
 	}
