@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -19,26 +20,37 @@ import (
 
 var update = flag.Bool("update", false, "replace output that differs in the pages")
 
+const (
+	tutorial         = "first-steps/tutorial.md"
+	postgresTutorial = "first-steps/postgres-tutorial.md"
+)
+
+// charts names the file that each tutorial ends with.
+var charts = map[string]string{tutorial: "delays.png", postgresTutorial: "sales.png"}
+
 // pages names the Python environment that each page's examples need.
 var pages = map[string]string{
+	tutorial:         "venv",
+	postgresTutorial: "venv",
+
 	"clients.md":                        "venv",
-	"topics/consumer-groups.md":         "venv",
-	"when-it-breaks/durability.md":      "venv",
+	"operations.md":                     "venv",
+	"running-it/object-store.md":        "venv",
 	"tables/files.md":                   "venv",
 	"tables/filters.md":                 "venv",
 	"tables/iceberg.md":                 "venv-lake",
-	"tables/ingest.md":                  "venv",
 	"tables/ingest-errors.md":           "venv",
-	"running-it/object-store.md":        "venv",
+	"tables/ingest.md":                  "venv",
+	"topics/consumer-groups.md":         "venv",
 	"topics/object-topics.md":           "venv",
-	"operations.md":                     "venv",
-	"when-it-breaks/recovery.md":        "venv",
 	"topics/scheduled-delivery.md":      "venv",
 	"topics/schemas.md":                 "venv",
 	"topics/share-groups.md":            "venv",
 	"topics/storage.md":                 "venv",
 	"topics/tiered-storage.md":          "venv",
 	"topics/transactions.md":            "venv",
+	"when-it-breaks/durability.md":      "venv",
+	"when-it-breaks/recovery.md":        "venv",
 	"when-it-breaks/troubleshooting.md": "venv",
 }
 
@@ -51,7 +63,14 @@ func TestTheExamplesPrintWhatThePagesShow(t *testing.T) {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
 			r := newReader(t, binary, install.Path(environment, "bin"))
+			r.env = append(r.env, "PYTHONPATH="+filepath.Join(install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1")
+			if page == postgresTutorial {
+				r.providePostgres()
+			}
 			r.follow(filepath.Join(install.Root(), "docs", page))
+			if chart := charts[page]; chart != "" {
+				require.FileExists(t, filepath.Join(r.dir, chart))
+			}
 		})
 	}
 }
@@ -63,7 +82,9 @@ type reader struct {
 	dir    string
 	env    []string
 	// The pages name the default addresses, and the server has free ports.
-	toServer, toPage *strings.Replacer
+	toServer, toPage []string // pairs of old and new text
+	// functions are defined in the shell before each command.
+	functions string
 }
 
 func newReader(t *testing.T, binary, pythonBin string) *reader {
@@ -82,8 +103,8 @@ func newReader(t *testing.T, binary, pythonBin string) *reader {
 		t: t, server: s, dir: dir,
 		env: append(os.Environ(), "TZ=UTC", "PATH="+filepath.Dir(binary)+":"+pythonBin+":"+os.Getenv("PATH"),
 			"TIDEMARK_SERVER="+s.Addr(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "TIDEMARK_REGISTRY=http://"+s.HTTPAddr()+"/registry"),
-		toServer: strings.NewReplacer(kafka, s.Addr(), flight, s.FlightAddr(), web, s.HTTPAddr()),
-		toPage:   strings.NewReplacer(s.Addr(), kafka, s.FlightAddr(), flight, s.HTTPAddr(), web, dir, "/home/ana"),
+		toServer: []string{kafka, s.Addr(), flight, s.FlightAddr(), web, s.HTTPAddr()},
+		toPage:   []string{s.Addr(), kafka, s.FlightAddr(), flight, s.HTTPAddr(), web, dir, "/home/ana"},
 	}
 }
 
@@ -112,11 +133,17 @@ func (r *reader) follow(page string) {
 	}
 }
 
+// export matches a command that sets a variable for the later ones, each of which has a shell of its own.
+var export = regexp.MustCompile(`^export (\w+=[\w:/@.-]+)$`)
+
 // do takes a step, and returns the lines that the reader sees.
 func (r *reader) do(step docsteps.Step) []string {
 	ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Minute)
 	defer cancel()
-	code := r.toServer.Replace(step.Code)
+	code := strings.NewReplacer(r.toServer...).Replace(step.Code)
+	if m := export.FindStringSubmatch(code); m != nil {
+		r.env = append(r.env, m[1])
+	}
 	var command *exec.Cmd
 	switch step.Kind {
 	case docsteps.Stop:
@@ -128,7 +155,7 @@ func (r *reader) do(step docsteps.Step) []string {
 	case docsteps.Python:
 		command = exec.CommandContext(ctx, "sh", "-c", `exec python -c "$0"`, code)
 	default:
-		command = exec.CommandContext(ctx, "sh", "-c", code)
+		command = exec.CommandContext(ctx, "sh", "-c", r.functions+code)
 	}
 	command.Dir = r.dir
 	command.Env = r.env
@@ -149,5 +176,5 @@ func (r *reader) do(step docsteps.Step) []string {
 	if step.Kind == docsteps.Setup || len(out) == 0 {
 		return nil
 	}
-	return strings.Split(strings.TrimSuffix(r.toPage.Replace(string(out)), "\n"), "\n")
+	return strings.Split(strings.TrimSuffix(strings.NewReplacer(r.toPage...).Replace(string(out)), "\n"), "\n")
 }
