@@ -12,7 +12,8 @@ type Events struct {
 	DamagedBatch func(DamagedBatchEvent)
 	// Split reports that Open split a segment whose offsets did not fit its indexes.
 	Split func(SplitEvent)
-	// SetAside reports that Open found a damaged file, kept a copy of it and rebuilt it.
+	// SetAside reports that Open found a damaged file, kept a copy of it and rebuilt it. It also reports each index of a
+	// segment that is missing between two others; those records are lost, and the index is not rebuilt.
 	SetAside func(SetAsideEvent)
 	// DamagedIndex reports, once for each index file of an opened log, that it cannot be used: reads work without it,
 	// more slowly, until IndexRebuilt.

@@ -245,6 +245,9 @@ func (ld *loader) findSegments(names []string) error {
 		if !ok || !logfile.IsIndexName(name) || slices.Contains(names, logfile.Name(base, logfile.LogSuffix)) {
 			continue
 		}
+		if err := ld.reportMissingSegment(name, base, names); err != nil {
+			return err
+		}
 		if err := ld.remove(name); err != nil {
 			return err
 		}

@@ -90,6 +90,7 @@ type Repair struct {
 	env        *Env
 	options    RepairOptions
 	segments   []*repairSegment
+	names      []string // of the files in the directory
 	recordsEnd int64    // End without the markers that are written behind it
 	remake     []string // index files to remove, so that they are rebuilt
 }
@@ -106,6 +107,7 @@ func PlanRepair(fsys vfs.FS, dir string, o RepairOptions) (*Repair, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.names = names
 	if err := r.findSegments(names); err != nil {
 		return nil, err
 	}

@@ -374,8 +374,23 @@ func (s *repairSegment) settle(last bool) {
 			Reason: "the file ends before a batch that its index names",
 		})
 	} else if !last && len(s.regions) == 0 && s.end < s.limit {
-		r.note("%s: there are no records of the offsets %d to %d, and nothing shows whether there were", s.name, s.end, s.limit-1)
+		s.settleGap()
 	}
+}
+
+// settleGap fills the offsets between the segment's last batch and the next segment, if a segment is missing there.
+func (s *repairSegment) settleGap() {
+	r := s.repair
+	missing := missingSegment(r.fs, r.Dir, r.names, s.end, s.limit)
+	if missing == "" {
+		r.note("%s: there are no records of the offsets %d to %d, and nothing shows whether there were", s.name, s.end, s.limit-1)
+		return
+	}
+	s.fillTo = min(s.limit, s.base+math.MaxInt32)
+	r.add(RepairStep{
+		Action: FillEnd, File: s.name, Position: s.size, First: s.end, Next: s.fillTo,
+		Reason: fmt.Sprintf("the next segment, %s, is missing", missing),
+	})
 }
 
 // lostEnd reports whether an index names a batch between the last one and the next segment, see lostend.go.

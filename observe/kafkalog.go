@@ -1,10 +1,12 @@
 package observe
 
 import (
+	"errors"
 	"log/slog"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
@@ -53,6 +55,10 @@ func KafkaLogs(registry prometheus.Registerer, log *slog.Logger, topics *Topics)
 		},
 		SetAside: func(e kafkalog.SetAsideEvent) {
 			m.aside.Inc()
+			if errors.Is(e.Reason, logerr.ErrSegmentMissing) {
+				log.Error("records are lost", "index", e.File, "kept", e.Kept, "reason", e.Reason)
+				return
+			}
 			log.Error("a damaged file was kept aside and rebuilt", "file", e.File, "kept", e.Kept, "reason", e.Reason)
 		},
 		DamagedIndex: func(e kafkalog.DamagedIndexEvent) {

@@ -4,9 +4,12 @@ package logcheck
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/datadir/quarantine"
+	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -40,7 +43,9 @@ func each(err error) []error {
 // been on disk.
 func Log(fsys vfs.FS, dir string, proven int64) Result {
 	result := newCheckedLog(dir)
-	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: overlay.New(fsys), Events: kafkalog.Events{
+	recovered := overlay.New(fsys)
+	reported := map[string]bool{}
+	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: recovered, Events: kafkalog.Events{
 		PartialBatch: func(e kafkalog.PartialBatchEvent) {
 			text := fmt.Sprintf("cut %s from %s at position %d, the log then ends at offset %d: %v", render.Size(e.Cut), e.File, e.Position,
 				e.Offset, e.Reason)
@@ -56,7 +61,13 @@ func Log(fsys vfs.FS, dir string, proven int64) Result {
 				"disk: they are lost, and a start would reuse their offsets; 'tidemark log repair' prevents that", e.LogEnd, e.RecoveryPoint))
 		},
 		SetAside: func(e kafkalog.SetAsideEvent) {
-			result.Repairs = append(result.Repairs, fmt.Sprintf("rebuild %s: %v", e.File, e.Reason))
+			reported[filepath.Base(e.File)] = true
+			switch {
+			case !errors.Is(e.Reason, logerr.ErrSegmentMissing):
+				result.Repairs = append(result.Repairs, fmt.Sprintf("rebuild %s: %v", e.File, e.Reason))
+			case !slices.Contains(result.Problems, e.Reason.Error()): // each index of the segment gives the same reason
+				result.Problems = append(result.Problems, e.Reason.Error())
+			}
 		},
 	}})
 	var lost []quarantine.Offsets
@@ -88,6 +99,7 @@ func Log(fsys vfs.FS, dir string, proven int64) Result {
 			result.Problems = append(result.Problems, f.String())
 		}
 		result.transactions(l.ActiveProducers(), lost)
+		result.checkProducerFiles(fsys, recovered, reported)
 		err = l.Close()
 	}
 	if err = errors.Join(err, env.Close()); err != nil {

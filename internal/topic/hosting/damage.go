@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -24,7 +25,11 @@ func (s *Set) Warnings() []string {
 func (s *Set) keepsAside(events kafkalog.Events) kafkalog.Events {
 	told := events.SetAside
 	events.SetAside = func(e kafkalog.SetAsideEvent) {
-		s.data.NoteQuarantined(e.File)
+		file := e.File
+		if errors.Is(e.Reason, logerr.ErrSegmentMissing) {
+			file += " (not rebuilt: its segment is missing)"
+		}
+		s.data.NoteQuarantined(file)
 		told(e)
 	}
 	return events
