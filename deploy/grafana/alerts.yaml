@@ -176,7 +176,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "retention or checkpoints fail on {{ $labels.instance }}; the log says why"
-          runbook: docs/when-it-breaks/troubleshooting.md#a-partition-refuses-appends
+          runbook: docs/when-it-breaks/troubleshooting.md#retention-or-checkpoints-fail
 
       - alert: TidemarkStreamsFailed
         expr: increase(tidemark_stream_engine_failures_total[10m]) > 0
