@@ -28,7 +28,10 @@ func (b *Backend) watch(revision int64) {
 		if revision > 0 {
 			options = append(options, clientv3.WithRev(revision+1))
 		}
-		for event := range b.client.Watch(clientv3.WithRequireLeader(b.route()), b.keys.head(), options...) {
+		// A watcher keeps its stream if a watch ends before the member has confirmed it. With the client's own watcher, the next
+		// watch would go to the same silent member.
+		watcher := clientv3.NewWatcher(b.client)
+		for event := range watcher.Watch(clientv3.WithRequireLeader(b.route()), b.keys.head(), options...) {
 			if event.Err() != nil {
 				if isRefusedLogin(event.Err()) {
 					wait = loginPause
@@ -37,6 +40,7 @@ func (b *Backend) watch(revision int64) {
 			}
 			b.wake()
 		}
+		_ = watcher.Close() // its error is that of the stream, which is replaced
 		revision = 0
 		b.wake()
 		_ = backoff.Sleep(b.life, wait)
