@@ -19,7 +19,7 @@ func TestF44_RecordsFromTheFutureAreRefusedOrToldOfAndGoBySize(t *testing.T) {
 	m.Start()
 	c := client(t, m, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	now := time.Now()
-	future := []time.Time{now.AddDate(10, 0, 0), time.UnixMilli(now.UnixMicro())} // years ahead; microseconds for milliseconds
+	future := []time.Time{now.AddDate(10, 0, 0), now.AddDate(100, 0, 0)} // the client cannot send a time after 2262
 	send := func(topic string, at time.Time, size int) error {
 		return c.ProduceSync(within(t), &kgo.Record{Topic: topic, Timestamp: at, Value: make([]byte, size)}).FirstErr()
 	}
