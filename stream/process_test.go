@@ -332,11 +332,16 @@ func (b *bench) check() {
 	}
 }
 
-// closeAndCheck first waits until the engine has removed the logs of earlier epochs, which it does in the background.
-func (b *bench) closeAndCheck(e *stream.Engine) {
+// awaitLeftovers waits until the engine has removed the logs of earlier epochs, which it does in the background.
+func (b *bench) awaitLeftovers() {
 	b.Helper()
 	isLeftover := func(f stream.Finding) bool { return f.Kind == stream.FoundLeftover }
 	require.Eventually(b, func() bool { return !slices.ContainsFunc(b.findings(), isLeftover) }, time.Minute, 20*time.Millisecond)
+}
+
+func (b *bench) closeAndCheck(e *stream.Engine) {
+	b.Helper()
+	b.awaitLeftovers()
 	require.NoError(b, e.Close(b.Context()))
 	b.check()
 }
@@ -386,6 +391,7 @@ func (b *bench) cleanAll(e *stream.Engine) {
 func (b *bench) settle(node catalog.NodeID) {
 	b.Helper()
 	e, done := b.open(node)
+	b.awaitLeftovers()
 	b.cleanAll(e)
 	b.check() // an object that nobody refers to would be found
 	for _, id := range b.streams {
