@@ -3,13 +3,14 @@ package kvtablet
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
+	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
@@ -33,11 +34,30 @@ func (r *rig) snapshotHolds(text string) bool {
 	for _, object := range page.Objects {
 		data, err := r.options.Objects.Get(r.t.Context(), object.Key)
 		require.NoError(r.t, err)
+		if strings.HasSuffix(object.Key, ".sst") { // compression can hide a text from a search of the file's bytes
+			data = slices.Concat(data, r.entriesOf(data))
+		}
 		if bytes.Contains(data, []byte(text)) {
 			return true
 		}
 	}
 	return false
+}
+
+// entriesOf returns all keys and values of an SST file, with those of tombstones and overwritten versions.
+func (r *rig) entriesOf(file []byte) (entries []byte) {
+	reader, err := sstable.NewMemReader(file, sstable.ReaderOptions{})
+	require.NoError(r.t, err)
+	it, err := reader.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	require.NoError(r.t, err)
+	for entry := it.First(); entry != nil; entry = it.Next() {
+		value, _, err := entry.Value(nil)
+		require.NoError(r.t, err)
+		entries = slices.Concat(entries, entry.K.UserKey, value)
+	}
+	require.NoError(r.t, it.Close())
+	require.NoError(r.t, reader.Close())
+	return entries
 }
 
 func (r *rig) trimAndPurge() {
@@ -48,7 +68,7 @@ func (r *rig) trimAndPurge() {
 func TestPurgeErasesReplacedRowsFromTheSnapshot(t *testing.T) {
 	for _, c := range []struct{ snapshot, reopen bool }{{}, {snapshot: true}, {snapshot: true, reopen: true}} {
 		r := newRig(t, "", protocol.Options{})
-		deleted, overwritten := rand.Text(), rand.Text()
+		deleted, overwritten := strings.Repeat("deleted ", 8), strings.Repeat("overwritten ", 8) // which compress
 		r.upsert("k s", fmt.Sprintf(`[%s,%q] [1,%q]`, secretKey, deleted, overwritten))
 		for k := range 30 { // too few deletions for Pebble to drop them by itself
 			r.upsert("k", fmt.Sprintf("[%d]", 2+k))
@@ -78,7 +98,7 @@ func TestPurgeErasesReplacedRowsFromTheSnapshot(t *testing.T) {
 
 func TestPurgeWaitsForTheChangelogAndForScans(t *testing.T) {
 	r := newRig(t, "", protocol.Options{})
-	secret := rand.Text()
+	secret := strings.Repeat("secret ", 8)
 	r.upsert("k s", fmt.Sprintf(`[1,%q] [2,null]`, secret))
 	r.trimAndPurge()
 	scan, err := r.Scan()
