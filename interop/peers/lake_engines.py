@@ -56,10 +56,18 @@ def put(name: str, rows: pa.Table) -> None:
     writer.close()
 
 
-def create(name: str, rows: pa.Table, flags: str = "") -> None:
+def write_and_sync(name: str, rows: pa.Table, flags: str = "") -> None:
     with pa.ipc.new_file(f"{name}.arrow", rows.schema) as file:
         file.write_table(rows)
-    shell(f"tidemark write {name} {name}.arrow --create --lake {flags}")
+    shell(f"tidemark write {name} {name}.arrow {flags}")
+    action("sync_table", name=name)
+
+
+def create(name: str, rows: pa.Table, flags: str = "") -> None:
+    """Creates a table whose lake gets all the rows in one round."""
+    # A new lake starts a round at once, which would take only the batches that have arrived by then.
+    write_and_sync(name, rows.slice(0, 0), f"--create --lake {flags}")
+    write_and_sync(name, rows)
 
 
 def from_flight(name: str) -> pa.Table:
@@ -186,7 +194,6 @@ def types() -> None:
         "pair": pa.array([[1, 2], [3, 4]], pa.list_(pa.int32(), 2)),
         "uuid": pa.array(ids, pa.uuid()),
     }))
-    action("sync_table", name="mapped")
     rows = attach().sql('FROM lake."default".mapped ORDER BY id').fetchall()
     assert rows == [(1, 1.5, -5, "a", "a" * 20, [1, 2], uuid.UUID(bytes=ids[0])), (2, None, None, None, None, [3, 4], None)], rows
     table = open_catalog().load_table("default.mapped")
@@ -198,7 +205,6 @@ def types() -> None:
         "list_keys": pa.array([[([1, 2], 3)]], pa.map_(pa.list_(pa.int64()), pa.int64())),
         "map_keys": pa.array([[([("a", 1)], 2)]], pa.map_(pa.map_(pa.string(), pa.int64()), pa.int64())),
     }), "--lake-portable-types")
-    action("sync_table", name="portable")
     for engine, got in from_all_engines("portable").items():
         want = {"time": 5_000_000, "list_keys": [({"key": [1, 2]}, 3)], "map_keys": [({"key": [("a", 1)]}, 2)]}
         assert got.to_pylist() == [want], f"{engine}: {got}"
@@ -212,7 +218,6 @@ def nans() -> None:
         "s": pa.StructArray.from_arrays([values], ["x"]), "l": pa.ListArray.from_arrays(list(range(5)), values),
     })
     create("nans", rows)
-    action("sync_table", name="nans")
     db = attach()
     db.from_arrow(rows).create("reference")
     for column in "d", "f", "s.x", "l[1]":
@@ -252,7 +257,6 @@ def changes() -> None:
     first = pa.table({"id": pa.array([1, 2], pa.int32()), "old": ["a", "b"], "gone": [1.5, 2.5], "n": pa.array([1, 2], pa.int32())})
     for name, flags in (("changed_log", ""), ("changed_keys", "--primary-key id")):
         create(name, first, flags)
-        action("sync_table", name=name)
         shell(f"""
             tidemark table alter {name} --rename old=new --drop gone --widen 'n int64'
             tidemark table alter {name} --add 'gone string'
@@ -267,7 +271,6 @@ def widened() -> None:
     """Types that Iceberg cannot promote to, in a file that is rewritten and beside one that is older than the columns."""
     for name, flags in (("widened_log", ""), ("widened_keys", "--primary-key id")):
         create(name, pa.table({"id": [0]}), f"--add-columns {flags}")
-        action("sync_table", name=name)
         put(name, pa.table({"id": [1, 2], "n": [10, 20], "s": [{"a": 1, "b": 2}] * 2, "l": [[1], [2, 3]], "o": [{"x": True}] * 2}))
         action("sync_table", name=name)
         shell(f"tidemark table alter {name} --widen 'n float64, s.a string, l list<float64>, o string'")
@@ -352,10 +355,8 @@ def sorted_files() -> None:
     check_sorted("sorted_keys", ["id"])
     for i, key in enumerate(("a b", "a.b", "select", "1", "é`x")):  # ClickHouse makes an expression of a sort order
         create(f"sorted_name{i}", pa.table({key: [2, 1]}), f"--primary-key '{key}'")
-        action("sync_table", name=f"sorted_name{i}")
         assert from_clickhouse(f"sorted_name{i}").num_rows == 2
     create("promoted", pa.table({"id": pa.array([-7, 2], pa.int32())}), "--bloom-filter id")
-    action("sync_table", name="promoted")
     shell("tidemark table alter promoted --widen 'id int64'")
     check("promoted", ["id"], pa.table({"id": [-7]}), "id = -7")
     shell("tidemark table rebuild sorted_log --rename n=m")
@@ -371,7 +372,6 @@ def sorted_runs() -> None:
     filtered = {name: pa.repeat(1, count) for name in "abcdefgh"}
     rows = pa.table({"id": range(count), "plane": [f"N{generator.randrange(3000)}" for _ in range(count)], **filtered})
     create("runs", rows)
-    action("sync_table", name="runs")
     shell(f"tidemark table alter runs --sort-by plane --bloom-filter {','.join(filtered)}")
     db = attach()
     for start, command in ((0, "sync runs"), (1234, "trim runs --before 1234 --execute"), (1234, "purge runs --execute")):
@@ -392,7 +392,6 @@ def sorted_runs() -> None:
 def sorted_urls() -> None:
     site = "https://shop.example/catalog/garden/furniture/"
     create("urls", pa.table({"url": [f"{site}benches/{n}" for n in range(100)]}), "--sort-by url")
-    action("sync_table", name="urls")
     put("urls", pa.table({"url": [f"{site}tables/{n}" for n in range(100)]}))
     action("sync_table", name="urls")
     table = open_catalog().load_table("default.urls")
@@ -524,7 +523,6 @@ def vended() -> None:
     """The engines have no keys of their own. The server vends those of a role that may do anything in the bucket."""
     for name in ("mine", "other"):
         create(name, pa.table({"id": [1]}))
-        action("sync_table", name=name)
     # Keys that the store does not know keep the libraries from looking for others.
     os.environ.update(AWS_ACCESS_KEY_ID="nobody", AWS_SECRET_ACCESS_KEY="nothing")
     catalog = load_catalog(type="rest", uri=CATALOG)
@@ -565,7 +563,6 @@ def external() -> None:
 
     rows = pa.table({"id": [1, 2, 3], "item": [{"n": 1}] * 3, "region": ["eu", "eu", "us"]})
     create("shop.orders", rows, "--primary-key region,id --partition-by region")
-    action("sync_table", name="shop.orders")
     eventually(follows)
     shell("tidemark table alter shop.orders --add 'note string'")
     put("shop.orders", rows.slice(1).append_column("note", pa.array(["changed"] * 2)))
@@ -586,7 +583,6 @@ def logins() -> None:
     """)
     for name in ("open", "closed"):
         create(name, pa.table({"id": [1]}))
-        action("sync_table", name=name)
     basic = {"type": "basic", "basic": {"username": "ann", "password": "ann-secret"}}
     for catalog in (open_catalog(credential="ann:ann-secret"), open_catalog(auth=basic)):
         assert catalog.list_tables("default") == [("default", "open")]
