@@ -144,6 +144,9 @@ func TestTheImageRunsTheFirstExampleAsItsUserWithAReadOnlyRoot(t *testing.T) {
 			require.NoError(t, err)
 			require.Zero(t, code, process.Output())
 			require.NotContains(t, process.Output(), "level=ERROR")
+			_, shown, _ := strings.Cut(readFile(t, "docs/running-it/containers.md"), "```text\n")
+			shown, _, _ = strings.Cut(shown, "\n```")
+			require.True(t, docsteps.Shows(strings.Split(shown, "\n"), strings.Split(process.Output(), "\n")), process.Output())
 		}
 	}
 	stop := start()

@@ -13,6 +13,7 @@ type Kind int
 const (
 	Shell  Kind = iota // a line of a console block that begins with "$ "
 	Python             // a python block; a text block right after it is its output
+	Go                 // a go block with a whole program, and its output likewise
 	Setup              // <!-- run: COMMAND -->, whose output is not shown
 	Stop               // <!-- stop the server -->
 	Start              // <!-- start the server -->
@@ -69,14 +70,21 @@ func blockSteps(lines []string, open, end int) []Step {
 	case "```console":
 		return commands(lines[:end], open+1)
 	case "```python":
-		step := Step{Kind: Python, Code: strings.Join(lines[open+1:end], "\n"), Line: end + 1}
-		if end+2 < len(lines) && lines[end+2] == "```text" {
-			step.Line = end + 3
-			step.Output = lines[step.Line:until(lines, step.Line, "```")]
-		}
-		return []Step{step}
+		return []Step{program(Python, lines, open, end)}
+	case "```go":
+		return []Step{program(Go, lines, open, end)}
 	}
 	return nil
+}
+
+// program returns the step of a block that runs whole.
+func program(kind Kind, lines []string, open, end int) Step {
+	step := Step{Kind: kind, Code: strings.Join(lines[open+1:end], "\n"), Line: end + 1}
+	if end+2 < len(lines) && lines[end+2] == "```text" {
+		step.Line = end + 3
+		step.Output = lines[step.Line:until(lines, step.Line, "```")]
+	}
+	return step
 }
 
 // commands splits the lines from i on into commands and their output. A command goes on after \ or |, and through a here-document
@@ -103,7 +111,7 @@ func commands(lines []string, i int) []Step {
 }
 
 // varying matches what differs from run to run: ids, checksums, times, durations, sizes and rates.
-var varying = regexp.MustCompile(`[\w-]{22}|\b[0-9a-f]{8}\b|entry \d+|\d{4}-\d\d-\d\d[T ]\d\d:\d\d[\d:.]*Z?|\b1\d{12}\b|` +
+var varying = regexp.MustCompile(`(_kafka_)?[\w-]{22}|\b[0-9a-f]{8}\b|entry \d+|\d{4}-\d\d-\d\d[T ]\d\d:\d\d[\d:.]*Z?|\b1\d{12}\b|` +
 	`\b(\d+m)?\d[\d.,]* ?(ns|µs|ms|s|B|KiB|MiB|GiB|files?|rows/s)\b`)
 
 // Shows reports whether shown is what a page may show for the lines that were printed. Spacing and values that differ from run

@@ -29,6 +29,9 @@ print(1)
 
 ~~~text
 1
+~~~
+~~~go
+package main
 ~~~`, "~", "`")
 	assert.Equal(t, []Step{
 		{Kind: Setup, Code: "touch a"},
@@ -37,6 +40,7 @@ print(1)
 		{Kind: Shell, Code: "true", Output: []string{}, Line: 9},
 		{Kind: Stop, Line: 14},
 		{Kind: Python, Code: "print(1)", Output: []string{"1"}, Line: 20},
+		{Kind: Go, Code: "package main", Line: 25},
 	}, Steps(strings.Split(page, "\n")))
 }
 

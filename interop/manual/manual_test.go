@@ -33,25 +33,35 @@ var pages = map[string]string{
 	tutorial:         "venv",
 	postgresTutorial: "venv",
 
-	"clients.md":                        "venv",
-	"operations.md":                     "venv",
-	"running-it/object-store.md":        "venv",
-	"tables/files.md":                   "venv",
-	"tables/filters.md":                 "venv",
-	"tables/iceberg.md":                 "venv-lake",
-	"tables/ingest-errors.md":           "venv",
-	"tables/ingest.md":                  "venv",
-	"topics/consumer-groups.md":         "venv",
-	"topics/object-topics.md":           "venv",
-	"topics/scheduled-delivery.md":      "venv",
-	"topics/schemas.md":                 "venv",
-	"topics/share-groups.md":            "venv",
-	"topics/storage.md":                 "venv",
-	"topics/tiered-storage.md":          "venv",
-	"topics/transactions.md":            "venv",
-	"when-it-breaks/durability.md":      "venv",
-	"when-it-breaks/recovery.md":        "venv",
-	"when-it-breaks/troubleshooting.md": "venv",
+	"cli.md":                                 "venv",
+	"clients.md":                             "venv",
+	"coming-from-kafka/kafka-differences.md": "venv",
+	"design.md":                              "venv",
+	"developing/embedding.md":                "venv",
+	"first-steps/concepts.md":                "venv",
+	"metrics.md":                             "venv",
+	"operations.md":                          "venv",
+	"reference/formats.md":                   "venv",
+	"running-it/console.md":                  "venv",
+	"running-it/object-store.md":             "venv",
+	"tables/debezium.md":                     "venv",
+	"tables/files.md":                        "venv",
+	"tables/filters.md":                      "venv",
+	"tables/flight.md":                       "venv",
+	"tables/iceberg.md":                      "venv-lake",
+	"tables/ingest-errors.md":                "venv",
+	"tables/ingest.md":                       "venv",
+	"topics/consumer-groups.md":              "venv",
+	"topics/object-topics.md":                "venv",
+	"topics/scheduled-delivery.md":           "venv",
+	"topics/schemas.md":                      "venv",
+	"topics/share-groups.md":                 "venv",
+	"topics/storage.md":                      "venv",
+	"topics/tiered-storage.md":               "venv",
+	"topics/transactions.md":                 "venv",
+	"when-it-breaks/durability.md":           "venv",
+	"when-it-breaks/recovery.md":             "venv",
+	"when-it-breaks/troubleshooting.md":      "venv",
 }
 
 func TestTheExamplesPrintWhatThePagesShow(t *testing.T) {
@@ -154,6 +164,8 @@ func (r *reader) do(step docsteps.Step) []string {
 		return nil
 	case docsteps.Python:
 		command = exec.CommandContext(ctx, "sh", "-c", `exec python -c "$0"`, code)
+	case docsteps.Go:
+		command = exec.CommandContext(ctx, r.compile(code))
 	default:
 		command = exec.CommandContext(ctx, "sh", "-c", r.functions+code)
 	}
@@ -177,4 +189,13 @@ func (r *reader) do(step docsteps.Step) []string {
 		return nil
 	}
 	return strings.Split(strings.TrimSuffix(strings.NewReplacer(r.toPage...).Replace(string(out)), "\n"), "\n")
+}
+
+// compile builds a Go program against the packages of this repository, and returns the path of its binary.
+func (r *reader) compile(code string) string {
+	binary := filepath.Join(r.t.TempDir(), "example")
+	require.NoError(r.t, os.WriteFile(binary+".go", []byte(code), 0o644))
+	out, err := exec.CommandContext(r.t.Context(), "go", "build", "-o", binary, binary+".go").CombinedOutput()
+	require.NoError(r.t, err, "%s", out)
+	return binary
 }
