@@ -74,6 +74,9 @@ type Options struct {
 	// TierStart and TierEnd are the offsets that the tier holds, from the first up to the second. A log without local records
 	// that ends before TierEnd continues there. Both are 0 for a replica that can copy from a leader instead.
 	TierStart, TierEnd int64
+	// LostEnd is where a log that continues at TierEnd had ended before its files were lost, or 0. Empty batches durably take the
+	// offsets between the two, so that none is assigned again.
+	LostEnd int64
 }
 
 // Log is one topic partition: it appends, reads, and knows how far readers may read. All methods are safe for
@@ -140,7 +143,7 @@ func Open(o Options) (*Log, error) {
 		Contiguous:    true,
 	})
 	if err == nil {
-		err = continueTier(under, o.TierStart, o.TierEnd)
+		err = continueTier(under, o)
 	}
 	if err != nil {
 		return nil, &StorageError{Topic: o.Topic, Partition: o.Index, Doing: "open", Final: true, Err: err}

@@ -3,7 +3,9 @@ package partition
 import (
 	"context"
 	"errors"
+	"math"
 
+	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
@@ -128,11 +130,15 @@ func (r *Replica) SkipTiered(ctx context.Context, at Position, logStart int64) e
 
 // continueTier moves a log whose local records are lost to the end of the tier, so that the copies are readable and their
 // offsets are not assigned again. It closes the log if that fails.
-func continueTier(files *kafkalog.Log, start, end int64) (err error) {
+func continueTier(files *kafkalog.Log, o Options) (err error) {
+	start, end := o.TierStart, o.TierEnd
 	switch {
 	case files.LogEnd() >= end || files.LogEnd() > files.LocalLogStart():
 	case start < end:
 		err = files.ResetToTier(start, kafkalog.TierState{End: end})
+		if err == nil {
+			err = fillTo(files, o.LostEnd, o.LeaderEpoch)
+		}
 	default:
 		err = files.ResetTo(end)
 	}
@@ -140,4 +146,19 @@ func continueTier(files *kafkalog.Log, start, end int64) (err error) {
 		return errors.Join(err, files.Close())
 	}
 	return nil
+}
+
+// fillTo appends empty batches until the log ends at end, as a repair does for lost records. A gap would not do: readers take
+// one between the tier and the disk for a missing object.
+func fillTo(files *kafkalog.Log, end int64, epoch int32) error {
+	for next := files.LogEnd(); next < end; next = files.LogEnd() {
+		offsets := min(end-next, math.MaxInt32)
+		empty := batch.RetainEmpty(batch.Header{
+			LeaderEpoch: epoch, LastOffsetDelta: int32(offsets - 1), MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
+		})
+		if _, err := files.AppendAt(empty, next); err != nil {
+			return err
+		}
+	}
+	return files.Sync()
 }

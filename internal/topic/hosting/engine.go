@@ -254,19 +254,18 @@ func (s *Set) prepare(p logPlan) (logPlan, error) {
 }
 
 func (s *Set) logOptions(p logPlan) partition.Options {
-	tierStart, tierEnd := s.tierToContinue(p)
 	var mirror func() partition.Mirror
 	if s.config.Mirror != nil {
 		mirror = s.config.Mirror(p.topic, p.id, p.index)
 	}
-	return partition.Options{
-		TierStart: tierStart, TierEnd: tierEnd, Mirror: mirror, Move: s.watchMove(p.id),
+	return s.withTier(p, partition.Options{
+		Mirror: mirror, Move: s.watchMove(p.id),
 		Env: s.logEnv, Flusher: s.flusher, Maintainer: s.maintainer, Now: s.env.Now,
 		Dir: p.dir, Topic: p.topic, Index: p.index, TopicID: p.id, Config: p.config, LeaderEpoch: p.epoch,
 		Clean: p.clean, Summary: p.summary, RecoveryPoint: p.recovered, HighWatermark: p.watermark, LogStart: p.start,
 		PageCached: p.cached, Replica: s.replicaOptions(p), Tier: s.config.Tier,
 		Changed: s.checkpoints.moved, Room: s.roomFor(p.topic), Events: s.logEvents,
-	}
+	})
 }
 
 // resumeDeletions removes the directories of topics whose deletion an earlier process did not finish.
