@@ -95,7 +95,7 @@ func printIngestion(c fclient.Call, i *protocol.Ingestion) error {
 	optional("cut", fmt.Sprintf("%d with a time cut to microseconds; a column declared in ns keeps all digits", i.Cut), i.Cut > 0)
 	optional("tombstones", fmt.Sprintf("%d skipped, as the table has no primary key", i.Tombstones), i.Tombstones > 0)
 	optional("skipped", fmt.Sprintf("%d that were obsolete or had no object", i.Skipped), i.Skipped > 0)
-	optional("unmatched", fmt.Sprintf("%d deletes found no row", i.Unmatched), i.Unmatched > 0)
+	optional("unmatched", render.Plural(i.Unmatched, "delete")+" found no row", i.Unmatched > 0)
 	optional("errors", i.Errors, i.Errors == 0 || i.Topics != "")
 	optional("errors", fmt.Sprintf("%d so far, sent to %s", i.Errors, fclient.ShortName(i.ErrorsTable)), i.Errors > 0 && i.Topics == "")
 	optional("replay", replayText(i.Replay), i.Replay != nil)

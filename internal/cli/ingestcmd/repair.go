@@ -97,8 +97,9 @@ func warnOfOtherRuns(ctx context.Context, c fclient.Call, i *protocol.Ingestion)
 	}
 	rows, err := c.Client.Count(ctx, i.ErrorsTable, "")
 	if err == nil && rows > i.Replay.Kept { // without the table, or the right to read it, there is nothing to say
-		cli.Warnf(c.Command, "%s has %d more rows that this replay did not take: errors that came after it, those of another "+
-			"ingestion, or older ones that 'resume --from' may have stored since", fclient.ShortName(i.ErrorsTable), rows-i.Replay.Kept)
+		more := render.Plural(rows-i.Replay.Kept, "more row")
+		cli.Warnf(c.Command, "%s has %s that this replay did not take: errors that came after it, those of another "+
+			"ingestion, or older ones that 'resume --from' may have stored since", fclient.ShortName(i.ErrorsTable), more)
 	}
 }
 

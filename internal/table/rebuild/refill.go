@@ -155,7 +155,8 @@ func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string 
 	}
 	var notes []string
 	if refill.AllowLoss || refill.Filters || refill.ChoosesFields {
-		notes = append(notes, "Fields have the names that they have in the records. One that was renamed only in the table is null in the new one.")
+		notes = append(notes, "Fields have the names that they have in the records. "+
+			"A column that was renamed only in the table is null in the new one, unless --column names its field.")
 	}
 	if _, someGone := s.copiedFrom(old); someGone && !refill.AllowLoss {
 		notes = append(notes, "What other writers changed before an earlier rebuild cannot be recognised any more, and is not in the new table.")
