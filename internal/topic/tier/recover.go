@@ -32,11 +32,17 @@ func RecoverCheckpoints(ctx context.Context, store objstore.Store, cluster strin
 
 // reachInStore returns the first offset, at or after end, that no segment under a prefix holds.
 func reachInStore(ctx context.Context, store objstore.Store, prefix string, end int64) (int64, error) {
+	var objects []segment
 	for o, err := range objstore.Objects(ctx, store.List, prefix) {
 		if err != nil {
 			return end, err
 		}
-		if s, ok := parseSegment(o); ok && s.base <= end {
+		if s, ok := parseSegment(o); ok {
+			objects = append(objects, s)
+		}
+	}
+	for _, s := range latestHistory(objects) {
+		if s.base <= end {
 			end = max(end, s.end)
 		}
 	}

@@ -1,0 +1,25 @@
+package tier
+
+import "sort"
+
+// latestHistory returns the objects, which are sorted by base offset, without those that begin within an object of a later leader
+// epoch. Such an object repeats a part of the later one, or has records that an unclean election discarded. A log that has lost its
+// leader epochs with its disk cannot recognise those in any other way.
+func latestHistory(objects []segment) []segment {
+	superseded := make([]bool, len(objects))
+	for _, later := range objects {
+		first := sort.Search(len(objects), func(i int) bool { return objects[i].base >= later.base })
+		for i := first; i < len(objects) && objects[i].base < later.end; i++ {
+			if epoch := objects[i].epoch; epoch >= 0 && epoch < later.epoch {
+				superseded[i] = true
+			}
+		}
+	}
+	kept := make([]segment, 0, len(objects))
+	for i, s := range objects {
+		if !superseded[i] {
+			kept = append(kept, s)
+		}
+	}
+	return kept
+}
