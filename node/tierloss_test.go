@@ -1,11 +1,13 @@
 package node_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -103,7 +105,23 @@ func TestALostDirectoryKeepsTheLogStartThatTheTierHasRecorded(t *testing.T) {
 	})
 }
 
-func TestARestoredDirectoryDoesNotMixItsRecordsWithLaterCopiesInTheTier(t *testing.T) {
+func TestAConsumerThatHadReadTheRecordsOfALostDirectoryGoesOn(t *testing.T) {
+	withOneTieredReplica(t, func(t *testing.T, m *nodetest.Machine, u *topicUser) {
+		u.produce("t", 0, "d", "e")
+		topics, err := u.admin.ListTopics(u.ctx, "t")
+		require.NoError(t, err)
+		position := kgo.NewOffset().At(4).WithEpoch(topics["t"].Partitions[0].LeaderEpoch)
+		m.Stop()
+		require.NoError(t, vfs.RemoveAll(m.FS, tieredDir))
+		m.Start()
+
+		u = newTopicUser(t, m.Addr(), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": {0: position}}))
+		u.produce("t", 0, "new")
+		require.Equal(t, []string{"new"}, u.poll(1))
+	})
+}
+
+func TestARestoredDirectoryThatEndsBeforeTheTierIsSetAside(t *testing.T) {
 	withOneTieredReplica(t, func(t *testing.T, m *nodetest.Machine, u *topicUser) {
 		u.produce("t", 0, "d")
 		m.Stop()
@@ -118,11 +136,22 @@ func TestARestoredDirectoryDoesNotMixItsRecordsWithLaterCopiesInTheTier(t *testi
 		copyDirectory(t, m.FS, "/copy", tieredDir)
 		require.NoError(t, m.FS.Remove(nodetest.DataDir+"/.kafka_cleanshutdown"))
 		m.Start()
+		m.Stop()
+		m.Start()
+		entries, err := m.FS.List(nodetest.DataDir)
+		require.NoError(t, err)
+		strays := 0
+		for _, entry := range entries {
+			if strings.HasSuffix(entry.Name(), "-stray") {
+				strays++
+			}
+		}
+		require.Equal(t, 1, strays)
 
 		u = newTopicUser(t, m.Addr())
-		u.produce("t", 0, "g", "h", "i")
+		u.produce("t", 0, "g")
 		u.moveToTier(7)
-		require.Equal(t, []string{"a", "b", "c", "d", "g", "h", "i"}, u.consumer("t").poll(7))
+		require.Equal(t, []string{"a", "b", "c", "d", "e", "f", "g"}, u.consumer("t").poll(7))
 	})
 }
 

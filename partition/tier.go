@@ -137,7 +137,7 @@ func continueTier(files *kafkalog.Log, o Options) (err error) {
 	case start < end:
 		err = files.ResetToTier(start, kafkalog.TierState{End: end})
 		if err == nil {
-			err = fillTo(files, o.LostEnd, o.LeaderEpoch)
+			err = fillTo(files, o.LostEnd)
 		}
 	default:
 		err = files.ResetTo(end)
@@ -149,12 +149,13 @@ func continueTier(files *kafkalog.Log, o Options) (err error) {
 }
 
 // fillTo appends empty batches until the log ends at end, as a repair does for lost records. A gap would not do: readers take
-// one between the tier and the disk for a missing object.
-func fillTo(files *kafkalog.Log, end int64, epoch int32) error {
+// one between the tier and the disk for a missing object. The batches have no leader epoch, so that a consumer who had read the
+// lost records finds no truncation.
+func fillTo(files *kafkalog.Log, end int64) error {
 	for next := files.LogEnd(); next < end; next = files.LogEnd() {
 		offsets := min(end-next, math.MaxInt32)
 		empty := batch.RetainEmpty(batch.Header{
-			LeaderEpoch: epoch, LastOffsetDelta: int32(offsets - 1), MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
+			LeaderEpoch: -1, LastOffsetDelta: int32(offsets - 1), MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
 		})
 		if _, err := files.AppendAt(empty, next); err != nil {
 			return err

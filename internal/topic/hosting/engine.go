@@ -219,7 +219,11 @@ func (s *Set) tryLog(p logPlan) (*partition.Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	return partition.Open(s.logOptions(p))
+	l, err := partition.Open(s.logOptions(p))
+	if err != nil || !s.endsBeforeTier(p, l) {
+		return l, err
+	}
+	return s.replaceOutdated(p, l)
 }
 
 // unserved returns the error for clients of a log that could not be opened, and logs the full cause.

@@ -34,3 +34,32 @@ func (s *Set) tierToContinue(p logPlan) (start, end int64) {
 	}
 	return tier.Stored(view, p.id, p.index)
 }
+
+// endsBeforeTier reports whether the only replica of a partition lacks records that the tier has, as after a restore from an old
+// backup. Where there are several replicas, the election decides which log counts.
+func (s *Set) endsBeforeTier(p logPlan, l *partition.Log) bool {
+	start, end := s.tierToContinue(p)
+	if start >= end || l.Offsets().LogEnd >= end {
+		return false
+	}
+	t, exists := s.meta.View().TopicByID(p.id)
+	return exists && len(t.Assignment(p.index).Replicas) < 2
+}
+
+// replaceOutdated sets a log aside, and opens a new one after the tier. Appends to the old one would reuse the tier's offsets.
+func (s *Set) replaceOutdated(p logPlan, l *partition.Log) (*partition.Log, error) {
+	end := l.Offsets().LogEnd
+	to, err := s.data.SetLogAside(l)
+	if err != nil {
+		return nil, err
+	}
+	s.env.Metrics.StrayDirectories.Inc()
+	s.env.Log.Error("a log that ends before its records in tiered storage was set aside",
+		"topic", p.topic, "partition", p.index, "log end", end, "to", to)
+	p.summary = nil
+	p, err = s.prepare(p)
+	if err != nil {
+		return nil, err
+	}
+	return partition.Open(s.logOptions(p))
+}
