@@ -16,6 +16,7 @@ const (
 	Go                 // a go block with a whole program, and its output likewise
 	Setup              // <!-- run: COMMAND -->, whose output is not shown
 	Stop               // <!-- stop the server -->
+	Kill               // <!-- kill the server -->
 	Start              // <!-- start the server -->
 )
 
@@ -42,6 +43,8 @@ func Steps(lines []string) []Step {
 			steps = append(steps, Step{Kind: Setup, Code: strings.TrimSuffix(command, " -->"), Line: i})
 		case line == "<!-- stop the server -->":
 			steps = append(steps, Step{Kind: Stop, Line: i})
+		case line == "<!-- kill the server -->":
+			steps = append(steps, Step{Kind: Kill, Line: i})
 		case line == "<!-- start the server -->":
 			steps = append(steps, Step{Kind: Start, Line: i})
 		case strings.HasPrefix(line, "```"):

@@ -159,6 +159,9 @@ func (r *reader) do(step docsteps.Step) []string {
 	case docsteps.Stop:
 		require.NoError(r.t, r.server.Stop(ctx))
 		return nil
+	case docsteps.Kill:
+		require.NoError(r.t, r.server.Kill())
+		return nil
 	case docsteps.Start:
 		require.NoError(r.t, r.server.Start(ctx))
 		return nil
