@@ -33,6 +33,14 @@ func TestALogThatLostItsEpochsReadsOnlyTheLatestHistory(t *testing.T) {
 				require.NoError(t, recovered.log.Segments().ResetToTier(start, kafkalog.TierState{End: end}))
 				recovered.cutPower(1)
 				require.Equal(t, c.want, recovered.text())
+
+				// A discarded object can outlive the one that replaced its first records.
+				for start := 1; start <= len(c.want); start++ {
+					_, err := recovered.log.Trim(int64(start))
+					require.NoError(t, err)
+					recovered.maintain()
+					require.Equal(t, c.want[start:], recovered.text())
+				}
 			})
 		})
 	}

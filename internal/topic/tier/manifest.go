@@ -87,11 +87,11 @@ func (r *replica) newManifest(version uint64, objects []segment) *manifest {
 	for _, s := range objects {
 		// Two logs with the same epoch at an offset are equal up to that offset.
 		epoch, known := files.EpochForOffset(s.end - 1)
-		if s.end <= logEnd && (!known || s.epoch < 0 || s.epoch == epoch) {
+		if s.end > covered && s.end <= logEnd && (!known || s.epoch < 0 || s.epoch == epoch) {
 			possible = append(possible, s)
 		}
 	}
-	for _, s := range latestHistory(possible) {
+	for _, s := range latestHistory(possible, covered) {
 		if s.end > covered {
 			f.chain, covered = append(f.chain, s), s.end
 		}

@@ -18,7 +18,7 @@ func RecoverCheckpoints(ctx context.Context, store objstore.Store, cluster strin
 		if err != nil {
 			return nil, fmt.Errorf("metadata key %s: %w", key, err)
 		}
-		end, err := reachInStore(ctx, store, keyPrefix+cluster+"/"+strings.TrimPrefix(key, keyPrefix)+"/", max(c.start, c.end))
+		end, err := reachInStore(ctx, store, keyPrefix+cluster+"/"+strings.TrimPrefix(key, keyPrefix)+"/", c)
 		if err != nil {
 			return nil, err
 		}
@@ -30,8 +30,9 @@ func RecoverCheckpoints(ctx context.Context, store objstore.Store, cluster strin
 	return commands, nil
 }
 
-// reachInStore returns the first offset, at or after end, that no segment under a prefix holds.
-func reachInStore(ctx context.Context, store objstore.Store, prefix string, end int64) (int64, error) {
+// reachInStore returns the first offset, at or after a checkpoint's end, that no segment under a prefix holds.
+func reachInStore(ctx context.Context, store objstore.Store, prefix string, c checkpoint) (int64, error) {
+	end := max(c.start, c.end)
 	var objects []segment
 	for o, err := range objstore.Objects(ctx, store.List, prefix) {
 		if err != nil {
@@ -41,7 +42,7 @@ func reachInStore(ctx context.Context, store objstore.Store, prefix string, end 
 			objects = append(objects, s)
 		}
 	}
-	for _, s := range latestHistory(objects) {
+	for _, s := range latestHistory(objects, c.start) {
 		if s.base <= end {
 			end = max(end, s.end)
 		}
