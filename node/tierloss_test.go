@@ -131,11 +131,7 @@ func TestARestoredDirectoryThatEndsBeforeTheTierIsSetAside(t *testing.T) {
 		u.produce("t", 0, "e", "f")
 		u.moveToTier(6)
 		u.keepOnDisk(m)
-		m.Stop()
-		require.NoError(t, vfs.RemoveAll(m.FS, tieredDir))
-		copyDirectory(t, m.FS, "/copy", tieredDir)
-		require.NoError(t, m.FS.Remove(nodetest.DataDir+"/.kafka_cleanshutdown"))
-		m.Start()
+		restoreDirectory(t, m, "/copy")
 		m.Stop()
 		m.Start()
 		entries, err := m.FS.List(nodetest.DataDir)
@@ -153,6 +149,35 @@ func TestARestoredDirectoryThatEndsBeforeTheTierIsSetAside(t *testing.T) {
 		u.moveToTier(7)
 		require.Equal(t, []string{"a", "b", "c", "d", "e", "f", "g"}, u.consumer("t").poll(7))
 	})
+}
+
+func TestARestoredDirectoryWithoutRecordsReusesNoOffset(t *testing.T) {
+	withOneTieredReplica(t, func(t *testing.T, m *nodetest.Machine, _ *topicUser) {
+		m.Stop()
+		copyDirectory(t, m.FS, tieredDir, "/copy")
+		m.Start()
+		u := newTopicUser(t, m.Addr())
+		u.produce("t", 0, "d")
+		u.moveToTier(4)
+		u.keepOnDisk(m)
+		newTopicUser(t, m.Addr()).produce("t", 0, "lost")
+		restoreDirectory(t, m, "/copy")
+
+		u = newTopicUser(t, m.Addr())
+		record := &kgo.Record{Topic: "t", Value: []byte("new")}
+		require.NoError(t, u.client.ProduceSync(u.ctx, record).FirstErr())
+		require.EqualValues(t, 5, record.Offset)
+		require.Equal(t, []string{"a", "b", "c", "d", "new"}, u.consumer("t").poll(5))
+	})
+}
+
+// restoreDirectory restarts the node with a copy in place of the partition's directory.
+func restoreDirectory(t *testing.T, m *nodetest.Machine, from string) {
+	m.Stop()
+	require.NoError(t, vfs.RemoveAll(m.FS, tieredDir))
+	copyDirectory(t, m.FS, from, tieredDir)
+	require.NoError(t, m.FS.Remove(nodetest.DataDir+"/.kafka_cleanshutdown"))
+	m.Start()
 }
 
 func copyDirectory(t *testing.T, fsys vfs.FS, from, to string) {

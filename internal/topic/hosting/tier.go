@@ -9,12 +9,14 @@ import (
 // below a log start are deleted.
 func (s *Set) withTier(p logPlan, o partition.Options) partition.Options {
 	o.TierStart, o.TierEnd = s.tierToContinue(p)
+	if s.hasOneReplica(p) {
+		o.LostEnd = max(p.recovered, p.watermark)
+	}
 	retained := max(o.TierStart, p.trimmed)
 	if p.start < 0 || retained >= o.TierEnd {
 		return o
 	}
 	o.TierStart = retained
-	o.LostEnd = p.start
 	o.LogStart = -1
 	s.env.Log.Warn("a partition without its directory keeps the records that are in tiered storage",
 		"topic", p.topic, "partition", p.index, "first", retained, "last", o.TierEnd-1, "lost offsets", max(p.start-o.TierEnd, 0))
@@ -39,9 +41,10 @@ func (s *Set) tierToContinue(p logPlan) (start, end int64) {
 // backup. Where there are several replicas, the election decides which log counts.
 func (s *Set) endsBeforeTier(p logPlan, l *partition.Log) bool {
 	start, end := s.tierToContinue(p)
-	if start >= end || l.Offsets().LogEnd >= end {
-		return false
-	}
+	return start < end && l.Offsets().LogEnd < end && s.hasOneReplica(p)
+}
+
+func (s *Set) hasOneReplica(p logPlan) bool {
 	t, exists := s.meta.View().TopicByID(p.id)
 	return exists && len(t.Assignment(p.index).Replicas) < 2
 }
