@@ -45,7 +45,11 @@ func CleanLog(ctx context.Context, o CleanLogOptions) (again time.Time, err erro
 // (WAL-24). Young fences stay (WAL-22), and are deleted once they are old: a writer that slept that long acknowledges
 // nothing when it wakes up, whether its fence still exists or not (WAL-12). Objects above a fence stay as long as it
 // does, see [RecoveredEvent.Dead]. Failed deletions are retried until ctx ends.
+//
+// A fenced writer that still runs can create a deleted object again, when it retries a PUT or empties its first object.
+// So the log is listed again at doubling intervals while it has a fence.
 func (e *Engine) removeOldEpochs(ctx context.Context, node catalog.Node, prefix WALPrefix) {
+	interval := time.Second
 	for {
 		young, err := endedEpochs{e.options.WAL, e.options.Config.WALFenceRetention}.remove(ctx, node, prefix)
 		wait := time.Until(young)
@@ -57,6 +61,9 @@ func (e *Engine) removeOldEpochs(ctx context.Context, node catalog.Node, prefix 
 			if e.options.Events.WALDeleteFailed != nil {
 				e.options.Events.WALDeleteFailed(FailedEvent{Err: err})
 			}
+		case interval < wait:
+			wait = interval
+			interval *= 2
 		}
 		if backoff.Sleep(ctx, wait) != nil {
 			return

@@ -336,7 +336,11 @@ func (b *bench) check() {
 func (b *bench) awaitLeftovers() {
 	b.Helper()
 	isLeftover := func(f stream.Finding) bool { return f.Kind == stream.FoundLeftover }
-	require.Eventually(b, func() bool { return !slices.ContainsFunc(b.findings(), isLeftover) }, time.Minute, 20*time.Millisecond)
+	deadline := time.Now().Add(time.Minute)
+	for found := b.findings(); slices.ContainsFunc(found, isLeftover); found = b.findings() {
+		require.True(b, time.Now().Before(deadline), "objects of earlier epochs are not removed: %v", found)
+		<-time.After(20 * time.Millisecond)
+	}
 }
 
 func (b *bench) closeAndCheck(e *stream.Engine) {
