@@ -23,7 +23,7 @@ from ._rebuild import Rebuild, RebuildCheck
 from ._scan import Scan
 from ._table import Table
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 
 __all__ = [
     "AbortedError",
