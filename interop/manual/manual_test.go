@@ -42,6 +42,7 @@ var pages = map[string]string{
 	"metrics.md":                             "venv",
 	"operations.md":                          "venv",
 	"reference/formats.md":                   "venv",
+	"reference/rare-cases.md":                "venv",
 	"running-it/console.md":                  "venv",
 	"running-it/object-store.md":             "venv",
 	"tables/debezium.md":                     "venv",

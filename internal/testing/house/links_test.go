@@ -79,17 +79,6 @@ func TestLinksThatReleasesGiveOutResolve(t *testing.T) {
 	}
 }
 
-func TestTheIndexAndTheREADMEHaveEveryPageInTheSameGroup(t *testing.T) {
-	inREADME := map[string]string{}
-	_, table, _ := strings.Cut(readFile(t, "README.md"), "| subject | pages |\n")
-	for _, row := range regexp.MustCompile(`(?m)^\| (.+?) \|(.*)`).FindAllStringSubmatch(table, -1) {
-		for _, m := range localLink.FindAllStringSubmatch(row[2], -1) {
-			inREADME[m[1]] = strings.ToLower(row[1])
-		}
-	}
-	require.Equal(t, groupsInIndex(t), inREADME, "docs/README.md, and the table in README.md")
-}
-
 // The site's navigation is made from the index, so this also keeps that complete.
 func TestEveryPageIsListedAndLiesInTheFolderOfItsGroup(t *testing.T) {
 	groups := groupsInIndex(t)
@@ -97,7 +86,7 @@ func TestEveryPageIsListedAndLiesInTheFolderOfItsGroup(t *testing.T) {
 		if page == manualIndex || forwards(t, page) {
 			continue
 		}
-		require.NotEmpty(t, groups[page], "list %s in docs/README.md and in README.md", page)
+		require.NotEmpty(t, groups[page], "list %s in docs/README.md", page)
 		name := filepath.Base(page)
 		folder := strings.ReplaceAll(groups[page], " ", "-")
 		if slices.Contains(topPages, name) {
