@@ -40,11 +40,14 @@ const (
 	// LevelRecovery.
 	LevelRebuild Level = 6
 
+	// LevelRelease060 admits the formats and options of release 0.6.0. It is raised like LevelRecovery.
+	LevelRelease060 Level = 7
+
 	// supportedLevel is the highest that this build understands. A log that is above it is refused.
-	supportedLevel = LevelRebuild
+	supportedLevel = LevelRelease060
 
 	// NewestLevel is the highest that a node outside a cluster uses.
-	NewestLevel = LevelRebuild
+	NewestLevel = LevelRelease060
 )
 
 // NodeLevel is what a node announced about itself.
