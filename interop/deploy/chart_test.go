@@ -87,7 +87,7 @@ func TestAnEmptyNamespaceGetsAClusterThatIsBackedUpUpgradedAndRecovered(t *testi
 	await(t, 5*time.Minute, func() error { return evict("tidemark-2", "All") })
 	records := l.finish() + 1
 
-	recovery := blocks(t, kubernetesPage, "### Recover the metadata")[0]
+	recovery := blocks(t, kubernetesPage, "## Recover the metadata")[0]
 	fromBackup := strings.Replace(recovery, "exec tidemark-0 -- /tidemark recover --execute", "exec -i tidemark-0 -- /tidemark restore - --execute <tidemark.meta", 1)
 	require.NotEqual(t, recovery, fromBackup)
 	for _, commands := range []string{fromBackup, recovery} {
