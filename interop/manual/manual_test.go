@@ -3,6 +3,7 @@ package manual
 import (
 	"context"
 	"flag"
+	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,9 +40,9 @@ var pages = map[string]string{
 	"first-steps/concepts.md":                "venv",
 	"metrics.md":                             "venv",
 	"operations.md":                          "venv",
+	"reference/console-api.md":               "venv",
 	"reference/formats.md":                   "venv",
 	"reference/rare-cases.md":                "venv",
-	"reference/console-api.md":               "venv",
 	"running-it/object-store.md":             "venv",
 	"tables/debezium.md":                     "venv",
 	"tables/files.md":                        "venv",
@@ -63,20 +64,37 @@ var pages = map[string]string{
 	"when-it-breaks/troubleshooting.md":      "venv",
 }
 
-func TestTheExamplesPrintWhatThePagesShow(t *testing.T) {
+// binary is the absolute path of the server.
+var binary string
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "tidemark-manual-")
+	if err != nil {
+		log.Fatal(err)
+	}
 	install, err := server.Installed()
-	require.NoError(t, err)
-	binary, err := server.BuildTidemark(install, t.TempDir())
-	require.NoError(t, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	binary, err = server.BuildTidemark(install, dir)
+	if err != nil {
+		log.Fatal(err)
+	}
+	code := m.Run()
+	_ = os.RemoveAll(dir)
+	os.Exit(code)
+}
+
+func TestTheExamplesPrintWhatThePagesShow(t *testing.T) {
+	t.Parallel()
 	for page, environment := range pages {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
-			r := newReader(t, binary, install.Path(environment, "bin"))
-			r.env = append(r.env, "PYTHONPATH="+filepath.Join(install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1")
+			r := newReader(t, environment)
 			if page == postgresTutorial {
 				r.providePostgres()
 			}
-			r.follow(filepath.Join(install.Root(), "docs", page))
+			r.follow(filepath.Join(r.root, "docs", page))
 			if chart := charts[page]; chart != "" {
 				require.FileExists(t, filepath.Join(r.dir, chart))
 			}
@@ -84,10 +102,16 @@ func TestTheExamplesPrintWhatThePagesShow(t *testing.T) {
 	}
 }
 
+func TestCommandsExplainRareCases(t *testing.T) {
+	t.Parallel()
+	newReader(t, "venv").follow(filepath.Join("testdata", "rare.md"))
+}
+
 // reader is somebody at a terminal, with a server whose data directory is ./tidemark-data.
 type reader struct {
 	t      *testing.T
 	server *server.Server
+	root   string // of the repository
 	dir    string
 	env    []string
 	// The pages name the default addresses, and the server has free ports.
@@ -96,7 +120,11 @@ type reader struct {
 	functions string
 }
 
-func newReader(t *testing.T, binary, pythonBin string) *reader {
+// newReader takes the name of a Python environment.
+func newReader(t *testing.T, environment string) *reader {
+	install, err := server.Installed()
+	require.NoError(t, err)
+	pythonBin := install.Path(environment, "bin")
 	dir := t.TempDir()
 	data := filepath.Join(dir, "tidemark-data")
 	require.NoError(t, os.Mkdir(data, 0o755))
@@ -109,8 +137,9 @@ func newReader(t *testing.T, binary, pythonBin string) *reader {
 
 	const kafka, flight, web = "127.0.0.1:9092", "127.0.0.1:9123", "127.0.0.1:9180"
 	return &reader{
-		t: t, server: s, dir: dir,
+		t: t, server: s, root: install.Root(), dir: dir,
 		env: append(os.Environ(), "TZ=UTC", "PATH="+filepath.Dir(binary)+":"+pythonBin+":"+os.Getenv("PATH"),
+			"PYTHONPATH="+filepath.Join(install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1",
 			"TIDEMARK_SERVER="+s.Addr(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "TIDEMARK_REGISTRY=http://"+s.HTTPAddr()+"/registry"),
 		toServer: []string{kafka, s.Addr(), flight, s.FlightAddr(), web, s.HTTPAddr()},
 		toPage:   []string{s.Addr(), kafka, s.FlightAddr(), flight, s.HTTPAddr(), web, dir, "/home/ana"},
@@ -147,6 +176,19 @@ var export = regexp.MustCompile(`^export (\w+=[\w:/@.-]+)$`)
 
 // do takes a step, and returns the lines that the reader sees.
 func (r *reader) do(step docsteps.Step) []string {
+	out, err := r.execute(step)
+	// A page may show a command that fails. Its message is then compared like any output.
+	if step.Kind != docsteps.Shell || out == "" {
+		require.NoError(r.t, err, "%s\n%s", step.Code, out)
+	}
+	if step.Kind == docsteps.Setup || out == "" {
+		return nil
+	}
+	return strings.Split(strings.TrimSuffix(strings.NewReplacer(r.toPage...).Replace(out), "\n"), "\n")
+}
+
+// execute returns what a step prints, and how it has failed.
+func (r *reader) execute(step docsteps.Step) (string, error) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Minute)
 	defer cancel()
 	code := strings.NewReplacer(r.toServer...).Replace(step.Code)
@@ -156,14 +198,11 @@ func (r *reader) do(step docsteps.Step) []string {
 	var command *exec.Cmd
 	switch step.Kind {
 	case docsteps.Stop:
-		require.NoError(r.t, r.server.Stop(ctx))
-		return nil
+		return "", r.server.Stop(ctx)
 	case docsteps.Kill:
-		require.NoError(r.t, r.server.Kill())
-		return nil
+		return "", r.server.Kill()
 	case docsteps.Start:
-		require.NoError(r.t, r.server.Start(ctx))
-		return nil
+		return "", r.server.Start(ctx)
 	case docsteps.Python:
 		command = exec.CommandContext(ctx, "sh", "-c", `exec python -c "$0"`, code)
 	case docsteps.Go:
@@ -182,22 +221,14 @@ func (r *reader) do(step docsteps.Step) []string {
 	}
 	out, err := run()
 	require.NoError(r.t, ctx.Err(), "%s\n%s", code, out)
-
-	// A page may show a command that fails. Its message is then compared like any output.
-	if step.Kind != docsteps.Shell || len(out) == 0 {
-		require.NoError(r.t, err, "%s\n%s", code, out)
-	}
-	if step.Kind == docsteps.Setup || len(out) == 0 {
-		return nil
-	}
-	return strings.Split(strings.TrimSuffix(strings.NewReplacer(r.toPage...).Replace(string(out)), "\n"), "\n")
+	return string(out), err
 }
 
 // compile builds a Go program against the packages of this repository, and returns the path of its binary.
 func (r *reader) compile(code string) string {
-	binary := filepath.Join(r.t.TempDir(), "example")
-	require.NoError(r.t, os.WriteFile(binary+".go", []byte(code), 0o644))
-	out, err := exec.CommandContext(r.t.Context(), "go", "build", "-o", binary, binary+".go").CombinedOutput()
+	program := filepath.Join(r.t.TempDir(), "example")
+	require.NoError(r.t, os.WriteFile(program+".go", []byte(code), 0o644))
+	out, err := exec.CommandContext(r.t.Context(), "go", "build", "-o", program, program+".go").CombinedOutput()
 	require.NoError(r.t, err, "%s", out)
-	return binary
+	return program
 }
