@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/cli"
-	"github.com/tidemark-io/tidemark/internal/cli/convertcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/clustercmd"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 )
 
@@ -20,7 +20,7 @@ value and its source. Secrets are hidden. With --changed, only values that diffe
   TIDEMARK_NUM_PARTITIONS=6 tidemark config --config /etc/tidemark.yaml --output json`,
 		Args: cli.NoArguments,
 	}
-	c.AddCommand(convertcmd.New())
+	c.AddCommand(clustercmd.NewConvert())
 	settings := serverconf.AddFlags(c)
 	changed := c.Flags().Bool("changed", false, "print only what differs from the defaults")
 	output := cli.AddOutputFlag(c)

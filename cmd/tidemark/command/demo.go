@@ -18,7 +18,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/benchcmd"
-	"github.com/tidemark-io/tidemark/internal/cli/demo"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 )
 
@@ -95,14 +94,14 @@ func demoIn(ctx context.Context, out io.Writer, dir string, records int64, conso
 	}
 	fmt.Fprintf(out, "%s came back exactly once, in order and unchanged\n", render.Plural(records, "record"))
 	addrs := server.node.Addrs()
-	if err := demo.Table(ctx, out, addrs.Flight.String(), records); err != nil {
+	if err := benchcmd.DemoTable(ctx, out, addrs.Flight.String(), records); err != nil {
 		return err
 	}
-	if err := demo.Ingest(ctx, out, server.address, addrs.Flight.String(), records); err != nil || !console {
+	if err := benchcmd.DemoIngest(ctx, out, server.address, addrs.Flight.String(), records); err != nil || !console {
 		return err
 	}
 	fmt.Fprintf(out, "\nconsole on http://%s with live sample data; Ctrl-C ends it\n", addrs.HTTP)
-	if err := demo.Live(ctx, server.address, addrs.Flight.String(), records); ctx.Err() == nil { // the user may have deleted the topic
+	if err := benchcmd.DemoLive(ctx, server.address, addrs.Flight.String(), records); ctx.Err() == nil { // the user may have deleted the topic
 		fmt.Fprintf(out, "the sample data has stopped: %v\n", err)
 	}
 	<-ctx.Done()

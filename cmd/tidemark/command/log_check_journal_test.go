@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
-	"github.com/tidemark-io/tidemark/internal/cli/logcheck"
+	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/partition/journal"
@@ -58,13 +58,13 @@ func TestU08_ACheckTellsWhatTheJournalHoldsAndThatItIsDamaged(t *testing.T) {
 		require.Regexp(t, `  note: the logs lack \d+ B of it, in 1 segment; a start restores that`, out)
 		require.Contains(t, out, "t-0  ok  offsets 0 to 3", "with the journal replayed")
 	}
-	var checked logcheck.CheckOutput
+	var checked inspect.CheckOutput
 	require.NoError(t, json.Unmarshal([]byte(done(t, "", "log", "check", dataDir, "-o", "json")), &checked))
 	require.Equal(t, file, checked.Checked[0].Dir)
 	require.Equal(t, int64(3), checked.Checked[0].Journal[0].Next)
 	require.Equal(t, "t-0", checked.Checked[0].Journal[0].Dir)
 	checked.Summary.Bytes = 0
-	require.Equal(t, logcheck.CheckSummary{Partitions: 1, Segments: 1, Batches: 3, Records: 3, Notes: 1}, checked.Summary)
+	require.Equal(t, inspect.CheckSummary{Partitions: 1, Segments: 1, Batches: 3, Records: 3, Notes: 1}, checked.Summary)
 	found, _ := diagnosed(t, "--data-dir", dataDir)
 	require.Contains(t, found["journal"][0].Detail, "the next start restores")
 	require.Equal(t, doctorcmd.StatusOK, found["journal"][0].Status)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/cli/logcheck"
+	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 )
 
 // TestTheSummaryOfACheckIsInTheJSONToo has a partition whose last batch is torn.
@@ -23,11 +23,11 @@ func TestTheSummaryOfACheckIsInTheJSONToo(t *testing.T) {
 
 	got := tidemark(t, "", "log", "check", dataDir, "-o", "json")
 	require.Equal(t, ExitFailed, got.Code)
-	var out logcheck.CheckOutput
+	var out inspect.CheckOutput
 	require.NoError(t, json.Unmarshal([]byte(got.Out), &out))
 	require.Positive(t, out.Summary.Bytes)
 	require.Contains(t, out.Summary.Next, "the next start of the server repairs that")
 	require.Contains(t, got.Err, "1 of 1 partition not sound; "+out.Summary.Next)
 	out.Summary.Bytes, out.Summary.Next = 0, ""
-	require.Equal(t, logcheck.CheckSummary{Partitions: 1, Segments: 1, Batches: 2, Records: 2, Unsound: 1, Repairs: 1}, out.Summary)
+	require.Equal(t, inspect.CheckSummary{Partitions: 1, Segments: 1, Batches: 2, Records: 2, Unsound: 1, Repairs: 1}, out.Summary)
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/cli/logcheck"
+	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -126,7 +126,7 @@ func TestLogsThatKafkaWroteAreFoundInOrder(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, logs)
 	for _, dir := range logs {
-		wrong, err := logcheck.IndexMismatches(vfs.OS(), dir)
+		wrong, err := inspect.IndexMismatches(vfs.OS(), dir)
 		require.NoError(t, err)
 		require.Empty(t, wrong, dir)
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
-	"github.com/tidemark-io/tidemark/internal/cli/metadump"
 	"github.com/tidemark-io/tidemark/node"
 )
 
@@ -41,9 +41,9 @@ func TestMetaDumpPrintsTables(t *testing.T) {
 	require.NotContains(t, done(t, "", "meta", "dump", "topics", "--data-dir", dir), "nodes:")
 
 	var dump struct {
-		Index   uint64              `json:"index"`
-		Topics  []metadump.TopicRow `json:"topics"`
-		Streams []map[string]any    `json:"streams"`
+		Index   uint64             `json:"index"`
+		Topics  []inspect.TopicRow `json:"topics"`
+		Streams []map[string]any   `json:"streams"`
 	}
 	require.NoError(t, json.Unmarshal([]byte(done(t, "", "meta", "dump", "--data-dir", dir, "--output", "json")), &dump))
 	require.Equal(t, []int32{0, 0, 0}, dump.Topics[0].LeaderEpochs)

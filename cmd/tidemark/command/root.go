@@ -10,29 +10,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
-	"github.com/tidemark-io/tidemark/internal/cli/aclcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/benchcmd"
-	"github.com/tidemark-io/tidemark/internal/cli/capturecmd"
 	"github.com/tidemark-io/tidemark/internal/cli/clustercmd"
 	"github.com/tidemark-io/tidemark/internal/cli/etcdcmd"
-	"github.com/tidemark-io/tidemark/internal/cli/groupcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/importcmd"
-	"github.com/tidemark-io/tidemark/internal/cli/ingestcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/logcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
-	"github.com/tidemark-io/tidemark/internal/cli/mirrorcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/objectcmd"
-	"github.com/tidemark-io/tidemark/internal/cli/quotacmd"
-	"github.com/tidemark-io/tidemark/internal/cli/recordcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/cli/rowcmd"
-	"github.com/tidemark-io/tidemark/internal/cli/schemacmd"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/cli/tablecmd"
 	"github.com/tidemark-io/tidemark/internal/cli/topiccmd"
-	"github.com/tidemark-io/tidemark/internal/cli/txncmd"
-	"github.com/tidemark-io/tidemark/internal/cli/usercmd"
 )
 
 // Exit codes of the tidemark command. They are stable: scripts rely on them.
@@ -138,14 +127,14 @@ func commandGroups() []commandGroup {
 	return []commandGroup{
 		{"A server:", []*cobra.Command{newServe(), newDemo(), newConfig(), newDoctor(), etcdcmd.New()}},
 		{"Topics, records and groups of a running server:", []*cobra.Command{
-			topiccmd.New(), recordcmd.NewProduce(), recordcmd.NewConsume(), schemacmd.New(), groupcmd.New(), txncmd.New(), clustercmd.New(), benchcmd.New(),
-			mirrorcmd.New(),
+			topiccmd.New(), topiccmd.NewProduce(), topiccmd.NewConsume(), topiccmd.NewSchema(), topiccmd.NewGroup(), topiccmd.NewTxn(),
+			clustercmd.New(), benchcmd.New(), clustercmd.NewMirror(),
 		}},
 		{"Tables of a running server:", []*cobra.Command{
-			tablecmd.New(), rowcmd.NewWrite(), rowcmd.NewRead(), rowcmd.NewSQL(), rowcmd.NewGet(), rowcmd.NewDelete(), ingestcmd.New(),
-			capturecmd.New(),
+			tablecmd.New(), tablecmd.NewWrite(), tablecmd.NewRead(), tablecmd.NewSQL(), tablecmd.NewGet(), tablecmd.NewDelete(), tablecmd.NewIngest(),
+			tablecmd.NewCapture(),
 		}},
-		{"Security of a running server:", []*cobra.Command{usercmd.New(), aclcmd.New(), quotacmd.New()}},
+		{"Security of a running server:", []*cobra.Command{clustercmd.NewUser(), clustercmd.NewACL(), clustercmd.NewQuota()}},
 		{"Files, objects and metadata, offline:", []*cobra.Command{
 			logcmd.New(), objectcmd.New(), objectcmd.NewWAL(), objectcmd.NewCheck(), importcmd.New(), metacmd.New(), metacmd.NewBackup(version), metacmd.NewRestore(), metacmd.NewRecover(),
 		}},

@@ -1,2 +1,2 @@
-// Package clustercmd is `tidemark cluster`.
+// Package clustercmd holds the commands on a whole cluster: `tidemark cluster`, `user`, `acl`, `quota`, `mirror` and `config convert`.
 package clustercmd

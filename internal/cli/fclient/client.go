@@ -52,9 +52,9 @@ func withPorts(addresses string) string {
 	return strings.Join(all, ",")
 }
 
-// candidates returns the lists of addresses to try in turn. Unless the user has named some, they are this machine, and then the
+// Candidates returns the lists of addresses to try in turn. Unless the user has named some, they are this machine, and then the
 // hosts of a properties file's bootstrap.servers.
-func candidates(named string, kafkaServers []string) []string {
+func Candidates(named string, kafkaServers []string) []string {
 	if named != "" {
 		return []string{withPorts(named)}
 	}
@@ -79,7 +79,7 @@ func (f *Flags) connect(ctx context.Context) (client *tableclient.Client, err er
 	if err != nil {
 		return nil, err
 	}
-	for _, address := range candidates(cmp.Or(f.address, os.Getenv("TIDEMARK_FLIGHT")), settings.Servers) {
+	for _, address := range Candidates(cmp.Or(f.address, os.Getenv("TIDEMARK_FLIGHT")), settings.Servers) {
 		client, err = dial(ctx, address, settings)
 		if err == nil || status.Code(err) == codes.Unauthenticated {
 			break

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
-	"github.com/tidemark-io/tidemark/internal/cli/logcheck"
+	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/node"
@@ -41,7 +41,7 @@ to do next. The exit code is 1 if anything is wrong.`,
 		if err != nil {
 			return err
 		}
-		run := &checkRun{told: c.ErrOrStderr(), checked: []logcheck.Result{}}
+		run := &checkRun{told: c.ErrOrStderr(), checked: []inspect.CheckResult{}}
 		if !asJSON {
 			run.out = c.OutOrStdout()
 		}
@@ -50,9 +50,9 @@ to do next. The exit code is 1 if anything is wrong.`,
 				return err
 			}
 		}
-		summary := logcheck.Summarize(run.checked, paths)
+		summary := inspect.Summarize(run.checked, paths)
 		if asJSON {
-			err = render.WriteJSON(c.OutOrStdout(), logcheck.CheckOutput{Checked: run.checked, Summary: summary})
+			err = render.WriteJSON(c.OutOrStdout(), inspect.CheckOutput{Checked: run.checked, Summary: summary})
 		} else {
 			_, err = io.WriteString(c.OutOrStdout(), summary.Text())
 		}
@@ -68,11 +68,11 @@ to do next. The exit code is 1 if anything is wrong.`,
 type checkRun struct {
 	out     io.Writer // results are printed as they come; nil if not
 	told    io.Writer
-	checked []logcheck.Result
+	checked []inspect.CheckResult
 }
 
 // add adds a result.
-func (k *checkRun) add(result logcheck.Result) {
+func (k *checkRun) add(result inspect.CheckResult) {
 	k.checked = append(k.checked, result)
 	if k.out != nil {
 		result.Print(k.out)
@@ -100,7 +100,7 @@ func (k *checkRun) path(ctx context.Context, path string) error {
 		if data != nil {
 			fsys, proven = data.FS(), data.Proven(filepath.Base(dir))
 		}
-		k.add(logcheck.Log(fsys, dir, proven))
+		k.add(inspect.CheckLog(fsys, dir, proven))
 	}
 	return nil
 }
@@ -120,19 +120,19 @@ func (k *checkRun) data(ctx context.Context, path string) (*node.StoppedDir, err
 	case errors.Is(err, vfs.ErrLocked):
 		fmt.Fprintf(k.told, "%s: a server is using it: its journal is not checked, and data that is being written may look damaged\n", dir)
 		if _, damage := logdir.ReadCheckpoints(vfs.OS(), dir); damage != nil {
-			k.add(logcheck.DamagedCheckpoints(dir, damage))
+			k.add(inspect.DamagedCheckpoints(dir, damage))
 		}
 		return nil, nil
 	case ctx.Err() != nil:
 		return nil, err
 	case err != nil:
-		result := logcheck.NewSharedFile(dir)
+		result := inspect.NewSharedFile(dir)
 		result.Problems = append(result.Problems, strings.Split(err.Error(), "\n")...)
 		k.add(result)
 		return nil, nil
 	}
 	if damage := data.Damage(); damage != nil {
-		k.add(logcheck.DamagedCheckpoints(dir, damage))
+		k.add(inspect.DamagedCheckpoints(dir, damage))
 	}
 	k.journals(data, left)
 	return data, data.Close() // its view of the files remains usable

@@ -3,7 +3,7 @@ package logcmd
 import (
 	"fmt"
 
-	"github.com/tidemark-io/tidemark/internal/cli/logcheck"
+	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/node"
 )
@@ -11,11 +11,11 @@ import (
 // journals reports the journals of a data directory. left says what a start could not restore from them.
 func (k *checkRun) journals(data *node.StoppedDir, left []string) {
 	for i, found := range data.Journals() {
-		result := logcheck.NewSharedFile(found.File)
-		result.Journal = []logcheck.JournaledRecords{}
+		result := inspect.NewSharedFile(found.File)
+		result.Journal = []inspect.JournaledRecords{}
 		for _, h := range found.Held {
 			result.Bytes += h.Bytes
-			result.Journal = append(result.Journal, logcheck.JournaledRecords{
+			result.Journal = append(result.Journal, inspect.JournaledRecords{
 				Dir: h.Dir, TopicID: h.TopicID, Index: h.Index, Segment: h.Segment, First: h.First, Next: h.Next, Bytes: h.Bytes,
 			})
 		}

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
-	"github.com/tidemark-io/tidemark/internal/cli/logdump"
+	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 )
 
 func newLogDump() *cobra.Command {
@@ -27,7 +27,7 @@ is safe on the files of a running server.`,
 		if err != nil {
 			return err
 		}
-		return logdump.Print(c.OutOrStdout(), args[0], logdump.Options{JSON: asJSON, Records: records})
+		return inspect.DumpLog(c.OutOrStdout(), args[0], inspect.DumpOptions{JSON: asJSON, Records: records})
 	}
 	return c
 }

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/cli/logdump"
+	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -58,7 +58,7 @@ func partitionDirs(path string) ([]string, error) {
 	}
 	var dirs []string
 	for _, e := range entries {
-		if logdump.IsOfPartition(e) {
+		if inspect.IsOfPartition(e) {
 			return []string{path}, nil
 		}
 		if !e.IsDir() {
@@ -72,7 +72,7 @@ func partitionDirs(path string) ([]string, error) {
 			return nil, err
 		}
 		for _, f := range below {
-			if logdump.IsOfPartition(f) {
+			if inspect.IsOfPartition(f) {
 				dirs = append(dirs, filepath.Join(path, e.Name()))
 				break
 			}

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
-	"github.com/tidemark-io/tidemark/internal/cli/logcheck"
+	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -195,7 +195,7 @@ func (r *repairRun) take(ctx context.Context, dir string) (*node.StoppedDir, err
 		fmt.Fprintln(r.told, problem)
 	}
 	if damage := data.Damage(); damage != nil {
-		told := logcheck.DamagedCheckpoints(dir, damage)
+		told := inspect.DamagedCheckpoints(dir, damage)
 		for _, text := range told.Repairs {
 			fmt.Fprintf(r.told, "%s; the next start keeps it aside and rebuilds it\n", text)
 		}

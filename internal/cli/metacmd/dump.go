@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
-	"github.com/tidemark-io/tidemark/internal/cli/metadump"
+	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -29,10 +29,10 @@ be using. Nothing is written.`,
 	settings := addMetaFlags(c)
 	c.Args = func(c *cobra.Command, tables []string) error { return checkTables(c, tables) }
 	c.ValidArgsFunction = func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return metadump.TableNames(), cobra.ShellCompDirectiveNoFileComp
+		return inspect.MetaTableNames(), cobra.ShellCompDirectiveNoFileComp
 	}
 	c.RunE = inspects(settings, output, func(c *cobra.Command, found *meta.Inspection, tables []string, asJSON bool) (err error) {
-		err = metadump.Print(c.OutOrStdout(), found, tables, asJSON)
+		err = inspect.DumpMeta(c.OutOrStdout(), found, tables, asJSON)
 		if err == nil && len(found.Findings) > 0 {
 			err = found.Findings[0]
 		}
@@ -43,8 +43,8 @@ be using. Nothing is written.`,
 
 func checkTables(c *cobra.Command, tables []string) error {
 	for _, name := range tables {
-		if !slices.Contains(metadump.TableNames(), name) {
-			return cli.Usagef(c, "there is no table %q; there are %s", name, strings.Join(metadump.TableNames(), ", "))
+		if !slices.Contains(inspect.MetaTableNames(), name) {
+			return cli.Usagef(c, "there is no table %q; there are %s", name, strings.Join(inspect.MetaTableNames(), ", "))
 		}
 	}
 	return nil

@@ -1,4 +1,4 @@
-// Package tablecmd implements `tidemark table`, which manages tables and their buckets.
+// Package tablecmd holds the commands on tables: `tidemark table`, `ingest` and `capture`, and those that write and read rows.
 package tablecmd
 
 import (

@@ -1,2 +1,2 @@
-// Package topiccmd is `tidemark topic`.
+// Package topiccmd holds the commands on topics: `tidemark topic`, `produce`, `consume`, `schema`, `group` and `txn`.
 package topiccmd

@@ -64,7 +64,7 @@ var allowedImports = map[string][]string{
 // allowedImporters lists who may import the top layers and the drivers. It binds every package.
 var allowedImporters = map[string][]string{
 	"cmd":            nil,
-	"internal/cli":   {"cmd", "internal/cli/demo"},
+	"internal/cli":   {"cmd"},
 	"config":         {"cmd", "internal/cli"},
 	"node":           {"cmd", "internal/cli"},
 	"meta/embedded":  {"node", "internal/datadir/metastore", "internal/offline"},

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/cli/recordcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/topiccmd"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 )
 
@@ -25,7 +25,7 @@ func TestProduce_NamesTheRecordThatTheServerRefusedAndItsReason(t *testing.T) {
 	} {
 		_, err = kadm.NewClient(kc).CreateTopic(t.Context(), 1, 1, map[string]*string{c.setting: &c.value}, topic)
 		require.NoError(t, err)
-		produce := recordcmd.NewProduce()
+		produce := topiccmd.NewProduce()
 		produce.SetArgs([]string{topic, "--server", m.Addr(), "--input", "json"})
 		produce.SetIn(strings.NewReader(`{"key":"a","value":null}` + "\n" + `{"key":"b","value":"x"}` + "\n" + `{"value":"y"}` + "\n"))
 		produce.SetOut(io.Discard)

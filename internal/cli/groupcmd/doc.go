@@ -1,2 +1,0 @@
-// Package groupcmd is `tidemark group`.
-package groupcmd

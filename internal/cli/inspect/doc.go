@@ -1,0 +1,2 @@
+// Package inspect checks and prints stored files without a server, for `tidemark log check`, `log dump` and `meta dump`.
+package inspect

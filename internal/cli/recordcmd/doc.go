@@ -1,2 +1,0 @@
-// Package recordcmd is `tidemark produce` and `tidemark consume`, with their input and output formats.
-package recordcmd

@@ -1,0 +1,154 @@
+package tablecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func newCaptureList(server *fclient.Flags) *cobra.Command {
+	c := &cobra.Command{Use: "list", Short: "List captures with their state and retained WAL", Args: cli.NoArguments, Example: "  tidemark capture list"}
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		all, err := c.Client.ListCaptures(ctx)
+		if err != nil {
+			return err
+		}
+		if c.AsJSON {
+			return render.WriteJSON(c.OutOrStdout(), all)
+		}
+		out := render.NewTable(c.OutOrStdout(), "CAPTURE", "SOURCE", "STATE", "TABLES", "AS OF", "RETAINED WAL")
+		for _, capture := range all {
+			out.Row(capture.Name, capture.From, capture.State, countStates(&capture), asOf(&capture), retained(&capture))
+		}
+		return out.Flush()
+	})
+}
+
+func addCaptureWaitFlag(c *cobra.Command) *bool {
+	return c.Flags().Bool("wait", false, "wait until the tables have everything that the source has committed; fail if the capture is failing or a table is stopped")
+}
+
+func newCaptureDescribe(server *fclient.Flags) *cobra.Command {
+	c := &cobra.Command{
+		Use: "describe NAME", Short: "Show a capture's settings, and the state of each table", Args: cli.Exactly("NAME"),
+		Example: "  tidemark capture describe shop\n  tidemark capture describe shop --wait --output json",
+	}
+	wait := addCaptureWaitFlag(c)
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) (err error) {
+		var capture *protocol.Capture
+		if *wait {
+			progress := newProgress(c.ErrOrStderr())
+			capture, err = c.Client.AwaitCapture(ctx, c.Args[0], progress.show)
+			progress.finish()
+		} else {
+			capture, err = c.Client.DescribeCapture(ctx, c.Args[0])
+		}
+		switch {
+		case capture == nil:
+			return err
+		case c.AsJSON:
+			return errors.Join(err, render.WriteJSON(c.OutOrStdout(), capture))
+		}
+		return errors.Join(err, printCapture(c, capture))
+	})
+}
+
+func printCapture(c fclient.Call, capture *protocol.Capture) error {
+	out := render.NewTable(c.OutOrStdout(), "capture", capture.Name)
+	optional := func(name string, value any, shown bool) {
+		if shown {
+			out.Row(name, value)
+		}
+	}
+	out.Row("from", capture.From)
+	out.Row("tables", strings.Join(capture.Tables, ","))
+	optional("exclude-tables", strings.Join(capture.ExcludeTables, ","), len(capture.ExcludeTables) > 0)
+	optional("exclude", strings.Join(capture.Exclude, ","), len(capture.Exclude) > 0)
+	optional("text", strings.Join(capture.Text, ","), len(capture.Text) > 0)
+	optional("copy-rate", capture.CopyRate, capture.CopyRate > 0)
+	optional("lake", true, capture.Lake)
+	optional("buckets", capture.Buckets, capture.Buckets > 0)
+	optional("soft-deletes", true, capture.SoftDeletes)
+	optional("use-existing", true, capture.UseExisting)
+	out.Row("publication", capture.Publication)
+	out.Row("slot", capture.Slot)
+	optional("node", capture.Node, capture.Node >= 0)
+	out.Row("state", capture.State)
+	optional("reason", capture.Reason, capture.Reason != "")
+	out.Row("as of", asOf(capture))
+	out.Row("retained WAL", retained(capture))
+	for _, warning := range capture.Warnings {
+		out.Row("warning", warning)
+	}
+	out.Row()
+	tables := render.NewTable(c.OutOrStdout(), "TABLE", "SOURCE", "STATE", "DETAIL")
+	for _, t := range capture.Captured {
+		tables.Row(t.Name, t.Source, t.State, render.Dash(detail(t)))
+	}
+	return cmp.Or(out.Flush(), tables.Flush())
+}
+
+func detail(t protocol.CapturedTable) string {
+	var parts []string
+	if isBusy(t) {
+		text := render.Count(t.ReadRows)
+		if t.EstimatedRows > t.ReadRows {
+			text += " of about " + render.Count(t.EstimatedRows)
+		}
+		if t.State == protocol.TableFollowing {
+			text = "verifying: " + text
+		}
+		parts = append(parts, text+" rows read")
+	}
+	if t.Reason != "" {
+		parts = append(parts, t.Reason)
+	}
+	if len(t.LeftOut) > 0 && t.State != protocol.TableStopped { // its reason ends in a command
+		parts = append(parts, "left out: "+strings.Join(t.LeftOut, ", "))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// isBusy reports whether the source's rows are being read for a table.
+func isBusy(t protocol.CapturedTable) bool {
+	isVerifying := t.State == protocol.TableFollowing && t.Verification != nil && !t.Verification.Done
+	return t.State == protocol.TableCopying || t.State == protocol.TableRepairing || isVerifying
+}
+
+func countStates(capture *protocol.Capture) string {
+	counts := map[string]int{}
+	for _, t := range capture.Captured {
+		counts[t.State]++
+	}
+	var parts []string
+	for _, state := range []string{protocol.TableFollowing, protocol.TableCopying, protocol.TableRepairing, protocol.TableStopped, protocol.TableRemoved} {
+		if counts[state] > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", counts[state], state))
+		}
+	}
+	return render.Dash(strings.Join(parts, ", "))
+}
+
+func asOf(capture *protocol.Capture) string {
+	if capture.LSN == "" {
+		return "-"
+	}
+	return fmt.Sprintf("%s at %s", capture.LSN, time.UnixMilli(capture.CommittedMs).UTC().Format(time.RFC3339))
+}
+
+func retained(capture *protocol.Capture) string {
+	if capture.RetainedBytes < 0 {
+		return "unknown"
+	}
+	return render.Size(capture.RetainedBytes)
+}

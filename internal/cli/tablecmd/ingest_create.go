@@ -1,0 +1,76 @@
+package tablecmd
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func newIngestCreate(server *fclient.Flags) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "create NAME",
+		Short: "Start to fill a table from a topic",
+		Long: `Start to fill a table from a topic. The table is created from the first records unless it exists, and follows their
+schema. With a primary key, records are upserts and tombstones delete. The ingestion runs with your rights.
+
+` + placeHelp,
+		Example: `  tidemark ingest create orders --topic orders --table shop.orders
+  tidemark ingest create clicks --include timestamp,offset --partition-by 'day(_timestamp)' --from -1h
+  tidemark ingest create pushes --topic events --where "type = 'push'" --column repo_id=repository.id --exclude sender.email
+  tidemark ingest create users --topic pg.public.users --table shop.users --format debezium
+  tidemark ingest create shop --topics 'pg\.public\.(.*)' --table 'shop.$1'`,
+		Args: cli.Exactly("NAME"),
+	}
+	var body protocol.CreateIngestion
+	flags := c.Flags()
+	flags.StringVar(&body.Topic, "topic", "", "the `TOPIC` to read (default NAME)")
+	flags.StringVar(&body.Topics, "topics", "", "read each topic whose name matches this `REGEXP`, also later ones; $1 in --table is its first group")
+	flags.StringVar(&body.Table, "table", "", "the `TABLE` to fill (default NAME)")
+	settings := addIngestSettings(c, &body.IngestionSpec)
+	from := addPlaceFlags(c, "start", "begin")
+	wait := addIngestWaitFlag(c)
+	ifNotExists := flags.Bool("if-not-exists", false, "succeed if an ingestion has the name")
+	c.PreRunE = func(c *cobra.Command, args []string) (err error) {
+		body.Name = args[0]
+		switch {
+		case body.Topics == "":
+			body.Topic = cmp.Or(body.Topic, body.Name)
+		case body.Topic != "":
+			return cli.Usagef(c, "--topic does not go with --topics")
+		case body.Table == "":
+			return cli.Usagef(c, "--topics needs --table, such as 'shop.$1'")
+		}
+		body.Table = cmp.Or(body.Table, body.Name)
+		if err := settings.parse(c); err != nil {
+			return err
+		}
+		body.From, err = from.parse(c)
+		return err
+	}
+	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		done := fclient.Action("created", body.Name)
+		_, err := c.Client.CreateIngestion(ctx, body)
+		if status.Code(err) == codes.AlreadyExists && *ifNotExists {
+			done = fclient.Action("kept", body.Name)
+			err = nil
+		}
+		if err != nil {
+			return err
+		}
+		if err := cli.ReportActions(c.Command, []cli.Action{done}, c.AsJSON); err != nil || !*wait {
+			return err
+		}
+		i, err := catchUp(ctx, c, body.Name)
+		if err == nil && i.Records == 0 && i.Filtered > 0 {
+			cli.Warnf(c.Command, "--where has left out all %d records; names in it are case-sensitive, and text needs single quotes", i.Filtered)
+		}
+		return err
+	})
+}

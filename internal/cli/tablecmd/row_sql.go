@@ -1,0 +1,93 @@
+package tablecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+	"github.com/tidemark-io/tidemark/tableclient"
+)
+
+// NewSQL returns the command `tidemark sql`.
+func NewSQL() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "sql QUERY",
+		Short: "Query tables and topics with SQL",
+		Long: `Run a query in DuckDB's dialect on the server, which needs Python with DuckDB for more than selecting, filtering and counting.
+Of several statements, the last gives the result. - reads them from standard input.`,
+		Example: `  tidemark sql "select carrier, avg(dep_delay) from flights group by 1 order by 2" --format csv
+  tidemark sql - < report.sql`,
+		Args: cli.Exactly("QUERY"),
+	}
+	server := fclient.AddFlags(c)
+	output := addOutputFlags(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := output.check(c); err != nil {
+			return err
+		}
+		query, err := queryText(c, args[0])
+		if err != nil {
+			return err
+		}
+		return server.With(c, func(ctx context.Context, client *tableclient.Client) error {
+			return printQuery(ctx, c, client, query, output)
+		})
+	}
+	return c
+}
+
+func queryText(c *cobra.Command, query string) (string, error) {
+	if query == "-" {
+		text, err := io.ReadAll(io.LimitReader(c.InOrStdin(), filter.MaxBytes+1))
+		if err != nil {
+			return "", err
+		}
+		query = strings.TrimPrefix(string(text), "\ufeff")
+		if len(text) > filter.MaxBytes {
+			return "", fmt.Errorf("the query has more than %d bytes", filter.MaxBytes)
+		}
+	}
+	if strings.TrimSpace(query) == "" {
+		return "", cli.Usagef(c, "the query is empty")
+	}
+	if !utf8.ValidString(query) {
+		return "", errors.New("the query is not UTF-8")
+	}
+	return query, nil
+}
+
+func printQuery(ctx context.Context, c *cobra.Command, client *tableclient.Client, query string, output *outputFlags) error {
+	rows, err := client.Query(ctx, query)
+	if err != nil {
+		return err
+	}
+	defer rows.Release()
+	w, err := output.writer(c, rows.Schema())
+	if err != nil {
+		return err
+	}
+	showsIntervals := slices.Contains([]string{"table", "csv", "tsv"}, output.format) // the others are for programs
+	for rows.Next() {
+		batch := rows.RecordBatch()
+		if showsIntervals {
+			batch = arrowtext.WithIntervalText(batch)
+		}
+		if err := w.Write(batch); err != nil {
+			return err
+		}
+	}
+	if err := rows.Err(); err != nil {
+		return err
+	}
+	return w.Close()
+}
