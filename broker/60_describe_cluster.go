@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/topic/moveapi"
 	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
@@ -60,6 +61,9 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 		}
 		if tag == moveapi.Tag && c.server.options.Moves != nil {
 			resp.UnknownTags.Set(tag, c.moveRequest(value))
+		}
+		if tag == jobapi.Tag && c.server.options.Jobs != nil {
+			resp.UnknownTags.Set(tag, c.jobRequest(value))
 		}
 		if tag == producerapi.Tag && c.server.options.SlowProducers != nil && c.allowed(auth.Read, auth.Topic(string(value))) {
 			encoded, _ := json.Marshal(c.server.options.SlowProducers(string(value))) // plain data

@@ -32,6 +32,9 @@ type Options struct {
 	// Mirrors executes requests about mirrors. If it is nil, there are none.
 	Mirrors MirrorHandler
 
+	// Jobs lists the background jobs. If it is nil, such requests are ignored.
+	Jobs JobHandler
+
 	// Moves executes requests that move topics to object storage. If it is nil, topics cannot be moved.
 	Moves MoveHandler
 

@@ -16,8 +16,7 @@ func (n *Node) openCaptures(actions map[string]flightserver.Action) {
 		Keys: n.sealingKeys(), Prepare: n.prepareTables, Log: n.log,
 	})
 	n.captures = s
-	n.undo("captures", s.Close)
-	n.undo("the reconciler of captures", n.reconciler.Add("captures", s.Reconcile).Stop)
+	n.runJobs("captures", s.Reconcile, s.Close)
 	observe.Captures(n.env.Reg, s.States)
 	maps.Copy(actions, map[string]flightserver.Action{
 		protocol.ActionCreateCapture:   flightserver.NewAction("Start to copy and follow PostgreSQL tables: {name, from, password, tables, ...}", s.Create),

@@ -28,8 +28,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, Rebuilds: rebuilds,
 	})
 	n.ingestions = s
-	n.undo("ingestions", s.Close)
-	n.undo("the reconciler of ingestions", n.reconciler.Add("ingestions", s.Reconcile).Stop)
+	n.runJobs("ingestions", s.Reconcile, s.Close)
 	n.openRebuilds(rebuilds, actions)
 	observe.Ingestions(n.env.Reg, s.States)
 	maps.Copy(actions, map[string]flightserver.Action{
@@ -50,8 +49,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 func (n *Node) openRebuilds(s *rebuild.Service, actions map[string]flightserver.Action) {
 	n.rebuilds = s
 	s.Connect(n.ingestions)
-	n.undo("rebuilds", s.Close)
-	n.undo("the reconciler of rebuilds", n.reconciler.Add("rebuilds", s.Reconcile).Stop)
+	n.runJobs("rebuilds", s.Reconcile, s.Close)
 	const shape = "{name, drop, rename, types, add, buckets, bucket_key, partition_by, primary_key, keep_old_ms}"
 	maps.Copy(actions, map[string]flightserver.Action{
 		protocol.ActionRebuildTable:    flightserver.NewAction("Start to build a table anew, and swap it in: "+shape, s.Start),

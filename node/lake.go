@@ -35,7 +35,6 @@ func (n *Node) openLakes() {
 
 // startLakes starts the rounds of the lakes that this node owns. They end before the listeners and tablets that they use.
 func (n *Node) startLakes(context.Context) error {
-	n.undo("the rounds of lakes", n.lakes.Close)
-	n.undo("the reconciler of lakes", n.reconciler.Add("lakes", n.lakes.Reconcile).Stop)
+	n.runJobs("lakes", n.lakes.Reconcile, n.lakes.Close)
 	return nil
 }

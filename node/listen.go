@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/topic/schemacheck"
@@ -67,6 +68,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 	events = observe.Zones(n.env.Reg, c.Rack, events)
 	n.smallBatches = smallbatch.New(n.log)
 	events = n.smallBatches.Events(events)
+	n.jobs = jobs.NewLister(c.NodeID, n.meta, n.peers.At)
 	server, err := broker.New(broker.Options{
 		Backend:                     backend{n, n.topics},
 		Groups:                      n.groups,
@@ -78,6 +80,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		IsSuperUser:                 n.security.IsSuperUser,
 		EnforcesACLs:                n.security.EnforcesACLs(),
 		Shares:                      n.openShares(),
+		Jobs:                        n.jobs.Handle,
 		Mirrors:                     n.newMirrors(),
 		Moves:                       n.moves.Handle,
 		PlanTopic:                   n.objectTopics.PlanTopic,

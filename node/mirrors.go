@@ -41,20 +41,15 @@ func (n *Node) newMirrors() broker.MirrorHandler {
 	n.mirrors = mirrors{local: local, host: mirrorhost.New(mirrorhost.Options{
 		Env: n.env, Meta: n.meta, Backend: mirrorBackend{backend{n, n.topics}}, Policy: clusterPolicy{n.security.Policy(), n},
 		Keys: n.sealingKeys(), Replicas: c.DefaultReplicationFactor,
-		Request: n.peers.Request, Dial: local.Dial, Schemas: n.schemas, PinStorage: n.catalog.PinStorage,
+		Peer: n.peers.At, Dial: local.Dial, Schemas: n.schemas, PinStorage: n.catalog.PinStorage,
 		IsSuperUser: n.security.IsSuperUser, ExportUsers: c.ExportUsers,
-		Propagate: func(ctx context.Context) {
-			if n.cluster != nil {
-				n.cluster.Propagate(ctx)
-			}
-		},
+		Propagate: n.propagate,
 	})}
 	return n.mirrors.host.Handle
 }
 
 func (n *Node) startMirrors(context.Context) error {
 	n.serve("the mirrors' Kafka listener", func() error { return n.broker.Serve(n.mirrors.local.Kafka) }, n.broker.Shutdown)
-	n.undo("mirrors", n.mirrors.host.Close)
-	n.undo("following mirrors", n.reconciler.Add("mirrors", n.mirrors.host.Reconcile).Stop)
+	n.runJobs("mirrors", n.mirrors.host.Reconcile, n.mirrors.host.Close)
 	return nil
 }

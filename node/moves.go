@@ -18,13 +18,8 @@ func (n *Node) startMoves(context.Context) error {
 			}
 			return engine.Upload(ctx)
 		},
-		Propagate: func(ctx context.Context) {
-			if n.cluster != nil {
-				n.cluster.Propagate(ctx)
-			}
-		},
+		Propagate: n.propagate,
 	})
-	n.undo("moves of topics", n.moves.Close)
-	n.undo("following moves", n.reconciler.Add("moves", n.moves.Reconcile).Stop)
+	n.runJobs("moves", n.moves.Reconcile, n.moves.Close)
 	return nil
 }

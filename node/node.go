@@ -25,6 +25,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/txnhost"
 	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/internal/lake/lakehost"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
 	"github.com/tidemark-io/tidemark/internal/schema/registry"
 	"github.com/tidemark-io/tidemark/internal/security"
@@ -84,6 +85,7 @@ type Node struct {
 	txns        *txnhost.Host
 
 	broker       *broker.Server
+	jobs         *jobs.Lister
 	mirrors      mirrors
 	moves        *topicmove.Host
 	history      *history.History
@@ -215,6 +217,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"opening the Flight listener", n.openFlight},
 		{"opening the Iceberg catalog", n.openLakeCatalog},
 		{"starting the lakes of tables", n.startLakes},
+		{"opening the list of jobs", n.listJobs},
 		{"starting the console", n.startConsole},
 		{"starting mirrors", n.startMirrors},
 		{"joining the cluster", n.joinCluster},

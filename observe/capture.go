@@ -19,45 +19,23 @@ type CaptureState struct {
 
 // Captures observes the captures. states is called at each scrape.
 func Captures(registry prometheus.Registerer, states func() []CaptureState) {
-	f := factory{registry, "capture"}
-	registry.MustRegister(&captures{
-		states:   states,
-		retained: f.describe(Gauge, "retained_wal_bytes", "WAL that PostgreSQL keeps for the capture's slot. Absent while the source cannot be asked.", "capture"),
-		lag:      f.describe(Gauge, "lag_seconds", "Age of the last commit that the capture has saved as stored. Up to 20 s is normal.", "capture"),
-		failing:  f.describe(Gauge, "failing", "1 while the capture fails and is retried.", "capture"),
-		tables:   f.describe(Gauge, "tables", "Tables of the capture that are copying, repairing, following, stopped or removed.", "capture", "state"),
+	c := newCollector(registry, "capture")
+	retained := c.family(Gauge, "retained_wal_bytes", "WAL that PostgreSQL keeps for the capture's slot. Absent while the source cannot be asked.", "capture")
+	lag := c.family(Gauge, "lag_seconds", "Age of the last commit that the capture has saved as stored. Up to 20 s is normal.", "capture")
+	failing := c.family(Gauge, "failing", "1 while the capture fails and is retried.", "capture")
+	tables := c.family(Gauge, "tables", "Tables of the capture that are copying, repairing, following, stopped or removed.", "capture", "state")
+	c.register(func(to samples) {
+		for _, s := range states() {
+			if s.RetainedBytes >= 0 {
+				to.add(retained, float64(s.RetainedBytes), s.Name)
+			}
+			if s.Lag >= 0 {
+				to.add(lag, s.Lag.Seconds(), s.Name)
+			}
+			to.add(failing, oneIf(s.Failing), s.Name)
+			for state, n := range s.Tables {
+				to.add(tables, float64(n), s.Name, state)
+			}
+		}
 	})
-}
-
-type captures struct {
-	states                         func() []CaptureState
-	retained, lag, failing, tables *prometheus.Desc
-}
-
-// Describe implements prometheus.Collector.
-func (c *captures) Describe(to chan<- *prometheus.Desc) {
-	to <- c.retained
-	to <- c.lag
-	to <- c.failing
-	to <- c.tables
-}
-
-// Collect implements prometheus.Collector.
-func (c *captures) Collect(to chan<- prometheus.Metric) {
-	for _, s := range c.states() {
-		if s.RetainedBytes >= 0 {
-			to <- prometheus.MustNewConstMetric(c.retained, prometheus.GaugeValue, float64(s.RetainedBytes), s.Name)
-		}
-		if s.Lag >= 0 {
-			to <- prometheus.MustNewConstMetric(c.lag, prometheus.GaugeValue, s.Lag.Seconds(), s.Name)
-		}
-		failing := 0.0
-		if s.Failing {
-			failing = 1
-		}
-		to <- prometheus.MustNewConstMetric(c.failing, prometheus.GaugeValue, failing, s.Name)
-		for state, n := range s.Tables {
-			to <- prometheus.MustNewConstMetric(c.tables, prometheus.GaugeValue, float64(n), s.Name, state)
-		}
-	}
 }

@@ -18,11 +18,23 @@ type LakeState struct {
 
 // Lakes registers the metrics of tables' Iceberg copies. states is called at every scrape.
 func Lakes(registry prometheus.Registerer, states func() []LakeState) {
-	c := &lakeCollector{states: states}
-	for _, m := range lakeMetrics(LakeState{}) {
-		c.descriptions = append(c.descriptions, factory{registry, "lake"}.describe(m.kind, m.name, m.help, "table"))
-	}
-	registry.MustRegister(c)
+	c := newCollector(registry, "lake")
+	lag := c.family(Gauge, "lag_seconds", "Time since the Iceberg copy last had all rows of a table that this node owns.", "table")
+	freshness := c.family(Gauge, "freshness_seconds", "The table's lake freshness, up to which its lag grows between rounds.", "table")
+	files := c.family(Gauge, "files", "Data and delete files of the current snapshot.", "table")
+	size := c.family(Gauge, "size_bytes", "Bytes of the data and delete files of the current snapshot.", "table")
+	failing := c.family(Gauge, "failing", "1 if the last round failed, or the external catalog is behind.", "table")
+	commits := c.family(Counter, "commits_total", "Commits since this node became the owner.", "table")
+	c.register(func(to samples) {
+		for _, s := range states() {
+			to.add(lag, s.Lag.Seconds(), s.Table)
+			to.add(freshness, s.Freshness.Seconds(), s.Table)
+			to.add(files, float64(s.Files), s.Table)
+			to.add(size, float64(s.Bytes), s.Table)
+			to.add(failing, oneIf(s.Failing), s.Table)
+			to.add(commits, float64(s.Commits), s.Table)
+		}
+	})
 }
 
 // LakeLoads registers the metrics of the Iceberg catalog, and returns the function that counts a load of a table.
@@ -34,50 +46,6 @@ func LakeLoads(registry prometheus.Registerer) func(late bool) {
 		all.Inc()
 		if late {
 			lateLoads.Inc()
-		}
-	}
-}
-
-type lakeMetric struct {
-	kind       Kind
-	name, help string
-	value      float64
-}
-
-func lakeMetrics(s LakeState) []lakeMetric {
-	failing := 0.0
-	if s.Failing {
-		failing = 1
-	}
-	return []lakeMetric{
-		{Gauge, "lag_seconds", "Time since the Iceberg copy last had all rows of a table that this node owns.", s.Lag.Seconds()},
-		{Gauge, "freshness_seconds", "The table's lake freshness, up to which its lag grows between rounds.", s.Freshness.Seconds()},
-		{Gauge, "files", "Data and delete files of the current snapshot.", float64(s.Files)},
-		{Gauge, "size_bytes", "Bytes of the data and delete files of the current snapshot.", float64(s.Bytes)},
-		{Gauge, "failing", "1 if the last round failed, or the external catalog is behind.", failing},
-		{Counter, "commits_total", "Commits since this node became the owner.", float64(s.Commits)},
-	}
-}
-
-type lakeCollector struct {
-	states       func() []LakeState
-	descriptions []*prometheus.Desc
-}
-
-func (c *lakeCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range c.descriptions {
-		out <- d
-	}
-}
-
-func (c *lakeCollector) Collect(out chan<- prometheus.Metric) {
-	for _, s := range c.states() {
-		for i, m := range lakeMetrics(s) {
-			kind := prometheus.GaugeValue
-			if m.kind == Counter {
-				kind = prometheus.CounterValue
-			}
-			out <- prometheus.MustNewConstMetric(c.descriptions[i], kind, m.value, s.Table)
 		}
 	}
 }

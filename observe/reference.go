@@ -79,6 +79,7 @@ func Reference() []Metric {
 	SQLWorkers(l, nil)
 	Ingestions(l, func() []IngestionState { return nil })
 	Captures(l, func() []CaptureState { return nil })
+	Jobs(l, nil)
 	Tier(l, quiet)
 	TierUsage(l, nil)
 	slices.SortFunc(l.metrics, func(a, b Metric) int { return cmp.Compare(a.Name, b.Name) })

@@ -4,8 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -76,6 +81,46 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Captur
 	return c, nil
 }
 
+// describeJob calls a capture failing while one of its tables is stopped, or known to differ from the source.
+// It has no lag while a table lacks older rows.
+func (s *Service) describeJob(ctx context.Context, view *meta.State, name string) (jobs.Description, error) {
+	job := jobs.OfCluster(ctx, name)
+	d, err := loadDefinition(view, name)
+	if err != nil {
+		return job, err
+	}
+	c, err := s.describe(ctx, d)
+	if err != nil {
+		return job, err
+	}
+	inState := func(states ...string) int {
+		return slices.IndexFunc(c.Captured, func(t protocol.CapturedTable) bool { return slices.Contains(states, t.State) })
+	}
+	stopped := inState(protocol.TableStopped)
+	differing := slices.IndexFunc(c.Captured, func(t protocol.CapturedTable) bool {
+		return t.State == protocol.TableFollowing && differs(t.Verification)
+	})
+	busy := inState(protocol.TableCopying, protocol.TableRepairing)
+	switch {
+	case c.State == protocol.CapturePaused:
+		job.Status.State = jobapi.Paused
+	case c.State == protocol.CaptureFailing:
+		job.Status = jobs.Failing("%s", c.Reason)
+	case stopped >= 0:
+		job.Status = jobs.Failing("table %s is stopped: %s", c.Captured[stopped].Name, c.Captured[stopped].Reason)
+	case differing >= 0:
+		job.Status = jobs.Failing("table %s: %s", c.Captured[differing].Name, c.Captured[differing].Reason)
+	case c.State == protocol.CaptureStarting:
+		job.Status = jobapi.Status{State: jobapi.Starting, Reason: c.Reason}
+	case busy >= 0:
+		job.Status.Reason = c.Captured[busy].State + " table " + c.Captured[busy].Name
+	}
+	if c.CommittedMs != 0 && max(stopped, differing, busy) < 0 {
+		job.Status.Ms = new(max(time.Now().UnixMilli()-c.CommittedMs, 0))
+	}
+	return job, nil
+}
+
 // snapshot returns what the metadata says about a capture.
 func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, error) {
 	var (
@@ -98,6 +143,9 @@ func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, 
 	switch {
 	case d.Paused:
 		c.State = protocol.CapturePaused
+	case c.Node == supervisor.NoOwner: // the status is that of its last owner
+		c.State = protocol.CaptureFailing
+		c.Reason = "no active node has a Flight listener"
 	case reported.Failure != "" && reported.Requested < asked.Count: // a client that waits must not get a failure from before its call
 		c.Reason = "trying again after: " + reported.Failure
 	case reported.Failure != "":
@@ -139,8 +187,13 @@ func (t *tableState) describe() protocol.CapturedTable {
 		c.State = map[repairKind]string{copying: protocol.TableCopying, repairing: protocol.TableRepairing, verifying: protocol.TableFollowing}[t.Repair.Kind]
 		c.Reason = cmp.Or(t.Repair.Waiting, t.Repair.Reason)
 		c.ReadRows = t.Repair.Rows
-	case v != nil && v.Done && v.Differing > 0 && !v.Repair:
+	case differs(v):
 		c.Reason = fmt.Sprintf("the last verification found rows that differ (%d); mend them with 'tidemark capture verify --repair'", v.Differing)
 	}
 	return c
+}
+
+// differs reports whether a verification, which may be nil, has found wrong rows and left them.
+func differs(v *protocol.Verification) bool {
+	return v != nil && v.Done && v.Differing > 0 && !v.Repair
 }

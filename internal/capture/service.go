@@ -23,6 +23,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/sealing"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
@@ -50,7 +51,7 @@ type Options struct {
 // comes from the context, and tableservice.KindOf classifies errors.
 type Service struct {
 	o       Options
-	workers *supervisor.Supervisor[string, *worker]
+	workers *jobs.Runner[string, *worker]
 }
 
 // transientTime is how long a failure that may pass, such as a restart of either side, lasts before it is reported.
@@ -58,13 +59,14 @@ const transientTime = 10 * time.Second
 
 // New returns a service that runs nothing until [Service.Reconcile] is called.
 func New(o Options) *Service {
-	workers := supervisor.New[string, *worker](supervisor.Options{
+	s := &Service{o: o}
+	s.workers = jobs.NewRunner(o.NodeID, supervisor.Options{
 		Log:          o.Log,
 		Backoff:      backoff.Policy{Min: 50 * time.Millisecond, Max: 3 * time.Second},
 		Transient:    isTransient,
 		TransientFor: transientTime,
-	})
-	return &Service{o: o, workers: workers}
+	}, jobs.Kind[string, *worker]{Name: "capture", Assign: s.assign, Start: s.start, Describe: s.describeJob})
+	return s
 }
 
 // needsPerson is a failure that retrying does not mend.
@@ -80,21 +82,29 @@ func (s *Service) owner(view *meta.State, name string) int32 {
 	return supervisor.Owner(view, s.o.NodeID, supervisor.IngestionRank(name))
 }
 
+// Jobs returns the captures as jobs.
+func (s *Service) Jobs() jobs.Source { return s.workers }
+
 // Reconcile starts and stops workers, so that this node runs its captures as the metadata defines them.
-func (s *Service) Reconcile(_ context.Context, view *meta.State) error {
-	wanted := map[string]uint64{}
+func (s *Service) Reconcile(ctx context.Context, view *meta.State) error {
+	return s.workers.Reconcile(ctx, view)
+}
+
+func (s *Service) assign(view *meta.State) (map[string]jobs.Assignment, error) {
+	assigned := map[string]jobs.Assignment{}
 	for key, stored := range view.List(definitionPrefix) {
-		if name := strings.TrimPrefix(key, definitionPrefix); s.owner(view, name) == s.o.NodeID {
-			wanted[name] = stored.Version
-		}
+		name := strings.TrimPrefix(key, definitionPrefix)
+		assigned[name] = jobs.Assignment{Version: stored.Version, Owner: s.owner(view, name)}
 	}
-	return s.workers.Reconcile(wanted, func(name string, job *supervisor.Job) (*worker, error) {
-		d, err := loadDefinition(view, name)
-		if err != nil {
-			return nil, err
-		}
-		return newWorker(s, d, job), nil
-	})
+	return assigned, nil
+}
+
+func (s *Service) start(view *meta.State, name string, job *supervisor.Job) (*worker, error) {
+	d, err := loadDefinition(view, name)
+	if err != nil {
+		return nil, err
+	}
+	return newWorker(s, d, job), nil
 }
 
 // Close stops the workers and waits for them, or until ctx ends.

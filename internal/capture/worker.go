@@ -3,6 +3,7 @@ package capture
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -23,6 +24,8 @@ const (
 	retainedStep = 64 << 10
 	streamPart   = "stream"
 )
+
+var errSessionEnded = errors.New("each session ends with a change that needs a new one")
 
 // worker runs one generation of a capture: its sessions, unless it is paused, and the reports of its status.
 type worker struct {
@@ -67,23 +70,32 @@ func (w *worker) Run(ctx context.Context) error {
 			w.sessionStart = time.Now()
 			return w.trySession(ctx)
 		})
+		if ctx.Err() == nil {
+			w.failedRequests.Store(w.requestCount())
+			w.job.Restarting(streamPart, errSessionEnded)
+		}
 	}
 	return nil
 }
 
 // trySession runs a session, and notes which requests came before it if it fails or panics.
 func (w *worker) trySession(ctx context.Context) error {
-	var asked requests
-	_, _ = load(w.service.o.Meta.View(), requestsKey(w.def.Name), &asked) // the session reads them again
+	asked := w.requestCount()
 	hasFailed := true
 	defer func() {
 		if hasFailed {
-			w.failedRequests.Store(asked.Count)
+			w.failedRequests.Store(asked)
 		}
 	}()
 	err := w.runSession(ctx)
 	hasFailed = err != nil
 	return err
+}
+
+func (w *worker) requestCount() int64 {
+	var asked requests
+	_, _ = load(w.service.o.Meta.View(), requestsKey(w.def.Name), &asked) // a session reads them again
+	return asked.Count
 }
 
 // setStreaming is called by a session that has shown to work, and by one that ends.
@@ -106,6 +118,9 @@ func (w *worker) notify() {
 // reportStatus keeps the status in the metadata, where every node can describe it.
 func (w *worker) reportStatus(ctx context.Context) error {
 	for {
+		var saved progress
+		_, _ = load(w.service.o.Meta.View(), progressKey(w.def.Name), &saved) // a session reports the error
+		w.job.Progress(saved.Checked.TimeMicros, false)
 		slot := w.slot.Load()
 		now := status{Generation: w.def.Generation, IsStreaming: w.isStreaming.Load(), RetainedBytes: slot.retainedBytes, Warnings: slot.warnings}
 		if err := w.job.Failure(streamPart); err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/console/history"
 	"github.com/tidemark-io/tidemark/internal/console/web"
 	"github.com/tidemark-io/tidemark/internal/ingest"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
@@ -45,6 +46,7 @@ type Backend struct {
 	Captures   *capture.Service
 	Catalog    *tablecatalog.Catalog
 	Rebuilds   *rebuild.Service
+	Jobs       *jobs.Lister
 	// FlightProtocol is that of the Flight listener for clients.
 	FlightProtocol auth.Protocol
 	// DialPeer connects to another node.

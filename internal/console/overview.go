@@ -93,6 +93,7 @@ func (r *request) getOverview() (any, error) {
 	}
 	problems = appendProblem(problems, "error", "Partitions without a leader", offline)
 	problems = appendProblem(problems, "error", "Partitions whose storage failed", o.Readiness.Failed)
+	problems = append(problems, r.jobProblems()...)
 	problems = appendProblem(problems, "warning", "Under-replicated partitions", underReplicated)
 	problems = appendProblem(problems, "warning", "Producers held up by small batches ("+producerapi.Advice+")", r.smallBatchClients())
 	for _, text := range o.Readiness.Warnings {

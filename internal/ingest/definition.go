@@ -148,6 +148,14 @@ func (p *progress) position(partition int32) position {
 	return position{}
 }
 
+// offsets returns the sum of the positions.
+func (p *progress) offsets() (sum int64) {
+	for _, at := range p.Positions {
+		sum += at.Next
+	}
+	return sum
+}
+
 func (p *progress) start(partition int32) int64 {
 	if int(partition) < len(p.Starts) {
 		return p.Starts[partition]

@@ -139,7 +139,7 @@ func describeState(result *protocol.Ingestion, d *definition, p progress) {
 		result.State = protocol.IngestionPaused
 	case result.Node == supervisor.NoOwner:
 		result.State = protocol.IngestionFailing
-		result.Reason = "no active node has a Flight listener"
+		result.Reason = noOwnerReason
 	case isFailing && p.Rebuilding:
 		result.Warning = p.Failure
 	case isFailing:

@@ -2,34 +2,92 @@ package ingest
 
 import (
 	"context"
-	"maps"
+	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 )
+
+const noOwnerReason = "no active node has a Flight listener"
 
 // owner returns the node that runs an ingestion, or [supervisor.NoOwner].
 func (s *Service) owner(view *meta.State, name string) int32 {
 	return supervisor.Owner(view, s.o.NodeID, supervisor.IngestionRank(name))
 }
 
+// Jobs returns the ingestions as jobs.
+func (s *Service) Jobs() jobs.Source { return s.workers }
+
 // Reconcile starts and stops workers, so that this node runs its ingestions as the metadata defines them.
-func (s *Service) Reconcile(_ context.Context, view *meta.State) error {
-	wanted := versions(view)
-	maps.DeleteFunc(wanted, func(name string, _ uint64) bool { return s.owner(view, name) != s.o.NodeID })
-	for _, w := range s.workers.Workers() {
-		if version, isWanted := wanted[w.def.Name]; isWanted && version == w.def.stored && (w.def.hasLostName(view) || w.def.isAbandoned(view)) {
-			wanted[w.def.Name] = ^version // a new worker deals with that
+func (s *Service) Reconcile(ctx context.Context, view *meta.State) error {
+	return s.workers.Reconcile(ctx, view)
+}
+
+func (s *Service) assign(view *meta.State) (map[string]jobs.Assignment, error) {
+	assigned := map[string]jobs.Assignment{}
+	for name, version := range versions(view) {
+		if w, found := s.workers.Get(name); found && version == w.def.stored && (w.def.hasLostName(view) || w.def.isAbandoned(view)) {
+			version = ^version // a new worker deals with that
 		}
+		assigned[name] = jobs.Assignment{Version: version, Owner: s.owner(view, name)}
 	}
-	return s.workers.Reconcile(wanted, func(name string, job *supervisor.Job) (*worker, error) {
-		d, err := loadDefinition(view, name)
-		if err != nil {
-			return nil, err
-		}
-		return newWorker(s, d, job), nil
-	})
+	return assigned, nil
+}
+
+func (s *Service) start(view *meta.State, name string, job *supervisor.Job) (*worker, error) {
+	d, err := loadDefinition(view, name)
+	if err != nil {
+		return nil, err
+	}
+	return newWorker(s, d, job), nil
+}
+
+// describeJob calls an ingestion failing that a record has paused, since nobody has asked for that pause.
+func (s *Service) describeJob(ctx context.Context, view *meta.State, name string) (jobs.Description, error) {
+	d, err := loadDefinition(view, name)
+	if err != nil {
+		return jobs.Description{}, err
+	}
+	job := jobs.Description{Name: name, MayDescribe: s.isVisible(ctx, d), MayRead: d.Topics != "" || auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic))}
+	switch {
+	case d.Paused && d.isReplaying(): // a replay goes on during a pause
+	case d.Paused && d.Obstacle != nil:
+		job.Status = jobs.Failing("paused by a record: %s", d.Obstacle.Reason)
+	case d.Paused:
+		job.Status.State = jobapi.Paused
+	case s.owner(view, name) == supervisor.NoOwner:
+		job.Status = jobs.Failing(noOwnerReason)
+	}
+	return job, nil
+}
+
+func (w *worker) status() jobapi.Status {
+	p, _ := w.report()
+	switch {
+	case p.Failure == "":
+		return jobapi.Status{State: jobapi.Running}
+	case p.Rebuilding:
+		return jobapi.Status{State: jobapi.Running, Reason: p.Failure}
+	}
+	return jobs.Failing("%s", p.Failure)
+}
+
+// measureLag asks the leaders of the topic's partitions. A pattern has no topic: its members are jobs of their own.
+func (s *Service) measureLag(ctx context.Context, w *worker) jobapi.Lag {
+	ends := s.ends(ctx, w.def)
+	p, loaded := w.tracker.snapshot()
+	if !loaded || len(ends) == 0 || slices.Min(ends) < 0 {
+		return jobapi.Lag{}
+	}
+	var lag int64
+	for partition, end := range ends {
+		lag += max(end-p.position(int32(partition)).Next, 0)
+	}
+	return jobapi.Lag{Records: &lag}
 }
 
 // Close stops the workers and waits until they have saved their progress, or ctx ends.

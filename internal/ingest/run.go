@@ -226,6 +226,7 @@ func (r *run) table() (*tablecatalog.Table, error) {
 // redefine stores a changed copy of the definition, which ends the run. If someone else was first, the next worker decides again.
 func (r *run) redefine(ctx context.Context, change func(*definition)) error {
 	r.worker.save(ctx)
+	r.worker.job.Restarting(supervisor.Whole, errRedefined)
 	changed := *r.def
 	change(&changed)
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)

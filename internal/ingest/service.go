@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/security"
@@ -66,7 +67,7 @@ type Options struct {
 type Service struct {
 	o       Options
 	memory  *semaphore.Weighted
-	workers *supervisor.Supervisor[string, *worker]
+	workers *jobs.Runner[string, *worker]
 	indexes indexCache
 }
 
@@ -76,14 +77,17 @@ const transientTime = 10 * time.Second
 // New returns a service that runs nothing until [Service.Reconcile] is called.
 func New(o Options) *Service {
 	o.MemoryBytes = max(o.MemoryBytes, 4*readReservation)
-	workers := supervisor.New[string, *worker](supervisor.Options{
+	s := &Service{o: o, memory: semaphore.NewWeighted(o.MemoryBytes)}
+	s.workers = jobs.NewRunner(o.NodeID, supervisor.Options{
 		Clock:        supervisor.Clock{Now: o.Now},
 		Log:          o.Log,
 		Backoff:      backoff.Policy{Min: 50 * time.Millisecond, Max: 3 * time.Second},
 		Transient:    isTransient,
 		TransientFor: transientTime,
+	}, jobs.Kind[string, *worker]{
+		Name: "ingestion", Assign: s.assign, Start: s.start, Describe: s.describeJob, Observe: (*worker).status, Measure: s.measureLag,
 	})
-	return &Service{o: o, memory: semaphore.NewWeighted(o.MemoryBytes), workers: workers}
+	return s
 }
 
 func isTransient(err error) bool {

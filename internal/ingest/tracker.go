@@ -71,3 +71,11 @@ func (t *tracker) lag() (lag int64) {
 	}
 	return lag
 }
+
+// isCaughtUp reports whether ends were seen, and all were reached.
+func (t *tracker) isCaughtUp() bool {
+	t.mu.Lock()
+	hasEnds := len(t.ends) > 0
+	t.mu.Unlock()
+	return hasEnds && t.lag() == 0
+}

@@ -60,6 +60,7 @@ func (w *worker) Run(ctx context.Context) error {
 		return w.removeReplacedErrors(ctx)
 	}
 	if following := w.service.followTable(w.def); following != nil {
+		w.job.Restarting(supervisor.Whole, errRedefined)
 		return w.service.store(ctx, following)
 	}
 	stored, err := loadProgress(w.o.Meta.View(), w.def)
@@ -93,30 +94,17 @@ func (w *worker) asCreator(ctx context.Context) context.Context {
 // report returns a copy of the progress, with the current failures.
 func (w *worker) report() (p progress, loaded bool) {
 	p, loaded = w.tracker.snapshot()
+	if loaded {
+		w.job.Progress(p.offsets(), w.tracker.isCaughtUp())
+	}
 	failures := w.job.Failures()
-	p.Failure = summarize(failures)
+	p.Failure = supervisor.Summarize(failures)
 	p.Blocked = firstBlocker(failures)
 	if p.Failure != "" {
 		p.Failed = w.def.stored
 		p.Rebuilding = !slices.ContainsFunc(failures, func(f supervisor.Failure) bool { return !errors.Is(f.Err, errRebuilding) })
 	}
 	return p, loaded
-}
-
-// summarize explains the first failure and names the others, which mostly have the same cause.
-func summarize(failures []supervisor.Failure) string {
-	if len(failures) == 0 {
-		return ""
-	}
-	text := shorten(failures[0].Error())
-	if failures[0].Part == supervisor.Whole || len(failures) == 1 {
-		return text
-	}
-	var others []string
-	for _, f := range failures[1:] {
-		others = append(others, f.Part)
-	}
-	return text + " (also failing: " + shorten(strings.Join(others, ", ")) + ")"
 }
 
 func shorten(text string) string { return strings.ToValidUTF8(fmt.Sprintf("%.1000s", text), "\uFFFD") }

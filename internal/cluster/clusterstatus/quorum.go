@@ -2,12 +2,12 @@ package clusterstatus
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/kafka/tagcall"
 )
 
 // QuorumTag is like [Tag], for a [Quorum]. It is separate because the answer waits for the voters.
@@ -92,17 +92,6 @@ func (q Quorum) CheckRemove(node int32) error {
 
 // FetchQuorum asks a server. The result is nil if its cluster has no embedded etcd, or the client may not describe it.
 func FetchQuorum(ctx context.Context, server kmsg.Requestor) (quorum *Quorum, err error) {
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.UnknownTags.Set(QuorumTag, nil)
-	resp, err := req.RequestWith(ctx, server)
-	if err != nil {
-		return nil, err
-	}
-	err = kerr.ErrorForCode(resp.ErrorCode)
-	resp.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == QuorumTag {
-			err = json.Unmarshal(value, &quorum)
-		}
-	})
+	err = tagcall.Call(ctx, server, QuorumTag, nil, &quorum)
 	return quorum, err
 }

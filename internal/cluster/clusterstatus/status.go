@@ -3,10 +3,10 @@ package clusterstatus
 
 import (
 	"context"
-	"encoding/json"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/kafka/tagcall"
 )
 
 // Tag is the tagged field of DescribeCluster that asks for a [Status], and that holds it as JSON in the response. It is far
@@ -89,17 +89,6 @@ func Check(ctx context.Context, server kmsg.Requestor) (*Status, error) {
 }
 
 func fetch(ctx context.Context, server kmsg.Requestor, option string) (status *Status, err error) {
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.UnknownTags.Set(Tag, []byte(option))
-	resp, err := req.RequestWith(ctx, server)
-	if err != nil {
-		return nil, err
-	}
-	err = kerr.ErrorForCode(resp.ErrorCode)
-	resp.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == Tag {
-			err = json.Unmarshal(value, &status)
-		}
-	})
+	err = tagcall.Call(ctx, server, Tag, []byte(option), &status)
 	return status, err
 }

@@ -81,6 +81,18 @@ func (c *Client) Request(ctx context.Context, node int32, req kmsg.Request) (res
 	return resp, nil
 }
 
+// At returns a way to send requests to one node, as by [Client.Request].
+func (c *Client) At(node int32) kmsg.Requestor { return requestor{client: c, node: node} }
+
+type requestor struct {
+	client *Client
+	node   int32
+}
+
+func (r requestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return r.client.Request(ctx, r.node, req)
+}
+
 // whileAlive returns a context that ends once the node's current process is fenced: a node that hangs closes no connection.
 func (c *Client) whileAlive(ctx context.Context, node int32) (context.Context, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -22,6 +22,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
@@ -83,7 +84,7 @@ type Host struct {
 	o       Options
 	tablets *tablethost.Host
 	leaders Leaders
-	owners  *supervisor.Supervisor[meta.TableID, *owner]
+	owners  *jobs.Runner[meta.TableID, *owner]
 	// cleaners has one worker while there are dropped lakes.
 	cleaners *supervisor.Supervisor[struct{}, *cleaner]
 	// work admits the tasks that encode rows. Large ones get at most half of the cores, which leaves the rest to appends.
@@ -117,7 +118,6 @@ func New(o Options) *Host {
 	}
 	h := &Host{
 		o:        o,
-		owners:   supervisor.New[meta.TableID, *owner](supervised),
 		cleaners: supervisor.New[struct{}, *cleaner](supervised),
 		work:     o.Pool.NewBudget(max(min(o.Memory, tasks*taskBytes), 1)),
 		reads:    o.Pool.NewBudget(max(o.ReadBytes, 1)),
@@ -125,6 +125,9 @@ func New(o Options) *Host {
 		sorts:    &laketable.SortSpace{Dir: o.SortDir},
 		lakes:    map[meta.TableID]*cachedLake{},
 	}
+	h.owners = jobs.NewRunner(o.NodeID, supervised, jobs.Kind[meta.TableID, *owner]{
+		Name: "lake", Assign: h.assign, Start: h.start, Describe: h.describeJob, Measure: h.measureLag,
+	})
 	o.Pool.Count(h.listBytes.Load)
 	h.life, h.end = context.WithCancel(context.Background())
 	return h
@@ -150,37 +153,42 @@ func (h *Host) Owner(t *meta.Table) int32 {
 }
 
 // Reconcile starts and stops the rounds of tables so that they match the metadata. It does not wait for them.
-func (h *Host) Reconcile(context.Context, *meta.State) error {
+func (h *Host) Reconcile(ctx context.Context, _ *meta.State) error {
 	h.mu.Lock() // so that a call with an older view cannot undo one with a newer
 	defer h.mu.Unlock()
 	view := h.o.Meta.View()
 	h.forgetDropped(view)
-	return errors.Join(h.reconcileOwners(view), h.reconcileCleaner(view))
-}
-
-func (h *Host) reconcileOwners(view *meta.State) error {
-	tables := map[meta.TableID]*tablecatalog.Table{}
-	wanted := map[meta.TableID]uint64{} // all of version 0: a running owner follows the changes of its table
-	for stored := range view.Tables() {
-		t, err := h.o.Catalog.ByID(stored.ID)
-		if err != nil {
-			continue
-		}
-		hasLake := t.Options.Lake || lakestate.Exists(view, t.ID)
-		if hasLake && h.Owner(t.Table) == h.o.NodeID {
-			tables[t.ID] = t
-			wanted[t.ID] = 0
-		}
-	}
-	err := h.owners.Reconcile(wanted, func(id meta.TableID, job *supervisor.Job) (*owner, error) {
-		return h.newOwner(tables[id], job), nil
-	})
-	for id, t := range tables {
-		if o, running := h.owners.Get(id); running {
+	err := h.owners.Reconcile(ctx, view)
+	for _, o := range h.owners.Workers() {
+		if t, err := h.o.Catalog.ByID(o.id); err == nil {
 			o.follow(t)
 		}
 	}
-	return err
+	return errors.Join(err, h.reconcileCleaner(view))
+}
+
+// Jobs returns the lakes as jobs.
+func (h *Host) Jobs() jobs.Source { return h.owners }
+
+// assign gives all lakes the version 0, since a running owner follows the changes of its table.
+func (h *Host) assign(view *meta.State) (map[meta.TableID]jobs.Assignment, error) {
+	assigned := map[meta.TableID]jobs.Assignment{}
+	for stored := range view.Tables() {
+		t, err := h.o.Catalog.ByID(stored.ID)
+		if err == nil && (t.Options.Lake || lakestate.Exists(view, t.ID)) {
+			assigned[t.ID] = jobs.Assignment{Owner: h.Owner(t.Table)}
+		}
+	}
+	return assigned, nil
+}
+
+func (h *Host) start(view *meta.State, id meta.TableID, job *supervisor.Job) (*owner, error) {
+	t, err := h.o.Catalog.ByID(id)
+	if err != nil { // it was dropped just now, which must not fail the calls for other lakes
+		stored, _ := view.TableByID(id)
+		t = &tablecatalog.Table{Table: stored}
+	}
+	return h.newOwner(t, job), nil
 }
 
 // ownerOf returns the running owner of a table's lake.

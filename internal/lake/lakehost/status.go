@@ -2,11 +2,15 @@ package lakehost
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -100,16 +104,57 @@ func (h *Host) lagRows(ctx context.Context, t *meta.Table) (lake *laketable.Tabl
 	return lake, rows
 }
 
+func (h *Host) describeJob(ctx context.Context, view *meta.State, id meta.TableID) (jobs.Description, error) {
+	t, _ := view.TableByID(id)
+	job := jobs.OfTopics(ctx, t.Name, h.o.Catalog.RightsName(t.Name))
+	job.MayRead = job.MayDescribe // as for [Host.Status]
+	if reason := h.catalogError(view, id); reason != "" {
+		job.Status = jobs.Failing("the external catalog is behind: %s", reason)
+	}
+	return job, nil
+}
+
+// measureLag counts the rows that a lake lacks. Unlike [Host.lagRows] it does not open an idle lake, whose offsets stay cached.
+func (h *Host) measureLag(ctx context.Context, o *owner) jobapi.Lag {
+	t, err := h.o.Catalog.ByID(o.id)
+	if err != nil || !t.Options.Lake {
+		return jobapi.Lag{}
+	}
+	o.mu.Lock()
+	age := max(h.o.Now().Sub(o.complete), 0).Milliseconds()
+	o.mu.Unlock()
+	var rows atomic.Int64
+	all := allBuckets(t.Table)
+	failed := h.eachBucket(all, func(i int) error {
+		end, endErr := h.leaders.HighWatermark(ctx, all[i].id)
+		copied, copiedErr := h.End(ctx, all[i].id)
+		retained, retainedErr := h.missingFrom(t.Table, nil, all[i].id)
+		rows.Add(max(end-max(copied, retained), 0))
+		return errors.Join(endErr, copiedErr, retainedErr)
+	})
+	switch {
+	case len(failed) > 0:
+		return jobapi.Lag{Ms: &age}
+	case rows.Load() == 0:
+		age = 0
+	}
+	return jobapi.Lag{Records: new(rows.Load()), Ms: &age}
+}
+
 // States returns the metrics of the lakes that this node owns.
 func (h *Host) States() (states []observe.LakeState) {
 	view := h.o.Meta.View()
 	for _, o := range h.owners.Workers() {
+		t, exists := view.TableByID(o.id) // it may have been renamed
+		if !exists {
+			continue
+		}
 		s, _ := lakestate.Get(view, o.id) // its rounds fail with the error
 		failing := o.failure() != nil || h.catalogError(view, o.id) != ""
 		o.mu.Lock()
 		if o.freshness > 0 {
 			states = append(states, observe.LakeState{
-				Table: o.name, Lag: max(h.o.Now().Sub(o.complete), 0), Freshness: o.freshness, Files: s.Files, Bytes: s.Bytes, Commits: o.commits,
+				Table: t.Name, Lag: max(h.o.Now().Sub(o.complete), 0), Freshness: o.freshness, Files: s.Files, Bytes: s.Bytes, Commits: o.commits,
 				Failing: failing,
 			})
 		}

@@ -10,8 +10,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/kafka/tagcall"
 )
 
 // Tag is the tagged field that holds a [Request] or a [Response]. Apache Kafka ignores it.
@@ -175,23 +176,8 @@ var ErrNoMirrors = errors.New("this server has no mirrors: they need Tidemark 0.
 
 // Call sends a request to a server and returns its answer, or the error that it holds.
 func Call(ctx context.Context, server kmsg.Requestor, req *Request) (*Response, error) {
-	encoded, err := json.Marshal(req)
-	if err != nil {
-		return nil, err
-	}
-	carrier := kmsg.NewPtrDescribeClusterRequest()
-	carrier.UnknownTags.Set(Tag, encoded)
-	answer, err := carrier.RequestWith(ctx, server)
-	if err != nil {
-		return nil, err
-	}
 	var resp *Response
-	err = kerr.ErrorForCode(answer.ErrorCode)
-	answer.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == Tag {
-			err = json.Unmarshal(value, &resp)
-		}
-	})
+	err := tagcall.CallJSON(ctx, server, Tag, req, &resp)
 	switch {
 	case err != nil:
 		return nil, err

@@ -3,15 +3,18 @@ package mirrorhost
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorfetch"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -21,10 +24,11 @@ const (
 	maxProblems   = 50
 )
 
-// report describes the partitions that this node leads.
-func (h *Host) report(m *mirrorstate.Mirror) (*mirrorapi.NodeReport, error) {
+// report describes the partitions that this node leads. isComplete is false while some of them are not open.
+func (h *Host) report(m *mirrorstate.Mirror) (r *mirrorapi.NodeReport, isComplete bool, err error) {
 	topics, err := mirrorstate.Topics(h.options.Meta.View(), m.Name)
-	r := &mirrorapi.NodeReport{Partitions: map[string][]mirrorapi.Partition{}}
+	r = &mirrorapi.NodeReport{Partitions: map[string][]mirrorapi.Partition{}}
+	isComplete = true
 	var copier *mirrorfetch.Copier
 	w, runs := h.workers.Get(m.Name)
 	if runs {
@@ -35,7 +39,7 @@ func (h *Host) report(m *mirrorstate.Mirror) (*mirrorapi.NodeReport, error) {
 		if t.State == partition.Promoted {
 			continue
 		}
-		h.eachLed(t, func(log *partition.Log) {
+		areOpen := h.eachLed(t, func(log *partition.Log) {
 			at := log.Offsets()
 			p := mirrorapi.Partition{Index: log.Index(), State: mirrorapi.Starting, End: at.HighWatermark, SourceEnd: -1}
 			p.Copied = at.HighWatermark - at.LogStart
@@ -49,8 +53,9 @@ func (h *Host) report(m *mirrorstate.Mirror) (*mirrorapi.NodeReport, error) {
 			}
 			r.Partitions[t.Name] = append(r.Partitions[t.Name], withStoredState(p, m, t))
 		})
+		isComplete = isComplete && areOpen
 	}
-	return r, err
+	return r, isComplete, err
 }
 
 func openTransactions(log *partition.Log) (open int) {
@@ -83,16 +88,6 @@ func withStoredState(p mirrorapi.Partition, m *mirrorstate.Mirror, t *mirrorstat
 		p.Reason = ""
 	}
 	return p
-}
-
-// peer sends requests to one node.
-type peer struct {
-	host *Host
-	node int32
-}
-
-func (p peer) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return p.host.options.Request(ctx, p.node, req)
 }
 
 // gather merges the answers of all running nodes to NodeStatus or NodeSeal. A node that fails adds a problem.
@@ -134,7 +129,7 @@ func (h *Host) ask(ctx context.Context, node int32, req *mirrorapi.Request) (*mi
 	if node == h.options.Env.NodeID {
 		return h.Handle(ctx, req)
 	}
-	return mirrorapi.Call(ctx, peer{host: h, node: node}, req)
+	return mirrorapi.Call(ctx, h.options.Peer(node), req)
 }
 
 func (h *Host) describeAll(ctx context.Context) (*mirrorapi.Response, error) {
@@ -196,16 +191,81 @@ func worse(a, b string) string {
 	return byUrgency[max(slices.Index(byUrgency, a), slices.Index(byUrgency, b))]
 }
 
+// describeJob finds what no node would report: the partitions without a leader.
+func (h *Host) describeJob(ctx context.Context, view *meta.State, name string) (jobs.Description, error) {
+	job := jobs.OfCluster(ctx, name)
+	m, err := mirrorstate.GetMirror(view, name)
+	switch {
+	case err != nil:
+		return job, err
+	case m.Promoted:
+		job.Status.State = jobapi.Done
+		return job, nil
+	case m.Paused:
+		job.Status.State = jobapi.Paused
+		return job, nil
+	}
+	topics, err := mirrorstate.Topics(view, name)
+	hosted := h.options.Backend.Topics()
+	for _, t := range topics {
+		topic, exists := hosted.ByID(t.ID)
+		if !exists || t.State == partition.Promoted {
+			continue
+		}
+		for i, p := range topic.Partitions {
+			if p.Leader < 0 {
+				job.Status = jobs.Failing("partition %d of topic %q has no leader here", i, t.Name)
+				return job, err
+			}
+		}
+	}
+	return job, err
+}
+
+// observe sums up this node's report. The lag is known only while each of its partitions is being copied.
+func (h *Host) observe(w *worker) jobapi.Status {
+	r, isComplete, err := h.report(w.mirror)
+	if err != nil {
+		return jobs.Failing("%v", err)
+	}
+	var lag int64
+	for _, topic := range slices.Sorted(maps.Keys(r.Partitions)) {
+		for _, p := range r.Partitions[topic] {
+			if isFailing(p) && p.Reason != "" {
+				return jobs.Failing("partition %d of topic %q: %s", p.Index, topic, p.Reason)
+			}
+			lag += p.Lag
+			isComplete = isComplete && p.State != mirrorapi.Starting && !isFailing(p)
+		}
+	}
+	status := jobapi.Status{State: jobapi.Starting}
+	if isComplete {
+		status.State = jobapi.Running
+	}
+	if len(r.Problems) > 0 {
+		status = jobs.Failing("%.1000s", strings.Join(abridge(r.Problems, reasonsShown), "; "))
+	}
+	if isComplete && !w.mirror.Promoted {
+		status.Records = &lag
+	}
+	return status
+}
+
+// isFailing reports whether a partition is not copied although nobody has paused it.
+func isFailing(p mirrorapi.Partition) bool {
+	return p.State == mirrorapi.Failing || (p.State == mirrorapi.Paused && p.Reason != "")
+}
+
 // states is for the metrics.
 func (h *Host) states() (all []observe.MirrorState) {
 	mirrors, _ := mirrorstate.Mirrors(h.options.Meta.View()) // Reconcile logs the error
 	for _, m := range mirrors {
-		r, _ := h.report(m)
+		r, _, _ := h.report(m)
 		s := observe.MirrorState{Name: m.Name, Problems: len(r.Problems), Lags: map[string]int64{}}
 		for topic, partitions := range r.Partitions {
 			for _, p := range partitions {
 				s.Lags[topic] += p.Lag
-				if p.State == mirrorapi.Failing || (p.State == mirrorapi.Paused && p.Reason != "") {
+				if isFailing(p) {
 					s.Failing++
 				}
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/schema/registry"
 	"github.com/tidemark-io/tidemark/internal/security/sealing"
@@ -38,8 +39,8 @@ type Options struct {
 	Replicas int16
 	// PinStorage adds the default storage for a new topic to its settings, unless that is the disk or they conflict with it.
 	PinStorage func(name string, overrides map[string]string, level meta.Level) map[string]string
-	// Request sends a request to another node.
-	Request func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error)
+	// Peer reaches another node.
+	Peer func(node int32) kmsg.Requestor
 	// Dial connects to the Kafka listener of this cluster that has the address, or else to this node, with the rights of a node.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Propagate waits until other nodes have applied a change.
@@ -50,15 +51,15 @@ type Options struct {
 type Host struct {
 	options Options
 	metrics observe.MirrorCounters
-	workers *supervisor.Supervisor[string, *worker]
+	workers *jobs.Runner[string, *worker]
 }
 
 // New returns a host that runs nothing before [Host.Reconcile].
 func New(o Options) *Host {
 	h := &Host{options: o}
-	h.workers = supervisor.New[string, *worker](supervisor.Options{
+	h.workers = jobs.NewRunner(o.Env.NodeID, supervisor.Options{
 		Log: o.Env.Log, Backoff: backoff.Policy{Min: time.Second, Max: time.Minute},
-	})
+	}, jobs.Kind[string, *worker]{Name: "mirror", Assign: h.assign, Start: h.start, Describe: h.describeJob, Observe: h.observe})
 	h.metrics = observe.Mirrors(o.Env.Reg, h.states)
 	return h
 }
@@ -66,33 +67,42 @@ func New(o Options) *Host {
 // Reconcile starts and stops mirrors as the metadata says, and waits until those that it stopped copy nothing more. It is a
 // reconcile.Func.
 func (h *Host) Reconcile(ctx context.Context, view *meta.State) error {
-	mirrors, err := mirrorstate.Mirrors(view)
-	if err != nil {
-		return err
-	}
-	byName := map[string]*mirrorstate.Mirror{}
-	wanted := map[string]uint64{}
-	for _, m := range mirrors {
-		byName[m.Name] = m
-		if !m.Paused && (!m.Promoted || m.WatchesSource) {
-			wanted[m.Name] = m.Version
-		}
-	}
-	err = h.workers.Reconcile(wanted, func(name string, job *supervisor.Job) (*worker, error) {
-		return newWorker(h, byName[name], job), nil
-	})
-	err = errors.Join(err, h.workers.WaitStopped(ctx))
+	err := errors.Join(h.workers.Reconcile(ctx, view), h.workers.WaitStopped(ctx))
 	if err != nil || h.manager(view) != h.options.Env.NodeID {
 		return err
 	}
-	return h.forgetDeleted(ctx, view, byName)
+	return h.forgetDeleted(ctx, view)
+}
+
+// Jobs returns the mirrors as jobs.
+func (h *Host) Jobs() jobs.Source { return h.workers }
+
+func (h *Host) assign(view *meta.State) (map[string]jobs.Assignment, error) {
+	mirrors, err := mirrorstate.Mirrors(view)
+	assigned := map[string]jobs.Assignment{}
+	for _, m := range mirrors {
+		isIdle := m.Paused || (m.Promoted && !m.WatchesSource)
+		assigned[m.Name] = jobs.Assignment{Version: m.Version, Owner: h.manager(view), OnAllNodes: true, Idle: isIdle}
+	}
+	return assigned, err
+}
+
+func (h *Host) start(view *meta.State, name string, job *supervisor.Job) (*worker, error) {
+	m, err := mirrorstate.GetMirror(view, name)
+	if err != nil {
+		return nil, err
+	}
+	return newWorker(h, m, job), nil
 }
 
 // forgetDeleted removes the records of topics that are gone, once their mirror is too.
-func (h *Host) forgetDeleted(ctx context.Context, view *meta.State, mirrors map[string]*mirrorstate.Mirror) error {
+func (h *Host) forgetDeleted(ctx context.Context, view *meta.State) error {
 	topics, err := mirrorstate.AllTopics(view)
 	for _, t := range topics {
-		if mirrors[t.Mirror] == nil && t.Partitions(view) == 0 {
+		if t.Partitions(view) > 0 {
+			continue
+		}
+		if m, unreadable := mirrorstate.GetMirror(view, t.Mirror); m == nil && unreadable == nil {
 			err = errors.Join(err, t.Delete(ctx, h.options.Meta))
 		}
 	}

@@ -55,7 +55,7 @@ func (h *Host) Handle(ctx context.Context, req *mirrorapi.Request) (resp *mirror
 		resp.Mirrors = make([]mirrorapi.Mirror, 1)
 		resp.Mirrors[0], err = h.describe(ctx, m)
 	case mirrorapi.NodeStatus:
-		resp.Node, err = h.report(m)
+		resp.Node, _, err = h.report(m)
 	case mirrorapi.NodeSeal:
 		resp.Node, err = h.seal(ctx, m)
 	case mirrorapi.Pause:

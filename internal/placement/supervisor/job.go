@@ -7,7 +7,9 @@ import (
 	"maps"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -38,6 +40,10 @@ func (f Failure) Unwrap() error { return f.Err }
 type Job struct {
 	options Options
 	done    chan struct{}
+	started atomic.Bool
+
+	restarts       *restarts
+	restartsItself atomic.Bool
 
 	mu      sync.Mutex
 	log     *slog.Logger
@@ -62,7 +68,7 @@ func NewJob(o Options) *Job {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Job{options: o, done: make(chan struct{}), log: o.Log, failing: map[string]*failingPart{}}
+	return &Job{options: o, done: make(chan struct{}), restarts: &restarts{}, log: o.Log, failing: map[string]*failingPart{}}
 }
 
 // Label adds attributes, such as the job's name, to what the job logs, and returns that logger.
@@ -75,6 +81,9 @@ func (j *Job) Label(args ...any) *slog.Logger {
 
 // Done is closed when the job's worker has returned for the last time.
 func (j *Job) Done() <-chan struct{} { return j.done }
+
+// HasStarted reports whether a supervisor has begun to run the job's worker, which waits for its predecessor until then.
+func (j *Job) HasStarted() bool { return j.started.Load() }
 
 // Now returns the time of the job's clock.
 func (j *Job) Now() time.Time { return j.options.Clock.Now() }
@@ -90,13 +99,29 @@ func (j *Job) Try(ctx context.Context, part string, f func(context.Context) erro
 }
 
 // Retry repeats [Job.Try] with backoff until f succeeds or ctx ends. It calls f at least once. A long-running f resets the
-// backoff by reporting nil for its part whenever it makes progress.
+// backoff by reporting nil for its part whenever it works. If it keeps failing again after that, without [Job.Progress], the part
+// stays failing.
 func (j *Job) Retry(ctx context.Context, part string, f func(context.Context) error) {
-	for j.Try(ctx, part, f) != nil {
+	for {
+		err := j.Try(ctx, part, f)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if j.isFirstError(part) {
+			j.restarts.add(part, err, j.Now())
+		}
 		if !j.Wait(ctx, j.Backoff(part), nil) {
 			return
 		}
 	}
+}
+
+// isFirstError reports whether a part has failed once since it last worked.
+func (j *Job) isFirstError(part string) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	state := j.failing[part]
+	return state != nil && state.count == 1
 }
 
 // Every repeats [Job.Try] until ctx ends, with a pause of interval after each call, whatever its result.
@@ -170,30 +195,47 @@ func (j *Job) Backoff(part string) time.Duration {
 	return min(max(state.retryAt.Sub(j.Now()), 0), 2*j.options.Backoff.Max)
 }
 
-// Failure returns the reported error of a part, or nil.
+// Failure returns the error of a part among [Job.Failures], or nil.
 func (j *Job) Failure(part string) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	state := j.failing[part]
-	if state == nil {
-		return nil
+	if state := j.failing[part]; state != nil && state.reported != nil {
+		return state.reported
 	}
-	return state.reported
+	return j.restarts.failures(j.Now())[part].Err
 }
 
-// Failures returns the reported failures, ordered by part, so that one of the whole job comes first.
+// Failures returns the reported failures and the parts that keep restarting. They are ordered by part, so that one of the whole job
+// comes first.
 func (j *Job) Failures() []Failure {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	var failures []Failure
-	for _, part := range slices.Sorted(maps.Keys(j.failing)) {
-		state := j.failing[part]
+	byPart := j.restarts.failures(j.Now())
+	for part, state := range j.failing {
 		if state.reported != nil {
-			failures = append(failures, Failure{Part: part, Err: state.reported, Since: state.since})
+			byPart[part] = Failure{Part: part, Err: state.reported, Since: state.since}
 		}
 	}
-	return failures
+	return slices.SortedFunc(maps.Values(byPart), func(a, b Failure) int { return strings.Compare(a.Part, b.Part) })
 }
+
+// Summarize explains the first of some failures and names the others, which mostly have the same cause. It returns "" for none.
+func Summarize(failures []Failure) string {
+	if len(failures) == 0 {
+		return ""
+	}
+	text := shorten(failures[0].Error())
+	if failures[0].Part == Whole || len(failures) == 1 {
+		return text
+	}
+	var others []string
+	for _, f := range failures[1:] {
+		others = append(others, f.Part)
+	}
+	return text + " (also failing: " + shorten(strings.Join(others, ", ")) + ")"
+}
+
+func shorten(text string) string { return strings.ToValidUTF8(fmt.Sprintf("%.1000s", text), "\uFFFD") }
 
 // Guard calls f, and turns a panic into an error after logging its stack. Background work decodes users' data, and libraries
 // such as arrow-go panic on input that they do not expect. Every goroutine that a worker starts needs Guard or [Job.Try].

@@ -1,4 +1,4 @@
-// Package supervisor runs the background jobs of a node: ingestions, the rounds of lakes, and mirrors.
+// Package supervisor runs the workers of a node's background jobs.
 //
 // It chooses the node that owns a job, keeps one worker for each job, and retries with backoff. A job consists of parts, such as
 // partitions, buckets or topics. A failure or panic holds up only the part that has it, and is reported under that part's name.
@@ -6,7 +6,7 @@
 // Ownership is advisory. Two nodes can run a job at once while their metadata differs, so what a worker stores must be
 // conditional or repeatable.
 //
-// Supervisor.mu is taken before Job.mu, and neither is held while a worker runs.
+// Supervisor.mu is taken before Job.mu, and that before restarts.mu. None is held while a worker runs.
 package supervisor
 
 import (
@@ -76,23 +76,28 @@ func (s *Supervisor[K, W]) Reconcile(wanted map[K]uint64, create func(K, *Job) (
 	if s.closed {
 		return nil
 	}
+	replaced := map[K]*Job{}
 	for key, running := range s.current {
 		version, isWanted := wanted[key]
 		if !isWanted || version != running.version {
+			replaced[key] = running.job
 			s.stopLocked(key)
 		}
 	}
 	var errs []error
 	for key, version := range wanted {
 		if s.current[key] == nil {
-			errs = append(errs, s.startLocked(key, version, create))
+			errs = append(errs, s.startLocked(key, version, replaced[key], create))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (s *Supervisor[K, W]) startLocked(key K, version uint64, create func(K, *Job) (W, error)) error {
+func (s *Supervisor[K, W]) startLocked(key K, version uint64, replaced *Job, create func(K, *Job) (W, error)) error {
 	job := NewJob(s.options)
+	if replaced != nil && replaced.restartsItself.Load() { // after a change by somebody else, the job starts afresh
+		job.restarts = replaced.restarts
+	}
 	worker, err := create(key, job)
 	if err != nil {
 		return err
@@ -103,12 +108,28 @@ func (s *Supervisor[K, W]) startLocked(key K, version uint64, create func(K, *Jo
 	s.current[key] = started
 	go func() {
 		if predecessor != nil {
-			<-predecessor.job.done
+			job.awaitPredecessor(predecessor.job)
 		}
+		job.started.Store(true)
 		job.Retry(ctx, Whole, worker.Run)
 		s.finish(key, started)
 	}()
 	return nil
+}
+
+// stopTime is how long a worker may take to stop before its successor is failing.
+const stopTime = time.Minute
+
+func (j *Job) awaitPredecessor(predecessor *Job) {
+	late := time.NewTimer(stopTime)
+	defer late.Stop()
+	select {
+	case <-predecessor.done:
+	case <-late.C:
+		j.Report(Whole, errors.New("its previous worker does not stop"))
+		<-predecessor.done
+		j.Report(Whole, nil)
+	}
 }
 
 // finish marks a worker as returned. One that ended by itself stays current, so that its version is not started again.
@@ -134,13 +155,19 @@ func (s *Supervisor[K, W]) stopLocked(key K) {
 
 // Get returns the current worker of a job, which may still be waiting for its predecessor.
 func (s *Supervisor[K, W]) Get(key K) (worker W, found bool) {
+	worker, _, found = s.Find(key)
+	return worker, found
+}
+
+// Find is [Supervisor.Get] that also returns the worker's job.
+func (s *Supervisor[K, W]) Find(key K) (worker W, job *Job, found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	running, found := s.current[key]
 	if !found {
-		return worker, false
+		return worker, nil, false
 	}
-	return running.worker, true
+	return running.worker, running.job, true
 }
 
 // Workers returns the current workers, in no particular order.

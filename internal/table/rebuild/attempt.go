@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -136,6 +137,10 @@ func (a *attempt) report(ctx context.Context) {
 	if a.filler != nil {
 		next.Done = a.filler.progress()
 		next.Total = max(a.total.Load(), next.Done)
+	}
+	if next.Done > a.status.Done {
+		a.worker.job.Progress(next.Done, false)
+		a.worker.job.Report(supervisor.Whole, nil)
 	}
 	if reason := a.waiting.Load(); reason != nil {
 		next.Waiting = *reason

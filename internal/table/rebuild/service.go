@@ -19,10 +19,13 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // concurrentRebuilds is how many rebuilds and checks share a node's memory. Further ones wait.
@@ -60,43 +63,80 @@ type Service struct {
 	o          Options
 	ingestions Ingestions
 	memory     *budget.Budget
-	workers    *supervisor.Supervisor[meta.TableID, *worker]
+	workers    *jobs.Runner[meta.TableID, *worker]
 }
 
 // New returns a service that runs nothing until [Service.Connect] and [Service.Reconcile] are called.
 func New(o Options) *Service {
-	workers := supervisor.New[meta.TableID, *worker](supervisor.Options{
+	s := &Service{o: o, memory: o.Pool.NewBudget(o.MemoryBytes)}
+	s.workers = jobs.NewRunner(o.NodeID, supervisor.Options{
 		Clock:        supervisor.Clock{Now: o.Now},
 		Log:          o.Log,
 		Backoff:      backoff.Policy{Min: 100 * time.Millisecond, Max: 10 * time.Second},
 		Transient:    func(error) bool { return true },
 		TransientFor: 30 * time.Second,
-	})
-	return &Service{o: o, memory: o.Pool.NewBudget(o.MemoryBytes), workers: workers}
+	}, jobs.Kind[meta.TableID, *worker]{Name: "rebuild", Assign: s.assign, Start: s.start, Describe: s.describeJob})
+	return s
 }
 
 // Connect gives the service the ingestions, which depend on it in turn.
 func (s *Service) Connect(ingestions Ingestions) { s.ingestions = ingestions }
 
+// Jobs returns the rebuilds as jobs.
+func (s *Service) Jobs() jobs.Source { return s.workers }
+
 // Reconcile starts and stops workers, so that this node runs its rebuilds as the metadata defines them.
-func (s *Service) Reconcile(_ context.Context, view *meta.State) error {
-	wanted := map[meta.TableID]uint64{}
+func (s *Service) Reconcile(ctx context.Context, view *meta.State) error {
+	return s.workers.Reconcile(ctx, view)
+}
+
+func (s *Service) assign(view *meta.State) (map[meta.TableID]jobs.Assignment, error) {
+	assigned := map[meta.TableID]jobs.Assignment{}
 	for id, version := range recordVersions(view) {
-		if supervisor.Owner(view, s.o.NodeID, supervisor.IngestionRank(fmt.Sprint("rebuild/", id))) != s.o.NodeID {
-			continue
-		}
-		wanted[id] = version
 		if _, exists := view.TableByID(id); !exists { // a new worker removes the record
-			wanted[id] = 0
+			version = 0
 		}
+		owner := supervisor.Owner(view, s.o.NodeID, supervisor.IngestionRank(fmt.Sprint("rebuild/", id)))
+		assigned[id] = jobs.Assignment{Version: version, Owner: owner}
 	}
-	return s.workers.Reconcile(wanted, func(id meta.TableID, job *supervisor.Job) (*worker, error) {
-		r, err := loadRecord(view, id)
-		if err != nil {
-			return nil, err
-		}
-		return &worker{service: s, o: &s.o, record: r, job: job, log: job.Label("rebuild", r.Name)}, nil
-	})
+	return assigned, nil
+}
+
+func (s *Service) start(view *meta.State, id meta.TableID, job *supervisor.Job) (*worker, error) {
+	r, err := loadRecord(view, id)
+	if err != nil {
+		return nil, err
+	}
+	return &worker{service: s, o: &s.o, record: r, job: job, log: job.Label("rebuild", r.Name)}, nil
+}
+
+// describeJob names a rebuild as its table is named now. One that is done remains a job until it has dropped the old table.
+func (s *Service) describeJob(ctx context.Context, view *meta.State, id meta.TableID) (jobs.Description, error) {
+	r, err := loadRecord(view, id)
+	if err != nil {
+		return jobs.Description{}, err
+	}
+	name := r.Name
+	old, exists := view.TableByID(id)
+	if exists {
+		name = s.o.Catalog.RightsName(old.Name)
+	}
+	now, err := s.describe(ctx, name, r)
+	if err != nil {
+		return jobs.Description{}, err
+	}
+	job := jobs.OfTopics(ctx, name, name)
+	job.Unlisted = !exists || r.Reason == Cancelled
+	job.Status.Reason = now.Reason
+	switch {
+	case r.State == protocol.RebuildDone:
+		job.Status.State = jobapi.Done
+	case r.State == protocol.RebuildStopped:
+		job.Status.State = jobapi.Stopped
+	case now.Total > 0:
+		job.Status.Records = new(now.Total - now.Done)
+	}
+	return job, nil
 }
 
 // Close stops the workers and waits for them, or until ctx ends.

@@ -44,6 +44,9 @@ var allowedImports = map[string][]string{
 	"internal/placement/isr":       nil,
 	"internal/placement":           {"internal/placement/isr", "meta"},
 
+	"internal/placement/jobapi": {"internal/kafka/tagcall"},
+	"internal/placement/jobs":   {"internal/placement/jobapi", "internal/placement/supervisor", "internal/security/auth", "meta"},
+
 	"internal/security/userlist":    {"internal/security/auth"},
 	"internal/security/pending":     nil,
 	"internal/security/quota":       nil,
@@ -55,7 +58,7 @@ var allowedImports = map[string][]string{
 	"internal/topic/tier": {"batch", "internal/base/readcache", "kafkalog", "meta", "objstore", "partition", "topicconfig", "vfs"},
 	"admin":               {"internal/security/auth", "internal/security/pending"},
 	"broker": {
-		"internal/mirror/mirrorapi", "internal/topic/moveapi", "internal/topic/producerapi",
+		"internal/mirror/mirrorapi", "internal/placement/jobapi", "internal/topic/moveapi", "internal/topic/producerapi",
 		"batch", "coordinator", "internal/group/assignor", "internal/security/auth", "internal/group/consumergroup", "internal/group/groupconfig",
 		"internal/placement/isr", "internal/security/pending", "internal/security/quota", "internal/group/share", "internal/group/txn", "partition", "topicconfig",
 	},

@@ -9,8 +9,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/kafka/tagcall"
 )
 
 // Tag is the tagged field that holds a [Request] or a [Status]. Apache Kafka ignores it.
@@ -68,23 +69,8 @@ type Status struct {
 
 // Call sends a request to a server and returns its answer, or the error that it holds.
 func Call(ctx context.Context, server kmsg.Requestor, req Request) (Status, error) {
-	encoded, err := json.Marshal(req)
-	if err != nil {
-		return Status{}, err
-	}
-	carrier := kmsg.NewPtrDescribeClusterRequest()
-	carrier.UnknownTags.Set(Tag, encoded)
-	answer, err := carrier.RequestWith(ctx, server)
-	if err != nil {
-		return Status{}, err
-	}
 	var status *Status
-	err = kerr.ErrorForCode(answer.ErrorCode)
-	answer.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == Tag {
-			err = json.Unmarshal(value, &status)
-		}
-	})
+	err := tagcall.CallJSON(ctx, server, Tag, req, &status)
 	switch {
 	case err != nil:
 		return Status{}, err

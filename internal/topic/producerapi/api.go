@@ -5,16 +5,15 @@ package producerapi
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/kafka/tagcall"
 )
 
 // Tag is the tagged field that holds a topic's name in the request, and a JSON list of [Slow] in the response. Apache Kafka ignores
@@ -50,27 +49,11 @@ func Fetch(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail) ([]S
 	errs := make([]error, len(leaders))
 	var asking sync.WaitGroup
 	for i, node := range leaders {
-		asking.Go(func() { found[i], errs[i] = ask(ctx, client.Broker(int(node)), topic.Topic) })
+		asking.Go(func() { errs[i] = tagcall.Call(ctx, client.Broker(int(node)), Tag, []byte(topic.Topic), &found[i]) })
 	}
 	asking.Wait()
 	all := slices.Concat(found...)
 	compare := func(a, b Slow) int { return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host)) }
 	slices.SortFunc(all, compare)
 	return slices.CompactFunc(all, func(a, b Slow) bool { return compare(a, b) == 0 }), errors.Join(errs...)
-}
-
-func ask(ctx context.Context, server kmsg.Requestor, topic string) (slow []Slow, err error) {
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.UnknownTags.Set(Tag, []byte(topic))
-	resp, err := req.RequestWith(ctx, server)
-	if err != nil {
-		return nil, err
-	}
-	err = kerr.ErrorForCode(resp.ErrorCode)
-	resp.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == Tag {
-			err = json.Unmarshal(value, &slow)
-		}
-	})
-	return slow, err
 }

@@ -9,10 +9,12 @@ package topicmove
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/service"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/movestate"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -47,27 +49,22 @@ type Options struct {
 // Host is the moves of a node. It is safe for concurrent use.
 type Host struct {
 	options Options
-	workers *supervisor.Supervisor[meta.TopicID, *worker]
+	workers *jobs.Runner[meta.TopicID, *worker]
 }
 
 // New returns a host that copies nothing before [Host.Reconcile].
 func New(o Options) *Host {
-	return &Host{options: o, workers: supervisor.New[meta.TopicID, *worker](supervisor.Options{
+	h := &Host{options: o}
+	h.workers = jobs.NewRunner(o.Env.NodeID, supervisor.Options{
 		Log: o.Env.Log, Backoff: backoff.Policy{Min: 20 * time.Millisecond, Max: time.Second},
 		Transient: func(error) bool { return true }, TransientFor: 5 * time.Second, // a bucket that opens, a change of leaders
-	})}
+	}, jobs.Kind[meta.TopicID, *worker]{Name: "move", Assign: h.assign, Start: h.startWorker, Describe: h.describeJob})
+	return h
 }
 
 // Reconcile keeps one worker for each move. It is a reconcile.Func.
 func (h *Host) Reconcile(ctx context.Context, view *meta.State) error {
-	wanted := map[meta.TopicID]uint64{}
-	for topic := range movestate.Topics(view) {
-		wanted[topic.ID] = 1
-	}
-	err := h.workers.Reconcile(wanted, func(id meta.TopicID, job *supervisor.Job) (*worker, error) {
-		topic, _ := view.TopicByID(id)
-		return &worker{options: &h.options, id: id, job: job, log: job.Label("moving", topic.Name)}, nil
-	})
+	err := h.workers.Reconcile(ctx, view)
 	if !h.options.manages(view) {
 		return err
 	}
@@ -75,13 +72,45 @@ func (h *Host) Reconcile(ctx context.Context, view *meta.State) error {
 	return errors.Join(err, failed)
 }
 
+// Jobs returns the moves as jobs.
+func (h *Host) Jobs() jobs.Source { return h.workers }
+
+func (h *Host) assign(view *meta.State) (map[meta.TopicID]jobs.Assignment, error) {
+	assigned := map[meta.TopicID]jobs.Assignment{}
+	for topic := range movestate.Topics(view) {
+		assigned[topic.ID] = jobs.Assignment{Owner: h.options.manager(view), OnAllNodes: true}
+	}
+	return assigned, nil
+}
+
+func (h *Host) startWorker(view *meta.State, id meta.TopicID, job *supervisor.Job) (*worker, error) {
+	topic, _ := view.TopicByID(id)
+	return &worker{options: &h.options, id: id, job: job, log: job.Label("moving", topic.Name)}, nil
+}
+
+func (h *Host) describeJob(ctx context.Context, view *meta.State, id meta.TopicID) (jobs.Description, error) {
+	topic, _ := view.TopicByID(id)
+	status, err := h.status(view, topic.Name)
+	job := jobs.OfTopics(ctx, topic.Name, topic.Name)
+	job.MayRead = job.MayDescribe // its problems quote no records
+	if len(status.Problems) > 0 {
+		job.Status = jobs.Failing("%s", strings.Join(status.Problems, "; "))
+	}
+	if status.Unreported == 0 {
+		job.Status.Records = new(max(status.Total-status.Copied, 0))
+	}
+	return job, err
+}
+
 // Close stops copying and waits for that, or for the end of ctx. The next leaders go on.
 func (h *Host) Close(ctx context.Context) error { return h.workers.Close(ctx) }
 
-// manages reports whether this node takes the steps of moves. Two may do so for a moment, since the steps are conditional.
-func (o *Options) manages(view *meta.State) bool {
-	return supervisor.Owner(view, o.Env.NodeID, supervisor.LowestActiveID) == o.Env.NodeID
+// manager returns the node that takes the steps of moves. Two may do so for a moment, since the steps are conditional.
+func (o *Options) manager(view *meta.State) int32 {
+	return supervisor.Owner(view, o.Env.NodeID, supervisor.LowestActiveID)
 }
+
+func (o *Options) manages(view *meta.State) bool { return o.manager(view) == o.Env.NodeID }
 
 func (o *Options) propose(ctx context.Context, commands ...meta.Command) ([]meta.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

@@ -33,7 +33,7 @@ func (h *Host) Handle(ctx context.Context, req moveapi.Request) (moveapi.Status,
 	if req.Action != moveapi.Describe {
 		h.options.Propagate(ctx)
 	}
-	return h.status(req.Topic)
+	return h.status(h.options.Meta.View(), req.Topic)
 }
 
 var errDeleted = errors.New("it was deleted")
@@ -78,8 +78,7 @@ func (h *Host) cancel(ctx context.Context, id meta.TopicID) error {
 	return nil
 }
 
-func (h *Host) status(name string) (moveapi.Status, error) {
-	view := h.options.Meta.View()
+func (h *Host) status(view *meta.State, name string) (moveapi.Status, error) {
 	topic, exists := view.Topic(name)
 	if !exists {
 		return moveapi.Status{}, fmt.Errorf("topic %q: %w", name, errDeleted)

@@ -93,17 +93,21 @@ func (w *worker) round(ctx context.Context, view *meta.State) error {
 	}
 
 	report := movestate.Report{Node: w.options.Env.NodeID, Move: move.Version, Table: table.ID}
+	var copied int64
 	for i, c := range w.cursors {
 		if reason, diverged := errors.AsType[divergence](errs[i]); diverged {
 			w.log.Warn("the move begins again", "partition", c.index, "reason", string(reason))
+			w.job.Restarting(supervisor.Whole, errs[i])
 			_, err := w.options.propose(ctx, meta.DropTable{Table: table.ID}) // which is refused after the switch
 			return err
 		}
 		w.job.Report(c.part(), errs[i])
 		progress := c.progress
+		copied += progress.Copied
 		progress.Ready = progress.Ready && errs[i] == nil
 		report.Partitions = append(report.Partitions, progress)
 	}
+	w.job.Progress(copied, false)
 	w.cursors = slices.Concat(w.cursors[served:], w.cursors[:served])
 	if w.backlog && !move.Fenced && allReady(report) {
 		return w.upload(ctx)

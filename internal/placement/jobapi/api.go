@@ -1,0 +1,105 @@
+// Package jobapi holds the record that all kinds of background job share, and the request that lists them: JSON in a tagged field of
+// DescribeCluster.
+package jobapi
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/kafka/tagcall"
+)
+
+// Tag is the tagged field that holds a [Request] or a [Response]. Apache Kafka ignores it.
+const Tag = 0x544d50
+
+// State is the state of a job of any kind.
+type State string
+
+// The states of a job.
+const (
+	Running  State = "running"  // its node has confirmed that it works, or has nothing to do
+	Starting State = "starting" // it has not begun to work yet
+	Done     State = "done"     // it has finished, and its record remains
+	Unknown  State = "unknown"  // a node that runs it could not be asked
+	Failing  State = "failing"  // it is retried, or waits for a person
+	Paused   State = "paused"   // by a user
+	Stopped  State = "stopped"  // it has ended unfinished, and changed nothing
+)
+
+// States returns all states. Where the sources of a job's status differ, the later state applies.
+func States() []State { return []State{Running, Starting, Done, Unknown, Failing, Paused, Stopped} }
+
+// IsProblem reports whether a job in the state keeps a cluster from being called healthy.
+func (s State) IsProblem() bool { return s == Failing || s == Unknown }
+
+// Lag is how far a job's output is behind its source. A field is nil if it was not measured.
+type Lag struct {
+	// Records counts the offsets or rows that the output lacks.
+	Records *int64 `json:"lag_records,omitempty"`
+	// Ms is the time since the output was last known to be complete.
+	Ms *int64 `json:"lag_ms,omitempty"`
+}
+
+// Status is what the metadata, or one node, knows about a job.
+type Status struct {
+	State State `json:"state"`
+	// Reason says why the job fails, or what it waits for. It may quote records.
+	Reason string `json:"reason,omitempty"`
+	Lag
+}
+
+// Job is the record of one job.
+type Job struct {
+	Kind string `json:"kind"`
+	Name string `json:"name"`
+	// Node runs the job, or is -1 if none can. For a job that runs on all nodes, it is the one that coordinates them.
+	Node int32 `json:"node"`
+	Status
+}
+
+// Request asks for the jobs of the cluster.
+type Request struct {
+	// ProblemsOnly leaves out the jobs whose state is no problem, and measures no lag.
+	ProblemsOnly bool `json:"problems_only,omitempty"`
+	// Local is set between nodes, and needs ClusterAction. It asks only for the workers of the node, once that has applied the entry
+	// Index of the metadata log.
+	Local bool   `json:"local,omitempty"`
+	Index uint64 `json:"index,omitempty"`
+}
+
+// List has the jobs that a caller may describe, ordered by kind and name.
+type List struct {
+	Jobs []Job `json:"jobs"`
+	// HiddenProblems counts the other jobs whose state is a problem. It is 0 unless the caller may describe the cluster.
+	HiddenProblems int `json:"hidden_problems,omitempty"`
+	// Stale is set if the answering node could not confirm that its metadata is current, so that jobs may be missing.
+	Stale bool `json:"stale,omitempty"`
+}
+
+// Response is the answer to a [Request].
+type Response struct {
+	Error string `json:"error,omitempty"`
+	List  *List  `json:"list,omitempty"`
+	// Workers answers a local request, by the kind and key of each job.
+	Workers map[string]Status `json:"workers,omitempty"`
+}
+
+// ErrUnsupported says that a server ignored the request.
+var ErrUnsupported = errors.New("listing jobs needs Tidemark 0.6.0 or later")
+
+// Call sends a request to a server and returns its answer, or the error that it holds.
+func Call(ctx context.Context, server kmsg.Requestor, req Request) (*Response, error) {
+	var resp *Response
+	err := tagcall.CallJSON(ctx, server, Tag, req, &resp)
+	switch {
+	case err != nil:
+		return nil, err
+	case resp == nil || (resp.Error == "" && resp.List == nil && !req.Local):
+		return nil, ErrUnsupported
+	case resp.Error != "":
+		return nil, errors.New(resp.Error)
+	}
+	return resp, nil
+}

@@ -1,0 +1,181 @@
+// Package jobs runs and lists the background jobs of all kinds.
+//
+// A [Kind] says which jobs the metadata defines and which node runs each. From that, a [Runner] keeps this node's workers, and a
+// [Lister] lists the jobs of the whole cluster. A job's record combines its definition with the answers of the nodes that run it.
+// Records are made on request and never stored, so a job costs nothing here while nobody asks.
+package jobs
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// Kind defines one kind of job, whose keys have the type K. Its functions must be safe for concurrent use.
+type Kind[K comparable, W supervisor.Worker] struct {
+	// Name is a singular noun, as in "ingestion".
+	Name string
+	// Assign returns all jobs of the cluster. It runs after every change of the metadata, so it should be cheap.
+	Assign func(*meta.State) (map[K]Assignment, error)
+	// Start returns the worker of a job. It must not block or call the runner.
+	Start func(*meta.State, K, *supervisor.Job) (W, error)
+	// Describe returns what the metadata says about a job, without I/O. The context has the caller's session.
+	Describe func(context.Context, *meta.State, K) (Description, error)
+
+	// Observe, if not nil, returns a worker's status without I/O. Otherwise that is [StatusOf] its failures.
+	Observe func(W) jobapi.Status
+	// Measure, if not nil, returns a worker's lag. It may call other nodes, and returns when the context ends.
+	Measure func(context.Context, W) jobapi.Lag
+}
+
+// Assignment says where a job runs.
+type Assignment struct {
+	// Version changes whenever the worker must be replaced.
+	Version uint64
+	// Owner is the node that runs the job, or [supervisor.NoOwner].
+	Owner int32
+	// OnAllNodes gives the job a worker on every node. Owner then coordinates them.
+	OnAllNodes bool
+	// Idle means that the job needs no worker now. It is listed from its description alone.
+	Idle bool
+}
+
+func (a Assignment) runsOn(node int32) bool { return !a.Idle && (a.OnAllNodes || a.Owner == node) }
+
+// Description is what the metadata says about a job, and what the caller may know of it.
+type Description struct {
+	Name string
+	// Status may have an empty State, which leaves that to the workers. A Lag here replaces theirs.
+	Status jobapi.Status
+	// Unlisted marks a record that only remains to be cleaned up. It is listed only if that fails.
+	Unlisted bool
+	// MayDescribe lets the caller see the job, and MayRead its reason too, which may quote records.
+	MayDescribe, MayRead bool
+}
+
+// OfTopics returns the description of a job that is as visible as all of some topics or tables. Its reasons quote only the first.
+func OfTopics(ctx context.Context, name, first string, others ...string) Description {
+	isHidden := func(topic string) bool { return !auth.Allowed(ctx, auth.Describe, auth.Topic(topic)) }
+	return Description{
+		Name:        name,
+		MayDescribe: !isHidden(first) && !slices.ContainsFunc(others, isHidden),
+		MayRead:     auth.Allowed(ctx, auth.Read, auth.Topic(first)),
+	}
+}
+
+// OfCluster returns the description of a job that is as visible as the cluster, with its reasons.
+func OfCluster(ctx context.Context, name string) Description {
+	isAllowed := auth.Allowed(ctx, auth.Describe, auth.Cluster())
+	return Description{Name: name, MayDescribe: isAllowed, MayRead: isAllowed}
+}
+
+// Failing returns the status of a job that fails for a reason.
+func Failing(format string, args ...any) jobapi.Status {
+	return jobapi.Status{State: jobapi.Failing, Reason: fmt.Sprintf(format, args...)}
+}
+
+// StatusOf returns the status of a worker that has some failures, or none.
+func StatusOf(failures []supervisor.Failure) jobapi.Status {
+	if len(failures) == 0 {
+		return jobapi.Status{State: jobapi.Running}
+	}
+	return Failing("%s", supervisor.Summarize(failures))
+}
+
+// Runner keeps one node's workers of a kind. It is safe for concurrent use.
+type Runner[K comparable, W supervisor.Worker] struct {
+	*supervisor.Supervisor[K, W]
+	kind Kind[K, W]
+	node int32
+}
+
+// NewRunner returns a runner that runs nothing until [Runner.Reconcile] is called. The caller must close it.
+func NewRunner[K comparable, W supervisor.Worker](node int32, o supervisor.Options, kind Kind[K, W]) *Runner[K, W] {
+	return &Runner[K, W]{Supervisor: supervisor.New[K, W](o), kind: kind, node: node}
+}
+
+// Reconcile starts and stops workers, so that the node runs its jobs as the metadata defines them. It does not wait for them.
+func (r *Runner[K, W]) Reconcile(_ context.Context, view *meta.State) error {
+	assigned, err := r.kind.Assign(view)
+	if err != nil {
+		return err
+	}
+	wanted := map[K]uint64{}
+	for key, a := range assigned {
+		if a.runsOn(r.node) {
+			wanted[key] = a.Version
+		}
+	}
+	return r.Supervisor.Reconcile(wanted, func(key K, job *supervisor.Job) (W, error) { return r.kind.Start(view, key, job) })
+}
+
+// Source is a [Runner] of any kind, for a [Lister].
+type Source interface {
+	kindName() string
+	jobs(*meta.State) ([]definedJob, error)
+}
+
+type measureFunc = func(context.Context) jobapi.Lag
+
+// definedJob is a job of any kind.
+type definedJob struct {
+	kind string
+	// id is the same on all nodes.
+	id         string
+	assignment Assignment
+	describe   func(context.Context) Description
+	// observe returns the status of this node's worker. measure is nil if there is no worker, or no lag to measure.
+	observe func() (status jobapi.Status, measure measureFunc)
+}
+
+func (r *Runner[K, W]) kindName() string { return r.kind.Name }
+
+func (r *Runner[K, W]) jobs(view *meta.State) ([]definedJob, error) {
+	assigned, err := r.kind.Assign(view)
+	if err != nil {
+		return nil, fmt.Errorf("listing each %s: %w", r.kind.Name, err)
+	}
+	all := make([]definedJob, 0, len(assigned))
+	for key, a := range assigned {
+		all = append(all, definedJob{
+			kind: r.kind.Name, id: fmt.Sprint(r.kind.Name, "/", key), assignment: a,
+			describe: func(ctx context.Context) Description { return r.describe(ctx, view, key) },
+			observe:  func() (jobapi.Status, measureFunc) { return r.observe(key) },
+		})
+	}
+	return all, nil
+}
+
+// describe lists a definition that cannot be read as failing, since no worker can start from it either.
+func (r *Runner[K, W]) describe(ctx context.Context, view *meta.State, key K) Description {
+	d, err := r.kind.Describe(ctx, view, key)
+	if err != nil {
+		d = OfCluster(ctx, fmt.Sprint(key))
+		d.Status = Failing("%v", err)
+	}
+	return d
+}
+
+func (r *Runner[K, W]) observe(key K) (status jobapi.Status, measure measureFunc) {
+	w, job, found := r.Find(key)
+	switch {
+	case !found:
+		return jobapi.Status{State: jobapi.Starting}, nil
+	case r.kind.Observe != nil:
+		status = r.kind.Observe(w)
+	default:
+		status = StatusOf(job.Failures())
+	}
+	if status.State == jobapi.Running && !job.HasStarted() {
+		status.State = jobapi.Starting
+	}
+	if r.kind.Measure != nil {
+		measure = func(ctx context.Context) jobapi.Lag { return r.kind.Measure(ctx, w) }
+	}
+	return status, measure
+}

@@ -1,0 +1,308 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/base/parallel"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+const (
+	catchUpTimeout = 2 * time.Second
+	// answerTimeout is how long a node may take to report its workers. It measures their lags for at most measureTimeout.
+	answerTimeout          = 4 * time.Second
+	measureTimeout         = 2 * time.Second
+	concurrentMeasurements = 16
+)
+
+const hiddenReason = "(shown to those who may read its source)"
+
+var errStarting = errors.New("the node is starting")
+
+// Metadata is the metadata log.
+type Metadata interface {
+	View() *meta.State
+	CatchUp(context.Context) error
+	WaitApplied(ctx context.Context, index uint64) (*meta.State, error)
+}
+
+// Lister lists the jobs of a cluster. It is safe for concurrent use.
+type Lister struct {
+	node    int32
+	meta    Metadata
+	peer    func(node int32) kmsg.Requestor
+	sources atomic.Pointer[[]Source]
+}
+
+// NewLister returns a lister that refuses requests until [Lister.Open] is called. peer reaches another node with a node's rights.
+func NewLister(node int32, metadata Metadata, peer func(node int32) kmsg.Requestor) *Lister {
+	return &Lister{node: node, meta: metadata, peer: peer}
+}
+
+// Open gives the lister all kinds of job at once, so that no list lacks one.
+func (l *Lister) Open(sources ...Source) { l.sources.Store(&sources) }
+
+// Handle answers a client or another node. The caller's session comes from the context.
+func (l *Lister) Handle(ctx context.Context, req jobapi.Request) (*jobapi.Response, error) {
+	if !req.Local {
+		list, err := l.List(ctx, req.ProblemsOnly)
+		return &jobapi.Response{List: list}, err
+	}
+	if err := auth.Authorize(ctx, auth.ClusterAction, auth.Cluster()); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	view, err := l.meta.WaitApplied(ctx, req.Index)
+	if err != nil {
+		return nil, err
+	}
+	defined, err := l.defined(view)
+	return &jobapi.Response{Workers: l.observe(ctx, defined, req.ProblemsOnly)}, err
+}
+
+// List returns the jobs that the caller may describe. It asks each node that runs some once. The jobs of a node that does not
+// answer are in the state [jobapi.Unknown].
+func (l *Lister) List(ctx context.Context, problemsOnly bool) (*jobapi.List, error) {
+	list := &jobapi.List{Jobs: []jobapi.Job{}, Stale: l.catchUp(ctx) != nil}
+	view := l.meta.View()
+	defined, err := l.defined(view)
+	if err != nil {
+		return nil, err
+	}
+	answers := l.ask(ctx, view, defined, problemsOnly)
+	for _, job := range defined {
+		d := job.describe(ctx)
+		var reported []jobapi.Status
+		for _, node := range l.nodesOf(view, job.assignment) {
+			reported = append(reported, answers[node].statusOf(job.id))
+		}
+		status := combine(d.Status, reported)
+		isProblem := status.State.IsProblem()
+		switch {
+		case !isProblem && (problemsOnly || d.Unlisted):
+		case d.MayDescribe:
+			if status.Reason != "" && status.State != jobapi.Unknown && !d.MayRead {
+				status.Reason = hiddenReason
+			}
+			list.Jobs = append(list.Jobs, jobapi.Job{Kind: job.kind, Name: d.Name, Node: job.assignment.Owner, Status: status})
+		case isProblem && auth.Allowed(ctx, auth.Describe, auth.Cluster()):
+			list.HiddenProblems++
+		}
+	}
+	slices.SortFunc(list.Jobs, func(a, b jobapi.Job) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name)) })
+	return list, nil
+}
+
+// Count reports how many of this node's jobs are in each state, without I/O. A job that no running node has counts on every node.
+func (l *Lister) Count(report func(kind, state string, jobs int)) {
+	view := l.meta.View()
+	defined, err := l.defined(view)
+	if err != nil {
+		return
+	}
+	counts := map[string]map[jobapi.State]int{}
+	for _, source := range *l.sources.Load() {
+		counts[source.kindName()] = map[jobapi.State]int{}
+	}
+	for _, job := range defined {
+		var reported []jobapi.Status
+		absent := l.absence(view, job.assignment.Owner)
+		switch a := job.assignment; {
+		case a.runsOn(l.node):
+			status, _ := job.observe()
+			reported = append(reported, status)
+		case absent != nil && !a.Idle:
+			reported = append(reported, *absent)
+		case a.Owner != l.node:
+			continue
+		}
+		d := job.describe(context.Background())
+		if state := combine(d.Status, reported).State; !d.Unlisted || state.IsProblem() {
+			counts[job.kind][state]++
+		}
+	}
+	for kind, byState := range counts {
+		for _, state := range jobapi.States() {
+			report(kind, string(state), byState[state])
+		}
+	}
+}
+
+func (l *Lister) catchUp(ctx context.Context) error {
+	if !l.meta.View().Clustered() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	return l.meta.CatchUp(ctx)
+}
+
+func (l *Lister) defined(view *meta.State) (all []definedJob, err error) {
+	sources := l.sources.Load()
+	if sources == nil {
+		return nil, errStarting
+	}
+	for _, source := range *sources {
+		some, err := source.jobs(view)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, some...)
+	}
+	return all, nil
+}
+
+// nodesOf returns the nodes that should have a worker for a job.
+func (l *Lister) nodesOf(view *meta.State, a Assignment) []int32 {
+	if a.Idle {
+		return nil
+	}
+	nodes := []int32{a.Owner}
+	if a.OnAllNodes {
+		for b := range view.Brokers() {
+			if b.Alive() && b.ID != a.Owner {
+				nodes = append(nodes, b.ID)
+			}
+		}
+	}
+	return nodes
+}
+
+// absence returns the status of a node's jobs if the metadata shows that it cannot be asked, and otherwise nil.
+func (l *Lister) absence(view *meta.State, node int32) *jobapi.Status {
+	if node == supervisor.NoOwner {
+		return new(Failing("no node can run it"))
+	}
+	if b, known := view.Broker(node); node != l.node && (!known || !b.Alive()) {
+		return &jobapi.Status{State: jobapi.Unknown, Reason: fmt.Sprintf("node %d is not running", node)}
+	}
+	return nil
+}
+
+// answer is what a node has reported about its workers.
+type answer struct {
+	workers map[string]jobapi.Status
+	// failure, if not nil, is the status of all its jobs.
+	failure *jobapi.Status
+}
+
+func (a *answer) statusOf(id string) jobapi.Status {
+	if a.failure != nil {
+		return *a.failure
+	}
+	if status, found := a.workers[id]; found {
+		return status
+	}
+	return jobapi.Status{State: jobapi.Starting} // the job has just moved, or only problems were asked for
+}
+
+// ask returns the answers of all nodes that should have workers.
+func (l *Lister) ask(ctx context.Context, view *meta.State, defined []definedJob, problemsOnly bool) map[int32]*answer {
+	answers := map[int32]*answer{}
+	for _, job := range defined {
+		for _, node := range l.nodesOf(view, job.assignment) {
+			if answers[node] == nil {
+				answers[node] = &answer{failure: l.absence(view, node)}
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	var asking sync.WaitGroup
+	for node, a := range answers {
+		switch {
+		case a.failure != nil:
+		case node == l.node:
+			asking.Go(func() { a.workers = l.observe(ctx, defined, problemsOnly) })
+		default:
+			asking.Go(func() {
+				resp, err := jobapi.Call(ctx, l.peer(node), jobapi.Request{ProblemsOnly: problemsOnly, Local: true, Index: view.Index()})
+				if err != nil {
+					a.failure = &jobapi.Status{State: jobapi.Unknown, Reason: fmt.Sprintf("node %d cannot be asked: %v", node, err)}
+					return
+				}
+				a.workers = resp.Workers
+			})
+		}
+	}
+	asking.Wait()
+	return answers
+}
+
+// observe returns the statuses of this node's workers by id. A lag that is not measured in time stays unknown.
+func (l *Lister) observe(ctx context.Context, defined []definedJob, problemsOnly bool) map[string]jobapi.Status {
+	type measurement struct {
+		id      string
+		measure measureFunc
+		lag     jobapi.Lag
+	}
+	var measurements []measurement
+	workers := map[string]jobapi.Status{}
+	for _, job := range defined {
+		if !job.assignment.runsOn(l.node) {
+			continue
+		}
+		status, measure := job.observe()
+		if !problemsOnly || status.State.IsProblem() {
+			workers[job.id] = status
+		}
+		if !problemsOnly && measure != nil {
+			measurements = append(measurements, measurement{id: job.id, measure: measure})
+		}
+	}
+	ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), measureTimeout)
+	defer cancel()
+	_ = parallel.Each(ctx, len(measurements), concurrentMeasurements, func(i int) { // the error is that of ctx
+		measurements[i].lag = measurements[i].measure(ctx)
+	})
+	for _, m := range measurements {
+		status := workers[m.id]
+		status.Lag = m.lag
+		workers[m.id] = status
+	}
+	return workers
+}
+
+// combine returns a job's status from that in the metadata and those of its workers. The lag of several workers is known only if
+// each one's is.
+func combine(stored jobapi.Status, reported []jobapi.Status) jobapi.Status {
+	order := jobapi.States()
+	status := stored
+	status.State = cmp.Or(status.State, jobapi.Running)
+	var lag jobapi.Lag
+	for i, r := range reported {
+		switch {
+		case !slices.Contains(order, r.State): // a later release has added it
+			r = jobapi.Status{State: jobapi.Unknown, Reason: fmt.Sprintf("a node reports the state %q", r.State)}
+		case r.State == status.State:
+			status.Reason = cmp.Or(status.Reason, r.Reason)
+		}
+		if slices.Index(order, r.State) > slices.Index(order, status.State) {
+			status.State = r.State
+			status.Reason = r.Reason
+		}
+		switch {
+		case i == 0:
+			lag = r.Lag
+		case lag.Records != nil && r.Records != nil:
+			lag = jobapi.Lag{Records: new(*lag.Records + *r.Records)}
+		default:
+			lag = jobapi.Lag{}
+		}
+	}
+	status.Lag = cmp.Or(stored.Lag, lag)
+	return status
+}
