@@ -80,7 +80,7 @@ cuts: ## 100 power cuts of the whole server under load, others each time; CUTS=1
 	NODE_POWER_CUTS=$(CUTS) NODE_POWER_CUTS_SEED=$(CUTS_SEED) $(GO) test -count=1 -timeout 3h -run PowerCutsUnderLoad ./node/
 
 ext4: ## power cuts of a real ext4; needs root and a loop device
-	./scripts/ext4.sh --must
+	./scripts/ext4.sh
 
 starts: ## a start after kill -9 with 128 GiB of records, of which it reads the active segments; takes 2 GiB of a disk
 	./scripts/starts.sh

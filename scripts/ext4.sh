@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Cuts the power of a real ext4 in an image under a whole server, records and metadata alike. Needs root, mkfs.ext4 and a loop
-# device that can be mounted; without them it says so and exits with 0, or with 75 when called as 'ext4.sh --must'.
+# device that can be mounted; without them it says that it was skipped, and exits with 75.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -17,8 +17,7 @@ mounts() {
 }
 
 if ! mounts; then
-	echo "power cuts of a real ext4: NOT RUN, they need root, mkfs.ext4 and a loop device that can be mounted"
-	[[ ${1:-} != --must ]] || exit 75
-	exit 0
+	echo "power cuts of a real ext4: SKIPPED, they need root, mkfs.ext4 and a loop device that can be mounted"
+	exit 75
 fi
 go test -count=1 -tags disable_grpc_modules,ext4 -run Ext4 ./node/

@@ -114,8 +114,8 @@ step tests "all tests, race detector" "3 times" env CGO_ENABLED=1 go test -race 
 step models "model tests" "$CHECKS runs each" models
 step fuzz "fuzzing, every target" "$FUZZTIME each" make fuzz FUZZTIME="$FUZZTIME"
 step cuts "power cuts of the whole server under load" "$POWER_CUTS" cuts
-step starts "a start after kill -9, 100 partitions of 20 sealed segments" "64 MiB each" ./scripts/starts.sh --must
-step ext4 "power cuts of a real ext4, in an image" "all" ./scripts/ext4.sh --must
+step starts "a start after kill -9, 100 partitions of 20 sealed segments" "64 MiB each" ./scripts/starts.sh
+step ext4 "power cuts of a real ext4, in an image" "all" ./scripts/ext4.sh
 step kills "kill -9 of the process under load; of a server whose groups rebalance" "$KILL_ROUNDS; 2 x ${GROUP_KILLS:-10}" kills
 step wal "the write-ahead log of streams against its model" "$WAL_RUNS" wal
 step streams "streams in processes that are killed, and overtaken; lives of an engine" "$STREAM_KILLS; $TAKEOVERS; $LIVES" streams

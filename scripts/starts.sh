@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Kills a server with 100 partitions of 20 sealed segments of 64 MiB each, and holds the bytes that its next start reads against
-# its active segments. The partitions share the sealed files, so that it takes 2 GiB of a disk. Without as much space it says so
-# and ends with 0, and with 75 when it is called as 'starts.sh --must'.
+# its active segments. The partitions share the sealed files, so that it takes 2 GiB of a disk. Without as much space it says that it
+# was skipped, and exits with 75.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -18,5 +18,5 @@ for dir in "${TMPDIR:-/tmp}" .; do
 		exit
 	fi
 done
-echo "a start at full size: NOT RUN, it needs 4 GiB of free space on a disk"
-[[ ${1:-} != --must ]] || exit 75
+echo "a start at full size: SKIPPED, it needs 4 GiB of free space on a disk"
+exit 75

@@ -23,7 +23,7 @@ const storesVariable = "TIDEMARK_TEST_STORES"
 func TestStoresOfTheEnvironmentPassTheSuite(t *testing.T) {
 	urls := strings.Fields(os.Getenv(storesVariable))
 	if len(urls) == 0 {
-		t.Logf("%s is not set: no bucket to run against", storesVariable)
+		t.Skipf("%s is not set: no bucket to run against", storesVariable)
 	}
 	for _, url := range urls {
 		scheme, _, _ := strings.Cut(url, ":")
