@@ -55,6 +55,27 @@ install_kafka() {
 	stamp "$lib.stamp" "$here/kafka/pom.xml"
 }
 
+# archive_kafka_classes: a JVM maps the parsed classes from this archive, which halves the processor time of its start. It ignores an
+# archive that another JVM made, or that was made of other files.
+archive_kafka_classes() {
+	local lib=$cache/kafka jar
+	fresh "$lib.jsa.stamp" "$here/kafka/pom.xml" <(java -version 2>&1) && return
+	echo "interop setup: an archive of Kafka's classes"
+	rm -rf "$lib.jsa" "$lib.jsa.stamp" "$lib.classes"
+	mkdir "$lib.classes"
+	printf '%s\n' process.roles=broker,controller node.id=1 controller.listener.names=CONTROLLER "log.dirs=$lib.classes/data" \
+		listeners=PLAINTEXT://127.0.0.1:1,CONTROLLER://127.0.0.1:2 controller.quorum.bootstrap.servers=127.0.0.1:2 >"$lib.classes/settings"
+	# Formatting a directory opens no port, and loads most of the libraries that the broker and the tools share.
+	quietly java -XX:TieredStopAtLevel=1 "-XX:DumpLoadedClassList=$lib.classes/list" -cp "$lib/*" \
+		kafka.tools.StorageTool format -t dGlkZW1hcmstaW50ZXJvcA --standalone -c "$lib.classes/settings"
+	for jar in "$lib"/kafka{_,-clients,-server,-metadata,-raft,-storage,-tools}*.jar; do
+		jar tf "$jar" | sed -n 's/\.class$//p' >>"$lib.classes/list"
+	done
+	quietly java -Xshare:dump "-XX:SharedClassListFile=$lib.classes/list" "-XX:SharedArchiveFile=$lib.jsa" -cp "$lib/*"
+	rm -rf "$lib.classes"
+	stamp "$lib.jsa.stamp" "$here/kafka/pom.xml" <(java -version 2>&1)
+}
+
 # install_java_clients: every version of clients.txt in a directory of its own.
 install_java_clients() {
 	local lib=$cache/java-clients
@@ -250,6 +271,7 @@ for tool in go cc java mvn python3 node npm; do
 	command -v "$tool" >/dev/null || { echo "interop setup: $tool is not installed" >&2; exit 1; }
 done
 install_kafka
+archive_kafka_classes
 install_java_clients
 install_python venv requirements.txt
 install_python venv-older requirements-older.txt

@@ -57,7 +57,7 @@ func (in Install) check() error {
 
 // Java returns a command that runs a main class of Apache Kafka or of its tools in a small JVM.
 func (in Install) Java(class string, args ...string) *exec.Cmd {
-	return in.java(smallJVM, class, args)
+	return in.java(in.kafkaJVM(), class, args)
 }
 
 func (in Install) java(jvm []string, class string, args []string) *exec.Cmd {
@@ -66,6 +66,11 @@ func (in Install) java(jvm []string, class string, args []string) *exec.Cmd {
 
 // smallJVM is for programs that come and go.
 var smallJVM = []string{"-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"}
+
+// kafkaJVM is smallJVM with the archive of classes that setup.sh made. The class path must begin with Kafka's libraries.
+func (in Install) kafkaJVM() []string {
+	return slices.Concat(smallJVM, []string{"-XX:SharedArchiveFile=" + in.Path("kafka.jsa"), "-Xlog:cds*=off"})
+}
 
 // JavaClients returns the versions of Kafka's Java client that are installed separately, in the order of
 // kafka/clients.txt: oldest first.
@@ -77,13 +82,18 @@ func (in Install) JavaClients() ([]string, error) {
 // JavaClient returns a command that runs a class of a directory with one version of Kafka's Java client, or with that of
 // the broker and the tools if the version is empty.
 func (in Install) JavaClient(version, classes, class string, args ...string) *exec.Cmd {
-	path := classes + string(filepath.ListSeparator) + in.javaClient(version)
-	return exec.Command("java", slices.Concat(smallJVM, []string{"-cp", path, class}, args)...)
+	jvm := smallJVM
+	if version == "" {
+		jvm = in.kafkaJVM()
+	}
+	path := in.javaClient(version) + string(filepath.ListSeparator) + classes
+	return exec.Command("java", slices.Concat(jvm, []string{"-cp", path, class}, args)...)
 }
 
 // CompileJava compiles one of the files in peers/ into a directory, against one version of Kafka's Java client.
 func (in Install) CompileJava(version, file, dir string) error {
-	out, err := exec.Command("javac", "-cp", in.javaClient(version), "-d", dir, filepath.Join(in.module, "peers", file)).CombinedOutput()
+	javac := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-cp", in.javaClient(version), "-d", dir, in.Peer(file))
+	out, err := javac.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("server: %s with the Java client %s: %w\n%s", file, version, err, out)
 	}

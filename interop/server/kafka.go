@@ -81,7 +81,7 @@ func NewKafka(in Install, o KafkaOptions) (*Server, error) {
 	if out, err := format.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("kafka: format: %w\n%s", err, out)
 	}
-	jvm := smallJVM
+	jvm := in.kafkaJVM()
 	if o.Heap != "" {
 		jvm = []string{"-Xms" + o.Heap, "-Xmx" + o.Heap}
 	}
