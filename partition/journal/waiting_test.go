@@ -133,10 +133,18 @@ func TestAJournalThatDoesNotSayWhatWaitsIsPutBackOnlyWhereALogEnds(t *testing.T)
 func TestOfThousandsOfPartitionsThoseThatCannotBeToldApartWaitTogether(t *testing.T) {
 	const marks = 3808
 	m := newFS(t)
+	// A replay lists the directory of each file, so each partition gets its own, as on a server.
+	recordFile := func(p int32) string { return fmt.Sprintf("data/p%d/records", p) }
+	options := func(m vfs.FS) journal.ReplayOptions {
+		o := options(m)
+		o.Find = func(k journal.Key, _ int64) (string, bool) { return recordFile(k.Partition), true }
+		return o
+	}
 	w := journal.NewWriter(journal.Options{FS: m, Dir: "data", Bytes: 4 << 20})
 	var entries []journal.Entry
 	for p := range int32(marks + 2) {
 		entries = append(entries, piece(p, 0, "x"))
+		require.NoError(t, m.MkdirAll(fmt.Sprintf("data/p%d", p)))
 		write(t, m, recordFile(p), "")
 	}
 	addRound(t, w, entries...)
