@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -195,6 +196,7 @@ func TestALogWhoseBytesTheVolumeLostIsNamed(t *testing.T) {
 
 // The power goes at each change that the closing makes, and a random part of what was not synced survives.
 func TestAPowerCutWhileManyLogsAreClosedLosesNothingThatWasSynced(t *testing.T) {
+	sample := nightly.NewSample(t, 3)
 	const logs = 40 // so many that the young ones among them are synced together
 	run := func(cut int, seed uint64) (changes int) {
 		f := newFleetOf(t, logs, func(i int) int { return i % 10 % 5 * (i % 10 / 5) }) // most are young
@@ -233,6 +235,9 @@ func TestAPowerCutWhileManyLogsAreClosedLosesNothingThatWasSynced(t *testing.T) 
 	total := run(-1, 0)
 	require.Greater(t, total, 40)
 	for cut := range total {
+		if sample.Omits() {
+			continue
+		}
 		run(cut, uint64(cut))
 	}
 }

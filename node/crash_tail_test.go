@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -24,6 +25,7 @@ const (
 )
 
 func TestF03_ATornLastBatchIsCutAndSaidAndNothingElseHappens(t *testing.T) {
+	sample := nightly.NewSample(t, 4)
 	m := machine(t)
 	var log said
 	m.Config.Log = slog.New(slog.NewTextHandler(&log, nil))
@@ -43,6 +45,9 @@ func TestF03_ATornLastBatchIsCutAndSaidAndNothingElseHappens(t *testing.T) {
 	for size := ends[3] - 1; size >= 0; size-- {
 		if size > 0 && size < ends[2] && size%17 != 0 {
 			continue // every byte of the last batch, some of the others, and none
+		}
+		if sample.Omits() {
+			continue
 		}
 		m.FS = left.CrashClean()
 		f, err := m.FS.Open(ordersLog, vfs.ReadWrite)

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 	"github.com/tidemark-io/tidemark/internal/topic/moveapi"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -61,7 +62,7 @@ type sentBatch struct {
 func TestAMovedTopicShowsWhatItDidOnDiskAndWhatAnObjectTopicDoes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		seeds, _ := strconv.Atoi(os.Getenv("TIDEMARK_MOVE_SEEDS"))
-		for seed := range max(seeds, 12) {
+		for seed := range max(seeds, nightly.Count(6, 12)) {
 			t.Log("seed", seed)
 			c := node.Config{RetentionCheck: modelCheck, ProducerCheck: 24 * time.Hour} // the disk would forget the backfill's producer
 			c.Cleaner.Backoff = modelCheck

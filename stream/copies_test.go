@@ -123,6 +123,7 @@ func (t *twin) isWhole() {
 // that. The original, idle since, does everything that could harm: it has rows to upload, objects to compact under ids that
 // the other one has given out too, and objects to delete that the other one still reads.
 func TestF45_ACopyThatTookOverIsNotHarmedByTheIdleOriginal(t *testing.T) {
+	t.Parallel()
 	for name, harm := range map[string]func(original *twin) error{
 		"upload": func(original *twin) error {
 			err := original.Upload(original.Context())
@@ -161,6 +162,7 @@ func TestF45_ACopyThatTookOverIsNotHarmedByTheIdleOriginal(t *testing.T) {
 // TestF45_OfTwoCopiesThatOpenTheSameEpochOneGoesOn: the file was copied after a clean stop, and both are opened under the same
 // epoch. The one that appends first has the log; the other one, whatever it does next, harms nothing and ends.
 func TestF45_OfTwoCopiesThatOpenTheSameEpochOneGoesOn(t *testing.T) {
+	t.Parallel()
 	for name, next := range map[string]func(t *twin) error{
 		"append": func(t *twin) error {
 			s := t.openStream(t.Engine, t.bench.streams[0])

@@ -568,6 +568,7 @@ func TestF08_APausedWriterAcknowledgesNothingAfterATakeover(t *testing.T) {
 // more that it was taken over. But the last proof that it has of its epoch has become too old by then: longer than that fences
 // are kept.
 func TestF34_FencesDoNotDependOnWhatTheCleanerLeaves(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.config.GCGrace = 0
 	b.maxPutAge = 10 * time.Second // the child keeps proofs younger than that, however busy the machine is

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 )
 
 // buildUnfenced builds a server whose leaders shrink their in-sync sets without the metadata log's consent. The change is a
@@ -34,6 +35,7 @@ func buildUnfenced(t *testing.T) string {
 }
 
 func TestLedgerFailsWhenFencingIsSwitchedOff(t *testing.T) {
+	nightly.Only(t)
 	f := prepare(t, Options{Binary: buildUnfenced(t), Proxied: true, Args: []string{
 		"--broker.session.timeout.ms=15s", "--replica.lag.time.max.ms=5s", "--auto.leader.rebalance.enable=false",
 	}}).startAll()

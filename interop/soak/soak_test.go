@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/tableclient"
 )
@@ -76,6 +77,7 @@ func start(t *testing.T, settings []string) *soak {
 }
 
 func TestEverythingLevelsOffAndExpiredRowsLeaveTheStore(t *testing.T) {
+	nightly.Only(t)
 	t.Parallel()
 	s := start(t, settings)
 	s.run(workloads, gauges)

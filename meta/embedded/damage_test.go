@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/embedded"
 )
@@ -60,12 +61,16 @@ func requireNamesFile(t *testing.T, err error, path string) {
 }
 
 func TestF13_ChangedBytesAreRefusedOrChangeNothing(t *testing.T) {
+	sample := nightly.NewSample(t, 5)
 	path, want := writtenLog(t)
 	whole, err := os.ReadFile(path)
 	require.NoError(t, err)
 	copyPath := filepath.Join(t.TempDir(), "meta.db")
 	refused := 0
 	for off := 0; off < len(whole); off += step(off) {
+		if sample.Omits() {
+			continue
+		}
 		damaged := append([]byte{}, whole...)
 		damaged[off] ^= 1 << (off % 8)
 		require.NoError(t, os.WriteFile(copyPath, damaged, 0o600))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -18,9 +19,13 @@ const crashPoints = 25
 // A power cut at any moment leaves a target that serves nothing of the import, or all of it, or does not start; and the
 // same import, run again, comes to its end.
 func TestAPowerCutAtAnyMomentIsFollowedByTheSameImport(t *testing.T) {
+	sample := nightly.NewSample(t, 3)
 	for _, how := range []How{Copy, Link, Move} {
 		calls := callsOf(t, how)
 		for i := range crashPoints {
+			if sample.Omits() {
+				continue
+			}
 			at := (calls*i + calls/2) / crashPoints
 			t.Run(fmt.Sprintf("%s, call %d of %d", how, at, calls), func(t *testing.T) {
 				m := newMachine(t)

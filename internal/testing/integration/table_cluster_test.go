@@ -62,6 +62,7 @@ func TestTable_AnyNodeTakesPlainWritesReadsAndLookups(t *testing.T) {
 }
 
 func TestTable_ClientsFollowLeadersThroughFailuresAndRestarts(t *testing.T) {
+	t.Parallel()
 	nodes := startTableCluster(t)
 	ctx := nodes[0].ctx
 	load, err := ledger.StartTables(ctx, ledger.TableOptions{Addrs: []string{nodes[0].address}, Table: "t", Buckets: 3, Writers: 2})

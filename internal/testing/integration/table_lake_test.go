@@ -58,6 +58,7 @@ func (f trapped) after(name string, err error) error {
 }
 
 func TestTable_EachSnapshotIsAPrefixOfTheLogWhereverARoundIsKilled(t *testing.T) {
+	t.Parallel()
 	machines := nodetest.NewCluster(t, 3)
 	nodetest.ShareStore(machines)
 	var armed atomic.Pointer[trap]

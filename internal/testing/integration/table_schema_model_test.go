@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -411,12 +412,18 @@ func runSchemaModel(t *testing.T, nodes []*tableFixture, seed uint64, keyed bool
 }
 
 func TestTable_RandomSchemaChangesAmongLiveWritersFollowersAndLookups(t *testing.T) {
+	t.Parallel()
+	sample := nightly.NewSample(t, 3)
 	for seed := range uint64(6) {
+		if sample.Omits() {
+			continue
+		}
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runSchemaModel(t, []*tableFixture{startTables(t)}, seed, seed%2 == 0) })
 	}
 }
 
 func TestTable_RandomSchemaChangesThroughAnyNodeOfACluster(t *testing.T) {
+	t.Parallel()
 	nodes := startTableCluster(t)
 	for seed := range uint64(2) {
 		runSchemaModel(t, nodes, 100+seed, seed == 0)

@@ -18,6 +18,7 @@ import (
 )
 
 func TestTable_AnyNodeRepairsAndPurgesATableThatAllNodesLead(t *testing.T) {
+	t.Parallel()
 	const schema, secret = "k int64, v string", "0qX7vZp1LkW9"
 	machines := nodetest.NewCluster(t, 3)
 	nodetest.ShareStore(machines)

@@ -15,6 +15,7 @@ import (
 )
 
 func TestTxn_TransactionsStayAtomicWhileEachNodeFailsInTurn(t *testing.T) {
+	t.Parallel()
 	nodetest.OnEachStorage(t, func(t *testing.T, storage nodetest.Storage) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()

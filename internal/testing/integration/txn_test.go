@@ -116,6 +116,7 @@ func (r *txnRig) await(state string) {
 }
 
 func TestTxn_TransactionsStayAtomicThroughPowerCuts(t *testing.T) {
+	t.Parallel()
 	nodetest.OnEachStorage(t, func(t *testing.T, storage nodetest.Storage) {
 		r := newTxnRig(t, storage)
 		load := ledger.StartTransactions(ledger.TxnOptions{Addrs: []string{r.Addr()}, Topic: "t", Partitions: 6, Writers: 6})

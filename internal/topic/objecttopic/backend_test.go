@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
 	"github.com/tidemark-io/tidemark/internal/table/tablet/tablettest"
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 	"github.com/tidemark-io/tidemark/internal/topic/inflate"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
@@ -110,7 +111,11 @@ func (f *fixture) records(maxBytes int) []batch.Record {
 }
 
 func TestRecordsAndLookupsMatchAModelThroughCrashes(t *testing.T) {
+	sample := nightly.NewSample(t, 2)
 	for seed := range uint64(6) {
+		if sample.Omits() {
+			continue
+		}
 		f, random, model := newFixture(t), rand.New(rand.NewPCG(seed, 0)), []batch.Record{}
 		field := func() []byte { return [][]byte{nil, {}, bytes.Repeat([]byte{0xfe}, random.IntN(300))}[random.IntN(3)] }
 		f.reached = meta.LevelRecovery
