@@ -11,7 +11,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(GOFLAGS) $(shell ./scripts/goflags.sh)
 
 .PHONY: build demo cluster release cross test race race-build compat compat-api compat-servers compat-upgrade cuts ext4 starts lint docs
-.PHONY: setup interop interop-build peers bench bench-kafka bench-flusher nightly fuzz clean
+.PHONY: setup interop interop-build repeat vulnerabilities peers bench bench-kafka bench-flusher nightly fuzz clean
 
 build: ## bin/tidemark, static
 	@test -e bin/tidemark || echo 'Building bin/tidemark. With empty caches that takes three to eight minutes on two cores, and the compiler prints nothing meanwhile.'
@@ -32,12 +32,20 @@ cross: ## type-checks the other platforms
 release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit file, dashboard; VERSION=v1.2.3
 	GO='$(GO)' ./scripts/release.sh '$(or $(VERSION),$(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/tidemark/command/version.go))'
 
-test: ## unit, property, fault and crash tests
-	$(GO) test -timeout 20m ./...
+# Many tests wait, so more of them run at a time than there are cores. The packages that take longest start first, so that they do not
+# end alone.
+CORES := $(shell getconf _NPROCESSORS_ONLN)
+LONGEST := ./internal/testing/integration ./node ./stream ./cmd/tidemark/command
+
+test: ## unit, property, fault and crash tests; NIGHTLY=1 runs long sweeps whole, and not a sample
+	$(GO) test -p $$(($(CORES) + 2)) -parallel $$(($(CORES) + 2)) -timeout 30m $(LONGEST) ./...
+
+repeat: build setup ## the tests that are new since the commit BASE, REPEATS times each
+	./scripts/repeat.sh
 
 # The packages that share state between goroutines, the slowest first so that they do not end alone on one core. Those that only
-# call them, such as the commands, run under the race detector in `make nightly`.
-RACE_PACKAGES := ./internal/testing/integration ./node ./stream ./stream/internal/cache ./stream/internal/wal ./tableclient \
+# call them, and the tests of whole nodes, run under the race detector in `make nightly`.
+RACE_PACKAGES := ./stream ./stream/internal/cache ./stream/internal/wal ./tableclient \
 	./kafkalog ./internal/kafka/filecache ./internal/kafka/index ./partition ./broker ./coordinator/runner ./meta ./objstore ./internal/ingest \
 	./internal/lake/lakehost ./internal/mirror/mirrorfetch ./internal/placement/reconcile ./internal/placement/supervisor \
 	./internal/schema/registry \
@@ -46,20 +54,17 @@ RACE_PACKAGES := ./internal/testing/integration ./node ./stream ./stream/interna
 	$(addprefix ./internal/table/,flightlimit kvtablet logstats rebuild storecatalog streamhost tableservice tablet tablethost)
 
 # Exhaustive sweeps of files and bytes, and tests of other processes: slow under the race detector, which has little to find there.
-RACE_SKIP := DecodingNeverTakesMore|FiveThousandTopics|ChangedBytesAreRefused|WithAnyByteChanged|TheRealProcess|ADamagedFileOfAnyKind
+RACE_SKIP := DecodingNeverTakesMore|FiveThousandTopics|ChangedBytesAreRefused|WithAnyByteChanged
 RACE_SKIP := $(RACE_SKIP)|BehindADamagedOneOfAnySize|AnOpenOfWhichAnyCallFails|EveryFailingCallLeaves|EveryByteOfAnIndex
 RACE_SKIP := $(RACE_SKIP)|APowerCutAtEveryWrite|WhatASyncCoveredAfterAnyFailure|APowerCutWhileManyLogs|APowerCutAtAnyMomentOfAChange
-RACE_SKIP := $(RACE_SKIP)|ARepairTurnsNoTransaction|ASplit.*Interrupted|AgreesWithItsUncompactedTwin|APowerCutInAStartAfterACleanStop
+RACE_SKIP := $(RACE_SKIP)|ARepairTurnsNoTransaction|ASplit.*Interrupted|AgreesWithItsUncompactedTwin
 RACE_SKIP := $(RACE_SKIP)|SnappyAgreesWithTheLibrary|LargeBatchesSpanBlocks
 
 # Long runs of code that shorter tests also run concurrently.
-RACE_SKIP := $(RACE_SKIP)|RetriesOverKillsAndRestarts|AColdScanComesClose|HalvesABatchWithTooManyChanges
-
-# Subjects of the integration tests that only call the concurrent packages.
-RACE_SKIP := $(RACE_SKIP)|^TestAccess_|^TestConsole_|^TestGroup_
+RACE_SKIP := $(RACE_SKIP)|AColdScanComesClose|HalvesABatchWithTooManyChanges
 
 race: ## the concurrent packages with the race detector; needs a C compiler
-	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 $(GO) test -race -exec '$(CURDIR)/scripts/race-exec.sh' \
+	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 $(GO) test -race -p $$(($(CORES) + 1)) -exec '$(CURDIR)/scripts/race-exec.sh' \
 		-short -skip '$(RACE_SKIP)' -timeout 20m $(RACE_PACKAGES)
 
 race-build: ## compiles what race needs, and links nothing
@@ -100,10 +105,10 @@ interop-build: ## compiles what interop needs, and links nothing
 
 interop compat-api compat-servers compat-upgrade: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
 interop: build setup ## real clients, a real Apache Kafka, kill -9, and faults of the machine; installs the peers first
-	cd interop && $(GO) test -p 2 -count=1 -timeout 60m -skip RollingUpgrade $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
+	cd interop && $(GO) test -p 3 -parallel 3 -count=1 -timeout 60m -skip RollingUpgrade ./cluster $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
 	cd interop && $(GO) test -count=1 -timeout 10m -v ./faults/
 
-peers: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
+peers repeat: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
 peers: build ## tests against peers that take too long to install for CI; those of the image, chart and alerts need root
 	./interop/setup.sh peers
 	cd interop && INTEROP_SEAWEEDFS=pinned $(GO) test -count=1 -timeout 60m ./s3/
@@ -121,12 +126,10 @@ bench-flusher: ## acknowledgements by the number of partitions written to at onc
 	./bench/flusher.sh
 
 fuzz: ## every fuzz target for FUZZTIME each
-	@set -e; for pkg in $$($(GO) list ./...); do \
-		for target in $$($(GO) test -list '^Fuzz' $$pkg | grep '^Fuzz' || true); do \
-			echo "$$pkg $$target"; \
-			$(GO) test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) $$pkg; \
-		done; \
-	done
+	./scripts/fuzz.sh $(FUZZTIME)
+
+vulnerabilities: ## fails if the server calls code with a known vulnerability; reads Go's vulnerability database
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -tags disable_grpc_modules,pebblegozstd ./...
 
 nightly: ## the full counts; takes hours
 	./scripts/nightly.sh

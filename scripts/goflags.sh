@@ -36,7 +36,7 @@ has_memory() {
 # the variables from tests and servers. A user's own GOGC or GOMEMLIMIT is left in force.
 heap=$((2 << 30))
 cores=$(getconf _NPROCESSORS_ONLN 2>/dev/null) || cores=1
-if [[ -z ${GOGC:-}${GOMEMLIMIT:-} ]] && has_memory $((heap * (cores + 1))); then
+if [[ -z ${GOGC:-}${GOMEMLIMIT:-} ]] && has_memory $((heap * (cores + 2))); then
 	flags+=("'-toolexec=env GOGC=off GOMEMLIMIT=$heap'")
 fi
 

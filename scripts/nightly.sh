@@ -6,6 +6,10 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+# Sweeps run whole, and the tests that are only for the night do not skip.
+export NIGHTLY=1
+
+RACE_RUNS=${RACE_RUNS:-3}
 KILL_ROUNDS=${KILL_ROUNDS:-1000}
 POWER_CUTS=${POWER_CUTS:-10000}
 CHECKS=${CHECKS:-5000}
@@ -19,7 +23,7 @@ VERSION_SEEDS=${VERSION_SEEDS:-100}
 MIRROR_SEEDS=${MIRROR_SEEDS:-100}
 OUTAGE=${OUTAGE:-6m}
 MEMORY_ROUNDS=${MEMORY_ROUNDS:-10}
-STEPS=${STEPS:-tests models fuzz cuts starts ext4 kills wal streams s3 restarts versions replicas objects wipes mirrors outage lakes memory json sql interop}
+STEPS=${STEPS:-}
 
 report=$(mktemp)
 trap 'cat "$report"; rm -f "$report"' EXIT
@@ -36,7 +40,7 @@ failed=0
 step() {
 	local key=$1 name=$2 size=$3 began=$SECONDS result=passed
 	shift 3
-	if [[ " $STEPS " != *" $key "* ]]; then
+	if [[ -n $STEPS && " $STEPS " != *" $key "* ]]; then
 		echo "| $name | $size | not run this time | |" >>"$report"
 		return
 	fi
@@ -45,7 +49,7 @@ step() {
 	"$@" || code=$?
 	case $code in
 	0) ;;
-	75) result="not run: this machine does not allow it" ;;
+	75) result="skipped: this machine does not allow it" ;;
 	*) result=FAILED failed=1 ;;
 	esac
 	echo "| $name | $size | $result | $((SECONDS - began)) |" >>"$report"
@@ -110,7 +114,8 @@ outage() {
 }
 
 ./interop/setup.sh
-step tests "all tests, race detector" "3 times" env CGO_ENABLED=1 go test -race -exec "$PWD/scripts/race-exec.sh" -count=3 -timeout 2h ./...
+step sweeps "all tests, with whole sweeps" "once" make test
+step tests "all tests, race detector" "$RACE_RUNS times" env CGO_ENABLED=1 go test -race -exec "$PWD/scripts/race-exec.sh" -count="$RACE_RUNS" -timeout 4h ./...
 step models "model tests" "$CHECKS runs each" models
 step fuzz "fuzzing, every target" "$FUZZTIME each" make fuzz FUZZTIME="$FUZZTIME"
 step cuts "power cuts of the whole server under load" "$POWER_CUTS" cuts
