@@ -111,6 +111,7 @@ type Server struct {
 	WriterTTL        time.Duration // writer.ttl
 
 	LakeSnapshotRetention time.Duration // lake.snapshot_retention
+	IngestHoldBytes       int64         // ingest.retention_hold_bytes
 
 	StoreInflight        int32         // store.inflight; 0: by the number of cores
 	WALBatchBytes        int64         // wal.batch_bytes; -1: by cache.wal_size

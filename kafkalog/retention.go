@@ -14,15 +14,31 @@ import (
 // Errors are of class [ErrStorage]. Segments whose files could not be retired stay and are retried. A failure to write
 // the log start, as on a full disk, does not keep any segment: the absence of the files proves the log start.
 func (l *Log) Tick(now time.Time, highWatermark int64) error {
+	return l.TickHolding(now, highWatermark, Hold{})
+}
+
+// Hold keeps retention by age from records that a reader still needs: those from the offset From on, as far as they are among the
+// log's newest Bytes. It does not limit retention by size. The zero value keeps nothing.
+type Hold struct {
+	From, Bytes int64
+}
+
+// Keeps reports whether the hold covers a segment that ends before an offset, and that some bytes of the log follow.
+func (h Hold) Keeps(end, newerBytes int64) bool {
+	return end > h.From && max(newerBytes, 0) < h.Bytes
+}
+
+// TickHolding is [Log.Tick] with a hold.
+func (l *Log) TickHolding(now time.Time, highWatermark int64, hold Hold) error {
 	before := l.view.Load().segments[0]
-	err := l.tick(now, highWatermark)
+	err := l.tick(now, highWatermark, hold)
 	if l.view.Load().segments[0] != before && !l.fenced.Load() {
 		err = errors.Join(err, l.syncDir())
 	}
 	return err
 }
 
-func (l *Log) tick(now time.Time, highWatermark int64) error {
+func (l *Log) tick(now time.Time, highWatermark int64, hold Hold) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.open(); err != nil {
@@ -39,7 +55,7 @@ func (l *Log) tick(now time.Time, highWatermark int64) error {
 		return failed
 	}
 	failed = errors.Join(failed, l.retain(highWatermark, "size", l.overSize(c.RetentionBytes)))
-	return errors.Join(failed, l.retain(highWatermark, "time", l.overAge(c.RetentionMs, now.UnixMilli())))
+	return errors.Join(failed, l.retain(highWatermark, "time", l.unlessHeld(hold, l.overAge(c.RetentionMs, now.UnixMilli()))))
 }
 
 // expired says whether the segment at i may go, as far as one rule is concerned.
@@ -58,6 +74,17 @@ func (l *Log) overSize(keep int64) expired {
 		}
 		excess -= size
 		return true, nil
+	}
+}
+
+func (l *Log) unlessHeld(hold Hold, rule expired) expired {
+	newer := l.Size()
+	return func(v *view, i int) (bool, error) {
+		newer -= v.segments[i].size.Load()
+		if hold.Keeps(v.upperBound(i, l.end.Load()), newer) {
+			return false, nil
+		}
+		return rule(v, i)
 	}
 }
 

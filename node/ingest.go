@@ -60,6 +60,9 @@ func (n *Node) openRebuilds(s *rebuild.Service, actions map[string]flightserver.
 	})
 }
 
+// holds keeps retention from the records that ingestions have not stored.
+func (n *Node) holds() *ingest.Holds { return ingest.NewHolds(n.meta, n.config.IngestHoldBytes) }
+
 func (n *Node) prepareIngestion(ctx context.Context) error {
 	if err := n.prepareTables(ctx); err != nil {
 		return err

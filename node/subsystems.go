@@ -54,7 +54,7 @@ func (n *Node) openPartitions(ctx context.Context) error {
 		MaxUnsyncedBytes: c.MaxUnsyncedBytes, DiskReserve: c.DiskReserve, InitialTaskDelay: c.InitialTaskDelay,
 		RetentionCheck: c.RetentionCheck, ProducerCheck: c.ProducerCheck, ProducerExpiry: c.ProducerExpiry,
 		RecoveryPointCheckpoint: c.RecoveryPointCheckpoint, LogStartCheckpoint: c.LogStartCheckpoint,
-		HighWatermarkCheckpoint: c.HighWatermarkCheckpoint, JournalFrom: c.journalFrom, Mirror: n.watchMirror,
+		HighWatermarkCheckpoint: c.HighWatermarkCheckpoint, JournalFrom: c.journalFrom, Mirror: n.watchMirror, Holds: n.holds().OfPartition,
 	})
 	n.undo("partitions", n.partitions.Close)
 	n.undo("work in the background", n.env.Stop)

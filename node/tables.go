@@ -66,7 +66,7 @@ func (n *Node) openTables(context.Context) error {
 	options := tablethost.Options{
 		NodeID: c.NodeID, NodeEpoch: n.member.Epoch, Meta: n.meta, Catalog: n.tables, Streams: n.streams, Standalone: !n.clustered,
 		Memory: n.memory, WriterTTL: c.Tables.WriterTTL, Now: c.Now, Log: n.log,
-		PurgeInterval: n.streams.CompactInterval(), Lake: n.lakes, RenewCatalog: n.streams.RenewCatalog,
+		PurgeInterval: n.streams.CompactInterval(), Lake: n.lakes, RenewCatalog: n.streams.RenewCatalog, Hold: n.holds().OfChangelog,
 	}
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.KVDir = filepath.Join(c.DataDir, datadir.KVDir)

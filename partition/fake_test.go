@@ -164,7 +164,7 @@ func (f *fakeStore) TrimTo(offset int64) (int64, error) {
 	return f.start, nil
 }
 
-func (f *fakeStore) Tick(time.Time, int64) error {
+func (f *fakeStore) TickHolding(time.Time, int64, kafkalog.Hold) error {
 	f.note("tick")
 	return nil
 }

@@ -69,6 +69,9 @@ type Options struct {
 	// Move returns the newest state of the topic's move to object storage. It must be quick and must not call the log. May be nil.
 	Move func() MoveState
 
+	// Holds is asked before retention by age deletes records. May be nil.
+	Holds Holds
+
 	Events Events
 
 	// TierStart and TierEnd are the offsets that the tier holds, from the first up to the second. A log without local records
@@ -78,6 +81,9 @@ type Options struct {
 	// offsets between the two, so that none is assigned again.
 	LostEnd int64
 }
+
+// Holds returns what retention by age has to keep of a partition. It must be quick and must not call the log.
+type Holds func(topicID [16]byte, index int32) kafkalog.Hold
 
 // Log is one topic partition: it appends, reads, and knows how far readers may read. All methods are safe for
 // concurrent use. The zero value is not usable; see [Open].
@@ -101,6 +107,7 @@ type Log struct {
 	room       func(bytes int) error
 	mirror     func() Mirror
 	move       func() MoveState // may be nil
+	holds      Holds            // may be nil
 	watchers   watchers
 
 	settings atomic.Pointer[settings]
@@ -169,6 +176,7 @@ func newFront(o Options, s *settings) *Log {
 		room:       o.Room,
 		mirror:     o.Mirror,
 		move:       o.Move,
+		holds:      o.Holds,
 	}
 	if l.mirror == nil {
 		l.mirror = func() Mirror { return Mirror{} }

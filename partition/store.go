@@ -33,7 +33,7 @@ type store interface {
 	AbortedInRange(from, to int64) ([]kafkalog.AbortedTxn, error)
 
 	TrimTo(offset int64) (int64, error)
-	Tick(now time.Time, hw int64) error
+	TickHolding(now time.Time, hw int64, hold kafkalog.Hold) error
 	Maintain(now time.Time) error
 	MaintenanceDelay(now time.Time) (time.Duration, bool)
 	RemoveExpiredProducers(now time.Time, expiration time.Duration)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
 // upkeep is when a log next needs what, on the monotonic clock: deadlines that are set once must not move with the time of
@@ -166,10 +167,18 @@ func (l *Log) settleIdle(now time.Time) {
 	l.armSettle(now)
 }
 
+// Hold returns what retention by age has to keep for now, as [Options].Holds says.
+func (l *Log) Hold() kafkalog.Hold {
+	if l.holds == nil {
+		return kafkalog.Hold{}
+	}
+	return l.holds(l.id, l.index)
+}
+
 // retain deletes old segments.
 func (l *Log) retain(now time.Time) {
 	before := l.store.LogStart()
-	if err := l.store.Tick(now, l.hw.Load()); err != nil {
+	if err := l.store.TickHolding(now, l.hw.Load(), l.Hold()); err != nil {
 		l.upkeepFailed("retention", err)
 	}
 	if l.store.LogStart() != before {

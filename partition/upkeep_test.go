@@ -47,7 +47,7 @@ func (s *watchedStore) ActiveProducers() []kafkalog.ActiveProducer {
 	return make([]kafkalog.ActiveProducer, s.known)
 }
 
-func (s *watchedStore) Tick(now time.Time, hw int64) error {
+func (s *watchedStore) TickHolding(now time.Time, hw int64, hold kafkalog.Hold) error {
 	s.asked()
 	defer s.asked()
 	s.fakeStore.mu.Lock()

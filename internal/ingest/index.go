@@ -7,11 +7,12 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-// definitionIndex finds the definitions of single topics by the tables that they write. Neither it nor they may be changed.
+// definitionIndex finds the definitions of single topics by what they read and write. Neither it nor they may be changed.
 type definitionIndex struct {
 	view    *meta.State
 	byName  map[string]*definition
 	byTable map[string][]*definition
+	byTopic map[meta.TopicID][]*definition
 	// byErrors is by [definition.errorsBase].
 	byErrors map[string][]*definition
 }
@@ -23,15 +24,18 @@ type indexCache struct {
 }
 
 // index describes the metadata as this node knows it now.
-func (s *Service) index() definitionIndex {
-	s.indexes.mu.Lock()
-	defer s.indexes.mu.Unlock()
-	view := s.o.Meta.View()
-	previous := s.indexes.latest
+func (s *Service) index() definitionIndex { return s.indexes.of(s.o.Meta) }
+
+func (c *indexCache) of(log *meta.Log) definitionIndex {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	view := log.View()
+	previous := c.latest
 	if previous.view == view {
 		return previous
 	}
 	x := definitionIndex{view: view, byName: map[string]*definition{}, byTable: map[string][]*definition{}, byErrors: map[string][]*definition{}}
+	x.byTopic = map[meta.TopicID][]*definition{}
 	for key, kv := range view.List(definitionPrefix) {
 		name := strings.TrimPrefix(key, definitionPrefix)
 		d := previous.byName[name]
@@ -45,9 +49,10 @@ func (s *Service) index() definitionIndex {
 		x.byName[name] = d
 		if d.Topics == "" {
 			x.byTable[d.Table] = append(x.byTable[d.Table], d)
+			x.byTopic[d.TopicID] = append(x.byTopic[d.TopicID], d)
 			x.byErrors[d.errorsBase()] = append(x.byErrors[d.errorsBase()], d)
 		}
 	}
-	s.indexes.latest = x
+	c.latest = x
 	return x
 }

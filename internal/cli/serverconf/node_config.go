@@ -1,6 +1,7 @@
 package serverconf
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"strconv"
@@ -54,6 +55,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		InitialTaskDelay:         s.InitialTaskDelay,
 		TierInterval:             s.TierInterval,
 		TierCopyRate:             s.TierCopyRate,
+		IngestHoldBytes:          cmp.Or(s.IngestHoldBytes, -1),
 		RetentionCheck:           s.RetentionCheckInterval,
 		ProducerCheck:            s.ProducerIDExpirationCheck,
 		ProducerExpiry:           s.ProducerIDExpiration,

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
 // Retention bounds a log. A field that is zero or less is no bound.
@@ -93,6 +94,16 @@ func (t *Tablet) RetentionOffset(ctx context.Context, r Retention) (int64, error
 		return t.searchTimestamp(ctx, cutoff, t.LogStart(), t.HighWatermark())
 	}
 	return keep, nil
+}
+
+// HeldFrom returns the first offset that a hold keeps, or the end of the log.
+func (t *Tablet) HeldFrom(hold kafkalog.Hold) int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if hold.Bytes <= 0 {
+		return t.sizes.end().Offset
+	}
+	return max(hold.From, t.sizes.keeping(hold.Bytes))
 }
 
 // FirstCommittedWith returns the first retained offset that has the same commit time as a durable one.

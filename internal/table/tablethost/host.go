@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream"
@@ -56,6 +57,8 @@ type Options struct {
 	Streams   Streams
 	// Lake may be nil.
 	Lake Lake
+	// Hold returns what retention by age has to keep of a changelog. It may be nil.
+	Hold func(meta.BucketID) kafkalog.Hold
 	// RenewCatalog makes the object store's catalog forget what the metadata no longer has. It may be nil.
 	RenewCatalog func(context.Context) error
 	// Standalone makes this node lead every bucket. Otherwise it leads those that the controller assigns to it.

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -125,7 +126,7 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 		return err
 	}
 	u.retention, u.retained = r, time.Now()
-	offset, trimErr := b.Log.RetentionOffset(ctx, r)
+	offset, trimErr := h.retentionOffset(ctx, id, b.Log, r)
 	if trimErr == nil && b.KV != nil && offset > b.Log.LogStart() {
 		offset, trimErr = h.heldForLake(ctx, id, b.Log, offset)
 	}
@@ -138,6 +139,23 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 		trimErr = b.Trim(ctx, offset)
 	}
 	return errors.Join(err, trimErr, extentErr, h.evictCopied(ctx, id, b.Log, r))
+}
+
+func (h *Host) hold(id meta.BucketID) kafkalog.Hold {
+	if h.o.Hold == nil {
+		return kafkalog.Hold{}
+	}
+	return h.o.Hold(id)
+}
+
+// retentionOffset returns the first offset that a retention and the bucket's hold keep.
+func (h *Host) retentionOffset(ctx context.Context, id meta.BucketID, log *tablet.Tablet, r tablet.Retention) (int64, error) {
+	offset, err := log.RetentionOffset(ctx, r)
+	if err != nil || offset <= log.LogStart() {
+		return offset, err
+	}
+	bySize, err := log.RetentionOffset(ctx, tablet.Retention{Bytes: r.Bytes})
+	return max(bySize, min(offset, log.HeldFrom(h.hold(id)))), err
 }
 
 func oversized(r tablet.Retention, bytes int64) bool { return r.Bytes > 0 && bytes-r.Bytes > r.Bytes/8 }

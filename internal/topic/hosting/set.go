@@ -29,6 +29,7 @@ type Options struct {
 	Catalog  *topicview.Catalog
 	Progress Progress
 	Tier     partition.Tier
+	Holds    partition.Holds // may be nil
 	// Mirror returns [partition.Options].Mirror for a log. It may be nil.
 	Mirror func(topic string, id meta.TopicID, index int32) func() partition.Mirror
 

@@ -40,6 +40,7 @@ type Options struct {
 	Prepare func(context.Context) error
 	// Mirror returns [partition.Options].Mirror for a log. It may be nil.
 	Mirror func(topic string, id meta.TopicID, index int32) func() partition.Mirror
+	Holds  partition.Holds // may be nil
 
 	Events         partition.Events
 	CacheBytes     int64
@@ -132,7 +133,7 @@ func (h *Host) find(id meta.TopicID, index int32, forClient bool) (*partition.Lo
 func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32) (*partition.Log, error) {
 	o := partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, Config: t.Config, LeaderEpoch: t.Partitions[index].LeaderEpoch,
-		Now: h.o.Env.Now, Events: h.o.Events,
+		Now: h.o.Env.Now, Events: h.o.Events, Holds: h.o.Holds,
 	}
 	if h.o.Mirror != nil {
 		o.Mirror = h.o.Mirror(t.Name, t.ID, index)

@@ -86,6 +86,7 @@ func (b *backend) retentionOffset(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	byAge = min(byAge, b.tablet.HeldFrom(b.log.Hold()))
 	due, err := b.AdvanceDeliveryWatermark(b.now())
 	return min(max(bySize, byAge), due.Watermark), err
 }

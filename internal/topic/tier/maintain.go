@@ -54,7 +54,7 @@ func (p *pass) survey() error {
 		return err
 	}
 	last := span{1, active.Size, localTimestamp(active.MaxTimestamp, active.LastModified, p.nowMs)}
-	if p.policy.local.exceeded([]span{last}, active.Size, p.nowMs) > 0 {
+	if p.policy.local.exceeded([]span{last}, active.Size, p.nowMs, kafkalog.Hold{}) > 0 {
 		if _, err := p.files.Roll(); err != nil { // on a full disk, deleting older segments still helps
 			p.replica.manager.report(p.replica.log.String(), err)
 		}
@@ -171,7 +171,7 @@ func (p *pass) expired(f *manifest, total limits) int64 {
 	for _, s := range p.sealed {
 		spans = append(spans, span{s.LastOffset + 1, s.Size, s.MaxTimestamp})
 	}
-	return total.exceeded(spans, size, p.nowMs)
+	return total.exceeded(spans, size, p.nowMs, p.replica.log.Hold())
 }
 
 // record brings the checkpoint up to date with the log and the manifest.
@@ -268,7 +268,7 @@ func (m *Manager) deleteObjects(ctx context.Context, objects []segment) error {
 func (p *pass) due(l limits) int64 {
 	first := p.files.FirstSegmentBase()
 	p.sealed = slices.DeleteFunc(p.sealed, func(s kafkalog.SegmentExport) bool { return s.BaseOffset < first })
-	return l.exceeded(localSpans(p.sealed, p.nowMs), p.files.Size(), p.nowMs)
+	return l.exceeded(localSpans(p.sealed, p.nowMs), p.files.Size(), p.nowMs, kafkalog.Hold{})
 }
 
 // copy uploads the segments that are due, oldest first, and records each before the next.

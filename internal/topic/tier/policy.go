@@ -38,10 +38,12 @@ func (l limits) inherit(marker int64, from limits) limits {
 type span struct{ end, bytes, timestamp int64 }
 
 // exceeded returns the end of the oldest spans that the limits do not keep, or 0. The log has size bytes in all.
-func (l limits) exceeded(spans []span, size, nowMs int64) (end int64) {
+func (l limits) exceeded(spans []span, size, nowMs int64, hold kafkalog.Hold) (end int64) {
 	for _, s := range spans {
 		size -= s.bytes
-		if tooLarge, tooOld := l.bytes >= 0 && size >= l.bytes, l.ms >= 0 && nowMs-s.timestamp >= l.ms; !tooLarge && !tooOld {
+		tooLarge := l.bytes >= 0 && size >= l.bytes
+		tooOld := l.ms >= 0 && nowMs-s.timestamp >= l.ms && !hold.Keeps(s.end, size)
+		if !tooLarge && !tooOld {
 			break
 		}
 		end = s.end

@@ -30,13 +30,18 @@ func ChangelogID(cluster string, table meta.TableID, renames int) (id meta.Topic
 	return id
 }
 
+// ChangelogTable returns the table that a [ChangelogID] names.
+func ChangelogTable(id meta.TopicID) meta.TableID {
+	return meta.TableID(binary.BigEndian.Uint64(id[8:]))
+}
+
 // TableOf returns the table whose buckets are the topic's partitions, or nil.
 func TableOf(s *meta.State, t *broker.Topic) (table *meta.Table) {
 	switch t.Config.Storage {
 	case topicconfig.StorageObject:
 		table, _ = s.Table(TableName(t.ID))
 	case topicconfig.StorageChangelog:
-		table, _ = s.TableByID(meta.TableID(binary.BigEndian.Uint64(t.ID[8:])))
+		table, _ = s.TableByID(ChangelogTable(t.ID))
 	}
 	return table
 }
@@ -47,6 +52,14 @@ func BucketOf(table *meta.Table, index int32) meta.BucketID {
 		return meta.BucketID{Table: table.ID, Partition: meta.PartitionID(index / table.Buckets), Bucket: index % table.Buckets}
 	}
 	return meta.BucketID{Table: table.ID, Partition: meta.NoPartition, Bucket: index}
+}
+
+// PartitionOf is the inverse of [BucketOf].
+func PartitionOf(table *meta.Table, id meta.BucketID) int32 {
+	if table.Partitioned {
+		return int32(id.Partition)*table.Buckets + id.Bucket
+	}
+	return id.Bucket
 }
 
 // bucketSource is what the leaders of a topic on tablets follow from. It is zero for a disk topic.

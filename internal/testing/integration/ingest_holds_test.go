@@ -1,0 +1,118 @@
+package integration
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func (r *ingestRig) logStart(topic string) int64 {
+	starts, err := r.admin.ListStartOffsets(r.ctx, topic)
+	start, found := starts.Lookup(topic, 0)
+	if err != nil || !found || start.Err != nil {
+		return -1
+	}
+	return start.Offset
+}
+
+func (r *ingestRig) awaitLogStart(topic string, atLeast int64) {
+	r.t.Helper()
+	require.Eventually(r.t, func() bool { return r.logStart(topic) >= atLeast }, patience, 10*time.Millisecond, topic)
+}
+
+// expiringSource makes topics whose records expire at once.
+type expiringSource struct {
+	// create returns the topic for a name.
+	create func(r *ingestRig, name string) string
+	append func(r *ingestRig, name string, id int, padding string)
+}
+
+func expiringTopics(settings ...string) expiringSource {
+	return expiringSource{
+		create: func(r *ingestRig, name string) string {
+			config := map[string]*string{"retention.ms": new("1")}
+			for _, setting := range settings {
+				key, value, _ := strings.Cut(setting, "=")
+				config[key] = &value
+			}
+			r.must(r.admin.CreateTopic(r.ctx, 1, 1, config, name))
+			return name
+		},
+		append: func(r *ingestRig, name string, id int, padding string) {
+			record := &kgo.Record{Topic: name, Value: fmt.Appendf(nil, `{"id":%d,"padding":%q}`, id, padding)}
+			require.NoError(r.t, r.kafka.ProduceSync(r.ctx, record).FirstErr())
+		},
+	}
+}
+
+var expiringChangelogs = expiringSource{
+	create: func(r *ingestRig, name string) string {
+		options := protocol.Options{PrimaryKey: []string{"id"}, RetentionMs: 1}
+		r.must(r.tables.CreateTable(r.ctx, name, columns(r.t, "id int64, padding string").Schema, options))
+		r.awaitLogStart("default."+name, 0)
+		return "default." + name
+	},
+	append: func(r *ingestRig, name string, id int, padding string) {
+		text := fmt.Sprintf(`[{"id":%d,"padding":%q}]`, id, padding)
+		rows, _, err := array.RecordFromJSON(memory.DefaultAllocator, columns(r.t, "id int64, padding string").Schema, strings.NewReader(text))
+		require.NoError(r.t, err)
+		r.write(name, rows)
+	},
+}
+
+func TestIngest_RetentionByAgeWaitsForUnreadRecordsUpToASize(t *testing.T) {
+	const holdBytes = 8 << 10
+	t.Parallel()
+	for name, source := range map[string]expiringSource{
+		"disk":      expiringTopics("segment.ms=1"),
+		"tiered":    expiringTopics("segment.ms=1", "remote.storage.enable=true"),
+		"object":    expiringTopics("tidemark.storage=object"),
+		"changelog": expiringChangelogs,
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newIngestRig(t, 1, func(c *node.Config) {
+				c.IngestHoldBytes = holdBytes
+				c.InitialTaskDelay = time.Millisecond
+				c.RetentionCheck = 20 * time.Millisecond
+				c.TierInterval = 20 * time.Millisecond
+			})
+			held, unread := source.create(r, "held"), source.create(r, "unread")
+			r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: held, Table: "rows"}}))
+			r.must(r.tables.PauseIngestion(r.ctx, "i"))
+			source.append(r, "held", 0, "")
+			for id := range 2 { // so that a whole round of retention has passed
+				source.append(r, "unread", id, "")
+				r.awaitLogStart(unread, int64(id+1))
+			}
+			require.Zero(t, r.logStart(held))
+
+			for id := 1; id <= 3; id++ {
+				source.append(r, "held", id, incompressible(2*holdBytes))
+				r.awaitLogStart(held, int64(id))
+			}
+			r.resume(protocol.ResumeIngestion{})
+			i := r.caughtUp()
+			require.EqualValues(t, 3, i.Missed)
+			require.Equal(t, []string{`{"id":3}`}, r.read("rows", "id"))
+			r.awaitLogStart(held, 4)
+		})
+	}
+}
+
+func incompressible(bytes int) string {
+	var text strings.Builder
+	for text.Len() < 2*bytes {
+		text.WriteString(rand.Text())
+	}
+	return text.String()
+}
