@@ -149,6 +149,30 @@ func (s *Service) checkTables(ctx context.Context, d *definition) error {
 	return checkErrorsTable(t)
 }
 
+// checkOptions refuses options with which no records can create the table, and aggregates over a topic of change events.
+func (s *Service) checkOptions(d *definition) error {
+	options := d.Options
+	t := s.tableOf(d)
+	if t != nil {
+		options = t.Options
+	}
+	hasChanges := d.Format == protocol.FormatDebezium || (d.Format == "" && s.index().isChangelog(d.Topic))
+	if hasChanges && len(options.Aggregates) > 0 {
+		return invalid("%v", convert.ErrAggregatedChanges)
+	}
+	if t != nil {
+		return nil
+	}
+	schema, options, err := convert.BestTable(d.IngestionSpec)
+	if err == nil {
+		_, err = tablecatalog.ResolveOptions(options, schema)
+	}
+	if err != nil {
+		return invalid("no records could create table %q: %v", d.Table, tableservice.Message(err))
+	}
+	return nil
+}
+
 // checkChoices refuses exclusions, a filter and soft deletes that do not go with the table.
 func (s *Service) checkChoices(d *definition) error {
 	t := s.tableOf(d)

@@ -116,8 +116,9 @@ type progress struct {
 	// Starts has the offsets at which the source began, likewise. A truncation reads nothing before them again.
 	Starts []int64 `json:"starts,omitempty"`
 	protocol.IngestionCounts
-	// RestPaths is replaced, never changed in place.
+	// RestPaths and Misfits are replaced, never changed in place.
 	RestPaths []protocol.RestPath `json:"rest_paths,omitempty"`
+	Misfits   []convert.Misfits   `json:"misfits,omitempty"`
 	// SourceColumns are those of the latest Debezium event, and Migrations their latest changes. Both are replaced likewise.
 	SourceColumns []convert.SourceColumn        `json:"source_columns,omitempty"`
 	Migrations    []protocol.IngestionMigration `json:"migrations,omitempty"`

@@ -117,6 +117,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 	}
 	if auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic)) { // keys are part of the records
 		result.RestPaths = p.RestPaths[:min(len(p.RestPaths), shownRestPaths)]
+		result.Misfits = s.describeMisfits(d, p)
 		result.Migrations = s.describeMigrations(d, p)
 	}
 	for partition, end := range s.ends(ctx, d) {

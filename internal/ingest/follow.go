@@ -163,10 +163,10 @@ func (r *run) requestRebuild(ctx context.Context, table *tablecatalog.Table, sha
 	case err != nil && tableservice.KindOf(err) != tableservice.NotFound:
 		return err
 	case err == nil && latest.State == protocol.RebuildStopped && r.o.Rebuilds.HasShape(table.ID, shape):
-		return fmt.Errorf("it needs a rebuild of table %q, which has stopped: %s; see 'tidemark table rebuild %[1]s --status'", table.Name, latest.Reason)
+		return fmt.Errorf("%w of table %q, which has stopped: %s; see 'tidemark table rebuild %[2]s --status'", errNeedsRebuild, table.Name, latest.Reason)
 	case err != nil || latest.State == protocol.RebuildStopped:
 		if _, err := r.o.Rebuilds.Start(ctx, protocol.RebuildTable{Named: named, Reshape: shape}); err != nil {
-			return fmt.Errorf("it needs a rebuild of table %q, which cannot begin: %w", table.Name, err)
+			return fmt.Errorf("%w of table %q, which cannot begin: %w", errNeedsRebuild, table.Name, err)
 		}
 	}
 	return fmt.Errorf("%w of table %q; see 'tidemark table rebuild %[2]s --status'", errRebuilding, table.Name)
@@ -174,3 +174,6 @@ func (r *run) requestRebuild(ctx context.Context, table *tablecatalog.Table, sha
 
 // errRebuilding holds up records, but is no failure to those who ask: it ends by itself.
 var errRebuilding = errors.New("it waits for the rebuild")
+
+// errNeedsRebuild means that no rebuild is under way.
+var errNeedsRebuild = errors.New("it needs a rebuild")

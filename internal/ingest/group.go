@@ -278,6 +278,7 @@ func (r *run) advance(records []convert.Record, b *convert.Batch) {
 		p.Cut += b.Cut
 		p.Rest += b.Rest.Records
 		p.RestPaths = b.Rest.AddTo(p.RestPaths)
+		p.Misfits = b.Rest.AddMisfitsTo(p.Misfits)
 		p.Errors += int64(len(b.Failures))
 		if len(b.Failures) > 0 {
 			last := b.Failures[len(b.Failures)-1]

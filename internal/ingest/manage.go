@@ -55,7 +55,7 @@ func (s *Service) create(ctx context.Context, d *definition, from protocol.Place
 	if err := s.checkTables(ctx, d); err != nil {
 		return err
 	}
-	if err := cmp.Or(s.checkEpoch(d), s.checkSubject(ctx, d), s.checkChoices(d), s.checkCollisions(ctx, d, s.otherTopics(d))); err != nil {
+	if err := cmp.Or(s.checkEpoch(d), s.checkSubject(ctx, d), s.checkChoices(d), s.checkOptions(d), s.checkCollisions(ctx, d, s.otherTopics(d))); err != nil {
 		return err
 	}
 	d.YieldsKeys = true
@@ -292,6 +292,11 @@ func (s *Service) checkAltered(ctx context.Context, d *definition, changes map[s
 	}
 	if changes["strict"] != nil && !d.Strict { // it would be set again in silence
 		if err := s.requireWidening("giving up the strict rules"); err != nil {
+			return err
+		}
+	}
+	if d.TableID == 0 || changes["format"] != nil {
+		if err := s.checkOptions(d); err != nil {
 			return err
 		}
 	}

@@ -2,10 +2,12 @@ package ingest
 
 import (
 	"context"
+	"encoding/csv"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -81,10 +83,38 @@ func (s *Service) describeMigrations(d *definition, p progress) []protocol.Inges
 				}
 				m.IfRenamed = append(m.IfRenamed, tableCommand(verb, table, "--rename", name+"="+m.Added[at]))
 			}
-			m.IfDropped = append(m.IfDropped, tableCommand("alter", table, "--drop", name))
+			m.IfDropped = append(m.IfDropped, tableCommand("alter", table, "--drop", listArgument(name)))
 		}
 	}
 	return migrations
+}
+
+// describeMisfits adds the command that lets each field take the values that it has left in the rest.
+func (s *Service) describeMisfits(d *definition, p progress) (misfits []protocol.IngestionMisfits) {
+	table, err := s.o.Catalog.ByID(d.TableID)
+	if err != nil {
+		return nil
+	}
+	columns := table.Newest().Schema.Fields()
+	var positions []int
+	for _, m := range p.Misfits {
+		if at := m.MakeText(columns); at >= 0 {
+			positions = append(positions, at)
+			misfits = append(misfits, protocol.IngestionMisfits{Path: m.Path, Values: m.Values})
+		}
+	}
+	// The fields of one column share a command, so that none undoes another.
+	for i, at := range positions {
+		misfits[i].Command = tableCommand("rebuild", table, "--type", arrowtext.FormatName(columns[at].Name)+"="+arrowtext.FormatType(columns[at].Type))
+	}
+	return misfits
+}
+
+// listArgument returns the value of a flag that takes names in the form of CSV.
+func listArgument(names ...string) string {
+	var text strings.Builder
+	_ = csv.NewWriter(&text).WriteAll([][]string{names}) // a Builder never fails
+	return strings.TrimSuffix(text.String(), "\n")
 }
 
 // tableCommand returns a command line for a POSIX shell.
@@ -145,7 +175,7 @@ func keyAdvice(table *tablecatalog.Table, fields []string, source []convert.Sour
 	}
 	unknown := slices.DeleteFunc(slices.Clone(fields), schema.HasField)
 	if len(unknown) == 0 {
-		return "the ingestion goes on after `" + tableCommand("rebuild", table, "--primary-key", strings.Join(fields, ",")) + "`"
+		return "the ingestion goes on after `" + tableCommand("rebuild", table, "--primary-key", listArgument(fields...)) + "`"
 	}
 	gone := slices.DeleteFunc(slices.Clone(primaryKey), func(name string) bool {
 		return slices.Contains(fields, name) || slices.ContainsFunc(source, func(c convert.SourceColumn) bool { return c.Name == name })

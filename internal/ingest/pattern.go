@@ -158,7 +158,7 @@ func (s *Service) createPattern(ctx context.Context, d *definition, from protoco
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(checkPlace(from), s.checkAbsent(d), s.checkSubject(ctx, d), s.checkGroup(ctx, from.Group, members)); err != nil {
+	if err := cmp.Or(checkPlace(from), s.checkAbsent(d), s.checkOptions(d), s.checkSubject(ctx, d), s.checkGroup(ctx, from.Group, members)); err != nil {
 		return err
 	}
 	if err := s.checkMemberCollisions(ctx, members); err != nil {

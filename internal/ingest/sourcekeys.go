@@ -61,7 +61,7 @@ func (c *sourceKeyCheck) note(primary, source string) {
 	c.primaryOf[source] = primary
 }
 
-// load finds the stored rows with the batch's primary keys, and those with the source's key of an update that has none of them.
+// load finds the stored rows with the batch's primary keys, and those with the source's key of a change that has none of them.
 func (c *sourceKeyCheck) load(ctx context.Context) error {
 	primaryKey := c.table.Options.PrimaryKey
 	prefix := primaryKey[:min(len(c.keys.Columns), len(primaryKey))]
@@ -126,14 +126,19 @@ func (c *sourceKeyCheck) scanFor(ctx context.Context, wanted map[string]bool) er
 func (c *sourceKeyCheck) apply(row int) error {
 	primary, source := c.primaryKey(c.batch.Rows, row), c.keys.Texts[row]
 	stored, exists := c.sourceOf[primary]
+	deletes := c.batch.Deletes(c.batch.Rows, row, c.batch.Index[row])
+	isElsewhere := !exists && c.keys.MayMove[row] && c.sourceOf[c.primaryOf[source]] == source
 	switch {
 	case exists && stored != source:
 		return fmt.Errorf("the row with its primary key %q has other values in %q, the key of the source, so two rows would be merged; "+
 			"ingest the topic into a table with the source's key", c.table.Options.PrimaryKey, c.keys.Columns)
-	case c.batch.Deletes(c.batch.Rows, row, c.batch.Index[row]):
-		delete(c.sourceOf, primary)
-	case !exists && c.keys.MayMove[row] && c.sourceOf[c.primaryOf[source]] == source:
+	case isElsewhere && deletes:
+		return fmt.Errorf("the delete lacks the values of the primary key %q that its row has; use REPLICA IDENTITY FULL and message.key.columns",
+			c.table.Options.PrimaryKey)
+	case isElsewhere:
 		return convert.KeyUpdateError(c.table.Options.PrimaryKey)
+	case deletes:
+		delete(c.sourceOf, primary)
 	default:
 		c.note(primary, source)
 	}

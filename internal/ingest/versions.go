@@ -61,9 +61,11 @@ func (r *run) widenForFailures(ctx context.Context, table *tablecatalog.Table, r
 // a column of a key has to change, it starts a rebuild, and fails until that has replaced the table.
 func (r *run) widen(ctx context.Context, table *tablecatalog.Table, widenings []convert.Widening, refused map[string]bool) (*tablecatalog.Table, error) {
 	var keys []arrow.Field
+	isOptional := false
 	for _, w := range widenings {
 		if w.Rebuilds {
 			keys = append(keys, w.Column)
+			isOptional = w.Optional
 		}
 		if refused[w.Column.Name] || w.Rebuilds {
 			continue
@@ -81,7 +83,11 @@ func (r *run) widen(ctx context.Context, table *tablecatalog.Table, widenings []
 	if len(keys) == 0 || !r.mayAwaitRebuild() {
 		return table, nil
 	}
-	return nil, r.requestRebuild(ctx, table, protocol.Reshape{Types: protocol.Schema{Schema: arrow.NewSchema(keys, nil)}})
+	err := r.requestRebuild(ctx, table, protocol.Reshape{Types: protocol.Schema{Schema: arrow.NewSchema(keys, nil)}})
+	if isOptional && errors.Is(err, errNeedsRebuild) && !isTransient(err) {
+		return table, nil
+	}
+	return nil, err
 }
 
 // widenColumn reports whether the table has taken one of the two types.

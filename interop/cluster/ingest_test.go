@@ -177,19 +177,19 @@ type database struct {
 	counts map[int64]int64
 }
 
-// change produces updates with truncations among them, one partition after the other.
+// change produces inserts with truncations among them, one partition after the other.
 func (d *database) change(f *fixture) {
 	const partitions = 3
 	var records [partitions][]*kgo.Record
 	for i := range 200 {
-		key, op := rand.Int64N(20), "u"
+		key, op := rand.Int64N(20), "c"
 		d.lsn++
 		d.counts[key]++
 		if i%40 == 20 {
 			op = "t"
 			clear(d.counts)
 		}
-		value := fmt.Appendf(nil, `{"op":%q,"source":{"ts_ms":1,"lsn":%d},"after":{"Key":%d,"N":1}}`, op, d.lsn, key)
+		value := fmt.Appendf(nil, `{"op":%q,"source":{"connector":"postgresql","ts_ms":1,"lsn":%d},"after":{"Key":%d,"N":1}}`, op, d.lsn, key)
 		records[key%partitions] = append(records[key%partitions], &kgo.Record{Topic: "changes", Partition: int32(key % partitions), Value: value})
 	}
 	producer := f.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -205,7 +205,7 @@ func TestIngestionStoresEachCommittedRecordOnceThroughKillsAndAStaleOwner(t *tes
 	f.tables(f.Nodes, "ingest", "create", "log", "--topic=events", "--buckets=3", "--include=partition,offset", "--schema=N int64, Key int32")
 	f.tables(f.Nodes, "ingest", "create", "sums", "--topic=events", "--buckets=3", "--primary-key=Key", "--aggregate=N=sum", "--schema=N int64, Key int64")
 	f.cli("", "topic", "create", "changes", "--partitions=3")
-	f.tables(f.Nodes, "ingest", "create", "changes", "--format=debezium", "--buckets=3", "--primary-key=Key", "--aggregate=N=sum")
+	f.tables(f.Nodes, "ingest", "create", "changes", "--buckets=3", "--primary-key=Key", "--aggregate=N=sum")
 	db := database{counts: map[int64]int64{}}
 
 	var l eventLedger

@@ -35,11 +35,11 @@ tidemark table describe log --output json | grep lake_history_ms
 tidemark ingest describe shapes --output json | grep -A 12 '"rest_paths"' | grep '"path"'
 `
 
-// The columns that the release inferred still widen, and _rest still takes what fits none.
+// The columns that the release inferred keep their types, and _rest still takes what fits none.
 const widenedContinuations = `
 for table in log keyed; do printf 'id,n\n4,forty\n' | tidemark write $table >&2; done
 echo '{"id": 3, "at": [3], "n": "many"}' | tidemark produce shapes
-await many tidemark read shapes
+await many tidemark read shapes --format jsonl
 tidemark read shapes --columns n,_rest --format jsonl
 `
 
@@ -75,9 +75,9 @@ func TestReleasedWidenedLakesKeepTheirHistoryAndFlexibleIngestionsGoOn(t *testin
 
 		upgrade(t, s, killed)
 		require.Equal(t, want, released.script(t, s, "", widenedReads), "to the release's client")
-		require.Equal(t, `{"n":"1","_rest":null}
-{"n":"2.5","_rest":"{\"at\":\"nowhere\",\"tags\":[]}"}
-{"n":"many","_rest":"{\"at\":[3]}"}
+		require.Equal(t, `{"n":1.0,"_rest":null}
+{"n":2.5,"_rest":"{\"at\":\"nowhere\",\"tags\":[]}"}
+{"n":null,"_rest":"{\"at\":[3],\"n\":\"many\"}"}
 `, current.script(t, s, "", widenedContinuations))
 		for table, snapshots := range history {
 			lake := openLake(t, s, store, table)

@@ -34,6 +34,10 @@ func trickleJSON(t *testing.T, seed uint64) {
 	generator, random := jsontest.NewGenerator(seed), rand.New(rand.NewPCG(seed, 1))
 	var records []string
 	for round := range rounds {
+		if round == rounds*2/3 { // the ingestion would put text into _rest
+			command(t, "", "ingest", "describe", "events", "--wait", flight)
+			command(t, "", "table", "alter", "events", "--widen=n string", flight)
+		}
 		var values []string
 		for range 1 + random.IntN(4) {
 			start := len(records)

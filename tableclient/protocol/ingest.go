@@ -65,8 +65,8 @@ type IngestionSpec struct {
 	OnError string `json:"on_error,omitempty"`
 	// IgnoreExtra leaves out the fields that the table lacks, instead of adding them.
 	IgnoreExtra bool `json:"ignore_extra,omitempty"`
-	// Strict makes a value of JSON without a schema an error if it does not fit its column. Otherwise inferred columns widen, and
-	// the column _rest has what no other takes. [OnErrorPause] implies it, and ingestions of release 0.3.0 have it.
+	// Strict makes a value of JSON without a schema an error if it does not fit its column. Otherwise inferred numbers and times
+	// widen, and the column _rest has what no other takes. [OnErrorPause] implies it, and ingestions of release 0.3.0 have it.
 	Strict bool `json:"strict,omitempty"`
 	// Epoch is "s", "ms", "us" or "ns": the unit of JSON numbers in declared timestamp and date columns, counted from 1970.
 	Epoch string `json:"epoch,omitempty"`
@@ -135,6 +135,8 @@ type Ingestion struct {
 	IngestionCounts
 	// RestPaths has the commonest paths in the column _rest, for callers who may read the topic.
 	RestPaths []RestPath `json:"rest_paths,omitempty"`
+	// Misfits has the fields that have left most values in _rest because of their types, for the same callers.
+	Misfits []IngestionMisfits `json:"misfits,omitempty"`
 	// Migrations has the latest changes of the columns in Debezium's events, oldest first, for callers who may read the topic.
 	Migrations []IngestionMigration `json:"migrations,omitempty"`
 	// Lag is the sum over the partitions whose end is known.
@@ -198,6 +200,15 @@ type IngestionMigration struct {
 	// IfRenamed and IfDropped are command lines that make the table follow, for the dropped columns that it still has.
 	IfRenamed []string `json:"if_renamed,omitempty"`
 	IfDropped []string `json:"if_dropped,omitempty"`
+}
+
+// IngestionMisfits counts the values that did not fit the type of a column, or of a field within one. They are null there, and kept in _rest.
+type IngestionMisfits struct {
+	// Path is names joined by dots, with [] for the elements of a list.
+	Path   string `json:"path"`
+	Values int64  `json:"values"`
+	// Command is a command line that makes the field a string, and moves the values into it.
+	Command string `json:"command"`
 }
 
 // RestPath counts values that no column has taken.

@@ -69,15 +69,19 @@ func FormatType(t arrow.DataType) string {
 	return t.String()
 }
 
+// FormatName returns a column's name as ParseSchema reads it.
+func FormatName(name string) string {
+	if name == "" || strings.ContainsFunc(name, endsWord) {
+		return strconv.Quote(name)
+	}
+	return name
+}
+
 // FormatFields returns the text that ParseSchema reads.
 func FormatFields(fields []arrow.Field) string {
 	parts := make([]string, len(fields))
 	for i, f := range fields {
-		name := f.Name
-		if name == "" || strings.ContainsFunc(name, endsWord) {
-			name = strconv.Quote(name)
-		}
-		parts[i] = name + " " + FormatType(f.Type)
+		parts[i] = FormatName(f.Name) + " " + FormatType(f.Type)
 		if !f.Nullable {
 			parts[i] += " not null"
 		}

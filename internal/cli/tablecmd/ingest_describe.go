@@ -47,13 +47,13 @@ func newIngestDescribe(server *fclient.Flags) *cobra.Command {
 			describe = func(ctx context.Context, name string) (*protocol.Ingestion, error) { return catchUp(ctx, c, name) }
 		}
 		i, err := describe(ctx, c.Args[0])
-		if err != nil {
+		switch {
+		case i == nil:
 			return err
+		case c.AsJSON:
+			return cmp.Or(render.WriteJSON(c.OutOrStdout(), i), err)
 		}
-		if c.AsJSON {
-			return render.WriteJSON(c.OutOrStdout(), i)
-		}
-		return printIngestion(c, i)
+		return cmp.Or(printIngestion(c, i), err)
 	})
 }
 
@@ -92,6 +92,10 @@ func printIngestion(c fclient.Call, i *protocol.Ingestion) error {
 	out.Row("records", i.Records)
 	optional("filtered", fmt.Sprintf("%d left out by --where", i.Filtered), i.Where != "" || i.Filtered > 0)
 	optional("rest", fmt.Sprintf("%d with values in _rest%s", i.Rest, restPaths(i)), i.Rest > 0)
+	for _, m := range i.Misfits {
+		out.Row("misfits", fmt.Sprintf("%s did not fit the type of %q, which is null there", render.Plural(m.Values, "value"), m.Path))
+		out.Row("  as text", m.Command)
+	}
 	optional("cut", fmt.Sprintf("%d with a time cut to microseconds; a column declared in ns keeps all digits", i.Cut), i.Cut > 0)
 	optional("tombstones", fmt.Sprintf("%d skipped, as the table has no primary key", i.Tombstones), i.Tombstones > 0)
 	optional("skipped", fmt.Sprintf("%d that were obsolete or had no object", i.Skipped), i.Skipped > 0)
@@ -139,7 +143,7 @@ func lagText(i *protocol.Ingestion) string {
 }
 
 func addIngestWaitFlag(c *cobra.Command) *bool {
-	return c.Flags().Bool("wait", false, "wait until the records that the topic has now are stored; fail if the ingestion pauses or is failing")
+	return c.Flags().Bool("wait", false, "wait until the records that the topic has now are stored; fail if the ingestion pauses or is failing, or if every record was an error")
 }
 
 var polls = backoff.Policy{Min: 10 * time.Millisecond, Max: 200 * time.Millisecond}
@@ -158,7 +162,17 @@ func catchUpMembers(ctx context.Context, c fclient.Call, pattern *protocol.Inges
 	return c.Client.DescribeIngestion(ctx, pattern.Name)
 }
 
-// catchUp waits until an ingestion has passed the ends that its partitions first report.
+// checkStored fails if every record of an ingestion was an error, and no replay has stored one since.
+func checkStored(i *protocol.Ingestion) error {
+	if i.Errors == 0 || i.Records+i.Filtered > 0 || (i.Replay != nil && i.Replay.Moved+i.Replay.Skipped > 0) {
+		return nil
+	}
+	return fmt.Errorf("ingestion %s has stored no row, and sent %s to %s; the last: %s",
+		i.Name, render.Plural(i.Errors, "record"), fclient.ShortName(i.ErrorsTable), cmp.Or(i.LastError, "not shown"))
+}
+
+// catchUp waits until an ingestion has passed the ends that its partitions first report. If every record was an error, it returns
+// the ingestion along with its error.
 func catchUp(ctx context.Context, c fclient.Call, name string) (*protocol.Ingestion, error) {
 	ends := map[int32]int64{}
 	behind := func(p protocol.IngestionPartition) bool {
@@ -179,7 +193,7 @@ func catchUp(ctx context.Context, c fclient.Call, name string) (*protocol.Ingest
 			}
 		}
 		if len(i.Partitions) > 0 && !slices.ContainsFunc(i.Partitions, behind) {
-			return i, nil
+			return i, checkStored(i)
 		}
 		if i.State != protocol.IngestionRunning {
 			return nil, errStopped(i)

@@ -200,3 +200,20 @@ func settingNames() (names []string) {
 func TestALagThatLeavesOutAPartitionSaysSo(t *testing.T) {
 	require.Contains(t, run(t, "describe i", `{"partitions":[{"offset":7,"end":-1}]}`).output, "lag 0+ ")
 }
+
+func TestWaitFailsIfEveryRecordWasAnError(t *testing.T) {
+	const ingestion = `{"name":"i","errors":2,"errors_table":"default.i_errors","last_error":"not JSON","partitions":[{"offset":2,"end":2}]`
+	const want = "ingestion i has stored no row, and sent 2 records to i_errors; the last: not JSON"
+	require.EqualError(t, run(t, "create i --wait", "{}", ingestion+"}").err, want)
+	result := run(t, "describe i --wait", ingestion+"}")
+	require.EqualError(t, result.err, want)
+	require.Contains(t, result.output, "errors 2")
+	for _, stored := range []string{`"records":1`, `"filtered":1`, `"replay":{"moved":1}`} {
+		require.NoError(t, run(t, "describe i --wait", ingestion+","+stored+"}").err, stored)
+	}
+}
+
+func TestDescribePrintsTheCommandForValuesThatDidNotFit(t *testing.T) {
+	result := run(t, "describe i", `{"misfits":[{"path":"ms","values":1,"command":"tidemark table rebuild web --type ms=string"}]}`)
+	require.Contains(t, result.output, `1 value did not fit the type of "ms", which is null there as text tidemark table rebuild web --type ms=string`)
+}

@@ -2,6 +2,7 @@ package tablecmd
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"time"
 
@@ -114,7 +115,10 @@ func (r *RebuildFlags) Request(c *cobra.Command, name string, shape protocol.Res
 		if at < 0 {
 			return request, cli.Usagef(c, "--type takes COLUMN=TYPE, such as id=int64, not %q", text)
 		}
-		columns[i] = `"` + strings.ReplaceAll(text[:at], `"`, `""`) + `" ` + text[at+1:]
+		columns[i] = text
+		if !strings.HasPrefix(text, `"`) {
+			columns[i] = strconv.Quote(text[:at]) + text[at:]
+		}
 	}
 	shape.Drop = r.drop
 	shape.Rename = r.rename

@@ -63,6 +63,7 @@ declare namespace API {
     where?: string; exclude?: string[]; columns?: { name: string; path: string }[]; soft_deletes?: boolean; shared_keys?: boolean; filtered?: number; warning?: string;
     skipped?: number; unmatched?: number;
     cut?: number; rest?: number; rest_paths?: { path: string; values: number }[];
+    misfits?: { path: string; values: number; command: string }[];
   }
 
   interface Group { name: string; type: string; state: string; coordinator: number; members: number; topics: string[]; lag: number }

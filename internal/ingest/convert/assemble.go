@@ -148,7 +148,7 @@ func (a *assembly) addRows(part Part) error {
 	switch {
 	case err == nil:
 		a.add(part.salvage(func(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
-			if err := checkKeyText(rows); err != nil {
+			if err := cmp.Or(checkKeyText(rows), a.checkNoPlaceholder(rows)); err != nil {
 				return nil, err
 			}
 			return converter.Convert(rows)
@@ -157,6 +157,20 @@ func (a *assembly) addRows(part Part) error {
 		return ErrSplit
 	default:
 		a.add(nil, part.Fail(err))
+	}
+	return nil
+}
+
+// checkNoPlaceholder keeps a flattened event that was not detected as Debezium's from overwriting a stored value with a placeholder.
+func (a *assembly) checkNoPlaceholder(rows arrow.RecordBatch) error {
+	if a.spec.Format != "" || a.key.NumFields() == 0 {
+		return nil
+	}
+	for i, values := range rows.Columns() {
+		if hasPlaceholder(values) {
+			return fmt.Errorf("column %q has Debezium's placeholder for a value that did not change; "+
+				"'tidemark ingest alter %s --format debezium' keeps the stored value, and any other --format stores the placeholder", rows.ColumnName(i), a.spec.Name)
+		}
 	}
 	return nil
 }

@@ -223,7 +223,7 @@ func TestDocumentsOfAnyShapeFit(t *testing.T) {
 	table, options, err := c.NewTable(t.Context(), first, changes)
 	require.NoError(t, err)
 	require.Equal(t, "_id string, n int64", arrowtext.FormatFields(table.Fields()))
-	for document, want := range map[string]string{`{"_id": 2,"n": "many"}`: "n string", `{"_id": 2,"n": [1]}`: "_rest string"} {
+	for document, want := range map[string]string{`{"_id": 2,"n": 0.5}`: "n float64", `{"_id": 2,"n": "many"}`: "_rest string"} {
 		changes, err := c.Decode(t.Context(), event(document), table)
 		require.NoError(t, err)
 		require.Empty(t, changes.Failures)

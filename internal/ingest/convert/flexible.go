@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -72,11 +73,12 @@ func (s *schemaless) add(index int32, text []byte, expected int) {
 }
 
 // readFlexible makes the first part of changes, so that no other changes the table before it. It returns the size of the rows.
-func readFlexible(d *decode.Flexible, records schemaless, columns []arrow.Field, changes *Changes) (int64, error) {
+func (c *Converter) readFlexible(d *decode.Flexible, records schemaless, columns []arrow.Field, changes *Changes) (int64, error) {
 	if len(records.texts) == 0 {
 		return 0, nil
 	}
 	d.Expect(columns)
+	d.SetUses(usesOf(c.tableOptions, arrow.NewSchema(columns, nil)))
 	run, fits := d.Decode(records.texts, changes.restraint)
 	if !fits {
 		return 0, ErrSplit
@@ -143,16 +145,48 @@ func followInferred(have arrow.Field, input arrow.DataType, inferred bool) arrow
 	return arrowcast.WithChildren(have.Type, children)
 }
 
-// withFixedColumns returns the schema of a new table, in which the columns that its options depend on keep their types.
+// layoutColumns returns the columns that decide where a row is stored. Only a rebuild changes their types.
+func layoutColumns(o protocol.Options, schema *arrow.Schema) []string {
+	return slices.Concat(o.PrimaryKey, o.BucketKey, routing.PartitionColumns(o.PartitionBy, schema))
+}
+
+// usesOf returns the columns that a table's options depend on.
+func usesOf(o protocol.Options, schema *arrow.Schema) decode.Uses {
+	uses := decode.Uses{Keys: layoutColumns(o, schema), Ordered: slices.Sorted(maps.Keys(o.Aggregates))}
+	if o.VersionColumn != "" {
+		uses.Ordered = append(uses.Ordered, o.VersionColumn)
+	}
+	for _, text := range o.PartitionBy {
+		if field := routing.ParsePartitionField(text, schema); field.Period != "" {
+			uses.Ordered = append(uses.Ordered, field.Column)
+		}
+	}
+	return uses
+}
+
+// withFixedColumns returns the schema of a new table, in which the columns that never widen count as declared.
 func withFixedColumns(schema *arrow.Schema, o protocol.Options) *arrow.Schema {
-	fixed := slices.Concat(o.PrimaryKey, o.BucketKey, routing.PartitionColumns(o.PartitionBy, schema), []string{o.VersionColumn})
+	uses := usesOf(o, schema)
 	fields := schema.Fields()
 	for i, f := range fields {
-		if arrowcast.IsInferred(f, false) && (slices.Contains(fixed, f.Name) || o.Aggregates[f.Name] != "") {
+		if arrowcast.IsInferred(f, false) && slices.Contains(uses.Keys, f.Name) && !slices.Contains(uses.Ordered, f.Name) {
 			fields[i].Metadata = arrow.Metadata{}
 		}
 	}
 	return arrow.NewSchema(fields, nil)
+}
+
+// finerPartitions returns the partition columns in which a flexible part has times that the table's unit cannot hold.
+func finerPartitions(table *arrow.Schema, options protocol.Options, part Part) (widenings []Widening) {
+	for _, name := range routing.PartitionColumns(options.PartitionBy, table) {
+		f := table.Field(table.FieldIndices(name)[0])
+		values := column(part.Rows, name)
+		if values != nil && arrowcast.IsInferred(f, false) && arrowcast.Narrows(f.Type, values.DataType()) {
+			f.Type = values.DataType()
+			widenings = append(widenings, Widening{Column: f, Text: f, Rebuilds: true, Optional: true})
+		}
+	}
+	return widenings
 }
 
 // withoutFailed leaves out the other rows of the records of which one has failed, and gives each such record one failure.

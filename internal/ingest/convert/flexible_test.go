@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -32,6 +33,7 @@ type filledTable struct {
 	versions  []arrowcast.Version // of each batch
 	failures  []string
 	restPaths []protocol.RestPath
+	misfits   []Misfits
 }
 
 func newFilledTable(t testing.TB, spec protocol.IngestionSpec) *filledTable {
@@ -85,6 +87,7 @@ func (f *filledTable) add(values ...string) *filledTable {
 	require.NoError(t, err)
 	f.batches, f.versions = append(f.batches, b.Rows), append(f.versions, f.table.Newest())
 	f.restPaths = b.Rest.AddTo(f.restPaths)
+	f.misfits = b.Rest.AddMisfitsTo(f.misfits)
 	for _, failure := range b.Failures {
 		f.failures = append(f.failures, failure.Err.Error())
 	}
@@ -148,7 +151,7 @@ func TestAnInferredColumnWidensAsFarAsItsValuesNeed(t *testing.T) {
 		"v decimal(38, 20)":           {`1`, `0.1234567890123456789`, `0.12345678901234567891`},
 		"v timestamp(ns, UTC)":        {`"2026-01-31T08:00:00Z"`, `"2026-01-31T08:00:01.123456789Z"`},
 		"v time(ns)":                  {`"08:00:00"`, `"08:00:00.000000001"`},
-		"v list<struct<a string>>":    {`[{"a":1}]`, `[{"a":true},null]`},
+		"v list<struct<a float64>>":   {`[{"a":1}]`, `[{"a":1.5},null]`},
 		"v int64, _rest string":       {`1`, `{"a":1}`, `[2]`},
 		"v list<int64>, _rest string": {`[1]`, `1`, `[[2],3]`},
 	} {
@@ -157,17 +160,83 @@ func TestAnInferredColumnWidensAsFarAsItsValuesNeed(t *testing.T) {
 		require.Equal(t, want, f.columns())
 		f.requireRebuilds(records)
 	}
+}
+
+func TestMixedFirstValuesMakeTextAndLaterOnesLeaveTheTypeAlone(t *testing.T) {
 	for _, values := range [][]string{
-		{`1`, `"7"`}, {`1`, `"None"`}, {`true`, `1`}, {`0.5`, `1e-30`, `9007199254740993`}, {`1`, `1e400`}, {`"14 Mar 2026"`}, {`"NaN"`}, {`""`},
+		{`1`, `"7"`}, {`1`, `"None"`}, {`true`, `1`}, {`1e-30`, `9007199254740993`}, {`1`, `1e400`},
 		{`"2026-01-31"`, `"2026-01-31T08:00:00"`}, {`"2026-01-31T08:00:00Z"`, `"2026-01-31T08:00:00"`},
 		{`"0001-01-01T00:00:00Z"`, `"2026-01-31T08:00:01.123456789Z"`},
 	} {
 		records := valuesOfV(values...)
-		for _, f := range []*filledTable{newFilledTable(t, protocol.IngestionSpec{}).trickle(records...), newFilledTable(t, protocol.IngestionSpec{}).add(records...)} {
-			require.Equal(t, "v string", f.columns(), values)
-			f.requireRebuilds(records)
+		together := newFilledTable(t, protocol.IngestionSpec{}).add(records...)
+		require.Equal(t, "v string", together.columns(), values)
+		together.requireRebuilds(records)
+
+		f := newFilledTable(t, protocol.IngestionSpec{}).add(records[0])
+		first := f.columns()
+		require.Equal(t, first+", _rest string", f.add(records[1]).columns(), values)
+		require.Equal(t, []Misfits{{MisfitField: MisfitField{Path: "v"}, Values: 1}}, f.misfits)
+		f.requireRebuilds(records)
+	}
+	for _, text := range valuesOfV(`"14 Mar 2026"`, `"NaN"`, `""`) {
+		require.Equal(t, "v string", newFilledTable(t, protocol.IngestionSpec{}).add(text).columns())
+	}
+}
+
+func TestAnOddValueNeitherDecidesATypeNorKeepsItFromWidening(t *testing.T) {
+	records := valuesOfV(append([]string{`"-"`}, slices.Repeat([]string{`999`, `5000`}, 5)...)...)
+	f := newFilledTable(t, protocol.IngestionSpec{}).add(records...)
+	require.Equal(t, "v int64, _rest string", f.columns())
+	later := valuesOfV(`"-"`, `0.5`, `true`)
+	require.Equal(t, "v float64, _rest string", f.add(later...).columns())
+	require.Equal(t, []Misfits{{MisfitField: MisfitField{Path: "v"}, Values: 3}}, f.misfits)
+	f.requireRebuilds(append(records, later...))
+
+	keyed := newFilledTable(t, protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"v"}}}).add(records...)
+	require.Equal(t, "v string not null", keyed.columns())
+}
+
+func TestMisfitsAreCountedForTheirFieldsUntilTheTypeChanges(t *testing.T) {
+	f := newFilledTable(t, protocol.IngestionSpec{Schema: declare(t, "n int8")})
+	f.add(`{"at":"2026-01-31T08:00:00Z","s":{"a":1,"l":[{"b":1,"c":1}]}}`)
+	f.add(`{"n":300,"at":"2026-01-31T08:00:00+01:00","new":[],"s":{"a":null,"l":[{"b":"x","c":2},{"b":"y"},null]}}`)
+	require.Equal(t, []Misfits{{MisfitField{Path: "s.l[].b"}, 2}, {MisfitField{Path: "n", Declared: "int8"}, 1}}, f.misfits)
+	columns := f.table.Newest().Schema.Fields()
+	for _, m := range f.misfits {
+		require.GreaterOrEqual(t, m.MakeText(columns), 0)
+	}
+	const changed = "n string, at timestamp(us, UTC), s struct<a int64, l list<struct<b string, c int64>>>, _rest string"
+	require.Equal(t, changed, arrowtext.FormatFields(columns))
+	for _, m := range f.misfits {
+		require.Equal(t, -1, m.MakeText(declare(t, changed).Fields()))
+	}
+}
+
+func TestAColumnThatTheTableUsesWidensOrFailsItsRecord(t *testing.T) {
+	key := []string{"k"}
+	for _, options := range []protocol.Options{
+		{PrimaryKey: key, VersionColumn: "v"},
+		{PrimaryKey: key, Aggregates: map[string]string{"v": "sum"}},
+		{PrimaryKey: key, Aggregates: map[string]string{"v": "max"}},
+	} {
+		records := []string{`{"k":1,"v":"-"}`, `{"k":1,"v":[]}`, `{"k":1,"v":10}`}
+		f := newFilledTable(t, protocol.IngestionSpec{Options: options}).add(records...)
+		f.add(`{"k":2,"v":12.5,"note":"new"}`, `{"k":3,"v":"-"}`, `{"k":4,"v":"7"}`, `{"k":5,"v":{}}`, `{"k":6}`)
+		require.Equal(t, []string{
+			`{"k":1,"v":10.0,"note":null}`, `{"k":2,"v":12.5,"note":"new"}`, `{"k":4,"v":7.0,"note":null}`, `{"k":6,"v":null,"note":null}`,
+		}, f.rows())
+		require.Len(t, f.failures, 4)
+	}
+	for _, options := range []protocol.Options{{PartitionBy: key}, {BucketKey: key}} {
+		for _, schema := range []protocol.Schema{{}, declare(t, "k int64")} {
+			f := newFilledTable(t, protocol.IngestionSpec{Options: options, Schema: schema}).trickle(`{"k":1}`, `{"k":1.5}`, `{"k":"x"}`, `{"k":"2"}`)
+			require.Equal(t, []string{`{"k":1}`, `{"k":2}`}, f.rows())
+			require.Len(t, f.failures, 2)
 		}
 	}
+	f := newFilledTable(t, protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: key, VersionColumn: "v"}})
+	require.Len(t, f.trickle(`{"k":1,"v":"-"}`, `{"k":1,"v":10}`).failures, 1, "as text, 9 would be newer than 10")
 }
 
 func TestTheRestHasWhatNoColumnKeeps(t *testing.T) {
@@ -249,8 +318,8 @@ func TestKeysAndTypesThatAPersonChoseDoNotWiden(t *testing.T) {
 	var err error
 	f.table, err = f.catalog.Alter(t.Context(), f.table, protocol.Alteration{Widen: declare(t, "s.price float64")}, f.checkValues)
 	require.NoError(t, err)
-	f.add(`{"id":"x"}`, `{"id":2,"v":"x","s":{"price":"x","other":"x"}}`)
-	require.Equal(t, "id int64 not null, v int64, s struct<price float64, other string>, _rest string", f.columns())
+	f.add(`{"id":"x"}`, `{"id":2,"s":{"price":9007199254740993,"other":0.5}}`)
+	require.Equal(t, "id int64 not null, v int64, s struct<price float64, other float64>, _rest string", f.columns())
 	require.Equal(t, []string{`field "id": "x" is not a valid int64`}, f.failures)
 }
 

@@ -3,9 +3,11 @@ package convert
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -191,10 +193,15 @@ func KeyUpdateError(primaryKey []string) error {
 		"make those columns the record's key with message.key.columns", primaryKey)
 }
 
+// ErrAggregatedChanges is why a table with aggregates takes no change events. The new row of an update would count beside the old one,
+// and a delete would remove the total of all rows with its key.
+var ErrAggregatedChanges = errors.New("an aggregate cannot take back the values that change events update or delete; " +
+	"ingest them into a table without --aggregate, and group its rows in a query")
+
 // row returns why a row cannot be applied. fields are those of its record's key.
 func (k *keyCheck) row(rows arrow.RecordBatch, at int, index int32, fields []string, deletes bool) error {
-	if k.changes.Events[index].changesKey && len(k.converter.tableOptions.Aggregates) > 0 {
-		return KeyUpdateError(k.primaryKey)
+	if op := k.changes.Events[index].op; len(k.converter.tableOptions.Aggregates) > 0 && op != opCreate && op != opRead {
+		return ErrAggregatedChanges
 	}
 	if !deletes {
 		if err := k.checkPlaceholders(rows.Schema(), index); err != nil {
@@ -215,7 +222,7 @@ func (k *keyCheck) row(rows arrow.RecordBatch, at int, index int32, fields []str
 	}
 	for _, name := range k.primaryKey {
 		// PostgreSQL logs only the replica identity of a deleted row.
-		if text := column(rows, name).ValueStr(at); !slices.Contains(fields, name) && slices.Contains(fillers, text) {
+		if text := column(rows, name).ValueStr(at); !slices.Contains(fields, name) && isFiller(text) {
 			return fmt.Errorf("the delete may lack the value of the key column %q; use REPLICA IDENTITY FULL and message.key.columns", name)
 		}
 	}
@@ -253,8 +260,10 @@ func (k *keyCheck) checkIntegers(rows arrow.RecordBatch, at int, key []byte) err
 	return nil
 }
 
-// fillers are the texts of Debezium's values for a column that takes no null and is not in the log.
-var fillers = []string{"", "0", "1970-01-01"}
+// isFiller reports whether a text may be Debezium's value for a column that takes no null and is not in the log.
+func isFiller(text string) bool {
+	return text == "" || text == "0" || strings.HasPrefix(text, "1970-01-01")
+}
 
 // isSameKey reports whether a record's key has the columns of a primary key, in any order.
 func isSameKey(fields, primaryKey []string) bool {

@@ -24,6 +24,8 @@ type Rest struct {
 	Records int64
 	// Paths has the number of values at each path.
 	Paths map[string]int64
+	// misfits has the number of values that a field of the table did not take.
+	misfits map[MisfitField]int64
 }
 
 // countRest takes rows of a table.
@@ -33,6 +35,8 @@ func countRest(rows Part) (rest Rest) {
 		return rest
 	}
 	rest.Paths = map[string]int64{}
+	rest.misfits = map[MisfitField]int64{}
+	values := array.RecordToStructArray(rows.Rows)
 	columns := arrow.StructOf(rows.Rows.Schema().Fields()...)
 	counted := int32(-1)
 	var text []byte
@@ -46,6 +50,7 @@ func countRest(rows Part) (rest Rest) {
 		}
 		text = append(text[:0], texts.Value(row)...)
 		rest.addPaths("", text, columns)
+		rest.addMisfits("", arrow.Field{Type: columns}, false, text, values, row)
 	}
 	return rest
 }

@@ -17,7 +17,8 @@ type SourceKeys struct {
 	Columns []string
 	// Texts has the [KeyText] of each row, and is empty for a delete whose key cannot be read.
 	Texts []string
-	// MayMove says for each row that it may be an update that has changed the primary key without saying so.
+	// MayMove says for each row that it may have another primary key than its stored one: an update that does not say so, or a delete
+	// whose old row has fillers.
 	MayMove []bool
 }
 
@@ -66,7 +67,12 @@ func (c *Converter) SourceKeys(ctx context.Context, records []Record, changes *C
 		}
 		lacksBefore := e.op == opUpdate && !e.before.isRow()
 		keys.Texts = append(keys.Texts, text)
-		keys.MayMove = append(keys.MayMove, canMove && !b.Deleted[index] && (lacksBefore || !changes.enveloped))
+		mayMove := lacksBefore || !changes.enveloped
+		if b.Deleted[index] {
+			_, isFiltered := slices.BinarySearch(b.Filtered, index)
+			mayMove = text != "" && !isFiltered
+		}
+		keys.MayMove = append(keys.MayMove, canMove && mayMove)
 	}
 	return keys, nil
 }

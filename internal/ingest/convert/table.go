@@ -103,7 +103,7 @@ func (c *Converter) Grow(table *arrow.Schema, options protocol.Options, part Par
 	}
 	g := &Growth{Input: arrow.NewSchema(fields, nil), Inferred: c.isFlexible(part)}
 	changed, added := arrowcast.Additions(table, g.Input)
-	fixed := slices.Concat(options.PrimaryKey, options.BucketKey, routing.PartitionColumns(options.PartitionBy, table))
+	fixed := layoutColumns(options, table)
 	var widen []arrow.Field
 	for i, f := range replaced(table, changed) {
 		if input, ok := g.Input.FieldsByName(f.Name); ok && !slices.Contains(fixed, f.Name) {

@@ -88,6 +88,19 @@ func isUnavailableAt(column arrow.Array, row int) bool {
 	return false
 }
 
+// hasPlaceholder reports whether any row of a column has one.
+func hasPlaceholder(values arrow.Array) bool {
+	if id := values.DataType().ID(); id != arrow.STRING && id != arrow.BINARY && id != arrow.LIST && id != arrow.MAP {
+		return false
+	}
+	for row := range values.Len() {
+		if isUnavailableAt(values, row) {
+			return true
+		}
+	}
+	return false
+}
+
 // itemText returns about what JSON without a schema has for an item.
 func itemText(items arrow.Array, at int) string {
 	if row, isStruct := items.(*array.Struct); isStruct {
@@ -131,22 +144,15 @@ func spells(items []string, read func(string) (number, error)) bool {
 func withoutPlaceholders(part Part, events []Event) (Part, error) {
 	columns := slices.Clone(part.Rows.Columns())
 	for i, values := range columns {
-		if id := values.DataType().ID(); id != arrow.STRING && id != arrow.BINARY && id != arrow.LIST && id != arrow.MAP {
+		if !hasPlaceholder(values) {
 			continue
 		}
-		var positions []int32
+		positions := sequence(len(part.Index))
 		for row, index := range part.Index {
-			if !isUnavailableAt(values, row) {
-				continue
+			if isUnavailableAt(values, row) {
+				positions[row] = noValue
+				events[index].Lacks = append(events[index].Lacks, part.Rows.ColumnName(i))
 			}
-			if positions == nil {
-				positions = sequence(len(part.Index))
-			}
-			positions[row] = noValue
-			events[index].Lacks = append(events[index].Lacks, part.Rows.ColumnName(i))
-		}
-		if positions == nil {
-			continue
 		}
 		var err error
 		columns[i], err = takeValues(values, positions)

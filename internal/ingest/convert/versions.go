@@ -55,6 +55,8 @@ type Widening struct {
 	Text arrow.Field
 	// Rebuilds means that the column is part of a key or of the partitioning, whose types only a rebuild of the table changes.
 	Rebuilds bool
+	// Optional means that the records which need it are errors if the table cannot be rebuilt. Otherwise they wait.
+	Optional bool
 }
 
 // mayWiden reports whether a column may follow its source as far as text. That leaves alone what a person has chosen: declared
@@ -67,8 +69,7 @@ func (c *Converter) mayWiden(options protocol.Options, name string) bool {
 // addWidening appends the change of a column to a type, unless that is none or would give rows other keys. The source has the same
 // text for a key as the table only if it was an integer.
 func (c *Converter) addWidening(all []Widening, table *arrow.Schema, options protocol.Options, f arrow.Field, wider, text arrow.DataType) []Widening {
-	fixed := slices.Concat(options.PrimaryKey, options.BucketKey, routing.PartitionColumns(options.PartitionBy, table))
-	w := Widening{Column: f, Text: f, Rebuilds: slices.Contains(fixed, f.Name)}
+	w := Widening{Column: f, Text: f, Rebuilds: slices.Contains(layoutColumns(options, table), f.Name)}
 	w.Column.Type = wider
 	w.Text.Type = text
 	keepsKeys := !rowcodec.IsText(wider) || (c.debezium() && arrow.IsInteger(f.Type.ID()))
@@ -79,8 +80,12 @@ func (c *Converter) addWidening(all []Widening, table *arrow.Schema, options pro
 }
 
 // Widenings returns the changes without which a table would refuse values of a part, if that has Debezium's rows with a schema, or
-// a compatible version of the subject. Unlike [Converter.Grow] it looks at the values, and goes as far as text.
+// a compatible version of the subject. Unlike [Converter.Grow] it looks at the values, and goes as far as text. For JSON
+// without a schema it returns only those that need a rebuild.
 func (c *Converter) Widenings(ctx context.Context, table *arrow.Schema, options protocol.Options, part Part) ([]Widening, error) {
+	if part.flexible {
+		return finerPartitions(table, options, part), nil
+	}
 	if part.Inferred || (part.SchemaID == 0 && !c.debezium()) {
 		return nil, nil
 	}

@@ -59,7 +59,11 @@ type jsonNode struct {
 	parse    arrowtext.FixedParser
 	// required fails the record, also in a flexible plan, for a value that does not fit.
 	required bool
-	path     fieldPath // in a flexible plan
+	// widens lets a flexible plan give a number or time a wider type.
+	widens bool
+	// onlyStrings keeps numbers out of a text column, where they would compare as text.
+	onlyStrings bool
+	path        fieldPath // in a flexible plan
 	jsonRules
 }
 
@@ -166,6 +170,7 @@ func newJSONNode(c *column, rules jsonRules) *jsonNode {
 		n.kind = jsonBinary
 	case arrow.FixedWidthDataType:
 		n.kind, n.parse = fixedKind(t), arrowtext.NewExactParser(t, arrowtext.ExactRules{Epoch: rules.epoch, Inferred: rules.inferred})
+		n.widens = rules.inferred
 	}
 	for _, child := range children {
 		n.children = append(n.children, newJSONNode(child, rules))
@@ -296,13 +301,15 @@ func hasLoneSurrogate(text string) bool {
 func (n *jsonNode) read(in *jsonInput) error {
 	start, row, mark := in.at, n.column.length, len(in.rest)
 	err := n.readValue(in)
-	if err == nil || !n.flexible || n.required {
+	if err == nil || !n.flexible {
 		return err
 	}
 	in.at = start
 	in.peek()
-	n.setAside(in, in.at, row, mark)
-	return nil
+	if n.setAside(in, in.at, row, mark) {
+		return nil
+	}
+	return err
 }
 
 func (n *jsonNode) readValue(in *jsonInput) error {
@@ -477,6 +484,8 @@ func (n *jsonNode) add(v arrowtext.Value) error {
 	switch {
 	case v.Kind == arrowtext.Null, n.kind == jsonUnknown && !n.flexible && (n.fixed || isEmpty(v)):
 		c.addNull()
+	case n.onlyStrings && v.Kind != arrowtext.String:
+		return fmt.Errorf("%s is not a string, and the column compares its values as text", arrowtext.Quote(v.Text))
 	case n.kind == jsonString, n.kind == jsonText:
 		addBytes(c, v.Text)
 	case n.parse != nil:

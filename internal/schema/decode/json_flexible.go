@@ -52,11 +52,20 @@ type Restraint struct {
 	Full []string
 }
 
-// Flexible decodes JSON objects of any shape. Columns are added for new keys, those with inferred types widen, and what no column
-// takes goes to [RestColumn]. It is not safe for concurrent use.
+// Uses names the columns whose values decide which rows a table has, or where. A value that does not fit one of them fails its record.
+type Uses struct {
+	// Keys identify or place rows. They keep their types, unless they are among Ordered too.
+	Keys []string
+	// Ordered are added up or compared, as a version is. Other values never make them text.
+	Ordered []string
+}
+
+// Flexible decodes JSON objects of any shape. Columns are added for new keys, inferred numbers and times widen within their kind, and
+// what no column takes goes to [RestColumn]. It is not safe for concurrent use.
 type Flexible struct {
 	opts     FlexibleOptions
 	expected []arrow.Field
+	uses     Uses
 	plan     *flexiblePlan // of expected, or nil
 }
 
@@ -71,6 +80,14 @@ func NewFlexible(opts FlexibleOptions) *Flexible {
 func (f *Flexible) Expect(columns []arrow.Field) {
 	if !slices.EqualFunc(columns, f.expected, arrow.Field.Equal) {
 		f.expected = slices.Clone(columns)
+		f.plan = nil
+	}
+}
+
+// SetUses applies to the calls that follow.
+func (f *Flexible) SetUses(uses Uses) {
+	if !slices.Equal(uses.Keys, f.uses.Keys) || !slices.Equal(uses.Ordered, f.uses.Ordered) {
+		f.uses = uses
 		f.plan = nil
 	}
 }
@@ -116,6 +133,7 @@ func (f *Flexible) Decode(records [][]byte, restraint Restraint) (Run, bool) {
 	if !restraint.Frozen {
 		survey = newShapeSurvey(f.plan, f.opts.Names, restraint.Full)
 		survey.nonFinite = f.opts.NonFinite
+		survey.uses = f.uses
 	}
 	p := f.plan
 	run, fits := p.decode(records, survey, f.opts.MaxBytes)
@@ -168,7 +186,24 @@ func (f *Flexible) newPlan(columns []arrow.Field) *flexiblePlan {
 			p.root.children[at].required = !c.Nullable
 		}
 	}
+	for _, n := range p.root.children {
+		name := n.column.field.Name
+		if isOrdered := slices.Contains(f.uses.Ordered, name); isOrdered || slices.Contains(f.uses.Keys, name) {
+			n.markUsed(isOrdered)
+		}
+	}
 	return p
+}
+
+// markUsed prepares the node of a column in [Uses]. It reads every spelling that a declared one would, since the rest cannot stand in.
+func (n *jsonNode) markUsed(isOrdered bool) {
+	n.required = true
+	n.widens = n.widens && isOrdered
+	n.onlyStrings = n.inferred && isOrdered && n.kind == jsonString
+	n.inferred = false
+	if n.parse != nil {
+		n.parse = arrowtext.NewExactParser(n.column.field.Type.(arrow.FixedWidthDataType), arrowtext.ExactRules{Epoch: n.epoch})
+	}
 }
 
 // describe sets the paths of the nodes within one, and counts them.
@@ -325,14 +360,16 @@ func (p *flexiblePlan) finish() arrow.RecordBatch {
 	return array.NewRecordBatch(arrow.NewSchema(fields, nil), columns, int64(rows))
 }
 
-// setAside takes back what was read of a value that begins at start and does not fit, and adds it to in.rest from mark on.
-func (n *jsonNode) setAside(in *jsonInput, start, row, mark int) {
+// setAside takes back what was read of a value that begins at start and does not fit, and adds it to in.rest from mark on. It returns
+// false for a required node, unless the records will be read again with a wider type.
+func (n *jsonNode) setAside(in *jsonInput, start, row, mark int) bool {
 	n.column.truncate(row)
 	n.column.addNull()
 	in.at = start
 	v := in.value()
 	in.keep(mark, start)
-	in.survey.observeMisfit(n, v, in.text[start:in.at])
+	widens := in.survey.observeMisfit(n, v, in.text[start:in.at])
+	return widens || !n.required
 }
 
 // keep replaces in.rest from mark on by the text that was read from start on.

@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"unicode"
@@ -30,6 +31,8 @@ const (
 	sparseFamily = 8
 	// A key with this many digits is an id, a date or an address.
 	idDigits = 6
+	// A new field is text if at least one in so many of its first values fits no other type.
+	textRatio = 10
 )
 
 // reservedFields is, by the depth of a new field's parent, how many fields it must leave to those that lie less deep.
@@ -39,6 +42,7 @@ var reservedFields = [...]int{0, 200, 500, 800}
 type shapeSurvey struct {
 	names NameRules
 	full  []string
+	uses  Uses
 	// nonFinite is FlexibleOptions.NonFinite.
 	nonFinite bool
 	// freeFields and freeBytes are what is left of a schema's limits.
@@ -54,7 +58,10 @@ type shape struct {
 	path    fieldPath
 	first   byte // '{', '[', or '"' for any scalar
 	scalars *arrowtext.Profile
-	element *shape
+	// usual has those of scalars that fit one type other than text.
+	usual                *arrowtext.Profile
+	usualCount, oddCount int
+	element              *shape
 	// hasElements means that some array had one that is not null.
 	hasElements bool
 	keys        []string
@@ -66,8 +73,9 @@ type shape struct {
 
 // fieldPath is the place of a field. The zero value is that of the row.
 type fieldPath struct {
-	text  string // the names joined by dots
-	depth int    // 1 for a column
+	text   string // the names joined by dots
+	column string // the first of them
+	depth  int    // 1 for a column
 	// inList means that it is below the element of a list.
 	inList bool
 }
@@ -77,9 +85,9 @@ const elementName = "element"
 
 func (p fieldPath) child(name string) fieldPath {
 	if p.depth == 0 {
-		return fieldPath{text: name, depth: 1}
+		return fieldPath{text: name, column: name, depth: 1}
 	}
-	return fieldPath{text: p.text + "." + name, depth: p.depth + 1, inList: p.inList}
+	return fieldPath{text: p.text + "." + name, column: p.column, depth: p.depth + 1, inList: p.inList}
 }
 
 func (p fieldPath) element() fieldPath {
@@ -95,16 +103,46 @@ func newShapeSurvey(p *flexiblePlan, names NameRules, full []string) *shapeSurve
 	}
 }
 
-// observeMisfit notes a value, with its JSON text, that a node did not take.
-func (s *shapeSurvey) observeMisfit(n *jsonNode, v arrowtext.Value, text string) {
-	widens := n.inferred && n.parse != nil && !isNested(v) && !hasLoneSurrogate(text)
-	if s == nil || (!widens && n.kind != jsonUnknown) {
-		return
+// observeMisfit notes a value, with its JSON text, that a node did not take. It reports whether the node may widen for it.
+func (s *shapeSurvey) observeMisfit(n *jsonNode, v arrowtext.Value, text string) (widens bool) {
+	switch {
+	case s == nil:
+	case n.kind == jsonUnknown:
+		if s.shapes[n] == nil {
+			s.shapes[n] = &shape{path: n.path}
+		}
+		s.add(s.shapes[n], v)
+	case n.widens && !isNested(v) && !hasLoneSurrogate(text):
+		before := &arrowtext.Profile{Exact: true}
+		if s.shapes[n] != nil {
+			before = s.shapes[n].scalars
+		}
+		if with := s.withValue(before, v); s.wider(n, &with) != nil {
+			s.shapes[n] = &shape{path: n.path, scalars: &with}
+			return true
+		}
 	}
-	if s.shapes[n] == nil {
-		s.shapes[n] = &shape{path: n.path}
+	return false
+}
+
+// withValue returns a copy of a profile of scalars with one more.
+func (s *shapeSurvey) withValue(p *arrowtext.Profile, v arrowtext.Value) arrowtext.Profile {
+	if s.nonFinite {
+		v = withNonFinite(v)
 	}
-	s.add(s.shapes[n], v)
+	with := *p
+	with.Add(v, 0)
+	return with
+}
+
+// wider returns the type that a node needs for some values, or nil if only text holds them. Stored numbers and times never become
+// text, because that would change what queries say about them.
+func (s *shapeSurvey) wider(n *jsonNode, values *arrowtext.Profile) arrow.DataType {
+	t := values.Wider(n.column.field.Type, !slices.Contains(s.full, n.path.column))
+	if t.ID() == arrow.STRING {
+		return nil
+	}
+	return t
 }
 
 // observeKeys notes the keys of an object that its struct lacks.
@@ -130,6 +168,9 @@ func (s *shapeSurvey) add(to *shape, v arrowtext.Value) {
 	if isNested(v) {
 		first = v.Text[0]
 	}
+	if isNested(v) && slices.Contains(s.uses.Ordered, to.path.text) {
+		return
+	}
 	if v.Kind == arrowtext.Null || (to.first != 0 && to.first != first) || (isNested(v) && to.path.depth >= maxShapeDepth) {
 		return
 	}
@@ -142,14 +183,23 @@ func (s *shapeSurvey) add(to *shape, v arrowtext.Value) {
 	case '[':
 		s.addElements(to, v.Text)
 	default:
-		if to.scalars == nil {
-			to.first = first
-			to.scalars = &arrowtext.Profile{Exact: true}
-		}
-		if s.nonFinite {
-			v = withNonFinite(v)
-		}
-		to.scalars.Add(v, 0)
+		s.addScalar(to, v)
+	}
+}
+
+// addScalar also sorts a value into the usual ones, which are numbers, times or booleans of one kind, and the odd ones.
+func (s *shapeSurvey) addScalar(to *shape, v arrowtext.Value) {
+	if to.scalars == nil {
+		to.first = '"'
+		to.scalars = &arrowtext.Profile{Exact: true}
+		to.usual = &arrowtext.Profile{Exact: true}
+	}
+	*to.scalars = s.withValue(to.scalars, v)
+	if with := s.withValue(to.usual, v); with.Type(jsonStyle).ID() != arrow.STRING {
+		*to.usual = with
+		to.usualCount++
+	} else {
+		to.oddCount++
 	}
 }
 
@@ -317,31 +367,42 @@ func KeyPattern(key string) string {
 	return pattern.String()
 }
 
+// scalarType ignores odd values if they are few, or if the column is ordered. A key holds them all, since their records would fail.
+func (sh *shape) scalarType(uses Uses) arrow.DataType {
+	values := sh.scalars
+	ignoresOdd := sh.oddCount*textRatio < sh.usualCount+sh.oddCount && !slices.Contains(uses.Keys, sh.path.text)
+	ignoresOdd = ignoresOdd || (sh.usualCount > 0 && slices.Contains(uses.Ordered, sh.path.text))
+	if ignoresOdd && values.Type(jsonStyle).ID() == arrow.STRING {
+		values = sh.usual
+	}
+	t := values.Type(jsonStyle)
+	if t.ID() == arrow.UINT64 { // which would have to change for a negative number
+		return values.Wider(arrow.PrimitiveTypes.Int64, false)
+	}
+	return t
+}
+
 // dataType returns the type of a shape's values, or null if they say nothing about it.
-func (sh *shape) dataType() arrow.DataType {
+func (sh *shape) dataType(uses Uses) arrow.DataType {
 	switch sh.first {
 	case '"':
-		t := sh.scalars.Type(jsonStyle)
-		if t.ID() == arrow.UINT64 { // which would have to change for a negative number
-			return sh.scalars.Wider(arrow.PrimitiveTypes.Int64, false)
-		}
-		return t
+		return sh.scalarType(uses)
 	case '[':
 		// Within another list, a list is worth a field before its elements have a type: the rest would need all of the outer one.
-		if element := sh.element.dataType(); element.ID() != arrow.NULL || (sh.path.inList && !sh.hasElements) {
+		if element := sh.element.dataType(uses); element.ID() != arrow.NULL || (sh.path.inList && !sh.hasElements) {
 			return arrow.ListOf(element)
 		}
 	case '{':
-		if fields := sh.fields(); len(fields) > 0 {
+		if fields := sh.fields(uses); len(fields) > 0 {
 			return arrow.StructOf(fields...)
 		}
 	}
 	return arrow.Null
 }
 
-func (sh *shape) fields() (fields []arrow.Field) {
+func (sh *shape) fields(uses Uses) (fields []arrow.Field) {
 	for _, key := range sh.keys {
-		if t := sh.members[key].dataType(); t.ID() != arrow.NULL {
+		if t := sh.members[key].dataType(uses); t.ID() != arrow.NULL {
 			fields = append(fields, nullable(key, t, arrow.Metadata{}))
 		}
 	}
@@ -353,35 +414,32 @@ func (s *shapeSurvey) grownColumns(root *jsonNode) (columns []arrow.Field, grown
 	if s == nil || len(s.shapes) == 0 {
 		return nil, false
 	}
-	t, grown := s.grownType(root, "")
+	t, grown := s.grownType(root)
 	return arrowcast.Children(t), grown
 }
 
-// grownType returns the type that a node within a column needs, and whether it has to be read again.
-func (s *shapeSurvey) grownType(n *jsonNode, column string) (t arrow.DataType, grown bool) {
+// grownType returns the type that a node needs, and whether it has to be read again.
+func (s *shapeSurvey) grownType(n *jsonNode) (t arrow.DataType, grown bool) {
 	t = n.column.field.Type
 	observed := s.shapes[n]
 	switch {
 	case observed != nil && n.kind == jsonUnknown:
-		t = observed.dataType()
+		t = observed.dataType(s.uses)
 		return t, t.ID() != arrow.NULL
 	case observed != nil && n.kind != jsonStruct:
 		addValues(observed.scalars, n.column)
-		return observed.scalars.Wider(t, !slices.Contains(s.full, column)), true
+		return cmp.Or(s.wider(n, observed.scalars), t), true
 	}
 	var children []arrow.Field
 	for _, child := range n.children {
 		f := child.column.field
-		if n.path.depth == 0 {
-			column = f.Name
-		}
 		var childGrown bool
-		f.Type, childGrown = s.grownType(child, column)
+		f.Type, childGrown = s.grownType(child)
 		grown = grown || childGrown
 		children = append(children, f)
 	}
 	if observed != nil {
-		for _, f := range observed.fields() {
+		for _, f := range observed.fields(s.uses) {
 			if !n.inferred {
 				f = arrowcast.WithInferred(f, true)
 			}

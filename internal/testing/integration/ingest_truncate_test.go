@@ -19,12 +19,12 @@ func change(op string, lsn, id int) string {
 	return fmt.Sprintf(`{"op":%q,"source":{"connector":"postgresql","ts_ms":%d,"lsn":%d},"before":%s,"after":%[4]s}`, op, 1+lsn/10, lsn, row)
 }
 
-// counting makes a table that shows how often the changes of a key were applied.
+// counting makes a table that shows how often the inserts of a key were applied.
 var counting = protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}, Buckets: 2, Aggregates: map[string]string{"n": "sum"}}}
 
 func TestIngest_ATruncationKeepsNewerRowsThatCameBeforeItAndVoidsOlderOnesThatComeAfter(t *testing.T) {
 	r := newIngestRig(t, 3)
-	r.create(counting)
+	r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}, Buckets: 2}})
 	r.produce(1, change("c", 1, 1), change("c", 2, 2), change("d", 3, 2), "2=", change("c", 6, 1), "garbage", change("c", 7, 3))
 	r.caughtUp()
 	r.produce(0, change("t", 5, 0))
@@ -73,9 +73,17 @@ func TestIngest_ATruncationBeforeTheTableExistsVoidsOlderChanges(t *testing.T) {
 }
 
 func TestIngest_TruncationsAreAppliedOnceInAnyOrderOfPartitionsAndThroughPowerCuts(t *testing.T) {
+	t.Parallel()
+	t.Run("inserts that are counted", func(t *testing.T) { truncateAtRandom(t, counting) })
+	t.Run("updates and deletes", func(t *testing.T) {
+		truncateAtRandom(t, protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}, Buckets: 2}})
+	})
+}
+
+func truncateAtRandom(t *testing.T, spec protocol.IngestionSpec) {
 	const partitions = 3
 	r := newIngestRig(t, partitions)
-	r.create(counting)
+	r.create(spec)
 	random, lsn := rand.New(rand.NewPCG(1, 2)), 0
 	counts := map[int]int{}
 	for round := range 4 {
@@ -87,11 +95,14 @@ func TestIngest_TruncationsAreAppliedOnceInAnyOrderOfPartitionsAndThroughPowerCu
 			case i == 10+round || i == 40:
 				op = "t"
 				clear(counts)
+			case spec.Options.Aggregates != nil:
+				op = "c"
+				counts[id]++
 			case random.IntN(6) == 0:
 				op = "d"
 				delete(counts, id)
 			default:
-				counts[id]++
+				counts[id] = 1
 			}
 			events[id%partitions] = append(events[id%partitions], change(op, lsn, id))
 		}

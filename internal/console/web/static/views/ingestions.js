@@ -174,6 +174,7 @@ export async function ingestion(view) {
       "With values in _rest": Boolean(i.rest) && count(i.rest ?? 0),
       "With a time cut to microseconds": Boolean(i.cut) && count(i.cut ?? 0),
       "Commonest paths in _rest": i.rest_paths?.map((p) => `${p.path} (${count(p.values)})`).join(", ") ?? false,
+      "Values of another type": i.misfits?.map((m) => `${m.path} (${count(m.values)}): ${m.command}`).join("; ") ?? false,
       "Changed no row": Boolean(i.skipped) && count(i.skipped ?? 0), "Deletes that found no row": Boolean(i.unmatched) && count(i.unmatched ?? 0),
       "Errors superseded": Boolean(i.replay?.superseded) && count(i.replay?.superseded ?? 0),
       "Missed by retention": i.missed > 0 && count(i.missed), "Tombstones skipped": i.tombstones > 0 && count(i.tombstones),
