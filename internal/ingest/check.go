@@ -168,7 +168,7 @@ func (s *Service) checkOptions(d *definition) error {
 		_, err = tablecatalog.ResolveOptions(options, schema)
 	}
 	if err != nil {
-		return invalid("no records could create table %q: %v", d.Table, tableservice.Message(err))
+		return invalid("no records could create table %q: %v", d.Table, strings.TrimPrefix(err.Error(), tablecatalog.ErrInvalid.Error()+": "))
 	}
 	return nil
 }

@@ -29,9 +29,13 @@ func draftTable(name string, planned *protocol.RebuildCheck) *tablecatalog.Table
 	return t
 }
 
-// alterDraft is [run.alter] for a dry run.
-func (r *run) alterDraft(growth *convert.Growth) error {
-	fields := r.draft.Newest().Schema.Fields()
+// draft is the target of a dry run, whose changes stay in memory.
+type draft struct{ current *tablecatalog.Table }
+
+func (d *draft) table() (*tablecatalog.Table, error) { return d.current, nil }
+
+func (d *draft) alter(_ context.Context, _ *tablecatalog.Table, growth *convert.Growth) error {
+	fields := d.current.Newest().Schema.Fields()
 	for _, changed := range []protocol.Schema{growth.Widen, growth.Add} {
 		if changed.Schema == nil {
 			continue
@@ -45,17 +49,17 @@ func (r *run) alterDraft(growth *convert.Growth) error {
 		}
 	}
 	schema := arrow.NewSchema(fields, nil)
-	if schema.Equal(r.draft.Newest().Schema) {
+	if schema.Equal(d.current.Newest().Schema) {
 		return nil
 	}
-	if _, err := tablecatalog.ResolveOptions(r.draft.Options, schema); err != nil {
+	if _, err := tablecatalog.ResolveOptions(d.current.Options, schema); err != nil {
 		return invalid("%v", err)
 	}
 	version := arrowcast.Positional(schema)
-	version.ID = r.draft.Newest().ID + 1
-	altered := *r.draft
+	version.ID = d.current.Newest().ID + 1
+	altered := *d.current
 	altered.Versions = []arrowcast.Version{version}
-	r.draft = &altered
+	d.current = &altered
 	return nil
 }
 
@@ -98,13 +102,10 @@ func (s *Service) findMisfits(ctx context.Context, plan *refillPlan) error {
 }
 
 func (s *Service) newDryRun(plan *refillPlan) *dryRun {
-	draft := draftTable(plan.next.Table, plan.check)
+	table := draftTable(plan.next.Table, plan.check)
 	def := *plan.next
-	def.Refills = def.Name
-	def.adoptShape(draft, plan.request.Rename)
-	r := newRun(&worker{service: s, o: &s.o, def: &def})
-	r.draft = draft
-	r.converter = r.newConverter(def.Truncation)
+	def.adoptShape(table, plan.request.Rename)
+	r := newRun(&worker{service: s, o: &s.o, def: &def}, &draft{current: table}, 0)
 	return &dryRun{run: r, rejected: map[replay.Position]bool{}}
 }
 

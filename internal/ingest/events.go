@@ -27,6 +27,8 @@ type eventHistory struct {
 	// rejections is nil until an event has a placeholder.
 	rejections *rejections
 	shared     sharedByPartition
+	// comparesPartitions means that a key's events can come from several partitions.
+	comparesPartitions bool
 }
 
 // rowState is what the checks need to know of a key's row.
@@ -106,7 +108,7 @@ func (c *eventCheck) commit() {
 
 // comparesPartitions reports whether outdated events are looked for. Aggregates need every event, and a replay has its own rules.
 func (c *eventCheck) comparesPartitions() bool {
-	return c.run.merged && len(c.table.Options.Aggregates) == 0
+	return c.run.history.comparesPartitions && len(c.table.Options.Aggregates) == 0
 }
 
 func (c *eventCheck) isNeeded() bool {

@@ -108,14 +108,6 @@ func (d *definition) adoptShape(t *tablecatalog.Table, renames routing.Renames) 
 	}
 }
 
-// beginRound waits while a rebuild pauses the writes to the table. The next pause waits for the call of end.
-func (r *run) beginRound(ctx context.Context) (end func(), err error) {
-	if r.def.TableID == 0 {
-		return func() {}, nil
-	}
-	return r.o.Tables.BeginWrite(ctx, r.def.TableID)
-}
-
 // SaveProgress implements [rebuild.Ingestions].
 func (s *Service) SaveProgress(ctx context.Context, table meta.TableID) {
 	for _, w := range s.workers.Workers() {

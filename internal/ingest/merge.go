@@ -44,22 +44,23 @@ type stretch struct {
 	end int64
 }
 
-// startMerger takes the place of a run's readers.
-func (r *run) startMerger(ctx context.Context, partitions int32) {
-	w := r.worker
-	m := &merger{run: r, windowBytes: min(r.roundBytes, sampleBytes/2)}
-	if r.def.TableID != 0 {
-		m.windowBytes = r.roundBytes
+// startMerger takes the place of a follower's readers.
+func (f *follower) startMerger(ctx context.Context, partitions int32) {
+	w := f.worker
+	m := &merger{run: f.run, windowBytes: min(f.run.roundBytes, sampleBytes/2)}
+	if f.def.TableID != 0 {
+		m.windowBytes = f.run.roundBytes
 	}
 	for partition := range partitions {
 		m.readers = append(m.readers, &reader{
-			worker: w, input: r.input, budget: r.budget, queue: r.queue, partition: partition, next: w.tracker.position(partition).Next,
+			worker: w, input: f.run.input, budget: f.run.budget, queue: f.queue, partition: partition, next: w.tracker.position(partition).Next,
 		})
 	}
 	m.readBytes = slices.Repeat([]int64{m.maxReadBytes()}, len(m.readers))
-	r.readers = m.readers
-	r.merged = true
-	r.reading.Go(func() {
+	f.readers = m.readers
+	f.merged = true
+	f.run.history.comparesPartitions = true
+	f.reading.Go(func() {
 		w.job.Retry(ctx, mergingPart, func(ctx context.Context) error {
 			defer w.tracker.touch()
 			return m.read(w.asCreator(ctx))

@@ -153,7 +153,7 @@ func (r *run) planKeyChange(ctx context.Context, table *tablecatalog.Table, reco
 	record := &records[0]
 	cause := fmt.Errorf("the record's key has the fields %q, but the table's primary key is %q; %s", change.Fields, table.Options.PrimaryKey, advice)
 	switch {
-	case !r.def.skips(record.Partition, record.Offset) && !r.readers[record.Partition].rejected[record.Offset]:
+	case r.mayWait(record):
 		return plan{}, r.worker.blockedByRecord(record.Partition, record.Offset, fmt.Errorf("offset %d: %w", record.Offset, cause))
 	case len(records) > 1:
 		return isolating(0), nil
@@ -161,10 +161,9 @@ func (r *run) planKeyChange(ctx context.Context, table *tablecatalog.Table, reco
 	return failing(cause), nil
 }
 
-// mayAwaitRebuild reports whether a record can wait for a rebuild of the table. The swap of one waits for a replay, and the table of
-// a refill is being built already.
+// mayAwaitRebuild reports whether the run can wait for a rebuild of the table. A replay cannot, because the swap waits for it.
 func (r *run) mayAwaitRebuild() bool {
-	return !r.def.isReplaying() && r.def.Refills == "" && r.o.Meta.View().Level() >= meta.LevelRebuild
+	return r.mayWait != nil && r.o.Meta.View().Level() >= meta.LevelRebuild
 }
 
 // keyAdvice returns how a table gets the key with some fields, or "" if its rows lack their values. source may be nil.

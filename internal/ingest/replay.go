@@ -41,41 +41,41 @@ func (s *Service) Replay(ctx context.Context, body protocol.Named) (*protocol.In
 	})
 }
 
+// errRedefined ends a replay's attempt after a change of the definition, whose next worker goes on.
+var errRedefined = errors.New("the definition has changed")
+
+// replayer moves records from the errors table into the table. It implements [replay.Ingestion].
+type replayer struct{ run *run }
+
 // replay does a step of the definition's replay, and stores its new state.
-func (r *run) replay(ctx context.Context) error {
-	if err := r.checkRights(ctx); err != nil {
+func (p replayer) replay(ctx context.Context) error {
+	if err := p.run.checkRights(ctx); err != nil {
 		return err
 	}
 	reserved := int64(2 * readReservation) // a batch of the errors table, and one of the topic
-	if err := r.budget.acquire(ctx, reserved); err != nil {
+	if err := p.run.budget.acquire(ctx, reserved); err != nil {
 		return err
 	}
-	defer r.budget.release(&reserved)
+	defer p.run.budget.release(&reserved)
 	job := replay.Job{
-		Ingestion: replayer{run: r}, Errors: r.worker.errorsTable(), State: *r.def.Replay, FormerRuns: r.def.FormerRuns,
-		OwnSources: r.def.ownSources(), SinceMs: r.def.firstCreatedMs(), NowMs: func() int64 { return r.o.Now().UnixMilli() },
+		Ingestion: p, Errors: p.run.worker.errorsTable(), State: *p.run.def.Replay, FormerRuns: p.run.def.FormerRuns,
+		OwnSources: p.run.def.ownSources(), SinceMs: p.run.def.firstCreatedMs(), NowMs: func() int64 { return p.run.o.Now().UnixMilli() },
 	}
-	if t := r.def.Truncation; t != nil {
+	if t := p.run.def.Truncation; t != nil {
 		job.Truncation = &replay.Position{Partition: t.Partition, Offset: t.Offset}
 	}
 	state, err := job.Step(ctx)
-	if r.redefined {
+	if p.run.redefined {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return r.redefine(ctx, func(d *definition) {
+	return p.run.redefine(ctx, func(d *definition) {
 		d.Replay = &state
 		d.FormerRuns = nil
 	})
 }
-
-// errRedefined ends a replay's attempt after a change of the definition, whose next worker goes on.
-var errRedefined = errors.New("the definition has changed")
-
-// replayer is a run as [replay.Ingestion].
-type replayer struct{ run *run }
 
 func (p replayer) Table() (*tablecatalog.Table, error) {
 	if p.run.def.TableID == 0 {
@@ -151,6 +151,8 @@ func (p replayer) Convert(ctx context.Context, records []convert.Record) (replay
 		return replay.Converted{}, errRedefined
 	case planned.splitAt > 0:
 		return p.Convert(ctx, records[:planned.splitAt])
+	case planned.truncation != nil:
+		planned = failing(errors.New("a truncation is not replayed, because it would delete newer rows"))
 	}
 	return replay.Converted{Records: records, Batch: planned.batch, Table: planned.table}, nil
 }

@@ -21,22 +21,22 @@ type round struct {
 
 // decodeRound changes nothing, so it may run beside the storing of an earlier round. What it cannot decode is left to storeRound,
 // which also reports the error.
-func (r *run) decodeRound(ctx context.Context, chunks []chunk) *round {
+func (f *follower) decodeRound(ctx context.Context, chunks []chunk) *round {
 	next := &round{chunks: chunks}
-	table, err := r.table()
-	if r.def.TableID == 0 || err != nil || slices.ContainsFunc(chunks, chunk.isGap) {
+	table, err := f.run.table()
+	if f.def.TableID == 0 || err != nil || slices.ContainsFunc(chunks, chunk.isGap) {
 		return next
 	}
-	err = supervisor.Guard(r.log, func() error {
+	err = supervisor.Guard(f.log, func() error {
 		records := recordsOf(chunks)
-		changes, err := r.ahead.Decode(ctx, records, table.Newest().Schema)
+		changes, err := f.ahead.Decode(ctx, records, table.Newest().Schema)
 		if err == nil {
 			next.whole = group{records: records, changes: changes, schemaID: table.Newest().ID}
 		}
 		return err
 	})
 	if err != nil { // a panic may leave half a row behind
-		r.ahead = r.newConverter(r.def.Truncation)
+		f.ahead = f.run.newConverter(f.def.Truncation)
 	}
 	return next
 }
@@ -58,79 +58,79 @@ func recordsOf(chunks []chunk) []convert.Record {
 }
 
 // releaseRound frees the memory of a round, which may be nil.
-func (r *run) releaseRound(done *round) {
+func (f *follower) releaseRound(done *round) {
 	if done == nil {
 		return
 	}
 	for i := range done.chunks {
-		r.budget.release(&done.chunks[i].bytes)
+		f.run.budget.release(&done.chunks[i].bytes)
 	}
 	*done = round{}
 }
 
 // storeRound stores the records of a round, and moves the progress past them.
-func (r *run) storeRound(ctx context.Context, current *round) error {
-	end, err := r.beginRound(ctx)
+func (f *follower) storeRound(ctx context.Context, current *round) error {
+	end, err := f.beginRound(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
-	clear(r.held)
-	chunks := slices.DeleteFunc(slices.Clone(current.chunks), r.isVoid)
+	clear(f.held)
+	chunks := slices.DeleteFunc(slices.Clone(current.chunks), f.isVoid)
 	if current.whole.changes != nil && len(chunks) == len(current.chunks) {
-		err = r.storeRecords(ctx, current.whole)
+		err = f.storeRecords(ctx, current.whole)
 	} else {
-		err = r.storeChunks(ctx, chunks)
+		err = f.storeChunks(ctx, chunks)
 	}
-	if err = cmp.Or(err, r.halted); err != nil || r.redefined {
+	if err = cmp.Or(err, f.halted); err != nil || f.run.redefined {
 		return err
 	}
 	// A chunk can end after its last record, as with the marker of a transaction.
-	for _, c := range slices.DeleteFunc(chunks, r.isVoid) {
-		r.worker.tracker.update(func(p *progress) { p.at(c.from.partition).Next = c.next })
-		r.worker.job.Report(storingPart(c.from.partition), nil)
+	for _, c := range slices.DeleteFunc(chunks, f.isVoid) {
+		f.worker.tracker.update(func(p *progress) { p.at(c.from.partition).Next = c.next })
+		f.worker.job.Report(storingPart(c.from.partition), nil)
 	}
 	return nil
 }
 
 // storeChunks stores records and reports gaps, in their order.
-func (r *run) storeChunks(ctx context.Context, chunks []chunk) error {
+func (f *follower) storeChunks(ctx context.Context, chunks []chunk) error {
 	for {
 		gap := slices.IndexFunc(chunks, chunk.isGap)
 		if gap < 0 {
-			return r.storeRecords(ctx, group{records: recordsOf(chunks)})
+			return f.storeRecords(ctx, group{records: recordsOf(chunks)})
 		}
-		err := r.storeRecords(ctx, group{records: recordsOf(chunks[:gap])})
-		if err != nil || r.redefined || r.halted != nil {
+		err := f.storeRecords(ctx, group{records: recordsOf(chunks[:gap])})
+		if err != nil || f.run.redefined || f.halted != nil {
 			return err
 		}
-		r.reportGap(ctx, chunks[gap])
+		f.reportGap(ctx, chunks[gap])
 		chunks = chunks[gap+1:]
 	}
 }
 
 // reportGap stores a row for the gap in the errors table, or holds its partition.
-func (r *run) reportGap(ctx context.Context, c chunk) {
-	if r.isVoid(c) {
+func (f *follower) reportGap(ctx context.Context, c chunk) {
+	if f.isVoid(c) {
 		return
 	}
 	partition := c.from.partition
 	records := []convert.Record{replay.WithoutContent(partition, c.gap.first)}
 	failures := []convert.Failure{{Err: c.gap.reason}}
-	r.log.Warn("an ingestion has missed records", "partition", partition, "error", c.gap.reason)
+	f.log.Warn("an ingestion has missed records", "partition", partition, "error", c.gap.reason)
 	var err error
-	if pause := r.worker.pauseAt(records, failures); pause != nil {
-		err = r.redefine(ctx, pause)
+	if pause := f.worker.pauseAt(records, failures); pause != nil {
+		err = f.run.redefine(ctx, pause)
 	} else {
-		err = r.worker.reject(ctx, records, failures)
+		err = f.worker.reject(ctx, records, failures)
 	}
 	if err != nil {
-		r.hold(ctx, partition, err, nil)
+		f.hold(ctx, partition, err, nil)
 	}
-	if err != nil || r.redefined {
+	if err != nil || f.run.redefined {
 		return
 	}
-	r.worker.tracker.update(func(p *progress) {
+	f.worker.tracker.update(func(p *progress) {
 		p.LastError = explain(&records[0], c.gap.reason)
 		if c.gap.skipped {
 			p.at(partition).Next = c.next
@@ -144,4 +144,12 @@ func (r *run) reportGap(ctx context.Context, c chunk) {
 
 func explain(record *convert.Record, err error) string {
 	return shorten(fmt.Sprintf("partition %d, offset %d: %v", record.Partition, record.Offset, err))
+}
+
+// beginRound waits while a rebuild pauses the writes to the table. The next pause waits for the call of end.
+func (f *follower) beginRound(ctx context.Context) (end func(), err error) {
+	if f.def.TableID == 0 {
+		return func() {}, nil
+	}
+	return f.o.Tables.BeginWrite(ctx, f.def.TableID)
 }

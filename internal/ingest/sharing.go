@@ -67,20 +67,6 @@ func (s *Service) checkMemberCollisions(ctx context.Context, members []*definiti
 	return nil
 }
 
-// checkEarlierTopics stops the later of two definitions that collide. That may show only once the table exists, as its key can come
-// from the records.
-func (r *run) checkEarlierTopics(ctx context.Context) error {
-	d := r.def
-	if !d.YieldsKeys || d.TableID == 0 {
-		return nil
-	}
-	s := r.worker.service
-	isLater := func(other *definition) bool {
-		return other.YieldsKeys && cmp.Or(cmp.Compare(other.CreatedMs, d.CreatedMs), cmp.Compare(other.Name, d.Name)) > 0
-	}
-	return s.checkCollisions(ctx, d, slices.DeleteFunc(s.otherTopics(d), isLater))
-}
-
 // collisionWarning is for the definitions that release 0.4.0 has let collide, which go on. It is empty for all others.
 func (s *Service) collisionWarning(ctx context.Context, d *definition) string {
 	if d.YieldsKeys {
@@ -130,4 +116,18 @@ func (s *Service) tableOf(d *definition) *tablecatalog.Table {
 		return nil
 	}
 	return t
+}
+
+// checkEarlierTopics stops the later of two definitions that collide. That may show only once the table exists, as its key can come
+// from the records.
+func (w *worker) checkEarlierTopics(ctx context.Context) error {
+	d := w.def
+	if !d.YieldsKeys || d.TableID == 0 {
+		return nil
+	}
+	s := w.service
+	isLater := func(other *definition) bool {
+		return other.YieldsKeys && cmp.Or(cmp.Compare(other.CreatedMs, d.CreatedMs), cmp.Compare(other.Name, d.Name)) > 0
+	}
+	return s.checkCollisions(ctx, d, slices.DeleteFunc(s.otherTopics(d), isLater))
 }

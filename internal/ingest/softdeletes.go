@@ -39,7 +39,7 @@ func (r *run) prepareSoftDeletes(ctx context.Context, table *tablecatalog.Table)
 	}
 	growth := &convert.Growth{Input: arrow.NewSchema(append(table.Newest().Schema.Fields(), softdelete.Field(nil)), nil)}
 	growth.Add.Schema = arrow.NewSchema([]arrow.Field{softdelete.Field(nil)}, nil)
-	if err := r.alter(ctx, table, growth); err != nil {
+	if err := r.target.alter(ctx, table, growth); err != nil {
 		return err
 	}
 	return tableservice.Errorf(tableservice.Aborted, "table %q has just gained the column %s", table.Name, softdelete.Column)

@@ -32,7 +32,7 @@ type sourceKeyCheck struct {
 
 // checkSourceKeys turns such events into failures. A table with aggregates is meant to merge rows.
 func (r *run) checkSourceKeys(ctx context.Context, table *tablecatalog.Table, records []convert.Record, changes *convert.Changes, b *convert.Batch) error {
-	if len(table.Options.Aggregates) > 0 || r.draft != nil {
+	if len(table.Options.Aggregates) > 0 {
 		return nil
 	}
 	keys, err := r.converter.SourceKeys(ctx, records, changes, b, table.Options.PrimaryKey)

@@ -105,3 +105,19 @@ func barrier(table *tablecatalog.Table) tableservice.SourcedBatch {
 	noColumns := array.NewRecordBatch(arrow.NewSchema(nil, nil), nil, 1)
 	return tableservice.SourcedBatch{Rows: convert.Pad(noColumns, table.Newest().Schema), Changes: []byte{arrowbatch.UpdateBefore}}
 }
+
+// appendFirst stores batches that move no position, unless the bucket has positions of a source. It then returns those.
+func (r *run) appendFirst(ctx context.Context, table *tablecatalog.Table, to routing.Target, id uint64, batches []tableservice.SourcedBatch) (*arrowbatch.Source, error) {
+	topic, err := r.input.topic()
+	if err != nil {
+		return nil, err
+	}
+	source := arrowbatch.Source{ID: id}
+	for partition := range topic.Partitions() {
+		source.Ranges = append(source.Ranges, arrowbatch.SourceRange{Partition: partition, Last: -1})
+	}
+	for i := range batches {
+		batches[i].Source = source
+	}
+	return r.o.Tables.AppendSourced(ctx, table, to, batches)
+}

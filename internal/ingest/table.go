@@ -50,8 +50,8 @@ func (r *run) bind(ctx context.Context, records []convert.Record) (plan, error) 
 		return plan{}, err
 	}
 	// A truncation counts without a table too, because older changes may still come.
-	if event, found := r.newTruncation(records, changes); found {
-		return r.planTruncation(ctx, records, event)
+	if p, found := r.findTruncation(records, changes); found {
+		return p, nil
 	}
 	schema, options, err := r.converter.NewTable(ctx, records, changes)
 	if err != nil {
@@ -137,7 +137,7 @@ func (r *run) fit(ctx context.Context, table *tablecatalog.Table, records []conv
 			fitting = append(fitting, part)
 			continue
 		}
-		err := r.alter(ctx, table, growth)
+		err := r.target.alter(ctx, table, growth)
 		switch {
 		case err == nil:
 			fitting = append(fitting, part)
@@ -167,33 +167,47 @@ func (r *run) fit(ctx context.Context, table *tablecatalog.Table, records []conv
 	changes.Rows = fitting
 	changes.Conform(table.Newest().Schema, table.Options.PrimaryKey)
 	batch, err := r.converter.Assemble(ctx, records, changes, table.Newest().Schema, table.Options.PrimaryKey)
-	if err != nil {
-		return plan{}, err
+	return plan{table: table, batch: batch, changes: changes}, err
+}
+
+// target is the table that a run fits records to.
+type target interface {
+	table() (*tablecatalog.Table, error)
+	alter(ctx context.Context, table *tablecatalog.Table, growth *convert.Growth) error
+}
+
+// storedTable is the table that a definition is bound to.
+type storedTable struct {
+	o   *Options
+	def *definition
+}
+
+func (s storedTable) table() (*tablecatalog.Table, error) {
+	t, err := s.o.Catalog.ByID(s.def.TableID)
+	if tableservice.KindOf(err) == tableservice.NotFound {
+		return nil, fmt.Errorf("table %q was dropped; %s", s.def.Table, s.def.restartHint())
 	}
-	return plan{table: table, batch: batch}, r.checkSourceKeys(ctx, table, records, changes, batch)
+	return t, err
 }
 
 // alter uses the action that needs fewer rights if it can.
-func (r *run) alter(ctx context.Context, table *tablecatalog.Table, growth *convert.Growth) error {
-	if r.draft != nil {
-		return r.alterDraft(growth)
-	}
+func (s storedTable) alter(ctx context.Context, table *tablecatalog.Table, growth *convert.Growth) error {
 	name := protocol.Named{Name: table.Name}
 	if table.Options.AddColumns && !growth.Widens {
-		_, err := r.o.Tables.AddColumns(ctx, protocol.AddColumns{Named: name, Schema: protocol.Schema{Schema: growth.Input}})
+		_, err := s.o.Tables.AddColumns(ctx, protocol.AddColumns{Named: name, Schema: protocol.Schema{Schema: growth.Input}})
 		return err
 	}
 	if table.Options.AddColumns && growth.Inferred {
-		if err := auth.Authorize(ctx, auth.Write, auth.Topic(r.def.Table)); err != nil {
+		if err := auth.Authorize(ctx, auth.Write, auth.Topic(s.def.Table)); err != nil {
 			return err
 		}
 		ctx = auth.WithoutSession(ctx)
 	}
-	_, err := r.o.Tables.AlterTable(ctx, protocol.AlterTable{Named: name, Alteration: growth.Alteration})
+	_, err := s.o.Tables.AlterTable(ctx, protocol.AlterTable{Named: name, Alteration: growth.Alteration})
 	if err == nil {
 		return nil
 	}
-	if now, lookupErr := r.table(); lookupErr == nil && now.Newest().ID != table.Newest().ID {
+	if now, lookupErr := s.table(); lookupErr == nil && now.Newest().ID != table.Newest().ID {
 		return tableservice.Errorf(tableservice.Aborted, "the table was altered at the same time: %v", err)
 	}
 	return err

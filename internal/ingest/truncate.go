@@ -77,51 +77,50 @@ func (t *truncation) covers(record *convert.Record, order convert.Order) bool {
 	return order != convert.Order{} && (order == t.Order || order.Before(t.Order))
 }
 
-// newTruncation returns the first truncation among decoded records that has not been applied.
-func (r *run) newTruncation(records []convert.Record, changes *convert.Changes) (event convert.Truncate, found bool) {
+// findTruncation plans a step towards the first truncation among decoded records that has not been applied. That is stored alone,
+// because the records before it must be in the progress that the new source begins with.
+func (r *run) findTruncation(records []convert.Record, changes *convert.Changes) (_ plan, found bool) {
 	for _, event := range changes.Truncates {
-		if !r.def.Truncation.covers(&records[event.Index], event.Order) {
-			return event, true
+		switch {
+		case r.def.Truncation.covers(&records[event.Index], event.Order):
+		case len(records) > 1:
+			return isolating(event.Index), true
+		default:
+			return plan{truncation: &event}, true
 		}
 	}
-	return event, false
+	return plan{}, false
 }
 
-// planTruncation stores the event alone, because the records before it must be in the progress that the new source begins with.
-func (r *run) planTruncation(ctx context.Context, records []convert.Record, event convert.Truncate) (plan, error) {
-	if len(records) > 1 {
-		return isolating(event.Index), nil
-	}
-	if r.def.isReplaying() {
-		return failing(errors.New("a truncation is not replayed, because it would delete newer rows")), nil
-	}
-	topic, err := r.input.topic()
+// planTruncation plans the change of the definition that applies an event, or the event's failure.
+func (f *follower) planTruncation(ctx context.Context, record *convert.Record, event convert.Truncate) (plan, error) {
+	topic, err := f.run.input.topic()
 	if err != nil {
 		return plan{}, err
 	}
-	t := &truncation{Partition: records[0].Partition, Offset: records[0].Offset, Run: r.def.runID()}
+	t := &truncation{Partition: record.Partition, Offset: record.Offset, Run: f.def.runID()}
 	if topic.Partitions() > 1 {
 		t.Order = event.Order
-		if err := r.checkOrdered(t); err != nil {
+		if err := f.checkOrdered(t); err != nil {
 			return failing(err), nil
 		}
 	}
-	t.Filter, err = r.worker.service.truncatedRows(r.def)
+	t.Filter, err = f.worker.service.truncatedRows(f.def)
 	if err != nil {
 		return failing(err), nil
 	}
-	t.TimeMs, err = r.converter.DeletionTime(ctx, &records[0], r.o.Now().UnixMilli())
+	t.TimeMs, err = f.run.converter.DeletionTime(ctx, record, f.o.Now().UnixMilli())
 	if err != nil {
 		return plan{}, err
 	}
-	start, err := r.progressAfter(ctx, t)
+	start, err := f.progressAfter(ctx, t)
 	if err != nil {
 		return plan{}, err
 	}
-	t.Pending = &restart{Replaces: r.def.Source, Progress: start}
-	r.log.Info("a Debezium event truncates the table", "table", r.def.Table, "partition", t.Partition, "offset", t.Offset)
+	t.Pending = &restart{Replaces: f.def.Source, Progress: start}
+	f.log.Info("a Debezium event truncates the table", "table", f.def.Table, "partition", t.Partition, "offset", t.Offset)
 	return plan{change: func(d *definition) {
-		if r.o.Meta.View().Level() >= meta.LevelRelease040 {
+		if f.o.Meta.View().Level() >= meta.LevelRelease040 {
 			d.FormerSources = lastOf(d.ownSources(), maxFormerSources)
 		}
 		d.Source = rand.Uint64()
@@ -130,25 +129,25 @@ func (r *run) planTruncation(ctx context.Context, records []convert.Record, even
 }
 
 // checkOrdered returns why a truncation cannot be applied among the changes of other partitions.
-func (r *run) checkOrdered(t *truncation) error {
+func (f *follower) checkOrdered(t *truncation) error {
 	if t.Order == (convert.Order{}) {
 		return errors.New(`a truncation was not applied: its "source" has no time or log position to order it among the changes in other partitions`)
 	}
-	if table, err := r.table(); err == nil && table.Options.VersionedDeletes {
+	if table, err := f.run.table(); err == nil && table.Options.VersionedDeletes {
 		return errors.New("a truncation was not applied: with versioned deletes, it would also remove newer rows of other partitions")
 	}
 	return nil
 }
 
 // progressAfter returns where the source of a truncation begins. It reads the event again, so there is lag until the rows are deleted.
-func (r *run) progressAfter(ctx context.Context, t *truncation) (progress, error) {
-	p, _ := r.worker.tracker.snapshot()
-	converter := r.newConverter(t)
+func (f *follower) progressAfter(ctx context.Context, t *truncation) (progress, error) {
+	p, _ := f.worker.tracker.snapshot()
+	converter := f.run.newConverter(t)
 	for partition := range int32(len(p.Positions)) {
 		if partition == t.Partition {
 			continue
 		}
-		next, err := r.firstNewer(ctx, converter, partition, p.start(partition), p.position(partition).Next)
+		next, err := f.firstNewer(ctx, converter, partition, p.start(partition), p.position(partition).Next)
 		if err != nil {
 			return p, err
 		}
@@ -162,8 +161,8 @@ func (r *run) progressAfter(ctx context.Context, t *truncation) (progress, error
 
 // firstNewer returns the offset of the first change in a range that a converter does not skip, or the end of the range. It reads
 // from the beginning, because a connector that restarts sends older changes again after newer ones.
-func (r *run) firstNewer(ctx context.Context, converter *convert.Converter, partition int32, from, to int64) (int64, error) {
-	state, err := r.input.state(ctx, partition)
+func (f *follower) firstNewer(ctx context.Context, converter *convert.Converter, partition int32, from, to int64) (int64, error) {
+	state, err := f.run.input.state(ctx, partition)
 	if err != nil {
 		return 0, err
 	}
@@ -172,7 +171,7 @@ func (r *run) firstNewer(ctx context.Context, converter *convert.Converter, part
 		return to, nil
 	}
 	first := to
-	err = r.input.records(ctx, partition, from, to, func(records []convert.Record) (bool, error) {
+	err = f.run.input.records(ctx, partition, from, to, func(records []convert.Record) (bool, error) {
 		index, err := firstChange(ctx, converter, records)
 		if err != nil || index == len(records) {
 			return true, err

@@ -95,7 +95,7 @@ func (r *run) widenColumn(ctx context.Context, table *tablecatalog.Table, w conv
 	for _, f := range []arrow.Field{w.Column, w.Text} {
 		growth := &convert.Growth{Widens: true}
 		growth.Widen.Schema = arrow.NewSchema([]arrow.Field{f}, nil)
-		err := r.alter(ctx, table, growth)
+		err := r.target.alter(ctx, table, growth)
 		if err == nil || (tableservice.KindOf(err) != tableservice.Invalid && !errors.Is(err, meta.SchemaLimit)) {
 			return err == nil, err
 		}

@@ -77,12 +77,31 @@ func (w *worker) Run(ctx context.Context) error {
 	case !w.def.Paused || w.def.isReplaying():
 		w.job.Retry(ctx, supervisor.Whole, func(ctx context.Context) error {
 			defer w.tracker.touch()
-			return newRun(w).work(w.asCreator(ctx))
+			return w.attempt(w.asCreator(ctx))
 		})
 	}
 	tasks.Wait()
 	w.save(context.WithoutCancel(ctx))
 	return nil
+}
+
+// attempt runs the program that the definition calls for. It returns nil only when the definition has changed.
+func (w *worker) attempt(ctx context.Context) error {
+	if err := w.checkEarlierTopics(ctx); err != nil {
+		return err
+	}
+	table := storedTable{o: w.o, def: w.def}
+	if pending := w.def.pendingRestart(); pending != nil {
+		return clearer{run: newRun(w, table, w.def.Source)}.clearTable(ctx, pending)
+	}
+	if w.def.isReplaying() {
+		return replayer{run: newRun(w, table, w.def.Replay.Run)}.replay(ctx)
+	}
+	err := newFollower(newRun(w, table, w.def.Source)).follow(ctx)
+	if errors.Is(err, errPartitionsAdded) {
+		return w.attempt(ctx)
+	}
+	return err
 }
 
 // asCreator gives a context the rights of the ingestion's creator. Each attempt needs a new session, since that of a deleted user
