@@ -126,7 +126,9 @@ func TestMirrorCopiesSchemasWithTheirIDs(t *testing.T) {
 	}
 	register("retired", `"long"`)
 	require.NoError(t, theirs.Delete(within(t), "retired", 0, false))
+	target.fails("the registry of --schemas-from", "mirror", "create", "m", "--from", source.Addr(), "--topics", "orders", "--schemas-from", from+"/wrong")
 	target.run("mirror", "create", "m", "--from", source.Addr(), "--topics", "orders", "--schemas-from", from)
+	target.fails("the registry of --schemas-from", "mirror", "alter", "m", "--schemas-from", from+"/wrong")
 	late := register("orders-value", `"string"`)
 	target.run("mirror", "promote", "m")
 

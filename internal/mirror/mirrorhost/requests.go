@@ -125,6 +125,9 @@ func (h *Host) create(ctx context.Context, req *mirrorapi.Request) (*mirrorapi.R
 	if err != nil {
 		return nil, err
 	}
+	if err := h.checkRegistry(ctx, m); err != nil {
+		return nil, err
+	}
 	if _, err := mirrorstate.ReserveProducerIDs(ctx, h.options.Meta); err != nil {
 		return nil, err
 	}
@@ -215,6 +218,29 @@ func (h *Host) setSource(ctx context.Context, m *mirrorstate.Mirror, secrets *mi
 	return topics, nil
 }
 
+// checkRegistry fails if a mirror is to copy schemas from an address at which no registry lists its subjects.
+func (h *Host) checkRegistry(ctx context.Context, m *mirrorstate.Mirror) error {
+	if m.Spec.Registry == "" {
+		return nil
+	}
+	conn, err := h.connect(m)
+	if err != nil {
+		return err
+	}
+	defer conn.close()
+	source, err := conn.openRegistry()
+	if err != nil {
+		return err
+	}
+	defer source.close()
+	ctx, cancel := context.WithTimeout(ctx, 2*clientTimeout)
+	defer cancel()
+	if _, err := source.subjects(ctx); err != nil {
+		return fmt.Errorf("the registry of --schemas-from, as the server sees it: %w", err)
+	}
+	return nil
+}
+
 // verify compares both sides as a promotion does, and changes nothing.
 func (h *Host) verify(ctx context.Context, m *mirrorstate.Mirror, topics []string) (differences, warnings []string, err error) {
 	if _, err := h.namedTopics(m, topics); err != nil {
@@ -279,6 +305,9 @@ func (h *Host) changeSpec(ctx context.Context, m *mirrorstate.Mirror, spec mirro
 	m.Spec = changed
 	if newServers || secrets != nil {
 		_, err = h.setSource(ctx, m, cmp.Or(secrets, &m.Public))
+	}
+	if err == nil && newRegistry {
+		return h.checkRegistry(ctx, m)
 	}
 	return err
 }
