@@ -63,9 +63,7 @@ the tables' keys. If something is missing, it changes nothing and prints the SQL
 		if err := c.Each(done, func(string) (bool, error) { return true, nil }); err != nil || !*wait {
 			return err
 		}
-		progress := newProgress(c.ErrOrStderr())
-		defer progress.finish()
-		_, err = c.Client.AwaitCapture(ctx, s.body.Name, progress.show)
+		_, err = awaitCapture(ctx, c, s.body.Name)
 		return err
 	})
 }

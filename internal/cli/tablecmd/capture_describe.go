@@ -35,7 +35,36 @@ func newCaptureList(server *fclient.Flags) *cobra.Command {
 }
 
 func addCaptureWaitFlag(c *cobra.Command) *bool {
-	return c.Flags().Bool("wait", false, "wait until the tables have everything that the source has committed; fail if the capture is failing or a table is stopped")
+	return c.Flags().Bool("wait", false, "wait until the tables have everything that the source has committed; fail if the capture is failing, has no table, or one is stopped or known to differ")
+}
+
+// awaitCapture may return the capture with an error.
+func awaitCapture(ctx context.Context, c fclient.Call, name string) (*protocol.Capture, error) {
+	progress := newProgress(c.ErrOrStderr())
+	defer progress.finish()
+	capture, err := c.Client.AwaitCapture(ctx, name, progress.show)
+	if err != nil {
+		return capture, err
+	}
+	return capture, checkCaptured(capture)
+}
+
+// checkCaptured says why a capture that has caught up still lacks what a user waits for.
+func checkCaptured(capture *protocol.Capture) error {
+	following := 0
+	for _, t := range capture.Captured {
+		if t.State != protocol.TableFollowing {
+			continue
+		}
+		following++
+		if v := t.Verification; v != nil && v.Done && v.Differing > 0 && !v.Repair {
+			return fmt.Errorf("table %s: %s", t.Name, t.Reason)
+		}
+	}
+	if following == 0 {
+		return fmt.Errorf("capture %s follows no table: none of the source's matches %s", capture.Name, strings.Join(capture.Tables, ","))
+	}
+	return nil
 }
 
 func newCaptureDescribe(server *fclient.Flags) *cobra.Command {
@@ -47,9 +76,7 @@ func newCaptureDescribe(server *fclient.Flags) *cobra.Command {
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) (err error) {
 		var capture *protocol.Capture
 		if *wait {
-			progress := newProgress(c.ErrOrStderr())
-			capture, err = c.Client.AwaitCapture(ctx, c.Args[0], progress.show)
-			progress.finish()
+			capture, err = awaitCapture(ctx, c, c.Args[0])
 		} else {
 			capture, err = c.Client.DescribeCapture(ctx, c.Args[0])
 		}

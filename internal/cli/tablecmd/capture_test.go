@@ -47,3 +47,17 @@ func TestNamesFromTheSourceCannotControlTheTerminal(t *testing.T) {
 	printProblems(&out, []protocol.CaptureProblem{{Text: "public.\x1b[2J has no key", SQL: "ALTER TABLE \"\x1b[2J\""}})
 	require.NotContains(t, out.String(), "\x1b")
 }
+
+func TestWaitingForACaptureFailsIfItFollowsNoTableOrOneIsKnownToDiffer(t *testing.T) {
+	check := func(tables ...protocol.CapturedTable) error {
+		return checkCaptured(&protocol.Capture{Captured: tables})
+	}
+	removed := protocol.CapturedTable{State: protocol.TableRemoved}
+	verified := func(v protocol.Verification) protocol.CapturedTable {
+		return protocol.CapturedTable{Name: "shop.orders", State: protocol.TableFollowing, Verification: &v}
+	}
+	require.ErrorContains(t, check(), "follows no table")
+	require.ErrorContains(t, check(removed), "follows no table")
+	require.NoError(t, check(removed, verified(protocol.Verification{Done: true, Differing: 2, Repair: true})))
+	require.ErrorContains(t, check(verified(protocol.Verification{Done: true, Differing: 2})), "shop.orders")
+}
