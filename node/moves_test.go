@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/internal/topic/moveapi"
 	"github.com/tidemark-io/tidemark/node/nodetest"
@@ -86,8 +87,16 @@ func TestAMoveWaitsForAnOfflinePartitionAndCanBeCancelled(t *testing.T) {
 	}
 	require.Equal(t, moveapi.Copying, call(moveapi.Start))
 	u.awaitMove("t", func(s moveapi.Status) bool { return s.Copied == 1 && s.Unreported == 1 && len(s.Problems) > 0 })
+	jobs := func() []jobapi.Job {
+		resp, err := jobapi.Call(u.ctx, u.client, jobapi.Request{})
+		require.NoError(t, err)
+		return resp.List.Jobs
+	}
+	offline := jobapi.Status{State: jobapi.Failing, Reason: fmt.Sprintf("partition %d has no leader", 1-online)}
+	require.Equal(t, []jobapi.Job{{Kind: "move", Name: "t", Node: 1, Status: offline}}, jobs())
 	u.produce("t", online, "b")
 	require.Equal(t, moveapi.OnDisk, call(moveapi.Cancel))
+	require.Empty(t, jobs())
 	require.Eventually(t, func() bool { return machines[0].Node().StreamCount() == 0 }, time.Minute, 10*time.Millisecond)
 
 	machines[1].Start()

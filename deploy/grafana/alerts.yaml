@@ -279,6 +279,15 @@ groups:
           summary: "the TLS certificate of {{ $labels.instance }} expires within 14 days"
           runbook: docs/running-it/security.md#certificates
 
+      - alert: TidemarkJobFails
+        # It covers every kind of job. The rules below add a name, or more urgency, for some kinds.
+        expr: max by (job, kind) (sum by (job, instance, kind) (tidemark_jobs{state=~"failing|unknown"})) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "a background job of the kind {{ $labels.kind }} is failing or has no running node; tidemark jobs says which and why"
+          runbook: docs/running-it/monitoring.md#a-job-is-failing
+
       - alert: TidemarkLakeFails
         expr: max by (job, table) (tidemark_lake_failing) > 0
         for: 5m

@@ -40,7 +40,9 @@ class Commands(Scene):
 
         self.assertIn("1 following", self.server.run("capture", "list"))
         until("the retained WAL is known", lambda: f'tidemark_capture_retained_wal_bytes{{capture="{self.name}"}}' in self.server.get("/metrics"))
+        self.assertRegex(self.server.run("jobs"), rf"capture +{self.name} +1 +running +- +\d")
         self.server.run("capture", "pause", self.name)
+        self.assertRegex(self.server.run("jobs"), rf"capture +{self.name} +1 +paused")
         self.assertIn("is paused", self.server.run("capture", "describe", self.name, "--wait", code=1))
         self.server.run("capture", "resume", self.name)
         self.server.run("capture", "delete", self.name)

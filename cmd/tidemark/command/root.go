@@ -128,7 +128,7 @@ func commandGroups() []commandGroup {
 		{"A server:", []*cobra.Command{newServe(), newDemo(), newConfig(), newDoctor(), etcdcmd.New()}},
 		{"Topics, records and groups of a running server:", []*cobra.Command{
 			topiccmd.New(), topiccmd.NewProduce(), topiccmd.NewConsume(), topiccmd.NewSchema(), topiccmd.NewGroup(), topiccmd.NewTxn(),
-			clustercmd.New(), benchcmd.New(), clustercmd.NewMirror(),
+			clustercmd.New(), clustercmd.NewJobs(), benchcmd.New(), clustercmd.NewMirror(),
 		}},
 		{"Tables of a running server:", []*cobra.Command{
 			tablecmd.New(), tablecmd.NewWrite(), tablecmd.NewRead(), tablecmd.NewSQL(), tablecmd.NewGet(), tablecmd.NewDelete(), tablecmd.NewIngest(),

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -13,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 )
 
 // clusterInfo is what `cluster` prints.
@@ -27,6 +29,9 @@ type clusterInfo struct {
 	Health   *clusterstatus.Status `json:"health,omitempty"`
 	Etcd     *clusterstatus.Quorum `json:"etcd,omitempty"` // only if it is embedded
 	Degraded []degraded            `json:"degraded_partitions,omitempty"`
+
+	Jobs        []jobapi.Job `json:"jobs_with_problems,omitempty"`
+	JobProblems []string     `json:"job_problems,omitempty"`
 
 	Config []clusterSetting `json:"config,omitempty"`
 }
@@ -82,6 +87,7 @@ func New() *cobra.Command {
 				return fmt.Errorf("asking about etcd: %w", err)
 			}
 		}
+		info.addJobs(c.Context(), kc)
 		info.dropServedObjectPartitions(&session{Command: c, admin: admin})
 		if settings != "" {
 			if info.Config, err = clusterSettings(c.Context(), admin, info.Nodes, settings == "all"); err != nil {
@@ -125,10 +131,13 @@ func (i clusterInfo) print(c *cobra.Command) error {
 	out := c.OutOrStdout()
 	fmt.Fprintf(out, "cluster %s  %s  %s\n", i.ID, render.Plural(i.Topics, "topic"), render.Plural(i.Partitions, "partition"))
 	if i.Health != nil {
-		return errors.Join(i.printHealth(out), printVoters(out, i.Etcd))
+		return errors.Join(i.printHealth(out), printVoters(out, i.Etcd), i.printJobs(out))
 	}
 	if i.Leaderless > 0 {
 		fmt.Fprintf(out, "%s without a leader\n", render.Plural(i.Leaderless, "partition"))
+	}
+	if len(i.JobProblems) > 0 {
+		_, _ = fmt.Fprintln(out, render.Text(strings.Join(i.JobProblems, ", ")))
 	}
 	t := render.NewTable(out, "NODE", "ADDRESS", "RACK", "LEADS", "")
 	for _, n := range i.Nodes {
@@ -138,5 +147,5 @@ func (i clusterInfo) print(c *cobra.Command) error {
 		}
 		t.Row(n.ID, n.Address, render.Dash(n.Rack), n.Leads, role)
 	}
-	return t.Flush()
+	return errors.Join(t.Flush(), i.printJobs(out))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 )
 
 // run runs a command against a server that reports a status. With nil it is not a Tidemark cluster.
@@ -88,4 +89,17 @@ func TestReplicasGoOnlyToRunningNodesThatAreNotDrained(t *testing.T) {
 	require.ErrorContains(t, err, "no other node can take over")
 	_, err = run(t, status, "remove 7")
 	require.ErrorContains(t, err, `no node "7"`)
+}
+
+func TestAClusterIsNotHealthyWhileAJobHasAProblem(t *testing.T) {
+	for want, list := range map[string]jobapi.List{
+		"healthy": {Jobs: []jobapi.Job{{Status: jobapi.Status{State: jobapi.Paused}}}},
+		"1 job failing, 1 job in an unknown state": {
+			Jobs: []jobapi.Job{{Status: jobapi.Status{State: jobapi.Unknown}}, {Status: jobapi.Status{State: jobapi.Failing}}},
+		},
+		"2 jobs with problems that you may not describe": {HiddenProblems: 2},
+		"the list of jobs may be out of date":            {Stale: true},
+	} {
+		require.Equal(t, want, verdict(nodes("active"), jobProblems(&list)...))
+	}
 }

@@ -51,9 +51,9 @@ type degraded struct {
 	InSync    []int32 `json:"in_sync"`
 }
 
-func verdict(s *clusterstatus.Status) string {
+func verdict(s *clusterstatus.Status, jobProblems ...string) string {
 	var parts []string
-	if s.Healthy() {
+	if s.Healthy() && len(jobProblems) == 0 {
 		parts = []string{"healthy"}
 	} else if s.Stale {
 		parts = []string{"the node that answered has lost its lease in etcd, so this may be out of date"}
@@ -70,12 +70,12 @@ func verdict(s *clusterstatus.Status) string {
 	add(s.UnderReplicated, "partition", "under-replicated")
 	add(s.UnderMinInSync, "partition", "below min.insync.replicas")
 	add(s.Reassigning, "partition", "moving")
-	return strings.Join(parts, ", ")
+	return strings.Join(append(parts, jobProblems...), ", ")
 }
 
 func (i clusterInfo) printHealth(out io.Writer) error {
 	const shown = 20
-	_, _ = fmt.Fprintln(out, verdict(i.Health))
+	_, _ = fmt.Fprintln(out, render.Text(verdict(i.Health, i.JobProblems...)))
 	t := render.NewTable(out, "NODE", "ADDRESS", "RACK", "LEADS", "REPLICAS", "BUCKETS", "STATE")
 	for _, n := range i.Health.Nodes {
 		if n.Drained {
