@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
+	export "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	common "go.opentelemetry.io/proto/otlp/common/v1"
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
@@ -50,7 +50,7 @@ func (r *receiver) receive(w http.ResponseWriter, req *http.Request) {
 		body = unzipped
 	}
 	raw, err := io.ReadAll(body)
-	var sent collector.ExportTraceServiceRequest
+	var sent export.ExportTraceServiceRequest
 	if err == nil {
 		err = proto.Unmarshal(raw, &sent)
 	}
