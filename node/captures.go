@@ -5,17 +5,21 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/capture"
 	"github.com/tidemark-io/tidemark/internal/table/flightserver"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// openCaptures runs this node's captures in the background, and adds the Flight actions that manage them.
-func (n *Node) openCaptures(actions map[string]flightserver.Action) {
-	s := capture.New(capture.Options{
-		NodeID: n.config.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Rebuilds: n.rebuilds,
+func (n *Node) newCaptures(rebuilds *rebuild.Service) *capture.Service {
+	return capture.New(capture.Options{
+		NodeID: n.config.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Rebuilds: rebuilds,
 		Keys: n.sealingKeys(), Prepare: n.prepareTables, Log: n.log,
 	})
-	n.captures = s
+}
+
+// openCaptures runs this node's captures in the background, and adds the Flight actions that manage them.
+func (n *Node) openCaptures(actions map[string]flightserver.Action) {
+	s := n.captures
 	n.runJobs("captures", s.Reconcile, s.Close)
 	observe.Captures(n.env.Reg, s.States)
 	maps.Copy(actions, map[string]flightserver.Action{

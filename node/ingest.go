@@ -28,6 +28,9 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, Rebuilds: rebuilds,
 	})
 	n.ingestions = s
+	n.captures = n.newCaptures(rebuilds)
+	rebuilds.Connect(s)
+	rebuilds.ConnectCaptures(n.captures)
 	n.runJobs("ingestions", s.Reconcile, s.Close)
 	n.openRebuilds(rebuilds, actions)
 	observe.Ingestions(n.env.Reg, s.States)
@@ -48,7 +51,6 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 // openRebuilds runs this node's rebuilds of tables in the background, and adds the Flight actions that manage them.
 func (n *Node) openRebuilds(s *rebuild.Service, actions map[string]flightserver.Action) {
 	n.rebuilds = s
-	s.Connect(n.ingestions)
 	n.runJobs("rebuilds", s.Reconcile, s.Close)
 	const shape = "{name, drop, rename, types, add, buckets, bucket_key, partition_by, primary_key, keep_old_ms}"
 	maps.Copy(actions, map[string]flightserver.Action{

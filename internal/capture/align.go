@@ -11,11 +11,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// errRebuilding means that a table gets another key, and is written again after that.
-var errRebuilding = errors.New("the table is being rebuilt for its new key")
+// errRebuilding means that a table is written again once a rebuild has ended which is not the capture's.
+var errRebuilding = errors.New("the table is being rebuilt")
 
 // isRefusal reports whether the table service has refused something for good, rather than failed.
 func isRefusal(err error) bool {
@@ -26,14 +27,14 @@ func isRefusal(err error) bool {
 	return kind == tableservice.Invalid || kind == tableservice.Exists || kind == tableservice.Precondition
 }
 
-// align creates or alters a table so that it has a shape, and binds the session to it. A table that cannot have it is stopped.
+// align creates, alters or rebuilds a table so that it has a shape, and binds the session to it. A table that cannot have it is stopped.
 // It changes only t, so it may run for several tables at once.
 func (s *session) align(ctx context.Context, t *table, next *shape) error {
 	t.isDirty = true
 	stored, err := s.alignTable(ctx, t, next)
 	switch {
-	case errors.Is(err, errRebuilding):
-		t.repairAll(err.Error())
+	case errors.Is(err, errRebuilding), errors.Is(err, meta.ConfigConflict):
+		t.repairAll(errRebuilding.Error())
 		t.target = nil
 		return nil
 	case isRefusal(err):
@@ -52,7 +53,7 @@ func (s *session) align(ctx context.Context, t *table, next *shape) error {
 	if !isSame {
 		t.target = &target{
 			layout: newLayout(next, stored.Newest().Schema, s.def.SoftDeletes),
-			tables: s.o.Tables, table: stored, log: s.log, source: s.progress.Source, lease: s.progress.Lease,
+			tables: s.o.Tables, catalog: s.o.Catalog, table: stored, log: s.log, source: s.progress.Source, lease: s.progress.Lease,
 		}
 	}
 	t.Shape = next
@@ -61,10 +62,11 @@ func (s *session) align(ctx context.Context, t *table, next *shape) error {
 	return nil
 }
 
+// alignTable returns the table to write to. That is a staged one if the change would touch stored values.
 func (s *session) alignTable(ctx context.Context, t *table, next *shape) (*tablecatalog.Table, error) {
 	stored, err := s.o.Catalog.Table(t.Name)
 	if errors.Is(err, tablecatalog.ErrNotFound) {
-		return s.createTable(ctx, t, next, protocol.Options{Buckets: s.def.Buckets, Lake: s.def.Lake})
+		return s.createTable(ctx, t, next)
 	}
 	if err != nil {
 		return nil, err
@@ -72,33 +74,52 @@ func (s *session) alignTable(ctx context.Context, t *table, next *shape) (*table
 	if len(stored.Options.PartitionBy) > 0 || (stored.Keyed() && stored.Options.Merge != protocol.MergeLast) {
 		return nil, invalid("a capture needs a table without partitions and without a merge rule; rebuild, rename or drop it")
 	}
-	isKnown := t.Shape != nil && stored.ID == t.TableID && stored.Newest().ID == t.SchemaID
-	if !isKnown {
-		t.repairAll("the table was rebuilt or altered")
+	if stored.ID == t.TableID {
+		t.Former = nil
 	}
-	if !hasKey(stored, next) {
-		return s.changeKey(ctx, t, stored, next)
-	}
+	have := t.live()
+	isKnown := have.Shape != nil && !have.IsAltered && stored.ID == have.TableID && stored.Newest().ID == have.SchemaID
 	renames := map[string]string{}
-	if isKnown && t.Shape.Source.OID == next.Source.OID {
-		renames = columnRenames(t.Shape, next)
+	if isKnown && have.Shape.Source.OID == next.Source.OID {
+		renames = columnRenames(have.Shape, next)
 	}
-	alteration, err := alterationFor(stored.Newest().Schema, next.fields(s.def.SoftDeletes), t.Shape, renames)
+	alteration, err := alterationFor(stored.Newest().Schema, next.fields(s.def.SoftDeletes), have.Shape, renames)
 	if err != nil {
 		return nil, err
 	}
-	return s.alterColumns(ctx, t, stored, alteration)
+	reshape := reshapeFor(stored, alteration, next)
+	rebuilds := s.o.Rebuilds
+	if rebuilds.Staged(stored.ID) == nil || !rebuilds.HasShape(stored.ID, reshape) {
+		if err := s.abandonRebuild(ctx, stored); err != nil {
+			return nil, err
+		}
+		if hasKey(stored, next) && addsOnlyNulls(alteration, have.Shape, next) {
+			altered, err := s.alterColumns(ctx, stored, alteration)
+			if err == nil && (!isKnown || t.Former != nil) {
+				t.Former = nil
+				t.repairAll("the table was rebuilt or altered")
+			}
+			if !isRefusal(err) {
+				return altered, err
+			}
+		}
+		if err := s.startRebuild(ctx, t.Name, reshape); err != nil {
+			return nil, err
+		}
+	}
+	t.Former = &binding{Shape: have.Shape, TableID: stored.ID, SchemaID: stored.Newest().ID, IsAltered: !isKnown}
+	return s.stagedTable(ctx, t)
 }
 
 // createTable starts the first copy. That needs no sweep, since the table has no other rows than those of the stream.
-func (s *session) createTable(ctx context.Context, t *table, next *shape, options protocol.Options) (*tablecatalog.Table, error) {
-	options.PrimaryKey = namesOf(next.key())
+func (s *session) createTable(ctx context.Context, t *table, next *shape) (*tablecatalog.Table, error) {
+	options := protocol.Options{Buckets: s.def.Buckets, Lake: s.def.Lake, PrimaryKey: namesOf(next.key())}
 	body := protocol.CreateTable{Named: protocol.Named{Name: t.Name}, Schema: schemaOf(next.fields(s.def.SoftDeletes)), Options: options}
 	if _, err := s.o.Tables.CreateTable(ctx, body); err != nil {
 		return nil, err
 	}
-	t.dropSuspended()
-	t.setRepair(&repair{Kind: copying, Passes: []pass{{}}})
+	t.Former = nil
+	t.startCopy()
 	return s.o.Catalog.Table(t.Name)
 }
 
@@ -116,43 +137,14 @@ func hasKey(stored *tablecatalog.Table, next *shape) bool {
 	})
 }
 
-// changeKey rebuilds the table if the key's columns only have other names or types, so that it can be read meanwhile. Otherwise,
-// or if that fails, the table is set aside under another name, and a new one is copied.
-func (s *session) changeKey(ctx context.Context, t *table, stored *tablecatalog.Table, next *shape) (*tablecatalog.Table, error) {
-	if stored.Lifecycle.Phase.IsRebuilding() {
-		return nil, errRebuilding
+// addsOnlyNulls reports whether the stored rows have no value for the columns that an alteration adds. before may be nil.
+func addsOnlyNulls(a protocol.Alteration, before, after *shape) bool {
+	if a.Add.Schema == nil {
+		return true
 	}
-	hasSameColumns := t.Shape != nil && t.Shape.Source.OID == next.Source.OID && slices.Equal(t.Shape.Source.Key, next.Source.Key) &&
-		len(stored.Options.PrimaryKey) == len(next.Source.Key)
-	if hasSameColumns && t.Rebuilt != stored.ID {
-		t.Rebuilt = stored.ID
-		body := protocol.RebuildTable{Named: protocol.Named{Name: t.Name}, Reshape: protocol.Reshape{Rename: map[string]string{}}}
-		var types []arrow.Field
-		for i, c := range next.key() {
-			if name := stored.Options.PrimaryKey[i]; name != c.Name {
-				body.Rename[name] = c.Name
-			}
-			types = append(types, arrow.Field{Name: c.Name, Type: c.Type.Arrow()})
-		}
-		body.Types = schemaOf(types)
-		_, err := s.o.Rebuilds.Start(ctx, body)
-		if err == nil {
-			return nil, errRebuilding
-		}
-		if !isRefusal(err) {
-			return nil, err
-		}
-	}
-	t.repairAll("its key has changed")
-	aside := fmt.Sprintf("%s__old_%d", t.Name, stored.ID)
-	if _, err := s.o.Tables.RenameTable(ctx, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: aside, TableID: uint64(stored.ID)}); err != nil {
-		return nil, err
-	}
-	s.log.Warn("a captured table has another key; its former rows are set aside", "table", t.Name, "as", aside)
-	o := stored.Options
-	return s.createTable(ctx, t, next, protocol.Options{
-		Buckets: o.Buckets, RetentionMs: o.RetentionMs, RetentionBytes: o.RetentionBytes, Compression: o.Compression, Lake: o.Lake,
-		LakeFreshnessMs: o.LakeFreshnessMs, LakeHistoryMs: o.LakeHistoryMs, LakeStaleReads: o.LakeStaleReads, LakePortableTypes: o.LakePortableTypes,
+	isSameTable := before != nil && before.Source.OID == after.Source.OID
+	return !slices.ContainsFunc(after.columns(), func(c pgsource.Column) bool {
+		return a.Add.HasField(c.Name) && (!isSameTable || !hasOnlyNulls(before, after, c))
 	})
 }
 
@@ -200,32 +192,13 @@ func alterationFor(schema *arrow.Schema, wanted []arrow.Field, before *shape, re
 	return a, nil
 }
 
-// alterColumns widens the columns that can be, so that they keep their values until the repair. Others are dropped and added again.
-func (s *session) alterColumns(ctx context.Context, t *table, stored *tablecatalog.Table, a protocol.Alteration) (*tablecatalog.Table, error) {
+// alterColumns makes one version of the schema, or none. The table service refuses what would change a stored value.
+func (s *session) alterColumns(ctx context.Context, stored *tablecatalog.Table, a protocol.Alteration) (*tablecatalog.Table, error) {
 	if len(a.Drop)+len(a.Rename) == 0 && a.Widen.Schema == nil && a.Add.Schema == nil {
 		return stored, nil
 	}
-	alter := func(a protocol.Alteration) error {
-		_, err := s.o.Tables.AlterTable(ctx, protocol.AlterTable{Named: protocol.Named{Name: t.Name}, Alteration: a})
-		return err
-	}
-	if len(a.Drop)+len(a.Rename) > 0 || a.Add.Schema != nil {
-		if err := alter(protocol.Alteration{Drop: a.Drop, Rename: a.Rename, Add: a.Add}); err != nil {
-			return nil, err
-		}
-	}
-	if a.Widen.Schema == nil {
-		return s.o.Catalog.ByID(stored.ID)
-	}
-	for _, f := range a.Widen.Fields() {
-		column := schemaOf([]arrow.Field{f})
-		err := alter(protocol.Alteration{Widen: column})
-		if isRefusal(err) {
-			err = alter(protocol.Alteration{Drop: []string{f.Name}, Add: column})
-		}
-		if err != nil {
-			return nil, err
-		}
+	if _, err := s.o.Tables.AlterTable(ctx, protocol.AlterTable{Named: protocol.Named{Name: stored.Name}, Alteration: a}); err != nil {
+		return nil, err
 	}
 	return s.o.Catalog.ByID(stored.ID)
 }

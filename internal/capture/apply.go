@@ -37,6 +37,8 @@ type change struct {
 	isDelete  bool
 	// isRepeatable marks a change that does not move the bucket's position.
 	isRepeatable bool
+	// undoes marks the delete of the row that the change before has stored. The two share a batch, so no reader sees the row.
+	undoes bool
 }
 
 // apply stores changes of the stream. It reuses their slice.

@@ -180,6 +180,13 @@ func (t *tableState) describe() protocol.CapturedTable {
 	case t.Stopped != "":
 		c.State = protocol.TableStopped
 		c.Reason = t.Stopped
+	case t.Former != nil:
+		c.State = protocol.TableRepairing
+		c.Reason = "it is being rebuilt for its source's new columns or key, and keeps its former rows until then"
+		if t.Repair != nil {
+			c.Reason = cmp.Or(t.Repair.Waiting, c.Reason)
+			c.ReadRows = t.Repair.Rows
+		}
 	case t.Rewrites.IsLocked && (t.Repair == nil || t.Repair.Kind == verifying):
 		c.State = protocol.TableRepairing
 		c.Reason = "waiting for a lock on the source's table, to see whether a rewrite has changed its rows"

@@ -115,9 +115,7 @@ func totalDrift(before, after *shape) string {
 func columnDrift(before, after *shape, c pgsource.Column) string {
 	old, wasCaptured := before.column(c.Number)
 	if !wasCaptured {
-		isNew := c.Number > before.Source.Columns[len(before.Source.Columns)-1].Number
-		hasOnlyNulls := isNew && !c.HasMissing && !after.Source.IsPartitioned && before.Source.File == after.Source.File
-		if hasOnlyNulls && !slices.Contains(namesOf(before.Source.Columns), c.Name) {
+		if hasOnlyNulls(before, after, c) && !slices.Contains(namesOf(before.Source.Columns), c.Name) {
 			return ""
 		}
 		return "is new"
@@ -131,6 +129,12 @@ func columnDrift(before, after *shape, c pgsource.Column) string {
 		return "has the former name of another"
 	}
 	return ""
+}
+
+// hasOnlyNulls reports whether a column is new, and null in the rows that are older than it.
+func hasOnlyNulls(before, after *shape, c pgsource.Column) bool {
+	isNew := c.Number > before.Source.Columns[len(before.Source.Columns)-1].Number
+	return isNew && !c.HasMissing && !isRewritten(before.Source, after.Source)
 }
 
 func isRewritten(before, after *pgsource.Table) bool {

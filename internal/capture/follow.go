@@ -177,14 +177,15 @@ func (s *session) handleRow(ctx context.Context, row *pgsource.RowChange) error 
 		}
 	}
 	changes, n, err := s.convert(r, row)
-	if value, isMisfit := errors.AsType[*misfit](err); isMisfit && r.agrees {
+	if value, isMisfit := errors.AsType[*misfit](err); isMisfit {
 		s.stopForMisfit(t, value)
 		return nil
 	}
-	if !r.agrees || err != nil {
+	if err != nil { // storing the rest of the row would show null for the values that are not known
 		t.repairAll("changes came with other columns than the catalog has")
 		t.Repair.retryAfter = time.Now().Add(retryInterval)
 		s.readTimer.Reset(retryInterval)
+		return nil
 	}
 	for i := range changes[:n] {
 		c := &changes[i]
@@ -207,19 +208,23 @@ func (s *session) handleRow(ctx context.Context, row *pgsource.RowChange) error 
 	return nil
 }
 
-var errNoKey = errors.New("the change lacks its key")
+var (
+	errNoKey        = errors.New("the change lacks its key")
+	errOtherColumns = errors.New("the change has other columns than the catalog")
+)
 
 // convert returns the n changes for a row of the stream: an upsert, a delete, or both if the key has changed.
 func (s *session) convert(r *relation, row *pgsource.RowChange) (changes [2]change, n int, err error) {
+	if !r.agrees {
+		return changes, 0, errOtherColumns
+	}
 	l := r.layout
 	s.texts = slices.Grow(s.texts[:0], len(l.columns))[:len(l.columns)]
 	oldKey := ""
 	if len(row.Old) > 0 {
 		clear(s.texts)
 		for _, field := range l.key {
-			if at := r.positions[field]; at >= 0 {
-				s.texts[field] = row.Old[at].Text
-			}
+			s.texts[field] = row.Old[r.positions[field]].Text
 		}
 		if err := s.convertTexts(l); err != nil {
 			return changes, 0, err
@@ -254,9 +259,9 @@ func (s *session) collectTexts(r *relation, row *pgsource.RowChange) (omitted []
 		s.texts[field] = nil
 		switch {
 		case field == r.layout.deletedAt:
-		case at >= 0 && !row.New[at].IsUnchanged:
+		case !row.New[at].IsUnchanged:
 			s.texts[field] = row.New[at].Text
-		case at >= 0 && len(row.Old) > 0 && row.Old[at].Text != nil: // a large key, or REPLICA IDENTITY FULL
+		case len(row.Old) > 0 && row.Old[at].Text != nil: // a large key, or REPLICA IDENTITY FULL
 			s.texts[field] = row.Old[at].Text
 		default:
 			if omitted == nil {

@@ -31,7 +31,9 @@ type reading struct {
 
 	request   chunkRequest
 	isRecheck bool
-	marker    string
+	// formerRows are rows of the table that a rebuild replaces. They wait only for a marker.
+	formerRows []string
+	marker     string
 	// result is nil once it was received. Until then, log has the changes of the table.
 	result      chan readResult
 	log         []loggedChange
@@ -105,8 +107,16 @@ func (s *session) startChunk(ctx context.Context, t *table) error {
 	}}
 	switch {
 	case len(work.Passes) == 0 && len(work.Recheck) == 0:
-		s.finishRepair(t)
-		return nil
+		rows, err := s.nextFormerRows(ctx, t)
+		if err != nil {
+			return fmt.Errorf("reading the rows of table %q: %w", t.Name, err)
+		}
+		if len(rows) == 0 {
+			s.finishRepair(t)
+			return nil
+		}
+		r.formerRows = rows
+		r.request.keys = []string{}
 	case work.isRecheckNext():
 		r.isRecheck = true
 		for _, key := range work.Recheck[:min(len(work.Recheck), recheckKeys)] {
@@ -296,6 +306,10 @@ func (s *session) reachChunk(ctx context.Context) error {
 	work.hasRechecked = r.isRecheck
 	t.isDirty = true
 	switch {
+	case r.formerRows != nil:
+		w.formerRows = r.formerRows
+		w.conversion = work.conversion
+		work.formerRows.skip(len(r.formerRows))
 	case r.isRecheck:
 		work.Recheck = work.Recheck[len(r.request.keys):]
 	case r.request.onlyAbsent:
@@ -304,7 +318,7 @@ func (s *session) reachChunk(ctx context.Context) error {
 		if err := s.drain(ctx); err != nil || t.Repair != work {
 			return err
 		}
-		work.sweep = s.startSweep(ctx, t.target)
+		work.sweep = s.startSweep(ctx, t.target.table.Buckets, t.target.scanKeys)
 	default:
 		work.Rows += int64(c.rows)
 		work.Passes[0].After = c.last

@@ -90,8 +90,8 @@ type tableState struct {
 	Shape    *shape       `json:"shape,omitempty"`
 	TableID  meta.TableID `json:"table_id,omitempty"`
 	SchemaID int16        `json:"schema_id,omitempty"`
-	// Rebuilt is the last table for which a rebuild was started.
-	Rebuilt meta.TableID `json:"rebuilt,omitempty"`
+	// Former is the table that has the name while a rebuild replaces it with the one above, or nil.
+	Former *binding `json:"former,omitempty"`
 
 	// Stopped is the reason why the table is not written. If StoppedIn is 0, each check of the catalog decides that anew.
 	// Otherwise it holds for that generation of the definition, or until the columns change.
@@ -104,6 +104,23 @@ type tableState struct {
 	Verification *protocol.Verification `json:"verification,omitempty"`
 	// Suspended is the work of a verification that goes on after the repair, or nil.
 	Suspended *repair `json:"suspended,omitempty"`
+}
+
+// binding says that the version SchemaID of the table TableID has a shape, which is nil if that is not known.
+type binding struct {
+	Shape    *shape       `json:"shape,omitempty"`
+	TableID  meta.TableID `json:"table_id"`
+	SchemaID int16        `json:"schema_id,omitempty"`
+	// IsAltered means that someone else has changed the table since it had the shape.
+	IsAltered bool `json:"altered,omitempty"`
+}
+
+// live returns what is known of the table that readers find under the name.
+func (t *tableState) live() binding {
+	if t.Former != nil {
+		return *t.Former
+	}
+	return binding{Shape: t.Shape, TableID: t.TableID, SchemaID: t.SchemaID}
 }
 
 // requests is what clients wait for.

@@ -16,7 +16,7 @@ type relation struct {
 	shape     *shape
 	layout    *layout
 	positions []int
-	// agrees says that the description is that of the catalog. Otherwise its changes are stored as far as they fit, and repaired.
+	// agrees says that the description is that of the catalog. Otherwise its changes are left to a repair.
 	agrees bool
 }
 

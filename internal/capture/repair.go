@@ -36,6 +36,9 @@ type repair struct {
 	retryAfter time.Time
 	// hasRechecked is set if the last chunk had keys of Recheck.
 	hasRechecked bool
+	// formerRows pages through the table that a rebuild replaces, after the last pass.
+	formerRows *sweep
+	conversion *conversion
 }
 
 // pass reads the source's rows in the order of their keys. A sweep instead reads the table's keys, to find those that the source lacks.
@@ -105,15 +108,26 @@ type table struct {
 func (t *table) setRepair(r *repair) {
 	if t.Repair != nil {
 		t.Repair.sweep.stop()
+		t.Repair.formerRows.stop()
 	}
 	t.Repair = r
 	t.isDirty = true
 }
 
+// startCopy is for an empty table, which needs no sweep.
+func (t *table) startCopy() {
+	t.Rewrites = rewrites{}
+	t.dropSuspended()
+	t.setRepair(&repair{Kind: copying, Passes: []pass{{}}})
+}
+
+// isCopying reports whether the table that is written has yet to be complete for the first time.
+func (t *tableState) isCopying() bool { return t.Repair != nil && t.Repair.Kind == copying }
+
 // repairAll starts from the first row again, since what was compared so far may be wrong by now.
 func (t *table) repairAll(reason string) {
 	r := &repair{Kind: repairing, Reason: reason, Passes: allPasses()}
-	if t.Repair != nil && t.Repair.Kind == copying {
+	if t.isCopying() || t.Former != nil { // a staged table must not be swapped in
 		r.Kind = copying
 	}
 	t.Rewrites = rewrites{}
@@ -146,7 +160,7 @@ func (t *table) repairSome(reason string, passes ...pass) {
 
 // startVerification begins one that was asked for, or that a repair has interrupted.
 func (t *table) startVerification() {
-	if t.Repair != nil || t.Verification == nil || t.Verification.Done {
+	if t.Repair != nil || t.Former != nil || t.Verification == nil || t.Verification.Done {
 		return
 	}
 	if t.Suspended != nil {

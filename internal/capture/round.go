@@ -21,6 +21,9 @@ type tableWrite struct {
 	truncates bool
 	chunk     *chunk
 	at        point
+	// formerRows come with an empty chunk.
+	formerRows []string
+	conversion *conversion
 
 	found   differences
 	refused error
@@ -96,7 +99,7 @@ func (s *session) finishRound(err error) error {
 	}
 	for _, w := range writes {
 		if w.refused != nil {
-			s.stopTable(w.table, fmt.Sprintf("%v; change the row, or leave its large columns out with --exclude, and run: tidemark capture resume %s", w.refused, s.def.Name))
+			s.stopTable(w.table, fmt.Sprintf("%v, and run: tidemark capture resume %s", w.refused, s.def.Name))
 		}
 		if w.chunk == nil {
 			continue
@@ -131,6 +134,9 @@ func (w *tableWrite) run(ctx context.Context) error {
 	}
 	if err == nil && w.chunk != nil {
 		w.found, err = w.target.compare(ctx, w.chunk, w.at)
+	}
+	if err == nil && w.formerRows != nil {
+		err = w.target.keepDeleted(ctx, w.conversion, w.formerRows, w.at)
 	}
 	if _, isRefused := errors.AsType[refusal](err); isRefused {
 		w.refused = err

@@ -131,6 +131,7 @@ func (s *session) follow(ctx context.Context) error {
 			err = s.control.Emit(ctx, "heartbeat")
 		case <-metadata:
 			metadata = s.o.Meta.Changes()
+			s.watchRebuilds()
 			err = s.askForSync(ctx)
 		case <-ctx.Done():
 			err = ctx.Err()
@@ -231,7 +232,8 @@ func (s *session) checkpoint(ctx context.Context) error {
 // isBusy reports whether a table is being copied, repaired or verified.
 func (s *session) isBusy() bool {
 	for _, t := range s.tables {
-		if t.Rewrites.IsLocked || (t.Repair != nil && t.Stopped == "" && !t.IsRemoved) {
+		hasWork := t.Repair != nil || t.Former != nil
+		if t.Rewrites.IsLocked || (hasWork && t.Stopped == "" && !t.IsRemoved) {
 			return true
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 )
 
-// sweep pages through the keys of a table.
+// sweep pages through the keys or the rows of a table.
 type sweep struct {
 	cancel  context.CancelFunc
 	batches chan []string
@@ -15,7 +15,7 @@ type sweep struct {
 }
 
 // startSweep must be called when the table has all changes up to a marker that is later than the cause of the sweep.
-func (s *session) startSweep(ctx context.Context, t *target) *sweep {
+func (s *session) startSweep(ctx context.Context, buckets int32, scan func(context.Context, int32, func([]string) error) error) *sweep {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &sweep{cancel: cancel, batches: make(chan []string)}
 	send := func(keys []string) error {
@@ -28,8 +28,8 @@ func (s *session) startSweep(ctx context.Context, t *target) *sweep {
 	}
 	s.background.Go(func() {
 		defer close(w.batches)
-		for bucket := int32(0); bucket < t.table.Buckets && w.err == nil; bucket++ {
-			w.err = supervisor.Guard(s.log, func() error { return t.scanKeys(ctx, bucket, send) })
+		for bucket := int32(0); bucket < buckets && w.err == nil; bucket++ {
+			w.err = supervisor.Guard(s.log, func() error { return scan(ctx, bucket, send) })
 		}
 	})
 	return w
@@ -45,6 +45,12 @@ func (w *sweep) peek(n int) ([]string, error) {
 		w.keys = append(w.keys, keys...)
 	}
 	return w.keys[:n], nil
+}
+
+// peekBatch is peek within one batch of the scan, which bounds the size of the rows.
+func (w *sweep) peekBatch(n int) ([]string, error) {
+	_, err := w.peek(1)
+	return w.keys[:min(n, len(w.keys))], err
 }
 
 func (w *sweep) skip(n int) { w.keys = w.keys[n:] }

@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
-	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
 	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
@@ -32,11 +30,12 @@ const (
 // target is one version of a table, as a session writes it. Only one round at a time may use its positions.
 type target struct {
 	*layout
-	tables *tableservice.Service
-	table  *tablecatalog.Table
-	log    *slog.Logger
-	source uint64
-	lease  int64
+	tables  *tableservice.Service
+	catalog *tablecatalog.Catalog
+	table   *tablecatalog.Table
+	log     *slog.Logger
+	source  uint64
+	lease   int64
 	// positions has that of the last change in each bucket, or -1. It is nil until they are read.
 	positions []int64
 }
@@ -141,7 +140,7 @@ func (t *target) storeIn(ctx context.Context, bucket int32, changes []change) er
 			return fmt.Errorf("bucket %d of table %q: %w", bucket, t.table.Name, err)
 		case len(changes) == 1:
 			key := t.describeKey(t.keyTexts(t.keyOf(changes[0].row)))
-			return refusal{fmt.Errorf("the table refuses the row %s: %s", key, tableservice.Message(err))}
+			return refusal{fmt.Errorf("the table refuses the row %s: %s; change the row, or leave its large columns out with --exclude", key, tableservice.Message(err))}
 		default:
 			if err := t.storeIn(ctx, bucket, changes[:len(changes)/2]); err != nil {
 				return err
@@ -157,6 +156,9 @@ func (t *target) batches(changes []change) (batches []tableservice.SourcedBatch)
 		n, size := 1, len(changes[0].row)
 		for n < min(len(changes), batchRows) && size+len(changes[n].row) <= routing.BatchBytes {
 			size += len(changes[n].row)
+			n++
+		}
+		if n < len(changes) && changes[n].undoes {
 			n++
 		}
 		batches = append(batches, t.batch(changes[:n]))
@@ -195,7 +197,20 @@ func (t *target) batch(changes []change) tableservice.SourcedBatch {
 
 // lookUp visits the rows of some keys that are stored and not deleted. visit must not keep the row.
 func (t *target) lookUp(ctx context.Context, keys []string, visit func(key string, row []byte)) error {
-	lookup, err := t.tables.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{t.table.Name}})
+	return t.lookUpAll(ctx, keys, func(key string, row []byte, isDeleted bool) {
+		if !isDeleted {
+			visit(key, row)
+		}
+	})
+}
+
+// lookUpAll also visits the rows that a soft delete has kept.
+func (t *target) lookUpAll(ctx context.Context, keys []string, visit func(key string, row []byte, isDeleted bool)) error {
+	now, err := t.catalog.ByID(t.table.ID) // a swap gives a staged table another name
+	if err != nil {
+		return err
+	}
+	lookup, err := t.tables.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{now.Name}})
 	if err != nil {
 		return err
 	}
@@ -227,9 +242,7 @@ func (t *target) lookUp(ctx context.Context, keys []string, visit func(key strin
 			return fmt.Errorf("table %q: %w", t.table.Name, err)
 		}
 		eachRow(found.Rows, func(position int, row []byte) {
-			if t.deletedAt < 0 || found.Rows.Column(t.deletedAt).IsNull(position) {
-				visit(t.keyOf(row), row)
-			}
+			visit(t.keyOf(row), row, t.deletedAt >= 0 && found.Rows.Column(t.deletedAt).IsValid(position))
 		})
 		if found.Release != nil {
 			found.Release()
@@ -248,12 +261,5 @@ func (t *target) scanKeys(ctx context.Context, bucket int32, visit func(keys []s
 	if t.deletedAt >= 0 {
 		ticket.Filter = softdelete.NotDeleted
 	}
-	return rowscan.Bucket(ctx, t.tables, ticket, nil, func(batch arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
-		if batch.NumRows() == 0 {
-			return true, nil
-		}
-		keys := make([]string, batch.NumRows())
-		eachRow(batch, func(position int, key []byte) { keys[position] = string(key) })
-		return true, visit(keys)
-	})
+	return scanCells(ctx, t.tables, ticket, visit)
 }

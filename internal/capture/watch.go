@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -54,6 +55,7 @@ func (s *session) followCatalog(ctx context.Context) error {
 	if err := s.drain(ctx); err != nil {
 		return err
 	}
+	s.noteEndedRebuilds()
 	named := nameTables(s.def.Database, catalog.Tables)
 	if err := s.followRenames(ctx, named); err != nil {
 		return err
@@ -104,12 +106,19 @@ func (s *session) areTargetsCurrent() bool {
 		if t.Stopped != "" || t.IsRemoved {
 			continue
 		}
-		stored, exists := view.Table(t.Name)
-		if t.target == nil || !exists || stored.ID != t.TableID || stored.NewestSchema() != t.SchemaID {
+		if t.target == nil || !t.isCurrent(view) {
 			return false
 		}
 	}
 	return true
+}
+
+// isCurrent reports whether the table with the name, and a staged one, are those of the state.
+func (t *tableState) isCurrent(view *meta.State) bool {
+	live := t.live()
+	stored, exists := view.Table(t.Name)
+	_, targetExists := view.TableByID(t.TableID)
+	return exists && targetExists && stored.ID == live.TableID && stored.NewestSchema() == live.SchemaID
 }
 
 // readCatalog first brings the capture's own publication up to date.
@@ -182,12 +191,15 @@ func (s *session) followRenames(ctx context.Context, named map[string]*pgsource.
 			continue
 		}
 		to := newNames[t.Shape.Source.OID]
-		stored, exists := s.o.Meta.View().TableByID(t.TableID)
+		stored, exists := s.o.Meta.View().TableByID(t.live().TableID)
 		if to == "" || s.tables[to] != nil || !exists {
 			continue
 		}
 		if stored.Name != to { // or else an earlier session has renamed it
-			_, err := s.o.Tables.RenameTable(ctx, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(t.TableID)})
+			if err := s.o.Rebuilds.Abandon(ctx, stored.ID, "the source's table was renamed"); err != nil {
+				return err
+			}
+			_, err := s.o.Tables.RenameTable(ctx, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(stored.ID)})
 			if isRefusal(err) {
 				continue
 			}

@@ -146,6 +146,100 @@ class Columns(Scene):
         self.check()
 
 
+class Rebuilds(Scene):
+    TIMES = "create table t (id int primary key, at timestamp not null, v text); insert into t select i, '2026-01-01', 'v' || i from generate_series(1, 300) i"
+
+    def begin_slowly(self, statement: str) -> None:
+        """Returns while the rebuild for a statement is copying."""
+        self.db.captures.alter(self.name, copy_rate=1)
+        self.wait()
+        self.sql(statement)
+        with self.assertRaises(TimeoutError):
+            self.db.captures.wait(self.name, timeout=0)
+        until("the rebuild copies", lambda: "being rebuilt" in self.state("t").reason and self.state("t").read_rows)
+
+    def finish(self) -> None:
+        self.db.captures.alter(self.name, copy_rate=0)
+        self.check()
+
+    def test_readers_have_the_former_values_until_the_new_ones_are_complete(self) -> None:
+        self.capture(self.TIMES)
+        for statement in "alter table t alter at type timestamptz", "alter table t add n int not null default 7":
+            before = self.rows("t").sort_by("id")
+            self.begin_slowly(statement)
+            self.assertEqual(self.rows("t").sort_by("id"), before)
+            self.finish()
+
+    def test_the_changelog_has_the_deletes_from_the_time_of_the_copy(self) -> None:
+        self.capture(self.TIMES, buckets=2)
+        self.begin_slowly("alter table t alter at type timestamptz")
+        self.sql("delete from t where id in (1, 299)")
+        self.finish()
+        self.assertEqual({row["id"] for row in self.changes("t").to_pylist() if row["_change"] == "-D"}, {1, 299})
+
+    def test_a_new_key_keeps_the_options_and_a_purge_drops_the_old_table(self) -> None:
+        self.capture(self.TIMES, lake=True, buckets=2)
+        table = f"{self.name}.t"
+        self.server.run("table", "alter", table, "--sort-by", "v", "--bloom-filter", "v")
+        self.step("alter table t rename v to w; alter table t drop constraint t_pkey, add primary key (w), alter id drop not null; insert into t values (null, now(), 'x')")
+        self.assertRegex(self.server.run("table", "describe", table), r"(?s)sort-by +w.*bloom-filter +w")
+        self.assertEqual(len(self.db.tables(self.name)), 2)
+        self.server.run("table", "purge", table, "--execute")
+        self.assertEqual(self.db.tables(self.name), [table])
+
+    def test_the_source_may_change_again_during_a_rebuild(self) -> None:
+        self.capture(self.TIMES)
+        for again in "alter table t alter at type timestamp; delete from t where id = 1", "alter table t rename v to w":
+            self.begin_slowly("alter table t alter at type timestamptz")
+            self.sql(again)
+            self.finish()
+        self.begin_slowly("alter table t alter id type bigint")
+        self.sql("alter table t rename to u")
+        self.finish()
+        self.assertEqual(list(self.wait().tables), [f"{self.name}.u"])
+
+    def test_a_rebuild_goes_on_after_a_kill_and_stays_cancelled_until_a_resume(self) -> None:
+        self.use_own_tidemark()
+        self.capture(self.TIMES)
+        self.begin_slowly("alter table t alter at type timestamptz")
+        self.server.run("table", "rebuild", f"{self.name}.t", "--cancel")
+        self.assertIn("was cancelled", self.stopped())
+        self.db.captures.resume(self.name)
+        until("the rebuild copies", lambda: "being rebuilt" in self.state("t").reason and self.state("t").read_rows)
+        self.server.kill()
+        self.server.start()
+        self.finish()
+
+    def test_soft_deletes_keep_their_values_or_stop_the_table(self) -> None:
+        self.capture(self.TIMES, soft_deletes=True)
+        self.step("delete from t where id = 1")
+        self.step("alter table t alter id type bigint; alter table t rename v to w; delete from t where id = 2")
+
+        def deleted() -> list[tuple[int, str]]:
+            return sorted((row["id"], row["w"]) for row in self.rows("t").to_pylist() if row["_deleted_at"] and row["at"])
+
+        self.assertEqual(deleted(), [(1, "v1"), (2, "v2")])
+        self.sql("alter table t alter at type timestamptz")
+        self.assertIn('the deleted row id="1" has no value that the column at now takes', self.stopped())
+        self.db.captures.alter(self.name, text="t.at")
+        self.check()
+        self.assertEqual(deleted(), [(1, "v1"), (2, "v2")])
+
+    def test_a_rebuild_by_hand_is_refused_unless_the_table_can_follow(self) -> None:
+        self.capture(self.TIMES)
+        for flags in "--primary-key at,id --partition-by month(at)", "--primary-key v", "--type id=int64", "--rename v=w", "--drop v", "--add 'n int32'":
+            for mode in "--dry-run", "--no-wait":
+                self.assertIn("could not go on", self.server.run("table", "rebuild", f"{self.name}.t", mode, *shlex.split(flags), code=1))
+        self.server.run("table", "rebuild", f"{self.name}.t", "--buckets", 3)
+        self.step("delete from t where id < 9; update t set v = 'x' where id > 290")
+
+    def test_a_column_without_a_default_needs_no_rebuild_in_a_partitioned_table(self) -> None:
+        self.capture(PARTITIONED)
+        self.step("alter table t add a int")
+        self.assertEqual(self.repairs("t"), 1)
+        self.step("alter table t add b int default 7")
+
+
 class Tables(Scene):
     def test_later_tables_are_picked_up_and_dropped_ones_keep_their_rows(self) -> None:
         self.capture(PLAIN, tables="*.*")

@@ -171,6 +171,7 @@ parts AS (
 			AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped)) AS generated_identity,
 		bool_and(c.relreplident = 'f' OR c.relkind = 'p') AS full_identity,
 		bool_or(e.filtered) AS filtered,
+		array_agg(c.oid) AS members,
 		bool_or(c.oid = t.root AND (e.oid IS NOT NULL OR c.relnamespace IN (SELECT oid FROM schemas))) OR (SELECT puballtables FROM publication) AS published,
 		max(e.oid::int8) FILTER (WHERE c.oid = t.root) AS membership,
 		coalesce(sum(c.reltuples::int8) FILTER (WHERE c.relkind = 'r' AND c.reltuples >= 0), -1) AS rows
@@ -199,7 +200,7 @@ SELECT json_build_object(
 	'owned', pg_has_role(c.relowner, 'USAGE'), 'row_security', row_security_active(c.oid),
 	'key', (k.indkey::int2[])[0:k.indnkeyatts - 1], 'deferrable', NOT k.indimmediate,
 	'columns', (SELECT json_agg(json_build_object('number', attnum, 'name', attname, 'type_oid', atttypid::int8, 'modifier', atttypmod,
-			'xmin', xmin::text::int8, 'generated', attgenerated <> '', 'missing', atthasmissing) ORDER BY attnum)
+			'xmin', xmin::text::int8, 'generated', attgenerated <> '', 'missing', attname IN (SELECT m.attname FROM pg_attribute m WHERE m.attrelid = ANY (p.members) AND m.atthasmissing)) ORDER BY attnum)
 		FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)) ORDER BY c.oid)
 	FROM parts p JOIN pg_class c ON c.oid = p.root JOIN pg_namespace n ON n.oid = c.relnamespace
 	LEFT JOIN LATERAL (SELECT * FROM pg_index i WHERE i.indrelid = c.oid AND i.indisvalid AND (i.indisprimary OR (i.indisreplident AND c.relreplident = 'i'))

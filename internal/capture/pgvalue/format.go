@@ -11,7 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 )
 
-// KeyText returns a text that PostgreSQL reads as the value of a cell. The type must be a result of [Type.AsKey].
+// KeyText returns a text that PostgreSQL reads as the value of a cell. The type must not be an array.
 func (t Type) KeyText(value []byte) string {
 	switch t.Kind {
 	case Bool:
@@ -22,6 +22,10 @@ func (t Type) KeyText(value []byte) string {
 		return strconv.Itoa(int(int32(le.Uint32(value))))
 	case Int64:
 		return strconv.FormatInt(int64(le.Uint64(value)), 10)
+	case Float32:
+		return strconv.FormatFloat(float64(math.Float32frombits(le.Uint32(value))), 'f', -1, 32)
+	case Float64:
+		return strconv.FormatFloat(math.Float64frombits(le.Uint64(value)), 'f', -1, 64)
 	case Decimal:
 		return decimalText(decimal128.New(int64(le.Uint64(value[8:])), le.Uint64(value)), int(t.Scale))
 	case Binary:

@@ -20,6 +20,8 @@ var (
 	le = binary.LittleEndian
 
 	errMalformed = errors.New("malformed")
+
+	zeros = bytes.Repeat([]byte("0"), maxPrecision)
 )
 
 // AppendCell appends the cell for a text, which is nil for null. The error says which value does not fit which type.
@@ -90,16 +92,17 @@ func (t Type) appendScalar(row, text []byte) ([]byte, error) {
 	return rowcodec.AppendCell(row, text), nil
 }
 
-// parseDecimal relies on PostgreSQL writing exactly the digits of the column's scale.
+// parseDecimal refuses a number that it would have to round.
 func (t Type) parseDecimal(text []byte) (decimal128.Num, error) {
 	unsigned, isNegative := bytes.CutPrefix(text, []byte("-"))
 	whole, fraction, _ := bytes.Cut(unsigned, []byte("."))
 	significant := bytes.TrimLeft(whole, "0")
-	if len(whole) == 0 || len(fraction) != int(t.Scale) || len(significant) > int(t.Precision-t.Scale) {
+	fraction = bytes.TrimRight(fraction, "0")
+	if len(whole) == 0 || len(fraction) > int(t.Scale) || len(significant) > int(t.Precision-t.Scale) {
 		return decimal128.Num{}, errMalformed
 	}
 	var high, low uint64
-	for _, digits := range [][]byte{significant, fraction} {
+	for _, digits := range [][]byte{significant, fraction, zeros[:int(t.Scale)-len(fraction)]} {
 		for _, digit := range digits {
 			if digit < '0' || digit > '9' {
 				return decimal128.Num{}, errMalformed

@@ -85,6 +85,19 @@ var arrowTypes = map[Kind]arrow.DataType{
 	TimestampTZ: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"},
 }
 
+// OfArrow returns the type of a table's column. It reports false for a list, and for a type that no capture makes.
+func OfArrow(column arrow.DataType) (Type, bool) {
+	if decimal, isDecimal := column.(*arrow.Decimal128Type); isDecimal {
+		return Type{Kind: Decimal, Precision: decimal.Precision, Scale: decimal.Scale}, decimal.Scale >= 0
+	}
+	for kind, candidate := range arrowTypes {
+		if arrow.TypeEqual(column, candidate) {
+			return Type{Kind: kind}, true
+		}
+	}
+	return Type{}, false
+}
+
 // Arrow returns the type of the table's column.
 func (t Type) Arrow() arrow.DataType {
 	element := arrowTypes[t.Kind]

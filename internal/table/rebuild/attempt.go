@@ -87,9 +87,12 @@ func (a *attempt) run(ctx context.Context) (err error) {
 	if err != nil || !isCurrent {
 		return err
 	}
-	if a.record.Refill != nil {
+	switch {
+	case a.record.Refill.isByCapture():
+		a.filler = &captureFiller{attempt: a}
+	case a.record.Refill != nil:
 		a.filler = newRefiller(a)
-	} else {
+	default:
 		c, err := newCopier(a)
 		if err != nil {
 			return err

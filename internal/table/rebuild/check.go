@@ -27,12 +27,16 @@ func (s *Service) CheckRefill(ctx context.Context, body protocol.RebuildTable, r
 	if err != nil {
 		return nil, err
 	}
-	ctx = auth.WithoutSession(ctx)
 	p, err := s.stage(&tablecatalog.Change{}, r, old)
 	if err != nil {
 		return nil, err
 	}
-	result := &protocol.RebuildCheck{Notes: append(p.notes(old.Options), s.refillNotes(old, refill)...)}
+	notes, err := s.checkPlan(ctx, r, old, p)
+	if err != nil {
+		return nil, err
+	}
+	ctx = auth.WithoutSession(ctx)
+	result := &protocol.RebuildCheck{Notes: append(p.notes(old.Options), notes...)}
 	if result.Schema.Schema, result.Options, err = s.o.Catalog.CheckCreate(r.stagedName(), p.schema, p.options); err != nil {
 		return nil, err
 	}

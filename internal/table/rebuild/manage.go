@@ -75,7 +75,11 @@ func (s *Service) tryStart(ctx context.Context, body protocol.RebuildTable, refi
 	if err != nil {
 		return nil, err
 	}
-	r.Notes = append(p.notes(old.Options), s.refillNotes(old, refill)...)
+	notes, err := s.checkPlan(ctx, r, old, p)
+	if err != nil {
+		return nil, err
+	}
+	r.Notes = append(p.notes(old.Options), notes...)
 	change := r.edited(func(*record) {})
 	change.Command.Create = staging.Command.Create
 	change.Command.Put = append(change.Command.Put, meta.PutKv{Key: r.statusKey(), Value: encode(status{})})

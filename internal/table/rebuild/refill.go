@@ -19,8 +19,11 @@ import (
 
 const refillPoll = 50 * time.Millisecond
 
-// Refill makes a rebuild take its rows from an ingestion's topic rather than from the old table. It is stored with the rebuild.
+// Refill makes a rebuild take its rows from an ingestion's topic or a capture's source, rather than from the old table. It is stored
+// with the rebuild.
 type Refill struct {
+	// Capture is the name of one. It needs meta.LevelRelease060, and the other fields are then unused.
+	Capture   string `json:"capture,omitempty"`
 	Ingestion string `json:"ingestion"`
 	// Settings belong to [Ingestions].
 	Settings json.RawMessage `json:"settings"`
@@ -150,7 +153,7 @@ func (s *Service) copiedFrom(t *tablecatalog.Table) (tables []*tablecatalog.Tabl
 
 // refillNotes says what the checks of a refill cannot see.
 func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string {
-	if refill == nil {
+	if refill == nil || refill.isByCapture() {
 		return nil
 	}
 	var notes []string

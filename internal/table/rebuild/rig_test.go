@@ -48,6 +48,8 @@ type hooks struct {
 	tables    *tablecatalog.Catalog
 }
 
+func (h *hooks) CheckPlan(context.Context, Plan) ([]string, error) { return nil, nil }
+
 func (h *hooks) SaveProgress(context.Context, meta.TableID) {}
 
 func (h *hooks) CheckSettled(id meta.TableID, _ []arrowbatch.Source) error {

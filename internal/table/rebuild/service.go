@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
@@ -47,6 +48,7 @@ type Options struct {
 // Ingestions are the jobs that write to tables with sources. A bucket's positions do not survive a swap, so their own progress must
 // be exact by then.
 type Ingestions interface {
+	PlanChecker
 	// SaveProgress stores the progress of this node's ingestions into a table whose writes are drained.
 	SaveProgress(ctx context.Context, table meta.TableID)
 	// CheckSettled says why an ingestion could not go on in the successor of a table whose buckets have these positions.
@@ -62,6 +64,7 @@ type Ingestions interface {
 type Service struct {
 	o          Options
 	ingestions Ingestions
+	captures   Captures
 	memory     *budget.Budget
 	workers    *jobs.Runner[meta.TableID, *worker]
 }
@@ -92,7 +95,13 @@ func (s *Service) Reconcile(ctx context.Context, view *meta.State) error {
 
 func (s *Service) assign(view *meta.State) (map[meta.TableID]jobs.Assignment, error) {
 	assigned := map[meta.TableID]jobs.Assignment{}
-	for id, version := range recordVersions(view) {
+	versions := maps.Collect(recordVersions(view))
+	for t := range view.Tables() {
+		if _, hasRecord := versions[t.ID]; !hasRecord && successorOfSetAside(view, t) != nil {
+			versions[t.ID] = 0
+		}
+	}
+	for id, version := range versions {
 		if _, exists := view.TableByID(id); !exists { // a new worker removes the record
 			version = 0
 		}
@@ -104,7 +113,9 @@ func (s *Service) assign(view *meta.State) (map[meta.TableID]jobs.Assignment, er
 
 func (s *Service) start(view *meta.State, id meta.TableID, job *supervisor.Job) (*worker, error) {
 	r, err := loadRecord(view, id)
-	if err != nil {
+	if isNotFound(err) { // the table was set aside
+		r = &record{Table: id}
+	} else if err != nil {
 		return nil, err
 	}
 	return &worker{service: s, o: &s.o, record: r, job: job, log: job.Label("rebuild", r.Name)}, nil
@@ -113,6 +124,9 @@ func (s *Service) start(view *meta.State, id meta.TableID, job *supervisor.Job) 
 // describeJob names a rebuild as its table is named now. One that is done remains a job until it has dropped the old table.
 func (s *Service) describeJob(ctx context.Context, view *meta.State, id meta.TableID) (jobs.Description, error) {
 	r, err := loadRecord(view, id)
+	if isNotFound(err) {
+		return jobs.Description{Unlisted: true}, nil
+	}
 	if err != nil {
 		return jobs.Description{}, err
 	}

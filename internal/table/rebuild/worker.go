@@ -41,6 +41,11 @@ func (w *worker) Run(ctx context.Context) error {
 	if err := w.removePositions(ctx); err != nil {
 		return err
 	}
+	if old != nil {
+		if successor := successorOfSetAside(w.o.Meta.View(), old.Table); successor != nil {
+			return w.retireSetAside(ctx, old, successor.ID)
+		}
+	}
 	switch {
 	case old == nil:
 		change := w.record.expect()
@@ -92,12 +97,14 @@ func (w *worker) rebuild(ctx context.Context, old *tablecatalog.Table) error {
 			return err
 		}
 	}
-	release, err := w.service.takeSlot(ctx)
-	if err != nil {
-		return err
+	if !w.record.Refill.isByCapture() { // which holds no rows here, and may wait for long
+		release, err := w.service.takeSlot(ctx)
+		if err != nil {
+			return err
+		}
+		defer release()
 	}
-	defer release()
-	err = w.try(ctx)
+	err := w.try(ctx)
 	for errors.Is(err, errSchemaChanged) {
 		err = w.try(ctx)
 	}

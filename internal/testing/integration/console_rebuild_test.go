@@ -47,6 +47,9 @@ func TestConsole_ATableIsCheckedAndRebuilt(t *testing.T) {
 	c.expect(http.StatusConflict, "DELETE table/rebuild?name=orders", "")
 
 	const shape = `{"buckets":3,"types":"id int32","rename":{"cust":"customer"},"add":"city string"}`
+	c.expect(http.StatusBadRequest, "POST table/rebuild/check?name=orders", shape) // the records still have the old name
+	c.expect(http.StatusOK, "POST topic/record?name=orders", `{"value":"{\"id\":3,\"customer\":\"Bo\"}"}`)
+	c.await("GET ingestion?name=orders", "records", "3")
 	c.has("POST table/rebuild/check?name=orders", shape, "[reason,columns.#.name]", `["",["id","customer","city"]]`)
 	c.expect(http.StatusOK, "POST table/rebuild?name=orders", shape)
 	old := gjson.Get(c.await(status, "rebuild.state", `"done"`), "rebuild.old_table").Str

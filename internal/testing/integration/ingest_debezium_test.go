@@ -429,6 +429,16 @@ func TestIngest_AChangedKeyWaitsForTheCommandThatDescribeNames(t *testing.T) {
 	require.ElementsMatch(t, want, r.read("rows", "shop", "user_id"))
 }
 
+func TestIngest_ARebuildToAKeyThatTheEventsLackIsRefused(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(debezium)
+	c := r.connector()
+	c.event("c", `"id":1`, `"region":"north"`)
+	c.stored()
+	_, err := r.tables.CheckRebuild(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: protocol.Reshape{PrimaryKey: []string{"region", "id"}}})
+	require.ErrorContains(t, err, `ingestion "i" fills the table, and could not go on`)
+}
+
 func TestIngest_MergedPartitionsPassTheMarkersOfTransactions(t *testing.T) {
 	r := newIngestRig(t, 2)
 	r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium, Options: protocol.Options{PrimaryKey: []string{"id"}}})

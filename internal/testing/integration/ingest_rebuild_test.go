@@ -245,12 +245,40 @@ func TestIngest_ADryRunNamesTheRecordsThatWouldStopTheRebuild(t *testing.T) {
 	require.ElementsMatch(t, ended.Findings, check.Findings)
 }
 
+func TestIngest_ATableIsRebuiltOnlyIfItsIngestionCanGoOn(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"k"}}, SoftDeletes: true})
+	r.produce(0, `{"k":1,"cust":"a","zone":"x"}`, `{"k":2,"cust":"b"}`)
+	r.caughtUp()
+	rename := protocol.Reshape{Rename: map[string]string{"cust": "customer"}}
+	for reason, shape := range map[string]protocol.Reshape{
+		"would not fit the new one: partition 0, offset 1": {PrimaryKey: []string{"zone"}},
+		"would not fit the new one":                        {Rename: map[string]string{"k": "id"}},
+		`still have the field "cust"`:                      rename,
+		"they would come back":                             {Drop: []string{"_deleted_at"}},
+	} {
+		body := protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: shape}
+		_, err := r.tables.CheckRebuild(r.ctx, body)
+		require.ErrorContains(t, err, reason)
+		_, err = r.tables.RebuildTable(r.ctx, body)
+		require.ErrorContains(t, err, reason)
+	}
+	r.produce(0, `{"k":3,"customer":"c"}`)
+	r.caughtUp()
+	rename.Drop = []string{"zone"}
+	ended := r.awaitRebuild(r.startTableRebuild(rename), protocol.RebuildDone)
+	require.Contains(t, fmt.Sprint(ended.Notes), `still have "zone"`)
+	r.produce(0, `{"k":4,"customer":"d"}`)
+	r.caughtUp()
+	require.ElementsMatch(t, []string{`{"customer":"a"}`, `{"customer":"b"}`, `{"customer":"c"}`, `{"customer":"d"}`}, r.read("rows", "customer"))
+}
+
 func TestIngest_ARebuildStopsIfAFieldWasRenamedOnlyInTheTable(t *testing.T) {
 	r := newIngestRig(t, 1)
 	r.create(protocol.IngestionSpec{})
 	r.produce(0, `{"k":1,"cust":"a","u":{"y":1}}`, `{"k":2,"cust":"b"}`, `{"k":3,"u":{"y":null}}`)
 	r.caughtUp()
-	r.awaitRebuild(r.startTableRebuild(protocol.Reshape{Rename: map[string]string{"cust": "customer", "u": "user"}}), protocol.RebuildDone)
+	r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"cust": "customer", "u": "user"}}))
 	r.caughtUp()
 	before := r.read("rows")
 	ended := r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildStopped)

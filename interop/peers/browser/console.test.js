@@ -140,7 +140,7 @@ async function firstSteps() {
 async function valuesWithoutAColumn() {
   const post = async (path, data) => assert.ok((await page.request.post(`${emptyURL}/api/v1/${path}`, { data })).ok(), path);
   await post("topic?name=prices", { partitions: 1 });
-  for (const value of ['{"price": 1}', '{"price": {"net": 2}}']) await post("topic/record?name=prices", { value });
+  for (const value of ['{"price": 1}', '{"price": {"net": 2}}', '{"price": 3}']) await post("topic/record?name=prices", { value });
   await post("ingestion?name=prices", { topic: "prices", table: "prices" });
   await visit("ingestion?name=prices", emptyURL);
   const fact = (name) => page.locator(".facts div", { hasText: name }).locator("dd").textContent();

@@ -1,0 +1,185 @@
+package capture
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
+	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// A copy of the source lacks the rows that the source has deleted. So the last step of a rebuild stores and deletes those of the former
+// table: soft deletes then keep them, and the changelog tells its consumers of the deletes that happened during the copy.
+
+// conversion turns rows of the former table into rows of the staged one.
+type conversion struct {
+	former *tablecatalog.Table
+	to     *layout
+	// inputs has one for each field of to.
+	inputs []input
+}
+
+type input struct {
+	// at is the position of the former column, or -1.
+	at     int
+	isSame bool
+	// from is valid if hasText is set.
+	from    pgvalue.Type
+	hasText bool
+}
+
+// newConversion takes the result of [columnRenames].
+func newConversion(former *tablecatalog.Table, renames map[string]string, to *layout) *conversion {
+	c := &conversion{former: former, to: to, inputs: slices.Repeat([]input{{at: -1}}, len(to.columns))}
+	for at, f := range former.Newest().Schema.Fields() {
+		name, isFollowed := renames[f.Name]
+		if !isFollowed {
+			name = f.Name
+		}
+		for _, field := range to.schema.FieldIndices(name) {
+			in := input{at: at, isSame: arrow.TypeEqual(f.Type, to.schema.Field(field).Type)}
+			in.from, in.hasText = pgvalue.OfArrow(f.Type)
+			c.inputs[field] = in
+		}
+	}
+	return c
+}
+
+// converted is a row of the staged table, in which the values that do not fit are null.
+type converted struct {
+	row       []byte
+	hasKey    bool
+	isDeleted bool
+	// misfit names a column whose value does not fit, or is "".
+	misfit string
+}
+
+// convert gives a value another type as PostgreSQL's text for it would be read.
+func (c *conversion) convert(former []byte) converted {
+	values := splitCells(former, c.former.Newest().Schema.NumFields())
+	result := converted{hasKey: true}
+	for field, in := range c.inputs {
+		var value []byte
+		if in.at >= 0 {
+			value = values[in.at]
+		}
+		fits := value == nil || in.isSame
+		if fits {
+			result.row = rowcodec.AppendCell(result.row, value)
+		} else if in.hasText {
+			var err error
+			result.row, err = c.to.columns[field].Type.AppendCell(result.row, append([]byte{}, in.from.KeyText(value)...))
+			fits = err == nil
+		}
+		if !fits {
+			result.row = rowcodec.AppendCell(result.row, nil)
+		}
+		lacksKey := slices.Contains(c.to.key, field) && (value == nil || !fits)
+		if !fits || lacksKey {
+			result.misfit = c.to.columns[field].Name
+		}
+		result.hasKey = result.hasKey && !lacksKey
+		result.isDeleted = result.isDeleted || (field == c.to.deletedAt && value != nil)
+	}
+	return result
+}
+
+// refuse names a deleted row by its former key.
+func (c *conversion) refuse(former []byte, column string) error {
+	rows := rowcodec.Decode(c.former.Newest().Schema, [][]byte{former})
+	var key []string
+	for _, name := range c.former.Options.PrimaryKey {
+		key = append(key, fmt.Sprintf("%s=%.100q", name, rows.Column(rows.Schema().FieldIndices(name)[0]).ValueStr(0)))
+	}
+	return refusal{fmt.Errorf("the deleted row %s has no value that the column %s now takes; store the column as text with --text, "+
+		"or remove the deleted rows with 'tidemark delete'", strings.Join(key, ", "), column)}
+}
+
+// nextFormerRows returns the next rows of the table that a rebuild replaces, and none at the end or without a rebuild.
+func (s *session) nextFormerRows(ctx context.Context, t *table) ([]string, error) {
+	work := t.Repair
+	if t.Former == nil || work.Kind != copying {
+		return nil, nil
+	}
+	if work.formerRows == nil {
+		former, err := s.o.Catalog.ByID(t.Former.TableID)
+		if err != nil {
+			return nil, err
+		}
+		var renames map[string]string
+		if before := t.Former.Shape; before != nil && !t.Former.IsAltered && before.Source.OID == t.Shape.Source.OID {
+			renames = columnRenames(before, t.Shape)
+		}
+		work.conversion = newConversion(former, renames, t.target.layout)
+		work.formerRows = s.startSweep(ctx, former.Buckets, func(ctx context.Context, bucket int32, visit func([]string) error) error {
+			return scanRows(ctx, s.o.Tables, former, bucket, visit)
+		})
+	}
+	return work.formerRows.peekBatch(sweepKeys)
+}
+
+func scanRows(ctx context.Context, tables *tableservice.Service, t *tablecatalog.Table, bucket int32, visit func(rows []string) error) error {
+	ticket := protocol.Scan{
+		Op: protocol.OpScan, Bucket: protocol.Bucket{Table: uint64(t.ID), Bucket: bucket}, Snapshot: t.Keyed(), MaxBytes: -1, SchemaID: new(t.Newest().ID),
+	}
+	return scanCells(ctx, tables, ticket, visit)
+}
+
+// scanCells visits the rows of a scan as cells, a batch at a time.
+func scanCells(ctx context.Context, tables *tableservice.Service, ticket protocol.Scan, visit func(rows []string) error) error {
+	return rowscan.Bucket(ctx, tables, ticket, nil, func(batch arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
+		if batch.NumRows() == 0 {
+			return true, nil
+		}
+		rows := make([]string, batch.NumRows())
+		eachRow(batch, func(position int, row []byte) { rows[position] = string(row) })
+		return true, visit(rows)
+	})
+}
+
+// keepDeleted stores and deletes those rows of the former table that the complete staged table lacks. A soft delete must keep all values.
+func (t *target) keepDeleted(ctx context.Context, c *conversion, formerRows []string, at point) error {
+	rows := make([]converted, len(formerRows))
+	var keys []string
+	for i, former := range formerRows {
+		rows[i] = c.convert([]byte(former))
+		if rows[i].hasKey {
+			keys = append(keys, t.keyOf(rows[i].row))
+		}
+	}
+	isStored := map[string]bool{}
+	if err := t.lookUpAll(ctx, keys, func(key string, _ []byte, _ bool) { isStored[key] = true }); err != nil {
+		return err
+	}
+	var changes []change
+	add := func(c change) {
+		c.position = at.position + int64(len(changes))
+		c.sum = at.sum
+		changes = append(changes, c)
+	}
+	for i, r := range rows {
+		key := t.keyOf(r.row)
+		switch {
+		case r.hasKey && isStored[key]:
+		case !r.hasKey && !r.isDeleted: // the source may have it under a key that only it knows
+		case r.misfit != "" && t.deletedAt >= 0:
+			return c.refuse([]byte(formerRows[i]), r.misfit)
+		case r.isDeleted:
+			add(change{row: r.row})
+		default:
+			add(change{row: r.row})
+			deletion := t.deletion(key, at.timeMs)
+			deletion.undoes = true
+			add(deletion)
+		}
+	}
+	return t.store(ctx, changes)
+}

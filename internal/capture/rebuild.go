@@ -1,0 +1,191 @@
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// A change that would touch stored values goes through a rebuild. The session copies the source into the staged table and writes the
+// stream there, while readers have the former table as it was. The rebuild swaps the two once the saved state shows a complete copy.
+
+// reshapeFor returns the rebuild that gives a table the columns of an alteration and the key of a shape.
+func reshapeFor(stored *tablecatalog.Table, a protocol.Alteration, next *shape) protocol.Reshape {
+	reshape := protocol.Reshape{Drop: a.Drop, Rename: a.Rename, Types: a.Widen, Add: a.Add, PrimaryKey: namesOf(next.key())}
+	isLeftOut := func(name string) bool { return !slices.Contains(reshape.PrimaryKey, name) }
+	if slices.ContainsFunc(routing.Renames(a.Rename).Names(stored.Options.BucketKey), isLeftOut) {
+		reshape.BucketKey = reshape.PrimaryKey
+	}
+	return reshape
+}
+
+// abandonRebuild ends the capture's rebuild of a table, if it has one. It fails if that has just replaced the table.
+func (s *session) abandonRebuild(ctx context.Context, stored *tablecatalog.Table) error {
+	if err := s.o.Rebuilds.Abandon(ctx, stored.ID, "the source's table has changed again"); err != nil {
+		return err
+	}
+	if now, exists := s.o.Meta.View().Table(stored.Name); !exists || now.ID != stored.ID {
+		return errRebuilding
+	}
+	return nil
+}
+
+func (s *session) startRebuild(ctx context.Context, name string, reshape protocol.Reshape) error {
+	if s.o.Meta.View().Level() < meta.LevelRelease060 {
+		return fmt.Errorf("%w: its source has other columns or another key, and the rebuild for that needs every node to run release 0.6.0", meta.LevelTooLow)
+	}
+	body := protocol.RebuildTable{Named: protocol.Named{Name: name}, Reshape: reshape}
+	_, err := s.o.Rebuilds.StartRefill(ctx, body, &rebuild.Refill{Capture: s.def.Name})
+	if err == nil {
+		s.log.Info("a captured table is rebuilt from its source", "table", name)
+		return nil
+	}
+	if now, lookupErr := s.o.Catalog.Table(name); lookupErr == nil && now.Lifecycle.Phase.IsRebuilding() {
+		return errRebuilding
+	}
+	return fmt.Errorf("its source has other columns or another key, and the rebuild for that cannot begin: %w", err)
+}
+
+// stagedTable returns the table that replaces t.Former. Columns that have left the key get to take null, as a rebuild keeps that constraint.
+func (s *session) stagedTable(ctx context.Context, t *table) (*tablecatalog.Table, error) {
+	staged := s.o.Rebuilds.Staged(t.Former.TableID)
+	if staged == nil {
+		return nil, errRebuilding
+	}
+	if staged.ID != t.TableID {
+		t.startCopy()
+	}
+	fields := staged.Newest().Schema.Fields()
+	relaxed := fields[:0]
+	for _, f := range fields {
+		if !f.Nullable && !slices.Contains(staged.Options.PrimaryKey, f.Name) {
+			f.Nullable = true
+			relaxed = append(relaxed, f)
+		}
+	}
+	return s.alterColumns(ctx, staged, protocol.Alteration{Widen: schemaOf(relaxed)})
+}
+
+// watchRebuilds brings the next check forward if a rebuild has ended.
+func (s *session) watchRebuilds() {
+	view := s.o.Meta.View()
+	for _, t := range s.tables {
+		if t.Former != nil && t.target != nil && !t.isCurrent(view) {
+			s.checkSoon()
+		}
+	}
+}
+
+// noteEndedRebuilds forgets the tables that were replaced, and stops those whose rebuild a user has cancelled.
+func (s *session) noteEndedRebuilds() {
+	for _, t := range s.tables {
+		if t.Former == nil || t.TableID == t.Former.TableID { // no staged table was written yet
+			continue
+		}
+		target, err := s.o.Catalog.ByID(t.TableID)
+		switch {
+		case err == nil && target.Lifecycle.Phase != tablecatalog.Staged:
+			t.Former = nil
+			t.isDirty = true
+		case err != nil && t.TableID != 0 && s.o.Rebuilds.WasCancelled(t.Former.TableID):
+			t.TableID = 0
+			s.stopTable(t, "the rebuild for its source's new columns or key was cancelled; to begin it again, run: tidemark capture resume "+s.def.Name)
+		}
+	}
+}
+
+// Copied implements [rebuild.Captures].
+func (s *Service) Copied(capture, name string, staged meta.TableID) (rebuild.RefillProgress, error) {
+	view := s.o.Meta.View()
+	p := rebuild.RefillProgress{Behind: 1}
+	d, err := loadDefinition(view, capture)
+	if errors.Is(err, tablecatalog.ErrNotFound) {
+		return p, &rebuild.StopError{Reason: "its capture was deleted"}
+	}
+	if err != nil {
+		return p, err
+	}
+	var t tableState
+	version, err := load(view, tablesPrefix(capture)+name, &t)
+	switch {
+	case err != nil:
+		return p, err
+	case version == 0 || t.IsRemoved:
+		return p, &rebuild.StopError{Reason: "its source is gone, or is no longer captured"}
+	case t.TableID == staged && !t.isCopying():
+		p.Behind = 0
+	case t.Stopped != "":
+		p.Failure = fmt.Sprintf("%.500s", t.Stopped)
+	case d.Paused:
+		p.Failure = fmt.Sprintf("capture %s is paused", capture)
+	case t.TableID == staged:
+		p.Done = t.Repair.Rows
+		p.Behind = max(t.Shape.Source.Rows-p.Done, 1)
+		p.Failure = t.Repair.Waiting
+	}
+	return p, nil
+}
+
+// CheckPlan implements [rebuild.PlanChecker]. The source decides a captured table's columns, key and rows.
+func (s *Service) CheckPlan(_ context.Context, plan rebuild.Plan) (notes []string, err error) {
+	if plan.Refill != nil && plan.Refill.Capture != "" {
+		return nil, nil
+	}
+	definitions, err := s.definitions()
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range definitions {
+		var t tableState
+		if _, err := load(s.o.Meta.View(), tablesPrefix(d.Name)+plan.Table.Name, &t); err != nil {
+			return nil, err
+		}
+		if !t.IsClaimed || t.IsRemoved {
+			continue
+		}
+		if reason := t.objection(plan, d); reason != "" {
+			return nil, invalid("capture %q fills the table, and could not go on: %s", d.Name, reason)
+		}
+		notes = append(notes, fmt.Sprintf("Capture %q goes on in the new table, and first compares all its rows with the source.", d.Name))
+	}
+	return notes, nil
+}
+
+// objection returns why the table could not follow its source after a rebuild, or "".
+func (t *tableState) objection(plan rebuild.Plan, d *definition) string {
+	r := plan.Shape
+	var captured []string
+	if live := t.live(); live.Shape != nil {
+		for _, f := range live.Shape.fields(d.SoftDeletes) {
+			captured = append(captured, f.Name)
+		}
+	}
+	others := r
+	others.Drop = nil
+	others.Buckets = 0
+	others.BucketKey = nil
+	others.PartitionBy = nil
+	others.PrimaryKey = nil
+	switch {
+	case plan.Refill != nil:
+		return "its rows come from the source, not from a topic"
+	case len(plan.Options.PartitionBy) > 0:
+		return "a captured table has no partitions"
+	case !slices.Equal(plan.Options.PrimaryKey, plan.Table.Options.PrimaryKey):
+		return "the table has the key of its source; change it there"
+	case slices.ContainsFunc(r.Drop, func(name string) bool { return slices.Contains(captured, name) }):
+		return "the table has the columns of its source; leave one out with 'tidemark capture alter " + d.Name + " --exclude'"
+	case len(r.Rename) > 0 || r.Types.Schema != nil || r.Add.Schema != nil:
+		return "the table has the columns of its source; change them there, or store one as text with 'tidemark capture alter " + d.Name + " --text'"
+	case string(encode(others)) != "{}": // also the settings that rebuilds gain later
+		return "the table has every row of its source; delete rows there"
+	}
+	return ""
+}

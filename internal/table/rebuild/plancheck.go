@@ -1,0 +1,49 @@
+package rebuild
+
+import (
+	"context"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Plan is what a rebuild would make of a table.
+type Plan struct {
+	Table *tablecatalog.Table
+	Shape protocol.Reshape
+	// Refill is nil if the rows are copied from Table.
+	Refill *Refill
+	// Schema and Options are those of the new table.
+	Schema  *arrow.Schema
+	Options protocol.Options
+}
+
+// PlanChecker is a kind of job that fills tables.
+type PlanChecker interface {
+	// CheckPlan returns why a job that fills the table could not go on following its source after the rebuild. Otherwise it
+	// returns the consequences that a user may not expect. It changes nothing, and ctx has the user's session.
+	CheckPlan(ctx context.Context, plan Plan) (notes []string, err error)
+}
+
+// checkPlan asks the jobs that may fill the table, and returns all notes on the rebuild.
+func (s *Service) checkPlan(ctx context.Context, r *record, old *tablecatalog.Table, p *plan) ([]string, error) {
+	options, err := tablecatalog.ResolveOptions(p.options, p.schema)
+	if err != nil {
+		return nil, err
+	}
+	planned := Plan{Table: old, Shape: r.Shape, Refill: r.Refill, Schema: p.schema, Options: options}
+	notes := s.refillNotes(old, r.Refill)
+	for _, jobs := range []PlanChecker{s.captures, s.ingestions} {
+		if jobs == nil {
+			continue
+		}
+		more, err := jobs.CheckPlan(ctx, planned)
+		if err != nil {
+			return nil, err
+		}
+		notes = append(notes, more...)
+	}
+	return notes, nil
+}

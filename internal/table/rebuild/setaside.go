@@ -1,0 +1,61 @@
+package rebuild
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// When a key changed, the captures of release 0.5.0 renamed the table to TABLE__old_ID and created a new one. Such a table is
+// retired here as if a rebuild had replaced it, so that it expires and a purge reaches it.
+
+// keepSetAside is longer than the default, since nobody was told at the time that the table would expire.
+const keepSetAside = 7 * 24 * time.Hour
+
+// successorOfSetAside returns the table that has replaced one which was set aside, and nil for any other.
+func successorOfSetAside(view *meta.State, t *meta.Table) *meta.Table {
+	if t.Kind != meta.PrimaryKeyTable || !strings.Contains(t.Name, "__old_") {
+		return nil
+	}
+	name, hasOwnID := strings.CutSuffix(t.Name, fmt.Sprint("__old_", t.ID))
+	successor, exists := view.Table(name)
+	if !hasOwnID || !exists || successor.ID < t.ID {
+		return nil
+	}
+	lifecycle, err := tablecatalog.LifecycleOf(view, t)
+	if err != nil || lifecycle.Phase != tablecatalog.Ordinary || lifecycle.Renames == 0 {
+		return nil
+	}
+	return successor
+}
+
+// retireSetAside stores the record of a finished rebuild for a table that was set aside, in place of any that it has.
+func (w *worker) retireSetAside(ctx context.Context, old *tablecatalog.Table, successorID meta.TableID) error {
+	successor, err := w.o.Catalog.ByID(successorID)
+	if err != nil {
+		return err
+	}
+	nowMs := w.o.Now().UnixMilli()
+	change := w.record.edited(func(r *record) {
+		*r = record{
+			Version: formatVersion, Table: old.ID, Name: successor.Name, State: protocol.RebuildDone,
+			StartedMs: nowMs, KeepOldMs: keepSetAside.Milliseconds(), ExpiresMs: nowMs + keepSetAside.Milliseconds(),
+		}
+	})
+	change.Command.Delete = nil // it has no status
+	change.Set(old, old.Name, tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: successor.Name})
+	lifecycle := successor.Lifecycle
+	lifecycle.Predecessors = slices.Insert(slices.Clone(lifecycle.Predecessors), 0, protocol.Predecessor{ID: uint64(old.ID), SwappedMs: nowMs})
+	change.Set(successor, successor.Name, lifecycle)
+	if err := w.service.commit(ctx, change); err != nil {
+		return err
+	}
+	w.log.Warn("a table that a capture has set aside is now read-only, and will be dropped", "table", old.Name, "after", keepSetAside)
+	return nil
+}

@@ -1,0 +1,39 @@
+package rebuild
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func TestATableThatAnEarlierCaptureSetAsideBelongsToItsSuccessorAndExpires(t *testing.T) {
+	run(t, "k int64, v string", keyedBy("k"), func(t *testing.T, r *rig) {
+		r.write("k int64, v string", `[1,"a"]`)
+		aside := fmt.Sprint("t__old_", r.table().ID)
+		_, err := r.tables.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: aside})
+		require.NoError(t, err)
+		for _, name := range []string{"t", "t__old_99"} {
+			_, err = r.node.Catalog.Create(r.ctx, name, arrowtest.Schema("k int64, v string"), keyedBy("v"))
+			require.NoError(t, err)
+		}
+		r.pass(time.Second)
+		owned := r.node.Catalog.Owned(r.table()) // which a purge drops
+		require.Len(t, owned, 1)
+		require.Equal(t, protocol.FullName(aside), owned[0].Name)
+		require.Len(t, r.lines(aside), 1)
+
+		r.node.Jump(keepSetAside)
+		r.pass(2 * time.Minute)
+		_, err = r.node.Catalog.Table(aside)
+		require.ErrorIs(t, err, tablecatalog.ErrNotFound)
+		_, err = r.node.Catalog.Table("t__old_99")
+		require.NoError(t, err)
+		require.Empty(t, r.keys())
+	})
+}
