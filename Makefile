@@ -47,9 +47,9 @@ repeat: build setup ## the tests that are new since the commit BASE, REPEATS tim
 # call them, and the tests of whole nodes, run under the race detector in `make nightly`.
 RACE_PACKAGES := ./stream ./stream/internal/cache ./stream/internal/wal ./tableclient \
 	./kafkalog ./internal/kafka/filecache ./internal/kafka/index ./partition ./broker ./coordinator/runner ./meta ./objstore ./internal/ingest \
-	./internal/lake/lakehost ./internal/mirror/mirrorfetch ./internal/placement/reconcile ./internal/placement/supervisor \
+	./internal/lake/lakehost ./internal/mirror/mirrorfetch ./internal/placement/supervisor \
 	./internal/schema/registry \
-	$(addprefix ./internal/cluster/,controller peer replication) \
+	$(addprefix ./internal/cluster/,controller replication) \
 	$(addprefix ./internal/base/,budget lazymem parallel readcache) $(addprefix ./internal/topic/,hosting objecttopic tier topicmove) \
 	$(addprefix ./internal/table/,flightlimit kvtablet logstats rebuild storecatalog streamhost tableservice tablet tablethost)
 

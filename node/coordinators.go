@@ -7,13 +7,12 @@ import (
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/group/statetopic"
-	"github.com/tidemark-io/tidemark/internal/group/txnhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
 // TransactionConfig configures the transaction coordinator. Zero values are Kafka's defaults.
-type TransactionConfig = txnhost.Config
+type TransactionConfig = grouphost.TxnConfig
 
 func (n *Node) coordinatorCluster() statetopic.Cluster {
 	b := backend{n, n.topics}
@@ -37,8 +36,8 @@ func (n *Node) openGroups(context.Context) error {
 }
 
 func (n *Node) openTransactions(context.Context) error {
-	n.txns = txnhost.Open(txnhost.Options{
-		Config: n.config.Transactions, Cluster: n.coordinatorCluster(), Groups: n.groups.Runner(), Offsets: n.groups.Topic(),
+	n.txns = grouphost.OpenTxns(grouphost.TxnOptions{
+		TxnConfig: n.config.Transactions, Cluster: n.coordinatorCluster(), Groups: n.groups.Runner(), Offsets: n.groups.Topic(),
 		NewProducerID: n.producerIDs.Take, SyncMetadata: n.meta.CatchUp,
 	})
 	n.undo("the transaction coordinator", n.txns.Close)
@@ -69,9 +68,9 @@ func (n *Node) followLeadership(name string, reconcile func()) {
 
 func transactionSettings(c TransactionConfig) []broker.ServerConfig {
 	return []broker.ServerConfig{
-		number("transaction.state.log.num.partitions", int64(c.Partitions), txnhost.DefaultPartitions,
+		number("transaction.state.log.num.partitions", int64(c.Partitions), grouphost.DefaultTxnPartitions,
 			"How many partitions __transaction_state is created with."),
-		millis("transaction.max.timeout.ms", c.MaxTimeout, txnhost.DefaultMaxTimeout, "The longest transaction timeout that a producer may ask for."),
-		millis("transactional.id.expiration.ms", c.IDExpiration, txnhost.DefaultIDExpiration, "How long an unused transactional id is kept."),
+		millis("transaction.max.timeout.ms", c.MaxTimeout, grouphost.DefaultTxnMaxTimeout, "The longest transaction timeout that a producer may ask for."),
+		millis("transactional.id.expiration.ms", c.IDExpiration, grouphost.DefaultTxnIDExpiration, "How long an unused transactional id is kept."),
 	}
 }

@@ -22,7 +22,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
-	"github.com/tidemark-io/tidemark/internal/group/txnhost"
 	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/internal/lake/lakehost"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
@@ -82,7 +81,7 @@ type Node struct {
 	tier        *tier.Manager
 	topics      *topicadmin.Admin
 	groups      *grouphost.Host
-	txns        *txnhost.Host
+	txns        *grouphost.TxnHost
 
 	broker       *broker.Server
 	jobs         *jobs.Lister

@@ -17,7 +17,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
-	"github.com/tidemark-io/tidemark/internal/group/txnhost"
 	"github.com/tidemark-io/tidemark/internal/placement/regression"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -337,7 +336,7 @@ func safeSettings(topic string) map[string]string {
 	case grouphost.OffsetsTopic:
 		return grouphost.OffsetsSettings()
 	case txn.Topic:
-		return txnhost.TopicSettings()
+		return grouphost.TxnTopicSettings()
 	}
 	return map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}
 }

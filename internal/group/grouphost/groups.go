@@ -9,7 +9,6 @@ import (
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
-	"github.com/tidemark-io/tidemark/internal/group/groupconfig"
 	"github.com/tidemark-io/tidemark/internal/group/statetopic"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -71,7 +70,7 @@ type Host struct {
 	config   Options
 	topic    *statetopic.Topic
 	groups   *runner.Runner
-	settings *groupconfig.Store
+	settings *ConfigStore
 
 	stopBackups context.CancelFunc
 	backups     sync.WaitGroup
@@ -86,7 +85,7 @@ func Open(o Options) *Host {
 		Cluster: o.Cluster, Name: OffsetsTopic, Coordinator: "group coordinator",
 		InitialPartitions: c.OffsetsPartitions, Settings: OffsetsSettings(),
 	}}
-	h.settings = &groupconfig.Store{Meta: o.Meta, Definitions: append(Definitions(c), shareDefinitions(c)...)}
+	h.settings = &ConfigStore{Meta: o.Meta, Definitions: append(Definitions(c), shareDefinitions(c)...)}
 	options := h.topic.RunnerOptions()
 	options.Groups = coordinator.Config{
 		TopicExists:      h.topicExists,

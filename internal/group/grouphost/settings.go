@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
-	"github.com/tidemark-io/tidemark/internal/group/groupconfig"
 )
 
 const (
@@ -17,16 +16,16 @@ const (
 )
 
 // Settings returns the settings of single groups.
-func (h *Host) Settings() *groupconfig.Store { return h.settings }
+func (h *Host) Settings() *ConfigStore { return h.settings }
 
 // Definitions lists what can be set for a single group.
-func Definitions(c GroupConfig) []groupconfig.Definition {
+func Definitions(c GroupConfig) []ConfigDefinition {
 	defaults := consumergroup.DefaultSettings()
-	return []groupconfig.Definition{
-		beatsWithinSession(consumerHeartbeat, consumerSession, groupconfig.Int(consumerHeartbeat,
+	return []ConfigDefinition{
+		beatsWithinSession(consumerHeartbeat, consumerSession, intSetting(consumerHeartbeat,
 			millis(c.ConsumerHeartbeatInterval, defaults.HeartbeatMs), 10, math.MaxInt32,
 			"How often members of the consumer protocol send heartbeats.")),
-		beatsWithinSession(consumerHeartbeat, consumerSession, groupconfig.Int(consumerSession,
+		beatsWithinSession(consumerHeartbeat, consumerSession, intSetting(consumerSession,
 			millis(c.ConsumerSessionTimeout, defaults.SessionMs), millis(c.MinSessionTimeout, 6000), millis(c.MaxSessionTimeout, 1_800_000),
 			"How long a member of the consumer protocol may send no heartbeat before it is removed.")),
 	}
@@ -37,7 +36,7 @@ func millis(d time.Duration, byDefault int32) int32 {
 }
 
 // beatsWithinSession adds the rule that the heartbeat interval is shorter than the session.
-func beatsWithinSession(heartbeat, session string, d groupconfig.Definition) groupconfig.Definition {
+func beatsWithinSession(heartbeat, session string, d ConfigDefinition) ConfigDefinition {
 	check := d.Check
 	d.Check = func(value string, inForce func(string) string) error {
 		interval, _ := strconv.Atoi(inForce(heartbeat))
@@ -57,7 +56,7 @@ func (c GroupConfig) Validate() error {
 	if interval < 0 || interval >= timeout {
 		return fmt.Errorf("group.%s (%d) must be positive and less than group.%s (%d)", consumerHeartbeat, interval, consumerSession, timeout)
 	}
-	share := groupconfig.Store{Definitions: shareDefinitions(c)}
+	share := ConfigStore{Definitions: shareDefinitions(c)}
 	for _, d := range share.Definitions {
 		// The bounds of the session timeout are for what a group chooses, not for the default.
 		if err := d.Check(d.Default, share.Default); err != nil && d.Name != shareSession {

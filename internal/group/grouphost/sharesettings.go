@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/units"
 	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
-	"github.com/tidemark-io/tidemark/internal/group/groupconfig"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharefetch"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -28,17 +27,17 @@ const (
 	maxShareMembers = 1000 // the most that Kafka's group.share.max.size may be
 )
 
-func shareDefinitions(c GroupConfig) []groupconfig.Definition {
-	return []groupconfig.Definition{
-		beatsWithinSession(shareHeartbeat, shareSession, groupconfig.Int(shareHeartbeat, millis(c.ShareHeartbeatInterval, 5000), 10, math.MaxInt32,
+func shareDefinitions(c GroupConfig) []ConfigDefinition {
+	return []ConfigDefinition{
+		beatsWithinSession(shareHeartbeat, shareSession, intSetting(shareHeartbeat, millis(c.ShareHeartbeatInterval, 5000), 10, math.MaxInt32,
 			"How often members of a share group send heartbeats.")),
-		beatsWithinSession(shareHeartbeat, shareSession, groupconfig.Int(shareSession, millis(c.ShareSessionTimeout, 45_000),
+		beatsWithinSession(shareHeartbeat, shareSession, intSetting(shareSession, millis(c.ShareSessionTimeout, 45_000),
 			millis(c.MinSessionTimeout, 6000), millis(c.MaxSessionTimeout, 1_800_000),
 			"How long a member of a share group may send no heartbeat before it is removed.")),
-		groupconfig.Int(shareLock, millis(c.ShareLockDuration, 30_000), 1000, 3_600_000,
+		intSetting(shareLock, millis(c.ShareLockDuration, 30_000), 1000, 3_600_000,
 			"How long a member may hold a record before it is delivered again."),
-		groupconfig.Int(shareDeliveries, cmp.Or(c.ShareDeliveryLimit, 5), 1, 10_000, "How often a record is delivered before it is given up."),
-		groupconfig.Int(shareLocks, cmp.Or(c.ShareMaxLocks, 2000), 1, 100_000, "How many records of a partition the members may hold at once."),
+		intSetting(shareDeliveries, cmp.Or(c.ShareDeliveryLimit, 5), 1, 10_000, "How often a record is delivered before it is given up."),
+		intSetting(shareLocks, cmp.Or(c.ShareMaxLocks, 2000), 1, 100_000, "How many records of a partition the members may hold at once."),
 		{
 			Name: shareReset, Default: "latest", Type: topicconfig.String,
 			Doc: "Where a share group starts in a new partition: latest, earliest, or by_duration:PnDTnHnMnS.",

@@ -59,7 +59,7 @@ var allowedImports = map[string][]string{
 	"admin":               {"internal/security/auth", "internal/security/pending"},
 	"broker": {
 		"internal/mirror/mirrorapi", "internal/placement/jobapi", "internal/topic/moveapi", "internal/topic/producerapi",
-		"batch", "coordinator", "internal/group/assignor", "internal/security/auth", "internal/group/consumergroup", "internal/group/groupconfig",
+		"batch", "coordinator", "internal/group/assignor", "internal/security/auth", "internal/group/consumergroup",
 		"internal/placement/isr", "internal/security/pending", "internal/security/quota", "internal/group/share", "internal/group/txn", "partition", "topicconfig",
 	},
 }

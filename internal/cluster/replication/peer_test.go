@@ -1,0 +1,52 @@
+package replication_test
+
+import (
+	"context"
+	"io"
+	"net"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/cluster/peer"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// clientOfHangingNode returns a client whose connections to node 2 are never read, and which sees it fenced once it has dialed.
+func clientOfHangingNode(t *testing.T) *peer.Client {
+	var view atomic.Pointer[meta.State]
+	view.Store(meta.Empty())
+	apply := func(command meta.Command) meta.Result {
+		next, results := view.Load().Apply(view.Load().Index()+1, meta.Entry{Commands: []meta.Command{command}})
+		require.NoError(t, results[0].Err())
+		view.Store(next)
+		return results[0]
+	}
+	apply(meta.RegisterNode{Node: 2, ExpectedEpoch: -1})
+	apply(meta.AnnounceLevel{Node: 2, Level: meta.LevelCluster})
+	apply(meta.RaiseLevel{Level: meta.LevelCluster, Nodes: []int32{2}})
+	epoch := apply(meta.RegisterBroker{NodeEpoch: 1, Broker: meta.Broker{ID: 2, Kafka: []string{"unused:1"}}}).ID
+
+	c := peer.New(1, view.Load)
+	c.Dial = func(context.Context, int32, string) (net.Conn, error) {
+		apply(meta.SetBrokerState{Node: 2, Epoch: epoch, State: meta.BrokerFenced})
+		unread, _ := net.Pipe()
+		return unread, nil
+	}
+	return c
+}
+
+func TestAConnectionToAHangingNodeClosesWhenTheNodeIsFenced(t *testing.T) {
+	conn, err := clientOfHangingNode(t).DialWhileAlive(t.Context(), 2, "unused:2")
+	require.NoError(t, err)
+	_, err = conn.Read(make([]byte, 1))
+	require.ErrorIs(t, err, io.ErrClosedPipe)
+}
+
+func TestARequestToAHangingNodeEndsWhenTheNodeIsFenced(t *testing.T) {
+	_, err := clientOfHangingNode(t).Request(t.Context(), 2, kmsg.NewPtrMetadataRequest())
+	require.ErrorIs(t, err, peer.ErrUnavailable)
+	require.ErrorContains(t, err, "Metadata request")
+}
