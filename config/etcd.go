@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 )
 
 // EtcdVoter is a node that runs a member of the embedded etcd.
@@ -40,8 +42,12 @@ func setEtcdVoters(s *Server, text string) error {
 		return nil
 	}
 	var voters []EtcdVoter
-	for item := range strings.SplitSeq(text, ",") {
-		voter, err := parseEtcdVoter(strings.TrimSpace(item))
+	items, err := cmdline.Words.Split(text)
+	if err != nil {
+		return err
+	}
+	for _, item := range items {
+		voter, err := parseEtcdVoter(item)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/base/units"
 )
 
@@ -314,8 +315,11 @@ func addressesKey(name string, field func(*Server) *[]string, def string, option
 		if optional && (text == "" || text == "off") {
 			return nil
 		}
-		for item := range strings.SplitSeq(text, ",") {
-			item = strings.TrimSpace(item)
+		items, err := splitAddresses(text, optional)
+		if err != nil {
+			return err
+		}
+		for _, item := range items {
 			if optional && (item == "" || item == "off") {
 				*field(s) = append(*field(s), "")
 				continue
@@ -327,6 +331,20 @@ func addressesKey(name string, field func(*Server) *[]string, def string, option
 		}
 		return checkDifferent(*field(s))
 	}, func(s *Server) string { return strings.Join(*field(s), ",") }, def)
+}
+
+// splitAddresses splits a list of addresses. If they are optional, one that is left out between commas keeps its place, as off.
+func splitAddresses(text string, optional bool) ([]string, error) {
+	if text == "" {
+		return []string{""}, nil
+	}
+	parts := strings.Split(text, ",")
+	for i, part := range parts {
+		if optional && strings.TrimSpace(part) == "" {
+			parts[i] = "off"
+		}
+	}
+	return cmdline.Words.Split(strings.Join(parts, ","))
 }
 
 // checkDifferent refuses a repeated address, unless it is empty or its port is 0.

@@ -44,6 +44,9 @@ func writeReference(w io.Writer, root *cobra.Command) error {
 		"Each command's `--help` has more examples. Switches without a default are off.\n\n")
 	b.WriteString("Exit codes: 0 success, 1 failure, 2 wrong usage; [`log repair`](#tidemark-log-repair) has two more. " +
 		"Errors go to standard error. The output of `--output json` is stable.\n\n")
+	b.WriteString("Every command that can preview its change takes `--dry-run`. Those with `--execute` only preview until you give that flag.\n\n")
+	b.WriteString("A flag that takes a list may be repeated. Separate its items by commas, tabs or line breaks, or paste a JSON array. " +
+		"Spaces around an item are dropped. Put an item in double quotes if it has a comma, as in `--columns 'id, \"last, first\"'`.\n\n")
 	for _, g := range root.Groups() {
 		fmt.Fprintf(&b, "- %s", g.Title)
 		for _, c := range root.Commands() {

@@ -55,7 +55,7 @@ func settingsOf(f *pflag.Flag, text string) (settings []setting) {
 	case strings.Contains(kind, "=") && list:
 		pairs = []string{text}
 	case strings.Contains(kind, "="), kind == "stringToString":
-		pairs = strings.Split(text, ",")
+		pairs, _ = cli.Pairs(text) // the flag reports the error
 	case !list:
 		return []setting{{f.Name, text}}
 	}

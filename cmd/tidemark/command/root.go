@@ -77,8 +77,8 @@ func Main(ctx context.Context, args []string, s Streams) int {
 func newRoot(s Streams) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "tidemark",
-		Short: "A streaming log server that Kafka clients talk to",
-		Long:  "Tidemark is a streaming log server: any Kafka client, one binary, Apache Kafka's own files.",
+		Short: "A streaming log server for Kafka topics and tables",
+		Long:  "Tidemark is a streaming log server for Kafka topics and tables, in one binary.",
 		Example: `  tidemark demo                          start, fill, read back and verify a throw-away server
   tidemark serve                         run a server on this machine
   tidemark topic create orders -p 12     create a topic
@@ -104,6 +104,8 @@ func newRoot(s Streams) *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
+	cli.SplitLists(root)
+	addDryRun(root)
 	return root
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -29,6 +30,11 @@ func newGrant(client *kclient.Flags, permission auth.Permission) *cobra.Command 
 		}
 		if user := strings.TrimPrefix(s.principal, "User:"); looksMistyped(user) {
 			cli.Warnf(c, "this applies only to a user whose name is exactly %q", user)
+		}
+		for _, p := range s.patterns {
+			if items, _ := cmdline.Names.Split(p.name); len(items) > 1 { // groups and transactional ids may hold any character
+				cli.Warnf(c, "%q is taken as one name; repeat the flag for several", p.name)
+			}
 		}
 		req := kmsg.NewPtrCreateACLsRequest()
 		for _, a := range acls {

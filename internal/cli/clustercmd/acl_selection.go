@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -74,7 +75,11 @@ func (f *selectionFlags) parse(args []string) (s selection, err error) {
 		s.principal = auth.User(strings.TrimPrefix(args[0], "User:"))
 	}
 	if len(args) > 1 {
-		for name := range strings.SplitSeq(args[1], ",") {
+		names, err := cmdline.Names.Split(args[1])
+		if err != nil {
+			return s, fmt.Errorf("OPERATIONS: %w", err)
+		}
+		for _, name := range names {
 			op, err := parseOperation(name)
 			if err != nil {
 				return s, err

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/clusterfiles"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
@@ -41,16 +42,16 @@ The nodes run etcd themselves. TLS, logins and ACLs are on. The command contacts
 		if err != nil {
 			return err
 		}
-		variables := "TIDEMARK_CLIENT_CONFIG=" + result.Profile
+		variables := "TIDEMARK_CLIENT_CONFIG=" + cmdline.Quote(result.Profile)
 		if result.Flight != "" {
-			variables += " TIDEMARK_FLIGHT=" + result.Flight
+			variables += " TIDEMARK_FLIGHT=" + cmdline.Quote(result.Flight)
 		}
 		return printFiles(c, result, fmt.Sprintf(`Copy each node's directory to its machine, and start every node:
   tidemark serve --config %s
 Then connect as the administrator:
   export %s
   tidemark cluster
-Keep %s private: it can issue certificates.`, result.Nodes[0].Settings, variables, o.Dir))
+Keep %s private: it can issue certificates.`, cmdline.Quote(result.Nodes[0].Settings), variables, o.Dir))
 	})
 	return c
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
@@ -26,6 +27,7 @@ func addSourceFlags(c *cobra.Command, action mirrorapi.Action) *sourceFlags {
 	f := c.Flags()
 	f.StringSliceVar(&s.req.Spec.Servers, "from", nil, "brokers of the source, separated by commas, as the servers reach them")
 	cli.NameValue(f, "from", "HOST:PORT")
+	cli.SplitAs(f, "from", cmdline.Words)
 	f.StringVar(&s.config, "source-config", "", "read the source's TLS and SASL settings from a Kafka client.properties file")
 	cli.NameValue(f, "source-config", "FILE")
 	cli.SizeVar(f, &s.req.Spec.BytesPerSecond, "rate", 0, "copy at most this many bytes a second; 0 is no limit")
@@ -38,6 +40,8 @@ func (s *sourceFlags) addSelectionFlags(c *cobra.Command, defaultGroups string) 
 	f := c.Flags()
 	f.StringArrayVar(&s.topics, "topics", nil, "the topics to copy; may be repeated")
 	f.StringArrayVar(&s.exclude, "exclude", nil, "topics to leave out; may be repeated")
+	cli.SplitAs(f, "topics", cmdline.Words)
+	cli.SplitAs(f, "exclude", cmdline.Words)
 	f.StringVar(&spec.Groups, "groups", defaultGroups, "the groups whose offsets to copy; '' is none")
 	for _, name := range []string{"topics", "exclude", "groups"} {
 		cli.NameValue(f, name, "REGEXP")
@@ -54,6 +58,9 @@ func (s *sourceFlags) request(c *cobra.Command, name string) (*mirrorapi.Request
 	s.req.Name = name
 	s.req.Spec.Topics = strings.Join(s.topics, "|")
 	s.req.Spec.Exclude = strings.Join(s.exclude, "|")
+	if items, _ := cmdline.Words.Split(s.req.Spec.Groups); len(items) > 1 { // a group's name may hold any character
+		cli.Warnf(c, "--groups is one regular expression; for several groups, write %s", cmdline.Quote(strings.Join(items, "|")))
+	}
 	if s.config == "" {
 		return &s.req, nil
 	}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
 	"github.com/tidemark-io/tidemark/tableclient"
@@ -42,9 +43,12 @@ func AddFlags(c *cobra.Command) *Flags {
 
 // withPorts gives each of a list of addresses the form HOST:PORT.
 func withPorts(addresses string) string {
-	all := strings.Split(addresses, ",")
+	all, err := cmdline.Words.Split(addresses)
+	if err != nil {
+		return addresses // the attempt to connect names it
+	}
 	for i, address := range all {
-		all[i] = strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(address), "grpc://"), "grpc+tcp://")
+		all[i] = strings.TrimPrefix(strings.TrimPrefix(address, "grpc://"), "grpc+tcp://")
 		if _, _, err := net.SplitHostPort(all[i]); err != nil {
 			all[i] = net.JoinHostPort(strings.Trim(all[i], "[]"), defaultPort)
 		}

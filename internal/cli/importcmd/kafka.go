@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
@@ -43,6 +44,7 @@ of which is carried over, with the flags that 'tidemark serve' needs to behave a
 	cli.AddWordFlag(c, &how, "how", "", "what to do with Kafka's files", string(importer.Copy), string(importer.Link), string(importer.Move))
 	c.Flags().BoolVar(&execute, "execute", false, cli.ExecuteHelp)
 	c.Flags().StringArrayVar(&exclude, "exclude", nil, "leave out topics that match `PATTERN`; may be repeated")
+	cli.SplitAs(c.Flags(), "exclude", cmdline.Words)
 	c.Flags().StringVar(&properties, "server-properties", "", "Kafka's configuration `FILE`, to see which settings the server needs")
 	output := cli.AddOutputFlag(c)
 	settings := serverconf.AddSettingFlags(c, "data-dir", "node.id")

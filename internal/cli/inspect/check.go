@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/datadir/quarantine"
 	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
@@ -124,6 +125,6 @@ func (r *CheckResult) transactions(producers []kafkalog.ActiveProducer, lost []q
 			continue
 		}
 		r.Problems = append(r.Problems, fmt.Sprintf("%s forever if its end was among what a repair removed: "+
-			"'tidemark log repair %s --abort %d' shows how to end it", text, r.Dir, p.ProducerID))
+			"'tidemark log repair %s --abort %d' shows how to end it", text, cmdline.Quote(r.Dir), p.ProducerID))
 	}
 }

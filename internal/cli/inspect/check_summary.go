@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 )
 
@@ -47,7 +48,7 @@ func Summarize(checked []CheckResult, paths []string) CheckSummary {
 			byHand = byHand || len(r.Problems) > 0 || r.loses
 		}
 	}
-	repair := fmt.Sprintf("'tidemark log repair %s' shows how, and changes nothing without --apply", strings.Join(paths, " "))
+	repair := fmt.Sprintf("'tidemark log repair %s' shows how, and changes nothing without --apply", cmdline.Join(paths...))
 	switch {
 	case byHand:
 		s.Next = "repair before the server starts: " + repair

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
 )
@@ -42,6 +43,7 @@ func AddFlags(c *cobra.Command) *Flags {
 	c.PersistentFlags().StringSliceVarP(&f.Servers, "server", "s", []string{DefaultServer},
 		"the server to connect to; for a cluster several, separated by commas; or set TIDEMARK_SERVER")
 	cli.NameValue(c.PersistentFlags(), "server", "HOST:PORT")
+	cli.SplitAs(c.PersistentFlags(), "server", cmdline.Words)
 	f.serverFlag = c.PersistentFlags().Lookup("server")
 	if servers := os.Getenv("TIDEMARK_SERVER"); servers != "" {
 		f.Servers = strings.Fields(strings.ReplaceAll(servers, ",", " "))

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/base/units"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
@@ -38,6 +39,7 @@ func AddChangeFlags(c *cobra.Command, set, unset *[]string) {
 	c.Flags().StringArrayVarP(set, "config", "c", nil, "change a setting; may be repeated")
 	cli.NameValue(c.Flags(), "config", "NAME=VALUE")
 	c.Flags().StringArrayVar(unset, "unset", nil, "remove the setting `NAME`, so that its default applies; may be repeated")
+	cli.SplitAs(c.Flags(), "unset", cmdline.Words)
 }
 
 // SettingChanges parses the flags that set and unset settings.

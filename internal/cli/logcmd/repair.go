@@ -65,7 +65,8 @@ command failed.`,
 	}
 	var apply bool
 	var abort []string
-	c.Flags().BoolVar(&apply, "apply", false, cli.ExecuteHelp)
+	c.Flags().BoolVar(&apply, "apply", false, "the same as --execute")
+	c.Flags().BoolVar(&apply, "execute", false, cli.ExecuteHelp)
 	c.Flags().StringSliceVar(&abort, "abort", nil, "abort the open transactions of these `PRODUCER-ID,...`, or of all")
 	output := cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, paths []string) error {

@@ -1,16 +1,20 @@
 package serverconf
 
 import (
-	"strings"
-
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/node"
 )
 
 func console(c config.Console) node.ConsoleConfig {
-	result := node.ConsoleConfig{Disabled: !c.Enabled}
-	if c.Hosts != "" {
-		result.Hosts = strings.Split(strings.ReplaceAll(c.Hosts, " ", ""), ",")
+	return node.ConsoleConfig{Disabled: !c.Enabled, Hosts: itemsOf(c.Hosts, cmdline.Words)}
+}
+
+// itemsOf splits a setting that is a list. Where its quotes are unbalanced, they count as ordinary characters.
+func itemsOf(text string, syntax cmdline.Syntax) []string {
+	items, err := syntax.Split(text)
+	if err != nil {
+		return splitList(text, ",")
 	}
-	return result
+	return items
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/node"
@@ -38,7 +39,7 @@ func ExplainStart(server config.Server, err error) error {
 	case isDamagedMetadata(err, server.DataDir):
 		file := filepath.Join(server.DataDir, "metadata.db")
 		return fmt.Errorf("%w. Move the file away ('mv %s %s.damaged'), then restore a backup with 'tidemark restore'; without one, "+
-			"'tidemark recover --data-dir %s' shows what can be rebuilt, and rebuilds it", err, file, file, server.DataDir)
+			"'tidemark recover --data-dir %s' shows what can be rebuilt, and rebuilds it", err, file, file, cmdline.Quote(server.DataDir))
 	case errors.As(err, &listening):
 		return explainListen(server, listening, err)
 	case errors.As(err, &file) && errors.As(err, &cause):

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/node"
 )
@@ -17,8 +18,8 @@ func Security(server config.Server) node.SecurityConfig {
 	s := server.Security
 	return node.SecurityConfig{
 		TLSCert: s.TLSCert, TLSKey: s.TLSKey, TLSClientCA: s.TLSClientCA, PrincipalMapping: s.PrincipalMapping,
-		Mechanisms: splitList(strings.ToUpper(s.Mechanisms), ","), MaxReauth: s.MaxReauth,
-		OAuth:         node.OAuthConfig{JWKSURL: s.JWKSURL, Issuer: s.Issuer, Audiences: splitList(s.Audiences, ","), UserClaim: s.UserClaim},
+		Mechanisms: itemsOf(strings.ToUpper(s.Mechanisms), cmdline.Words), MaxReauth: s.MaxReauth,
+		OAuth:         node.OAuthConfig{JWKSURL: s.JWKSURL, Issuer: s.Issuer, Audiences: itemsOf(s.Audiences, cmdline.Names), UserClaim: s.UserClaim},
 		BootstrapUser: strings.TrimRight(s.BootstrapUser, "\r\n"), // a secret made from a file often ends in a line break
 		SuperUsers:    splitList(s.SuperUsers, ";"), EnforceACLs: s.EnforceACLs, AllowUnprotected: s.AllowUnprotected,
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -39,9 +40,11 @@ func (p *placeFlags) parse(c *cobra.Command) (protocol.Place, error) {
 		return protocol.Place{Group: p.group}, nil
 	}
 	place, err := kclient.ParsePlace(c, "from", p.from, time.Now())
-	arePairs := regexp.MustCompile(`^\d+[:=]\d+(,\d+[:=]\d+)*$`).MatchString(p.from)
+	items, _ := cmdline.Words.Split(p.from) // what is no list has no pairs
+	pairs := strings.Join(items, ",")
+	arePairs := regexp.MustCompile(`^\d+[:=]\d+(,\d+[:=]\d+)*$`).MatchString(pairs)
 	if err != nil && arePairs {
-		return parseOffsets(c, p.from)
+		return parseOffsets(c, pairs)
 	}
 	if arePairs {
 		_, _ = fmt.Fprintf(c.ErrOrStderr(), "--from %s is a time of day; a partition's offset is written %s\n", p.from, strings.Replace(p.from, ":", "=", 1))

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -31,6 +32,8 @@ func addIngestSettings(c *cobra.Command, spec *protocol.IngestionSpec) *ingestSe
 	flags.StringSliceVar(&spec.Include, "include", nil, "add the columns _key, _headers, _timestamp, _partition, _offset, _topic or _type (the schema's name)")
 	flags.StringArrayVar(&s.exclude, "exclude", nil, "do not store the fields at these paths, such as user.email; * is any name, and ** any depth")
 	flags.StringArrayVar(&s.columns, "column", nil, "add a column with the value of a nested field, such as repo_id=repository.id")
+	cli.SplitAs(flags, "exclude", cmdline.Paths)
+	cli.SplitAs(flags, "column", cmdline.Paths)
 	flags.StringVar(&spec.Where, "where", "", "store only the rows that match this `FILTER`")
 	flags.BoolVar(&spec.SoftDeletes, "soft-deletes", false, "keep a deleted row, with the time of its deletion in the column _deleted_at")
 	flags.BoolVar(&spec.SharedKeys, "shared-keys", false, "let rows replace and delete those that other topics have written to the same table")
@@ -57,8 +60,8 @@ func (s *ingestSettings) parse(c *cobra.Command) (err error) {
 	if !c.Flags().Changed("buckets") { // an existing table may have any number
 		s.spec.Options.Buckets = 0
 	}
-	s.spec.Exclude = splitLists(s.exclude)
-	for _, text := range splitLists(s.columns) {
+	s.spec.Exclude = withoutEmpty(s.exclude)
+	for _, text := range withoutEmpty(s.columns) {
 		name, path, found := strings.Cut(text, "=")
 		if !found {
 			return cli.Usagef(c, "--column takes NAME=PATH, such as repo_id=repository.id, not %q", text)
@@ -72,21 +75,8 @@ func (s *ingestSettings) parse(c *cobra.Command) (err error) {
 	return err
 }
 
-// splitLists splits at the commas outside double quotes. It keeps the quotes, which pflag's lists would remove or refuse.
-func splitLists(lists []string) (items []string) {
-	for _, list := range lists {
-		start := 0
-		quoted := false
-		for at, char := range list + "," {
-			switch {
-			case char == '"':
-				quoted = !quoted
-			case char == ',' && (!quoted || at == len(list)):
-				items = append(items, strings.TrimSpace(list[start:at]))
-				start = at + 1
-			}
-		}
-	}
+// withoutEmpty drops what a flag with an empty value, which resets a setting, has added.
+func withoutEmpty(items []string) []string {
 	return slices.DeleteFunc(items, func(item string) bool { return item == "" })
 }
 

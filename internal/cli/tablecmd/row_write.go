@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/tablefile"
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
@@ -107,7 +108,7 @@ func (w *writing) prepare(ctx context.Context, name string, paths []string, decl
 	if database, topic := protocol.SplitName(name); database == protocol.KafkaDatabase {
 		return nil, fmt.Errorf("%s is read-only; write to the topic with 'tidemark produce %s'", name, topic)
 	} else if len(paths) == 0 && slices.Contains(tablefile.Formats, formatName(topic)) && database != protocol.DefaultDatabase && fileExists(name) {
-		return nil, cli.Usagef(w.Command, "the table comes before the file, as in 'tidemark write TABLE %s'", name)
+		return nil, cli.Usagef(w.Command, "the table comes before the file, as in 'tidemark write TABLE %s'", cmdline.Quote(name))
 	}
 	w.fromFiles = len(paths) > 0 && !slices.ContainsFunc(paths, mayPause)
 	table, err := w.client.DescribeTable(ctx, name)

@@ -16,14 +16,19 @@ func newTopicDelete(client *kclient.Flags) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "delete TOPIC...",
 		Short:   "Delete topics and all their records",
-		Long:    "Delete topics and all their records, at once. Deleting cannot be undone.",
+		Long:    "Delete topics and all their records, at once. Deleting cannot be undone, so on a terminal the command asks first.",
 		Example: "  tidemark topic delete orders",
 		Args:    cli.AtLeastOne("TOPIC"),
 
 		ValidArgsFunction: client.CompleteTopics,
 	}
 	output := cli.AddOutputFlag(c)
+	confirmation := cli.AddConfirmation(c)
 	c.RunE = client.Administers(output, func(c *cobra.Command, admin *kadm.Client, names []string, asJSON bool) error {
+		confirmed, err := confirmation.Ask(c, asJSON, func() ([]cli.Action, error) { return previewDeletions(c.Context(), admin, names) })
+		if !confirmed {
+			return err
+		}
 		deleted, err := admin.DeleteTopics(c.Context(), names...)
 		if err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
@@ -103,7 +104,7 @@ func deleteOffsets(
 		}
 	}
 	if len(rows) == 0 {
-		return nil, fmt.Errorf("group %q has committed nothing there; 'tidemark group lag %s' shows what it has", group, group)
+		return nil, fmt.Errorf("group %q has committed nothing there; 'tidemark group lag %s' shows what it has", group, cmdline.Quote(group))
 	}
 	if !execute {
 		return rows, nil

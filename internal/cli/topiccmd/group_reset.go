@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
@@ -139,7 +140,7 @@ func addTopicsFlag(c *cobra.Command, client *kclient.Flags, words *[]string) {
 func parseTopics(c *cobra.Command, words []string) (map[string][]int32, error) {
 	topics := map[string][]int32{}
 	var whole []string
-	for _, word := range words {
+	for _, word := range splitTopics(words) {
 		name, numbers, some := strings.Cut(word, ":")
 		if name == "" {
 			return nil, cli.Usagef(c, "--topic wants TOPIC or TOPIC:PARTITION,..., got %q", word)
@@ -160,6 +161,25 @@ func parseTopics(c *cobra.Command, words []string) (map[string][]int32, error) {
 		topics[name] = nil
 	}
 	return topics, nil
+}
+
+// splitTopics returns a word for each topic in lists such as "a:0, 1, b". A list that it cannot split stays whole.
+func splitTopics(lists []string) (words []string) {
+	for _, list := range lists {
+		items, _ := cmdline.Words.Split(list)
+		if len(items) == 0 {
+			items = []string{list}
+		}
+		for i, item := range items {
+			_, err := strconv.Atoi(item)
+			if last := len(words) - 1; err == nil && i > 0 && strings.Contains(words[last], ":") {
+				words[last] += "," + item
+			} else {
+				words = append(words, item)
+			}
+		}
+	}
+	return words
 }
 
 // resetOffsets finds the new offsets of a group and, with execute, commits them.

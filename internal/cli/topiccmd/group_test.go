@@ -107,3 +107,9 @@ func TestMistakesAreRefused(t *testing.T) {
 	live := kadm.DescribedGroup{Group: "billing", Members: []kadm.DescribedGroupMember{{ClientID: "app", ClientHost: "host"}}}
 	require.ErrorContains(t, refuseLive("move offsets", live), "app at host")
 }
+
+func TestTopicsAndTheirPartitionsAreTakenAsAList(t *testing.T) {
+	topics, err := parseTopics(NewGroup(), []string{"a:0, 1, b\nc:2", "7"})
+	require.NoError(t, err)
+	require.Equal(t, map[string][]int32{"a": {0, 1}, "b": nil, "c": {2}, "7": nil}, topics)
+}

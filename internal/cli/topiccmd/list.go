@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
@@ -32,6 +33,7 @@ func newTopicList(client *kclient.Flags) *cobra.Command {
 	}
 	c.Flags().BoolVar(&internal, "internal", false, "list internal topics too")
 	c.Flags().StringArrayVarP(&settings, "config", "c", nil, "show the value of the setting `NAME`; may be repeated")
+	cli.SplitAs(c.Flags(), "config", cmdline.Words)
 	output := cli.AddOutputFlag(c)
 	c.RunE = client.Administers(output, func(c *cobra.Command, admin *kadm.Client, _ []string, asJSON bool) error {
 		list := admin.ListTopics

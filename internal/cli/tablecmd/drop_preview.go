@@ -1,0 +1,78 @@
+package tablecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// previewDrops says what each named table holds, or else each of the given partitions.
+func previewDrops(ctx context.Context, c fclient.Call, partitions []string, ifExists bool) (actions []cli.Action, failed error) {
+	add := func(name string, contents []string) {
+		text := "would drop " + name
+		if len(contents) > 0 {
+			text += ": " + strings.Join(contents, ", ")
+		}
+		actions = append(actions, cli.Action{Name: name, Done: "would have dropped", Text: text})
+	}
+	fail := func(err error) {
+		if !ifExists || status.Code(err) != codes.NotFound {
+			failed = errors.Join(failed, err)
+		}
+	}
+	for _, name := range c.Args {
+		if database, topic := protocol.SplitName(name); database == protocol.KafkaDatabase {
+			fail(fmt.Errorf("%s is a topic; 'tidemark topic delete %s' deletes it", name, topic))
+			continue
+		}
+		table, err := c.Client.DescribeTable(ctx, name)
+		if err != nil {
+			fail(err)
+			continue
+		}
+		if !c.Flags().Changed("partition") {
+			add(name, contentsOf(ctx, c, table))
+		}
+		for _, key := range partitions {
+			part := *table
+			part.Buckets = slices.DeleteFunc(slices.Clone(table.Buckets), func(p protocol.Placement) bool { return key == "" || p.PartitionKey != key })
+			if len(part.Buckets) == 0 {
+				fail(status.Errorf(codes.NotFound, "partition %q of table %q does not exist", key, table.Name))
+				continue
+			}
+			add(name+"/"+key, storageOf(ctx, c, &part))
+		}
+	}
+	return actions, failed
+}
+
+func contentsOf(ctx context.Context, c fclient.Call, table *protocol.Table) []string {
+	counting, cancel := context.WithTimeout(ctx, usageTimeout)
+	defer cancel()
+	rows := "an unknown number of rows"
+	if count, err := c.Client.Count(counting, table.Name, ""); err == nil {
+		rows = render.Plural(count, "row")
+	}
+	return append([]string{rows}, storageOf(ctx, c, table)...)
+}
+
+// storageOf says where the rows of a table's buckets are kept.
+func storageOf(ctx context.Context, c fclient.Call, table *protocol.Table) (places []string) {
+	if size := usageOf(ctx, c, table); size != nil {
+		places = append(places, render.Size(size.LiveBytes)+" in "+render.Plural(len(table.Buckets), "bucket"))
+	}
+	if table.Options.Lake {
+		places = append(places, "its rows in Iceberg")
+	}
+	return places
+}
