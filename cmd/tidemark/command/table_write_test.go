@@ -152,3 +152,23 @@ func TestNoFlagLosesARepeatedValueWithoutAWord(t *testing.T) {
 	s.fails("table list -o text -o json", "", ExitOK, "--output was given more than once")
 	require.Contains(t, tidemark(t, "", "topic", "create", "-c", "a=1", "-c", "a=2", "--help").Err, "--config a was given more than once")
 }
+
+func TestAPartitionForEachRowIsWarnedOf(t *testing.T) {
+	s := newTableShell(t)
+	rows := "id,shop,day\n"
+	for i := range 28 {
+		rows += fmt.Sprintf("%d,%d,2026-02-%02d\n", i, i%2, i+1)
+	}
+	s.fails("write t --create --partition-by id --dry-run", rows, ExitOK, "--partition-by id makes 28 partitions for the first 28 rows")
+	s.fails("write t --create --partition-by day(day) --dry-run", rows, ExitOK, "makes 28 partitions")
+	require.NotContains(t, tidemark(t, rows, s.args("write t --create --partition-by shop,month(day)")...).Err, "warning")
+	s.fails("table create u --schema id:int64,shop:int64,day:date --primary-key id --partition-by id", "", ExitOK, "a partition for each row")
+	s.fails("write u --dry-run", rows, ExitOK, "makes 28 partitions")
+}
+
+func TestTheFirstYearSetsTheCenturyOfTwoDigits(t *testing.T) {
+	s := newTableShell(t)
+	s.fails("write t --create --first-year 26", "born\n3/14/62\n", ExitUsage, "--first-year is a year")
+	s.run("write t --create --first-year 1926", "born\n3/14/62\n")
+	s.csv("read t", "born\n1962-03-14\n")
+}

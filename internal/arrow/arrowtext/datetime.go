@@ -17,6 +17,7 @@ type moment struct {
 	unordered        bool // 03/04/2026: month and day hold the first and the second number
 	dotted           bool // 03.04.2026, which is day first unless the column shows otherwise
 	codeLike         bool // 20260403, 1.2.26: a date only in a column declared as one
+	shortYear        bool // 3/4/26: the century is a guess
 	clock            time.Duration
 	hasClock         bool
 	offset           int // seconds east of UTC
@@ -78,6 +79,12 @@ func atoi(digits string) int {
 	return n
 }
 
+// DefaultFirstYear is the first of the hundred years that two digits stand for, as in POSIX's strptime.
+const DefaultFirstYear = 1969
+
+// yearFrom returns the first year from first on that ends in the same two digits as year.
+func yearFrom(first, year int) int { return first + (year%100-first%100+100)%100 }
+
 func cutDate(s string) (m moment, rest string, ok bool) {
 	if digits, rest := cutDigits(s); len(digits) == 8 {
 		return moment{year: atoi(digits[:4]), month: atoi(digits[4:6]), day: atoi(digits[6:]), codeLike: true}, rest, true
@@ -116,7 +123,7 @@ func cutDate(s string) (m moment, rest string, ok bool) {
 		m = m.swapped()
 	}
 	if p[2].width == 2 {
-		m.year = 1969 + (m.year+31)%100 // as POSIX strptime: 69 to 99 are 19xx
+		m.year, m.shortYear = yearFrom(DefaultFirstYear, m.year), true
 		m.codeLike = (!named && sep[0] != "/") || sep[0] == ""
 	}
 	return m, s, true

@@ -81,7 +81,7 @@ func (r ExactRules) checkMoment(t arrow.DataType, v Value) error {
 	switch {
 	case isNumber && (isTimestamp || !ok): // 20260131 is a date
 		return fmt.Errorf("%w %s; for a Unix time, give its unit with --epoch", errSyntax, FormatType(t))
-	case !ok || !strings.Contains(v.Text, fmt.Sprintf("%04d", m.year)): // the century would be a guess
+	case !ok || m.shortYear:
 		return fmt.Errorf("%w %s", errSyntax, FormatType(t))
 	case m.dotted && m.unordered && m.day != m.month && m.valid() && m.swapped().valid():
 		return fmt.Errorf("can be day.month or month.day as %s", FormatType(t))

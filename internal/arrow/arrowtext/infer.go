@@ -77,6 +77,9 @@ type timeProfile struct {
 	dayFirst, monthFirst bool // a value can only be read this way
 	clock, zoned, naive  bool
 	nanos, distant       bool // needs nanoseconds; is outside their range
+
+	shortYear     int     // the latest year that was written with two digits
+	shortYearSeen Example // the first value with that year
 }
 
 // Add takes a value from the given line into account.
@@ -211,6 +214,9 @@ func (p *Profile) addMoment(m moment, s string, line int64) {
 		p.classes |= classText
 		p.FirstText.note(s, line)
 	}
+	if m.shortYear && m.year > t.shortYear {
+		t.shortYear, t.shortYearSeen = m.year, Example{strings.Clone(s), line}
+	}
 	t.clock, t.zoned, t.naive = t.clock || m.hasClock, t.zoned || m.hasZone, t.naive || !m.hasZone
 	t.nanos, t.distant = t.nanos || m.clock%time.Microsecond != 0, t.distant || m.year < 1678 || m.year > 2261
 }
@@ -248,6 +254,28 @@ func (p *Profile) Rounded(style Style) Example {
 		return p.comma.rounded
 	}
 	return p.point.rounded
+}
+
+// ShortYear returns the latest date whose year has two digits, and that year from [DefaultFirstYear] on. Dates within lists and
+// objects count too. The year is 0 if there is no such date.
+func (p *Profile) ShortYear() (date Example, year int) {
+	if p.classes&classText != 0 && !p.Declared {
+		return date, 0
+	}
+	date, year = p.times.shortYearSeen, p.times.shortYear
+	within := []*Profile{p.element}
+	for _, key := range p.keys {
+		within = append(within, p.members[key])
+	}
+	for _, inner := range within {
+		if inner == nil {
+			continue
+		}
+		if innerDate, innerYear := inner.ShortYear(); innerYear > year {
+			date, year = innerDate, innerYear
+		}
+	}
+	return date, year
 }
 
 // Style returns as much of the column's style as its values prove.

@@ -93,6 +93,8 @@ const (
 type Style struct {
 	Decimal   byte // '.' or ','
 	DateOrder DateOrder
+	// FirstYear is the first of the hundred years that two digits stand for. Zero is [DefaultFirstYear].
+	FirstYear int
 	// Epoch is the unit of a number in a timestamp or date column, counted from 1970 in UTC. If zero, numbers are refused.
 	Epoch time.Duration
 	// IgnoreExtra leaves out the keys of an object that its struct lacks, instead of refusing them.
@@ -130,6 +132,9 @@ func (s Style) number(text string) (number, error) {
 
 func (s Style) moment(text string) (moment, error) {
 	m, ok := scanMoment(text)
+	if m.shortYear && s.FirstYear != 0 {
+		m.year = yearFrom(s.FirstYear, m.year)
+	}
 	switch {
 	case !ok || !m.unordered || m.day == m.month || s.DateOrder == MonthFirst:
 	case s.DateOrder == DayFirst || m.dotted || !m.valid():

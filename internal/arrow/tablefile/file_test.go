@@ -168,7 +168,6 @@ func TestRefusalsNameTheCause(t *testing.T) {
 		"a,b\n1,2,3,4\n5,6,7,8\n":    "line 2, column 3: the row has 4 fields",
 		"a,b\n1,2\n1,\"x\n":          "line 3, column 2: the quotation mark is never closed",
 		"1,Ann\n2,Bob\n":             "--no-header",
-		"a,a\n1,2\n":                 `two columns are named "a"`,
 		"":                           "empty",
 		gzipped(clean)[:60]:          "truncated",
 		"{\"a\":1}\n{\"a\":2\n{}\n":  "line 2: invalid JSON",
@@ -201,6 +200,60 @@ func TestDoubtfulReadingsAreReported(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, notes, want)
 	}
+}
+
+// convertNoting is convert to CSV for a file that can be read. It also returns the notes.
+func convertNoting(t *testing.T, data, table string, opts Options) (out, notes string) {
+	opts.Note = func(s string) { notes += s + "\n" }
+	out, _, err := convert(t, data, table, "csv", opts)
+	require.NoError(t, err, data)
+	return out, notes
+}
+
+func TestARepeatedColumnNameIsNumbered(t *testing.T) {
+	for _, c := range []struct{ data, table, want, note string }{
+		{"id,name,id,name\n1,oar,7,Ana\n", "", "id,name,id_2,name_2\n1,oar,7,Ana\n", `column 4 repeats the name "name", and is read as "name_2"`},
+		{"a,a,A 2,a\n1,2,3,4\n", "", "a,a_3,A 2,a_4\n1,2,3,4\n", `column 2 repeats the name "a", and is read as "a_3"`},
+		{"a,a\n1,2\na,a\n3,4\n", "a_2 int8, a int8", "a_2,a\n2,1\n4,3\n", "repetitions of the header were skipped: 1"},
+		{"a,a,a,a,a,a,a,a\n1,2,3,4,5,6,7,8\n", "", "a,a_2,a_3,a_4,a_5,a_6,a_7,a_8\n1,2,3,4,5,6,7,8\n", "numbered likewise: 2"},
+	} {
+		out, notes := convertNoting(t, c.data, c.table, Options{})
+		require.Equal(t, c.want, out)
+		require.Contains(t, notes, c.note)
+	}
+	_, _, err := convert(t, "a,a\n1,2\n", "a int8", "csv", Options{})
+	require.ErrorContains(t, err, `no column "a_2"`)
+}
+
+func TestARepeatedColumnNameOfATypedFileIsNumbered(t *testing.T) {
+	for _, format := range []string{"arrow", "parquet"} {
+		exported, _, err := convert(t, "first_name,other_name\n1,x\n", "", format, Options{})
+		require.NoError(t, err)
+		out, notes := convertNoting(t, strings.ReplaceAll(exported, "other_name", "first_name"), "", Options{})
+		require.Equal(t, "first_name,first_name_2\n1,x\n", out, format)
+		require.Contains(t, notes, `is read as "first_name_2"`)
+	}
+}
+
+func TestTheCenturyOfATwoDigitYearIsNamedOrGiven(t *testing.T) {
+	const people = "name,born\nAna,7/25/85\nBo,3/14/62\nCy,11/30/25\n"
+	for _, table := range []string{"", "name string, born date"} {
+		out, notes := convertNoting(t, people, table, Options{})
+		require.Equal(t, "name,born\nAna,1985-07-25\nBo,2062-03-14\nCy,2025-11-30\n", out)
+		require.Contains(t, notes, `line 3, column "born": "3/14/62" is read as a date in 2062`)
+
+		out, notes = convertNoting(t, people, table, Options{Style: arrowtext.Style{FirstYear: 1926}})
+		require.Equal(t, "name,born\nAna,1985-07-25\nBo,1962-03-14\nCy,2025-11-30\n", out)
+		require.Empty(t, notes)
+	}
+	_, notes := convertNoting(t, `{"a":[{"born":"14 Mar 62"}]}`, "", Options{})
+	require.Contains(t, notes, "a date in 2062")
+	for _, data := range []string{"born\n3/14/1962\n", "born\n3/14/62\nunknown\n"} {
+		_, notes = convertNoting(t, data, "", Options{})
+		require.NotContains(t, notes, "two-digit")
+	}
+	_, _, err := convert(t, "born\n2/29/00\n", "", "csv", Options{Style: arrowtext.Style{FirstYear: 1900}})
+	require.ErrorContains(t, err, "2/29/00", "1900 was no leap year")
 }
 
 func TestAQuotationMarkThatIsNeverClosedHoldsBackNoRowsOfTSV(t *testing.T) {

@@ -86,13 +86,42 @@ func suggest(name string, known []string) string {
 	return ""
 }
 
-func checkUnique(columns []string) error {
-	seen := make(map[string]bool, len(columns))
+// distinct renames each repetition of a name to NAME_2, NAME_3 and so on, and skips names that would match another column's.
+func distinct(columns []string) []string {
+	taken := make(map[string]bool, len(columns))
 	for _, name := range columns {
-		if seen[name] {
-			return fmt.Errorf("two columns are named %s", arrowtext.Quote(name))
-		}
-		seen[name] = true
+		taken[fold(name)] = true
 	}
-	return nil
+	unique := slices.Clone(columns)
+	lastNumber := make(map[string]int, len(columns))
+	for i, name := range columns {
+		if lastNumber[name] == 0 {
+			lastNumber[name] = 1
+			continue
+		}
+		for taken[fold(unique[i])] {
+			lastNumber[name]++
+			unique[i] = fmt.Sprintf("%s_%d", name, lastNumber[name])
+		}
+		taken[fold(unique[i])] = true
+	}
+	return unique
+}
+
+// noteRenamed tells of the first few columns that distinct has renamed.
+func noteRenamed(given, unique []string, note func(string)) {
+	const most = 5
+	count := 0
+	for i, name := range given {
+		if name == unique[i] {
+			continue
+		}
+		count++
+		if count <= most {
+			note(fmt.Sprintf("column %d repeats the name %s, and is read as %s", i+1, arrowtext.Quote(name), arrowtext.Quote(unique[i])))
+		}
+	}
+	if count > most {
+		note(fmt.Sprintf("further repeated names are numbered likewise: %d", count-most))
+	}
 }

@@ -27,7 +27,10 @@ type csvRows struct {
 	blank, repeated int64
 }
 
-func (r *csvRows) columns() []string {
+func (r *csvRows) columns() []string { return distinct(r.header()) }
+
+// header returns the file's names, and its position for a column that has none.
+func (r *csvRows) header() []string {
 	all := slices.Clone(r.layout.header)
 	for i, name := range all {
 		if name == "" {

@@ -96,11 +96,9 @@ func (f *textFile) survey() error {
 	if err != nil {
 		return err
 	}
-	if err := checkUnique(rows.columns()); err != nil {
-		return err
-	}
 	f.addColumns(rows.columns())
 	if csv, ok := rows.(*csvRows); ok {
+		noteRenamed(csv.header(), csv.columns(), f.opts.Note)
 		defer func() { f.strayLine = csv.scanner.strayLine }()
 	}
 	var last arrowtext.Example
@@ -202,6 +200,10 @@ func (f *textFile) settle() error {
 		}
 		describe := func(e arrowtext.Example) string {
 			return fmt.Sprintf("line %d, column %q: %s", e.Line, c.Name, arrowtext.Quote(e.Text))
+		}
+		if date, year := p.ShortYear(); year != 0 && c.style.FirstYear == 0 && !arrowtext.IsText(c.Type) {
+			f.opts.Note(fmt.Sprintf("%s is read as a date in %d, since two-digit years are taken as %d to %d (see --first-year)",
+				describe(date), year, arrowtext.DefaultFirstYear, arrowtext.DefaultFirstYear+99))
 		}
 		switch {
 		case arrowtext.IsText(c.Type):

@@ -51,14 +51,15 @@ type typedFile struct {
 
 func openTyped(in *input, format string, opts Options) (*typedFile, error) {
 	if len(opts.Nulls) > 0 || opts.Delimiter != 0 || opts.Encoding != "" || opts.Style.Decimal != 0 || opts.Style.DateOrder != 0 ||
-		opts.NoHeader || opts.HeaderLine > 0 || opts.NoQuotes || opts.Quotes || opts.Escapes != 0 {
+		opts.Style.FirstYear != 0 || opts.NoHeader || opts.HeaderLine > 0 || opts.NoQuotes || opts.Quotes || opts.Escapes != 0 {
 		opts.Note("the flags for text files do not apply to " + format)
 	}
 	f := &typedFile{in: in, opts: opts, format: format}
 	if err := f.guard(f.open); err != nil {
 		return nil, err
 	}
-	return f, checkUnique(names(f.schema.Fields()))
+	noteRenamed(names(f.schema.Fields()), names(f.fields()), opts.Note)
+	return f, nil
 }
 
 // guard turns the errors and panics of the decoders into one kind of message.
@@ -134,7 +135,8 @@ func (s wholeStream) Read() (arrow.RecordBatch, error) {
 
 func (f *typedFile) fields() []arrow.Field {
 	fields := f.schema.Fields()
-	for i := range fields {
+	for i, name := range distinct(names(fields)) {
+		fields[i].Name = name
 		fields[i].Type = arrowtext.MapType(fields[i].Type, func(t arrow.DataType) arrow.DataType { return t })
 		// An encoded column can be "not null" and still refer to null values.
 		id := f.schema.Field(i).Type.ID()

@@ -154,6 +154,7 @@ func newCreate(server *fclient.Flags) *cobra.Command {
 		return err
 	}
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		warnOfPartitionPerKey(c.Command, definition.options.PartitionBy, definition.options.PrimaryKey)
 		done := fclient.Action("created", c.Args[0])
 		if _, err := definition.Create(ctx, c.Client, c.Args[0], schema); status.Code(err) == codes.AlreadyExists && *ifNotExists {
 			done = fclient.Action("kept", c.Args[0])

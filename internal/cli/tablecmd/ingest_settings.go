@@ -57,6 +57,7 @@ func addIngestSettings(c *cobra.Command, spec *protocol.IngestionSpec) *ingestSe
 // parse completes the spec once the flags are set.
 func (s *ingestSettings) parse(c *cobra.Command) (err error) {
 	s.spec.Options = s.table.Options()
+	warnOfPartitionPerKey(c, s.spec.Options.PartitionBy, s.spec.Options.PrimaryKey)
 	if !c.Flags().Changed("buckets") { // an existing table may have any number
 		s.spec.Options.Buckets = 0
 	}

@@ -51,6 +51,7 @@ Columns change in the order drop, rename, type, add, and the other flags use the
 		if shape.Add.Schema, err = parseColumns(c, "add", strings.Join(*add, ",")); err != nil {
 			return err
 		}
+		warnOfPartitionPerKey(c, shape.PartitionBy, shape.PrimaryKey)
 		request, err = rebuild.Request(c, args[0], shape)
 		return err
 	}

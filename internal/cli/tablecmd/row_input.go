@@ -29,6 +29,7 @@ func addInputFlags(c *cobra.Command) *inputFlags {
 	flags.StringVarP(&f.delimiter, "delimiter", "d", "", "what separates fields (default comma, semicolon, tab or bar, as detected)")
 	flags.StringVar(&f.decimal, "decimal", "", "the decimal mark, where the file leaves it open")
 	flags.StringVar(&f.dateOrder, "date-order", "", "how to read 03/04/2026, where the file leaves it open")
+	flags.IntVar(&f.Style.FirstYear, "first-year", 0, "two-digit years stand for this `YEAR` and the 99 after it (default 1969)")
 	flags.Int64Var(&f.HeaderLine, "header-line", 0, "the column names are on line `N`; lines above it are skipped (default detected)")
 	flags.BoolVar(&f.NoHeader, "no-header", false, "there are no column names; fields are in the table's order")
 	flags.BoolVar(&f.NoQuotes, "no-quotes", false, "quotation marks are ordinary characters")
@@ -88,6 +89,8 @@ func (f *inputFlags) options(c *cobra.Command) (tablefile.Options, error) {
 		return o, cli.Usagef(c, "--escapes is none, quotes or all, not %q", f.escapes)
 	case f.delimiter != "" && o.Delimiter == 0:
 		return o, cli.Usagef(c, "--delimiter is one ASCII character or tab, not %q", f.delimiter)
+	case c.Flags().Changed("first-year") && (o.Style.FirstYear < 1000 || o.Style.FirstYear > 9900):
+		return o, cli.Usagef(c, "--first-year is a year from 1000 to 9900, not %d", o.Style.FirstYear)
 	case c.Flags().Changed("header-line") && o.HeaderLine < 1:
 		return o, cli.Usagef(c, "--header-line counts from 1")
 	}

@@ -263,6 +263,9 @@ func (w *writing) writeFile(ctx context.Context, table *protocol.Table, file *ta
 		return err
 	}
 	return file.Read(target, func(rows arrow.RecordBatch) error {
+		if w.meter.rows == 0 && len(table.Buckets) == 0 && !w.delete {
+			warnOfPartitionPerRow(w.Command, table.Options, rows)
+		}
 		if len(table.Options.PrimaryKey) > 0 { // the other columns keep their values
 			rows = file.Present(rows)
 		}

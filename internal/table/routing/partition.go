@@ -128,6 +128,15 @@ func newPartitioner(rows arrow.RecordBatch, partitionBy []string) *partitioner {
 	return p
 }
 
+// CountPartitions returns how many partitions some rows belong to. They have the table's partition columns, with the table's types.
+func CountPartitions(rows arrow.RecordBatch, partitionBy []string) int {
+	p := newPartitioner(rows, partitionBy)
+	for row := range int(rows.NumRows()) {
+		p.key(row)
+	}
+	return len(p.keys)
+}
+
 func (p *partitioner) key(row int) string {
 	p.cells = p.cells[:0]
 	for _, column := range p.columns {
