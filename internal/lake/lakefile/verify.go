@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/apache/arrow-go/v18/parquet"
+	"github.com/apache/arrow-go/v18/parquet/schema"
 )
 
 // FieldIDs returns the field ids of the file's columns.
@@ -19,7 +20,7 @@ func (r *Reader) FieldIDs() []int32 {
 	return ids
 }
 
-// Summary describes the file from its footer. That does not count NaNs, so floats get no bounds.
+// Summary describes the file from its footer. That lacks what a [boundsCheck] finds, so floats and UUIDs get no bounds.
 func (r *Reader) Summary() (_ Summary, err error) {
 	defer r.describe(&err)
 	s := summarize(r.footer, nil)
@@ -29,7 +30,8 @@ func (r *Reader) Summary() (_ Summary, err error) {
 		id := int(column.SchemaNode().FieldID())
 		m, measured := s.Columns[id]
 		isFloat := column.PhysicalType() == parquet.Types.Float || column.PhysicalType() == parquet.Types.Double
-		if measured && isFloat {
+		_, isUUID := column.LogicalType().(schema.UUIDLogicalType)
+		if measured && (isFloat || isUUID) {
 			s.Columns[id] = Metrics{Bytes: m.Bytes, Nulls: m.Nulls, NaNs: -1}
 		}
 	}

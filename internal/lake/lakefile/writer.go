@@ -74,7 +74,7 @@ type Writer struct {
 	out    *bufio.Writer
 	file   *pqarrow.FileWriter
 	schema *arrow.Schema
-	nans   nanCounter
+	bounds boundsCheck
 
 	group                 int // the index of the open row group
 	maxGroupRows          int64
@@ -100,7 +100,7 @@ func Create(ctx context.Context, store objstore.Store, key string, layout Layout
 		return nil, err
 	}
 	footer := layout.footer()
-	w := &Writer{key: key, upload: upload, sink: &sink{to: upload}, schema: arrow.NewSchema(layout.Fields, &footer), nans: newNaNCounter()}
+	w := &Writer{key: key, upload: upload, sink: &sink{to: upload}, schema: arrow.NewSchema(layout.Fields, &footer), bounds: newBoundsCheck()}
 	w.maxGroupRows = layout.groupRows()
 	w.out = bufio.NewWriterSize(w.sink, 64<<10)
 	w.file, err = pqarrow.NewFileWriter(w.schema, w.out, properties(layout), pqarrow.DefaultWriterProps())
@@ -146,7 +146,7 @@ func (w *Writer) Write(columns []arrow.Array, rows, arrowBytes int64) error {
 	w.groupRows += rows
 	w.groupBytes += arrowBytes
 	for i, column := range columns {
-		w.nans.add(w.group, w.schema.Field(i), column)
+		w.bounds.add(w.group, w.schema.Field(i), column)
 	}
 	if err := w.file.WriteBuffered(array.NewRecordBatch(w.schema, columns, rows)); err != nil {
 		return fmt.Errorf("%s: %w", w.key, err)
@@ -170,14 +170,14 @@ func (w *Writer) Finish() (Summary, error) {
 	if err != nil {
 		return Summary{}, fmt.Errorf("%s: %w", w.key, err)
 	}
-	summary := summarize(footer, w.nans.byField)
+	summary := w.bounds.summarize(footer)
 	summary.Bytes = w.sink.size
 	return summary, w.upload.Finish()
 }
 
 // close writes the last row group and the footer to w.out.
 func (w *Writer) close() error {
-	if len(w.nans.chunks) == 0 {
+	if len(w.bounds.misleading) == 0 {
 		return w.file.Close()
 	}
 	if err := w.out.Flush(); err != nil {
@@ -192,7 +192,7 @@ func (w *Writer) close() error {
 		return err
 	}
 	w.out.Reset(w.sink)
-	if err := w.nans.removeBounds(&tail); err != nil {
+	if err := w.bounds.removeBounds(&tail); err != nil {
 		return err
 	}
 	_, err := tail.WriteTo(w.out)
