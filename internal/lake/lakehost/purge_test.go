@@ -284,3 +284,33 @@ func TestAPurgeShowsWhatItWaitsForAndGivesUpOnAFailingStore(t *testing.T) {
 		require.Equal(r, "[1,2]", r.all())
 	})
 }
+
+func TestCheckNamesTheFilesOfARefusedWriteAndAPurgeOrADropDeletesThem(t *testing.T) {
+	const id = "0f8fad5b-d9cb-469f-a165-70867728950e"
+	run(t, logOptions(), func(r *rig) {
+		r.write("[1,1]")
+		r.sync()
+		prefix := r.state().Prefix
+		own := prefix + "data/notes.parquet"
+		leave := func() {
+			for _, name := range []string{"data/day=1/00000-0-" + id + ".parquet", "metadata/" + id + "-m0.avro", "metadata/snap-7-0-" + id + ".avro"} {
+				require.NoError(r, r.store.Put(r.ctx, prefix+name, []byte("x")))
+			}
+		}
+		require.NoError(r, r.store.Put(r.ctx, own, []byte("x")))
+		leave()
+		r.write("[1,2]")
+		r.pass(settle)
+		require.Equal(r, 3, strings.Count(r.check(true), id), "rounds leave them")
+		require.False(r, r.repair(false).Needed)
+
+		_, err := r.host.Purge(r.ctx, r.table().ID)
+		require.NoError(r, err)
+		require.Empty(r, r.check(true))
+
+		leave()
+		require.NoError(r, r.node.Catalog.Drop(r.ctx, r.table()))
+		require.NoError(r, r.host.DeleteDropped(r.ctx))
+		require.Equal(r, []string{own}, r.files(""))
+	})
+}

@@ -118,6 +118,9 @@ func (v verification) findings() (findings []stream.Finding, err error) {
 	for _, key := range v.survey.Quarantined() {
 		findings = append(findings, v.finding(stream.Waste, "quarantined lake file", key, "a repair has set it aside, and a purge deletes it"))
 	}
+	for _, key := range v.survey.EngineFiles {
+		findings = append(findings, v.finding(stream.Waste, "file of an engine", key, "it is no part of the lake, and is deleted after a week or by a purge"))
+	}
 	offsets := v.survey.Offsets()
 	if v.table.Keyed() || offsets == nil {
 		return findings, nil

@@ -60,6 +60,8 @@ func (f Finding) Problem() string {
 type Survey struct {
 	// Findings has those of the current snapshot first.
 	Findings []Finding
+	// EngineFiles has the keys of the files that engines have written for commits which were refused.
+	EngineFiles []string
 
 	storage Storage
 	pointer string
@@ -104,7 +106,13 @@ func Examine(ctx context.Context, storage Storage, pointer string, def Definitio
 			s.known[f.Key] = f
 		}
 	}
-	err := listFiles(ctx, storage, "", func(f storedFile) { s.sizes[f.name] = f.size })
+	err := listFiles(ctx, storage, "", func(f storedFile) {
+		if f.ofEngine {
+			s.EngineFiles = append(s.EngineFiles, storage.key(f.name))
+		} else {
+			s.sizes[f.name] = f.size
+		}
+	})
 	if err != nil {
 		return nil, err
 	}

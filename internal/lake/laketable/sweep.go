@@ -10,8 +10,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Sweeper deletes the files of expired snapshots and of failed rounds. The zero value is ready for one table. It is not
-// safe for concurrent use.
+// Sweeper deletes the files of expired snapshots, of failed rounds and of engines' refused commits. The zero value is ready for one
+// table. It is not safe for concurrent use.
 //
 // A file is deleted when two listings at least [Policy.Grace] apart found it unreferenced, which leaves readers of an
 // expired snapshot time to finish. A new sweeper starts the wait again, and finds whatever an earlier one left.
@@ -24,7 +24,7 @@ type Sweeper struct {
 	listed  time.Time
 	version int64           // of the table at that time
 	marked  map[string]mark // by name
-	waiting bool            // for the retention of thinned snapshots to end
+	waiting bool            // for the retention of thinned snapshots to end, or for the files of engines to age
 	// unreadable is the error of a snapshot that the last listing could not be compared with.
 	unreadable error
 	// clean has, by the id of a snapshot, a checksum of the files that it is the first to have. While a listing matches that,
@@ -34,6 +34,10 @@ type Sweeper struct {
 
 // maxHold bounds how long a reader can delay a deletion.
 const maxHold = 24 * time.Hour
+
+// engineFileAge is how long the files of an engine stay. Someone who has committed them through another catalog has that long to notice
+// that the table lacks their rows.
+const engineFileAge = 7 * 24 * time.Hour
 
 // maxConsecutive bounds how many snapshots that follow their parent one sweep reads. A history may have thousands, no round runs
 // meanwhile, and their only garbage is that of failed rounds.
@@ -61,7 +65,7 @@ func (s *Sweeper) Sweep(ctx context.Context, t *Table, policy Policy) (deleted i
 	if t.pointer == "" || now.Sub(s.listed) < policy.Grace || unchanged {
 		return 0, s.unreadable
 	}
-	garbage, unreadable, err := s.garbage(ctx, t, now.Add(-policy.SnapshotRetention))
+	garbage, unreadable, err := s.garbage(ctx, t, now, now.Add(-policy.SnapshotRetention))
 	if err != nil {
 		return 0, err
 	}
@@ -91,14 +95,20 @@ func (s *Sweeper) Sweep(ctx context.Context, t *Table, policy Policy) (deleted i
 // version that it was written for, so it is either in the first kept snapshot from that version on, or in none.
 //
 // The files before a snapshot that is newer than retainedSince are left: a query may still be reading a thinned snapshot.
-func (s *Sweeper) garbage(ctx context.Context, t *Table, retainedSince time.Time) (garbage []string, unreadable, err error) {
+func (s *Sweeper) garbage(ctx context.Context, t *Table, now, retainedSince time.Time) (garbage []string, unreadable, err error) {
 	snapshots := t.metadata.Snapshots
-	bySnapshot, garbage, err := t.listBySnapshot(ctx, func(f storedFile) bool { return f.quarantined || t.sparesCutOff(f, s.KeepCutOff) })
+	waiting := false
+	bySnapshot, garbage, err := t.listBySnapshot(ctx, func(f storedFile) bool {
+		if f.ofEngine && now.Sub(f.modified) < engineFileAge {
+			waiting = true
+			return true
+		}
+		return f.quarantined || t.sparesCutOff(f, s.KeepCutOff)
+	})
 	if err != nil {
 		return nil, nil, err
 	}
 	clean := map[int64]uint64{}
-	waiting := false
 	consecutive := 0
 	for i, first := range snapshots {
 		if i > 0 && first.TimestampMs > retainedSince.UnixMilli() {
@@ -144,8 +154,8 @@ func (t *Table) sparesCutOff(f storedFile, keepAll bool) bool {
 	return keepAll || (err == nil && !name.isDeletes && known && name.offset >= offset)
 }
 
-// DeleteUnused deletes at once every file that a version without earlier snapshots does not reference, the quarantine included, and
-// returns their number. The version has been committed, and no round is running. Readers of earlier versions fail.
+// DeleteUnused deletes at once every file that a version without earlier snapshots does not reference, also those of the quarantine and
+// of engines, and returns their number. The version has been committed, and no round is running. Readers of earlier versions fail.
 func (t *Table) DeleteUnused(ctx context.Context) (deleted int, err error) {
 	bySnapshot, garbage, err := t.listBySnapshot(ctx, func(storedFile) bool { return false })
 	if err != nil {
@@ -172,7 +182,7 @@ func (t *Table) listBySnapshot(ctx context.Context, spared func(storedFile) bool
 		first, _ := slices.BinarySearchFunc(m.Snapshots, f.version, func(s snapshot, v int64) int { return cmp.Compare(s.SequenceNumber, v) })
 		switch {
 		case f.version > t.version || logged[f.name] || spared(f):
-		case first == len(m.Snapshots) || strings.HasSuffix(f.name, metadataSuffix):
+		case f.ofEngine || first == len(m.Snapshots) || strings.HasSuffix(f.name, metadataSuffix):
 			unused = append(unused, f.name)
 		default:
 			bySnapshot[first] = append(bySnapshot[first], f.name)

@@ -174,6 +174,25 @@ func TestFilesAreDeletedOnlyAfterTheGraceAndOnlyOurs(t *testing.T) {
 	require.Equal(t, []string{foreign}, f.keys())
 }
 
+func TestFilesOfARefusedCommitAreDeletedAfterAWeekThoughTheTableIsIdle(t *testing.T) {
+	f := newFixture(t, pairs)
+	f.append(first, f.rows("[1,1]"))
+	refused := f.storage.Prefix + "/data/00000-0-0f8fad5b-d9cb-469f-a165-70867728950e.parquet"
+	require.NoError(t, f.storage.Store.Put(f.ctx, refused, []byte("x")))
+	info, err := f.storage.Store.Head(f.ctx, refused)
+	require.NoError(t, err)
+
+	var sweeper laketable.Sweeper
+	for day := range 9 {
+		require.Contains(t, f.keys(), refused)
+		f.now = info.Modified.Add(time.Duration(day) * 24 * time.Hour)
+		_, err := sweeper.Sweep(f.ctx, f.table, f.policy)
+		require.NoError(t, err)
+	}
+	require.NotContains(t, f.keys(), refused)
+	require.Equal(t, []string{"[1,1]"}, f.engineLines())
+}
+
 func TestVersionsThatARestoreCutOffAreDeletedUnlessTheyAreToBeKept(t *testing.T) {
 	f := newFixture(t, pairs, "k")
 	f.append(first, f.rows("[1,1] [2,1]"))
