@@ -10,12 +10,12 @@ import (
 type RepairOptions struct {
 	// Execute makes the changes. Without it the result is a plan.
 	Execute bool
-	// Quick reads only the footers of data files, and so misses damage in their rows.
+	// Quick reads only the footers of data files and the sizes of snapshot files, and so misses damage in their rows.
 	Quick bool
 }
 
-// RepairTable examines the Iceberg copy of a table, rebuilds what other files, the log or the current rows still have, and names
-// the offsets that are gone. It may take up to a day.
+// RepairTable examines the Iceberg copy and the primary-key snapshots of a table, rebuilds what other files, the log or the current
+// rows still have, and names the offsets that are gone. It may take up to a day.
 func (c *Client) RepairTable(ctx context.Context, name string, o RepairOptions) (repair protocol.Repair, err error) {
 	body := protocol.RepairTable{OnLake: protocol.OnLake{Named: protocol.Named{Name: name}}, Execute: o.Execute, Quick: o.Quick}
 	_, err = c.action(ctx, protocol.ActionRepairTable, body, &repair)

@@ -1,8 +1,9 @@
 package protocol
 
-// The actions that repair a table's Iceberg copy, and that erase a table's deleted rows.
+// The actions that repair a table's files, and that erase a table's deleted rows.
 const (
 	ActionRepairTable   = "repair_table"
+	ActionRepairBucket  = "repair_bucket" // between nodes, as a step of repair_table
 	ActionPurgeTable    = "purge_table"
 	ActionDescribePurge = "describe_purge"
 	ActionPurgePart     = "purge_part" // between nodes, as a step of purge_table
@@ -13,8 +14,15 @@ type RepairTable struct {
 	OnLake
 	// Execute makes the changes. Without it the result is a plan.
 	Execute bool `json:"execute,omitempty"`
-	// Quick reads only the footers of data files, and so misses damage in their rows.
+	// Quick reads only the footers of data files and the sizes of snapshot files, and so misses damage in their rows.
 	Quick bool `json:"quick,omitempty"`
+}
+
+// RepairBucket is the body of repair_bucket, which returns a [Repair]. Execute and Quick are as in [RepairTable].
+type RepairBucket struct {
+	OnBucket
+	Execute bool `json:"execute,omitempty"`
+	Quick   bool `json:"quick,omitempty"`
 }
 
 // Repair is what repair_table has done, or would do.
@@ -35,6 +43,12 @@ type Repair struct {
 	ExpiredSnapshots int `json:"expired_snapshots"`
 	// Quarantined has the keys of copies of the damaged files that had lost offsets.
 	Quarantined []string `json:"quarantined,omitempty"`
+	// SnapshotsFromLake counts the buckets of a primary-key table whose snapshot is restored from the lake, and SnapshotsFromRows those
+	// whose leader or changelog still has all rows.
+	SnapshotsFromLake int `json:"snapshots_from_lake,omitempty"`
+	SnapshotsFromRows int `json:"snapshots_from_rows,omitempty"`
+	// Notes has a sentence for each thing that is not examined or not restored.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // LostRange is the offsets [From, To) of a bucket.

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/lake/lakehost"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/stream"
@@ -24,11 +25,11 @@ func NewCheck() *cobra.Command {
 	var deep bool
 	c := &cobra.Command{
 		Use:   "check",
-		Short: "Check a bucket against the metadata: streams, objects, write-ahead logs, lakes",
+		Short: "Check a bucket against the metadata: streams, objects, write-ahead logs, snapshots, lakes",
 		Long: `Check everything in a bucket against the metadata and report what is wrong: stream offsets that no object holds, or that
 two do; objects that are missing, damaged or not what the metadata says; write-ahead logs that could not be recovered; files
-of lakes that are missing or damaged; and objects that nothing uses any more. --deep reads and verifies every record and
-row; without it only headers, indexes, manifests and footers are read.
+of lakes and of primary-key snapshots that are missing or damaged; and objects that nothing uses any more. --deep reads and
+verifies every record and row; without it only sizes, headers, indexes, manifests and footers are read.
 
 The metadata is the file in the data directory of a stopped server, or the log in etcd that --meta-url names, which servers
 may be using. Nothing is written. The exit code is 1 if anything is damaged; unused objects do not change it, nor do
@@ -82,7 +83,7 @@ func checkStore(c *cobra.Command, url string, source node.MetaSource, found *met
 	findings := stream.Check(c.Context(), stream.CheckOptions{
 		Catalog: found.State, WAL: store, Data: store, Cluster: found.ClusterID, Deep: deep,
 	})
-	inLakes := lakehost.Verify(c.Context(), lakehost.VerifyOptions{Store: store, Deep: deep, View: func(context.Context) (*meta.State, error) {
+	view := func(context.Context) (*meta.State, error) {
 		if source.URL == "" { // no server is using it
 			return found.State, nil
 		}
@@ -91,8 +92,10 @@ func checkStore(c *cobra.Command, url string, source node.MetaSource, found *met
 			return nil, err
 		}
 		return now.State, nil
-	}})
-	for _, part := range []iter.Seq2[stream.Finding, error]{findings, inLakes} {
+	}
+	inSnapshots := tablethost.Verify(c.Context(), tablethost.VerifyOptions{Store: store, Cluster: found.ClusterID, Deep: deep, View: view})
+	inLakes := lakehost.Verify(c.Context(), lakehost.VerifyOptions{Store: store, Deep: deep, View: view})
+	for _, part := range []iter.Seq2[stream.Finding, error]{findings, inSnapshots, inLakes} {
 		for f, err := range part {
 			if err != nil {
 				return errors.Join(report.end(), fmt.Errorf("the check is incomplete: %w", err))

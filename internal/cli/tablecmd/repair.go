@@ -16,14 +16,15 @@ import (
 
 func newRepair(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
-		Use: "repair TABLE", Short: "Rebuild a table's Iceberg copy after files were lost or damaged", Args: cli.Exactly("TABLE"),
-		Long: `Read all files of a table's lake, and rebuild what other files, the log or the current rows still have. Offsets that nothing
-has are named: reads of them fail, and the rest of the table goes on. Without --execute, the command only shows its plan.`,
+		Use: "repair TABLE", Short: "Restore a table's lake or primary-key snapshots after files were damaged", Args: cli.Exactly("TABLE"),
+		Long: `Read all files of a table's lake and primary-key snapshots, and rebuild what other files, the log or the current rows still
+have. A damaged snapshot is restored from the lake and the changelog. Offsets that nothing has are named: reads of them fail, and
+the rest of the table goes on. Without --execute, the command only shows its plan.`,
 		Example: "  tidemark table repair flights\n  tidemark table repair flights --execute",
 	}
 	var o tableclient.RepairOptions
 	c.Flags().BoolVar(&o.Execute, "execute", false, cli.ExecuteHelp)
-	c.Flags().BoolVar(&o.Quick, "quick", false, "read only the footers of data files, which misses damage in their rows")
+	c.Flags().BoolVar(&o.Quick, "quick", false, "read only the footers and sizes of files, which misses damage in their rows")
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
 		repair, err := c.Client.RepairTable(ctx, c.Args[0], o)
 		if err != nil {
@@ -56,6 +57,8 @@ func describeRepair(table string, r protocol.Repair, o tableclient.RepairOptions
 	count(r.RowsFromFiles, "row", "from other files: %s")
 	count(r.RowsFromLog, "row", "from the log: %s")
 	count(int64(r.Rewritten), "bucket", "from the current rows: %s")
+	count(int64(r.SnapshotsFromLake), "primary-key snapshot", "from the lake: %s")
+	count(int64(r.SnapshotsFromRows), "primary-key snapshot", "from local files or the changelog: %s")
 	count(int64(r.ExpiredSnapshots), "snapshot", "no longer in the history: %s")
 	var lostRows int64
 	for _, lost := range r.Lost {
@@ -68,6 +71,9 @@ func describeRepair(table string, r protocol.Repair, o tableclient.RepairOptions
 	}
 	for _, key := range r.Quarantined {
 		line("set aside: %s", key)
+	}
+	for _, note := range r.Notes {
+		line("note: %s", note)
 	}
 	switch {
 	case !r.Needed && o.Quick:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -115,14 +116,31 @@ func (w *dataWriter) copyLive(ctx context.Context, r fileRun) error {
 }
 
 func (w *dataWriter) copyLiveOf(ctx context.Context, f *dataFile) error {
+	return w.table.eachLive(ctx, w.def, f, func(rows arrow.RecordBatch) error { return w.write(ctx, rows, w.def.newest().ID, 0, nil) })
+}
+
+// EachLive passes the rows of a primary-key table's bucket to use, in the newest schema. If the bucket [Table.Shares] its files,
+// the rows of the partition's other buckets are among them.
+func (t *Table) EachLive(ctx context.Context, def Definition, b Bucket, use func(arrow.RecordBatch) error) (err error) {
+	defer recoverCorrupt(&err)
+	for _, f := range slices.Concat(t.files[b], t.files[b.Shared()]) {
+		if err := t.eachLive(ctx, def, f, use); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *Table) eachLive(ctx context.Context, def Definition, f *dataFile, use func(arrow.RecordBatch) error) error {
 	deleted := newRowSet(f)
-	if err := w.table.readDeletes(ctx, f, f.deletes, deleted); err != nil {
+	if err := t.readDeletes(ctx, f, f.deletes, deleted); err != nil {
 		return err
 	}
-	s, err := w.openCopy(ctx, f)
+	s, err := t.openScan(ctx, def, f, def.newest(), false)
 	if err != nil {
 		return err
 	}
+	s.keepStoredTypes()
 	return s.each(ctx, func(part scanned) (err error) {
 		var kept []int32
 		for row := range part.rows.NumRows() {
@@ -140,6 +158,10 @@ func (w *dataWriter) copyLiveOf(ctx context.Context, f *dataFile) error {
 				return err
 			}
 		}
-		return w.writeCopy(ctx, s, live, 0, nil)
+		live, err = laketypes.Convert(live, s.columns, def.newest())
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.key, err)
+		}
+		return use(live)
 	})
 }

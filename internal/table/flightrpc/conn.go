@@ -35,7 +35,8 @@ func ActionTimeout(name string) time.Duration {
 	switch name {
 	case protocol.ActionAlterTable, protocol.ActionCountRows, protocol.ActionSyncTable, protocol.ActionWriteLake:
 		return time.Hour
-	case protocol.ActionCheckRebuild, protocol.ActionCheckIngestionRebuild, protocol.ActionRepairTable, protocol.ActionPurgeTable, protocol.ActionPurgePart:
+	case protocol.ActionCheckRebuild, protocol.ActionCheckIngestionRebuild, protocol.ActionRepairTable, protocol.ActionRepairBucket,
+		protocol.ActionPurgeTable, protocol.ActionPurgePart:
 		return 24 * time.Hour
 	}
 	return CallTimeout

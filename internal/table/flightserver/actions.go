@@ -75,9 +75,10 @@ var actions = map[string]action{
 	protocol.ActionSwapTables:  newAction("Exchange the names of two tables: {name, to}", withoutResult((*tableservice.Service).SwapTables)),
 	protocol.ActionSealBucket:  newAction("Tell another node where a bucket ends before a rebuild's swap: {bucket}", (*tableservice.Service).SealBucket),
 
-	protocol.ActionRepairTable:   newAction("Rebuild a table's Iceberg copy after files were lost: {name, execute, quick}", (*tableservice.Service).RepairTable),
+	protocol.ActionRepairTable:   newAction("Restore a table's Iceberg copy or primary-key snapshots after files were lost: {name, execute, quick}", (*tableservice.Service).RepairTable),
 	protocol.ActionPurgeTable:    newAction("Erase a table's deleted rows and dropped columns now: {name}", (*tableservice.Service).PurgeTable),
 	protocol.ActionDescribePurge: newAction("Get what a purge_table on this node is waiting for: {name}", (*tableservice.Service).DescribePurge),
+	protocol.ActionRepairBucket:  newAction("Do a step of repair_table for another node: {bucket, execute, quick}", (*tableservice.Service).RepairBucket),
 	protocol.ActionPurgePart:     newAction("Do a step of purge_table for another node: {name, part, bucket, changelog_end}", (*tableservice.Service).PurgePart),
 }
 

@@ -108,10 +108,19 @@ func (t *Tablet) download(ctx context.Context, f file) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, local.Close()) }()
+	if err := readObject(ctx, t.o.Objects, t.o.Prefix, f, local); err != nil {
+		return err
+	}
+	t.o.Env.counters.RestoredBytes.Add(f.Size)
+	return nil
+}
+
+// readObject copies a file of a snapshot. One that is missing or corrupt is a [tablet.ErrDataLoss].
+func readObject(ctx context.Context, objects objstore.Store, prefix string, f file, to io.Writer) error {
 	buffer, sum := make([]byte, min(f.Size, transferBytes)), uint32(0)
 	for at := int64(0); at < f.Size; at += transferBytes {
 		part := buffer[:min(f.Size-at, transferBytes)]
-		err := retry(ctx, func() error { return t.o.Objects.ReadRange(ctx, t.objectKey(f), part, at) })
+		err := retry(ctx, func() error { return objects.ReadRange(ctx, f.key(prefix), part, at) })
 		if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrInvalid) {
 			return fmt.Errorf("%w: snapshot file is missing or truncated: %w", tablet.ErrDataLoss, err)
 		}
@@ -119,14 +128,13 @@ func (t *Tablet) download(ctx context.Context, f file) (err error) {
 			return err
 		}
 		sum = crc32.Update(sum, castagnoli, part)
-		if _, err := local.Write(part); err != nil {
+		if _, err := to.Write(part); err != nil {
 			return err
 		}
 	}
 	if sum != f.CRC {
-		return fmt.Errorf("%w: snapshot file %s has CRC %#08x, expected %#08x", tablet.ErrDataLoss, t.objectKey(f), sum, f.CRC)
+		return fmt.Errorf("%w: snapshot file %s has CRC %#08x, expected %#08x", tablet.ErrDataLoss, f.key(prefix), sum, f.CRC)
 	}
-	t.o.Env.counters.RestoredBytes.Add(f.Size)
 	return nil
 }
 

@@ -26,11 +26,16 @@ func (t *Tablet) recover(ctx context.Context) error {
 		t.manifest, t.unsettled = manifest{}, true
 		err = t.restore(ctx)
 	}
+	err = cmp.Or(err, t.checkOffset())
+	var fallback *Copy
+	if errors.Is(err, tablet.ErrDataLoss) && t.o.Fallback != nil {
+		fallback = t.o.Fallback
+		t.o.Env.log.Warn("restoring a primary-key bucket from a copy of its rows", "offset", fallback.Offset, "error", err)
+		t.manifest, t.unsettled = manifest{Offset: fallback.Offset, Purged: fallback.Offset, Rows: new(int64)}, true
+		err = cmp.Or(t.restore(ctx), t.checkOffset())
+	}
 	if err != nil {
 		return err
-	}
-	if start, hw := t.o.Log.LogStart(), t.o.Log.HighWatermark(); t.manifest.Offset < start || t.manifest.Offset > hw {
-		return fmt.Errorf("%w: snapshot %s is at offset %d, the changelog has %d to %d", tablet.ErrDataLoss, t.o.ManifestKey, t.manifest.Offset, start, hw)
 	}
 	t.countSnapshotBytes()
 	if t.db, err = t.o.Env.openPebble(t.dir, t.memtable, func(err error) { _ = t.fail(err) }, t.compacted, t.filesReplaced); err != nil {
@@ -40,7 +45,24 @@ func (t *Tablet) recover(ctx context.Context) error {
 	if t.manifest.Purged < t.manifest.Offset {
 		t.unpurged = t.manifest.Purged
 	}
-	return t.replay(ctx)
+	if fallback == nil {
+		return t.replay(ctx)
+	}
+	if err := t.load(ctx, fallback); err != nil {
+		return err
+	}
+	if err := t.replay(ctx); err != nil {
+		return err
+	}
+	return t.save(ctx, t.snapshot)
+}
+
+// checkOffset returns an error unless the changelog continues the manifest.
+func (t *Tablet) checkOffset() error {
+	if start, hw := t.o.Log.LogStart(), t.o.Log.HighWatermark(); t.manifest.Offset < start || t.manifest.Offset > hw {
+		return fmt.Errorf("%w: snapshot %s is at offset %d, the changelog has %d to %d", tablet.ErrDataLoss, t.o.ManifestKey, t.manifest.Offset, start, hw)
+	}
+	return nil
 }
 
 // replay applies the durable changes after the snapshot, and puts the others into the prewrite buffer.
@@ -117,11 +139,14 @@ func (t *Tablet) decode(b arrowbatch.Batch) (arrow.RecordBatch, error) {
 }
 
 func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
-	h := b.Header()
 	rows, err := t.decode(b)
 	if err != nil {
 		return nil, err
 	}
+	return t.updateOfRows(rows, b.Changes(), b.Header()), nil
+}
+
+func (t *Tablet) updateOfRows(rows arrow.RecordBatch, changes []byte, h arrowbatch.Header) *update {
 	var (
 		columns []func(int) []byte
 		memory  arena
@@ -132,7 +157,7 @@ func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
 		columns = append(columns, rowcodec.Values(column))
 	}
 	entries, entryOf := distinctKeys(rows, t.o.Table.PrimaryKey)
-	for row, change := range b.Changes() {
+	for row, change := range changes {
 		e := &entries[entryOf[row]]
 		if change == arrowbatch.Delete || change == arrowbatch.UpdateBefore {
 			e.value = nil
@@ -151,8 +176,8 @@ func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
 		added++
 	}
 	u := newUpdate(entries)
-	u.end, u.replacing = h.End(), firstReplacing(h.BaseOffset, b.Changes())
+	u.end, u.replacing = h.End(), firstReplacing(h.BaseOffset, changes)
 	u.added, u.replayCost = added, replayCost(rows)
-	u.uncounted = t.o.Table.VersionedDeletes && slices.Contains(b.Changes(), arrowbatch.Delete)
-	return u, nil
+	u.uncounted = t.o.Table.VersionedDeletes && slices.Contains(changes, arrowbatch.Delete)
+	return u
 }

@@ -61,7 +61,9 @@ type file struct {
 	CRC  uint32 `json:"crc32c"`
 }
 
-func (t *Tablet) objectKey(f file) string { return t.o.Prefix + f.Dir + "/" + f.Name }
+func (f file) key(prefix string) string { return prefix + f.Dir + "/" + f.Name }
+
+func (t *Tablet) objectKey(f file) string { return f.key(t.o.Prefix) }
 
 func epochDir(epoch int32) string { return fmt.Sprintf("%010d/", epoch) }
 

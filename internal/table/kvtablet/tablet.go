@@ -42,6 +42,8 @@ type Options struct {
 	ManifestKey string
 	// MayPack reports whether all nodes that may open a snapshot can read packed rows, as 0.4.0 cannot. Nil means that they can.
 	MayPack func() bool
+	// Fallback, if set, stands in for a snapshot that is missing or corrupt, and is stored as the next one before Open returns.
+	Fallback *Copy
 	// ReadOnly is for a changelog that no node has open. The tablet stores nothing, and must only be read and closed.
 	ReadOnly bool
 }
@@ -94,7 +96,8 @@ type Tablet struct {
 	swept     bool            // the store holds no files but the manifest's
 }
 
-// Open recovers the tablet. A snapshot that is missing or corrupt is an error only if the changelog was trimmed.
+// Open recovers the tablet. A snapshot that is missing or corrupt is an error only if the changelog was trimmed, and
+// no [Options.Fallback] reaches to its start.
 func Open(ctx context.Context, o Options) (*Tablet, error) {
 	if o.Now == nil {
 		o.Now = time.Now

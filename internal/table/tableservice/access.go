@@ -61,6 +61,9 @@ var access = map[string]func(ctx context.Context, name string) error{
 	protocol.ActionRepairTable:   onTable(auth.Delete),
 	protocol.ActionPurgeTable:    onTable(auth.Delete),
 	protocol.ActionDescribePurge: onTable(auth.Describe),
+	protocol.ActionRepairBucket: func(ctx context.Context, _ string) error {
+		return auth.Authorize(ctx, auth.ClusterAction, auth.Cluster())
+	},
 	protocol.ActionPurgePart: func(ctx context.Context, _ string) error {
 		return auth.Authorize(ctx, auth.ClusterAction, auth.Cluster())
 	},

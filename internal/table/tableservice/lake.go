@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -27,6 +28,8 @@ type Lake interface {
 	Has(*tablecatalog.Table) bool
 	Repair(ctx context.Context, id meta.TableID, request protocol.RepairTable) (protocol.Repair, error)
 	Purge(ctx context.Context, id meta.TableID) (protocol.Purge, error)
+	// KeyedRows returns the rows that the lake has of a primary-key bucket, or nil if the table has no lake.
+	KeyedRows(ctx context.Context, id meta.BucketID) (*kvtablet.Copy, error)
 	// DeleteDropped deletes the files of all dropped lakes now, and EraseLocalFiles the keys that this node has indexed.
 	DeleteDropped(ctx context.Context) error
 	EraseLocalFiles() error

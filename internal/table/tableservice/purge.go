@@ -30,27 +30,6 @@ const (
 	metadataErasureTimeout = 5 * time.Minute
 )
 
-// RepairTable examines a table's lake, and if asked to rebuilds it.
-func (s *Service) RepairTable(ctx context.Context, body protocol.RepairTable) (protocol.Repair, error) {
-	ctx, cancel := s.UntilStopped(ctx)
-	defer cancel()
-	t, err := s.table(ctx, protocol.ActionRepairTable, body.Name)
-	if err != nil {
-		return protocol.Repair{}, err
-	}
-	if body.Execute {
-		if err := s.o.Catalog.CheckWidening(); err != nil { // a node of 0.3.0 would skip lost offsets silently
-			return protocol.Repair{}, err
-		}
-		s.audit(ctx, "repair table", t.Name, "")
-	}
-	forwarded := body
-	forwarded.Forwarded = true
-	return onOwner(ctx, s, protocol.ActionRepairTable, body.OnLake, forwarded, func(id meta.TableID) (protocol.Repair, error) {
-		return s.o.Lake.Repair(ctx, id, body)
-	})
-}
-
 // PurgeTable removes the rows that were deleted and the columns that were dropped before the call from the object store, the
 // metadata and the data directories, and with them whatever dropped tables and partitions have left there.
 func (s *Service) PurgeTable(ctx context.Context, body protocol.Named) (protocol.Purge, error) {
@@ -203,14 +182,14 @@ func (p *purge) eachBucket(ctx context.Context, parts []protocol.PurgePart, f fu
 				p.countDone()
 				return nil
 			}
-			return fmt.Errorf("%s%w", p.placeOf(parts[i].Bucket), err)
+			return fmt.Errorf("%s%w", placeOf(p.table, parts[i].Bucket), err)
 		})
 	}
 	return calls.Wait()
 }
 
-func (p *purge) placeOf(b protocol.Bucket) string {
-	if partition, exists := p.table.Partition(bucketID(b).Partition); exists && p.table.Partitioned {
+func placeOf(t *tablecatalog.Table, b protocol.Bucket) string {
+	if partition, exists := t.Partition(bucketID(b).Partition); exists && t.Partitioned {
 		return fmt.Sprintf("bucket %d of partition %s: ", b.Bucket, partition.Key)
 	}
 	return fmt.Sprintf("bucket %d: ", b.Bucket)
@@ -232,7 +211,7 @@ func (p *purge) purgeBucket(ctx context.Context, part *protocol.PurgePart) error
 		result, err = p.service.PurgePart(ctx, *part)
 		return err
 	})
-	p.add(p.placeOf(part.Bucket), result)
+	p.add(placeOf(p.table, part.Bucket), result)
 	return err
 }
 

@@ -17,8 +17,12 @@ import (
 // tombstone while it exists.
 func manifestKey(id meta.BucketID) string { return id.WriterSnapshotKey() + "/kv" }
 
+func snapshotPrefix(cluster string, id catalog.StreamID) string {
+	return fmt.Sprintf("kv/%s/%d/", cluster, id)
+}
+
 func (h *Host) snapshotPrefix(id catalog.StreamID) string {
-	return fmt.Sprintf("kv/%s/%d/", h.o.Meta.ClusterID(), id)
+	return snapshotPrefix(h.o.Meta.ClusterID(), id)
 }
 
 // DestroyDropped deletes what is left of the dropped buckets whose streams are closed. In a cluster the holder of the

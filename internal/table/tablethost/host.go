@@ -32,6 +32,8 @@ var (
 	ErrNotLeader = errors.New("this node does not lead the bucket")
 	// ErrUnavailable means that the bucket has no leader, or is not open yet.
 	ErrUnavailable = errors.New("bucket is unavailable")
+
+	errNotOpenYet = errors.New("is not open yet")
 )
 
 const (
@@ -96,6 +98,8 @@ type Host struct {
 	changed chan struct{}                     // closed and replaced when a slot opens, fails or ends
 	closed  bool
 	kv      *kvtablet.Env
+	// fallbacks has a copy of the rows of each bucket that is being repaired.
+	fallbacks map[meta.BucketID]*kvtablet.Copy
 
 	admitted       map[*slot]bool            // the primary-key buckets that open on demand and take memory
 	readers        map[meta.BucketID]*reader // that later calls may use
@@ -110,7 +114,7 @@ func New(o Options) *Host {
 		snapshotRate: tablet.NewSnapshotRate(),
 		idle:         map[meta.BucketID]idleBucket{}, awaited: map[meta.BucketID]chan struct{}{}, wakeSweep: make(chan struct{}, 1),
 		admitting: make(chan struct{}, 1), discharged: make(chan struct{}, 1), admitted: map[*slot]bool{},
-		readers: map[meta.BucketID]*reader{}, runningReaders: map[*reader]bool{},
+		readers: map[meta.BucketID]*reader{}, runningReaders: map[*reader]bool{}, fallbacks: map[meta.BucketID]*kvtablet.Copy{},
 	}
 	h.life, h.abort = service.Until(context.Background(), o.Meta.Done())
 	var sweeping context.Context
@@ -253,7 +257,7 @@ func (h *Host) Bucket(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-timeout:
-			return nil, fmt.Errorf("%w: %s is not open yet", ErrUnavailable, id)
+			return nil, fmt.Errorf("%w: %s %w", ErrUnavailable, id, errNotOpenYet)
 		}
 	}
 }

@@ -47,7 +47,9 @@ func (h *Host) open(ctx context.Context, s *slot) (*Bucket, error) {
 		if err != nil || !table.Keyed() {
 			return err
 		}
-		b.KV, err = h.openKV(ctx, h.kvOptions(id, placed.Stream, table, versions, b.Log))
+		keyed := h.kvOptions(id, placed.Stream, table, versions, b.Log)
+		keyed.Fallback = h.fallback(id)
+		b.KV, err = h.openKV(ctx, keyed)
 		if err != nil {
 			return errors.Join(err, b.Log.Close(h.life))
 		}
