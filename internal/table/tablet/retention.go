@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
-	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
 // Retention bounds a log. A field that is zero or less is no bound.
@@ -96,14 +95,14 @@ func (t *Tablet) RetentionOffset(ctx context.Context, r Retention) (int64, error
 	return keep, nil
 }
 
-// HeldFrom returns the first offset that a hold keeps, or the end of the log.
-func (t *Tablet) HeldFrom(hold kafkalog.Hold) int64 {
+// HeldFrom returns the first offset from one on that is among about the newest bytes of the log. Without bytes that is the log's end.
+func (t *Tablet) HeldFrom(from, bytes int64) int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if hold.Bytes <= 0 {
+	if bytes <= 0 {
 		return t.sizes.end().Offset
 	}
-	return max(hold.From, t.sizes.keeping(hold.Bytes))
+	return max(from, t.sizes.keeping(bytes))
 }
 
 // FirstCommittedWith returns the first retained offset that has the same commit time as a durable one.

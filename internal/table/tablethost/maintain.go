@@ -155,7 +155,8 @@ func (h *Host) retentionOffset(ctx context.Context, id meta.BucketID, log *table
 		return offset, err
 	}
 	bySize, err := log.RetentionOffset(ctx, tablet.Retention{Bytes: r.Bytes})
-	return max(bySize, min(offset, log.HeldFrom(h.hold(id)))), err
+	hold := h.hold(id)
+	return max(bySize, min(offset, log.HeldFrom(hold.From, hold.Bytes))), err
 }
 
 func oversized(r tablet.Retention, bytes int64) bool { return r.Bytes > 0 && bytes-r.Bytes > r.Bytes/8 }

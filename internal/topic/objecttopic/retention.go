@@ -86,7 +86,8 @@ func (b *backend) retentionOffset(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	byAge = min(byAge, b.tablet.HeldFrom(b.log.Hold()))
+	hold := b.log.Hold()
+	byAge = min(byAge, b.tablet.HeldFrom(hold.From, hold.Bytes))
 	due, err := b.AdvanceDeliveryWatermark(b.now())
 	return min(max(bySize, byAge), due.Watermark), err
 }
