@@ -68,6 +68,13 @@ func (r *run) bind(ctx context.Context, records []convert.Record) (plan, error) 
 	if keyChange != nil && len(records) > 1 {
 		return isolating(keyChange.Index), nil
 	}
+	mixes, err := r.converter.MixesOrdered(ctx, records, schema)
+	if err != nil {
+		return plan{}, err
+	}
+	if mixes {
+		return inHalves(records), nil
+	}
 	if err := r.checkOptions(options, schema); err != nil {
 		return plan{}, err
 	}

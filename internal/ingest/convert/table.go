@@ -44,6 +44,22 @@ func (c *Converter) NewTable(ctx context.Context, records []Record, changes *Cha
 	return withFixedColumns(schema, options), options, nil
 }
 
+// MixesOrdered reports whether the first of some records has a number or time in a column that is added up or compared, and later ones
+// have made that column text in the schema of a new table. That happens only under the strict rules. Errors are those of
+// [Converter.Decode].
+func (c *Converter) MixesOrdered(ctx context.Context, records []Record, table *arrow.Schema) (bool, error) {
+	texts := slices.DeleteFunc(usesOf(c.spec.Options, table).Ordered, func(name string) bool { return !hasTextColumn(table, name) })
+	if len(texts) == 0 || len(records) == 1 || c.flexible != nil {
+		return false, nil
+	}
+	first, err := c.Decode(ctx, records[:1], c.Declared())
+	if err != nil || len(first.Rows) == 0 || !first.Rows[0].Inferred {
+		return false, err
+	}
+	rows := first.Rows[0].Rows.Schema()
+	return slices.ContainsFunc(texts, func(name string) bool { return rows.HasField(name) && !hasTextColumn(rows, name) }), nil
+}
+
 // newColumns returns the columns that a part gives a new table. If it has Debezium's rows without a schema, they get the source's
 // order, and the key's strings stay text: as timestamps, two different ones could be equal. A column that partitions the table needs
 // its type.

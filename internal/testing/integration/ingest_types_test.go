@@ -36,6 +36,14 @@ func TestIngest_AVersionWidensAndStillComparesWithStoredRows(t *testing.T) {
 	require.Equal(t, []string{`{"k":1,"v":10.0}`, `{"k":2,"v":10.5}`}, r.jsonRows())
 }
 
+func TestIngest_AnOddFirstValueDoesNotMakeAStrictVersionText(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.produce(0, `{"k":1,"v":9}`, `{"k":1,"v":"-"}`, `{"k":1,"v":10}`)
+	r.create(protocol.IngestionSpec{Strict: true, Options: protocol.Options{PrimaryKey: []string{"k"}, VersionColumn: "v"}})
+	require.EqualValues(t, 1, r.caughtUp().Errors)
+	require.Equal(t, []string{`{"k":1,"v":10}`}, r.jsonRows())
+}
+
 func TestIngest_APartitionsTimeGetsAFinerUnitOrItsRecordIsAnError(t *testing.T) {
 	const fine = `{"at":"2026-01-31T08:01:00.123456789Z"}`
 	for name, c := range map[string]struct {
