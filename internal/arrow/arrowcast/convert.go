@@ -39,13 +39,15 @@ type Converter struct {
 	to       *arrow.Schema
 	row      rowcodec.Mapping // its children are the columns of to
 	lossless bool
+	retypes  bool
 }
 
 // ByName matches input columns, and the fields of their structs, to a table's in any order. Missing ones become null, and
 // numbers and times are cast where no value changes.
 func ByName(from, to *arrow.Schema) (*Converter, error) { return matcher{}.converter(from, to) }
 
-// Retype is [ByName], and also converts any value to text, and text to the value that is written exactly so.
+// Retype is [ByName], and also converts any value to text, and a value to another type by way of its text if that loses nothing. So
+// the float 19.99 and the text "19.90" become decimals, while "007" does not become a number.
 func Retype(from, to *arrow.Schema) (*Converter, error) {
 	return matcher{text: true}.converter(from, to)
 }
@@ -58,7 +60,7 @@ func (r matcher) converter(from, to *arrow.Schema) (*Converter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Converter{to: to, row: row}, nil
+	return &Converter{to: to, row: row, retypes: r.text}, nil
 }
 
 // Exact is [ByName] for input that must have the table's names, order and types, apart from encodings.
@@ -117,7 +119,7 @@ func (c *Converter) convert(rows arrow.RecordBatch, from, to int64) (_ arrow.Rec
 			return nil, fmt.Errorf("column %q %w", rows.ColumnName(at), ErrDropped)
 		}
 	}
-	g := gatherer{left: maxConvertedBytes, lossless: c.lossless}
+	g := gatherer{left: maxConvertedBytes, lossless: c.lossless, retypes: c.retypes}
 	defer g.recover(&err)
 	columns := make([]arrow.Array, len(c.row.Children))
 	var indices []int32

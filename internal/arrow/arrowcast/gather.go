@@ -27,6 +27,8 @@ type gatherer struct {
 	column string // for errors
 	// lossless refuses a value in a field that the target lacks.
 	lossless bool
+	// retypes allows the conversions of [Retype].
+	retypes bool
 }
 
 // abort unwinds the recursion to [gatherer.recover].
@@ -92,6 +94,10 @@ func (g *gatherer) gather(source arrow.Array, to arrow.DataType, m rowcodec.Mapp
 	}
 	if rowcodec.IsText(source.DataType()) && !rowcodec.IsText(to) {
 		return g.fromText(source, to, m, indices)
+	}
+	if g.retypes && convertsAsText(source.DataType(), to) {
+		texts := array.MakeFromData(g.toText(source, arrow.BinaryTypes.String, m, indices))
+		return g.fromText(texts, to, m, positionsOf(g.indices(n), indices))
 	}
 	switch a := source.(type) {
 	case array.ExtensionArray:
@@ -184,6 +190,7 @@ func (g *gatherer) fixed(source arrow.Array, to arrow.DataType, indices []int32)
 	if !arrow.TypeEqual(from, to) {
 		cast = rowcodec.NewCast(from, to)
 	}
+	reparse := g.reparser(source, to)
 	values := source.Data().Buffers()[1].Bytes()[source.Data().Offset()*fromWidth:]
 	for i, at := range indices {
 		if at < 0 {
@@ -195,7 +202,7 @@ func (g *gatherer) fixed(source arrow.Array, to arrow.DataType, indices []int32)
 			*(*[8]byte)(out[i*8:]) = [8]byte(value)
 		case cast == nil:
 			copy(out[i*width:], value)
-		case !cast(out[i*width:][:width], value):
+		case !cast(out[i*width:][:width], value) && !reparse(out[i*width:][:width], int(at)):
 			panic(abort{mismatch("a value of type %s does not fit %s", from, to)})
 		}
 	}

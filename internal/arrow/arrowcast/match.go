@@ -59,7 +59,7 @@ func (r matcher) matchNames(from, to []arrow.Field, parent string) (rowcodec.Map
 
 func (r matcher) matchTypes(from, to arrow.DataType, parent, name string) (m rowcodec.Mapping, err error) {
 	switch {
-	case from.ID() == arrow.NULL, r.text && rowcodec.IsText(from) != rowcodec.IsText(to):
+	case from.ID() == arrow.NULL, r.text && rowcodec.IsText(from) != rowcodec.IsText(to), r.text && convertsAsText(from, to):
 		return m, nil
 	case !sameKind(from, to) && rowcodec.NewCast(from, to) == nil && !resizesBinary(from, to):
 		return m, mismatch("%s is %s, the table has %s", describe(parent, name), from, to)

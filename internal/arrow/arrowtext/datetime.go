@@ -42,6 +42,20 @@ func (m moment) in(zone *time.Location) time.Time {
 	return time.Date(m.year, time.Month(m.month), m.day, 0, 0, int(m.clock/time.Second)-m.offset, int(m.clock%time.Second), zone)
 }
 
+// isUniqueIn reports whether the clocks of a zone show a moment without an offset exactly once.
+func (m moment) isUniqueIn(zone *time.Location) bool {
+	wall := m.in(time.UTC)
+	instants := map[int64]bool{}
+	for _, nearby := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
+		_, offset := wall.Add(nearby).In(zone).Zone()
+		instant := wall.Add(-time.Duration(offset) * time.Second)
+		if _, actual := instant.In(zone).Zone(); actual == offset {
+			instants[instant.Unix()] = true
+		}
+	}
+	return len(instants) == 1
+}
+
 func cutLetters(s string) (letters, rest string) {
 	i := 0
 	for i < len(s) && s[i]|0x20-'a' < 26 {

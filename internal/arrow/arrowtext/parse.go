@@ -1,6 +1,7 @@
 package arrowtext
 
 import (
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -47,7 +48,7 @@ func NewParser(b array.Builder, nullable bool, style Style) Parser {
 		omitted := v.Kind == Omitted
 		if !text {
 			v.Text = strings.TrimSpace(v.Text)
-			if isMissing(v.Text) || (!float && (v.Text == "NaN" || v.Text == "nan")) {
+			if !style.Lossless && (isMissing(v.Text) || (!float && (v.Text == "NaN" || v.Text == "nan"))) {
 				v.Kind = Null
 			}
 		}
@@ -240,6 +241,9 @@ func toFloat[T float32 | float64](bits int) func(Style, string) (T, error) {
 			return 0, err
 		}
 		f, err := n.float(bits)
+		if err == nil && style.Lossless && !n.isPrintOf(f, bits) {
+			err = errPrecision
+		}
 		return T(f), err
 	}
 }
@@ -249,7 +253,11 @@ func toFloat16(style Style, s string) (float16.Num, error) {
 	if math.Abs(f) > float64(float16.MaxNum.Float32()) && !math.IsInf(f, 0) {
 		err = errRange
 	}
-	return float16.FromBits(half.Fromfloat32(float32(f)).Bits()), err // arrow-go truncates, and makes subnormals zero
+	rounded := half.Fromfloat32(float32(f)) // arrow-go truncates, and makes subnormals zero
+	if err == nil && style.Lossless && !keepsDigits(s, binary.LittleEndian.AppendUint16(nil, rounded.Bits())) {
+		err = errPrecision
+	}
+	return float16.FromBits(rounded.Bits()), err
 }
 
 func toDecimal[T any](t arrow.DataType, from func(*big.Int) T) func(Style, string) (T, error) {
@@ -328,6 +336,9 @@ func toTimestamp(t *arrow.TimestampType) func(Style, string) (arrow.Timestamp, e
 		}
 		if zoneErr != nil && !m.hasZone {
 			return 0, errors.New("needs an offset, because this machine does not know the zone of")
+		}
+		if style.Lossless && ((t.TimeZone == "" && m.offset != 0) || (!m.hasZone && !m.isUniqueIn(zone))) {
+			return 0, errPrecision
 		}
 		n, err := ticks(m.in(zone), t.Unit)
 		return arrow.Timestamp(n), err

@@ -101,6 +101,9 @@ type Style struct {
 	IgnoreExtra bool
 	// KeepStrings infers string instead of null for JSON strings such as "" and "NA", which a null column would not keep.
 	KeepStrings bool
+	// Lossless refuses a value that would lose something or need a guess: a word for null, leading zeros, digits that a float lacks, a year
+	// of two digits, an unclear order of day and month, an offset that the type drops, and a time that a change of clocks skips or repeats.
+	Lossless bool
 }
 
 // Errors for values that an incomplete Style leaves open.
@@ -112,8 +115,11 @@ var (
 func (s Style) number(text string) (number, error) {
 	if s.Decimal != 0 {
 		n, ok := scanNumber(text, s.Decimal)
-		if !ok {
+		if !ok || (s.Lossless && n.codeLike) {
 			return n, errSyntax
+		}
+		if s.Lossless && strings.Contains(text, ",") {
+			return Style{}.number(text)
 		}
 		return n, nil
 	}
@@ -136,8 +142,10 @@ func (s Style) moment(text string) (moment, error) {
 		m.year = yearFrom(s.FirstYear, m.year)
 	}
 	switch {
+	case ok && s.Lossless && !strings.Contains(text, fmt.Sprintf("%04d", m.year)):
+		return m, errSyntax
 	case !ok || !m.unordered || m.day == m.month || s.DateOrder == MonthFirst:
-	case s.DateOrder == DayFirst || m.dotted || !m.valid():
+	case s.DateOrder == DayFirst || (m.dotted && !s.Lossless) || !m.valid():
 		m = m.swapped()
 	case m.swapped().valid():
 		return m, ErrAmbiguousDate
