@@ -17,7 +17,7 @@ import (
 
 // definitionOf leaves out how new files are sorted and filtered; [Host.definition] is for writing.
 func definitionOf(t *tablecatalog.Table) laketable.Definition {
-	d := laketable.Definition{Versions: t.Versions, PrimaryKey: t.Options.PrimaryKey}
+	d := laketable.Definition{Versions: t.Versions, PrimaryKey: t.Options.PrimaryKey, Incomplete: t.Lifecycle.Phase == tablecatalog.Staged}
 	d.History = time.Duration(t.Options.LakeHistoryMs) * time.Millisecond
 	for _, text := range t.Options.PartitionBy {
 		d.PartitionBy = append(d.PartitionBy, laketable.PartitionField(routing.ParsePartitionField(text, t.Versions[0].Schema)))

@@ -64,7 +64,19 @@ func (r *round) run(ctx context.Context, copyRows bool) error {
 		}
 	}
 	r.owner.loads.finish(r.incomplete)
+	if r.holdsUpWrites() {
+		return nil
+	}
 	return r.maintain(ctx)
+}
+
+// holdsUpWrites reports whether a rebuild has paused the writes to a table until this one, its successor, has an exact lake.
+func (r *round) holdsUpWrites() bool {
+	if r.table.Lifecycle.Phase != tablecatalog.Staged {
+		return false
+	}
+	owner, err := r.host.o.Catalog.Table(r.table.Lifecycle.Owner)
+	return err == nil && owner.Lifecycle.Phase.IsPaused()
 }
 
 // refresh learns the table's options and all schemas that its rows can have by now.

@@ -53,8 +53,8 @@ type commit struct {
 	changes    []Change
 	added      []*entry
 	removed    map[string]*entry
-	// rewrites is set if the manifests name another place or schema than they should. All are then written anew, and the
-	// earlier snapshots expire.
+	// rewrites is set if the manifests name another place or schema than they should, or the table is incomplete. All are then
+	// written anew, and the earlier snapshots expire.
 	rewrites bool
 	// isCheckpoint and isRoot make the snapshot list every file as added; see [snapshot.asRoot].
 	isCheckpoint, isRoot bool
@@ -69,6 +69,7 @@ func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, po
 	now := max(policy.Now().UnixMilli(), t.metadata.LastUpdatedMs+1)
 	changes = slices.DeleteFunc(slices.Clone(changes), Change.Empty)
 	needsSnapshot := len(changes) > 0 || t.moved() || t.pointer == "" || t.metadata.CurrentSchemaID != int(def.newest().ID)
+	needsSnapshot = needsSnapshot || (def.Incomplete && len(t.metadata.Snapshots) > 1)
 	expires := len(keptSnapshots(t.metadata.Snapshots, now, def, policy)) < len(t.metadata.Snapshots)
 	isCheckpoint := !needsSnapshot && !t.emptied && t.NeedsCheckpoint(def, policy)
 	needsSnapshot = needsSnapshot || isCheckpoint || t.emptied || t.recallsRemovedFiles(now, policy)
@@ -83,7 +84,7 @@ func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, po
 	if err := c.skipLaterVersions(ctx); err != nil {
 		return nil, err
 	}
-	c.rewrites = t.moved() || (t.emptied && !t.continued)
+	c.rewrites = t.moved() || (t.emptied && !t.continued) || def.Incomplete
 	c.grace = policy.Grace
 	if t.needsRevision() {
 		renamed, err := c.reviseSchemas(def)

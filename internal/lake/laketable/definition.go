@@ -23,6 +23,9 @@ type Definition struct {
 	SortBy, BloomFilter []string
 	// Expires is set if the rows of a log table have a retention.
 	Expires bool
+	// Incomplete is set while the table is being filled to replace another. Each commit then expires all earlier versions, so that no
+	// reader can travel to one later.
+	Incomplete bool
 }
 
 func (d Definition) newest() arrowcast.Version { return d.Versions[len(d.Versions)-1] }
