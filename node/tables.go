@@ -148,6 +148,7 @@ func (n *Node) openTableService() {
 	}
 	n.tableService = tableservice.New(options)
 	n.lakes.Connect(n.tablets, n.tableService)
+	n.objectTopics.Connect(n.tableService)
 	n.undo("the table service", func(context.Context) error {
 		n.tableService.Close()
 		return peers.Close()

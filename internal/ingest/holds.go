@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"sync"
 
-	"github.com/tidemark-io/tidemark/internal/topic/topicview"
+	"github.com/tidemark-io/tidemark/internal/table/changelogmap"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -46,11 +47,15 @@ func (h *Holds) OfChangelog(id meta.BucketID) kafkalog.Hold {
 	if !exists || table.Kind != meta.PrimaryKeyTable {
 		return kafkalog.Hold{}
 	}
-	topic, exists := view.Topic(table.Name)
-	if !exists || topicview.ChangelogTable(topic.ID) != table.ID {
+	lifecycle, _ := tablecatalog.LifecycleOf(view, table) // without it, the table is taken for an ordinary one
+	m, hasTopic := changelogmap.Find(view, cmp.Or(lifecycle.Owner, table.Name), table.ID)
+	if !hasTopic {
 		return kafkalog.Hold{}
 	}
-	return h.OfPartition(topic.ID, topicview.PartitionOf(table, id))
+	index := m.IndexOf(id)
+	hold := h.OfPartition(m.Topic(), index)
+	hold.From = max(hold.From-m.Partition(index).Base, 0)
+	return hold
 }
 
 func (h *Holds) readersOf(topic meta.TopicID) []progress {

@@ -162,7 +162,7 @@ func (h *Host) isOpen(ctx context.Context, id meta.TopicID) bool {
 		if t.Partitions[i].Leader < 0 {
 			return false
 		}
-		bucketID := topicview.BucketOf(topicview.TableOf(view, t), int32(i))
+		bucketID := topicview.MapOf(view, t).Partition(int32(i)).Bucket
 		bucket, _ := view.Bucket(bucketID)
 		if s, _ := view.Stream(bucket.Stream); !s.Opened {
 			return false

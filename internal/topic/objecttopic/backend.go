@@ -50,6 +50,7 @@ type backend struct {
 	bucket     meta.BucketID
 	tablet     *tablet.Tablet
 	format     format
+	continued  *continued            // may be nil
 	stream     func() catalog.Stream // as metadata has it now
 	level      func() meta.Level
 	mirror     func() partition.Mirror // may be nil
@@ -77,7 +78,7 @@ func (b *backend) open(o partition.Options) {
 	b.now, b.readFailed, b.appending = o.Now, o.Events.ReadFailed, semaphore.NewWeighted(1)
 	b.mirror = o.Mirror
 	b.delivery.scheduled = o.Config.DeliveryMode == topicconfig.DeliveryScheduled
-	b.log = partition.New(o, b)
+	b.log = b.continued.newLog(o, b)
 	b.unwatch = b.tablet.Watch(b.log.Wake)
 }
 

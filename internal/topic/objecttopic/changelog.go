@@ -69,6 +69,11 @@ func (f *changelogFormat) build(builder *batch.Builder, b arrowbatch.Batch) erro
 		return err
 	}
 	builder.Reset(batch.BuilderOptions{BaseOffset: h.BaseOffset, LeaderEpoch: h.LeaderEpoch})
+	return s.addEvents(builder, rows, b.Changes(), h.BaseOffset, h.Timestamp)
+}
+
+// addEvents adds the changes of one commit, which begin at an offset.
+func (s *changelogSchema) addEvents(builder *batch.Builder, rows arrow.RecordBatch, changes []byte, offset, commitMs int64) error {
 	appendRow := func(dst []byte, row int) []byte {
 		if row < 0 {
 			return append(dst, "null"...)
@@ -76,7 +81,7 @@ func (f *changelogFormat) build(builder *batch.Builder, b arrowbatch.Batch) erro
 		return arrowtext.AppendJSONRow(dst, rows, row)
 	}
 	var key, value []byte
-	changes, source := b.Changes(), s.source(h.Timestamp)
+	source := s.source(commitMs)
 	for row, change := range changes {
 		before, after, op := -1, row, byte('c')
 		switch change {
@@ -97,7 +102,7 @@ func (f *changelogFormat) build(builder *batch.Builder, b arrowbatch.Batch) erro
 		value = appendRow(append(value[:0], `{"before":`...), before)
 		value = appendRow(append(value, `,"after":`...), after)
 		value = append(append(append(value, `,"op":"`...), op, '"'), source...)
-		builder.AddAt(h.BaseOffset+int64(row), h.Timestamp, key, value)
+		builder.AddAt(offset+int64(row), commitMs, key, value)
 	}
 	return nil
 }

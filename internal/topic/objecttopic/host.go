@@ -10,6 +10,7 @@ import (
 	"errors"
 	"iter"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/broker"
@@ -17,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
@@ -55,6 +57,7 @@ type Host struct {
 	cache  *readcache.Cache
 	loop   *reconcile.Loop
 	noWait context.Context
+	tables atomic.Pointer[tableservice.Service] // nil before Connect
 
 	retention sync.Once
 	unnamed   map[meta.TableID]bool // tables that were reported to have no changelog topic; the loop's own
@@ -82,6 +85,9 @@ func Open(o Options) *Host {
 	return h
 }
 
+// Connect gives the host the table service, which depends on it in turn. That reads the changes of tables that rebuilds have replaced.
+func (h *Host) Connect(tables *tableservice.Service) { h.tables.Store(tables) }
+
 // Close ends reads. The tablets stay open.
 func (h *Host) Close(ctx context.Context) error {
 	h.cache.Close()
@@ -106,8 +112,8 @@ func (h *Host) find(id meta.TopicID, index int32, forClient bool) (*partition.Lo
 	case t.Partitions[index].Leader != h.o.Env.NodeID:
 		return nil, broker.ErrNotLeader
 	}
-	if table := topicview.TableOf(view, t); table != nil && view.OpensOnDemand(table.ID) {
-		bucketID := topicview.BucketOf(table, index)
+	bucketID := bucketOf(view, t, index)
+	if view.OpensOnDemand(bucketID.Table) {
 		bucket, exists := view.Bucket(bucketID)
 		if s, _ := view.Stream(bucket.Stream); forClient {
 			_, _ = h.o.Tablet(h.noWait, bucketID) // counts as a use
@@ -117,7 +123,7 @@ func (h *Host) find(id meta.TopicID, index int32, forClient bool) (*partition.Lo
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if l := h.logs[partitionID{id, index}]; l != nil && l.tablet.Err() == nil {
+	if l := h.logs[partitionID{id, index}]; l != nil && l.tablet.Err() == nil && l.bucket == bucketID {
 		if l.topic != t {
 			l.topic = t
 			l.log.SetConfig(t.Config)
@@ -130,6 +136,15 @@ func (h *Host) find(id meta.TopicID, index int32, forClient bool) (*partition.Lo
 	return h.attachLocked(view, t, index)
 }
 
+// bucketOf returns the bucket that a partition shows now, or the zero value if its table is gone.
+func bucketOf(view *meta.State, t *broker.Topic, index int32) meta.BucketID {
+	shown := topicview.MapOf(view, t)
+	if shown.Table == nil {
+		return meta.BucketID{}
+	}
+	return shown.Partition(index).Bucket
+}
+
 func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32) (*partition.Log, error) {
 	o := partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, Config: t.Config, LeaderEpoch: t.Partitions[index].LeaderEpoch,
@@ -138,11 +153,15 @@ func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32) (*pa
 	if h.o.Mirror != nil {
 		o.Mirror = h.o.Mirror(t.Name, t.ID, index)
 	}
-	table := topicview.TableOf(view, t)
-	id := topicview.BucketOf(table, index)
+	shown := topicview.MapOf(view, t)
+	id := shown.Partition(index).Bucket
+	continuation := h.continuation(view, shown, index)
 	bucket, exists := view.Bucket(id)
 	if !exists {
-		return partition.New(o, vacant{o.LeaderEpoch}), nil
+		if continuation != nil {
+			o.LeaderEpoch -= continuation.epoch
+		}
+		return continuation.newLog(o, vacant{o.LeaderEpoch}), nil
 	}
 	opened, err := h.o.Tablet(h.noWait, id)
 	if errors.Is(err, tablet.ErrDataLoss) {
@@ -150,7 +169,7 @@ func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32) (*pa
 	} else if err != nil || int64(opened.LeaderEpoch()) < bucket.LeaderEpoch { // it is opened again in that epoch
 		return nil, broker.ErrNotLeader
 	}
-	b := &backend{bucket: id, tablet: opened, format: recordFormat{}, cache: h.cache, stream: func() catalog.Stream {
+	b := &backend{bucket: id, tablet: opened, format: recordFormat{}, continued: continuation, cache: h.cache, stream: func() catalog.Stream {
 		s, _ := h.o.Meta.View().Stream(bucket.Stream)
 		return s
 	}}
@@ -199,12 +218,13 @@ func (h *Host) logsOf(wanted func(topicconfig.Config) bool) iter.Seq[*partition.
 func (h *Host) prune() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	topics := h.o.Catalog.View(h.o.Meta.View())
+	view := h.o.Meta.View()
+	topics := h.o.Catalog.View(view)
 	for id, l := range h.logs {
 		switch t, exists := topics.ByID(id.topic); {
 		case !exists:
 			_ = l.log.Remove(nil)
-		case l.tablet.Err() != nil || t.Partitions[id.index].Leader != h.o.Env.NodeID:
+		case l.tablet.Err() != nil || t.Partitions[id.index].Leader != h.o.Env.NodeID || l.bucket != bucketOf(view, t, id.index):
 			_ = l.log.Close()
 		default:
 			continue

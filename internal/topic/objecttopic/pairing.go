@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/placement/movestate"
+	"github.com/tidemark-io/tidemark/internal/table/changelogmap"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
@@ -60,7 +61,7 @@ func (h *Host) plan(view *meta.State) (commands []meta.Command) {
 		case topicconfig.StorageChangelog:
 			if table == nil || table.Name != t.Name {
 				commands = append(commands, meta.DeleteTopic{ID: t.ID})
-			} else if total := changelogPartitions(table); count < total {
+			} else if total := changelogmap.OfTopic(view, t.Name, t.ID).Partitions(); count < total {
 				commands = append(commands, meta.CreatePartitions{ID: t.ID, Expected: count, Total: total})
 				if total == meta.MaxPartitions {
 					h.o.Env.Log.Warn("the changelog topic has reached the most partitions of a topic; read the changes of later buckets over Flight", "table", table.Name)
@@ -79,25 +80,12 @@ func (h *Host) plan(view *meta.State) (commands []meta.Command) {
 				continue
 			}
 			commands = append(commands, meta.CreateTopic{
-				ID: topicview.ChangelogID(h.o.Meta.ClusterID(), table.ID, lifecycle.Renames), Name: table.Name, Partitions: changelogPartitions(table),
+				ID: changelogmap.TopicID(h.o.Meta.ClusterID(), table.ID, lifecycle.Renames), Name: table.Name, Partitions: changelogmap.Map{Table: table}.Partitions(),
 				Configs: map[string]string{topicconfig.StorageName: string(topicconfig.StorageChangelog)},
 			})
 		}
 	}
 	return commands
-}
-
-// changelogPartitions returns the size of a table's topic: a partition for each bucket that it ever had, as far as a topic can.
-func changelogPartitions(table *meta.Table) int32 {
-	return int32(min(bucketsEver(table), meta.MaxPartitions))
-}
-
-func bucketsEver(table *meta.Table) int64 {
-	var last meta.PartitionID
-	for p := range table.Partitions() {
-		last = max(last, p.ID)
-	}
-	return int64(last+1) * int64(table.Buckets)
 }
 
 // nameIsFree reports whether the table's changelog can have a topic. It has the table's name, and so the table's ACLs.

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/table/changelogmap"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -22,6 +23,6 @@ func TestAChangelogTopicStopsGrowingAtTheLimitOfATopic(t *testing.T) {
 	for day := range 26 {
 		state, _ = state.Apply(state.Index()+1, meta.Entry{Commands: []meta.Command{meta.CreatePartition{Table: table.ID, Key: fmt.Sprint("day=", day)}}})
 		stored, _ := state.TableByID(table.ID)
-		require.EqualValues(t, min((day+1)*buckets, meta.MaxPartitions), changelogPartitions(stored))
+		require.EqualValues(t, min((day+1)*buckets, meta.MaxPartitions), changelogmap.Map{Table: stored}.Partitions())
 	}
 }

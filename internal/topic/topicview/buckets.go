@@ -1,12 +1,10 @@
 package topicview
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
 	"maps"
-	"strconv"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/table/changelogmap"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -17,49 +15,18 @@ const TablePrefix = "kafka."
 // TableName is the name of an object topic's table.
 func TableName(id meta.TopicID) string { return meta.TopicTableName(id) }
 
-// ChangelogID is the id of the topic that shows a table's changelog. It ends with the table's id, so every node proposes
-// the same topic, and a later table of the same name gets another. So does a table each time that it is renamed.
-func ChangelogID(cluster string, table meta.TableID, renames int) (id meta.TopicID) {
-	if renames > 0 {
-		cluster += "/" + strconv.Itoa(renames)
-	}
-	sum := sha256.Sum256([]byte(cluster))
-	copy(id[:8], sum[:])
-	id[0] &= 0x7f // Kafka's ids never begin with a dash in base64
-	binary.BigEndian.PutUint64(id[8:], uint64(table))
-	return id
-}
-
-// ChangelogTable returns the table that a [ChangelogID] names.
-func ChangelogTable(id meta.TopicID) meta.TableID {
-	return meta.TableID(binary.BigEndian.Uint64(id[8:]))
-}
-
 // TableOf returns the table whose buckets are the topic's partitions, or nil.
-func TableOf(s *meta.State, t *broker.Topic) (table *meta.Table) {
+func TableOf(s *meta.State, t *broker.Topic) *meta.Table { return MapOf(s, t).Table }
+
+// MapOf relates the topic's partitions to the buckets of [TableOf].
+func MapOf(s *meta.State, t *broker.Topic) (m changelogmap.Map) {
 	switch t.Config.Storage {
 	case topicconfig.StorageObject:
-		table, _ = s.Table(TableName(t.ID))
+		m.Table, _ = s.Table(TableName(t.ID))
 	case topicconfig.StorageChangelog:
-		table, _ = s.TableByID(ChangelogTable(t.ID))
+		m = changelogmap.OfTopic(s, t.Name, t.ID)
 	}
-	return table
-}
-
-// BucketOf returns the bucket that is a topic's partition. Those of a partitioned table are numbered in order of creation.
-func BucketOf(table *meta.Table, index int32) meta.BucketID {
-	if table.Partitioned {
-		return meta.BucketID{Table: table.ID, Partition: meta.PartitionID(index / table.Buckets), Bucket: index % table.Buckets}
-	}
-	return meta.BucketID{Table: table.ID, Partition: meta.NoPartition, Bucket: index}
-}
-
-// PartitionOf is the inverse of [BucketOf].
-func PartitionOf(table *meta.Table, id meta.BucketID) int32 {
-	if table.Partitioned {
-		return int32(id.Partition)*table.Buckets + id.Bucket
-	}
-	return id.Bucket
+	return m
 }
 
 // bucketSource is what the leaders of a topic on tablets follow from. It is zero for a disk topic.
@@ -79,16 +46,20 @@ func bucketSourceOf(s *meta.State, t *broker.Topic) bucketSource {
 const vacantEpoch = 1 << 30
 
 // leadByBuckets makes the leader of each bucket the leader and first replica of its partition. Kafka cannot remove a partition, so the
-// coordinator serves an empty one where a table has dropped its own.
+// coordinator serves an empty one where a table has dropped its own, or has fewer than the one that it has replaced.
 func leadByBuckets(s *meta.State, t *broker.Topic) {
-	table := TableOf(s, t)
+	m, c := MapOf(s, t), s.Coordinator()
 	for i := range t.Partitions {
 		p := broker.Partition{Leader: -1}
-		if table != nil {
-			if b, ok := s.Bucket(BucketOf(table, int32(i))); ok {
-				p.Leader, p.LeaderEpoch = b.Node, int32(max(b.LeaderEpoch, 0))
-			} else if c := s.Coordinator(); table.Partitioned && c.Epoch > 0 {
+		if m.Table != nil {
+			shown := m.Partition(int32(i))
+			switch b, exists := s.Bucket(shown.Bucket); {
+			case exists:
+				p.Leader, p.LeaderEpoch = b.Node, m.Epoch+int32(max(b.LeaderEpoch, 0))
+			case c.Epoch > 0 && shown.Dropped:
 				p.Leader, p.LeaderEpoch = c.Node, vacantEpoch+int32(c.Epoch)
+			case c.Epoch > 0 && m.Epoch > 0: // below the epochs of a bucket that may come
+				p.Leader, p.LeaderEpoch = c.Node, m.Epoch-1
 			}
 		}
 		if p.Leader >= 0 {

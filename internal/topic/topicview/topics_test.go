@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/table/changelogmap"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -21,7 +22,7 @@ func TestAChangelogsDefinitionFollowsItsTopicAndNotItsBuckets(t *testing.T) {
 	schema := arrowbatch.EncodeSchema(arrow.NewSchema([]arrow.Field{key}, nil))
 	apply(meta.CreateTable{Name: "t", Buckets: 1, Options: []byte("{}"), Schema: schema})
 	table, _ := state.Table("t")
-	id := ChangelogID("cluster", table.ID, 0)
+	id := changelogmap.TopicID("cluster", table.ID, 0)
 	apply(meta.CreateTopic{Name: "t", ID: id, Partitions: 1, Configs: settings("tidemark.storage=changelog")})
 	c := New(1, nil, nil)
 	topic, _ := state.TopicByID(id)
