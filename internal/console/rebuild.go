@@ -68,9 +68,13 @@ func parseColumns(what, text string) (columns protocol.Schema, err error) {
 	return columns, nil
 }
 
+func removesData(shape protocol.Reshape) bool {
+	return len(shape.Drop) > 0 || shape.Where != "" || shape.Keep != ""
+}
+
 func (r *request) rebuildTable() (any, error) {
 	body, err := r.decodeTableRebuild()
-	if err == nil && len(body.Drop) > 0 {
+	if err == nil && removesData(body.Reshape) {
 		err = r.confirmed()
 	}
 	if err != nil {
@@ -81,7 +85,7 @@ func (r *request) rebuildTable() (any, error) {
 
 func (r *request) rebuildIngestion() (any, error) {
 	body, err := r.decodeRebuild()
-	if err == nil && (len(body.Drop) > 0 || body.AllowLoss) {
+	if err == nil && (removesData(body.Reshape) || body.AllowLoss) {
 		err = r.confirmed()
 	}
 	if err != nil {
@@ -121,7 +125,7 @@ func checkAnswer(check *protocol.RebuildCheck, err error) (any, error) {
 	}
 	return object{
 		"columns": columnsOf(check.Schema.Schema), "options": check.Options, "rows": check.Rows, "bytes": check.Bytes,
-		"reason": check.Reason, "findings": check.Findings, "notes": check.Notes,
+		"reason": check.Reason, "findings": check.Findings, "notes": check.Notes, "left_out": check.LeftOut,
 	}, nil
 }
 

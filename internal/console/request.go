@@ -67,12 +67,14 @@ func (r *request) run(route route) (_ any, err error) {
 	if site := r.http.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
 		return nil, refusal(http.StatusForbidden, "requests from other sites are refused")
 	}
-	rightsName := r.name
+	rightsNames := []string{r.name}
 	if route.traits&namesTable != 0 && r.node != nil {
-		rightsName = r.node.Catalog.RightsName(r.name)
+		rightsNames = r.node.Catalog.RightsNames(r.name)
 	}
-	if err := route.authorize(r.session, rightsName); err != nil {
-		return nil, err
+	for _, name := range rightsNames {
+		if err := route.authorize(r.session, name); err != nil {
+			return nil, err
+		}
 	}
 	if r.node == nil {
 		ready := r.console.status.Readiness()

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -48,8 +49,9 @@ func (r *request) countRows() (any, error) {
 	counts := map[string]int64{}
 	var group errgroup.Group
 	group.SetLimit(4)
+	isUnreadable := func(name string) bool { return !r.session.Allowed(auth.Read, tableResource(name)) }
 	for _, name := range names {
-		if database, _ := protocol.SplitName(name); database == protocol.KafkaDatabase || !r.session.Allowed(auth.Read, tableResource(r.node.Catalog.RightsName(name))) {
+		if database, _ := protocol.SplitName(name); database == protocol.KafkaDatabase || slices.ContainsFunc(r.node.Catalog.RightsNames(name), isUnreadable) {
 			continue
 		}
 		group.Go(func() error {

@@ -77,7 +77,7 @@ func (s *Service) planRebuild(ctx context.Context, body protocol.RebuildIngestio
 	}
 	plan.refill = &rebuild.Refill{
 		Ingestion: d.Name, Settings: encode(settings), AllowLoss: body.AllowLoss,
-		Filters:       (next.Where != "" && next.Where != d.Where) || (d.SoftDeletes && !next.SoftDeletes),
+		Filters:       (next.Where != "" && next.Where != d.Where) || (d.SoftDeletes && !next.SoftDeletes) || body.Keep != "",
 		ChoosesFields: choosesOtherFields(d.IngestionSpec, next.IngestionSpec),
 	}
 	if plan.check, err = s.o.Rebuilds.CheckRefill(ctx, plan.request, plan.refill); err != nil {

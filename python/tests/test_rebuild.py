@@ -29,6 +29,15 @@ class RebuildTest(ServerTest):
         with self.assertRaisesRegex(tidemark.Error, "done already"):
             self.db.cancel_rebuild(self.name)
 
+    def test_leaves_rows_out(self) -> None:
+        self.db.write(self.name, {"person": [1, 2, 2], "page": ["a", "b", "c"]})
+        with self.assertRaisesRegex(tidemark.InvalidError, "empty"):
+            self.db.rebuild_table(self.name, where="")
+        self.assertEqual(self.db.check_rebuild(self.name, where="person != 1").left_out, 1)
+        done = self.db.rebuild_table(self.name, where="person != 1", primary_key="person", keep="first")
+        self.assertEqual(done.left_out, 2)
+        self.assertEqual(self.db.table(self.name).to_arrow().to_pylist(), [{"person": 2, "page": "b"}])
+
     def test_a_zero_is_refused_rather_than_taken_for_the_default(self) -> None:
         self.db.write(self.name, {"id": [1]})
         with self.assertRaisesRegex(tidemark.InvalidError, "at least 5 minutes"):

@@ -43,7 +43,19 @@ type Reshape struct {
 	BucketKey   []string `json:"bucket_key,omitzero"`
 	PartitionBy []string `json:"partition_by,omitzero"`
 	PrimaryKey  []string `json:"primary_key,omitzero"`
+
+	// Where is a filter, as for a read of the old table. Rows that do not match it are left out.
+	Where string `json:"where,omitempty"`
+	// Keep is [KeepFirst] or [KeepLast]: the row that stays of those with the same new primary key. A log's rows are in the order of
+	// their commit times, and others in that of their old primary key. Without Keep, such rows stop the rebuild.
+	Keep string `json:"keep,omitempty"`
 }
+
+// The values of [Reshape.Keep].
+const (
+	KeepFirst = "first"
+	KeepLast  = "last"
+)
 
 // RebuildTable is the body of rebuild_table, which returns a [Rebuild], and of check_rebuild, which returns a [RebuildCheck].
 type RebuildTable struct {
@@ -92,6 +104,8 @@ type Rebuild struct {
 	ExpiresMs int64  `json:"expires_ms,omitempty"`
 	// PausedMs is how long writes had waited when the swap was proposed.
 	PausedMs int64 `json:"paused_ms,omitempty"`
+	// LeftOut is how many rows of the old table Where and Keep have left out, once a rebuild from those rows is done.
+	LeftOut int64 `json:"left_out,omitempty"`
 }
 
 // RebuildCheck is what a rebuild would do with the rows that a table has now.
@@ -99,6 +113,8 @@ type RebuildCheck struct {
 	Schema  Schema  `json:"schema"`
 	Options Options `json:"options"`
 	Rows    int64   `json:"rows"`
+	// LeftOut is how many of the rows Where and Keep leave out.
+	LeftOut int64 `json:"left_out,omitempty"`
 	// Bytes estimates the space that the new table takes in the object store, beside the old one.
 	Bytes int64 `json:"bytes"`
 	// Reason is empty unless the rebuild would stop. It, Findings and Notes are as in [Rebuild].

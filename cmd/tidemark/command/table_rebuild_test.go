@@ -37,3 +37,15 @@ func TestRenameAndSwapMoveRowsBetweenNames(t *testing.T) {
 	s.csv("read b", "n\n1\n")
 	s.csv("read shop.c", "n\n2\n")
 }
+
+func TestRebuildLeavesRowsOutAndSaysHowMany(t *testing.T) {
+	s := newTableShell(t)
+	s.run("write clicks --create --format csv", "person,price\n1,0.5\n2,1.1\n3,7\n2,19.99\n")
+	s.fails("table rebuild clicks --where=", "", 2, "empty")
+	s.fails("table rebuild clicks --keep any", "", 2, "first or last")
+	s.fails("table rebuild clicks --where nobody=1", "", 1, "nobody")
+	const reshape = "table rebuild clicks --where person!=1 --primary-key person --keep last --type price=decimal(9,2)"
+	require.Contains(t, s.run(reshape+" --dry-run", ""), "would leave out 2 rows")
+	require.Contains(t, s.run(reshape, ""), "rebuilt clicks from 4 rows, leaving out 2")
+	s.csv("read clicks", "person,price\n2,19.99\n3,7.00\n")
+}

@@ -18,17 +18,19 @@ import (
 func newRebuild(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rebuild TABLE",
-		Short: "Change a table's key, buckets, partitions or column types while it is in use",
+		Short: "Change a table's key, buckets, partitions or column types, or leave rows out, while it is in use",
 		Long: `Build a new table from the rows of the old one, and swap it in. Readers, writers and ingestions go on meanwhile. Values move from
 the column _rest to the columns that fit them. The rebuild stops, and leaves the table as it was, if a value would change or two rows
 would merge. The command waits; if it is interrupted, the server goes on.
 
-Columns change in the order drop, rename, type, add, and the other flags use their new names. What no flag names stays as it is;
---partition-by '' and --bucket-key '' remove these settings.
+Columns change in the order drop, rename, type, add, and the other flags use their new names. Only --where is about the table as it is
+now, as in 'tidemark read'. What no flag names stays as it is; --partition-by '' and --bucket-key '' remove these settings.
 
 ` + SchemaHelp,
 		Example: `  tidemark table rebuild shop.orders --buckets 16 --type id=int64 --rename cust=customer --dry-run
   tidemark table rebuild shop.orders --primary-key region,id --partition-by region
+  tidemark table rebuild clicks --where 'person != 7 or person is null'
+  tidemark table rebuild signups --primary-key email --keep last
   tidemark table rebuild shop.orders --status`,
 		Args: cli.Exactly("TABLE"),
 	}
@@ -40,6 +42,7 @@ Columns change in the order drop, rename, type, add, and the other flags use the
 	flags.StringSliceVar(&shape.BucketKey, "bucket-key", nil, "rows that agree in these columns share a bucket")
 	flags.StringSliceVar(&shape.PartitionBy, "partition-by", nil, "keep separate buckets for each value of these columns, or each hour(COLUMN), day(COLUMN) or month(COLUMN)")
 	flags.StringSliceVar(&shape.PrimaryKey, "primary-key", nil, "keep one row for each value of these columns")
+	flags.StringVar(&shape.Where, "where", "", "keep only the rows that match this `CONDITION`")
 	for flag, value := range map[string]string{"add": "COLUMNS", "bucket-key": "COLUMN,...", "partition-by": "COLUMN,...", "primary-key": "COLUMN,..."} {
 		cli.NameValue(flags, flag, value)
 	}
@@ -47,6 +50,9 @@ Columns change in the order drop, rename, type, add, and the other flags use the
 	c.PreRunE = func(c *cobra.Command, args []string) (err error) {
 		if flags.Changed("buckets") && shape.Buckets < 1 {
 			return cli.Usagef(c, "--buckets: a table has at least one")
+		}
+		if flags.Changed("where") && shape.Where == "" {
+			return cli.Usagef(c, "--where: the condition is empty")
 		}
 		if shape.Add.Schema, err = parseColumns(c, "add", strings.Join(*add, ",")); err != nil {
 			return err
@@ -69,6 +75,7 @@ type RebuildFlags struct {
 	drop    []string
 	rename  map[string]string
 	types   []string
+	keep    string
 	keepOld time.Duration
 
 	dryRun, noWait, status, cancel bool
@@ -82,12 +89,13 @@ func AddRebuildFlags(c *cobra.Command) *RebuildFlags {
 	flags.StringToStringVar(&r.rename, "rename", nil, "rename a column; if the new name exists, the two become one")
 	flags.Lookup("rename").DefValue = ""
 	flags.StringArrayVar(&r.types, "type", nil, "give a column another type; may be repeated")
+	flags.StringVar(&r.keep, "keep", "", "of rows with the same new primary key, keep the one that was stored first or last, or has the lowest or highest old key")
 	cli.DurationVar(flags, &r.keepOld, "keep-old", 24*time.Hour, "how long the old table can be read after the swap")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "change nothing; say whether the rebuild would stop, and how much space it needs")
 	flags.BoolVar(&r.noWait, "no-wait", false, "return once the rebuild has begun")
 	flags.BoolVar(&r.status, "status", false, "show the latest rebuild instead of starting one")
 	flags.BoolVar(&r.cancel, "cancel", false, "end the running rebuild, and leave the table as it was")
-	for flag, value := range map[string]string{"drop": "COLUMN,...", "rename": "OLD=NEW", "type": "COLUMN=TYPE"} {
+	for flag, value := range map[string]string{"drop": "COLUMN,...", "keep": "first|last", "rename": "OLD=NEW", "type": "COLUMN=TYPE"} {
 		cli.NameValue(flags, flag, value)
 	}
 	return r
@@ -110,6 +118,9 @@ func (r *RebuildFlags) Request(c *cobra.Command, name string, shape protocol.Res
 	if r.keepOld <= 0 {
 		return request, cli.Usagef(c, "--keep-old is at least 5m; 'tidemark table drop' removes the old table sooner")
 	}
+	if c.Flags().Changed("keep") && r.keep != protocol.KeepFirst && r.keep != protocol.KeepLast {
+		return request, cli.Usagef(c, "--keep is first or last, not %q", r.keep)
+	}
 	columns := make([]string, len(r.types))
 	for i, text := range r.types {
 		at := strings.Index(text, "=")
@@ -123,6 +134,7 @@ func (r *RebuildFlags) Request(c *cobra.Command, name string, shape protocol.Res
 	}
 	shape.Drop = r.drop
 	shape.Rename = r.rename
+	shape.Keep = r.keep
 	shape.Types.Schema, err = parseColumns(c, "type", strings.Join(columns, ","))
 	return protocol.RebuildTable{Named: protocol.Named{Name: name}, Reshape: shape, KeepOldMs: max(r.keepOld.Milliseconds(), 1)}, err
 }

@@ -70,7 +70,7 @@ func (c RebuildCall) printState(r *protocol.Rebuild) error {
 	switch r.State {
 	case protocol.RebuildDone:
 		lines = append([]string{
-			fmt.Sprintf("rebuilt %s from %s", name, render.Plural(r.Done, unit)),
+			fmt.Sprintf("rebuilt %s from %s%s", name, render.Plural(r.Done, unit), leavingOut(r.LeftOut)),
 			fmt.Sprintf("The old table can be read as %s until %s.", fclient.ShortName(r.OldTable), time.UnixMilli(r.ExpiresMs).UTC().Format(time.RFC3339)),
 		}, r.Notes...)
 	case protocol.RebuildStopped:
@@ -85,6 +85,13 @@ func (c RebuildCall) printState(r *protocol.Rebuild) error {
 		}
 	}
 	return c.printLines(lines)
+}
+
+func leavingOut(rows int64) string {
+	if rows == 0 {
+		return ""
+	}
+	return ", leaving out " + render.Count(rows)
 }
 
 func withFindings(reason string, findings []string) []string {
@@ -126,6 +133,9 @@ func (c RebuildCall) printCheckText(table *protocol.Table, check *protocol.Rebui
 		return err
 	}
 	lines := []string{"", fmt.Sprintf("The table has %s. The new one needs about %s beside it.", render.Plural(check.Rows, "row"), render.Size(check.Bytes))}
+	if check.LeftOut > 0 && check.Reason == "" {
+		lines = append(lines, fmt.Sprintf("It would leave out %s.", render.Plural(check.LeftOut, "row")))
+	}
 	lines = append(lines, check.Notes...)
 	if check.Reason != "" {
 		return c.printLines(append(lines, withFindings("The rebuild would stop: "+check.Reason, check.Findings)...))

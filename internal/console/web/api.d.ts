@@ -47,9 +47,9 @@ declare namespace API {
   interface Table { name: string; options: TableOptions; schemas: Column[][]; buckets: Bucket[] }
   interface Rebuild {
     table_id: number; ingestion?: string; state: "running" | "done" | "stopped"; started_ms: number; done: number; total: number;
-    reason?: string; findings?: string[]; notes?: string[]; old_table?: string; expires_ms?: number;
+    reason?: string; findings?: string[]; notes?: string[]; old_table?: string; expires_ms?: number; left_out?: number;
   }
-  interface RebuildCheck { columns: Column[]; options: TableOptions; rows: number; bytes: number; reason: string; findings: string[] | null; notes: string[] | null }
+  interface RebuildCheck { columns: Column[]; options: TableOptions; rows: number; left_out: number; bytes: number; reason: string; findings: string[] | null; notes: string[] | null }
   interface Rows { columns: Column[]; rows: (string | null)[][]; from: number; start: number; end: number; more: boolean }
 
   /** `more` says that rows were left out, and `shortened` that a value was cut to 1,000 bytes. */

@@ -106,7 +106,8 @@ func (h *Host) lagRows(ctx context.Context, t *meta.Table) (lake *laketable.Tabl
 
 func (h *Host) describeJob(ctx context.Context, view *meta.State, id meta.TableID) (jobs.Description, error) {
 	t, _ := view.TableByID(id)
-	job := jobs.OfTopics(ctx, t.Name, h.o.Catalog.RightsName(t.Name))
+	rightsNames := h.o.Catalog.RightsNames(t.Name)
+	job := jobs.OfTopics(ctx, t.Name, rightsNames[0], rightsNames[1:]...)
 	job.MayRead = job.MayDescribe // as for [Host.Status]
 	if reason := h.catalogError(view, id); reason != "" {
 		job.Status = jobs.Failing("the external catalog is behind: %s", reason)

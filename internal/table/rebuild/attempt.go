@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -38,6 +39,8 @@ type attempt struct {
 	filler      filler
 	total       atomic.Int64
 	waiting     atomic.Pointer[string]
+	// leftOut is set by the filler's finish.
+	leftOut int64
 
 	// Used by one goroutine at a time.
 	status        status
@@ -112,22 +115,43 @@ func (a *attempt) run(ctx context.Context) (err error) {
 	if err := a.filler.catchUp(ctx); err != nil {
 		return err
 	}
-	if a.staged.Options.Lake { // so that engines find the rows under the name at once
-		a.wait("the new table's lake is being written")
-		if _, err := a.o.Tables.SyncTable(ctx, protocol.OnLake{Named: protocol.Named{Name: a.staged.Name}}); err != nil {
-			return err
-		}
-		a.wait("")
-		if err := a.filler.catchUp(ctx); err != nil {
-			return err
-		}
+	if err := a.fillLake(ctx); err != nil {
+		return err
 	}
 	err = a.swap(ctx)
-	if errors.Is(err, errCount) && a.plan.mayMerge() {
+	if errors.Is(err, errCount) && a.plan.mayMerge() && a.plan.keepRule == "" {
 		if found := a.service.findMerges(ctx, a.old, a.plan); found != nil {
 			return found
 		}
 	}
+	return err
+}
+
+// fillLake brings the staged table's lake so close that the pause has little to add to it.
+func (a *attempt) fillLake(ctx context.Context) error {
+	if !a.staged.Options.Lake {
+		return nil
+	}
+	for range maxPasses {
+		began := time.Now()
+		a.wait("the new table's lake is being written")
+		if err := a.syncLake(ctx); err != nil {
+			return err
+		}
+		a.wait("")
+		took := time.Since(began)
+		if err := a.filler.catchUp(ctx); err != nil || took < shortPass {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *attempt) syncLake(ctx context.Context) error {
+	if !a.staged.Options.Lake {
+		return nil
+	}
+	_, err := a.o.Tables.SyncTable(ctx, protocol.OnLake{Named: protocol.Named{Name: a.staged.Name}})
 	return err
 }
 

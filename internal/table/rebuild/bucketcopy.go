@@ -68,7 +68,7 @@ func (b *bucketCopy) run(ctx context.Context, end int64, saves bool) (err error)
 	} else {
 		err = b.copyLog(ctx, end)
 	}
-	if err != nil || !saves {
+	if err != nil || !saves || b.copier.touched != nil {
 		return err
 	}
 	return b.save(ctx)
@@ -85,19 +85,10 @@ func (b *bucketCopy) advance(ctx context.Context, next int64) error {
 	if b.savedAt.IsZero() {
 		b.savedAt = time.Now()
 	}
-	if time.Since(b.savedAt) < saveInterval {
+	if time.Since(b.savedAt) < saveInterval || b.copier.touched != nil {
 		return nil
 	}
 	return b.save(ctx)
-}
-
-// ticketFor reads the offsets from one up to another.
-func (b *bucketCopy) ticketFor(from, to int64) protocol.Scan {
-	ticket := b.bucket.ticket(b.copier.attempt.old)
-	ticket.Offset = &from
-	ticket.To = &to
-	ticket.Pinned = true
-	return ticket
 }
 
 // eachChunk reads the next chunk while write takes one. begin, unless it is nil, gets the offset of the first batch.
@@ -146,11 +137,13 @@ func (b *bucketCopy) eachChunk(ctx context.Context, ticket protocol.Scan, begin 
 func (b *bucketCopy) copyLog(ctx context.Context, end int64) error {
 	a := b.copier.attempt
 	for b.at.Next < end {
-		err := b.eachChunk(ctx, b.ticketFor(b.at.Next, end), nil, func(c *chunk) error {
+		err := b.eachChunk(ctx, b.bucket.rangeTicket(a.old, b.at.Next, end), nil, func(c *chunk) error {
 			rows := c.rows()
-			if err := b.convertAndWrite(ctx, rows, c.first, c.first); err != nil {
+			leftOut, err := b.convertAndWrite(ctx, b.toRows, rows, c.first)
+			if err != nil {
 				return err
 			}
+			b.addLeftOut(leftOut)
 			b.at.Rows += rows.NumRows()
 			b.copier.rows.Add(rows.NumRows())
 			return b.advance(ctx, c.next)
@@ -167,16 +160,37 @@ func (b *bucketCopy) copyLog(ctx context.Context, end int64) error {
 	return nil
 }
 
-// convertAndWrite stores rows that begin at an offset, under consecutive numbers from first on.
-func (b *bucketCopy) convertAndWrite(ctx context.Context, rows arrow.RecordBatch, offset, first int64) error {
-	parts, err := b.toRows.apply(rows, b.bucket.nameRows(b.copier.attempt.old, rows, offset))
-	for _, part := range parts {
-		if err := b.copier.write(ctx, b.bucket, numberedRows{rows: part, first: first}); err != nil {
-			return err
-		}
-		first += part.NumRows()
+// convertAndWrite stores the rows that match the condition, and returns how many do not. The rows have consecutive numbers from first on,
+// which in a log are their offsets.
+func (b *bucketCopy) convertAndWrite(ctx context.Context, toRows *transform, all arrow.RecordBatch, first int64) (leftOut int64, err error) {
+	a := b.copier.attempt
+	rows, positions, err := a.plan.where.apply(ctx, all)
+	if err != nil {
+		return 0, err
 	}
-	return err
+	parts, err := toRows.apply(rows, nameAt(positions, b.bucket.nameRows(a.old, all, first)))
+	if err != nil {
+		return 0, err
+	}
+	for _, part := range parts {
+		stored := numbered(part, first, positions)
+		positions = positions[part.NumRows():]
+		if a.plan.keepRule != "" && !a.old.Keyed() {
+			if stored, err = b.copier.withoutDuplicates(ctx, b.bucket, stored); err != nil {
+				return 0, err
+			}
+		}
+		if err := b.copier.write(ctx, b.bucket, stored); err != nil {
+			return 0, err
+		}
+	}
+	return all.NumRows() - rows.NumRows(), nil
+}
+
+// addLeftOut counts rows that do not match the condition.
+func (b *bucketCopy) addLeftOut(rows int64) {
+	b.at.LeftOut += rows
+	b.copier.leftOut.Add(rows)
 }
 
 // number reserves the numbers of some rows, and returns the first.
@@ -199,8 +213,8 @@ func (b *bucketCopy) copyKeyed(ctx context.Context, end int64) (err error) {
 	if err != nil || b.at.Next >= end {
 		return err
 	}
-	err = b.eachChunk(ctx, b.ticketFor(b.at.Next, end), nil, func(c *chunk) error {
-		if err := b.applyChanges(ctx, c.rows(), c.changes); err != nil {
+	err = b.eachChunk(ctx, b.bucket.rangeTicket(a.old, b.at.Next, end), nil, func(c *chunk) error {
+		if err := b.applyChanges(ctx, c); err != nil {
 			return err
 		}
 		return b.advance(ctx, c.next)
@@ -222,21 +236,30 @@ func (b *bucketCopy) copyCurrentRows(ctx context.Context) error {
 		if b.version == 0 || offset < b.at.Next {
 			b.at.Next = offset
 		}
+		if b.copier.attempt.plan.where != nil {
+			b.at.ScannedAt = offset
+		}
 		if err := b.save(ctx); err != nil {
 			return err
 		}
 		return b.copyDeletes(ctx, offset)
 	}
-	var copied int64
+	if b.copier.touched != nil {
+		b.copier.touched.addCopy()
+	}
+	var copied, leftOut int64
 	err := b.eachChunk(ctx, ticket, begin, func(c *chunk) error {
 		rows := c.rows()
 		copied += rows.NumRows()
 		b.copier.rows.Add(rows.NumRows())
-		return b.convertAndWrite(ctx, rows, 0, b.number(rows.NumRows()))
+		n, err := b.convertAndWrite(ctx, b.toRows, rows, b.number(rows.NumRows()))
+		leftOut += n
+		return err
 	})
 	if err != nil {
 		return err
 	}
+	b.addLeftOut(leftOut)
 	b.at.Rows = copied
 	b.at.Copied = true
 	return nil
@@ -253,8 +276,13 @@ func (b *bucketCopy) copyDeletes(ctx context.Context, end int64) error {
 	if err != nil || from >= end {
 		return err
 	}
-	return b.eachChunk(ctx, b.ticketFor(from, end), nil, func(c *chunk) error {
+	return b.eachChunk(ctx, b.bucket.rangeTicket(a.old, from, end), nil, func(c *chunk) error {
+		rows := c.rows()
+		_, matching, err := a.plan.where.apply(ctx, rows)
+		if err != nil {
+			return err
+		}
 		isOther := func(row int32) bool { return c.changes[row] != arrowbatch.Delete }
-		return b.writeDeletes(ctx, c.rows(), slices.DeleteFunc(sequence(len(c.changes)), isOther))
+		return b.writeDeletes(ctx, rows, slices.DeleteFunc(matching, isOther))
 	})
 }

@@ -35,8 +35,13 @@ func netChanges(rows arrow.RecordBatch, changes []byte, key []string, keepsKey b
 	return deletes, upserts
 }
 
-func (b *bucketCopy) applyChanges(ctx context.Context, rows arrow.RecordBatch, changes []byte) error {
+func (b *bucketCopy) applyChanges(ctx context.Context, c *chunk) error {
 	a := b.copier.attempt
+	rows, changes, leftOut, err := a.plan.where.applyToChanges(ctx, c.rows(), c.changes, b.at.ScannedAt-c.first)
+	if err != nil {
+		return err
+	}
+	b.addLeftOut(leftOut)
 	deletes, upserts := netChanges(rows, changes, a.old.Options.PrimaryKey, a.plan.keepsKey())
 	if err := b.writeDeletes(ctx, rows, deletes); err != nil || len(upserts) == 0 {
 		return err
@@ -45,7 +50,15 @@ func (b *bucketCopy) applyChanges(ctx context.Context, rows arrow.RecordBatch, c
 	if err != nil {
 		return err
 	}
-	return b.convertAndWrite(ctx, stored, 0, b.number(stored.NumRows()))
+	if b.copier.touched != nil {
+		parts, err := b.toKeys.apply(stored, b.bucket.nameRows(a.old, stored, 0))
+		if err != nil {
+			return err
+		}
+		b.copier.touched.add(parts, a.plan.options.PrimaryKey)
+	}
+	_, err = b.convertAndWrite(ctx, b.toRows, stored, b.number(stored.NumRows()))
+	return err
 }
 
 // writeDeletes deletes the new keys of the old rows at some positions.
@@ -59,9 +72,13 @@ func (b *bucketCopy) writeDeletes(ctx context.Context, rows arrow.RecordBatch, p
 		return err
 	}
 	parts, err := b.toKeys.apply(deleted, b.bucket.nameRows(a.old, deleted, 0))
+	if b.copier.touched != nil {
+		b.copier.touched.add(parts, a.plan.options.PrimaryKey)
+	}
 	for _, keys := range parts {
-		padded := arrowcast.Pad(keys, a.staged.Newest().Schema)
-		if err := b.copier.write(ctx, b.bucket, numberedRows{rows: padded, first: b.number(keys.NumRows()), deletes: true}); err != nil {
+		deletes := numbered(arrowcast.Pad(keys, a.staged.Newest().Schema), b.number(keys.NumRows()), sequence(int(keys.NumRows())))
+		deletes.deletes = true
+		if err := b.copier.write(ctx, b.bucket, deletes); err != nil {
 			return err
 		}
 	}

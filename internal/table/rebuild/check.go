@@ -50,7 +50,7 @@ func (s *Service) CheckRefill(ctx context.Context, body protocol.RebuildTable, r
 		result.Notes = append(result.Notes, "The rebuild can still stop if the table has values that the topic does not give, such as another writer's.")
 		return result, nil
 	}
-	err = s.checkRows(ctx, r, old, p, result.Options)
+	err = s.checkRows(ctx, r, old, p, result)
 	if stop, stops := errors.AsType[*StopError](err); stops {
 		result.Reason = stop.Reason
 		result.Findings = stop.Findings
@@ -81,7 +81,8 @@ func (s *Service) FindRefillMerges(ctx context.Context, body protocol.RebuildTab
 	return ctx.Err()
 }
 
-func (s *Service) checkRows(ctx context.Context, r *record, old *tablecatalog.Table, p *plan, resolved protocol.Options) error {
+// checkRows also counts the rows that are left out.
+func (s *Service) checkRows(ctx context.Context, r *record, old *tablecatalog.Table, p *plan, result *protocol.RebuildCheck) error {
 	release, err := s.takeSlot(ctx)
 	if err != nil {
 		return err
@@ -96,10 +97,17 @@ func (s *Service) checkRows(ctx context.Context, r *record, old *tablecatalog.Ta
 	if err != nil {
 		return err
 	}
-	partitions := newPartitionCount(resolved, s.o.Catalog.MaxBuckets())
+	partitions := newPartitionCount(result.Options, s.o.Catalog.MaxBuckets())
 	var stop *StopError
-	err = s.eachRow(ctx, old, nil, func(rows arrow.RecordBatch, name func(int64) string) error {
-		parts, err := toRows.apply(rows, name)
+	var matching int64
+	err = s.eachRow(ctx, old, nil, func(all arrow.RecordBatch, name func(int64) string) error {
+		rows, positions, err := p.where.apply(ctx, all)
+		if err != nil {
+			return err
+		}
+		matching += rows.NumRows()
+		result.LeftOut += all.NumRows() - rows.NumRows()
+		parts, err := toRows.apply(rows, nameAt(positions, name))
 		if found, stops := errors.AsType[*StopError](err); stops {
 			if stop != nil {
 				found.Findings = append(stop.Findings, found.Findings...)
@@ -122,8 +130,12 @@ func (s *Service) checkRows(ctx context.Context, r *record, old *tablecatalog.Ta
 		return stop
 	case err != nil || !p.mayMerge():
 		return err
+	case p.keepRule == "":
+		return s.findMerges(ctx, old, p)
 	}
-	return s.findMerges(ctx, old, p)
+	keys, err := s.countNewKeys(ctx, old, p)
+	result.LeftOut += max(matching-keys, 0)
+	return err
 }
 
 // partitionCount finds out whether rows need more partitions than a table can have.

@@ -33,8 +33,13 @@ type copier struct {
 	buckets map[meta.BucketID]*bucketCopy
 	// rows is the sum of the positions' rows, and of those of unfinished scans.
 	rows atomic.Int64
+	// leftOut is the sum of the positions' rows that do not match the condition.
+	leftOut atomic.Int64
 	// chunkBytes is how much of one bucket is written at once in the current pass.
 	chunkBytes int64
+	// If duplicates are left out, a pass over a primary-key table has touched, and one over a log may have chosen.
+	touched *touchedKeys
+	chosen  *chosenRows
 }
 
 func newCopier(a *attempt) (*copier, error) {
@@ -46,6 +51,7 @@ func newCopier(a *attempt) (*copier, error) {
 			return nil, err
 		}
 		c.rows.Add(at.Rows)
+		c.leftOut.Add(at.LeftOut)
 	}
 	return c, nil
 }
@@ -61,7 +67,11 @@ func (c *copier) catchUp(ctx context.Context) error {
 	a.total.Store(total)
 	for range maxPasses {
 		began := time.Now()
+		beganMs := a.o.Now().UnixMilli()
 		ends, err := a.ends(ctx)
+		if err == nil && a.plan.keepRule != "" && !a.old.Keyed() {
+			err = c.endAtOneTime(ctx, ends, beganMs)
+		}
 		if err == nil {
 			err = c.pass(ctx, ends, true)
 		}
@@ -103,6 +113,17 @@ func (c *copier) pass(ctx context.Context, ends map[bucket]int64, saves bool) er
 			behind = append(behind, copying)
 		}
 	}
+	switch {
+	case c.attempt.plan.keepRule == "":
+		return c.copyBuckets(ctx, behind, ends, saves)
+	case c.attempt.old.Keyed():
+		return c.passOverKeys(ctx, behind, ends, saves)
+	}
+	return c.passOverLog(ctx, behind, ends, saves)
+}
+
+// copyBuckets runs the copies of the buckets that are behind their ends.
+func (c *copier) copyBuckets(ctx context.Context, behind []*bucketCopy, ends map[bucket]int64, saves bool) error {
 	const copies = 4 // one chunk is read while another is held as read, joined and routed
 	c.chunkBytes = c.attempt.service.slotBytes() / copies / int64(max(min(len(behind), concurrentBuckets), 1))
 
@@ -160,13 +181,19 @@ func (c *copier) finish(ctx context.Context, sealed *sealedTable, _ *tablecatalo
 		return err
 	}
 	// A log may have more, if retention removed rows after they were copied and before their position was saved.
-	want := c.rows.Load()
+	had := c.rows.Load()
 	if a.old.Keyed() {
-		want = sealed.rows
+		had = sealed.rows
 	}
-	if got < want || (got > want && a.old.Keyed()) {
+	want := had - c.leftOut.Load()
+	least := want
+	if a.plan.keepRule != "" { // the number of different keys is not known
+		least = min(want, 1)
+	}
+	if got < least || (got > want && a.old.Keyed()) {
 		return fmt.Errorf("%w: %d instead of %d", errCount, got, want)
 	}
+	a.leftOut = max(had-got, 0)
 	return nil
 }
 

@@ -42,6 +42,9 @@ func (a *attempt) followColumns(ctx context.Context, from, to arrowcast.Version)
 		return fmt.Errorf("%w: a column was dropped or renamed", errRestart)
 	}
 	p, err := newPlan(a.record.Shape, to.Schema, a.old.Options)
+	if err == nil && p.where.changesMeaning(from.Schema, to.Schema) {
+		return fmt.Errorf("%w: a column of the condition has another type", errRestart)
+	}
 	if err == nil {
 		_, err = p.newTransform(to.Schema, p.schema)
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -29,8 +30,10 @@ const (
 // table authorizes operations on a table before it looks the name up.
 func (s *Service) table(ctx context.Context, name string, operations ...auth.Operation) (*tablecatalog.Table, error) {
 	for _, operation := range operations {
-		if err := auth.Authorize(ctx, operation, auth.Topic(s.o.Catalog.RightsName(protocol.FullName(name)))); err != nil {
-			return nil, err
+		for _, rightsName := range s.o.Catalog.RightsNames(protocol.FullName(name)) {
+			if err := auth.Authorize(ctx, operation, auth.Topic(rightsName)); err != nil {
+				return nil, err
+			}
 		}
 	}
 	if err := s.catchUp(ctx); err != nil {
@@ -108,8 +111,17 @@ func (s *Service) prepare(ctx context.Context, body protocol.RebuildTable, refil
 	switch {
 	case old.Lifecycle.Owner != "":
 		return nil, nil, invalid("table %q belongs to a rebuild of %q, and cannot be rebuilt itself", old.Name, old.Lifecycle.Owner)
+	case (r.Shape.Where != "" || r.Shape.Keep != "") && s.o.Meta.View().Level() < meta.LevelRelease060: // an older node would ignore them
+		return nil, nil, fmt.Errorf("%w: where and keep need every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
+	case r.Shape.Where != "" && refill != nil:
+		return nil, nil, invalid("the rebuild of an ingestion selects records by the ingestion's setting where, not rows of the table")
 	case r.KeepOldMs < minKeepOld.Milliseconds():
 		return nil, nil, invalid("the old table is kept for at least 5 minutes, so that writers can learn which of their batches it has")
+	}
+	if r.Shape.Where != "" {
+		if r.Shape.Where, err = filter.FixTime(r.Shape.Where, s.o.Now()); err != nil {
+			return nil, nil, invalid("%v", err)
+		}
 	}
 	return old, r, s.checkOldName(r)
 }
@@ -127,6 +139,9 @@ func (s *Service) checkOldName(r *record) error {
 func (s *Service) stage(change *tablecatalog.Change, r *record, old *tablecatalog.Table) (*plan, error) {
 	p, err := newPlan(r.Shape, old.Newest().Schema, old.Options)
 	if err != nil {
+		return nil, err
+	}
+	if err := checkKeep(r.Shape.Keep, p.options, r.Refill != nil); err != nil {
 		return nil, err
 	}
 	if r.Refill == nil {
@@ -167,13 +182,13 @@ func (s *Service) Describe(ctx context.Context, body protocol.OnRebuild) (*proto
 	if err != nil {
 		return nil, err
 	}
-	return s.describe(ctx, s.o.Catalog.RightsName(t.Name), r)
+	return s.describe(ctx, t.Name, r)
 }
 
-func (s *Service) describe(ctx context.Context, rightsName string, r *record) (*protocol.Rebuild, error) {
+func (s *Service) describe(ctx context.Context, table string, r *record) (*protocol.Rebuild, error) {
 	result := &protocol.Rebuild{
 		Name: r.Name, TableID: uint64(r.Table), State: r.State, StartedMs: r.StartedMs, Done: r.Rows, Total: r.Rows,
-		Reason: r.Reason, Findings: r.Findings, Notes: r.Notes, ExpiresMs: r.ExpiresMs, PausedMs: r.PausedMs,
+		Reason: r.Reason, Findings: r.Findings, Notes: r.Notes, ExpiresMs: r.ExpiresMs, PausedMs: r.PausedMs, LeftOut: r.LeftOut,
 	}
 	if r.Refill != nil {
 		result.Ingestion = r.Refill.Ingestion
@@ -190,7 +205,8 @@ func (s *Service) describe(ctx context.Context, rightsName string, r *record) (*
 		result.Total = now.Total
 		result.Reason = now.Waiting
 	}
-	if result.Reason != "" && !auth.Allowed(ctx, auth.Read, auth.Topic(rightsName)) {
+	isUnreadable := func(name string) bool { return !auth.Allowed(ctx, auth.Read, auth.Topic(name)) }
+	if result.Reason != "" && slices.ContainsFunc(s.o.Catalog.RightsNames(table), isUnreadable) {
 		result.Reason = "(shown to those who may read the table)"
 		result.Findings = nil
 	}

@@ -13,12 +13,19 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 )
 
-const mergeReason = "rows have the same new primary key, and would merge"
+const (
+	mergeFault  = "rows have the same new primary key, and would merge"
+	mergeReason = mergeFault + "; --keep first or --keep last chooses among them"
+)
 
 // newKey is the new primary key of one row.
 type newKey struct {
 	encoded []byte // valid during the call
 	hash    uint64
+	// position is that of the row in the batch that was read.
+	position int32
+	// oldKey returns the row's encoded old primary key, which is valid during the call.
+	oldKey func() []byte
 	// describe returns the key's values, and which old row has them.
 	describe func() (key, row string)
 }
@@ -64,7 +71,7 @@ func (s *Service) findRefillMerges(ctx context.Context, t *tablecatalog.Table, p
 	if !stops || stop.Reason != mergeReason {
 		return nil
 	}
-	stop.Reason += "; --allow-loss merges them"
+	stop.Reason = mergeFault + "; --allow-loss merges them"
 	return stop
 }
 
@@ -100,27 +107,62 @@ func (s *Service) nameMerges(ctx context.Context, t *tablecatalog.Table, p *plan
 	return findings, err
 }
 
+// eachNewKey visits the rows of a table that match the plan's condition.
 func (s *Service) eachNewKey(ctx context.Context, t *tablecatalog.Table, p *plan, visit func(newKey)) error {
-	toKeys, err := p.newKeyTransform(t.Newest().Schema, p.schema)
+	keys, err := p.newKeyReader(t, p.schema)
 	if err != nil {
 		return err
 	}
-	columns := slices.Concat(toKeys.inputNames(), t.Options.PrimaryKey)
-	slices.Sort(columns)
-	return s.eachRow(ctx, t, slices.Compact(columns), func(rows arrow.RecordBatch, name func(int64) string) error {
-		parts, err := toKeys.apply(rows, name)
-		var before int64
-		for _, part := range parts {
-			var row int64
-			key := newKey{describe: func() (string, string) { return describeKey(part, p.options.PrimaryKey, row), name(before + row) }}
-			keys := rowcodec.NewKeys(part, p.options.PrimaryKey)
-			for ; row < part.NumRows(); row++ {
-				key.encoded = keys.Append(key.encoded[:0], int(row))
-				key.hash = xxhash.Sum64(key.encoded)
-				visit(key)
-			}
-			before += row
-		}
-		return err
+	return s.eachRow(ctx, t, keys.columns, func(rows arrow.RecordBatch, name func(int64) string) error {
+		return keys.each(ctx, rows, name, visit)
 	})
+}
+
+// keyReader finds the new primary keys of old rows. It is not safe for concurrent use.
+type keyReader struct {
+	plan   *plan
+	oldKey []string
+	toKeys *transform
+	// columns are the old ones that it needs.
+	columns []string
+}
+
+func (p *plan) newKeyReader(old *tablecatalog.Table, to *arrow.Schema) (*keyReader, error) {
+	toKeys, err := p.newKeyTransform(old.Newest().Schema, to)
+	if err != nil {
+		return nil, err
+	}
+	columns := slices.Concat(toKeys.inputNames(), old.Options.PrimaryKey, p.where.columns())
+	slices.Sort(columns)
+	return &keyReader{plan: p, oldKey: old.Options.PrimaryKey, toKeys: toKeys, columns: slices.Compact(columns)}, nil
+}
+
+// each visits the rows that match the plan's condition.
+func (r *keyReader) each(ctx context.Context, all arrow.RecordBatch, name func(int64) string, visit func(newKey)) error {
+	rows, positions, err := r.plan.where.apply(ctx, all)
+	if err != nil {
+		return err
+	}
+	parts, err := r.toKeys.apply(rows, nameAt(positions, name))
+	newNames := r.plan.options.PrimaryKey
+	oldKeys := rowcodec.NewKeys(all, r.oldKey)
+	var key newKey
+	var encodedOld []byte
+	key.oldKey = func() []byte {
+		encodedOld = oldKeys.Append(encodedOld[:0], int(key.position))
+		return encodedOld
+	}
+	for _, part := range parts {
+		var row int64
+		key.describe = func() (string, string) { return describeKey(part, newNames, row), name(int64(key.position)) }
+		keys := rowcodec.NewKeys(part, newNames)
+		for ; row < part.NumRows(); row++ {
+			key.encoded = keys.Append(key.encoded[:0], int(row))
+			key.hash = xxhash.Sum64(key.encoded)
+			key.position = positions[row]
+			visit(key)
+		}
+		positions = positions[row:]
+	}
+	return err
 }

@@ -35,6 +35,9 @@ func (s *Service) checkPlan(ctx context.Context, r *record, old *tablecatalog.Ta
 	}
 	planned := Plan{Table: old, Shape: r.Shape, Refill: r.Refill, Schema: p.schema, Options: options}
 	notes := s.refillNotes(old, r.Refill)
+	if old.Keyed() && !s.o.Catalog.KeepsChangelogTopics() {
+		notes = append(notes, "Until every node runs release 0.6.0, a rebuild creates the changelog topic anew. Restart its consumers from the beginning.")
+	}
 	for _, jobs := range []PlanChecker{s.captures, s.ingestions} {
 		if jobs == nil {
 			continue

@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -33,6 +34,10 @@ func bucketsOf(t *tablecatalog.Table) iter.Seq[bucket] {
 	}
 }
 
+func compareBuckets(a, b bucket) int {
+	return cmp.Or(cmp.Compare(a.id.Partition, b.id.Partition), cmp.Compare(a.id.Bucket, b.id.Bucket))
+}
+
 func (b bucket) String() string {
 	if b.partition == "" {
 		return fmt.Sprintf("bucket %d", b.id.Bucket)
@@ -45,6 +50,20 @@ func (b bucket) ticket(t *tablecatalog.Table) protocol.Scan {
 	return protocol.Scan{
 		Op: protocol.OpScan, Bucket: tableservice.WireBucket(b.id), SchemaID: new(t.Newest().ID), MaxBytes: -1, Forward: true, Merge: true,
 	}
+}
+
+// rangeTicket reads the offsets from one up to another.
+func (b bucket) rangeTicket(t *tablecatalog.Table, from, to int64) protocol.Scan {
+	ticket := b.ticket(t)
+	ticket.Offset = &from
+	ticket.To = &to
+	ticket.Pinned = true
+	return ticket
+}
+
+// nameAt returns how to name the rows that were taken from some positions of others.
+func nameAt(positions []int32, name func(int64) string) func(int64) string {
+	return func(row int64) string { return name(int64(positions[row])) }
 }
 
 // nameRows returns how to name the rows that begin at an offset for a user: by key if the table has one.

@@ -417,8 +417,33 @@ func TestNoOtherNameShowsRowsToThoseWhoMayNotReadTheTable(t *testing.T) {
 		_, err = r.tables.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: "u"})
 		require.NoError(t, err)
 		isDenied(r.tables.Count(r.as("default.u", auth.Read), "t__old_1", protocol.Selection{}))
-		_, err = r.tables.Count(noReader, "t__old_1", protocol.Selection{})
+		isDenied(r.tables.Count(noReader, "t__old_1", protocol.Selection{}))
+		_, err = r.tables.Count(r.as("default.other", auth.Read), "t__old_1", protocol.Selection{})
 		require.NoError(t, err)
+	})
+}
+
+func TestPublishingATableDoesNotPublishItsOldTable(t *testing.T) {
+	run(t, "id int32, ssn string", keyedBy("id"), func(t *testing.T, r *rig) {
+		r.write("id int32, ssn string", `[1,"secret"]`)
+		old := r.rebuild(protocol.Reshape{Drop: []string{"ssn"}}).OldTable
+		_, err := r.node.Catalog.Create(r.ctx, "public", arrowtest.Schema("id int32"), keyedBy("id"))
+		require.NoError(t, err)
+		require.NoError(t, r.tables.SwapTables(r.ctx, protocol.RenameTable{Named: tableT, To: "public"}))
+
+		analyst := r.as("default.t", auth.All)
+		listed, err := r.tables.ListTables(analyst, protocol.ListTables{})
+		require.NoError(t, err)
+		require.Equal(t, []string{"default.public"}, listed.Names)
+		_, err = r.tables.Count(analyst, old, protocol.Selection{})
+		require.Equal(t, tableservice.Denied, tableservice.KindOf(err), err)
+		err = r.tables.Scan(analyst, protocol.Scan{Op: protocol.OpScan, Bucket: protocol.Bucket{Table: 1}}, nil)
+		require.Equal(t, tableservice.Denied, tableservice.KindOf(err), err)
+
+		require.Equal(t, []string{`[1,"secret"]`}, r.lines(old))
+		r.node.Jump(25 * time.Hour)
+		r.pass(2 * time.Minute)
+		require.Equal(t, []string{"default.public", "default.t"}, r.node.Catalog.Names(""))
 	})
 }
 

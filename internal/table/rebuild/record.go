@@ -47,6 +47,7 @@ type record struct {
 	Findings []string `json:"findings,omitempty"`
 	// These are set by the swap.
 	Rows      int64 `json:"rows,omitempty"`
+	LeftOut   int64 `json:"left_out,omitempty"`
 	PausedMs  int64 `json:"paused_ms,omitempty"`
 	ExpiresMs int64 `json:"expires_ms,omitempty"`
 
@@ -56,14 +57,8 @@ type record struct {
 func recordKey(id meta.TableID) string { return fmt.Sprint(recordPrefix, id) }
 
 func (r *record) statusKey() string  { return tablecatalog.SourceKey(r.Source) }
-func (r *record) stagedName() string { return derivedName(r.Name, "new", r.Table) }
-func (r *record) oldName() string    { return derivedName(r.Name, "old", r.Table) }
-
-func derivedName(name, role string, id meta.TableID) string {
-	const maxStemBytes = 90
-	database, table := protocol.SplitName(name)
-	return fmt.Sprintf("%s.%s__%s_%d", database, table[:min(len(table), maxStemBytes)], role, id)
-}
+func (r *record) stagedName() string { return tablecatalog.StagedName(r.Name, r.Table) }
+func (r *record) oldName() string    { return tablecatalog.RetiredName(r.Name, r.Table) }
 
 // hasRequestOf reports whether two rebuilds were asked for in the same words.
 func (r *record) hasRequestOf(other *record) bool {
@@ -81,6 +76,9 @@ func (r *record) expect() *tablecatalog.Change {
 func (r *record) edited(edit func(*record)) *tablecatalog.Change {
 	next := *r
 	edit(&next)
+	if next.State != protocol.RebuildRunning { // it may name the person whose rows were to be erased
+		next.Shape.Where = ""
+	}
 	change := r.expect()
 	change.Command.Put = []meta.PutKv{{Key: recordKey(r.Table), Value: encode(next)}}
 	if next.State != protocol.RebuildRunning {
@@ -132,6 +130,12 @@ type position struct {
 	Rows int64 `json:"rows,omitempty"`
 	// Copied is set once that includes the current rows of a primary-key bucket. Next is no later than any scan of them.
 	Copied bool `json:"copied,omitempty"`
+	// LeftOut counts the rows that do not match the condition: in a log those among Rows, and otherwise the current ones as of
+	// Next, or of ScannedAt if that is later.
+	LeftOut   int64 `json:"left_out,omitempty"`
+	ScannedAt int64 `json:"scanned_at,omitempty"`
+	// Settled is where a log's bucket ended in the last pass that was completed, if duplicates are left out.
+	Settled int64 `json:"settled,omitempty"`
 }
 
 func positionsOf(old meta.TableID) string { return fmt.Sprintf("%s%d/", positionPrefix, old) }

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -23,6 +24,11 @@ type plan struct {
 	inputs map[string][]string
 	// oldKey is the old primary key, with the new names.
 	oldKey []string
+	// retypesKey is set if a column of the new key gets a type in which two of its values may be one, as 1.5 and 1.50 are.
+	retypesKey bool
+	where      *rowFilter
+	// keepRule is that of the reshape if rows can have the same new key, and otherwise empty.
+	keepRule string
 }
 
 // newPlan checks the names in a reshape. The catalog checks the result.
@@ -44,14 +50,25 @@ func newPlan(shape protocol.Reshape, old *arrow.Schema, options protocol.Options
 			return nil, invalid("column %q is part of the %s; to drop it, give the table another %[2]s too", name, use)
 		}
 	}
+	if p.where, err = newRowFilter(shape.Where, old); err != nil {
+		return nil, err
+	}
 	for i := range fields {
 		isKey := slices.Contains(p.options.PrimaryKey, fields[i].Name)
+		for _, name := range p.inputs[fields[i].Name] {
+			former := old.Field(old.FieldIndices(name)[0]).Type
+			mayEqual := !arrow.IsInteger(former.ID()) && !rowcodec.IsText(fields[i].Type) && !arrow.TypeEqual(former, fields[i].Type)
+			p.retypesKey = p.retypesKey || (isKey && mayEqual)
+		}
 		fields[i].Nullable = fields[i].Nullable && !isKey
 		if isKey && arrowcast.IsInferred(fields[i], false) { // an ingestion could not widen it in place
 			fields[i] = arrowcast.WithInferred(fields[i], false)
 		}
 	}
 	p.schema = arrow.NewSchema(fields, nil)
+	if p.mayMerge() {
+		p.keepRule = shape.Keep
+	}
 	return p, nil
 }
 
@@ -186,11 +203,14 @@ func keptColumns(names []string, shape protocol.Reshape) (kept []string) {
 
 // keepsKey reports whether the new primary key has the columns of the old one and no others.
 func (p *plan) keepsKey() bool {
-	return !p.mayMerge() && len(p.oldKey) == len(p.options.PrimaryKey)
+	return !p.lacksOldKey() && len(p.oldKey) == len(p.options.PrimaryKey)
 }
 
-// mayMerge reports whether two rows can have the same new primary key. Conversions are exact, so they never make two keys one.
-func (p *plan) mayMerge() bool {
+// mayMerge reports whether two rows can have the same new primary key.
+func (p *plan) mayMerge() bool { return p.lacksOldKey() || p.retypesKey }
+
+// lacksOldKey reports whether there is a new primary key that does not contain an old one.
+func (p *plan) lacksOldKey() bool {
 	isLeftOut := func(name string) bool { return !slices.Contains(p.options.PrimaryKey, name) }
 	return len(p.options.PrimaryKey) > 0 && (len(p.oldKey) == 0 || slices.ContainsFunc(p.oldKey, isLeftOut))
 }
@@ -202,6 +222,24 @@ func (p *plan) checkCopyable() error {
 		return invalid("a table keeps having a primary key, since a log could not follow its updates and deletes")
 	case p.options.VersionedDeletes && !p.keepsKey():
 		return invalid("a table with versioned deletes keeps the columns of its primary key, since it remembers its deletes only by those")
+	}
+	return nil
+}
+
+// checkKeep refuses a rule for duplicates that the new table, or the ingestion that fills it, cannot apply.
+func checkKeep(keep string, options protocol.Options, isRefill bool) error {
+	keptByWrites := protocol.KeepLast
+	if options.Merge == protocol.MergeFirst {
+		keptByWrites = protocol.KeepFirst
+	}
+	switch {
+	case keep == "":
+	case keep != protocol.KeepFirst && keep != protocol.KeepLast:
+		return invalid("keep is first or last, not %.100q", keep)
+	case len(options.PrimaryKey) == 0:
+		return invalid("keep chooses among rows with the same primary key, and the new table has none")
+	case isRefill && (keep != keptByWrites || options.VersionColumn != "" || len(options.Aggregates) > 0):
+		return invalid("records with the same key merge by the table's rule, which is not to keep the %s; use 'tidemark table rebuild'", keep)
 	}
 	return nil
 }
@@ -221,6 +259,13 @@ func (p *plan) notes(old protocol.Options) (notes []string) {
 	}
 	if len(p.options.PrimaryKey) == 0 && old.RetentionBytes > 0 {
 		notes = append(notes, "The retention in bytes applies to each new bucket, so one that gets more rows than before loses its oldest.")
+	}
+	notes = append(notes, p.where.notes()...)
+	if p.where != nil {
+		notes = append(notes, "The rows that are left out stay in the old table until that expires, or 'tidemark table purge' erases it.")
+	}
+	if len(old.PrimaryKey) > 0 && (p.where != nil || p.keepRule != "") {
+		notes = append(notes, "Consumers of the changelog get no deletes for the rows that are left out.")
 	}
 	if old.VersionedDeletes {
 		notes = append(notes, "The new table remembers the versions of those deletes that the old changelog still has.")

@@ -34,6 +34,14 @@ type sealedTable struct {
 	sources []arrowbatch.Source
 }
 
+func (s *sealedTable) endsByID() map[meta.BucketID]int64 {
+	ends := make(map[meta.BucketID]int64, len(s.ends))
+	for b, end := range s.ends {
+		ends[b.id] = end
+	}
+	return ends
+}
+
 // swap pauses the writes to the old table, completes the staged one and exchanges them. If that fails, the writes go on.
 func (a *attempt) swap(ctx context.Context) error {
 	if err := a.service.checkOldName(a.record); err != nil {
@@ -80,6 +88,10 @@ func (a *attempt) swapInPause(ctx context.Context, began time.Time) error {
 	if err := a.filler.finish(ctx, sealed, &swap); err != nil {
 		return err
 	}
+	if err := a.syncLake(ctx); err != nil { // its one snapshot so far becomes the first that engines see
+		return err
+	}
+	a.o.Catalog.HandOverChangelog(&swap, old, a.staged, sealed.endsByID())
 	if err := a.commitSwap(ctx, old, &swap, began); err != nil {
 		return err
 	}
@@ -185,6 +197,7 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, swap 
 	done := a.record.edited(func(r *record) {
 		r.State = protocol.RebuildDone
 		r.Rows = a.filler.progress()
+		r.LeftOut = a.leftOut
 		r.PausedMs = time.Since(began).Milliseconds()
 		r.ExpiresMs = nowMs + r.KeepOldMs
 	})

@@ -58,7 +58,7 @@ func (p *plan) newTransform(from, to *arrow.Schema) (*transform, error) {
 
 // conversionRule explains why one type does not convert to another.
 func conversionRule(from, to arrow.DataType) string {
-	const rule = "a rebuild converts between numbers, converts to and from text, and changes the unit of a time"
+	const rule = "a rebuild converts to and from text, between numbers, and between dates and times as long as no zone is lost"
 	if len(arrowcast.Children(from)) > 0 && len(arrowcast.Children(to)) > 0 {
 		return rule + "; a struct keeps its fields and gains only those that take nulls"
 	}

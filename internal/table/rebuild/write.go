@@ -21,17 +21,39 @@ const (
 	attemptShift = 40
 )
 
-// numberedRows have the staged table's schema, and consecutive numbers. A staged bucket keeps the highest number of each old
+// numberedRows have the staged table's schema, and ascending numbers. A staged bucket keeps the highest number of each old
 // bucket, and refuses those up to it.
 type numberedRows struct {
 	rows    arrow.RecordBatch
-	first   int64
+	numbers []int64
 	deletes bool
+}
+
+// numbered gives rows the numbers that lie at some distances from first.
+func numbered(rows arrow.RecordBatch, first int64, distances []int32) numberedRows {
+	numbers := make([]int64, rows.NumRows())
+	for i := range numbers {
+		numbers[i] = first + int64(distances[i])
+	}
+	return numberedRows{rows: rows, numbers: numbers}
+}
+
+// take returns the rows at ascending positions.
+func (n numberedRows) take(positions []int32) (numberedRows, error) {
+	numbers := make([]int64, len(positions))
+	for i, at := range positions {
+		numbers[i] = n.numbers[at]
+	}
+	rows, err := take(n.rows, positions)
+	return numberedRows{rows: rows, numbers: numbers, deletes: n.deletes}, err
 }
 
 // write returns once rows of an old bucket are durable in the staged table. Without a bucket key, the old bucket picks the new one,
 // since a row must always go to the same.
 func (c *copier) write(ctx context.Context, from bucket, all numberedRows) error {
+	if len(all.numbers) == 0 {
+		return nil
+	}
 	a := c.attempt
 	options := a.staged.Options
 	hashed := len(options.BucketKey) > 0
@@ -75,7 +97,7 @@ func (c *copier) writeGroup(ctx context.Context, from bucket, all numberedRows, 
 		case a.old.Keyed() && overlap.Ranges[0].Last>>attemptShift > a.number:
 			return errOtherOwner
 		default:
-			isNew := func(i int) bool { return all.first+int64(g.Positions[i]) > overlap.Ranges[0].Last }
+			isNew := func(i int) bool { return all.numbers[g.Positions[i]] > overlap.Ranges[0].Last }
 			g = slice(g, sort.Search(n, isNew), n)
 		}
 	}
@@ -99,7 +121,7 @@ func (c *copier) send(ctx context.Context, from bucket, all numberedRows, g rout
 		part := slice(g, next, next+int(m.Rows))
 		next += int(m.Rows)
 		numbers := arrowbatch.SourceRange{
-			Partition: int32(from.stream), First: all.first + int64(part.Positions[0]), Last: all.first + int64(part.Positions[m.Rows-1]),
+			Partition: int32(from.stream), First: all.numbers[part.Positions[0]], Last: all.numbers[part.Positions[m.Rows-1]],
 		}
 		batch := tableservice.SourcedBatch{
 			Rows: part.Rows, Source: arrowbatch.Source{ID: a.record.Source, Ranges: []arrowbatch.SourceRange{numbers}}, Verbatim: a.staged.Keyed(),

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/table/changelogmap"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -41,7 +43,7 @@ func (p Phase) IsSealed() bool { return p == Sealed || p == Retired }
 // Lifecycle is stored with a table's options, from [meta.LevelRebuild] on.
 type Lifecycle struct {
 	Phase Phase `json:"phase,omitempty"`
-	// Owner is the name of the table that a staged or retired one belongs to. It has that one's rights and is dropped with it.
+	// Owner is the name of the table that a staged or retired one belongs to. It is dropped with that one; see also [Catalog.RightsNames].
 	Owner string `json:"owner,omitempty"`
 	// Predecessors are the latest tables that this one has replaced, directly or not. The oldest is first.
 	Predecessors []protocol.Predecessor `json:"predecessors,omitempty"`
@@ -67,16 +69,34 @@ func (c *Catalog) CheckRebuilds() error {
 	return nil
 }
 
-// RightsName returns the name whose ACLs apply to the table with a name, which need not exist.
-func (c *Catalog) RightsName(name string) string {
+// StagedName returns the name of the table that is to replace the one with a name and id.
+func StagedName(name string, id meta.TableID) string { return derivedName(name, "new", id) }
+
+// RetiredName returns the name that a table gets once it has been replaced.
+func RetiredName(name string, id meta.TableID) string { return derivedName(name, "old", id) }
+
+func derivedName(name, role string, id meta.TableID) string {
+	const maxStemBytes = 90
+	database, table := protocol.SplitName(name)
+	return fmt.Sprintf("%s.%s__%s_%d", database, table[:min(len(table), maxStemBytes)], role, id)
+}
+
+// RightsNames returns the names whose ACLs must all allow a use of the table with a name, which need not exist. A staged or retired
+// table has the rights of its owner, whose name is the first. If that has been renamed, a retired one also needs those of the name that it had, since it may
+// hold columns and rows that the readers of the new name were never meant to see.
+func (c *Catalog) RightsNames(name string) []string {
 	stored, exists := c.log.View().Table(protocol.FullName(name))
 	if !exists {
-		return name
+		return []string{name}
 	}
-	if t, err := c.ByID(stored.ID); err == nil && t.Lifecycle.Owner != "" {
-		return t.Lifecycle.Owner
+	t, err := c.ByID(stored.ID)
+	if err != nil || t.Lifecycle.Owner == "" {
+		return []string{name}
 	}
-	return name
+	if t.Lifecycle.Phase != Retired || t.Name == RetiredName(t.Lifecycle.Owner, t.ID) {
+		return []string{t.Lifecycle.Owner}
+	}
+	return []string{t.Lifecycle.Owner, strings.TrimSuffix(t.Name, fmt.Sprint("__old_", t.ID))}
 }
 
 // Owned returns the staged and retired tables that belong to a table.
@@ -123,7 +143,7 @@ func (c *Change) SetPhase(t *Table, phase Phase) {
 // Drop removes a table, whatever has become of its columns and options.
 func (c *Change) Drop(t *Table) {
 	c.Command.Drop = append(c.Command.Drop, meta.DropTable{Table: t.ID})
-	c.Command.Delete = append(c.Command.Delete, meta.DeleteKv{Key: optionsKey(t.ID)})
+	c.Command.Delete = append(c.Command.Delete, meta.DeleteKv{Key: optionsKey(t.ID)}, meta.DeleteKv{Key: changelogmap.Key(t.ID)})
 }
 
 // Stage adds to a change the creation of a staged table. Its errors are those of [Catalog.CheckCreate].
@@ -149,6 +169,32 @@ func (c *Catalog) Commit(ctx context.Context, change *Change) error {
 	return err
 }
 
+// KeepsChangelogTopics reports whether every node can serve a changelog topic that has shown another table before.
+func (c *Catalog) KeepsChangelogTopics() bool { return c.log.View().Level() >= meta.LevelRelease060 }
+
+// HandOverChangelog adds to a swap that the changelog topic of a sealed table goes on with the changes of its successor, if both have one.
+// ends has the offsets at which the buckets of the old table end.
+func (c *Catalog) HandOverChangelog(swap *Change, old, successor *Table, ends map[meta.BucketID]int64) {
+	view := c.log.View()
+	m, hasTopic := changelogmap.Find(view, old.Name, old.ID)
+	if hasTopic && successor.Keyed() && c.KeepsChangelogTopics() {
+		swap.Command.Put = append(swap.Command.Put, meta.PutKv{Key: changelogmap.Key(successor.ID), Value: m.HandOver(view, ends)})
+	}
+}
+
+// separateChangelog keeps the offsets of a table that takes another's name apart from those that the consumers of that name have reached.
+func (c *Catalog) separateChangelog(change *Change, t *Table, name string, renames int) {
+	view := c.log.View()
+	other, isTaken := view.Table(name)
+	if !isTaken || !t.Keyed() || !c.KeepsChangelogTopics() {
+		return
+	}
+	if m, hasTopic := changelogmap.Find(view, name, other.ID); hasTopic {
+		value := m.Above(changelogmap.TopicID(c.log.ClusterID(), t.ID, renames))
+		change.Command.Put = append(change.Command.Put, meta.PutKv{Key: changelogmap.Key(t.ID), Value: value})
+	}
+}
+
 // Rename gives tables other names at once, and creates their databases if needed. The tables that they own stay theirs.
 func (c *Catalog) Rename(ctx context.Context, names map[*Table]string) error {
 	if err := c.CheckRebuilds(); err != nil {
@@ -171,6 +217,7 @@ func (c *Catalog) Rename(ctx context.Context, names map[*Table]string) error {
 		lifecycle := t.Lifecycle
 		lifecycle.Renames++
 		change.Set(t, name, lifecycle)
+		c.separateChangelog(&change, t, name, lifecycle.Renames)
 		for _, owned := range c.Owned(t) {
 			lifecycle := owned.Lifecycle
 			lifecycle.Owner = name

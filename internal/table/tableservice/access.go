@@ -78,7 +78,12 @@ func (s *Service) authorize(ctx context.Context, call, name string) error {
 	if call == protocol.ActionCreateDatabase || call == protocol.ActionDropDatabase {
 		return check(ctx, name)
 	}
-	return check(ctx, s.o.Catalog.RightsName(name))
+	for _, rightsName := range s.o.Catalog.RightsNames(name) {
+		if err := check(ctx, rightsName); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // resourceName returns the topic resource of a table: "database.table", or the topic's own name.
@@ -104,7 +109,8 @@ func (s *Service) describable(ctx context.Context, tables []string) []string {
 }
 
 func (s *Service) mayDescribe(ctx context.Context, name string) bool {
-	return auth.Allowed(ctx, auth.Describe, auth.Topic(resourceName(s.o.Catalog.RightsName(name))))
+	isHidden := func(name string) bool { return !auth.Allowed(ctx, auth.Describe, auth.Topic(resourceName(name))) }
+	return !slices.ContainsFunc(s.o.Catalog.RightsNames(name), isHidden)
 }
 
 // authorizeWriter names the usual remedy, since Kafka's refusal names only a right that hardly anyone needs.

@@ -36,7 +36,7 @@ func TestConsole_ATableIsCheckedAndRebuilt(t *testing.T) {
 	c.fillOrders()
 	const status = "GET table/rebuild?name=orders"
 	c.has(status, "", "[rebuild,may.start]", "[null,true]")
-	for _, body := range []string{`{"types":"id"}`, `{"allow_loss":true}`, `{"drop":["cust"]}`, `{"primary_key":["absent"]}`} {
+	for _, body := range []string{`{"types":"id"}`, `{"allow_loss":true}`, `{"drop":["cust"]}`, `{"where":"id > 1"}`, `{"keep":"last"}`, `{"primary_key":["absent"]}`} {
 		c.expect(http.StatusBadRequest, "POST table/rebuild?name=orders", body)
 	}
 
@@ -45,6 +45,8 @@ func TestConsole_ATableIsCheckedAndRebuilt(t *testing.T) {
 	c.expect(http.StatusOK, "POST table/rebuild?name=orders", merging)
 	c.await(status, "[rebuild.state,rebuild.findings.#]", `["stopped",1]`)
 	c.expect(http.StatusConflict, "DELETE table/rebuild?name=orders", "")
+
+	c.has("POST table/rebuild/check?name=orders", `{"primary_key":["cust"],"keep":"last","where":""}`, "[reason,left_out]", `["",1]`)
 
 	const shape = `{"buckets":3,"types":"id int32","rename":{"cust":"customer"},"add":"city string"}`
 	c.expect(http.StatusBadRequest, "POST table/rebuild/check?name=orders", shape) // the records still have the old name

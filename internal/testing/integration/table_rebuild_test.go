@@ -7,10 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/grpc/codes"
 
 	"github.com/tidemark-io/tidemark/tableclient"
@@ -122,38 +119,6 @@ func TestTable_AFollowerIsToldThatTheOffsetsBeginAnew(t *testing.T) {
 		require.True(t, tableclient.IsReplaced(follower.Err()), follower.Err())
 		requireStatus(t, follower.Err(), codes.FailedPrecondition, "offsets begin anew")
 	}
-}
-
-func TestTable_TheChangelogTopicOfARebuiltTableBeginsAnew(t *testing.T) {
-	const topic = "default.t"
-	f := startTables(t)
-	f.create("k int64, v int64", protocol.Options{PrimaryKey: []string{"k"}})
-	f.write("k int64, v int64", "[1,1]")
-	f.write("k int64, v int64", "[1,2]")
-	kafka, err := kgo.NewClient(kgo.SeedBrokers(f.machine.Addr()), kgo.MetadataMinAge(poll))
-	require.NoError(t, err)
-	defer kafka.Close()
-	admin := kadm.NewClient(kafka)
-	var committed kadm.Offsets
-	committed.AddOffset(topic, 0, 3, -1)
-	require.Eventually(t, func() bool { return admin.CommitAllOffsets(f.ctx, "g", committed) == nil }, patience, poll)
-
-	f.rebuild(protocol.Reshape{Rename: map[string]string{"v": "w"}})
-	require.EventuallyWithT(t, func(t *assert.CollectT) {
-		offsets, err := admin.FetchOffsets(f.ctx, "g")
-		require.NoError(t, err)
-		require.Empty(t, offsets)
-	}, patience, poll)
-	consumer, err := kgo.NewClient(kgo.SeedBrokers(f.machine.Addr()), kgo.MetadataMinAge(poll), kgo.ConsumeTopics(topic))
-	require.NoError(t, err)
-	defer consumer.Close()
-	var records []*kgo.Record
-	for len(records) == 0 && f.ctx.Err() == nil {
-		records = consumer.PollFetches(f.ctx).Records()
-	}
-	require.Len(t, records, 1)
-	require.Zero(t, records[0].Offset)
-	require.Contains(t, string(records[0].Value), `"after":{"k":1,"w":2}`)
 }
 
 func TestTable_AWriterStaysWithARenamedTable(t *testing.T) {

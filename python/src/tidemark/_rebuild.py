@@ -13,7 +13,7 @@ from ._options import encode_options
 from ._progress import Progress
 from ._scan import names_of
 
-_CHANGES = {"buckets", "bucket_key", "partition_by", "primary_key", "drop", "rename", "types", "add"}
+_CHANGES = {"buckets", "bucket_key", "partition_by", "primary_key", "drop", "rename", "types", "add", "where", "keep"}
 _CHECK_SECONDS = 86_400.0
 _MAX_POLL_SECONDS = 0.5
 
@@ -31,6 +31,7 @@ class Rebuild:
     notes: list[str]
     old_table: str | None  # the name under which the replaced table can be read
     expires: datetime | None  # until when
+    left_out: int = 0  # rows, by where and keep
 
 
 @dataclass(frozen=True)
@@ -42,6 +43,7 @@ class RebuildCheck:
     reason: str  # empty unless the rebuild would stop
     findings: list[str]
     notes: list[str]
+    left_out: int = 0  # of the rows, by where and keep
 
 
 def request(name: str, changes: dict[str, Any]) -> Document:
@@ -50,6 +52,8 @@ def request(name: str, changes: dict[str, Any]) -> Document:
         raise InvalidError(f"a rebuild cannot change {min(unknown)!r}; it takes {', '.join(sorted(_CHANGES))}")
     if changes.get("buckets") == 0:  # the server would take it for no change
         raise InvalidError("a table has at least one bucket")
+    if changes.get("where") == "":  # likewise
+        raise InvalidError("the condition is empty")
     body = encode_options(changes)
     for key in body.keys() & {"types", "add"}:
         body[key] = encode_schema(pa.schema(body[key]))
@@ -76,13 +80,19 @@ def state_of(document: Document) -> Rebuild:
         notes=document.get("notes", []),
         old_table=document.get("old_table"),
         expires=datetime.fromtimestamp(expires_ms / 1000, UTC) if expires_ms else None,
+        left_out=document.get("left_out", 0),
     )
 
 
 def check(connection: Connection, request: Document) -> RebuildCheck:
     found = connection.action_once("check_rebuild", timeout=_CHECK_SECONDS, **request)
     return RebuildCheck(
-        found["rows"], found["bytes"], found.get("reason", ""), found.get("findings", []), found.get("notes", [])
+        rows=found["rows"],
+        bytes=found["bytes"],
+        reason=found.get("reason", ""),
+        findings=found.get("findings", []),
+        notes=found.get("notes", []),
+        left_out=found.get("left_out", 0),
     )
 
 

@@ -33,6 +33,7 @@ function checkResult(result, readsRows) {
   return [
     result.reason ? notice("error", `The rebuild would stop: ${result.reason}`) : notice("good", verdict), ...lines(result.findings),
     h("p", {}, `The table has ${plural(result.rows, "row")}. The new one needs about ${size(result.bytes)} beside it.`),
+    result.left_out > 0 && !result.reason && notice("warning", `It would leave out ${plural(result.left_out, "row")}.`),
     h("p", "soft", "New columns: ", h("code", {}, visible(result.columns.map((c) => `${c.name} ${c.type}`).join(", ")))), ...lines(result.notes, "soft"),
   ];
 }
@@ -45,15 +46,18 @@ async function rebuildDialog(view, table, refill) {
   const buckets = h("input", { type: "number", min: "1", placeholder: "as now" });
   const primaryKey = input("none", options.primary_key), bucketKey = input("none", options.bucket_key), partitionBy = input("none, or such as day(at)", options.partition_by);
   const rename = input("such as cust=customer"), types = input("such as id int64"), add = input("such as city string"), drop = input("none");
+  const where = input("all, or such as person != 7");
+  const keep = h("select", {}, h("option", { value: "" }, "stop the rebuild"), h("option", { value: "first" }, "keep the first"), h("option", { value: "last" }, "keep the last"));
   const allowLoss = h("input"), typed = h("input", { autocomplete: "off", spellcheck: false });
-  const confirmation = field(`This can lose data. Type ${visible(name)} to confirm`, typed), loses = () => items(drop).length > 0 || allowLoss.checked;
+  const confirmation = field(`This can lose data. Type ${visible(name)} to confirm`, typed);
+  const loses = () => items(drop).length > 0 || where.value.trim() !== "" || keep.value !== "" || allowLoss.checked;
   const confirming = h("div", "stack");
-  drop.oninput = allowLoss.oninput = () => fill(confirming, loses() && confirmation);
+  drop.oninput = where.oninput = keep.oninput = allowLoss.oninput = () => fill(confirming, loses() && confirmation);
   /** A list that was not edited is left out, so that it follows the renames. @param {HTMLInputElement} list */
   const edited = (list) => (list.value === list.defaultValue ? undefined : items(list));
   const body = () => ({
     buckets: optionalNumber(buckets), primary_key: edited(primaryKey), bucket_key: edited(bucketKey), partition_by: edited(partitionBy),
-    rename: renames(rename), types: types.value.trim(), add: add.value.trim(), drop: items(drop),
+    rename: renames(rename), types: types.value.trim(), add: add.value.trim(), drop: items(drop), where: where.value.trim(), keep: keep.value,
     ...(refill && { set: refill.changed(), allow_loss: allowLoss.checked }),
   });
 
@@ -86,6 +90,7 @@ async function rebuildDialog(view, table, refill) {
     h("div", "row", field("Bucket key", bucketKey, "grow"), field("Partitioned by", partitionBy, "grow")),
     h("div", "row", field("Rename columns", rename, "grow"), field("New types", types, "grow")),
     h("div", "row", field("Add columns", add, "grow"), field("Drop columns", drop, "grow")),
+    h("div", "row", !refill && field("Keep only rows where", where, "grow"), field("Duplicates", keep, "grow")),
     ...(refill?.fields ?? []), refill && check("Swap even if the new table lacks rows of the old one", allowLoss), confirming,
     h("div", "row", button("Check", runCheck), h("span", "soft", "Changes nothing.")), result);
   // A result is only true for the inputs that it was asked for.
@@ -105,7 +110,7 @@ function progress(r) {
 function outcome(r) {
   if (r.state === "stopped") return [notice("warning", `The rebuild has stopped, and the table is as it was: ${r.reason}`), ...lines(r.findings)];
   return [
-    h("p", {}, `Rebuilt from ${plural(r.done, r.ingestion ? "record" : "row")}. The old table can be read as `, link("table", r.old_table ?? ""), ` until ${time(r.expires_ms ?? 0)}.`),
+    h("p", {}, `Rebuilt from ${plural(r.done, r.ingestion ? "record" : "row")}${r.left_out ? `, leaving out ${count(r.left_out)}` : ""}. The old table can be read as `, link("table", r.old_table ?? ""), ` until ${time(r.expires_ms ?? 0)}.`),
     ...lines(r.notes, "soft"),
   ];
 }

@@ -1,0 +1,222 @@
+package rebuild
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// leavesOut checks that a dry run and a rebuild count the same rows.
+func (r *rig) leavesOut(shape protocol.Reshape, rows int) *protocol.Rebuild {
+	r.t.Helper()
+	check, err := r.service.Check(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: shape})
+	require.NoError(r.t, err)
+	require.Empty(r.t, check.Reason)
+	require.EqualValues(r.t, rows, check.LeftOut)
+	state := r.rebuild(shape)
+	require.EqualValues(r.t, rows, state.LeftOut)
+	return state
+}
+
+func TestAConditionLeavesRowsOutBeforeTheyAreConverted(t *testing.T) {
+	const schema = "id int32, ssn string, age string"
+	for _, options := range []protocol.Options{{Buckets: 2}, keyedBy("id")} {
+		run(t, schema, options, func(t *testing.T, r *rig) {
+			r.write(schema, `[1,"secret","unknown"] [2,"b","41"] [3,null,"7"] [4,"d","old"]`)
+			shape := protocol.Reshape{Where: "ssn != 'secret' or ssn is null", Drop: []string{"ssn"}, Types: columns("age int32")}
+			check, err := r.service.Check(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: shape})
+			require.NoError(t, err)
+			require.Len(t, check.Findings, 1)
+			require.Regexp(t, `(id=4|offset 3).*"old"`, check.Findings[0])
+			require.NotContains(t, strings.Join(check.Notes, " "), "null")
+
+			shape.Where = "ssn != 'secret' and age != 'old'"
+			state := r.leavesOut(shape, 3)
+			require.Equal(t, "[2,41]", r.rows())
+			require.Contains(t, strings.Join(state.Notes, " "), `rows without a value in "ssn" or "age"`)
+			stored, _ := r.node.Meta.View().Get(recordKey(1))
+			require.NotContains(t, string(stored.Value), "secret")
+		})
+	}
+}
+
+func TestKeysThatAConversionMakesEqualAreDuplicates(t *testing.T) {
+	run(t, "price string, n int32", protocol.Options{PrimaryKey: []string{"price"}}, func(t *testing.T, r *rig) {
+		r.write("price string, n int32", `["1",1] ["1.0",2] ["2",3]`)
+		shape := protocol.Reshape{Types: columns("price int64")}
+		r.stopsWith(shape, `the row with price="1" and the row with price="1.0" both have price=1`)
+		shape.Keep = protocol.KeepLast
+		r.leavesOut(shape, 1)
+		require.Equal(t, "[1,2] [2,3]", r.rows())
+	})
+}
+
+func TestAConditionOrRuleThatCannotApplyIsRefusedAtOnce(t *testing.T) {
+	run(t, "id int64", protocol.Options{}, func(t *testing.T, r *rig) {
+		for want, shape := range map[string]protocol.Reshape{
+			"columns that the table has now": {Rename: map[string]string{"id": "n"}, Where: "n > 1"},
+			"first or last":                  {PrimaryKey: []string{"id"}, Keep: "any"},
+			"the new table has none":         {Keep: protocol.KeepFirst},
+			"":                               {Where: " "},
+		} {
+			_, err := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: shape})
+			require.ErrorContains(t, err, want)
+			require.Equal(t, tableservice.Invalid, tableservice.KindOf(err))
+		}
+		for want, shape := range map[string]protocol.Reshape{
+			"selects records":       {Where: "id > 1"},
+			"not to keep the first": {PrimaryKey: []string{"id"}, Keep: protocol.KeepFirst},
+		} {
+			_, err := r.service.StartRefill(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: shape}, &Refill{})
+			require.ErrorContains(t, err, want)
+		}
+	})
+}
+
+func TestOptionsThatAnOlderNodeWouldIgnoreWaitForTheUpgrade(t *testing.T) {
+	runAt(t, meta.LevelRebuild, "id int64", keyedBy("id"), func(t *testing.T, r *rig) {
+		for _, shape := range []protocol.Reshape{{Where: "id > 1"}, {Keep: protocol.KeepLast}} {
+			_, err := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: shape})
+			require.ErrorIs(t, err, meta.LevelTooLow)
+		}
+		require.Contains(t, strings.Join(r.rebuild(protocol.Reshape{}).Notes, " "), "Restart its consumers")
+	})
+}
+
+func TestAConditionIsNotAppliedToTwoTypesOfAColumn(t *testing.T) {
+	run(t, "n int32", protocol.Options{}, func(t *testing.T, r *rig) {
+		r.write("n int32", "[10] [7]")
+		release := r.holdBack()
+		r.start(protocol.Reshape{Where: "n > '5'"})
+		r.pass(time.Second)
+		r.alter(protocol.Alteration{Widen: columns("n string")})
+		r.write("n string", `["11"]`)
+		release()
+		r.done()
+		require.Equal(t, `["7"]`, r.rows())
+	})
+}
+
+// selectionModel has the rows of the old table: a log's in the order of their writes, and others by id.
+type selectionModel struct {
+	rig     *rig
+	random  *rand.Rand
+	isKeyed bool
+	rows    map[int]modelRow
+	written int
+}
+
+// step writes rows of different zones, since the order within a write is lost among buckets.
+func (m *selectionModel) step() bool {
+	var texts []string
+	deletes := m.isKeyed && m.random.IntN(3) == 0
+	for _, zone := range m.random.Perm(12)[:1+m.random.IntN(3)] {
+		m.written++
+		row := modelRow{id: m.written, zone: zone, n: m.random.IntN(100)}
+		if m.isKeyed {
+			row.id = m.random.IntN(20) - 10
+		}
+		texts = append(texts, fmt.Sprintf("[%d,%d,%d]", row.id, row.zone, row.n))
+		m.rows[row.id] = row
+		if deletes {
+			delete(m.rows, row.id)
+		}
+	}
+	err := m.rig.tryPut(protocol.Put{Path: []string{"t"}, Delete: deletes}, modelColumns, strings.Join(texts, " "))
+	_ = backoff.Sleep(m.rig.ctx, time.Duration(1+m.random.IntN(20))*time.Millisecond)
+	m.rig.node.Jump(time.Millisecond) // so that commit times differ
+	return assert.NoError(m.rig.t, err)
+}
+
+func (m *selectionModel) want(shape protocol.Reshape) (lines []string) {
+	rows := slices.SortedFunc(maps.Values(m.rows), func(a, b modelRow) int { return cmp.Compare(a.id, b.id) })
+	if shape.Keep == protocol.KeepLast {
+		slices.Reverse(rows)
+	}
+	seen := map[int]bool{}
+	for _, row := range rows {
+		if (shape.Where != "" && row.n < 40) || (shape.Keep != "" && seen[row.zone]) {
+			continue
+		}
+		seen[row.zone] = true
+		lines = append(lines, fmt.Sprintf("[%d,%d,%d]", row.id, row.zone, row.n))
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+func TestRowsAreLeftOutExactlyUnderWritesAndInterruptions(t *testing.T) {
+	byID := []string{"id"}
+	layouts := []protocol.Options{{Buckets: 1}, {Buckets: 3, BucketKey: byID}, {Buckets: 2, PartitionBy: []string{"zone"}, BucketKey: byID}, keyedBy("id")}
+	for seed := range uint64(24) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			options := layouts[seed%4]
+			shape := protocol.Reshape{Buckets: 2, Keep: []string{"", protocol.KeepFirst, protocol.KeepLast}[seed/4%3]}
+			if shape.Keep != "" {
+				shape.PrimaryKey = []string{"zone"}
+				shape.BucketKey = []string{}
+			}
+			if shape.Keep == "" || seed/12%2 == 0 {
+				shape.Where = "n >= 40"
+			}
+			run(t, modelColumns, options, func(t *testing.T, r *rig) { checkSelection(t, r, seed, shape) })
+		})
+	}
+}
+
+func checkSelection(t *testing.T, r *rig, seed uint64, shape protocol.Reshape) {
+	m := &selectionModel{rig: r, random: rand.New(rand.NewPCG(seed, 1)), isKeyed: r.table().Keyed(), rows: map[int]modelRow{}}
+	for range 8 {
+		require.True(t, m.step())
+	}
+	r.holdBack()
+	var ends atomic.Bool
+	var writing sync.WaitGroup
+	writing.Go(func() {
+		for !ends.Load() && m.step() {
+		}
+	})
+	r.start(shape)
+	random := rand.New(rand.NewPCG(seed, 2))
+	for range 8 {
+		r.pass(time.Duration(random.IntN(40_000)) * time.Microsecond)
+		r.interrupt()
+	}
+	ends.Store(true)
+	writing.Wait()
+
+	// These writes come after the last pass before the pause.
+	r.hooks.set(func(h *hooks) {
+		h.unsettled = nil
+		h.sealed = func() {
+			for range 3 {
+				if r.table().Lifecycle.Phase == tablecatalog.Copying {
+					m.step()
+				}
+			}
+		}
+	})
+	state := r.done()
+	want := m.want(shape)
+	require.Equal(t, strings.Join(want, " "), r.rows())
+	require.EqualValues(t, len(m.rows)-len(want), state.LeftOut)
+	record, err := loadRecord(r.node.Meta.View(), 1)
+	require.NoError(t, err)
+	require.Zero(t, record.Restarts)
+}
