@@ -147,7 +147,7 @@ func (s *Service) describeJob(ctx context.Context, view *meta.State, id meta.Tab
 		job.Status.State = jobapi.Done
 	case r.State == protocol.RebuildStopped:
 		job.Status.State = jobapi.Stopped
-	case now.Total > 0:
+	case now.Total > now.Done: // the total is an estimate, so reaching it does not show that nothing is left
 		job.Status.Records = new(now.Total - now.Done)
 	}
 	return job, nil
