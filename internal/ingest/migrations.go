@@ -2,12 +2,11 @@ package ingest
 
 import (
 	"context"
-	"encoding/csv"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -81,9 +80,9 @@ func (s *Service) describeMigrations(d *definition, p progress) []protocol.Inges
 				if schema.HasField(m.Added[at]) { // it has the values of newer rows
 					verb = "rebuild"
 				}
-				m.IfRenamed = append(m.IfRenamed, tableCommand(verb, table, "--rename", name+"="+m.Added[at]))
+				m.IfRenamed = append(m.IfRenamed, tableCommand(verb, table, "--rename", cmdline.JoinList(name+"="+m.Added[at])))
 			}
-			m.IfDropped = append(m.IfDropped, tableCommand("alter", table, "--drop", listArgument(name)))
+			m.IfDropped = append(m.IfDropped, tableCommand("alter", table, "--drop", cmdline.JoinList(name)))
 		}
 	}
 	return migrations
@@ -110,23 +109,9 @@ func (s *Service) describeMisfits(d *definition, p progress) (misfits []protocol
 	return misfits
 }
 
-// listArgument returns the value of a flag that takes names in the form of CSV.
-func listArgument(names ...string) string {
-	var text strings.Builder
-	_ = csv.NewWriter(&text).WriteAll([][]string{names}) // a Builder never fails
-	return strings.TrimSuffix(text.String(), "\n")
-}
-
 // tableCommand returns a command line for a POSIX shell.
 func tableCommand(verb string, table *tablecatalog.Table, arguments ...string) string {
-	words := append([]string{"tidemark", "table", verb, table.Name}, arguments...)
-	for i, word := range words {
-		const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.,="
-		if strings.Trim(word, plain) != "" {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(words, " ")
+	return cmdline.Join(append([]string{"tidemark", "table", verb, table.Name}, arguments...)...)
 }
 
 // planKeyChange handles Debezium's events whose key has other fields than the table's, before those can become columns. If a rebuild
@@ -174,7 +159,7 @@ func keyAdvice(table *tablecatalog.Table, fields []string, source []convert.Sour
 	}
 	unknown := slices.DeleteFunc(slices.Clone(fields), schema.HasField)
 	if len(unknown) == 0 {
-		return "the ingestion goes on after `" + tableCommand("rebuild", table, "--primary-key", listArgument(fields...)) + "`"
+		return "the ingestion goes on after `" + tableCommand("rebuild", table, "--primary-key", cmdline.JoinList(fields...)) + "`"
 	}
 	gone := slices.DeleteFunc(slices.Clone(primaryKey), func(name string) bool {
 		return slices.Contains(fields, name) || slices.ContainsFunc(source, func(c convert.SourceColumn) bool { return c.Name == name })
@@ -184,7 +169,7 @@ func keyAdvice(table *tablecatalog.Table, fields []string, source []convert.Sour
 	}
 	var arguments []string
 	for i, name := range gone {
-		arguments = append(arguments, "--rename", name+"="+unknown[i])
+		arguments = append(arguments, "--rename", cmdline.JoinList(name+"="+unknown[i]))
 	}
 	return "if the source has renamed its key, the ingestion goes on after `" + tableCommand("rebuild", table, arguments...) + "`"
 }

@@ -27,7 +27,8 @@ func JoinList(items ...string) string {
 	quoted := make([]string, len(items))
 	for i, item := range items {
 		quoted[i] = item
-		if item == "" || item != trim(item) || strings.ContainsAny(item, Names.separators+quotes) || strings.ContainsAny(item[:1], brackets) {
+		opens := strings.IndexAny(item, quotes+brackets) == 0
+		if item == "" || item != trim(item) || opens || strings.ContainsAny(item, Names.separators+`"`) {
 			quoted[i] = QuoteItem(item)
 		}
 	}
