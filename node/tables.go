@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/capture"
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/schema/registryapi"
 	"github.com/tidemark-io/tidemark/internal/security"
@@ -146,6 +147,7 @@ func (n *Node) openTableService() {
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.Statistics.Dir = filepath.Join(c.DataDir, datadir.StatisticsDir)
 	}
+	options.IsSourceDropped = capture.IsSourceDropped
 	n.tableService = tableservice.New(options)
 	n.lakes.Connect(n.tablets, n.tableService)
 	n.objectTopics.Connect(n.tableService)

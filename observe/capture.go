@@ -23,7 +23,7 @@ func Captures(registry prometheus.Registerer, states func() []CaptureState) {
 	retained := c.family(Gauge, "retained_wal_bytes", "WAL that PostgreSQL keeps for the capture's slot. Absent while the source cannot be asked.", "capture")
 	lag := c.family(Gauge, "lag_seconds", "Age of the last commit that the capture has saved as stored. Up to 20 s is normal.", "capture")
 	failing := c.family(Gauge, "failing", "1 while the capture fails and is retried.", "capture")
-	tables := c.family(Gauge, "tables", "Tables of the capture that are copying, repairing, following, stopped or removed.", "capture", "state")
+	tables := c.family(Gauge, "tables", "Tables of the capture that are copying, repairing, following, stopped, skipped or removed.", "capture", "state")
 	c.register(func(to samples) {
 		for _, s := range states() {
 			if s.RetainedBytes >= 0 {

@@ -57,6 +57,7 @@ func (s *session) align(ctx context.Context, t *table, next *shape) error {
 		}
 	}
 	t.Shape = next
+	t.Seen = nil
 	t.TableID = stored.ID
 	t.SchemaID = stored.Newest().ID
 	return nil

@@ -25,7 +25,7 @@ func orders(changes ...func(*pgsource.Table)) *shape {
 	for _, change := range changes {
 		change(t)
 	}
-	return newShape(t, pgsource.Publication{}, selection{}, nil)
+	return newShape(t, pgsource.Publication{}, selection{}, history{})
 }
 
 func TestOnlyChangesThatMayHideRowsStartARepair(t *testing.T) {
@@ -141,7 +141,7 @@ func TestTablesThatWouldShareANameGetTheirOwn(t *testing.T) {
 }
 
 func TestACommandInAMessageIsSafeToPaste(t *testing.T) {
-	require.Equal(t, "tidemark capture alter shop --text 't.a,public.t.** rm *x*'", alterCommand("shop", "text", []string{"t.a"}, "public.t.'; rm `x`"))
+	require.Equal(t, `tidemark capture alter shop --text 't.a,"public.t.%,'\''; $(x)*"'`, alterCommand("shop", "text", []string{"t.a"}, "public.t.%,'; $(x)\n"))
 }
 
 func FuzzEveryTableGetsAValidName(f *testing.F) {

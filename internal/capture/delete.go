@@ -63,11 +63,40 @@ func (s *Service) remove(ctx context.Context, name string) (*definition, error) 
 	}
 	source, lease := saved.sourceKeys()
 	command := meta.ChangeTables{ExpectKeys: []meta.ExpectedKey{{Key: d.key(), Version: d.stored}, {Key: progressKey(name), Version: version}}}
-	for _, key := range []string{d.key(), progressKey(name), requestsKey(name), statusKey(name), source, lease} {
+	for _, key := range []string{d.key(), progressKey(name), excludedKey(name), requestsKey(name), statusKey(name), source, lease} {
 		command.Delete = append(command.Delete, meta.DeleteKv{Key: key})
 	}
 	command.Delete = append(command.Delete, tableKeys(view, name)...)
 	return d, s.commit(ctx, command)
+}
+
+// leaveFormerSource drops the slot of a former primary that is a standby now, where it would keep all WAL. It warns if the slot may be
+// left. A primary keeps its slot, since the new address may lead to the same server.
+func (s *Service) leaveFormerSource(ctx context.Context, before *definition, from string) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	defer cancel()
+	address, err := s.addressOf(before)
+	if now, parseErr := pgsource.ParseAddress(from, ""); parseErr == nil && now.Host == address.Host && now.Port == address.Port {
+		return nil
+	}
+	if err == nil && dropSlotOfStandby(ctx, address, before.Slot) {
+		return nil
+	}
+	text := fmt.Sprintf("if %s:%d is another server than the new source, it keeps WAL for the capture's slot until you run there: %s",
+		address.Host, address.Port, pgsource.DropSlotSQL(before.Slot))
+	s.o.Log.Warn("the former source of a capture may have its slot", "capture", before.Name, "advice", text)
+	return []string{text}
+}
+
+// dropSlotOfStandby reports whether the server is a standby that no longer has the slot.
+func dropSlotOfStandby(ctx context.Context, address pgsource.Address, slot string) bool {
+	conn, err := pgsource.Connect(ctx, address)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	server, err := conn.Server(ctx)
+	return err == nil && server.IsStandby && conn.DropSlot(ctx, slot) == nil
 }
 
 func tableKeys(view *meta.State, name string) (keys []meta.DeleteKv) {

@@ -1,8 +1,10 @@
 package capture
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -127,8 +129,9 @@ func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, 
 		saved    progress
 		asked    requests
 		reported status
+		excluded excludedTables
 	)
-	for key, value := range map[string]any{progressKey(d.Name): &saved, requestsKey(d.Name): &asked, statusKey(d.Name): &reported} {
+	for key, value := range map[string]any{progressKey(d.Name): &saved, requestsKey(d.Name): &asked, statusKey(d.Name): &reported, excludedKey(d.Name): &excluded} {
 		if _, err := load(view, key, value); err != nil {
 			return nil, err
 		}
@@ -137,7 +140,7 @@ func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, 
 		reported = status{RetainedBytes: -1}
 	}
 	c := &protocol.Capture{
-		CaptureSpec: d.CaptureSpec, Slot: d.Slot, Node: s.owner(view, d.Name), State: protocol.CaptureStarting, Warnings: reported.Warnings,
+		CaptureSpec: d.CaptureSpec, Slot: d.Slot, Node: s.owner(view, d.Name), State: protocol.CaptureStarting, Warnings: append(reported.Warnings, excluded.Warnings...),
 		RetainedBytes: reported.RetainedBytes, Requested: asked.Count, Synced: saved.Synced, Captured: []protocol.CapturedTable{},
 	}
 	switch {
@@ -162,9 +165,32 @@ func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, 
 	}
 	tables, err := loadTables(view, d.Name)
 	for _, t := range tables {
-		c.Captured = append(c.Captured, t.describe())
+		described := t.describe()
+		if described.State == protocol.TableStopped && t.Shape == nil && slices.Contains(d.Skipped, t.Origin) {
+			described.State = protocol.TableSkipped
+		}
+		c.Captured = append(c.Captured, described)
 	}
 	return c, err
+}
+
+// IsSourceDropped reports whether a capture has the table with a name, and its source no longer does.
+func IsSourceDropped(view *meta.State, name string) bool {
+	stored, exists := view.Table(name)
+	if !exists {
+		return false
+	}
+	for key := range view.List(definitionPrefix) {
+		state, _ := view.Get(tablesPrefix(strings.TrimPrefix(key, definitionPrefix)) + name)
+		if !bytes.Contains(state.Value, []byte(`"dropped":true`)) { // decoding each state would slow every listing
+			continue
+		}
+		var t tableState
+		if json.Unmarshal(state.Value, &t) == nil && t.IsRemoved && t.IsDropped && t.live().TableID == stored.ID {
+			return true
+		}
+	}
+	return false
 }
 
 func (t *tableState) describe() protocol.CapturedTable {
@@ -176,7 +202,10 @@ func (t *tableState) describe() protocol.CapturedTable {
 	switch v := t.Verification; {
 	case t.IsRemoved:
 		c.State = protocol.TableRemoved
-		c.Reason = "the source has no such table, or it is no longer selected"
+		c.Reason = "it is no longer selected"
+		if t.IsDropped {
+			c.Reason = "the source has no such table, so SQL does not show it; drop it, or rename it to query its last rows"
+		}
 	case t.Stopped != "":
 		c.State = protocol.TableStopped
 		c.Reason = t.Stopped
@@ -196,6 +225,8 @@ func (t *tableState) describe() protocol.CapturedTable {
 		c.ReadRows = t.Repair.Rows
 	case differs(v):
 		c.Reason = fmt.Sprintf("the last verification found rows that differ (%d); mend them with 'tidemark capture verify --repair'", v.Differing)
+	case t.Shape != nil:
+		c.Reason = strings.Join(t.Shape.notes(), "; ")
 	}
 	return c
 }

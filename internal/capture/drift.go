@@ -133,7 +133,7 @@ func columnDrift(before, after *shape, c pgsource.Column) string {
 
 // hasOnlyNulls reports whether a column is new, and null in the rows that are older than it.
 func hasOnlyNulls(before, after *shape, c pgsource.Column) bool {
-	isNew := c.Number > before.Source.Columns[len(before.Source.Columns)-1].Number
+	isNew := !slices.ContainsFunc(before.Source.Columns, func(old pgsource.Column) bool { return old.Number >= c.Number })
 	return isNew && !c.HasMissing && !isRewritten(before.Source, after.Source)
 }
 

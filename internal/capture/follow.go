@@ -167,18 +167,29 @@ func (s *session) handleRow(ctx context.Context, row *pgsource.RowChange) error 
 	if r == nil {
 		return fmt.Errorf("pgoutput has sent a change of the relation %d without its description", row.Relation)
 	}
-	t := s.bind(r)
-	if t == nil {
-		return nil
-	}
 	for _, values := range [][]pgsource.Value{row.Old, row.New} {
 		if len(values) != 0 && len(values) != len(r.message.Columns) {
-			return fmt.Errorf("pgoutput has sent a row of %s that does not match its description", t.Origin)
+			return fmt.Errorf("pgoutput has sent a row of %s.%s that does not match its description", r.message.Namespace, r.message.RelationName)
 		}
 	}
+	for _, t := range s.byRelation[row.Relation] {
+		if t.target == nil {
+			continue
+		}
+		if err := s.takeRow(ctx, t, r.mappingFor(t), row); err != nil {
+			return err
+		}
+	}
+	if s.rounds.isFull() {
+		return s.startRound(ctx)
+	}
+	return nil
+}
+
+func (s *session) takeRow(ctx context.Context, t *table, r *mapping, row *pgsource.RowChange) error {
 	changes, n, err := s.convert(r, row)
 	if value, isMisfit := errors.AsType[*misfit](err); isMisfit {
-		s.stopForMisfit(t, value)
+		s.takeMisfit(t, value)
 		return nil
 	}
 	if err != nil { // storing the rest of the row would show null for the values that are not known
@@ -202,9 +213,6 @@ func (s *session) handleRow(ctx context.Context, row *pgsource.RowChange) error 
 			return err
 		}
 	}
-	if s.rounds.isFull() {
-		return s.startRound(ctx)
-	}
 	return nil
 }
 
@@ -214,7 +222,7 @@ var (
 )
 
 // convert returns the n changes for a row of the stream: an upsert, a delete, or both if the key has changed.
-func (s *session) convert(r *relation, row *pgsource.RowChange) (changes [2]change, n int, err error) {
+func (s *session) convert(r *mapping, row *pgsource.RowChange) (changes [2]change, n int, err error) {
 	if !r.agrees {
 		return changes, 0, errOtherColumns
 	}
@@ -224,7 +232,10 @@ func (s *session) convert(r *relation, row *pgsource.RowChange) (changes [2]chan
 	if len(row.Old) > 0 {
 		clear(s.texts)
 		for _, field := range l.key {
-			s.texts[field] = row.Old[r.positions[field]].Text
+			s.texts[field] = r.oid
+			if at := r.positions[field]; at >= 0 {
+				s.texts[field] = row.Old[at].Text
+			}
 		}
 		if err := s.convertTexts(l); err != nil {
 			return changes, 0, err
@@ -254,11 +265,13 @@ func (s *session) convert(r *relation, row *pgsource.RowChange) (changes [2]chan
 }
 
 // collectTexts puts the new values into texts, and returns the fields that are omitted, or nil.
-func (s *session) collectTexts(r *relation, row *pgsource.RowChange) (omitted []byte) {
+func (s *session) collectTexts(r *mapping, row *pgsource.RowChange) (omitted []byte) {
 	for field, at := range r.positions {
 		s.texts[field] = nil
 		switch {
 		case field == r.layout.deletedAt:
+		case at < 0:
+			s.texts[field] = r.oid
 		case !row.New[at].IsUnchanged:
 			s.texts[field] = row.New[at].Text
 		case len(row.Old) > 0 && row.Old[at].Text != nil: // a large key, or REPLICA IDENTITY FULL
@@ -290,8 +303,10 @@ func (s *session) handleTruncate(ctx context.Context, oids []uint32) error {
 	}
 	truncated := map[*table]int{}
 	for _, oid := range oids {
-		if t := s.byRelation[oid]; t != nil && t.target != nil {
-			truncated[t]++
+		for _, t := range s.byRelation[oid] {
+			if t.target != nil {
+				truncated[t]++
+			}
 		}
 	}
 	for t, n := range truncated {
@@ -300,7 +315,11 @@ func (s *session) handleTruncate(ctx context.Context, oids []uint32) error {
 		}
 		// The catalog may be newer than the stream, so the partitions must be the very same.
 		source := t.Shape.Source
-		if slices.Contains(oids, source.OID) || (n == len(source.Partitions) && t.Repair == nil) {
+		isWhole := slices.Contains(oids, source.OID) || (n == len(source.Partitions) && t.Repair == nil)
+		if source.HasInheritors() { // TRUNCATE ONLY leaves their rows
+			isWhole = n == 1+len(source.Partitions) && t.Repair == nil
+		}
+		if isWhole {
 			w := s.rounds.writeOf(t)
 			w.truncates = true
 			w.at = s.point()

@@ -28,7 +28,7 @@ func streaming(columns ...string) (*session, *table) {
 	}
 	s := &session{
 		def: &definition{CaptureSpec: protocol.CaptureSpec{Name: "shop"}}, log: slog.New(slog.DiscardHandler),
-		byRelation: map[uint32]*table{1: t}, readTimer: time.NewTimer(time.Hour),
+		byRelation: map[uint32][]*table{1: {t}}, readTimer: time.NewTimer(time.Hour),
 	}
 	s.relations = map[uint32]*relation{1: {message: message}}
 	s.rounds.next = map[*table]*tableWrite{}
@@ -92,7 +92,7 @@ func TestAValueThatDoesNotFitStopsItsTableButNotTheSession(t *testing.T) {
 		require.NoError(t, s.handleRow(t.Context(), &pgsource.RowChange{Relation: 1, New: tuple(id, "a", "b")}))
 	}
 	require.Empty(t, s.rounds.next)
-	require.Contains(t, table.describe().Reason, "tidemark capture alter shop --text 'public.orders.id'")
+	require.Contains(t, table.describe().Reason, "tidemark capture alter shop --text public.orders.id")
 	require.Equal(t, allPasses(), table.Repair.Passes)
 }
 

@@ -50,6 +50,7 @@ func newLayout(s *shape, schema *arrow.Schema, softDeletes bool) *layout {
 type misfit struct {
 	column string
 	key    string
+	text   []byte
 	cause  error
 }
 
@@ -67,7 +68,7 @@ func (l *layout) appendRow(row []byte, texts [][]byte) (_ []byte, err error) {
 			for k, at := range l.key {
 				key[k] = string(texts[at])
 			}
-			return nil, &misfit{column: c.Name, key: l.describeKey(key), cause: err}
+			return nil, &misfit{column: c.Name, key: l.describeKey(key), text: slices.Clone(texts[i]), cause: err}
 		}
 	}
 	return row, nil

@@ -43,8 +43,11 @@ func (s *Service) audit(ctx context.Context, action string, d *definition) {
 	auditlog.Write(s.o.Log, "admin action", "action", action, "name", d.Name, "detail", d.From, "user", auth.FromContext(ctx).UserName())
 }
 
-// check returns the address of a definition, without its password, and its patterns.
+// check trims the patterns, and returns the address of a definition, without its password, and its patterns.
 func (d *definition) check() (pgsource.Address, selection, error) {
+	for _, list := range []*[]string{&d.Tables, &d.ExcludeTables, &d.Exclude, &d.Columns, &d.Text, &d.Types} {
+		*list = trimmed(*list)
+	}
 	address, err := pgsource.ParseAddress(d.From, d.CA)
 	switch {
 	case !namePattern.MatchString(d.Name):
@@ -112,7 +115,7 @@ func (s *Service) plan(ctx context.Context, action string, body protocol.CreateC
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := s.checkUnique(d); err != nil {
+	if err := cmp.Or(s.checkLevel(d), s.checkUnique(d)); err != nil {
 		return nil, nil, err
 	}
 	s.audit(ctx, action, d)
@@ -122,6 +125,14 @@ func (s *Service) plan(ctx context.Context, action string, body protocol.CreateC
 		return nil, nil, err
 	}
 	return d, plan, s.seal(d, address)
+}
+
+// checkLevel refuses the settings that a node of release 0.5.0 would ignore.
+func (s *Service) checkLevel(d *definition) error {
+	if len(d.Columns)+len(d.Types) > 0 && s.o.Meta.View().Level() < meta.LevelRelease060 {
+		return fmt.Errorf("%w: --columns and --type need every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
+	}
+	return nil
 }
 
 func (s *Service) checkUnique(d *definition) error {
@@ -162,7 +173,7 @@ func (s *Service) Create(ctx context.Context, body protocol.CreateCapture) (*pro
 	}
 	err = s.commit(ctx, meta.ChangeTables{
 		ExpectKeys: []meta.ExpectedKey{{Key: d.key()}},
-		Delete:     tableKeys(s.o.Meta.View(), d.Name), // saved while a capture of the name was being deleted
+		Delete:     append(tableKeys(s.o.Meta.View(), d.Name), meta.DeleteKv{Key: excludedKey(d.Name)}), // saved while a capture of the name was being deleted
 		Put:        []meta.PutKv{{Key: d.key(), Value: encode(d)}, {Key: statusKey(d.Name), Value: encode(status{})}, {Key: requestsKey(d.Name), Value: encode(requests{})}},
 	})
 	if errors.Is(err, meta.ConfigConflict) {
@@ -236,13 +247,15 @@ func (s *Service) Resume(ctx context.Context, body protocol.ResumeCapture) (*pro
 	})
 }
 
-// Alter changes the settings of a capture, once the source has accepted them.
+// Alter changes the settings of a capture, once the source has accepted them. The result also has the warnings about the change.
 func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*protocol.Capture, error) {
-	return s.change(ctx, body.Name, "alter capture", func(d *definition) error {
-		before := d.CaptureSpec
+	var before definition
+	var warnings []string
+	altered, err := s.change(ctx, body.Name, "alter capture", func(d *definition) error {
+		before = *d
 		d.set(body)
 		address, chosen, err := d.check()
-		if err != nil {
+		if err := cmp.Or(err, s.checkLevel(d)); err != nil {
 			return err
 		}
 		if body.Password != nil {
@@ -254,40 +267,52 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*proto
 		if err != nil {
 			return err
 		}
-		return checkAltered(ctx, d, before, address, chosen)
+		warnings, err = checkAltered(ctx, d, before.CaptureSpec, address, chosen)
+		return err
 	})
+	if err != nil {
+		return nil, err
+	}
+	if altered.From != before.From {
+		warnings = append(warnings, s.leaveFormerSource(ctx, &before, altered.From)...)
+	}
+	altered.Warnings = append(altered.Warnings, warnings...)
+	return altered, nil
 }
 
 func (d *definition) set(body protocol.AlterCapture) {
 	d.From = *cmp.Or(body.From, &d.From)
 	d.CA = *cmp.Or(body.CA, &d.CA)
 	d.CopyRate = *cmp.Or(body.CopyRate, &d.CopyRate)
-	for setting, given := range map[*[]string][]string{&d.Tables: body.Tables, &d.ExcludeTables: body.ExcludeTables, &d.Exclude: body.Exclude, &d.Text: body.Text} {
+	lists := map[*[]string][]string{
+		&d.Tables: body.Tables, &d.ExcludeTables: body.ExcludeTables, &d.Exclude: body.Exclude, &d.Columns: body.Columns, &d.Text: body.Text, &d.Types: body.Types,
+	}
+	for setting, given := range lists {
 		if given != nil {
 			*setting = given
 		}
 	}
 }
 
-// checkAltered logs in, and refuses new patterns of columns that match none. Other problems stop only their table.
-func checkAltered(ctx context.Context, d *definition, before protocol.CaptureSpec, address pgsource.Address, chosen selection) error {
+// checkAltered logs in, and checks the patterns that are new. Other problems stop only their table.
+func checkAltered(ctx context.Context, d *definition, before protocol.CaptureSpec, address pgsource.Address, chosen selection) (warnings []string, err error) {
 	conn, err := pgsource.Connect(ctx, address)
 	if err != nil {
-		return unreachable(err)
+		return nil, unreachable(err)
 	}
 	defer conn.Close()
-	catalog, err := conn.Catalog(ctx, d.Publication, chosen.selects)
+	catalog, err := conn.Catalog(ctx, d.Publication, chosen.chooseFirst)
 	if err != nil {
-		return unreachable(err)
+		return nil, unreachable(err)
 	}
-	added := d.CaptureSpec
-	added.Exclude = slices.DeleteFunc(slices.Clone(d.Exclude), func(p string) bool { return slices.Contains(before.Exclude, p) })
-	added.Text = slices.DeleteFunc(slices.Clone(d.Text), func(p string) bool { return slices.Contains(before.Text, p) })
-	chosen, err = newSelection(added)
+	former, err := newSelection(before)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return refuseProblems(unmatchedColumns(added, chosen, catalog.Tables))
+	knownProblems, knownWarnings := former.unmatched(catalog)
+	problems, warnings := chosen.unmatched(catalog)
+	problems = slices.DeleteFunc(problems, func(p protocol.CaptureProblem) bool { return slices.Contains(knownProblems, p) })
+	return slices.DeleteFunc(warnings, func(w string) bool { return slices.Contains(knownWarnings, w) }), refuseProblems(problems)
 }
 
 // Sync asks a capture to reach the present of its source.

@@ -77,7 +77,7 @@ func (s *session) connect(ctx context.Context) (err error) {
 
 // findPublication returns its OID. The capture's own is created empty, and gets each table once that is known to have a key.
 func (s *session) findPublication(ctx context.Context) (uint32, error) {
-	none := func(pgsource.Relation) bool { return false }
+	none := func(*pgsource.Listing) []uint32 { return nil }
 	catalog, err := s.control.Catalog(ctx, s.def.Publication, none)
 	if err == nil && catalog.Publication.OID == 0 && s.def.OwnsPublication {
 		if err := s.control.Apply(ctx, pgsource.CreatePublicationSQL(s.def.Publication)); err != nil {
@@ -120,6 +120,10 @@ func (s *session) takeLease(ctx context.Context) error {
 		return tableservice.Errorf(tableservice.Aborted, "another node has taken the capture over")
 	}
 	s.leaseVersion = held.Version
+	if _, err := load(view, excludedKey(s.def.Name), &s.excluded); err != nil {
+		return err
+	}
+	s.savedExcluded = encode(s.excluded)
 	states, err := loadTables(view, s.def.Name)
 	for _, state := range states {
 		s.tables[state.Name] = &table{tableState: state, saved: encode(state)}

@@ -2,14 +2,15 @@ package capture
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -19,6 +20,8 @@ func problemText(p protocol.CaptureProblem) string {
 	}
 	return p.Text + "; an administrator must run: " + p.SQL
 }
+
+var errSynchronous = errors.New("synchronous_standby_names has * or tidemark, so commits could wait for the capture as if it were a standby; list the standbys by name")
 
 // serverProblems returns why no slot of a server can be followed.
 func serverProblems(s pgsource.Server, user string) (problems []protocol.CaptureProblem) {
@@ -33,10 +36,8 @@ func serverProblems(s pgsource.Server, user string) (problems []protocol.Capture
 			Text: fmt.Sprintf("wal_level is %s, not logical; changing it takes a restart of PostgreSQL", s.WALLevel), SQL: "ALTER SYSTEM SET wal_level = logical;",
 		})
 	}
-	if strings.Contains(s.Synchronous, "*") {
-		problems = append(problems, protocol.CaptureProblem{
-			Text: "synchronous_standby_names has *, so commits could wait for the capture as if it were a standby; list the standbys by name",
-		})
+	if pgsource.WouldBeSynchronous(s.Synchronous) {
+		problems = append(problems, protocol.CaptureProblem{Text: errSynchronous.Error()})
 	}
 	if !s.MayEmit {
 		problems = append(problems, protocol.CaptureProblem{
@@ -65,7 +66,14 @@ func incompletePublication(name string) protocol.CaptureProblem {
 }
 
 func unpublished(publication string, t *pgsource.Table) protocol.CaptureProblem {
-	return protocol.CaptureProblem{Text: fmt.Sprintf("%s is not in the publication %s", t, publication), SQL: pgsource.PublishSQL(publication, t)}
+	var names, statements []string
+	for _, m := range t.Published() {
+		if !m.IsPublished {
+			names = append(names, m.String())
+			statements = append(statements, pgsource.PublishSQL(publication, m.Relation))
+		}
+	}
+	return protocol.CaptureProblem{Text: fmt.Sprintf("%s is not in the publication %s", names[0], publication), SQL: strings.Join(statements, " ")}
 }
 
 func unreachable(err error) error {
@@ -105,7 +113,7 @@ func (s *Service) preflight(ctx context.Context, d *definition, address pgsource
 	if mayOwn {
 		d.Publication = sqlName(d.Name)
 	}
-	catalog, err := conn.Catalog(ctx, d.Publication, chosen.selects)
+	catalog, err := conn.Catalog(ctx, d.Publication, chosen.chooseFirst)
 	if err != nil {
 		return nil, unreachable(err)
 	}
@@ -116,12 +124,9 @@ func (s *Service) preflight(ctx context.Context, d *definition, address pgsource
 		plan.Warnings = append(plan.Warnings, "if a table's primary key is dropped, PostgreSQL refuses its updates until it is unpublished; "+
 			"to prevent that, a superuser runs the output of: tidemark capture guard-sql")
 	}
-	plan.Problems = append(plan.Problems, unmatchedColumns(d.CaptureSpec, chosen, catalog.Tables)...)
-	for i, pattern := range chosen.tables {
-		if !slices.ContainsFunc(catalog.Tables, func(t *pgsource.Table) bool { return pattern.MatchString(t.String()) }) {
-			plan.Warnings = append(plan.Warnings, fmt.Sprintf("no table matches %s yet; names are case-sensitive", d.Tables[i]))
-		}
-	}
+	problems, warnings := chosen.unmatched(catalog)
+	plan.Problems = append(plan.Problems, problems...)
+	plan.Warnings = append(plan.Warnings, warnings...)
 	plan.SQL = append(plan.SQL, fmt.Sprintf("SELECT pg_create_logical_replication_slot('%s', 'pgoutput');", d.Slot))
 	return plan, nil
 }
@@ -145,15 +150,33 @@ func (s *Service) planTables(plan *protocol.CapturePlan, d *definition, catalog 
 	named := nameTables(d.Database, catalog.Tables)
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		source := named[name]
-		planned := newShape(source, catalog.Publication, chosen, nil)
-		plan.Tables = append(plan.Tables, protocol.CapturedTable{Name: name, Source: source.String(), EstimatedRows: source.Rows, LeftOut: planned.leftOut()})
-		if problem := keyProblem(source); problem != nil {
-			problem.Text += "; change that, or leave it out with --exclude-tables"
+		planned := newShape(source, catalog.Publication, chosen, history{
+			lineage: knownShapes{}.lineageOf(source, catalog.Listing, nil), allowsDecimals: s.o.Meta.View().Level() >= meta.LevelRelease060,
+		})
+		described := protocol.CapturedTable{Name: name, Source: source.String(), EstimatedRows: source.Rows, LeftOut: planned.leftOut()}
+		problem := keyProblem(source)
+		switch {
+		case problem == nil:
+			for _, note := range planned.notes() {
+				plan.Warnings = append(plan.Warnings, fmt.Sprintf("in %s, %s", source, note))
+			}
+		case chosen.tables.names(source.String()):
 			plan.Problems = append(plan.Problems, *problem)
+		default:
+			described.State = protocol.TableSkipped
+			described.Reason = problemText(*problem)
+			d.Skipped = append(d.Skipped, source.String())
+			plan.Warnings = append(plan.Warnings, "skipped until that is changed: "+described.Reason)
+			if problem.SQL != "" && !slices.Contains(plan.SkippedSQL, problem.SQL) {
+				plan.SkippedSQL = append(plan.SkippedSQL, problem.SQL)
+			}
+		}
+		plan.Tables = append(plan.Tables, described)
+		if problem != nil {
 			continue
 		}
 		usable = append(usable, source)
-		for _, problem := range planned.problems(user, d.SoftDeletes) {
+		for _, problem := range planned.problems(user, d.SoftDeletes, chosen) {
 			if !slices.Contains(plan.Problems, problem) {
 				plan.Problems = append(plan.Problems, problem)
 			}
@@ -184,26 +207,12 @@ func planPublication(plan *protocol.CapturePlan, d *definition, publication pgso
 			plan.Problems = append(plan.Problems, incompletePublication(d.Publication))
 		}
 		for _, t := range tables {
-			if !t.IsPublished {
-				plan.Problems = append(plan.Problems, unpublished(d.Publication, t))
+			for _, m := range t.Published() {
+				problem := unpublished(d.Publication, &pgsource.Table{Relation: m.Relation})
+				if !m.IsPublished && !slices.Contains(plan.Problems, problem) {
+					plan.Problems = append(plan.Problems, problem)
+				}
 			}
 		}
 	}
-}
-
-// unmatchedColumns finds misspelt patterns, which would let a column through that was meant to stay out. Those with * may be
-// meant for later columns.
-func unmatchedColumns(spec protocol.CaptureSpec, chosen selection, tables []*pgsource.Table) (problems []protocol.CaptureProblem) {
-	matchesAny := func(pattern *regexp.Regexp) bool {
-		return slices.ContainsFunc(tables, func(t *pgsource.Table) bool {
-			return slices.ContainsFunc(t.Columns, func(c pgsource.Column) bool { return pattern.MatchString(t.String() + "." + c.Name) })
-		})
-	}
-	texts := slices.Concat(spec.Exclude, spec.Text)
-	for i, pattern := range slices.Concat(chosen.exclude, chosen.text) {
-		if !strings.Contains(texts[i], "*") && !matchesAny(pattern) {
-			problems = append(problems, protocol.CaptureProblem{Text: fmt.Sprintf("no captured table has the column %s; names are case-sensitive", texts[i])})
-		}
-	}
-	return problems
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -17,6 +18,7 @@ func TestEachUnusableServerIsRefusedWithItsReason(t *testing.T) {
 		"is a standby":            func(s *pgsource.Server) { s.IsStandby = true },
 		"SET wal_level = logical": func(s *pgsource.Server) { s.WALLevel = "replica" },
 		"list the standbys":       func(s *pgsource.Server) { s.Synchronous = "ANY 1 (*)" },
+		"as if it were a standby": func(s *pgsource.Server) { s.Synchronous = `a, "Tidemark"` },
 		"pg_logical_emit_message": func(s *pgsource.Server) { s.MayEmit = false },
 	} {
 		server := usable
@@ -87,16 +89,29 @@ func TestAnAdministratorGetsTheSQLThatTheUserMayNotRun(t *testing.T) {
 	}
 }
 
+func TestANumberThatAnEarlierReleaseStoredAsTextStaysSo(t *testing.T) {
+	source := orders(func(t *pgsource.Table) { t.Columns[1].IsNumeric = true }).Source
+	earlier := newShape(source, pgsource.Publication{}, selection{}, history{})
+	require.Equal(t, pgvalue.Decimal, newShape(source, pgsource.Publication{}, selection{}, history{allowsDecimals: true}).Stored[2].Kind)
+	kept := newShape(source, pgsource.Publication{}, selection{}, history{allowsDecimals: true, stored: earlier})
+	require.Equal(t, pgvalue.Text, kept.Stored[2].Kind)
+	require.Contains(t, kept.notes()[0], "as text: note")
+}
+
 func TestAnExcludedColumnCannotLeakThroughATypoOrARename(t *testing.T) {
 	spec := protocol.CaptureSpec{Tables: []string{"*"}, Exclude: []string{"orders.note", "orders.bdoy", "*.later"}}
 	chosen, err := newSelection(spec)
 	require.NoError(t, err)
-	problems := unmatchedColumns(spec, chosen, []*pgsource.Table{orders().Source})
+	all := pgsource.NewListing([]pgsource.Listed{{Relation: orders().Source.Relation}})
+	problems, warnings := chosen.unmatched(&pgsource.Catalog{Tables: []*pgsource.Table{orders().Source}, Listing: all})
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], "*.later")
 	require.Len(t, problems, 1)
 	require.Contains(t, problems[0].Text, "orders.bdoy")
 
-	before := newShape(orders().Source, pgsource.Publication{}, chosen, nil)
+	state := &tableState{Shape: newShape(orders().Source, pgsource.Publication{}, chosen, history{})}
 	renamed := orders(func(t *pgsource.Table) { t.Columns[1].Name = "remark" }).Source
+	before := history{lineage: knownShapes{}.lineageOf(renamed, all, state)}
 	require.Equal(t, []string{"remark"}, newShape(renamed, pgsource.Publication{}, chosen, before).leftOut())
 	require.Empty(t, newShape(renamed, pgsource.Publication{}, selection{}, before).leftOut())
 }

@@ -234,7 +234,7 @@ func (s *session) readingFailed(ctx context.Context, r *reading, err error) erro
 	}
 	t, work := r.table, r.repair
 	if value, isMisfit := errors.AsType[*misfit](err); isMisfit {
-		s.stopForMisfit(t, value)
+		s.takeMisfit(t, value)
 		return nil
 	}
 	work.retryAfter = time.Now().Add(retryInterval)
@@ -362,9 +362,4 @@ func (s *session) stopUntilNextCheck(t *table, reason string) {
 	t.Stopped = reason
 	t.StoppedIn = 0
 	t.target = nil
-}
-
-func (s *session) stopForMisfit(t *table, value *misfit) {
-	command := alterCommand(s.def.Name, "text", s.def.Text, t.Origin+"."+value.column)
-	s.stopTable(t, fmt.Sprintf("%v; store the column as text with: %s", value, command))
 }

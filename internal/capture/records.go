@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -19,6 +20,7 @@ const (
 
 func progressKey(name string) string  { return "captures/progress/" + name }
 func tablesPrefix(name string) string { return "captures/tables/" + name + "/" }
+func excludedKey(name string) string  { return "captures/excluded/" + name }
 func requestsKey(name string) string  { return "capture-requests/" + name }
 func statusKey(name string) string    { return "capture-status/" + name }
 
@@ -33,6 +35,8 @@ type definition struct {
 	Slot            string `json:"slot"`
 	OwnsPublication bool   `json:"owns_publication,omitempty"`
 	Paused          bool   `json:"paused,omitempty"`
+	// Skipped has the source's tables that could not be captured when the capture was created.
+	Skipped []string `json:"skipped,omitempty"`
 	// Generation counts its changes, from 1.
 	Generation int64 `json:"generation"`
 
@@ -90,6 +94,10 @@ type tableState struct {
 	Shape    *shape       `json:"shape,omitempty"`
 	TableID  meta.TableID `json:"table_id,omitempty"`
 	SchemaID int16        `json:"schema_id,omitempty"`
+	// Seen is the newest shape if the table has not got it, and patterns match otherwise in it.
+	Seen *shape `json:"seen,omitempty"`
+	// Digits has those of the values that did not fit an open number, by the number of the column.
+	Digits map[int16]pgvalue.Digits `json:"digits,omitempty"`
 	// Former is the table that has the name while a rebuild replaces it with the one above, or nil.
 	Former *binding `json:"former,omitempty"`
 
@@ -98,6 +106,8 @@ type tableState struct {
 	Stopped   string `json:"stopped,omitempty"`
 	StoppedIn int64  `json:"stopped_in,omitempty"`
 	IsRemoved bool   `json:"removed,omitempty"`
+	// IsDropped is set with IsRemoved if the source has no table named Origin.
+	IsDropped bool `json:"dropped,omitempty"`
 	// Repair is nil while the table only follows the stream.
 	Repair       *repair                `json:"repair,omitempty"`
 	Rewrites     rewrites               `json:"rewrites,omitzero"`

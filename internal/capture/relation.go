@@ -2,6 +2,7 @@ package capture
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/jackc/pglogrepl"
@@ -12,10 +13,17 @@ import (
 // relation is the stream's description of a table or partition, which may be older than the catalog's.
 type relation struct {
 	message *pglogrepl.RelationMessage
-	// The rest is for one shape and layout. positions has that of each field in the stream's rows, or -1.
-	shape     *shape
-	layout    *layout
+	// mappings has one for each table that shows its rows.
+	mappings map[*table]*mapping
+}
+
+// mapping says where the stream's rows have the fields of one shape and layout.
+type mapping struct {
+	shape  *shape
+	layout *layout
+	// positions has that of each field in the stream's rows, or -1. oid is the value of [pgsource.RelationColumn].
 	positions []int
+	oid       []byte
 	// agrees says that the description is that of the catalog. Otherwise its changes are left to a repair.
 	agrees bool
 }
@@ -25,8 +33,9 @@ func (s *session) handleRelation(ctx context.Context, m *pglogrepl.RelationMessa
 	r := &relation{message: m}
 	s.relations[m.RelationID] = r
 	s.announced = m.RelationID
-	isKnown := s.byRelation[m.RelationID] != nil
-	if !isKnown || (s.bind(r) != nil && !r.agrees) {
+	tables := s.byRelation[m.RelationID]
+	disagrees := func(t *table) bool { return t.target != nil && !r.mappingFor(t).agrees }
+	if len(tables) == 0 || slices.ContainsFunc(tables, disagrees) {
 		// A catalog that is older than the description would cost a needless repair. If the wait is in vain, it does.
 		if err := s.control.AwaitVisible(ctx, s.current.Xid); err != nil {
 			return err
@@ -35,46 +44,49 @@ func (s *session) handleRelation(ctx context.Context, m *pglogrepl.RelationMessa
 			return err
 		}
 	}
-	if t := s.byRelation[m.RelationID]; t != nil {
+	for _, t := range s.byRelation[m.RelationID] {
 		t.noteRows(m.RelationID)
 	}
 	// Through the root, a partition is described after its table. One that is gone already has left rows behind.
-	root := s.byRelation[announced]
-	if root != nil && root.Shape.ViaRoot && root.Shape.Source.IsPartitioned && s.byRelation[m.RelationID] == nil {
-		root.repairSome("a partition was removed", pass{IsSweep: true})
-		s.readTimer.Reset(0)
+	for _, root := range s.byRelation[announced] {
+		if root.Shape.ViaRoot && root.Shape.Source.IsPartitioned && len(s.byRelation[m.RelationID]) == 0 {
+			root.repairSome("a partition was removed", pass{IsSweep: true})
+			s.readTimer.Reset(0)
+		}
 	}
 	return nil
 }
 
-// bind returns the table that takes a relation's changes, or nil.
-func (s *session) bind(r *relation) *table {
-	t := s.byRelation[r.message.RelationID]
-	if t == nil || t.target == nil {
-		return nil
+// mappingFor takes a table that has a target.
+func (r *relation) mappingFor(t *table) *mapping {
+	known := r.mappings[t]
+	if known != nil && known.shape == t.Shape && known.layout == t.target.layout {
+		return known
 	}
-	if r.shape != t.Shape || r.layout != t.target.layout {
-		r.match(t.Shape, t.target.layout)
+	if r.mappings == nil {
+		r.mappings = map[*table]*mapping{}
 	}
-	return t
+	r.mappings[t] = newMapping(r.message, t.Shape, t.target.layout)
+	return r.mappings[t]
 }
 
-func (r *relation) match(s *shape, l *layout) {
+func newMapping(message *pglogrepl.RelationMessage, s *shape, l *layout) *mapping {
 	const isKeyFlag = 1
-	r.shape = s
-	r.layout = l
-	r.positions = slices.Repeat([]int{-1}, len(l.columns))
-	r.agrees = true
+	r := &mapping{shape: s, layout: l, positions: slices.Repeat([]int{-1}, len(l.columns)), oid: fmt.Append(nil, message.RelationID), agrees: true}
+	mayHaveMore := s.Source.HasInheritors() && message.RelationID != s.Source.OID
 	matched, lastNumber := 0, int16(0)
-	for at, sent := range r.message.Columns {
+	if s.Source.IsCombined() {
+		matched++
+	}
+	for at, sent := range message.Columns {
 		known := slices.IndexFunc(s.Source.Columns, func(c pgsource.Column) bool { return c.Name == sent.Name })
 		if known < 0 {
-			r.agrees = false
+			r.agrees = r.agrees && mayHaveMore
 			continue
 		}
 		c := s.Source.Columns[known]
 		// Only a partition can have the columns in another order. Elsewhere, names were exchanged.
-		if c.Number < lastNumber && r.message.RelationID == s.Source.OID {
+		if c.Number < lastNumber && message.RelationID == s.Source.OID {
 			r.agrees = false
 		}
 		lastNumber = c.Number
@@ -90,4 +102,5 @@ func (r *relation) match(s *shape, l *layout) {
 		matched++
 	}
 	r.agrees = r.agrees && matched == len(s.Stored)
+	return r
 }

@@ -23,6 +23,11 @@ func (s *session) save(ctx context.Context) error {
 	}
 	s.forgotten = nil
 	size := 0
+	if now := encode(s.excluded); !bytes.Equal(now, s.savedExcluded) {
+		s.savedExcluded = now
+		command.Put = append(command.Put, meta.PutKv{Key: excludedKey(s.def.Name), Value: now})
+		size = len(now)
+	}
 	for _, t := range s.tables {
 		if !t.isDirty {
 			continue

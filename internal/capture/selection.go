@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"regexp"
@@ -8,7 +9,9 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -20,15 +23,33 @@ const (
 	maxNameBytes = 96
 )
 
-// patterns matches whole names.
-type patterns []*regexp.Regexp
+// pattern matches whole names.
+type pattern struct {
+	*regexp.Regexp
+	text    string
+	isExact bool // it has no wildcard
+}
+
+type patterns []pattern
+
+// trimmed returns a list without the white space around its items, and without empty ones.
+func trimmed(texts []string) (items []string) {
+	for _, text := range texts {
+		if item := strings.TrimSpace(text); item != "" {
+			items = append(items, item)
+		}
+	}
+	return items
+}
 
 // compilePatterns takes those of names with a number of parts: 2 for tables and 3 for columns. The first part may be missing.
 func compilePatterns(texts []string, parts int) (compiled patterns, err error) {
 	if len(texts) > maxPatterns {
 		return nil, invalid("%d patterns, the limit is %d", len(texts), maxPatterns)
 	}
-	for _, text := range texts {
+	for _, given := range texts {
+		p := pattern{text: strings.TrimSpace(given)}
+		text := p.text
 		dots := strings.Count(text, ".")
 		switch {
 		case text == "" || len(text) > maxPatternBytes:
@@ -38,39 +59,66 @@ func compilePatterns(texts []string, parts int) (compiled patterns, err error) {
 		case dots == parts-2:
 			text = defaultSchema + "." + text
 		}
-		pattern, err := regexp.Compile(`(?s)^` + strings.ReplaceAll(regexp.QuoteMeta(text), `\*`, `.*`) + `$`)
+		p.isExact = !strings.Contains(text, "*")
+		p.Regexp, err = regexp.Compile(`(?s)^` + strings.ReplaceAll(regexp.QuoteMeta(text), `\*`, `.*`) + `\s*$`) // a name may end in what was trimmed
 		if err != nil {
 			return nil, invalid("the pattern %q is not UTF-8", text)
 		}
-		compiled = append(compiled, pattern)
+		compiled = append(compiled, p)
 	}
 	return compiled, nil
 }
 
-func (p patterns) match(name string) bool {
-	return slices.ContainsFunc(p, func(pattern *regexp.Regexp) bool { return pattern.MatchString(name) })
+// index returns the position of the last pattern that matches, or -1.
+func (p patterns) index(name string) int {
+	for i, one := range slices.Backward(p) {
+		if one.MatchString(name) {
+			return i
+		}
+	}
+	return -1
+}
+
+func (p patterns) match(name string) bool { return p.index(name) >= 0 }
+
+// names reports whether a pattern without a wildcard matches.
+func (p patterns) names(name string) bool {
+	return slices.ContainsFunc(p, func(one pattern) bool { return one.isExact && one.MatchString(name) })
+}
+
+// tableParts returns the patterns of the tables that some patterns of columns are for.
+func (p patterns) tableParts() (patterns, error) {
+	var texts []string
+	for _, one := range p {
+		texts = append(texts, cmp.Or(strings.TrimSpace(one.text[:strings.LastIndexByte(one.text, '.')]), "*"))
+	}
+	return compilePatterns(texts, 2)
 }
 
 // selection is the patterns of a capture.
 type selection struct {
-	tables, excludeTables, exclude, text patterns
+	tables, excludeTables, exclude, columns, text patterns
+	// excludeFrom and columnsFrom have the tables of exclude and columns.
+	excludeFrom, columnsFrom patterns
+	// types has one for each pattern of typed.
+	typed patterns
+	types []pgvalue.Type
 }
 
 func newSelection(spec protocol.CaptureSpec) (s selection, err error) {
 	if len(spec.Tables) == 0 {
 		return s, invalid("a capture needs patterns of tables, such as public.*")
 	}
-	if s.tables, err = compilePatterns(spec.Tables, 2); err != nil {
-		return s, err
-	}
-	if s.excludeTables, err = compilePatterns(spec.ExcludeTables, 2); err != nil {
-		return s, err
-	}
-	if s.exclude, err = compilePatterns(spec.Exclude, 3); err != nil {
-		return s, err
-	}
-	s.text, err = compilePatterns(spec.Text, 3)
-	return s, err
+	var errs [8]error
+	s.tables, errs[0] = compilePatterns(trimmed(spec.Tables), 2)
+	s.excludeTables, errs[1] = compilePatterns(trimmed(spec.ExcludeTables), 2)
+	s.exclude, errs[2] = compilePatterns(trimmed(spec.Exclude), 3)
+	s.columns, errs[3] = compilePatterns(trimmed(spec.Columns), 3)
+	s.text, errs[4] = compilePatterns(trimmed(spec.Text), 3)
+	s.excludeFrom, errs[5] = s.exclude.tableParts()
+	s.columnsFrom, errs[6] = s.columns.tableParts()
+	s.typed, s.types, errs[7] = parseTypes(spec.Types)
+	return s, cmp.Or(errs[:]...)
 }
 
 func (s selection) selects(r pgsource.Relation) bool {
@@ -113,17 +161,14 @@ func nameTables(database string, tables []*pgsource.Table) map[string]*pgsource.
 	return named
 }
 
-// alterCommand returns the command that adds a name to the patterns of a flag. Characters that mean something to a shell become *.
+// alterCommand returns the command that adds a name to the patterns of a flag. Control characters, which could not be pasted, become *.
 func alterCommand(capture, flag string, patterns []string, name string) string {
-	harmless := func(c rune) rune {
-		if unicode.IsLetter(c) || unicode.IsDigit(c) || strings.ContainsRune("._-* $", c) {
-			return c
+	printable := func(c rune) rune {
+		if unicode.IsControl(c) {
+			return '*'
 		}
-		return '*'
+		return c
 	}
-	var all []string
-	for _, pattern := range append(slices.Clone(patterns), name) {
-		all = append(all, strings.Map(harmless, pattern))
-	}
-	return fmt.Sprintf("tidemark capture alter %s --%s '%s'", capture, flag, strings.Join(all, ","))
+	list := cmdline.JoinList(append(slices.Clone(patterns), strings.Map(printable, name))...)
+	return cmdline.Join("tidemark", "capture", "alter", capture, "--"+flag, list)
 }

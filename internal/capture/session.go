@@ -39,11 +39,13 @@ type session struct {
 	savedProgress []byte
 	leaseVersion  uint64
 	tables        map[string]*table
+	excluded      excludedTables
+	savedExcluded []byte
 	// forgotten has the tables whose state is to be removed.
 	forgotten []string
 
-	// byRelation has the table of each source's table and partition. digest is that of the catalog when it was last read, or "".
-	byRelation map[uint32]*table
+	// byRelation has the tables that show the rows of each relation. digest is that of the catalog when it was last read, or "".
+	byRelation map[uint32][]*table
 	digest     string
 	readAt     time.Time
 	// horizon is from before the last check of the catalog.

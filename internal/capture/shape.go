@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -20,35 +21,73 @@ type shape struct {
 	Stored map[int16]pgvalue.Type `json:"stored"`
 	// Matched has the names under which columns matched a pattern, so that renaming an excluded column does not expose it.
 	Matched map[int16]string `json:"matched,omitempty"`
+	// Aliases are former names of the table, and those of related ones, whose patterns of columns apply to it.
+	Aliases []string `json:"aliases,omitempty"`
 	// Stamp and ViaRoot are those of the publication.
 	Stamp   string `json:"stamp"`
 	ViaRoot bool   `json:"via_root,omitempty"`
 }
 
-// newShape applies the patterns. previous may be nil.
-func newShape(source *pgsource.Table, publication pgsource.Publication, s selection, previous *shape) *shape {
-	made := &shape{Source: source, Stored: map[int16]pgvalue.Type{}, Matched: map[int16]string{}, Stamp: publication.Stamp, ViaRoot: publication.ViaRoot}
+// history is what a capture knows of a source's table from before. It may be zero.
+type history struct {
+	lineage lineage
+	// stored is the shape that the table has, or nil.
+	stored *shape
+	digits map[int16]pgvalue.Digits
+	// allowsDecimals is false while a node of release 0.5.0 could take the capture over, which stores open numbers as text.
+	allowsDecimals bool
+}
+
+// newShape applies the patterns.
+func newShape(source *pgsource.Table, publication pgsource.Publication, s selection, h history) *shape {
+	made := &shape{
+		Source: source, Stored: map[int16]pgvalue.Type{}, Matched: map[int16]string{}, Aliases: s.aliases(source, h.lineage),
+		Stamp: publication.Stamp, ViaRoot: publication.ViaRoot,
+	}
 	for _, c := range source.Columns {
-		names := []string{source.String() + "." + c.Name}
-		if previous != nil && previous.Source.OID == source.OID && previous.Matched[c.Number] != "" {
-			names = append(names, previous.Matched[c.Number])
-		}
-		excluded := slices.IndexFunc(names, s.exclude.match)
+		names := append([]string{source.String() + "." + c.Name}, h.lineage.columns[c.Number]...)
+		excluded := s.exclusionOf(source, c, made.Aliases, h.lineage)
 		text := slices.IndexFunc(names, s.text.match)
+		typed := slices.IndexFunc(names, s.typed.match)
 		switch {
-		case excluded >= 0:
-			made.Matched[c.Number] = names[excluded]
+		case c.Number == pgsource.RelationColumn:
+			made.Stored[c.Number] = c.Type
+		case excluded != "":
+			made.Matched[c.Number] = excluded
 		case c.IsGenerated:
 		case text >= 0:
 			made.Matched[c.Number] = names[text]
 			made.Stored[c.Number] = pgvalue.Type{}
+		case typed >= 0 && c.IsNumeric:
+			made.Matched[c.Number] = names[typed]
+			made.Stored[c.Number] = s.types[s.typed.index(names[typed])]
 		case slices.Contains(source.Key, c.Number):
 			made.Stored[c.Number] = c.Type.AsKey()
+		case made.isOpenNumber(c):
+			made.Stored[c.Number] = h.numberType(source, c)
 		default:
 			made.Stored[c.Number] = c.Type
 		}
 	}
 	return made
+}
+
+// notes says what a user may not expect of the columns.
+func (s *shape) notes() (notes []string) {
+	var inherited []string
+	for _, c := range s.Source.Columns {
+		_, isCaptured := s.Stored[c.Number]
+		if name := s.Matched[c.Number]; !isCaptured && name != "" && name != s.Source.String()+"."+c.Name {
+			inherited = append(inherited, fmt.Sprintf("%s may have the values of %s", c.Name, name))
+		}
+	}
+	if inherited != nil {
+		notes = append(notes, strings.Join(inherited, ", ")+"; such a column stays out unless --columns names it")
+	}
+	if note := s.textNumbersNote(); note != "" {
+		notes = append(notes, note)
+	}
+	return notes
 }
 
 // columns returns the captured columns, with the types in which they are stored.
@@ -127,9 +166,15 @@ func keyProblem(t *pgsource.Table) *protocol.CaptureProblem {
 	case t.HasUnlogged:
 		return &protocol.CaptureProblem{Text: fmt.Sprintf("%s is unlogged, or has an unlogged or foreign partition, so the WAL lacks its changes", t)}
 	case len(t.Key) == 0:
-		return &protocol.CaptureProblem{Text: fmt.Sprintf("%s has no primary key, and no unique index as its replica identity", t)}
+		return &protocol.CaptureProblem{Text: fmt.Sprintf("%s has no primary key, and no unique index as its replica identity", t), SQL: keySQL(t)}
 	case t.IsKeyDeferrable:
-		return &protocol.CaptureProblem{Text: fmt.Sprintf("the primary key of %s is deferrable, so it does not identify a row within a transaction", t)}
+		return &protocol.CaptureProblem{Text: fmt.Sprintf("the primary key of %s is deferrable, so it does not identify a row within a transaction", t), SQL: keySQL(t)}
+	case t.IsCombined() && len(t.WithOtherKey()) > 0:
+		return &protocol.CaptureProblem{
+			Text: fmt.Sprintf("%s has the rows of %s, which inherits from it or is a partition, and lacks (%s) as its key and replica identity",
+				t, t.WithOtherKey()[0], strings.Join(t.KeyNames(), ", ")),
+			SQL: keySQL(t),
+		}
 	case slices.ContainsFunc(t.Columns, isGeneratedKey):
 		return &protocol.CaptureProblem{Text: fmt.Sprintf("the key of %s has a generated column, which PostgreSQL does not send", t)}
 	case t.HasGeneratedIdentity:
@@ -147,8 +192,30 @@ func keyProblem(t *pgsource.Table) *protocol.CaptureProblem {
 	return nil
 }
 
+// keySQL returns the statements that give a table and its members a usable key without changing their columns, as far as there are any.
+func keySQL(t *pgsource.Table) string {
+	members := t.WithOtherKey()
+	if len(t.Members) == 0 {
+		members = []pgsource.Member{{Relation: t.Relation, UniqueIndex: t.UniqueIndex}}
+	}
+	var key, statements []string
+	for _, name := range t.KeyNames() {
+		key = append(key, pgsource.Quote(name))
+	}
+	for _, m := range members {
+		switch {
+		case len(m.Key) > 0:
+		case t.IsCombined() && m.UniqueIndex == "":
+			statements = append(statements, fmt.Sprintf("ALTER TABLE %s ADD PRIMARY KEY (%s);", m.Quoted(), strings.Join(key, ", ")))
+		case m.UniqueIndex != "":
+			statements = append(statements, fmt.Sprintf("ALTER TABLE %s REPLICA IDENTITY USING INDEX %s;", m.Quoted(), pgsource.Quote(m.UniqueIndex)))
+		}
+	}
+	return strings.Join(statements, " ")
+}
+
 // problems returns why a user cannot capture a table, apart from its not being published.
-func (s *shape) problems(user string, softDeletes bool) (problems []protocol.CaptureProblem) {
+func (s *shape) problems(user string, softDeletes bool, chosen selection) (problems []protocol.CaptureProblem) {
 	t := s.Source
 	if problem := keyProblem(t); problem != nil {
 		return []protocol.CaptureProblem{*problem}
@@ -166,6 +233,15 @@ func (s *shape) problems(user string, softDeletes bool) (problems []protocol.Cap
 	if t.HasRowSecurity {
 		add(fmt.Sprintf("ALTER ROLE %s BYPASSRLS;", role), "row-level security hides rows of %s from %s", t, user)
 	}
+	for _, m := range t.Members {
+		if t.HasInheritors() && m.OID != t.OID && chosen.excludeTables.match(m.String()) {
+			add("", "%s has the rows of the excluded table %s, which inherits from it; exclude both or neither", t, m)
+			break
+		}
+	}
+	if t.IsCombined() && t.IsPartitioned && s.ViaRoot {
+		add("", "the partitions of %s have keys of their own, so the publication must not have publish_via_partition_root", t)
+	}
 	if t.IsFiltered {
 		add("", "the publication has a row filter or a column list for %s; publish all of it, and leave columns out with --exclude", t)
 	}
@@ -173,7 +249,7 @@ func (s *shape) problems(user string, softDeletes bool) (problems []protocol.Cap
 		_, isCaptured := s.Stored[c.Number]
 		isReserved := c.Name == protocol.ChangeColumn || (softDeletes && c.Name == softdelete.Column)
 		if !isCaptured && slices.Contains(t.Key, c.Number) {
-			add("", "the column %s of %s is part of its key, and cannot be excluded", c.Name, t)
+			add("", "the column %s of %s is part of its key, and cannot be left out; name it in --columns, and not in --exclude", c.Name, t)
 		}
 		if isCaptured && isReserved {
 			add("", "the name of the column %s of %s is reserved; rename it, or leave it out with --exclude", c.Name, t)

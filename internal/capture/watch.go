@@ -60,15 +60,17 @@ func (s *session) followCatalog(ctx context.Context) error {
 	if err := s.followRenames(ctx, named); err != nil {
 		return err
 	}
-	s.noteRemoved(named)
+	s.noteRemoved(named, catalog.Listing)
 	wanted := map[*table]*shape{}
+	known := knownShapesOf(s.tables)
 	for name, source := range named {
+		next := newShape(source, catalog.Publication, s.selection, s.historyOf(name, source, catalog.Listing, known))
 		t := s.tables[name]
 		if t == nil {
 			t = &table{tableState: &tableState{Name: name}}
 			s.tables[name] = t
 		}
-		if next := s.review(t, source, catalog.Publication); next != nil {
+		if s.review(t, next, catalog.Publication) {
 			wanted[t] = next
 		}
 	}
@@ -76,7 +78,7 @@ func (s *session) followCatalog(ctx context.Context) error {
 	if err := s.save(ctx); err != nil {
 		return err
 	}
-	s.byRelation = map[uint32]*table{}
+	s.byRelation = map[uint32][]*table{}
 	for group := range slices.Chunk(slices.Collect(maps.Keys(wanted)), concurrentAlignments) {
 		err := concurrently(s.log, len(group), func(i int) error { return s.align(ctx, group[i], wanted[group[i]]) })
 		if err != nil {
@@ -87,9 +89,8 @@ func (s *session) followCatalog(ctx context.Context) error {
 		if t.target == nil {
 			continue
 		}
-		s.byRelation[t.Shape.Source.OID] = t
-		for _, p := range t.Shape.Source.Partitions {
-			s.byRelation[p.OID] = t
+		for _, oid := range t.Shape.Source.OIDs() {
+			s.byRelation[oid] = append(s.byRelation[oid], t)
 		}
 	}
 	s.readTimer.Reset(0)
@@ -121,9 +122,38 @@ func (t *tableState) isCurrent(view *meta.State) bool {
 	return exists && targetExists && stored.ID == live.TableID && stored.NewestSchema() == live.SchemaID
 }
 
+func (s *session) historyOf(name string, source *pgsource.Table, all *pgsource.Listing, known knownShapes) history {
+	h := history{allowsDecimals: s.o.Meta.View().Level() >= meta.LevelRelease060}
+	var state *tableState
+	if t := s.tables[name]; t != nil {
+		state = t.tableState
+		h.stored = t.Shape
+		h.digits = t.Digits
+	}
+	h.lineage = known.lineageOf(source, all, state)
+	return h
+}
+
+// chooseTables also notes what is excluded.
+func (s *session) chooseTables(all *pgsource.Listing) (chosen []uint32) {
+	origins := map[string]bool{}
+	oids := map[uint32]bool{}
+	for _, t := range s.tables {
+		if t.Shape != nil && !t.IsRemoved {
+			origins[t.Origin] = true
+			oids[t.Shape.Source.OID] = true
+		}
+	}
+	if s.excluded.Identity != s.def.Identity {
+		s.excluded = excludedTables{Identity: s.def.Identity}
+	}
+	chosen, s.excluded = s.selection.chooseTables(all, s.excluded, func(r pgsource.Relation) bool { return origins[r.String()] || oids[r.OID] })
+	return chosen
+}
+
 // readCatalog first brings the capture's own publication up to date.
 func (s *session) readCatalog(ctx context.Context) (*pgsource.Catalog, error) {
-	catalog, err := s.control.Catalog(ctx, s.def.Publication, s.selection.selects)
+	catalog, err := s.control.Catalog(ctx, s.def.Publication, s.chooseTables)
 	switch {
 	case err != nil:
 		return nil, err
@@ -142,13 +172,13 @@ func (s *session) readCatalog(ctx context.Context) (*pgsource.Catalog, error) {
 			return nil, err
 		}
 	}
-	for _, t := range publish {
-		err := s.control.Publish(ctx, s.def.Publication, t)
-		if err := s.tolerateRefusal(t.Relation, err); err != nil {
+	for _, r := range publish {
+		err := s.control.Publish(ctx, s.def.Publication, r)
+		if err := s.tolerateRefusal(r, err); err != nil {
 			return nil, err
 		}
 	}
-	return s.control.Catalog(ctx, s.def.Publication, s.selection.selects)
+	return s.control.Catalog(ctx, s.def.Publication, s.chooseTables)
 }
 
 // tolerateRefusal takes the result of publishing or unpublishing a table, which must not hold up the others.
@@ -164,12 +194,17 @@ func (s *session) tolerateRefusal(r pgsource.Relation, err error) error {
 }
 
 // publicationChanges returns what makes the publication have exactly the selected tables that have a key.
-func publicationChanges(catalog *pgsource.Catalog) (unpublish []pgsource.Relation, publish []*pgsource.Table) {
+func publicationChanges(catalog *pgsource.Catalog) (unpublish, publish []pgsource.Relation) {
 	isWanted := map[uint32]bool{}
 	for _, t := range catalog.Tables {
-		isWanted[t.OID] = keyProblem(t) == nil
-		if isWanted[t.OID] && !t.IsPublished && t.IsOwned {
-			publish = append(publish, t)
+		if keyProblem(t) != nil {
+			continue
+		}
+		for _, m := range t.Published() {
+			if !isWanted[m.OID] && !m.IsPublished && m.IsOwned {
+				publish = append(publish, m.Relation)
+			}
+			isWanted[m.OID] = true
 		}
 	}
 	for _, member := range catalog.Publication.Members {
@@ -222,13 +257,18 @@ func (s *session) forget(t *table) {
 }
 
 // noteRemoved keeps the tables whose source is gone, until someone drops them.
-func (s *session) noteRemoved(named map[string]*pgsource.Table) {
+func (s *session) noteRemoved(named map[string]*pgsource.Table, all *pgsource.Listing) {
+	isListed := map[string]bool{}
+	for _, r := range all.Relations {
+		isListed[r.String()] = true
+	}
 	for _, t := range s.tables {
 		if named[t.Name] != nil {
 			continue
 		}
 		t.repairAll("its source was missing for a while")
 		t.IsRemoved = true
+		t.IsDropped = !isListed[t.Origin]
 		t.Stopped = ""
 		t.target = nil
 		if _, exists := s.o.Meta.View().Table(t.Name); !exists || !t.IsClaimed {
@@ -237,34 +277,35 @@ func (s *session) noteRemoved(named map[string]*pgsource.Table) {
 	}
 }
 
-// review decides what becomes of a table, and returns the shape that it is to get, or nil if it is stopped.
-func (s *session) review(t *table, source *pgsource.Table, publication pgsource.Publication) *shape {
-	next := newShape(source, publication, s.selection, t.Shape)
-	t.Origin = source.String()
+// review reports whether a table is to get a shape. Otherwise it is stopped.
+func (s *session) review(t *table, next *shape, publication pgsource.Publication) bool {
+	t.Origin = next.Source.String()
 	t.IsRemoved = false
+	t.IsDropped = false
 	t.isDirty = true
+	t.noteSeen(next)
 	if reason := s.obstacle(t, next, publication); reason != "" {
 		s.stopUntilNextCheck(t, reason)
-		return nil
+		return false
 	}
 	if t.Shape == nil {
 		t.IsClaimed = true
 		t.Stopped = ""
 		t.setRepair(&repair{Kind: copying, Passes: allPasses()})
-		return next
+		return true
 	}
 	d := driftBetween(t.Shape, next)
 	if t.Stopped != "" && t.StoppedIn == s.def.Generation && !d.isTotal && maps.Equal(t.Shape.Stored, next.Stored) {
-		return nil
+		return false
 	}
 	t.Stopped = ""
 	t.takeDrift(d, s.horizon)
-	return next
+	return true
 }
 
 // obstacle returns why a table cannot be captured, or "".
 func (s *session) obstacle(t *table, next *shape, publication pgsource.Publication) string {
-	problems := next.problems(s.address.User, s.def.SoftDeletes)
+	problems := next.problems(s.address.User, s.def.SoftDeletes, s.selection)
 	source := next.Source
 	_, exists := s.o.Meta.View().Table(t.Name)
 	switch {

@@ -38,6 +38,8 @@ type worker struct {
 	isStreaming  atomic.Bool
 	changed      chan struct{}
 	slot         atomic.Pointer[slotReport]
+	// endSession ends the latest session, with its argument as the failure.
+	endSession atomic.Pointer[context.CancelCauseFunc]
 	// failedRequests is the count of requests when the last failed session began.
 	failedRequests atomic.Int64
 }
@@ -87,7 +89,13 @@ func (w *worker) trySession(ctx context.Context) error {
 			w.failedRequests.Store(asked)
 		}
 	}()
-	err := w.runSession(ctx)
+	running, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	w.endSession.Store(&end)
+	err := w.runSession(running)
+	if running.Err() != nil && ctx.Err() == nil {
+		err = context.Cause(running)
+	}
 	hasFailed = err != nil
 	return err
 }
@@ -145,7 +153,7 @@ func (w *worker) reportStatus(ctx context.Context) error {
 	}
 }
 
-// watchSource looks for what hurts the source: published tables without a key, and retained WAL.
+// watchSource looks for what hurts the source: a stream that holds it up, published tables without a key, and retained WAL.
 func (w *worker) watchSource(ctx context.Context) error {
 	defer w.slot.Store(&slotReport{retainedBytes: -1})
 	address, err := w.service.addressOf(w.def)
@@ -162,6 +170,9 @@ func (w *worker) watchSource(ctx context.Context) error {
 	var checked pgsource.Snapshot
 	var warnings []string
 	for {
+		if err := w.leaveIfWaitedFor(ctx, conn); err != nil {
+			return err
+		}
 		snapshot, err := conn.Snapshot(ctx)
 		if err != nil {
 			return err
@@ -187,6 +198,20 @@ func (w *worker) watchSource(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// leaveIfWaitedFor ends the stream if commits or a shutdown would wait until it confirms their WAL, which it does only every few seconds.
+func (w *worker) leaveIfWaitedFor(ctx context.Context, conn *pgsource.Conn) error {
+	names, err := conn.Synchronous(ctx)
+	end := w.endSession.Load()
+	switch {
+	case end == nil:
+	case err != nil && conn.IsClosed(): // a shutdown ends the other connections first
+		(*end)(err)
+	case pgsource.WouldBeSynchronous(names):
+		(*end)(needsPerson{errSynchronous})
+	}
+	return err
 }
 
 func (w *worker) measureSlot(ctx context.Context, conn *pgsource.Conn) (slotReport, error) {

@@ -97,13 +97,24 @@ class Commands(Scene):
     def test_create_refuses_what_would_hurt_the_source_or_leak_a_column(self) -> None:
         self.use_own_postgres("wal_level=replica", "max_replication_slots=0")
         self.sql(ORDERS + "; create table keyless (v int)")
-        found = self.db.captures.check(self.name, self.pg.url(self.name), "*", exclude="orders.emial")
+        found = self.db.captures.check(self.name, self.pg.url(self.name), ["*", "keyless"], exclude="orders.emial")
         for problem in "wal_level is replica", "slots are taken", "keyless has no primary key", "orders.emial":
             self.assertIn(problem, "\n".join(found.problems))
         self.assertIn("ALTER SYSTEM SET wal_level = logical;", found.administrator_sql)
         with self.assertRaisesRegex(tidemark.Error, "wal_level"):
             self.create()
         self.assertEqual(self.changed_in_source(), [])
+
+    def test_create_takes_the_tables_that_it_can_and_prints_the_sql_for_the_others(self) -> None:
+        self.sql(ORDERS + """; create table tags (post int not null, tag int not null); create unique index by_tag on tags (post, tag);
+            create table likes (like tags including all); alter table likes replica identity full; insert into likes values (1, 1), (1, 2);
+            create table log (v int unique); insert into tags table likes""")
+        report = self.run_create("--wait")
+        self.assertIn("public.log has no primary key", report)
+        self.assertEqual([self.state(t).state for t in ("orders", "likes", "tags", "log")], ["following", "following", "skipped", "skipped"])
+        self.step("update log set v = 1; update tags set tag = -tag; update likes set tag = -tag; delete from likes where tag = -1")
+        self.step("".join(re.findall(r"^    (.*;)$", report, re.MULTILINE)), "delete from tags where tag = -1")
+        self.assertEqual(self.rows("tags").num_rows, 1)
 
     def test_verify_full_checks_the_authority_and_the_name_and_delete_says_how_to_drop_a_slot(self) -> None:
         files = scratch(self.stack)

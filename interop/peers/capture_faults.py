@@ -153,6 +153,29 @@ class Histories(Scene):
         self.db.captures.alter(self.name, source=standby.url(self.name))
         self.check()
 
+    def test_a_former_primary_does_not_keep_the_slot(self) -> None:
+        former, standby = self.pg, self.pg.standby(self.stack)
+        former.stop()
+        standby.sql("select pg_promote()")
+        as_owner("touch", former.data / "standby.signal")
+        former.start()
+        self.pg = standby
+        self.db.captures.alter(self.name, source=standby.url(self.name))
+        self.assertEqual(former.sql("table pg_replication_slots"), [])
+        self.step(CHANGE)
+        elsewhere = standby.url(self.name).replace("127.0.0.1", "localhost")
+        self.assertIn("pg_drop_replication_slot", self.server.run("capture", "alter", self.name, "--from", elsewhere))
+
+    def test_the_capture_leaves_the_stream_rather_than_become_a_synchronous_standby(self) -> None:
+        self.sql("alter system set synchronous_standby_names = '*'")
+        self.sql("select pg_reload_conf()")
+        until("the capture says why it fails", lambda: "synchronous_standby_names" in self.db.captures.describe(self.name).reason)
+        until("the stream has ended", lambda: not self.sql("select 1 from pg_replication_slots where active"))
+        self.sql("alter system reset synchronous_standby_names")
+        self.sql("select pg_reload_conf()")
+        self.step(CHANGE)
+        self.assertEqual(self.repairs("t"), 1)
+
     def test_a_restored_disk_with_the_same_slot_is_noticed(self) -> None:
         snapshot = self.pg.directory / "snapshot"
         self.pg.stop(signal.SIGQUIT)

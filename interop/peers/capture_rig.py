@@ -18,6 +18,7 @@ import urllib.request
 import uuid
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
@@ -207,6 +208,10 @@ def row_text(row: Sequence[Any]) -> str:
     def text(value: Any) -> str:
         if isinstance(value, list):
             return f"[{row_text(value)}]"
+        if isinstance(value, Decimal) and "." in f"{value:f}":  # a column's scale may be larger than that of its values
+            return f"{value:f}".rstrip("0").rstrip(".")
+        if isinstance(value, Decimal):
+            return f"{value:f}"
         return value.isoformat() if hasattr(value, "isoformat") else repr(value)
 
     return ", ".join(map(text, row))
@@ -216,7 +221,7 @@ def assert_equal(connection: psycopg.Connection[Any], table: str, stored: pa.Tab
     quoted = sql.Identifier(*table.split(".", 1)).as_string()
     names = connection.execute("select attname from pg_attribute where attrelid = %s::regclass and attnum > 0 and not attisdropped", [quoted])
     wanted = {name for (name,) in names} - set(left_out)
-    assert set(stored.column_names) == wanted, f"{table} has the columns {wanted}, not {stored.column_names}"
+    assert set(stored.column_names) - {"tableoid"} == wanted, f"{table} has the columns {wanted}, not {stored.column_names}"
     theirs = source_rows(connection, table, stored.schema)
     ours = sorted(map(row_text, zip(*(column.to_pylist() for column in stored.columns), strict=True)))
     if ours != theirs:
@@ -312,7 +317,7 @@ class Scene(unittest.TestCase):
 
     def check(self) -> None:
         """Waits for the capture, and compares all its tables."""
-        tables = [t for t in self.wait().tables.values() if t.state != "removed"]
+        tables = [t for t in self.wait().tables.values() if t.state not in ("removed", "skipped")]
         self.assertTrue(tables)
         with self.pg.connect(self.name) as connection:
             for t in tables:

@@ -227,11 +227,16 @@ class Rebuilds(Scene):
 
     def test_a_rebuild_by_hand_is_refused_unless_the_table_can_follow(self) -> None:
         self.capture(self.TIMES)
-        for flags in "--primary-key at,id --partition-by month(at)", "--primary-key v", "--type id=int64", "--rename v=w", "--drop v", "--add 'n int32'":
+        layouts = ["--primary-key at,id --partition-by month(at)", "--primary-key v", "--primary-key v --keep last"]
+        for flags in *layouts, "--type id=int64", "--rename v=w", "--drop v", "--add 'n int32'", "--where id>5":
             for mode in "--dry-run", "--no-wait":
                 self.assertIn("could not go on", self.server.run("table", "rebuild", f"{self.name}.t", mode, *shlex.split(flags), code=1))
         self.server.run("table", "rebuild", f"{self.name}.t", "--buckets", 3)
         self.step("delete from t where id < 9; update t set v = 'x' where id > 290")
+
+    def test_an_existing_table_without_the_key_is_rebuilt(self) -> None:
+        self.db.write(f"{self.name}.t", [{"id": 1, "v": "old"}, {"id": 1, "v": "again"}, {"id": 1000, "v": "extra"}])
+        self.capture(PLAIN, use_existing=True)
 
     def test_a_column_without_a_default_needs_no_rebuild_in_a_partitioned_table(self) -> None:
         self.capture(PARTITIONED)
@@ -248,6 +253,12 @@ class Tables(Scene):
         self.step("drop table t; create table t (id int primary key, v text); insert into t values (5, 'new')")
         self.step("drop table t")
         self.assertEqual((self.state("t").state, self.rows("t").num_rows), ("removed", 1))
+        query = f"select count(*) from {self.name}.t"
+        self.assertIn("was dropped", self.server.run("sql", query, code=1))
+        with self.assertRaisesRegex(Exception, "does not exist"):
+            self.db.sql(query)
+        self.step("create table t (id int primary key, v text)")
+        self.assertEqual(self.db.sql(query).fetchall(), [(0,)])
 
     def test_a_table_that_was_unpublished_for_a_while_is_repaired(self) -> None:
         self.capture(PLAIN)
@@ -311,6 +322,97 @@ class Tables(Scene):
         with repeating(write):
             until("many partitions have arrived", lambda: self.rows("t").num_rows > 400)
         self.check()
+
+
+class Members(Scene):
+    """Tables whose key is unique only within each relation that has their rows."""
+
+    INHERITED = """create table t (id int primary key, v text); insert into t values (1, 'parent'); create schema chunks;
+        create table chunks.t1 (extra int, primary key (id)) inherits (t); insert into chunks.t1 select i, 'child' from generate_series(1, 600) i"""
+
+    def test_a_table_has_the_rows_of_those_that_inherit_from_it(self) -> None:
+        self.capture(self.INHERITED, buckets=2)
+        self.assertEqual(self.rows("t").num_rows, 601)
+        self.step("update t set v = 'x' where id < 3; delete from only t; update chunks.t1 set id = -id where id > 590; insert into t values (5, 'twin')")
+        self.assertEqual(self.repairs("t"), 1)
+        self.step("create table t2 (primary key (id)) inherits (chunks.t1); insert into t2 values (1, 'grandchild', 7)")
+        self.step("update t2 set v = 'both'; insert into t2 values (2, 'both')")
+        self.assertEqual((self.rows("t").num_rows, self.rows("t2").num_rows), (603, 2))
+        self.step("truncate only t")
+        self.step("alter table t add n int default 4")
+        self.step("alter table t2 no inherit chunks.t1")
+        self.assertEqual({v.differing for v in self.db.captures.verify(self.name).values()}, {0})
+        self.step("truncate t; insert into chunks.t1 values (1)")
+        self.step("drop table chunks.t1; insert into t values (1)")
+        self.assertNotIn("tableoid", self.rows("t").column_names)
+
+    def test_an_inheriting_table_without_a_key_is_never_published(self) -> None:
+        self.capture(self.INHERITED)
+        self.sql("create table chunks.t2 () inherits (t); insert into chunks.t2 values (1, 'keyless')")
+        reason = self.stopped()
+        self.sql("update t set v = 'works'")
+        self.step(reason.partition("must run: ")[2])
+        self.db.captures.alter(self.name, exclude_tables="chunks.t2")
+        self.assertIn("has the rows of the excluded table chunks.t2", self.stopped())
+
+    def test_partitions_may_have_keys_of_their_own(self) -> None:
+        self.capture("""create table t (id int not null, month int not null) partition by list (month);
+            create table t1 partition of t (primary key (id)) for values in (1); create table t2 partition of t (primary key (id)) for values in (2);
+            insert into t select i, m from generate_series(1, 300) i, generate_series(1, 2) m""")
+        self.step("delete from t1 where id < 9; update t set month = 1 where id = 1")
+        self.sql("create table t3 partition of t for values in (3); insert into t values (1, 3); update t set id = 2 where month = 3")
+        self.step(self.stopped().partition("must run: ")[2])
+
+
+class Exclusions(Scene):
+    def assert_no_secret(self) -> None:
+        self.check()
+        for name in self.db.tables(self.name):
+            self.assertNotIn("SECRET", str(self.db.table(name, changes=True).to_arrow().to_pylist()), name)
+
+    def test_a_column_stays_out_of_whatever_table_gets_its_rows(self) -> None:
+        self.capture(
+            """create table pay (id int primary key, card text) partition by list (id); create table p1 partition of pay for values in (1);
+            create table users (id int primary key, ssn text); insert into pay values (1, 'SECRET'); insert into users values (1, 'SECRET')""",
+            exclude=["pay.card", " users.ssn ", ""],
+        )
+        self.step("alter table pay detach partition p1")
+        self.step("alter table users rename ssn to tax")
+        self.step("alter table users rename to former; create table users (like former including all); insert into users table former")
+        with self.paused():
+            self.sql("create table p2 partition of pay for values in (2); insert into pay values (2, 'SECRET'); alter table pay detach partition p2")
+            self.sql("create table users_copy as select id, tax, 1 n from users; alter table users_copy add primary key (id)")
+        self.assert_no_secret()
+        self.assertIn("card may have the values of public.pay.card", self.state("p2").reason)
+        self.db.captures.alter(self.name, columns=["p2.*", "p2.card"])
+        self.check()
+        self.assertEqual(self.rows("p2").column_names, ["id", "card"])
+
+    def test_a_table_stays_out_under_another_name_and_so_do_its_partitions(self) -> None:
+        self.capture(
+            f"""{PLAIN}; create table secrets (id int primary key, v text) partition by list (id); create table s1 partition of secrets default;
+            insert into secrets values (1, 'SECRET')""",
+            exclude_tables=" secrets",
+        )
+        with self.paused():
+            self.sql("alter table secrets detach partition s1; alter table secrets rename to archive")
+        self.assert_no_secret()
+        self.assertEqual(list(self.wait().tables), [f"{self.name}.t"])
+        self.assertIn("public.s1 is left out", " ".join(self.wait().warnings))
+        self.db.captures.alter(self.name, tables=["*", "s1"])
+        self.assertEqual(list(self.wait().tables), [f"{self.name}.s1", f"{self.name}.t"])
+
+    def test_a_new_column_stays_out_if_the_columns_are_named(self) -> None:
+        self.capture(PLAIN + "; create table other (like t including all)", columns=["t.id", "t.v"])
+        self.step("alter table t add a text default 'SECRET'; alter table other add a text")
+        self.step("alter table t rename to u; alter table u add b text default 'SECRET'")
+        self.assert_no_secret()
+        self.assertEqual((self.rows("u").column_names, self.rows("other").column_names), (["id", "v"], ["id", "v", "a"]))
+
+    def test_a_pattern_that_matches_nothing_is_warned_of(self) -> None:
+        self.capture(PLAIN)
+        said = self.server.run("capture", "alter", self.name, "--exclude", "*.snn", "--exclude-tables", "secret")
+        self.assertRegex(said, r"(?s)has the column \*\.snn.*no table matches secret")
 
 
 class Rewrites(Scene):
@@ -471,6 +573,23 @@ class Types(Scene):
         self.assertEqual(rows["d"].cast(pa.int32()).to_pylist(), [1 - 2**31, days, 2**31 - 1])
         self.assertEqual(rows["at"].cast(pa.int64()).to_pylist(), [1 - 2**63, days * 86_400_000_000, 2**63 - 1])
         self.assertEqual(self.db.captures.verify(self.name)[f"{self.name}.t"].examples, [])
+
+    def test_a_numeric_is_a_decimal_that_grows_with_its_values(self) -> None:
+        self.capture("""create table t (id int primary key, rails numeric, prisma numeric(65, 30));
+            insert into t values (1, 9.5, 9.5), (2, 1000, 1000), (3, 20, 0.000000000001)""", lake=True)
+
+        def types() -> list[pa.DataType]:
+            return list(self.rows("t").schema.types[1:])
+
+        self.assertEqual(types(), [pa.decimal128(38, 9), pa.decimal128(38, 18)])
+        self.step("insert into t values (4, 1e33, 1 / 3.0)")
+        self.assertEqual(types(), [pa.decimal128(38, 1), pa.decimal128(38, 27)])
+        self.step("insert into t values (5, 'NaN', 0)")
+        self.assertIn("compared as text: rails", self.state("t").reason)
+        self.step("delete from t where id > 3")
+        self.server.run("capture", "alter", self.name, "--type", "t.rails=decimal(12, 2)")
+        self.check()
+        self.assertEqual(types()[0], pa.decimal128(12, 2))
 
     def test_a_value_that_does_not_fit_stops_its_table_until_the_named_command_is_run(self) -> None:
         misfits = {"n": "'NaN'", "at": "'294276-01-01'", "clock": "'24:00'", "grid": "'{{1,2},{3,4}}'", "shifted": "'[0:1]={7,8}'"}

@@ -212,6 +212,8 @@ type ListTables struct {
 // Names is the result of list_tables and list_databases.
 type Names struct {
 	Names []string `json:"names"`
+	// SourceDropped has those of the tables whose source a capture has found dropped. SQL does not show them.
+	SourceDropped []string `json:"source_dropped,omitempty"`
 }
 
 // CreateTable is the body of create_table.

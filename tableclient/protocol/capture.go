@@ -32,6 +32,8 @@ const (
 	TableFollowing = "following"
 	// TableStopped waits for a person, who finds in its reason what to do.
 	TableStopped = "stopped"
+	// TableSkipped could not be captured when the capture was created, for its reason. It is copied once that has changed.
+	TableSkipped = "skipped"
 	// TableRemoved keeps the rows of a source table that was dropped or is no longer selected.
 	TableRemoved = "removed"
 )
@@ -50,6 +52,10 @@ type CaptureSpec struct {
 	// Exclude and Text are patterns of columns, which are left out or stored as PostgreSQL's text.
 	Exclude []string `json:"exclude,omitempty"`
 	Text    []string `json:"text,omitempty"`
+	// Columns are patterns of the columns to take. Of a table that one of them is for, all others are left out.
+	Columns []string `json:"columns,omitempty"`
+	// Types has PATTERN=decimal(PRECISION, SCALE) for columns of the type numeric. The last that matches applies.
+	Types []string `json:"types,omitempty"`
 	// CopyRate bounds the rows a second that copies, repairs and verifications read. 0 is no bound.
 	CopyRate int64 `json:"copy_rate,omitempty"`
 
@@ -84,6 +90,8 @@ type AlterCapture struct {
 	Exclude       []string `json:"exclude,omitzero"`
 	Text          []string `json:"text,omitzero"`
 	CopyRate      *int64   `json:"copy_rate,omitempty"`
+	Columns       []string `json:"columns,omitzero"`
+	Types         []string `json:"types,omitzero"`
 }
 
 // ResumeCapture is the body of resume_capture, which also tries stopped tables again.
@@ -111,6 +119,8 @@ type CapturePlan struct {
 	Warnings []string         `json:"warnings,omitempty"`
 	// SQL has the statements by which the capture would change the source.
 	SQL []string `json:"sql,omitempty"`
+	// SkippedSQL has the statements that would give skipped tables a key.
+	SkippedSQL []string `json:"skipped_sql,omitempty"`
 }
 
 // CaptureProblem is a reason why a capture cannot be created, and the SQL, if any, by which an administrator removes it.

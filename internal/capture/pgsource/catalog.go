@@ -30,10 +30,10 @@ type Table struct {
 	IsPartitioned bool     `json:"partitioned,omitempty"`
 	Columns       []Column `json:"columns"`
 	// Key has the numbers of the columns that identify a row in the stream: those of the replica identity's index, or else of the
-	// primary key.
+	// primary key, or else with REPLICA IDENTITY FULL of a unique index.
 	Key             []int16 `json:"key"`
 	IsKeyDeferrable bool    `json:"deferrable,omitempty"`
-	// KeyConstraint is the OID of the primary key, which REINDEX keeps, or 0.
+	// KeyConstraint is the OID of the primary key, which REINDEX keeps, or of the unique index that stands in for it, or 0.
 	KeyConstraint uint32 `json:"key_constraint,omitempty"`
 	// HasFullIdentity is set if the table, or else each partition, has REPLICA IDENTITY FULL.
 	HasFullIdentity bool `json:"full_identity,omitempty"`
@@ -41,8 +41,12 @@ type Table struct {
 	LacksIdentity bool `json:"lacks_identity,omitempty"`
 	// HasGeneratedIdentity is set for REPLICA IDENTITY FULL with a generated column, from PostgreSQL 18 on.
 	HasGeneratedIdentity bool `json:"generated_identity,omitempty"`
-	// Partitions are the leaves, ordered by OID.
+	// UniqueIndex names an index that could be the replica identity of a table without a usable key.
+	UniqueIndex string `json:"unique_index,omitempty"`
+	// Partitions are the leaves, or the tables that inherit from it, ordered by OID.
 	Partitions []Partition `json:"partitions,omitempty"`
+	// Members is ordered by OID. It is empty if one key covers all rows.
+	Members []Member `json:"members,omitempty"`
 	// HasUnlogged is set if the table or a partition is unlogged or foreign, so that its changes are not in the WAL.
 	HasUnlogged bool `json:"unlogged,omitempty"`
 	// Texts has a hash for each definition on which the text of its values depends, such as an enum's label.
@@ -87,6 +91,8 @@ type Column struct {
 	HasMissing bool `json:"missing,omitempty"`
 
 	Type pgvalue.Type `json:"type,omitzero"`
+	// IsNumeric is set for the type numeric and its domains.
+	IsNumeric bool `json:"numeric,omitempty"`
 	// Base is set for a column of the key. It is its type without domains.
 	Base Relation `json:"base,omitzero"`
 }
@@ -109,6 +115,7 @@ type Publication struct {
 type Catalog struct {
 	Tables      []*Table
 	Publication Publication
+	Listing     *Listing
 }
 
 // OIDs from 16384 on are those of users' objects. JSON has an oid as a string, hence the casts.
@@ -132,23 +139,23 @@ func (c *Conn) Digest(ctx context.Context) (string, error) {
 	return c.text(ctx, digestSQL)
 }
 
-// Catalog reads the tables that selects accepts. Partitions, temporary tables and the tables of extensions are not offered.
-func (c *Conn) Catalog(ctx context.Context, publication string, selects func(Relation) bool) (*Catalog, error) {
-	var all []Relation
-	err := c.decode(ctx, &all, `SELECT json_agg(json_build_object('oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname))
-		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE c.oid >= 16384 AND c.relkind IN ('r', 'p') AND NOT c.relispartition AND c.relpersistence <> 't' AND n.nspname <> 'information_schema'
-		AND c.oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'e')`)
-	if err != nil {
-		return nil, err
-	}
-	var oids []uint32
-	for _, r := range all {
-		if selects(r) {
-			oids = append(oids, r.OID)
+// Catalog reads the tables that choose returns the OIDs of, as of the same moment as the listing.
+func (c *Conn) Catalog(ctx context.Context, publication string, choose func(*Listing) []uint32) (catalog *Catalog, err error) {
+	err = c.inTransaction(ctx, func() error {
+		if err := c.exec(ctx, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ"); err != nil {
+			return err
 		}
-	}
-	return c.catalogOf(ctx, publication, oids)
+		all, err := c.list(ctx)
+		if err != nil {
+			return err
+		}
+		catalog, err = c.catalogOf(ctx, publication, choose(all))
+		if err == nil {
+			catalog.Listing = all
+		}
+		return err
+	})
+	return catalog, err
 }
 
 // catalogSQL is one statement, so that all of its result is of one moment. It takes no lock on the tables.
@@ -156,14 +163,30 @@ const catalogSQL = `WITH RECURSIVE
 publication AS (SELECT oid, xmin, pubviaroot, pubinsert AND pubupdate AND pubdelete AND pubtruncate AS complete, puballtables FROM pg_publication WHERE pubname = $1),
 entries AS (SELECT r.oid, r.prrelid, r.prqual IS NOT NULL OR r.prattrs IS NOT NULL AS filtered
 	FROM pg_publication_rel r JOIN publication p ON p.oid = r.prpubid),
-tree (root, oid, attached) AS (
+paths (root, oid, attached) AS (
 	SELECT oid, oid, 0::int8 FROM unnest($2::oid[]) oid
 	UNION ALL SELECT t.root, i.inhrelid, t.attached + i.xmin::text::int8
-	FROM tree t JOIN pg_inherits i ON i.inhparent = t.oid JOIN pg_class c ON c.oid = i.inhrelid AND c.relispartition),
+	FROM paths t JOIN pg_inherits i ON i.inhparent = t.oid JOIN pg_class c ON c.oid = i.inhrelid AND c.relpersistence <> 't'),
+tree AS (SELECT root, oid, sum(attached) AS attached FROM paths GROUP BY root, oid),
+keyed AS (
+	SELECT t.root, c.oid, (k.indkey::int2[])[0:k.indnkeyatts - 1] AS key, NOT k.indimmediate AS is_deferrable,
+		k.indimmediate AND c.relreplident <> 'n' AND (c.relreplident <> 'i' OR k.indisreplident) AS is_identified,
+		coalesce((SELECT oid FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p' AND k.indexrelid IS DISTINCT FROM u.stands_in), u.stands_in)::int8 AS key_constraint,
+		CASE WHEN k.indimmediate IS NOT true THEN u.relname END AS unique_index
+	FROM tree t JOIN pg_class c ON c.oid = t.oid
+	LEFT JOIN LATERAL (SELECT x.relname, CASE WHEN c.relreplident = 'f' THEN x.oid END AS stands_in FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid
+		WHERE i.indrelid = c.oid AND c.relkind = 'r' AND i.indisunique AND i.indisvalid AND i.indimmediate AND i.indpred IS NULL AND i.indexprs IS NULL
+		AND NOT EXISTS (SELECT FROM pg_index p WHERE p.indrelid = c.oid AND p.indisprimary AND p.indimmediate)
+		AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]) AND (NOT attnotnull OR attgenerated <> ''))
+		ORDER BY i.indnkeyatts, x.relname LIMIT 1) u ON true
+	LEFT JOIN LATERAL (SELECT * FROM pg_index i WHERE i.indrelid = c.oid AND i.indisvalid
+		AND (i.indisprimary OR (i.indisreplident AND c.relreplident = 'i') OR i.indexrelid = u.stands_in)
+		ORDER BY i.indisreplident AND c.relreplident = 'i' DESC, i.indimmediate DESC LIMIT 1) k ON true
+	WHERE NOT (c.relispartition AND EXISTS (SELECT FROM pg_index WHERE indrelid = t.root AND indisprimary AND indisvalid))),
 parts AS (
 	SELECT t.root,
 		json_agg(json_build_object('oid', c.oid::int8, 'file', c.relfilenode::int8, 'toast', c.reltoastrelid::int8, 'attached', t.attached) ORDER BY c.oid)
-			FILTER (WHERE c.relispartition AND c.relkind <> 'p') AS partitions,
+			FILTER (WHERE c.oid <> t.root AND c.relkind <> 'p') AS partitions,
 		bool_or(c.relkind = 'f' OR c.relpersistence <> 'p') AS unlogged,
 		bool_or(c.relreplident = 'n' OR (c.relreplident = 'i' AND NOT EXISTS (
 			SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indisreplident AND (i.indisprimary OR (c.oid = t.root AND c.relkind = 'r'))))) AS lacks_identity,
@@ -171,13 +194,13 @@ parts AS (
 			AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped)) AS generated_identity,
 		bool_and(c.relreplident = 'f' OR c.relkind = 'p') AS full_identity,
 		bool_or(e.filtered) AS filtered,
-		array_agg(c.oid) AS members,
+		array_agg(c.oid) AS oids,
 		bool_or(c.oid = t.root AND (e.oid IS NOT NULL OR c.relnamespace IN (SELECT oid FROM schemas))) OR (SELECT puballtables FROM publication) AS published,
 		max(e.oid::int8) FILTER (WHERE c.oid = t.root) AS membership,
 		coalesce(sum(c.reltuples::int8) FILTER (WHERE c.relkind = 'r' AND c.reltuples >= 0), -1) AS rows
 	FROM tree t JOIN pg_class c ON c.oid = t.oid LEFT JOIN entries e ON e.prrelid = c.oid GROUP BY t.root),
 used (oid) AS (
-	SELECT DISTINCT atttypid FROM pg_attribute WHERE attrelid = ANY ($2::oid[]) AND attnum > 0 AND NOT attisdropped
+	SELECT DISTINCT atttypid FROM pg_attribute WHERE attrelid = ANY ($2::oid[]) AND (attnum > 0 OR attname = 'tableoid') AND NOT attisdropped
 	UNION SELECT part FROM used u JOIN pg_type t ON t.oid = u.oid, LATERAL (
 		SELECT t.typbasetype UNION ALL SELECT t.typelem
 		UNION ALL SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0
@@ -192,19 +215,26 @@ SELECT json_build_object(
 	'partitioned', c.relkind = 'p', 'partitions', p.partitions, 'unlogged', p.unlogged, 'lacks_identity', p.lacks_identity,
 	'generated_identity', p.generated_identity, 'published', p.published, 'membership', p.membership, 'filtered', p.filtered, 'rows', p.rows,
 	'toast', c.reltoastrelid::int8, 'full_identity', p.full_identity,
-	'key_constraint', (SELECT oid::int8 FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p'),
+	'key_constraint', k.key_constraint, 'unique_index', k.unique_index,
+	'members', CASE WHEN p.partitions IS NOT NULL AND (c.relkind = 'r' OR k.key IS NULL) THEN (
+		SELECT json_agg(json_build_object('oid', m.oid::int8, 'schema', mn.nspname, 'name', m.relname, 'unique_index', mk.unique_index,
+			'key', (SELECT json_agg(attname ORDER BY array_position(mk.key, attnum)) FROM pg_attribute WHERE attrelid = m.oid AND attnum = ANY (mk.key) AND mk.is_identified),
+			'published', e.oid IS NOT NULL OR m.relnamespace IN (SELECT oid FROM schemas) OR (SELECT puballtables FROM publication) OR (m.relispartition AND p.published),
+			'owned', pg_has_role(m.relowner, 'USAGE'), 'stamp', coalesce(e.oid::int8, 0) + coalesce(mk.key_constraint, 0) + m.relnamespace::int8) ORDER BY m.oid)
+		FROM keyed mk JOIN pg_class m ON m.oid = mk.oid JOIN pg_namespace mn ON mn.oid = m.relnamespace LEFT JOIN entries e ON e.prrelid = m.oid
+		WHERE mk.root = c.oid AND m.relkind <> 'p') END,
 	'schema_membership', (SELECT concat(s.entry, ' ', (SELECT max(d.xmin::text) FROM pg_depend d
 			WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.refclassid = 'pg_namespace'::regclass))
 		FROM schemas s WHERE s.oid = c.relnamespace AND p.membership IS NULL),
 	'may_use_schema', has_schema_privilege(n.oid, 'USAGE'), 'may_select', has_table_privilege(c.oid, 'SELECT'),
 	'owned', pg_has_role(c.relowner, 'USAGE'), 'row_security', row_security_active(c.oid),
-	'key', (k.indkey::int2[])[0:k.indnkeyatts - 1], 'deferrable', NOT k.indimmediate,
+	'key', k.key, 'deferrable', k.is_deferrable,
 	'columns', (SELECT json_agg(json_build_object('number', attnum, 'name', attname, 'type_oid', atttypid::int8, 'modifier', atttypmod,
-			'xmin', xmin::text::int8, 'generated', attgenerated <> '', 'missing', attname IN (SELECT m.attname FROM pg_attribute m WHERE m.attrelid = ANY (p.members) AND m.atthasmissing)) ORDER BY attnum)
+			'xmin', xmin::text::int8, 'generated', attgenerated <> '', 'missing', attname = ANY (missing.names)) ORDER BY attnum)
 		FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)) ORDER BY c.oid)
 	FROM parts p JOIN pg_class c ON c.oid = p.root JOIN pg_namespace n ON n.oid = c.relnamespace
-	LEFT JOIN LATERAL (SELECT * FROM pg_index i WHERE i.indrelid = c.oid AND i.indisvalid AND (i.indisprimary OR (i.indisreplident AND c.relreplident = 'i'))
-		ORDER BY i.indisreplident AND c.relreplident = 'i' DESC LIMIT 1) k ON true),
+	JOIN keyed k ON k.root = c.oid AND k.oid = c.oid,
+	LATERAL (SELECT array_agg(DISTINCT attname) AS names FROM pg_attribute WHERE attrelid = ANY (p.oids) AND atthasmissing) missing),
 'types', (SELECT json_agg(json_build_object('oid', t.oid::int8, 'schema', n.nspname, 'name', t.typname,
 	'base', t.typbasetype::int8, 'modifier', t.typtypmod, 'delimiter', t.typdelim,
 	'element', CASE WHEN t.typinput = 'array_in'::regproc THEN t.typelem::int8 END,
@@ -235,6 +265,7 @@ func (c *Conn) catalogOf(ctx context.Context, publication string, oids []uint32)
 		known[t.OID] = t
 	}
 	for _, t := range result.Tables {
+		t.combine()
 		if err := known.resolve(t); err != nil {
 			return nil, err
 		}

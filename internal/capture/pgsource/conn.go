@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	connectTimeout = 10 * time.Second
-	queryTimeout   = time.Minute
+	applicationName = "tidemark"
+	connectTimeout  = 10 * time.Second
+	queryTimeout    = time.Minute
 	// maxMessageBytes is PostgreSQL's own limit for a row's text.
 	maxMessageBytes = 1 << 30
 )
@@ -35,7 +36,8 @@ func Connect(ctx context.Context, a Address) (*Conn, error) {
 	c := &Conn{pg}
 	// Markers and publications need not wait for a standby. A wait for a lock is given up, since others may queue behind it.
 	err = c.exec(ctx, "SET synchronous_commit = local; SET lock_timeout = '2s'; SET statement_timeout = '55s'; SET jit = off; "+
-		"SET default_transaction_read_only = off; SET default_transaction_isolation = 'read committed'; SET idle_in_transaction_session_timeout = '1min'")
+		"SET default_transaction_read_only = off; SET default_transaction_isolation = 'read committed'; SET idle_in_transaction_session_timeout = '1min'; "+
+		"SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('idle_session_timeout', 'transaction_timeout')")
 	if err != nil {
 		c.Close()
 		return nil, err
@@ -64,7 +66,7 @@ func connect(ctx context.Context, a Address, replication bool) (*pgconn.PgConn, 
 	config.DialFunc = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
 	config.MaxProtocolMessageBodyLen = maxMessageBytes
 	config.RuntimeParams = map[string]string{
-		"application_name": "tidemark", "client_encoding": "UTF8", "search_path": "pg_catalog", "row_security": "off",
+		"application_name": applicationName, "client_encoding": "UTF8", "search_path": "pg_catalog", "row_security": "off",
 		"DateStyle": "ISO", "IntervalStyle": "postgres", "TimeZone": "UTC", "extra_float_digits": "3", "bytea_output": "hex",
 		"standard_conforming_strings": "on",
 	}

@@ -29,7 +29,7 @@ func (c *Conn) Keyless(ctx context.Context, publication string) (tables []Relati
 
 // Publish adds a table to a publication. It checks the key again once it has the table's lock, for which it may have waited
 // behind a migration.
-func (c *Conn) Publish(ctx context.Context, publication string, t *Table) error {
+func (c *Conn) Publish(ctx context.Context, publication string, t Relation) error {
 	return c.inTransaction(ctx, func() error {
 		if err := c.exec(ctx, PublishSQL(publication, t)); err != nil {
 			return err

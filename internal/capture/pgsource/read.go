@@ -1,6 +1,7 @@
 package pgsource
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,7 +60,7 @@ func (c *Conn) Read(ctx context.Context, q Query, visit func(values [][]byte)) (
 
 // tryRead locks before it takes the snapshot, because one that is older than a rewrite would see an empty table.
 func (c *Conn) tryRead(ctx context.Context, q Query, asText bool, visit func(values [][]byte)) (Snapshot, error) {
-	from := q.Table.from()
+	from := q.Table.Quoted()
 	if err := c.exec(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; LOCK TABLE "+from+" IN ACCESS SHARE MODE"); err != nil {
 		return Snapshot{}, err
 	}
@@ -85,18 +86,23 @@ func (c *Conn) tryRead(ctx context.Context, q Query, asText bool, visit func(val
 		}
 		conditions = append(conditions, condition)
 	}
+	if q.Partition != 0 && q.Table.HasInheritors() { // there are no bounds by which the planner could skip the others
+		name, err := c.readableName(ctx, q.Partition)
+		if err != nil {
+			return snapshot, err
+		}
+		from = cmp.Or(name, from)
+	}
 	if err := c.findOperators(ctx, q.Key); err != nil {
 		return snapshot, err
 	}
 	return snapshot, c.eachRow(ctx, q.sql(from, conditions), arguments, visit)
 }
 
-// from names the table with its partitions, but without the tables that inherit from it.
-func (t *Table) from() string {
-	if t.IsPartitioned {
-		return t.Quoted()
-	}
-	return "ONLY " + t.Quoted()
+// readableName returns what selects the rows of a table that inherits from another, or "" if the user may read those only through that.
+func (c *Conn) readableName(ctx context.Context, oid uint32) (string, error) {
+	return c.text(ctx, `SELECT 'ONLY ' || c.oid::regclass FROM pg_class c
+		WHERE c.oid = $1::oid AND has_table_privilege(c.oid, 'SELECT') AND has_schema_privilege(c.relnamespace, 'USAGE') AND NOT row_security_active(c.oid)`, fmt.Sprint(oid))
 }
 
 // relationCondition selects the rows of one relation. Reading a partition through its table needs no rights on the partition,

@@ -41,7 +41,7 @@ func (c *Conn) Sample(ctx context.Context, t *Table, oid uint32, horizon Horizon
 		if err != nil {
 			return err
 		}
-		return c.decode(ctx, &s, fmt.Sprintf(sampleSQL, t.from(), condition), fmt.Sprint(oid), fmt.Sprint(horizon))
+		return c.decode(ctx, &s, fmt.Sprintf(sampleSQL, t.Quoted(), condition), fmt.Sprint(oid), fmt.Sprint(horizon))
 	})
 	return s, err
 }

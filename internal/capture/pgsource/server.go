@@ -3,8 +3,11 @@ package pgsource
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/jackc/pglogrepl"
 
@@ -42,6 +45,17 @@ func (c *Conn) Server(ctx context.Context) (s Server, err error) {
 		'has_guard', EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'tidemark_guard' AND evtenabled IN ('O', 'A')),
 		'may_emit', (SELECT bool_and(has_function_privilege(oid, 'EXECUTE')) FROM pg_proc WHERE proname = 'pg_logical_emit_message'))`)
 	return s, err
+}
+
+// Synchronous returns synchronous_standby_names, which a reload may change at any time.
+func (c *Conn) Synchronous(ctx context.Context) (string, error) {
+	return c.text(ctx, "SELECT current_setting('synchronous_standby_names')")
+}
+
+// WouldBeSynchronous reports whether a value of synchronous_standby_names matches the connections of this package.
+func WouldBeSynchronous(names string) bool {
+	words := strings.FieldsFunc(strings.ToLower(names), func(c rune) bool { return strings.ContainsRune(`(),"`, c) || unicode.IsSpace(c) })
+	return slices.Contains(words, "*") || slices.Contains(words, applicationName)
 }
 
 // Slot is the state of a replication slot.
@@ -100,9 +114,9 @@ func (c *Conn) FlushedLSN(ctx context.Context) (LSN, error) {
 
 // Writers returns the open transactions that have written to a table or its partitions, by their virtual ids.
 func (c *Conn) Writers(ctx context.Context, t *Table) (ids []string, err error) {
-	relations := []string{strconv.FormatUint(uint64(t.OID), 10)}
-	for _, p := range t.Partitions {
-		relations = append(relations, strconv.FormatUint(uint64(p.OID), 10))
+	var relations []string
+	for _, oid := range t.OIDs() {
+		relations = append(relations, strconv.FormatUint(uint64(oid), 10))
 	}
 	err = c.decode(ctx, &ids, `SELECT json_agg(DISTINCT virtualtransaction) FROM pg_locks
 		WHERE locktype = 'relation' AND mode = 'RowExclusiveLock' AND granted AND relation = ANY ($1::oid[])
@@ -118,9 +132,15 @@ func (c *Conn) Apply(ctx context.Context, sql string) error { return c.exec(ctx,
 func CreatePublicationSQL(publication string, tables ...*Table) string {
 	sql := "CREATE PUBLICATION " + Quote(publication)
 	separator := " FOR TABLE "
+	isNamed := map[uint32]bool{}
 	for _, t := range tables {
-		sql += separator + "ONLY " + t.Quoted()
-		separator = ", "
+		for _, m := range t.Published() {
+			if !isNamed[m.OID] {
+				sql += separator + "ONLY " + m.Quoted()
+				separator = ", "
+			}
+			isNamed[m.OID] = true
+		}
 	}
 	return sql + ";"
 }
@@ -131,7 +151,7 @@ func DropPublicationSQL(publication string) string {
 }
 
 // PublishSQL returns the statement that adds a table to a publication. ONLY leaves out tables that inherit from it, which may lack a key.
-func PublishSQL(publication string, t *Table) string {
+func PublishSQL(publication string, t Relation) string {
 	return fmt.Sprintf("ALTER PUBLICATION %s ADD TABLE ONLY %s;", Quote(publication), t.Quoted())
 }
 

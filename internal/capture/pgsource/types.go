@@ -35,6 +35,7 @@ func (all types) resolve(t *Table) error {
 		}
 		base, modifier := all.withoutDomains(c.TypeOID, c.Modifier)
 		c.Type = pgvalue.Of(base.OID, modifier)
+		c.IsNumeric = base.OID == pgvalue.NumericOID
 		if base.Element != 0 {
 			element, modifier := all.withoutDomains(base.Element, modifier)
 			c.Type = pgvalue.Of(element.OID, modifier)

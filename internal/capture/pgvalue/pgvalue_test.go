@@ -52,7 +52,7 @@ func TestAValueThatWouldChangeIsRefused(t *testing.T) {
 	for typ, texts := range map[Type][]string{
 		{}:                            {"\xff"},
 		{Kind: Int16}:                 {"32768", ""},
-		price:                         {"NaN", "1000.00", "1.5", "1.234", ".50"},
+		price:                         {"NaN", "1000.00", "1.501", "1.234", ".50"},
 		{Kind: Time}:                  {"24:00:00", "12:00:00.1234567"},
 		{Kind: Timestamp}:             {"294276-01-01 00:00:00", "294247-01-10 04:00:54.775807", "2026-01-01 00:00:00+00"},
 		{Kind: TimestampTZ}:           {"2026-01-01 00:00:00+01"},
@@ -93,9 +93,9 @@ func TestDecimalsEqualThoseOfBigIntegers(t *testing.T) {
 
 func TestNumericsThatNoDecimalHoldsAreText(t *testing.T) {
 	modifier := func(precision, scale int32) int32 { return (precision<<16 | scale&0x7ff) + 4 }
-	require.Equal(t, price, Of(numericOID, modifier(5, 2)))
+	require.Equal(t, price, Of(NumericOID, modifier(5, 2)))
 	for _, m := range []int32{-1, modifier(39, 0), modifier(5, -2), modifier(2, 5)} {
-		require.Equal(t, Type{}, Of(numericOID, m))
+		require.Equal(t, Type{}, Of(NumericOID, m))
 	}
 }
 

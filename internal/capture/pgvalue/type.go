@@ -41,14 +41,14 @@ var builtin = map[uint32]Kind{
 	1082: Date, 1083: Time, 1114: Timestamp, 1184: TimestampTZ,
 }
 
-const (
-	numericOID   = 1700
-	maxPrecision = 38
-)
+// NumericOID is that of the type numeric.
+const NumericOID = 1700
+
+const maxPrecision = 38
 
 // Of returns the type for one of PostgreSQL's that is neither a domain nor an array.
 func Of(oid uint32, modifier int32) Type {
-	if oid != numericOID {
+	if oid != NumericOID {
 		return Type{Kind: builtin[oid]}
 	}
 	if modifier < 4 {

@@ -21,7 +21,8 @@ func newCaptureCreate(server *fclient.Flags) *cobra.Command {
 		Use:   "create NAME",
 		Short: "Start to copy and follow tables of a PostgreSQL database",
 		Long: `Copy the matching tables, and then follow their changes. The command first checks the source's settings, the user's rights and
-the tables' keys. If something is missing, it changes nothing and prints the SQL that an administrator must run.
+the tables' keys. If something is missing, it changes nothing and prints the SQL that an administrator must run. A table
+without a usable key is skipped, unless --tables names it without *.
 
 ` + patternHelp,
 		Example: `  tidemark capture create shop --from postgres://reader@db/shop --tables 'public.*' --lake --wait
@@ -76,6 +77,9 @@ func create(ctx context.Context, c fclient.Call, body protocol.CreateCapture, dr
 	for _, warning := range plan.Warnings {
 		cli.Warnf(c.Command, "%s", warning)
 	}
+	if len(plan.SkippedSQL) > 0 {
+		printSQL(c.ErrOrStderr(), "For the skipped tables, their owner can run this, also later:", plan.SkippedSQL)
+	}
 	if dryRun {
 		if err := printPlan(c, plan); err != nil {
 			return err
@@ -106,6 +110,9 @@ func printPlan(c fclient.Call, plan *protocol.CapturePlan) error {
 		rows := "-"
 		if t.EstimatedRows >= 0 {
 			rows = render.Count(t.EstimatedRows)
+		}
+		if t.State == protocol.TableSkipped {
+			t.Name = "(skipped)"
 		}
 		out.Row(t.Source, t.Name, rows, render.Dash(strings.Join(t.LeftOut, ",")))
 	}

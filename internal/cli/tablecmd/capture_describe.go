@@ -101,6 +101,8 @@ func printCapture(c fclient.Call, capture *protocol.Capture) error {
 	out.Row("tables", strings.Join(capture.Tables, ","))
 	optional("exclude-tables", strings.Join(capture.ExcludeTables, ","), len(capture.ExcludeTables) > 0)
 	optional("exclude", strings.Join(capture.Exclude, ","), len(capture.Exclude) > 0)
+	optional("columns", strings.Join(capture.Columns, ","), len(capture.Columns) > 0)
+	optional("type", strings.Join(capture.Types, " "), len(capture.Types) > 0)
 	optional("text", strings.Join(capture.Text, ","), len(capture.Text) > 0)
 	optional("copy-rate", capture.CopyRate, capture.CopyRate > 0)
 	optional("lake", true, capture.Lake)
@@ -158,7 +160,7 @@ func countStates(capture *protocol.Capture) string {
 		counts[t.State]++
 	}
 	var parts []string
-	for _, state := range []string{protocol.TableFollowing, protocol.TableCopying, protocol.TableRepairing, protocol.TableStopped, protocol.TableRemoved} {
+	for _, state := range []string{protocol.TableFollowing, protocol.TableCopying, protocol.TableRepairing, protocol.TableStopped, protocol.TableSkipped, protocol.TableRemoved} {
 		if counts[state] > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", counts[state], state))
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -35,11 +36,15 @@ func addCaptureSettings(c *cobra.Command) *captureSettings {
 	f.StringSliceVar(&s.body.Tables, "tables", nil, "the tables to capture, also those that match later")
 	f.StringSliceVar(&s.body.ExcludeTables, "exclude-tables", nil, "tables to leave out")
 	f.StringSliceVar(&s.body.Exclude, "exclude", nil, "columns to leave out")
+	f.StringSliceVar(&s.body.Columns, "columns", nil, "the only columns to take from the tables that these patterns are for")
+	f.StringArrayVar(&s.body.Types, "type", nil, "store numeric columns as these decimals")
+	cli.SplitAs(f, "type", cmdline.Words)
 	f.StringSliceVar(&s.body.Text, "text", nil, "columns to store as PostgreSQL's text, which holds every value")
 	f.Int64Var(&s.body.CopyRate, "copy-rate", 0, "read at most this many rows a second in copies, repairs and verifications; 0 is no limit")
 	for flag, name := range map[string]string{
 		"from": "URL", "source-password-file": "FILE", "source-ca": "FILE", "copy-rate": "ROWS",
 		"tables": "PATTERN,...", "exclude-tables": "PATTERN,...", "exclude": "PATTERN,...", "text": "PATTERN,...",
+		"columns": "PATTERN,...", "type": "PATTERN=decimal(P,S),...",
 	} {
 		cli.NameValue(f, flag, name)
 	}
@@ -91,7 +96,7 @@ Another server, user, sslmode or authority needs the password again.
 	var body protocol.AlterCapture
 	c.PreRunE = func(c *cobra.Command, args []string) error {
 		changed := c.Flags().Changed
-		if !slices.ContainsFunc([]string{"from", "source-password-file", "source-ca", "copy-rate", "tables", "exclude-tables", "exclude", "text"}, changed) {
+		if !slices.ContainsFunc([]string{"from", "source-password-file", "source-ca", "copy-rate", "tables", "exclude-tables", "exclude", "columns", "text", "type"}, changed) {
 			return cli.Usagef(c, "name what to change, such as --tables")
 		}
 		list := func(flag string, patterns []string) []string {
@@ -105,14 +110,20 @@ Another server, user, sslmode or authority needs the password again.
 			From:  given(changed("from"), &s.body.From), CopyRate: given(changed("copy-rate"), &s.body.CopyRate),
 			CA: given(changed("source-ca"), &s.body.CA), Password: given(changed("source-password-file"), &s.body.Password),
 			Tables: list("tables", s.body.Tables), ExcludeTables: list("exclude-tables", s.body.ExcludeTables),
-			Exclude: list("exclude", s.body.Exclude), Text: list("text", s.body.Text),
+			Exclude: list("exclude", s.body.Exclude), Columns: list("columns", s.body.Columns), Text: list("text", s.body.Text), Types: list("type", s.body.Types),
 		}
 		return s.readFiles(c)
 	}
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
 		return c.Each("altered", func(string) (bool, error) {
-			_, err := c.Client.AlterCapture(ctx, body)
-			return err == nil, err
+			altered, err := c.Client.AlterCapture(ctx, body)
+			if err != nil {
+				return false, err
+			}
+			for _, warning := range altered.Warnings {
+				cli.Warnf(c.Command, "%s", warning)
+			}
+			return true, nil
 		})
 	})
 }

@@ -164,7 +164,7 @@ func (s *Server) tableNames(ctx context.Context, request flightsql.GetTables) (n
 			return nil, err
 		}
 		for _, name := range slices.Sorted(slices.Values(listed.Names)) {
-			if _, table := protocol.SplitName(name); matches(table) {
+			if _, table := protocol.SplitName(name); matches(table) && !slices.Contains(listed.SourceDropped, name) {
 				names = append(names, name)
 			}
 		}

@@ -53,6 +53,9 @@ func (s *Server) schemaOf(ctx context.Context, name string) (*arrow.Schema, erro
 	if err != nil {
 		return nil, err
 	}
+	if s.tables.IsSourceDropped(name) {
+		return nil, tableservice.Errorf(tableservice.NotFound, "the source of table %q was dropped; rename the table to query its last rows", t.Name)
+	}
 	return t.Schema(), nil
 }
 

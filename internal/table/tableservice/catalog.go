@@ -57,7 +57,18 @@ func (s *Service) ListTables(ctx context.Context, body protocol.ListTables) (_ p
 	if body.Database != "" && mayDescribeDatabase(ctx, body.Database) {
 		err = s.o.Catalog.CheckDatabase(body.Database)
 	}
-	return protocol.Names{Names: s.tableNames(ctx, body.Database)}, err
+	listed := protocol.Names{Names: s.tableNames(ctx, body.Database)}
+	for _, name := range listed.Names {
+		if s.IsSourceDropped(name) {
+			listed.SourceDropped = append(listed.SourceDropped, name)
+		}
+	}
+	return listed, err
+}
+
+// IsSourceDropped reports whether a table is one of [protocol.Names.SourceDropped]. It checks no rights.
+func (s *Service) IsSourceDropped(name string) bool {
+	return s.o.IsSourceDropped != nil && s.o.IsSourceDropped(s.o.Meta.View(), protocol.FullName(name))
 }
 
 // CreateTable creates a table, and its database if needed.

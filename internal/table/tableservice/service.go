@@ -32,6 +32,8 @@ type Options struct {
 	Topics Topics
 	// LastConsumed returns when a Kafka client last asked for a bucket's changelog topic, and last read changes. It may be nil.
 	LastConsumed func(meta.BucketID) (asked, read time.Time)
+	// IsSourceDropped reports whether the table with a name is the copy of one that no longer exists. It may be nil.
+	IsSourceDropped func(view *meta.State, name string) bool
 	// Lake may be nil.
 	Lake Lake
 	// NewWriterID draws from the allocator of Kafka producer ids.

@@ -506,6 +506,7 @@ const scenarios = {
     await click("Create capture");
     await type("Name", name);
     await type("Source", source);
+    await type("Tables to capture", "public.*, unusable");
     await click("Create");
     await see("REPLICA IDENTITY DEFAULT;");
     await see("max_slot_wal_keep_size");

@@ -11,7 +11,7 @@ from ._connection import Connection, Document
 from ._errors import CaptureStoppedError, InvalidError
 from ._scan import names_of
 
-_PATTERNS = {"tables", "exclude_tables", "exclude", "text"}
+_PATTERNS = {"tables", "exclude_tables", "exclude", "columns", "text", "types"}
 _ALTERABLE = _PATTERNS | {"source", "password", "ca", "copy_rate"}
 _SETTINGS = _ALTERABLE | {"database", "publication", "lake", "buckets", "soft_deletes", "use_existing"}
 _SOURCE_SECONDS = 300.0  # for calls in which the server talks to the source
@@ -24,7 +24,7 @@ class CapturedTable:
 
     name: str
     source: str  # "schema.table"
-    state: str  # "copying", "repairing", "following", "stopped" or "removed"; empty in a CaptureCheck
+    state: str  # "copying", "repairing", "following", "stopped", "skipped" or "removed"; in a CaptureCheck, "skipped" or empty
     reason: str
     read_rows: int  # by the running copy, repair or verification
     left_out: list[str]  # columns that are excluded or generated
@@ -78,7 +78,8 @@ class Captures:
         """Has the server copy tables from postgres://USER@HOST/DATABASE and follow them. It goes on if this call ends.
 
         tables has patterns such as "public.*". The settings are password, ca (a PEM file), exclude_tables, exclude,
-        text, copy_rate, database, publication, lake, buckets, soft_deletes and use_existing, as in the command.
+        columns, text, types, copy_rate, database, publication, lake, buckets, soft_deletes and use_existing, as in the
+        command.
         """
         body = _body(settings | {"source": source, "tables": tables}, _SETTINGS)
         created = self._connection.action_once("create_capture", _SOURCE_SECONDS, name=name, **body)
@@ -136,7 +137,7 @@ class Captures:
         self._connection.action_once("resume_capture", _SOURCE_SECONDS, name=name, accept_new_source=accept_new_source)
 
     def alter(self, name: str, **settings: Any) -> None:
-        """Replaces some of source, password, ca, tables, exclude_tables, exclude, text and copy_rate."""
+        """Replaces some of source, password, ca, tables, exclude_tables, exclude, columns, text, types and copy_rate."""
         self._connection.action_once("alter_capture", _SOURCE_SECONDS, name=name, **_body(settings, _ALTERABLE))
 
     def delete(self, name: str) -> None:

@@ -104,7 +104,7 @@ class Database:
     def __init__(self, connection: Connection, progress: bool) -> None:
         self._connection = connection
         self._progress = progress
-        self._engine = Engine(self.tables, self._open, Lakes(connection))
+        self._engine = Engine(self._sql_tables, self._open, Lakes(connection))
         self._writers = WriterPool(connection)
 
     def close(self) -> None:
@@ -232,6 +232,12 @@ class Database:
         """Returns the tables that the user may describe. Topics are listed only for the database "kafka"."""
         names = self._connection.action("list_tables", database=database)["names"]
         return [name.removeprefix("default.") for name in names]
+
+    def _sql_tables(self, database: str | None) -> list[str]:
+        """Leaves out the captured tables whose source was dropped."""
+        listed = self._connection.action("list_tables", database=database)
+        dropped = set(listed.get("source_dropped", ()))
+        return [name.removeprefix("default.") for name in listed["names"] if name not in dropped]
 
     def create_database(self, name: str) -> None:
         self._connection.action_once("create_database", name=name)

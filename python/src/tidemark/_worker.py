@@ -78,7 +78,7 @@ class Worker:
             engine = self._new_engine()
 
     def _new_engine(self) -> Engine:
-        engine = Engine(self._database.tables, self._database._open, self._lakes, can_warn=False)
+        engine = Engine(self._database._sql_tables, self._database._open, self._lakes, can_warn=False)
         cursor = engine._cursor()
         for name, value in {
             "memory_limit": f"'{(self._memory - _INTERPRETER_BYTES) * 3 // 4} bytes'",

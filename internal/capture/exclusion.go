@@ -1,0 +1,251 @@
+package capture
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Patterns match names, but users mean the data. So an exclusion stays with a relation that is renamed, passes between a table and its
+// partitions, and passes to a table that takes the name.
+
+// maxAliases bounds the other names of a table that a shape remembers.
+const maxAliases = 16
+
+// excludedTables is saved, so that a table stays out when it gets a name that no pattern excludes.
+type excludedTables struct {
+	// Identity is that of the database with these OIDs.
+	Identity string `json:"identity"`
+	// Relations has the OIDs that are excluded under each name.
+	Relations map[string][]uint32 `json:"relations,omitempty"`
+	// Warnings are about the tables that stay out under another name.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// chooseTables returns the tables to capture, and what is excluded now. A table that isCaptured stays so, unless its own name is excluded.
+func (s selection) chooseTables(all *pgsource.Listing, before excludedTables, isCaptured func(pgsource.Relation) bool) (chosen []uint32, now excludedTables) {
+	const maxWarnings = 10
+	former := map[uint32]string{}
+	for name, oids := range before.Relations {
+		for _, oid := range oids {
+			former[oid] = name
+		}
+	}
+	now = excludedTables{Identity: before.Identity, Relations: map[string][]uint32{}}
+	for _, r := range all.Relations {
+		names := []string{r.String(), former[r.OID]}
+		for _, ancestor := range all.Ancestors(r.OID) {
+			names = append(names, ancestor.String(), former[ancestor.OID])
+		}
+		at := slices.IndexFunc(names, func(name string) bool { return name != "" && s.excludeTables.match(name) })
+		isWanted := !r.IsPartition && s.selects(r.Relation)
+		switch {
+		case isWanted && (at < 0 || isCaptured(r.Relation) || s.tables.names(r.String())):
+			chosen = append(chosen, r.OID)
+		case at >= 0:
+			now.Relations[names[at]] = append(now.Relations[names[at]], r.OID)
+			if isWanted && len(now.Warnings) < maxWarnings {
+				now.Warnings = append(now.Warnings, fmt.Sprintf("%s is left out, since it has rows of the excluded table %s; to take it, name it in --tables", r, names[at]))
+			}
+		}
+	}
+	if len(encode(now)) > maxSaveBytes {
+		maps.DeleteFunc(now.Relations, func(_ string, oids []uint32) bool { return len(oids) == 1 && former[oids[0]] == "" })
+		now.Warnings = append(now.Warnings, "too many tables are excluded to remember them all, so one that is renamed may be captured")
+	}
+	return chosen, now
+}
+
+// chooseFirst is [selection.chooseTables] for a capture that has yet to begin.
+func (s selection) chooseFirst(all *pgsource.Listing) []uint32 {
+	chosen, _ := s.chooseTables(all, excludedTables{}, func(pgsource.Relation) bool { return false })
+	return chosen
+}
+
+// lineage has the other names under which patterns apply to a source's table.
+type lineage struct {
+	tables []string
+	// columns has SCHEMA.TABLE.COLUMN by the numbers of the table's columns.
+	columns map[int16][]string
+}
+
+// knownShapes finds the shapes in which patterns have matched, also those of removed and stopped tables.
+type knownShapes struct {
+	all []*shape
+	// byRelation is by the OIDs of tables and their partitions.
+	byRelation map[uint32][]*shape
+}
+
+func knownShapesOf(tables map[string]*table) knownShapes {
+	k := knownShapes{byRelation: map[uint32][]*shape{}}
+	for _, name := range slices.Sorted(maps.Keys(tables)) {
+		known := tables[name].latest()
+		if known == nil || len(known.Matched)+len(known.Aliases) == 0 {
+			continue
+		}
+		k.all = append(k.all, known)
+		for _, oid := range known.Source.OIDs() {
+			k.byRelation[oid] = append(k.byRelation[oid], known)
+		}
+	}
+	return k
+}
+
+// latest returns the shape with the newest matches of patterns, or nil.
+func (t *tableState) latest() *shape { return cmp.Or(t.Seen, t.Shape) }
+
+// noteSeen remembers the matches of a shape that the table may not get for a long time.
+func (t *tableState) noteSeen(next *shape) {
+	t.Seen = nil
+	if t.Shape == nil && len(next.Matched)+len(next.Aliases) == 0 {
+		return
+	}
+	if t.Shape == nil || t.Shape.Source.OID != next.Source.OID || !maps.Equal(t.Shape.Matched, next.Matched) || !slices.Equal(t.Shape.Aliases, next.Aliases) {
+		t.Seen = next
+	}
+}
+
+// lineageOf takes the state of the table with the source's name, which is nil if there is none yet.
+func (k knownShapes) lineageOf(source *pgsource.Table, all *pgsource.Listing, t *tableState) lineage {
+	l := lineage{columns: map[int16][]string{}}
+	var related []*shape
+	if t != nil && t.latest() != nil {
+		related = append(related, t.latest())
+	}
+	for _, oid := range source.OIDs() {
+		for _, known := range k.byRelation[oid] {
+			if !slices.Contains(related, known) {
+				related = append(related, known)
+			}
+		}
+	}
+	for _, known := range related {
+		l.tables = append(append(l.tables, known.Aliases...), known.Source.String())
+		l.inherit(source, known)
+	}
+	for _, r := range slices.Concat(all.Ancestors(source.OID), all.Descendants(source.OID)) {
+		l.tables = append(l.tables, r.String())
+	}
+	if t != nil {
+		return l
+	}
+	for _, known := range k.all {
+		if resembles(source, known.Source) {
+			l.inherit(source, known.withoutStored())
+		}
+	}
+	return l
+}
+
+// inherit follows columns by their names and, within one relation, by their numbers.
+func (l *lineage) inherit(source *pgsource.Table, known *shape) {
+	for _, old := range known.Source.Columns {
+		name := known.Matched[old.Number]
+		if name == "" {
+			continue
+		}
+		for _, c := range source.Columns {
+			if c.Name == old.Name || (known.Source.OID == source.OID && c.Number == old.Number) {
+				l.columns[c.Number] = append(l.columns[c.Number], name)
+			}
+		}
+	}
+}
+
+// resembles reports whether a new table may be a copy of another, or a partition that was detached before the capture saw it.
+func resembles(source, other *pgsource.Table) bool {
+	names := namesOf(source.Columns)
+	isLacking := func(c pgsource.Column) bool {
+		return c.Number != pgsource.RelationColumn && !slices.Contains(names, c.Name)
+	}
+	return strings.Contains(source.Name, other.Name) || !slices.ContainsFunc(other.Columns, isLacking)
+}
+
+// withoutStored returns a copy with only the matches of the columns that are left out.
+func (s *shape) withoutStored() *shape {
+	matched := maps.Clone(s.Matched)
+	for number := range s.Stored {
+		delete(matched, number)
+	}
+	return &shape{Source: s.Source, Matched: matched}
+}
+
+// aliases returns the other names of a table for which there are patterns of columns.
+func (s selection) aliases(source *pgsource.Table, l lineage) (aliases []string) {
+	for _, name := range l.tables {
+		isNew := name != source.String() && !slices.Contains(aliases, name)
+		if isNew && len(aliases) < maxAliases && s.adds(name, source) {
+			aliases = append(aliases, name)
+		}
+	}
+	return aliases
+}
+
+// adds reports whether a pattern of columns is for the table with a name, and not for source itself.
+func (s selection) adds(name string, source *pgsource.Table) bool {
+	return slices.ContainsFunc(slices.Concat(s.excludeFrom, s.columnsFrom), func(p pattern) bool {
+		return p.MatchString(name) && !p.MatchString(source.String())
+	})
+}
+
+// leavesOut takes SCHEMA.TABLE.COLUMN, and the length of its first two parts.
+func (s selection) leavesOut(name string, tableLength int) bool {
+	return s.exclude.match(name) || (s.columnsFrom.match(name[:tableLength]) && !s.columns.match(name))
+}
+
+// exclusionOf returns the name under which a column is left out, or "". Naming it in the patterns of columns ends any doubt.
+func (s selection) exclusionOf(source *pgsource.Table, c pgsource.Column, aliases []string, l lineage) string {
+	own := source.String() + "." + c.Name
+	switch {
+	case s.leavesOut(own, len(source.String())):
+		return own
+	case s.columns.names(own):
+		return ""
+	}
+	for _, name := range l.columns[c.Number] {
+		if s.leavesOut(name, strings.LastIndexByte(name, '.')) {
+			return name
+		}
+	}
+	for _, table := range aliases {
+		if name := table + "." + c.Name; s.leavesOut(name, len(table)) {
+			return name
+		}
+	}
+	return ""
+}
+
+// unmatched finds misspelt patterns, which would let through what was meant to stay out. A column without * must exist, since other
+// patterns may be meant for later tables and columns.
+func (s selection) unmatched(catalog *pgsource.Catalog) (problems []protocol.CaptureProblem, warnings []string) {
+	for i, p := range slices.Concat(s.typed, s.exclude, s.columns, s.text) {
+		isTyped := i < len(s.typed)
+		matches := slices.ContainsFunc(catalog.Tables, func(t *pgsource.Table) bool {
+			return slices.ContainsFunc(t.Columns, func(c pgsource.Column) bool {
+				return (c.IsNumeric || !isTyped) && p.MatchString(t.String()+"."+c.Name)
+			})
+		})
+		text := fmt.Sprintf("no captured table has the column %s; names are case-sensitive", p.text)
+		if isTyped {
+			text += ", and --type is for columns of the type numeric"
+		}
+		switch {
+		case matches:
+		case p.isExact:
+			problems = append(problems, protocol.CaptureProblem{Text: text})
+		default:
+			warnings = append(warnings, text)
+		}
+	}
+	for _, p := range slices.Concat(s.tables, s.excludeTables) {
+		if !slices.ContainsFunc(catalog.Listing.Relations, func(r pgsource.Listed) bool { return !r.IsPartition && p.MatchString(r.String()) }) {
+			warnings = append(warnings, fmt.Sprintf("no table matches %s yet; names are case-sensitive, and a partition goes with its table", p.text))
+		}
+	}
+	return problems, warnings
+}
