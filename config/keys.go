@@ -333,16 +333,18 @@ func addressesKey(name string, field func(*Server) *[]string, def string, option
 	}, func(s *Server) string { return strings.Join(*field(s), ",") }, def)
 }
 
-// splitAddresses splits a list of addresses. If they are optional, one that is left out between commas keeps its place, as off.
+// splitAddresses splits a list of addresses. They go by position, so one that is left out between commas keeps its place: as off
+// if they are optional, and otherwise as an error.
 func splitAddresses(text string, optional bool) ([]string, error) {
-	if text == "" {
-		return []string{""}, nil
-	}
 	parts := strings.Split(text, ",")
 	for i, part := range parts {
-		if optional && strings.TrimSpace(part) == "" {
-			parts[i] = "off"
+		if strings.TrimSpace(part) != "" {
+			continue
 		}
+		if !optional {
+			return nil, checkListener("")
+		}
+		parts[i] = "off"
 	}
 	return cmdline.Words.Split(strings.Join(parts, ","))
 }
