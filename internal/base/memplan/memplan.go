@@ -1,7 +1,7 @@
 // Package memplan divides the memory limit of a node. Every use that grows with the limit has its share here, and nowhere else.
 //
 // Caches and buffers that fill up by themselves have shares of their own. Calls in progress draw on one pool, so that each
-// kind can have much while the others are idle. A test checks the sum, and writes the table in docs/operations.md.
+// kind can have much while the others are idle. A test checks the sum.
 package memplan
 
 import (
@@ -18,7 +18,6 @@ const (
 
 // Share is the part of the memory limit for one use.
 type Share struct {
-	use         string // for the manual
 	divisor     int64
 	least, most int64 // bytes; a most of 0 is no bound
 	unlimited   int64 // bytes without a limit; 0 leaves it to the user's own default
@@ -34,33 +33,28 @@ func (s Share) Of(limit int64) int64 {
 	return min(share, cmp.Or(s.most, share))
 }
 
-// fixedShares and pooledShares list the shares below, in their order.
-var fixedShares, pooledShares []Share
+// fixedShares lists the shares outside the pool, for the test of their sum.
+var fixedShares []Share
 
 func fixed(s Share) Share {
 	fixedShares = append(fixedShares, s)
 	return s
 }
 
-func pooled(s Share) Share {
-	pooledShares = append(pooledShares, s)
-	return s
-}
-
 // The shares that are outside the pool. What they and the pool leave is for connections, groups, metadata and garbage.
 var (
-	Streams          = fixed(Share{use: "the [stream engine](running-it/object-store.md#settings)", divisor: 4, least: 16 * mib})
-	KeyedBuckets     = fixed(Share{use: "primary-key buckets, of which each takes 1 MiB or more; 3/8 of it caches rows", divisor: 8, unlimited: 512 * mib})
-	Ingestion        = fixed(Share{use: "records in [ingestion](tables/ingest.md); their rows", divisor: 32, least: 8 * mib, unlimited: 128 * mib, copies: 2})
-	Uploads          = fixed(Share{use: "parts of tier and snapshot uploads", divisor: 32, least: 10 * mib})
-	TierCache        = fixed(Share{use: "tiered reads", divisor: 32, most: 256 * mib, unlimited: 256 * mib})
-	CompactionKeys   = fixed(Share{use: "keys of topics being compacted", divisor: 32, most: 64 * mib, unlimited: 64 * mib})
-	PendingLogins    = fixed(Share{use: "Flight connections without a login", divisor: 32, least: 16 * mib, unlimited: 256 * mib})
-	ObjectTopicCache = fixed(Share{use: "reads of object topics", divisor: 64, most: 64 * mib, unlimited: 64 * mib})
-	LakeIndex        = fixed(Share{use: "the lakes' index of primary keys", divisor: 64, least: 4 * mib, unlimited: 128 * mib})
-	LakeManifests    = fixed(Share{use: "statistics of lakes' files", divisor: 128, unlimited: 64 * mib})
-	Statistics       = fixed(Share{use: "[statistics](tables/filters.md#what-is-skipped) for filters", divisor: 128, unlimited: 32 * mib})
-	IdleBuffers      = fixed(Share{use: "buffers kept for the next Flight writes", divisor: 128, most: 32 * mib, unlimited: 32 * mib})
+	Streams          = fixed(Share{divisor: 4, least: 16 * mib})                                  // the stream engine
+	KeyedBuckets     = fixed(Share{divisor: 8, unlimited: 512 * mib})                             // primary-key buckets, of which each takes 1 MiB or more; 3/8 of it caches rows
+	Ingestion        = fixed(Share{divisor: 32, least: 8 * mib, unlimited: 128 * mib, copies: 2}) // records in ingestion; their rows
+	Uploads          = fixed(Share{divisor: 32, least: 10 * mib})                                 // parts of tier and snapshot uploads
+	TierCache        = fixed(Share{divisor: 32, most: 256 * mib, unlimited: 256 * mib})           // tiered reads
+	CompactionKeys   = fixed(Share{divisor: 32, most: 64 * mib, unlimited: 64 * mib})             // keys of topics being compacted
+	PendingLogins    = fixed(Share{divisor: 32, least: 16 * mib, unlimited: 256 * mib})           // Flight connections without a login
+	ObjectTopicCache = fixed(Share{divisor: 64, most: 64 * mib, unlimited: 64 * mib})             // reads of object topics
+	LakeIndex        = fixed(Share{divisor: 64, least: 4 * mib, unlimited: 128 * mib})            // the lakes' index of primary keys
+	LakeManifests    = fixed(Share{divisor: 128, unlimited: 64 * mib})                            // statistics of lakes' files
+	Statistics       = fixed(Share{divisor: 128, unlimited: 32 * mib})                            // statistics for filters
+	IdleBuffers      = fixed(Share{divisor: 128, most: 32 * mib, unlimited: 32 * mib})            // buffers kept for the next Flight writes
 )
 
 // The pool is poolEighths/8 of the limit: what Requests and Unsynced can take together, since they do not wait for it.
@@ -68,19 +62,19 @@ const poolEighths = 3
 
 // The most that each kind of call may take of the pool.
 var (
-	Requests      = pooled(Share{use: "Kafka requests (`queued.max.request.bytes`)", divisor: 4, most: gib})
-	Unsynced      = pooled(Share{use: "records waiting for an fsync", divisor: 8, most: 256 * mib, unlimited: 256 * mib})
-	LakeRounds    = pooled(Share{use: "rounds of lakes", divisor: 8, unlimited: 512 * mib})
-	LakeReads     = pooled(Share{use: "reads of rows that have left the log for the lake", divisor: 4, unlimited: gib})
-	LakeFiles     = pooled(Share{use: "lists of lakes' files, 0.6 KiB each; those in use may exceed it", divisor: 8, unlimited: 512 * mib})
-	Rebuilds      = pooled(Share{use: "rows in [rebuilds](tables/rebuild.md), of which two run at once", divisor: 16, unlimited: 128 * mib})
-	SchemaParsing = pooled(Share{use: "parsing new [schemas](topics/schemas.md#limits-and-differences); half as much again keeps parsed ones", divisor: 6, least: 32 * mib})
-	KeyedWrites   = pooled(Share{use: "large writes to primary-key buckets", divisor: 16, unlimited: 256 * mib})
-	Lookups       = pooled(Share{use: "large lookups; forwarded ones", divisor: 16, unlimited: 256 * mib, copies: 2})
-	Decoding      = pooled(Share{use: "decoding large Flight batches", divisor: 16, unlimited: 256 * mib})
-	LargeBatches  = pooled(Share{use: "receiving Flight batches above 4 MiB; forwarded ones", divisor: 16, unlimited: 256 * mib, copies: 2})
-	SmallBatches  = pooled(Share{use: "the same for smaller batches, and for undoing gRPC compression", divisor: 32, unlimited: 128 * mib, copies: 4})
-	Documents     = pooled(Share{use: "other Flight messages above 16 KiB; undoing their compression", divisor: 64, unlimited: 64 * mib, copies: 2})
+	Requests      = Share{divisor: 4, most: gib}                             // Kafka requests (queued.max.request.bytes)
+	Unsynced      = Share{divisor: 8, most: 256 * mib, unlimited: 256 * mib} // records waiting for an fsync
+	LakeRounds    = Share{divisor: 8, unlimited: 512 * mib}                  // rounds of lakes
+	LakeReads     = Share{divisor: 4, unlimited: gib}                        // reads of rows that have left the log for the lake
+	LakeFiles     = Share{divisor: 8, unlimited: 512 * mib}                  // lists of lakes' files, 0.6 KiB each; those in use may exceed it
+	Rebuilds      = Share{divisor: 16, unlimited: 128 * mib}                 // rows in rebuilds, of which two run at once
+	SchemaParsing = Share{divisor: 6, least: 32 * mib}                       // parsing new schemas; half as much again keeps parsed ones
+	KeyedWrites   = Share{divisor: 16, unlimited: 256 * mib}                 // large writes to primary-key buckets
+	Lookups       = Share{divisor: 16, unlimited: 256 * mib, copies: 2}      // large lookups; forwarded ones
+	Decoding      = Share{divisor: 16, unlimited: 256 * mib}                 // decoding large Flight batches
+	LargeBatches  = Share{divisor: 16, unlimited: 256 * mib, copies: 2}      // receiving Flight batches above 4 MiB; forwarded ones
+	SmallBatches  = Share{divisor: 32, unlimited: 128 * mib, copies: 4}      // the same for smaller batches, and for undoing gRPC compression
+	Documents     = Share{divisor: 64, unlimited: 64 * mib, copies: 2}       // other Flight messages above 16 KiB; undoing their compression
 )
 
 // FlightWindow is what each Flight call may hold of a message that waits. It is in no sum, since calls are not counted.
