@@ -71,7 +71,7 @@ func TestEnginesReadWhatFlightReadsOnTheDefaultStore(t *testing.T) {
 	s := startTidemark(t)
 	for _, step := range []string{
 		"flights", "types", "partitions", "changes", "widened", "rounds", "incremental", "shared_files", "random_tables", "own_writes",
-		"sorted_files", "sorted_runs", "sorted_types", "sorted_urls", "nans",
+		"sorted_files", "sorted_runs", "sorted_types", "sorted_urls", "rebuilt", "nans",
 	} {
 		t.Run(step, func(t *testing.T) { run(t, s, nil, step) })
 	}

@@ -313,6 +313,25 @@ def incremental() -> None:
     assert appended(None) == list(range(count))
 
 
+def rebuilt() -> None:
+    """A query as of a time before or during a rebuild gets all rows or an error."""
+    create("rebuilt", pa.table({"id": range(100)}), "--lake-history 1d")
+    earlier = attach()
+    earlier.execute("BEGIN")
+    [(before,)] = earlier.execute("SELECT now()::TIMESTAMP").fetchall()
+    shell("tidemark table rebuild rebuilt --buckets 2")
+    table = open_catalog().load_table("default.rebuilt")
+    assert {table.scan(snapshot_id=entry.snapshot_id).to_arrow().num_rows for entry in table.history()} == {100}
+    count = 'SELECT count(*) FROM lake."default".rebuilt'
+    require_raises(duckdb.Error, earlier.execute, count)
+    db = attach()
+    require_raises(duckdb.IOException, db.execute, f"{count} AT (TIMESTAMP => TIMESTAMP '{before}')")
+    assert db.execute(f"{count} AT (TIMESTAMP => now()::TIMESTAMP)").fetchall() == [(100,)]
+    # Once this fails, the catalog need not tell DuckDB of an expired snapshot.
+    by_file = "SELECT count(*) FROM iceberg_scan(?, snapshot_from_timestamp = ?)"
+    assert db.execute(by_file, [table.metadata_location, before]).fetchall() == [(0,)]
+
+
 def sorted_files() -> None:
     """Sorted files with Bloom filters, through merges, trims, a new order, a widening and a rebuild."""
     generator = random.Random(1)

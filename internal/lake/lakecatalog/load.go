@@ -70,7 +70,7 @@ func (c catalog) loadTable(r *http.Request) (any, error) {
 			return result, nil
 		}
 	}
-	body["metadata"], err = c.metadata(r.Context(), t, refsOnly)
+	body["metadata"], err = c.metadata(r, t, refsOnly)
 	result.body = body
 	return result, err
 }
@@ -99,13 +99,16 @@ func headerList(r *http.Request, name string) (items []string) {
 	return items
 }
 
-func (c catalog) metadata(ctx context.Context, t Table, refsOnly bool) (json.RawMessage, error) {
-	text, err := c.o.Tables.Metadata(ctx, t)
+func (c catalog) metadata(r *http.Request, t Table, refsOnly bool) (json.RawMessage, error) {
+	text, err := c.o.Tables.Metadata(r.Context(), t)
 	if err != nil {
 		return nil, fmt.Errorf("reading the metadata of %s: %w", t.Name, err)
 	}
 	if refsOnly {
 		text, err = withCurrentSnapshotOnly(text)
+	}
+	if err == nil && needsExpiredSnapshot(r) {
+		text, err = withExpiredSnapshot(text, t.Root)
 	}
 	if err != nil || !json.Valid(text) {
 		return nil, fmt.Errorf("%s is damaged", t.Location)

@@ -65,6 +65,14 @@ func TestSnapshotsRefsLeavesOutAllButTheCurrentSnapshot(t *testing.T) {
 	require.Equal(t, http.StatusBadRequest, serve(options, nil, orders+"?snapshots=some").Code)
 }
 
+func TestOnlyDuckDBIsToldOfASnapshotThatStandsForTheExpiredOnes(t *testing.T) {
+	options := (&committingTables{}).options()
+	require.NotContains(t, serve(options, nil, orders, "User-Agent", "PyIceberg/0.12.0").Body.String(), expiredList)
+	body := serve(options, nil, orders, "User-Agent", "duckdb/v1.5.5(linux_amd64)").Body.String()
+	require.Contains(t, body, `"snapshot-log":[{"snapshot-id":1,"timestamp-ms":1},1,2],"snapshots":[{"manifest-list":"s3://b/orders/metadata/`+expiredList)
+	require.Contains(t, body, `{"snapshot-id":9007199254740993}]`)
+}
+
 func TestALoadThatWaitsTooLongGetsTheLastSnapshotAndIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var counted []bool

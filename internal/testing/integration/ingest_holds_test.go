@@ -116,3 +116,29 @@ func incompressible(bytes int) string {
 	}
 	return text.String()
 }
+
+func TestIngest_AnIngestionOfAChangelogMissesNothingThroughARebuild(t *testing.T) {
+	r := newIngestRig(t, 1, func(c *node.Config) {
+		c.InitialTaskDelay = time.Millisecond
+		c.RetentionCheck = 20 * time.Millisecond
+	})
+	source := expiringChangelogs
+	held, unread := source.create(r, "held"), source.create(r, "unread")
+	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: held, Table: "rows"}}))
+	r.must(r.tables.PauseIngestion(r.ctx, "i"))
+	source.append(r, "held", 1, "")
+	started, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "held"}})
+	require.NoError(t, err)
+	r.must(r.tables.AwaitRebuild(r.ctx, started, nil))
+	source.append(r, "held", 2, "")
+	for id := range 2 { // so that a whole round of retention has passed
+		source.append(r, "unread", id, "")
+		r.awaitLogStart(unread, int64(id+1))
+	}
+
+	r.resume(protocol.ResumeIngestion{})
+	i := r.caughtUp()
+	require.Zero(t, i.Missed)
+	require.EqualValues(t, 3, i.Records)
+	r.awaitLogStart(held, 3)
+}
