@@ -2,6 +2,7 @@ package tablethost
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -126,6 +127,9 @@ func (h *Host) purgeFirstBatch(ctx context.Context, id meta.BucketID, b *Bucket)
 		return nil, nil
 	}
 	read, err := b.Log.Read(ctx, tablet.ReadRequest{From: start, To: start + 1, MaxBytes: 1})
+	if errors.Is(err, tablet.ErrOffsetOutOfRange) && b.Log.LogStart() > start { // rows have left the log meanwhile
+		return h.purgeFirstBatch(ctx, id, b)
+	}
 	if err != nil {
 		return nil, err
 	}
