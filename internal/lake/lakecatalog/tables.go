@@ -80,6 +80,9 @@ func (ts Tables) Find(name string) (Table, error) {
 	if !state.Published() {
 		return Table{}, fmt.Errorf("%w: %s has no commit yet; 'tidemark table sync %s' waits for one", ErrNoTable, name, name)
 	}
+	if state.Backfilling {
+		return Table{}, fmt.Errorf("%w: the rows of %s are still being copied to its lake; 'tidemark table sync %s' waits for that", ErrNoTable, name, name)
+	}
 	root := strings.TrimSuffix(state.MetadataLocation, "/"+strings.TrimPrefix(state.MetadataKey, state.Prefix))
 	return Table{ID: t.ID, Name: t.Name, Key: state.MetadataKey, Location: state.MetadataLocation, Root: root}, nil
 }

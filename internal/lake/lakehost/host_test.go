@@ -16,7 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/lake/lakecatalog"
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
+	"github.com/tidemark-io/tidemark/internal/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -66,6 +68,37 @@ func TestExistingRowsAreBackfilledFromWhereTheyWereTrimmed(t *testing.T) {
 		r.sync()
 		require.Equal(r, "[1,2] [1,3]", r.inLake())
 	})
+}
+
+func TestEnginesNeverSeeALakeThatLacksTheRowsItsTableHad(t *testing.T) {
+	for _, rows := range []string{"[1,1] [2,2]", ""} {
+		run(t, protocol.Options{PartitionBy: []string{"day"}}, func(r *rig) {
+			resume := make(chan struct{})
+			r.store.SetInjector(func(op faultstore.Op) faultstore.Fault {
+				if strings.HasSuffix(op.Key, ".parquet") {
+					return faultstore.Fault{Hook: func(context.Context) { <-resume }}
+				}
+				return faultstore.Fault{}
+			})
+			if rows != "" {
+				r.write(rows)
+			}
+			require.NoError(r, r.alter(protocol.Alteration{Lake: new(true)}))
+			synctest.Wait()
+			catalog := lakecatalog.Tables{Catalog: r.node.Catalog, Meta: r.node.Meta}
+			_, err := catalog.Find("t")
+			close(resume)
+			if rows != "" {
+				require.ErrorContains(r, err, "are still being copied")
+			}
+
+			synctest.Wait()
+			_, err = catalog.Find("t")
+			require.NoError(r, err)
+			require.Equal(r, rows, r.inLake())
+			require.Len(r, laketest.Open(r, r.store, r.state().MetadataKey).Snapshots, 1)
+		})
+	}
 }
 
 func TestRowsThatLeftTheLogAreReadUnchanged(t *testing.T) {

@@ -48,7 +48,7 @@ func (r *round) run(ctx context.Context, copyRows bool) error {
 		r.owner.maintaining.report(r.table.Table, nil, nil)
 		return nil
 	}
-	if !r.state.Published() { // so that engines find the table during its backfill
+	if !r.state.Published() { // so that engines find a table that has no rows
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		if err := r.commit(ctx, nil, time.Time{}); err != nil {
@@ -104,7 +104,7 @@ func (r *round) open(ctx context.Context) (err error) {
 		}
 	}
 	if r.state.Version == 0 && r.table.Options.Lake { // stored before any file is written, so that a drop finds them
-		if err := r.swap(ctx, lakestate.State{Prefix: newPrefix(r.table.Name)}); err != nil {
+		if err := r.swap(ctx, lakestate.State{Prefix: newPrefix(r.table.Name), Backfilling: r.table.Lifecycle.LakeAdded}); err != nil {
 			return err
 		}
 	}
@@ -142,8 +142,11 @@ func (r *round) commit(ctx context.Context, changes []laketable.Change, complete
 			return err
 		}
 	}
-	next, err := r.lake.Commit(ctx, r.host.definition(r.table), changes, r.host.o.Policy)
-	if err != nil || next == r.lake {
+	definition := r.host.definition(r.table)
+	definition.Incomplete = definition.Incomplete || r.state.Backfilling
+	next, err := r.lake.Commit(ctx, definition, changes, r.host.o.Policy)
+	endsBackfill := r.state.Backfilling && !complete.IsZero()
+	if err != nil || (next == r.lake && !endsBackfill) {
 		return err
 	}
 	return r.publish(ctx, next, complete)
@@ -160,6 +163,7 @@ func (r *round) publish(ctx context.Context, next *laketable.Table, complete tim
 	s.CommittedMs = r.host.o.Now().UnixMilli()
 	if !complete.IsZero() {
 		s.CompleteMs = complete.UnixMilli()
+		s.Backfilling = false
 	}
 	if err := r.swap(ctx, s); err != nil {
 		return err

@@ -45,6 +45,8 @@ type State struct {
 	// Files and Bytes count the data and delete files of the current snapshot.
 	Files int64 `json:"files,omitempty"`
 	Bytes int64 `json:"bytes,omitempty"`
+	// Backfilling is set until a lake that was added to a table has the rows that the table had. Engines must not read it yet.
+	Backfilling bool `json:"backfilling,omitempty"`
 	// Dropped means that the lake is about to be deleted, and takes no more commits.
 	Dropped bool `json:"dropped,omitempty"`
 
@@ -77,7 +79,7 @@ func Exists(view *meta.State, id meta.TableID) bool {
 	return exists
 }
 
-// Published reports whether the state names a metadata file that engines may read.
+// Published reports whether the state names a metadata file.
 func (s State) Published() bool { return s.MetadataKey != "" && !s.Dropped }
 
 // Tables yields the ids of the tables that have a state, dropped tables included.

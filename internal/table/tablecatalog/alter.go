@@ -102,7 +102,9 @@ func (c *Catalog) CheckWidening() error {
 }
 
 func (c *Catalog) storeOptions(ctx context.Context, t *Table, options protocol.Options) error {
-	text := encodeOptions(options, t.Lifecycle)
+	lifecycle := t.Lifecycle
+	lifecycle.LakeAdded = options.Lake && (lifecycle.LakeAdded || !t.Options.Lake)
+	text := encodeOptions(options, lifecycle)
 	result, err := c.log.Do(ctx, meta.CasKv{Key: optionsKey(t.ID), Expected: t.optionsVersion, Value: text})
 	if err == nil && !result.Swapped {
 		err = fmt.Errorf("%w: table %q was altered concurrently", meta.ConfigConflict, t.Name)

@@ -49,6 +49,8 @@ type Lifecycle struct {
 	Predecessors []protocol.Predecessor `json:"predecessors,omitempty"`
 	// Renames counts the changes of the table's name.
 	Renames int `json:"renames,omitempty"`
+	// LakeAdded is set if an alteration switched the lake on, so that it began without the table's rows.
+	LakeAdded bool `json:"lake_added,omitempty"`
 }
 
 // LifecycleOf returns a table's lifecycle as of a state of the metadata.
