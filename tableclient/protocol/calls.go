@@ -151,6 +151,9 @@ type Scan struct {
 	SchemaID *int16 `json:"schema_id,omitempty"`
 	// Snapshot reads the current rows of a primary-key table. A tail continues with the changes after them.
 	Snapshot bool `json:"snapshot,omitempty"`
+	// Deleted makes a scan with Snapshot read the versioned deletes that the table remembers instead. Only their primary key and
+	// version have values.
+	Deleted bool `json:"deleted,omitempty"`
 	// MaxBytes ends a scan early. It defaults to 16 MiB for a scan with no end and no limit; -1 is no bound.
 	MaxBytes int64 `json:"max_bytes,omitempty"`
 	// A tail sends once MinBytes have arrived, and at least every MaxWaitMs.

@@ -1,6 +1,7 @@
 package rowcodec
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -55,6 +56,20 @@ func (k Keys) Append(key []byte, row int) []byte {
 // AppendKeyValue appends one column of a key. The value is as in Arrow's data buffer, or one byte for a boolean.
 func AppendKeyValue(key []byte, t arrow.DataType, value []byte) []byte {
 	return keyColumn{bytes: isBytes(t.ID()), signed: isSigned(t.ID())}.append(key, value)
+}
+
+// NextKeyValue undoes [AppendKeyValue] for the first column of a valid key. The value is a copy, and never nil.
+func NextKeyValue(key []byte, t arrow.DataType) (value, rest []byte) {
+	if isBytes(t.ID()) {
+		end := bytes.Index(key, []byte{0, 1})
+		return append([]byte{}, bytes.ReplaceAll(key[:end], []byte{0, 0xFF}, []byte{0})...), key[end+2:]
+	}
+	value = bytes.Clone(key[:max(byteWidth(t), 1)])
+	if isSigned(t.ID()) {
+		value[0] ^= 0x80
+	}
+	slices.Reverse(value)
+	return value, key[len(value):]
 }
 
 func (c keyColumn) append(key, value []byte) []byte {

@@ -62,6 +62,9 @@ func TestKeysAndValuesSortAsTheirColumns(t *testing.T) {
 			require.Negative(t, bytes.Compare(keys.Append(nil, i), keys.Append(nil, i+1)), typ)
 			require.False(t, bytes.HasPrefix(keys.Append(nil, i+1), keys.Append(nil, i)), typ)
 			require.Negative(t, Compare(rows.Column(0).DataType(), value(i), value(i+1)), typ)
+			decoded, rest := NextKeyValue(keys.Append(keys.Append(nil, i), i+1), rows.Column(0).DataType())
+			require.Equal(t, value(i), decoded, typ)
+			require.Equal(t, keys.Append(nil, i+1), rest, typ)
 		}
 	}
 }

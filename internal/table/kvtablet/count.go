@@ -56,7 +56,7 @@ func (s *Scan) Count(ctx context.Context) (int64, error) {
 	var rows int64
 	for len(s.ranges) > 0 {
 		seen := 0
-		err := cmp.Or(ctx.Err(), s.each(func() bool { return seen < step }, func(value []byte) error {
+		err := cmp.Or(ctx.Err(), s.each(func() bool { return seen < step }, func(_, value []byte) error {
 			seen++
 			rows += rowsIn(value)
 			return nil

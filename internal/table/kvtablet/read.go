@@ -195,6 +195,7 @@ type Scan struct {
 	snapshot *pebble.Snapshot
 	count    rowCount
 	ranges   []filter.KeyRange // that are still to be read
+	deleted  bool              // see [Scan.OnlyDeleted]
 }
 
 // Scan starts a scan, which the caller must close.
@@ -212,8 +213,8 @@ func (t *Tablet) Scan() (s *Scan, err error) {
 // Restrict makes the scan read only some ascending, disjoint ranges of keys, and takes the slice. Call it before Next.
 func (s *Scan) Restrict(ranges []filter.KeyRange) { s.ranges = ranges }
 
-// each passes the next stored values to add for as long as more reports true.
-func (s *Scan) each(more func() bool, add func(value []byte) error) error {
+// each passes the next stored keys and values to add for as long as more reports true.
+func (s *Scan) each(more func() bool, add func(key, value []byte) error) error {
 	t := s.tablet
 	return t.use(func() error {
 		return t.iterate(s.snapshot, func(it *pebble.Iterator) error {
@@ -230,7 +231,7 @@ func (s *Scan) each(more func() bool, add func(value []byte) error) error {
 						r.From = bytes.Clone(it.Key())
 						return nil
 					}
-					if err := add(it.Value()); err != nil {
+					if err := add(it.Key(), it.Value()); err != nil {
 						return err
 					}
 				}
@@ -254,7 +255,12 @@ func (s *Scan) Next(limit int64) (Rows, error) {
 func (s *Scan) NextEncoded(limit int64) (*EncodedRows, error) {
 	encoded := newEncodedRows(s.versions)
 	found := encoded.rows
-	err := s.each(func() bool { return found.bytes() < scanBytes && int64(len(found.rows)) < limit }, encoded.add)
+	err := s.each(func() bool { return found.bytes() < scanBytes && int64(len(found.rows)) < limit }, func(key, value []byte) error {
+		if s.deleted {
+			return s.addDeleted(encoded, key, value)
+		}
+		return encoded.add(value)
+	})
 	if err != nil {
 		encoded.Release()
 		return nil, err

@@ -44,6 +44,36 @@ func newTombstone(nowMs int64, schemaID int16, columns, versionAt int, version [
 	return value
 }
 
+// OnlyDeleted makes the scan return the deletes that the tablet remembers in place of its rows. Each has its key and version, and
+// otherwise null, or zero in a column that takes no null. Call it before Split or Next.
+func (s *Scan) OnlyDeleted() { s.deleted = true }
+
+// addDeleted adds the row of a tombstone that has not expired, and passes over any other value.
+func (s *Scan) addDeleted(to *EncodedRows, key, value []byte) error {
+	o := &s.tablet.o
+	if !isTombstone(value) || deletedAt(value) < o.Now().UnixMilli()-o.Table.DeleteRetentionMs {
+		return nil
+	}
+	value, err := to.rows.upgrade(value[tombstoneHeaderSize:])
+	if err != nil {
+		return err
+	}
+	version := to.Version()
+	cells := splitCells(value, version.Schema.NumFields())
+	for _, name := range o.Table.PrimaryKey {
+		at := version.Schema.FieldIndices(name)[0]
+		cells[at], key = rowcodec.NextKeyValue(key, version.Schema.Field(at).Type)
+	}
+	row := startValue(nil, version.ID)
+	for at, cell := range cells {
+		if cell == nil {
+			cell = placeholder(version.Schema.Field(at))
+		}
+		row = rowcodec.AppendCell(row, cell)
+	}
+	return to.add(row)
+}
+
 // expireTombstones adds to a batch the deletion of expired tombstones among the next keys. Only the applier calls
 // it, so no key changes between the check and the batch.
 func (t *Tablet) expireTombstones(batch *pebble.Batch, u *update) error {

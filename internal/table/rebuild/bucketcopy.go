@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -242,7 +241,7 @@ func (b *bucketCopy) copyCurrentRows(ctx context.Context) error {
 		if err := b.save(ctx); err != nil {
 			return err
 		}
-		return b.copyDeletes(ctx, offset)
+		return b.copyDeletes(ctx)
 	}
 	if b.copier.touched != nil {
 		b.copier.touched.addCopy()
@@ -265,24 +264,17 @@ func (b *bucketCopy) copyCurrentRows(ctx context.Context) error {
 	return nil
 }
 
-// copyDeletes gives a table with versioned deletes the recent ones below an offset, which a scan of current rows does not show.
-func (b *bucketCopy) copyDeletes(ctx context.Context, end int64) error {
-	a := b.copier.attempt
-	if !a.old.Options.VersionedDeletes {
+// copyDeletes gives a table with versioned deletes those that the old one remembers, which a scan of current rows does not show.
+func (b *bucketCopy) copyDeletes(ctx context.Context) error {
+	old := b.copier.attempt.old
+	if !old.Options.VersionedDeletes {
 		return nil
 	}
-	since := max(a.o.Now().UnixMilli()-a.old.Options.DeleteRetentionMs, 0)
-	from, err := a.o.Tables.OffsetForTimestamp(ctx, tableservice.WireBucket(b.bucket.id), since)
-	if err != nil || from >= end {
-		return err
-	}
-	return b.eachChunk(ctx, b.bucket.rangeTicket(a.old, from, end), nil, func(c *chunk) error {
+	ticket := b.bucket.ticket(old)
+	ticket.Snapshot = true
+	ticket.Deleted = true
+	return b.eachChunk(ctx, ticket, nil, func(c *chunk) error {
 		rows := c.rows()
-		_, matching, err := a.plan.where.apply(ctx, rows)
-		if err != nil {
-			return err
-		}
-		isOther := func(row int32) bool { return c.changes[row] != arrowbatch.Delete }
-		return b.writeDeletes(ctx, rows, slices.DeleteFunc(matching, isOther))
+		return b.writeDeletes(ctx, rows, sequence(int(rows.NumRows())))
 	})
 }

@@ -167,6 +167,22 @@ func TestVersionedDeletesStillHoldAfterARebuild(t *testing.T) {
 	})
 }
 
+func TestVersionedDeletesThatTheChangelogLacksStillHoldAfterARebuild(t *testing.T) {
+	const schema = "city string, id int32, v int64, name string not null"
+	options := protocol.Options{PrimaryKey: []string{"city", "id"}, PartitionBy: []string{"city"}, VersionColumn: "v", VersionedDeletes: true}
+	run(t, schema, options, func(t *testing.T, r *rig) {
+		r.write(schema, `["a",-1,1,""] ["a",2,1,""] ["b",3,1,""]`)
+		r.delete("city string, id int32, v int64", `["a",-1,5] ["b",3,5]`)
+		_, err := r.tables.PurgeTable(t.Context(), protocol.Named{Name: r.table().Name})
+		require.NoError(t, err)
+		r.node.Pass(time.Minute) // which closes the buckets
+		r.start(protocol.Reshape{Types: columns("id int64")})
+		r.done()
+		r.write("city string, id int64, v int64, name string", `["a",-1,4,""] ["b",3,4,""] ["b",4,4,""]`)
+		require.Equal(t, `["a",2,1,""] ["b",4,4,""]`, r.rows())
+	})
+}
+
 func TestATrimmedChangelogMakesTheCopyBeginAgain(t *testing.T) {
 	const schema = "id int32"
 	run(t, schema, protocol.Options{PrimaryKey: []string{"id"}, RetentionMs: 10_000}, func(t *testing.T, r *rig) {

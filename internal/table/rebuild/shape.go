@@ -267,9 +267,6 @@ func (p *plan) notes(old protocol.Options) (notes []string) {
 	if len(old.PrimaryKey) > 0 && (p.where != nil || p.keepRule != "") {
 		notes = append(notes, "Consumers of the changelog get no deletes for the rows that are left out.")
 	}
-	if old.VersionedDeletes {
-		notes = append(notes, "The new table remembers the versions of those deletes that the old changelog still has.")
-	}
 	if len(p.options.SortBy) < len(old.SortBy) || len(p.options.BloomFilter) < len(old.BloomFilter) {
 		notes = append(notes, "A column that is dropped also leaves the lake's sort order and Bloom filters.")
 	}

@@ -16,7 +16,7 @@ import (
 func (sc *scanner) sendCurrentRows(ctx context.Context) error {
 	source := sc.log.(*bucketSource)
 	onlyCounts := sc.ticket.Count && sc.columns.filter == nil
-	if rows, known := source.idleRows(); known && (rows == 0 || onlyCounts) {
+	if rows, known := source.idleRows(); known && !sc.ticket.Deleted && (rows == 0 || onlyCounts) {
 		sc.sender.count(rows)
 		sc.next = source.state.HighWatermark
 		sc.sender.highWatermark = source.state.HighWatermark
@@ -37,6 +37,9 @@ func (sc *scanner) sendRowsOf(ctx context.Context, open *tablethost.Bucket) erro
 		return err
 	}
 	defer scan.Close()
+	if sc.ticket.Deleted {
+		scan.OnlyDeleted()
+	}
 	sc.next = scan.Offset
 	sc.sender.highWatermark = open.Log.HighWatermark()
 	if sc.columns.filter != nil {

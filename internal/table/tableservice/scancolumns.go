@@ -99,6 +99,8 @@ func checkScan(t protocol.Scan, version arrowcast.Version, keyed bool) (arrowcas
 		err = invalid("only a primary-key table has current rows and changes")
 	case t.Snapshot && (t.HasRange() || t.MaxBytes > 0):
 		err = invalid("the current rows of a primary-key table have no offsets, times or max_bytes: read its changes")
+	case t.Deleted && (!t.Snapshot || t.Op != protocol.OpScan || t.Count || t.Changes):
+		err = invalid("deleted is for a scan with snapshot, and without count or changes")
 	case t.Changes:
 		return selected, withChangeColumn(selected.Schema), nil
 	}
