@@ -31,6 +31,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 	n.captures = n.newCaptures(rebuilds)
 	rebuilds.Connect(s)
 	rebuilds.ConnectCaptures(n.captures)
+	n.tableService.CheckRenamesWith(n.captures.CheckRename)
 	n.runJobs("ingestions", s.Reconcile, s.Close)
 	n.openRebuilds(rebuilds, actions)
 	observe.Ingestions(n.env.Reg, s.States)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -215,6 +216,31 @@ func publicationChanges(catalog *pgsource.Catalog) (unpublish, publish []pgsourc
 	return unpublish, publish
 }
 
+// ownRename is the key of a context in which a capture renames its table.
+type ownRename struct{}
+
+// CheckRename is a [tableservice.RenameCheck]. A capture finds its tables by name, so it would overwrite the next one of that name.
+func (s *Service) CheckRename(ctx context.Context, stored *tablecatalog.Table) error {
+	if ctx.Value(ownRename{}) != nil {
+		return nil
+	}
+	definitions, err := s.definitions()
+	if err != nil {
+		return err
+	}
+	for _, d := range definitions {
+		var t tableState
+		if _, err := load(s.o.Meta.View(), tablesPrefix(d.Name)+stored.Name, &t); err != nil {
+			return err
+		}
+		if !t.IsRemoved && t.live().TableID == stored.ID {
+			return invalid("capture %q fills table %q, which has the name of its source; rename it there, or first leave it out with "+
+				"'tidemark capture alter %s --exclude-tables'", d.Name, stored.Name, d.Name)
+		}
+	}
+	return nil
+}
+
 // followRenames renames the tables whose source was renamed, if both names are free otherwise. Other tables go by their names.
 func (s *session) followRenames(ctx context.Context, named map[string]*pgsource.Table) error {
 	newNames := map[uint32]string{}
@@ -234,7 +260,8 @@ func (s *session) followRenames(ctx context.Context, named map[string]*pgsource.
 			if err := s.o.Rebuilds.Abandon(ctx, stored.ID, "the source's table was renamed"); err != nil {
 				return err
 			}
-			_, err := s.o.Tables.RenameTable(ctx, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(stored.ID)})
+			own := context.WithValue(ctx, ownRename{}, true)
+			_, err := s.o.Tables.RenameTable(own, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(stored.ID)})
 			if isRefusal(err) {
 				continue
 			}

@@ -7,6 +7,12 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
+// RenameCheck returns why the job that fills a table could not go on if the table had another name.
+type RenameCheck func(context.Context, *tablecatalog.Table) error
+
+// CheckRenamesWith makes the service refuse the renames and swaps that check refuses. Call it before the service takes calls.
+func (s *Service) CheckRenamesWith(check RenameCheck) { s.checkRename = check }
+
 // RenameTable gives a table another name. ACLs stay with the names.
 func (s *Service) RenameTable(ctx context.Context, body protocol.RenameTable) (*protocol.Table, error) {
 	t, err := s.tableToRename(ctx, body.Name, body.To, body.TableID)
@@ -47,6 +53,9 @@ func (s *Service) tableToRename(ctx context.Context, name, to string, id uint64)
 	t, err := s.table(ctx, protocol.ActionDropTable, name)
 	if err == nil && id != 0 && id != uint64(t.ID) {
 		return nil, Errorf(Aborted, "the name %q has gone to another table, perhaps by an earlier try of this call", t.Name)
+	}
+	if err == nil && s.checkRename != nil {
+		err = s.checkRename(ctx, t)
 	}
 	return t, err
 }

@@ -72,6 +72,7 @@ type Service struct {
 	purges                      runningPurges
 	writes                      activeWrites
 	statistics                  *logstats.Cache // may be nil
+	checkRename                 RenameCheck     // likewise
 }
 
 // New returns the table service of a node.
