@@ -3,11 +3,13 @@ package capture
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
 	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
@@ -62,7 +64,7 @@ type converted struct {
 	misfit string
 }
 
-// convert gives a value another type as PostgreSQL's text for it would be read.
+// convert gives a value another type as PostgreSQL's text for it would be read, or else by [retype].
 func (c *conversion) convert(former []byte) converted {
 	values := splitCells(former, c.former.Newest().Schema.NumFields())
 	result := converted{hasKey: true}
@@ -80,7 +82,9 @@ func (c *conversion) convert(former []byte) converted {
 			fits = err == nil
 		}
 		if !fits {
-			result.row = rowcodec.AppendCell(result.row, nil)
+			var retyped []byte
+			retyped, fits = retype(value, c.former.Newest().Schema.Field(in.at).Type, c.to.schema.Field(field).Type)
+			result.row = rowcodec.AppendCell(result.row, retyped)
 		}
 		lacksKey := slices.Contains(c.to.key, field) && (value == nil || !fits)
 		if !fits || lacksKey {
@@ -90,6 +94,34 @@ func (c *conversion) convert(former []byte) converted {
 		result.isDeleted = result.isDeleted || (field == c.to.deletedAt && value != nil)
 	}
 	return result
+}
+
+var endsWithOffset = regexp.MustCompile(`:[\d.]+ ?(Z|[+-]\d\d(:?\d\d)?)$`)
+
+// retype converts text if that loses nothing, such as an ISO time to a timestamp. Otherwise it returns nil. Casts of other types can
+// depend on the source's settings, such as its time zone.
+func retype(value []byte, from, to arrow.DataType) (retyped []byte, fits bool) {
+	if from.ID() != arrow.STRING {
+		return nil, false
+	}
+	timestamp, isTimestamp := to.(*arrow.TimestampType)
+	if isTimestamp && timestamp.TimeZone != "" && !endsWithOffset.Match(value) {
+		return nil, false
+	}
+	schemaOf := func(t arrow.DataType) *arrow.Schema {
+		return arrow.NewSchema([]arrow.Field{{Name: "value", Type: t, Nullable: true}}, nil)
+	}
+	converter, err := arrowcast.Retype(schemaOf(from), schemaOf(to))
+	if err != nil {
+		return nil, false
+	}
+	rows, err := converter.Convert(rowcodec.Decode(schemaOf(from), [][]byte{rowcodec.AppendCell(nil, value)}))
+	if err != nil {
+		return nil, false
+	}
+	defer rows.Release()
+	retyped = slices.Clone(rowcodec.Values(rows.Column(0))(0))
+	return retyped, retyped != nil
 }
 
 // refuse names a deleted row by its former key.
