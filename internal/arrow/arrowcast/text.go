@@ -91,7 +91,8 @@ func positionsOf(dst, indices []int32) []int32 {
 // reparser returns the conversion of a fraction that no cast keeps exactly: the float nearest to 19.99 is not 19.99, but is written so.
 func (g *gatherer) reparser(source arrow.Array, to arrow.DataType) func(dst []byte, at int) bool {
 	from := source.DataType()
-	if !g.retypes || !arrowtext.IsNumber(from) || arrow.IsInteger(from.ID()) || arrow.TypeEqual(from, to) {
+	betweenFloats := arrow.IsFloating(from.ID()) && arrow.IsFloating(to.ID()) // the same text is then another number
+	if !g.retypes || !arrowtext.IsNumber(from) || arrow.IsInteger(from.ID()) || arrow.TypeEqual(from, to) || betweenFloats {
 		return func([]byte, int) bool { return false }
 	}
 	parse := arrowtext.NewFixedParser(to.(arrow.FixedWidthDataType), arrowtext.Style{Decimal: '.', Lossless: true})
