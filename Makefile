@@ -10,7 +10,7 @@ CUTS_SEED ?= $(shell date +%s)
 export CGO_ENABLED := 0
 export GOFLAGS := $(GOFLAGS) $(shell ./scripts/goflags.sh)
 
-.PHONY: build demo cluster release cross test race race-build compat compat-api compat-servers compat-upgrade cuts ext4 starts lint docs
+.PHONY: build demo cluster release cross test race race-build compat compat-api compat-servers compat-upgrade compat-record cuts ext4 starts lint docs
 .PHONY: setup interop interop-build repeat vulnerabilities peers bench bench-kafka bench-flusher nightly fuzz clean
 
 build: ## bin/tidemark, static
@@ -72,14 +72,22 @@ race-build: ## compiles what race needs, and links nothing
 
 compat: compat-api compat-servers compat-upgrade ## every release's API, commands, routes, metrics and stored data still work, and a cluster upgrades
 
-compat-api: build ## builds the releases and compares their Go API; starts no server
+# These mostly wait, so they run together.
+ifeq ($(MAKECMDGOALS),compat)
+MAKEFLAGS += --jobs=3
+endif
+
+compat-api: build ## builds the last release, or those in COMPAT_RELEASES, and compares their Go API; starts no server
 	cd interop && $(GO) test -count=1 -timeout 90m -run ExportedGoAPI ./compat/
 
 compat-servers: build setup
-	cd interop && $(GO) test -count=1 -timeout 20m -skip ExportedGoAPI ./compat/
+	cd interop && $(GO) test -count=1 -timeout 90m -parallel 8 -skip ExportedGoAPI ./compat/
 
 compat-upgrade: build setup
-	cd interop && $(GO) test -count=1 -timeout 20m -run RollingUpgrade ./cluster/
+	cd interop && $(GO) test -count=1 -timeout 90m -run RollingUpgrade ./cluster/
+
+compat-record: build setup ## writes interop/compat/testdata/VERSION anew for the last release, or for those in COMPAT_RELEASES
+	cd interop && COMPAT_RECORD=1 $(GO) test -count=1 -timeout 90m -parallel 8 -skip ExportedGoAPI ./compat/
 
 cuts: ## 100 power cuts of the whole server under load, others each time; CUTS=10000 is the full count, CUTS_SEED=n repeats a run
 	NODE_POWER_CUTS=$(CUTS) NODE_POWER_CUTS_SEED=$(CUTS_SEED) $(GO) test -count=1 -timeout 3h -run PowerCutsUnderLoad ./node/
@@ -103,7 +111,7 @@ setup: ## installs the peers of interop and compat
 interop-build: ## compiles what interop needs, and links nothing
 	cd interop && $(GO) list -export -test -deps ./... >/dev/null
 
-interop compat-api compat-servers compat-upgrade: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
+interop compat-api compat-servers compat-upgrade compat-record: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
 interop: build setup ## real clients, a real Apache Kafka, kill -9, and faults of the machine; installs the peers first
 	cd interop && $(GO) test -p 3 -parallel 3 -count=1 -timeout 60m -skip RollingUpgrade ./cluster $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
 	cd interop && $(GO) test -count=1 -timeout 10m -v ./faults/

@@ -27,11 +27,7 @@ type workload struct {
 
 var quickTimeouts = []string{"--broker.session.timeout.ms=2s", "--replica.lag.time.max.ms=2s", "--leader.imbalance.check.interval.seconds=2"}
 
-func startWorkload(t *testing.T) *workload { return startWorkloadOn(t, program) }
-
-func startWorkloadOn(t *testing.T, binary string) *workload {
-	return startWorkloadWith(t, Options{Binary: binary, Args: quickTimeouts})
-}
+func startWorkload(t *testing.T) *workload { return startWorkloadWith(t, Options{Args: quickTimeouts}) }
 
 func startWorkloadWith(t *testing.T, o Options) *workload {
 	o.Store = true

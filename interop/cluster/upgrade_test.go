@@ -18,12 +18,24 @@ import (
 var upgradedIngestions = []string{"orders", "users", "events", "clicks"}
 
 func TestARollingUpgradeFromTheLastReleaseLosesNothing(t *testing.T) {
+	t.Parallel()
 	releases, err := server.Releases(install)
 	require.NoError(t, err)
 	last := releases[len(releases)-1]
-	require.NoError(t, last.Build(install))
-	released := last.Binary
-	w := startWorkloadOn(t, released)
+	t.Run("embedded etcd", func(t *testing.T) { testRollingUpgrade(t, last, true) })
+	if !server.EveryRelease() {
+		return
+	}
+	for _, from := range releases[slices.IndexFunc(releases, func(r server.Release) bool { return r.Version == "0.4.0" }):] {
+		t.Run("outside etcd, "+from.Version, func(t *testing.T) { testRollingUpgrade(t, from, false) })
+	}
+}
+
+func testRollingUpgrade(t *testing.T, from server.Release, embedded bool) {
+	require.NoError(t, from.Build(install))
+	released := from.Binary
+	hasLevel6 := from.Version != "0.4.0"
+	w := startWorkloadWith(t, Options{Binary: released, Embedded: embedded, Args: quickTimeouts})
 	at := func(n *Node) string { return "--flight=" + n.FlightAddr() }
 
 	w.cli("", "topic", "create", "json", "--partitions=3")
@@ -77,11 +89,17 @@ func TestARollingUpgradeFromTheLastReleaseLosesNothing(t *testing.T) {
 			require.Equal(t, hasCodes, strings.Contains(row, `"reason_code":"does_not_fit"`), row)
 		}
 	}
-	replay(false)
+	replay(hasLevel6)
 	exclude := []string{"ingest", "create", "chosen", "--topic=json", "--exclude=secret", at(w.Nodes[0])}
-	out, err := exec.Command(program, exclude...).CombinedOutput()
-	require.Error(t, err, "an old node would store the field")
-	require.Contains(t, string(out), "release 0.5.0")
+	if hasLevel6 {
+		// Nodes of both releases lead buckets of the table, and so take part in the swap.
+		w.output(exec.Command(released, "table", "rebuild", "mixed", "--buckets=6", at(w.Nodes[2])))
+		require.Contains(t, w.cli("", "read", "mixed", at(w.Nodes[0])), "both releases")
+	} else {
+		out, err := exec.Command(program, exclude...).CombinedOutput()
+		require.Error(t, err, "an old node would store the field")
+		require.Contains(t, string(out), "release 0.5.0")
+	}
 
 	upgrade(w.Nodes[2])
 	require.Eventually(t, func() bool { return exec.Command(program, exclude...).Run() == nil }, time.Minute, 200*time.Millisecond)

@@ -28,13 +28,18 @@ func differsOnlyInPackage(change string) bool {
 	return m != nil && m[1] == m[2]
 }
 
+// Only releases that are built are compared. The last one has the API of all before it, since it passed this test.
 func TestExportedGoAPIIsCompatible(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("GOBIN", dir)
 	current.run(t, "go", "install", apidiff)
 	tool, now := filepath.Join(dir, "apidiff"), filepath.Join(dir, "current.api")
 	current.run(t, tool, "-m", "-w", now, module)
-	eachRelease(t, func(t *testing.T, released version) { requireCompatibleAPI(t, tool, released, now) })
+	for _, released := range releases {
+		if released.isBuilt() {
+			t.Run(released.name, func(t *testing.T) { requireCompatibleAPI(t, tool, released, now) })
+		}
+	}
 }
 
 // requireCompatibleAPI compares a release with the API that apidiff wrote to the file now.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,69 +14,120 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
-	"github.com/tidemark-io/tidemark/interop/etcdserver"
+	"github.com/tidemark-io/tidemark/interop/server"
 )
 
-func TestReleasedDataDirectoryOpensWhole(t *testing.T) { eachRelease(t, testDataDirectory) }
-
-func testDataDirectory(t *testing.T, released version) {
-	variants := []struct{ etcd, killed bool }{{false, true}, {true, false}}
-	if released.isLatest() {
-		variants = append(variants, []struct{ etcd, killed bool }{{false, false}, {true, true}}...)
-	}
-	for _, c := range variants {
-		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
-			t.Parallel()
-			dir, ctx := t.TempDir(), deadline(t)
-			var args []string
-			if c.etcd {
-				etcd, err := etcdserver.Start(t.TempDir())
-				require.NoError(t, err)
-				t.Cleanup(etcd.Close)
-				args = []string{"--meta-url", "etcd://" + etcd.Addr() + "/compat"}
-			}
-			old := released.serve(t, dir, args...)
-			released.run(t, released.binary, "topic", "create", "orders", "--server", old.Addr(),
-				"--partitions", "12", "--config", "retention.ms=123456789")
-			l := ledger.New("orders")
-			load, err := ledger.StartLoad(l, ledger.LoadOptions{
-				Client: []kgo.Opt{kgo.SeedBrokers(old.Addr())}, Readers: 1, Group: "billing",
-				Writers: []ledger.Writer{{Idempotent: true}, {Idempotent: true, Codec: kgo.Lz4Compression()}, {LeaderAck: true}},
+// The load is too large for a recording, and its ledger is in memory.
+func TestReleasedDataDirectoryOpensWhole(t *testing.T) {
+	eachBuilt(t, "0.1.0", func(t *testing.T, released version) {
+		for _, v := range []variant{killed, stopped, killedWithEtcd, stoppedWithEtcd} {
+			t.Run(fmt.Sprintf("%+v", v), func(t *testing.T) {
+				t.Parallel()
+				testDataDirectory(t, newUpgrade(t, released, v))
 			})
-			require.NoError(t, err)
-			t.Cleanup(load.Close)
-			require.NoError(t, l.WaitCommit(ctx, "billing"))
-			require.NoError(t, l.WaitAcks(ctx, 5000))
-			require.NoError(t, load.Stop(ctx))
-			sizes := map[string]int64{}
-			if c.killed {
-				// The journal is used only when several logs are dirty at once.
-				for len(journaledTails(t, dir)) == 0 {
-					require.NoError(t, ctx.Err())
-					released.run(t, released.binary, "bench", "produce", "--server", old.Addr(), "--keep", "--records", "200", "--size", "100", "--clients", "4")
-				}
-				require.NoError(t, old.Kill())
-				// As after a power cut, the journal has the only copy of these batches.
-				for segment, position := range journaledTails(t, dir) {
-					sizes[segment] = size(t, segment)
-					require.NoError(t, os.Truncate(segment, position))
-				}
-			} else {
-				require.NoError(t, old.Stop(ctx))
-			}
+		}
+	})
+}
 
-			upgraded := current.serve(t, dir, args...)
-			for segment, want := range sizes {
-				require.Equal(t, want, size(t, segment), "%s is restored from the journal", segment)
-			}
-			report, err := l.Verify(ctx, kgo.SeedBrokers(upgraded.Addr()))
-			require.NoError(t, err)
-			require.NoError(t, report.Err())
-			require.Contains(t, current.run(t, current.binary, "topic", "describe", "orders", "--config", "--server", upgraded.Addr()), "123456789")
-			require.NoError(t, upgraded.Stop(ctx))
-			require.NotContains(t, upgraded.Output(), "ERROR")
-			current.run(t, current.binary, "log", "check", dir)
-		})
+func testDataDirectory(t *testing.T, u *upgrade) {
+	s, err := server.NewTidemark(u.options())
+	require.NoError(t, err)
+	u.released.start(t, s)
+	u.released.script(t, s, "", "tidemark topic create orders --partitions 12 --config retention.ms=123456789")
+	l, ctx := ledger.New("orders"), deadline(t)
+	load, err := ledger.StartLoad(l, ledger.LoadOptions{
+		Client: []kgo.Opt{kgo.SeedBrokers(s.Addr())}, Readers: 1, Group: "billing",
+		Writers: []ledger.Writer{{Idempotent: true}, {Idempotent: true, Codec: kgo.Lz4Compression()}, {LeaderAck: true}},
+	})
+	require.NoError(t, err)
+	t.Cleanup(load.Close)
+	require.NoError(t, l.WaitCommit(ctx, "billing"))
+	require.NoError(t, l.WaitAcks(ctx, 5000))
+	require.NoError(t, load.Stop(ctx))
+	u.stopAsByPowerCut(s)
+
+	u.startAndRequireTails(s)
+	report, err := l.Verify(ctx, kgo.SeedBrokers(s.Addr()))
+	require.NoError(t, err)
+	require.NoError(t, report.Err())
+	require.Contains(t, current.script(t, s, "", "tidemark topic describe orders --config"), "123456789")
+	require.NoError(t, s.Stop(ctx))
+	require.NotContains(t, s.Output(), "ERROR")
+	current.run(t, current.binary, "log", "check", s.DataDir())
+}
+
+const topicWrites = `
+tidemark topic create orders --partitions 3 --config retention.ms=12345678901234
+partition=0
+for codec in none gzip snappy lz4 zstd; do
+	seq 50 | sed "s/^/$codec /" | tidemark produce orders --compression $codec --partition $((partition++ % 3))
+done
+tidemark topic create clicks --partitions 1
+seq 20 | tidemark produce clicks
+tidemark consume clicks --group billing --max 7
+`
+
+const topicReads = `
+for partition in 0 1 2; do tidemark consume orders --partition $partition --until-end; done
+tidemark topic describe orders --config | grep -o 12345678901234
+`
+
+func TestReleasedTopicsGroupsAndJournalsOpenWhole(t *testing.T) {
+	t.Parallel()
+	for name, v := range map[string]variant{"topics-killed": killed, "topics-stopped": stopped} {
+		t.Run(name, func(t *testing.T) { scenario{name: name, first: "0.1.0", variants: []variant{v}}.run(t, testTopics) })
+	}
+}
+
+func testTopics(t *testing.T, u *upgrade) {
+	s, err := server.NewTidemark(u.options(oneOffsetsPartition, noRebalanceDelay))
+	require.NoError(t, err)
+	u.inRelease(func() {
+		u.released.start(t, s)
+		u.released.script(t, s, "", topicWrites)
+		u.note("reads", u.released.script(t, s, "", topicReads))
+		u.stopAsByPowerCut(s)
+	})
+	u.startAndRequireTails(s)
+	require.Equal(t, 251, strings.Count(u.noted("reads"), "\n"))
+	require.Equal(t, u.noted("reads"), u.client.script(t, s, "", topicReads))
+	require.Equal(t, "8\n", current.script(t, s, "", "tidemark consume clicks --group billing --max 1"))
+	require.NoError(t, s.Stop(deadline(t)))
+	require.NotContains(t, s.Output(), "ERROR")
+	current.run(t, current.binary, "log", "check", s.DataDir())
+}
+
+// stopAsByPowerCut is [upgrade.stop], but after a kill the journal has the only copy of the last batch of some segments. It notes their sizes.
+func (u *upgrade) stopAsByPowerCut(s *server.Server) {
+	t, dir := u.t, s.DataDir()
+	if !u.killed {
+		u.stop(s)
+		return
+	}
+	// The journal is used only when several logs are dirty at once.
+	for ctx := deadline(t); len(journaledTails(t, dir)) == 0; {
+		require.NoError(t, ctx.Err())
+		u.released.script(t, s, "", "tidemark bench produce --keep --records 200 --size 10 --clients 4")
+	}
+	u.stop(s)
+	var sizes strings.Builder
+	for segment, position := range journaledTails(t, dir) {
+		fmt.Fprintln(&sizes, strings.TrimPrefix(segment, dir), size(t, segment))
+		require.NoError(t, os.Truncate(segment, position))
+	}
+	u.note("sizes", sizes.String())
+}
+
+// startAndRequireTails starts the current version after [upgrade.stopAsByPowerCut].
+func (u *upgrade) startAndRequireTails(s *server.Server) {
+	current.start(u.t, s)
+	if !u.killed {
+		return
+	}
+	require.NotEmpty(u.t, u.noted("sizes"))
+	for line := range strings.Lines(u.noted("sizes")) {
+		segment, want, _ := strings.Cut(line, " ")
+		require.Equal(u.t, want, fmt.Sprintln(size(u.t, s.DataDir()+segment)), "%s is restored from the journal", segment)
 	}
 }
 
@@ -112,22 +164,27 @@ func journaledTails(t *testing.T, dir string) map[string]int64 {
 	return tails
 }
 
-func TestReleasedBucketOpensWhole(t *testing.T) { eachRelease(t, testBucket) }
-
-func testBucket(t *testing.T, released version) {
-	t.Parallel()
+func TestReleasedBucketOpensWhole(t *testing.T) {
 	source, err := filepath.Abs("testdata/streams/main.go")
 	require.NoError(t, err)
-	dir := t.TempDir()
-	records := func(v version, verb string) (found []string) {
-		for line := range strings.Lines(v.run(t, "go", "run", source, dir)) {
-			if record, ok := strings.CutPrefix(line, verb); ok {
-				found = append(found, record)
-			}
-		}
-		return found
+	build := func(t *testing.T, v version) string {
+		program := filepath.Join(t.TempDir(), "streams")
+		v.run(t, "go", "build", "-ldflags", "-s -w", "-o", program, source)
+		return program
 	}
-	written := records(released, "wrote")
-	require.Len(t, written, 10)
-	require.ElementsMatch(t, written, records(current, "read"))
+	reader := build(t, current)
+	scenario{name: "streams", first: "0.1.0", variants: []variant{killed}}.run(t, func(t *testing.T, u *upgrade) {
+		records := func(program, verb string) (found []string) {
+			for line := range strings.Lines(current.run(t, program, u.dir)) {
+				if record, ok := strings.CutPrefix(line, verb); ok {
+					found = append(found, record)
+				}
+			}
+			return found
+		}
+		u.inRelease(func() { u.note("written", strings.Join(records(build(t, u.released), "wrote"), "")) })
+		written := slices.Collect(strings.Lines(u.noted("written")))
+		require.Len(t, written, 10)
+		require.ElementsMatch(t, written, records(reader, "read"))
+	})
 }

@@ -1,47 +1,12 @@
 package compat
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/tidemark-io/tidemark/interop/server"
 )
-
-// upgrade stops or kills a server, and starts it again with the current binary.
-func upgrade(t *testing.T, s *server.Server, killed bool) {
-	t.Helper()
-	if killed {
-		require.NoError(t, s.Kill())
-	} else {
-		require.NoError(t, s.Stop(deadline(t)))
-	}
-	s.UseBinary(current.binary)
-	require.NoError(t, s.Start(deadline(t)))
-}
-
-// stopAndCheck stops a server, and checks its store against its metadata.
-func stopAndCheck(t *testing.T, s *server.Server, store string) {
-	t.Helper()
-	require.NoError(t, s.Stop(deadline(t)))
-	require.NotContains(t, s.Output(), "ERROR")
-	current.run(t, current.binary, "check", "--deep", "--store", "file://"+store, "--data-dir", s.DataDir())
-}
-
-// eachStop runs a test in parallel for each release from one on, for a clean stop and for a kill.
-func eachStop(t *testing.T, first string, test func(t *testing.T, released version, killed bool)) {
-	for _, released := range releasesFrom(first) {
-		for _, killed := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s/killed=%t", released.name, killed), func(t *testing.T) {
-				t.Parallel()
-				test(t, released, killed)
-			})
-		}
-	}
-}
 
 // The last line waits until a pass has left one record of each key.
 const disklessWrites = `
@@ -73,20 +38,24 @@ await '^3 5$' values
 `
 
 func TestReleasedTransactionsCompactedTopicsAndGroupsOnObjectStorageGoOn(t *testing.T) {
-	eachStop(t, "0.4.0", func(t *testing.T, released version, killed bool) {
-		store := t.TempDir()
-		s := released.serve(t, t.TempDir(), "--store", "file://"+store, "--topic-default", "tidemark.storage=object", "--log.cleaner.backoff.ms=100",
-			"--offsets.topic.num.partitions=1", "--transaction.state.log.num.partitions=1", "--group.initial.rebalance.delay.ms=0")
-		released.script(t, s, "", disklessWrites)
-		producer := leaveTransactionOpen(t, s.Addr())
-		released.script(t, s, "", "await committed tidemark consume payments --until-end --read-committed") // the markers follow the answer
-		want := released.script(t, s, "", disklessReads)
-		require.Equal(t, 3, strings.Count(want, "object"))
+	scenario{name: "diskless", first: "0.4.0", variants: []variant{killed, stopped}}.run(t, func(t *testing.T, u *upgrade) {
+		s := u.newServer("--topic-default", "tidemark.storage=object", "--log.cleaner.backoff.ms=100",
+			oneOffsetsPartition, "--transaction.state.log.num.partitions=1", noRebalanceDelay)
+		var producer *kgo.Client
+		u.inRelease(func() {
+			u.released.start(t, s)
+			u.released.script(t, s, "", disklessWrites)
+			producer = leaveTransactionOpen(t, s.Addr())
+			u.released.script(t, s, "", "await committed tidemark consume payments --until-end --read-committed") // the markers follow the answer
+			u.note("reads", u.released.script(t, s, "", disklessReads))
+			u.stop(s)
+		})
+		require.Equal(t, 3, strings.Count(u.noted("reads"), "object"))
 
-		upgrade(t, s, killed)
-		require.Equal(t, want, released.script(t, s, "", disklessReads), "to the release's client")
-		require.NoError(t, producer.EndTransaction(deadline(t), kgo.TryCommit))
+		current.start(t, s)
+		require.Equal(t, u.noted("reads"), u.client.script(t, s, "", disklessReads))
+		commitOpenTransaction(t, s.Addr(), producer)
 		require.Equal(t, "committed open\n8\n", current.script(t, s, "", disklessContinuations))
-		stopAndCheck(t, s, store)
+		u.stopAndCheck(s)
 	})
 }

@@ -15,21 +15,27 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// requireKept fails for each name that list finds in a release and not in the current version.
-func requireKept(t *testing.T, atLeast int, list func(version) []string) {
+// requireKept fails for each name that list found in a release and does not find in the current version.
+func requireKept(t *testing.T, listing string, atLeast int, list func(version) []string) {
 	t.Helper()
+	t.Parallel()
 	now := list(current)
 	for _, released := range releases {
-		before := list(released)
-		require.GreaterOrEqual(t, len(before), atLeast)
-		require.Empty(t, slices.DeleteFunc(before, func(name string) bool { return slices.Contains(now, name) }), "removed since %s", released.name)
+		t.Run(released.name, func(t *testing.T) {
+			lines := released.listing(t, listing+".txt", func() []byte {
+				return []byte(strings.Join(slices.Compact(slices.Sorted(slices.Values(list(released)))), "\n"))
+			})
+			before := strings.Split(string(lines), "\n")
+			require.GreaterOrEqual(t, len(before), atLeast)
+			require.Empty(t, slices.DeleteFunc(before, func(name string) bool { return slices.Contains(now, name) }), "removed since %s", released.name)
+		})
 	}
 }
 
 func TestCommandsAndFlagsAreKept(t *testing.T) {
 	flag := regexp.MustCompile("^\\| `(-\\w, )?(--[\\w.-]+)")
 	link := regexp.MustCompile(`\[([^]]+)\]`)
-	requireKept(t, 200, func(v version) (names []string) {
+	requireKept(t, "commands", 200, func(v version) (names []string) {
 		flags := map[string][]string{} // by the heading of a command or of a set of shared flags
 		var heading string
 		for line := range strings.Lines(v.run(t, v.binary, "reference")) {
@@ -56,7 +62,7 @@ func TestCommandsAndFlagsAreKept(t *testing.T) {
 }
 
 func TestSettingsAreKept(t *testing.T) {
-	requireKept(t, 40, func(v version) (names []string) {
+	requireKept(t, "settings", 40, func(v version) (names []string) {
 		var settings []struct{ Key string }
 		require.NoError(t, json.Unmarshal([]byte(v.run(t, v.binary, "config", "--output", "json")), &settings))
 		for _, s := range settings {
@@ -68,7 +74,7 @@ func TestSettingsAreKept(t *testing.T) {
 
 // The reference also has the metrics that an idle server does not export; a test of package observe keeps it current.
 func TestMetricsKeepTheirKindAndLabels(t *testing.T) {
-	requireKept(t, 100, func(v version) []string {
+	requireKept(t, "metrics", 100, func(v version) []string {
 		page, err := os.ReadFile(filepath.Join(v.tree, "docs", "metrics.md"))
 		require.NoError(t, err)
 		return regexp.MustCompile("(?m)^\\| `tidemark_[^|]+\\|[^|]+\\|[^|]+").FindAllString(string(page), -1)
@@ -81,7 +87,7 @@ func TestHTTPRoutesAreKept(t *testing.T) {
 		"/status":  regexp.MustCompile(`"\w+":`),
 		"/readyz":  regexp.MustCompile(`"\w+":`),
 	}
-	requireKept(t, 50, func(v version) (found []string) {
+	requireKept(t, "routes", 50, func(v version) (found []string) {
 		s := v.serve(t, t.TempDir())
 		call := func(method, path, body string) (int, string, string) {
 			request, err := http.NewRequestWithContext(deadline(t), method, "http://"+s.HTTPAddr()+path, strings.NewReader(body))

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -16,13 +17,11 @@ import (
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
-// version is a source tree and the binary built from it.
+// version is a source tree and the binary built from it. A release that is not built has only its name.
 type version struct{ name, tree, binary string }
 
 var (
-	// names has all releases, and releases those that are tested, each oldest first.
-	names    []string
-	releases []version
+	releases []version // oldest first
 	current  version
 )
 
@@ -54,39 +53,48 @@ func buildVersions(dir string) error {
 	if err != nil {
 		return err
 	}
-	chosen := strings.Fields(os.Getenv("COMPAT_RELEASES"))
+	chosen := strings.Fields(cmp.Or(os.Getenv("COMPAT_RELEASES"), all[len(all)-1].Version))
 	for _, r := range all {
-		names = append(names, r.Version)
-		if len(chosen) > 0 && !slices.Contains(chosen, r.Version) {
-			continue
+		released := version{name: r.Version}
+		lacksRecordings := !released.isRecorded() && !isRecording
+		if server.EveryRelease() || slices.Contains(chosen, r.Version) || lacksRecordings {
+			if err := r.Build(in); err != nil {
+				return err
+			}
+			released.tree = r.Tree
+			released.binary = r.Binary
 		}
-		if err := r.Build(in); err != nil {
-			return err
-		}
-		releases = append(releases, version{r.Version, r.Tree, r.Binary})
+		releases = append(releases, released)
 	}
-	if len(releases) < len(chosen) {
-		return fmt.Errorf("COMPAT_RELEASES has %v, but the releases are %v", chosen, names)
+	for _, name := range chosen {
+		if indexOf(name) < 0 && !server.EveryRelease() {
+			return fmt.Errorf("COMPAT_RELEASES has %s, which scripts/releases lacks", name)
+		}
 	}
 	return nil
 }
 
-func (v version) isAtLeast(name string) bool {
-	return slices.Index(names, v.name) >= slices.Index(names, name)
+func indexOf(name string) int {
+	return slices.IndexFunc(releases, func(v version) bool { return v.name == name })
 }
 
-// isLatest reports whether a release is the last one. That is tested in every variant, and the others in fewer.
-func (v version) isLatest() bool { return v.name == names[len(names)-1] }
+func (v version) isBuilt() bool { return v.binary != "" }
 
-// releasesFrom leaves out those before one.
-func releasesFrom(first string) []version {
-	return slices.DeleteFunc(slices.Clone(releases), func(v version) bool { return !v.isAtLeast(first) })
-}
+func (v version) isAtLeast(name string) bool { return indexOf(v.name) >= indexOf(name) }
 
-// eachRelease runs a subtest for every release.
-func eachRelease(t *testing.T, test func(t *testing.T, released version)) {
-	for _, released := range releases {
-		t.Run(released.name, func(t *testing.T) { test(t, released) })
+// eachBuilt runs a parallel subtest for each release from the first on that is built.
+func eachBuilt(t *testing.T, first string, test func(t *testing.T, released version)) {
+	if isRecording {
+		t.Skip("it has no recording")
+	}
+	t.Parallel()
+	for _, released := range releases[indexOf(first):] {
+		if released.isBuilt() {
+			t.Run(released.name, func(t *testing.T) {
+				t.Parallel()
+				test(t, released)
+			})
+		}
 	}
 }
 
@@ -103,10 +111,9 @@ func (v version) run(t *testing.T, program string, args ...string) string {
 
 func (v version) serve(t *testing.T, dir string, args ...string) *server.Server {
 	t.Helper()
-	s, err := server.NewTidemark(server.TidemarkOptions{Dir: dir, Binary: v.binary, Args: args})
+	s, err := server.NewTidemark(server.TidemarkOptions{Dir: dir, Args: args})
 	require.NoError(t, err)
-	require.NoError(t, s.Start(deadline(t)))
-	t.Cleanup(func() { _ = s.Kill() })
+	v.start(t, s)
 	return s
 }
 

@@ -1,10 +1,8 @@
 package compat
 
 import (
-	"bytes"
-	"os"
-	"os/exec"
-	"path/filepath"
+	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -84,28 +82,6 @@ echo 12 | tidemark produce copied
 tidemark consume copied --group billing --until-end | xargs
 `
 
-// script runs commands of a version against a server without logins.
-func (v version) script(t *testing.T, s *server.Server, source, commands string) string {
-	t.Helper()
-	const prelude = `set -euo pipefail
-tidemark() { "$binary" "$@"; }
-await() { until grep -q "$1" <<<"$("${@:2}")"; do sleep 0.1; done; }
-`
-	var stderr bytes.Buffer
-	c := exec.CommandContext(deadline(t), "bash", "-xc", prelude+commands)
-	c.Dir = t.TempDir()
-	c.Env = append(clientEnvironment(s), "binary="+v.binary, "source="+source)
-	c.Stderr = &stderr
-	out, err := c.Output()
-	require.NoError(t, err, "%s\n%s", stderr.Bytes()[max(0, stderr.Len()-1500):], s.Output())
-	return string(out)
-}
-
-func clientEnvironment(s *server.Server) []string {
-	return append(os.Environ(), "TZ=UTC", "TIDEMARK_SERVER="+s.Addr(), "TIDEMARK_FLIGHT="+s.FlightAddr(),
-		"TIDEMARK_REGISTRY=http://"+s.HTTPAddr()+"/registry")
-}
-
 // requireLakes reads the Iceberg tables as an engine does, after the continuations.
 func requireLakes(t *testing.T, s *server.Server, store string) {
 	for table, want := range map[string]string{
@@ -117,73 +93,84 @@ func requireLakes(t *testing.T, s *server.Server, store string) {
 }
 
 func TestReleasedLakesSchemasIngestionsAndMirrorsGoOnAfterAnUpgradeOrARecovery(t *testing.T) {
-	eachStop(t, "0.3.0", testPipeline) // the first two had none of these
+	scenario{name: "pipeline", first: "0.3.0", variants: []variant{killed, stopped}}.run(t, testPipeline)
 }
 
-func testPipeline(t *testing.T, released version, killed bool) {
-	const oneOffsetsPartition = "--offsets.topic.num.partitions=1"
-	source := released.serve(t, t.TempDir(), oneOffsetsPartition, "--group.initial.rebalance.delay.ms=0")
-	released.script(t, source, "", sourceWrites)
-	store, data := t.TempDir(), t.TempDir()
-	s := released.serve(t, data, "--store", "file://"+store, oneOffsetsPartition, "--group.initial.rebalance.delay.ms=0")
-	strict := "strict=\n" // the ingestions of 0.3.0 had no other rules
-	if released.isAtLeast("0.4.0") {
-		strict = "strict=--strict\n"
+// newSource prepares the source of mirrors. A recorded mirror keeps its source's address, so that has a loopback host of its own.
+func (u *upgrade) newSource() *server.Server {
+	if u.releaseRuns() {
+		u.note("source", fmt.Sprintf("127.%d.%d.1:11092", 1+rand.IntN(254), rand.IntN(256)))
 	}
-	released.script(t, s, source.Addr(), strict+pipelineWrites)
-	stored := released.script(t, s, "", storedReads)
-	onDisk := released.script(t, s, "", diskReads)
-	require.Contains(t, stored, "oar")
-	if killed {
-		require.NoError(t, s.Kill())
-	} else {
-		require.NoError(t, s.Stop(deadline(t)))
-	}
-	copied := t.TempDir()
-	require.NoError(t, os.CopyFS(copied, os.DirFS(store)))
+	o := u.options(oneOffsetsPartition, noRebalanceDelay)
+	o.Dir = u.path("source")
+	o.Addr = u.noted("source")
+	source, err := server.NewTidemark(o)
+	require.NoError(u.t, err)
+	return source
+}
+
+func testPipeline(t *testing.T, u *upgrade) {
+	source := u.newSource()
+	s := u.newServer(oneOffsetsPartition, noRebalanceDelay)
+	u.inRelease(func() {
+		u.released.start(t, source)
+		u.released.script(t, source, "", sourceWrites)
+		u.released.start(t, s)
+		strict := "strict=\n" // the ingestions of 0.3.0 had no other rules
+		if u.released.isAtLeast("0.4.0") {
+			strict = "strict=--strict\n"
+		}
+		u.released.script(t, s, source.Addr(), strict+pipelineWrites)
+		u.note("stored", u.released.script(t, s, "", storedReads))
+		u.note("on-disk", u.released.script(t, s, "", diskReads))
+		u.stop(s)
+		require.NoError(t, source.Stop(deadline(t)))
+	})
+	require.Contains(t, u.noted("stored"), "oar")
+	recovered, copied := u.recoverCopy(oneOffsetsPartition)
+	u.client.start(t, source)
 
 	goesOn := func(s *server.Server, store string) {
-		require.Equal(t, stored, released.script(t, s, "", storedReads), "to the release's client")
+		require.Equal(t, u.noted("stored"), u.client.script(t, s, "", storedReads))
 		require.Equal(t, "n\n10\n11\n\"string\"", current.script(t, s, "", ingestionContinuations))
 		requireLakes(t, s, store)
 		require.NoError(t, s.Stop(deadline(t)))
 		current.run(t, current.binary, "check", "--deep", "--store", "file://"+store, "--data-dir", s.DataDir())
 	}
-	s.UseBinary(current.binary)
-	require.NoError(t, s.Start(deadline(t)))
-	require.Equal(t, onDisk, released.script(t, s, "", diskReads))
-	require.Equal(t, "5 6 7 8 9 10 11 12\n", released.script(t, s, source.Addr(), mirrorContinuations))
-	goesOn(s, store)
+	current.start(t, s)
+	require.Equal(t, u.noted("on-disk"), u.client.script(t, s, "", diskReads))
+	require.Equal(t, "5 6 7 8 9 10 11 12\n", u.client.script(t, s, source.Addr(), mirrorContinuations))
+	goesOn(s, u.path("store"))
 	require.NotContains(t, s.Output(), "ERROR") // after a recovery there is one for each lost disk partition
 
-	recovered := filepath.Join(t.TempDir(), "data")
-	current.run(t, current.binary, "recover", "--store", "file://"+copied, "--data-dir", recovered, "--execute")
-	goesOn(current.serve(t, recovered, "--store", "file://"+copied, oneOffsetsPartition), copied)
+	current.start(t, recovered)
+	goesOn(recovered, copied)
 }
 
+// Only 0.3.0 let producers write to such topics.
 func TestAMirroredObjectTopicOfTheReleaseIsFilledUnlessItTookOtherRecords(t *testing.T) {
-	t.Parallel()
-	for _, released := range releases {
-		if released.name == "0.3.0" { // the only one that let producers write to them
-			testMirroredObjectTopic(t, released)
-		}
-	}
+	scenario{name: "mirrored-objects", first: "0.3.0", last: "0.3.0", variants: []variant{stopped}}.run(t, testMirroredObjectTopic)
 }
 
-func testMirroredObjectTopic(t *testing.T, released version) {
-	source := current.serve(t, t.TempDir())
-	current.script(t, source, "", `for topic in empty written; do tidemark topic create $topic; seq 3 | tidemark produce $topic; done`)
-	s := released.serve(t, t.TempDir(), "--topic-default", "tidemark.storage=object")
-	released.script(t, s, source.Addr(), `
+func testMirroredObjectTopic(t *testing.T, u *upgrade) {
+	source := u.newSource()
+	s := u.newServer("--topic-default", "tidemark.storage=object")
+	u.inRelease(func() {
+		u.released.start(t, source)
+		u.released.script(t, source, "", `for topic in empty written; do tidemark topic create $topic; seq 3 | tidemark produce $topic; done`)
+		u.released.start(t, s)
+		u.released.script(t, s, source.Addr(), `
 for topic in empty written; do
 	tidemark mirror create $topic --from "$source" --topics $topic
 	await $topic tidemark topic list
 done
 echo stray | tidemark produce written
 `)
-	require.NoError(t, s.Stop(deadline(t)))
-	s.UseBinary(current.binary)
-	require.NoError(t, s.Start(deadline(t)))
+		u.stop(s)
+		u.stop(source)
+	})
+	current.start(t, source)
+	current.start(t, s)
 	require.Equal(t, "1\n2\n3\n1\n2\n3\n", current.script(t, s, "", `
 if echo stray | tidemark produce empty; then exit 1; fi
 tidemark mirror promote empty >&2

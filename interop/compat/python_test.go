@@ -16,16 +16,12 @@ import (
 )
 
 func TestAReleasedPythonPackagePassesItsOwnTestsAgainstThisServer(t *testing.T) {
-	t.Parallel()
-	install, err := server.Installed()
-	require.NoError(t, err)
-	for _, released := range releasesFrom("0.3.0") { // the first two had no package
-		t.Run(released.name, func(t *testing.T) { testPythonPackage(t, install, released) })
-	}
+	eachBuilt(t, "0.3.0", testPythonPackage) // the first two had no package
 }
 
-func testPythonPackage(t *testing.T, install server.Install, released version) {
-	t.Parallel()
+func testPythonPackage(t *testing.T, released version) {
+	install, err := server.Installed()
+	require.NoError(t, err)
 	s := current.serve(t, t.TempDir())
 	var restarting sync.Mutex
 	// The answer comes between the kill and the start, so that the package meets a server that is down.

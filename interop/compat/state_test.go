@@ -2,7 +2,6 @@ package compat
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/interop/etcdserver"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -24,7 +22,7 @@ echo alice-secret | tidemark user create alice
 tidemark acl allow alice read,describe --table shop.sales --topic events
 
 tidemark table create shop.sales --schema 'id int32 not null, n int32, day date, price decimal(9, 2), at struct<x: int32, tags: list<string>>' \
-	--buckets 2 --bucket-key id --partition-by day --retention 9000d --compression zstd
+	--buckets 2 --bucket-key id --partition-by day --retention 36500d --compression zstd
 for day in 01 02 03; do
 	seq 20 | sed 's/.*/{"id": &, "n": &, "day": "2026-01-'$day'", "price": &.5, "at": {"x": &, "tags": ["a", null]}}/' | tidemark write shop.sales
 done
@@ -102,77 +100,77 @@ tidemark() {
 	return string(out)
 }
 
-// leaveTransactionOpen commits one transaction, aborts the next and returns the producer of a third.
-func leaveTransactionOpen(t *testing.T, addr string) *kgo.Client {
-	ctx := deadline(t)
+func newPayer(t *testing.T, addr string) *kgo.Client {
 	producer, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.TransactionalID("payer"), kgo.TransactionTimeout(10*time.Minute))
 	require.NoError(t, err)
 	t.Cleanup(producer.Close)
-	write := func(value string) {
-		require.NoError(t, producer.BeginTransaction())
-		require.NoError(t, producer.ProduceSync(ctx, &kgo.Record{Topic: "payments", Value: []byte(value)}).FirstErr())
-	}
-	write("committed")
-	require.NoError(t, producer.EndTransaction(ctx, kgo.TryCommit))
-	write("aborted")
-	require.NoError(t, producer.EndTransaction(ctx, kgo.TryAbort))
-	write("open")
 	return producer
 }
 
-func TestReleasedTablesTiersTransactionsSharesAndUsersOpenWhole(t *testing.T) {
-	for _, released := range releasesFrom("0.2.0") { // the first had none of these
-		variants := []struct{ etcd, killed bool }{{false, false}, {true, true}}
-		if released.isLatest() {
-			variants = append(variants, struct{ etcd, killed bool }{false, true})
-		}
-		for _, c := range variants {
-			t.Run(fmt.Sprintf("%s/%+v", released.name, c), func(t *testing.T) {
-				t.Parallel()
-				dir, ctx := t.TempDir(), deadline(t)
-				args := []string{
-					"--remote.log.manager.task.interval.ms=100ms", "--log.retention.check.interval.ms=100ms",
-					"--offsets.topic.num.partitions=1", "--transaction.state.log.num.partitions=1",
-				}
-				if c.etcd {
-					etcd, err := etcdserver.Start(t.TempDir())
-					require.NoError(t, err)
-					t.Cleanup(etcd.Close)
-					args = append(args, "--meta-url", "etcd://"+etcd.Addr()+"/compat", "--store", "file://"+t.TempDir(), "--store.shared=true",
-						"--default.replication.factor=1")
-				}
-				s, err := server.StartSecuredTidemark(ctx, released.binary, dir, args...)
-				require.NoError(t, err)
-				t.Cleanup(func() { _ = s.Kill() })
+// beginPayment writes a record in a new transaction.
+func beginPayment(t *testing.T, producer *kgo.Client, value string) {
+	require.NoError(t, producer.BeginTransaction())
+	require.NoError(t, producer.ProduceSync(deadline(t), &kgo.Record{Topic: "payments", Value: []byte(value)}).FirstErr())
+}
 
-				released.shell(t, s, firstWrites)
-				require.Eventually(t, func() bool {
-					_, err := os.Stat(filepath.Join(s.DataDir(), "events-0", "00000000000000000000.log"))
-					return os.IsNotExist(err)
-				}, 2*time.Minute, 50*time.Millisecond, "only the tier has the first records")
-				require.NoError(t, s.Stop(ctx))
-				require.NoError(t, s.Start(ctx))
-				released.shell(t, s, laterWrites)
-				producer := leaveTransactionOpen(t, s.Addr())
-				want := released.shell(t, s, reads)
-				require.Greater(t, strings.Count(want, "\n"), 500)
-				if c.killed {
-					require.NoError(t, s.Kill())
-				} else {
-					require.NoError(t, s.Stop(ctx))
-				}
+// leaveTransactionOpen commits one transaction, aborts the next and returns the producer of a third.
+func leaveTransactionOpen(t *testing.T, addr string) *kgo.Client {
+	producer := newPayer(t, addr)
+	beginPayment(t, producer, "committed")
+	require.NoError(t, producer.EndTransaction(deadline(t), kgo.TryCommit))
+	beginPayment(t, producer, "aborted")
+	require.NoError(t, producer.EndTransaction(deadline(t), kgo.TryAbort))
+	beginPayment(t, producer, "open")
+	return producer
+}
 
-				s.UseBinary(current.binary)
-				require.NoError(t, s.Start(ctx))
-				require.Equal(t, want, released.shell(t, s, reads), "to the release's client")
-				require.NoError(t, producer.EndTransaction(ctx, kgo.TryCommit))
-				require.Eventually(t, func() bool { // the markers follow the answer
-					return strings.Contains(current.shell(t, s, "tidemark consume payments --until-end --read-committed"), "open")
-				}, time.Minute, 50*time.Millisecond)
-				require.Equal(t, "31\n11\n12\ncommitted\nopen\n"+`{"key":"b","n":112}`+"\n", current.shell(t, s, continuations))
-				require.NoError(t, s.Stop(ctx))
-				require.NotContains(t, s.Output(), "ERROR")
-			})
-		}
+// commitOpenTransaction commits that third one. The producer of a recording is gone, and nil: its successor aborts the transaction and repeats it.
+func commitOpenTransaction(t *testing.T, addr string, producer *kgo.Client) {
+	if producer == nil {
+		producer = newPayer(t, addr)
+		beginPayment(t, producer, "open")
 	}
+	require.NoError(t, producer.EndTransaction(deadline(t), kgo.TryCommit))
+}
+
+func TestReleasedTablesTiersTransactionsSharesAndUsersOpenWhole(t *testing.T) {
+	scenario{name: "tables", first: "0.2.0", variants: []variant{killed, stopped, killedWithEtcd}}.run(t, testTables)
+}
+
+func testTables(t *testing.T, u *upgrade) {
+	args := []string{
+		"--remote.log.manager.task.interval.ms=100ms", "--log.retention.check.interval.ms=100ms",
+		oneOffsetsPartition, "--transaction.state.log.num.partitions=1",
+	}
+	if u.etcd {
+		args = append(args, "--store", "file://"+t.TempDir(), "--store.shared=true", "--default.replication.factor=1")
+	}
+	s, err := server.NewSecuredTidemark(t.TempDir(), u.options(args...))
+	require.NoError(t, err)
+	var producer *kgo.Client
+	u.inRelease(func() {
+		u.released.start(t, s.Server)
+		u.released.shell(t, s, firstWrites)
+		require.Eventually(t, func() bool {
+			_, err := os.Stat(filepath.Join(s.DataDir(), "events-0", "00000000000000000000.log"))
+			return os.IsNotExist(err)
+		}, 2*time.Minute, 50*time.Millisecond, "only the tier has the first records")
+		require.NoError(t, s.Stop(deadline(t)))
+		u.released.start(t, s.Server)
+		u.released.shell(t, s, laterWrites)
+		producer = leaveTransactionOpen(t, s.Addr())
+		u.note("reads", u.released.shell(t, s, reads))
+		u.stop(s.Server)
+	})
+	require.Greater(t, strings.Count(u.noted("reads"), "\n"), 500)
+
+	current.start(t, s.Server)
+	require.Equal(t, u.noted("reads"), u.client.shell(t, s, reads))
+	commitOpenTransaction(t, s.Addr(), producer)
+	require.Eventually(t, func() bool { // the markers follow the answer
+		return strings.Contains(current.shell(t, s, "tidemark consume payments --until-end --read-committed"), "open")
+	}, time.Minute, 50*time.Millisecond)
+	require.Equal(t, "31\n11\n12\ncommitted\nopen\n"+`{"key":"b","n":112}`+"\n", current.shell(t, s, continuations))
+	require.NoError(t, s.Stop(deadline(t)))
+	require.NotContains(t, s.Output(), "ERROR")
 }

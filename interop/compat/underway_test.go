@@ -24,8 +24,10 @@ tidemark table alter stock --widen 'n int16'
 tidemark ingest replay stock
 `
 
-// After its first write, the write-ahead log makes none for an hour. So the replay stores its rows but cannot delete their errors,
-// and the move cannot copy.
+// With these flags, the write-ahead log makes no write for an hour after its first.
+var stalledWAL = []string{"--wal.batch_interval=1h", "--wal.blocked_interval=1h"}
+
+// Under [stalledWAL], the replay stores its rows but cannot delete their errors, and the move cannot copy.
 const workThatCannotEnd = `
 "$binary" ingest replay numbers >/dev/null 2>&1 &
 await '^1099$' tidemark read numbers --format csv
@@ -52,23 +54,25 @@ tidemark read stock_errors --columns offset,reason_code --format csv | xargs
 `
 
 func TestAMoveAndAReplayThatAReleaseHasBegunAreFinished(t *testing.T) {
-	t.Parallel()
-	for _, released := range releasesFrom("0.4.0") {
-		store, data := t.TempDir(), t.TempDir()
-		s := released.serve(t, data, "--store", "file://"+store)
-		released.script(t, s, "", writesBeforeTheWork)
-		require.NoError(t, s.Stop(deadline(t)))
+	scenario{name: "move-and-replay", first: "0.4.0", variants: []variant{killed}}.run(t, func(t *testing.T, u *upgrade) {
+		s := u.newServer()
+		u.inRelease(func() {
+			u.released.start(t, s)
+			u.released.script(t, s, "", writesBeforeTheWork)
+			require.NoError(t, s.Stop(deadline(t)))
 
-		s = released.serve(t, data, "--store", "file://"+store, "--wal.batch_interval=1h", "--wal.blocked_interval=1h")
-		require.Equal(t, "1\n101\n0\n", released.script(t, s, "", workThatCannotEnd), "both are under way")
-		require.NoError(t, s.Kill())
+			stalled := u.newServer(stalledWAL...)
+			u.released.start(t, stalled)
+			require.Equal(t, "1\n101\n0\n", u.released.script(t, stalled, "", workThatCannotEnd), "both are under way")
+			u.stop(stalled)
+		})
 
-		s = current.serve(t, data, "--store", "file://"+store)
+		current.start(t, s)
 		require.Equal(t, `100 moved into the table, 0 kept in the errors table
 replayed stock: 1 moved into the table, 2 kept in the errors table (2 superseded by newer rows, 0 unresolved)
 item,n oar,1 rope,2 sail,100000
 offset,reason_code 0,newer_record 2,written_since
 `, current.script(t, s, "", endsOfTheWork))
-		stopAndCheck(t, s, store)
-	}
+		u.stopAndCheck(s)
+	})
 }

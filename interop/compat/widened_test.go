@@ -1,22 +1,16 @@
 package compat
 
 import (
-	"strings"
+	"encoding/json"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/tidemark-io/tidemark/internal/lake/laketest"
-	"github.com/tidemark-io/tidemark/interop/server"
-	"github.com/tidemark-io/tidemark/objstore/dir"
-	"github.com/tidemark-io/tidemark/tableclient"
-	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // Iceberg cannot widen a number to text, so the release rewrites the files, and an earlier snapshot keeps the old type.
 const widenedWrites = `
-printf 'id,n\n1,10\n2,20\n' | tidemark write log --create --lake --lake-history 30d
-printf 'id,n\n1,10\n2,20\n' | tidemark write keyed --create --lake --lake-history 30d --primary-key id
+printf 'id,n\n1,10\n2,20\n' | tidemark write log --create --lake --lake-history 36500d
+printf 'id,n\n1,10\n2,20\n' | tidemark write keyed --create --lake --lake-history 36500d --primary-key id
 for table in log keyed; do
 	tidemark table sync $table
 	tidemark table alter $table --widen 'n string'
@@ -43,38 +37,34 @@ await many tidemark read shapes --format jsonl
 tidemark read shapes --columns n,_rest --format jsonl
 `
 
-func openLake(t *testing.T, s *server.Server, store, table string) *laketest.Table {
-	client, err := tableclient.Dial(s.FlightAddr())
-	require.NoError(t, err)
-	defer func() { _ = client.Close() }()
-	objects, err := dir.Open(vfs.OS(), store)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = objects.Close() })
-	status, err := client.SyncTable(deadline(t), table)
-	require.NoError(t, err)
-	return laketest.Open(t, objects, strings.TrimPrefix(status.MetadataLocation, "file://"+store+"/"))
-}
-
 func TestReleasedWidenedLakesKeepTheirHistoryAndFlexibleIngestionsGoOn(t *testing.T) {
-	eachStop(t, "0.4.0", func(t *testing.T, released version, killed bool) {
-		store := t.TempDir()
-		s := released.serve(t, t.TempDir(), "--store", "file://"+store)
-		released.script(t, s, "", widenedWrites)
-		want := released.script(t, s, "", widenedReads)
-		require.Contains(t, want, `\"at\":\"nowhere\"`)
+	scenario{name: "widened", first: "0.4.0", variants: []variant{stopped, killed}}.run(t, func(t *testing.T, u *upgrade) {
+		// A history keeps only one snapshot of each hour once they are older than this.
+		s, store := u.newServer("--lake.snapshot_retention=876000h"), u.path("store")
 		history := map[string]map[int64][]string{"log": {}, "keyed": {}} // the rows of each snapshot
-		for table, snapshots := range history {
-			lake := openLake(t, s, store, table)
-			var all []string
-			for _, snapshot := range lake.Snapshots {
-				snapshots[snapshot.ID] = lake.Lines(snapshot)
-				all = append(all, snapshots[snapshot.ID]...)
+		u.inRelease(func() {
+			u.released.start(t, s)
+			u.released.script(t, s, "", widenedWrites)
+			u.note("reads", u.released.script(t, s, "", widenedReads))
+			for table, snapshots := range history {
+				lake := openLake(t, s, store, table)
+				var all []string
+				for _, snapshot := range lake.Snapshots {
+					snapshots[snapshot.ID] = lake.Lines(snapshot)
+					all = append(all, snapshots[snapshot.ID]...)
+				}
+				require.Subset(t, all, []string{`[1,10]`, `[1,"10"]`}, table)
 			}
-			require.Subset(t, all, []string{`[1,10]`, `[1,"10"]`}, table)
-		}
+			text, err := json.Marshal(history)
+			require.NoError(t, err)
+			u.note("history", string(text))
+			u.stop(s)
+		})
+		require.Contains(t, u.noted("reads"), `\"at\":\"nowhere\"`)
+		require.NoError(t, json.Unmarshal([]byte(u.noted("history")), &history))
 
-		upgrade(t, s, killed)
-		require.Equal(t, want, released.script(t, s, "", widenedReads), "to the release's client")
+		current.start(t, s)
+		require.Equal(t, u.noted("reads"), u.client.script(t, s, "", widenedReads))
 		require.Equal(t, `{"n":1.0,"_rest":null}
 {"n":2.5,"_rest":"{\"at\":\"nowhere\",\"tags\":[]}"}
 {"n":null,"_rest":"{\"at\":[3],\"n\":\"many\"}"}
@@ -90,6 +80,6 @@ func TestReleasedWidenedLakesKeepTheirHistoryAndFlexibleIngestionsGoOn(t *testin
 			}
 			require.Empty(t, snapshots, "snapshots that %s has lost", table)
 		}
-		stopAndCheck(t, s, store)
+		u.stopAndCheck(s)
 	})
 }

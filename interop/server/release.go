@@ -26,36 +26,27 @@ func Releases(in Install) ([]Release, error) {
 	return releases, nil
 }
 
-// Build builds a release from the repository's history into the cache of the peers, unless it is there already.
-func (r Release) Build(in Install) error {
-	if _, err := os.Stat(r.Binary); err == nil {
-		return nil
-	}
-	if err := buildRelease(in, r.Commit, r); err != nil {
-		return fmt.Errorf("tidemark %s: %w", r.Version, err)
-	}
-	return nil
-}
+// EveryRelease reports whether COMPAT_RELEASES is "all", as at night. Otherwise tests run only the last release, or those that it lists.
+func EveryRelease() bool { return os.Getenv("COMPAT_RELEASES") == "all" }
 
-// buildRelease builds in a directory of its own and renames it, since the tests of several packages may do so at once.
-func buildRelease(in Install, commit string, release Release) error {
-	if err := os.MkdirAll(filepath.Dir(release.Tree), 0o755); err != nil {
+// Build builds a release from the repository's history into the cache of the peers, unless it is there already. It inherits GOFLAGS,
+// whose -trimpath lets it share the compiled packages that have not changed since.
+func (r Release) Build(in Install) error {
+	if err := os.MkdirAll(filepath.Dir(r.Tree), 0o755); err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp(filepath.Dir(release.Tree), "building-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	build := exec.Command("bash", "-ec", `set -o pipefail; git archive "$1" | tar -xC "$0"
-		cd "$0"; go build -ldflags '-s -w' -o tidemark ./cmd/tidemark`, dir, commit)
+	// The tests of several packages may ask at once, and the rename keeps an interrupted build from counting.
+	const script = `set -o pipefail
+		exec 9>"$0.lock"; flock 9
+		test -e "$0" && exit
+		rm -rf "$0.building"; mkdir "$0.building"
+		git archive "$1" | tar -xC "$0.building"
+		go -C "$0.building" build -buildvcs=false -ldflags '-s -w' -o tidemark ./cmd/tidemark
+		mv "$0.building" "$0"`
+	build := exec.Command("bash", "-ec", script, r.Tree, r.Commit)
 	build.Dir = in.Root()
 	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w\n%s", err, out)
-	}
-	renamed := os.Rename(dir, release.Tree)
-	if _, err := os.Stat(release.Binary); err != nil {
-		return renamed
+		return fmt.Errorf("tidemark %s: %w\n%s", r.Version, err, out)
 	}
 	return nil
 }

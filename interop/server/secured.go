@@ -44,21 +44,28 @@ func (s *Secured) listeners() string {
 
 // StartSecuredTidemark starts a server with its certificates in dir and its data in dir/data. The caller stops it.
 func StartSecuredTidemark(ctx context.Context, binary, dir string, args ...string) (*Secured, error) {
-	s, err := newSecured(dir)
-	if err != nil {
-		return nil, err
-	}
-	oauth := s.Issuer.Config
-	s.Server, err = NewTidemark(TidemarkOptions{Dir: filepath.Join(dir, "data"), Binary: binary, Args: append([]string{
-		"--kafka-listen", s.listeners(), "--flight-listen", "SASL_SSL://" + s.Flight,
-		"--tls-cert", s.pem, "--tls-key", s.pem, "--tls-client-ca", s.CA.File, "--ssl.principal.mapping.rules", commonNameRule,
-		"--super.users", "User:admin", "--group.initial.rebalance.delay.ms", "0", "--sasl.oauthbearer.jwks.endpoint.url", oauth.JWKSURL,
-		"--sasl.oauthbearer.expected.issuer", oauth.Issuer, "--sasl.oauthbearer.expected.audience", oauth.Audiences[0],
-	}, args...)})
+	s, err := NewSecuredTidemark(dir, TidemarkOptions{Dir: filepath.Join(dir, "data"), Binary: binary, Args: args})
 	if err != nil {
 		return nil, err
 	}
 	return s, s.Start(ctx)
+}
+
+// NewSecuredTidemark prepares a server with its certificates in a directory. It does not start it.
+func NewSecuredTidemark(certificates string, o TidemarkOptions) (*Secured, error) {
+	s, err := newSecured(certificates)
+	if err != nil {
+		return nil, err
+	}
+	oauth := s.Issuer.Config
+	o.Args = append([]string{
+		"--kafka-listen", s.listeners(), "--flight-listen", "SASL_SSL://" + s.Flight,
+		"--tls-cert", s.pem, "--tls-key", s.pem, "--tls-client-ca", s.CA.File, "--ssl.principal.mapping.rules", commonNameRule,
+		"--super.users", "User:admin", "--group.initial.rebalance.delay.ms", "0", "--sasl.oauthbearer.jwks.endpoint.url", oauth.JWKSURL,
+		"--sasl.oauthbearer.expected.issuer", oauth.Issuer, "--sasl.oauthbearer.expected.audience", oauth.Audiences[0],
+	}, o.Args...)
+	s.Server, err = NewTidemark(o)
+	return s, err
 }
 
 // StartSecuredKafka is [StartSecuredTidemark] for Apache Kafka.

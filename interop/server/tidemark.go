@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,6 +22,10 @@ type TidemarkOptions struct {
 	OpenFiles int
 	// FlightProtocol is empty, or a prefix of the Flight listener such as SASL_SSL://.
 	FlightProtocol string
+	// Addr is the HOST:PORT of the Kafka listener; the default is a free one.
+	Addr string
+	// WorkDir is the working directory of the process; the default is the caller's.
+	WorkDir string
 }
 
 // BuildTidemark builds the program of the tree around this module into dir and returns its path. If INTEROP_BINARY names
@@ -44,6 +49,7 @@ func NewTidemark(o TidemarkOptions) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("tidemark: %w", err)
 	}
+	addr = cmp.Or(o.Addr, addr)
 	web, err := FreeAddr()
 	if err != nil {
 		return nil, fmt.Errorf("tidemark: %w", err)
@@ -61,6 +67,7 @@ func NewTidemark(o TidemarkOptions) (*Server, error) {
 			script := fmt.Sprintf(`ulimit -n %d && exec "$@"`, o.OpenFiles)
 			command = exec.Command("sh", append([]string{"-c", script, "sh", s.binary}, args...)...)
 		}
+		command.Dir = o.WorkDir
 		command.Env = withoutSettings(os.Environ())
 		return command
 	}
