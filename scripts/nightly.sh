@@ -138,6 +138,8 @@ step mirrors "power cuts while a topic moves to object storage" "48 rounds" \
 step outage "a cluster without its object store, and with frozen members of etcd" "$OUTAGE" outage
 step lakes "engines on tables with random names, types and changes" "${LAKE_SEEDS:=0:300}" \
 	env LAKE_SEEDS="$LAKE_SEEDS" go -C interop test -count=1 -timeout 1h -run 'OnTheDefaultStore/random_tables' ./lake/
+step tables "tables against their model while they are altered, rebuilt and killed" "${MODEL_SEEDS:=1:31}" \
+	env MODEL_SEEDS="$MODEL_SEEDS" go -C interop test -count=1 -timeout 2h -run OnlyAnswersOfTheModel ./lake/
 step memory "topics, tables, lakes, ingestion and queries under one memory limit" "$MEMORY_ROUNDS rounds" \
 	env MEMORY_ROUNDS="$MEMORY_ROUNDS" go -C interop test -count=1 -timeout 1h -run EverythingAtOnce ./soak/
 step json "JSON of changing shapes through kills, with a lake" "${JSON_SEEDS:=50} seeds" \

@@ -24,7 +24,7 @@ jobs:
           - {target: nightly, steps: sweeps models wal streams mirrors}
           - {target: nightly, steps: cuts starts ext4 kills}
           - {target: nightly, steps: s3 restarts versions replicas objects wipes outage}
-          - {target: nightly, steps: lakes memory json sql}
+          - {target: nightly, steps: lakes tables memory json sql}
           - {target: nightly, steps: compat interop}
     steps:
       - uses: actions/checkout@v4

@@ -1,0 +1,235 @@
+"""What is done to a table. Each operation changes the server and the model alike, and happens to a table at most once.
+
+The source stops writing a column before an operation changes it, so that its writes give the same rows in either order.
+"""
+
+import base64
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+import options
+import pyarrow as pa
+import tidemark
+from model import Row, Timeline
+from options import Features
+from readers import Changelog
+from sources import JSON, WIDE, Capture
+from table import UNTOUCHED, Table
+
+DECIMAL = pa.decimal128(12, 2)
+SPARE = {"id": -1}  # the row of the other table in a swap
+
+
+@dataclass(frozen=True)
+class Operation:
+    name: str
+    run: Callable[[Table], None]
+    applies: Callable[[Features], bool] = lambda features: True
+    gives: str = ""  # the feature that the table has afterwards, unless the operation is refused
+    is_refused: Callable[[Features], bool] = lambda features: False
+    not_after: tuple[str, ...] = ()
+
+    def features_after(self, features: Features) -> Features:
+        return options.replacing(features, self.gives) if self.gives and not self.is_refused(features) else features
+
+
+def encode(**types: pa.DataType) -> str:
+    return base64.b64encode(pa.schema(types).serialize()).decode()
+
+
+def renaming(**names: str | None) -> Callable[[list[Row]], Iterable[Row]]:
+    """None drops a column."""
+    return lambda rows: ({new: value for name, value in row.items() if (new := names.get(name, name))} for row in rows)
+
+
+def require_refusal(t: Table, action: str, **body: Any) -> None:
+    with t.reshaping(), suppress(tidemark.InvalidError):
+        t.servers.action(action, **body)
+        raise AssertionError(f"{action} was not refused")
+
+
+def rebuild(t: Table, reshape: Callable[[list[Row]], Iterable[Row]] = list, rule: str = "", of: str = "table", **plan: Any) -> bool:
+    """Reports whether the table was rebuilt. A dry run must say the same as the rebuild."""
+    plan["name"] = t.name if of == "table" else t.database
+    try:
+        refusal = t.servers.action("check_rebuild" if of == "table" else "check_ingestion_rebuild", **plan).get("reason")
+    except tidemark.InvalidError as error:
+        refusal = str(error)
+    assert bool(refusal) == t.expects_refusal, f"the dry run says: {refusal}"
+    if refusal:
+        require_refusal(t, f"rebuild_{of}", **plan)
+        return False
+    before = t.describe()["id"]
+    with t.reshaping(reshape, rule, only_inserts=bool(rule)):
+        t.request(f"rebuild_{of}", **plan)
+        t.write(only_inserts=bool(rule))
+    assert t.describe()["id"] != before, "the table was not replaced"
+    return True
+
+
+def alter_columns(t: Table) -> None:
+    del t.columns["note"], t.columns["obsolete"]
+    with t.reshaping(renaming(note="memo", obsolete=None)):
+        if isinstance(t.source, Capture):
+            t.source.sql("alter table t rename note to memo; alter table t drop obsolete, add tag text, alter size type float8")
+        else:
+            t.request("alter_table", drop=["obsolete"], rename={"note": "memo"}, widen=encode(size=pa.float64()), add=encode(tag=pa.string()))
+    t.columns |= {"memo": "text", "tag": "text"}
+    t.types |= {"note": None, "obsolete": None, "size": pa.float64()}
+
+
+def alter_options(t: Table) -> None:
+    changes = {"lake": True, "sort_by": ["seen", "seq"], "bloom_filter": ["id"], "compression": "zstd"}
+    with t.reshaping():
+        t.request("alter_table", **changes)
+    t.options |= changes
+
+
+def migrate_values(t: Table) -> None:
+    """The source's values outgrow their types, and it gains a column."""
+    with t.reshaping():
+        if isinstance(t.source, Capture):
+            # A capture stops at a soft-deleted row's timestamp, whose zone it cannot know.
+            zone = "" if "soft deletes" in t.features else ", alter seen type timestamptz"
+            t.source.sql("alter table t alter seq type bigint, add extra text" + zone)
+        elif "writer" in t.features:
+            t.request("alter_table", widen=encode(seq=pa.int64()), add=None if "add columns" in t.features else encode(extra=pa.string()))
+    t.columns |= {"seq": "int64", "extra": "text"}
+    t.seq += WIDE
+    t.has_fractions, t.has_odd_values = True, "json" in t.features
+    t.write()
+
+
+def migrate_key(t: Table) -> None:
+    """Ids outgrow 32 bits, and JSON's timestamps gain nanoseconds. A captured table's key gains a column too."""
+    if "writer" in t.features:
+        rebuild(t, types=encode(id=pa.int64()))
+    else:
+        with t.reshaping():
+            if isinstance(t.source, Capture):
+                t.options["primary_key"] = ["id", "region"]
+                t.options.pop("bucket_key", None)  # which follows a primary key that it equals
+                t.source.sql("alter table t alter id type bigint, drop constraint t_pkey, add primary key (id, region)")
+    if isinstance(t.source, JSON):  # once a rebuild has changed the key, they would be errors
+        t.source.has_nanoseconds = t.options.get("primary_key") == t.first_key
+    t.columns["id"] = "int64"
+    t.types["id"] = pa.int64()
+    t.next_id += WIDE
+    t.write()
+
+
+def rebuild_buckets(t: Table) -> None:
+    rebuild(t, buckets=3)
+    t.options["buckets"] = 3
+
+
+def rebuild_partitions(t: Table) -> None:
+    layout: dict[str, Any] = {"partition_by": ["region"]} | ({} if "log" in t.features else {"primary_key": ["region", "id"]})
+    if "bucket key" in t.features:  # which would follow a primary key that it equals
+        layout["bucket_key"] = ["id"]
+    if rebuild(t, **layout):
+        t.options |= layout
+
+
+def rebuild_columns(t: Table) -> None:
+    columns = dict(t.columns)
+    del t.columns["secret"], t.columns["city"], t.columns["price"]
+    if isinstance(t.source, JSON):  # an ingestion follows a rename only once its records have
+        t.columns["town"] = "text"
+        t.write()
+        t.source.wait()
+    if rebuild(t, renaming(secret=None, city="town"), drop=["secret"], rename={"city": "town"}, types=encode(price=DECIMAL, amount=DECIMAL)):
+        t.columns["town"] = "text"
+        t.types |= {"secret": None, "city": None, "price": DECIMAL, "amount": DECIMAL}
+    else:
+        t.columns = columns
+
+
+def rebuild_where(t: Table) -> None:
+    rebuild(t, lambda rows: (row for row in rows if row["id"] >= UNTOUCHED), where=f"id >= {UNTOUCHED}")
+
+
+def rebuild_keep(t: Table) -> None:
+    keep = t.rng.choice(["first", "last"])
+    key = options.settings(options.replacing(t.features, "last"))["primary_key"]
+    rebuild(t, reversed if keep == "first" else list, "last", primary_key=key, keep=keep)
+    t.options["primary_key"] = key
+    t.options.pop("log_retention_ms", None)
+
+
+def rebuild_ingestion(t: Table) -> None:
+    rebuild(t, of="ingestion")
+
+
+def rename(t: Table) -> None:
+    move(t, "rename_table", f"{t.database}.renamed")
+
+
+def swap(t: Table) -> None:
+    other, old = f"{t.database}.swapped", t.name
+    t.request("create_table", name=other, schema=encode(id=pa.int32()), options={"primary_key": ["id"], "lake": True})
+    t.servers.db.write(other, [SPARE])
+    t.servers.action("sync_table", name=other)
+    t.past.append(Timeline("last", [{-1: SPARE}]))  # readers keep the old name
+    move(t, "swap_tables", other)
+    rows = t.servers.db.table(other if t.expects_refusal else old).to_arrow().to_pylist()
+    assert rows == [SPARE], f"the other table has {rows}"
+
+
+def move(t: Table, action: str, to: str) -> None:
+    if t.expects_refusal:
+        require_refusal(t, action, name=t.name, to=to)
+        return
+    id = t.describe()["id"]
+    with t.reshaping():
+        t.request(action, to=to, table_id=id)
+        t.name = to
+        t.changelog = Changelog(t.servers, to)
+
+
+def purge(t: Table) -> None:
+    seq, snapshots = t.seq, list(t.snapshots)[:-1]  # the last one may still be current
+    t.changelog.may_find_gap = True
+    with t.reshaping():
+        t.servers.action("purge_table", name=t.name)
+    db = t.servers.db
+    old = [name for name in db.tables(t.database) if "__old_" in name]
+    assert not old, f"the purge has left {old}"
+    if "log" not in t.features:
+        changes = db.table(t.name, changes=True).to_arrow().to_pylist()
+        kept = [c for c in changes if c["_change"] in ("+I", "+U") and abs(c["seq"]) <= seq and not c.get("_deleted_at")]
+        assert not kept, f"the purge has left {len(kept)} changes, such as {kept[0]}"
+    if "lake" in t.features:
+        left = set(t.snapshot_ids()).intersection(snapshots)
+        assert not left, f"the purge has left the snapshots {left}"
+
+
+def has(*names: str) -> Callable[[Features], bool]:
+    """Returns a test for any of some features."""
+    return lambda features: not features.isdisjoint(names)
+
+
+def has_fixed_key(features: Features) -> bool:
+    """A source decides the key unless the ingestion names another, and a versioned delete has no other columns."""
+    return has("capture", "versioned deletes")(features) or {"debezium", "no partitions"} <= features
+
+
+OPERATIONS = [
+    Operation("alter columns", alter_columns),
+    Operation("alter options", alter_options, gives="lake"),
+    Operation("migrate values", migrate_values),
+    Operation("migrate key", migrate_key),
+    Operation("rebuild buckets", rebuild_buckets),
+    Operation("rebuild partitions", rebuild_partitions, applies=has("no partitions", "by day"), gives="by region", is_refused=has_fixed_key),
+    Operation("rebuild columns", rebuild_columns, is_refused=has("capture")),
+    Operation("rebuild where", rebuild_where, is_refused=has("capture")),
+    # Only a bucket key gives the rows of an id an order.
+    Operation("rebuild keep", rebuild_keep, gives="last", applies=lambda features: {"log", "bucket key"} <= features),
+    # The topic has what the others took from the table.
+    Operation("rebuild ingestion", rebuild_ingestion, applies=has("json", "debezium"), not_after=("alter columns", "rebuild columns", "rebuild where", "rebuild keep")),
+    Operation("rename", rename, is_refused=has("capture")),
+    Operation("swap", swap, is_refused=has("capture")),
+    Operation("purge", purge),
+]
