@@ -3,6 +3,7 @@ package ingest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
@@ -78,6 +79,12 @@ func (f *follower) confine(ctx context.Context, g group, cause error) (again []g
 // storeGroup returns the groups that are still to be stored in place of g.
 func (f *follower) storeGroup(ctx context.Context, g group) (again []group, err error) {
 	p, err := f.run.plan(ctx, g)
+	if errors.Is(err, errRebuilding) && len(g.records) > 1 {
+		// The records before the one that waits go on. After a restart the buckets may have them already, and the swap then waits
+		// until the progress is past them.
+		half := len(g.records) / 2
+		return []group{{records: g.records[:half]}, {records: g.records[half:]}}, nil
+	}
 	if err == nil && p.truncation != nil {
 		p, err = f.planTruncation(ctx, &g.records[0], *p.truncation)
 	}

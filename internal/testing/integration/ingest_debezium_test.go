@@ -403,6 +403,26 @@ func TestIngest_AKeyBecomesWiderAndThenTextWithoutAPerson(t *testing.T) {
 	}
 }
 
+func TestIngest_AKeyBecomesWiderAfterAPowerCutThatLostTheProgress(t *testing.T) {
+	r := newIngestRig(t, 2)
+	r.create(debezium)
+	c := r.connector()
+	c.fields = `{"field":"v","type":"string"}`
+	c.keyType = "int32"
+	for _, key := range []string{`"id":1`, `"id":2`, `"id":3`} { // progress is saved less often than that
+		c.event("c", key, `"v":"old"`)
+		c.stored()
+	}
+	c.keyType = "int64"
+	c.event("c", `"id":2147483648`, `"v":"large"`)
+	c.send()
+	r.CutPower(nodetest.Cut{})
+	r.start()
+	r.caughtUp()
+	require.Equal(t, "id int64 not null, v string", r.columnTypes())
+	require.Len(t, r.read("rows"), 4)
+}
+
 func TestIngest_AChangedKeyWaitsForTheCommandThatDescribeNames(t *testing.T) {
 	r := newIngestRig(t, 1)
 	c := r.connector()
