@@ -75,6 +75,12 @@ func (f *follower) storeRound(ctx context.Context, current *round) error {
 		return err
 	}
 	defer end()
+	// The worker is replaced a moment after a change of the definition. Records that have arrived since belong to the next one.
+	stored, _ := f.o.Meta.View().Get(f.def.key())
+	if stored.Version != f.def.stored {
+		f.run.redefined = true
+		return nil
+	}
 	clear(f.held)
 	chunks := slices.DeleteFunc(slices.Clone(current.chunks), f.isVoid)
 	if current.whole.changes != nil && len(chunks) == len(current.chunks) {
