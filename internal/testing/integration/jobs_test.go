@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -97,12 +98,11 @@ func TestJobs_ALakeCountsItsMissingRowsAndFollowsARebuild(t *testing.T) {
 	require.NotContains(t, metrics, "__new_")
 }
 
-func TestJobs_AnyNodeListsAllAndThoseOfASilentNodeAreUnknown(t *testing.T) {
+func TestJobs_AnyNodeListsAllAndThoseOfADeadNodeMove(t *testing.T) {
 	c := newCluster(t, 2)
 	nodetest.ShareStore(c.machines)
 	var nodes []*tableFixture
 	for _, m := range c.machines {
-		m.Config.Cluster.SessionTimeout = 2 * clusterTimeout // so that a dead node keeps its jobs
 		nodes = append(nodes, startTablesOn(t, m))
 	}
 	c.awaitHealthy()
@@ -116,18 +116,12 @@ func TestJobs_AnyNodeListsAllAndThoseOfASilentNodeAreUnknown(t *testing.T) {
 	const allRunning = "(ingestion [a-d] running 0\n?){4}"
 	list := awaitJobs(c.ctx, t, client.Broker(1), jobapi.Request{}, allRunning)
 	require.Equal(t, list, awaitJobs(c.ctx, t, client.Broker(2), jobapi.Request{}, allRunning))
-	var unknown []string
-	for _, job := range list.Jobs {
-		if job.Node == 2 {
-			unknown = append(unknown, "ingestion "+job.Name+" unknown - node 2 cannot be asked: .*")
-		}
-	}
-	require.NotEmpty(t, unknown)
-	require.Less(t, len(unknown), len(list.Jobs))
+	isOnSecondNode := func(job jobapi.Job) bool { return job.Node == 2 }
+	require.True(t, slices.ContainsFunc(list.Jobs, isOnSecondNode))
 
 	c.kill(2)
-	awaitJobs(c.ctx, t, client.Broker(1), jobapi.Request{ProblemsOnly: true}, strings.Join(unknown, "\n"))
-	require.Contains(t, caller{t: t, node: c.node(1).Node()}.expect(http.StatusOK, "GET overview", ""), "is unknown: node 2")
+	list = awaitJobs(c.ctx, t, client.Broker(1), jobapi.Request{}, allRunning)
+	require.False(t, slices.ContainsFunc(list.Jobs, isOnSecondNode), "the jobs of a dead node run only once they have moved")
 }
 
 func TestJobs_ACallerSeesWhatItMayDescribeAndReasonsIfItMayRead(t *testing.T) {
