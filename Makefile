@@ -113,7 +113,7 @@ interop-build: ## compiles what interop needs, and links nothing
 
 interop compat-api compat-servers compat-upgrade compat-record: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
 interop: build setup ## real clients, a real Apache Kafka, kill -9, and faults of the machine; installs the peers first
-	cd interop && $(GO) test -p 3 -parallel 3 -count=1 -timeout 60m -skip RollingUpgrade ./cluster $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
+	cd interop && $(GO) test -p 2 -count=1 -timeout 60m -skip RollingUpgrade ./cluster $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
 	cd interop && $(GO) test -count=1 -timeout 10m -v ./faults/
 
 peers repeat: export INTEROP_BINARY := $(CURDIR)/bin/tidemark

@@ -19,6 +19,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 	"github.com/tidemark-io/tidemark/interop/docsteps"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/meta"
@@ -174,6 +175,7 @@ func prepareOnDirectory(t *testing.T) *fixture {
 }
 
 func TestLosingEveryDiskAndEtcdLosesNothingAcknowledged(t *testing.T) {
+	nightly.Only(t)
 	f := prepareOnDirectory(t)
 	f.cli("", "topic", "create", "objects", "--partitions=3", "--config", "tidemark.storage=object")
 	records := ledger.New("objects")

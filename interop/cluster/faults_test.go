@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 )
 
 // workload writes to a replicated topic, an object topic, tables and in transactions, and keeps what was acknowledged.
@@ -122,6 +123,7 @@ func TestKillsLoseNothingAcknowledged(t *testing.T) {
 }
 
 func TestPausesAndNetworkCutsLoseNothingAcknowledged(t *testing.T) {
+	nightly.Only(t)
 	w := startWorkload(t)
 	n := w.leader("disk")
 	w.must(syscall.Kill(n.PID(), syscall.SIGSTOP))

@@ -14,9 +14,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 )
 
 func TestADiskClusterMovesIntoTheStoreUnderAnExactlyOnceJobAndThenLosesItsDisks(t *testing.T) {
+	nightly.Only(t)
 	f := prepare(t, Options{Store: true}).startAll()
 	f.moveIn(install.Python("confluent_copy.py", strings.Join(f.Addrs(), ","), "in", "out"), f.Nodes[0])
 }

@@ -57,6 +57,9 @@ func (in Install) check() error {
 
 // Java returns a command that runs a main class of Apache Kafka or of its tools in a small JVM.
 func (in Install) Java(class string, args ...string) *exec.Cmd {
+	if strings.Contains(class, ".Verifiable") { // they print fields in the order of reflection, which the archive changes
+		return in.java(smallJVM, class, args)
+	}
 	return in.java(in.kafkaJVM(), class, args)
 }
 
