@@ -64,7 +64,7 @@ for codec in none gzip snappy lz4 zstd; do
 done
 tidemark topic create clicks --partitions 1
 seq 20 | tidemark produce clicks
-tidemark consume clicks --group billing --max 7
+tidemark group reset-offsets billing --topic clicks --to 7 --execute
 `
 
 const topicReads = `

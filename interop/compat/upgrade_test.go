@@ -191,6 +191,9 @@ func (v version) script(t *testing.T, s *server.Server, source, commands string)
 tidemark() { "$binary" "$@"; }
 await() { until grep -q "$1" <<<"$("${@:2}")"; do sleep 0.2; done; }
 `
+	if v.name == "0.1.0" { // it does not read the address from the environment
+		commands = `tidemark() { "$binary" "$@" --server "$TIDEMARK_SERVER"; }` + "\n" + commands
+	}
 	var stderr bytes.Buffer
 	c := exec.CommandContext(deadline(t), "bash", "-xc", prelude+commands)
 	c.Dir = t.TempDir()
