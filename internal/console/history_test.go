@@ -33,8 +33,8 @@ func TestLagsAreKeptForAnHourAndWhileTheGroupExists(t *testing.T) {
 	h.SampleLags(time.Unix(0, 0), map[string]int64{"a": 1, "b": 1})
 	h.SampleLags(time.Unix(100, 0), map[string]int64{"a": 2, "b": 5})
 	h.SampleLags(time.Unix(3650, 0), map[string]int64{"a": 3})
-	require.Equal(t, []history.Lag{{100_000, 2}, {3_650_000, 3}}, h.Lag("a"))
-	require.Equal(t, []history.Lag{{100_000, 7}, {3_650_000, 3}}, h.TotalLag())
+	require.Equal(t, []history.Lag{{Time: 100_000, Lag: 2}, {Time: 3_650_000, Lag: 3}}, h.Lag("a"))
+	require.Equal(t, []history.Lag{{Time: 100_000, Lag: 7}, {Time: 3_650_000, Lag: 3}}, h.TotalLag())
 	require.Empty(t, h.Lag("b"))
 }
 
@@ -51,6 +51,6 @@ func TestLagsAreRepeatedUntilARequestOrAnAppend(t *testing.T) {
 		require.True(t, repeats(60))
 		counter.Inc()
 		require.False(t, repeats(120))
-		require.Equal(t, []history.Lag{{0, 7}, {60_000, 7}}, h.Lag("a"))
+		require.Equal(t, []history.Lag{{Time: 0, Lag: 7}, {Time: 60_000, Lag: 7}}, h.Lag("a"))
 	}
 }
