@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests that a change adds several times, so that a flaky one fails before it lands. A test is new if BASE has none of its
 # name, so moving a test does not make it new. Tests behind a build tag belong to `make peers` or `make nightly`, and are left out.
+# REPEAT_INTEROP=no also leaves out those in interop/, which can take minutes each.
 #
 #   make repeat BASE=main REPEATS=20
 set -euo pipefail
@@ -56,6 +57,8 @@ repeat() {
 }
 
 tests=$(new_tests)
-echo "repeat: $(grep -oE '[ |]Test' <<<"$tests" | wc -l) tests are new since $(git rev-parse --short "$base"); running each $repeats times"
+echo "repeat: $(grep -oE '[ |]Test' <<<"$tests" | wc -l) tests are new since $(git rev-parse --short "$base"); repeating $repeats times"
 sed '/^interop\//d; /^$/d' <<<"$tests" | repeat .
-sed -n 's/^interop\///p' <<<"$tests" | repeat interop
+if [[ ${REPEAT_INTEROP:-yes} == yes ]]; then
+	sed -n 's/^interop\///p' <<<"$tests" | repeat interop
+fi
