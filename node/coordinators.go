@@ -7,12 +7,13 @@ import (
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/group/statetopic"
+	"github.com/tidemark-io/tidemark/internal/group/txnconfig"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
 // TransactionConfig configures the transaction coordinator. Zero values are Kafka's defaults.
-type TransactionConfig = grouphost.TxnConfig
+type TransactionConfig = txnconfig.Config
 
 func (n *Node) coordinatorCluster() statetopic.Cluster {
 	b := backend{n, n.topics}

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/coordinator/runner"
 	"github.com/tidemark-io/tidemark/internal/group/statetopic"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
+	"github.com/tidemark-io/tidemark/internal/group/txnconfig"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
@@ -23,11 +24,7 @@ const (
 )
 
 // TxnConfig configures the transaction coordinator. Zero values take the defaults.
-type TxnConfig struct {
-	Partitions   int32         // transaction.state.log.num.partitions, used when the topic is created
-	MaxTimeout   time.Duration // transaction.max.timeout.ms
-	IDExpiration time.Duration // transactional.id.expiration.ms
-}
+type TxnConfig = txnconfig.Config
 
 // TxnOptions are the dependencies of a [TxnHost]. All must be set.
 type TxnOptions struct {
