@@ -17,6 +17,7 @@ type Authenticator interface {
 type access struct {
 	public  bool
 	cluster auth.Operation // needed on the cluster, unless zero
+	tokens  bool           // API tokens are accepted
 }
 
 var (
@@ -36,6 +37,9 @@ func (a access) guardWith(authenticator Authenticator, next http.Handler, refuse
 		var err error
 		if authenticator != nil {
 			session, err = authenticator.AuthenticateHTTP(r)
+		}
+		if session.TokenScope() != nil && !a.tokens {
+			err = errors.New("an API token only sends events and reads tables; log in as a user")
 		}
 		switch {
 		case err != nil && a.public:

@@ -10,6 +10,8 @@ type APIs struct {
 	Services []*API
 	Local    bool
 	Hosts    []string
+	// Data are the routes for applications; nil is none.
+	Data *DataAPI
 }
 
 // mount adds the services to mux. Nil APIs have none.
@@ -21,6 +23,12 @@ func (a *APIs) mount(mux *http.ServeMux, authenticator Authenticator) {
 		guarded := api.guard(authenticator, &Console{Local: a.Local, Hosts: a.Hosts})
 		mux.Handle(api.Path, guarded)
 		mux.Handle(api.Path+"/", guarded)
+	}
+	if a.Data != nil {
+		guarded := a.Data.guard(authenticator, &Console{Local: a.Local, Hosts: a.Hosts})
+		for _, path := range a.Data.Paths {
+			mux.Handle(path, guarded)
+		}
 	}
 }
 

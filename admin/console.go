@@ -21,10 +21,10 @@ type Console struct {
 }
 
 func (c *Console) admits(r *http.Request) bool {
-	if s := auth.FromContext(r.Context()); s != nil && s.Principal != auth.Anonymous {
+	if s := auth.FromContext(r.Context()); s != nil && (s.Principal != auth.Anonymous || s.Scope != nil) {
 		return true
 	}
-	return (c.Local && isLoopback(r.RemoteAddr) && isLocalName(r.Host) && !isForwarded(r.Header)) ||
+	return (c.Local && IsLocal(r)) ||
 		slices.ContainsFunc(c.Hosts, func(host string) bool { return strings.EqualFold(hostName(host), hostName(r.Host)) })
 }
 

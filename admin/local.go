@@ -12,12 +12,17 @@ import (
 // acts for somebody else, and so does a browser that was sent here under another name: both are refused.
 func localOnly(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !isLoopback(r.RemoteAddr) || !isLocalName(r.Host) || isForwarded(r.Header) {
+		if !IsLocal(r) {
 			http.Error(w, "this is for callers on this machine", http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// IsLocal reports whether a request comes from this machine, under a loopback name and through no proxy.
+func IsLocal(r *http.Request) bool {
+	return isLoopback(r.RemoteAddr) && isLocalName(r.Host) && !isForwarded(r.Header)
 }
 
 func isLoopback(peer string) bool {

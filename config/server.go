@@ -43,7 +43,9 @@ type Server struct {
 
 	Security Security
 	Console  Console
-	SQL      SQL
+	// HTTPOrigins is http-origins, separated by commas.
+	HTTPOrigins string
+	SQL         SQL
 
 	LakeCatalog string // lake-catalog. It may hold secrets
 	LakeRole    string // lake-role

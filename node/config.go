@@ -63,6 +63,9 @@ type Config struct {
 	// Console says who may use the web console.
 	Console ConsoleConfig
 
+	// HTTPOrigins [http-origins] are the origins, such as https://example.com, whose pages may send events and read tables.
+	HTTPOrigins []string
+
 	// SQL configures the workers that answer whole SQL.
 	SQL SQLConfig
 
@@ -282,7 +285,7 @@ func (c Config) validate() error {
 	if err := metastore.Check(c.MetaStore); err != nil {
 		wrong = append(wrong, err)
 	}
-	if err := errors.Join(c.CheckSecurity(), c.checkConsole(), c.SQL.check(), c.checkLakeCatalog()); err != nil {
+	if err := errors.Join(c.CheckSecurity(), c.checkConsole(), c.checkOrigins(), c.SQL.check(), c.checkLakeCatalog()); err != nil {
 		wrong = append(wrong, err)
 	}
 	if err := errors.Join(c.CheckStreams(), c.CheckDiskless()); err != nil {

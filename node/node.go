@@ -22,6 +22,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
+	"github.com/tidemark-io/tidemark/internal/httpapi/tokens"
 	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/internal/lake/lakehost"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
@@ -99,6 +100,7 @@ type Node struct {
 	sql              *sqlserver.Server
 	ingestions       *ingest.Service
 	captures         *capture.Service
+	tokens           *tokens.Service
 	rebuilds         *rebuild.Service
 	flightAddr       net.Addr
 	flightAdvertised string

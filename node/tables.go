@@ -111,6 +111,7 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 	actions := map[string]flightserver.Action{}
 	n.openIngestion(actions)
 	n.openCaptures(actions)
+	n.openTokens(actions)
 	finished := observe.Flight(n.env.Reg)
 	n.openSQL(finished)
 	if l == nil {

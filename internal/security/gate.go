@@ -94,11 +94,14 @@ func (g *Gate) Login(mechanism string, remote net.Addr) auth.Login {
 }
 
 // Authenticate returns the session of a Flight call or an HTTP request, given that of its connection and the value of its
-// Authorization header. On a SASL listener the header takes precedence over a client certificate. It may block for
+// Authorization header. On a SASL listener the header takes precedence over a client certificate, and an API token does on any. It may block for
 // some seconds, for a password hash, the issuer's keys or the limit on failed logins.
 func (g *Gate) Authenticate(ctx context.Context, conn *auth.Session, remote net.Addr, authorization string) (*auth.Session, error) {
 	if conn != nil && g.service.Policy() == nil {
 		return nil, auth.ErrUnavailable
+	}
+	if secret := apiTokenIn(authorization); secret != "" {
+		return g.apiToken(ctx, auth.HostOf(remote), secret)
 	}
 	if authorization == "" || !g.protocol.SASL() || conn.IsNode() {
 		if conn == auth.Nobody() {
@@ -132,6 +135,9 @@ func (g *Gate) basic(ctx context.Context, host netip.Addr, encoded string) (*aut
 }
 
 func (g *Gate) bearer(ctx context.Context, host netip.Addr, token string) (*auth.Session, error) {
+	if IsAPIToken(token) {
+		return g.apiToken(ctx, host, token)
+	}
 	l := &login{gate: g, host: host}
 	verify := l.VerifyToken
 	if strings.HasPrefix(token, tokenPrefix) && g.options.acceptsPasswords() {

@@ -49,6 +49,7 @@ type Service struct {
 	mapping    certs.Mapping
 	verifier   *verifier
 	authorizer *auth.Authorizer
+	exempting  *auth.Authorizer // for tokens to whose creators no ACL applies
 	quotas     *quota.Limiter
 	identity   *nodeIdentity // nil if no listener is secured
 	store      atomic.Pointer[policy.Store]
@@ -70,6 +71,7 @@ func New(o Options) (s *Service, err error) {
 		AllowUnprotected: o.AllowUnprotected,
 		Denied:           o.Events.Denied,
 	}
+	s.exempting = &auth.Authorizer{ACLs: s.authorizer.ACLs, IsSuper: func(string) bool { return true }, Denied: o.Events.Denied}
 	if o.TLSCert != "" {
 		if s.certs, err = certs.NewReloader(o.Files(), o.Log); err != nil {
 			return nil, err

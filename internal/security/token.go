@@ -32,6 +32,8 @@ type tokenClaims struct {
 func (g *Gate) Exchange(s *auth.Session, authorization string) (string, error) {
 	scheme, _, _ := strings.Cut(authorization, " ")
 	switch {
+	case s.TokenScope() != nil: // a session token would have all the rights of its creator
+		return "Bearer " + apiTokenIn(authorization), nil
 	case !g.protocol.SASL() || s == nil || s.IsNode():
 		return "", errors.New("this listener takes no password or token (" + g.String() + ")")
 	case !strings.EqualFold(scheme, "Basic"):

@@ -20,6 +20,9 @@ const FormatDebezium = "debezium"
 // FormatRaw stores each value as it is, in the column "value".
 const FormatRaw = "raw"
 
+// FormatOTLP is the format of OpenTelemetry's export requests, in Protobuf or JSON. Each log record, span or data point is a row.
+const FormatOTLP = "otlp"
+
 // What an ingestion does with a record that does not fit.
 const (
 	OnErrorTable = "table" // stores it in the errors table
@@ -41,7 +44,7 @@ type IngestionSpec struct {
 	// Topics, in place of Topic, is a regular expression. Each topic whose whole name matches, now or later, gets an ingestion
 	// NAME:TOPIC. In Table, $1 or ${1} then stands for the first group of the match.
 	Topics string `json:"topics,omitempty"`
-	// Format is "json", "avro", "protobuf", "json-schema", [FormatDebezium] or [FormatRaw]. If empty, it is detected.
+	// Format is "json", "avro", "protobuf", "json-schema", [FormatDebezium], [FormatOTLP] or [FormatRaw]. If empty, it is detected.
 	Format string `json:"format,omitempty"`
 	// Subject has the schema of records that carry no schema id.
 	Subject string `json:"subject,omitempty"`

@@ -136,7 +136,7 @@ func commandGroups() []commandGroup {
 			tablecmd.New(), tablecmd.NewWrite(), tablecmd.NewRead(), tablecmd.NewSQL(), tablecmd.NewGet(), tablecmd.NewDelete(), tablecmd.NewIngest(),
 			tablecmd.NewCapture(),
 		}},
-		{"Security of a running server:", []*cobra.Command{clustercmd.NewUser(), clustercmd.NewACL(), clustercmd.NewQuota()}},
+		{"Security of a running server:", []*cobra.Command{clustercmd.NewUser(), tablecmd.NewToken(), clustercmd.NewACL(), clustercmd.NewQuota()}},
 		{"Files, objects and metadata, offline:", []*cobra.Command{
 			logcmd.New(), objectcmd.New(), objectcmd.NewWAL(), objectcmd.NewCheck(), importcmd.New(), metacmd.New(), metacmd.NewBackup(version), metacmd.NewRestore(), metacmd.NewRecover(),
 		}},

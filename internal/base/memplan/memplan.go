@@ -71,6 +71,7 @@ var (
 	SchemaParsing = Share{divisor: 6, least: 32 * mib}                       // parsing new schemas; half as much again keeps parsed ones
 	KeyedWrites   = Share{divisor: 16, unlimited: 256 * mib}                 // large writes to primary-key buckets
 	Lookups       = Share{divisor: 16, unlimited: 256 * mib, copies: 2}      // large lookups; forwarded ones
+	HTTPBodies    = Share{divisor: 8, unlimited: 512 * mib}                  // bodies of events sent over HTTP, and their records
 	Decoding      = Share{divisor: 16, unlimited: 256 * mib}                 // decoding large Flight batches
 	LargeBatches  = Share{divisor: 16, unlimited: 256 * mib, copies: 2}      // receiving Flight batches above 4 MiB; forwarded ones
 	SmallBatches  = Share{divisor: 32, unlimited: 128 * mib, copies: 4}      // the same for smaller batches, and for undoing gRPC compression

@@ -40,7 +40,7 @@ func AddFlags(c *cobra.Command) *Flags {
 		{"client-key", "FILE", "the private key of --client-cert, unless it is in the same file"},
 		{"user", "NAME[:PASSWORD]", "log in as this user; the password may come from $" + envPrefix + "PASSWORD or a prompt"},
 		{"sasl-mechanism", "NAME", "SCRAM-SHA-512 (the default), SCRAM-SHA-256, PLAIN or OAUTHBEARER"},
-		{"token-file", "FILE", "log in with the OAuth access token in this file"},
+		{"token-file", "FILE", "log in with the OAuth access token or the API token in this file"},
 		{"command-config", "FILE", "read TLS and SASL settings from a Kafka client.properties file"},
 	} {
 		flags.String(o[0], "", o[2])

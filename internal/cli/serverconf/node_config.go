@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/node"
 )
@@ -25,6 +26,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		MirrorSecret:             strings.TrimSpace(s.MirrorSecret),
 		ExportUsers:              s.Security.ExportUsers,
 		Console:                  console(s.Console),
+		HTTPOrigins:              itemsOf(s.HTTPOrigins, cmdline.Words),
 		SQL:                      sqlSettings(s.SQL, l.sql),
 		MetaStore:                MetaStore(s),
 		Cluster:                  clusterSettings(s),

@@ -325,15 +325,15 @@ func (p *State) Clear() {
 // than nowMs, and the verifications of that age.
 func (p *State) Expire(nowMs, expirationMs int64) {
 	p.expireVerifications(nowMs, expirationMs)
-	maps.DeleteFunc(p.Producers, func(_ int64, e *Entry) bool {
-		return e.TxnFirst < 0 && nowMs-e.LastTimestamp >= expirationMs
+	maps.DeleteFunc(p.Producers, func(id int64, e *Entry) bool {
+		return e.TxnFirst < 0 && nowMs-e.LastTimestamp >= expirationOf(id, expirationMs)
 	})
 }
 
 // Load adds the producers of a snapshot, except for those that have expired.
 func (p *State) Load(entries []ProducerSnapshotEntry, nowMs, expirationMs int64) {
 	for _, s := range entries {
-		if s.TxnFirstOffset < 0 && nowMs-s.Timestamp >= expirationMs {
+		if s.TxnFirstOffset < 0 && nowMs-s.Timestamp >= expirationOf(s.ProducerID, expirationMs) {
 			continue
 		}
 		e := &Entry{

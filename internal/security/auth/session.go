@@ -30,6 +30,7 @@ type Session struct {
 	Expires    time.Time    // zero: never
 	Revoked    func() error // says why the credentials were revoked, if they were; may be nil
 	Authorizer *Authorizer  // nil: ACLs do not apply
+	Scope      *Scope       // nil unless the client has shown an API token; it needs an Authorizer
 }
 
 // Nobody returns a session without any right.
@@ -90,12 +91,19 @@ func (s *Session) ExemptFromQuotas(clientID string) bool {
 
 // Unrestricted reports whether the session is exempt from ACLs.
 func (s *Session) Unrestricted() bool {
-	return s == nil || s.Authorizer == nil || s.Authorizer.IsSuper(s.Principal)
+	return s == nil || (s.Scope == nil && s.isExempt())
 }
+
+func (s *Session) isExempt() bool { return s.Authorizer == nil || s.Authorizer.IsSuper(s.Principal) }
 
 // Allowed reports whether the session may do something. It logs nothing, which suits the filtering of lists.
 func (s *Session) Allowed(op Operation, r Resource) bool {
-	if s.Unrestricted() {
+	switch {
+	case s == nil:
+		return true
+	case s.Scope != nil && !s.Scope.permits(op, r):
+		return false
+	case s.isExempt():
 		return true
 	}
 	acls := s.Authorizer.ACLs()
@@ -107,7 +115,7 @@ func (s *Session) Authorize(op Operation, r Resource) error {
 	if s.Allowed(op, r) {
 		return nil
 	}
-	err := &DeniedError{s.Principal, op, Resource{r.Type, strings.Clone(r.Name)}}
+	err := &DeniedError{s.Actor(), op, Resource{r.Type, strings.Clone(r.Name)}}
 	s.Authorizer.Denied(s, err)
 	return err
 }
@@ -127,7 +135,10 @@ func (s *Session) AuthorizeCreate(name string) error {
 
 // AuthorizeProducer authorizes the allocation of a producer id: Write on any topic, or IdempotentWrite on the cluster.
 func (s *Session) AuthorizeProducer() error {
-	if s.Allowed(Write, Topic(unnamed)) || s.Authorizer.ACLs().permitsAny(s.Principal, s.Host, Write, TopicResource) {
+	if s.Allowed(Write, Topic(unnamed)) {
+		return nil
+	}
+	if s.Scope == nil && s.Authorizer.ACLs().permitsAny(s.Principal, s.Host, Write, TopicResource) {
 		return nil
 	}
 	return s.Authorize(IdempotentWrite, Cluster())

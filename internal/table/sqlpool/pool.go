@@ -184,7 +184,7 @@ func (p *Pool) acquire(ctx context.Context) (*worker, error) {
 	}
 	var user string
 	if session := auth.FromContext(ctx); session != nil {
-		user = session.Principal
+		user = session.Actor()
 	}
 	own, surplus := p.takeIdle(user)
 	if own != nil {

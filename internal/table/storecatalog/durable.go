@@ -22,9 +22,9 @@ func MustSave(before *meta.State, commands []meta.Command) bool {
 }
 
 // accessPrefixes begin the metadata keys that decide who may do what. Those of mirrors decide who may write to a topic.
-var accessPrefixes = []string{"security/acl/", "security/credential/", "mirror/"}
+var accessPrefixes = []string{"security/acl/", "security/credential/", "security/token/", "mirror/"}
 
-// ChangesAccess reports whether commands change users, ACLs or mirrors. They should be saved before they are acknowledged, so that a
+// ChangesAccess reports whether commands change users, tokens, ACLs or mirrors. They should be saved before they are acknowledged, so that a
 // recovery does not undo a revocation or a promotion, but must succeed without the store.
 func ChangesAccess(commands []meta.Command) bool {
 	return slices.ContainsFunc(commands, func(command meta.Command) bool {

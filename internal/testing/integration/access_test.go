@@ -216,6 +216,7 @@ func TestAccess_EveryFlightCallRefusesAnonymousAndRightlessClients(t *testing.T)
 		protocol.ActionRebuildIngestion, protocol.ActionCheckIngestionRebuild,
 		protocol.ActionDescribeIngestion, protocol.ActionPauseIngestion, protocol.ActionResumeIngestion, protocol.ActionDeleteIngestion,
 		protocol.ActionAlterIngestion, protocol.ActionReplayIngestion,
+		protocol.ActionCreateToken, protocol.ActionListTokens, protocol.ActionRevokeToken, // the tests of tokens check these
 		"CreatePreparedStatement", "ClosePreparedStatement", "CloseSession", // their bodies are not JSON, and closing frees nothing
 	}, open)
 	sql := flightsql.Client{Client: flight.NewClientFromConn(conn, nil)}

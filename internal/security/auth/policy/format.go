@@ -24,6 +24,7 @@ import (
 //	security/super/ID       {"user":"a"}
 //	security/quota/ID       {"user":{"name":"a"},"client_id":{"default":true},"key":"producer_byte_rate","limit":1024}
 //	security/node/N         {"node":N,"keys":[B64,...]}   Ed25519 public keys, newest first
+//	security/token/ID       a [Token]; it needs meta.LevelRelease060
 const (
 	aclPrefix        = "security/acl/"
 	credentialPrefix = "security/credential/"
@@ -31,12 +32,15 @@ const (
 	superPrefix      = "security/super/"
 	quotaPrefix      = "security/quota/"
 	nodePrefix       = "security/node/"
+	tokenPrefix      = "security/token/"
 
 	formatVersion = 1
 )
 
 // IsSecret reports whether the value of a metadata key must not be shown.
-func IsSecret(key string) bool { return strings.HasPrefix(key, credentialPrefix) }
+func IsSecret(key string) bool {
+	return strings.HasPrefix(key, credentialPrefix) || strings.HasPrefix(key, tokenPrefix)
+}
 
 type record interface {
 	key() string

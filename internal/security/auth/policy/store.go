@@ -34,6 +34,7 @@ type Store struct {
 	supers      section[superRecord, map[string]bool]
 	quotas      section[quotaRecord, quota.Table]
 	nodes       section[nodeRecord, map[int32][]ed25519.PublicKey]
+	tokens      section[Token, map[TokenHash]*Token]
 
 	accounts atomic.Pointer[map[string]*account] // by user name
 }
@@ -78,6 +79,7 @@ func (s *Store) Refresh() error {
 		})),
 		s.userIDs.refresh(view, userPrefix, mapOf[map[string]string](func(r userRecord) (string, string) { return r.User, r.ID })),
 		s.supers.refresh(view, superPrefix, mapOf[map[string]bool](func(r superRecord) (string, bool) { return auth.User(r.User), true })),
+		s.tokens.refresh(view, tokenPrefix, mapOf[map[TokenHash]*Token](func(t Token) (TokenHash, *Token) { return TokenHash(t.Hash), &t })),
 		s.nodes.refresh(view, nodePrefix, mapOf[map[int32][]ed25519.PublicKey](func(r nodeRecord) (int32, []ed25519.PublicKey) {
 			return r.Node, r.Keys
 		})),

@@ -1,0 +1,96 @@
+package admin
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+)
+
+// DataAPI is the routes by which applications send events and read tables. Unlike an [API] it takes API tokens, also as the
+// query parameter "token", and the pages of some other origins. Until [DataAPI.Serve] is called it answers 503.
+type DataAPI struct {
+	// Paths are the patterns of an http.ServeMux that cover its routes.
+	Paths []string
+	// Origins, such as https://example.com, are those whose pages may call it.
+	Origins []string
+	// WriteError writes a refusal in the form that the clients of a route expect.
+	WriteError func(w http.ResponseWriter, r *http.Request, status int, message string)
+
+	handler atomic.Pointer[http.Handler]
+}
+
+// Serve sets the handler, which finds the caller with auth.FromContext and checks its rights. With nil the API answers 503 again.
+func (d *DataAPI) Serve(h http.Handler) { d.handler.Store(&h) }
+
+func (d *DataAPI) guard(authenticator Authenticator, rule *Console) http.Handler {
+	admitted := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := d.handler.Load()
+		switch {
+		case !rule.admits(r):
+			d.WriteError(w, r, http.StatusForbidden, "at this address a request needs a token; 'tidemark token create' makes one")
+		case h == nil || *h == nil:
+			d.WriteError(w, r, http.StatusServiceUnavailable, "the server is starting or stopping")
+		default:
+			(*h).ServeHTTP(w, r)
+		}
+	})
+	return soon(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Cache-Control", "no-store")
+		origin := r.Header.Get("Origin")
+		isListed := slices.ContainsFunc(d.Origins, func(listed string) bool { return strings.EqualFold(listed, origin) })
+		if isListed {
+			h.Set("Access-Control-Allow-Origin", origin)
+			h.Set("Access-Control-Expose-Headers", "Retry-After")
+		}
+		switch {
+		case !isListed && isCrossOrigin(r):
+			d.WriteError(w, r, http.StatusForbidden, "pages of other origins are refused, unless http-origins lists them")
+			return
+		case isListed && r.Method == http.MethodOptions:
+			answerPreflight(w, r)
+			return
+		}
+		if token := r.URL.Query().Get("token"); token != "" {
+			r.Header.Set("Authorization", "Bearer "+token)
+		}
+		refuse := func(w http.ResponseWriter, status int, message string) { d.WriteError(w, r, status, message) }
+		access{tokens: true}.guardWith(authenticator, admitted, refuse).ServeHTTP(w, r)
+	}))
+}
+
+// isCrossOrigin reports whether a browser makes the request for a page of another origin. Unlike http.CrossOriginProtection it counts
+// a GET too, since the page could time it.
+func isCrossOrigin(r *http.Request) bool {
+	if site := r.Header.Get("Sec-Fetch-Site"); site != "" {
+		return site != "same-origin" && site != "none"
+	}
+	origin := r.Header.Get("Origin")
+	if origin == "" {
+		return false
+	}
+	page, err := url.Parse(origin)
+	return err != nil || page.Host != r.Host
+}
+
+// answerPreflight allows any header, but no cookies or stored passwords.
+func answerPreflight(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("Access-Control-Allow-Methods", "GET, POST")
+	h.Set("Access-Control-Allow-Headers", r.Header.Get("Access-Control-Request-Headers"))
+	h.Set("Access-Control-Max-Age", "600")
+	w.WriteHeader(http.StatusNoContent)
+}
+
+// IsOrigin reports whether text is spelled as a browser spells the origin of a page.
+func IsOrigin(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil || u.Hostname() == "" || strings.Contains(text, "*") {
+		return false
+	}
+	hasDefaultPort := (u.Scheme == "http" && u.Port() == "80") || (u.Scheme == "https" && u.Port() == "443")
+	return text == u.Scheme+"://"+u.Host && !hasDefaultPort
+}

@@ -1,0 +1,52 @@
+package protocol
+
+// The actions on API tokens.
+const (
+	ActionCreateToken = "create_token"
+	ActionListTokens  = "list_tokens"
+	ActionRevokeToken = "revoke_token"
+)
+
+// The senders of webhooks whose signatures are checked.
+const (
+	WebhookGitHub   = "github"
+	WebhookStripe   = "stripe"
+	WebhookStandard = "standard" // Standard Webhooks
+)
+
+// TokenSpec says what an API token may do. It has either Write or Read.
+type TokenSpec struct {
+	Name string `json:"name"`
+	// Write names the topics to which it may send events over HTTP.
+	Write []string `json:"write,omitempty"`
+	// Read names the tables that it may read.
+	Read []string `json:"read,omitempty"`
+	// Webhook names the sender whose signature each request needs. Write then has one topic.
+	Webhook string `json:"webhook,omitempty"`
+}
+
+// CreateToken is the body of create_token.
+type CreateToken struct {
+	TokenSpec
+	// LifetimeMs is the time after which the token expires; 0 is never.
+	LifetimeMs int64 `json:"lifetime_ms,omitempty"`
+	// SigningSecrets has the one or two secrets with which the sender of a webhook signs.
+	SigningSecrets []string `json:"signing_secrets,omitempty"`
+}
+
+// Token describes an API token.
+type Token struct {
+	TokenSpec
+	Creator   string `json:"creator"`
+	CreatedMs int64  `json:"created_ms"`
+	ExpiresMs int64  `json:"expires_ms,omitempty"`
+	// Invalid says why it no longer works.
+	Invalid string `json:"invalid,omitempty"`
+	// Secret is set only in the result of create_token. The server does not keep it.
+	Secret string `json:"secret,omitempty"`
+}
+
+// Tokens is the result of list_tokens.
+type Tokens struct {
+	Tokens []Token `json:"tokens"`
+}
