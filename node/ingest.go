@@ -25,7 +25,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 	s := ingest.New(ingest.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Identities: n.security, Schemas: n.schemas.Restricted(registryapi.Sees),
 		Prepare: n.prepareIngestion, MemoryBytes: n.memory.Bytes(memplan.Ingestion), Now: c.Now, Log: n.log,
-		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, Rebuilds: rebuilds,
+		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, Rebuilds: rebuilds, SaveCatalog: n.streams.SaveCatalog,
 	})
 	n.ingestions = s
 	n.captures = n.newCaptures(rebuilds)

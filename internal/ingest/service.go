@@ -52,6 +52,8 @@ type Options struct {
 	Rebuilds   *rebuild.Service
 	// Prepare runs before an ingestion is created. It checks the object store and raises the metadata to meta.LevelRecovery.
 	Prepare func(context.Context) error
+	// SaveCatalog returns once the object store's copy of the metadata has everything that this node has applied.
+	SaveCatalog func(context.Context) error
 	// TopicConfig returns the settings of a topic that has some of its own.
 	TopicConfig func(name string, own map[string]string) (topicconfig.Config, error)
 	// DialKafka connects to the Kafka listener of this cluster that has the address, or else to this node, with the rights of a node.

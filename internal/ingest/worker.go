@@ -37,6 +37,9 @@ type worker struct {
 	// lost is definition.Lost, with what this worker has found since.
 	lost sync.Map
 
+	// isSaved means that the object store's catalog has the definition. Only attempts use it.
+	isSaved bool
+
 	saving sync.Mutex // taken before the locks of tracker and job
 }
 
@@ -87,6 +90,9 @@ func (w *worker) Run(ctx context.Context) error {
 
 // attempt runs the program that the definition calls for. It returns nil only when the definition has changed.
 func (w *worker) attempt(ctx context.Context) error {
+	if err := w.saveDefinition(ctx); err != nil {
+		return err
+	}
 	if err := w.checkEarlierTopics(ctx); err != nil {
 		return err
 	}
@@ -101,6 +107,17 @@ func (w *worker) attempt(ctx context.Context) error {
 	if errors.Is(err, errPartitionsAdded) {
 		return w.attempt(ctx)
 	}
+	return err
+}
+
+// saveDefinition waits until a recovery from the object store would find the definition, since a node sees it before that. A recovery
+// that found only its rows would store their records again, under another source.
+func (w *worker) saveDefinition(ctx context.Context) error {
+	if w.isSaved {
+		return nil
+	}
+	err := w.o.SaveCatalog(ctx)
+	w.isSaved = err == nil
 	return err
 }
 

@@ -5,6 +5,7 @@
 // an effect of metadata that the catalog lacks:
 //
 //   - rows are written after their table, schema and stream epoch are saved ([Keeper.SaveForAppend]);
+//   - an ingestion writes rows after its definition is saved ([Keeper.Save]);
 //   - a write-ahead log is trimmed, and an object deleted, after the command that allows it is saved ([Keeper.Save]);
 //   - changes of tables and object topics, and of the pairs under [durablePrefixes], are saved before they are acknowledged.
 //

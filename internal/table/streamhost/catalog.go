@@ -51,6 +51,15 @@ func (s *Host) saveProposed(ctx context.Context, before *meta.State, commands []
 	return nil
 }
 
+// SaveCatalog returns once the catalog has everything that this node had applied before the call. Unless [Host.InUse], there is no
+// catalog, and it returns at once.
+func (s *Host) SaveCatalog(ctx context.Context) error {
+	if !s.InUse() {
+		return nil
+	}
+	return s.catalog.Save(ctx)
+}
+
 // RenewCatalog returns once the catalog holds nothing that was removed from the metadata before the call.
 func (s *Host) RenewCatalog(ctx context.Context) error {
 	if err := s.catalog.Renew(ctx); err != nil {

@@ -2,14 +2,20 @@ package integration
 
 import (
 	"path"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
+	"github.com/tidemark-io/tidemark/vfs"
+	"github.com/tidemark-io/tidemark/vfs/faultfs"
 )
 
 // loseRecords restarts the node with an empty partition 0.
@@ -75,4 +81,34 @@ func TestIngest_AMarkerInPlaceOfTheLastStoredRecordShowsALoss(t *testing.T) {
 	r.commit(`{"n":4}`)
 	r.resume(protocol.ResumeIngestion{})
 	r.stopped(protocol.IngestionFailing, "no longer has the record at offset 1")
+}
+
+// A recovery that found the rows without their definition would store the records once more.
+func TestIngest_NoRowIsStoredBeforeTheStoreHasItsDefinition(t *testing.T) {
+	r := newIngestRig(t, 1)
+	var catalogFails atomic.Bool
+	r.Stop()
+	r.Wrap = func(disk vfs.FS) vfs.FS {
+		return faultfs.New(disk, func(op faultfs.Op) (fault faultfs.Fault) {
+			if catalogFails.Load() && faultfs.Writes(op) && strings.Contains(op.Name+op.NewName, storecatalog.Prefix) {
+				fault.Err = syscall.EACCES
+			}
+			return fault
+		})
+	}
+	r.start()
+	r.must(r.tables.CreateTable(r.ctx, "rows", columns(t, "n int64").Schema, protocol.Options{}))
+	r.produce(0, `{"n":1}`)
+	r.create(protocol.IngestionSpec{})
+	r.caughtUp()
+
+	catalogFails.Store(true)
+	_, err := r.tables.ResumeIngestion(r.ctx, protocol.ResumeIngestion{Named: protocol.Named{Name: "i"}, From: &protocol.Place{}})
+	require.Error(t, err)
+	r.await(func(i *protocol.Ingestion) bool { return i.State == protocol.IngestionFailing || len(r.read("rows")) > 1 })
+	require.Len(t, r.read("rows"), 1)
+
+	catalogFails.Store(false)
+	r.caughtUp()
+	require.Len(t, r.read("rows"), 2)
 }
