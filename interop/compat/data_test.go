@@ -60,7 +60,8 @@ const topicWrites = `
 tidemark topic create orders --partitions 3 --config retention.ms=12345678901234
 partition=0
 for codec in none gzip snappy lz4 zstd; do
-	seq 50 | sed "s/^/$codec /" | tidemark produce orders --compression $codec --partition $((partition++ % 3))
+	seq 50 | sed "s/^/$codec /" | tidemark produce orders --compression $codec --partition $partition
+	partition=$(((partition + 1) % 3))
 done
 tidemark topic create clicks --partitions 1
 seq 20 | tidemark produce clicks
