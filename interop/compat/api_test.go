@@ -28,7 +28,7 @@ func differsOnlyInPackage(change string) bool {
 	return m != nil && m[1] == m[2]
 }
 
-// Only releases that are built are compared. The last one has the API of all before it, since it passed this test.
+// Only releases that are built are compared here. The others are checked by their listings.
 func TestExportedGoAPIIsCompatible(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("GOBIN", dir)
