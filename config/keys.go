@@ -91,6 +91,8 @@ func serverKeys() []key {
 			"Where Arrow Flight clients connect, or off."),
 		addressKey("flight-advertise", func(s *Server) *string { return &s.FlightAdvertise }, "", true,
 			"The address to advertise to Flight clients, by default flight-listen."),
+		addressKey("postgres-listen", func(s *Server) *string { return &s.PostgresListen }, "127.0.0.1:9432", true,
+			"Where PostgreSQL clients connect, or off; the default is secured or off as flight-listen is, and skipped if it is taken."),
 		addressKey("http-listen", func(s *Server) *string { return &s.HTTPListen }, "127.0.0.1:9180", true,
 			"Where health, metrics and the console are served, or off."),
 		storeKey(),

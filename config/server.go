@@ -11,6 +11,7 @@ type Server struct {
 	KafkaAdvertise  []string // kafka-advertise, HOST:PORT for each of KafkaListen; "" or not there: what a client connected to
 	FlightListen    string   // flight-listen, HOST:PORT; "": none
 	FlightAdvertise string   // flight-advertise, HOST:PORT; "": what is listened on
+	PostgresListen  string   // postgres-listen, HOST:PORT; "": none
 	HTTPListen      string   // http-listen, HOST:PORT; "": none
 	MetaURL         string   // meta-url; "": a file in the data directory
 	MetaCACert      string   // meta-cacert, a file

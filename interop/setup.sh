@@ -105,7 +105,7 @@ install_python() {
 install_node() {
 	local js=$cache/$1 package=$here/peers/$2
 	fresh "$js.stamp" "$package" && return
-	echo "interop setup: kafkajs ($2)"
+	echo "interop setup: clients for Node ($2)"
 	rm -rf "$js" "$js.stamp"
 	mkdir -p "$js"
 	cp "$package" "$js/"
@@ -179,6 +179,12 @@ peer_mirrormaker() { install_pom mirrormaker; }
 peer_seaweedfs() { build_seaweedfs seaweedfs-pinned; }
 
 peer_jdbc() { install_jar flight-jdbc org.apache.arrow:flight-sql-jdbc-driver:18.3.0; }
+
+peer_postgres() {
+	install_jar pgjdbc org.postgresql:postgresql:42.7.8
+	install_node node-pg postgres/package.json
+	install_python venv-pgcli requirements-pgcli.txt
+}
 
 peer_superset() { install_python venv-superset requirements-superset.txt; }
 

@@ -93,8 +93,8 @@ type Config struct {
 	FetchMaxBytes         int32         // [fetch.max.bytes, 55 MiB]
 	FetchSessions         int           // [max.incremental.fetch.session.cache.slots, 1000]
 
-	// MaxPendingConnections bounds, for each of the Flight and HTTP listeners, the connections that have not logged in. On HTTP
-	// idle ones count too. 0 is 1024.
+	// MaxPendingConnections bounds, for each of the Flight, PostgreSQL and HTTP listeners, the connections that have not logged in.
+	// On HTTP idle ones count too. 0 is 1024.
 	MaxPendingConnections int
 
 	// MaxPartitions is how many partitions the node holds at most; 0 is [DefaultMaxPartitions], negative is no limit. Existing
@@ -281,7 +281,7 @@ func (c Config) validate() error {
 	if !slices.Contains(observe.GroupDetails(), observe.GroupDetail(c.GroupMetrics)) {
 		wrong = append(wrong, fmt.Errorf("GroupMetrics: %q is not off, group or partition", c.GroupMetrics))
 	}
-	wrong = append(wrong, c.checkFlight())
+	wrong = append(wrong, c.checkFlight(), c.checkPostgres())
 	if err := metastore.Check(c.MetaStore); err != nil {
 		wrong = append(wrong, err)
 	}

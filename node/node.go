@@ -104,6 +104,7 @@ type Node struct {
 	rebuilds         *rebuild.Service
 	flightAddr       net.Addr
 	flightAdvertised string
+	postgresAddr     net.Addr
 	objectTopics     *objecttopic.Host
 
 	closers []closer // in the order of opening
@@ -216,6 +217,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"starting the transaction coordinator", n.openTransactions},
 		{"opening the Kafka listeners", n.openBroker},
 		{"opening the Flight listener", n.openFlight},
+		{"opening the PostgreSQL listener", n.openPostgres},
 		{"opening the Iceberg catalog", n.openLakeCatalog},
 		{"starting the lakes of tables", n.startLakes},
 		{"opening the list of jobs", n.listJobs},
@@ -257,6 +259,9 @@ type Addrs struct {
 	// Flight is nil without a Flight listener. FlightAdvertised is like KafkaAdvertised.
 	Flight           net.Addr
 	FlightAdvertised string
+
+	// Postgres is nil without a listener for PostgreSQL clients.
+	Postgres net.Addr
 }
 
 // KafkaListener is an open Kafka listener.
@@ -273,6 +278,7 @@ type KafkaListener struct {
 // Addrs returns where the node listens.
 func (n *Node) Addrs() Addrs {
 	a := Addrs{HTTP: n.httpAddr, Flight: n.flightAddr, FlightAdvertised: n.flightAdvertised, KafkaListeners: slices.Clone(n.kafka)}
+	a.Postgres = n.postgresAddr
 	if len(n.kafka) > 0 {
 		a.Kafka, a.KafkaAdvertised = n.kafka[0].Addr, n.kafka[0].Advertised
 	}

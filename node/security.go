@@ -28,7 +28,7 @@ func (c Config) protocols() (all []auth.Protocol) {
 	for _, l := range c.Kafka {
 		all = append(all, auth.ProtocolOf(l.Listen))
 	}
-	for _, listener := range []string{c.HTTP, c.Tables.Flight.Listen} {
+	for _, listener := range []string{c.HTTP, c.Tables.Flight.Listen, c.Tables.PostgresListen} {
 		if listener != "" {
 			all = append(all, auth.ProtocolOf(listener))
 		}

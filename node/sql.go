@@ -42,7 +42,7 @@ func (c SQLConfig) check() error {
 // takesRemoteSQL reports whether other machines can send statements.
 func (n *Node) takesRemoteSQL() bool {
 	remoteConsole := n.console != nil && (!isLocal(n.httpAddr) || len(n.config.Console.Hosts) > 0)
-	return remoteConsole || !isLocal(n.flightAddr)
+	return remoteConsole || n.config.hasRemotePostgres() || !isLocal(n.flightAddr)
 }
 
 // openSQL starts the SQL server, and the Flight server through which its workers read.

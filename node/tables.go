@@ -32,6 +32,10 @@ type TableConfig struct {
 	Flight Listener
 	// FlightOptional turns a failure to listen into a warning.
 	FlightOptional bool
+	// PostgresListen is where PostgreSQL clients connect. Empty means no listener.
+	PostgresListen string
+	// PostgresOptional lets the node start without that listener if it cannot be opened.
+	PostgresOptional bool
 	// DisableAutoCreate is the opposite of [auto.create.tables.enable, true].
 	DisableAutoCreate bool
 	// WriterTTL [writer.ttl, 7 days] is how long a bucket remembers an idle idempotent writer.

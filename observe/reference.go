@@ -77,6 +77,7 @@ func Reference() []Metric {
 	Flight(l)
 	SQLRequests(l)
 	SQLWorkers(l, nil)
+	Postgres(l, nil)
 	Ingestions(l, func() []IngestionState { return nil })
 	Captures(l, func() []CaptureState { return nil })
 	Jobs(l, nil)

@@ -127,9 +127,10 @@ type Kind string
 
 // The kinds of listener.
 const (
-	Kafka  Kind = "kafka"
-	Flight Kind = "flight"
-	HTTP   Kind = "http"
+	Kafka    Kind = "kafka"
+	Flight   Kind = "flight"
+	HTTP     Kind = "http"
+	Postgres Kind = "postgres"
 )
 
 // acceptsCertificates reports whether a client certificate identifies a client. On a Kafka SASL listener only SASL does.

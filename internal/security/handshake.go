@@ -69,7 +69,7 @@ func (g *Gate) tlsConfig(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if err := g.handshakes.wait(hello.Context(), auth.HostOf(hello.Conn.RemoteAddr())); err != nil {
 		return nil, err
 	}
-	if g.kind != HTTP && slices.Contains(hello.SupportedProtos, nodeProtocol) {
+	if (g.kind == Kafka || g.kind == Flight) && slices.Contains(hello.SupportedProtos, nodeProtocol) {
 		return g.service.nodeTLSConfig(anyNode), nil
 	}
 	if !g.protocol.TLS() {
@@ -86,6 +86,9 @@ func (g *Gate) tlsConfig(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	}
 	if g.kind == Flight {
 		config.NextProtos = []string{"h2"}
+	}
+	if g.kind == Postgres {
+		config.NextProtos = []string{"postgresql"}
 	}
 	if g.options.acceptsCertificates(g.kind, g.protocol) {
 		config.ClientAuth = tls.RequireAndVerifyClientCert

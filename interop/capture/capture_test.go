@@ -66,6 +66,11 @@ func TestTablesEqualTheirSourceAfterKillsRestoresAndFailovers(t *testing.T) {
 	run(t, python("", "capture_faults.py", "Kills", "Slots", "Histories"))
 }
 
+func TestThePostgreSQLListenerSendsWhatARealPostgreSQLSends(t *testing.T) {
+	t.Parallel()
+	run(t, python("", "postgres_beside.py"))
+}
+
 func TestTheCommandsCheckVerifyAndCleanUp(t *testing.T) {
 	t.Parallel()
 	run(t, python("", "capture_commands.py"))

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -53,12 +54,16 @@ type workspace struct {
 	*server.Server
 	t   testing.TB
 	dir string
+	// postgres is the environment of the clients of its PostgreSQL listener.
+	postgres []string
 }
 
 func newWorkspace(t testing.TB, args ...string) workspace {
-	args = append(sqlPython("venv"), args...)
+	listener, postgres, err := server.PostgresListener()
+	require.NoError(t, err)
+	args = slices.Concat(sqlPython("venv"), listener, args)
 	s, err := server.NewTidemark(server.TidemarkOptions{Dir: t.TempDir(), Binary: binary, Args: args})
-	return workspace{start(t, s, err), t, t.TempDir()}
+	return workspace{start(t, s, err), t, t.TempDir(), postgres}
 }
 
 func (w workspace) run(c *exec.Cmd) []byte {
@@ -70,6 +75,7 @@ func (w workspace) run(c *exec.Cmd) []byte {
 	}
 	c.Env = append(os.Environ(), "TIDEMARK_SERVER="+w.Addr(), "TIDEMARK_FLIGHT="+w.FlightAddr(), "TZ=UTC", "PYTHONPATH="+site,
 		"PATH="+filepath.Dir(binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
+	c.Env = append(c.Env, w.postgres...)
 	require.NoError(w.t, c.Run(), "%s\n%s", &out, &errs)
 	return out.Bytes()
 }

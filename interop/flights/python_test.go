@@ -47,7 +47,7 @@ func TestThePythonPackageAndADBCLogInAndObeyACLs(t *testing.T) {
 	s, err := server.StartSecuredTidemark(t.Context(), binary, t.TempDir())
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Kill()) })
-	w := workspace{s.Server, t, t.TempDir()}
+	w := workspace{s.Server, t, t.TempDir(), nil}
 	for _, words := range []string{
 		"user create alice", "acl allow alice read,write,create --table open_*", "acl allow alice describe,delete --table listed",
 	} {

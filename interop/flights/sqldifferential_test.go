@@ -11,10 +11,10 @@ func TestRandomStatementsGiveDuckDBsAnswersThroughEveryPath(t *testing.T) {
 	seed, count := cmp.Or(os.Getenv("SQL_SEED"), "1"), cmp.Or(os.Getenv("SQL_COUNT"), "100")
 	t.Run("DuckDB 2", func(t *testing.T) {
 		w := newWorkspace(t)
-		w.run(install.Python("sql_differential.py", seed, count, "4", w.HTTPAddr(), "adbc", "command", "console"))
+		w.run(install.Python("sql_differential.py", seed, count, "4", w.HTTPAddr(), "adbc", "command", "console", "psycopg", "psycopg-binary"))
 	})
 	t.Run("DuckDB 1", func(t *testing.T) { // whose environment has no ADBC
 		w := newWorkspace(t, sqlPython("venv-lake")...)
-		w.run(install.LakePython("sql_differential.py", seed, count, "8", w.HTTPAddr(), "command", "console"))
+		w.run(install.LakePython("sql_differential.py", seed, count, "8", w.HTTPAddr(), "command", "console", "psycopg-binary"))
 	})
 }

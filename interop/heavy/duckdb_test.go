@@ -20,10 +20,9 @@ func onEachDuckDB(t *testing.T, script string, arguments func(console string) []
 	for name, environment := range map[string]string{"oldest": "venv-duckdb-oldest", "newest": "venv"} {
 		t.Run(name, func(t *testing.T) {
 			python := install.Path(environment, "bin", "python")
-			s := startTidemark(t, "--sql-python", python)
+			s, env := startWithPostgres(t, python)
 			command := exec.Command(python, append([]string{"-B", install.Peer(script)}, arguments(s.HTTPAddr())...)...)
-			command.Env = append(os.Environ(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "TZ=UTC", "PYTHONPATH="+site,
-				"PATH="+filepath.Dir(binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
+			command.Env = append(env, "PYTHONPATH="+site, "PATH="+filepath.Dir(binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
 			out, err := command.CombinedOutput()
 			require.NoError(t, err, "%s", out)
 			t.Logf("%s", out)
@@ -46,6 +45,6 @@ func TestTPCDSGivesDuckDBsAnswers(t *testing.T) {
 // SQL_SEED chooses other tables and statements.
 func TestManyRandomStatementsGiveDuckDBsAnswersThroughEveryPath(t *testing.T) {
 	onEachDuckDB(t, "sql_differential.py", func(console string) []string {
-		return []string{cmp.Or(os.Getenv("SQL_SEED"), "2"), "1000", "2", console, "adbc", "command", "console"}
+		return []string{cmp.Or(os.Getenv("SQL_SEED"), "2"), "1000", "2", console, "adbc", "command", "console", "psycopg", "psycopg-binary", "pgjdbc"}
 	})
 }

@@ -1,6 +1,7 @@
 """Compares seeded statements with plain DuckDB through every path. Usage: sql_differential.py SEED COUNT EVERY CONSOLE PATH...
 
-Of COUNT statements, all go to db.sql, and each EVERYth to the other PATHs: adbc, command and console.
+Of COUNT statements, all go to db.sql, and each EVERYth to the other PATHs: adbc, command, console, and those of
+postgres_paths.py: psycopg, psycopg-binary and pgjdbc.
 TIDEMARK_FLIGHT names the server, and CONSOLE is the address of its HTTP listener.
 """
 
@@ -221,6 +222,17 @@ def through_adbc(query: Query) -> pa.Table:
         return cursor.fetch_arrow_table()
 
 
+def through_postgres(path: str, query: Query) -> pa.Table | None:
+    """Returns None for parameters that the path cannot send."""
+    import postgres_paths  # whose driver not every environment has
+
+    if not postgres_paths.takes(query.parameters) or (query.parameters and path == "pgjdbc"):
+        return None
+    if path == "pgjdbc":
+        return from_text(*postgres_paths.through_jdbc(query.text))
+    return from_text(*postgres_paths.through_psycopg(query.text, query.parameters, binary=path == "psycopg-binary"))
+
+
 def as_text(reference: duckdb.DuckDBPyConnection, rows: pa.Table, types: list[Any]) -> Counter[tuple[Any, ...]]:
     """Has DuckDB read each value as the type that it should have, also from the text that was printed."""
     columns = {}
@@ -262,7 +274,10 @@ def main(seed: str, count: int, every: int, console: str, others: list[str]) -> 
             if query.parameters and path in ("command", "console"):
                 continue
             try:
-                got = as_text(reference, paths[path](query), types)
+                rows = paths[path](query) if path in paths else through_postgres(path, query)
+                if rows is None:
+                    continue
+                got = as_text(reference, rows, types)
                 outcomes[path] = "same" if got == want else f"lacks {list(want - got)[:3]}, adds {list(got - want)[:3]}"
             except Exception as error:  # noqa: BLE001 - each path has its own classes
                 outcomes[path] = "refused" if query.may_be_refused and REFUSAL in str(error) else str(error)[:200]

@@ -1,4 +1,4 @@
-"""Connects Superset to the Flight address in the argument, browses the table shop.kinds, draws a chart of it and uses SQL Lab.
+"""Connects Superset to the Flight address or PostgreSQL URL in the argument, browses the table shop.kinds, draws a chart of it and uses SQL Lab.
 
 Superset runs in this process, without a listener. Its only call home is an image in its pages, and none is loaded.
 """
@@ -48,12 +48,13 @@ def main(address: str) -> None:
         assert response.status_code in (200, 201), (path, response.text)
         return response.json
 
-    connection = {"database_name": "Tidemark", "sqlalchemy_uri": f"datafusion://{address}?insecure=true"}
+    uri = address if "://" in address else f"datafusion://{address}?insecure=true"
+    connection = {"database_name": "Tidemark", "sqlalchemy_uri": uri}
     call("database/test_connection/", connection)
     database = call("database/", connection)["id"]
     assert "shop" in call(f"database/{database}/schemas/")["result"]
     tables = call(f"database/{database}/tables/?q=(schema_name:shop)")["result"]
-    assert [table["value"] for table in tables] == ["kinds"], tables
+    assert {table["value"] for table in tables} - {"orders", "lines"} == {"kinds"}, tables  # postgres_tables.py adds those
 
     dataset = call("dataset/", {"database": database, "schema": "shop", "table_name": "kinds"})["id"]
     columns = {column["column_name"]: column for column in call(f"dataset/{dataset}")["result"]["columns"]}

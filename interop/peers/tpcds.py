@@ -1,7 +1,7 @@
 """Compares the 99 queries of TPC-DS with plain DuckDB. Usage: tpcds.py generate DIRECTORY SCALE, then tpcds.py check DIRECTORY
 
 generate needs a DuckDB with the extension tpcds built in. check writes the tables to the server at TIDEMARK_FLIGHT, with
-lakes or, after a further argument no-lakes, without.
+lakes or, after a further argument no-lakes, without. PGHOST and PGPORT name its PostgreSQL listener.
 """
 
 import json
@@ -49,6 +49,7 @@ def is_same(got: pa.Table, want: pa.Table) -> bool:
 
 def check(directory: Path, has_lakes: bool) -> None:
     import adbc_driver_flightsql.dbapi as adbc  # the environment that generates has only DuckDB and pyarrow
+    import psycopg
     import tidemark
     from sql_tables import sync
 
@@ -74,9 +75,17 @@ def check(directory: Path, has_lakes: bool) -> None:
         cursor.execute(text)
         return cursor.fetch_arrow_table()
 
+    def through_psycopg(text: str) -> pa.Table:
+        """Gives the rows DuckDB's types, which fails if they do not hold them."""
+        schema = reference.sql(text).limit(0).to_arrow_table().schema
+        rows = postgres.execute(text.encode()).fetchall()
+        return pa.table([pa.array([row[at] for row in rows], kind) for at, kind in enumerate(schema.types)], schema=schema)
+
+    postgres = psycopg.connect(autocommit=True)
     ways: dict[str, Callable[[str], pa.Table]] = {
         "db.sql": lambda query: db.sql(query).to_arrow_table(),
         "Flight SQL": through_adbc,
+        "PostgreSQL": through_psycopg,
     }
     queries = json.loads((directory / "queries.json").read_text(encoding="utf-8"))
     wanted = [reference.sql(query).to_arrow_table() for query in queries]
@@ -87,7 +96,7 @@ def check(directory: Path, has_lakes: bool) -> None:
         for number, (query, want) in enumerate(zip(queries, wanted, strict=True), 1):
             try:
                 problem = "" if is_same(answer(query), want) else "other rows"
-            except (duckdb.Error, adbc.Error, tidemark.Error) as error:
+            except (duckdb.Error, adbc.Error, psycopg.Error, tidemark.Error) as error:
                 problem = str(error)[:300]
             right += not problem
             if problem:

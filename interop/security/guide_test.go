@@ -37,8 +37,8 @@ func TestTheFiveCommandsOfTheGuideWorkAndLeakNoSecret(t *testing.T) {
 	serve := strings.Replace(strings.TrimSuffix(commands[1], "&"), "SASL_SSL://0.0.0.0:9092", anyPort, 1)
 	require.Contains(t, serve, anyPort)
 	printed := run(t, shell(strings.Replace(serve, " serve ", " config ", 1)), "")
-	require.Regexp(t, `flight-listen +SASL_SSL://(?s:.*)http-listen +SASL_SSL://`, printed)
-	serve += " --log-level debug --flight-listen " + anyPort + " --http-listen " + anyPort
+	require.Regexp(t, `flight-listen +SASL_SSL://(?s:.*)postgres-listen +SASL_SSL://(?s:.*)http-listen +SASL_SSL://`, printed)
+	serve += " --log-level debug --flight-listen " + anyPort + " --http-listen " + anyPort + " --postgres-listen " + anyPort
 	var log, spans bytes.Buffer
 	var collecting sync.Mutex
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -58,7 +58,7 @@ func TestTheFiveCommandsOfTheGuideWorkAndLeakNoSecret(t *testing.T) {
 	for lines := bufio.NewScanner(stdout); lines.Scan() && lines.Text() != "ready"; {
 		banner += lines.Text() + "\n"
 	}
-	require.Equal(t, 3, strings.Count(banner, "ACLs enforced"), banner)
+	require.Equal(t, 4, strings.Count(banner, "ACLs enforced"), banner)
 	t.Setenv("TIDEMARK_SERVER", regexp.MustCompile(`kafka +(\S+)`).FindStringSubmatch(banner)[1])
 	printed += banner + run(t, shell(strings.Join(commands[2:], "\n")), "")
 

@@ -76,6 +76,7 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 	settings.Log, settings.LogLevel, settings.Progress = logger, level, manager.Progress
 	settings.Version = version
 	settings.Tables.FlightOptional = isDefault(loaded, "flight-listen") && isDefault(loaded, "listen-host")
+	settings.Tables.PostgresOptional = isDefault(loaded, "postgres-listen")
 	if len(server.EtcdVoters) == 0 {
 		return runNode(ctx, server, settings, manager, out)
 	}
@@ -153,6 +154,10 @@ func announce(out io.Writer, server config.Server, n *node.Node) {
 	if addrs.Flight != nil {
 		fmt.Fprintf(out, "  flight %s  (advertised: %s)\n", addrs.Flight, cmp.Or(addrs.FlightAdvertised, "the address that a client connects to"))
 		access(security.Flight, server.FlightListen)
+	}
+	if addrs.Postgres != nil {
+		fmt.Fprintf(out, "  psql   %s  (for every PostgreSQL client)\n", addrs.Postgres)
+		access(security.Postgres, server.PostgresListen)
 	}
 	if addrs.HTTP != nil {
 		fmt.Fprintf(out, "  http   %s://%s  (/ /healthz /readyz /metrics)\n", auth.ProtocolOf(server.HTTPListen).HTTPScheme(), addrs.HTTP)

@@ -53,6 +53,9 @@ admin:
   # A Secret whose key "password" is the first password of the user admin. By default Helm generates NAME-admin.
   secretName: ""
 
+# With true, PostgreSQL clients connect to port 9432 of the Services. Most of their statements need `settings: {sql: true}` too.
+postgres: false
+
 # With a domain, clients outside Kubernetes reach each node at NAME-INDEX.DOMAIN through a Service of its own.
 external:
   domain: ""

@@ -25,7 +25,8 @@ type node struct {
 }
 
 // ports are those of a node. etcd also takes the next one.
-type ports struct{ kafka, flight, http, etcd int }
+// postgres is 0 unless the node has the default ports.
+type ports struct{ kafka, flight, http, etcd, postgres int }
 
 const (
 	defaultPort = 9092
@@ -35,7 +36,7 @@ const (
 
 func portsFrom(kafka int) ports {
 	if kafka == defaultPort {
-		return ports{kafka: defaultPort, flight: 9123, http: 9180, etcd: 2379}
+		return ports{kafka: defaultPort, flight: 9123, http: 9180, etcd: 2379, postgres: 9432}
 	}
 	return ports{kafka: kafka, flight: kafka + 1, http: kafka + 2, etcd: kafka + 3}
 }

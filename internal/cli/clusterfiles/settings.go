@@ -89,6 +89,9 @@ func (s settings) setNode(n node, all []node, dataDir string) {
 	s.set("flight-listen", "SASL_SSL://"+join(listen, p.flight))
 	s.set("flight-advertise", join(host, p.flight))
 	s.set("http-listen", "SASL_SSL://"+join(listen, p.http))
+	if p.postgres != 0 {
+		s.set("postgres-listen", "SASL_SSL://"+join(listen, p.postgres))
+	}
 	s.set("tls-cert", config.FileDir+listenerCertFile)
 	s.set("tls-key", config.FileDir+listenerCertFile)
 	s.set("meta-cacert", config.FileDir+etcdCAFile)

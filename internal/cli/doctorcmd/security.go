@@ -37,6 +37,7 @@ func examineOpenListeners(s config.Server, settings security.Config) (open []Fin
 	examine("kafka-listen", s.KafkaListen...)
 	examine("flight-listen", s.FlightListen)
 	examine("http-listen", s.HTTPListen)
+	examine("postgres-listen", s.PostgresListen)
 	if !secured {
 		return nil
 	}

@@ -120,6 +120,9 @@ func listenFlag(server config.Server, address string) string {
 	if address == auth.Address(server.FlightListen) && !slices.Contains(server.KafkaListen, address) {
 		return "--flight-listen"
 	}
+	if address == auth.Address(server.PostgresListen) && !slices.Contains(server.KafkaListen, address) {
+		return "--postgres-listen"
+	}
 	return "--kafka-listen"
 }
 

@@ -136,6 +136,7 @@ func (f *Flags) Load(c *cobra.Command) (*config.Loaded, error) {
 	if err == nil {
 		applyListenHost(loaded)
 		inheritProtocol(loaded)
+		followFlight(loaded)
 		err = checkTogether(loaded.Server)
 	}
 	if err != nil {

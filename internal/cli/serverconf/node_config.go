@@ -133,6 +133,7 @@ func cleanerSettings(s config.Server) node.CleanerConfig {
 func tableSettings(s config.Server) node.TableConfig {
 	return node.TableConfig{
 		Flight: node.Listener{Listen: s.FlightListen, Advertise: auth.Address(s.FlightAdvertise)}, DisableAutoCreate: !s.AutoCreateTables, WriterTTL: s.WriterTTL,
+		PostgresListen:        s.PostgresListen,
 		LakeCatalog:           s.LakeCatalog,
 		LakeRole:              s.LakeRole,
 		LakeSnapshotRetention: s.LakeSnapshotRetention,

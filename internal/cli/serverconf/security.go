@@ -76,6 +76,23 @@ func inheritProtocol(l *config.Loaded) {
 	}
 }
 
+// followFlight gives a PostgreSQL listener that was not configured the protocol of the Flight listener, or turns it off with that
+// one. So it never admits a client to tables that Flight would refuse.
+func followFlight(l *config.Loaded) {
+	s := &l.Server
+	for i, v := range l.Values {
+		if v.Key != "postgres-listen" || v.Source != config.DefaultSource {
+			continue
+		}
+		if s.FlightListen == "" {
+			s.PostgresListen = ""
+		} else if p := auth.ProtocolOf(s.FlightListen); p != auth.Plaintext {
+			s.PostgresListen = fmt.Sprintf("%s://%s", p, s.PostgresListen)
+		}
+		l.Values[i].Value = s.PostgresListen
+	}
+}
+
 func isLoopback(host string) bool {
 	ip, _ := netip.ParseAddr(host)
 	return ip.IsLoopback() || host == "localhost"

@@ -7,6 +7,7 @@ package sqlpool
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"log/slog"
 	"net"
 	"slices"
@@ -56,6 +57,8 @@ type Statement struct {
 	Query string `json:"query"`
 	// Parameters is an Arrow IPC stream with one row, or nil.
 	Parameters []byte `json:"parameters,omitempty"`
+	// Postgres has the settings and the catalog of a PostgreSQL session, as _pgquery.py reads them, or is nil.
+	Postgres json.RawMessage `json:"postgres,omitempty"`
 }
 
 // Description is what is known of a statement without running it.

@@ -109,8 +109,13 @@ func (s *Service) describable(ctx context.Context, tables []string) []string {
 }
 
 func (s *Service) mayDescribe(ctx context.Context, name string) bool {
-	isHidden := func(name string) bool { return !auth.Allowed(ctx, auth.Describe, auth.Topic(resourceName(name))) }
-	return !slices.ContainsFunc(s.o.Catalog.RightsNames(name), isHidden)
+	return s.May(ctx, auth.Describe, name)
+}
+
+// May reports whether the caller has a right on a table. It logs no denial.
+func (s *Service) May(ctx context.Context, operation auth.Operation, name string) bool {
+	isDenied := func(name string) bool { return !auth.Allowed(ctx, operation, auth.Topic(resourceName(name))) }
+	return !slices.ContainsFunc(s.o.Catalog.RightsNames(name), isDenied)
 }
 
 // authorizeWriter names the usual remedy, since Kafka's refusal names only a right that hardly anyone needs.

@@ -19,6 +19,7 @@ from . import _errors
 from ._connection import Connection
 from ._database import Database
 from ._lake import Lakes
+from ._pgquery import PostgresQuery
 from ._sql import Engine
 from ._worker_query import Query
 
@@ -98,7 +99,8 @@ class Worker:
         return engine
 
     def _answer(self, engine: Engine, request: dict[str, Any]) -> None:
-        query = Query(engine, request["query"])
+        session = request.get("postgres")
+        query = PostgresQuery(engine, request["query"], session) if session else Query(engine, request["query"])
         values = None
         if request.get("parameters"):
             values = pa.ipc.open_stream(base64.b64decode(request["parameters"])).read_all()

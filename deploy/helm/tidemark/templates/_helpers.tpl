@@ -70,6 +70,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $kafka = append $kafka (print $protocol "0.0.0.0:9094") }}
 {{- end }}
 {{- $_ := merge $own (dict "kafka-listen" $kafka "flight-listen" (print $protocol "0.0.0.0:9123") "http-listen" (print $protocol "0.0.0.0:9180")) }}
+{{- if .Values.postgres }}
+{{- $_ := set $own "postgres-listen" (print $protocol "0.0.0.0:9432") }}
+{{- end }}
 {{- $defaults := dict }}
 {{- if and (not .Values.diskless) (ge (int .Values.replicas) 3) }}
 {{- $defaults = dict "topic-default" (dict "min.insync.replicas" 2) }}

@@ -25,7 +25,7 @@
 {{- fail "maintenance runs only the embedded etcd; with an outside one, scale the StatefulSet to 0" }}
 {{- end }}
 {{- $managed := list "node.id" "data-dir" "store" "diskless" "broker.rack" "bootstrap-user" "insecure-listen" "listen-host" "tls-cert" "tls-key" }}
-{{- $managed = concat $managed (list "kafka-listen" "kafka-advertise" "flight-listen" "flight-advertise" "http-listen") }}
+{{- $managed = concat $managed (list "kafka-listen" "kafka-advertise" "flight-listen" "flight-advertise" "postgres-listen" "http-listen") }}
 {{- $managed = concat $managed (list "etcd-voters" "etcd-dir" "meta-url" "meta-cacert" "meta-cert" "meta-key") }}
 {{- range $managed }}
 {{- if hasKey $v.settings . }}

@@ -8,6 +8,9 @@ spec:
   ports:
     - {name: kafka, port: 9092}
     - {name: flight, port: 9123}
+    {{- if $.Values.postgres }}
+    - {name: postgres, port: 9432}
+    {{- end }}
     - {name: http, port: 9180}
 ---
 apiVersion: v1
@@ -22,6 +25,9 @@ spec:
   ports:
     - {name: kafka, port: 9092}
     - {name: flight, port: 9123}
+    {{- if $.Values.postgres }}
+    - {name: postgres, port: 9432}
+    {{- end }}
 {{- if .Values.external.domain }}
 {{- range until (int .Values.replicas) }}
 {{- $pod := printf "%s-%d" $.Release.Name . }}
@@ -43,6 +49,9 @@ spec:
   ports:
     - {name: kafka, port: 9094}
     - {name: flight, port: 9123}
+    {{- if $.Values.postgres }}
+    - {name: postgres, port: 9432}
+    {{- end }}
     - {name: http, port: 9180}
 {{- end }}
 {{- end }}

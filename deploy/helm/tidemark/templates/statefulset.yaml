@@ -89,6 +89,9 @@ spec:
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: flight, containerPort: 9123}
+            {{- if $v.postgres }}
+            - {name: postgres, containerPort: 9432}
+            {{- end }}
             - {name: http, containerPort: 9180}
           securityContext:
             allowPrivilegeEscalation: false

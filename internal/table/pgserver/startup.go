@@ -1,0 +1,171 @@
+package pgserver
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+)
+
+const (
+	loginTimeout = 10 * time.Second
+	// maxLoginBytes bounds a password or token, and maxMessageBytes any later message.
+	maxLoginBytes   = 64 << 10
+	maxMessageBytes = 2 << 20
+)
+
+// start negotiates TLS, logs the client in and applies its settings.
+func (c *session) start() error {
+	w := &c.wire
+	ctx, cancel := context.WithTimeout(c.life, loginTimeout)
+	defer cancel()
+	keepOpen := context.AfterFunc(ctx, w.interrupt)
+	entry := c.server.pending.Add(auth.HostOf(w.socket.RemoteAddr()), c.server.o.MaxPendingConnections, cancel)
+	defer entry.Remove()
+	startup, err := c.negotiate()
+	if err != nil {
+		return err
+	}
+	var unknown []string
+	for name := range startup.Parameters {
+		if strings.HasPrefix(name, "_pq_.") {
+			unknown = append(unknown, name)
+			delete(startup.Parameters, name)
+		}
+	}
+	if len(unknown) > 0 {
+		w.send(&pgproto3.NegotiateProtocolVersion{NewestMinorProtocol: startup.ProtocolVersion, UnrecognizedOptions: unknown})
+	}
+	if err := c.logIn(ctx, startup.Parameters["user"]); err != nil {
+		return err
+	}
+	if !keepOpen() {
+		return ctx.Err()
+	}
+	w.messages.SetMaxBodyLen(maxMessageBytes)
+	w.send(&pgproto3.AuthenticationOk{})
+	if err := c.applyStartup(startup.Parameters); err != nil {
+		return err
+	}
+	secretBytes := 4
+	if startup.ProtocolVersion == pgproto3.ProtocolVersion32 {
+		secretBytes = 32
+	}
+	c.server.o.Sessions.add(c, secretBytes)
+	w.send(&c.key)
+	return c.ready()
+}
+
+// negotiate returns the startup message, and sets the identity that the connection proves by itself. It serves a request to
+// cancel, which libpq sends without TLS, and then returns io.EOF.
+func (c *session) negotiate() (*pgproto3.StartupMessage, error) {
+	w, gate := &c.wire, c.server.o.Gate
+	isEncrypted := false
+	for range 3 { // a client may ask for GSSAPI, and then for TLS
+		message, err := w.messages.ReceiveStartupMessage()
+		if err != nil {
+			return nil, receiveError(err)
+		}
+		_, wantsTLS := message.(*pgproto3.SSLRequest)
+		switch message := message.(type) {
+		case *pgproto3.CancelRequest:
+			c.server.o.Sessions.cancel(message)
+			return nil, io.EOF
+		case *pgproto3.StartupMessage:
+			if !isEncrypted {
+				c.identity, err = gate.Unencrypted(w.socket.RemoteAddr())
+			}
+			if err != nil {
+				return nil, errorf("28000", "this listener needs TLS: connect with sslmode=require or verify-full")
+			}
+			return message, nil
+		}
+		answer := byte('N')
+		if wantsTLS && gate.Protocol().TLS() && !isEncrypted {
+			answer = 'S'
+		}
+		w.out = append(w.out, answer)
+		if err := w.flush(); err != nil {
+			return nil, err
+		}
+		if answer == 'S' {
+			conn, identity, err := gate.Handshake(w.socket)
+			if err != nil {
+				return nil, err
+			}
+			w.use(conn)
+			c.identity = identity
+			isEncrypted = true
+		}
+	}
+	return nil, errorf("08P01", "expected a startup message")
+}
+
+// logIn asks for a password, unless the listener takes none or the user is that of the client's certificate.
+func (c *session) logIn(ctx context.Context, user string) (err error) {
+	w, gate := &c.wire, c.server.o.Gate
+	if gate.Protocol().SASL() && (c.identity == auth.Nobody() || c.identity.UserName() != user) {
+		w.send(&pgproto3.AuthenticationCleartextPassword{})
+		if err := w.flush(); err != nil {
+			return err
+		}
+		var message pgproto3.FrontendMessage
+		if message, err = w.messages.Receive(); err != nil {
+			return receiveError(err)
+		}
+		password, ok := message.(*pgproto3.PasswordMessage)
+		if !ok {
+			return errorf("08P01", "expected a password")
+		}
+		c.identity, err = gate.AuthenticatePassword(ctx, w.socket.RemoteAddr(), user, password.Password)
+	} else {
+		c.identity, err = gate.Authenticate(ctx, c.identity, w.socket.RemoteAddr(), "")
+	}
+	if errors.Is(err, auth.ErrUnavailable) {
+		return errorf("57P03", "%v", err)
+	}
+	if err != nil {
+		return errorf("28P01", "password authentication failed: %v", err)
+	}
+	c.user = user
+	if c.identity != nil {
+		c.user = c.identity.UserName()
+	}
+	return nil
+}
+
+// applyStartup takes the settings of the startup message. Any database will do, since psql sends the user's name by default.
+func (c *session) applyStartup(parameters map[string]string) (err error) {
+	if replication := parameters["replication"]; replication != "" && replication != "false" {
+		return errorf("0A000", "there is no replication; read a table's changelog over Kafka or Flight")
+	}
+	c.settings = defaultSettings(c.user, c.server.o.Version)
+	const escapedSpace = "\x00"
+	for _, option := range strings.Fields(strings.ReplaceAll(parameters["options"], `\ `, escapedSpace)) {
+		option = strings.TrimPrefix(strings.TrimPrefix(option, "-c"), "--")
+		if option == "" {
+			continue
+		}
+		name, value, _ := strings.Cut(strings.ReplaceAll(option, escapedSpace, " "), "=")
+		if c.settings, err = c.settings.with(strings.ReplaceAll(name, "-", "_"), value); err != nil {
+			return err
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(parameters)) {
+		if name == "user" || name == "database" || name == "options" || name == "replication" {
+			continue
+		}
+		if c.settings, err = c.settings.with(name, parameters[name]); err != nil {
+			return err
+		}
+	}
+	c.initial = c.settings
+	return nil
+}

@@ -1,0 +1,116 @@
+package pgserver
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+)
+
+const (
+	// flushBytes is how much of a result is collected for one write, and idleBytes the largest buffer that an idle connection keeps.
+	flushBytes = 128 << 10
+	idleBytes  = 8 << 10
+	// peekBytes is how much a client may send during a statement before its disconnection goes unnoticed.
+	peekBytes = 512
+	// watchDelay spares short statements the cost of watching the socket.
+	watchDelay = 100 * time.Millisecond
+	// closeTime is how long a client has to take its last messages.
+	closeTime = 250 * time.Millisecond
+)
+
+var errDisconnected = errors.New("the client has disconnected")
+
+// wire is the connection of a session. Only interrupt may be called by another goroutine.
+type wire struct {
+	socket       net.Conn
+	conn         net.Conn // the socket, or TLS over it
+	reader       *bufio.Reader
+	messages     *pgproto3.Backend // only decodes, since rows are encoded straight into out
+	out          []byte
+	writeTimeout time.Duration
+	err          error // of the first write that failed
+
+	mu            sync.Mutex // orders changes of the deadlines
+	isInterrupted bool
+}
+
+// use makes conn the connection. It drops what was read ahead, which must not count as encrypted.
+func (w *wire) use(conn net.Conn) {
+	w.conn = conn
+	w.reader = bufio.NewReaderSize(conn, peekBytes)
+	w.messages = pgproto3.NewBackend(w.reader, nil)
+	w.messages.SetMaxBodyLen(maxLoginBytes)
+}
+
+// interrupt fails all reads, and soon all writes.
+func (w *wire) interrupt() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.isInterrupted = true
+	_ = w.socket.SetReadDeadline(time.Now()) // these fail only on a closed socket
+	_ = w.socket.SetWriteDeadline(time.Now().Add(closeTime))
+}
+
+// setDeadline calls a setter of the socket, unless that would undo interrupt.
+func (w *wire) setDeadline(set func(time.Time) error, t time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.isInterrupted {
+		_ = set(t) // the next read or write reports a closed socket
+	}
+}
+
+// send buffers a message.
+func (w *wire) send(m pgproto3.BackendMessage) {
+	out, err := m.Encode(w.out)
+	if err != nil {
+		w.err = err
+		return
+	}
+	w.out = out
+}
+
+func (w *wire) flush() error {
+	if w.err == nil && len(w.out) > 0 {
+		w.setDeadline(w.socket.SetWriteDeadline, time.Now().Add(w.writeTimeout))
+		_, w.err = w.conn.Write(w.out)
+	}
+	w.out = w.out[:0]
+	return w.err
+}
+
+// finish sends the last messages, if the client takes them.
+func (w *wire) finish() {
+	w.interrupt()
+	_ = w.flush() // the connection ends anyway
+}
+
+// watch calls disconnected if the client goes before stop is called. Nothing else may read meanwhile.
+func (w *wire) watch(disconnected context.CancelCauseFunc) (stop func()) {
+	var watching sync.WaitGroup
+	watching.Add(1)
+	timer := time.AfterFunc(watchDelay, func() {
+		defer watching.Done()
+		var err error
+		for err == nil {
+			_, err = w.reader.Peek(w.reader.Buffered() + 1)
+		}
+		if !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, bufio.ErrBufferFull) {
+			disconnected(errDisconnected)
+		}
+	})
+	return func() {
+		if timer.Stop() {
+			return
+		}
+		w.setDeadline(w.socket.SetReadDeadline, time.Now())
+		watching.Wait()
+		w.setDeadline(w.socket.SetReadDeadline, time.Time{})
+	}
+}

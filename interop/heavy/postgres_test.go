@@ -1,0 +1,63 @@
+//go:build peers
+
+package heavy
+
+import (
+	"cmp"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/interop/server"
+)
+
+// startWithPostgres returns a server whose workers have a Python, and the environment of its clients.
+func startWithPostgres(t testing.TB, python string) (*server.Server, []string) {
+	flags, env, err := server.PostgresListener()
+	require.NoError(t, err)
+	s := startTidemark(t, append(flags, "--sql-python", python)...)
+	return s, slices.Concat(os.Environ(), env, []string{
+		"TIDEMARK_FLIGHT=" + s.FlightAddr(), "TZ=UTC", "PYTHONPATH=" + filepath.Join(install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1",
+		"PGJDBC=" + pgJDBC(), "NODE_PATH=" + install.Path("node-pg", "node_modules"),
+	})
+}
+
+func pgJDBC() string { return install.Path("pgjdbc", "postgresql-42.7.8.jar") }
+
+func TestPostgreSQLsHeavierClientsQueryAndFindTheTables(t *testing.T) {
+	s, env := startWithPostgres(t, install.Path("venv", "bin", "python"))
+	run := func(t *testing.T, command *exec.Cmd) {
+		command.Dir = t.TempDir()
+		command.Env = env
+		out, err := command.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+	}
+	run(t, install.Python("postgres_tables.py"))
+	for name, command := range map[string]*exec.Cmd{
+		"pgJDBC": exec.Command("java", "-XX:TieredStopAtLevel=1", "-cp", pgJDBC(), install.Peer("PostgresJdbc.java")),
+		"node":   exec.Command("node", install.Peer("postgres_node.js")),
+		"pgcli":  exec.Command(install.Path("venv-pgcli", "bin", "python"), install.Peer("postgres_pgcli.py")),
+	} {
+		t.Run(name, func(t *testing.T) { run(t, command) })
+	}
+	t.Run("Superset", func(t *testing.T) {
+		run(t, install.Python("flight_sql_jdbc.py", "write", s.FlightAddr()))
+		run(t, install.SupersetPython("superset_peer.py", "postgresql://ana@/tidemark"))
+	})
+}
+
+// BENCH_ROWS chooses another number of flights.
+func BenchmarkPostgresListener(b *testing.B) {
+	for b.Loop() {
+		command := install.Python("postgres_bench.py", cmp.Or(os.Getenv("BENCH_ROWS"), "3400000"), "10")
+		command.Env = append(os.Environ(), "TIDEMARK="+binary, "PYTHONPATH="+filepath.Join(install.Root(), "python", "src"))
+		out, err := command.CombinedOutput()
+		require.NoError(b, err, "%s", out)
+		b.Log(strings.TrimSpace(string(out)))
+	}
+}

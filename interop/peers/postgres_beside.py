@@ -1,0 +1,86 @@
+"""Compares the PostgreSQL listener with a real PostgreSQL, and reads it from one."""
+
+import subprocess
+import sys
+import unittest
+from typing import Any
+
+import psycopg
+import pyarrow as pa
+from capture_rig import Scene, hold_port, programs
+
+VALUES = {
+    "bool": ["t", "f"],
+    "int2": ["-32768", "0"],
+    "int4": ["2147483647"],
+    "int8": ["-9223372036854775808"],
+    "float4": ["NaN", "-Infinity", "-0", "0.1", "100000", "1e6", "16777216", "1e-5", "3.4e38"],
+    "float8": ["Infinity", "0.1", "123456789012345", "1e15", "0.0001", "5e-324", "-1.5"],
+    "numeric(38,10)": ["0", "-0.0000000001", "10000", "0.00001", "9999999999999999999999999999.9999999999", "-12345.678"],
+    "numeric(5,0)": ["0", "-10000", "99999"],
+    "text": ["", "NULL", 'a "b" \\ {c},\t\n', "é😀", "\\."],
+    "bytea": ["", "\\x00ff5c"],
+    "date": ["infinity", "-infinity", "0044-03-15 BC", "1999-12-31", "10000-01-01"],
+    "time": ["00:00", "23:59:59.999999", "10:00:00.01"],
+    "timestamp": ["infinity", "0001-01-01 BC", "1969-12-31 23:59:59.5", "2026-01-01"],
+    "timestamptz": ["-infinity", "1880-01-01 00:00Z", "2026-07-01 10:00:00.000001Z", "2026-12-31 23:00Z"],
+}
+INTERVALS = ["0", "1 year 1 month 1 day 1 second", "-14 months 2 days -1 microsecond", "1 month -1 day 100 hours", "-1 second"]
+
+
+class Beside(Scene):
+    def setUp(self) -> None:
+        super().setUp()
+        self.port = hold_port(self.stack)
+        self.use_own_tidemark("--postgres-listen", f"127.0.0.1:{self.port}", "--sql-python", sys.executable)
+        self.url = f"postgres://ana@127.0.0.1:{self.port}/tidemark"
+
+    def test_captured_values_have_the_bytes_that_their_source_sends(self) -> None:
+        source, ours = self.connect(), self.stack.enter_context(psycopg.connect(self.url, autocommit=True))
+        columns = [f'"{kind}" {kind}, "{kind}[]" {kind}[]' for kind in VALUES]
+        self.sql(f"create table kinds (id int primary key, {', '.join(columns)})")
+        for n in range(10):
+            values: list[Any] = [n]
+            for texts in VALUES.values():
+                values += [[*texts, None][n % (len(texts) + 1)], [None, *texts][:n] if n < 9 else None]
+            insert: Any = "insert into kinds values (" + ", ".join(["%s"] * len(values)) + ")"
+            source.execute(insert, values)
+        self.create()
+        self.wait()
+        (table,) = self.db.tables()
+        for db in source, ours:
+            db.execute("set time zone 'America/St_Johns'")
+        ours.execute(f"set search_path = {table.split('.')[0]}".encode())
+        queries = ["select * from kinds", "select * from kinds order by id", "select " + ", ".join(f"interval '{i}'" for i in INTERVALS)]
+        for query in queries:
+            for form in psycopg.pq.Format:
+                self.assertEqual(cells(ours, query, form), cells(source, query, form), (query, form))
+        for options in "", "(format csv, header)", "(format csv, delimiter ';', null 'NULL', escape '\\')", "(format binary)":
+            statement = f"copy ({queries[1]}) to stdout {options}".encode()
+            with ours.cursor().copy(statement) as got, source.cursor().copy(statement) as want:
+                self.assertEqual(list(map(bytes, got)), list(map(bytes, want)))
+
+    def test_postgres_fdw_imports_a_schema_and_joins_its_tables(self) -> None:
+        self.db.write("shop.orders", pa.table({"id": range(500), "City": ["a", "it's"] * 250, "tags": [[1.5]] * 500}), primary_key="id")
+        self.db.write("shop.lines", pa.table({"order": [1, 1, 499]}))
+        self.sql(f"""create extension postgres_fdw;
+            create server tidemark foreign data wrapper postgres_fdw options (host '127.0.0.1', port '{self.port}');
+            create user mapping for postgres server tidemark;
+            import foreign schema shop from server tidemark into public""")
+        self.assertEqual(len(self.sql("select * from orders")), 500)
+        self.assertEqual(self.sql("""select * from orders where id in (1, 2) and "City" = 'it''s'"""), [(1, "it's", [1.5])])
+        self.assertEqual(self.sql('select id, count(*) from orders join lines on "order" = id group by 1 order by 1'), [(1, 2), (499, 1)])
+        self.assertEqual(self.sql('select (select "City" from orders where id = n) from generate_series(1, 2) n'), [("it's",), ("a",)])
+        listed = subprocess.check_output([programs() / "psql", "-XAt", self.url, "-c", r"\dn", "-c", r"\d shop.lines"], text=True)
+        self.assertEqual(listed.split(), ["default|ana", "kafka|ana", "shop|ana", "order|bigint|||"])
+
+
+def cells(db: psycopg.Connection[Any], query: str, form: psycopg.pq.Format) -> list[Any]:
+    """Returns the type and the bytes of each value, as libpq has received them."""
+    result = db.pgconn.exec_params(query.encode(), [], result_format=form)
+    assert result.status == psycopg.pq.ExecStatus.TUPLES_OK, result.error_message
+    return [(row, result.ftype(at), result.get_value(row, at)) for row in range(result.ntuples) for at in range(result.nfields)]
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"context"
+	"net"
+
+	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/security"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/pgserver"
+	"github.com/tidemark-io/tidemark/observe"
+)
+
+func (c Config) checkPostgres() error {
+	if c.Tables.PostgresListen == "" {
+		return nil
+	}
+	return c.checkListener("PostgresListen", c.Tables.PostgresListen)
+}
+
+func (c Config) hasRemotePostgres() bool {
+	host, _, err := net.SplitHostPort(auth.Address(c.Tables.PostgresListen))
+	return err == nil && !isLoopback(host)
+}
+
+// openPostgres starts the listener for PostgreSQL clients, if there is one.
+func (n *Node) openPostgres(ctx context.Context) error {
+	c := n.config
+	address := c.Tables.PostgresListen
+	if address == "" {
+		return nil
+	}
+	l, err := listen(ctx, address)
+	if err != nil && c.Tables.PostgresOptional {
+		n.log.Info("PostgreSQL clients are not served: the default address is taken; set postgres-listen", "address", address)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	n.postgresAddr = l.Addr()
+	sessions := new(pgserver.Sessions)
+	server := pgserver.New(pgserver.Options{
+		SQL: n.sql, Tables: n.tableService, Gate: n.gate(security.Postgres, address, l.Addr()), Quotas: n.security.Quotas(),
+		MaxPendingConnections: c.MaxPendingConnections, WriteTimeout: c.SQL.Timeout, Version: c.Version, Log: n.log,
+		Sessions: sessions, Failed: observe.Postgres(n.env.Reg, sessions.Len),
+	})
+	n.serve("the PostgreSQL listener", func() error { return server.Serve(l) }, server.Shutdown)
+	n.show(func(s *shown) {
+		s.listeners = append(s.listeners, admin.Listener{Name: "postgres", Address: l.Addr().String()})
+	})
+	n.log.Info("PostgreSQL listener", "address", l.Addr())
+	return nil
+}
