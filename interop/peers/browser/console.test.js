@@ -349,9 +349,29 @@ async function sql() {
   await run("select date '2026-01-01' + n::int as day, round(50 + n / 3 + 10 * sin(n / 5), 1) as level from numbers");
   assert.equal(await role("combobox", "As").inputValue(), "line");
   await look("sql-line");
+  await run(`select date '2026-01-01' + (n // 2)::int as day, if(n % 2, '${markup}', 'even') as side, n as up, -n as down from numbers order by n`);
+  await role("checkbox", "down").check();
+  assert.deepEqual(await page.locator(".legend span").allTextContents(), ["● even up", "● even down", `● ${markup} up`, `● ${markup} down`]);
+  await role("img", "up, down by day").hover({ position: { x: 1, y: 5 } });
+  assert.deepEqual(await page.locator(".reading b").allTextContents(), ["0", "0", "1", "-1"]);
+  await look("sql-series");
   await page.setViewportSize({ width: 390, height: 844 });
   await look("phone-sql");
   await page.setViewportSize({ width: 1280, height: 800 });
+
+  await type("Statement", "from us");
+  await page.keyboard.press("Tab");
+  await page.keyboard.type(" u where 'ci");
+  assert.equal(await role("listbox", "Names").getByRole("option").count(), 0, "a name was offered within a constant");
+  await page.keyboard.type("' = u.");
+  await role("option", "city").waitFor();
+  await look("sql-names");
+  for (const key of ["ArrowDown", "Tab"]) await page.keyboard.press(key);
+  assert.equal(await role("textbox", "Statement").inputValue(), `from users u where 'ci' = u."${markup}"`);
+
+  await run("insert into totals values (1, 2), (2, 3)");
+  await see("Inserted 2 rows");
+  assert.equal(await role("button", "Download CSV").count(), 0);
 
   await run("select a.n from numbers a, numbers b");
   await see("The result is cut after 10,000 rows.");

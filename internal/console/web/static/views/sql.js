@@ -1,4 +1,5 @@
 import { call, resultFile } from "../lib/api.js";
+import { completion } from "../lib/completion.js";
 import { fill, h } from "../lib/dom.js";
 import { count, duration, message, plural, visible } from "../lib/format.js";
 import { List } from "../lib/list.js";
@@ -58,8 +59,11 @@ function save(file, name) {
   setTimeout(() => URL.revokeObjectURL(url), 60_000);
 }
 
+const outcomes = { INSERT: "Inserted", DELETE: "Deleted", "CREATE TABLE AS": "Stored" };
+
 /** @param {API.Result} result @param {number} ms @param {(format: string) => unknown} download */
 function resultView(result, ms, download) {
+  if (result.command) return h("p", "soft", `${outcomes[result.command]} ${plural(Number(result.rows[0][0]), "row")} · ${duration(ms)}`);
   const { columns, rows, more, shortened } = result, chart = resultChart(result);
   const showChart = (/** @type {boolean} */ shown) => {
     if (chart) chart.hidden = !shown;
@@ -126,10 +130,11 @@ export async function sql(view) {
     names.value = "";
     editor.focus();
   };
+  const columnsOf = async (/** @type {string} */ name) => ((await call("GET table", { name }, undefined, view.signal)).schemas.at(-1) ?? []).map((column) => column.name);
   return [
-    heading("SQL", tables.length > 0 && names), h("div", {}, editor),
+    heading("SQL", tables.length > 0 && names), h("div", {}, editor, completion(editor, tables.map(({ name }) => name), columnsOf)),
     h("div", "row", button("Run", run, "primary"), cancel, status, h("span", "grow"),
-      h("span", "soft", "DuckDB's SQL, read only. Ctrl+Enter runs the selection, or all.")),
+      h("span", "soft", "DuckDB's SQL. Tab completes a name. Ctrl+Enter runs the selection, or all.")),
     problem, output, !tables.length && view.session.describe_cluster && firstTable(view),
   ];
 }
