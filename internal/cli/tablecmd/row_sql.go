@@ -23,12 +23,13 @@ func NewSQL() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "sql QUERY",
 		Short: "Query tables and topics with SQL",
-		Long: `Run a query in DuckDB's dialect on the server, which needs Python with DuckDB for more than selecting, filtering and counting.
-Of several statements, the last gives the result. - reads them from standard input.`,
+		Long: `Run a query in DuckDB's dialect on the server. For more than selecting, filtering and counting, first run 'tidemark sql install' there.
+INSERT, DELETE and CREATE TABLE AS print the number of their rows. Of several statements, the last gives the result. - reads them from standard input.`,
 		Example: `  tidemark sql "select carrier, avg(dep_delay) from flights group by 1 order by 2" --format csv
   tidemark sql - < report.sql`,
 		Args: cli.Exactly("QUERY"),
 	}
+	c.AddCommand(newSQLInstall())
 	server := fclient.AddFlags(c)
 	output := addOutputFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
