@@ -28,7 +28,8 @@ func sqlKeys() []key {
 		}, func(s *Server) string { return s.SQL.Enabled }, "auto")
 	return []key{
 		enabled,
-		textKey("sql-python", File, func(s *Server) *string { return &s.SQL.Python }, "python3", "The Python of SQL workers, with DuckDB and pyarrow."),
+		textKey("sql-python", File, func(s *Server) *string { return &s.SQL.Python }, "python3",
+			"The Python of SQL workers, with DuckDB and pyarrow; by default that of 'tidemark sql install', if there is one."),
 		numberKey("sql-workers", func(s *Server) *int32 { return &s.SQL.Workers }, 4, 1, "The most SQL workers; further statements wait."),
 		sizeKey("sql-memory", func(s *Server) *int64 { return &s.SQL.Memory }, 2<<30, 256<<20, math.MaxInt64/4,
 			"The memory of each SQL worker, beside memory-limit; less if the container's limit leaves less."),

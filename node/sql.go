@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/flightserver"
 	"github.com/tidemark-io/tidemark/internal/table/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/table/sqlwrite"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
@@ -19,7 +20,8 @@ type SQLConfig struct {
 	Disabled bool
 	// Remote [sql] starts them also if other machines can send statements.
 	Remote bool
-	// Python [sql-python, python3] is the path of the interpreter, or its name in PATH.
+	// Python [sql-python, python3] is the path of the interpreter, or its name in PATH. The default stands for that of
+	// `tidemark sql install`, if there is one.
 	Python string
 	// Workers [sql-workers, 4] bounds the processes.
 	Workers int
@@ -47,11 +49,20 @@ func (n *Node) takesRemoteSQL() bool {
 
 // openSQL starts the SQL server, and the Flight server through which its workers read.
 func (n *Node) openSQL(finished func(call, code string, took time.Duration)) {
+	writes := sqlwrite.New(sqlwrite.Options{
+		NodeID: n.config.NodeID, Catalog: n.tables, Tables: n.tableService, Rebuilds: n.rebuilds, CaptureOf: n.captures.FillerOf, Log: n.log,
+	})
+	n.undo("the reconciler of unfinished tables", n.reconciler.Add("unfinished tables", writes.DropAbandoned).Stop)
+	n.sql = sqlserver.New(n.tableService, n.config.Version, n.openSQLWorkers(finished))
+	n.sql.EnableWrites(writes, n.security.Quotas())
+}
+
+// openSQLWorkers returns nil if they are off.
+func (n *Node) openSQLWorkers(finished func(call, code string, took time.Duration)) *sqlpool.Pool {
 	c := n.config.SQL
 	if c.Disabled || (n.takesRemoteSQL() && !c.Remote) {
 		n.log.Info("SQL beyond simple selections is off; --sql turns it on")
-		n.sql = sqlserver.New(n.tableService, n.config.Version, nil)
-		return
+		return nil
 	}
 	pool := sqlpool.New(sqlpool.Options{
 		Python: c.Python, Workers: c.Workers, Memory: c.Memory, TotalMemory: c.TotalMemory, Timeout: c.Timeout, Log: n.log,
@@ -66,5 +77,5 @@ func (n *Node) openSQL(finished func(call, code string, took time.Duration)) {
 		pool.Close()
 		return reads.Shutdown(ctx)
 	})
-	n.sql = sqlserver.New(n.tableService, n.config.Version, pool)
+	return pool
 }

@@ -3,9 +3,11 @@ package tableclient
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/flight"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
@@ -13,19 +15,38 @@ import (
 
 // Query runs SQL on the server, as Flight SQL does. The statement runs until its last row is read or ctx ends. Check the reader's
 // Err after the last row.
+//
+// INSERT, DELETE and CREATE TABLE AS give one row with the column count, once the change is durable. They are never repeated.
 func (c *Client) Query(ctx context.Context, sql string) (array.RecordReader, error) {
 	var rows *flight.Reader
-	_, err := c.anyNode(func(conn *flightrpc.Conn) error {
-		stream, err := conn.Query(ctx, sql)
-		if err == nil {
-			rows, err = flight.NewRecordReader(stream)
+	var writer *flightrpc.Conn
+	_, err := c.anyNode(func(conn *flightrpc.Conn) (err error) {
+		rows, err = query(ctx, conn, sql, false)
+		if status.Code(err) == codes.FailedPrecondition && status.Convert(err).Message() == flightrpc.ReadOnlyMessage {
+			writer = conn
+			return nil
 		}
-		return serverError(err)
+		return err
 	})
+	if writer != nil {
+		rows, err = query(ctx, writer, sql, true)
+		if status.Code(err) == codes.Unavailable {
+			err = fmt.Errorf("%w; the statement may have changed rows", err)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
 	return queryReader{rows}, nil
+}
+
+func query(ctx context.Context, conn *flightrpc.Conn, sql string, mayWrite bool) (*flight.Reader, error) {
+	stream, err := conn.Query(ctx, sql, mayWrite)
+	if err != nil {
+		return nil, serverError(err)
+	}
+	rows, err := flight.NewRecordReader(stream)
+	return rows, serverError(err)
 }
 
 type queryReader struct{ *flight.Reader }

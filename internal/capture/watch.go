@@ -224,21 +224,12 @@ func (s *Service) CheckRename(ctx context.Context, stored *tablecatalog.Table) e
 	if ctx.Value(ownRename{}) != nil {
 		return nil
 	}
-	definitions, err := s.definitions()
-	if err != nil {
+	name, err := s.FillerOf(stored)
+	if err != nil || name == "" {
 		return err
 	}
-	for _, d := range definitions {
-		var t tableState
-		if _, err := load(s.o.Meta.View(), tablesPrefix(d.Name)+stored.Name, &t); err != nil {
-			return err
-		}
-		if !t.IsRemoved && t.live().TableID == stored.ID {
-			return invalid("capture %q fills table %q, which has the name of its source; rename it there, or first leave it out with "+
-				"'tidemark capture alter %s --exclude-tables'", d.Name, stored.Name, d.Name)
-		}
-	}
-	return nil
+	return invalid("capture %q fills table %q, which has the name of its source; rename it there, or first leave it out with "+
+		"'tidemark capture alter %s --exclude-tables'", name, stored.Name, name)
 }
 
 // followRenames renames the tables whose source was renamed, if both names are free otherwise. Other tables go by their names.

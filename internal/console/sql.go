@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"strings"
@@ -27,6 +28,8 @@ type result struct {
 	// More is set if rows were left out, and Shortened if a value was.
 	More      bool `json:"more"`
 	Shortened bool `json:"shortened"`
+	// Command is set if the statement has written. The one cell is then the number of rows.
+	Command string `json:"command,omitempty"`
 
 	schema *arrow.Schema
 	bytes  int
@@ -37,6 +40,7 @@ var errResultFull = errors.New("the result has more rows than the console shows"
 func (res *result) Begin(schema *arrow.Schema) error {
 	res.schema = withUUIDTypes(schema)
 	res.Columns = columnsOf(schema)
+	res.Command = sqlserver.CommandOf(schema)
 	return nil
 }
 
@@ -63,7 +67,7 @@ func (res *result) Send(rows arrow.RecordBatch) error {
 }
 
 // runStatement runs the statement in the body with the caller's rights, until it is done or the caller hangs up.
-func (r *request) runStatement(out sqlserver.Output) error {
+func (r *request) runStatement(ctx context.Context, out sqlserver.Output) error {
 	var body struct {
 		Statement string `json:"statement"`
 	}
@@ -75,7 +79,7 @@ func (r *request) runStatement(out sqlserver.Output) error {
 	}
 	// Nothing is written for as long as the statement takes to yield a row.
 	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Time{}) // a recorder has none
-	if err := r.node.SQL.Run(r.ctx, body.Statement, out); err != nil {
+	if err := r.node.SQL.Run(ctx, body.Statement, out); err != nil {
 		return explained(err, tableservice.Message(err))
 	}
 	return nil
@@ -83,16 +87,17 @@ func (r *request) runStatement(out sqlserver.Output) error {
 
 func (r *request) querySQL() (any, error) {
 	res := &result{Columns: []arrowtext.Column{}, Rows: [][]*string{}}
-	if err := r.runStatement(res); err != nil && !res.More {
+	if err := r.runStatement(sqlserver.WithWrites(r.ctx), res); err != nil && !res.More {
 		return nil, err
 	}
 	return res, nil
 }
 
+// downloadSQL runs a statement a second time, so it does not write.
 func (r *request) downloadSQL() (any, error) {
 	d, err := r.newDownload("result")
 	if err != nil {
 		return nil, err
 	}
-	return nil, d.finish(r.runStatement(d))
+	return nil, d.finish(r.runStatement(r.ctx, d))
 }

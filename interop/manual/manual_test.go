@@ -80,6 +80,9 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		log.Fatal(err)
 	}
+	if err := os.Setenv("XDG_DATA_HOME", dir); err != nil { // where `tidemark sql install` writes
+		log.Fatal(err)
+	}
 	code := m.Run()
 	_ = os.RemoveAll(dir)
 	os.Exit(code)
@@ -120,8 +123,8 @@ type reader struct {
 	functions string
 }
 
-// newReader takes the name of a Python environment.
-func newReader(t *testing.T, environment string) *reader {
+// newReader takes the name of a Python environment, which the server's SQL workers use too, and further flags of the server.
+func newReader(t *testing.T, environment string, flags ...string) *reader {
 	install, err := server.Installed()
 	require.NoError(t, err)
 	pythonBin := install.Path(environment, "bin")
@@ -129,7 +132,7 @@ func newReader(t *testing.T, environment string) *reader {
 	data := filepath.Join(dir, "tidemark-data")
 	require.NoError(t, os.Mkdir(data, 0o755))
 	s, err := server.NewTidemark(server.TidemarkOptions{
-		Dir: data, Binary: binary, Args: []string{"--sql-python", filepath.Join(pythonBin, "python")},
+		Dir: data, Binary: binary, Args: append([]string{"--sql-python", filepath.Join(pythonBin, "python")}, flags...),
 	})
 	require.NoError(t, err)
 	require.NoError(t, s.Start(t.Context()))

@@ -24,7 +24,8 @@ psql postgres://reader@127.0.0.1:5433/crm -c 'create table customers (id int pri
 
 func TestTheREADMERunsFromTopToBottom(t *testing.T) {
 	t.Parallel()
-	r := newReader(t, "venv-lake")
+	r := newReader(t, "venv-lake", "--sql-python", "python3") // the default, as the reader has it
+	r.env = append(r.env, "PIP_COMPILE=false")                // which takes most of the installation's time
 	r.providePostgres()
 	r.do(docsteps.Step{Kind: docsteps.Setup, Code: sourceDatabase})
 	require.NoError(t, os.Mkdir(filepath.Join(r.dir, "bin"), 0o755))
@@ -51,7 +52,8 @@ func TestTheREADMERunsFromTopToBottom(t *testing.T) {
 
 	require.Equal(t, []string{"make demo", "make test", "bin/tidemark serve &"}, skipped, "the reader has a server already")
 	for what, pattern := range map[string]string{
-		"the query of the ingested record": `(?m)^ *1 +Bergen +12\.5$`,
+		"the installation":                 `(?m)^installed duckdb==`,
+		"the query of the ingested record": `(?m)^Bergen +12\.5$`,
 		"the query from Python":            `│ Bergen +│ +12\.5 │`,
 		"the read through Iceberg":         `\[\{'id': 1, 'city': 'Bergen', 'total': 12\.5\}\]`,
 		"the count of captured rows":       `(?m)^count\n *321$`,
@@ -60,5 +62,8 @@ func TestTheREADMERunsFromTopToBottom(t *testing.T) {
 	} {
 		require.Regexp(t, pattern, printed.String(), what)
 	}
+	out, err := r.execute(docsteps.Step{Kind: docsteps.Shell, Code: `tidemark sql "delete from crm.customers where id = 1"`})
+	require.Error(t, err)
+	require.Contains(t, out, `capture "crm" keeps table "crm.customers" equal to its source`)
 	r.do(docsteps.Step{Kind: docsteps.Python, Code: `import pyarrow.parquet as pq; assert pq.read_table("trips.parquet")["fare"].to_pylist() == [12.5, 8]`})
 }

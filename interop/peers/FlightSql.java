@@ -100,11 +100,23 @@ public class FlightSql {
             }
         }
         equal(Set.of(), broken);
-        equal(true, catalog.isReadOnly());
+        equal(false, catalog.isReadOnly());
         equal(true, catalog.supportsGroupBy() && catalog.supportsFullOuterJoins() && catalog.supportsUnionAll());
         equal(false, catalog.supportsConvert(Types.INTEGER, Types.VARCHAR));
         equal(true, catalog.supportsTransactionIsolationLevel(Connection.TRANSACTION_NONE));
         equal(false, catalog.supportsTransactionIsolationLevel(Connection.TRANSACTION_SERIALIZABLE));
+    }
+
+    static void writes(Connection connection, Statement statement) throws SQLException {
+        equal(3, statement.executeUpdate("create table copied as select id, name, price from shop.kinds"));
+        try (PreparedStatement insert = connection.prepareStatement("insert into copied values (?, ?, ?)")) {
+            insert.setLong(1, 4);
+            insert.setString(2, "d");
+            insert.setBigDecimal(3, new BigDecimal("2.25"));
+            equal(1, insert.executeUpdate());
+        }
+        equal(2, statement.executeUpdate("delete from copied where id < 3"));
+        equal(Arrays.asList(null, "2.25"), column(statement.executeQuery("select price from copied order by id"), "price"));
     }
 
     public static void main(String[] args) throws SQLException, IllegalAccessException {
@@ -114,12 +126,7 @@ public class FlightSql {
             wholeSql(connection);
             catalog(connection.getMetaData());
             properties(connection.getMetaData());
-            try {
-                statement.executeUpdate("delete from shop.kinds");
-                throw new AssertionError("an update ran");
-            } catch (SQLException refusal) {
-                equal(true, refusal.getMessage().matches("(?s).*(db.write|pip install).*"));
-            }
+            writes(connection, statement);
         }
     }
 }

@@ -68,6 +68,8 @@ def through_psycopg(text: str, parameters: list[pa.Scalar], binary: bool) -> tup
     numbers = count(1)
     text = re.sub(r"\?", lambda _: f"${next(numbers)}", text)
     cursor = connection().execute(text.encode(), [value.as_py() for value in parameters] or None, binary=binary)
+    if cursor.description is None:  # it has written
+        return [[str(cursor.rowcount)]], 1
     return [list(map(_for_duckdb, row)) for row in cursor], len(cursor.description or [])
 
 

@@ -61,6 +61,32 @@ for node, login in zip(NODES, logins, strict=True):
                 cursor.execute(text)
                 cursor.fetchall()
 
+# Each statement that writes needs the rights of what it does, also for buckets on other nodes.
+subprocess.run([BINARY, "acl", "allow", "alice", "read,write,create", "--table", "mine"], check=True)
+subprocess.run([BINARY, "acl", "allow", "alice", "write", "--table", "open_keyed"], check=True)
+with connect(NODES[0], logins[0]) as connection, connection.cursor() as cursor:
+    for text, count in (
+        ("create table mine as from open_log", 100),
+        ("delete from open_keyed where n < 50", 50),
+        ("insert into open_keyed from mine", 100),
+    ):
+        cursor.execute(text)
+        assert cursor.fetchall() == [(count,)], text
+    for text in (
+        "create table other as select 1 as n",
+        "insert into open_log values (1)",
+        "insert into mine from listed",
+        "delete from open_lake where n = 1",
+        "delete from mine where n = 1",  # a rebuild needs Alter
+    ):
+        with check.assertRaisesRegex(adbc.Error, "not authorized"):
+            cursor.execute(text)
+with connect(NODES[1], certificate(ADMIN_CERT)) as connection, connection.cursor() as cursor:
+    cursor.execute("delete from mine where n >= 10")
+    assert cursor.fetchall() == [(90,)]
+    cursor.execute("select count(*), sum(n) from mine")
+    assert cursor.fetchall() == [(10, 45)]
+
 # A right that is taken away ends a result that is being sent, and holds for the next statement of a warm worker.
 with connect(NODES[0], logins[0]) as connection, connection.cursor() as cursor:
     cursor.execute("select n, range from open_log, range(1000000000000)")

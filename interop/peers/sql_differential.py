@@ -2,6 +2,7 @@
 
 Of COUNT statements, all go to db.sql, and each EVERYth to the other PATHs: adbc, command, console, and those of
 postgres_paths.py: psycopg, psycopg-binary and pgjdbc.
+Then a few statements write, each through one path.
 TIDEMARK_FLIGHT names the server, and CONSOLE is the address of its HTTP listener.
 """
 
@@ -17,6 +18,7 @@ import urllib.request
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 import duckdb
@@ -181,7 +183,10 @@ class Generator:
         self.query = Query()
         self.has_parameters = self.r.random() < 0.15
         self.spellings = []
-        parts = "".join(word + self.gap() for word in self.words()).split("\0")
+        return self.finish("".join(word + self.gap() for word in self.words()))
+
+    def finish(self, marked: str) -> Query:
+        parts = marked.split("\0")
         texts = ["".join(self.spellings[int(p)][side] if at % 2 else p for at, p in enumerate(parts)) for side in (0, 1)]
         self.query.text, self.query.plain = texts
         return self.query
@@ -246,6 +251,48 @@ def as_text(reference: duckdb.DuckDBPyConnection, rows: pa.Table, types: list[An
     return Counter(reference.from_arrow(pa.table(columns)).project(", ".join(values)).fetchall())
 
 
+def compare_writes(generator: Generator, db: tidemark.Database, paths: dict[str, Callable[[Query], Any]], count: int) -> list[str]:
+    """Copies a table, deletes by a random condition and inserts the rows again, each time through the next path."""
+    reference = generator.reference
+    failures = []
+    deleted = 0
+    for number in range(count):
+        path = list(paths)[number % len(paths)]
+        source = generator.r.choice(["log_current", "keyed_current"])
+        name = f"copy_{number}"
+        generator.has_parameters = False
+        generator.query = Query()
+        where = generator.finish(generator.condition(source))
+        try:
+            reference.execute(f"select count(*) from {source} where {where.plain}").fetchall()
+        except duckdb.Error:
+            continue
+        reference.execute(f"create table {name} as from {source} limit 0")
+        db.create_table(name, db.table(source).schema, **({"primary_key": "id"} if "keyed" in source else {}))
+        for template in (
+            f"insert into {name} from {source}",
+            f"delete from {name} where @",
+            f"create table {name}_rest as from {name}",
+        ):
+            text = template.replace("@", where.text + "\n")
+            try:
+                rows = int(paths[path](Query(text))[0][0].as_py())
+            except Exception as error:  # noqa: BLE001 - each path has its own classes
+                is_allowed = (where.may_be_refused and REFUSAL in str(error)) or "DELETE on a log table" in str(error)
+                failures += [] if is_allowed else [f"{path}: {text!r}\n  {str(error)[:300]}"]
+                continue
+            ((want,),) = reference.execute(template.replace("@", where.plain + "\n")).fetchall()
+            deleted += rows if text.startswith("delete") else 0
+            failures += [] if rows == want else [f"{path}: {text!r} counts {rows} rows, not {want}"]
+        for table in name, f"{name}_rest":
+            kept = reference.table(table)
+            want = as_text(reference, kept.to_arrow_table(), kept.types)
+            if as_text(reference, db.sql(f"from {table}").to_arrow_table(), kept.types) != want:
+                failures.append(f"{path}: {table} has other rows after {where.text!r}")
+    assert deleted or failures, "no statement deleted a row"
+    return failures
+
+
 def main(seed: str, count: int, every: int, console: str, others: list[str]) -> None:
     r = random.Random(seed)
     db, reference = tidemark.connect(progress=False), duckdb.connect()
@@ -286,6 +333,8 @@ def main(seed: str, count: int, every: int, console: str, others: list[str]) -> 
         seen["refused"] += "refused" in outcomes.values()
         if set(outcomes.values()) not in ({"same"}, {"refused"}):
             failures.append(f"{number}: {query.text!r} {[str(value.type) for value in query.parameters]}\n  {outcomes}")
+    writers = {path: paths.get(path) or partial(through_postgres, path) for path in ["db.sql", *others] if path != "pgjdbc"}
+    failures += compare_writes(generator, db, writers, max(count // 25, len(writers)))
     print(f"DuckDB {duckdb.__version__}, seed {seed}: {dict(seen)}")
     assert not failures, f"{len(failures)} statements differ:\n" + "\n".join(failures[:30])
     assert seen["with rows"] > count // 2 and seen["refused"] < count // 5 and all(seen[path] for path in others)

@@ -68,9 +68,9 @@ class FlightSQLTest(unittest.TestCase):
                 self.query("select id from {t} where id = ?", *wrong)
 
     def test_mistakes_and_changes_are_refused_with_advice(self) -> None:
-        with self.assertRaisesRegex(adbc.ProgrammingError, "db.write|pip install"):
+        with self.assertRaisesRegex(adbc.ProgrammingError, "must be a query"):
             self.query("drop table {t}")
-        with self.assertRaisesRegex(adbc.ProgrammingError, "db.write"):
+        with self.assertRaisesRegex(adbc.ProgrammingError, "sent as an update"):
             self.cursor.executemany(f"select id from {self.name} where id = ?", [(1,), (2,)])
         with self.assertRaisesRegex(adbc.ProgrammingError, '"price"'):
             self.query("select * from {t} where prize = 1")

@@ -107,6 +107,34 @@ class WorkerTest(unittest.TestCase):
             with self.subTest(wrong), self.assertRaisesRegex(adbc.ProgrammingError, "has 1 parameters"):
                 self.rows("select max(id) from rides where id = ?", *wrong)
 
+    def test_a_parameter_may_decide_which_function_is_called(self) -> None:
+        day = dt.datetime(2026, 1, 3, tzinfo=dt.UTC)
+        text = "select id from rides where paid > ? - interval 1 day and id > ?"
+        self.assertEqual(self.cursor.adbc_prepare(text).types, [pa.timestamp("us"), pa.int64()])
+        self.assertEqual(self.rows(text, day, 0), [(3,)])
+        self.assertEqual(self.rows("select year(?), year(?), day(date_trunc('month', ?))", day, day, day), [(2026, 2026, 1)])
+
+    def test_a_write_runs_once_whether_or_not_its_result_is_fetched(self) -> None:
+        self.cursor.execute("create table copies as select id, fare from rides")
+        self.assertEqual(self.cursor.adbc_prepare("insert into copies values (?, ?)").types, [pa.int64(), pa.decimal128(9, 2)])
+        self.assertEqual(self.cursor.adbc_execute_schema("insert into copies values (9, 9)").names, [])
+        self.assertEqual(self.rows("insert into copies values (?, ?)", 4, 0.25), [(1,)])
+        self.cursor.executemany("insert into copies (id) values (?)", [(5,), (6,)])
+        self.assertEqual(self.cursor.rowcount, 2)
+        with self.assertRaisesRegex(adbc.ProgrammingError, "first 1 rows of parameters.*No row was stored"):
+            self.cursor.executemany("insert into copies values (7, ?)", [(1.0,), (0.001,)])
+        self.assertEqual(self.rows("delete from copies where fare > ?", 1), [(3,)])
+        self.assertEqual(command("sql", "insert into copies (id) values (8)", "--format", "csv").stdout, "count\n1\n")
+        for text, reason in {
+            "insert into copies values (9, 9); select 1": "must be the last",
+            "begin; insert into copies values (9, 9)": "rolled back",
+            "insert into absent values (9)": "does not exist",
+            "create table failed as select if(range < 500000, range, error('late')) from range(600000)": "was not created",
+        }.items():
+            self.assertIn(reason, command("sql", text).stderr)
+        self.assertEqual(self.rows("select id from copies order by id"), [(id,) for id in range(4, 9)])
+        self.assertEqual([name for name in self.db.tables() if name.startswith("failed")], [])
+
     def test_parameters_come_back_whole(self) -> None:
         for values in (
             pa.array([1001], pa.timestamp("ns")),
@@ -154,7 +182,7 @@ class WorkerTest(unittest.TestCase):
         self.assertIn(("rides",), self.rows("select table_name from information_schema.tables"))
         with self.assertRaisesRegex(adbc.Error, "NOT_FOUND.*name v does not exist"):
             self.rows("from v")
-        for text in ("set TimeZone = 'UTC'", "delete from rides", ";"):
+        for text in ("set TimeZone = 'UTC'", "update rides set fare = 0", ";"):
             with self.subTest(text), self.assertRaisesRegex(adbc.ProgrammingError, "must be a query"):
                 self.rows(text)
 

@@ -28,9 +28,21 @@ class ExactSQLTest(ServerTest):
             "wall between '2026-01-01' and '2026-01-01 08:59:59.9999'": "TIMESTAMP before",
             "day not in ('2025-01-01', '2026-01-01 10:00')": "time of day",
             "n = '1.5'": "without quotes",
+            "(n) = ($$1.5$$)": "without quotes",
+            "n is not distinct from e'1.5'": "without quotes",
+            "n in (1 + 1, '1.5')": "without quotes",
         }.items():
             with self.subTest(condition), self.assertRaisesRegex(tidemark.InvalidError, advice):
                 self.rows(f"from TABLE where {condition}")
+        for statement in (
+            "create view v as from default.TABLE where n = '1.5'",
+            "set variable x = (select max(n) from TABLE where n = '1.5')",
+            "pivot (from TABLE where n = '1.5') on day",
+            "from (pivot TABLE on day) where n = '1.5'",
+            "explain select 'é',\u00a0n from\u00a0TABLE where n = '1.5'",
+        ):
+            with self.subTest(statement), self.assertRaisesRegex(tidemark.InvalidError, "without quotes"):
+                self.rows(statement)
         self.db.sql("set timezone = 'UTC'")
         for condition in (
             "zoned = '2026-01-01 11:00+02'",
@@ -39,6 +51,7 @@ class ExactSQLTest(ServerTest):
             "wall = '2026-01-01 11:00+02'::timestamptz",
             "day between '2026-01-01 00:00:00' and '2026-01-01 23:59:59'",
             "0.75 * n = '1.5'",
+            "n in (select 2 from (select 1.5 n) where n = '1.5')",
         ):
             self.assertEqual(self.rows(f"select n from TABLE where {condition}"), [(2,)], condition)
 

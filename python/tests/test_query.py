@@ -100,9 +100,9 @@ class QueryTest(ServerTest):
 
     def test_sql_does_not_pretend_to_store(self) -> None:
         with self.assertRaisesRegex(tidemark.InvalidError, "db.write"):
-            self.db.sql(f"create table copy as from {self.name}")
+            self.db.sql("create table copy (n int)")
         with self.assertRaises(duckdb.Error):
-            self.db.sql(f"delete from {self.name}")
+            self.db.sql(f"truncate {self.name}")
 
     def test_polars_reads_lazily(self) -> None:
         with requests() as seen:

@@ -26,6 +26,9 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 	if tagged.Op == protocol.OpCheckRows {
 		return s.checkRows(ctx, stream, in, first)
 	}
+	if tagged.Op == opSQLWrite {
+		return s.putSQLWrite(ctx, stream, in, first)
+	}
 	command, err := parsePut(first.FlightDescriptor)
 	if err != nil {
 		return err

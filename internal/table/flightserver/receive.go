@@ -27,6 +27,8 @@ const firstMessageTimeout = 20 * time.Second
 // moreTimeout is about how long a message takes that the client has already sent.
 const moreTimeout = 10 * time.Millisecond
 
+var errNoSchema = invalid("the client sent no schema")
+
 var errNoMemory = status.Error(codes.ResourceExhausted, "no memory is free to decompress the batch; send smaller batches")
 
 // inbox receives a client's messages in a goroutine, so that waiting for one can be interrupted. The goroutine reads only
@@ -133,7 +135,7 @@ func (in *inbox) schema(ctx context.Context, data *flight.FlightData) (_ *arrow.
 	for len(data.DataHeader) == 0 {
 		m, err := in.next(ctx)
 		if errors.Is(err, io.EOF) {
-			return nil, invalid("the client sent no schema")
+			return nil, errNoSchema
 		} else if err != nil {
 			return nil, err
 		}

@@ -61,7 +61,7 @@ func (o sqlOutput) Send(rows arrow.RecordBatch) error {
 	return nil
 }
 
-// putSQL takes the parameters of a query, or the rows of a bulk ingest. cancel ends ctx.
+// putSQL takes the parameters of a query, an update, or the rows of a bulk ingest. cancel ends ctx.
 func (s *service) putSQL(ctx context.Context, cancel func(), stream flight.FlightService_DoPutServer, in *inbox, first *flight.FlightData) error {
 	var wrapped anypb.Any
 	if err := proto.Unmarshal(first.FlightDescriptor.Cmd, &wrapped); err != nil {
@@ -75,6 +75,10 @@ func (s *service) putSQL(ctx context.Context, cancel func(), stream flight.Fligh
 	switch command := command.(type) {
 	case *flightpb.CommandPreparedStatementQuery:
 		result, err = s.bindSQL(ctx, in, first, command)
+	case *flightpb.CommandStatementUpdate:
+		result, err = s.updateSQL(ctx, command)
+	case *flightpb.CommandPreparedStatementUpdate:
+		result, err = s.updatePreparedSQL(ctx, in, first, command)
 	case *flightpb.CommandStatementIngest:
 		result, err = s.ingestSQL(ctx, cancel, in, first, command)
 	default:

@@ -2,23 +2,33 @@ package sqlpool
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/units"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
+
+// ErrReadOnly refuses a statement that writes, before it has stored anything.
+var ErrReadOnly = tableservice.Errorf(tableservice.Precondition, flightrpc.ReadOnlyMessage)
 
 // StartError says that the interpreter cannot run a worker, and what to install.
 type StartError struct {
 	// Python is the interpreter that was tried.
 	Python string
 	Reason string
+
+	isChosen bool // by a setting, so that installing another does not help
 }
 
 func (e *StartError) Error() string {
-	return fmt.Sprintf("Other SQL needs Python 3.11 or later with DuckDB on the server, but %s %.300s. "+
-		"Run `%s -m pip install --upgrade duckdb pyarrow fsspec`, or name another Python with --sql-python", e.Python, e.Reason, e.Python)
+	advice := "Run `tidemark sql install` there, as the server's user"
+	if e.isChosen {
+		advice = fmt.Sprintf("Run `%s -m pip install --upgrade duckdb pyarrow fsspec`, or run `tidemark sql install` and leave out --sql-python", e.Python)
+	}
+	return fmt.Sprintf("Other SQL needs Python 3.11 or later with DuckDB on the server, but %s %.300s. %s", e.Python, e.Reason, advice)
 }
 
 func timeoutError(limit time.Duration) error {
@@ -53,7 +63,7 @@ func (f failure) err(tooLarge error) error {
 var outcomes = map[tableservice.Kind]string{tableservice.Canceled: "canceled", tableservice.TimedOut: "timeout", tableservice.Exhausted: "memory"}
 
 func outcomeOf(err error) string {
-	if err == nil {
+	if err == nil || errors.Is(err, ErrReadOnly) { // clients learn so that a statement writes
 		return "ok"
 	}
 	return cmp.Or(outcomes[tableservice.KindOf(err)], "error")

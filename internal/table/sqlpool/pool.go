@@ -28,6 +28,8 @@ const (
 	DefaultTimeout = 10 * time.Minute
 )
 
+const defaultPython = "python3"
+
 // MinMemory is the least with which a worker can run a statement, in bytes.
 const MinMemory = 256 << 20
 
@@ -36,7 +38,8 @@ const idleTime = 5 * time.Minute
 
 // Options configure [New]. Zero values take the defaults.
 type Options struct {
-	// Python is the interpreter's path, or its name in PATH. The default is python3.
+	// Python is the interpreter's path, or its name in PATH. The default is python3, which stands for that of
+	// `tidemark sql install` if there is one.
 	Python string
 	// Workers bounds the processes. Further statements wait.
 	Workers int
@@ -64,6 +67,8 @@ type Statement struct {
 // Description is what is known of a statement without running it.
 type Description struct {
 	Result *arrow.Schema
+	// Write is set in place of Result for a statement that writes; see [Pool.RunOrWrite].
+	Write []byte
 	// Parameters is nil if the statement has their values.
 	Parameters *arrow.Schema
 }
@@ -104,7 +109,7 @@ type Pool struct {
 
 // New returns a pool without workers. Someone must serve [Pool.Listener].
 func New(o Options) *Pool {
-	o.Python = cmp.Or(o.Python, "python3")
+	o.Python = cmp.Or(o.Python, defaultPython)
 	o.Workers = cmp.Or(o.Workers, DefaultWorkers)
 	o.Memory = cmp.Or(o.Memory, DefaultMemory)
 	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
@@ -133,9 +138,15 @@ func (p *Pool) Stats() Stats {
 }
 
 // Run sends the result of a statement to out, with the rights of the session in ctx. The worker is killed if ctx ends first, or
-// out fails, or out blocks for some seconds while other statements wait.
+// out fails, or out blocks for some seconds while other statements wait. A statement that writes is an [ErrReadOnly].
 func (p *Pool) Run(ctx context.Context, s Statement, out Output) error {
-	return p.use(ctx, func(w *worker, end func(error)) error { return w.run(s, yieldingOutput{p, out, end}) })
+	return p.RunOrWrite(ctx, s, out, nil)
+}
+
+// RunOrWrite is [Pool.Run] that also takes a statement that writes. A worker stores nothing: beginWrite gets its JSON document of what
+// is to be done, and out then gets the rows to do that with.
+func (p *Pool) RunOrWrite(ctx context.Context, s Statement, out Output, beginWrite func(write []byte) error) error {
+	return p.use(ctx, func(w *worker, end func(error)) error { return w.run(s, yieldingOutput{p, out, end}, beginWrite) })
 }
 
 // Describe returns the schemas of a statement, with the rights of the session in ctx.

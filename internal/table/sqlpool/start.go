@@ -17,10 +17,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/table/sqlenv"
 	"github.com/tidemark-io/tidemark/python"
 )
-
-const oldestMinorVersion = 11
 
 // bootstrap runs the module that confines the process, which arrives with the settings.
 const bootstrap = `import json, sys; s = json.loads(sys.stdin.buffer.readline()); exec(s["sources"]["_worker_start.py"]); main(s)  # tidemark SQL worker`
@@ -66,29 +65,41 @@ func sources() (map[string]string, error) {
 	return all, nil
 }
 
+// python returns the interpreter for the next worker.
+func (p *Pool) python() string {
+	if p.o.Python == defaultPython {
+		return cmp.Or(sqlenv.Installed(), defaultPython)
+	}
+	return p.o.Python
+}
+
+func (p *Pool) startError(python, reason string) error {
+	return &StartError{Python: python, Reason: reason, isChosen: p.o.Python != defaultPython}
+}
+
 // probe asks an interpreter where it and its packages are. Only this process, which sees no statement, has the server's
 // environment: version managers and a user's own packages need it. Nothing is cached, so installing needs no restart.
-func probe(ctx context.Context, name, script string) (found interpreter, _ error) {
+func (p *Pool) probe(ctx context.Context, name, script string) (found interpreter, _ error) {
 	var stderr lastLine
 	command := exec.CommandContext(ctx, name, "-c", script)
 	command.Stderr = &stderr
 	command.WaitDelay = time.Second
 	out, err := command.Output()
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return found, &StartError{name, "is not installed"}
+		return found, p.startError(name, "is not installed")
 	}
 	if err != nil {
-		return found, &StartError{name, "failed: " + cmp.Or(stderr.String(), err.Error())}
+		return found, p.startError(name, "failed: "+cmp.Or(stderr.String(), err.Error()))
 	}
 	out = bytes.TrimSpace(out)
 	if json.Unmarshal(out[bytes.LastIndexByte(out, '\n')+1:], &found) != nil {
-		return found, &StartError{name, "is not Python"}
+		return found, p.startError(name, "is not Python")
 	}
-	if found.Minor < oldestMinorVersion {
-		return found, &StartError{name, fmt.Sprintf("is Python 3.%d", found.Minor)}
+	if found.Minor < sqlenv.OldestMinorVersion {
+		return found, p.startError(name, fmt.Sprintf("is Python 3.%d", found.Minor))
 	}
 	if len(found.Missing) > 0 {
-		return found, &StartError{name, "lacks " + strings.Join(found.Missing, " and ")}
+		return found, p.startError(name, "lacks "+strings.Join(found.Missing, " and "))
 	}
 	return found, nil
 }
@@ -99,7 +110,8 @@ func (p *Pool) start(ctx context.Context, user string) (*worker, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := probe(ctx, p.o.Python, modules["_worker_probe.py"])
+	name := p.python()
+	found, err := p.probe(ctx, name, modules["_worker_probe.py"])
 	if err != nil {
 		return nil, err
 	}
@@ -119,14 +131,14 @@ func (p *Pool) start(ctx context.Context, user string) (*worker, error) {
 	defer func() { _ = socket.Close() }() // admit may have closed it
 	w, err := p.launch(found.Executable, user)
 	if err != nil {
-		return nil, &StartError{p.o.Python, "failed: " + err.Error()}
+		return nil, p.startError(name, "failed: "+err.Error())
 	}
 	defer context.AfterFunc(ctx, w.stop)()
 	p.running.Go(func() { p.listener.admit(socket, w) })
 	confined, err := w.greet(settings{Sources: modules, Packages: found.Packages, Socket: address, Memory: p.o.Memory})
 	if err != nil {
 		w.kill()
-		return nil, &StartError{p.o.Python, "failed: " + cmp.Or(w.stderr.String(), err.Error())}
+		return nil, p.startError(name, "failed: "+cmp.Or(w.stderr.String(), err.Error()))
 	}
 	if err := lowerPriority(w.pid); err != nil {
 		p.o.Log.Warn("cannot lower the priority of a SQL worker", "error", err)

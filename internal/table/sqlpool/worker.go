@@ -21,6 +21,7 @@ const (
 	replySchema     = 'S' // an encapsulated Arrow message, as are the next two
 	replyParameters = 'P'
 	replyBatch      = 'B'
+	replyWrite      = 'W' // what a statement does with its rows, as JSON; it comes first, and alone unless the request may write
 	replyError      = 'E' // a failure as JSON
 	replyDone       = 'D'
 )
@@ -31,6 +32,7 @@ const maxReplyBytes = 64 << 20
 type request struct {
 	Statement
 	Describe bool `json:"describe,omitempty"`
+	MayWrite bool `json:"may_write,omitempty"`
 }
 
 // worker is a child process. It runs a user's statements, so its replies are checked like those of a client.
@@ -72,9 +74,21 @@ func (w *worker) greet(s settings) (confined sandbox, _ error) {
 	return confined, json.Unmarshal(payload, &confined)
 }
 
-func (w *worker) run(s Statement, out Output) error {
+// run sends a result to out. Without beginWrite, a statement that writes is not run.
+func (w *worker) run(s Statement, out Output, beginWrite func(write []byte) error) error {
 	var decoder *arrowbatch.StreamDecoder
-	err := w.exchange(request{Statement: s}, func(kind byte, payload []byte) error {
+	writes := false
+	err := w.exchange(request{Statement: s, MayWrite: beginWrite != nil}, func(kind byte, payload []byte) error {
+		if kind == replyWrite && !writes && decoder == nil {
+			writes = true
+			if beginWrite == nil {
+				return nil
+			}
+			return beginWrite(payload)
+		}
+		if writes && beginWrite == nil {
+			return unexpected(kind)
+		}
 		metadata, body, err := arrowbatch.Decapsulate(payload)
 		if err != nil {
 			return err
@@ -98,6 +112,9 @@ func (w *worker) run(s Statement, out Output) error {
 		}
 		return out.Send(rows)
 	})
+	if err == nil && writes && beginWrite == nil {
+		return ErrReadOnly
+	}
 	if err == nil && decoder == nil {
 		return unexpected(replyDone)
 	}
@@ -109,6 +126,8 @@ func (w *worker) describe(s Statement) (d Description, _ error) {
 		switch kind {
 		case replySchema:
 			d.Result, err = arrowbatch.DecodeSchema(payload)
+		case replyWrite:
+			d.Write = payload
 		case replyParameters:
 			d.Parameters, err = arrowbatch.DecodeSchema(payload)
 		default:
@@ -116,7 +135,7 @@ func (w *worker) describe(s Statement) (d Description, _ error) {
 		}
 		return err
 	})
-	if err == nil && (d.Result == nil || (d.Parameters == nil && s.Parameters == nil)) {
+	if err == nil && ((d.Result == nil && d.Write == nil) || (d.Parameters == nil && s.Parameters == nil)) {
 		return d, unexpected(replyDone)
 	}
 	return d, err

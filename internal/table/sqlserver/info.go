@@ -29,6 +29,7 @@ const (
 
 // withoutWorkers has what differs if the server only selects, filters and counts.
 var withoutWorkers = map[flightsql.SqlInfo]any{
+	flightsql.SqlInfoFlightSqlServerReadOnly:       true, // tools take it to be about statements; bulk ingest has its own entry
 	flightsql.SqlInfoNumericFunctions:              []string{},
 	flightsql.SqlInfoStringFunctions:               []string{},
 	flightsql.SqlInfoSystemFunctions:               []string{},
@@ -53,7 +54,7 @@ func bitmask[E ~int32](values ...E) (mask int32) {
 	return mask
 }
 
-// sqlInfo describes the dialect: DuckDB's, for queries only. JDBC's DatabaseMetaData throws on an entry that is missing.
+// sqlInfo describes the dialect: DuckDB's. JDBC's DatabaseMetaData throws on an entry that is missing.
 func sqlInfo(version string, hasWorkers bool) map[flightsql.SqlInfo]any {
 	info := map[flightsql.SqlInfo]any{
 		flightsql.SqlInfoFlightSqlServerName:         "Tidemark",
@@ -98,7 +99,6 @@ func sqlInfo(version string, hasWorkers bool) map[flightsql.SqlInfo]any {
 			flightpb.SqlSupportedResultSetConcurrency_SQL_RESULT_SET_CONCURRENCY_READ_ONLY),
 	}
 	for _, yes := range []flightsql.SqlInfo{
-		flightsql.SqlInfoFlightSqlServerReadOnly, // tools take it to be about statements; bulk ingest has its own entry
 		flightsql.SqlInfoFlightSqlServerSql, flightsql.SqlInfoFlightSqlServerBulkIngestion, flightsql.SqlInfoCatalogAtStart,
 		flightsql.SqlInfoSupportsColumnAliasing, flightsql.SqlInfoSupportsTableCorrelationNames, flightsql.SqlInfoNullPlusNullIsNull,
 		flightsql.SqlInfoSupportsLikeEscapeClause, flightsql.SqlInfoSupportsNonNullableColumns, flightsql.SqlInfoCorrelatedSubqueriesSupported,
@@ -107,7 +107,7 @@ func sqlInfo(version string, hasWorkers bool) map[flightsql.SqlInfo]any {
 		info[yes] = true
 	}
 	for _, no := range []flightsql.SqlInfo{
-		flightsql.SqlInfoFlightSqlServerSubstrait, flightsql.SqlInfoFlightSqlServerCancel,
+		flightsql.SqlInfoFlightSqlServerReadOnly, flightsql.SqlInfoFlightSqlServerSubstrait, flightsql.SqlInfoFlightSqlServerCancel,
 		flightsql.SqlInfoFlightSqlServerIngestTransactionsSupported, flightsql.SqlInfoDDLCatalog, flightsql.SqlInfoDDLSchema,
 		flightsql.SqlInfoDDLTable, flightsql.SqlInfoAllTablesAreASelectable, flightsql.SqlInfoTransactionsSupported,
 		flightsql.SqlInfoBatchUpdatesSupported, flightsql.SqlInfoSavePointsSupported, flightsql.SqlInfoNamedParametersSupported,

@@ -20,7 +20,7 @@ func (s *Server) OpenIngest(
 	case command.Temporary:
 		return nil, invalid("there are no temporary tables")
 	case len(command.TransactionId) > 0:
-		return nil, errTransaction
+		return nil, ErrTransaction
 	case len(command.Options) > 0:
 		return nil, invalid("bulk ingest takes no options; create the table first, and append to it")
 	case !isOurs(command.Catalog):

@@ -22,10 +22,16 @@ func (s *Server) Query(ctx context.Context, ticket []byte, out Output) error {
 	if err != nil {
 		return err
 	}
+	if h.Written != nil {
+		return h.Written.send(out)
+	}
+	if h.MayWrite {
+		ctx = WithWrites(ctx)
+	}
 	return s.run(ctx, h, out)
 }
 
-// Run answers a statement for the session of ctx. It ends when ctx does, or with the first error of out.
+// Run answers a statement for the session of ctx. It ends when ctx does, or with the first error of out. See [WithWrites].
 func (s *Server) Run(ctx context.Context, query string, out Output) error {
 	return s.run(ctx, handle{Query: query}, out)
 }

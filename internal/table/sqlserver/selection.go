@@ -131,19 +131,12 @@ func (s *Selection) Bind(values arrow.RecordBatch) func(context.Context, Output)
 
 // RunInWorker is [Server.Run] for a statement that only a worker may answer.
 func (s *Server) RunInWorker(ctx context.Context, st sqlpool.Statement, out Output) error {
-	err := errWorkersOff
-	if s.workers != nil {
-		err = s.workers.Run(ctx, st, out)
-	}
-	return s.explainNoWorker(ctx, st.Query, err)
+	return s.explainNoWorker(ctx, st.Query, s.runStatement(ctx, st, out, out))
 }
 
 // DescribeInWorker returns the schemas of a statement that only a worker may answer.
-func (s *Server) DescribeInWorker(ctx context.Context, st sqlpool.Statement) (d sqlpool.Description, _ error) {
-	err := errWorkersOff
-	if s.workers != nil {
-		d, err = s.workers.Describe(ctx, st)
-	}
+func (s *Server) DescribeInWorker(ctx context.Context, st sqlpool.Statement) (sqlpool.Description, error) {
+	d, err := s.describeStatement(ctx, st)
 	return d, s.explainNoWorker(ctx, st.Query, err)
 }
 

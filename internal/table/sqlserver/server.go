@@ -14,7 +14,9 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/arrow/sqlquery"
+	"github.com/tidemark-io/tidemark/internal/security/quota"
 	"github.com/tidemark-io/tidemark/internal/table/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/table/sqlwrite"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 
@@ -25,7 +27,9 @@ import (
 type Server struct {
 	flightsql.BaseServer
 	tables  *tableservice.Service
-	workers *sqlpool.Pool // nil if they are turned off
+	workers *sqlpool.Pool     // nil if they are turned off
+	writes  *sqlwrite.Service // likewise
+	quotas  *quota.Limiter
 	info    map[flightsql.SqlInfo]any
 }
 
@@ -55,10 +59,11 @@ func (*Server) CloseSession(context.Context, *flight.CloseSessionRequest) (*flig
 	return &flight.CloseSessionResult{Status: flight.CloseSessionResultClosed}, nil
 }
 
-// ErrUnsupported refuses updates and Substrait plans.
-var ErrUnsupported = invalid("Flight SQL runs only queries, each with one row of parameters, and bulk ingest; write rows with that, or with db.write")
+// ErrUnsupported refuses Substrait plans.
+var ErrUnsupported = invalid("Flight SQL runs only SQL text and bulk ingest")
 
-var errTransaction = invalid("there are no transactions; connect with autocommit")
+// ErrTransaction refuses a command that names a transaction.
+var ErrTransaction = invalid("there are no transactions; connect with autocommit")
 
 func invalid(format string, args ...any) error {
 	return tableservice.Errorf(tableservice.Invalid, format, args...)

@@ -30,6 +30,10 @@ type handle struct {
 	Bound string `json:"bound,omitempty"`
 	// Parameters has those values as an IPC stream, if the statement needs a worker with them.
 	Parameters []byte `json:"parameters,omitempty"`
+	// MayWrite is set by a client that makes its own ticket, and fetches it only once.
+	MayWrite bool `json:"may_write,omitempty"`
+	// Written replaces the other fields in the ticket of a statement that has written.
+	Written *written `json:"written,omitempty"`
 }
 
 func parseHandle(text []byte) (h handle, err error) {
@@ -153,6 +157,14 @@ func (s *Server) statementInfo(ctx context.Context, h handle, d descriptor) (*fl
 	if err != nil {
 		return nil, err
 	}
+	// A write runs now, because a driver may fetch its ticket twice or never.
+	if command := CommandOf(described.Result); command != "" {
+		rows, err := s.Execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters})
+		if err != nil {
+			return nil, err
+		}
+		h = handle{Written: &written{Command: command, Rows: rows}}
+	}
 	ticket, err := flightsql.CreateStatementQueryTicket(flightrpc.JSON(h))
 	if err != nil {
 		return nil, err
@@ -171,7 +183,7 @@ func (s *Server) statementSchema(ctx context.Context, h handle) (*flight.SchemaR
 // GetFlightInfoStatement implements [flightsql.Server].
 func (s *Server) GetFlightInfoStatement(ctx context.Context, request flightsql.StatementQuery, d descriptor) (*flight.FlightInfo, error) {
 	if len(request.GetTransactionId()) > 0 {
-		return nil, errTransaction
+		return nil, ErrTransaction
 	}
 	return s.statementInfo(ctx, handle{Query: request.GetQuery()}, d)
 }
@@ -199,12 +211,12 @@ func (s *Server) GetSchemaPreparedStatement(ctx context.Context, request flights
 	return s.statementSchema(ctx, h)
 }
 
-// CreatePreparedStatement always gives the result's schema, without which JDBC takes a statement for an update.
+// CreatePreparedStatement gives result columns only for a query: JDBC takes a statement without any for an update.
 func (s *Server) CreatePreparedStatement(
 	ctx context.Context, request flightsql.ActionCreatePreparedStatementRequest,
 ) (result flightsql.ActionCreatePreparedStatementResult, _ error) {
 	if len(request.GetTransactionId()) > 0 {
-		return result, errTransaction
+		return result, ErrTransaction
 	}
 	h := handle{Query: request.GetQuery()}
 	described, err := s.describe(ctx, h, false)
@@ -213,6 +225,9 @@ func (s *Server) CreatePreparedStatement(
 	}
 	result.Handle = flightrpc.JSON(h)
 	result.DatasetSchema = described.Result
+	if CommandOf(described.Result) != "" {
+		result.DatasetSchema = arrow.NewSchema(nil, nil)
+	}
 	result.ParameterSchema = parameterTypes(ctx, described.Parameters.Fields())
 	return result, nil
 }

@@ -44,22 +44,44 @@ func (n *needsWorker) refusal(err error) error {
 }
 
 func (s *Server) describeInWorker(ctx context.Context, h handle) (sqlpool.Description, error) {
+	d, err := s.describeStatement(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters})
+	if err == nil && d.Write == nil {
+		d.Result = clientTypes(ctx, d.Result)
+	}
+	return d, err
+}
+
+// describeStatement asks a worker, and gives a write the schema of its count.
+func (s *Server) describeStatement(ctx context.Context, statement sqlpool.Statement) (sqlpool.Description, error) {
 	if s.workers == nil {
 		return sqlpool.Description{}, errWorkersOff
 	}
-	d, err := s.workers.Describe(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters})
-	if err != nil {
+	d, err := s.workers.Describe(ctx, statement)
+	if err != nil || d.Write == nil {
 		return d, err
 	}
-	d.Result = clientTypes(ctx, d.Result)
-	return d, nil
+	request, err := parseWrite(d.Write)
+	d.Result = resultOfWrite(request.Command)
+	return d, err
 }
 
 func (s *Server) runInWorker(ctx context.Context, h handle, out Output) error {
+	return s.runStatement(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters}, &clientOutput{ctx: ctx, out: out}, out)
+}
+
+// runStatement has a worker send the rows of a query to result, or the count of a write to count.
+func (s *Server) runStatement(ctx context.Context, statement sqlpool.Statement, result, count Output) error {
 	if s.workers == nil {
 		return errWorkersOff
 	}
-	return s.workers.Run(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters}, &clientOutput{ctx: ctx, out: out})
+	if ctx.Value(writesKey{}) == nil {
+		return s.workers.Run(ctx, statement, result)
+	}
+	done, err := s.runOrWrite(ctx, statement, result)
+	if err != nil || done == nil {
+		return err
+	}
+	return done.send(count)
 }
 
 // clientOutput gives a worker's result the types of [clientTypes].

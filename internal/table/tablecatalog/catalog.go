@@ -187,7 +187,24 @@ func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema,
 	if err != nil {
 		return nil, err
 	}
-	database, _ := protocol.SplitName(name)
+	return c.create(ctx, command)
+}
+
+// CreateUnfinished creates a table without options that has the rights of the name owner, until a [Change] gives it that name.
+func (c *Catalog) CreateUnfinished(ctx context.Context, name, owner string, schema *arrow.Schema) (*Table, error) {
+	command, proposed, err := c.planCreate(name, schema, protocol.Options{})
+	if err != nil {
+		return nil, err
+	}
+	if err := c.CheckRebuilds(); err != nil {
+		return nil, err
+	}
+	command.Options = encodeOptions(proposed.Options, Lifecycle{Owner: owner})
+	return c.create(ctx, command)
+}
+
+func (c *Catalog) create(ctx context.Context, command meta.CreateTable) (*Table, error) {
+	database, _ := protocol.SplitName(command.Name)
 	if err := c.prepare(ctx); err != nil {
 		return nil, err
 	}

@@ -44,6 +44,7 @@ func (p Phase) IsSealed() bool { return p == Sealed || p == Retired }
 type Lifecycle struct {
 	Phase Phase `json:"phase,omitempty"`
 	// Owner is the name of the table that a staged or retired one belongs to. It is dropped with that one; see also [Catalog.RightsNames].
+	// An ordinary table has one while it is unfinished; see [Catalog.CreateUnfinished].
 	Owner string `json:"owner,omitempty"`
 	// Predecessors are the latest tables that this one has replaced, directly or not. The oldest is first.
 	Predecessors []protocol.Predecessor `json:"predecessors,omitempty"`

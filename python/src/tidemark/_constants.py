@@ -5,7 +5,6 @@ The server's filters take constants exactly, so such a statement would have two 
 
 import datetime as dt
 import re
-from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
@@ -13,9 +12,12 @@ from typing import Any
 import pyarrow as pa
 
 from ._errors import InvalidError
+from ._sqlparameters import by_name
 from ._sqltypes import is_duckdb_1
 from ._statement import Statement
+from ._syntax import Node, column_of, comparisons, text_of, type_keyword
 
+# The forms of values, as DuckDB reads them from text.
 _INSTANT = re.compile(
     r"(?P<day>\d{4}-\d\d?-\d\d?)(?:[ T](?P<clock>\d\d?:\d\d(?::\d\d)?)(?:\.(?P<fraction>\d+))?)?"
     r" ?(?:Z|UTC|(?P<sign>[-+])(?P<hours>\d\d)(?::?(?P<minutes>\d\d))?)?"
@@ -29,11 +31,8 @@ _KEYWORD_TYPES = {
     "timestamp": pa.timestamp("us"),
     "timestamptz": pa.timestamp("us", "UTC"),
 }
-# An operand beside one of these is only a part of what is compared.
-_BINDS_TIGHTER = {*"+-*/%|&^:.[(", "at", "collate"}
 # With these, cutting a constant to the column's unit selects the same rows.
 _SAME_WHEN_CUT = ("<=", ">")
-_MIRRORED = {"<": ">", ">": "<", "<=": ">=", ">=": "<="}
 
 
 @dataclass(frozen=True)
@@ -50,14 +49,31 @@ def check_constants(statement: Statement, schemas: list[pa.Schema], parameters: 
         types.setdefault(field.name.lower(), []).append(field.type)
         if pa.types.is_struct(field.type):
             fields += field.type.fields
-    for before, word in zip(statement.words, statement.words[1:], strict=False):
-        if before == "as":  # the name may stand for a value of any type
-            types.pop(word, None)
-    for column, operator, constant in _Comparisons(statement, parameters).find(types):
+    if not types:
+        return
+    for node in statement.nodes:
+        for alias in [node.get("alias", ""), *node.get("column_name_alias", ()), *node.get("aliases", ())]:
+            if "class" in node or alias != node.get("alias"):  # not that of a table
+                types.pop(alias.lower(), None)  # the name may stand for a value of any type
+    values = by_name(parameters)
+    for left, operator, right in (each for node in statement.nodes for each in comparisons(node)):
+        column = column_of(left)
+        constant = _constant_of(right, values)
+        if column is None or column not in types or constant is None:
+            continue
         changes = [_change(constant, kind, operator) for kind in types[column]]
         if all(changes):
             spelt = f"{constant.keyword} '{constant.text}'".lstrip()
             raise InvalidError(f"to compare {spelt} with the column {column}, DuckDB would {changes[0]}")
+
+
+def _constant_of(node: Node, parameters: dict[str, Any]) -> _Constant | None:
+    """Takes text in quotes, also after a type, and a parameter that is text."""
+    keyword = type_keyword(node) or ""
+    value: Any = text_of(node["child"] if keyword in _KEYWORD_TYPES else node)
+    if node.get("class") == "PARAMETER":
+        value = parameters.get(node["identifier"].lower())
+    return _Constant(value, keyword) if isinstance(value, str) else None
 
 
 def _change(constant: _Constant, column: pa.DataType, operator: str) -> str | None:
@@ -109,86 +125,3 @@ def _in_utc(instant: re.Match[str], offset: dt.timedelta) -> str:
     except (ValueError, OverflowError):
         return ""
     return f", as '{utc}{'.' + instant['fraction'] if instant['fraction'] else ''}'"
-
-
-class _Comparisons:
-    """Finds where a whole column is compared with text in quotes, or with a parameter that is text."""
-
-    def __init__(self, statement: Statement, parameters: Any) -> None:
-        self._tokens = statement.tokens
-        self._words = [*statement.words, "", "", ""]
-        self._parameters = parameters
-        marks = (at for at, token in enumerate(self._tokens) if token.text == "?" and not token.is_name)
-        self._numbers = {at: str(number) for number, at in enumerate(marks, 1)}
-
-    def find(self, columns: Mapping[str, Any]) -> Iterator[tuple[str, str, _Constant]]:
-        """Yields the name of a column in lower case, an operator and the constant on its right."""
-        words = self._words
-        for at in range(len(self._tokens)):
-            if words[at - 1] in _BINDS_TIGHTER - {"(", "["}:
-                continue
-            column, end = self._column(at)
-            if column in columns:
-                yield from ((column, operator, each) for operator, each in self._after_column(end) if each)
-            constant, end = self._constant(at)
-            if constant and words[at - 1] not in _KEYWORD_TYPES:
-                operator, end = self._operator(end)
-                column, end = self._column(end)
-                if operator and column in columns and words[end] not in _BINDS_TIGHTER:
-                    yield column, _MIRRORED.get(operator, operator), constant
-
-    def _after_column(self, at: int) -> Iterator[tuple[str, _Constant | None]]:
-        words = self._words
-        operator, end = self._operator(at)
-        if operator:
-            yield operator, self._constant(end)[0]
-            return
-        at += words[at] == "not"
-        if words[at] == "between":
-            low, end = self._constant(at + 1)
-            yield ">=", low
-            if words[end] == "and":
-                yield "<=", self._constant(end + 1)[0]
-        elif words[at : at + 2] == ["in", "("]:
-            end = at + 1
-            while end == at + 1 or words[end] == ",":
-                item, end = self._constant(end + 1)
-                yield "=", item
-
-    def _operator(self, at: int) -> tuple[str, int]:
-        end = at
-        while self._words[end] in ("=", "<", ">", "!"):
-            end += 1
-        return "".join(self._words[at:end]), end
-
-    def _column(self, at: int) -> tuple[str, int]:
-        """Returns the last part of a name, which is empty if there is none, and the index after it."""
-        while at < len(self._tokens) and self._tokens[at].is_name:
-            if self._words[at + 1] != ".":
-                return self._words[at], at + 1
-            at += 2
-        return "", at
-
-    def _constant(self, at: int) -> tuple[_Constant | None, int]:
-        """Returns None for any other operand. The index is that after the constant, or after one token."""
-        keyword = self._words[at] if self._words[at] in _KEYWORD_TYPES else ""
-        at += bool(keyword)
-        if at >= len(self._tokens) or self._tokens[at].is_name:
-            return None, at + 1
-        text = self._tokens[at].text
-        value = None
-        if text.startswith("'"):
-            value = text[1:-1]
-        elif text in ("?", "$"):
-            name = self._numbers.get(at, self._words[at + 1])
-            at += text == "$"
-            value = self._parameter(name)
-        is_whole = keyword or self._words[at + 1] not in _BINDS_TIGHTER
-        return (_Constant(value, keyword) if isinstance(value, str) and is_whole else None), at + 1
-
-    def _parameter(self, name: str) -> Any:
-        if isinstance(self._parameters, Mapping):
-            return self._parameters.get(name)
-        if isinstance(self._parameters, list) and name.isdigit() and 0 < int(name) <= len(self._parameters):
-            return self._parameters[int(name) - 1]
-        return None

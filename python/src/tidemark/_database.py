@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self
@@ -27,6 +28,7 @@ from ._progress import Progress, is_interactive
 from ._rebuild import Rebuild, RebuildCheck
 from ._scan import Source, names_of
 from ._sql import Engine
+from ._sqlwrite import store
 from ._table import Table
 from ._write import Writer, WriterPool
 
@@ -104,7 +106,7 @@ class Database:
     def __init__(self, connection: Connection, progress: bool) -> None:
         self._connection = connection
         self._progress = progress
-        self._engine = Engine(self._sql_tables, self._open, Lakes(connection))
+        self._engine = Engine(self._sql_tables, self._open, Lakes(connection), store=partial(store, connection))
         self._writers = WriterPool(connection)
 
     def close(self) -> None:
@@ -150,6 +152,7 @@ class Database:
 
         parameters is a sequence for ?, or a mapping for $name. Keyword arguments name local data frames or earlier
         results. Views, temporary tables and settings hold for later calls.
+        INSERT, DELETE and CREATE TABLE AS change the server's tables before the call returns, and give a count of rows.
         """
         return self._engine.query(query, parameters, frames)
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
-from ._connection import Description
+from ._connection import Description, Document
 from ._constants import check_constants
 from ._errors import InvalidError
 from ._lake import Lakes
@@ -20,8 +20,11 @@ from ._pushdown import quote_name, quote_text
 from ._scan import Source
 from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms, lists_tables, with_own_listings
 from ._sqlparameters import exact_parameters
+from ._sqlresult import Rows
 from ._sqlscan import register_handle, select_counted, select_plan, select_rows
+from ._sqltarget import CREATE, resolve, target_of
 from ._sqltypes import is_duckdb_1
+from ._sqlwrite import Write
 from ._statement import Statement, split
 from ._table import Table
 
@@ -29,6 +32,7 @@ if TYPE_CHECKING:
     import duckdb
 
 _CUT_ACCEPTED = """set variable "cut_nanoseconds" = 'true'::boolean"""  # as _settings_of writes it
+_TRANSACTION_WORDS = {"begin": True, "start": True, "commit": False, "end": False, "rollback": False, "abort": False}
 _MISSING_TABLE = re.compile(r"Table with name (.*?) does not exist")
 
 
@@ -50,8 +54,13 @@ class Engine:
         open_table: Callable[[str], tuple[Description, Source]],
         lakes: Lakes,
         can_warn: bool = True,
+        store: Callable[[Document, Rows], int] | None = None,
     ) -> None:
-        """Unless the user would see a warning, a value that DuckDB cannot hold is an error."""
+        """Unless the user would see a warning, a value that DuckDB cannot hold is an error.
+
+        store carries out a statement that writes, and returns the number of its rows.
+        """
+        self._store = store
         self._can_warn = can_warn
         self._lakes = lakes
         self._list_tables = list_tables
@@ -65,6 +74,7 @@ class Engine:
         self._definitions: dict[str, Statement] = {}  # of the user's views and macros, by their names in lower case
         self._frames: dict[str, Any] = {}  # that those name
         self._settings: list[str] = []  # statements
+        self._has_begun = False  # the user believes a transaction to be open
 
     def query(self, query: str, parameters: Any, frames: Mapping[str, Any]) -> "duckdb.DuckDBPyRelation":
         """Returns the result of the last statement, which gets the parameters."""
@@ -74,7 +84,51 @@ class Engine:
             self._run(statement, None, frames)
         return self._run(last, parameters, frames)
 
+    def find_write(self, statement: Statement, frames: Mapping[str, Any]) -> Write | None:
+        """Returns None unless a statement writes to a table of the server. It runs nothing."""
+        target = target_of(statement)
+        if target is None:
+            return None
+        with self._lock:
+            cursor = self._cursor()
+            for setting in self._settings:
+                cursor.execute(setting)
+            definitions = dict(self._definitions)
+        tables = self._list_tables(None)
+        cursor.extract_statements(in_duckdb_terms(statement, tables).text)  # which raises errors of syntax
+        search_path = cursor.sql("SELECT current_schemas(false)").fetchall()[0][0]
+        name, exists = resolve(target, list(map(_full, tables)), search_path)
+        if target.command != CREATE and not exists:
+            return None
+        if self._has_begun:
+            raise InvalidError("a statement that writes cannot be rolled back, so it is refused after BEGIN")
+        if target.path[-1].lower() in map(str.lower, frames):
+            raise InvalidError(f"{target.path[-1]} is both the table to write to and a keyword argument")
+        handles = [frame.name for frame in [*frames.values(), *self._frames.values()] if isinstance(frame, Table)]
+
+        def reads_table(query: str) -> bool:
+            named = _with_definitions(Statement(query), definitions)
+            return name in handles or any(each.computes_names() or _mentions(each.text, name.partition(".")[2]) for each in named)
+
+        return Write(target, name, None if target.command == CREATE else self._open_table(name)[0], reads_table)
+
+    def attach(self, statement: Statement) -> None:
+        """Makes the views of the tables that a statement names."""
+        self._prepare(statement, self._list_tables(None), {}, self._cut_reporter())
+
+    def _write(self, write: Write, parameters: Any, frames: Mapping[str, Any]) -> "duckdb.DuckDBPyRelation":
+        if self._store is None:
+            raise InvalidError("a statement that writes must be the last of its call; nothing was changed")
+        rows = self._store(*write.compute(lambda text, values: self._run(Statement(text), values, frames), parameters))
+        with self._lock:
+            cursor = self._cursor()
+        return cursor.sql(f"SELECT {rows:d}::BIGINT AS count")
+
     def _run(self, statement: Statement, parameters: Any, frames: Mapping[str, Any]) -> "duckdb.DuckDBPyRelation":
+        if write := self.find_write(statement, frames):
+            return self._write(write, parameters, frames)
+        if statement.keyword(0) in _TRANSACTION_WORDS:
+            self._has_begun = _TRANSACTION_WORDS[statement.keyword(0)]
         tables = self._list_tables(None)
         text = _text_to_run(statement, tables)
         report_cut = self._cut_reporter()
@@ -116,8 +170,6 @@ class Engine:
             text = "\n".join([*(each.text for each in statements), *self._settings])
             frames = {name: frame for name, frame in self._frames.items() if _mentions(text, name)} | dict(frames)
             uses = sum((each.uses() for each in statements), Counter[str]())
-            own = (each.created() for each in statements)
-            uses.subtract(created[1] for created in own if created)
             repeats_all = any(uses[name] > 1 for name in self._definitions)
         computes_names = any(each.computes_names() for each in statements)
         repeats_all = repeats_all or computes_names or any(each.repeats_a_subquery() for each in statements)
@@ -216,10 +268,6 @@ def _portable(frame: Any) -> Any:
 def _text_to_run(statement: Statement, tables: list[str]) -> str:
     """Makes temporary objects outlive their cursor. All that DuckDB has here is temporary anyway."""
     kind, name, temporary = statement.created() or ("", "", False)
-    if kind == "table" and not temporary:
-        raise InvalidError(
-            "that table would exist only in this process; use db.write(name, db.sql(...)), or CREATE TEMP TABLE"
-        )
     if kind in ("table", "view") and name in map(str.lower, tables):
         raise InvalidError(f"the server has a table {name}; choose another name")
     if temporary and kind != "secret":

@@ -57,6 +57,7 @@ def with_own_listings(statement: Statement, tables: list[str]) -> Statement:
 
 def in_duckdb_terms(statement: Statement, tables: list[str]) -> Statement:
     """Respells what the server takes and DuckDB would refuse or take for something else."""
+    statement = statement.with_quoted_default()
     known = set(map(str.lower, tables))
     words = ["", "", *statement.words, "", "", ""]
     reads_catalog = "information_schema" in words
@@ -68,8 +69,6 @@ def in_duckdb_terms(statement: Statement, tables: list[str]) -> Statement:
         if not token.is_name:
             if word.startswith("x'") and is_duckdb_1():  # which takes these bytes for text
                 texts[at] = f" unhex({spelt[1:]})"
-        elif word == "default" and dot == "." and token.text == spelt:
-            texts[at] = '"default"'
         elif word == "information_schema" and dot == "." and name in _OWN_VIEWS:
             if is_first:
                 texts[at] = f" {_OWN_SCHEMA}"

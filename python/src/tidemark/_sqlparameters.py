@@ -24,6 +24,13 @@ def exact_parameters(cursor: "duckdb.DuckDBPyConnection", parameters: Any, repor
     return parameters
 
 
+def by_name(parameters: Any) -> dict[str, Any]:
+    """Returns the values of a sequence or mapping under the numbers or names of their parameters, in lower case."""
+    if isinstance(parameters, Mapping):
+        return {str(name).lower(): value for name, value in parameters.items()}
+    return {str(number): value for number, value in enumerate(parameters or (), 1)}
+
+
 def _exact(cursor: "duckdb.DuckDBPyConnection", value: Any, report_cut: Callable[[str], None]) -> Any:
     if isinstance(value, Decimal) and value.is_finite():
         if len(f"{value.copy_abs():f}".lstrip("0").replace(".", "")) > MAX_DIGITS:  # DuckDB would make it a float

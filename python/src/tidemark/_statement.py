@@ -1,32 +1,19 @@
-"""Finds the names in SQL text. DuckDB parses it; this only decides what must exist beforehand."""
+"""What must exist before DuckDB runs a statement, and how often it reads each table.
 
-import re
+DuckDB gives a syntax tree only of a query. Of any other statement this has the tokens, and the trees of its queries.
+"""
+
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from functools import cached_property
 
-_LETTER = r"[^\s\x00-\x40\x5b-\x5e\x60\x7b-\x7f]"  # with the underscore, and all that is not ASCII
-_TOKEN = re.compile(
-    r"""(?P<comment>--[^\n\r]*)|/\*"""
-    r"""|[eE]'(?:[^'\\]|\\.|'')*'|[xX]'[^']*'|'(?:[^']|'')*'"""
-    rf"""|\$(?P<tag>(?:{_LETTER}(?:{_LETTER}|\d)*)?)\$.*?\$(?P=tag)\$"""
-    rf"""|"(?P<quoted>(?:[^"]|"")*)"|(?P<word>{_LETTER}(?:{_LETTER}|[\d$])*|\d\w*)|\S""",
-    re.DOTALL,
-)
-_COMMENT_MARK = re.compile(r"/\*|\*/")
-_RESTRICTION = re.compile(
-    r"\b(?:where|and) (?:\w+ \. )*(?P<column>\w+) (?P<operator>=|<|>|in|between) (?:[=(-] )*"
-    r"(?:[\d'?$]|(?:date|timestamp|timestamptz|now|today|current_date|current_timestamp) )"
-)
-_BARE_COUNT = re.compile(r"select count \( \*? ?\)(?: as \w+)? from \w+(?: \. \w+)*")
+from ._syntax import Node, Token, arguments, column_of, comparisons, parse, tokenize, walk
 
-
-@dataclass(frozen=True)
-class Token:
-    text: str  # of a name, without its quotes
-    is_name: bool
-    start: int
-    end: int
+_PIVOTS = {"pivot", "pivot_wider"}
+_QUERY_WORDS = {"select", "from", "with", "values", "unpivot", "pivot_longer", *_PIVOTS}
+_RESTRICTING = ("=", "in", "<", "<=", ">", ">=")
+_CLOCKS = ("current_date", "current_timestamp")  # which are parsed as columns
+_BARE_SELECT = {"type", "select_list", "from_table", "aggregate_handling"}
 
 
 class Statement:
@@ -34,45 +21,156 @@ class Statement:
 
     def __init__(self, text: str) -> None:
         self.text = text
-        self.tokens = list(_tokens(text))
+        self.tokens: list[Token] = list(tokenize(text))
         self.words = [token.text.lower() for token in self.tokens]
 
+    def keyword(self, at: int) -> str:
+        """Returns a token in lower case, or nothing if it is a name in quotes or beyond the end."""
+        return self.words[at] if at < len(self.tokens) and self.text[self.tokens[at].start] != '"' else ""
+
+    def starts_query(self, at: int) -> bool:
+        return self.keyword(at) in _QUERY_WORDS
+
+    def closing(self, at: int) -> int:
+        """Returns the index of the parenthesis that closes the one at an index, or else that of the last token."""
+        depth = 0
+        for end in range(at, len(self.tokens)):
+            depth += {"(": 1, ")": -1}.get(self.keyword(end), 0)
+            if depth == 0:
+                return end
+        return len(self.tokens) - 1
+
+    def outside_parentheses(self) -> Iterator[int]:
+        """Yields the indexes of those tokens."""
+        at = 0
+        while at < len(self.tokens):
+            if self.keyword(at) == "(":
+                at = self.closing(at)
+            else:
+                yield at
+            at += 1
+
+    def rest(self, at: int) -> str:
+        """Returns the text from the token at an index on."""
+        return self.text[self.tokens[at].start :] if at < len(self.tokens) else ""
+
+    def with_quoted_default(self) -> "Statement":
+        """The server's default database is a reserved word of DuckDB."""
+        found = (at for at, word in enumerate(self.words) if word == "default" and self.keyword(at + 1) == ".")
+        return self.replaced(dict.fromkeys(found, '"default"'))
+
+    @cached_property
+    def _document(self) -> Node:
+        return parse(self.with_quoted_default().text)
+
+    @cached_property
+    def _final_query(self) -> "Statement | None":
+        """The end of a statement that is no query, from its first clause of one."""
+        for at in self.outside_parentheses():
+            if self.starts_query(at):
+                return Statement(self.rest(at)) if at else None
+            if self.keyword(at) == "where":
+                return Statement("SELECT 1 " + self.rest(at))
+        return None
+
+    def _subqueries(self) -> Iterator[tuple[int, int]]:
+        """Yields the indexes of the parentheses around each outermost subquery."""
+        at = 0
+        while at < len(self.tokens):
+            if self.keyword(at) == "(" and self.starts_query(at + 1):
+                opening, at = at, self.closing(at)
+                yield opening, at
+            at += 1
+
+    @cached_property
+    def _whole_tree(self) -> list[Node] | None:
+        """The nodes of one query that has all that the statement reads, if there is such a query."""
+        if "statements" in self._document:
+            return list(walk(self._document["statements"]))
+        query = self._final_query
+        if query is None or self.keyword(0) not in ("create", "explain"):
+            return None
+        has_all = len(list(self._subqueries())) == len(list(query._subqueries()))
+        return query._whole_tree if has_all else None
+
+    @cached_property
+    def nodes(self) -> list[Node]:
+        """The nodes of the trees of all queries in the statement. Invalid SQL has none."""
+        if self._whole_tree is not None or self._document["error_type"] != "not implemented":
+            return self._whole_tree or []
+        numbered = self.with_numbered_parameters()
+        if numbered is not self:
+            return numbered.nodes
+        nodes: list[Node] = []
+        stand_ins: dict[int, str] = {}
+        for opening, closing in self._subqueries():
+            nodes += Statement(self.text[self.tokens[opening].end : self.tokens[closing].start]).nodes
+            stand_ins |= dict.fromkeys(range(opening + 2, closing), "") | {opening + 1: "SELECT 1"}
+        outer = self.replaced(stand_ins)
+        if "statements" not in outer._document and outer._final_query is not None:
+            outer = outer._final_query
+        return nodes + list(walk(outer._document.get("statements")))
+
+    def with_numbered_parameters(self) -> "Statement":
+        """Writes ? as $1 and so on, so that a part of the statement has the same parameters."""
+        marks = [at for at in range(len(self.tokens)) if self.keyword(at) == "?"]
+        return self.replaced({at: f" ${number} " for number, at in enumerate(marks, 1)})
+
     def names(self) -> Iterator[tuple[str | None, str]]:
-        """Yields what may be tables as they are spelt, each with the name before its dot."""
-        words = ["", "", *self.words, ""]
-        for at, token in enumerate(self.tokens):
-            if token.is_name and words[at + 3] != "." and words[at + 1] != "as":
-                yield (self.tokens[at - 2].text if words[at + 1] == "." and at > 1 else None), token.text
+        """Yields the tables as they are spelt, each with its schema. Without a tree, every name may be one."""
+        if self._whole_tree is None:
+            for at, token in enumerate(self.tokens):
+                if token.is_name and self.keyword(at + 1) != ".":
+                    is_qualified = at > 1 and self.keyword(at - 1) == "."
+                    yield (self.tokens[at - 2].text if is_qualified else None), token.text
+            return
+        for node in self._whole_tree:
+            if node.get("type") == "BASE_TABLE":
+                yield node.get("schema_name"), node["table_name"]
 
     def uses(self) -> Counter[str]:
-        """Counts the names in lower case. A column with a table's name counts too."""
-        return Counter(name.lower() for _, name in self.names())
+        """Counts the uses of tables, views and macros, by their names in lower case. It may count too many."""
+        uses = Counter(name.lower() for _, name in self.names())
+        if self._whole_tree is None and (created := self.created()):
+            uses[created[1]] -= 1
+        for node in self._whole_tree or ():
+            if "function_name" in node:
+                uses[node["function_name"].lower()] += 1
+            if node.get("type") == "TABLE_FUNCTION":  # such as histogram(t, x), which reads t twice
+                uses.update(2 * list(filter(None, map(column_of, arguments(node["function"])))))
+        return uses
 
     def restrictions(self) -> dict[str, str]:
-        """Guesses which columns a WHERE clause compares with constants, and how. The names are in lower case."""
+        """Returns the columns that a WHERE clause limits by constants, in lower case, each with the operator."""
         found = {}
-        for match in _RESTRICTION.finditer(" ".join(map(_shape, self.tokens))):
-            found[match["column"]] = match["operator"]
-        return {} if "or" in self.words else found
+        conditions = [node["where_clause"] for node in self.nodes if "where_clause" in node]
+        for condition in conditions:  # which grows
+            if condition["type"] == "CONJUNCTION_AND":
+                conditions += condition["children"]
+            for left, operator, right in comparisons(condition):
+                column = column_of(left)
+                if column and operator in _RESTRICTING and _is_constant(right):
+                    found[column] = operator
+        return found
 
     def is_bare_count(self) -> bool:
-        """Guesses whether the statement only counts all rows of one table."""
-        return bool(_BARE_COUNT.fullmatch(" ".join(map(_shape, self.tokens))))
+        """Reports whether the statement only counts all rows of one table."""
+        match self._document.get("statements"):
+            case [{"node": {"select_list": [count], "from_table": {"type": "BASE_TABLE"} as table} as query}]:
+                is_count = count["class"] == "FUNCTION" and count["function_name"] == "count_star"
+                clauses = {key for key, value in query.items() if value}
+                return is_count and "filter" not in count and "sample" not in table and clauses <= _BARE_SELECT
+        return False
 
     def repeats_a_subquery(self) -> bool:
         """Reports whether a query of a WITH clause may be used twice. PIVOT reads its source twice."""
-        if not {"pivot", "pivot_wider", "recursive"}.isdisjoint(self.words):
+        if not _PIVOTS.isdisjoint(self.words):
             return True
+        if self._whole_tree is None:
+            return "with" in self.words
         uses = self.uses()
-        depth = 0
-        candidates: dict[int, str] = {}  # at each depth, the name after the latest WITH or comma
-        for before, word, after in zip(["", *self.words], self.words, [*self.words[1:], ""], strict=False):
-            depth += {"(": 1, ")": -1}.get(word, 0)
-            if before in ("with", ","):
-                candidates[depth] = word
-            if word == "as" and after in ("(", "not") and uses[candidates.get(depth, "")] > 2:
-                return True
-        return False
+        named = (entry["key"] for node in self._whole_tree for entry in node.get("cte_map", {}).get("map", ()))
+        return any(uses[name.lower()] > 1 for name in named)  # as a recursive one is
 
     def computes_names(self) -> bool:
         """Reports whether the statement may read tables whose names are values, which its text need not have."""
@@ -106,37 +204,15 @@ class Statement:
 
 
 def split(text: str) -> list[Statement]:
-    ends = [token.start for token in _tokens(text) if token.text == ";" and not token.is_name]
+    """Keeps text that is not valid, such as a comment that is not closed, so that DuckDB gets to refuse it."""
+    whole = Statement(text)
+    ends = [token.start for at, token in enumerate(whole.tokens) if whole.keyword(at) == ";"]
     starts = [0, *(end + 1 for end in ends)]
-    statements = (Statement(text[start:end]) for start, end in zip(starts, [*ends, len(text)], strict=True))
-    return [statement for statement in statements if statement.words]
+    parts = (
+        [Statement(text[start:end]) for start, end in zip(starts, [*ends, len(text)], strict=True)] if ends else [whole]
+    )
+    return [part for part in parts if part.words or (part.text.strip() and "error_type" in part._document)]
 
 
-def _shape(token: Token) -> str:
-    """Hides the words within a string."""
-    return "'" if not token.is_name and len(token.text) > 1 else token.text.lower()
-
-
-def _without_block_comments(text: str) -> Iterator[re.Match[str]]:
-    """Block comments nest. One that is not closed is the last token, so that DuckDB gets to refuse it."""
-    at = 0
-    while match := _TOKEN.search(text, at):
-        at = match.end()
-        if match[0] != "/*":
-            yield match
-            continue
-        depth = 1
-        while depth and (mark := _COMMENT_MARK.search(text, at)):
-            depth += 1 if mark[0] == "/*" else -1
-            at = mark.end()
-        if depth:
-            yield match
-            return
-
-
-def _tokens(text: str) -> Iterator[Token]:
-    for match in _without_block_comments(text):
-        if match["quoted"] is not None:
-            yield Token(match["quoted"].replace('""', '"'), True, *match.span())
-        elif match["comment"] is None:
-            yield Token(match[0], match["word"] is not None, *match.span())
+def _is_constant(expression: Node) -> bool:
+    return all(node.get("class") != "SUBQUERY" and column_of(node) in (None, *_CLOCKS) for node in walk(expression))

@@ -8,6 +8,7 @@ import re
 import struct
 import sys
 import threading
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, BinaryIO
 
@@ -16,7 +17,7 @@ import pyarrow as pa
 from pyarrow import flight
 
 from . import _errors
-from ._connection import Connection
+from ._connection import Connection, encode
 from ._database import Database
 from ._lake import Lakes
 from ._pgquery import PostgresQuery
@@ -104,12 +105,20 @@ class Worker:
         values = None
         if request.get("parameters"):
             values = pa.ipc.open_stream(base64.b64decode(request["parameters"])).read_all()
-        if request.get("describe"):
+        if query.write is not None and not request.get("may_write"):
+            self._send(b"W", encode({"command": query.write.command}))
+        elif request.get("describe"):
             self._send(b"S", query.schema(values).serialize())
-            if values is None:
-                self._send(b"P", query.parameters().serialize())
-            return
-        schema, batches = query.run(values)
+        elif query.write is not None:
+            write, rows = query.run_write(values)
+            self._send(b"W", encode(write))
+            self._send_rows(*rows)
+        else:
+            self._send_rows(*query.run(values))
+        if request.get("describe") and values is None:
+            self._send(b"P", query.parameters().serialize())
+
+    def _send_rows(self, schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> None:
         self._send(b"S", schema.serialize())
         for batch in batches:
             self._send(b"B", batch.serialize())

@@ -1,30 +1,30 @@
 """The result, schema and parameters of one request to a SQL worker."""
 
 import json
-from collections.abc import Iterator
 from typing import Any
 
 import duckdb
 import pyarrow as pa
 
-from ._errors import InvalidError
+from ._connection import Document
+from ._errors import InvalidError, NotFoundError
 from ._pushdown import quote_text
 from ._sql import Engine, _views
 from ._sqlnames import in_duckdb_terms
+from ._sqlresult import Rows, check_types, rows_of, without_dictionaries
 from ._sqltypes import readable
 from ._statement import Statement, split
+from ._syntax import arguments
 
-_BATCH_ROWS = 1 << 15
-_BATCH_BYTES = 4 << 20
-_MAX_HOURS = 2**63 // (3600 * 10**9)
-# DuckDB would export other values, or its own encoding of them.
-_LOST_IN_ARROW = {"uhugeint", "bignum", "bit", "time with time zone"}
 _CHANGES = {"insert", "update", "delete", "merge", "truncate", "create", "alter", "drop"}
 _CHANGES |= {"set", "reset", "use", "begin", "start", "commit", "rollback"}
 _NO_QUERY = (
-    "the last statement must be a query: SQL changes no table, and settings, views and temporary tables "
-    "last for one call. Write rows with `tidemark write`, db.write or bulk ingest"
+    "the last statement must be a query, INSERT, DELETE or CREATE TABLE AS; settings, views and temporary tables "
+    "last for one call. To update a row, insert it again; to drop or alter a table, use `tidemark table`"
 )
+# What a parameter may be if only its type tells which function is called, the likeliest first.
+_LIKELY_TYPES = ("TIMESTAMP", "DOUBLE", "BIGINT", "VARCHAR", "INTERVAL")
+_MAX_GUESSES = 16
 
 
 class Query:
@@ -32,10 +32,16 @@ class Query:
 
     def __init__(self, engine: Engine, text: str) -> None:
         statements = split(text)
-        if not statements or statements[-1].words[0] in _CHANGES:
+        if not statements:
             raise InvalidError(_NO_QUERY)
         for statement in statements[:-1]:
             engine.query(statement.text, None, {})
+        self.write = engine.find_write(statements[-1], {})
+        verb = statements[-1].keyword(0)
+        if self.write is None and verb in ("insert", "delete"):
+            raise NotFoundError("the table to write to does not exist. SHOW TABLES lists the tables")
+        if self.write is None and verb in _CHANGES:
+            raise InvalidError(_NO_QUERY)
         self._engine = engine
         self._text = statements[-1].text
         self._names: list[str] = []
@@ -43,28 +49,68 @@ class Query:
             parsed = engine._cursor().extract_statements(self._text_for_duckdb())
             self._names = sorted(parsed[-1].named_parameters, key=lambda name: name.zfill(10))
 
-    def run(self, values: pa.Table | None) -> tuple[pa.Schema, Iterator[pa.RecordBatch]]:
+    def run(self, values: pa.Table | None) -> Rows:
         bound = self._bound(values)
-        relation = self._relation(self._text, bound)
-        reader = _with_checked_intervals(relation).to_arrow_reader(_BATCH_ROWS)
-        schema = self._result_schema(_without_dictionaries(reader.schema, relation.columns), bound)
-        return schema, (part for batch in reader for part in _parts(_conformed(batch, schema)))
+        schema, batches = rows_of(self._relation(self._text, bound))
+        return self._result_schema(schema, bound), batches
+
+    def run_write(self, values: pa.Table | None) -> tuple[Document, Rows]:
+        """Returns what the server is to do, and the rows to do it with."""
+        assert self.write is not None
+        return self.write.compute(self._relation, self._bound(values))
 
     def schema(self, values: pa.Table | None) -> pa.Schema:
         """Reads no rows. Parameters without values are taken as null."""
         if not self._names:
             relation = self._relation(self._text, self._bound(values))
-            return _without_dictionaries(relation.limit(0).to_arrow_reader().schema, relation.columns)
+            return without_dictionaries(relation.limit(0).to_arrow_reader().schema, relation.columns)
         bound = dict.fromkeys(self._names) if values is None else self._bound(values)
-        empty = self._relation(f"FROM ({self._text}\n) LIMIT 0", bound)  # with parameters, DuckDB runs it at once
+        try:
+            empty = self._without_rows(self._text, bound)
+        except duckdb.BinderException as error:
+            if values is not None:
+                raise
+            self._text = self._with_typed_parameters(error)
+            empty = self._without_rows(self._text, bound)
         return self._result_schema(empty.to_arrow_reader().schema, bound)
+
+    def _without_rows(self, text: str, bound: dict[str, Any] | None) -> duckdb.DuckDBPyRelation:
+        return self._relation(f"FROM ({text}\n) LIMIT 0", bound)  # with parameters, DuckDB runs it at once
+
+    def _with_typed_parameters(self, error: Exception) -> str:
+        """Casts the parameters whose null fits several functions, as in year(?) or ? - INTERVAL 1 DAY."""
+        statement = Statement(self._text).with_numbered_parameters()
+        by_function: dict[str, list[str]] = {}
+        for node in statement.nodes:
+            passed = (
+                [each["identifier"] for each in arguments(node) if each["class"] == "PARAMETER"]
+                if "function_name" in node
+                else []
+            )
+            if passed:
+                by_function.setdefault(node["function_name"], []).extend(passed)
+        # Two calls of a function fail with the same message, so they are first tried together.
+        singles = [[name] for names in by_function.values() if len(names) > 1 for name in names]
+        nulls = dict.fromkeys(self._names)
+        left = _ambiguity(error)
+        for names in [*by_function.values(), *singles][:_MAX_GUESSES]:
+            for kind in _LIKELY_TYPES:
+                trial = _with_casts(statement, names, kind)
+                try:
+                    self._without_rows(trial.text, nulls)
+                    return trial.text
+                except duckdb.Error as other:
+                    if _ambiguity(other) not in (None, left):  # another call is now at fault
+                        statement, left = trial, _ambiguity(other)
+                        break
+        raise error
 
     def _result_schema(self, schema: pa.Schema, bound: dict[str, Any] | None) -> pa.Schema:
         """Undoes the numbers that DuckDB may add to the repeated names of a result with parameters."""
         names = schema.names
         if bound and any(name[-1:].isdigit() for name in names):
             names = [row[0] for row in self._relation(f"DESCRIBE {self._text}", bound).fetchall()]
-        return _without_dictionaries(schema, names)
+        return without_dictionaries(schema, names)
 
     def parameters(self) -> pa.Schema:
         """Gives the types that DuckDB infers, or else text. Only its plan tells them."""
@@ -77,11 +123,13 @@ class Query:
                 types[node["identifier"]] = _type_name(node["return_type"])
             return node
 
+        if self.write is not None:
+            self._engine.attach(Statement(self._text))
         cursor = self._with_empty_tables()
         (plan,) = cursor.sql(f"SELECT json_serialize_plan({quote_text(self._text_for_duckdb())})").fetchall()[0]
         json.loads(plan, object_hook=note)
         nulls = ", ".join(f"NULL::{types.get(name, 'VARCHAR')}" for name in self._names)
-        return _without_dictionaries(cursor.sql(f"SELECT {nulls}").to_arrow_reader().schema, self._names)
+        return without_dictionaries(cursor.sql(f"SELECT {nulls}").to_arrow_reader().schema, self._names)
 
     def _text_for_duckdb(self) -> str:
         return in_duckdb_terms(Statement(self._text), self._engine._list_tables(None)).text
@@ -99,9 +147,7 @@ class Query:
         relation = self._engine.query(text, parameters, {})
         if relation is None:
             raise InvalidError(_NO_QUERY)
-        for name, kind in zip(relation.columns, relation.types, strict=True):
-            if _contains(kind, _LOST_IN_ARROW):
-                raise InvalidError(f"Arrow has no type for the {kind} of column {name}; cast it to VARCHAR")
+        check_types(relation)
         return relation
 
     def _bound(self, values: pa.Table | None) -> dict[str, Any] | None:
@@ -116,27 +162,18 @@ class Query:
         return {name: column[0] for name, column in zip(self._names, columns, strict=True)}
 
 
-def _contains(kind: Any, ids: set[str]) -> bool:
-    if kind.id in ("list", "array", "struct", "map", "union"):
-        return any(_contains(child, ids) for _, child in kind.children if not isinstance(child, int))
-    return kind.id in ids
+def _ambiguity(error: Exception) -> str | None:
+    """Returns the call for which DuckDB cannot choose a function, and None for any other error."""
+    first_line = str(error).partition("\n")[0]
+    return first_line if "Could not choose a best candidate" in first_line else None
 
 
-def _with_checked_intervals(relation: duckdb.DuckDBPyRelation) -> duckdb.DuckDBPyRelation:
-    """Fails on an interval whose hours overflow Arrow's nanoseconds, which DuckDB would export as another value."""
-    if not any(_contains(kind, {"interval"}) for kind in relation.types):
-        return relation
-    values = []
-    for at, (name, kind) in enumerate(zip(relation.columns, relation.types, strict=True), 1):
-        value = f"#{at}"
-        if _contains(kind, {"interval"}):
-            hours = f"[abs(hour({value}))]"
-            if kind.id != "interval":
-                hours = rf"regexp_extract_all({value}::VARCHAR, '(\d+):\d\d:\d\d', 1)::DOUBLE[]"
-            reason = f"an interval in column {name} has too many hours for Arrow; cast it to VARCHAR"
-            value = f"[{value}][if(list_max({hours}) >= {_MAX_HOURS}, error({quote_text(reason)}), 1)]"
-        values.append(value)
-    return relation.project(", ".join(values))
+def _with_casts(statement: Statement, parameters: list[str], kind: str) -> Statement:
+    texts = {}
+    for at in range(len(statement.words) - 1):
+        if statement.keyword(at) == "$" and statement.words[at + 1] in map(str.lower, parameters):
+            texts[at + 1] = f"{statement.tokens[at + 1].text}::{kind} "
+    return statement.replaced(texts)
 
 
 def _type_name(described: dict[str, Any]) -> str:
@@ -145,37 +182,3 @@ def _type_name(described: dict[str, Any]) -> str:
         return f"DECIMAL({described['type_info']['width']}, {described['type_info']['scale']})"
     is_simple = described.get("type_info") is None and name not in ("UNKNOWN", "ANY", "NULL", "INVALID")
     return name if is_simple else "VARCHAR"
-
-
-def _without_dictionaries(schema: pa.Schema, names: list[str]) -> pa.Schema:
-    return pa.schema([_plain(field).with_name(name) for field, name in zip(schema, names, strict=True)])
-
-
-def _plain(field: pa.Field) -> pa.Field:
-    """Makes text of enums, since results are sent as single batches."""
-    kind = field.type
-    if pa.types.is_dictionary(kind):
-        kind = kind.value_type
-    elif pa.types.is_map(kind):
-        kind = pa.map_(_plain(kind.key_field), _plain(kind.item_field))
-    elif pa.types.is_struct(kind):
-        kind = pa.struct([_plain(child) for child in kind])
-    elif pa.types.is_list(kind):
-        kind = pa.list_(_plain(kind.value_field))
-    elif pa.types.is_fixed_size_list(kind):
-        kind = pa.list_(_plain(kind.value_field), kind.list_size)
-    return field.with_type(kind)
-
-
-def _conformed(batch: pa.RecordBatch, schema: pa.Schema) -> pa.RecordBatch:
-    pairs = zip(batch.columns, schema.types, strict=True)
-    return pa.record_batch([each if each.type == kind else each.cast(kind) for each, kind in pairs], schema=schema)
-
-
-def _parts(batch: pa.RecordBatch) -> Iterator[pa.RecordBatch]:
-    """Bounds what the server holds of a result at once."""
-    if batch.num_rows > 1 and pa.ipc.get_record_batch_size(batch) > _BATCH_BYTES:
-        yield from _parts(batch.slice(0, batch.num_rows // 2))
-        yield from _parts(batch.slice(batch.num_rows // 2))
-    elif batch.num_rows:
-        yield batch

@@ -1,0 +1,90 @@
+package sqlwrite
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// rowWrite appends rows, or deletes keys, as any other writer does.
+type rowWrite struct {
+	ctx       context.Context
+	deletes   bool
+	converter *arrowcast.Converter
+	writer    *tableservice.Writer
+	submitted int64
+	durable   int64 // written by the writer's goroutine, until it is closed
+}
+
+func (s *Service) openRows(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, deletes bool) (Statement, error) {
+	w, err := s.newRowWrite(ctx, t, schema, deletes)
+	if err != nil {
+		return nil, err
+	}
+	return w, nil
+}
+
+func (s *Service) newRowWrite(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, deletes bool) (_ *rowWrite, err error) {
+	w := &rowWrite{ctx: ctx, deletes: deletes}
+	// SQL writes most constants as text or decimals, whatever their column is.
+	w.converter, err = arrowcast.Retype(schema, routing.WriteSchema(t.Options, t.Newest().Schema, schema))
+	if err != nil {
+		return nil, err
+	}
+	put := protocol.Put{Op: protocol.OpAppendTable, Path: []string{t.Name}, Delete: deletes}
+	w.writer, err = s.o.Tables.OpenWriter(ctx, put, w.converter.Schema(), tableservice.WriterOptions{Routed: w.count})
+	return w, err
+}
+
+func (w *rowWrite) count(routed protocol.Routed) {
+	for _, part := range routed.Buckets {
+		w.durable += part.Rows
+	}
+}
+
+func (w *rowWrite) Add(rows arrow.RecordBatch) error {
+	if rows.NumRows() == 0 {
+		return nil
+	}
+	return w.converter.Each(rows, func(converted arrow.RecordBatch) error {
+		w.submitted += converted.NumRows()
+		return w.writer.Write(w.ctx, tableservice.Input{Rows: converted})
+	})
+}
+
+// close waits for the submitted rows. A failure of theirs comes first, since it may be the cause of the other.
+func (w *rowWrite) close(cause error) error {
+	w.writer.EndOfInput()
+	err := w.writer.Close()
+	if w.ctx.Err() != nil {
+		return cmp.Or(cause, err)
+	}
+	return cmp.Or(err, cause)
+}
+
+func (w *rowWrite) Finish(cause error) (int64, error) {
+	err := w.close(cause)
+	if err == nil {
+		return w.submitted, nil
+	}
+	verb := "stored"
+	if w.deletes {
+		verb = "deleted"
+	}
+	outcome := fmt.Sprintf("Rows %s before that: %d", verb, w.durable)
+	switch {
+	case w.submitted == 0:
+		outcome = "No row was " + verb
+	case w.submitted > w.durable:
+		outcome = fmt.Sprintf("Rows %s before that: at least %d, at most %d", verb, w.durable, w.submitted)
+	}
+	return 0, failure(err, outcome, w.submitted > 0)
+}

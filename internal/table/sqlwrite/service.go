@@ -1,0 +1,145 @@
+// Package sqlwrite stores what INSERT, DELETE and CREATE TABLE AS have computed. DuckDB runs their queries, in a worker or in the
+// Python package, and neither is trusted: each statement is checked here, with the rights of the session in its context.
+package sqlwrite
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// The commands of a [Request].
+const (
+	Insert      = "INSERT"
+	Delete      = "DELETE"
+	CreateTable = "CREATE TABLE AS"
+)
+
+// Request says what a statement does with the rows that follow it.
+type Request struct {
+	Command string `json:"command"`
+	Table   string `json:"table"`
+	// TableID is that of the table for which the rows of an INSERT or DELETE were computed.
+	TableID uint64 `json:"table_id,omitempty"`
+	// IfNotExists makes CREATE TABLE AS do nothing if the table exists.
+	IfNotExists bool `json:"if_not_exists,omitempty"`
+	// Where is the filter of a DELETE on a log table, whose one row has the values of the parameters. On a primary-key table
+	// the rows are the keys.
+	Where string `json:"where,omitempty"`
+}
+
+// Options configure [New].
+type Options struct {
+	NodeID   int32
+	Catalog  *tablecatalog.Catalog
+	Tables   *tableservice.Service
+	Rebuilds *rebuild.Service
+	// CaptureOf returns the name of the capture that fills a table, or "".
+	CaptureOf func(*tablecatalog.Table) (string, error)
+	Log       *slog.Logger
+}
+
+// Service is safe for concurrent use. [tableservice.KindOf] classifies its errors.
+type Service struct {
+	o Options
+	// process tells the unfinished tables of this process from those that the node had before.
+	process uint32
+	isTidy  atomic.Bool // those are dropped
+}
+
+// New returns the service of a node, which should call [Service.DropAbandoned] once.
+func New(o Options) *Service { return &Service{o: o, process: rand.Uint32()} }
+
+// Statement is a write in progress. It is not safe for concurrent use.
+type Statement interface {
+	// Add takes rows with the schema that the statement was opened with, and does not keep them. After an error only Finish may follow.
+	Add(rows arrow.RecordBatch) error
+	// Finish must be called once, with nil if all rows were added and otherwise with the reason. It returns the number of rows
+	// once the change is durable. Its error says what was stored.
+	Finish(cause error) (rows int64, err error)
+}
+
+// Open checks a request. If it fails, nothing was changed. ctx must last until [Statement.Finish] has returned.
+func (s *Service) Open(ctx context.Context, r Request, schema *arrow.Schema) (Statement, error) {
+	r.Table = protocol.FullName(r.Table)
+	if tablecatalog.IsTopic(r.Table) {
+		return nil, invalid("SQL cannot write to the topic %q; produce to it", r.Table)
+	}
+	if err := s.authorize(ctx, r.Table, auth.Write); err != nil {
+		return nil, err
+	}
+	if r.Command == CreateTable {
+		return s.openCreation(ctx, r, schema)
+	}
+	t, err := s.target(ctx, r)
+	switch {
+	case err != nil:
+		return nil, err
+	case r.Command == Insert, r.Command == Delete && t.Keyed() && r.Where == "":
+		return s.openRows(ctx, t, schema, r.Command == Delete)
+	case r.Command == Delete && !t.Keyed():
+		return s.openLogDeletion(ctx, t, r.Where)
+	}
+	return nil, invalid("the command %.40q does not apply to table %q", r.Command, t.Name)
+}
+
+func (s *Service) authorize(ctx context.Context, table string, operations ...auth.Operation) error {
+	for _, operation := range operations {
+		for _, name := range s.o.Catalog.RightsNames(table) {
+			if err := auth.Authorize(ctx, operation, auth.Topic(name)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// table returns the table with a name as all nodes know it.
+func (s *Service) table(ctx context.Context, name string) (*tablecatalog.Table, error) {
+	if _, err := s.o.Tables.DescribeTable(ctx, protocol.Named{Name: name}); err != nil {
+		return nil, err
+	}
+	return s.o.Catalog.Table(name)
+}
+
+// target returns the table of an INSERT or DELETE, unless something else decides its rows.
+func (s *Service) target(ctx context.Context, r Request) (*tablecatalog.Table, error) {
+	t, err := s.table(ctx, r.Table)
+	if err != nil {
+		return nil, err
+	}
+	if uint64(t.ID) != r.TableID {
+		return nil, tableservice.Errorf(tableservice.Aborted, "table %q was replaced while the statement began; nothing was changed, so run it again", t.Name)
+	}
+	if t.Lifecycle.Owner != "" {
+		return nil, invalid("table %q is read-only; write to %q", t.Name, t.Lifecycle.Owner)
+	}
+	capture, err := s.o.CaptureOf(t)
+	if err == nil && capture != "" {
+		err = invalid("capture %q keeps table %q equal to its source; change the rows there", capture, t.Name)
+	}
+	return t, err
+}
+
+func invalid(format string, args ...any) error {
+	return tableservice.Errorf(tableservice.Invalid, format, args...)
+}
+
+// failure adds to an error what was stored. It cuts the error's text, so that the protocols' limits leave the outcome whole.
+func failure(cause error, outcome string, mayHaveStored bool) error {
+	kind := tableservice.KindOf(cause)
+	if mayHaveStored && (kind == tableservice.Unavailable || kind == tableservice.NotLeader) { // which clients would repeat
+		kind = tableservice.Aborted
+	}
+	return tableservice.Errorf(kind, "%.700s. %s", strings.TrimRight(tableservice.Message(cause), ". \n"), outcome)
+}

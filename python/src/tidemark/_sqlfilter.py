@@ -1,0 +1,150 @@
+"""Makes a filter of the server from the condition of a DELETE on a log table, since a rebuild evaluates it.
+
+DuckDB computes each operand that is no column, and the filter gets the result as a parameter.
+"""
+
+import sys
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+import pyarrow as pa
+
+from ._connection import Description
+from ._errors import InvalidError
+from ._pushdown import quote_name, quote_text
+from ._sqlcasts import is_zoned, zoned_type
+from ._sqlparameters import by_name
+from ._sqlresult import Rows, rows_of
+from ._statement import Statement
+from ._syntax import Node, arguments, integer_of, operator_of, parse, text_of, unparse, walk
+
+if TYPE_CHECKING:
+    import duckdb
+
+Run = Callable[[str, Any], "duckdb.DuckDBPyRelation"]
+
+_PATTERNS = {"~~": "LIKE", "!~~": "NOT LIKE", "~~*": "ILIKE", "!~~*": "NOT ILIKE"}
+_NULL_TESTS = {"OPERATOR_IS_NULL": "IS NULL", "OPERATOR_IS_NOT_NULL": "IS NOT NULL"}
+_LISTS = {"COMPARE_IN": "IN", "COMPARE_NOT_IN": "NOT IN"}
+_REFUSAL = (
+    "DELETE on a log table can only compare whole columns with values, without a collation, by =, <, IN, BETWEEN, LIKE "
+    "and IS NULL. For another condition, make a table of the other rows with CREATE TABLE AS, and swap the two"
+)
+
+
+def filter_of(query: str, table: Description, run: Run, parameters: Any) -> tuple[str, Rows]:
+    """Returns the WHERE clause of a valid query of one table as a filter, and a row with the values of its parameters."""
+    document = parse(Statement(query).with_quoted_default().text, is_verbose=True)
+    if "statements" not in document:
+        raise InvalidError(_REFUSAL)
+    select = document["statements"][0]["node"]
+    translator = _Translator(table, select["from_table"]["alias"])
+    text = translator.condition(select["where_clause"])
+    _check_same_for_all_rows(select["where_clause"], run)
+    if not translator.values:
+        return text, (pa.schema({"none": pa.null()}), iter(()))
+    constants = parse("SELECT 1", is_verbose=True)
+    constants["statements"][0]["node"]["select_list"] = [node for node, _ in translator.values]
+    used = {node["identifier"].lower() for node in walk(constants) if node.get("class") == "PARAMETER"}
+    try:
+        relation = run(
+            unparse(constants), {name: each for name, each in by_name(parameters).items() if name in used} or None
+        )
+    except sys.modules["duckdb"].BinderException:  # an operand needs a column
+        raise InvalidError(_REFUSAL) from None
+    pairs = enumerate(zip(relation.types, translator.values, strict=True), 1)
+    values = (f"{_beside(f'#{at}', kind, column)} AS value{at}" for at, (kind, (_, column)) in pairs)
+    schema, batches = rows_of(relation.project(", ".join(values)))
+    row = list(batches)
+    if sum(batch.num_rows for batch in row) != 1:
+        raise InvalidError(_REFUSAL)
+    return text, (schema, iter(row))
+
+
+def _check_same_for_all_rows(condition: Node, run: Run) -> None:
+    """Refuses what a filter and the values of its parameters cannot express, such as random()."""
+    nodes = list(walk(condition))
+    differs = "current_setting('default_collation') <> ''"
+    if called := {quote_text(node["function_name"].lower()) for node in nodes if node.get("class") == "FUNCTION"}:
+        volatile = f"FROM duckdb_functions() WHERE stability = 'VOLATILE' AND function_name IN ({', '.join(called)})"
+        differs += f" OR EXISTS ({volatile})"
+    if any(node.get("class") == "COLLATE" for node in nodes) or run(f"SELECT {differs}", None).fetchall()[0][0]:
+        raise InvalidError(_REFUSAL)
+
+
+def _beside(value: str, given: Any, column: pa.DataType | None) -> str:
+    """Applies the statement's time zone to a value that is compared with a column, since a filter has only UTC."""
+    if column is None or not (pa.types.is_timestamp(column) or pa.types.is_date(column)):
+        return value
+    if _has_zone(column):
+        return value if is_zoned(given) else f"{value}::{zoned_type(column)}"
+    if not is_zoned(given):
+        return value
+    reason = "a time with a zone is compared with a column without one; cast it to TIMESTAMP, or SET TimeZone = 'UTC'"
+    return (
+        f"CASE WHEN current_setting('TimeZone') IN ('UTC', 'Etc/UTC') THEN {value} ELSE error({quote_text(reason)}) END"
+    )
+
+
+def _has_zone(column: pa.DataType | None) -> bool:
+    return column is not None and pa.types.is_timestamp(column) and column.tz is not None
+
+
+class _Translator:
+    def __init__(self, table: Description, alias: str) -> None:
+        self._table = table
+        database, name = map(str.lower, table.path)
+        self._qualifiers = [[alias.lower()]] if alias else [[database, name], [name]]
+        self.values: list[tuple[Node, pa.DataType | None]] = []  # each with the type of the column beside it
+
+    def condition(self, node: Node) -> str:
+        kind = node["type"]
+        if node["class"] == "CONJUNCTION":
+            return f" {kind.removeprefix('CONJUNCTION_')} ".join(
+                f"({self.condition(each)})" for each in node["children"]
+            )
+        if kind == "OPERATOR_NOT":
+            return f"NOT ({self.condition(node['children'][0])})"
+        if kind in _NULL_TESTS:
+            return f"{self._operands(node['children'])[0]} {_NULL_TESTS[kind]}"
+        if kind in _LISTS and node["class"] == "OPERATOR":
+            tested, *items = self._operands(node["children"])
+            return f"{tested} {_LISTS[kind]} ({', '.join(items)})"
+        if node["class"] == "BETWEEN":
+            return "{} BETWEEN {} AND {}".format(*self._operands([node["input"], node["lower"], node["upper"]]))
+        operator = operator_of(node)
+        if operator and "distinct" not in operator:
+            return f" {operator} ".join(self._operands([node["left"], node["right"]]))
+        if node["class"] == "FUNCTION" and node["function_name"] in _PATTERNS:
+            return f" {_PATTERNS[node['function_name']]} ".join(self._operands(arguments(node)))
+        return self._operands([node])[0]
+
+    def _operands(self, nodes: list[Node]) -> list[str]:
+        columns = [self._column(node) for node in nodes]
+        beside = next((column[1] for column in columns if column), None)
+        return [column[0] if column else self._value(node, beside) for node, column in zip(nodes, columns, strict=True)]
+
+    def _value(self, node: Node, beside: pa.DataType | None) -> str:
+        text = text_of(node)
+        if text is not None and not _has_zone(beside):
+            return quote_text(text)
+        if digits := integer_of(node):
+            return digits
+        self.values.append((node, beside))
+        return "?"
+
+    def _column(self, node: Node) -> tuple[str, pa.DataType] | None:
+        """Returns the name of a column or a field of a struct as a filter spells it, and its type."""
+        if node["class"] != "COLUMN_REF":
+            return None
+        path = [part.lower() for part in node["column_names"]]
+        unqualified = (path[len(each) :] for each in self._qualifiers if path[: len(each)] == each and path != each)
+        kind = pa.struct(self._table.schema)
+        names = []
+        for part in next(unqualified, path):
+            similar = [field for field in kind if field.name.lower() == part] if pa.types.is_struct(kind) else []
+            if len(similar) != 1:
+                return None
+            names.append(quote_name(similar[0].name))
+            kind = similar[0].type
+        return ".".join(names), kind

@@ -1,0 +1,150 @@
+"""Finds the table that a statement writes to. DuckDB has no syntax tree of such a statement, so this reads its start."""
+
+from dataclasses import dataclass, field
+
+from ._errors import InvalidError
+from ._statement import Statement
+
+INSERT, DELETE, CREATE = "INSERT", "DELETE", "CREATE TABLE AS"
+
+_CREATE_FORM = (
+    "only CREATE TABLE [IF NOT EXISTS] name AS query makes a table of the server. "
+    "For types, keys and other options, use `tidemark table create`, db.create_table or db.write"
+)
+
+
+@dataclass
+class Target:
+    command: str
+    path: list[str] = field(default_factory=list)  # the parts of the table's name
+    alias: str = ""
+    columns: list[str] | None = None
+    by_name: bool = False
+    replaces: bool = False
+    if_not_exists: bool = False
+    rest: str = ""  # the query, or the condition of a DELETE
+    refusal: str = ""  # why only a temporary table can take the statement
+
+
+class _Reader:
+    def __init__(self, statement: Statement) -> None:
+        self.statement = statement
+        self.at = 0
+
+    def take(self, *words: str) -> bool:
+        """Moves past some keywords, if they come next."""
+        found = all(self.statement.keyword(at) == word for at, word in enumerate(words, self.at))
+        self.at += len(words) if found else 0
+        return found
+
+    def names(self, separator: str) -> list[str]:
+        names = []
+        tokens = self.statement.tokens
+        while self.at < len(tokens) and tokens[self.at].is_name:
+            names.append(tokens[self.at].text)
+            self.at += 1
+            if not self.take(separator):
+                break
+        return names
+
+    def columns(self) -> list[str] | None:
+        """Reads names in parentheses, unless something else comes next."""
+        start = self.at
+        if self.take("(") and not self.statement.starts_query(self.at):
+            names = self.names(",")
+            if names and self.take(")"):
+                return names
+        self.at = start
+        return None
+
+    def has_clause(self, *words: str) -> bool:
+        keyword = self.statement.keyword
+        starts = (at for at in self.statement.outside_parentheses() if at >= self.at)
+        return any(all(keyword(at) == word for at, word in enumerate(words, start)) for start in starts)
+
+
+def target_of(statement: Statement) -> Target | None:
+    """Returns None for a statement that cannot write to a table of the server. It does not check the syntax."""
+    if statement.keyword(0) not in ("insert", "delete", "create"):
+        return None
+    reader = _Reader(statement.with_numbered_parameters())
+    if reader.take("insert"):
+        target = _insert(reader)
+    elif reader.take("delete", "from"):
+        target = _delete(reader)
+    elif reader.take("create", "table"):
+        target = _create(reader)
+    elif reader.take("create", "or", "replace", "table"):
+        raise InvalidError(_CREATE_FORM)
+    else:
+        return None
+    if reader.has_clause("returning"):
+        target.refusal = "a statement that writes gives only the number of its rows; leave out RETURNING"
+    target.rest = reader.statement.rest(reader.at)
+    return target
+
+
+def _insert(reader: _Reader) -> Target:
+    target = Target(INSERT, replaces=reader.take("or", "replace"))
+    if reader.take("or", "ignore") or reader.has_clause("on", "conflict"):
+        target.refusal = "the table's merge rule decides what happens to a key that exists; use a plain INSERT"
+    reader.take("into")
+    target.path = reader.names(".")
+    if reader.take("as"):
+        reader.names(".")
+    target.by_name = reader.take("by", "name")
+    reader.take("by", "position")
+    target.columns = reader.columns()
+    return target
+
+
+def _delete(reader: _Reader) -> Target:
+    target = Target(DELETE, reader.names("."))
+    if reader.take("as") or reader.statement.keyword(reader.at) not in ("where", "using", "returning"):
+        target.alias = "".join(reader.names("."))
+    if not reader.take("where"):
+        target.refusal = (
+            "write DELETE FROM table WHERE condition. WHERE true deletes all rows, and a subquery can replace USING"
+        )
+    return target
+
+
+def _create(reader: _Reader) -> Target:
+    target = Target(CREATE, if_not_exists=reader.take("if", "not", "exists"))
+    target.path = reader.names(".")
+    target.columns = reader.columns()
+    if not reader.take("as"):
+        raise InvalidError(_CREATE_FORM)
+    return target
+
+
+def resolve(target: Target, tables: list[str], search_path: list[str]) -> tuple[str, bool]:
+    """Returns the full name that a query would read under the target's name, and whether that table exists."""
+    path = target.path
+    if len(path) == 3 and path[0].lower() in ("tidemark", "memory"):
+        path = path[1:]
+    if len(path) not in (1, 2) and target.command == CREATE:
+        raise InvalidError("a table is named table, database.table or tidemark.database.table")
+    if len(path) not in (1, 2):
+        return "", False
+    databases = path[:-1] or [*search_path, "default"]
+    if target.command == CREATE:
+        databases = databases[:1]
+    if databases[0].lower() == "kafka":
+        raise InvalidError("SQL cannot write to a topic; produce to it")
+    name = ""
+    for database in databases:
+        # DuckDB's main is the server's default, unless the statement names a database main that has the table.
+        meant = [database, "default"] if path[:-1] else ["default"]
+        for each in meant if database.lower() == "main" else [database]:
+            name = f"{each}.{path[-1]}"
+            similar = [name] if name in tables else [table for table in tables if table.lower() == name.lower()]
+            if len(similar) > 1:
+                raise InvalidError(f"{name} could be {' or '.join(similar)}; write it in the same case")
+            if similar:
+                return similar[0], True
+    database = name.partition(".")[0]
+    known = [each for each in (table.partition(".")[0] for table in tables) if each.lower() == database.lower()]
+    if database.lower() == "default":
+        known = ["default"]
+    return f"{database if database in known or not known else known[0]}.{path[-1]}", False

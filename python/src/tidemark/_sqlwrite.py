@@ -1,0 +1,140 @@
+"""Computes the rows of INSERT, DELETE and CREATE TABLE AS. The server checks and stores them."""
+
+import json
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+import pyarrow as pa
+from pyarrow import flight
+
+from ._connection import Connection, Description, Document, command
+from ._errors import AbortedError, Error, InvalidError, UnavailableError, translated
+from ._pushdown import quote_name
+from ._sqlcasts import for_column
+from ._sqlfilter import Run, filter_of
+from ._sqlresult import Rows, rows_of
+from ._sqltarget import CREATE, INSERT, Target
+
+if TYPE_CHECKING:
+    import duckdb
+
+_OLDER_SERVER = 'bad JSON document: json: unknown field "command"'
+
+
+class Write:
+    """A statement that writes to a table of the server."""
+
+    def __init__(
+        self, target: Target, name: str, table: Description | None, reads_table: Callable[[str], bool]
+    ) -> None:
+        """table is None if it is to be created. reads_table reports whether a query may read it."""
+        if target.refusal:
+            raise InvalidError(target.refusal)
+        if target.replaces and table and (not table.primary_key or table.options.get("merge", "last") != "last"):
+            raise InvalidError(f"a new row does not always replace one of table {name}; leave out OR REPLACE")
+        self.command = target.command
+        self._target = target
+        self._name = name
+        self._table = table
+        self._reads_table = reads_table
+
+    def compute(self, run: Run, parameters: Any) -> tuple[Document, Rows]:
+        """Returns the request to the server, and its rows. run gives the result of a query with parameters."""
+        request: Document = {"command": self.command, "table": self._name}
+        if self.command == CREATE or self._table is None:
+            request["if_not_exists"] = self._target.if_not_exists
+            return request, self._created(run(self._query(), parameters))
+        table = self._table
+        request["table_id"] = table.id
+        if self.command == INSERT:
+            schema, batches = rows_of(self._inserted(run(self._query(), parameters), table))
+            if self._reads_table(self._target.rest):  # a scan that begins late would find the new rows
+                batches = iter(list(batches))
+            return request, (schema, batches)
+        source = ".".join(map(quote_name, table.path))
+        if self._target.alias:
+            source += f" AS {quote_name(self._target.alias)}"
+        matching = f"FROM {source} WHERE ({self._target.rest}\n)"
+        if table.primary_key:
+            keys = dict.fromkeys(filter(None, [*table.primary_key, table.options.get("version_column")]))
+            return request, rows_of(run(f"SELECT {', '.join(map(quote_name, keys))} {matching}", parameters))
+        run(f"SELECT 1 {matching} LIMIT 0", parameters)  # for its errors
+        request["where"], values = filter_of(matching, table, run, parameters)
+        return request, values
+
+    def _query(self) -> str:
+        """The parentheses keep any other statement from running."""
+        return f"({self._target.rest}\n)"
+
+    def _created(self, relation: "duckdb.DuckDBPyRelation") -> Rows:
+        given = self._target.columns or []
+        if len(given) > len(relation.columns):
+            raise InvalidError(f"the statement names {len(given)} columns, but its query has {len(relation.columns)}")
+        names = [*given, *relation.columns[len(given) :]]
+        if len(set(map(str.lower, names))) < len(names):
+            raise InvalidError(f"the columns ({', '.join(names)}) need different names; give them others with AS")
+        return rows_of(relation.project(", ".join(f"#{at} AS {quote_name(name)}" for at, name in enumerate(names, 1))))
+
+    def _inserted(self, relation: "duckdb.DuckDBPyRelation", table: Description) -> "duckdb.DuckDBPyRelation":
+        names = relation.columns if self._target.by_name else self._target.columns or table.schema.names
+        if len(names) != len(relation.columns):
+            raise InvalidError(
+                f"the columns ({', '.join(names)}) need {len(names)} values, but got {len(relation.columns)}"
+            )
+        fields = [_field(table, name) for name in names]
+        if len({field.name for field in fields}) < len(fields):
+            raise InvalidError(f"the columns ({', '.join(names)}) name one twice")
+        pairs = enumerate(zip(relation.types, fields, strict=True), 1)
+        values = (f"{for_column(f'#{at}', kind, field)} AS {quote_name(field.name)}" for at, (kind, field) in pairs)
+        return relation.project(", ".join(values))
+
+
+def _field(table: Description, name: str) -> pa.Field:
+    exact = [field for field in table.schema if field.name == name]
+    similar = exact or [field for field in table.schema if field.name.lower() == name.lower()]
+    if len(similar) != 1:
+        raise InvalidError(f"table {table.name} has no column {name}; it has {', '.join(table.schema.names)}")
+    return similar[0]
+
+
+def store(connection: Connection, request: Document, rows: Rows) -> int:
+    """Sends a write to the server, once, and returns the number of its rows when they are durable."""
+    client = connection.on_any_node(lambda client: client)  # which has just listed the tables
+    failures: list[Exception] = []
+    try:
+        with translated():
+            return _put(client, connection, request, rows, failures)
+    except UnavailableError as error:
+        raise AbortedError(f"{error}. The statement may have changed rows") from None
+    except Error as error:
+        if str(error) == _OLDER_SERVER:
+            raise InvalidError("SQL that writes needs a server of release 0.6.0 or later; use db.write") from None
+        if failures:  # the server tells what was stored
+            raise InvalidError(f"{failures[0]}\n{error}") from failures[0]
+        raise
+
+
+def _put(
+    client: flight.FlightClient, connection: Connection, request: Document, rows: Rows, failures: list[Exception]
+) -> int:
+    """Adds an error of the query to failures. The server then misses the last batch, and fails the call."""
+    schema, batches = rows
+    writer, results = client.do_put(command(op="sql_write", **request), schema, connection.options(None))
+    result = None
+    with writer, suppress(pa.ArrowException, flight.FlightError):  # the error comes from close
+        while True:
+            try:
+                batch = next(batches, None)
+            except Exception as error:  # noqa: BLE001 - DuckDB's errors come as those of Arrow, or as OSError
+                failures.append(error)
+                break
+            if batch is None:
+                writer.write_with_metadata(pa.RecordBatch.from_pylist([], schema), b"last")
+                break
+            writer.write_batch(batch)
+        writer.done_writing()
+        result = results.read()
+    if result is None:
+        raise UnavailableError("the server did not answer")
+    return int(json.loads(result.to_pybytes())["rows"])

@@ -1,0 +1,166 @@
+"""INSERT, DELETE and CREATE TABLE AS through db.sql."""
+
+import datetime as dt
+import uuid
+from decimal import Decimal
+from typing import Any
+
+import duckdb
+import pyarrow as pa
+from support import ServerTest
+
+import tidemark
+
+FAILS_LATE = "select if(range < 600000, range, error('late')) as n from range(700000)"
+
+
+class SQLWriteTest(ServerTest):
+    def rows(self, query: str, parameters: Any = None, /, **frames: Any) -> Any:
+        return self.db.sql(query.replace("@", self.name), parameters, **frames).fetchall()
+
+    def tables(self) -> list[str]:
+        return [name for name in self.db.tables() if self.name in name]
+
+    def test_a_table_is_created_whole_or_not_at_all(self) -> None:
+        with self.assertRaisesRegex(tidemark.Error, "(?s)late.*The table was not created"):
+            self.rows(f"create table @ as {FAILS_LATE}")
+        self.assertEqual(self.tables(), [])
+        self.assertEqual(
+            self.rows("create table @ (k) as from mine", mine=pa.table({"a": [1, 2], "b": ["x", ""]})), [(2,)]
+        )
+        self.assertEqual(self.db.table(self.name).to_arrow().to_pydict(), {"k": [1, 2], "b": ["x", ""]})
+        with self.assertRaises(tidemark.AlreadyExistsError):
+            self.rows(f"create table {self.name.upper()} as select 1 as k")
+        self.assertEqual(self.rows("create table if not exists @ as select 1 as k"), [(0,)])
+        self.assertEqual(self.rows("create table @.empty as from @ where k > ?", [5]), [(0,)])
+        self.assertEqual(self.tables(), [self.name, f"{self.name}.empty"])
+
+    def test_values_take_the_types_of_their_columns(self) -> None:
+        key = uuid.uuid4()
+        morning = dt.datetime(2026, 1, 31, 8)
+        cases: list[tuple[pa.DataType, str, Any]] = [
+            (pa.int8(), "'12'", 12),
+            (pa.uint64(), "18446744073709551615", 2**64 - 1),
+            (pa.int32(), "2.0", 2),
+            (pa.float64(), "0.1", 0.1),
+            (pa.float32(), "'-inf'", float("-inf")),
+            (pa.decimal128(9, 2), "19.99e0", Decimal("19.99")),
+            (pa.decimal256(50, 0), f"'{'9' * 50}'", Decimal("9" * 50)),
+            (pa.string(), "12", "12"),
+            (pa.string(), "''", ""),
+            (pa.bool_(), "'true'", True),
+            (pa.binary(), "'\\x00a'", b"\0a"),
+            (pa.binary(2), "'ab'", b"ab"),
+            (pa.uuid(), f"'{key}'", key),
+            (pa.json_(), "{a: 1}", '{"a":1}'),
+            (pa.date32(), "'2026-01-31'", morning.date()),
+            (pa.time32("ms"), "time '08:00:00.5'", dt.time(8, 0, 0, 500_000)),
+            (pa.timestamp("s"), "'2026-01-31 08:00'", morning),
+            (pa.timestamp("ms"), "date '2026-01-31'", morning.replace(hour=0)),
+            (pa.timestamp("ms", "UTC"), "'2026-01-31 17:00'", morning.replace(tzinfo=dt.UTC)),
+            (pa.duration("s"), "'1 day 90 minutes'", dt.timedelta(days=1, minutes=90)),
+            (pa.duration("ms"), "interval 2 days", dt.timedelta(days=2)),
+            (pa.duration("us"), "-interval 36 hours", dt.timedelta(hours=-36)),
+            (pa.list_(pa.float32(), 2), "[0.5, 1]", [0.5, 1]),
+            (pa.list_(pa.timestamp("s")), "[]", []),
+            (pa.list_(pa.int64()), "'[1, 2]'", [1, 2]),
+            (pa.map_(pa.string(), pa.date32()), "map {'a': '2026-01-31'}", [("a", morning.date())]),
+            (pa.struct({"a": pa.int8(), "b": pa.string()}), "{B: 1}", {"a": None, "b": "1"}),
+            (pa.struct({"a": pa.int8(), "b": pa.string()}), "(1, 'x')", {"a": 1, "b": "x"}),
+        ]
+        self.db.create_table(self.name, {f"c{at}": kind for at, (kind, _, _) in enumerate(cases)})
+        self.db.sql("set TimeZone = 'Asia/Tokyo'")
+        self.assertEqual(self.rows(f"insert into @ values ({', '.join(text for _, text, _ in cases)})"), [(1,)])
+        self.assertEqual(self.rows(f"insert into @ values ({', '.join('null' for _ in cases)})"), [(1,)])
+        given, nulls = self.db.table(self.name).to_arrow().to_pylist()
+        self.assertEqual(list(given.values()), [value for _, _, value in cases])
+        self.assertEqual(set(nulls.values()), {None})
+
+    def test_a_value_that_would_change_is_refused(self) -> None:
+        columns = {"n": pa.int8(), "price": pa.decimal128(9, 2), "x": pa.float64(), "l": pa.list_(pa.int32())}
+        times = {"day": pa.date32(), "wall": pa.timestamp("s"), "zoned": pa.timestamp("us", "UTC")}
+        self.db.create_table(self.name, columns | times | {"s": pa.struct({"a": pa.int8()})})
+        for column, value in (
+            ("n", "1.5"),
+            ("n", "'1.5'"),
+            ("n", "300"),
+            ("price", "1.005"),
+            ("x", "9007199254740993"),
+            ("l", "[1.5]"),
+            ("day", "'2026-01-31 08:00'"),
+            ("wall", "'2026-01-31 08:00:00+02:00'"),
+            ("wall", "timestamp '2026-01-31 08:00:00.5'"),
+            ("zoned", "'2026-01-31 08:00:00.0000001'"),
+            ("s", "{a: 1, other: 2}"),
+        ):
+            with self.subTest(value), self.assertRaises((tidemark.InvalidError, duckdb.InvalidInputException)):
+                self.rows(f"insert into @ ({column}) values ({value})")
+        self.assertEqual(self.rows("from @"), [])
+
+    def test_a_failed_insert_says_how_many_rows_it_stored(self) -> None:
+        self.db.create_table(self.name, {"n": pa.int16()})
+        with self.assertRaisesRegex(tidemark.InvalidError, "No row was stored"):
+            self.rows("insert into @ values (1), (40000)")
+        with self.assertRaises(tidemark.InvalidError) as failed:
+            self.rows("insert into @ from range(40000)")
+        ((stored,),) = self.rows("select count(*) from @")
+        self.assertGreater(stored, 0)
+        self.assertRegex(str(failed.exception), f"Rows stored before that: {stored}$")
+
+    def test_an_insert_names_its_columns_and_does_not_read_its_own_rows(self) -> None:
+        self.db.write(f"{self.name}.t", {"k": [1], "a": ["x"], "b": ["y"]}, primary_key="k", buckets=3)
+        self.db.sql(f"use {self.name}")
+        self.assertEqual(self.rows("insert into T (B, k) values (?, ?), ('z', 2)", ["it's", 1]), [(2,)])
+        self.assertEqual(self.rows("insert or replace into tidemark.@.t by name select 'w' as a, 3 as k"), [(1,)])
+        self.assertEqual(self.rows("from t order by k"), [(1, "x", "it's"), (2, None, "z"), (3, "w", None)])
+        self.db.write(f"{self.name}.log", {"n": [0]})
+        self.db.sql("set threads = 1")
+        self.assertEqual(self.rows("insert into log from range(400000) union all from log"), [(400_001,)])
+
+    def test_a_delete_by_any_condition_removes_keys(self) -> None:
+        rows = {"k": [1, 2, 3, 4], "v": [5, 5, 5, 5], "name": ["ab", "abc", None, "b"]}
+        self.db.write(self.name, rows, primary_key="k", version_column="v", versioned_deletes=True, buckets=2)
+        query = "delete from @ as x where length(x.name) > $n or k = (select max(k) from @)"
+        self.assertEqual(self.rows(query, {"n": 2}), [(2,)])
+        self.assertEqual(self.rows("select k from @ order by k"), [(1,), (3,)])
+
+    def test_a_delete_rebuilds_a_log_and_keeps_rows_whose_condition_is_null(self) -> None:
+        hours = [dt.datetime(2026, 1, 1, hour, tzinfo=dt.UTC) for hour in range(4)]
+        self.db.write(self.name, {"n": [0, 1, 2, 3], "who": ["a", None, "b", "c"], "seen": hours})
+        self.assertEqual(self.rows("delete from @ where who = 'nobody'"), [(0,)])
+        self.assertEqual(self.tables(), [self.name])
+        self.assertEqual(self.rows("delete from @ where who not in (?, 'c') and n > 1 - 1", ["a"]), [(1,)])
+        self.db.sql("set TimeZone = 'Asia/Tokyo'")
+        self.assertEqual(self.rows("delete from @ where @.seen = '2026-01-01 12:00'"), [(1,)])
+        for condition in "n % 2 = 0", "random() < 0.5", "who = 'A' collate nocase", "n in (select 1)":
+            with self.subTest(condition), self.assertRaisesRegex(tidemark.InvalidError, "compare whole columns"):
+                self.rows(f"delete from @ where {condition}")
+        self.assertEqual(self.rows("select n from @"), [(0,), (1,)])
+        with self.assertRaisesRegex(tidemark.InvalidError, "read-only"):
+            self.rows(f"delete from {self.tables()[1]} where true")
+        self.assertEqual(self.rows("delete from @ where true"), [(2,)])
+
+    def test_what_cannot_be_done_as_written_changes_nothing(self) -> None:
+        self.db.write(self.name, {"k": [1]}, primary_key="k")
+        for statement, reason in {
+            "delete from @": "WHERE true",
+            "delete from @ using range(2) where k = range": "USING",
+            "delete from @ where k = 1 returning k": "RETURNING",
+            "delete from @ where k = '0.6'": "without quotes",
+            "insert into @ values (2) on conflict do nothing": "merge rule",
+            "insert into @ (k, K) values (2, 3)": "twice",
+            "insert into @ values (2, 3)": "need 1 values",
+            "insert into kafka.@ values (2)": "topic",
+            "create or replace table @ as select 2 as k": "IF NOT EXISTS",
+            "begin; insert into @ values (2)": "rolled back",
+        }.items():
+            with self.subTest(statement), self.assertRaisesRegex(tidemark.InvalidError, reason):
+                self.rows(statement)
+        with self.assertRaises(duckdb.ParserException):
+            self.rows("delete from @ where k = 2) or (true")
+        self.assertEqual(self.rows("from @"), [(1,)])
+
+    def test_a_temporary_table_stays_in_the_process(self) -> None:
+        self.db.sql(f"create temp table {self.name} (n int); insert into {self.name} values (1), (2)")
+        self.db.sql(f"delete from {self.name} where n = 1")
+        self.assertEqual((self.rows("from @"), self.tables()), ([(2,)], []))
