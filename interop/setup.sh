@@ -217,6 +217,7 @@ peer_debezium() {
 peer_capture() {
 	install_conda postgresql-oldest postgresql=15
 	install_conda postgresql-newest postgresql=18 pgvector postgis
+	install_python venv-applications requirements-applications.txt
 	install_pom debezium
 }
 

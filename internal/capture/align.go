@@ -94,7 +94,9 @@ func (s *session) alignTable(ctx context.Context, t *table, next *shape) (*table
 		if err := s.abandonRebuild(ctx, stored); err != nil {
 			return nil, err
 		}
-		if hasKey(stored, next) && addsOnlyNulls(alteration, have.Shape, next) {
+		changesHashes := next.Source.IsMultiset() && len(alteration.Drop) > 0
+		canAdd := addsOnlyNulls(alteration, have.Shape, next) || (isKnown && t.takesValuesInPlace())
+		if hasKey(stored, next) && canAdd && !changesHashes {
 			altered, err := s.alterColumns(ctx, stored, alteration)
 			if err == nil && (!isKnown || t.Former != nil) {
 				t.Former = nil
@@ -114,7 +116,7 @@ func (s *session) alignTable(ctx context.Context, t *table, next *shape) (*table
 
 // createTable starts the first copy. That needs no sweep, since the table has no other rows than those of the stream.
 func (s *session) createTable(ctx context.Context, t *table, next *shape) (*tablecatalog.Table, error) {
-	options := protocol.Options{Buckets: s.def.Buckets, Lake: s.def.Lake, PrimaryKey: namesOf(next.key())}
+	options := protocol.Options{Buckets: s.def.Buckets, Lake: s.def.Lake, PrimaryKey: namesOf(next.key()), BucketKey: next.bucketKey()}
 	body := protocol.CreateTable{Named: protocol.Named{Name: t.Name}, Schema: schemaOf(next.fields(s.def.SoftDeletes)), Options: options}
 	if _, err := s.o.Tables.CreateTable(ctx, body); err != nil {
 		return nil, err
@@ -132,6 +134,9 @@ func schemaOf(fields []arrow.Field) protocol.Schema {
 }
 
 func hasKey(stored *tablecatalog.Table, next *shape) bool {
+	if wanted := next.bucketKey(); wanted != nil && !slices.Equal(stored.Options.BucketKey, wanted) {
+		return false
+	}
 	schema := stored.Newest().Schema
 	return slices.EqualFunc(stored.Options.PrimaryKey, next.key(), func(name string, c pgsource.Column) bool {
 		return name == c.Name && arrow.TypeEqual(schema.Field(schema.FieldIndices(name)[0]).Type, c.Type.Arrow())

@@ -44,6 +44,9 @@ type change struct {
 // apply stores changes of the stream. It reuses their slice.
 func (t *target) apply(ctx context.Context, changes []change) error {
 	changes, err := t.withoutStored(changes)
+	if err == nil && t.isMultiset() {
+		changes, err = t.numberRows(ctx, changes)
+	}
 	for err == nil && len(changes) > 0 {
 		n := t.nextSegment(changes)
 		var completed []change
@@ -174,6 +177,16 @@ type differences struct {
 // compare finds the rows in which the table differs from a chunk, when both are as of its marker, and mends them if it may.
 // Equal rows are not written, since that would log an update.
 func (t *target) compare(ctx context.Context, c *chunk, at point) (found differences, err error) {
+	for part := range c.parts() {
+		if err := t.comparePart(ctx, part, at, &found); err != nil {
+			return found, err
+		}
+	}
+	return found, nil
+}
+
+func (t *target) comparePart(ctx context.Context, c *chunk, at point, found *differences) error {
+	const lastPosition = 1<<positionBits - 1
 	keys := make([]string, 0, len(c.entries))
 	for _, e := range c.entries {
 		if !e.isUnknown {
@@ -183,7 +196,6 @@ func (t *target) compare(ctx context.Context, c *chunk, at point) (found differe
 	isStored := make([]bool, len(c.entries))
 	var changes []change
 	mend := func(e *entry, describe func() string) {
-		found.count++
 		if c.verification != nil && len(found.examples) < maxExamples {
 			found.examples = append(found.examples, fmt.Sprintf("%s: %s", t.describeKey(t.keyTexts(e.key)), describe()))
 		}
@@ -191,11 +203,14 @@ func (t *target) compare(ctx context.Context, c *chunk, at point) (found differe
 		if e.row == nil {
 			mending = t.deletion(e.key, at.timeMs)
 		}
-		mending.position = at.position + int64(len(changes))
+		// Only very many equal rows use up the positions of a marker. Writing one of them again does no harm.
+		mending.position = at.position + min(found.count, lastPosition)
+		mending.isRepeatable = found.count >= lastPosition
+		found.count++
 		mending.sum = at.sum
 		changes = append(changes, mending)
 	}
-	err = t.lookUp(ctx, keys, func(key string, stored []byte) {
+	err := t.lookUp(ctx, keys, func(key string, stored []byte) {
 		position, _ := c.find(key)
 		isStored[position] = true
 		switch e := &c.entries[position]; {
@@ -206,7 +221,7 @@ func (t *target) compare(ctx context.Context, c *chunk, at point) (found differe
 		}
 	})
 	if err != nil {
-		return found, err
+		return err
 	}
 	for i := range c.entries {
 		if e := &c.entries[i]; e.row != nil && !e.isUnknown && !isStored[i] {
@@ -214,7 +229,7 @@ func (t *target) compare(ctx context.Context, c *chunk, at point) (found differe
 		}
 	}
 	if c.verification != nil && !c.verification.Repair {
-		return found, nil
+		return nil
 	}
-	return found, t.store(ctx, changes)
+	return t.store(ctx, changes)
 }

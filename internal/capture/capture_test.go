@@ -33,6 +33,7 @@ func TestOnlyChangesThatMayHideRowsStartARepair(t *testing.T) {
 	rewrite := func(t *pgsource.Table) { t.File++ }
 	redefine := func(t *pgsource.Table) { t.Columns[1].Xmin++ }
 	add := func(t *pgsource.Table) { t.Columns = append(t.Columns, pgsource.Column{Number: 4, Name: "n"}) }
+	label := func(t *pgsource.Table) { t.Texts = []uint32{5, 6} }
 	for _, c := range []struct {
 		changes changes
 		reason  string
@@ -50,7 +51,8 @@ func TestOnlyChangesThatMayHideRowsStartARepair(t *testing.T) {
 		{changes{func(t *pgsource.Table) { t.SchemaMembership = "again" }}, "its publication has changed"},
 		{changes{func(t *pgsource.Table) { t.KeyConstraint++ }}, "its primary key was created again"},
 		{changes{func(t *pgsource.Table) { t.Texts = []uint32{6} }}, "a type of its columns has changed"},
-		{changes{func(t *pgsource.Table) { t.Texts = []uint32{5, 6} }}, "a type of its columns has a new label"},
+		{changes{label}, ""},
+		{changes{label, func(t *pgsource.Table) { t.HasNestedEnum = true }}, "a type of its columns has a new label"},
 	} {
 		require.Equal(t, c.reason, driftBetween(orders(), orders(c.changes...)).reason)
 	}

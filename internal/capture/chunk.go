@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -9,7 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// The bounds of a chunk. Its rows must be fewer than the positions of one message.
+// The bounds of a chunk, beside [pgsource.ChunkTime].
 const (
 	firstChunkRows = 256
 	maxChunkRows   = 32 << 10
@@ -22,12 +23,17 @@ var errOutdated = errors.New("the source's table has changed")
 // snapshot did not see. So at its marker, it is as of the same commit as the table.
 type chunk struct {
 	*layout
-	entries  []entry
-	index    map[string]int // made on demand
+	entries []entry
+	index   map[string]int // made on demand
+	// groups stands for the entries in a chunk of a multiset.
+	groups   []equalRows
 	snapshot pgsource.Snapshot
-	// rows and bytes were read. last is the key of the last row, and isLast says that none follows.
+	// isOfStandby means that it is not known what the snapshot saw. All changes since the query began then leave the same rows.
+	isOfStandby bool
+	// rows and bytes were read. last is the key of the last row, or next the place after it. isLast says that none follows.
 	rows, bytes int
 	last        []string
+	next        pgsource.Place
 	isLast      bool
 	// verification is nil in a copy or repair.
 	verification *protocol.Verification
@@ -54,7 +60,7 @@ func (c *chunk) find(key string) (position int, found bool) {
 
 // apply takes a change of the table.
 func (c *chunk) apply(xid uint32, update *change) {
-	if c.snapshot.Sees(xid) {
+	if !c.isOfStandby && c.snapshot.Sees(xid) {
 		return
 	}
 	position, found := c.find(c.keyOf(update.row))
@@ -73,6 +79,11 @@ func (c *chunk) apply(xid uint32, update *change) {
 	}
 }
 
+// nextChunkRows returns how many rows to read after a chunk.
+func nextChunkRows(rows, bytes int) int {
+	return max(min(4*rows, maxChunkRows, rows*(maxChunkBytes/2)/(bytes+1)), 1)
+}
+
 // chunkRequest says what to read.
 type chunkRequest struct {
 	layout *layout
@@ -80,22 +91,15 @@ type chunkRequest struct {
 	// keys are read instead of a range, unless they are nil. With onlyAbsent, the chunk has just those that the source lacks.
 	keys       []string
 	onlyAbsent bool
+	// place, unless it is nil, is where a range begins in physical order.
+	place *pgsource.Place
 }
 
 // read returns a [*misfit] for a value that the table cannot hold.
 func (r *chunkRequest) read(ctx context.Context, conn *pgsource.Conn) (*chunk, error) {
 	l := r.layout
 	c := &chunk{layout: l}
-	if r.keys != nil && len(r.keys) == 0 {
-		return c, nil
-	}
 	q := r.query
-	q.Check = func(now *pgsource.Table) error {
-		if !sameDefinition(q.Table, now) {
-			return errOutdated
-		}
-		return nil
-	}
 	var fields []int // of each column of the result
 	for i, column := range l.columns {
 		if i != l.deletedAt && (!r.onlyAbsent || slices.Contains(l.key, i)) {
@@ -113,10 +117,10 @@ func (r *chunkRequest) read(ctx context.Context, conn *pgsource.Conn) (*chunk, e
 		misfitErr error
 	)
 	texts := make([][]byte, len(l.columns))
-	snapshot, err := conn.Read(ctx, q, func(values [][]byte) {
+	take := func(values [][]byte) bool {
 		isCut = r.keys == nil && c.bytes >= maxChunkBytes
 		if isCut || misfitErr != nil {
-			return
+			return false
 		}
 		for i, value := range values {
 			texts[fields[i]] = value
@@ -126,18 +130,25 @@ func (r *chunkRequest) read(ctx context.Context, conn *pgsource.Conn) (*chunk, e
 			c.entries = append(c.entries, entry{key: l.keyOf(row), row: memory.copy(row)})
 			c.bytes += len(row)
 		}
-	})
-	if err != nil {
+		return true
+	}
+	var err error
+	if r.place != nil {
+		var scanned pgsource.Scanned
+		scanned, err = conn.Scan(ctx, q, *r.place, take)
+		c.snapshot = scanned.Snapshot
+		c.next = scanned.Next
+		c.isLast = scanned.IsLast
+	} else {
+		c.snapshot, err = conn.Read(ctx, q, func(values [][]byte) { take(values) })
+		c.isLast = !isCut && len(c.entries) < q.Limit
+	}
+	if err := cmp.Or(err, misfitErr); err != nil {
 		return nil, err
 	}
-	if misfitErr != nil {
-		return nil, misfitErr
-	}
-	c.snapshot = snapshot
-	c.rows = len(c.entries)
-	c.isLast = !isCut && c.rows < q.Limit
-	if c.rows > 0 {
-		c.last = l.keyTexts(c.entries[c.rows-1].key)
+	c.rows = max(len(c.entries), len(r.keys))
+	if len(c.entries) > 0 {
+		c.last = l.keyTexts(c.entries[len(c.entries)-1].key)
 	}
 	if r.keys != nil {
 		c.addAbsent(r.keys, r.onlyAbsent)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
@@ -70,35 +71,6 @@ func (s *Service) remove(ctx context.Context, name string) (*definition, error) 
 	return d, s.commit(ctx, command)
 }
 
-// leaveFormerSource drops the slot of a former primary that is a standby now, where it would keep all WAL. It warns if the slot may be
-// left. A primary keeps its slot, since the new address may lead to the same server.
-func (s *Service) leaveFormerSource(ctx context.Context, before *definition, from string) (warnings []string) {
-	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
-	defer cancel()
-	address, err := s.addressOf(before)
-	if now, parseErr := pgsource.ParseAddress(from, ""); parseErr == nil && now.Host == address.Host && now.Port == address.Port {
-		return nil
-	}
-	if err == nil && dropSlotOfStandby(ctx, address, before.Slot) {
-		return nil
-	}
-	text := fmt.Sprintf("if %s:%d is another server than the new source, it keeps WAL for the capture's slot until you run there: %s",
-		address.Host, address.Port, pgsource.DropSlotSQL(before.Slot))
-	s.o.Log.Warn("the former source of a capture may have its slot", "capture", before.Name, "advice", text)
-	return []string{text}
-}
-
-// dropSlotOfStandby reports whether the server is a standby that no longer has the slot.
-func dropSlotOfStandby(ctx context.Context, address pgsource.Address, slot string) bool {
-	conn, err := pgsource.Connect(ctx, address)
-	if err != nil {
-		return false
-	}
-	defer conn.Close()
-	server, err := conn.Server(ctx)
-	return err == nil && server.IsStandby && conn.DropSlot(ctx, slot) == nil
-}
-
 func tableKeys(view *meta.State, name string) (keys []meta.DeleteKv) {
 	for key := range view.List(tablesPrefix(name)) {
 		keys = append(keys, meta.DeleteKv{Key: key})
@@ -120,13 +92,30 @@ func (s *Service) cleanSource(ctx context.Context, d *definition) error {
 	if err != nil {
 		return err
 	}
-	conn, err := pgsource.Connect(ctx, address)
-	if err != nil {
+	hosts := address.Hosts()
+	isPrimary := make([]bool, len(hosts))
+	err = concurrently(s.o.Log, len(hosts), func(i int) (err error) {
+		isPrimary[i], err = cleanHost(ctx, hosts[i], d)
 		return err
+	})
+	if err == nil && !slices.Contains(isPrimary, true) {
+		return errors.New("its URL leads to no primary")
+	}
+	return err
+}
+
+func cleanHost(ctx context.Context, host pgsource.Address, d *definition) (isPrimary bool, err error) {
+	conn, err := pgsource.Connect(ctx, host)
+	if err != nil {
+		return false, err
 	}
 	defer conn.Close()
-	if err := conn.DropSlot(ctx, d.Slot); err != nil || !d.OwnsPublication {
-		return err
+	server, err := conn.Server(ctx)
+	if err != nil {
+		return false, err
 	}
-	return conn.Apply(ctx, pgsource.DropPublicationSQL(d.Publication))
+	if err := conn.DropSlot(ctx, d.Slot); err != nil || server.IsStandby || !d.OwnsPublication {
+		return !server.IsStandby, err
+	}
+	return true, conn.Apply(ctx, pgsource.DropPublicationSQL(d.Publication))
 }

@@ -159,6 +159,9 @@ func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, 
 	case saved.Anchor == anchor{}:
 		c.Reason = "PostgreSQL creates the slot once the transactions that are writing now have ended"
 	}
+	if saved.FailedOverIn == d.Generation {
+		c.Warnings = append(c.Warnings, failoverText(d))
+	}
 	if saved.Checked != (commit{}) {
 		c.LSN = saved.Checked.LSN.String()
 		c.CommittedMs = saved.Checked.TimeMicros / 1000
@@ -226,7 +229,11 @@ func (t *tableState) describe() protocol.CapturedTable {
 	case differs(v):
 		c.Reason = fmt.Sprintf("the last verification found rows that differ (%d); mend them with 'tidemark capture verify --repair'", v.Differing)
 	case t.Shape != nil:
-		c.Reason = strings.Join(t.Shape.notes(), "; ")
+		notes := t.Shape.notes()
+		if t.ReadAsUTC != nil {
+			notes = append(notes, "in rows that were deleted before their type changed, these were converted in UTC: "+strings.Join(t.ReadAsUTC, ", "))
+		}
+		c.Reason = strings.Join(notes, "; ")
 	}
 	return c
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
 )
 
 // drift is how a table may have come to differ from its source without a word in the stream.
@@ -14,6 +15,8 @@ type drift struct {
 	// isTotal means that any row may be wrong. Otherwise passes mend it.
 	isTotal bool
 	passes  []pass
+	// onlyAddsColumns means that it is total only because rows lack the values of new columns.
+	onlyAddsColumns bool
 	// rewritten has the relations whose new file may hide changes, and detached those that have left the table, even for a while.
 	rewritten, detached []uint32
 }
@@ -30,12 +33,20 @@ func driftBetween(before, after *shape) drift {
 		d.rewritten = append(d.rewritten, now.OID)
 	}
 	switch {
-	case len(now.Texts) > len(old.Texts): // the stream may have sent the label under another name, which the catalog does not show
+	case len(now.Texts) > len(old.Texts) && now.HasNestedEnum: // [sentLabels] does not look into other types
 		d.reason = "a type of its columns has a new label"
 		d.passes = allPasses()
 	case old.KeyConstraint != now.KeyConstraint: // rows may have shared a key meanwhile
 		d.reason = "its primary key was created again"
 		d.passes = allPasses()
+	}
+	for _, c := range after.columns() {
+		_, wasCaptured := before.column(c.Number)
+		if !wasCaptured && (!hasOnlyNulls(before, after, c) || slices.Contains(namesOf(old.Columns), c.Name)) {
+			d.reason = "the column " + c.Name + " is new"
+			d.isTotal = true
+			d.onlyAddsColumns = !isRewritten(old, now)
+		}
 	}
 	return d
 }
@@ -72,6 +83,9 @@ func hasKeptToast(before, after uint32) bool { return before != 0 && before == a
 // takeDrift starts the work that a drift calls for. horizon is from before the former shape was last seen in the catalog.
 func (t *table) takeDrift(d drift, horizon pgsource.Horizon) {
 	switch {
+	case d.onlyAddsColumns && t.takesValuesInPlace() && len(t.Repair.Passes) > 0 && t.Repair.Passes[0].isPhysical() && t.Repair.Passes[0].Partition == 0:
+		t.Repair.rereadCompared()
+		t.repairSome(d.reason, d.passes...)
 	case d.isTotal:
 		t.repairAll(d.reason)
 	case d.reason != "":
@@ -85,7 +99,12 @@ func (t *table) takeDrift(d drift, horizon pgsource.Horizon) {
 	}
 }
 
-// totalDrift returns why any row may be wrong, or "".
+// takesValuesInPlace reports whether a new column needs no rebuild for its values. In the first copy, readers have no complete table to lose.
+func (t *tableState) takesValuesInPlace() bool {
+	return t.isCopying() && t.Former == nil && t.Shape != nil && !t.Shape.Source.IsMultiset()
+}
+
+// totalDrift returns why any row may be wrong in the columns that stay, or "".
 func totalDrift(before, after *shape) string {
 	old, now := before.Source, after.Source
 	isLost := func(text uint32) bool {
@@ -102,6 +121,11 @@ func totalDrift(before, after *shape) string {
 	case slices.ContainsFunc(old.Texts, isLost):
 		return "a type of its columns has changed"
 	}
+	for number := range before.Stored {
+		if _, stays := after.Stored[number]; !stays && now.IsMultiset() {
+			return "it has no key, and has lost a column"
+		}
+	}
 	for _, c := range after.columns() {
 		if reason := columnDrift(before, after, c); reason != "" {
 			return "the column " + c.Name + " " + reason
@@ -114,14 +138,9 @@ func totalDrift(before, after *shape) string {
 // which change only one of them.
 func columnDrift(before, after *shape, c pgsource.Column) string {
 	old, wasCaptured := before.column(c.Number)
-	if !wasCaptured {
-		if hasOnlyNulls(before, after, c) && !slices.Contains(namesOf(before.Source.Columns), c.Name) {
-			return ""
-		}
-		return "is new"
-	}
 	switch {
-	case old.TypeOID != c.TypeOID || old.Type != c.Type:
+	case !wasCaptured:
+	case !keepsValues(old, c):
 		return "has another type"
 	case old.Xmin != c.Xmin && isRewritten(before.Source, after.Source):
 		return "may have been rewritten"
@@ -129,6 +148,19 @@ func columnDrift(before, after *shape, c pgsource.Column) string {
 		return "has the former name of another"
 	}
 	return ""
+}
+
+// keepsValues reports whether a column has the same values in a new type, unless its table was rewritten.
+func keepsValues(old, now pgsource.Column) bool {
+	if old.Type.Kind == pgvalue.Decimal && now.Type.Precision > old.Type.Precision {
+		old.Type.Precision = now.Type.Precision
+	}
+	return old.Type == now.Type && (old.TypeOID == now.TypeOID || (isPlainText(old.TypeOID) && isPlainText(now.TypeOID)))
+}
+
+func isPlainText(typeOID uint32) bool {
+	const text, varchar = 25, 1043
+	return typeOID == text || typeOID == varchar
 }
 
 // hasOnlyNulls reports whether a column is new, and null in the rows that are older than it.

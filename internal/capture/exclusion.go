@@ -161,7 +161,7 @@ func (l *lineage) inherit(source *pgsource.Table, known *shape) {
 func resembles(source, other *pgsource.Table) bool {
 	names := namesOf(source.Columns)
 	isLacking := func(c pgsource.Column) bool {
-		return c.Number != pgsource.RelationColumn && !slices.Contains(names, c.Name)
+		return !c.IsAdded() && !slices.Contains(names, c.Name)
 	}
 	return strings.Contains(source.Name, other.Name) || !slices.ContainsFunc(other.Columns, isLacking)
 }

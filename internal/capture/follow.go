@@ -47,6 +47,7 @@ type follower struct {
 	texts   [][]byte
 	scratch []byte
 	memory  arena
+	hash    pgsource.RowHash
 }
 
 func (c commit) checksum() uint32 {
@@ -154,8 +155,10 @@ func (s *session) handleCommit(ctx context.Context) error {
 	switch {
 	case isFirstMarker:
 		return s.goLive(ctx)
-	case s.reading != nil && s.marker == s.reading.marker:
-		return s.reachChunk(ctx)
+	case s.marked[s.marker] != nil:
+		r := s.marked[s.marker]
+		delete(s.marked, s.marker)
+		return s.reachChunk(ctx, r)
 	case s.marker == s.syncMarker:
 		return s.reachSync(ctx)
 	}
@@ -173,6 +176,9 @@ func (s *session) handleRow(ctx context.Context, row *pgsource.RowChange) error 
 		}
 	}
 	for _, t := range s.byRelation[row.Relation] {
+		if err := s.flushChunk(ctx, t); err != nil {
+			return err
+		}
 		if t.target == nil {
 			continue
 		}
@@ -205,8 +211,16 @@ func (s *session) takeRow(ctx context.Context, t *table, r *mapping, row *pgsour
 		if c.movedFrom != "" && t.Repair != nil {
 			t.Repair.noteMove(c.movedFrom, t.target.keyOf(c.row))
 			t.isDirty = true
+		} else if c.omitted != nil && !c.isDelete && t.Repair != nil {
+			key := t.target.keyOf(c.row)
+			t.Repair.noteUpdate(key, t.reading != nil)
+			t.Suspended.noteUpdate(key, false)
+			t.isDirty = true
 		}
 		s.rounds.add(t, *c)
+	}
+	if len(row.New) > 0 {
+		t.noteLabels(r, row.New, s.current.Xid)
 	}
 	for i := range changes[:n] {
 		if err := s.noteChange(ctx, t, &changes[i]); err != nil {
@@ -228,11 +242,14 @@ func (s *session) convert(r *mapping, row *pgsource.RowChange) (changes [2]chang
 	}
 	l := r.layout
 	s.texts = slices.Grow(s.texts[:0], len(l.columns))[:len(l.columns)]
+	if l.isMultiset() {
+		return s.convertMultiset(r, row)
+	}
 	oldKey := ""
 	if len(row.Old) > 0 {
 		clear(s.texts)
 		for _, field := range l.key {
-			s.texts[field] = r.oid
+			s.texts[field] = r.fixed[field]
 			if at := r.positions[field]; at >= 0 {
 				s.texts[field] = row.Old[at].Text
 			}
@@ -269,9 +286,8 @@ func (s *session) collectTexts(r *mapping, row *pgsource.RowChange) (omitted []b
 	for field, at := range r.positions {
 		s.texts[field] = nil
 		switch {
-		case field == r.layout.deletedAt:
 		case at < 0:
-			s.texts[field] = r.oid
+			s.texts[field] = r.fixed[field]
 		case !row.New[at].IsUnchanged:
 			s.texts[field] = row.New[at].Text
 		case len(row.Old) > 0 && row.Old[at].Text != nil: // a large key, or REPLICA IDENTITY FULL
@@ -304,15 +320,22 @@ func (s *session) handleTruncate(ctx context.Context, oids []uint32) error {
 	truncated := map[*table]int{}
 	for _, oid := range oids {
 		for _, t := range s.byRelation[oid] {
+			if err := s.flushChunk(ctx, t); err != nil {
+				return err
+			}
 			if t.target != nil {
 				truncated[t]++
 			}
 		}
 	}
 	for t, n := range truncated {
-		if s.reading != nil && s.reading.table == t {
-			s.reading.isVoid = true
+		if t.target == nil { // a round has just stopped it
+			continue
 		}
+		if t.reading != nil {
+			t.reading.isVoid = true
+		}
+		t.Repair.stopCensus()
 		// The catalog may be newer than the stream, so the partitions must be the very same.
 		source := t.Shape.Source
 		isWhole := slices.Contains(oids, source.OID) || (n == len(source.Partitions) && t.Repair == nil)

@@ -2,6 +2,8 @@ package capture
 
 import (
 	"log/slog"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -79,11 +81,39 @@ func TestRowsOfTheStreamBecomeUpsertsAndDeletes(t *testing.T) {
 }
 
 func TestAChangeWithOtherColumnsThanTheCatalogStartsARepair(t *testing.T) {
-	for _, columns := range [][]string{{"id", "note"}, {"id", "body", "note"}, {"id", "note", "body", "dropped"}, {"key", "note", "body"}} {
+	for _, columns := range [][]string{{"id", "body"}, {"id", "body", "note"}, {"id", "note", "renamed"}, {"key", "note", "body"}} {
 		s, table := streaming(columns...)
 		require.NoError(t, s.handleRow(t.Context(), &pgsource.RowChange{Relation: 1, New: tuple("1", "a", "b", "c")[:len(columns)]}))
 		require.Equal(t, protocol.TableRepairing, table.describe().State, columns)
 	}
+}
+
+func TestAChangeFromBeforeAColumnWasAddedOrDroppedNeedsNoRepair(t *testing.T) {
+	for _, columns := range [][]string{{"id", "note"}, {"id", "note", "body", "dropped"}} {
+		for mayBeNewer, state := range map[bool]string{false: protocol.TableFollowing, true: protocol.TableRepairing} {
+			s, table := streaming(columns...)
+			s.relations[1].mayBeNewer = mayBeNewer
+			require.NoError(t, s.handleRow(t.Context(), &pgsource.RowChange{Relation: 1, New: tuple("1", "a", "b", "c")[:len(columns)]}))
+			require.Equal(t, state, table.describe().State, columns)
+		}
+	}
+}
+
+func TestEqualRowsAreCountedInFewLookups(t *testing.T) {
+	stored := map[string]int64{"none": 0, "one": 1, "two": 2, "three": 3, "many": 1_000_001}
+	lookups := 0
+	counts, err := countEqualRows(slices.Collect(maps.Keys(stored)), func(keys []string, found func(string)) error {
+		lookups++
+		for _, key := range keys {
+			if numberOfKey(key) < stored[hashOfKey(key)] {
+				found(key)
+			}
+		}
+		return nil
+	})
+	require.NoError(t, err)
+	require.Equal(t, stored, counts)
+	require.LessOrEqual(t, lookups, 41)
 }
 
 func TestAValueThatDoesNotFitStopsItsTableButNotTheSession(t *testing.T) {

@@ -27,6 +27,10 @@ type conversion struct {
 	to     *layout
 	// inputs has one for each field of to.
 	inputs []input
+	// readAsUTC names the columns that have gained or lost their time zone by a rewrite. Only its author knows which zone that used.
+	readAsUTC []string
+	// hasKeptDeleted is set once a soft delete has kept a converted row.
+	hasKeptDeleted bool
 }
 
 type input struct {
@@ -38,8 +42,8 @@ type input struct {
 	hasText bool
 }
 
-// newConversion takes the result of [columnRenames].
-func newConversion(former *tablecatalog.Table, renames map[string]string, to *layout) *conversion {
+// newConversion takes the result of [columnRenames]. Without a rewrite, PostgreSQL itself has taken timestamps to be in UTC.
+func newConversion(former *tablecatalog.Table, renames map[string]string, to *layout, mayBeRewritten bool) *conversion {
 	c := &conversion{former: former, to: to, inputs: slices.Repeat([]input{{at: -1}}, len(to.columns))}
 	for at, f := range former.Newest().Schema.Fields() {
 		name, isFollowed := renames[f.Name]
@@ -49,10 +53,29 @@ func newConversion(former *tablecatalog.Table, renames map[string]string, to *la
 		for _, field := range to.schema.FieldIndices(name) {
 			in := input{at: at, isSame: arrow.TypeEqual(f.Type, to.schema.Field(field).Type)}
 			in.from, in.hasText = pgvalue.OfArrow(f.Type)
+			if !in.isSame && isTimestamp(in.from) && isTimestamp(to.columns[field].Type) {
+				in.isSame = true
+				if mayBeRewritten {
+					c.readAsUTC = append(c.readAsUTC, name)
+				}
+			}
 			c.inputs[field] = in
 		}
 	}
 	return c
+}
+
+func isTimestamp(t pgvalue.Type) bool {
+	return t == pgvalue.Type{Kind: pgvalue.Timestamp} || t == pgvalue.Type{Kind: pgvalue.TimestampTZ}
+}
+
+func (t *table) noteReadAsUTC(columns []string) {
+	for _, name := range columns {
+		if !slices.Contains(t.ReadAsUTC, name) {
+			t.ReadAsUTC = append(t.ReadAsUTC, name)
+			t.isDirty = true
+		}
+	}
 }
 
 // converted is a row of the staged table, in which the values that do not fit are null.
@@ -104,8 +127,8 @@ func retype(value []byte, from, to arrow.DataType) (retyped []byte, fits bool) {
 	if from.ID() != arrow.STRING {
 		return nil, false
 	}
-	timestamp, isTimestamp := to.(*arrow.TimestampType)
-	if isTimestamp && timestamp.TimeZone != "" && !endsWithOffset.Match(value) {
+	timestamp, isTime := to.(*arrow.TimestampType)
+	if isTime && timestamp.TimeZone != "" && !endsWithOffset.Match(value) {
 		return nil, false
 	}
 	schemaOf := func(t arrow.DataType) *arrow.Schema {
@@ -147,10 +170,12 @@ func (s *session) nextFormerRows(ctx context.Context, t *table) ([]string, error
 			return nil, err
 		}
 		var renames map[string]string
+		mayBeRewritten := true
 		if before := t.Former.Shape; before != nil && !t.Former.IsAltered && before.Source.OID == t.Shape.Source.OID {
 			renames = columnRenames(before, t.Shape)
+			mayBeRewritten = isRewritten(before.Source, t.Shape.Source)
 		}
-		work.conversion = newConversion(former, renames, t.target.layout)
+		work.conversion = newConversion(former, renames, t.target.layout, mayBeRewritten)
 		work.formerRows = s.startSweep(ctx, former.Buckets, func(ctx context.Context, bucket int32, visit func([]string) error) error {
 			return scanRows(ctx, s.o.Tables, former, bucket, visit)
 		})
@@ -213,5 +238,6 @@ func (t *target) keepDeleted(ctx context.Context, c *conversion, formerRows []st
 			add(deletion)
 		}
 	}
+	c.hasKeptDeleted = c.hasKeptDeleted || (len(changes) > 0 && t.deletedAt >= 0)
 	return t.store(ctx, changes)
 }

@@ -24,13 +24,19 @@ type layout struct {
 	// key has the positions of the key's fields, and deletedAt that of the time of a soft delete, or -1.
 	key       []int
 	deletedAt int
+	// hashed has the fields of the source's own columns, in their order.
+	hashed []int
 }
 
 // newLayout takes a schema that has exactly the fields of a shape, in any order.
 func newLayout(s *shape, schema *arrow.Schema, softDeletes bool) *layout {
 	l := &layout{schema: schema, columns: make([]pgsource.Column, schema.NumFields()), deletedAt: -1}
 	for _, c := range s.columns() {
-		l.columns[schema.FieldIndices(c.Name)[0]] = c
+		at := schema.FieldIndices(c.Name)[0]
+		l.columns[at] = c
+		if !c.IsAdded() {
+			l.hashed = append(l.hashed, at)
+		}
 	}
 	var keyFields []arrow.Field
 	for _, c := range s.key() {

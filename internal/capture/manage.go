@@ -70,6 +70,21 @@ func (d *definition) check() (pgsource.Address, selection, error) {
 	return address, chosen, err
 }
 
+// takePasted replaces a URL as it was pasted by one that may be shown, and returns its password, which may be empty.
+func takePasted(from *string, hasPassword bool) (password string, warnings []string, err error) {
+	pasted, err := pgsource.ParsePasted(*from)
+	switch {
+	case err != nil:
+		return "", nil, invalid("%v", err)
+	case pasted.Password != "" && hasPassword:
+		return "", nil, invalid("give the source's password either in its URL or apart from it")
+	case pasted.Unused != nil:
+		warnings = []string{"these parameters of the URL do not apply to a capture, and were removed: " + strings.Join(pasted.Unused, ", ")}
+	}
+	*from = pasted.URL
+	return pasted.Password, warnings, nil
+}
+
 // associatedData binds a password to its login: whoever can change the metadata cannot send it elsewhere.
 func (d *definition) associatedData(address pgsource.Address) []byte {
 	return []byte("capture\n" + d.Name + "\n" + address.Login() + "\n" + address.SSLMode + "\n" + d.CA)
@@ -111,26 +126,33 @@ func (s *Service) plan(ctx context.Context, action string, body protocol.CreateC
 	d := &definition{Version: formatVersion, CaptureSpec: body.CaptureSpec, Generation: 1}
 	d.Database = cmp.Or(d.Database, d.Name)
 	d.Slot = fmt.Sprintf("%s_%08x", sqlName(d.Name), rand.Uint32())
+	password, warnings, err := takePasted(&d.From, body.Password != "")
+	if err != nil {
+		return nil, nil, err
+	}
 	address, chosen, err := d.check()
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := cmp.Or(s.checkLevel(d), s.checkUnique(d)); err != nil {
+	if err := cmp.Or(s.checkLevel(d, address), s.checkUnique(d)); err != nil {
 		return nil, nil, err
 	}
 	s.audit(ctx, action, d)
-	address.Password = body.Password
+	address.Password = cmp.Or(body.Password, password)
 	plan, err := s.preflight(ctx, d, address, chosen)
 	if err != nil {
 		return nil, nil, err
 	}
+	plan.Warnings = append(warnings, plan.Warnings...)
 	return d, plan, s.seal(d, address)
 }
 
-// checkLevel refuses the settings that a node of release 0.5.0 would ignore.
-func (s *Service) checkLevel(d *definition) error {
-	if len(d.Columns)+len(d.Types) > 0 && s.o.Meta.View().Level() < meta.LevelRelease060 {
-		return fmt.Errorf("%w: --columns and --type need every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
+// checkLevel refuses the settings that a node of release 0.5.0 would ignore or reject.
+func (s *Service) checkLevel(d *definition, address pgsource.Address) error {
+	isNew := len(d.Columns)+len(d.Types) > 0 || len(address.Hosts()) > 1 || strings.Contains(d.From, "target_session_attrs=") || strings.Contains(d.From, "channel_binding=")
+	if isNew && s.o.Meta.View().Level() < meta.LevelRelease060 {
+		return fmt.Errorf("%w: --columns, --type, and a URL with several hosts or other parameters than sslmode need every node of the cluster to run "+
+			"release 0.6.0 or later", meta.LevelTooLow)
 	}
 	return nil
 }
@@ -240,7 +262,11 @@ func (s *Service) Resume(ctx context.Context, body protocol.ResumeCapture) (*pro
 		if err != nil {
 			return err
 		}
-		if d.Identity, err = identify(ctx, address); err != nil {
+		servers, err := pgsource.Locate(ctx, address, d.Slot)
+		if err != nil {
+			return unreachable(err)
+		}
+		if d.Identity, err = identify(ctx, servers.Stream); err != nil {
 			return unreachable(err)
 		}
 		return nil
@@ -254,8 +280,15 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*proto
 	altered, err := s.change(ctx, body.Name, "alter capture", func(d *definition) error {
 		before = *d
 		d.set(body)
+		password, unused, err := takePasted(&d.From, body.Password != nil)
+		if err != nil {
+			return err
+		}
+		if password != "" {
+			body.Password = &password
+		}
 		address, chosen, err := d.check()
-		if err := cmp.Or(err, s.checkLevel(d)); err != nil {
+		if err := cmp.Or(err, s.checkLevel(d, address)); err != nil {
 			return err
 		}
 		if body.Password != nil {
@@ -268,6 +301,7 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*proto
 			return err
 		}
 		warnings, err = checkAltered(ctx, d, before.CaptureSpec, address, chosen)
+		warnings = append(warnings, unused...)
 		return err
 	})
 	if err != nil {
@@ -296,7 +330,11 @@ func (d *definition) set(body protocol.AlterCapture) {
 
 // checkAltered logs in, and checks the patterns that are new. Other problems stop only their table.
 func checkAltered(ctx context.Context, d *definition, before protocol.CaptureSpec, address pgsource.Address, chosen selection) (warnings []string, err error) {
-	conn, err := pgsource.Connect(ctx, address)
+	servers, err := pgsource.Locate(ctx, address, d.Slot)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	conn, err := pgsource.Connect(ctx, servers.Primary)
 	if err != nil {
 		return nil, unreachable(err)
 	}

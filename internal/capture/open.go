@@ -1,9 +1,11 @@
 package capture
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"time"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -22,6 +24,12 @@ func (s *session) open(ctx context.Context) error {
 	if err := s.takeLease(ctx); err != nil {
 		return err
 	}
+	s.noteTimeline()
+	if s.standby != nil { // a slot that was made for the primary would keep its WAL, and its copy would have the name on the standby
+		if err := s.control.DropSlot(ctx, s.def.Slot); err != nil {
+			return fmt.Errorf("dropping the slot %s on the primary: %w", s.def.Slot, err)
+		}
+	}
 	if s.progress.Anchor != (anchor{}) {
 		if err := s.checkHistory(ctx, publication); err != nil {
 			return err
@@ -37,6 +45,11 @@ func (s *session) open(ctx context.Context) error {
 	s.expectsAnchor = s.last != anchor{}
 	s.unseen = s.progress.Unseen
 	s.horizon = s.progress.Horizon
+	if s.servers.SyncsSlot && s.version >= pgsource.FailoverVersion {
+		if err := s.stream.EnableFailover(ctx, s.def.Slot); err != nil {
+			s.log.Warn("standbys cannot copy the slot, so a failover will cost a repair", "error", err)
+		}
+	}
 	if err := s.stream.Start(ctx, s.def.Slot, s.def.Publication, s.last.Commit.LSN); err != nil {
 		return fmt.Errorf("starting to read the slot %s: %w", s.def.Slot, err)
 	}
@@ -54,26 +67,40 @@ func (s *session) connect(ctx context.Context) (err error) {
 	if s.address, err = s.worker.service.addressOf(s.def); err != nil {
 		return needsPerson{err}
 	}
-	if s.control, err = pgsource.Connect(ctx, s.address); err != nil {
+	if s.servers, err = pgsource.Locate(ctx, s.address, s.def.Slot); err != nil {
 		return err
 	}
-	server, err := s.control.Server(ctx)
+	s.worker.servers.Store(new(s.servers))
+	if s.control, err = pgsource.Connect(ctx, s.servers.Primary); err != nil {
+		return err
+	}
+	if s.servers.UsesStandby() {
+		if s.standby, err = pgsource.Connect(ctx, s.servers.Stream); err != nil {
+			return err
+		}
+	}
+	server, problems, err := checkServers(ctx, s.control, s.standby, s.address.User)
 	if err != nil {
 		return err
 	}
-	if problems := serverProblems(server, s.address.User); len(problems) > 0 {
+	if len(problems) > 0 {
 		return fmt.Errorf("%s", problemText(problems[0]))
 	}
-	if s.stream, err = pgsource.ConnectReplication(ctx, s.address); err != nil {
-		return err
+	s.version = server.Version
+	if s.stream, err = pgsource.ConnectReplication(ctx, s.servers.Stream); err != nil {
+		return s.slotConn().ExplainPooler(ctx, err)
 	}
-	identity, err := s.stream.Identity(ctx)
+	s.system, err = s.stream.Identify(ctx)
+	identity := s.system.Identity
 	if err == nil && identity != s.def.Identity {
 		return needsPerson{fmt.Errorf("the source is another database than the tables came from (%s, not %s); to make them equal to it, run: "+
 			"tidemark capture resume %s --accept-new-source", identity, s.def.Identity, s.def.Name)}
 	}
 	return err
 }
+
+// slotConn returns the connection to the server with the slot.
+func (s *session) slotConn() *pgsource.Conn { return cmp.Or(s.standby, s.control) }
 
 // findPublication returns its OID. The capture's own is created empty, and gets each table once that is known to have a key.
 func (s *session) findPublication(ctx context.Context) (uint32, error) {
@@ -133,7 +160,7 @@ func (s *session) takeLease(ctx context.Context) error {
 
 // checkHistory forgets the anchor if the stream cannot begin there. Other changes of the history show only in the stream.
 func (s *session) checkHistory(ctx context.Context, publication uint32) error {
-	slot, err := s.control.Slot(ctx, s.def.Slot)
+	slot, err := s.slotConn().Slot(ctx, s.def.Slot)
 	if err != nil {
 		return err
 	}
@@ -143,7 +170,7 @@ func (s *session) checkHistory(ctx context.Context, publication uint32) error {
 		return err
 	case s.progress.Identity != s.def.Identity:
 		return s.forgetHistory(ctx, "the source is another database")
-	case !slot.Exists:
+	case !slot.Exists || slot.IsSynced:
 		return s.forgetHistory(ctx, "the slot is gone, as after a failover")
 	case !slot.IsUsable:
 		return s.forgetHistory(ctx, "PostgreSQL has invalidated the slot")
@@ -182,11 +209,34 @@ func (s *session) beginHistory(ctx context.Context, publication uint32) error {
 	if err != nil {
 		return err
 	}
-	if err := s.control.DropSlot(ctx, s.def.Slot); err != nil {
+	if err := s.slotConn().DropSlot(ctx, s.def.Slot); err != nil {
 		return fmt.Errorf("dropping the slot %s: %w", s.def.Slot, err)
 	}
-	if err := s.stream.CreateSlot(ctx, s.def.Slot); err != nil {
+	if err := s.createSlot(ctx); err != nil {
 		return fmt.Errorf("creating the slot %s: %w", s.def.Slot, err)
 	}
 	return nil
+}
+
+// createSlot on a standby waits until that has the publication, and then for a record that an idle primary does not write by itself.
+func (s *session) createSlot(ctx context.Context) error {
+	const interval = time.Second
+	if s.standby == nil {
+		return s.stream.CreateSlot(ctx, s.def.Slot)
+	}
+	if err := s.standby.AwaitReplay(ctx, s.control); err != nil {
+		return err
+	}
+	created := make(chan error, 1)
+	s.background.Go(func() { created <- s.stream.CreateSlot(ctx, s.def.Slot) })
+	for wait := interval / 10; ; wait = interval {
+		select {
+		case err := <-created:
+			return err
+		case <-time.After(wait):
+		}
+		if err := s.control.LogRunningTransactions(ctx); err != nil {
+			return err
+		}
+	}
 }

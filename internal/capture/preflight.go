@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,7 +30,7 @@ func serverProblems(s pgsource.Server, user string) (problems []protocol.Capture
 		return []protocol.CaptureProblem{{Text: "a capture needs PostgreSQL 15 or later"}}
 	}
 	if s.IsStandby {
-		return []protocol.CaptureProblem{{Text: "the source is a standby; a capture needs the primary"}}
+		return []protocol.CaptureProblem{{Text: "the source is a standby; " + pgsource.StandbyAdvice}}
 	}
 	if s.WALLevel != "logical" {
 		problems = append(problems, protocol.CaptureProblem{
@@ -45,6 +46,26 @@ func serverProblems(s pgsource.Server, user string) (problems []protocol.Capture
 		})
 	}
 	return problems
+}
+
+// checkServers returns the server that is to have the slot. standby is nil if that is the primary.
+func checkServers(ctx context.Context, primary, standby *pgsource.Conn, user string) (pgsource.Server, []protocol.CaptureProblem, error) {
+	server, err := primary.Server(ctx)
+	if err != nil || standby == nil {
+		return server, serverProblems(server, user), err
+	}
+	server.Synchronous = "" // no commit waits for a stream from a standby
+	problems := serverProblems(server, user)
+	server, err = standby.Server(ctx)
+	switch {
+	case server.Version < pgsource.StandbyVersion:
+		problems = append(problems, protocol.CaptureProblem{Text: "a standby as the source needs PostgreSQL 16 or later; remove target_session_attrs from the URL"})
+	case server.WALLevel != "logical" || !server.HasFeedback:
+		problems = append(problems, protocol.CaptureProblem{
+			Text: "the standby needs wal_level = logical, and hot_standby_feedback = on so that VACUUM does not invalidate the slot",
+		})
+	}
+	return server, problems, err
 }
 
 func serverWarnings(s pgsource.Server) (warnings []string) {
@@ -82,16 +103,27 @@ func unreachable(err error) error {
 
 // preflight checks a new definition against its source, and changes nothing there. It fills in the identity and the publication.
 func (s *Service) preflight(ctx context.Context, d *definition, address pgsource.Address, chosen selection) (*protocol.CapturePlan, error) {
-	conn, err := pgsource.Connect(ctx, address)
+	servers, err := pgsource.Locate(ctx, address, d.Slot)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	conn, err := pgsource.Connect(ctx, servers.Primary)
 	if err != nil {
 		return nil, unreachable(err)
 	}
 	defer conn.Close()
-	server, err := conn.Server(ctx)
+	var standby *pgsource.Conn
+	if servers.UsesStandby() {
+		if standby, err = pgsource.Connect(ctx, servers.Stream); err != nil {
+			return nil, unreachable(err)
+		}
+		defer standby.Close()
+	}
+	server, problems, err := checkServers(ctx, conn, standby, address.User)
 	if err != nil {
 		return nil, unreachable(err)
 	}
-	plan := &protocol.CapturePlan{Tables: []protocol.CapturedTable{}, Problems: serverProblems(server, address.User), Warnings: serverWarnings(server)}
+	plan := &protocol.CapturePlan{Tables: []protocol.CapturedTable{}, Problems: problems, Warnings: serverWarnings(server)}
 	if server.Version < pgsource.MinVersion {
 		return plan, nil
 	}
@@ -100,13 +132,14 @@ func (s *Service) preflight(ctx context.Context, d *definition, address pgsource
 			Text: "all replication slots are taken; more take a restart of PostgreSQL", SQL: fmt.Sprintf("ALTER SYSTEM SET max_replication_slots = %d;", server.MaxSlots+1),
 		})
 	}
-	d.Identity, err = identify(ctx, address)
+	d.Identity, err = identify(ctx, servers.Stream)
 	switch {
 	case pgsource.LacksRight(err):
 		plan.Problems = append(plan.Problems, protocol.CaptureProblem{
 			Text: address.User + " may not replicate", SQL: fmt.Sprintf("ALTER ROLE %s REPLICATION;", pgsource.Quote(address.User)),
 		})
 	case err != nil:
+		err = cmp.Or(standby, conn).ExplainPooler(ctx, err)
 		plan.Problems = append(plan.Problems, protocol.CaptureProblem{Text: fmt.Sprintf("the source refuses a connection for replication: %v", err)})
 	}
 	mayOwn := d.Publication == ""
@@ -137,7 +170,8 @@ func identify(ctx context.Context, address pgsource.Address) (string, error) {
 		return "", err
 	}
 	defer stream.Close()
-	return stream.Identity(ctx)
+	system, err := stream.Identify(ctx)
+	return system.Identity, err
 }
 
 // sqlName returns the name of a capture's publication, with which that of its slot begins.

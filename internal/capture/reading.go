@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
@@ -15,35 +14,52 @@ import (
 const (
 	// maxLoggedBytes bounds the changes that wait for a chunk to be read. Beyond it, the stream waits.
 	maxLoggedBytes = 8 << 20
-	recheckKeys    = 64
-	sweepKeys      = 8192
-	retryInterval  = 200 * time.Millisecond
-	maxFailures    = 5
+	// maxReaders bounds the tables that are read at once, each over a connection of its own.
+	maxReaders    = 4
+	retryInterval = 200 * time.Millisecond
+	maxFailures   = 5
 )
 
-// reading is the one chunk that a session has between its query and its marker.
+// reading is a chunk between its query and its marker. A table has at most one.
 type reading struct {
 	table *table
-	// The chunk is dropped if the table no longer has these, or if isVoid is set.
+	// The chunk is dropped if the table no longer has these, or if isVoid is set. census may be nil.
 	repair *repair
 	layout *layout
+	source *pgsource.Table
+	census *census
 	isVoid bool
 
-	request   chunkRequest
+	// read runs in the background. It is nil if only a marker is needed, and gets no connection if there is a census.
+	read func(context.Context, *pgsource.Conn) (*chunk, error)
+	// advance moves the repair on, at the marker.
+	advance   func(context.Context, *tableWrite) error
 	isRecheck bool
-	// formerRows are rows of the table that a rebuild replaces. They wait only for a marker.
-	formerRows []string
-	marker     string
-	// result is nil once it was received. Until then, log has the changes of the table.
-	result      chan readResult
+
+	// log has the changes of the table until there is a chunk.
 	log         []loggedChange
 	loggedBytes int
 	chunk       *chunk
 }
 
 type readResult struct {
-	chunk *chunk
-	err   error
+	reading *reading
+	conn    *pgsource.Conn // may be nil
+	chunk   *chunk
+	err     error
+}
+
+// connectFailure is that of a connection for reading, which may be one too many. lostConnection has ended one.
+type (
+	connectFailure struct{ error }
+	lostConnection struct{ error }
+)
+
+func failureOn(conn *pgsource.Conn, err error) error {
+	if err != nil && conn.IsClosed() {
+		return lostConnection{err}
+	}
+	return err
 }
 
 type loggedChange struct {
@@ -52,18 +68,41 @@ type loggedChange struct {
 }
 
 func (r *reading) isCurrent() bool {
-	return !r.isVoid && r.table.Repair == r.repair && r.table.target != nil && r.table.target.layout == r.layout
+	t := r.table
+	return !r.isVoid && t.Repair == r.repair && t.target != nil && t.target.layout == r.layout && (r.census == nil || r.census == r.repair.census)
+}
+
+// countReaders returns the connections that are in use for reading. A census keeps one between its chunks.
+func (s *session) countReaders() int {
+	n := s.readings
+	for _, t := range s.tables {
+		if t.reading == nil && t.Repair != nil && t.Repair.census != nil {
+			n++
+		}
+	}
+	return n
+}
+
+func (s *session) closeIdleReaders(n int) {
+	for _, conn := range s.idleReaders[:min(n, len(s.idleReaders))] {
+		conn.Close()
+	}
+	s.idleReaders = s.idleReaders[min(n, len(s.idleReaders)):]
 }
 
 // nextRepair returns the smallest table that can go on, so that a large one does not hold up many small ones. If there is none,
 // it returns when to ask again, or the zero time.
 func (s *session) nextRepair(now time.Time) (next *table, later time.Time) {
+	if s.def.CopyRate > 0 && s.readings > 0 {
+		return nil, later
+	}
+	isFull := s.countReaders() >= maxReaders-s.refusedReaders
 	for _, t := range s.tables {
 		if t.target == nil {
 			continue
 		}
 		t.startVerification()
-		if t.Repair == nil {
+		if t.Repair == nil || t.reading != nil || (isFull && t.Repair.census == nil) {
 			continue
 		}
 		due := t.Repair.retryAfter
@@ -81,9 +120,9 @@ func (s *session) nextRepair(now time.Time) (next *table, later time.Time) {
 	return next, later
 }
 
-// startReading begins the next chunk, if a table needs one. Otherwise it sets the timer for the next try.
+// startReading begins the next chunks of the tables that need one, and sets the timer for the next try.
 func (s *session) startReading(ctx context.Context) error {
-	for s.reading == nil {
+	for {
 		t, later := s.nextRepair(time.Now())
 		if t == nil {
 			if !later.IsZero() {
@@ -95,144 +134,89 @@ func (s *session) startReading(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
 }
 
 // startChunk starts a reading, or else changes the repair so that it is not chosen again in vain.
 func (s *session) startChunk(ctx context.Context, t *table) error {
-	work := t.Repair
-	r := &reading{table: t, repair: work, layout: t.target.layout}
-	r.request = chunkRequest{layout: r.layout, query: pgsource.Query{
-		Table: t.Shape.Source, Key: t.Shape.key(), Publication: s.def.Publication, MustSee: slices.Clone(s.unseen),
-	}}
-	switch {
-	case len(work.Passes) == 0 && len(work.Recheck) == 0:
-		rows, err := s.nextFormerRows(ctx, t)
-		if err != nil {
-			return fmt.Errorf("reading the rows of table %q: %w", t.Name, err)
-		}
-		if len(rows) == 0 {
-			s.finishRepair(t)
-			return nil
-		}
-		r.formerRows = rows
-		r.request.keys = []string{}
-	case work.isRecheckNext():
-		r.isRecheck = true
-		for _, key := range work.Recheck[:min(len(work.Recheck), recheckKeys)] {
-			r.request.keys = append(r.request.keys, string(key))
-		}
-	case !work.hasWaited:
-		return s.awaitWriters(ctx, t)
-	case work.Passes[0].IsSweep && work.sweep == nil:
-		r.request.keys = []string{} // only the marker
-	case work.Passes[0].IsSweep:
-		keys, err := work.sweep.peek(s.throttled(sweepKeys))
-		if err != nil {
-			return fmt.Errorf("reading the keys of table %q: %w", t.Name, err)
-		}
-		if len(keys) == 0 {
-			work.finishPass()
-			return nil
-		}
-		r.request.keys = keys
-		r.request.onlyAbsent = true
-	default:
-		r.request.query.Partition = work.Passes[0].Partition
-		r.request.query.After = work.Passes[0].After
-		r.request.query.Limit = s.throttled(cmp.Or(work.chunkRows, firstChunkRows))
-	}
-	return s.read(ctx, r)
-}
-
-func (s *session) throttled(rows int) int {
-	if s.def.CopyRate > 0 {
-		return int(min(int64(rows), s.def.CopyRate/4+1))
-	}
-	return rows
-}
-
-// awaitWriters holds a pass back until the transactions have ended that were writing to the table before it. The stream may lack
-// their changes, as when the table was not published yet, and a snapshot would too.
-func (s *session) awaitWriters(ctx context.Context, t *table) error {
-	work := t.Repair
-	if work.Kind == verifying || work.Passes[0].After != nil {
-		work.hasWaited = true
-		return nil
-	}
-	writers, err := s.control.Writers(ctx, t.Shape.Source)
-	if err != nil {
+	r := &reading{table: t, repair: t.Repair, layout: t.target.layout, source: t.Shape.Source}
+	if err := s.planReading(ctx, r); err != nil || r.advance == nil {
 		return err
 	}
-	if work.writers != nil {
-		writers = slices.DeleteFunc(writers, func(id string) bool { return !slices.Contains(work.writers, id) })
-		work.Waiting = "waiting for an open transaction that has written to the source's table"
-		t.isDirty = true
+	t.reading = r
+	s.readings++
+	if r.read == nil {
+		return s.receiveChunk(ctx, readResult{reading: r, chunk: &chunk{layout: r.layout}})
 	}
-	work.writers = writers
-	work.hasWaited = len(writers) == 0
-	if work.hasWaited {
-		work.Waiting = ""
-	} else {
-		work.retryAfter = time.Now().Add(retryInterval)
+	result := readResult{reading: r}
+	if last := len(s.idleReaders) - 1; last >= 0 && r.census == nil {
+		result.conn = s.idleReaders[last]
+		s.idleReaders = s.idleReaders[:last]
 	}
-	return nil
-}
-
-func (s *session) read(ctx context.Context, r *reading) (err error) {
-	if s.reader == nil {
-		s.reader, err = pgsource.Connect(ctx, s.address)
-		if err != nil {
-			return err
-		}
-	}
-	r.marker = s.newMarker()
-	r.result = make(chan readResult, 1)
-	s.reading = r
-	conn, result := s.reader, r.result
 	s.background.Go(func() {
-		var c *chunk
-		err := supervisor.Guard(s.log, func() (err error) {
-			c, err = r.request.read(ctx, conn)
-			if err != nil {
-				return err
-			}
-			return conn.Emit(ctx, r.marker)
-		})
-		result <- readResult{c, err}
+		result.err = supervisor.Guard(s.log, func() error { return result.fill(ctx, s.servers.Stream) })
+		s.results <- result
 	})
 	return nil
 }
 
-// receiveChunk takes the result of the reading.
+func (result *readResult) fill(ctx context.Context, address pgsource.Address) (err error) {
+	r := result.reading
+	if r.census != nil {
+		result.chunk, err = r.read(ctx, nil)
+		return err
+	}
+	if result.conn == nil {
+		result.conn, err = pgsource.Connect(ctx, address)
+		if err != nil {
+			return connectFailure{err}
+		}
+	}
+	result.chunk, err = r.read(ctx, result.conn)
+	return failureOn(result.conn, err)
+}
+
+// receiveChunk takes the result of a reading, and emits its marker.
 func (s *session) receiveChunk(ctx context.Context, result readResult) error {
-	r := s.reading
-	r.result = nil
+	r := result.reading
+	if result.conn != nil && !result.conn.IsClosed() {
+		s.idleReaders = append(s.idleReaders, result.conn)
+	}
 	if result.err != nil {
-		s.reading = nil
-		s.readTimer.Reset(0)
+		s.endReading(r)
 		return s.readingFailed(ctx, r, result.err)
 	}
 	r.chunk = result.chunk
+	r.chunk.isOfStandby = s.servers.UsesStandby()
 	for i := range r.log {
 		r.chunk.apply(r.log[i].xid, &r.log[i].change)
 	}
 	r.log = nil
 	if s.def.CopyRate > 0 && !r.isRecheck { // rechecks must keep up with the writes that cause them
-		rows := max(r.chunk.rows, len(r.request.keys))
-		s.throttledUntil = time.Now().Add(time.Duration(rows) * time.Second / time.Duration(s.def.CopyRate))
+		s.throttledUntil = time.Now().Add(time.Duration(r.chunk.rows) * time.Second / time.Duration(s.def.CopyRate))
 	}
-	return nil
+	marker := s.newMarker()
+	s.marked[marker] = r
+	return s.control.Emit(ctx, marker)
+}
+
+func (s *session) endReading(r *reading) {
+	r.table.reading = nil
+	s.readings--
+	s.readTimer.Reset(0)
 }
 
 func (s *session) readingFailed(ctx context.Context, r *reading, err error) error {
-	if s.reader.IsClosed() {
-		return err
-	}
 	if !r.isCurrent() {
 		return nil
 	}
 	t, work := r.table, r.repair
+	work.stopCensus()
+	if refused, isRefused := errors.AsType[connectFailure](err); isRefused {
+		return s.useFewerReaders(refused.error)
+	}
+	if lost, isLost := errors.AsType[lostConnection](err); isLost {
+		return lost.error
+	}
 	if value, isMisfit := errors.AsType[*misfit](err); isMisfit {
 		s.takeMisfit(t, value)
 		return nil
@@ -246,6 +230,8 @@ func (s *session) readingFailed(ctx context.Context, r *reading, err error) erro
 	case errors.Is(err, pgsource.ErrInvisible):
 		work.Waiting = err.Error()
 		return nil
+	case errors.Is(err, pgsource.ErrRewritten):
+		work.restartRelation()
 	case errors.Is(err, errOutdated):
 	case work.failures == maxFailures:
 		s.stopTable(t, fmt.Sprintf("reading the source's table fails: %v; once that is mended, run: tidemark capture resume %s", err, s.def.Name))
@@ -258,78 +244,73 @@ func (s *session) readingFailed(ctx context.Context, r *reading, err error) erro
 		return err
 	}
 	// After a pause, a table that changes often would have changed again.
-	if !sameDefinition(r.request.query.Table, t.Shape.Source) {
+	if !sameDefinition(r.source, t.Shape.Source) {
 		work.retryAfter = time.Time{}
 	}
 	return nil
 }
 
-// noteChange passes a change of the stream to the reading.
+// useFewerReaders lets a session go on within the source's limit of connections.
+func (s *session) useFewerReaders(refusal error) error {
+	if s.refusedReaders == maxReaders-1 {
+		return refusal
+	}
+	s.refusedReaders++
+	return nil
+}
+
+// noteChange passes a change of the stream to what reads its table.
 func (s *session) noteChange(ctx context.Context, t *table, c *change) error {
-	r := s.reading
+	r := t.reading
 	switch {
-	case r == nil || r.table != t || !r.isCurrent():
+	case t.Repair != nil && t.Repair.census != nil:
+		t.Repair.census.note(s.current.Xid, c)
+		if len(t.Repair.census.changed) > maxChangedHashes {
+			t.Repair.stopCensus()
+			t.Repair.Waiting = "the source's table has no key, and changes faster than it can be sorted; give it a key"
+			t.isDirty = true
+		}
+	case r == nil || !r.isCurrent():
 	case r.chunk != nil:
 		r.chunk.apply(s.current.Xid, c)
 	default:
 		r.log = append(r.log, loggedChange{s.current.Xid, *c})
 		r.loggedBytes += len(c.row) + 100 // about the size of the struct
-		if r.loggedBytes > maxLoggedBytes {
-			return s.receiveChunk(ctx, <-r.result)
+		for r.loggedBytes > maxLoggedBytes && r.chunk == nil && t.reading == r {
+			if err := s.receiveChunk(ctx, <-s.results); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// reachChunk is called at the marker of the reading. The repair moves on at once, but is saved only after the round.
-func (s *session) reachChunk(ctx context.Context) error {
-	r := s.reading
-	if r.result != nil {
-		if err := s.receiveChunk(ctx, <-r.result); err != nil || s.reading == nil {
-			return err
-		}
+// reachChunk is called at the marker of a reading. The repair moves on at once, but is saved only after the round.
+func (s *session) reachChunk(ctx context.Context, r *reading) error {
+	t, work := r.table, r.repair
+	if err := s.flushChunk(ctx, t); err != nil {
+		return err
 	}
-	s.reading = nil
-	s.readTimer.Reset(0)
+	s.endReading(r)
 	if !r.isCurrent() {
 		return nil
 	}
-	t, work, c := r.table, r.repair, r.chunk
 	if work.Kind == verifying {
-		c.verification = t.Verification
+		r.chunk.verification = t.Verification
 	}
 	w := s.rounds.writeOf(t)
-	w.chunk = c
+	w.chunk = r.chunk
 	w.at = s.point()
+	s.rounds.chunkBytes += r.chunk.bytes
 	work.Waiting = ""
 	work.failures = 0
 	work.hasRechecked = r.isRecheck
 	t.isDirty = true
-	switch {
-	case r.formerRows != nil:
-		w.formerRows = r.formerRows
-		w.conversion = work.conversion
-		work.formerRows.skip(len(r.formerRows))
-	case r.isRecheck:
-		work.Recheck = work.Recheck[len(r.request.keys):]
-	case r.request.onlyAbsent:
-		work.sweep.skip(len(r.request.keys))
-	case work.Passes[0].IsSweep:
-		if err := s.drain(ctx); err != nil || t.Repair != work {
-			return err
-		}
-		work.sweep = s.startSweep(ctx, t.target.table.Buckets, t.target.scanKeys)
-	default:
-		work.Rows += int64(c.rows)
-		work.Passes[0].After = c.last
-		work.chunkRows = max(min(4*c.rows, maxChunkRows, c.rows*(maxChunkBytes/2)/(c.bytes+1)), 1)
-		if c.isLast {
-			work.chunkRows = 0
-			work.finishPass()
-		}
+	if err := r.advance(ctx, w); err != nil {
+		return err
 	}
 	// The next chunk is read while this one waits for the running round.
-	if err := s.startReading(ctx); err != nil {
+	if err := s.startReading(ctx); err != nil || !s.rounds.isFull() {
 		return err
 	}
 	return s.startRound(ctx)

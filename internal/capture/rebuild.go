@@ -23,6 +23,9 @@ func reshapeFor(stored *tablecatalog.Table, a protocol.Alteration, next *shape) 
 	if slices.ContainsFunc(routing.Renames(a.Rename).Names(stored.Options.BucketKey), isLeftOut) {
 		reshape.BucketKey = reshape.PrimaryKey
 	}
+	if required := next.bucketKey(); required != nil {
+		reshape.BucketKey = required
+	}
 	return reshape
 }
 
@@ -180,6 +183,8 @@ func (t *tableState) objection(plan rebuild.Plan, d *definition) string {
 		return "a captured table has no partitions"
 	case !slices.Equal(plan.Options.PrimaryKey, plan.Table.Options.PrimaryKey):
 		return "the table has the key of its source; change it there"
+	case t.Shape != nil && t.Shape.bucketKey() != nil && !slices.Equal(plan.Options.BucketKey, plan.Table.Options.BucketKey):
+		return "its source has no key, so equal rows must share a bucket"
 	case slices.ContainsFunc(r.Drop, func(name string) bool { return slices.Contains(captured, name) }):
 		return "the table has the columns of its source; leave one out with 'tidemark capture alter " + d.Name + " --exclude'"
 	case len(r.Rename) > 0 || r.Types.Schema != nil || r.Add.Schema != nil:

@@ -74,6 +74,11 @@ type progress struct {
 	Unseen []uint32 `json:"unseen,omitempty"`
 	// Horizon is from before a check of the catalog that the tables' states include.
 	Horizon pgsource.Horizon `json:"horizon,omitempty"`
+	// Endpoint and Timeline are those of the last session's server. FailedOverIn is the generation of the definition in which only the
+	// timeline has changed, or 0.
+	Endpoint     string `json:"endpoint,omitempty"`
+	Timeline     int32  `json:"timeline,omitempty"`
+	FailedOverIn int64  `json:"failed_over_in,omitempty"`
 	// Synced is the last request that was met.
 	Synced int64 `json:"synced,omitempty"`
 }
@@ -98,6 +103,8 @@ type tableState struct {
 	Seen *shape `json:"seen,omitempty"`
 	// Digits has those of the values that did not fit an open number, by the number of the column.
 	Digits map[int16]pgvalue.Digits `json:"digits,omitempty"`
+	// ReadAsUTC names the columns in whose deleted rows a rebuild has assumed that time zone.
+	ReadAsUTC []string `json:"read_as_utc,omitempty"`
 	// Former is the table that has the name while a rebuild replaces it with the one above, or nil.
 	Former *binding `json:"former,omitempty"`
 

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
 )
 
 // relation is the stream's description of a table or partition, which may be older than the catalog's.
@@ -15,17 +16,21 @@ type relation struct {
 	message *pglogrepl.RelationMessage
 	// mappings has one for each table that shows its rows.
 	mappings map[*table]*mapping
+	// mayBeNewer is set if the catalog may not show the transaction of the description yet.
+	mayBeNewer bool
 }
 
 // mapping says where the stream's rows have the fields of one shape and layout.
 type mapping struct {
 	shape  *shape
 	layout *layout
-	// positions has that of each field in the stream's rows, or -1. oid is the value of [pgsource.RelationColumn].
+	// positions has that of each field in the stream's rows, or -1. Such a field has the text in fixed, which is nil for null.
 	positions []int
-	oid       []byte
-	// agrees says that the description is that of the catalog. Otherwise its changes are left to a repair.
-	agrees bool
+	fixed     [][]byte
+	// enums has the fields that are sent as labels.
+	enums []int
+	// isExact says that the description is that of the catalog, and agrees that its rows can be stored. Others are left to a repair.
+	isExact, agrees bool
 }
 
 // handleRelation takes a description, which PostgreSQL sends before a relation's first change and after it may have changed.
@@ -34,12 +39,15 @@ func (s *session) handleRelation(ctx context.Context, m *pglogrepl.RelationMessa
 	s.relations[m.RelationID] = r
 	s.announced = m.RelationID
 	tables := s.byRelation[m.RelationID]
-	disagrees := func(t *table) bool { return t.target != nil && !r.mappingFor(t).agrees }
-	if len(tables) == 0 || slices.ContainsFunc(tables, disagrees) {
+	differs := func(t *table) bool { return t.target != nil && !r.mappingFor(t).isExact }
+	if len(tables) == 0 || slices.ContainsFunc(tables, differs) {
 		// A catalog that is older than the description would cost a needless repair. If the wait is in vain, it does.
-		if err := s.control.AwaitVisible(ctx, s.current.Xid); err != nil {
+		isVisible, err := s.control.AwaitVisible(ctx, s.current.Xid)
+		if err != nil {
 			return err
 		}
+		r.mayBeNewer = !isVisible
+		r.mappings = nil
 		if err := s.checkCatalog(ctx); err != nil {
 			return err
 		}
@@ -66,41 +74,62 @@ func (r *relation) mappingFor(t *table) *mapping {
 	if r.mappings == nil {
 		r.mappings = map[*table]*mapping{}
 	}
-	r.mappings[t] = newMapping(r.message, t.Shape, t.target.layout)
+	r.mappings[t] = newMapping(r, t.Shape, t.target.layout)
 	return r.mappings[t]
 }
 
-func newMapping(message *pglogrepl.RelationMessage, s *shape, l *layout) *mapping {
-	const isKeyFlag = 1
-	r := &mapping{shape: s, layout: l, positions: slices.Repeat([]int{-1}, len(l.columns)), oid: fmt.Append(nil, message.RelationID), agrees: true}
-	mayHaveMore := s.Source.HasInheritors() && message.RelationID != s.Source.OID
-	matched, lastNumber := 0, int16(0)
-	if s.Source.IsCombined() {
-		matched++
-	}
-	for at, sent := range message.Columns {
-		known := slices.IndexFunc(s.Source.Columns, func(c pgsource.Column) bool { return c.Name == sent.Name })
+// newMapping accepts an older description if columns were only added since, or only dropped. Both at once may be a rename.
+func newMapping(r *relation, s *shape, l *layout) *mapping {
+	m := &mapping{shape: s, layout: l, positions: slices.Repeat([]int{-1}, len(l.columns)), fixed: make([][]byte, len(l.columns))}
+	isRoot := r.message.RelationID == s.Source.OID
+	fits := !s.Source.IsMultiset() || r.message.ReplicaIdentity == 'f'
+	hasOthers, lastNumber := false, int16(0)
+	for at, sent := range r.message.Columns {
+		known := slices.IndexFunc(s.Source.Columns, func(c pgsource.Column) bool { return c.Name == sent.Name && !c.IsAdded() })
 		if known < 0 {
-			r.agrees = r.agrees && mayHaveMore
+			hasOthers = true
 			continue
 		}
 		c := s.Source.Columns[known]
 		// Only a partition can have the columns in another order. Elsewhere, names were exchanged.
-		if c.Number < lastNumber && message.RelationID == s.Source.OID {
-			r.agrees = false
+		fits = fits && (c.Number > lastNumber || !isRoot)
+		lastNumber = max(lastNumber, c.Number)
+		if _, isCaptured := s.Stored[c.Number]; isCaptured {
+			fits = m.add(c, sent, at) && fits
 		}
-		lastNumber = c.Number
-		if _, isCaptured := s.Stored[c.Number]; !isCaptured {
-			continue
-		}
-		field := l.schema.FieldIndices(c.Name)[0]
-		if sent.DataType != c.TypeOID || (slices.Contains(l.key, field) && sent.Flags&isKeyFlag == 0) {
-			continue
-		}
-		r.agrees = r.agrees && sent.TypeModifier == c.Modifier
-		r.positions[field] = at
-		matched++
 	}
-	r.agrees = r.agrees && matched == len(s.Stored)
-	return r
+	lacksSome := false
+	for field, c := range l.columns {
+		switch {
+		case c.Number == pgsource.RelationColumn:
+			m.fixed[field] = fmt.Append(nil, r.message.RelationID)
+		case c.Number == pgsource.NumberColumn:
+			m.fixed[field] = firstNumber
+		case c.Number > 0 && m.positions[field] < 0:
+			lacksSome = true
+			fits = fits && !hasOthers && c.Number > lastNumber && !slices.Contains(l.key, field)
+		}
+	}
+	mayHaveOthers := s.Source.HasInheritors() && !isRoot
+	m.isExact = fits && !lacksSome && (!hasOthers || mayHaveOthers)
+	m.agrees = m.isExact || (fits && !r.mayBeNewer)
+	return m
+}
+
+// add reports whether the stream's values are those of a column.
+func (m *mapping) add(c pgsource.Column, sent *pglogrepl.RelationMessageColumn, at int) bool {
+	const isKeyFlag = 1
+	field := m.layout.schema.FieldIndices(c.Name)[0]
+	m.positions[field] = at
+	if c.Labels != nil {
+		m.enums = append(m.enums, field)
+	}
+	if slices.Contains(m.layout.key, field) && sent.Flags&isKeyFlag == 0 {
+		return false
+	}
+	if sent.DataType == c.TypeOID && sent.TypeModifier == c.Modifier {
+		return true
+	}
+	former := pgsource.Column{TypeOID: sent.DataType, Type: pgvalue.Of(sent.DataType, sent.TypeModifier)}
+	return (isPlainText(former.TypeOID) || former.Type.Kind == pgvalue.Decimal) && keepsValues(former, c)
 }

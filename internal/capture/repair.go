@@ -3,10 +3,15 @@ package capture
 import (
 	"slices"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
 )
 
 // maxRecheckBytes bounds the keys that a repair saves. Beyond it, the table is read once more instead.
 const maxRecheckBytes = 64 << 10
+
+// recheckKeys are worth a chunk while a pass is running.
+const recheckKeys = 64
 
 type repairKind string
 
@@ -23,40 +28,84 @@ type repair struct {
 	// Waiting says what holds it up.
 	Waiting string `json:"waiting,omitempty"`
 	Passes  []pass `json:"passes"`
-	// Recheck has the keys of rows that came with omitted values from a key that was not compared yet.
+	// Recheck has the keys of rows that came with omitted values, and that the pass may not meet.
 	Recheck [][]byte `json:"recheck,omitempty"`
 	Rows    int64    `json:"rows"`
 
 	// These belong to the first pass in this session.
-	writers    []string // that it waits for; nil until they are asked for
-	hasWaited  bool
-	sweep      *sweep
-	chunkRows  int
-	failures   int
-	retryAfter time.Time
+	writers   []string // that it waits for; nil until they are asked for
+	hasWaited bool
+	// hasMarker is set once a standby has replayed all that the pass has waited for.
+	hasMarker    bool
+	sweep        *sweep
+	census       *census
+	hasRestarted bool
+	chunkRows    int
+	failures     int
+	retryAfter   time.Time
 	// hasRechecked is set if the last chunk had keys of Recheck.
 	hasRechecked bool
+	// rechecking is the number of those keys that may be being read, and recheckRows that of the next such chunk.
+	rechecking, recheckRows int
 	// formerRows pages through the table that a rebuild replaces, after the last pass.
 	formerRows *sweep
 	conversion *conversion
 }
 
-// pass reads the source's rows in the order of their keys. A sweep instead reads the table's keys, to find those that the source lacks.
+// pass reads the source's rows, in physical order if it can. A sweep instead reads the table's keys, to find those that the source lacks.
 type pass struct {
 	IsSweep bool `json:"sweep,omitempty"`
 	// Partition, unless it is 0, is the only one to read.
 	Partition uint32 `json:"partition,omitempty"`
-	// After is the last key that was compared.
+	// Place is after the last row that was compared. The pass ends at Until, unless that is zero.
+	Place pgsource.Place `json:"place,omitzero"`
+	Until pgsource.Place `json:"until,omitzero"`
+	// IsByKey asks for the order of the keys, which costs the source more, but which no update or rewrite changes.
+	IsByKey bool `json:"by_key,omitempty"`
+	// After is the last key that was compared in that order, or the last hash of a multiset.
 	After []string `json:"after,omitempty"`
 }
 
 func allPasses() []pass { return []pass{{}, {IsSweep: true}} }
 
-// queue adds a pass, unless an equal one has yet to begin.
+func (p pass) isPhysical() bool { return !p.IsSweep && !p.IsByKey && p.After == nil }
+func (p pass) hasBegun() bool   { return p.After != nil || p.Place != pgsource.Place{} }
+func (p pass) isPartial() bool  { return p.Until != pgsource.Place{} }
+
+// isQueued reports whether a pass that reads as much has yet to begin.
+func (r *repair) isQueued(p pass) bool {
+	return len(r.Passes) > 0 && slices.ContainsFunc(r.Passes[1:], func(other pass) bool {
+		return other.IsSweep == p.IsSweep && other.Partition == p.Partition && other.IsByKey == p.IsByKey && !other.isPartial()
+	})
+}
+
 func (r *repair) queue(p pass) {
-	isEqual := func(other pass) bool { return other.IsSweep == p.IsSweep && other.Partition == p.Partition }
-	if len(r.Passes) == 0 || !slices.ContainsFunc(r.Passes[1:], isEqual) {
+	if !r.isQueued(p) {
 		r.Passes = append(r.Passes, p)
+	}
+}
+
+// restartRelation is called when the rows of the relation at the place have moved. A second time, the pass changes to the order of the
+// keys, so that frequent rewrites cannot keep it from ending.
+func (r *repair) restartRelation() {
+	if len(r.Passes) == 0 || !r.Passes[0].isPhysical() {
+		return
+	}
+	p := &r.Passes[0]
+	p.Place = pgsource.Place{Relation: p.Place.Relation}
+	p.IsByKey = r.hasRestarted
+	r.hasRestarted = true
+}
+
+// rereadCompared lets the running pass go on to the last row that there is now, and then reads what it has passed again.
+func (r *repair) rereadCompared() {
+	p := &r.Passes[0]
+	p.Until = pgsource.Place{}
+	p.Place.Pages = 0
+	if p.hasBegun() {
+		again := pass{Until: p.Place}
+		r.Passes = slices.DeleteFunc(r.Passes, pass.isPartial)
+		r.queue(again)
 	}
 }
 
@@ -71,6 +120,10 @@ func (r *repair) finishPass() {
 	r.sweep = nil
 	r.writers = nil
 	r.hasWaited = false
+	r.hasMarker = false
+	r.hasRestarted = false
+	r.chunkRows = 0
+	r.stopCensus()
 	r.Passes = r.Passes[1:]
 }
 
@@ -79,7 +132,7 @@ func (r *repair) noteMove(from, to string) {
 	size := len(to)
 	isDoubtful := slices.ContainsFunc(r.Passes, func(p pass) bool { return !p.IsSweep })
 	for i, key := range r.Recheck {
-		if i >= recheckKeys && string(key) == from { // the first ones may be being read
+		if i >= max(recheckKeys, r.rechecking) && string(key) == from { // the first ones may be being read
 			r.Recheck[i] = []byte(to)
 			return
 		}
@@ -89,9 +142,21 @@ func (r *repair) noteMove(from, to string) {
 	switch {
 	case !isDoubtful:
 	case size > maxRecheckBytes:
-		r.queue(pass{})
+		r.queue(pass{IsByKey: true})
 	default:
 		r.Recheck = append(r.Recheck, []byte(to))
+	}
+}
+
+// noteUpdate takes an update that omits values. It may have moved the row to where a pass in physical order has been, or will not go.
+// r may be nil.
+func (r *repair) noteUpdate(key string, isReading bool) {
+	if r == nil || len(r.Passes) == 0 || !r.Passes[0].isPhysical() || r.isQueued(pass{IsByKey: true}) {
+		return
+	}
+	isKnown := func(other []byte) bool { return string(other) == key }
+	if (isReading || r.Passes[0].hasBegun()) && !slices.ContainsFunc(r.Recheck, isKnown) {
+		r.noteMove(key, key)
 	}
 }
 
@@ -100,6 +165,9 @@ type table struct {
 	*tableState
 	// target is nil while the table is not written.
 	target *target
+	// reading is nil unless a chunk is on its way.
+	reading *reading
+	labels  sentLabels
 	// isDirty is set if the state may differ from saved.
 	isDirty bool
 	saved   []byte
@@ -109,6 +177,7 @@ func (t *table) setRepair(r *repair) {
 	if t.Repair != nil {
 		t.Repair.sweep.stop()
 		t.Repair.formerRows.stop()
+		t.Repair.stopCensus()
 	}
 	t.Repair = r
 	t.isDirty = true
@@ -146,6 +215,7 @@ func (t *table) dropSuspended() {
 // cannot keep either from ever ending.
 func (t *table) repairSome(reason string, passes ...pass) {
 	if t.Repair != nil && t.Repair.Kind == verifying {
+		t.Repair.stopCensus()
 		t.Suspended = t.Repair
 		t.Repair = nil
 	}

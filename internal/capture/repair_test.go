@@ -51,12 +51,39 @@ func TestTooManyMovedKeysBecomeAnotherPass(t *testing.T) {
 		r.noteMove("from", strings.Repeat("k", maxRecheckBytes/2))
 	}
 	require.Len(t, r.Recheck, 2)
-	require.Equal(t, []pass{{After: []string{"7"}}, {}}, r.Passes)
+	require.Equal(t, []pass{{After: []string{"7"}}, {IsByKey: true}}, r.Passes)
+}
+
+func TestAnUpdateThatOmitsValuesIsReadAgainOnlyDuringAPhysicalPass(t *testing.T) {
+	r := &repair{Passes: allPasses()}
+	r.noteUpdate("before the pass", false)
+	r.noteUpdate("a", true)
+	r.Passes[0].Place.Relation = 1
+	r.noteUpdate("a", false)
+	r.noteUpdate("b", false)
+	r.finishPass()
+	r.noteUpdate("in the sweep", true)
+	require.Equal(t, [][]byte{[]byte("a"), []byte("b")}, r.Recheck)
+}
+
+func TestNewDefaultsDuringACopyCostOneMorePassAtMost(t *testing.T) {
+	table := following(orders())
+	table.startCopy()
+	withDefault := orders(func(t *pgsource.Table) {
+		t.Columns = append(t.Columns, pgsource.Column{Number: 4, Name: "n", HasMissing: true})
+	})
+	for _, page := range []uint32{7, 9} {
+		place := pgsource.Place{Relation: 1, File: 1, Page: page, Pages: 20}
+		table.Repair.Passes[0].Place = place
+		table.takeDrift(driftBetween(orders(), withDefault), 0)
+		place.Pages = 0
+		require.Equal(t, []pass{{Place: place}, {Until: place}}, table.Repair.Passes)
+	}
 }
 
 func TestTheSmallestTableThatIsDueIsReadFirst(t *testing.T) {
 	now := time.Now()
-	s := &session{tables: map[string]*table{}}
+	s := &session{def: &definition{}, tables: map[string]*table{}}
 	for rows, name := range []string{"stopped", "waiting", "small", "large"} {
 		table := following(orders(func(t *pgsource.Table) { t.Rows = int64(rows) }))
 		table.target = &target{}

@@ -8,8 +8,9 @@ import (
 
 // The bounds of the changes that wait for the next round. A transaction may span many rounds.
 const (
-	roundBytes   = 4 << 20
-	roundChanges = 32 << 10
+	roundBytes      = 4 << 20
+	roundChanges    = 32 << 10
+	roundChunkBytes = 2 * maxChunkBytes
 )
 
 // tableWrite is what a round does to one table: the changes, and then at most one of a truncation and a comparison.
@@ -33,6 +34,7 @@ type tableWrite struct {
 type rounds struct {
 	next           map[*table]*tableWrite
 	bytes, changes int
+	chunkBytes     int
 	// running is written until done has a result. done is nil between rounds.
 	running []*tableWrite
 	done    chan error
@@ -55,7 +57,18 @@ func (r *rounds) add(t *table, c change) {
 	r.changes++
 }
 
-func (r *rounds) isFull() bool { return r.bytes >= roundBytes || r.changes >= roundChanges }
+func (r *rounds) isFull() bool {
+	return r.bytes >= roundBytes || r.changes >= roundChanges || r.chunkBytes >= roundChunkBytes
+}
+
+// flushChunk must come before anything is added for a table, since a chunk is the last part of its write. The chunks of several
+// tables share a round otherwise.
+func (s *session) flushChunk(ctx context.Context, t *table) error {
+	if w := s.rounds.next[t]; w != nil && w.chunk != nil {
+		return s.startRound(ctx)
+	}
+	return nil
+}
 
 // startRound waits for the running round, and starts the next one.
 func (s *session) startRound(ctx context.Context) error {
@@ -71,6 +84,7 @@ func (s *session) startRound(ctx context.Context) error {
 	clear(r.next)
 	r.bytes = 0
 	r.changes = 0
+	r.chunkBytes = 0
 	if len(r.running) == 0 {
 		return nil
 	}
@@ -105,6 +119,9 @@ func (s *session) finishRound(err error) error {
 			continue
 		}
 		s.hasCompared = true
+		if w.conversion != nil && w.conversion.hasKeptDeleted {
+			w.table.noteReadAsUTC(w.conversion.readAsUTC)
+		}
 		if v := w.chunk.verification; v != nil {
 			v.Differing += w.found.count
 			v.Examples = append(v.Examples, w.found.examples[:min(len(w.found.examples), maxExamples-len(v.Examples))]...)

@@ -28,12 +28,16 @@ type session struct {
 	def       *definition
 	selection selection
 	address   pgsource.Address
+	servers   pgsource.Servers
+	system    pgsource.System
+	version   int
 	log       *slog.Logger
 
-	stream     *pgsource.Replication
-	control    *pgsource.Conn
-	reader     *pgsource.Conn // nil while no table is read
-	background sync.WaitGroup
+	stream      *pgsource.Replication
+	control     *pgsource.Conn // to the primary
+	standby     *pgsource.Conn // nil unless one has the slot
+	idleReaders []*pgsource.Conn
+	background  sync.WaitGroup
 
 	progress      progress
 	savedProgress []byte
@@ -52,8 +56,13 @@ type session struct {
 	horizon pgsource.Horizon
 
 	follower
-	rounds         rounds
-	reading        *reading
+	rounds rounds
+	// readings counts those that have begun. Each sends one result, and is in marked from then until its marker.
+	readings int
+	results  chan readResult
+	marked   map[string]*reading
+	// refusedReaders counts the connections for reading that the source has refused.
+	refusedReaders int
 	readTimer      *time.Timer
 	throttledUntil time.Time
 	hasCompared    bool
@@ -76,6 +85,8 @@ func (w *worker) runSession(ctx context.Context) error {
 	}
 	s.rounds.next = map[*table]*tableWrite{}
 	s.relations = map[uint32]*relation{}
+	s.results = make(chan readResult, maxReaders)
+	s.marked = map[string]*reading{}
 	s.ahead = map[int64]uint32{}
 	defer s.close()
 	defer cancel()
@@ -98,7 +109,10 @@ func (s *session) close() {
 	if s.stream != nil {
 		s.stream.Close()
 	}
-	for _, conn := range []*pgsource.Conn{s.control, s.reader} {
+	for len(s.results) > 0 {
+		s.idleReaders = append(s.idleReaders, (<-s.results).conn)
+	}
+	for _, conn := range append(s.idleReaders, s.control, s.standby) {
 		if conn != nil {
 			conn.Close()
 		}
@@ -111,17 +125,13 @@ func (s *session) follow(ctx context.Context) error {
 	defer heartbeat.Stop()
 	metadata := s.o.Meta.Changes()
 	for {
-		var chunks chan readResult
-		if s.reading != nil {
-			chunks = s.reading.result
-		}
 		var err error
 		select {
 		case batch, isOpen := <-s.stream.Batches():
 			err = s.handleBatch(ctx, batch, isOpen)
 		case result := <-s.rounds.done:
 			err = s.finishRound(result)
-		case result := <-chunks:
+		case result := <-s.results:
 			err = s.receiveChunk(ctx, result)
 		case <-s.readTimer.C:
 			if s.isLive {
@@ -223,10 +233,8 @@ func (s *session) checkpoint(ctx context.Context) error {
 		s.scheduleCheck(busyCheckInterval)
 		return nil
 	}
-	if s.reader != nil && s.reading == nil {
-		s.reader.Close()
-		s.reader = nil
-	}
+	s.closeIdleReaders(maxReaders)
+	s.refusedReaders = 0
 	s.scheduleCheck(checkInterval)
 	return nil
 }

@@ -50,11 +50,11 @@ func newShape(source *pgsource.Table, publication pgsource.Publication, s select
 		text := slices.IndexFunc(names, s.text.match)
 		typed := slices.IndexFunc(names, s.typed.match)
 		switch {
-		case c.Number == pgsource.RelationColumn:
+		case c.IsAdded():
 			made.Stored[c.Number] = c.Type
 		case excluded != "":
 			made.Matched[c.Number] = excluded
-		case c.IsGenerated:
+		case c.IsGenerated, isWithheld(source, c):
 		case text >= 0:
 			made.Matched[c.Number] = names[text]
 			made.Stored[c.Number] = pgvalue.Type{}
@@ -72,14 +72,25 @@ func newShape(source *pgsource.Table, publication pgsource.Publication, s select
 	return made
 }
 
+// isWithheld reports whether the source keeps a column from the capture. Without any grant, it keeps the whole table instead.
+func isWithheld(source *pgsource.Table, c pgsource.Column) bool {
+	return c.IsUnlisted || (c.IsDenied && source.MaySelectAny())
+}
+
 // notes says what a user may not expect of the columns.
 func (s *shape) notes() (notes []string) {
-	var inherited []string
+	var inherited, withheld []string
 	for _, c := range s.Source.Columns {
 		_, isCaptured := s.Stored[c.Number]
 		if name := s.Matched[c.Number]; !isCaptured && name != "" && name != s.Source.String()+"."+c.Name {
 			inherited = append(inherited, fmt.Sprintf("%s may have the values of %s", c.Name, name))
 		}
+		if isWithheld(s.Source, c) && !c.IsGenerated && s.Matched[c.Number] == "" {
+			withheld = append(withheld, c.Name)
+		}
+	}
+	if withheld != nil {
+		notes = append(notes, "the source's grants or its publication leave out: "+strings.Join(withheld, ", "))
 	}
 	if inherited != nil {
 		notes = append(notes, strings.Join(inherited, ", ")+"; such a column stays out unless --columns names it")
@@ -119,6 +130,14 @@ func (s *shape) key() (key []pgsource.Column) {
 		key = append(key, c)
 	}
 	return key
+}
+
+// bucketKey returns the one that the table must have, or nil if any will do.
+func (s *shape) bucketKey() []string {
+	if s.Source.IsMultiset() {
+		return []string{pgsource.HashColumnName}
+	}
+	return nil
 }
 
 func namesOf(columns []pgsource.Column) []string {
@@ -161,12 +180,11 @@ func sameDefinition(a, b *pgsource.Table) bool {
 
 // keyProblem returns why a table must not be published, or nil. PostgreSQL refuses to update a published table that lacks a usable key.
 func keyProblem(t *pgsource.Table) *protocol.CaptureProblem {
-	isGeneratedKey := func(c pgsource.Column) bool { return c.IsGenerated && slices.Contains(t.Key, c.Number) }
 	switch {
 	case t.HasUnlogged:
 		return &protocol.CaptureProblem{Text: fmt.Sprintf("%s is unlogged, or has an unlogged or foreign partition, so the WAL lacks its changes", t)}
 	case len(t.Key) == 0:
-		return &protocol.CaptureProblem{Text: fmt.Sprintf("%s has no primary key, and no unique index as its replica identity", t), SQL: keySQL(t)}
+		return &protocol.CaptureProblem{Text: fmt.Sprintf("%s has no primary key, and neither a unique index nor FULL as its replica identity", t), SQL: keySQL(t)}
 	case t.IsKeyDeferrable:
 		return &protocol.CaptureProblem{Text: fmt.Sprintf("the primary key of %s is deferrable, so it does not identify a row within a transaction", t), SQL: keySQL(t)}
 	case t.IsCombined() && len(t.WithOtherKey()) > 0:
@@ -175,8 +193,8 @@ func keyProblem(t *pgsource.Table) *protocol.CaptureProblem {
 				t, t.WithOtherKey()[0], strings.Join(t.KeyNames(), ", ")),
 			SQL: keySQL(t),
 		}
-	case slices.ContainsFunc(t.Columns, isGeneratedKey):
-		return &protocol.CaptureProblem{Text: fmt.Sprintf("the key of %s has a generated column, which PostgreSQL does not send", t)}
+	case t.HasGeneratedKey():
+		return &protocol.CaptureProblem{Text: fmt.Sprintf("the key of %s has a generated column, which PostgreSQL does not send", t), SQL: keySQL(t)}
 	case t.HasGeneratedIdentity:
 		return &protocol.CaptureProblem{
 			Text: fmt.Sprintf("%s or a partition has REPLICA IDENTITY FULL and a generated column, so PostgreSQL would refuse its updates once it is published", t),
@@ -192,23 +210,25 @@ func keyProblem(t *pgsource.Table) *protocol.CaptureProblem {
 	return nil
 }
 
-// keySQL returns the statements that give a table and its members a usable key without changing their columns, as far as there are any.
+// keySQL returns the statements that give a table and its members a usable replica identity, as far as there are any. They add no
+// constraint, which could make the application's writes fail.
 func keySQL(t *pgsource.Table) string {
-	members := t.WithOtherKey()
-	if len(t.Members) == 0 {
-		members = []pgsource.Member{{Relation: t.Relation, UniqueIndex: t.UniqueIndex}}
+	members, lacking := t.Members, t.WithOtherKey()
+	if len(members) == 0 && !t.IsPartitioned {
+		members = []pgsource.Member{{Relation: t.Relation, UniqueIndex: t.UniqueIndex, HasFullIdentity: t.HasFullIdentity}}
+		lacking = members
 	}
-	var key, statements []string
-	for _, name := range t.KeyNames() {
-		key = append(key, pgsource.Quote(name))
-	}
-	for _, m := range members {
-		switch {
-		case len(m.Key) > 0:
-		case t.IsCombined() && m.UniqueIndex == "":
-			statements = append(statements, fmt.Sprintf("ALTER TABLE %s ADD PRIMARY KEY (%s);", m.Quoted(), strings.Join(key, ", ")))
-		case m.UniqueIndex != "":
+	var statements []string
+	switch {
+	case len(lacking) > 0 && !slices.ContainsFunc(lacking, func(m pgsource.Member) bool { return m.UniqueIndex == "" || len(m.Key) > 0 }):
+		for _, m := range lacking {
 			statements = append(statements, fmt.Sprintf("ALTER TABLE %s REPLICA IDENTITY USING INDEX %s;", m.Quoted(), pgsource.Quote(m.UniqueIndex)))
+		}
+	case !t.RefusesFullIdentity:
+		for _, m := range members {
+			if !m.HasFullIdentity {
+				statements = append(statements, fmt.Sprintf("ALTER TABLE %s REPLICA IDENTITY FULL;", m.Quoted()))
+			}
 		}
 	}
 	return strings.Join(statements, " ")
@@ -227,8 +247,11 @@ func (s *shape) problems(user string, softDeletes bool, chosen selection) (probl
 	if !t.MayUseSchema {
 		add(fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s;", pgsource.Quote(t.Schema), role), "%s may not use the schema %s", user, t.Schema)
 	}
-	if !t.MaySelect {
+	if !t.MaySelectAny() {
 		add(fmt.Sprintf("GRANT SELECT ON %s TO %s;", t.Quoted(), role), "%s may not read %s", user, t)
+	}
+	if t.MaySelectAny() && t.IsCombined() && t.HidesSystemColumns {
+		add(fmt.Sprintf("GRANT SELECT (tableoid, ctid) ON %s TO %s;", t.Quoted(), role), "%s may not read which table has a row of %s", user, t)
 	}
 	if t.HasRowSecurity {
 		add(fmt.Sprintf("ALTER ROLE %s BYPASSRLS;", role), "row-level security hides rows of %s from %s", t, user)
@@ -239,16 +262,23 @@ func (s *shape) problems(user string, softDeletes bool, chosen selection) (probl
 			break
 		}
 	}
-	if t.IsCombined() && t.IsPartitioned && s.ViaRoot {
-		add("", "the partitions of %s have keys of their own, so the publication must not have publish_via_partition_root", t)
+	if t.HasPublishedMembers() && t.IsPartitioned && s.ViaRoot {
+		add("", "no key covers all partitions of %s, so the publication must not have publish_via_partition_root", t)
 	}
 	if t.IsFiltered {
-		add("", "the publication has a row filter or a column list for %s; publish all of it, and leave columns out with --exclude", t)
+		add("", "the publication has a row filter for %s, or a column list that PostgreSQL does not allow with REPLICA IDENTITY FULL; publish all of it", t)
 	}
 	for _, c := range t.Columns {
 		_, isCaptured := s.Stored[c.Number]
 		isReserved := c.Name == protocol.ChangeColumn || (softDeletes && c.Name == softdelete.Column)
-		if !isCaptured && slices.Contains(t.Key, c.Number) {
+		isReserved = isReserved || (t.IsMultiset() && !c.IsAdded() && (c.Name == pgsource.HashColumnName || c.Name == pgsource.NumberColumnName))
+		switch {
+		case isCaptured || !slices.Contains(t.Key, c.Number):
+		case c.IsUnlisted:
+			add("", "the publication's column list for %s lacks %s, which is part of its key", t, c.Name)
+		case isWithheld(t, c):
+			add(fmt.Sprintf("GRANT SELECT (%s) ON %s TO %s;", pgsource.Quote(c.Name), t.Quoted(), role), "%s may not read the column %s of %s, which is part of its key", user, c.Name, t)
+		default:
 			add("", "the column %s of %s is part of its key, and cannot be left out; name it in --columns, and not in --exclude", c.Name, t)
 		}
 		if isCaptured && isReserved {

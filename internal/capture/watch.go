@@ -30,6 +30,9 @@ func (s *session) checkCatalog(ctx context.Context) error {
 	if err := s.followCatalog(ctx); err != nil {
 		return err
 	}
+	if err := s.checkLabels(ctx); err != nil {
+		return err
+	}
 	s.horizon = horizon
 	for _, t := range s.tables {
 		if err := s.sampleRewrites(ctx, t); err != nil {

@@ -38,6 +38,9 @@ type worker struct {
 	isStreaming  atomic.Bool
 	changed      chan struct{}
 	slot         atomic.Pointer[slotReport]
+	// servers are those of the latest session, and leftSlots has warnings about the other hosts.
+	servers   atomic.Pointer[pgsource.Servers]
+	leftSlots atomic.Pointer[[]string]
 	// endSession ends the latest session, with its argument as the failure.
 	endSession atomic.Pointer[context.CancelCauseFunc]
 	// failedRequests is the count of requests when the last failed session began.
@@ -53,6 +56,7 @@ type slotReport struct {
 func newWorker(s *Service, d *definition, job *supervisor.Job) *worker {
 	w := &worker{service: s, def: d, job: job, log: job.Label("capture", d.Name), changed: make(chan struct{}, 1)}
 	w.slot.Store(&slotReport{retainedBytes: -1})
+	w.leftSlots.Store(new([]string))
 	return w
 }
 
@@ -64,6 +68,7 @@ func (w *worker) Run(ctx context.Context) error {
 	defer cancel()
 	helpers.Go(func() { w.job.Retry(ctx, "status", w.reportStatus) })
 	helpers.Go(func() { w.job.Retry(ctx, "slot", w.watchSource) })
+	helpers.Go(func() { w.job.Retry(ctx, "hosts", w.watchOtherHosts) })
 	if w.def.Paused {
 		<-ctx.Done()
 	}
@@ -130,7 +135,7 @@ func (w *worker) reportStatus(ctx context.Context) error {
 		_, _ = load(w.service.o.Meta.View(), progressKey(w.def.Name), &saved) // a session reports the error
 		w.job.Progress(saved.Checked.TimeMicros, false)
 		slot := w.slot.Load()
-		now := status{Generation: w.def.Generation, IsStreaming: w.isStreaming.Load(), RetainedBytes: slot.retainedBytes, Warnings: slot.warnings}
+		now := status{Generation: w.def.Generation, IsStreaming: w.isStreaming.Load(), RetainedBytes: slot.retainedBytes, Warnings: slices.Concat(slot.warnings, *w.leftSlots.Load())}
 		if err := w.job.Failure(streamPart); err != nil {
 			now.Failure = fmt.Sprintf("%.2000s", tableservice.Message(err))
 			now.Requested = w.failedRequests.Load()
@@ -160,17 +165,31 @@ func (w *worker) watchSource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	conn, err := pgsource.Connect(ctx, address)
+	servers, err := pgsource.Locate(ctx, address, w.def.Slot)
+	if err != nil {
+		return err
+	}
+	conn, err := pgsource.Connect(ctx, servers.Primary)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
+	slotConn := conn
+	if servers.UsesStandby() {
+		if slotConn, err = pgsource.Connect(ctx, servers.Stream); err != nil {
+			return err
+		}
+		defer slotConn.Close()
+	}
 	var measured slotReport
 	var measuredAt time.Time
 	var checked pgsource.Snapshot
 	var warnings []string
 	for {
-		if err := w.leaveIfWaitedFor(ctx, conn); err != nil {
+		if now := w.servers.Load(); now != nil && w.isStreaming.Load() && now.Stream.Endpoint() != servers.Stream.Endpoint() {
+			return errors.New("the stream has moved to another host")
+		}
+		if err := w.leaveIfWaitedFor(ctx, slotConn, servers.UsesStandby()); err != nil {
 			return err
 		}
 		snapshot, err := conn.Snapshot(ctx)
@@ -186,7 +205,7 @@ func (w *worker) watchSource(ctx context.Context) error {
 		}
 		if measured.retainedBytes < 0 || time.Since(measuredAt) >= slotInterval {
 			measuredAt = time.Now()
-			measured, err = w.measureSlot(ctx, conn)
+			measured, err = w.measureSlot(ctx, slotConn)
 			if err != nil {
 				return err
 			}
@@ -201,14 +220,14 @@ func (w *worker) watchSource(ctx context.Context) error {
 }
 
 // leaveIfWaitedFor ends the stream if commits or a shutdown would wait until it confirms their WAL, which it does only every few seconds.
-func (w *worker) leaveIfWaitedFor(ctx context.Context, conn *pgsource.Conn) error {
+func (w *worker) leaveIfWaitedFor(ctx context.Context, conn *pgsource.Conn, isStandby bool) error {
 	names, err := conn.Synchronous(ctx)
 	end := w.endSession.Load()
 	switch {
 	case end == nil:
 	case err != nil && conn.IsClosed(): // a shutdown ends the other connections first
 		(*end)(err)
-	case pgsource.WouldBeSynchronous(names):
+	case !isStandby && pgsource.WouldBeSynchronous(names):
 		(*end)(needsPerson{errSynchronous})
 	}
 	return err

@@ -84,9 +84,12 @@ func TestThreeNodesFollowRandomWritesAndMigrationsThroughKills(t *testing.T) {
 func runRandom(t *testing.T, postgres, seed, rounds string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
+	files := t.TempDir() // the script searches all of them
+	store := filepath.Join(files, "store")
+	require.NoError(t, os.Mkdir(store, 0o700))
 	c, err := cluster.New(ctx, cluster.Options{
-		Install: install, Binary: binary, Dir: t.TempDir(),
-		Args: []string{"--store", "file://" + t.TempDir(), "--store.shared", "--wal.batch_interval=20ms", "--broker.session.timeout.ms=2s"},
+		Install: install, Binary: binary, Dir: files,
+		Args: []string{"--store", "file://" + store, "--store.shared", "--wal.batch_interval=20ms", "--broker.session.timeout.ms=2s"},
 	})
 	t.Cleanup(c.Close) // also after an error
 	require.NoError(t, err)
@@ -95,7 +98,7 @@ func runRandom(t *testing.T, postgres, seed, rounds string) {
 	for _, n := range c.Nodes {
 		flights = append(flights, n.FlightAddr())
 	}
-	script := python(postgres, "capture_random.py", seed, rounds, strings.Join(flights, ","), "http://"+c.Nodes[0].HTTPAddr()+"/iceberg")
+	script := python(postgres, "capture_random.py", seed, rounds, strings.Join(flights, ","), "http://"+c.Nodes[0].HTTPAddr()+"/iceberg", files)
 	var stderr bytes.Buffer
 	script.Stderr = &stderr
 	answers, err := script.StdinPipe()

@@ -1,6 +1,6 @@
 """Measures a capture beside PostgreSQL's own clients and Debezium, whose jars are in $INTEROP_CACHE.
 
-Arguments: any of rates, latency, transaction and idle; the default is all.
+Arguments: any of rates, copies, latency, transaction and idle; the default is all.
 """
 
 import os
@@ -11,11 +11,12 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path
 
 from capture_rig import Postgres, Tidemark, until
 
-ROWS = 1_000_000
+ROWS = int(os.environ.get("CAPTURE_ROWS", "1000000"))
 ORDERS = "create table orders (id bigint primary key, customer int, total numeric(12, 2), at timestamptz, status text, note text)"
 
 
@@ -123,6 +124,35 @@ def rates(pg: Postgres, server: Tidemark) -> None:
     through_debezium(pg, server)
 
 
+def copies(pg: Postgres, server: Tidemark) -> None:
+    """Compares first copies with COPY, by their rates and by the pages that the source fetches."""
+
+    def pages(query: str) -> int:
+        until("all connections have ended, and so reported", lambda: len(pg.sql("select 1 from pg_stat_activity where datname = 'postgres'")) == 1)
+        return int(pg.sql(query)[0][0])
+
+    def copy_all() -> None:
+        clients = [subprocess.Popen(pg.client("psql", "-c", f"copy {t} to stdout"), stdout=subprocess.DEVNULL) for t in tables]
+        assert {client.wait() for client in clients} == {0}
+
+    shapes = {
+        "serial": (1, "add primary key (id)"), "uuid": (1, "alter id type uuid using gen_random_uuid(), add primary key (id)"),
+        "keyless": (1, "replica identity full"), "four": (4, "add primary key (id)"),
+    }
+    for name, (count, change) in shapes.items():
+        tables = [f"{name}{i}" for i in range(count)]
+        for t in tables:
+            pg.sql(f"{ORDERS.replace(' primary key', '')}; {insert(0, ROWS // count)}; alter table orders rename to {t}; alter table {t} {change}")
+        pg.sql("vacuum analyze")
+        fetched = f"select sum(heap_blks_read + heap_blks_hit) from pg_statio_user_tables where relname ~ '^{name}'"
+        measure(f"{name}, COPY", ROWS, pg, server, copy_all)
+        before = pages(fetched)
+        measure(f"{name}, first copy", ROWS, pg, server, partial(server.db.captures.create, name, pg.url("postgres"), tables))
+        server.db.captures.delete(name)
+        size = pages(f"select sum(relpages) from pg_class where relkind = 'r' and relname ~ '^{name}'")
+        print(f"{name}: the copy fetched {(pages(fetched) - before) / size:.2f} times the {size} pages", flush=True)
+
+
 def latency(pg: Postgres, server: Tidemark) -> None:
     pg.sql(ORDERS)
     server.db.captures.create("bench", pg.url("postgres"), "orders")
@@ -156,7 +186,7 @@ def idle(pg: Postgres, server: Tidemark) -> None:
     measure("500 idle tables", 0, pg, server, lambda: time.sleep(60))
 
 
-for step in rates, latency, transaction, idle:
+for step in rates, copies, latency, transaction, idle:
     if step.__name__ in (sys.argv[1:] or [step.__name__]):
         with ExitStack() as stack:
             limit = ["--memory-limit", "128MiB"] if step is transaction else []  # the caches of tables would otherwise grow

@@ -94,6 +94,11 @@ class Commands(Scene):
         self.db.captures.delete(self.name)
         self.assertEqual(self.changed_in_source(), [(f"tidemark_{self.name}",)])
 
+        self.sql("alter role reader bypassrls")
+        pasted = url.replace("postgres://reader", "postgresql+psycopg://reader:opensesame") + "?schema=public"
+        self.assertIn("were removed: schema", self.run_create("--use-existing", "--wait", url=pasted))
+        self.assertNotIn("opensesame", self.server.run("capture", "describe", self.name, "--output", "json") + self.server.log())
+
     def test_create_refuses_what_would_hurt_the_source_or_leak_a_column(self) -> None:
         self.use_own_postgres("wal_level=replica", "max_replication_slots=0")
         self.sql(ORDERS + "; create table keyless (v int)")
@@ -113,8 +118,8 @@ class Commands(Scene):
         self.assertIn("public.log has no primary key", report)
         self.assertEqual([self.state(t).state for t in ("orders", "likes", "tags", "log")], ["following", "following", "skipped", "skipped"])
         self.step("update log set v = 1; update tags set tag = -tag; update likes set tag = -tag; delete from likes where tag = -1")
-        self.step("".join(re.findall(r"^    (.*;)$", report, re.MULTILINE)), "delete from tags where tag = -1")
-        self.assertEqual(self.rows("tags").num_rows, 1)
+        self.step("".join(re.findall(r"^    (.*;)$", report, re.MULTILINE)), "delete from tags where tag = -1; insert into log values (null), (null)")
+        self.assertEqual((self.rows("tags").num_rows, self.rows("log").num_rows), (1, 2))
 
     def test_verify_full_checks_the_authority_and_the_name_and_delete_says_how_to_drop_a_slot(self) -> None:
         files = scratch(self.stack)

@@ -9,7 +9,17 @@ from collections import Counter
 from contextlib import suppress
 
 import tidemark
-from capture_rig import LARGE, Postgres, Scene, as_owner, repeating, until
+from capture_rig import (
+    LARGE,
+    OWNER,
+    Postgres,
+    Scene,
+    as_owner,
+    programs,
+    repeating,
+    until,
+    url_of,
+)
 
 PLAIN = "create table t (id int primary key, v text); insert into t select i, 'v' || i from generate_series(1, 300) i"
 CHANGE = "delete from t where id % 7 = 0; update t set v = 'changed' where id % 5 = 0; insert into t select max(id) + 1, 'new' from t"
@@ -51,6 +61,17 @@ class Kills(Scene):
         self.check()
         inserts = Counter((row["id"] % 8, row["n"]) for row in self.changes("t").to_pylist() if row["_change"] == "+I")
         self.assertEqual(inserts, Counter((key, n) for key, last in self.sql("select id % 8, n from t") for n in range(last + 1)))
+        self.assertEqual(self.repairs("t"), 1)
+
+    def test_equal_rows_are_counted_once_through_repeated_kills(self) -> None:
+        self.capture("create table t (n int); alter table t replica identity full; insert into t values (0)", buckets=2)
+        connection = self.connect()
+        with repeating(lambda: connection.execute("insert into t values (1), (1); update t set n = 2 where ctid = (select max(ctid) from t where n = 1)")):
+            for _ in range(2):
+                rows = self.count()
+                until("more is stored", lambda rows=rows: self.count() > rows + 20)  # type: ignore[misc]
+                self.restart()
+        self.check()
         self.assertEqual(self.repairs("t"), 1)
 
     def test_the_first_copy_resumes_and_holds_no_transaction(self) -> None:
@@ -166,6 +187,27 @@ class Histories(Scene):
         elsewhere = standby.url(self.name).replace("127.0.0.1", "localhost")
         self.assertIn("pg_drop_replication_slot", self.server.run("capture", "alter", self.name, "--from", elsewhere))
 
+    def test_a_url_with_two_hosts_follows_a_switchover_and_drops_the_former_slot(self) -> None:
+        former, standby = self.pg, self.pg.standby(self.stack)
+        self.db.captures.alter(self.name, source=url_of(self.name, former, standby))
+        self.wait()
+        former.switch_over(standby)
+        self.pg = standby
+        self.step(CHANGE)
+        until("the former primary has no slot", lambda: not former.sql("table pg_replication_slots"))
+        self.db.captures.delete(self.name)
+        self.assertEqual(self.sql("select slot_name from pg_replication_slots union all select pubname from pg_publication"), [])
+
+    def test_a_failover_behind_one_address_names_the_slot_that_may_be_left(self) -> None:
+        self.pg.stop()
+        as_owner("touch", self.pg.data / "standby.signal")
+        self.pg.start()
+        self.sql("select pg_promote()")
+        self.step(CHANGE)
+        self.assertIn("pg_drop_replication_slot", " ".join(self.wait().warnings))
+        self.db.captures.resume(self.name)
+        self.assertNotIn("pg_drop_replication_slot", " ".join(self.wait().warnings))
+
     def test_the_capture_leaves_the_stream_rather_than_become_a_synchronous_standby(self) -> None:
         self.sql("alter system set synchronous_standby_names = '*'")
         self.sql("select pg_reload_conf()")
@@ -191,6 +233,59 @@ class Histories(Scene):
             for i in range(2001, 3001):  # more WAL than was lost
                 connection.execute("insert into t values (%s, 'after')", [i])
         self.check()
+
+
+class Standbys(Scene):
+    """These need a newer PostgreSQL than Debian's, so only `make peers` runs them."""
+
+    pg: Postgres
+
+    def start(self, version: int) -> None:
+        self.use_own_postgres("hot_standby_feedback=on")
+        if self.pg.version() < version:
+            self.skipTest(f"needs PostgreSQL {version}")
+        self.sql(PLAIN)
+
+    def test_a_standby_keeps_the_slot_through_a_failover(self) -> None:
+        self.start(17)
+        former = self.pg
+        former.sql("select pg_create_physical_replication_slot('standby', true)")
+        source = f"primary_conninfo=host=127.0.0.1 port={former.port} user=postgres dbname=postgres"
+        standby = former.standby(self.stack, "hot_standby_feedback=on", "primary_slot_name=standby", source)
+        self.db.captures.create(self.name, url_of(self.name, standby, former), "*")
+        connection = self.stack.enter_context(standby.connect())
+
+        def is_synced() -> bool:
+            time.sleep(0.2)
+            self.step("update t set v = v || '.' where id = 1; select pg_log_standby_snapshot()")
+            connection.execute("select pg_sync_replication_slots()")
+            return bool(standby.sql("select 1 from pg_replication_slots where not temporary"))
+
+        until("the standby has the slot", is_synced)
+        self.step(CHANGE)
+        former.switch_over(standby)
+        self.pg = standby
+        self.step(CHANGE)
+        self.assertEqual(self.repairs("t"), 1)
+        until("the former primary has no slot", lambda: not former.sql("select 1 from pg_replication_slots where slot_type = 'logical'"))
+
+    def test_a_standby_has_the_slot_and_is_read_also_after_its_promotion(self) -> None:
+        self.start(16)
+        self.sql("create table log as select id / 2 n from t; alter table log replica identity full")
+        primary, standby = self.pg, self.pg.standby(self.stack, "hot_standby_feedback=on")
+        with self.assertRaisesRegex(tidemark.Error, "name both"):
+            self.db.captures.create(self.name, standby.url(self.name), "*")
+        connection = self.connect()
+        with repeating(lambda: connection.execute("update t set v = md5(v) where id % 9 = (select (random() * 9)::int); update log set n = n + 1 where n % 50 = 0")):
+            self.db.captures.create(self.name, url_of(self.name, primary, standby) + "?target_session_attrs=prefer-standby", "*", copy_rate=300)
+            self.assertEqual({v.differing for v in self.db.captures.verify(self.name).values()}, {0})
+        self.step(CHANGE, "create table later (id int primary key); insert into later values (1)")
+        self.assertEqual([len(pg.sql("table pg_replication_slots")) for pg in (primary, standby)], [0, 1])
+        self.assertEqual(self.sql("select 1 from pg_stat_activity where application_name = 'tidemark' and backend_type = 'walsender'"), [])
+        primary.switch_over(standby)
+        self.pg = standby
+        self.step(CHANGE)
+        self.assertEqual(self.repairs("t"), 2)  # the copy and the verification
 
 
 class Slow(Scene):
@@ -219,6 +314,33 @@ class Slow(Scene):
             self.pg.start()
             self.step(CHANGE)
         self.assertEqual(self.repairs("t"), 1)
+
+    def test_the_documented_steps_let_pg_upgrade_pass(self) -> None:
+        self.db.captures.pause(self.name)
+        until("the slot is free", lambda: not self.sql("select 1 from pg_replication_slots where active"))
+        self.sql(f"select pg_drop_replication_slot('{self.db.captures.describe(self.name).slot}')")
+        self.sql(CHANGE)
+        self.pg.stop()
+        old = self.pg.data.rename(self.pg.directory / "old")
+        Postgres.initialize(self.pg.data)
+        upgrade = [programs() / "pg_upgrade", "-b", programs(), "-B", programs(), "-d", old, "-D", self.pg.data, "-U", "postgres", "--no-sync"]
+        subprocess.run(upgrade, check=True, user=OWNER, cwd=self.pg.directory, stdout=subprocess.DEVNULL)
+        self.pg.start()
+        self.db.captures.resume(self.name, accept_new_source=True)
+        self.step(CHANGE)
+
+    def test_no_setting_of_the_database_breaks_a_session(self) -> None:
+        self.sql("create table log as table t; alter table log replica identity full")
+        connection = self.connect()
+        settings = ["default_transaction_read_only = on", "default_transaction_isolation = serializable", "default_transaction_deferrable = on", "enable_tidscan = off"]
+        timeouts = ["statement", "lock", "idle_in_transaction_session", "idle_session", *["transaction"] * (self.pg.version() >= 17)]
+        with self.paused():
+            connection.execute(f"select pg_drop_replication_slot('{self.db.captures.describe(self.name).slot}'); {CHANGE}".encode())
+            for setting in settings + [f"{name}_timeout = {50 if name == 'transaction' else 1}" for name in timeouts]:
+                connection.execute(f"alter database {self.name} set {setting}".encode())
+        self.wait()
+        connection.execute(f"alter database {self.name} reset all".encode())
+        self.check()
 
     def test_a_commit_that_waits_for_a_standby_is_not_undone_by_a_repair(self) -> None:
         self.sql("alter system set synchronous_standby_names = 'absent'")

@@ -32,6 +32,7 @@ PROGRAM = os.environ["TIDEMARK"]
 OWNER = "nobody" if os.geteuid() == 0 else None  # PostgreSQL refuses to run as root
 # About 6 kB that do not compress, so PostgreSQL stores them outside the row.
 LARGE = "(select string_agg(md5(random()::text), '') from generate_series(1, 200))"
+ADDED = {"tableoid", "_row_hash", "_row_number"}  # the columns that a capture may add for its key
 
 shared = ExitStack()
 atexit.register(shared.close)
@@ -136,6 +137,23 @@ class Postgres:
     def standby(self, stack: ExitStack, *settings: str) -> "Postgres":
         return Postgres(stack, *settings, make=lambda data: as_owner(*self.client("pg_basebackup", "-D", data, "-R", "-c", "fast", "--no-sync")))
 
+    def version(self) -> int:
+        return int(self.sql("show server_version_num")[0][0]) // 10000
+
+    def switch_over(self, standby: "Postgres") -> None:
+        """Promotes the standby once it has everything, and follows it."""
+        until("the standby streams", lambda: standby.sql("select 1 from pg_stat_wal_receiver where status = 'streaming'"))
+        self.stop()
+        standby.sql("select pg_promote()")
+        as_owner("touch", self.data / "standby.signal")
+        with open(self.data / "postgresql.auto.conf", "a") as settings:
+            settings.write(f"primary_conninfo = 'host=127.0.0.1 port={standby.port} user=postgres dbname=postgres'\n")
+        self.start()
+
+
+def url_of(database: str, *servers: Postgres) -> str:
+    return f"postgres://postgres@{','.join(f'127.0.0.1:{pg.port}' for pg in servers)}/{database}"
+
 
 class Tidemark:
     def __init__(self, stack: ExitStack, *args: str) -> None:
@@ -221,7 +239,8 @@ def assert_equal(connection: psycopg.Connection[Any], table: str, stored: pa.Tab
     quoted = sql.Identifier(*table.split(".", 1)).as_string()
     names = connection.execute("select attname from pg_attribute where attrelid = %s::regclass and attnum > 0 and not attisdropped", [quoted])
     wanted = {name for (name,) in names} - set(left_out)
-    assert set(stored.column_names) - {"tableoid"} == wanted, f"{table} has the columns {wanted}, not {stored.column_names}"
+    assert set(stored.column_names) - ADDED == wanted, f"{table} has the columns {wanted}, not {stored.column_names}"
+    stored = stored.select([name for name in stored.column_names if not name.startswith("_row_")])
     theirs = source_rows(connection, table, stored.schema)
     ours = sorted(map(row_text, zip(*(column.to_pylist() for column in stored.columns), strict=True)))
     if ours != theirs:
@@ -345,6 +364,11 @@ class Scene(unittest.TestCase):
         with self.assertRaisesRegex(tidemark.CaptureStoppedError, "is stopped") as caught:
             self.wait()
         return str(caught.exception)
+
+    def pages_read(self, table: str) -> int:
+        """Counts what the source has fetched from a table's pages. A connection reports that when it ends."""
+        until("the readers have left", lambda: len(self.sql("select 1 from pg_stat_activity where application_name = 'tidemark' and datname = current_database()")) <= 3)
+        return int(self.sql(f"select heap_blks_read + heap_blks_hit from pg_statio_user_tables where relname = '{table}'")[0][0])
 
     def repairs(self, table: str) -> int:
         """Counts the finished copies and repairs."""

@@ -1,11 +1,61 @@
-"""Databases that others wrote. $CAPTURE_SAMPLES may name a directory of further ones, each a file NAME.sql for psql."""
+"""Databases and migrations that others wrote.
+
+Synapse and Wagtail are in $INTEROP_CACHE/venv-applications. $CAPTURE_SAMPLES may name a directory of further ones: each file NAME.sql is a
+database for psql, and each folder NAME has migrations as NAME/*/up.sql.
+"""
 
 import os
+import re
 import subprocess
+import sys
 import unittest
+from collections import Counter
+from contextlib import suppress
 from pathlib import Path
 
+import psycopg
 from capture_rig import TIMEOUT, Scene, until
+
+SYNAPSE = """
+import sys, psycopg2
+from synapse.storage.database import LoggingDatabaseConnection
+from synapse.storage.engines import create_engine
+from synapse.storage.prepare_database import prepare_database
+engine = create_engine({"name": "psycopg2", "args": {}})
+connection = psycopg2.connect(host="127.0.0.1", port=sys.argv[1], dbname=sys.argv[2], user="postgres")
+engine.check_database(connection)
+prepare_database(LoggingDatabaseConnection(conn=connection, engine=engine, default_txn_name="sample", server_name="sample"), engine, None)
+"""
+WAGTAIL = """
+import sys, django
+from django.conf import settings
+from django.core.management import call_command
+parts = "users images documents search embeds admin contrib.forms contrib.redirects contrib.search_promotions".split()
+settings.configure(
+    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "HOST": "127.0.0.1", "PORT": sys.argv[1], "NAME": sys.argv[2], "USER": "postgres"}},
+    INSTALLED_APPS=[*(f"wagtail.{part}" for part in parts), "wagtail", "taggit", *(f"django.contrib.{part}" for part in "auth contenttypes sessions postgres".split())],
+    SECRET_KEY="sample", STATIC_URL="/", USE_TZ=True,
+)
+django.setup()
+call_command("migrate", skip_checks=True)
+"""
+# Gives each table a few rows, if its constraints let it, and two equal ones if they let that.
+FILL = """set session_replication_role = replica; do $$ declare t record; i int; begin
+    for t in select attrelid::regclass as name, string_agg(quote_ident(attname), ',') as columns, string_agg(format('%s::%s', case typcategory
+        when 'B' then 'true' when 'D' then 'now()' when 'A' then quote_literal('{}') else '$1' end, atttypid::regtype), ',') as cells
+        from pg_attribute join pg_class c on c.oid = attrelid join pg_type y on y.oid = atttypid
+        where relkind = 'r' and c.oid >= 16384 and attnum > 0 and attgenerated = '' group by attrelid
+    loop foreach i in array '{101, 102, 102}'::int[] loop
+        begin execute format('insert into %s (%s) overriding system value values (%s)', t.name, t.columns, t.cells) using i::text;
+        exception when others then null; end;
+    end loop; end loop; end $$"""
+
+
+def samples(pattern: str) -> list[Path]:
+    directory = os.environ.get("CAPTURE_SAMPLES")
+    if not directory:
+        raise unittest.SkipTest("CAPTURE_SAMPLES is not set")
+    return sorted(Path(directory).glob(pattern))
 
 
 class Samples(Scene):
@@ -60,19 +110,83 @@ class Samples(Scene):
         self.assertEqual(stored, [area for (area,) in self.sql("select st_asewkb(area) from places order by id")])
         self.assert_verified()
 
-    @unittest.skipUnless(os.environ.get("CAPTURE_SAMPLES"), "CAPTURE_SAMPLES is not set")
-    def test_samples_are_copied_and_streamed(self) -> None:
-        for file in sorted(Path(os.environ["CAPTURE_SAMPLES"]).glob("*.sql")):
+
+class Applications(Scene):
+    """With `--tables '*.*'` and only the SQL that the capture prints, every table must be equal. PostgreSQL logs no change of an unlogged one."""
+
+    def psql(self, *args: object, cwd: Path | None = None) -> None:
+        done = subprocess.run(self.pg.client("psql", "-qv", "ON_ERROR_STOP=1", *args, self.name), cwd=cwd, capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, 0, done.stderr)
+
+    def run_application(self, script: str) -> None:
+        python = Path(os.environ["INTEROP_CACHE"]) / "venv-applications" / "bin" / "python"
+        subprocess.run([python, "-c", script, str(self.pg.port), self.name], check=True, stdout=subprocess.DEVNULL)
+
+    def create_with_printed_sql(self, *flags: str) -> None:
+        report = self.server.run("capture", "create", self.name, "--from", self.pg.url(self.name), "--tables", "*.*", *flags)
+        self.sql("".join(re.findall(r"^    (.*;)$", report, re.MULTILINE)))
+
+    def catch_up(self) -> None:
+        """Waits, and runs the SQL for the tables that have come without a key."""
+        try:
+            self.wait()
+        except Exception:
+            statements = [t.reason.partition("must run: ")[2] for t in self.db.captures.describe(self.name).tables.values() if t.state == "stopped"]
+            if not statements or not all(statements):
+                raise
+            self.sql("".join(statements))
+            self.wait()
+
+    def assert_whole(self, name: str) -> None:
+        """Compares, streams every row again, and compares once more."""
+        self.check()
+        tables = [t for t in self.wait().tables.values() if t.state != "removed"]
+        [(logged,)] = self.sql("select count(*) from pg_class where relkind in ('r', 'p') and oid >= 16384 and relpersistence = 'p' and not relispartition")
+        following = [t for t in tables if t.state == "following"]
+        self.assertEqual(len(following), logged, [t for t in tables if t.state != "following"])
+        reasons = Counter(re.findall(rf'table={self.name}\.\S+ work=(?:copy|repair) reason="?([^"]*)"? rows', self.server.log()))
+        for t in following:
+            with suppress(psycopg.errors.GeneratedAlways):
+                quoted = '"' + t.source.replace(".", '"."', 1) + '"'
+                self.sql(f"""set session_replication_role = replica; with gone as (delete from only {quoted} returning *)
+                    insert into {quoted} overriding system value select * from gone""")
+        self.check()
+        self.assertEqual({v.differing for v in self.db.captures.verify(self.name, [t.source for t in following], timeout=TIMEOUT).values()}, {0})
+        rows = sum(self.db.table(t.name).count_rows() for t in following)
+        print(f"{name}: {len(following)} tables of {len(tables)}, {rows} rows; copies and repairs by reason: {reasons.most_common()}", file=sys.stderr)
+
+    def test_the_schema_of_synapse(self) -> None:
+        self.run_application(SYNAPSE)
+        self.sql(FILL)
+        self.create_with_printed_sql()
+        self.assert_whole("Synapse")
+
+    def test_the_migrations_of_django_and_wagtail(self) -> None:
+        self.sql(self.server.run("capture", "guard-sql"))
+        self.create_with_printed_sql()
+        self.run_application(WAGTAIL)
+        self.sql(FILL)
+        self.assert_whole("Wagtail")
+
+    def test_further_databases(self) -> None:
+        for file in samples("*.sql"):
             with self.subTest(file.name):
                 self.setUp()
-                self.run_client("psql", "-v", "ON_ERROR_STOP=1", "-f", file)
-                self.create("*.*")
-                self.check()
-                for table in self.db.captures.describe(self.name).tables.values():
-                    self.sql(f"""set session_replication_role = replica; create temporary table kept as table {table.source};
-                        delete from {table.source}; insert into {table.source} table kept""")
-                self.check()
-                self.assert_verified()
+                self.psql("-f", file, cwd=file.parent)
+                self.create_with_printed_sql()
+                self.assert_whole(file.stem)
+                self.tearDown()
+
+    def test_further_migrations(self) -> None:
+        for folder in {file.parent.parent for file in samples("*/*/up.sql")}:
+            with self.subTest(folder.name):
+                self.setUp()
+                self.sql(self.server.run("capture", "guard-sql"))
+                self.create_with_printed_sql()
+                for migration in sorted(folder.glob("*/up.sql")):
+                    self.psql("-1", "-f", migration)
+                    self.catch_up()
+                self.assert_whole(folder.name)
                 self.tearDown()
 
 

@@ -44,6 +44,35 @@ class Rows(Scene):
             self.assertEqual(self.db.captures.verify(self.name, timeout=TIMEOUT)[f"{self.name}.t"].examples, [])
         self.check()
 
+    def test_a_copy_resumes_within_a_page_and_takes_a_new_default_without_a_rebuild(self) -> None:
+        self.sql(PLAIN)
+        self.create(copy_rate=1)
+        until("rows are copied", lambda: any(t.read_rows for t in self.db.captures.describe(self.name).tables.values()))
+        self.sql("insert into t select i, 'streamed' from generate_series(301, 900) i")
+        until("the stream has stored later pages", lambda: self.rows("t").num_rows > 600)
+        self.sql("alter table t add n int not null default 7")
+        until("the column is there", lambda: "n" in self.rows("t").column_names)
+        self.db.captures.alter(self.name, copy_rate=0)
+        self.check()
+        self.assertEqual(self.db.tables(self.name), [f"{self.name}.t"])
+
+    def test_a_random_key_costs_one_reading_and_harmless_migrations_none(self) -> None:
+        self.sql("""create type status as enum ('new'); create table t (id uuid primary key, s status, name varchar(200), n numeric(5, 2)) with (autovacuum_enabled = off);
+            insert into t select gen_random_uuid(), 'new', repeat('x', 200), 1 from generate_series(1, 5000); analyze t""")
+        [(pages,)] = self.sql("select relpages from pg_class where relname = 't'")
+        until("the inserts are counted", lambda: self.pages_read("t"))
+        before = self.pages_read("t")
+        self.create()
+        self.wait()
+        until("the copy is counted", lambda: self.pages_read("t") >= before + pages)
+        self.assertLess(self.pages_read("t") - before, 2 * pages)
+        insert = "insert into t values (gen_random_uuid(), 'sent', 'y', 2)"
+        self.step("alter type status add value 'sent'", insert)
+        with self.paused():
+            self.sql(f"{insert}; alter table t alter name type text, alter n type numeric(9, 2), add a int")
+        self.check()
+        self.assertEqual(self.repairs("t"), 1)
+
     def test_a_truncation_keeps_its_place_within_a_transaction(self) -> None:
         self.capture(PLAIN, buckets=2)
         self.step("insert into t values (1000, 'gone'); truncate t; insert into t values (7, 'kept')")
@@ -144,6 +173,11 @@ class Columns(Scene):
             self.sql("insert into t values (2, 'clam'); insert into k values ('clam')")
             self.sql("alter type mood rename value 'clam' to 'calm'")
         self.check()
+        with self.paused():
+            self.sql("alter type mood add value 'wild'")
+            self.sql("insert into k values ('wild')")
+            self.sql("alter type mood rename value 'wild' to 'mild'; alter type mood add value 'wild'")
+        self.check()
 
 
 class Rebuilds(Scene):
@@ -219,9 +253,13 @@ class Rebuilds(Scene):
             return sorted((row["id"], row["w"]) for row in self.rows("t").to_pylist() if row["_deleted_at"] and row["at"])
 
         self.assertEqual(deleted(), [(1, "v1"), (2, "v2")])
-        self.sql("alter table t alter at type timestamptz")
-        self.assertIn('the deleted row id="1" has no value that the column at now takes', self.stopped())
-        self.db.captures.alter(self.name, text="t.at")
+        self.step("alter table t alter at type timestamptz")
+        self.assertEqual((deleted(), self.state("t").reason), ([(1, "v1"), (2, "v2")], ""))
+        self.step("set timezone = 'Asia/Kolkata'; alter table t alter at type timestamp")
+        self.assertIn("converted in UTC: at", self.state("t").reason)
+        self.sql("alter table t alter w type int using id")
+        self.assertIn('the deleted row id="1" has no value that the column w now takes', self.stopped())
+        self.db.captures.alter(self.name, text="t.w")
         self.check()
         self.assertEqual(deleted(), [(1, "v1"), (2, "v2")])
 
@@ -352,6 +390,7 @@ class Members(Scene):
         reason = self.stopped()
         self.sql("update t set v = 'works'")
         self.step(reason.partition("must run: ")[2])
+        self.step("insert into chunks.t2 table chunks.t2; update t set v = 'again' where id < 9; delete from only t")
         self.db.captures.alter(self.name, exclude_tables="chunks.t2")
         self.assertIn("has the rows of the excluded table chunks.t2", self.stopped())
 
@@ -362,6 +401,65 @@ class Members(Scene):
         self.step("delete from t1 where id < 9; update t set month = 1 where id = 1")
         self.sql("create table t3 partition of t for values in (3); insert into t values (1, 3); update t set id = 2 where month = 3")
         self.step(self.stopped().partition("must run: ")[2])
+        self.step("insert into t3 table t3; update t set month = 3 where id = 100")
+        self.sql("create table t4 partition of t for values in (4); insert into t values (1, 4); update t set id = 2 where month = 4")
+        self.step(self.stopped().partition("must run: ")[2])
+        self.step("truncate t3", "alter table t detach partition t2")
+
+
+class Multisets(Scene):
+    """Tables without any key."""
+
+    LOG = f"""create table t (n int, note text, doc json, big text); alter table t replica identity full;
+        insert into t select i % 40, (array['a;', ';', '', null, 'é'])[i % 5 + 1], '{{}}' from generate_series(1, 400) i;
+        insert into t values (null, null, null, null), (null, null, null, null), (-1, 'large', null, {LARGE})"""
+    DELETE_ONE = "delete from t where ctid = (select min(ctid) from t where n = 1)"
+
+    def test_deleting_one_of_equal_rows_leaves_the_others(self) -> None:
+        self.capture(self.LOG, buckets=3)
+        self.step(self.DELETE_ONE, "insert into t select * from t where n < 3; update t set n = n + 1 where n < 9; delete from t where n is null")
+        self.step("alter table t add a int", "update t set a = 1 where n = 5", "alter table t rename note to remark", self.DELETE_ONE)
+        self.step("truncate t; insert into t values (1), (1)", self.DELETE_ONE)
+        self.assertEqual((self.rows("t").num_rows, self.repairs("t")), (1, 1))
+
+    def test_columns_and_keys_may_come_and_go(self) -> None:
+        self.capture(self.LOG + "; alter table t add secret text default 'SECRET'", exclude="t.secret", buckets=2, lake=True)
+        logged = self.changes("t").num_rows
+        self.step("update t set secret = 'other'")
+        self.assertEqual(self.changes("t").num_rows, logged)
+        for change in "drop note", "add d int default 7", "alter n type bigint using n / 2", "add id serial primary key", "drop id":
+            self.step(f"alter table t {change}")
+            self.step(self.DELETE_ONE)
+        self.assertIn("must share a bucket", self.server.run("table", "rebuild", f"{self.name}.t", "--bucket-key", "_row_number", code=1))
+
+    def test_a_copy_and_a_verification_count_equal_rows_while_they_change(self) -> None:
+        self.sql(self.LOG)
+        connection, r = self.connect(), random.Random(1)
+
+        def write() -> None:
+            one = f"ctid = (select max(ctid) from t where n = {r.randrange(40)})"
+            connection.execute(r.choice([f"delete from t where {one}", f"insert into t select * from t where {one}", f"update t set n = {r.randrange(40)} where {one}"]).encode())
+
+        with repeating(write):
+            self.create(copy_rate=300, buckets=2)
+            until("rows are copied", lambda: any(t.read_rows for t in self.db.captures.describe(self.name).tables.values()))
+            self.db.captures.alter(self.name, copy_rate=400)  # which takes another snapshot
+            self.assertEqual(self.db.captures.verify(self.name, timeout=TIMEOUT)[f"{self.name}.t"].examples, [])
+        self.check()
+
+    def test_verify_finds_missing_extra_and_spoilt_rows(self) -> None:
+        self.capture(self.LOG)
+        table = f"{self.name}.t"
+        row = next(row for row in self.rows("t").to_pylist() if row["_row_number"] == 3)
+        self.db.write(table, [row | {"n": 99}, row | {"_row_number": 10**15}, row | {"_row_hash": "other"}])
+        self.db.delete(table, [{"_row_hash": row["_row_hash"], "_row_number": 1}])
+        self.assertEqual(self.db.captures.verify(self.name, repair=True)[table].differing, 4)
+        self.step(self.DELETE_ONE)
+
+    def test_a_deferrable_key_and_soft_deletes(self) -> None:
+        self.capture("create table t (id int primary key deferrable); alter table t replica identity full; insert into t values (1), (2)", soft_deletes=True)
+        self.step("update t set id = id + 1")
+        self.assertEqual([row["id"] for row in self.rows("t").to_pylist() if row["_deleted_at"] and not row["_row_number"]], [1])
 
 
 class Exclusions(Scene):
@@ -408,6 +506,20 @@ class Exclusions(Scene):
         self.step("alter table t rename to u; alter table u add b text default 'SECRET'")
         self.assert_no_secret()
         self.assertEqual((self.rows("u").column_names, self.rows("other").column_names), (["id", "v"], ["id", "v", "a"]))
+
+    def test_the_source_can_withhold_columns_by_grants_or_a_column_list(self) -> None:
+        self.sql(f"""{PARTITIONED}; alter table t add secret text default 'SECRET'; create table listed (like t including all); insert into listed table t;
+            create table log as select id / 2 n, secret from t; alter table log replica identity full;
+            create role {self.name} login replication connection limit 3; grant select (id, v) on t to {self.name}; grant select (n) on log to {self.name};
+            grant select on listed to {self.name}; create publication theirs for table t, log, listed (id, v)""")
+        self.db.captures.create(self.name, self.pg.url(self.name, self.name), "*", publication="theirs", wait=False)
+        self.check()
+        self.step(*(f"alter table {t} add later text default 'SECRET'; update {t} set v = 'x' where id < 9" for t in ("t", "listed")), "delete from log where n = 1")
+        self.step("create table t3 (like t including all); insert into t3 values (250); alter table t attach partition t3 for values from (200) to (300)")
+        self.assert_no_secret()
+        self.assertIn("leave out: secret, later", self.state("listed").reason)
+        self.step(f"revoke select (v) on t from {self.name}; grant select (later) on t to {self.name}; alter publication theirs set table t, log, listed (id, later)")
+        self.assertEqual([self.rows(t).column_names for t in ("t", "listed")], [["id", "later"]] * 2)
 
     def test_a_pattern_that_matches_nothing_is_warned_of(self) -> None:
         self.capture(PLAIN)
@@ -513,7 +625,7 @@ class DroppedKeys(Scene):
     def test_the_message_has_the_sql_for_a_publication_of_someone_else(self) -> None:
         self.capture(PLAIN + "; create publication theirs for all tables", publication="theirs")
         self.sql("alter table t drop constraint t_pkey")
-        self.sql(self.stopped().partition("must run: ")[2])
+        self.sql(self.stopped().rpartition("must run: ")[2])
         self.step("update t set v = 'x'", "alter table t add primary key (id)")
         self.step("alter table t drop constraint t_pkey; insert into t values (1, 'twin'); delete from t where v = 'twin'; alter table t add primary key (id)")
 

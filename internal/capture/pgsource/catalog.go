@@ -2,7 +2,6 @@ package pgsource
 
 import (
 	"context"
-	"strconv"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
 )
@@ -41,6 +40,8 @@ type Table struct {
 	LacksIdentity bool `json:"lacks_identity,omitempty"`
 	// HasGeneratedIdentity is set for REPLICA IDENTITY FULL with a generated column, from PostgreSQL 18 on.
 	HasGeneratedIdentity bool `json:"generated_identity,omitempty"`
+	// RefusesFullIdentity is set if REPLICA IDENTITY FULL would have that effect.
+	RefusesFullIdentity bool `json:"refuses_full_identity,omitempty"`
 	// UniqueIndex names an index that could be the replica identity of a table without a usable key.
 	UniqueIndex string `json:"unique_index,omitempty"`
 	// Partitions are the leaves, or the tables that inherit from it, ordered by OID.
@@ -51,6 +52,8 @@ type Table struct {
 	HasUnlogged bool `json:"unlogged,omitempty"`
 	// Texts has a hash for each definition on which the text of its values depends, such as an enum's label.
 	Texts []uint32 `json:"texts,omitempty"`
+	// HasNestedEnum is set if an enum is part of a column's type, such as an array.
+	HasNestedEnum bool `json:"nested_enum,omitempty"`
 
 	IsPublished bool `json:"published,omitempty"`
 	// Membership identifies the entry that names the table in the publication. It is 0 if there is none, as with FOR ALL TABLES.
@@ -58,13 +61,15 @@ type Table struct {
 	// SchemaMembership is set if it is published only as part of its schema. It changes when the schema is published again, and
 	// when the table returns from another schema.
 	SchemaMembership string `json:"schema_membership,omitempty"`
-	// IsFiltered is set if the publication has a row filter or a column list for it.
+	// IsFiltered is set if the publication has a row filter for it, or a column list that makes its updates fail.
 	IsFiltered bool `json:"filtered,omitempty"`
 
 	MayUseSchema   bool `json:"may_use_schema,omitempty"`
 	MaySelect      bool `json:"may_select,omitempty"`
 	IsOwned        bool `json:"owned,omitempty"`
 	HasRowSecurity bool `json:"row_security,omitempty"`
+	// HidesSystemColumns is set if the user has grants only on columns, and not on both ctid and tableoid.
+	HidesSystemColumns bool `json:"hides_system_columns,omitempty"`
 	// Rows is an estimate, or -1.
 	Rows int64 `json:"rows"`
 }
@@ -89,6 +94,11 @@ type Column struct {
 	IsGenerated bool   `json:"generated,omitempty"`
 	// HasMissing is set if rows that are older than the column have its default.
 	HasMissing bool `json:"missing,omitempty"`
+	// IsDenied is set if the user may not select it, and IsUnlisted if a column list of the publication lacks it.
+	IsDenied   bool `json:"denied,omitempty"`
+	IsUnlisted bool `json:"unlisted,omitempty"`
+	// Labels has, for an enum, the transaction that gave each label its name. It is not saved.
+	Labels map[string]uint32 `json:"-"`
 
 	Type pgvalue.Type `json:"type,omitzero"`
 	// IsNumeric is set for the type numeric and its domains.
@@ -161,7 +171,7 @@ func (c *Conn) Catalog(ctx context.Context, publication string, choose func(*Lis
 // catalogSQL is one statement, so that all of its result is of one moment. It takes no lock on the tables.
 const catalogSQL = `WITH RECURSIVE
 publication AS (SELECT oid, xmin, pubviaroot, pubinsert AND pubupdate AND pubdelete AND pubtruncate AS complete, puballtables FROM pg_publication WHERE pubname = $1),
-entries AS (SELECT r.oid, r.prrelid, r.prqual IS NOT NULL OR r.prattrs IS NOT NULL AS filtered
+entries AS (SELECT r.oid, r.prrelid, r.prqual IS NOT NULL AS filtered, r.prattrs::int2[] AS listed
 	FROM pg_publication_rel r JOIN publication p ON p.oid = r.prpubid),
 paths (root, oid, attached) AS (
 	SELECT oid, oid, 0::int8 FROM unnest($2::oid[]) oid
@@ -193,7 +203,7 @@ parts AS (
 		bool_or(c.relreplident = 'f' AND current_setting('server_version_num')::int >= 180000
 			AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped)) AS generated_identity,
 		bool_and(c.relreplident = 'f' OR c.relkind = 'p') AS full_identity,
-		bool_or(e.filtered) AS filtered,
+		bool_or(e.filtered OR (e.listed IS NOT NULL AND c.relreplident = 'f')) AS filtered,
 		array_agg(c.oid) AS oids,
 		bool_or(c.oid = t.root AND (e.oid IS NOT NULL OR c.relnamespace IN (SELECT oid FROM schemas))) OR (SELECT puballtables FROM publication) AS published,
 		max(e.oid::int8) FILTER (WHERE c.oid = t.root) AS membership,
@@ -201,6 +211,7 @@ parts AS (
 	FROM tree t JOIN pg_class c ON c.oid = t.oid LEFT JOIN entries e ON e.prrelid = c.oid GROUP BY t.root),
 used (oid) AS (
 	SELECT DISTINCT atttypid FROM pg_attribute WHERE attrelid = ANY ($2::oid[]) AND (attnum > 0 OR attname = 'tableoid') AND NOT attisdropped
+	UNION VALUES ('text'::regtype::oid), ('int8'::regtype)
 	UNION SELECT part FROM used u JOIN pg_type t ON t.oid = u.oid, LATERAL (
 		SELECT t.typbasetype UNION ALL SELECT t.typelem
 		UNION ALL SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0
@@ -220,7 +231,7 @@ SELECT json_build_object(
 		SELECT json_agg(json_build_object('oid', m.oid::int8, 'schema', mn.nspname, 'name', m.relname, 'unique_index', mk.unique_index,
 			'key', (SELECT json_agg(attname ORDER BY array_position(mk.key, attnum)) FROM pg_attribute WHERE attrelid = m.oid AND attnum = ANY (mk.key) AND mk.is_identified),
 			'published', e.oid IS NOT NULL OR m.relnamespace IN (SELECT oid FROM schemas) OR (SELECT puballtables FROM publication) OR (m.relispartition AND p.published),
-			'owned', pg_has_role(m.relowner, 'USAGE'), 'stamp', coalesce(e.oid::int8, 0) + coalesce(mk.key_constraint, 0) + m.relnamespace::int8) ORDER BY m.oid)
+			'owned', pg_has_role(m.relowner, 'USAGE'), 'full_identity', m.relreplident = 'f', 'stamp', coalesce(e.oid::int8, 0) + coalesce(mk.key_constraint, 0) + m.relnamespace::int8) ORDER BY m.oid)
 		FROM keyed mk JOIN pg_class m ON m.oid = mk.oid JOIN pg_namespace mn ON mn.oid = m.relnamespace LEFT JOIN entries e ON e.prrelid = m.oid
 		WHERE mk.root = c.oid AND m.relkind <> 'p') END,
 	'schema_membership', (SELECT concat(s.entry, ' ', (SELECT max(d.xmin::text) FROM pg_depend d
@@ -228,18 +239,25 @@ SELECT json_build_object(
 		FROM schemas s WHERE s.oid = c.relnamespace AND p.membership IS NULL),
 	'may_use_schema', has_schema_privilege(n.oid, 'USAGE'), 'may_select', has_table_privilege(c.oid, 'SELECT'),
 	'owned', pg_has_role(c.relowner, 'USAGE'), 'row_security', row_security_active(c.oid),
+	'refuses_full_identity', current_setting('server_version_num')::int >= 180000
+		AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = ANY (p.oids) AND attgenerated <> '' AND NOT attisdropped),
+	'hides_system_columns', NOT (has_column_privilege(c.oid, 'ctid', 'SELECT') AND has_column_privilege(c.oid, 'tableoid', 'SELECT')),
 	'key', k.key, 'deferrable', k.is_deferrable,
 	'columns', (SELECT json_agg(json_build_object('number', attnum, 'name', attname, 'type_oid', atttypid::int8, 'modifier', atttypmod,
-			'xmin', xmin::text::int8, 'generated', attgenerated <> '', 'missing', attname = ANY (missing.names)) ORDER BY attnum)
+			'xmin', xmin::text::int8, 'generated', attgenerated <> '', 'missing', attname = ANY (missing.names),
+			'denied', NOT has_column_privilege(c.oid, attnum, 'SELECT'), 'unlisted', attname = ANY (unlisted.names)) ORDER BY attnum)
 		FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)) ORDER BY c.oid)
 	FROM parts p JOIN pg_class c ON c.oid = p.root JOIN pg_namespace n ON n.oid = c.relnamespace
 	JOIN keyed k ON k.root = c.oid AND k.oid = c.oid,
-	LATERAL (SELECT array_agg(DISTINCT attname) AS names FROM pg_attribute WHERE attrelid = ANY (p.oids) AND atthasmissing) missing),
+	LATERAL (SELECT array_agg(DISTINCT attname) AS names FROM pg_attribute WHERE attrelid = ANY (p.oids) AND atthasmissing) missing,
+	LATERAL (SELECT array_agg(DISTINCT attname) AS names FROM entries e JOIN pg_attribute ON attrelid = e.prrelid AND attnum > 0 AND attnum <> ALL (e.listed)
+		WHERE e.listed IS NOT NULL AND e.prrelid = ANY (p.oids)) unlisted),
 'types', (SELECT json_agg(json_build_object('oid', t.oid::int8, 'schema', n.nspname, 'name', t.typname,
 	'base', t.typbasetype::int8, 'modifier', t.typtypmod, 'delimiter', t.typdelim,
 	'element', CASE WHEN t.typinput = 'array_in'::regproc THEN t.typelem::int8 END,
 	'parts', (SELECT json_agg(part::int8) FROM (SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped
 		UNION ALL SELECT rngsubtype FROM pg_range WHERE t.oid IN (rngtypid, rngmultitypid)) parts (part)),
+	'labels', (SELECT json_object_agg(enumlabel, xmin::text::int8) FROM pg_enum WHERE enumtypid = t.oid),
 	'texts', CASE
 		WHEN t.typtype = 'e' THEN (SELECT json_agg(concat(oid, ' ', xmin) ORDER BY oid) FROM pg_enum WHERE enumtypid = t.oid)
 		WHEN t.typtype = 'c' THEN (SELECT json_build_array(concat(t.oid, ' ', array_agg(attnum ORDER BY attnum)))
@@ -248,16 +266,12 @@ SELECT json_build_object(
 	FROM used u JOIN pg_type t ON t.oid = u.oid JOIN pg_namespace n ON n.oid = t.typnamespace))`
 
 func (c *Conn) catalogOf(ctx context.Context, publication string, oids []uint32) (*Catalog, error) {
-	texts := make([]string, len(oids))
-	for i, oid := range oids {
-		texts[i] = strconv.FormatUint(uint64(oid), 10)
-	}
 	var result struct {
 		Publication Publication
 		Tables      []*Table
 		Types       []*pgType
 	}
-	if err := c.decode(ctx, &result, catalogSQL, publication, arrayText(texts)); err != nil {
+	if err := c.decode(ctx, &result, catalogSQL, publication, oidsText(oids)); err != nil {
 		return nil, err
 	}
 	known := types{}
@@ -266,6 +280,10 @@ func (c *Conn) catalogOf(ctx context.Context, publication string, oids []uint32)
 	}
 	for _, t := range result.Tables {
 		t.combine()
+		if t.needsMultiset() {
+			t.makeMultiset()
+		}
+		t.takeMembers()
 		if err := known.resolve(t); err != nil {
 			return nil, err
 		}

@@ -1,9 +1,11 @@
 package pgsource
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -35,9 +37,7 @@ func Connect(ctx context.Context, a Address) (*Conn, error) {
 	}
 	c := &Conn{pg}
 	// Markers and publications need not wait for a standby. A wait for a lock is given up, since others may queue behind it.
-	err = c.exec(ctx, "SET synchronous_commit = local; SET lock_timeout = '2s'; SET statement_timeout = '55s'; SET jit = off; "+
-		"SET default_transaction_read_only = off; SET default_transaction_isolation = 'read committed'; SET idle_in_transaction_session_timeout = '1min'; "+
-		"SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('idle_session_timeout', 'transaction_timeout')")
+	err = c.exec(ctx, "SET synchronous_commit = local; SET lock_timeout = '2s'; SET jit = off; SET idle_in_transaction_session_timeout = '1min'")
 	if err != nil {
 		c.Close()
 		return nil, err
@@ -58,6 +58,7 @@ func connect(ctx context.Context, a Address, replication bool) (*pgconn.PgConn, 
 	config.User = a.User
 	config.Password = a.Password
 	config.TLSConfig = a.tlsConfig()
+	config.ChannelBinding = cmp.Or(a.channelBinding, "prefer")
 	config.Fallbacks = nil
 	if a.SSLMode == "prefer" {
 		config.Fallbacks = []*pgconn.FallbackConfig{{Host: a.Host, Port: a.Port}}
@@ -69,15 +70,45 @@ func connect(ctx context.Context, a Address, replication bool) (*pgconn.PgConn, 
 		"application_name": applicationName, "client_encoding": "UTF8", "search_path": "pg_catalog", "row_security": "off",
 		"DateStyle": "ISO", "IntervalStyle": "postgres", "TimeZone": "UTC", "extra_float_digits": "3", "bytea_output": "hex",
 		"standard_conforming_strings": "on",
+		// As a default of the role or database, these would apply before the first SET.
+		"statement_timeout": "55s", "idle_session_timeout": "0", "default_transaction_read_only": "off", "default_transaction_isolation": "read committed",
 	}
 	if replication {
 		config.RuntimeParams["replication"] = "database"
 	}
 	pg, err := pgconn.ConnectConfig(ctx, config)
-	if err != nil {
-		return nil, connectError{cause: err}
+	switch {
+	case err == nil:
+		return pg, liftTransactionTimeout(ctx, pg)
+	case strings.Contains(err.Error(), "unsupported startup parameter"): // PgBouncer's words
+		return nil, fmt.Errorf("%s is a connection pooler such as PgBouncer; %s", a.Endpoint(), poolerAdvice)
 	}
-	return pg, nil
+	return nil, connectError{cause: err}
+}
+
+// liftTransactionTimeout closes the connection if it fails. Only PostgreSQL 17 and later know the setting.
+func liftTransactionTimeout(ctx context.Context, pg *pgconn.PgConn) error {
+	var major int
+	_, _ = fmt.Sscanf(pg.ParameterStatus("server_version"), "%d", &major) // it stays 0 otherwise
+	if major < 17 {
+		return nil
+	}
+	err := (&Conn{pg}).exec(ctx, "SET transaction_timeout = 0")
+	if err != nil {
+		closeConn(pg)
+	}
+	return err
+}
+
+const poolerAdvice = "a capture needs PostgreSQL's own address, which providers call the direct or unpooled connection"
+
+// ExplainPooler adds advice to the failure of a connection for replication, if this one passes through a pooler, which gives its clients
+// process ids of its own. That is no reason to refuse, since some proxies do so too, and can replicate.
+func (c *Conn) ExplainPooler(ctx context.Context, failure error) error {
+	if pid, err := c.text(ctx, "SELECT pg_backend_pid()"); err != nil || pid == fmt.Sprint(c.pg.PID()) {
+		return failure
+	}
+	return fmt.Errorf("%w; the address seems to be that of a connection pooler, and %s", failure, poolerAdvice)
 }
 
 // connectError names each distinct attempt once, in one line. pgconn repeats equal ones, and indents them with tabs, which commands escape.
@@ -177,6 +208,14 @@ func arrayText(elements []string) string {
 		text.WriteString(`"` + escape.Replace(element) + `"`)
 	}
 	return text.String() + "}"
+}
+
+func oidsText(oids []uint32) string {
+	texts := make([]string, len(oids))
+	for i, oid := range oids {
+		texts[i] = fmt.Sprint(oid)
+	}
+	return arrayText(texts)
 }
 
 // LacksRight reports whether a statement or login was refused for lack of a privilege.

@@ -1,6 +1,9 @@
 package pgsource
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // RelationColumn is the number of the system column tableoid, which has the OID of the relation that stores a row.
 const RelationColumn = -6
@@ -12,9 +15,10 @@ type Member struct {
 	// Key has the names of the columns that identify its rows in the stream, or none.
 	Key []string `json:"key,omitempty"`
 	// UniqueIndex is as in [Table].
-	UniqueIndex string `json:"unique_index,omitempty"`
-	IsPublished bool   `json:"published,omitempty"`
-	IsOwned     bool   `json:"owned,omitempty"`
+	UniqueIndex     string `json:"unique_index,omitempty"`
+	IsPublished     bool   `json:"published,omitempty"`
+	IsOwned         bool   `json:"owned,omitempty"`
+	HasFullIdentity bool   `json:"full_identity,omitempty"`
 	// Stamp changes when it is published again, or its key is created again.
 	Stamp int64 `json:"stamp,omitempty"`
 }
@@ -25,6 +29,14 @@ func (t *Table) IsCombined() bool { return slices.Contains(t.Key, RelationColumn
 // HasInheritors reports whether other tables inherit from it. They count as its partitions.
 func (t *Table) HasInheritors() bool { return !t.IsPartitioned && len(t.Partitions) > 0 }
 
+// MaySelectAny reports whether the user may read at least one column.
+func (t *Table) MaySelectAny() bool {
+	return t.MaySelect || slices.ContainsFunc(t.Columns, func(c Column) bool { return !c.IsAdded() && !c.IsDenied })
+}
+
+// IsAdded reports whether a column was added for the key, and is none of the table's own.
+func (c Column) IsAdded() bool { return c.Number < 0 }
+
 // OIDs returns those of the table and its partitions.
 func (t *Table) OIDs() []uint32 {
 	oids := []uint32{t.OID}
@@ -34,9 +46,24 @@ func (t *Table) OIDs() []uint32 {
 	return oids
 }
 
+// files returns the relations that store its rows, ordered by OID.
+func (t *Table) files() []Partition {
+	all := slices.Clone(t.Partitions)
+	if !t.IsPartitioned {
+		all = append(all, Partition{OID: t.OID, File: t.File})
+	}
+	slices.SortFunc(all, func(a, b Partition) int { return cmp.Compare(a.OID, b.OID) })
+	return all
+}
+
+// HasPublishedMembers reports whether a publication must name each member, rather than the table.
+func (t *Table) HasPublishedMembers() bool {
+	return len(t.Members) > 0 && (t.IsCombined() || t.IsMultiset())
+}
+
 // Published returns what a publication must name for the table.
 func (t *Table) Published() []Member {
-	if t.IsCombined() {
+	if t.HasPublishedMembers() {
 		return t.Members
 	}
 	return []Member{{Relation: t.Relation, IsPublished: t.IsPublished, IsOwned: t.IsOwned}}
@@ -78,6 +105,13 @@ func (t *Table) combine() {
 	t.Columns = append(t.Columns, Column{Number: RelationColumn, Name: "tableoid", TypeOID: oidType, Modifier: -1})
 	t.IsKeyDeferrable = false
 	t.LacksIdentity = false
+}
+
+// takeMembers makes the table's state in the publication that of its members.
+func (t *Table) takeMembers() {
+	if !t.HasPublishedMembers() {
+		return
+	}
 	t.IsPublished = true
 	t.IsOwned = true
 	stamps := map[uint32]int64{}

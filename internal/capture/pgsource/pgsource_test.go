@@ -3,9 +3,11 @@ package pgsource
 import (
 	"errors"
 	"math"
+	"net"
 	"testing"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 )
 
@@ -17,18 +19,19 @@ func TestAnAddressHasDefaults(t *testing.T) {
 
 func TestAnAddressNamesNoPasswordFileOrSocket(t *testing.T) {
 	for url, want := range map[string]string{
-		"postgres://u:secret@h/d":              "must not have the password",
-		"postgres://u@h/d?password=secret":     "must not have the password",
-		"postgres://u:secret@h:x/d":            "must be a URL",
-		"host=h password=secret":               "must be a URL",
-		"postgres://u@h/d?passfile=secret":     "the only parameter",
-		"postgres://u@/d?host=/secret":         "one host",
-		"postgres://u@h1,h2/d":                 "one host",
-		"postgres://h/d":                       "needs a user",
-		"postgres://u%00options@h/d":           "needs a user",
-		"postgres://u@h:65536/d":               "the port",
-		"postgres://u@h/d?sslmode=secret":      "sslmode is one of",
-		"postgres://u@h/d?sslmode=require;a=b": "malformed",
+		"postgres://u:secret@h/d":                      "must not have the password",
+		"postgres://u@h/d?password=secret":             "must not have the password",
+		"postgres://u:secret@h:x/d":                    "must be a URL",
+		"host=h password=secret":                       "must be a URL",
+		"postgres://u@h/d?passfile=secret":             `cannot use the parameter "passfile"`,
+		"postgres://u@/d?host=/secret":                 "a host",
+		"postgres://u@h1,/d":                           "a host",
+		"postgres://u@h/d?target_session_attrs=secret": "is one of",
+		"postgres://h/d":                               "needs a user",
+		"postgres://u%00options@h/d":                   "needs a user",
+		"postgres://u@h:65536/d":                       "the port",
+		"postgres://u@h/d?sslmode=secret":              "sslmode is one of",
+		"postgres://u@h/d?sslmode=require;a=b":         "malformed",
 	} {
 		_, err := ParseAddress(url, "")
 		require.ErrorContains(t, err, want, url)
@@ -38,6 +41,55 @@ func TestAnAddressNamesNoPasswordFileOrSocket(t *testing.T) {
 	require.ErrorContains(t, err, "needs sslmode=verify-full")
 	_, err = ParseAddress("postgres://u@h/d", "not PEM")
 	require.ErrorContains(t, err, "no certificate")
+}
+
+func TestURLsAreTakenAsProvidersAndLibrariesPrintThem(t *testing.T) {
+	for text, want := range map[string]PastedURL{
+		"postgresql://u:p%40ss@h/d?sslmode=require&channel_binding=require\n": {URL: "postgresql://u@h/d?channel_binding=require&sslmode=require", Password: "p@ss"},
+		"postgresql://u:p@h:5433/d?schema=public&connection_limit=5":          {URL: "postgresql://u@h:5433/d", Password: "p", Unused: []string{"connection_limit", "schema"}},
+		"postgresql+asyncpg://u@h/d?ssl=require":                              {URL: "postgresql://u@h/d?sslmode=require"},
+		"postgis://u%40server@h/d?sslrootcert=system":                         {URL: "postgres://u%40server@h/d?sslmode=verify-full"},
+		"postgres://u@h/d?sslmode=no-verify":                                  {URL: "postgres://u@h/d?sslmode=require"},
+		"jdbc:postgresql://a:1,[::1]:2/d?user=u&password=p&ssl=true&targetServerType=primary": {
+			URL: "postgresql://u@a:1,[::1]:2/d?sslmode=verify-full&target_session_attrs=primary", Password: "p",
+		},
+	} {
+		pasted, err := ParsePasted(text)
+		require.NoError(t, err, text)
+		require.Equal(t, want, pasted)
+		_, err = ParseAddress(pasted.URL, "")
+		require.NoError(t, err, text)
+	}
+	_, err := ParsePasted("postgres://u:secret@h:6543/d?pgbouncer=true")
+	require.ErrorContains(t, err, "direct or unpooled")
+}
+
+func TestAPasswordIsForAllHosts(t *testing.T) {
+	a, err := ParseAddress("postgres://u@a,[::1]:2/d", "")
+	require.NoError(t, err)
+	require.Equal(t, "u@a:5432,[::1]:2", a.Login())
+	require.Equal(t, "u@[::1]:2", a.Hosts()[1].Login())
+}
+
+func TestAPoolerIsNamed(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer func() { _ = listener.Close() }()
+	go func() {
+		conn, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		defer func() { _ = conn.Close() }()
+		pooler := pgproto3.NewBackend(conn, conn)
+		_, _ = pooler.ReceiveStartupMessage()
+		pooler.Send(&pgproto3.ErrorResponse{Severity: "FATAL", Code: "08P01", Message: "unsupported startup parameter: search_path"})
+		_ = pooler.Flush()
+	}()
+	a, err := ParseAddress("postgres://u@"+listener.Addr().String()+"/d?sslmode=disable", "")
+	require.NoError(t, err)
+	_, err = Connect(t.Context(), a)
+	require.ErrorContains(t, err, "is a connection pooler")
 }
 
 func TestASnapshotSeesTransactionsAcrossTheWraparound(t *testing.T) {
@@ -87,6 +139,9 @@ func FuzzAnAcceptedUpdateIsThatOfTheLibrary(f *testing.F) {
 func FuzzAnAcceptedAddressHasNoPassword(f *testing.F) {
 	f.Add("postgres://u@h:1/d?sslmode=disable")
 	f.Fuzz(func(t *testing.T, url string) {
+		if pasted, err := ParsePasted(url); err == nil {
+			url = pasted.URL
+		}
 		if a, err := ParseAddress(url, ""); err == nil {
 			require.Empty(t, a.Password)
 			require.NotContains(t, a.Host, "/")

@@ -1,7 +1,6 @@
 package pgsource
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 )
 
-// Query selects rows of a table: those of some keys, or else the next ones in the order of the key.
+// Query selects rows of a table. For [Conn.Read], they are those of some keys, or else the next ones in the order of the key.
 type Query struct {
 	Table *Table
 	// Partition, unless it is 0, is the only partition to read.
@@ -39,70 +38,105 @@ var ErrInvisible = errors.New("a transaction that has committed is not visible y
 // Read runs a query in a short transaction of its own, and returns its snapshot. visit must not keep the values.
 func (c *Conn) Read(ctx context.Context, q Query, visit func(values [][]byte)) (Snapshot, error) {
 	const dataException = "22"
-	asText := false
-	for try := 0; ; try++ {
-		snapshot, err := c.tryRead(ctx, q, asText, visit)
-		if rollbackErr := c.exec(ctx, "ROLLBACK"); err == nil {
-			err = rollbackErr
-		}
-		switch {
-		case hasCode(err, dataException) && q.Keys != nil && !asText: // a key is no value of its type, as after renaming an enum's label
-			asText = true
-		case errors.Is(err, ErrInvisible) && try < visibilityTries:
-			if err := backoff.Sleep(ctx, time.Millisecond<<try); err != nil {
-				return Snapshot{}, err
-			}
-		default:
-			return snapshot, err
-		}
+	snapshot, err := c.tryRead(ctx, q, false, visit)
+	if hasCode(err, dataException) && q.Keys != nil { // a key is no value of its type, as after renaming an enum's label
+		return c.tryRead(ctx, q, true, visit)
 	}
+	return snapshot, err
 }
 
-// tryRead locks before it takes the snapshot, because one that is older than a rewrite would see an empty table.
 func (c *Conn) tryRead(ctx context.Context, q Query, asText bool, visit func(values [][]byte)) (Snapshot, error) {
-	from := q.Table.Quoted()
-	if err := c.exec(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; LOCK TABLE "+from+" IN ACCESS SHARE MODE"); err != nil {
-		return Snapshot{}, err
+	snapshot, err := c.begin(ctx, q)
+	if err == nil {
+		err = c.readByKey(ctx, q, asText, visit)
 	}
-	snapshot, err := c.Snapshot(ctx)
+	return snapshot, c.end(ctx, err)
+}
+
+// begin starts the transaction of a query, which the caller must end also after an error.
+func (c *Conn) begin(ctx context.Context, q Query) (Snapshot, error) {
+	snapshot, err := c.lock(ctx, q.Table)
+	for try := 0; err == nil && len(snapshot.Unseen(q.MustSee)) > 0; try++ {
+		if try == visibilityTries {
+			return snapshot, ErrInvisible
+		}
+		if err := errors.Join(c.exec(ctx, "ROLLBACK"), backoff.Sleep(ctx, time.Millisecond<<try)); err != nil {
+			return snapshot, err
+		}
+		snapshot, err = c.lock(ctx, q.Table)
+	}
 	if err != nil {
 		return snapshot, err
-	}
-	if len(snapshot.Unseen(q.MustSee)) > 0 {
-		return snapshot, ErrInvisible
 	}
 	catalog, err := c.catalogOf(ctx, q.Publication, []uint32{q.Table.OID})
 	if err != nil {
 		return snapshot, err
 	}
-	if err := q.Check(append(catalog.Tables, nil)[0]); err != nil {
-		return snapshot, err
+	return snapshot, q.Check(append(catalog.Tables, nil)[0])
+}
+
+// end returns the error of the transaction, or else that of ending it.
+func (c *Conn) end(ctx context.Context, err error) error {
+	if rollbackErr := c.exec(ctx, "ROLLBACK"); err == nil {
+		return rollbackErr
 	}
+	return err
+}
+
+// lock locks before it takes the snapshot, because one that is older than a rewrite would see an empty table. Grants on columns allow
+// no LOCK TABLE. A query then takes the lock, after its snapshot, so the files must be those that the snapshot shows.
+func (c *Conn) lock(ctx context.Context, t *Table) (Snapshot, error) {
+	const begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; "
+	if t.MaySelect {
+		if err := c.exec(ctx, begin+"LOCK TABLE "+t.Quoted()+" IN ACCESS SHARE MODE"); err != nil {
+			return Snapshot{}, err
+		}
+		return c.Snapshot(ctx)
+	}
+	if err := c.exec(ctx, begin+"SELECT FROM "+t.Quoted()+" LIMIT 0"); err != nil {
+		return Snapshot{}, err
+	}
+	moved, err := c.text(ctx, "SELECT oid FROM pg_class WHERE oid = ANY ($1::oid[]) AND relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(oid) "+
+		"UNION ALL SELECT $2::oid WHERE $2::oid IS DISTINCT FROM to_regclass($3)", oidsText(t.OIDs()), fmt.Sprint(t.OID), t.Quoted())
+	switch {
+	case err != nil:
+		return Snapshot{}, err
+	case moved != "":
+		return Snapshot{}, ErrRewritten
+	}
+	return c.Snapshot(ctx)
+}
+
+func (c *Conn) readByKey(ctx context.Context, q Query, asText bool, visit func(values [][]byte)) (err error) {
+	from := q.Table.Quoted()
 	conditions, arguments := q.conditions(asText)
-	if q.Partition != 0 {
-		condition, err := c.relationCondition(ctx, q.Partition)
+	if q.Partition != 0 && !q.Table.HidesSystemColumns {
+		var condition string
+		from, condition, err = c.selectRelation(ctx, q.Table, q.Partition)
 		if err != nil {
-			return snapshot, err
+			return err
 		}
 		conditions = append(conditions, condition)
 	}
-	if q.Partition != 0 && q.Table.HasInheritors() { // there are no bounds by which the planner could skip the others
-		name, err := c.readableName(ctx, q.Partition)
-		if err != nil {
-			return snapshot, err
-		}
-		from = cmp.Or(name, from)
-	}
 	if err := c.findOperators(ctx, q.Key); err != nil {
-		return snapshot, err
+		return err
 	}
-	return snapshot, c.eachRow(ctx, q.sql(from, conditions), arguments, visit)
+	return c.eachRow(ctx, q.sql(from, conditions), arguments, visit)
 }
 
-// readableName returns what selects the rows of a table that inherits from another, or "" if the user may read those only through that.
-func (c *Conn) readableName(ctx context.Context, oid uint32) (string, error) {
-	return c.text(ctx, `SELECT 'ONLY ' || c.oid::regclass FROM pg_class c
+// selectRelation returns what selects the rows that one relation of a table stores. It names the relation if the user may read that,
+// since the planner cannot always skip the others.
+func (c *Conn) selectRelation(ctx context.Context, t *Table, oid uint32) (from, condition string, err error) {
+	if oid == t.OID {
+		return "ONLY " + t.Quoted(), "true", nil
+	}
+	name, err := c.text(ctx, `SELECT 'ONLY ' || c.oid::regclass FROM pg_class c
 		WHERE c.oid = $1::oid AND has_table_privilege(c.oid, 'SELECT') AND has_schema_privilege(c.relnamespace, 'USAGE') AND NOT row_security_active(c.oid)`, fmt.Sprint(oid))
+	if err != nil || name != "" {
+		return name, "true", err
+	}
+	condition, err = c.relationCondition(ctx, oid)
+	return t.Quoted(), condition, err
 }
 
 // relationCondition selects the rows of one relation. Reading a partition through its table needs no rights on the partition,
@@ -173,12 +207,16 @@ func (q Query) conditions(asText bool) (conditions, arguments []string) {
 	return nil, nil
 }
 
-func (q Query) sql(from string, conditions []string) string {
+func (q Query) columnList() string {
 	columns := make([]string, len(q.Columns))
 	for i, name := range q.Columns {
 		columns[i] = "t." + Quote(name)
 	}
-	sql := fmt.Sprintf("SELECT %s FROM %s t", strings.Join(columns, ", "), from)
+	return strings.Join(columns, ", ")
+}
+
+func (q Query) sql(from string, conditions []string) string {
+	sql := fmt.Sprintf("SELECT %s FROM %s t", q.columnList(), from)
 	if len(conditions) > 0 {
 		sql += " WHERE " + strings.Join(conditions, " AND ")
 	}

@@ -31,9 +31,7 @@ const sampleSQL = `SELECT json_build_object('empty', pg_relation_size($1::oid) =
 // Sample reads the relation with an OID, which is the table or one of its partitions. It soon gives up waiting for a lock.
 func (c *Conn) Sample(ctx context.Context, t *Table, oid uint32, horizon Horizon) (s Sample, err error) {
 	err = c.inTransaction(ctx, func() error {
-		// Any other plan than a scan of the range of pages may read the whole relation.
-		err := c.exec(ctx, "SET LOCAL lock_timeout = '100ms'; SET LOCAL enable_tidscan = on; "+
-			"SET LOCAL enable_seqscan = off; SET LOCAL enable_indexscan = off; SET LOCAL enable_bitmapscan = off")
+		err := c.exec(ctx, "SET LOCAL lock_timeout = '100ms'; "+onlyPageRanges)
 		if err != nil {
 			return err
 		}

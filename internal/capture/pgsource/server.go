@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -16,6 +15,12 @@ import (
 
 // MinVersion is the first release that streams every change of a table that was written to before it was attached as a partition.
 const MinVersion = 150000
+
+// StandbyVersion is the first release in which a standby can have a logical slot, and FailoverVersion the first in which it can copy one.
+const (
+	StandbyVersion  = 160000
+	FailoverVersion = 170000
+)
 
 // Server is the settings and rights that decide whether a database can be captured.
 type Server struct {
@@ -29,7 +34,8 @@ type Server struct {
 	Synchronous string `json:"synchronous"` // synchronous_standby_names
 	MayCreate   bool   `json:"may_create"`
 	MayEmit     bool   `json:"may_emit"`
-	HasGuard    bool   `json:"has_guard"` // the trigger of GuardSQL
+	HasGuard    bool   `json:"has_guard"`    // the trigger of GuardSQL
+	HasFeedback bool   `json:"has_feedback"` // hot_standby_feedback
 }
 
 // Server reads the settings and rights.
@@ -41,6 +47,7 @@ func (c *Conn) Server(ctx context.Context) (s Server, err error) {
 		'free_slots', current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots),
 		'bounds_wal', current_setting('max_slot_wal_keep_size', true) <> '-1',
 		'synchronous', current_setting('synchronous_standby_names'),
+		'has_feedback', current_setting('hot_standby_feedback')::bool,
 		'may_create', has_database_privilege(current_database(), 'CREATE'),
 		'has_guard', EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'tidemark_guard' AND evtenabled IN ('O', 'A')),
 		'may_emit', (SELECT bool_and(has_function_privilege(oid, 'EXECUTE')) FROM pg_proc WHERE proname = 'pg_logical_emit_message'))`)
@@ -64,13 +71,17 @@ type Slot struct {
 	// IsUsable is false for one that was invalidated, or that belongs to another database.
 	IsUsable      bool  `json:"is_usable"`
 	RetainedBytes int64 `json:"retained_bytes"`
+	IsActive      bool  `json:"is_active"`
+	// IsSynced marks a standby's copy of the primary's slot, which PostgreSQL advances and drops by itself.
+	IsSynced bool `json:"is_synced"`
 }
 
 // Slot looks a slot up.
 func (c *Conn) Slot(ctx context.Context, name string) (s Slot, err error) {
 	err = c.decode(ctx, &s, `SELECT json_build_object('exists', true,
 		'is_usable', wal_status <> 'lost' AND database = current_database() AND to_jsonb(s)->>'invalidation_reason' IS NULL,
-		'retained_bytes', greatest(pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn), 0)::int8)
+		'retained_bytes', greatest(pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, restart_lsn), 0)::int8,
+		'is_active', active, 'is_synced', pg_is_in_recovery() AND to_jsonb(s)->>'synced' = 'true')
 		FROM pg_replication_slots s WHERE slot_name = $1`, name)
 	return s, err
 }
@@ -80,11 +91,12 @@ func DropSlotSQL(name string) string {
 	return fmt.Sprintf("SELECT pg_drop_replication_slot('%s');", name)
 }
 
-// DropSlot drops a slot if it exists, and ends the connection that uses it.
+// DropSlot drops a slot if it exists, and ends the connection that uses it. It leaves one with [Slot.IsSynced].
 func (c *Conn) DropSlot(ctx context.Context, name string) error {
 	const objectInUse = "55006"
 	for try := 0; ; try++ {
-		_, err := c.text(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1", name)
+		_, err := c.text(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots s WHERE slot_name = $1 "+
+			"AND (NOT pg_is_in_recovery() OR to_jsonb(s)->>'synced' IS DISTINCT FROM 'true')", name)
 		if !hasCode(err, objectInUse) || try == 50 {
 			return err
 		}
@@ -103,24 +115,53 @@ func (c *Conn) Emit(ctx context.Context, content string) error {
 	return err
 }
 
-// FlushedLSN returns the end of the durable WAL.
+// LogRunningTransactions writes the record that a standby waits for when it creates a slot. If the user may not, a marker makes the
+// primary write one within 15 s.
+func (c *Conn) LogRunningTransactions(ctx context.Context) error {
+	if err := c.Emit(ctx, "heartbeat"); err != nil {
+		return err
+	}
+	if err := c.exec(ctx, "SELECT pg_log_standby_snapshot()"); !LacksRight(err) {
+		return err
+	}
+	return nil
+}
+
+// FlushedLSN returns the end of the durable WAL, or on a standby of that which it has replayed.
 func (c *Conn) FlushedLSN(ctx context.Context) (LSN, error) {
-	text, err := c.text(ctx, "SELECT pg_current_wal_flush_lsn()")
+	text, err := c.text(ctx, "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END")
 	if err != nil {
 		return 0, err
 	}
 	return pglogrepl.ParseLSN(text)
 }
 
+// AwaitReplay returns when a standby has all that its primary has committed. It fails after a minute.
+func (c *Conn) AwaitReplay(ctx context.Context, primary *Conn) error {
+	wanted, err := primary.FlushedLSN(ctx)
+	if err != nil {
+		return err
+	}
+	for deadline := time.Now().Add(queryTimeout); time.Now().Before(deadline); {
+		if err := primary.Emit(ctx, "heartbeat"); err != nil { // what was flushed may end within a record
+			return err
+		}
+		replayed, err := c.FlushedLSN(ctx)
+		if err != nil || replayed >= wanted {
+			return err
+		}
+		if err := backoff.Sleep(ctx, 200*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("the standby has not replayed the primary's WAL up to %s", wanted)
+}
+
 // Writers returns the open transactions that have written to a table or its partitions, by their virtual ids.
 func (c *Conn) Writers(ctx context.Context, t *Table) (ids []string, err error) {
-	var relations []string
-	for _, oid := range t.OIDs() {
-		relations = append(relations, strconv.FormatUint(uint64(oid), 10))
-	}
 	err = c.decode(ctx, &ids, `SELECT json_agg(DISTINCT virtualtransaction) FROM pg_locks
 		WHERE locktype = 'relation' AND mode = 'RowExclusiveLock' AND granted AND relation = ANY ($1::oid[])
-		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`, arrayText(relations))
+		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`, oidsText(t.OIDs()))
 	return ids, err
 }
 

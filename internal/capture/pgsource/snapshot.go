@@ -14,7 +14,7 @@ import (
 // visibilityTries are made at intervals that double from 1 ms.
 const visibilityTries = 8
 
-// Snapshot tells which committed transactions a query has seen.
+// Snapshot tells which committed transactions a query has seen. A standby's omits those that are running, and so claims too much.
 type Snapshot struct {
 	next    uint32
 	running []uint32
@@ -49,18 +49,18 @@ func (c *Conn) Snapshot(ctx context.Context) (Snapshot, error) {
 	return parseSnapshot(text)
 }
 
-// AwaitVisible gives a committed transaction a quarter of a second to become visible. It is no error if it does not.
-func (c *Conn) AwaitVisible(ctx context.Context, xid uint32) error {
+// AwaitVisible gives a committed transaction a quarter of a second to become visible.
+func (c *Conn) AwaitVisible(ctx context.Context, xid uint32) (isVisible bool, err error) {
 	for try := range visibilityTries {
 		snapshot, err := c.Snapshot(ctx)
 		if err != nil || snapshot.Sees(xid) {
-			return err
+			return err == nil, err
 		}
 		if err := backoff.Sleep(ctx, time.Millisecond<<try); err != nil {
-			return err
+			return false, err
 		}
 	}
-	return nil
+	return false, nil
 }
 
 // parseSnapshot reads XMIN:XMAX:RUNNING,... and cuts the ids to the 32 bits that the stream has.

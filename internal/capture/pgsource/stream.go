@@ -43,12 +43,20 @@ func ConnectReplication(ctx context.Context, a Address) (*Replication, error) {
 	return &Replication{pg: pg, confirm: make(chan struct{}, 1), batches: make(chan [][]byte, queuedBatches)}, nil
 }
 
-// Identity returns a text for the database, which its standbys and physical backups share.
-func (r *Replication) Identity(ctx context.Context) (string, error) {
+// System identifies a server's data.
+type System struct {
+	// Identity is a text for the database, which its standbys and physical backups share.
+	Identity string
+	// Timeline changes when a standby is promoted.
+	Timeline int32
+}
+
+// Identify asks the server.
+func (r *Replication) Identify(ctx context.Context) (System, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	system, err := pglogrepl.IdentifySystem(ctx, r.pg)
-	return system.SystemID + "/" + system.DBName, err
+	return System{Identity: system.SystemID + "/" + system.DBName, Timeline: system.Timeline}, err
 }
 
 // CreateSlot has no deadline, since PostgreSQL first waits for the transactions that are writing.
@@ -59,6 +67,13 @@ func (r *Replication) CreateSlot(ctx context.Context, name string) error {
 	options := pglogrepl.CreateReplicationSlotOptions{Mode: pglogrepl.LogicalReplication, SnapshotAction: "NOEXPORT_SNAPSHOT"}
 	_, err := pglogrepl.CreateReplicationSlot(ctx, r.pg, name, "pgoutput", options)
 	return err
+}
+
+// EnableFailover lets the standbys of a primary with [FailoverVersion] keep a copy of a slot.
+func (r *Replication) EnableFailover(ctx context.Context, slot string) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	return r.pg.Exec(ctx, "ALTER_REPLICATION_SLOT "+Quote(slot)+" (FAILOVER true)").Close()
 }
 
 // Start begins the stream with the transactions whose commit record begins at or after from, or at the slot's position if

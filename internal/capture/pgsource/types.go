@@ -19,7 +19,8 @@ type pgType struct {
 	// Parts are the types of a composite's fields or of a range's bounds.
 	Parts []uint32
 	// Texts are the definitions on which the text of its values depends.
-	Texts []string
+	Texts  []string
+	Labels map[string]uint32
 }
 
 // types has every type that some tables use, directly or not.
@@ -35,6 +36,8 @@ func (all types) resolve(t *Table) error {
 		}
 		base, modifier := all.withoutDomains(c.TypeOID, c.Modifier)
 		c.Type = pgvalue.Of(base.OID, modifier)
+		c.Labels = base.Labels
+		t.HasNestedEnum = t.HasNestedEnum || all.containsEnum(base)
 		c.IsNumeric = base.OID == pgvalue.NumericOID
 		if base.Element != 0 {
 			element, modifier := all.withoutDomains(base.Element, modifier)
@@ -56,6 +59,13 @@ func (all types) withoutDomains(oid uint32, modifier int32) (*pgType, int32) {
 		t = all[t.Base]
 	}
 	return t, modifier
+}
+
+// containsEnum looks at the types within a known one.
+func (all types) containsEnum(t *pgType) bool {
+	return slices.ContainsFunc(append([]uint32{t.Base, t.Element}, t.Parts...), func(oid uint32) bool {
+		return oid != 0 && (all[oid].Labels != nil || all.containsEnum(all[oid]))
+	})
 }
 
 // collectTexts also checks that a type and those within it are known.

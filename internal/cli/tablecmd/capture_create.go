@@ -94,7 +94,7 @@ func create(ctx context.Context, c fclient.Call, body protocol.CreateCapture, dr
 	}
 	for _, t := range plan.Tables {
 		if len(t.LeftOut) > 0 {
-			c.PrintErrln(render.Text(fmt.Sprintf("%s: left out, as excluded or generated: %s", t.Source, strings.Join(t.LeftOut, ", "))))
+			c.PrintErrln(render.Text(fmt.Sprintf("%s: left out, as excluded, withheld or generated: %s", t.Source, strings.Join(t.LeftOut, ", "))))
 		}
 	}
 	_, err = c.Client.CreateCapture(ctx, body)
