@@ -350,6 +350,7 @@ async function sql() {
   assert.equal(await role("combobox", "As").inputValue(), "line");
   await look("sql-line");
   await run(`select date '2026-01-01' + (n // 2)::int as day, if(n % 2, '${markup}', 'even') as side, n as up, -n as down from numbers order by n`);
+  await click("Chart");
   await role("checkbox", "down").check();
   assert.deepEqual(await page.locator(".legend span").allTextContents(), ["● even up", "● even down", `● ${markup} up`, `● ${markup} down`]);
   await role("img", "up, down by day").hover({ position: { x: 1, y: 5 } });
