@@ -124,6 +124,18 @@ class SQLWriteTest(ServerTest):
         self.assertEqual(self.rows(query, {"n": 2}), [(2,)])
         self.assertEqual(self.rows("select k from @ order by k"), [(1,), (3,)])
 
+    def test_a_delete_finds_keys_of_types_that_duckdb_lacks(self) -> None:
+        keys = {
+            "took": pa.array([1500, -90_000_001], pa.duration("ms")),
+            "id": pa.array([uuid.uuid4().bytes] * 2, pa.uuid()),
+            "seen": pa.array([1, 2], pa.timestamp("s", "Europe/Oslo")),
+            "clock": pa.array([1, 2], pa.time32("s")),
+            "code": pa.array([b"\0\xff", b"ab"], pa.binary(2)),
+        }
+        self.db.write(self.name, keys, primary_key=list(keys))
+        self.assertEqual(self.rows("delete from @ where true"), [(2,)])
+        self.assertEqual(self.db.table(self.name).count_rows(), 0)
+
     def test_a_delete_rebuilds_a_log_and_keeps_rows_whose_condition_is_null(self) -> None:
         hours = [dt.datetime(2026, 1, 1, hour, tzinfo=dt.UTC) for hour in range(4)]
         self.db.write(self.name, {"n": [0, 1, 2, 3], "who": ["a", None, "b", "c"], "seen": hours})

@@ -155,7 +155,7 @@ def _list_type_name(described: dict[str, Any]) -> str:
 def _with_nulls(text: str, types: dict[str, str]) -> str:
     """Replaces some parameters, which are written $1, by nulls. A type may be empty."""
     statement = Statement(text)
-    texts = {}
+    texts: dict[int, str] = {}
     for at, token in enumerate(statement.tokens[:-1]):
         if text[token.start : token.end] == "$" and (name := statement.words[at + 1]) in types:
             texts |= {at: "", at + 1: f"NULL::{types[name]}" if types[name] else "NULL"}

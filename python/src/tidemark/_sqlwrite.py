@@ -57,8 +57,9 @@ class Write:
             source += f" AS {quote_name(self._target.alias)}"
         matching = f"FROM {source} WHERE ({self._target.rest}\n)"
         if table.primary_key:
-            keys = dict.fromkeys(filter(None, [*table.primary_key, table.options.get("version_column")]))
-            return request, rows_of(run(f"SELECT {', '.join(map(quote_name, keys))} {matching}", parameters))
+            keys = list(dict.fromkeys(filter(None, [*table.primary_key, table.options.get("version_column")])))
+            found = run(f"SELECT {', '.join(map(quote_name, keys))} {matching}", parameters)
+            return request, rows_of(_as_columns(found, [table.schema.field(key) for key in keys]))
         run(f"SELECT 1 {matching} LIMIT 0", parameters)  # for its errors
         request["where"], values = filter_of(matching, table, run, parameters)
         return request, values
@@ -85,9 +86,13 @@ class Write:
         fields = [_field(table, name) for name in names]
         if len({field.name for field in fields}) < len(fields):
             raise InvalidError(f"the columns ({', '.join(names)}) name one twice")
-        pairs = enumerate(zip(relation.types, fields, strict=True), 1)
-        values = (f"{for_column(f'#{at}', kind, field)} AS {quote_name(field.name)}" for at, (kind, field) in pairs)
-        return relation.project(", ".join(values))
+        return _as_columns(relation, fields)
+
+
+def _as_columns(relation: "duckdb.DuckDBPyRelation", fields: list[pa.Field]) -> "duckdb.DuckDBPyRelation":
+    pairs = enumerate(zip(relation.types, fields, strict=True), 1)
+    values = (f"{for_column(f'#{at}', kind, field)} AS {quote_name(field.name)}" for at, (kind, field) in pairs)
+    return relation.project(", ".join(values))
 
 
 def _field(table: Description, name: str) -> pa.Field:
