@@ -205,6 +205,9 @@ func (s *Schema) Source() (string, error) {
 	return s.Text, nil
 }
 
+// IsSource reports whether the text is known to be what [Schema.Source] returns.
+func (d Definition) IsSource() bool { return d.Format != Protobuf || !isBase64(d.Text) }
+
 // Normalized returns the definition in the spelling that it shares with all of the same fingerprint.
 func (s *Schema) Normalized() Definition {
 	d := s.Definition

@@ -9,6 +9,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/google/uuid"
 
@@ -94,10 +95,16 @@ func newSchemaRecord(s *schema.Schema, d schema.Definition) *schemaRecord {
 // stored reports whether the id has a schema that is not deleted for good.
 func (r *schemaRecord) stored() bool { return r != nil && r.Body != nil }
 
+// inflaters saves 40 KiB for each schema of a list.
+var inflaters = sync.Pool{New: func() any { return flate.NewReader(bytes.NewReader(nil)) }}
+
 func (r *schemaRecord) definition() (schema.Definition, error) {
 	const maxBodyBytes = 8 * schema.MaxImportBytes // escapes take up to six bytes
+	inflater := inflaters.Get().(io.Reader)
+	defer inflaters.Put(inflater)
+	_ = inflater.(flate.Resetter).Reset(bytes.NewReader(r.Body), nil) // it never fails
 	var body schemaBody
-	if err := json.NewDecoder(io.LimitReader(flate.NewReader(bytes.NewReader(r.Body)), maxBodyBytes)).Decode(&body); err != nil {
+	if err := json.NewDecoder(io.LimitReader(inflater, maxBodyBytes)).Decode(&body); err != nil {
 		return schema.Definition{}, fmt.Errorf("the stored schema %s is corrupt: %w", r.GUID, err)
 	}
 	return schema.Definition{Format: r.Format, Text: body.Text, References: r.References, Metadata: body.Metadata, RuleSet: body.RuleSet}, nil

@@ -198,6 +198,17 @@ func (s *State) Schema(id int32) (*schema.Schema, error) {
 	return s.cache.Add(parsed), nil
 }
 
+// Definition returns the definition and the GUID of the schema with an id. Unlike [State.Schema] it parses and caches nothing.
+func (s *State) Definition(id int32) (schema.Definition, uuid.UUID, error) {
+	record := s.schemas[id]
+	if !record.stored() {
+		return schema.Definition{}, uuid.Nil, wire.Errorf(wire.SchemaNotFound, "Schema %d not found", id)
+	}
+	definition, err := record.definition()
+	definition.Text = strings.TrimPrefix(definition.Text, "\uFEFF") // as parsing does
+	return definition, record.GUID, err
+}
+
 func (s *State) resolver(deleted bool) schema.Resolver {
 	return func(ref schema.Reference) (*schema.Schema, error) {
 		e, err := s.Entry(ref.Subject, ref.Version, deleted)

@@ -32,6 +32,19 @@ func (c *call) document(subject string, e registry.Entry) (wire.Schema, error) {
 	return d, err
 }
 
+// listedDocument is [call.document] without parsing, where the answer is the stored text. The cache of parsed schemas cannot hold all
+// of a long list.
+func (c *call) listedDocument(subject string, e registry.Entry, format string) (wire.Schema, error) {
+	d, guid, err := c.state.Definition(e.ID)
+	if err != nil {
+		return wire.Schema{}, err
+	}
+	if format != "" || !d.IsSource() {
+		return c.document(subject, e)
+	}
+	return wire.Encode(schema.Version{Subject: subject, Version: e.Version, ID: e.ID, GUID: guid, Definition: d, Deleted: e.Deleted}), nil
+}
+
 // textOf answers with only the text of a document.
 func textOf(answer func(*call) (any, error)) func(*call) (any, error) {
 	return func(c *call) (any, error) {
@@ -114,9 +127,9 @@ func (c *call) listSchemas() (any, error) {
 		}
 	}
 	documents := []wire.Schema{}
-	size := 0
+	size, format := 0, c.URL.Query().Get("format")
 	for _, v := range page(c, versions) {
-		d, err := c.document(v.subject, v.Entry)
+		d, err := c.listedDocument(v.subject, v.Entry, format)
 		if err != nil {
 			return nil, err
 		}
