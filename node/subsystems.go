@@ -60,6 +60,7 @@ func (n *Node) openPartitions(ctx context.Context) error {
 	n.undo("work in the background", n.env.Stop)
 	n.show(func(s *shown) { s.partitions = n.partitions })
 	n.status.warn(n.partitions.Warnings)
+	n.watchMemory()
 	n.status.watch(n.partitions.Failed)
 	if err := n.partitions.Open(ctx); err != nil {
 		return err
