@@ -198,6 +198,7 @@ func (c DeleteTopic) apply(t *transition) Result {
 		return r
 	}
 	t.next.topics = treeRemove(t.next.topics, topic.Name)
+	t.next.writableTopics = treeRemove(t.next.writableTopics, topic.Name)
 	t.next.topicIDs = treeRemove(t.next.topicIDs, string(topic.ID[:]))
 	t.next.topicNames = treeRemove(t.next.topicNames, collisionKey(topic.Name))
 	t.next.partitions -= int64(topic.Partitions())
@@ -307,6 +308,11 @@ func (t *transition) addTopic(topic *Topic) {
 func (t *transition) putTopic(topic *Topic) {
 	t.next.topics = treeSet(t.next.topics, topic.Name, topic)
 	t.next.topicIDs = treeSet(t.next.topicIDs, string(topic.ID[:]), topic)
+	if storage, _ := topic.Config(storageSetting); storage == "changelog" {
+		t.next.writableTopics = treeRemove(t.next.writableTopics, topic.Name)
+	} else {
+		t.next.writableTopics = treeSet(t.next.writableTopics, topic.Name, topic)
+	}
 }
 
 func checkNewTopic(c CreateTopic) Result {

@@ -37,22 +37,19 @@ func (l *Log) runHook(ctx context.Context, before *State, commands []Command) er
 func (s *State) SameTables(other *State) bool { return s.tables.root == other.tables.root }
 
 // SameContent is like [State.SameTables] for everything but the index, the clock, deletions that were carried out, and the
-// pair with the ignored key. It takes time in proportion to the number of pairs.
+// pair with the ignored key.
 func (s *State) SameContent(other *State, ignoredKey string) bool {
 	same := s.SameTables(other) && s.level == other.level &&
 		s.nextProducerID == other.nextProducerID && s.nextDestroyedSeq == other.nextDestroyedSeq &&
 		s.nodes.root == other.nodes.root && s.brokers.root == other.brokers.root && s.topics.root == other.topics.root &&
 		s.streams.root == other.streams.root && s.prepared.root == other.prepared.root
-	return same && (s.kv.root == other.kv.root || s.pairsDigest(ignoredKey) == other.pairsDigest(ignoredKey))
-}
-
-// pairsDigest is the number of pairs and their newest version. Every put raises the second, and deletions alone lower the
-// first.
-func (s *State) pairsDigest(ignoredKey string) (digest [2]uint64) {
-	for key, pair := range treeAll(s.kv) {
+	if !same {
+		return false
+	}
+	for key := range s.ChangedKeys(other, "") {
 		if key != ignoredKey {
-			digest = [2]uint64{digest[0] + 1, max(digest[1], pair.Version)}
+			return false
 		}
 	}
-	return digest
+	return true
 }

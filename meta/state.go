@@ -23,6 +23,7 @@ type State struct {
 	kv               tree[string, KV]
 	topics           tree[string, *Topic] // by name
 	topicIDs         tree[string, *Topic] // by the 16 bytes of the id
+	writableTopics   tree[string, *Topic] // by name
 	topicNames       tree[string, string] // collisionKey(name) -> name
 	partitions       int64                // of all topics
 
@@ -110,6 +111,17 @@ func (s *State) TopicByID(id TopicID) (*Topic, bool) { return treeGet(s.topicIDs
 func (s *State) Topics() iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
 		for _, t := range treeAll(s.topics) {
+			if !yield(t) {
+				return
+			}
+		}
+	}
+}
+
+// WritableTopics is [State.Topics] without the changelogs of tables, which may be many and have neither replicas nor logs of their own.
+func (s *State) WritableTopics() iter.Seq[*Topic] {
+	return func(yield func(*Topic) bool) {
+		for _, t := range treeAll(s.writableTopics) {
 			if !yield(t) {
 				return
 			}

@@ -162,10 +162,29 @@ func (s *State) Bucket(id BucketID) (Bucket, bool) {
 	return p.Bucket(id.Bucket)
 }
 
-// OpensOnDemand reports whether the leaders of a table's buckets close their streams while they are idle.
+// OpensOnDemand reports whether the leaders of a table's buckets close their streams while they are idle. Those of object topics
+// stay open, since a Kafka request cannot wait for one to open.
 func (s *State) OpensOnDemand(id TableID) bool {
 	t, known := treeGet(s.tables, id)
-	return known && t.Partitioned && s.level >= LevelRecovery
+	switch {
+	case !known:
+		return false
+	case t.Partitioned:
+		return s.level >= LevelRecovery
+	}
+	return s.level >= LevelRelease060 && !strings.HasPrefix(t.Name, topicTablePrefix)
+}
+
+// TablesWithPrefix yields the tables whose names begin with a prefix, in the order of their names.
+func (s *State) TablesWithPrefix(prefix string) iter.Seq[*Table] {
+	return func(yield func(*Table) bool) {
+		for name, id := range treeFrom(s.tableNames, prefix) {
+			t, _ := s.TableByID(id)
+			if !strings.HasPrefix(name, prefix) || !yield(t) {
+				return
+			}
+		}
+	}
 }
 
 // Dropped yields the buckets whose table or partition was dropped and that are not gone yet, in the order of their streams.

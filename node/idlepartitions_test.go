@@ -12,7 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func TestAConsumerOpensAnIdleChangelogAndAScrapeDoesNot(t *testing.T) {
+func TestNeitherAConsumerNorAScrapeOpensAnIdleChangelog(t *testing.T) {
 	m := nodetest.New(t)
 	m.Config.Tables.Flight.Listen = nodetest.FreePort()
 	tables, err := tableclient.Dial(m.Start().Addrs().Flight.String())
@@ -27,9 +27,10 @@ func TestAConsumerOpensAnIdleChangelogAndAScrapeDoesNot(t *testing.T) {
 	m.Stop()
 	m.Start()
 
+	require.Equal(t, "tidemark_tablet_open_buckets 0\n", metric(t, m, "tidemark_tablet_open_buckets"))
+	require.Len(t, newTopicUser(t, m.Addr()).consumer("default.t").poll(2), 2)
 	for range 2 {
 		require.Equal(t, "tidemark_tablet_opening_buckets 0\n", metric(t, m, "tidemark_tablet_opening_buckets"))
 		require.Equal(t, "tidemark_tablet_open_buckets 0\n", metric(t, m, "tidemark_tablet_open_buckets"))
 	}
-	require.Len(t, newTopicUser(t, m.Addr()).consumer("default.t").poll(2), 2)
 }

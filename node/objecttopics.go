@@ -13,7 +13,7 @@ import (
 func (n *Node) openObjectTopics(context.Context) error {
 	n.objectTopics = objecttopic.Open(objecttopic.Options{
 		Env: n.env, Meta: n.meta, Catalog: n.catalog, Tables: n.tables, Reconciler: n.reconciler, Admin: n.topics,
-		Tablet: n.tablets.Tablet, Mirror: n.watchMirror, Prepare: n.prepareObjectTopics, Holds: n.holds().OfPartition,
+		Tablet: n.tablets.Tablet, ClosedLog: n.tablets.ClosedLog, Mirror: n.watchMirror, Prepare: n.prepareObjectTopics, Holds: n.holds().OfPartition,
 		Events: n.partitions.LogEvents(), CacheBytes: n.memory.Bytes(memplan.ObjectTopicCache), RetentionCheck: n.config.RetentionCheck,
 		CompactionPause: n.config.Cleaner.WithDefaults(n.config.MemoryLimit).Backoff,
 	})

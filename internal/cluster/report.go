@@ -75,7 +75,7 @@ type replicaCounts struct{ behind, leaderless int }
 
 func (m *Member) replicas(view *meta.State) (counts replicaCounts) {
 	self := m.o.Env.NodeID
-	for t := range view.Topics() {
+	for t := range view.WritableTopics() {
 		for _, a := range t.Assignments() {
 			switch {
 			case !slices.Contains(a.Replicas, self), slices.Contains(a.Adding, self), placement.Electable(view, a, self):

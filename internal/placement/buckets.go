@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/placement/movestate"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -40,6 +41,43 @@ func Buckets(view *meta.State, drained []int32) []meta.Command {
 		}
 	}
 	return append(commands, balanceBuckets(view, nodes, freeBuckets(view, assigned))...)
+}
+
+// BucketPlanner calls [Buckets] only if something that it depends on has changed since it last had nothing to do. The zero value is ready.
+type BucketPlanner struct {
+	settled *meta.State
+	nodes   []int32
+}
+
+// Plan returns what [Buckets] does.
+func (p *BucketPlanner) Plan(view *meta.State, drained []int32) (commands []meta.Command) {
+	nodes := bucketNodes(view, drained)
+	if p.settled == nil || !slices.Equal(nodes, p.nodes) || !samePlacement(p.settled, view) {
+		commands = Buckets(view, drained)
+	}
+	p.settled, p.nodes = view, nodes
+	if len(commands) > 0 {
+		p.settled = nil
+	}
+	return commands
+}
+
+// samePlacement reports whether two states have the same brokers, topics and moves, and the same buckets on the same nodes.
+func samePlacement(earlier, view *meta.State) bool {
+	for range view.ChangedTopics(earlier) {
+		return false
+	}
+	for range movestate.Changed(earlier, view) {
+		return false
+	}
+	for id := range view.ChangedBuckets(earlier) {
+		before, existed := earlier.Bucket(id)
+		after, exists := view.Bucket(id)
+		if existed != exists || before.Node != after.Node {
+			return false
+		}
+	}
+	return earlier.BrokersIndex() == view.BrokersIndex()
 }
 
 func leadBucket(view *meta.State, id meta.BucketID, to int32) meta.Command {

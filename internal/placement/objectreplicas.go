@@ -113,7 +113,7 @@ func firstAmong(preferred, usable []int32) int32 {
 // others are placed like any bucket: a partition does not stay offline for its assignment.
 func assignedBuckets(view *meta.State, usable []int32) iter.Seq2[meta.BucketID, int32] {
 	return func(yield func(meta.BucketID, int32) bool) {
-		for t := range view.Topics() {
+		for t := range view.WritableTopics() {
 			table, isObject := view.ObjectTopicTable(t.ID)
 			if !isObject {
 				continue

@@ -56,7 +56,7 @@ func Liveness(view *meta.State, live map[int32]meta.Live) (commands []meta.Comma
 func Plan(view *meta.State, p Policy) []meta.Command {
 	var changes Changes
 	nodes := newPicker(view, p.Drained)
-	for t := range view.Topics() {
+	for t := range view.WritableTopics() {
 		for i, a := range t.Assignments() {
 			next, changed := elect(view, t, a, p)
 			if !changed {

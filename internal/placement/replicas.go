@@ -51,7 +51,7 @@ func (p *picker) count() {
 		return
 	}
 	p.counted = true
-	for t := range p.view.Topics() {
+	for t := range p.view.WritableTopics() {
 		for _, a := range t.Assignments() {
 			for i, node := range a.Replicas {
 				if c := p.byID[node]; c != nil {

@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -88,6 +91,9 @@ func TestNoNodeCallsTheClusterHealthyWhileATableIsOffline(t *testing.T) {
 		f.must(n.Start(f.ctx))
 	}
 	f.eventually("the failure is in the metadata", func() bool {
+		ctx, cancel := context.WithTimeout(f.ctx, 5*time.Second)
+		defer cancel()
+		_ = exec.CommandContext(ctx, program, "read", "rows", "--flight", f.Nodes[0].FlightAddr()).Run() // fails to open the idle table
 		return strings.Contains(f.cli("", "meta", "dump", "--meta-url", f.MetaURL), "cluster/offline-buckets/")
 	})
 	for _, n := range f.Nodes {

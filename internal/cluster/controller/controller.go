@@ -38,6 +38,7 @@ type controller struct {
 	brokersChanged    time.Time
 	brokersIndex      uint64
 	settled           *meta.State // the last state that needed nothing
+	buckets           placement.BucketPlanner
 }
 
 // Run acts as the controller whenever this node holds the lease, until the node's life ends.
@@ -92,7 +93,7 @@ func (c *controller) step(now time.Time) error {
 		return nil
 	}
 	final := !policy.AwaitReplicas && !c.o.Catalog.Outdated(view)
-	commands := append(placement.Plan(view, policy), placement.Buckets(view, policy.Drained)...)
+	commands := append(placement.Plan(view, policy), c.buckets.Plan(view, policy.Drained)...)
 	commands = append(commands, placement.MovingBuckets(view)...)
 	if len(commands) == 0 && final {
 		c.settled = view

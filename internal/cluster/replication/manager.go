@@ -80,7 +80,7 @@ func (m *manager) review() error {
 	view, self := m.o.Meta.View(), m.o.Env.NodeID
 	followed := map[source]assignment{}
 	var changes placement.Changes
-	for t := range view.Topics() {
+	for t := range view.WritableTopics() {
 		for i, a := range t.Assignments() {
 			if !slices.Contains(a.Replicas, self) {
 				continue

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
@@ -18,16 +20,12 @@ const lateUploads = 10 * time.Minute
 // cleans reports whether this node deletes dropped lakes. In a cluster the holder of the metadata lease does.
 func (h *Host) cleans() bool { return h.o.Standalone || h.o.Meta.Leads() }
 
-func hasCleaning(view *meta.State) bool {
+// hasCleaning needs h.mu.
+func (h *Host) hasCleaning(view *meta.State) bool {
 	for range lakestate.DroppedLakes(view) {
 		return true
 	}
-	for id := range lakestate.Tables(view) {
-		if _, exists := view.TableByID(id); !exists {
-			return true
-		}
-	}
-	return false
+	return len(h.orphans) > 0
 }
 
 // cleaner is the worker that deletes the files of dropped lakes. Each lake is a part of its job.
@@ -41,7 +39,7 @@ type cleaner struct {
 // reconcileCleaner runs a cleaner on every node, since the lease can move without a change of the metadata.
 func (h *Host) reconcileCleaner(view *meta.State) error {
 	wanted := map[struct{}]uint64{}
-	if hasCleaning(view) {
+	if h.hasCleaning(view) {
 		wanted[struct{}{}] = 0
 	}
 	err := h.cleaners.Reconcile(wanted, func(_ struct{}, job *supervisor.Job) (*cleaner, error) {
@@ -66,11 +64,11 @@ func (c *cleaner) Run(ctx context.Context) error {
 }
 
 func (c *cleaner) pass(ctx context.Context) {
-	view := c.host.o.Meta.View()
-	for id := range lakestate.Tables(view) {
-		if _, exists := view.TableByID(id); !exists {
-			c.try(ctx, fmt.Sprint("table ", id), func(ctx context.Context) error { return c.host.retire(ctx, id) })
-		}
+	c.host.mu.Lock()
+	orphans := slices.Sorted(maps.Keys(c.host.orphans))
+	c.host.mu.Unlock()
+	for _, id := range orphans {
+		c.try(ctx, fmt.Sprint("table ", id), func(ctx context.Context) error { return c.host.retire(ctx, id) })
 	}
 	for d, unreadable := range lakestate.DroppedLakes(c.host.o.Meta.View()) {
 		if unreadable != nil {

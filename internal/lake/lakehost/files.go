@@ -43,7 +43,7 @@ func (h *holds) versions(now time.Time) []int64 {
 
 // HoldFiles keeps the files of a version of a lake that this node owns for [tableservice.FileHold].
 func (h *Host) HoldFiles(ctx context.Context, id meta.TableID, version int64) error {
-	o, err := h.runningOwner(ctx, id)
+	o, err := h.ownerOf(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -58,17 +58,9 @@ func (h *Host) HoldFiles(ctx context.Context, id meta.TableID, version int64) er
 	return nil
 }
 
-// runningOwner is [Host.ownerOf] without a pass over all tables in the usual case.
-func (h *Host) runningOwner(ctx context.Context, id meta.TableID) (*owner, error) {
-	if o, running := h.owners.Get(id); running {
-		return o, nil
-	}
-	return h.ownerOf(ctx, id)
-}
-
 // Snapshot returns the current version of a lake that this node owns, and holds its files. It is nil before the first commit.
 func (h *Host) Snapshot(ctx context.Context, id meta.TableID) (tableservice.Snapshot, error) {
-	o, err := h.runningOwner(ctx, id)
+	o, err := h.ownerOf(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +88,7 @@ func (s snapshot) Version() int64 { return s.lake.Version() }
 
 func (s snapshot) End(id meta.BucketID) int64 { return s.lake.Offset(bucketOf(id)) }
 
-func (s snapshot) RequestRound() { s.owner.loads.join(s.owner.wake) }
+func (s snapshot) RequestRound() { s.owner.loads.join(s.owner.rouse) }
 
 func (s snapshot) Columns(t *tablecatalog.Table) ([]protocol.FileColumn, error) {
 	definition := definitionOf(t)

@@ -5,18 +5,22 @@
 // [lakestate.State]. Every round starts from the committed state, so a lost reply, a crash or a second owner can leave unused
 // files, but never a row twice. The same owner then applies trims, compacts, and deletes the files that no snapshot uses.
 //
-// Host.mu is taken before the locks of the supervisors, and those before owner.mu. None is held during I/O.
+// Host.mu is taken before the locks of the supervisors and owner.mu, and that before the lock of its job. None is held during I/O.
 package lakehost
 
 import (
+	"container/list"
 	"context"
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"maps"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
@@ -92,6 +96,8 @@ type Host struct {
 	reads   *budget.Budget
 	metrics *laketable.MetricsCache
 	sorts   *laketable.SortSpace
+	// starts paces the first rounds of new owners.
+	starts *rate.Limiter
 
 	// listBytes is the sum over lakes. It changes under mu, and the pool reads it without.
 	listBytes atomic.Int64
@@ -103,7 +109,11 @@ type Host struct {
 
 	mu    sync.Mutex
 	lakes map[meta.TableID]*cachedLake
+	open  list.List        // of the *cachedLake that have a table, the least recently used first
 	index *laketable.Index // nil before its first use
+
+	reconciled *meta.State           // nil before the first call of Reconcile
+	orphans    map[meta.TableID]bool // the dropped tables that still have a lake in reconciled
 }
 
 // New returns a host that can read lakes. Call [Host.Connect] before any other use, [Host.Reconcile] after every change of
@@ -123,10 +133,12 @@ func New(o Options) *Host {
 		reads:    o.Pool.NewBudget(max(o.ReadBytes, 1)),
 		metrics:  laketable.NewMetricsCache(o.ManifestBytes),
 		sorts:    &laketable.SortSpace{Dir: o.SortDir},
+		starts:   rate.NewLimiter(startsPerSecond, startsPerSecond),
 		lakes:    map[meta.TableID]*cachedLake{},
+		orphans:  map[meta.TableID]bool{},
 	}
 	h.owners = jobs.NewRunner(o.NodeID, supervised, jobs.Kind[meta.TableID, *owner]{
-		Name: "lake", Assign: h.assign, Start: h.start, Describe: h.describeJob, Measure: h.measureLag,
+		Name: "lake", Assign: h.assign, AssignChanged: h.assignChanged, Start: h.start, Describe: h.describeJob, Measure: h.measureLag,
 	})
 	o.Pool.Count(h.listBytes.Load)
 	h.life, h.end = context.WithCancel(context.Background())
@@ -156,15 +168,48 @@ func (h *Host) Owner(t *meta.Table) int32 {
 func (h *Host) Reconcile(ctx context.Context, _ *meta.State) error {
 	h.mu.Lock() // so that a call with an older view cannot undo one with a newer
 	defer h.mu.Unlock()
-	view := h.o.Meta.View()
-	h.forgetDropped(view)
-	err := h.owners.Reconcile(ctx, view)
-	for _, o := range h.owners.Workers() {
-		if t, err := h.o.Catalog.ByID(o.id); err == nil {
-			o.follow(t)
+	earlier, view := h.reconciled, h.o.Meta.View()
+	h.reconciled = view
+	changed := changedLakes(earlier, view)
+	for id := range view.ChangedBuckets(earlier) {
+		changed[id.Table] = true
+	}
+	if earlier != nil && earlier.Level() != view.Level() { // which decides how files are written
+		for id := range lakestate.Tables(view) {
+			changed[id] = true
 		}
 	}
-	return errors.Join(err, h.reconcileCleaner(view))
+	for id := range changed {
+		h.follow(view, id)
+	}
+	return errors.Join(h.owners.Reconcile(ctx, view), h.reconcileCleaner(view))
+}
+
+// changedLakes returns the tables whose definition or lake has changed since an earlier state, which may be nil.
+func changedLakes(earlier, view *meta.State) map[meta.TableID]bool {
+	changed := tablecatalog.Changed(earlier, view)
+	maps.Copy(changed, lakestate.Changed(earlier, view))
+	return changed
+}
+
+// follow acts on a change of a table, its buckets or its lake. The caller holds h.mu.
+func (h *Host) follow(view *meta.State, id meta.TableID) {
+	_, hasTable := view.TableByID(id)
+	hasLake := lakestate.Exists(view, id)
+	if !hasLake {
+		h.forget(id)
+	}
+	delete(h.orphans, id)
+	if hasLake && !hasTable {
+		h.orphans[id] = true
+	}
+	o, running := h.owners.Get(id)
+	if !running {
+		return
+	}
+	if t, err := h.o.Catalog.ByID(id); err == nil {
+		o.follow(t)
+	}
 }
 
 // Jobs returns the lakes as jobs.
@@ -173,13 +218,30 @@ func (h *Host) Jobs() jobs.Source { return h.owners }
 // assign gives all lakes the version 0, since a running owner follows the changes of its table.
 func (h *Host) assign(view *meta.State) (map[meta.TableID]jobs.Assignment, error) {
 	assigned := map[meta.TableID]jobs.Assignment{}
-	for stored := range view.Tables() {
-		t, err := h.o.Catalog.ByID(stored.ID)
-		if err == nil && (t.Options.Lake || lakestate.Exists(view, t.ID)) {
-			assigned[t.ID] = jobs.Assignment{Owner: h.Owner(t.Table)}
+	for t := range view.Tables() {
+		if a := h.assignment(view, t.ID); !a.Idle {
+			assigned[t.ID] = a
 		}
 	}
 	return assigned, nil
+}
+
+func (h *Host) assignChanged(earlier, view *meta.State) (map[meta.TableID]jobs.Assignment, error) {
+	assigned := map[meta.TableID]jobs.Assignment{}
+	for id := range changedLakes(earlier, view) {
+		assigned[id] = h.assignment(view, id)
+	}
+	return assigned, nil
+}
+
+// assignment is Idle for a table without a lake.
+func (h *Host) assignment(view *meta.State, id meta.TableID) jobs.Assignment {
+	stored, exists := view.TableByID(id)
+	t, err := h.o.Catalog.ByID(id)
+	if !exists || err != nil || (!t.Options.Lake && !lakestate.Exists(view, id)) {
+		return jobs.Assignment{Idle: true}
+	}
+	return jobs.Assignment{Owner: h.Owner(stored)}
 }
 
 func (h *Host) start(view *meta.State, id meta.TableID, job *supervisor.Job) (*owner, error) {
@@ -188,7 +250,11 @@ func (h *Host) start(view *meta.State, id meta.TableID, job *supervisor.Job) (*o
 		stored, _ := view.TableByID(id)
 		t = &tablecatalog.Table{Table: stored}
 	}
-	return h.newOwner(t, job), nil
+	o := h.newOwner(t, job)
+	if isClosed(view, t.Table) {
+		o.startDelay = h.starts.Reserve().Delay()
+	}
+	return o, nil
 }
 
 // ownerOf returns the running owner of a table's lake.

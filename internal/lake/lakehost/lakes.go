@@ -1,9 +1,8 @@
 package lakehost
 
 import (
+	"container/list"
 	"context"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,6 +23,8 @@ type cachedLake struct {
 	ends  laketable.Ends
 	bytes int64 // of both, in Host.listBytes
 	used  time.Time
+	// opened is its place in Host.open while table is set.
+	opened *list.Element
 }
 
 // inUseFor is how long a lake stays open after a use, whatever its size. A round loads it once for each bucket.
@@ -71,7 +72,9 @@ func (h *Host) cached(ctx context.Context, id meta.TableID, prefix string) (*cac
 	if c == nil || c.prefix != prefix {
 		h.forget(id)
 		c = &cachedLake{prefix: prefix, storage: storage, loading: make(chan struct{}, 1)}
-		h.lakes[id] = c
+		if lakestate.Exists(h.o.Meta.View(), id) { // otherwise Reconcile may have forgotten it already
+			h.lakes[id] = c
+		}
 	}
 	return c, nil
 }
@@ -99,6 +102,8 @@ func (h *Host) load(ctx context.Context, id meta.TableID, s lakestate.State) (*l
 	}
 	if err == nil {
 		h.remember(id, s, lake)
+	} else if o, running := h.owners.Get(id); running && ctx.Err() == nil {
+		o.noteChange() // its next round reports the damage, or repairs it
 	}
 	return lake, err
 }
@@ -112,6 +117,10 @@ func (h *Host) remember(id meta.TableID, s lakestate.State, lake *laketable.Tabl
 		return
 	}
 	c.used = h.o.Now()
+	if c.opened == nil {
+		c.opened = h.open.PushBack(c)
+	}
+	h.open.MoveToBack(c.opened)
 	if c.table != lake {
 		c.table = lake
 		c.ends = laketable.Ends{}
@@ -128,19 +137,16 @@ func (h *Host) resize(c *cachedLake, bytes int64) {
 
 // evict closes lakes that are not in use until the others fit, the least recently used first. The caller holds h.mu.
 func (h *Host) evict(now time.Time) {
-	fits := func() bool { return h.o.FileListBytes == 0 || h.listBytes.Load() <= h.o.FileListBytes }
-	if fits() {
-		return
-	}
-	for _, c := range slices.SortedFunc(maps.Values(h.lakes), func(a, b *cachedLake) int { return a.used.Compare(b.used) }) {
-		if fits() || now.Sub(c.used) < inUseFor {
+	for h.o.FileListBytes > 0 && h.listBytes.Load() > h.o.FileListBytes && h.open.Len() > 0 {
+		c := h.open.Front().Value.(*cachedLake)
+		if now.Sub(c.used) < inUseFor {
 			return
 		}
-		if c.table != nil {
-			c.ends = c.table.Ends()
-			c.table = nil
-			h.resize(c, c.ends.MemoryBytes())
-		}
+		h.open.Remove(c.opened)
+		c.opened = nil
+		c.ends = c.table.Ends()
+		c.table = nil
+		h.resize(c, c.ends.MemoryBytes())
 	}
 }
 
@@ -183,15 +189,6 @@ func (h *Host) cachedEnds(id meta.TableID, prefix string) laketable.Ends {
 	return c.ends
 }
 
-// forgetDropped frees what is cached of the lakes that are gone. The caller holds h.mu.
-func (h *Host) forgetDropped(view *meta.State) {
-	for id := range h.lakes {
-		if !lakestate.Exists(view, id) {
-			h.forget(id)
-		}
-	}
-}
-
 // forget frees what is cached of a lake. The caller holds h.mu.
 func (h *Host) forget(id meta.TableID) {
 	c := h.lakes[id]
@@ -200,6 +197,9 @@ func (h *Host) forget(id meta.TableID) {
 	}
 	if h.index != nil {
 		h.index.Forget(c.storage)
+	}
+	if c.opened != nil {
+		h.open.Remove(c.opened)
 	}
 	h.resize(c, 0)
 	delete(h.lakes, id)

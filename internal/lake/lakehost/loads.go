@@ -31,7 +31,7 @@ func (h *Host) Refresh(ctx context.Context, id meta.TableID) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	return o.await(ctx, o.loads.join(o.wake))
+	return o.await(ctx, o.loads.join(o.rouse))
 }
 
 // catchesUpUnasked reports whether the lake has all rows so far, at the latest when the round under way has committed.
@@ -107,13 +107,13 @@ func (q *loadQueue) underWay() *copyResult {
 	return q.running
 }
 
-// join returns the result of the next round to start, and signals wake as soon as that is allowed.
-func (q *loadQueue) join(wake chan<- struct{}) *copyResult {
+// join returns the result of the next round to start, and calls wake as soon as that is allowed.
+func (q *loadQueue) join(wake func()) *copyResult {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.next == nil {
 		q.next = &copyResult{done: make(chan struct{})}
-		q.timer = time.AfterFunc(time.Until(q.began.Add(loadInterval)), func() { signal(wake) })
+		q.timer = time.AfterFunc(time.Until(q.began.Add(loadInterval)), wake)
 	}
 	return q.next
 }

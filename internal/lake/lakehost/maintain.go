@@ -40,6 +40,7 @@ func (r *round) maintain(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		r.isMaintained = !changed
 		if !changed || r.owner.loads.waiting() {
 			break
 		}

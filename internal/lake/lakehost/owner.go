@@ -33,6 +33,8 @@ type owner struct {
 	wake  chan struct{}
 	loads loadQueue
 	holds holds
+	// startDelay is the wait before the first round. Only Run uses it.
+	startDelay time.Duration
 	// replaced is nil before the first plan that looks for positions.
 	replaced atomic.Pointer[replacedRows]
 
@@ -51,6 +53,7 @@ type owner struct {
 	waiters   []chan<- error
 	complete  time.Time // the lake has all rows that were acknowledged before it
 	commits   int64
+	sleep     sleep
 }
 
 func (h *Host) newOwner(t *tablecatalog.Table, job *supervisor.Job) *owner {
@@ -79,14 +82,15 @@ func freshnessOf(t *tablecatalog.Table) time.Duration {
 	return time.Duration(t.Options.LakeFreshnessMs) * time.Millisecond
 }
 
-// follow makes a change of the table's freshness take effect at once.
+// follow ends the sleep of an owner whose table, buckets or lake have changed. A new freshness takes effect at once.
 func (o *owner) follow(t *tablecatalog.Table) {
+	o.noteChange()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.freshness != freshnessOf(t) {
 		o.freshness = freshnessOf(t)
 		o.altered = true
-		signal(o.wake)
+		o.rouse()
 	}
 }
 
@@ -116,13 +120,20 @@ func (o *owner) plan() roundPlan {
 	}
 	o.waiters = nil
 	o.altered = false
+	o.sleep = sleep{lastRound: time.Now(), interval: p.interval}
 	return p
 }
 
 // Run implements [supervisor.Worker].
 func (o *owner) Run(ctx context.Context) error {
-	for o.takeTurn(ctx) == nil {
-		began := time.Now()
+	o.endSleep()
+	if delay := o.startDelay; delay > 0 && ctx.Err() == nil {
+		o.startDelay = 0
+		o.postponeStart(delay)
+		return nil
+	}
+	for ctx.Err() == nil && o.takeTurn(ctx) == nil {
+		began, now := time.Now(), o.host.o.Now()
 		p := o.plan()
 		r := &round{host: o.host, owner: o}
 		err := o.runRound(ctx, r, p)
@@ -131,6 +142,7 @@ func (o *owner) Run(ctx context.Context) error {
 			err = o.runRound(ctx, r, p)
 		}
 		pause := o.copying.untilRetry(p.interval - time.Since(began))
+		quietFor, isQuiet := r.quietTime(now)
 		o.endTurn()
 		if ctx.Err() != nil {
 			return nil // the waiters see that the job is done
@@ -141,7 +153,7 @@ func (o *owner) Run(ctx context.Context) error {
 			pause = min(pause, retry)
 		}
 		p.answer(cmp.Or(err, r.incomplete))
-		if !o.job.Wait(ctx, pause, o.wake) {
+		if (isQuiet && o.fallAsleep(max(quietFor, pause))) || !o.job.Wait(ctx, pause, o.wake) {
 			break
 		}
 	}
@@ -201,7 +213,7 @@ func (h *Host) Sync(ctx context.Context, id meta.TableID) error {
 	o.mu.Lock()
 	o.waiters = append(o.waiters, result)
 	o.mu.Unlock()
-	signal(o.wake)
+	o.rouse()
 	select {
 	case err := <-result:
 		return err

@@ -42,6 +42,15 @@ func (r *rig) purge() protocol.Purge {
 	return result
 }
 
+func (r *rig) snapshotBuckets() {
+	for _, target := range allBuckets(r.table().Table) {
+		b, err := r.node.Host.Bucket(r.ctx, target.id)
+		require.NoError(r, err)
+		require.NoError(r, b.KV.Snapshot(r.ctx))
+		b.Release()
+	}
+}
+
 func texts(from, to int) string {
 	var rows []string
 	for n := from; n < to; n++ {
@@ -58,12 +67,15 @@ func TestAfterAPurgeNoObjectHasADeletedOrOverwrittenRowOfAPrimaryKeyTable(t *tes
 			r.host.o.Policy.SnapshotRetention = 24 * time.Hour
 			r.addText()
 			r.write(fmt.Sprintf(`[1,1,%q] [1,2,%q] `, secret, otherSecret) + texts(100, 130))
-			r.node.Pass(11 * time.Minute) // for an upload and a snapshot
+			if options.PartitionBy == nil {
+				r.snapshotBuckets()
+			}
+			r.node.Pass(11 * time.Minute) // for an upload
 			require.NoError(r, r.put(protocol.Put{Delete: true}, arrowtest.Rows(r, dayAndN, "[1,1]")))
 			r.write(`[1,2,"kept"]`)
 			before := strings.Join(r.holders(secret), " ")
 			require.Regexp(r, `/wal/`, before)
-			if options.PartitionBy == nil { // a small partition is closed without a snapshot
+			if options.PartitionBy == nil { // otherwise the small buckets are closed without a snapshot
 				require.Contains(r, before, ".sst")
 			}
 			if options.Lake {

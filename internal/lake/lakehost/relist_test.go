@@ -72,6 +72,7 @@ func TestALostManifestWaitsForAnOperatorIfRowsAreLostToo(t *testing.T) {
 		require.NoError(r, r.store.Delete(r.ctx, r.dataFiles()[0], kindsOfFile["manifest"](r)))
 		r.forgetLakes()
 		before := r.state().MetadataKey
+		require.EqualValues(r, -1, r.status().LagRows) // the failed read wakes the idle lake
 		r.pass(settle)
 		r.store.SetInjector(func(op faultstore.Op) faultstore.Fault {
 			if op.Kind == objstore.OpReadRange {

@@ -33,6 +33,8 @@ type round struct {
 	sizes      map[meta.PartitionID]roundSize
 	// outdated names the files that a purge rewrites for their dropped columns.
 	outdated map[string]bool
+	// isMaintained is set once trims and compaction have nothing left to do.
+	isMaintained bool
 }
 
 // run returns an error that stops the whole round. Those of single buckets are reported as parts of the owner's job.
@@ -58,7 +60,7 @@ func (r *round) run(ctx context.Context, copyRows bool) error {
 	if err := r.rewriteWidened(ctx); err != nil {
 		return err
 	}
-	if r.table.Options.Lake && copyRows {
+	if r.table.Options.Lake && (copyRows || r.hasAllRows()) { // without rows, it only commits what else is due
 		if err := r.copyRows(ctx, began); err != nil {
 			return err
 		}

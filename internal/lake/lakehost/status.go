@@ -50,7 +50,7 @@ func (h *Host) Status(ctx context.Context, id meta.TableID) (protocol.LakeStatus
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if lagRows != 0 {
-		status.LagMs = max(h.o.Now().Sub(o.complete), 0).Milliseconds()
+		status.LagMs = o.lagLocked().Milliseconds()
 	}
 	return status, err
 }
@@ -122,7 +122,7 @@ func (h *Host) measureLag(ctx context.Context, o *owner) jobapi.Lag {
 		return jobapi.Lag{}
 	}
 	o.mu.Lock()
-	age := max(h.o.Now().Sub(o.complete), 0).Milliseconds()
+	age := o.lagLocked().Milliseconds()
 	o.mu.Unlock()
 	var rows atomic.Int64
 	all := allBuckets(t.Table)
@@ -155,7 +155,7 @@ func (h *Host) States() (states []observe.LakeState) {
 		o.mu.Lock()
 		if o.freshness > 0 {
 			states = append(states, observe.LakeState{
-				Table: t.Name, Lag: max(h.o.Now().Sub(o.complete), 0), Freshness: o.freshness, Files: s.Files, Bytes: s.Bytes, Commits: o.commits,
+				Table: t.Name, Lag: o.lagLocked(), Freshness: o.freshness, Files: s.Files, Bytes: s.Bytes, Commits: o.commits,
 				Failing: failing,
 			})
 		}

@@ -7,7 +7,9 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-func keepKey(id meta.TableID) string { return fmt.Sprintf("lake/keep/%d", id) }
+const keepPrefix = "lake/keep/"
+
+func keepKey(id meta.TableID) string { return fmt.Sprint(keepPrefix, id) }
 
 // KeepCutOff returns the commands for a recovery whose logs may lack rows. They make each lake keep the files of the versions that
 // were committed after the recovered state, which may be the only copy of those rows.

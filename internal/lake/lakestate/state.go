@@ -94,6 +94,18 @@ func Tables(view *meta.State) iter.Seq[meta.TableID] {
 	}
 }
 
+// Changed returns the tables whose state or [KeepsCutOff] has changed since an earlier state of the metadata, which may be nil.
+func Changed(earlier, view *meta.State) map[meta.TableID]bool {
+	changed := map[meta.TableID]bool{}
+	for key := range view.ChangedKeys(earlier, "lake/") {
+		id, err := strconv.ParseUint(strings.TrimPrefix(strings.TrimPrefix(key, tablePrefix), keepPrefix), 10, 64)
+		if err == nil {
+			changed[meta.TableID(id)] = true
+		}
+	}
+	return changed
+}
+
 // Swap durably stores s if the table's state still has s.Version, and returns it with its new version. Otherwise the error is
 // [ErrConflict]. After any other error the outcome is unknown.
 func Swap(ctx context.Context, log *meta.Log, id meta.TableID, s State) (State, error) {

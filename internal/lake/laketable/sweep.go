@@ -56,13 +56,18 @@ func (s *Sweeper) isHeld(name string, m mark, now time.Time) bool {
 	return now.Sub(m.time) < maxHold && slices.ContainsFunc(s.Held, mayHave)
 }
 
+// Next returns when [Sweeper.Sweep] next has work for a version, and false if it has none.
+func (s *Sweeper) Next(t *Table, policy Policy) (due time.Time, hasWork bool) {
+	unchanged := t.version == s.version && len(s.marked) == 0 && !s.waiting
+	return s.listed.Add(policy.withDefaults().Grace), t.pointer != "" && !unchanged
+}
+
 // Sweep does what is due, given a version that has been committed. It returns the number of files deleted. A snapshot that
 // cannot be read is an error, which keeps only the files that it may be the first to have.
 func (s *Sweeper) Sweep(ctx context.Context, t *Table, policy Policy) (deleted int, err error) {
 	policy = policy.withDefaults()
 	now := policy.Now()
-	unchanged := t.version == s.version && len(s.marked) == 0 && !s.waiting
-	if t.pointer == "" || now.Sub(s.listed) < policy.Grace || unchanged {
+	if due, hasWork := s.Next(t, policy); !hasWork || now.Before(due) {
 		return 0, s.unreadable
 	}
 	garbage, unreadable, err := s.garbage(ctx, t, now, now.Add(-policy.SnapshotRetention))

@@ -8,7 +8,9 @@ package jobs
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
@@ -20,8 +22,11 @@ import (
 type Kind[K comparable, W supervisor.Worker] struct {
 	// Name is a singular noun, as in "ingestion".
 	Name string
-	// Assign returns all jobs of the cluster. It runs after every change of the metadata, so it should be cheap.
+	// Assign returns all jobs of the cluster. Without AssignChanged, it runs after every change of the metadata.
 	Assign func(*meta.State) (map[K]Assignment, error)
+	// AssignChanged, if not nil, returns the jobs whose assignments may differ from those of an earlier state with the same brokers.
+	// One that has ended is Idle.
+	AssignChanged func(earlier, view *meta.State) (map[K]Assignment, error)
 	// Start returns the worker of a job. It must not block or call the runner.
 	Start func(*meta.State, K, *supervisor.Job) (W, error)
 	// Describe returns what the metadata says about a job, without I/O. The context has the caller's session.
@@ -92,6 +97,9 @@ type Runner[K comparable, W supervisor.Worker] struct {
 	*supervisor.Supervisor[K, W]
 	kind Kind[K, W]
 	node int32
+
+	mu         sync.Mutex  // is held during Reconcile
+	reconciled *meta.State // nil unless the last call of Reconcile has succeeded
 }
 
 // NewRunner returns a runner that runs nothing until [Runner.Reconcile] is called. The caller must close it.
@@ -101,17 +109,41 @@ func NewRunner[K comparable, W supervisor.Worker](node int32, o supervisor.Optio
 
 // Reconcile starts and stops workers, so that the node runs its jobs as the metadata defines them. It does not wait for them.
 func (r *Runner[K, W]) Reconcile(_ context.Context, view *meta.State) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	err := r.reconcile(r.reconciled, view)
+	r.reconciled = view
+	if err != nil {
+		r.reconciled = nil
+	}
+	return err
+}
+
+func (r *Runner[K, W]) reconcile(earlier, view *meta.State) error {
+	start := func(key K, job *supervisor.Job) (W, error) { return r.kind.Start(view, key, job) }
+	if r.kind.AssignChanged != nil && earlier != nil && supervisor.SameOwners(earlier, view) {
+		changed, err := r.kind.AssignChanged(earlier, view)
+		if err != nil {
+			return err
+		}
+		return r.Update(maps.Keys(changed), r.wanted(changed), start)
+	}
 	assigned, err := r.kind.Assign(view)
 	if err != nil {
 		return err
 	}
-	wanted := map[K]uint64{}
+	return r.Supervisor.Reconcile(r.wanted(assigned), start)
+}
+
+// wanted returns the versions of the jobs that this node runs.
+func (r *Runner[K, W]) wanted(assigned map[K]Assignment) map[K]uint64 {
+	versions := map[K]uint64{}
 	for key, a := range assigned {
 		if a.runsOn(r.node) {
-			wanted[key] = a.Version
+			versions[key] = a.Version
 		}
 	}
-	return r.Supervisor.Reconcile(wanted, func(key K, job *supervisor.Job) (W, error) { return r.kind.Start(view, key, job) })
+	return versions
 }
 
 // Source is a [Runner] of any kind, for a [Lister].

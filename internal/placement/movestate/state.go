@@ -52,6 +52,17 @@ func Get(view *meta.State, id meta.TopicID) (Move, bool) {
 	return Decode(id, kv), true
 }
 
+// Changed yields the topics whose moves have begun, changed or ended since an earlier state, which may be nil.
+func Changed(earlier, view *meta.State) iter.Seq[meta.TopicID] {
+	return func(yield func(meta.TopicID) bool) {
+		for key := range view.ChangedKeys(earlier, movePrefix) {
+			if !yield(topicOf(key, movePrefix)) {
+				return
+			}
+		}
+	}
+}
+
 // Topics yields the topics that are being moved.
 func Topics(view *meta.State) iter.Seq[*meta.Topic] {
 	return func(yield func(*meta.Topic) bool) {

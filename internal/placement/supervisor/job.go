@@ -48,6 +48,8 @@ type Job struct {
 	mu      sync.Mutex
 	log     *slog.Logger
 	failing map[string]*failingPart
+
+	suspension suspension
 }
 
 type failingPart struct {

@@ -37,6 +37,19 @@ func Owner(view *meta.State, self int32, rank Rank) int32 {
 	return highest(view.Brokers(), rank)
 }
 
+// SameOwners reports whether [Owner] returns the same in two states, whatever the rank.
+func SameOwners(a, b *meta.State) bool {
+	if a.BrokersIndex() != b.BrokersIndex() || a.Level() != b.Level() || a.Clustered() != b.Clustered() {
+		return false
+	}
+	for broker := range a.Brokers() {
+		if placement.StoreReportOf(a, broker.ID) != placement.StoreReportOf(b, broker.ID) {
+			return false
+		}
+	}
+	return true
+}
+
 func highest(brokers iter.Seq[meta.Broker], rank Rank) int32 {
 	owner := NoOwner
 	var best uint64

@@ -12,6 +12,7 @@ package supervisor
 import (
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
 	"maps"
 	"slices"
@@ -40,7 +41,8 @@ type Options struct {
 
 // Worker runs one version of a job.
 type Worker interface {
-	// Run works until ctx ends or nothing is left to do. After an error or a panic it is called again, with backoff.
+	// Run works until ctx ends or nothing is left to do. After an error or a panic it is called again, with backoff, and after
+	// [Job.Suspend] when the job is resumed or stopped.
 	Run(ctx context.Context) error
 }
 
@@ -73,13 +75,25 @@ func New[K comparable, W Worker](o Options) *Supervisor[K, W] {
 func (s *Supervisor[K, W]) Reconcile(wanted map[K]uint64, create func(K, *Job) (W, error)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.updateLocked(maps.Keys(s.current), wanted, create)
+}
+
+// Update is [Supervisor.Reconcile] for some keys, among which are those of wanted. The other jobs stay as they are.
+func (s *Supervisor[K, W]) Update(keys iter.Seq[K], wanted map[K]uint64, create func(K, *Job) (W, error)) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.updateLocked(keys, wanted, create)
+}
+
+func (s *Supervisor[K, W]) updateLocked(keys iter.Seq[K], wanted map[K]uint64, create func(K, *Job) (W, error)) error {
 	if s.closed {
 		return nil
 	}
 	replaced := map[K]*Job{}
-	for key, running := range s.current {
+	for key := range keys {
+		running := s.current[key]
 		version, isWanted := wanted[key]
-		if !isWanted || version != running.version {
+		if running != nil && (!isWanted || version != running.version) {
 			replaced[key] = running.job
 			s.stopLocked(key)
 		}
@@ -111,10 +125,17 @@ func (s *Supervisor[K, W]) startLocked(key K, version uint64, replaced *Job, cre
 			job.awaitPredecessor(predecessor.job)
 		}
 		job.started.Store(true)
-		job.Retry(ctx, Whole, worker.Run)
-		s.finish(key, started)
+		s.run(ctx, key, started)
 	}()
 	return nil
+}
+
+// run runs a worker until it has ended or is suspended.
+func (s *Supervisor[K, W]) run(ctx context.Context, key K, e *entry[W]) {
+	e.job.Retry(ctx, Whole, e.worker.Run)
+	if !e.job.park(ctx, func() { go s.run(ctx, key, e) }) {
+		s.finish(key, e)
+	}
 }
 
 // stopTime is how long a worker may take to stop before its successor is failing.
@@ -145,6 +166,7 @@ func (s *Supervisor[K, W]) finish(key K, finished *entry[W]) {
 func (s *Supervisor[K, W]) stopLocked(key K) {
 	stopped := s.current[key]
 	stopped.cancel()
+	stopped.job.Resume()
 	delete(s.current, key)
 	select {
 	case <-stopped.job.done:

@@ -100,6 +100,12 @@ func (k *keptFiles) close() {
 	clear(k.unused)
 }
 
+// HasLocalCopy reports whether the directory of an [Env] has files of the snapshot of the tablet with a name.
+func HasLocalCopy(dir, name string) bool {
+	names, _ := vfs.Default.List(vfs.Default.PathJoin(dir, keptDir, name)) // the directory may not exist
+	return len(names) > 0
+}
+
 // Discard removes the local copy of a closed tablet's snapshot, which otherwise stays for [KeepTime].
 func (t *Tablet) Discard() error {
 	return t.o.Env.fs.RemoveAll(t.o.Env.kept.claim(t.o.Name))

@@ -5,9 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"iter"
-	"strconv"
-	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -100,18 +97,6 @@ func loadRecord(view *meta.State, id meta.TableID) (*record, error) {
 		return nil, fmt.Errorf("metadata key %s has version %d, this build reads %d", recordKey(id), r.Version, formatVersion)
 	}
 	return &r, nil
-}
-
-// recordVersions yields the version of each record.
-func recordVersions(view *meta.State) iter.Seq2[meta.TableID, uint64] {
-	return func(yield func(meta.TableID, uint64) bool) {
-		for key, kv := range view.List(recordPrefix) {
-			id, err := strconv.ParseUint(strings.TrimPrefix(key, recordPrefix), 10, 64)
-			if err == nil && !yield(meta.TableID(id), kv.Version) {
-				return
-			}
-		}
-	}
 }
 
 // status is what a running rebuild reports.

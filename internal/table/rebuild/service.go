@@ -78,7 +78,7 @@ func New(o Options) *Service {
 		Backoff:      backoff.Policy{Min: 100 * time.Millisecond, Max: 10 * time.Second},
 		Transient:    func(error) bool { return true },
 		TransientFor: 30 * time.Second,
-	}, jobs.Kind[meta.TableID, *worker]{Name: "rebuild", Assign: s.assign, Start: s.start, Describe: s.describeJob})
+	}, jobs.Kind[meta.TableID, *worker]{Name: "rebuild", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob})
 	return s
 }
 
@@ -94,21 +94,42 @@ func (s *Service) Reconcile(ctx context.Context, view *meta.State) error {
 }
 
 func (s *Service) assign(view *meta.State) (map[meta.TableID]jobs.Assignment, error) {
-	assigned := map[meta.TableID]jobs.Assignment{}
-	versions := maps.Collect(recordVersions(view))
-	for t := range view.Tables() {
-		if _, hasRecord := versions[t.ID]; !hasRecord && successorOfSetAside(view, t) != nil {
-			versions[t.ID] = 0
+	assigned, err := s.assignChanged(meta.Empty(), view)
+	maps.DeleteFunc(assigned, func(_ meta.TableID, a jobs.Assignment) bool { return a.Idle })
+	return assigned, err
+}
+
+func (s *Service) assignChanged(earlier, view *meta.State) (map[meta.TableID]jobs.Assignment, error) {
+	changed := tablecatalog.WithChangedKey(earlier, view, recordPrefix)
+	for id := range tablecatalog.Changed(earlier, view) {
+		changed[id] = true
+		for _, state := range []*meta.State{earlier, view} {
+			if successor, exists := state.TableByID(id); exists {
+				for setAside := range view.TablesWithPrefix(successor.Name + "__old_") {
+					changed[setAside.ID] = true
+				}
+			}
 		}
 	}
-	for id, version := range versions {
-		if _, exists := view.TableByID(id); !exists { // a new worker removes the record
-			version = 0
-		}
-		owner := supervisor.Owner(view, s.o.NodeID, supervisor.IngestionRank(fmt.Sprint("rebuild/", id)))
-		assigned[id] = jobs.Assignment{Version: version, Owner: owner}
+	assigned := map[meta.TableID]jobs.Assignment{}
+	for id := range changed {
+		assigned[id] = s.assignment(view, id)
 	}
 	return assigned, nil
+}
+
+// assignment is Idle for a table that has no rebuild.
+func (s *Service) assignment(view *meta.State, id meta.TableID) jobs.Assignment {
+	stored, hasRecord := view.Get(recordKey(id))
+	t, exists := view.TableByID(id)
+	if !hasRecord && (!exists || successorOfSetAside(view, t) == nil) {
+		return jobs.Assignment{Idle: true}
+	}
+	a := jobs.Assignment{Owner: supervisor.Owner(view, s.o.NodeID, supervisor.IngestionRank(fmt.Sprint("rebuild/", id)))}
+	if exists { // otherwise a new worker removes the record
+		a.Version = stored.Version
+	}
+	return a
 }
 
 func (s *Service) start(view *meta.State, id meta.TableID, job *supervisor.Job) (*worker, error) {

@@ -34,7 +34,7 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
 }
 
-const databasePrefix = "tables/databases/"
+const databasePrefix, optionsPrefix = "tables/databases/", "tables/options/"
 
 var namePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9_-]{1,120}$`) })
 
@@ -90,10 +90,17 @@ func (c *Catalog) Databases() []string {
 
 // CheckDatabase returns an [ErrNotFound] unless the database exists.
 func (c *Catalog) CheckDatabase(name string) error {
-	if !slices.Contains(c.Databases(), name) {
-		return fmt.Errorf("database %.200q %w", name, ErrNotFound)
+	view := c.log.View()
+	_, created := view.Get(databasePrefix + name)
+	if created || name == protocol.DefaultDatabase || name == protocol.KafkaDatabase {
+		return nil
 	}
-	return nil
+	for t := range view.TablesWithPrefix(name + ".") {
+		if database, _ := protocol.SplitName(t.Name); database == name {
+			return nil
+		}
+	}
+	return fmt.Errorf("database %.200q %w", name, ErrNotFound)
 }
 
 // CreateDatabase creates an empty database.
@@ -124,12 +131,14 @@ func (c *Catalog) DropDatabase(ctx context.Context, name string) error {
 
 // Names returns the full names of a database's tables in order, or those of all databases for "". Topics are left out.
 func (c *Catalog) Names(database string) (names []string) {
-	for t := range c.log.View().Tables() {
-		if !IsTopic(t.Name) && (database == "" || strings.HasPrefix(t.Name, database+".")) {
+	if database != "" {
+		database += "."
+	}
+	for t := range c.log.View().TablesWithPrefix(database) {
+		if !IsTopic(t.Name) {
 			names = append(names, t.Name)
 		}
 	}
-	slices.Sort(names)
 	return names
 }
 

@@ -30,7 +30,7 @@ type storedOptions struct {
 }
 
 func optionsKey(id meta.TableID) string {
-	return "tables/options/" + strconv.FormatUint(uint64(id), 10)
+	return optionsPrefix + strconv.FormatUint(uint64(id), 10)
 }
 
 func encodeOptions(o protocol.Options, lifecycle Lifecycle) []byte {

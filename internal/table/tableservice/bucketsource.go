@@ -61,6 +61,9 @@ func (b *bucketSource) idle() (tablet.Summary, bool) {
 		return summary, false
 	}
 	b.state = stateOf(summary, epoch)
+	if t, exists := b.service.o.Meta.View().TableByID(b.id.Table); exists && t.Kind == meta.PrimaryKeyTable {
+		b.state.TrimmedMs = summary.TrimmedUntil
+	}
 	return summary, true
 }
 

@@ -149,8 +149,9 @@ func (s *Service) prepareDrop(ctx context.Context, id meta.BucketID) error {
 		return err
 	}
 	for deleted := time.Now(); ; {
-		_, read := s.lastConsumed(id)
-		behind := consumed && min(time.Since(deleted), time.Since(read)) < consumerQuiet
+		lastAsked, read := s.lastConsumed(id)
+		isReconnecting := lastAsked.Before(asked) // the bucket was closed, and has a new leader epoch now
+		behind := consumed && (isReconnecting || min(time.Since(deleted), time.Since(read)) < consumerQuiet)
 		for _, f := range s.followers.of(id) {
 			f.emptyAt.Store(emptyAt)
 			behind = behind || f.next.Load() < emptyAt

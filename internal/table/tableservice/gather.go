@@ -197,6 +197,9 @@ func (w *Writer) partitionsFit(groups []routing.Group) bool {
 	return len(missing) <= w.service.o.Catalog.PartitionsLeft(table)
 }
 
+// maxPreparedKeyed is well below the number of primary-key buckets that may be open at once.
+const maxPreparedKeyed = 32
+
 // prepareBuckets creates the partitions of groups that have no sink yet, and opens their logs on this node. One after the other,
 // each would wait for its own commits of the metadata. Errors are left to the sinks, which meet them again.
 func (w *Writer) prepareBuckets(ctx context.Context, groups []routing.Group) {
@@ -208,13 +211,13 @@ func (w *Writer) prepareBuckets(ctx context.Context, groups []routing.Group) {
 			targets = append(targets, g.Target)
 		}
 	}
-	if len(targets) < 2 || !w.table.Partitioned {
+	if len(targets) < 2 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	partitions, _ := w.service.o.Catalog.EnsurePartitions(ctx, w.table.ID, keys)
-	if w.table.Keyed() { // few of its buckets may be open at once
+	if w.table.Keyed() && len(targets) > maxPreparedKeyed {
 		return
 	}
 	var opens errgroup.Group

@@ -12,7 +12,7 @@ func ReadClosed(ctx context.Context, o Options) (*Tablet, error) {
 	if err != nil {
 		return nil, translate(err)
 	}
-	o.LeaderEpoch = int32(max(s.Epoch(), 0))
+	o.LeaderEpoch = max(o.LeaderEpoch, int32(s.Epoch()))
 	o.WriterTTL = cmp.Or(o.WriterTTL, DefaultWriterTTL)
 	t := &Tablet{o: o, stream: s, writers: map[int64]window{}, sources: sources{}, sizes: sizes{{s.Start(), 0}}}
 	t.oldest.offset = -1

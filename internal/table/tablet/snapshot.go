@@ -142,6 +142,7 @@ func (t *Tablet) loadSnapshot(ctx context.Context) error {
 	}
 	t.oldest.timestamp = s.MinTimestamp
 	t.trimmed = s.trimmedAt(t.LogStart())
+	t.savedTrimmed = t.trimmed
 	t.version, t.maxTimestamp, t.saved = version, s.MaxTimestamp, mark{s.Offset, t.sizes.end().Bytes}
 	return nil
 }
@@ -155,10 +156,12 @@ func (t *Tablet) ReplayBytes() int64 {
 
 // Snapshot stores the writer window once the batches in it are durable, unless nothing was appended since the last
 // one. Appends continue meanwhile, also if it fails.
-func (t *Tablet) Snapshot(ctx context.Context) error {
+func (t *Tablet) Snapshot(ctx context.Context) error { return t.snapshotIf(ctx, t.unsaved) }
+
+func (t *Tablet) snapshotIf(ctx context.Context, isNeeded func() bool) error {
 	t.saving.Lock()
 	defer t.saving.Unlock()
-	if err := t.Err(); err != nil || !t.unsaved() {
+	if err := t.Err(); err != nil || !isNeeded() {
 		return err
 	}
 	s, durable := t.capture()
@@ -175,6 +178,7 @@ func (t *Tablet) Snapshot(ctx context.Context) error {
 	}
 	t.mu.Lock()
 	t.saved = s.Sizes.end()
+	t.savedTrimmed = s.Trimmed
 	if s.Kafka != nil {
 		t.kafka.savedEdits = s.Kafka.edits
 	}

@@ -7,6 +7,8 @@ type Summary struct {
 	Bytes int64
 	// The commit times of all retained batches, in ms since 1970, are in [MinTimestamp, MaxTimestamp].
 	MinTimestamp, MaxTimestamp int64
+	// TrimmedUntil is [Tablet.TrimmedUntil], or 0 if that is not known.
+	TrimmedUntil int64
 }
 
 // OffsetForTimestamp is [Tablet.OffsetForTimestamp], and returns false for a time that only the batches can resolve.
@@ -19,7 +21,7 @@ func (s Summary) OffsetForTimestamp(ms int64) (int64, bool) {
 
 // Summary describes the log. It may be called after Close.
 func (t *Tablet) Summary() Summary {
-	s := Summary{LogStart: t.LogStart(), HighWatermark: t.HighWatermark(), Bytes: t.Size()}
+	s := Summary{LogStart: t.LogStart(), HighWatermark: t.HighWatermark(), Bytes: t.Size(), TrimmedUntil: t.TrimmedUntil()}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s.MinTimestamp, s.MaxTimestamp = t.oldest.timestamp, t.maxTimestamp
@@ -30,16 +32,17 @@ func (t *Tablet) Summary() Summary {
 // snapshot cannot tell, as after a crash; opening and closing the tablet renews it.
 func StoredSummary(store Store, key string, start, end int64) (Summary, bool) {
 	summary := Summary{LogStart: start, HighWatermark: end}
-	if start == end {
-		return summary, true
-	}
 	value, version := store.Get(key)
 	if version == 0 {
-		return summary, false
+		return summary, start == end
 	}
 	s, err := decodeSnapshot(value)
 	if err != nil || s.Offset != end || len(s.Sizes) == 0 {
-		return summary, false
+		return summary, start == end
+	}
+	summary.TrimmedUntil = s.trimmedAt(start).Timestamp
+	if start == end {
+		return summary, true
 	}
 	s.Sizes.trim(start)
 	summary.Bytes = s.Sizes.end().Bytes - s.Sizes[0].Bytes

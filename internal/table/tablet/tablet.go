@@ -81,6 +81,7 @@ type Tablet struct {
 	saved        mark                     // where the stored snapshot was taken
 	oldest       struct{ offset, timestamp int64 }
 	trimmed      trimmed
+	savedTrimmed trimmed   // what the last snapshot tells of it
 	turn         time.Time // from when a paced snapshot may be taken; zero if none is reserved
 
 	storedBytes atomic.Int64 // of the stored snapshot
@@ -165,7 +166,7 @@ func (t *Tablet) Close(ctx context.Context) error {
 	t.refuseAppends()
 	var err error
 	if t.Err() == nil {
-		err = t.Snapshot(ctx)
+		err = t.snapshotIf(ctx, func() bool { return t.unsaved() || t.hasUnsavedTrim() })
 	}
 	return errors.Join(err, translate(t.stream.Close(ctx)))
 }

@@ -37,6 +37,13 @@ func (t *Tablet) TrimmedUntil() int64 {
 	return t.trimmed.Timestamp
 }
 
+// hasUnsavedTrim reports whether [Tablet.TrimmedUntil] is more exact than it would be after reopening.
+func (t *Tablet) hasUnsavedTrim() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.trimmed != t.savedTrimmed
+}
+
 // trimmedAt returns what the snapshot knows of the rows below start. A log is never trimmed past its snapshot.
 func (s snapshot) trimmedAt(start int64) trimmed {
 	if s.Trimmed.Offset >= start {

@@ -17,6 +17,8 @@ const (
 	readersFraction = 2
 	// admitPoll is how often a waiting bucket looks whether others have been released.
 	admitPoll = 50 * time.Millisecond
+	// crowdedInterval is the least time between two warnings about such waits.
+	crowdedInterval = 10 * time.Minute
 )
 
 func (h *Host) maxOpenKeyed() int {
@@ -45,10 +47,21 @@ func (h *Host) tryAdmit(s *slot) bool {
 	limit := h.maxOpenKeyed()
 	full := len(h.admitted) >= limit+limit/2
 	if len(h.admitted) >= limit && h.evictOldest(len(h.admitted)+1-limit, full) && full {
+		h.warnCrowded()
 		return false
 	}
 	h.admitted[s] = true
 	return true
+}
+
+// warnCrowded says, now and then, that writes wait for memory. The caller holds h.mu.
+func (h *Host) warnCrowded() {
+	if time.Since(h.crowdedAt) < crowdedInterval {
+		return
+	}
+	h.crowdedAt = time.Now()
+	h.o.Log.Warn("more primary-key buckets are written than fit in memory, so writes wait while others close; if this goes on, raise memory-limit",
+		"open buckets", len(h.admitted))
 }
 
 // evictOldest tells so many buckets to close, at once if urgent. It reports whether any is not held. The caller holds h.mu.

@@ -87,7 +87,7 @@ func (h *Host) eraseLocalFiles() error {
 func (h *Host) RemoveEmptyPartitions(ctx context.Context, id meta.TableID) (removed int, left []string, err error) {
 	view := h.o.Meta.View()
 	table, exists := view.TableByID(id)
-	if !exists || !view.OpensOnDemand(id) {
+	if !exists || !table.Partitioned || !view.OpensOnDemand(id) {
 		return 0, nil, nil
 	}
 	var commands []meta.Command

@@ -1,6 +1,6 @@
-// Package tablethost runs the tablets of the buckets that this node leads. It follows the metadata log: it opens them,
-// reopens them after a failure, snapshots and trims them, closes those that move and destroys those that are dropped.
-// The buckets of a partitioned table are open only while they are used, and partitions that retention has emptied are removed.
+// Package tablethost runs the tablets of the buckets that this node leads. It opens them on demand, reopens them after a failure,
+// snapshots and trims them, closes those that are idle or move, and destroys those that are dropped. Partitions that retention has
+// emptied are removed. The buckets for which [meta.State.OpensOnDemand] is false are always open.
 package tablethost
 
 import (
@@ -8,14 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
@@ -40,8 +38,6 @@ const (
 	openWait = 30 * time.Second
 	// Recoveries and snapshots read and write whole files, so few run at once.
 	concurrentOpens, concurrentSnapshots = 8, 2
-	// reconcilePause, for each running bucket, keeps frequent changes of the metadata from costing more as buckets are added.
-	reconcilePause = 20 * time.Microsecond
 )
 
 // Streams starts the node's stream engine and opens its object store on demand.
@@ -89,15 +85,20 @@ type Host struct {
 	wakeSweep             chan struct{}
 	admitting, discharged chan struct{} // the turn of one bucket that waits for memory, and its signal
 	readersMade           atomic.Int64
+	engine                atomic.Pointer[stream.Engine] // the last that a sweep has seen
 
 	mu      sync.Mutex
 	slots   map[meta.BucketID]*slot
-	idle    map[meta.BucketID]idleBucket      // closed buckets that this node leads, as far as they have rows
-	awaited map[meta.BucketID]chan struct{}   // closed when the bucket opens or is no longer led
-	swept   map[meta.TableID]tablet.Retention // the tables whose buckets open on demand
-	changed chan struct{}                     // closed and replaced when a slot opens, fails or ends
+	idle    map[meta.BucketID]idleBucket    // closed buckets that this node leads, as far as they have rows
+	awaited map[meta.BucketID]chan struct{} // closed when the bucket's slot opens, fails or ends, or the bucket is no longer led
 	closed  bool
 	kv      *kvtablet.Env
+
+	reconciled *meta.State                       // nil before the first call of Reconcile
+	retentions map[meta.TableID]tablet.Retention // of all tables in reconciled
+	unswept    map[meta.TableID]bool             // the tables whose sweeps are to start again, or to end
+	crowdedAt  time.Time                         // when the log last said that open buckets lack memory
+
 	// fallbacks has a copy of the rows of each bucket that is being repaired.
 	fallbacks map[meta.BucketID]*kvtablet.Copy
 
@@ -109,7 +110,7 @@ type Host struct {
 // New returns a host without tablets. Call [Host.Reconcile] after every change of the metadata, and [Host.Close] at the end.
 func New(o Options) *Host {
 	h := &Host{
-		o: o, slots: map[meta.BucketID]*slot{}, changed: make(chan struct{}),
+		o: o, slots: map[meta.BucketID]*slot{}, retentions: map[meta.TableID]tablet.Retention{}, unswept: map[meta.TableID]bool{},
 		opens: make(chan struct{}, concurrentOpens), snapshots: make(chan struct{}, concurrentSnapshots),
 		snapshotRate: tablet.NewSnapshotRate(),
 		idle:         map[meta.BucketID]idleBucket{}, awaited: map[meta.BucketID]chan struct{}{}, wakeSweep: make(chan struct{}, 1),
@@ -132,49 +133,6 @@ func (h *Host) Leader(b meta.Bucket) int32 {
 	return b.Node
 }
 
-// Reconcile starts opening and closing tablets so that they match view. It does not wait for them.
-func (h *Host) Reconcile(ctx context.Context, view *meta.State) error {
-	running := h.reconcile(view)
-	_ = backoff.Sleep(ctx, time.Duration(running)*reconcilePause) // the work is done
-	return nil
-}
-
-// reconcile returns the number of slots.
-func (h *Host) reconcile(view *meta.State) int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	retentions, swept := map[meta.TableID]tablet.Retention{}, map[meta.TableID]tablet.Retention{}
-	for t := range view.Tables() {
-		retentions[t.ID] = h.retention(t.ID)
-		if view.OpensOnDemand(t.ID) {
-			swept[t.ID] = retentions[t.ID]
-			continue
-		}
-		for p := range t.Partitions() {
-			for n, b := range p.Buckets() {
-				if h.Leader(b) == h.o.NodeID {
-					h.ensure(meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n})
-				}
-			}
-		}
-	}
-	if !maps.Equal(swept, h.swept) {
-		h.swept = swept
-		signal(h.wakeSweep)
-	}
-	current := h.o.Meta.View()
-	h.dropStaleReaders(current)
-	for id, s := range h.slots {
-		if !h.leads(current, id) || superseded(current, id, s.open) {
-			s.stop()
-		} else if s.retention != retentions[id.Table] {
-			s.retention = retentions[id.Table]
-			s.poke()
-		}
-	}
-	return len(h.slots)
-}
-
 func (h *Host) leads(view *meta.State, id meta.BucketID) bool {
 	b, ok := view.Bucket(id)
 	return ok && h.Leader(b) == h.o.NodeID
@@ -184,11 +142,6 @@ func (h *Host) leads(view *meta.State, id meta.BucketID) bool {
 func superseded(view *meta.State, id meta.BucketID, open *Bucket) bool {
 	b, _ := view.Bucket(id)
 	return open != nil && b.LeaderEpoch > int64(open.Log.LeaderEpoch())
-}
-
-func (h *Host) notifyLocked() {
-	close(h.changed)
-	h.changed = make(chan struct{})
 }
 
 // Bucket is an open bucket. Its tablets fail their calls once it has been closed.
@@ -225,17 +178,15 @@ func (b *Bucket) Trim(ctx context.Context, offset int64) error {
 func (h *Host) Bucket(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 	var timeout <-chan time.Time
 	for {
-		metaChanged, view := h.o.Meta.Changes(), h.o.Meta.View()
-		b, exists := view.Bucket(id)
 		h.mu.Lock()
-		if h.leads(view, id) && view.OpensOnDemand(id.Table) {
-			h.ensure(id)
-		}
+		changed, view := h.o.Meta.Changes(), h.o.Meta.View()
+		b, exists := view.Bucket(id)
 		var state slotState
-		if s := h.slots[id]; s != nil {
-			state, s.used = s.slotState, time.Now()
+		if s := h.use(view, id); s != nil {
+			state = s.slotState
+			changed = h.await(id) // thousands may wait, so not for every change of the metadata
 		}
-		changed, closed := h.changed, h.closed
+		closed := h.closed
 		h.mu.Unlock()
 		switch leader := h.Leader(b); {
 		case !exists:
@@ -253,13 +204,25 @@ func (h *Host) Bucket(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 		}
 		select {
 		case <-changed:
-		case <-metaChanged:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-timeout:
 			return nil, fmt.Errorf("%w: %s %w", ErrUnavailable, id, errNotOpenYet)
 		}
 	}
+}
+
+// use starts a bucket that this node leads, and counts as its use. It returns nil for any other. The caller holds h.mu.
+func (h *Host) use(view *meta.State, id meta.BucketID) *slot {
+	if !h.leads(view, id) {
+		return nil
+	}
+	h.ensure(id)
+	s := h.slots[id]
+	if s != nil {
+		s.used = time.Now()
+	}
+	return s
 }
 
 // Tablet is [Host.Bucket] for callers that need only the log, and do not hold it: one that opens on demand is closed
@@ -283,10 +246,12 @@ func (h *Host) Close(ctx context.Context) error {
 	for _, s := range h.slots {
 		s.stop()
 	}
+	for id := range h.awaited {
+		h.wakeAwaiting(id)
+	}
 	for r := range h.runningReaders {
 		r.stop()
 	}
-	h.notifyLocked()
 	h.mu.Unlock()
 	h.running.Wait()
 	if h.kv != nil {

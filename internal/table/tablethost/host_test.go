@@ -76,6 +76,13 @@ func (r *rig) exists(id meta.BucketID) bool {
 	return exists
 }
 
+// offsets returns the start and the end of a bucket's log as the metadata has them.
+func (r *rig) offsets(id meta.BucketID) [2]int64 {
+	b, _ := r.Meta.View().Bucket(id)
+	s, _ := r.Meta.View().Stream(b.Stream)
+	return [2]int64{s.Start, s.End}
+}
+
 func (r *rig) idleRange(id meta.BucketID) [2]int64 {
 	r.t.Helper()
 	summary, _, idle := r.Host.Idle(id)
@@ -83,14 +90,14 @@ func (r *rig) idleRange(id meta.BucketID) [2]int64 {
 	return [2]int64{summary.LogStart, summary.HighWatermark}
 }
 
-func TestATableWithoutPartitionsStaysOpenIsTrimmedAndIsDestroyed(t *testing.T) {
+func TestATableWithoutPartitionsIsTrimmedAndDestroyed(t *testing.T) {
 	run(t, meta.NewestLevel, protocol.Options{Buckets: 2, RetentionMs: oneHour}, func(t *testing.T, r *rig) {
 		id := meta.BucketID{Table: r.table.ID, Partition: meta.NoPartition}
 		r.write(id)
 		r.Jump(45 * time.Minute)
 		r.write(id)
 		r.Pass(20 * time.Minute)
-		require.Equal(t, 2, r.open())
+		require.Equal(t, [2]int64{1, 2}, r.offsets(id))
 		log, err := r.Host.Tablet(t.Context(), id)
 		require.NoError(t, err)
 		require.EqualValues(t, 1, log.LogStart())

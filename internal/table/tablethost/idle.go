@@ -15,6 +15,13 @@ const (
 	// A bucket that opens on demand is closed after idleTime without use, and later the more its next open would download.
 	idleTime       = 30 * time.Second
 	idleTimePerMiB = 5 * time.Second
+	// recurringIdleTime replaces idleTime for a table without partitions that is opened again within this time. Each opening costs
+	// requests and latency, and adds a leader epoch to the metadata.
+	recurringIdleTime = 15 * time.Minute
+	// largeBytes is the size from which the current rows of a table without partitions are not loaded for just one read or trim.
+	largeBytes = 16 << 20
+	// minShrinkBytes is the size of a snapshot below which closing does not look for overwritten rows in it.
+	minShrinkBytes = 1 << 20
 	// openBucketBytes is the least memory that an open bucket takes, mostly for the stacks of its goroutines.
 	openBucketBytes = 24 << 10
 )
@@ -50,23 +57,25 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 	}
 	erases := h.opensForErasure(s.id, r)
 	if erases && !h.isUrgent(s) {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		if s.used.IsZero() { // ends the wait of the sweep that opened it
-			s.used = time.Now()
-			h.notifyLocked()
-		}
+		h.endVisit(s)
 		return idleTime
 	}
 	limit := idleTime
+	if s.recurring {
+		limit = recurringIdleTime
+	}
+	isPartition := s.id.Partition != meta.NoPartition
 	switch {
 	case b.KV == nil && h.hasTooManyOpen(): // primary-key buckets have their own bound
 		limit = minInterval
-	case r.Age > 0 && b.Log.LogStart() == b.Log.LogEnd() && (b.KV == nil || h.HasNoRows(s.id, b.Log.LogEnd())):
+	case isPartition && r.Age > 0 && b.Log.LogStart() == b.Log.LogEnd() && (b.KV == nil || h.HasNoRows(s.id, b.Log.LogEnd())):
 		limit = min(limit, max(r.Age, minInterval)) // so that the partition is removed in proportion to its retention
 	case b.KV != nil:
-		mib := (kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(s.id)).Bytes + b.KV.ReplayBytes()) >> 20
-		limit += time.Duration(mib) * idleTimePerMiB
+		bytes := h.snapshotSize(s.id) + b.KV.ReplayBytes()
+		limit += time.Duration(bytes>>20) * idleTimePerMiB
+		if !isPartition && bytes >= largeBytes {
+			h.endVisit(s)
+		}
 	}
 	h.mu.Lock()
 	left := s.untilIdle(limit)
@@ -84,7 +93,7 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 		if erases { // others need its memory, so it cannot wait for the next compaction
 			h.eraseTrimmed(ctx, b)
 		}
-		if h.prepareIdle(ctx, b.KV) != nil {
+		if h.prepareIdle(ctx, s, b.KV) != nil {
 			return maxBackoff
 		}
 	}
@@ -95,8 +104,27 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 	}
 	s.slotState = slotState{}
 	s.stop()
-	h.idle[s.id] = idleBucket{Summary: b.Log.Summary(), retained: r}
+	closed := idleBucket{Summary: b.Log.Summary(), retained: r}
+	if !s.used.IsZero() && !s.evicting() {
+		closed.unusedAt = time.Now()
+	}
+	h.idle[s.id] = closed
 	return 0
+}
+
+// endVisit keeps a bucket that only a sweep has opened for as long as one that a caller has used, and lets the sweep go on.
+func (h *Host) endVisit(s *slot) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if s.used.IsZero() {
+		s.used = time.Now()
+		h.wakeAwaiting(s.id)
+	}
+}
+
+// snapshotSize returns the bytes that opening a primary-key bucket downloads.
+func (h *Host) snapshotSize(id meta.BucketID) int64 {
+	return kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id)).Bytes
 }
 
 // hasTooManyOpen reports whether the open buckets exceed their share of the memory. A backfill can open thousands within idleTime.
@@ -118,11 +146,25 @@ func (h *Host) eraseTrimmed(ctx context.Context, b *Bucket) {
 }
 
 // prepareIdle takes a place among the snapshots only if it may upload one.
-func (h *Host) prepareIdle(ctx context.Context, kv *kvtablet.Tablet) error {
-	if kv.IsCheapToReplay() {
+func (h *Host) prepareIdle(ctx context.Context, s *slot, kv *kvtablet.Tablet) error {
+	isCheap := kv.IsCheapToReplay()
+	if (!isCheap || h.snapshotSize(s.id) >= minShrinkBytes) && !h.isUrgent(s) { // a closed bucket gets no other chance
+		if err := limited(ctx, h.snapshots, func(ctx context.Context) error { return shrink(ctx, kv) }); err != nil {
+			return err
+		}
+	}
+	if isCheap {
 		return kv.PrepareIdle(ctx)
 	}
 	return limited(ctx, h.snapshots, kv.PrepareIdle)
+}
+
+// shrink removes overwritten rows from the snapshot, if they are many.
+func shrink(ctx context.Context, kv *kvtablet.Tablet) error {
+	if err := kv.Shrink(ctx); err != nil || !kv.SnapshotDue() {
+		return err
+	}
+	return kv.SnapshotFlushed(ctx)
 }
 
 // opensForErasure reports whether a bucket must be open to erase trimmed rows. Removing its partition would do that sooner.
@@ -136,7 +178,7 @@ func (h *Host) opensForErasure(id meta.BucketID, r tablet.Retention) bool {
 		return false
 	}
 	p, exists := table.Partition(id.Partition)
-	return exists && (r.Age <= 0 || h.emptiedRows(view, table, p) == 0)
+	return exists && (!table.Partitioned || r.Age <= 0 || h.emptiedRows(view, table, p) == 0)
 }
 
 // untilIdle returns how long a bucket stays open if nobody uses it. The caller holds Host.mu.
@@ -199,16 +241,22 @@ func (h *Host) Peek(id meta.BucketID) (*Bucket, <-chan struct{}) {
 	if s := h.slots[id]; s != nil && s.open != nil && s.open.Err() == nil {
 		return s.open, nil
 	}
-	if !h.o.Meta.View().OpensOnDemand(id.Table) {
-		return nil, h.changed
+	if changed := h.o.Meta.Changes(); !h.leads(h.o.Meta.View(), id) {
+		return nil, changed
 	}
+	return nil, h.await(id)
+}
+
+// await returns a channel that is closed when the slot of a bucket that this node leads opens, fails or ends, or the node no longer
+// leads it. The caller holds h.mu.
+func (h *Host) await(id meta.BucketID) <-chan struct{} {
 	if h.awaited[id] == nil {
 		h.awaited[id] = make(chan struct{})
 	}
-	return nil, h.awaited[id]
+	return h.awaited[id]
 }
 
-// wakeAwaiting closes the channel of [Host.Peek]. The caller holds h.mu.
+// wakeAwaiting closes the channel of [Host.await]. The caller holds h.mu.
 func (h *Host) wakeAwaiting(id meta.BucketID) {
 	if c := h.awaited[id]; c != nil {
 		close(c)

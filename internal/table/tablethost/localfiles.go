@@ -2,11 +2,13 @@ package tablethost
 
 import (
 	"context"
+	"fmt"
 	"os"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/stream/catalog"
 )
 
 // discardUnwanted frees the local files of a closed bucket that was dropped or is idle. Those of one that has moved or
@@ -20,6 +22,11 @@ func (h *Host) discardUnwanted(id meta.BucketID, closed *kvtablet.Tablet) error 
 		return nil
 	}
 	return closed.Discard()
+}
+
+// hasLargeLocalCopy reports whether opening a bucket now saves a long download later, when its local files are gone.
+func (h *Host) hasLargeLocalCopy(id meta.BucketID, stream catalog.StreamID) bool {
+	return h.o.KVDir != "" && h.snapshotSize(id) >= largeBytes && kvtablet.HasLocalCopy(h.o.KVDir, fmt.Sprint(stream))
 }
 
 // removeUnusedFiles frees the local files of an earlier process if no primary-key bucket opens in this one.

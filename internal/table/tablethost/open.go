@@ -165,11 +165,7 @@ func (h *Host) openKV(ctx context.Context, o kvtablet.Options) (_ *kvtablet.Tabl
 	}
 	view := h.o.Meta.View()
 	h.mu.Lock()
-	for id := range h.slots {
-		if t, ok := view.TableByID(id.Table); ok && t.Kind == meta.PrimaryKeyTable {
-			o.Tablets++
-		}
-	}
+	o.Tablets += h.expectedKeyed(view)
 	if h.kv == nil {
 		h.kv, err = kvtablet.NewEnv(h.o.KVDir, h.o.Memory, &h.kvCounters, h.o.Log)
 	}
@@ -179,4 +175,27 @@ func (h *Host) openKV(ctx context.Context, o kvtablet.Options) (_ *kvtablet.Tabl
 		return nil, err
 	}
 	return kvtablet.Open(ctx, o)
+}
+
+// expectedKeyed returns how many primary-key buckets will soon share the memory: those that run, and the others of their tables
+// without partitions. The caller holds h.mu.
+func (h *Host) expectedKeyed(view *meta.State) (count int) {
+	counted := map[meta.TableID]bool{}
+	for id := range h.slots {
+		t, exists := view.TableByID(id.Table)
+		switch {
+		case !exists || t.Kind != meta.PrimaryKeyTable || counted[t.ID]:
+		case t.Partitioned:
+			count++
+		default:
+			counted[t.ID] = true
+			whole, _ := t.Partition(meta.NoPartition)
+			for _, b := range whole.Buckets() {
+				if h.Leader(b) == h.o.NodeID {
+					count++
+				}
+			}
+		}
+	}
+	return count
 }

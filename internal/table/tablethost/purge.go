@@ -31,7 +31,7 @@ func (h *Host) Purge(ctx context.Context, id meta.BucketID, changelogEnd int64) 
 	left, err = h.purgeOpen(ctx, table, b, changelogEnd)
 	b.Release()
 	isEmpty := b.Log.LogStart() == b.Log.LogEnd() && (b.KV == nil || h.HasNoRows(id, b.Log.LogEnd()))
-	if err == nil && isEmpty && h.o.Meta.View().OpensOnDemand(id.Table) {
+	if err == nil && isEmpty && table.Partitioned && h.o.Meta.View().OpensOnDemand(id.Table) {
 		h.closeSoon(ctx, b.slot) // for RemoveEmptyPartitions
 	}
 	return left, err
@@ -62,7 +62,7 @@ func (h *Host) purgeOpen(ctx context.Context, table *tablecatalog.Table, b *Buck
 	return left, err
 }
 
-// hasNothingToPurge saves opening most buckets of a partitioned table.
+// hasNothingToPurge saves opening most idle buckets.
 func (h *Host) hasNothingToPurge(table *tablecatalog.Table, id meta.BucketID, changelogEnd int64) bool {
 	view := h.o.Meta.View()
 	placed, exists := view.Bucket(id)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/stream"
@@ -144,7 +143,7 @@ func (h *Host) runReader(ctx context.Context, r *reader) {
 		h.o.Log.Debug("an idle bucket must be opened to be read", "bucket", r.id, "error", err)
 		return
 	}
-	mib := kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(r.id)).Bytes >> 20
+	mib := h.snapshotSize(r.id) >> 20
 	limit := idleTime + time.Duration(mib)*idleTimePerMiB
 	for wait := limit; backoff.Sleep(ctx, wait) == nil; {
 		wait = h.dropIfUnused(r, limit)
@@ -165,7 +164,10 @@ func (h *Host) endReader(r *reader) {
 	close(r.done)
 }
 
-var errNotClosedCleanly = errors.New("the bucket was not closed cleanly")
+var (
+	errNotClosedCleanly = errors.New("the bucket was not closed cleanly")
+	errLarge            = errors.New("the next write would have to load the bucket's many rows again")
+)
 
 func (h *Host) openReader(ctx context.Context, r *reader) (*Bucket, error) {
 	table, err := h.o.Catalog.ByID(r.id.Table)
@@ -176,8 +178,12 @@ func (h *Host) openReader(ctx context.Context, r *reader) (*Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, _, ok := h.Idle(r.id); !ok { // every reader would replay its log, whereas opening it once renews its snapshots
+	summary, _, ok := h.Idle(r.id)
+	if !ok { // every reader would replay its log, whereas opening it once renews its snapshots
 		return nil, errNotClosedCleanly
+	}
+	if table.Keyed() && !table.Partitioned && h.loadBytes(r.id, summary) >= largeBytes {
+		return nil, errLarge
 	}
 	versions := h.versions(table)
 	b := &Bucket{host: h, reader: r}
@@ -195,6 +201,38 @@ func (h *Host) openReader(ctx context.Context, r *reader) (*Bucket, error) {
 		}
 	}
 	return b, nil
+}
+
+// loadBytes estimates what is read to restore the current rows of a closed bucket.
+func (h *Host) loadBytes(id meta.BucketID, log tablet.Summary) int64 {
+	if _, counted := h.StoredRows(id, log.HighWatermark); counted { // so the snapshot lacks few changes
+		return h.snapshotSize(id)
+	}
+	return h.snapshotSize(id) + log.Bytes
+}
+
+// ClosedLog returns a read-only copy of the log of an idle bucket that this node leads, in the bucket's leader epoch. It does not
+// wait, and returns nil if the bucket is not idle or must be opened to be read. The copy is not closed; it is valid for as long as
+// isCurrent returns true.
+func (h *Host) ClosedLog(id meta.BucketID) (log *tablet.Tablet, isCurrent func() bool) {
+	view, engine := h.o.Meta.View(), h.engine.Load()
+	placed, _ := view.Bucket(id)
+	closed := streamOf(view, id)
+	table, err := h.o.Catalog.ByID(id.Table)
+	if _, _, idle := h.Idle(id); err != nil || engine == nil || !idle || closed.opened || !h.leads(view, id) {
+		return nil, nil
+	}
+	o := h.logOptions(engine, id, closed.id, table, h.versions(table))
+	o.LeaderEpoch = int32(max(placed.LeaderEpoch, 0))
+	log, err = tablet.ReadClosed(h.life, o) // reads no batch, since the bucket was closed cleanly
+	if err != nil {
+		return nil, nil
+	}
+	return log, func() bool {
+		view := h.o.Meta.View()
+		current, _ := view.Bucket(id)
+		return current == placed && streamOf(view, id) == closed && engine.Err() == nil
+	}
 }
 
 func (h *Host) releaseReader(r *reader) {
@@ -233,15 +271,6 @@ func (h *Host) makeRoomForReader() {
 			return
 		}
 		h.dropReader(oldest)
-	}
-}
-
-// dropStaleReaders drops those whose bucket has been opened, moved or dropped. The caller holds h.mu.
-func (h *Host) dropStaleReaders(view *meta.State) {
-	for id, r := range h.readers {
-		if !h.leads(view, id) || r.stream != streamOf(view, id) {
-			h.dropReader(r)
-		}
 	}
 }
 

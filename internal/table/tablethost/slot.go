@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -23,14 +22,15 @@ type slot struct {
 	wake  chan struct{}
 	hurry chan struct{} // like wake, but also ends the pause after a step of maintenance
 	done  chan struct{} // closed when the goroutine has ended
+	// recurring is set if callers have needed the bucket again soon after it was closed.
+	recurring bool
 
 	// Guarded by Host.mu.
 	slotState
-	retention tablet.Retention
-	holders   int
-	used      time.Time // when a caller last asked for the bucket or released it
-	evicted   time.Time // when the bucket was told to free its memory, unless it is used after that
-	urgent    bool      // others wait for that memory
+	holders int
+	used    time.Time // when a caller last asked for the bucket or released it
+	evicted time.Time // when the bucket was told to free its memory, unless it is used after that
+	urgent  bool      // others wait for that memory
 }
 
 type slotState struct {
@@ -54,6 +54,7 @@ func (h *Host) ensure(id meta.BucketID) {
 	}
 	ctx, stop := context.WithCancel(h.life)
 	s := &slot{id: id, stop: stop, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), done: make(chan struct{})}
+	s.recurring = id.Partition == meta.NoPartition && time.Since(h.idle[id].unusedAt) < recurringIdleTime
 	h.slots[id] = s
 	delete(h.idle, id)
 	h.running.Go(func() {
@@ -62,7 +63,7 @@ func (h *Host) ensure(id meta.BucketID) {
 		defer h.mu.Unlock()
 		delete(h.slots, id)
 		close(s.done)
-		h.notifyLocked()
+		h.wakeAwaiting(id)
 		if view := h.o.Meta.View(); h.leads(view, id) && !view.OpensOnDemand(id.Table) { // it came back while it was closing
 			h.ensure(id)
 		}
@@ -74,7 +75,6 @@ func (h *Host) publish(s *slot, state slotState) {
 	defer h.mu.Unlock()
 	s.slotState = state
 	h.wakeAwaiting(s.id)
-	h.notifyLocked()
 }
 
 func (h *Host) run(ctx context.Context, s *slot) {

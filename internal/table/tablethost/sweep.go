@@ -3,12 +3,12 @@ package tablethost
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/base/timerheap"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -24,47 +24,38 @@ const (
 type idleBucket struct {
 	tablet.Summary
 	retained tablet.Retention // that was applied last
+	unusedAt time.Time        // when it was closed because its callers had gone, or zero
 }
 
 // tableSweep is the state of a table between two sweeps.
 type tableSweep struct {
 	retention tablet.Retention
-	due       time.Time
+	timer     timerheap.Timer
 	emptied   map[meta.DropEmptyPartition]bool
+}
+
+// sweeper is the state of [Host.sweep].
+type sweeper struct {
+	host   *Host
+	tables map[meta.TableID]*tableSweep
+	timers timerheap.Heap // in ns since began
+	began  time.Time
+	visits errgroup.Group // of all tables
 }
 
 // sweep applies retention to the buckets that are closed, and removes the partitions that it has emptied, until ctx ends.
 func (h *Host) sweep(ctx context.Context) {
-	sweeps := map[meta.TableID]*tableSweep{}
+	s := &sweeper{host: h, tables: map[meta.TableID]*tableSweep{}, began: time.Now()}
+	s.visits.SetLimit(concurrentVisits)
 	for ctx.Err() == nil {
-		h.mu.Lock()
-		tables := h.swept
-		h.mu.Unlock()
-		for id := range sweeps {
-			if _, exists := tables[id]; !exists {
-				delete(sweeps, id)
-				h.forgetLost(id)
-			}
-		}
-		next := time.Now().Add(maxInterval)
-		for id, retention := range tables {
-			if sweeps[id] == nil || sweeps[id].retention != retention {
-				sweeps[id] = &tableSweep{retention: retention}
-			}
-			t := sweeps[id]
-			if !time.Now().Before(t.due) {
-				if err := h.sweepTable(ctx, id, t); err != nil && ctx.Err() == nil {
-					h.o.Log.Warn("retention of idle partitions failed; retrying", "table", id, "error", err)
-				}
-				t.due = time.Now().Add(interval(retention))
-			}
-			if t.due.Before(next) {
-				next = t.due
-			}
+		s.followTables(ctx)
+		if timer := s.timers.Take(s.now()); timer != nil {
+			timer.Fire(s.now())
+			continue
 		}
 		var due <-chan time.Time
-		if len(tables) > 0 {
-			due = time.After(time.Until(next))
+		if at, isSet := s.timers.Next(); isSet {
+			due = time.After(time.Duration(at - s.now()))
 		}
 		select {
 		case <-due:
@@ -72,45 +63,66 @@ func (h *Host) sweep(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+	_ = s.visits.Wait() // they return no errors
 }
 
-// forgetLost forgets the closed buckets of a table that were dropped or have moved.
-func (h *Host) forgetLost(table meta.TableID) {
-	view := h.o.Meta.View()
-	lost := func(id meta.BucketID) bool { return id.Table == table && !h.leads(view, id) }
+func (s *sweeper) now() int64 { return int64(time.Since(s.began)) }
+
+// followTables makes the sweeps of new and changed tables due, and ends those of dropped ones.
+func (s *sweeper) followTables(ctx context.Context) {
+	h := s.host
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	maps.DeleteFunc(h.idle, func(id meta.BucketID, _ idleBucket) bool { return lost(id) })
-	for id := range h.awaited {
-		if lost(id) {
-			h.wakeAwaiting(id)
-		}
+	if len(h.unswept) == 0 {
+		return
 	}
+	for id := range h.unswept {
+		if old := s.tables[id]; old != nil {
+			s.timers.Stop(&old.timer)
+			delete(s.tables, id)
+		}
+		if !h.reconciled.OpensOnDemand(id) {
+			continue
+		}
+		t := &tableSweep{retention: h.retentions[id]}
+		t.timer.Fire = func(int64) {
+			if err := s.sweepTable(ctx, id, t); err != nil && ctx.Err() == nil {
+				h.o.Log.Warn("retention of idle buckets failed; retrying", "table", id, "error", err)
+			}
+			s.timers.Set(&t.timer, s.now()+int64(interval(t.retention)))
+		}
+		s.tables[id] = t
+		s.timers.Set(&t.timer, s.now())
+	}
+	h.unswept = map[meta.TableID]bool{}
 }
 
-func (h *Host) sweepTable(ctx context.Context, id meta.TableID, t *tableSweep) error {
-	if _, err := h.o.Streams.Engine(ctx); err != nil { // which compacts and deletes objects, also while no bucket is open
+func (s *sweeper) sweepTable(ctx context.Context, id meta.TableID, t *tableSweep) error {
+	h := s.host
+	engine, err := h.o.Streams.Engine(ctx) // which compacts and deletes objects, also while no bucket is open
+	if err != nil {
 		return err
 	}
-	view := h.o.Meta.View()
-	table, exists := view.TableByID(id)
+	h.engine.Store(engine)
+	table, exists := h.o.Meta.View().TableByID(id)
 	if !exists {
 		return nil
 	}
-	h.forgetLost(id)
-	var visits errgroup.Group
-	visits.SetLimit(concurrentVisits)
 	for p := range table.Partitions() {
 		for n, b := range p.Buckets() {
 			bucket := meta.BucketID{Table: id, Partition: p.ID, Bucket: n}
 			if ctx.Err() == nil && h.Leader(b) == h.o.NodeID && h.needsVisit(ctx, bucket, t.retention) {
-				visits.Go(func() error { return h.visit(ctx, bucket) })
+				s.visits.Go(func() error {
+					h.visit(ctx, bucket)
+					return nil
+				})
 			}
 		}
 	}
-	if err := visits.Wait(); err != nil || t.retention.Age <= 0 {
-		return err
+	if !table.Partitioned || t.retention.Age <= 0 {
+		return nil
 	}
+	_ = s.visits.Wait() // they return no errors
 	return h.removeEmptied(ctx, id, t)
 }
 
@@ -125,7 +137,9 @@ func (h *Host) needsVisit(ctx context.Context, id meta.BucketID, r tablet.Retent
 	if !s.Opened && s.Start == s.End {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		delete(h.idle, id)
+		if h.slots[id] == nil { // one that is closing needs its entry
+			delete(h.idle, id)
+		}
 		return false
 	}
 	h.mu.Lock()
@@ -141,7 +155,7 @@ func (h *Host) needsVisit(ctx context.Context, id meta.BucketID, r tablet.Retent
 		}
 		known = idleBucket{Summary: summary}
 		h.mu.Lock()
-		if h.slots[id] == nil {
+		if h.slots[id] == nil && h.leads(h.o.Meta.View(), id) {
 			h.idle[id] = known
 		}
 		h.mu.Unlock()
@@ -155,29 +169,29 @@ func (h *Host) needsVisit(ctx context.Context, id meta.BucketID, r tablet.Retent
 }
 
 // visit opens a bucket, which applies its retention and closes again unless a caller uses it.
-func (h *Host) visit(ctx context.Context, id meta.BucketID) error {
+func (h *Host) visit(ctx context.Context, id meta.BucketID) {
 	h.mu.Lock()
 	h.ensure(id)
 	s := h.slots[id]
 	h.mu.Unlock()
 	for timeout := time.After(visitTimeout); s != nil; {
 		h.mu.Lock()
-		changed, busy := h.changed, s.err != nil || !s.used.IsZero()
+		var changed <-chan struct{}
+		if h.slots[id] == s && s.err == nil && s.used.IsZero() {
+			changed = h.await(id)
+		}
 		h.mu.Unlock()
-		if busy { // the slot goes on by itself
-			return nil
+		if changed == nil { // the slot has ended, or goes on by itself
+			return
 		}
 		select {
 		case <-changed:
-		case <-s.done:
-			return nil
 		case <-timeout:
-			return nil
+			return
 		case <-ctx.Done():
-			return ctx.Err()
+			return
 		}
 	}
-	return nil
 }
 
 // removeEmptied drops the partitions that this sweep and the one before it found empty. The delay lets the readers of a

@@ -182,7 +182,7 @@ func TestTable_ADroppedTableLeavesNothingToItsSuccessor(t *testing.T) {
 	requireStatus(t, stale.Close(), codes.NotFound, "does not exist")
 	require.Empty(t, f.all()+f.lookup("n int8", `[1]`))
 	require.Eventually(t, func() bool {
-		return f.files("data/tidemark-objects/kv") == 0 && strings.Contains(f.metrics(), "\ntidemark_tablet_open_buckets 2\n")
+		return f.files("data/tidemark-objects/kv") == 0 && strings.Contains(f.metrics(), "\ntidemark_tablet_open_buckets 0\n")
 	}, patience, poll)
 }
 

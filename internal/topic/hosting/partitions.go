@@ -23,6 +23,7 @@ import (
 type partitions struct {
 	mu     sync.RWMutex
 	topics map[meta.TopicID]*hosted
+	added  map[meta.TopicID]bool // since the last call of takeAdded
 }
 
 // hosted are the logs of one topic by index. Once it is in the table, only [partitions.opened] changes it.
@@ -35,13 +36,25 @@ type hosted struct {
 	stale   bool          // logs were opened since, and have no role yet
 }
 
-func newPartitions() *partitions { return &partitions{topics: map[meta.TopicID]*hosted{}} }
+func newPartitions() *partitions {
+	return &partitions{topics: map[meta.TopicID]*hosted{}, added: map[meta.TopicID]bool{}}
+}
 
 // add puts the logs of a topic into the table.
 func (p *partitions) add(id meta.TopicID, h *hosted) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.topics[id] = h
+	p.added[id] = true
+}
+
+// takeAdded returns the topics that were put into the table since its last call. The caller owns the map.
+func (p *partitions) takeAdded() map[meta.TopicID]bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	added := p.added
+	p.added = map[meta.TopicID]bool{}
+	return added
 }
 
 // opened records a log that was opened, or why it could not be.

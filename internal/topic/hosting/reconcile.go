@@ -21,19 +21,36 @@ func (s *Set) Reconcile(_ context.Context, view *meta.State) (err error) {
 		defer s.Lock(name)()
 		s.Apply(id)
 	}
+	changed := s.changedTopics(view)
 	// Deletions come first: a new topic of the same name needs the directories.
-	current := s.partitions.snapshot()
-	for id, h := range current {
-		if _, ok := view.TopicByID(id); !ok && h.applied != nil {
+	for id := range changed {
+		h, isHosted := s.partitions.get(id)
+		if _, ok := view.TopicByID(id); !ok && isHosted && h.applied != nil {
 			apply(id, h.name)
 		}
 	}
-	for t := range view.Topics() {
-		if h := current[t.ID]; h == nil || h.stale || h.applied != s.catalog.Definition(view, t) {
-			apply(t.ID, t.Name)
+	for id := range changed {
+		t, exists := view.TopicByID(id)
+		if h, isHosted := s.partitions.get(id); exists && (!isHosted || h.stale || h.applied != s.catalog.Definition(view, t)) {
+			apply(id, t.Name)
 		}
 	}
 	return err
+}
+
+// changedTopics returns the topics whose logs may not agree with the metadata, since either has changed after the last call.
+func (s *Set) changedTopics(view *meta.State) map[meta.TopicID]bool {
+	earlier := s.reconciled.Swap(view)
+	changed := s.partitions.takeAdded() // such a topic may have come and gone between the two states
+	for id := range view.ChangedTopics(earlier) {
+		changed[id] = true
+	}
+	if earlier != nil && earlier.BrokersIndex() != view.BrokersIndex() {
+		for t := range view.WritableTopics() {
+			changed[t.ID] = true
+		}
+	}
+	return changed
 }
 
 // applyDefaults puts the stored settings of nodes in force. The caller holds LockAll.
@@ -61,7 +78,7 @@ func (s *Set) Apply(id meta.TopicID) {
 	}
 	want := s.catalog.Topic(view, t)
 	if !ok {
-		if view.Clustered() {
+		if view.Clustered() && !onObjectStore(want.Config) {
 			s.dropNamesake(t.Name)
 		}
 		h = &hosted{name: t.Name}

@@ -71,6 +71,7 @@ type Set struct {
 	opened          bool        // every log was opened, or is known not to open
 	unverified      atomic.Bool // replicas are open whose losses the metadata does not know yet
 	replicasChanged chan struct{}
+	reconciled      atomic.Pointer[meta.State] // nil before the first call of Reconcile
 
 	mu       sync.Mutex
 	onDelete []func()

@@ -38,6 +38,9 @@ type Options struct {
 
 	// Tablet waits for a bucket of this node to open. If it is open, it is returned even though ctx has ended.
 	Tablet func(ctx context.Context, id meta.BucketID) (*tablet.Tablet, error)
+	// ClosedLog returns a read-only copy of the log of an idle bucket without waiting, or nil. The copy is valid while isCurrent
+	// returns true.
+	ClosedLog func(id meta.BucketID) (log *tablet.Tablet, isCurrent func() bool)
 	// Prepare checks the object store and makes metadata ready for tables.
 	Prepare func(context.Context) error
 	// Mirror returns [partition.Options].Mirror for a log. It may be nil.
@@ -60,7 +63,11 @@ type Host struct {
 	tables atomic.Pointer[tableservice.Service] // nil before Connect
 
 	retention sync.Once
-	unnamed   map[meta.TableID]bool // tables that were reported to have no changelog topic; the loop's own
+
+	// The loop's own.
+	reconciled *meta.State           // nil before the first pass
+	unsettled  subjects              // those for which the last pass had commands
+	unnamed    map[meta.TableID]bool // tables that were reported to have no changelog topic
 
 	mu   sync.Mutex
 	logs map[partitionID]*hosted
@@ -74,6 +81,12 @@ type partitionID struct {
 type hosted struct {
 	*backend
 	topic *broker.Topic // whose settings the log has
+	// isCurrent is set for the read-only copy of an idle bucket.
+	isCurrent func() bool
+}
+
+func (l *hosted) isValid() bool {
+	return l.tablet.Err() == nil && (l.isCurrent == nil || l.isCurrent())
 }
 
 // Open starts to follow the metadata log. Its background work ends with the life of o.Env.
@@ -94,13 +107,14 @@ func (h *Host) Close(ctx context.Context) error {
 	return h.loop.Stop(ctx)
 }
 
-// Find returns the log of a partition whose bucket is open on this node. It does not wait. The errors are those of
+// Find returns the log of a partition whose bucket is open or idle on this node. It does not wait. The errors are those of
 // [broker.Backend].
 func (h *Host) Find(id meta.TopicID, index int32) (*partition.Log, error) {
 	return h.find(id, index, true)
 }
 
-// find keeps a bucket that opens on demand open only for a client. Other callers do not find one that is idle.
+// find keeps a bucket that opens on demand open only for a client, and gives a client a read-only copy of one that is idle. Other
+// callers do not find that.
 func (h *Host) find(id meta.TopicID, index int32, forClient bool) (*partition.Log, error) {
 	view := h.o.Meta.View()
 	t, ok := h.o.Catalog.View(view).ByID(id)
@@ -115,15 +129,16 @@ func (h *Host) find(id meta.TopicID, index int32, forClient bool) (*partition.Lo
 	bucketID := bucketOf(view, t, index)
 	if view.OpensOnDemand(bucketID.Table) {
 		bucket, exists := view.Bucket(bucketID)
-		if s, _ := view.Stream(bucket.Stream); forClient {
+		switch s, _ := view.Stream(bucket.Stream); {
+		case forClient && s.Opened:
 			_, _ = h.o.Tablet(h.noWait, bucketID) // counts as a use
-		} else if exists && !s.Opened {
+		case !forClient && exists && !s.Opened:
 			return nil, broker.ErrNotLeader
 		}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if l := h.logs[partitionID{id, index}]; l != nil && l.tablet.Err() == nil && l.bucket == bucketID {
+	if l := h.logs[partitionID{id, index}]; l != nil && l.isValid() && l.bucket == bucketID {
 		if l.topic != t {
 			l.topic = t
 			l.log.SetConfig(t.Config)
@@ -133,7 +148,7 @@ func (h *Host) find(id meta.TopicID, index int32, forClient bool) (*partition.Lo
 		}
 		return l.log, nil
 	}
-	return h.attachLocked(view, t, index)
+	return h.attachLocked(view, t, index, forClient)
 }
 
 // bucketOf returns the bucket that a partition shows now, or the zero value if its table is gone.
@@ -145,7 +160,7 @@ func bucketOf(view *meta.State, t *broker.Topic, index int32) meta.BucketID {
 	return shown.Partition(index).Bucket
 }
 
-func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32) (*partition.Log, error) {
+func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32, forClient bool) (*partition.Log, error) {
 	o := partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, Config: t.Config, LeaderEpoch: t.Partitions[index].LeaderEpoch,
 		Now: h.o.Env.Now, Events: h.o.Events, Holds: h.o.Holds,
@@ -163,7 +178,7 @@ func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32) (*pa
 		}
 		return continuation.newLog(o, vacant{o.LeaderEpoch}), nil
 	}
-	opened, err := h.o.Tablet(h.noWait, id)
+	opened, isCurrent, err := h.tabletOf(view, id)
 	if errors.Is(err, tablet.ErrDataLoss) {
 		return nil, &partition.StorageError{Topic: t.Name, Partition: index, Doing: "open", Err: err}
 	} else if err != nil || int64(opened.LeaderEpoch()) < bucket.LeaderEpoch { // it is opened again in that epoch
@@ -185,23 +200,41 @@ func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32) (*pa
 	if old := h.logs[key]; old != nil {
 		_ = old.log.Close() // a backend's Close does not fail
 	}
-	h.logs[key] = &hosted{b, t}
+	h.logs[key] = &hosted{backend: b, topic: t, isCurrent: isCurrent}
+	if forClient {
+		b.stamp(&b.askedAt)
+	}
 	return b.log, nil
+}
+
+// tabletOf returns the read-only copy of an idle bucket, so that consumers and monitoring open none, or else the open tablet.
+func (h *Host) tabletOf(view *meta.State, id meta.BucketID) (log *tablet.Tablet, isCurrent func() bool, err error) {
+	if view.OpensOnDemand(id.Table) {
+		log, isCurrent = h.o.ClosedLog(id)
+	}
+	if log != nil {
+		h.retention.Do(func() { h.o.Env.Go(h.runRetention) }) // which frees the copy
+		return log, isCurrent, nil
+	}
+	log, err = h.o.Tablet(h.noWait, id)
+	return log, nil, err
 }
 
 // All yields the logs that this node leads, except those of idle buckets.
 func (h *Host) All() iter.Seq[*partition.Log] {
-	return h.logsOf(func(c topicconfig.Config) bool { return !c.Storage.OnDisk() })
+	return h.logsOf((*meta.State).Topics, func(c topicconfig.Config) bool { return !c.Storage.OnDisk() })
 }
 
 // Compacted yields those of [Host.All] whose topics are compacted.
 func (h *Host) Compacted() iter.Seq[*partition.Log] {
-	return h.logsOf(func(c topicconfig.Config) bool { return !c.Storage.OnDisk() && c.CleanupPolicy.Compacts() })
+	return h.logsOf((*meta.State).WritableTopics, func(c topicconfig.Config) bool { return !c.Storage.OnDisk() && c.CleanupPolicy.Compacts() })
 }
 
-func (h *Host) logsOf(wanted func(topicconfig.Config) bool) iter.Seq[*partition.Log] {
+func (h *Host) logsOf(among func(*meta.State) iter.Seq[*meta.Topic], wanted func(topicconfig.Config) bool) iter.Seq[*partition.Log] {
 	return func(yield func(*partition.Log) bool) {
-		for t := range h.o.Catalog.View(h.o.Meta.View()).All() {
+		view := h.o.Meta.View()
+		for stored := range among(view) {
+			t := h.o.Catalog.Topic(view, stored)
 			if !wanted(t.Config) {
 				continue
 			}
@@ -214,17 +247,28 @@ func (h *Host) logsOf(wanted func(topicconfig.Config) bool) iter.Seq[*partition.
 	}
 }
 
-// prune closes the logs of deleted topics and of buckets that have left, which answers the fetches that wait on them.
-func (h *Host) prune() {
+// unusedTime is how long the read-only copy of an idle bucket is kept after a client has last asked for it.
+const unusedTime = 5 * time.Minute
+
+// prune closes the logs of deleted topics and of buckets that have left, opened or closed, which answers the fetches that wait on them.
+// It also frees the unused copies of idle buckets.
+func (h *Host) prune() { h.pruneAmong(func(partitionID, *hosted) bool { return true }) }
+
+// pruneAmong is [Host.prune] for the logs that may be affected.
+func (h *Host) pruneAmong(isAffected func(partitionID, *hosted) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	view := h.o.Meta.View()
 	topics := h.o.Catalog.View(view)
 	for id, l := range h.logs {
+		if !isAffected(id, l) {
+			continue
+		}
+		isUnused := l.isCurrent != nil && time.Since(time.Unix(0, l.askedAt.Load())) > unusedTime
 		switch t, exists := topics.ByID(id.topic); {
 		case !exists:
 			_ = l.log.Remove(nil)
-		case l.tablet.Err() != nil || t.Partitions[id.index].Leader != h.o.Env.NodeID || l.bucket != bucketOf(view, t, id.index):
+		case isUnused || !l.isValid() || t.Partitions[id.index].Leader != h.o.Env.NodeID || l.bucket != bucketOf(view, t, id.index):
 			_ = l.log.Close()
 		default:
 			continue

@@ -1,8 +1,12 @@
 package objecttopic
 
 import (
+	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
@@ -17,8 +21,15 @@ import (
 // reconcile gives each object topic its table and each primary-key table its topic, and removes those whose origin is
 // gone. Every node does so: the commands are conditional, and ids are never reused, so a stale one is refused or undone.
 func (h *Host) reconcile(ctx context.Context, view *meta.State) (failed error) {
-	h.prune()
-	for _, command := range h.plan(view) {
+	earlier := h.reconciled
+	h.reconciled = view
+	changed := changedSubjects(earlier, view)
+	if buckets := view.ChangedBuckets(earlier); len(buckets)+len(changed.topics)+len(changed.tables) > 0 {
+		h.pruneAmong(func(id partitionID, l *hosted) bool {
+			return buckets[l.bucket] || changed.topics[id.topic] || changed.tables[l.bucket.Table]
+		})
+	}
+	for _, command := range h.plan(view, changed) {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
 		results, err := h.o.Meta.Propose(call, command)
 		cancel()
@@ -35,57 +46,163 @@ func (h *Host) reconcile(ctx context.Context, view *meta.State) (failed error) {
 	return failed
 }
 
-func (h *Host) plan(view *meta.State) (commands []meta.Command) {
-	paired := map[meta.TableID]bool{}
-	for stored := range view.Topics() {
-		t := h.o.Catalog.Definition(view, stored)
-		table, count := topicview.TableOf(view, t), int32(len(t.Partitions))
-		storage := t.Config.Storage
-		if _, moving := movestate.Get(view, t.ID); moving {
-			storage = topicconfig.StorageObject
-			table, _ = view.Table(topicview.TableName(t.ID))
-		}
-		if table != nil {
-			paired[table.ID] = true
-		}
-		switch storage {
-		case topicconfig.StorageObject:
-			h.retention.Do(func() { h.o.Env.Go(h.runRetention) })
-			if table == nil {
-				commands = append(commands, meta.CreateTable{
-					Name: topicview.TableName(t.ID), Buckets: uint32(count), Options: []byte("{}"), Schema: arrowbatch.EncodeSchema(recordSchema),
-				})
-			} else if table.Buckets < count {
-				commands = append(commands, meta.AddBuckets{Table: table.ID, Expected: uint32(table.Buckets), Count: uint32(count - table.Buckets)})
+// subjects are topics and tables whose pairing is to be checked. They need not exist.
+type subjects struct {
+	topics map[meta.TopicID]bool
+	tables map[meta.TableID]bool
+}
+
+// changedSubjects returns the topics and tables that have changed since an earlier state, which may be nil, and their counterparts.
+func changedSubjects(earlier, view *meta.State) subjects {
+	topics, tables := map[meta.TopicID]bool{}, tablecatalog.Changed(earlier, view)
+	for id := range view.ChangedTopics(earlier) {
+		topics[id] = true
+	}
+	for id := range movestate.Changed(earlier, view) {
+		topics[id] = true
+	}
+	changed := subjects{topics: maps.Clone(topics), tables: maps.Clone(tables)}
+	for _, state := range []*meta.State{cmp.Or(earlier, view), view} {
+		for id := range topics {
+			if table, exists := view.Table(topicview.TableName(id)); exists {
+				changed.tables[table.ID] = true
 			}
-		case topicconfig.StorageChangelog:
-			if table == nil || table.Name != t.Name {
-				commands = append(commands, meta.DeleteTopic{ID: t.ID})
-			} else if total := changelogmap.OfTopic(view, t.Name, t.ID).Partitions(); count < total {
-				commands = append(commands, meta.CreatePartitions{ID: t.ID, Expected: count, Total: total})
-				if total == meta.MaxPartitions {
-					h.o.Env.Log.Warn("the changelog topic has reached the most partitions of a topic; read the changes of later buckets over Flight", "table", table.Name)
-				}
+			if topic, exists := state.TopicByID(id); exists {
+				changed.addTable(view, topic.Name)
+			}
+		}
+		for id := range tables {
+			if table, exists := state.TableByID(id); exists {
+				changed.addTopicOf(view, table)
 			}
 		}
 	}
-	for table := range view.Tables() {
-		switch {
-		case paired[table.ID]:
-		case strings.HasPrefix(table.Name, topicview.TablePrefix) && len(table.Name) == len(topicview.TableName(meta.TopicID{})):
-			commands = append(commands, meta.DropTable{Table: table.ID})
-		case table.Kind == meta.PrimaryKeyTable && table.PartitionCount() > 0 && h.nameIsFree(view, table):
-			lifecycle, err := tablecatalog.LifecycleOf(view, table)
-			if err != nil || lifecycle.Owner != "" { // a topic of that name would not have the owner's ACLs
-				continue
-			}
-			commands = append(commands, meta.CreateTopic{
-				ID: changelogmap.TopicID(h.o.Meta.ClusterID(), table.ID, lifecycle.Renames), Name: table.Name, Partitions: changelogmap.Map{Table: table}.Partitions(),
-				Configs: map[string]string{topicconfig.StorageName: string(topicconfig.StorageChangelog)},
-			})
+	return changed
+}
+
+func (s subjects) addTable(view *meta.State, name string) {
+	if table, exists := view.Table(name); exists {
+		s.tables[table.ID] = true
+	}
+}
+
+func (s subjects) addTopicOf(view *meta.State, table *meta.Table) {
+	if id, holdsTopic := topicHeldBy(table); holdsTopic {
+		s.topics[id] = true
+	} else if topic, exists := view.Topic(table.Name); exists {
+		s.topics[topic.ID] = true
+	}
+}
+
+// topicHeldBy is the inverse of [topicview.TableName].
+func topicHeldBy(table *meta.Table) (id meta.TopicID, holdsTopic bool) {
+	digits, holdsTopic := strings.CutPrefix(table.Name, topicview.TablePrefix)
+	decoded, err := hex.DecodeString(digits)
+	if !holdsTopic || err != nil || len(decoded) != len(id) {
+		return id, false
+	}
+	return meta.TopicID(decoded), true
+}
+
+// plan returns the commands for some subjects, and for those that had commands in the last pass, which may have failed.
+func (h *Host) plan(view *meta.State, s subjects) (commands []meta.Command) {
+	if len(s.topics) > 0 { // one of them may have had the name
+		maps.Copy(s.tables, h.unnamed)
+	}
+	maps.Copy(s.topics, h.unsettled.topics)
+	maps.Copy(s.tables, h.unsettled.tables)
+	h.unsettled = subjects{topics: map[meta.TopicID]bool{}, tables: map[meta.TableID]bool{}}
+	for id := range s.topics {
+		if command := h.planTopic(view, id); command != nil {
+			h.unsettled.topics[id] = true
+			commands = append(commands, command)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(s.tables)) {
+		if command := h.planTable(view, id); command != nil {
+			h.unsettled.tables[id] = true
+			commands = append(commands, command)
 		}
 	}
 	return commands
+}
+
+// tableOf returns a topic's storage and its table, which may be nil. A topic that is being moved counts as an object topic.
+func (h *Host) tableOf(view *meta.State, stored *meta.Topic) (topicconfig.Storage, *meta.Table) {
+	if _, moving := movestate.Get(view, stored.ID); moving {
+		table, _ := view.Table(topicview.TableName(stored.ID))
+		return topicconfig.StorageObject, table
+	}
+	t := h.o.Catalog.Definition(view, stored)
+	return t.Config.Storage, topicview.TableOf(view, t)
+}
+
+// planTopic returns nil if a topic needs no command.
+func (h *Host) planTopic(view *meta.State, id meta.TopicID) meta.Command {
+	t, exists := view.TopicByID(id)
+	if !exists {
+		return nil
+	}
+	count := t.Partitions()
+	switch storage, table := h.tableOf(view, t); storage {
+	case topicconfig.StorageObject:
+		h.retention.Do(func() { h.o.Env.Go(h.runRetention) })
+		if table == nil {
+			return meta.CreateTable{
+				Name: topicview.TableName(id), Buckets: uint32(count), Options: []byte("{}"), Schema: arrowbatch.EncodeSchema(recordSchema),
+			}
+		}
+		if table.Buckets < count {
+			return meta.AddBuckets{Table: table.ID, Expected: uint32(table.Buckets), Count: uint32(count - table.Buckets)}
+		}
+	case topicconfig.StorageChangelog:
+		if table == nil || table.Name != t.Name {
+			return meta.DeleteTopic{ID: id}
+		}
+		if total := changelogmap.OfTopic(view, t.Name, id).Partitions(); count < total {
+			if total == meta.MaxPartitions {
+				h.o.Env.Log.Warn("the changelog topic has reached the most partitions of a topic; read the changes of later buckets over Flight", "table", table.Name)
+			}
+			return meta.CreatePartitions{ID: id, Expected: count, Total: total}
+		}
+	}
+	return nil
+}
+
+// planTable returns nil if a table needs no command.
+func (h *Host) planTable(view *meta.State, id meta.TableID) meta.Command {
+	table, exists := view.TableByID(id)
+	if !exists || h.isPaired(view, table) {
+		delete(h.unnamed, id)
+		return nil
+	}
+	if _, holdsTopic := topicHeldBy(table); holdsTopic {
+		return meta.DropTable{Table: id}
+	}
+	if table.Kind != meta.PrimaryKeyTable || table.PartitionCount() == 0 || !h.nameIsFree(view, table) {
+		return nil
+	}
+	lifecycle, err := tablecatalog.LifecycleOf(view, table)
+	if err != nil || lifecycle.Owner != "" { // a topic of that name would not have the owner's ACLs
+		return nil
+	}
+	return meta.CreateTopic{
+		ID: changelogmap.TopicID(h.o.Meta.ClusterID(), id, lifecycle.Renames), Name: table.Name, Partitions: changelogmap.Map{Table: table}.Partitions(),
+		Configs: map[string]string{topicconfig.StorageName: string(topicconfig.StorageChangelog)},
+	}
+}
+
+// isPaired reports whether a table holds the records of a topic, or the topic of its name shows its changelog.
+func (h *Host) isPaired(view *meta.State, table *meta.Table) bool {
+	topic, exists := view.Topic(table.Name)
+	if id, holdsTopic := topicHeldBy(table); holdsTopic {
+		topic, exists = view.TopicByID(id)
+	}
+	if !exists {
+		return false
+	}
+	_, shown := h.tableOf(view, topic)
+	return shown == table
 }
 
 // nameIsFree reports whether the table's changelog can have a topic. It has the table's name, and so the table's ACLs.

@@ -30,6 +30,7 @@ func (h *Host) runRetention() {
 	for {
 		select {
 		case <-tick:
+			h.prune()
 			h.retainAll(ctx)
 		case <-ctx.Done():
 			return

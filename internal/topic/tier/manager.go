@@ -117,7 +117,7 @@ func (m *Manager) needed(view *meta.State) bool {
 	for range view.List(keyPrefix) {
 		return true
 	}
-	for t := range view.Topics() {
+	for t := range view.WritableTopics() {
 		if m.o.Enabled(view, t) {
 			return true
 		}

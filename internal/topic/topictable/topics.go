@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // Source is the part of a [broker.Backend] that finds logs.
@@ -105,16 +106,20 @@ func (s topics) Open(ctx context.Context, name string, index int32) (tableservic
 	if err != nil {
 		return nil, translate(err)
 	}
-	if !typed {
-		return topicLog{l, s.dense}, nil
+	newSource := func(l *partition.Log) countingSource { return topicLog{l, s.dense} }
+	if typed {
+		ctx, cancel := context.WithTimeout(ctx, registryTimeout)
+		defer cancel()
+		v, err := s.typedView(ctx, topic, view)
+		if err != nil {
+			return nil, err
+		}
+		newSource = func(l *partition.Log) countingSource { return typedLog{topicLog{l, s.dense}, v} }
 	}
-	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
-	defer cancel()
-	v, err := s.typedView(ctx, topic, view)
-	if err != nil {
-		return nil, err
+	if t.Config.Storage == topicconfig.StorageChangelog {
+		return &changelogSource{topics: s, topic: t, log: l, newSource: newSource}, nil
 	}
-	return typedLog{topicLog{l, s.dense}, v}, nil
+	return newSource(l), nil
 }
 
 func corrupt(err error) error { return fmt.Errorf("%w: %w", tablet.ErrDataLoss, err) }

@@ -47,13 +47,15 @@ const vacantEpoch = 1 << 30
 
 // leadByBuckets makes the leader of each bucket the leader and first replica of its partition. Kafka cannot remove a partition, so the
 // coordinator serves an empty one where a table has dropped its own, or has fewer than the one that it has replaced.
-func leadByBuckets(s *meta.State, t *broker.Topic) {
+func leadByBuckets(s *meta.State, self int32, t *broker.Topic) {
 	m, c := MapOf(s, t), s.Coordinator()
 	for i := range t.Partitions {
 		p := broker.Partition{Leader: -1}
 		if m.Table != nil {
 			shown := m.Partition(int32(i))
 			switch b, exists := s.Bucket(shown.Bucket); {
+			case exists && !s.Clustered() && s.OpensOnDemand(m.Table.ID): // it is assigned only when it opens
+				p.Leader, p.LeaderEpoch = self, m.Epoch+int32(max(b.LeaderEpoch, 0))
 			case exists:
 				p.Leader, p.LeaderEpoch = b.Node, m.Epoch+int32(max(b.LeaderEpoch, 0))
 			case c.Epoch > 0 && shown.Dropped:

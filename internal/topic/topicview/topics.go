@@ -132,7 +132,7 @@ func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *broker.Topic {
 	}
 	to := c.translate(s, t)
 	if !to.Config.Storage.OnDisk() {
-		leadByBuckets(s, to)
+		leadByBuckets(s, c.node, to)
 		listObjectReplicas(s, objectstate.Of(t), under.All.Drained(), to)
 	}
 	if to.Config.Storage.OnDisk() && s.Clustered() {

@@ -106,6 +106,11 @@ func (n *Node) startHost() {
 	}
 }
 
+// RaiseLevel raises the level of the metadata.
+func (n *Node) RaiseLevel(level meta.Level) {
+	require.NoError(n.t, n.member.RaiseLevel(n.t.Context(), level))
+}
+
 // Restart replaces Host, after a clean stop.
 func (n *Node) Restart() { n.WhileStopped(func() {}) }
 
