@@ -80,6 +80,9 @@ func (s *Service) checkLevel(d *definition) error {
 	if what := d.newestSetting(); what != "" && s.o.Meta.View().Level() < meta.LevelRebuild {
 		return fmt.Errorf("%w: %s needs every node of the cluster to run release 0.5.0 or later", meta.LevelTooLow, what)
 	}
+	if d.Format == protocol.FormatOTLP && s.o.Meta.View().Level() < meta.LevelRelease060 {
+		return fmt.Errorf("%w: the format otlp needs every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
+	}
 	if d.Format == protocol.FormatRaw {
 		return s.requireWidening("the format raw")
 	}

@@ -94,7 +94,7 @@ func (t *textChoice) fail(f Failure) {
 
 func (t *textChoice) choose(ctx context.Context, table *arrow.Schema) error {
 	c := t.converter
-	if !c.values.takesText() || c.spec.Format == protocol.FormatRaw {
+	if !c.values.takesText() || hasOwnDecoder(c.spec) {
 		return nil
 	}
 	c.values.decoder.Forget()

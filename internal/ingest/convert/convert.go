@@ -101,15 +101,20 @@ type Converter struct {
 // CheckSpec returns an error unless the settings of a definition are valid and go together.
 func CheckSpec(spec protocol.IngestionSpec) error {
 	switch format, err := decode.ParseFormat(spec.Format); {
-	case spec.Format == protocol.FormatRaw && spec.Subject != "":
-		return errors.New("the format raw uses no schema, so it takes no subject")
-	case err != nil && spec.Format != protocol.FormatDebezium && spec.Format != protocol.FormatRaw:
-		return fmt.Errorf("unknown format %.100q: use auto, json, avro, protobuf, json-schema, debezium or raw", spec.Format)
+	case hasOwnDecoder(spec) && spec.Subject != "":
+		return fmt.Errorf("the format %s uses no schema, so it takes no subject", spec.Format)
+	case err != nil && spec.Format != protocol.FormatDebezium && !hasOwnDecoder(spec):
+		return fmt.Errorf("unknown format %.100q: use auto, json, avro, protobuf, json-schema, debezium, otlp or raw", spec.Format)
 	case format == decode.JSON && spec.Subject != "":
 		return errors.New("the format json uses no schema, so it takes no subject")
 	}
 	_, _, err := parseChoices(spec)
 	return cmp.Or(checkInclude(spec.Include), checkEpoch(spec), checkKeyColumns(spec), err)
+}
+
+// hasOwnDecoder reports whether values are read without package decode.
+func hasOwnDecoder(spec protocol.IngestionSpec) bool {
+	return spec.Format == protocol.FormatRaw || spec.Format == protocol.FormatOTLP
 }
 
 // New returns the converter of a definition that passes [CheckSpec]. The rows of one call take about maxBytes at most.

@@ -41,6 +41,9 @@ func (c *Converter) NewTable(ctx context.Context, records []Record, changes *Cha
 	if schema.NumFields() == 0 {
 		return nil, options, nil
 	}
+	if c.spec.Format == protocol.FormatOTLP {
+		options = withOTLPDefaults(options, schema)
+	}
 	return withFixedColumns(schema, options), options, nil
 }
 

@@ -27,6 +27,13 @@ func (c *Converter) decode(ctx context.Context, records []Record, table *arrow.S
 		changes := rawChanges(records, table)
 		return changes, c.addKeyColumns(ctx, records, table, changes)
 	}
+	if c.spec.Format == protocol.FormatOTLP {
+		changes, err := c.otlpChanges(records)
+		if err != nil {
+			return nil, err
+		}
+		return changes, c.addKeyColumns(ctx, records, table, changes)
+	}
 	c.values.decoder.Forget()
 	changes := &Changes{types: c.logicalTypes(table), restraint: restraint}
 	events := c.newEventReader(records, changes)
