@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/capture"
 	"github.com/tidemark-io/tidemark/internal/console/history"
 	"github.com/tidemark-io/tidemark/internal/console/web"
+	"github.com/tidemark-io/tidemark/internal/httpapi/tokens"
 	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/schema"
@@ -47,6 +48,7 @@ type Backend struct {
 	Catalog    *tablecatalog.Catalog
 	Rebuilds   *rebuild.Service
 	Jobs       *jobs.Lister
+	Tokens     *tokens.Service
 	// FlightProtocol is that of the Flight listener for clients.
 	FlightProtocol auth.Protocol
 	// DialPeer connects to another node.

@@ -6,6 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/tableexport"
+	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -28,7 +29,7 @@ func (r *request) newDownload(name string) (*download, error) {
 }
 
 func (d *download) Begin(schema *arrow.Schema) (err error) {
-	d.schema = withUUIDTypes(schema)
+	d.schema = uuidtypes.Schema(schema)
 	d.request.attachment(d.name + "." + d.format)
 	if d.format == "csv" {
 		_, _ = d.request.w.Write([]byte("\xef\xbb\xbf")) // Excel needs it to read UTF-8; an error recurs below
@@ -41,7 +42,7 @@ func (d *download) Send(rows arrow.RecordBatch) error {
 	if err := d.request.session.Check(); err != nil {
 		return err
 	}
-	return d.file.Write(withUUIDValues(d.schema, rows))
+	return d.file.Write(uuidtypes.Rows(d.schema, rows))
 }
 
 // finish completes the file if reading ended without an error. It returns an error that came before the answer began.

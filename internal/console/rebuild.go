@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -124,7 +125,7 @@ func checkAnswer(check *protocol.RebuildCheck, err error) (any, error) {
 		return nil, asConflict(err)
 	}
 	return object{
-		"columns": columnsOf(check.Schema.Schema), "options": check.Options, "rows": check.Rows, "bytes": check.Bytes,
+		"columns": uuidtypes.Columns(check.Schema.Schema), "options": check.Options, "rows": check.Rows, "bytes": check.Bytes,
 		"reason": check.Reason, "findings": check.Findings, "notes": check.Notes, "left_out": check.LeftOut,
 	}, nil
 }

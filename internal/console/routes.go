@@ -88,6 +88,9 @@ var routes = []route{
 	{"DELETE", "user", changesAccess, usesKafka, (*request).deleteUser},
 	{"POST", "acl", changesAccess, usesKafka, (*request).createACL},
 	{"DELETE", "acl", changesAccess, usesKafka, (*request).deleteACL},
+	{"GET", "tokens", filtered, 0, (*request).listTokens},
+	{"POST", "token", filtered, 0, (*request).createToken},
+	{"DELETE", "token", filtered, 0, (*request).revokeToken},
 }
 
 // filtered admits everyone; the handler leaves out what the caller may not describe.

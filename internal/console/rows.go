@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -42,7 +43,7 @@ func cellText(values arrow.Array, row int) (_ *string, shortened bool) {
 }
 
 func (g *grid) add(rows arrow.RecordBatch) {
-	rows = withUUIDValues(withUUIDTypes(rows.Schema()), rows)
+	rows = uuidtypes.Rows(uuidtypes.Schema(rows.Schema()), rows)
 	first := min(g.skip, rows.NumRows())
 	g.skip -= first
 	for i := int(first); i < int(rows.NumRows()); i++ {
@@ -100,7 +101,7 @@ func (r *request) getRows() (any, error) {
 	if only != nil {
 		plan.Tickets = slices.DeleteFunc(plan.Tickets, func(t protocol.Scan) bool { return t.Bucket.String() != only.String() })
 	}
-	g.Columns = columnsOf(plan.Schema)
+	g.Columns = uuidtypes.Columns(plan.Schema)
 	return g, r.node.Tables.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
 		g.add(rows)
 		return nil
@@ -129,7 +130,7 @@ func (r *request) lookup(t *protocol.Table, values []string, g *grid) error {
 	if found.Release != nil {
 		defer found.Release()
 	}
-	g.Columns = slices.DeleteFunc(columnsOf(lookup.Schema()), func(c arrowtext.Column) bool {
+	g.Columns = slices.DeleteFunc(uuidtypes.Columns(lookup.Schema()), func(c arrowtext.Column) bool {
 		return r.query.Has("column") && !slices.Contains(r.query["column"], c.Name)
 	})
 	g.add(found.Rows)

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
@@ -38,14 +39,14 @@ type result struct {
 var errResultFull = errors.New("the result has more rows than the console shows")
 
 func (res *result) Begin(schema *arrow.Schema) error {
-	res.schema = withUUIDTypes(schema)
-	res.Columns = columnsOf(schema)
 	res.Command = sqlserver.CommandOf(schema)
+	res.schema = uuidtypes.Schema(schema)
+	res.Columns = uuidtypes.Columns(schema)
 	return nil
 }
 
 func (res *result) Send(rows arrow.RecordBatch) error {
-	rows = arrowtext.WithIntervalText(withUUIDValues(res.schema, rows))
+	rows = arrowtext.WithIntervalText(uuidtypes.Rows(res.schema, rows))
 	for i := range int(rows.NumRows()) {
 		if len(res.Rows) == resultRows || res.bytes >= resultBytes {
 			res.More = true

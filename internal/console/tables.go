@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -91,7 +92,7 @@ func (r *request) getTable() (any, error) {
 	}
 	var schemas [][]arrowtext.Column
 	for _, s := range t.Schemas {
-		schemas = append(schemas, columnsOf(s.Schema))
+		schemas = append(schemas, uuidtypes.Columns(s.Schema))
 	}
 	return object{"name": t.Name, "options": t.Options, "schemas": schemas, "buckets": bucketsOf(t)}, nil
 }

@@ -89,6 +89,9 @@ declare namespace API {
     name: string; state: string; copied: number; lag: number; catch_up_rate: number; partitions: { source_end: number; reason?: string }[];
   }
   interface Mirror { name: string; state: string; topics: string; servers: string[]; mirrored_topics: MirroredTopic[]; problems?: string[] }
+  interface Token {
+    name: string; write?: string[]; read?: string[]; webhook?: string; creator: string; created_ms: number; expires_ms?: number; invalid?: string; secret?: string;
+  }
   interface User { name: string; mechanisms: string[]; super: boolean }
   interface ACL { principal: string; host: string; permission: string; operation: string; resource: string; name: string; pattern: string }
 
@@ -137,6 +140,9 @@ declare namespace API {
     "DELETE user": { name: string };
     "POST acl": {};
     "DELETE acl": {};
+    "GET tokens": { tokens: Token[] };
+    "POST token": Token;
+    "DELETE token": {};
     "GET captures": { captures: Capture[] };
     "GET capture": Capture;
     "POST capture": Capture;

@@ -13,6 +13,7 @@ import { record } from "./views/records.js";
 import { schemas, subject as subjectPage } from "./views/schemas.js";
 import { sql } from "./views/sql.js";
 import { table, tables } from "./views/tables.js";
+import { tokens } from "./views/tokens.js";
 import { topic, topics } from "./views/topics.js";
 import { transactions } from "./views/transactions.js";
 
@@ -33,6 +34,7 @@ const sections = [
   { label: "Groups", pages: { groups, group } },
   { label: "Transactions", pages: { transactions } },
   { label: "Mirrors", pages: { mirrors }, needsCluster: true },
+  { label: "Tokens", pages: { tokens } },
   { label: "Access", pages: { access }, needsCluster: true },
 ];
 

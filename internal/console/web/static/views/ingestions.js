@@ -15,7 +15,7 @@ function state(i) {
 }
 
 function formatSelect() {
-  return select([["", "Detect"], ["json", "JSON"], ["avro", "Avro"], ["protobuf", "Protobuf"], ["json-schema", "JSON Schema"], ["debezium", "Debezium"], ["raw", "Raw bytes"]]);
+  return select([["", "Detect"], ["json", "JSON"], ["avro", "Avro"], ["protobuf", "Protobuf"], ["json-schema", "JSON Schema"], ["debezium", "Debezium"], ["otlp", "OpenTelemetry"], ["raw", "Raw bytes"]]);
 }
 
 function onErrorSelect() {
@@ -60,8 +60,9 @@ function end(i, kind) {
   return h("code", {}, kind === "topic" ? i.topics : i.table);
 }
 
-function createIngestion() {
-  const [name, topic] = [0, 1].map(() => h("input", { required: true, spellcheck: false }));
+/** @param {string} [ofTopic] */
+function createIngestion(ofTopic = "") {
+  const [name, topic] = [0, 1].map(() => h("input", { required: true, spellcheck: false, value: ofTopic }));
   const table = h("input", { spellcheck: false, placeholder: "same as the name" });
   const key = h("input", { spellcheck: false, placeholder: "none: every record is a row" });
   const format = formatSelect();
@@ -71,17 +72,18 @@ function createIngestion() {
   const parts = ["key", "headers", "timestamp", "partition", "offset", "topic", "type"].map((part) => ({ part, box: h("input") }));
   const lake = h("input");
   const chosen = choices({});
+  const definition = () => ({
+    [isPattern.checked ? "topics" : "topic"]: topic.value.trim(),
+    table: table.value.trim() || name.value.trim(),
+    format: format.value,
+    on_error: onError.value,
+    from: from.value ? { before_end: 0 } : {},
+    include: parts.filter(({ box }) => box.checked).map(({ part }) => part),
+    ...chosen.read(),
+    options: { primary_key: names(key), lake: lake.checked },
+  });
   const submit = async () => {
-    const created = await call("POST ingestion", { name: name.value.trim() }, {
-      [isPattern.checked ? "topics" : "topic"]: topic.value.trim(),
-      table: table.value.trim() || name.value.trim(),
-      format: format.value,
-      on_error: onError.value,
-      from: from.value ? { before_end: 0 } : {},
-      include: parts.filter(({ box }) => box.checked).map(({ part }) => part),
-      ...chosen.read(),
-      options: { primary_key: names(key), lake: lake.checked },
-    });
+    const created = await call("POST ingestion", { name: name.value.trim() }, definition());
     go(href("ingestion", { name: created.name }));
   };
   dialog({ title: "Create an ingestion", action: "Create", submit }, field("Name", name),
@@ -125,10 +127,9 @@ function deleteIngestion(name) {
   dialog({ title: `Delete ${name}`, action: "Delete", confirm: name, submit }, notice("error", "Its position in the topic is lost. The topic and the table stay."));
 }
 
-/** @param {View} view */
-export async function ingestions(view) {
-  /** @type {List<API.Ingestion>} */
-  const list = new List("Ingestions", "An ingestion fills a table from a topic. There are none yet.", [
+/** @returns {List<API.Ingestion>} */
+function ingestionList() {
+  return new List("Ingestions", "An ingestion fills a table from a topic. There are none yet.", [
     { title: "Name", value: (i) => i.name, cell: (i) => link("ingestion", i.name) },
     { title: "State", value: (i) => i.state, cell: state },
     { title: "Topic", value: (i) => i.topics ?? i.topic, cell: (i) => end(i, "topic") },
@@ -137,8 +138,20 @@ export async function ingestions(view) {
     numeric("Records", (i) => i.records),
     numeric("Errors", (i) => i.errors),
   ]);
+}
+
+/** The ingestions of one topic. @param {View} view */
+export async function ingestionsTab(view) {
+  const list = ingestionList();
+  await view.watch("GET ingestions", ({ ingestions }) => list.show(ingestions.filter((i) => i.topic === view.name)));
+  return [h("div", "row", h("span", "grow"), button("Create ingestion", () => createIngestion(view.name), "primary")), list.element];
+}
+
+/** @param {View} view */
+export async function ingestions(view) {
+  const list = ingestionList();
   await view.watch("GET ingestions", ({ ingestions }) => list.show(ingestions));
-  return [heading("Ingestions", view.filter("Filter ingestions", list.filter), button("Create ingestion", createIngestion, "primary")), list.element];
+  return [heading("Ingestions", view.filter("Filter ingestions", list.filter), button("Create ingestion", () => createIngestion(), "primary")), list.element];
 }
 
 /** @param {View} view */

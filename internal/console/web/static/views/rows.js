@@ -2,6 +2,7 @@ import { apiURL } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count, message } from "../lib/format.js";
 import { List } from "../lib/list.js";
+import { isNested, nestedCell } from "../lib/nested.js";
 import { isNumber } from "../lib/values.js";
 import { go } from "../lib/view.js";
 import { badge, button, check, field, form, notice, select } from "../lib/widgets.js";
@@ -53,7 +54,11 @@ function grid(view, { columns, rows, from, start, end, more }, isLog, changes, b
   /** @type {import("../lib/list.js").Column<number>[]} */
   const cells = columns.map(({ name, type }, c) => ({
     title: name, note: type.split("<")[0], className: isNumber(type) ? "number" : "",
-    cell: (i) => rows[i][c] ?? h("i", "soft", "null"),
+    cell: (i) => {
+      const text = rows[i][c];
+      if (text === null) return h("i", "soft", "null");
+      return isNested(type) ? nestedCell(name, text) : text;
+    },
   }));
   if (changes) {
     cells.pop();

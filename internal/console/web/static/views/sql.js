@@ -3,6 +3,7 @@ import { completion } from "../lib/completion.js";
 import { fill, h } from "../lib/dom.js";
 import { count, duration, message, plural, visible } from "../lib/format.js";
 import { List } from "../lib/list.js";
+import { isNested, nestedCell } from "../lib/nested.js";
 import { resultChart } from "../lib/resultchart.js";
 import { isNumber, ranks } from "../lib/values.js";
 import { button, heading, notice, select } from "../lib/widgets.js";
@@ -31,9 +32,10 @@ function failure(error) {
   return [notice("error", first), detail !== "" && h("pre", {}, visible(detail))];
 }
 
-/** Text of several lines, such as a query plan, keeps its layout. @param {string | null} text */
-function cell(text) {
+/** Text of several lines, such as a query plan, keeps its layout. @param {API.Column} column @param {string | null} text */
+function cell({ name, type }, text) {
   if (text === null) return h("i", "soft", "null");
+  if (isNested(type)) return nestedCell(name, text);
   return text.includes("\n") ? h("code", "lines", visible(text)) : text;
 }
 
@@ -46,7 +48,7 @@ function grid({ columns, rows }) {
     return {
       title: name, note: type.split("<")[0], className: isNumber(type) ? "number" : "",
       value: (i) => (order ??= ranks(type, rows.map((row) => row[c])))[i],
-      cell: (i) => cell(rows[i][c]),
+      cell: (i) => cell(columns[c], rows[i][c]),
     };
   }));
   return h("div", rows.length ? "compact" : "", list.show([...rows.keys()]));

@@ -5,6 +5,7 @@ import { href, link } from "../lib/view.js";
 import { badge, button, check, facts, heading, notice } from "../lib/widgets.js";
 import { addPartitions, createTopic, deleteTopic, editSetting, produce } from "./actions.js";
 import { groupList } from "./groups.js";
+import { ingestionsTab } from "./ingestions.js";
 import { browser } from "./records.js";
 import { firstRecord } from "./welcome.js";
 
@@ -104,6 +105,7 @@ export async function topic(view) {
       case "partitions": return [list.element];
       case "settings": return settingsTab(view, may.configure);
       case "groups": return groupsTab(view);
+      case "ingestions": return ingestionsTab(view);
       default: return browser(view, partitions.length);
     }
   };
@@ -112,7 +114,7 @@ export async function topic(view) {
       may.alter && button("Add partitions", () => addPartitions(name, list.rows.length)),
       may.delete && button("Delete topic", () => deleteTopic(name), "danger")),
     summary,
-    view.tabs("Records", "Partitions", "Settings", "Groups"),
+    view.tabs("Records", "Partitions", "Settings", "Groups", "Ingestions"),
     ...(await content().catch((error) => [notice("error", message(error))])),
   ];
 }

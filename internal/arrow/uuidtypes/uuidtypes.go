@@ -1,4 +1,5 @@
-package console
+// Package uuidtypes shows the UUIDs of tables and results as such, for callers that turn rows into text.
+package uuidtypes
 
 import (
 	"slices"
@@ -16,8 +17,8 @@ var uuidType = extensions.NewUUIDType()
 
 func isUUID(f arrow.Field) bool { return arrow.TypeEqual(f.Type, uuidType) }
 
-// withUUIDTypes gives the marked columns their type.
-func withUUIDTypes(schema *arrow.Schema) *arrow.Schema {
+// Schema gives the marked columns their type.
+func Schema(schema *arrow.Schema) *arrow.Schema {
 	fields := schema.Fields()
 	for i, f := range arrowcast.WithExtensions(schema).Fields() {
 		name, _ := f.Metadata.GetValue("ARROW:extension:name")
@@ -28,8 +29,8 @@ func withUUIDTypes(schema *arrow.Schema) *arrow.Schema {
 	return arrow.NewSchema(fields, new(schema.Metadata()))
 }
 
-// withUUIDValues returns rows in a schema that [withUUIDTypes] made of theirs. The result is valid as long as they are.
-func withUUIDValues(schema *arrow.Schema, rows arrow.RecordBatch) arrow.RecordBatch {
+// Rows returns rows in a schema that [Schema] made of theirs. The result is valid as long as they are.
+func Rows(schema *arrow.Schema, rows arrow.RecordBatch) arrow.RecordBatch {
 	if !slices.ContainsFunc(schema.Fields(), isUUID) {
 		return rows
 	}
@@ -42,10 +43,10 @@ func withUUIDValues(schema *arrow.Schema, rows arrow.RecordBatch) arrow.RecordBa
 	return array.NewRecordBatch(schema, columns, rows.NumRows())
 }
 
-// columnsOf describes the columns of a table or result for the page.
-func columnsOf(schema *arrow.Schema) []arrowtext.Column {
+// Columns describes the columns of a table or result.
+func Columns(schema *arrow.Schema) []arrowtext.Column {
 	columns := arrowtext.Columns(schema)
-	for i, f := range withUUIDTypes(schema).Fields() {
+	for i, f := range Schema(schema).Fields() {
 		if isUUID(f) {
 			columns[i].Type = "uuid"
 		}

@@ -1,0 +1,64 @@
+import { call } from "../lib/api.js";
+import { fill, h } from "../lib/dom.js";
+import { time } from "../lib/format.js";
+import { List } from "../lib/list.js";
+import { badge, button, dialog, field, heading, notice, select, snippet, toast } from "../lib/widgets.js";
+
+const dayMs = 864e5;
+
+/** @param {(token: API.Token) => Promise<unknown>} created */
+function createToken(created) {
+  const name = h("input", { required: true, spellcheck: false, autocomplete: "off" });
+  const names = h("input", { required: true, spellcheck: false, placeholder: "clicks, orders" });
+  const purpose = select([
+    ["write", "Send events to topics"], ["read", "Read tables"],
+    ["github", "Take a webhook of GitHub"], ["stripe", "Take a webhook of Stripe"], ["standard", "Take a Standard Webhook"],
+  ]);
+  const days = h("input", { type: "number", min: "1", placeholder: "never" });
+  const secret = h("input", { type: "password", required: true, disabled: true, autocomplete: "off" });
+  purpose.onchange = () => (secret.disabled = ["write", "read"].includes(purpose.value));
+  const submit = async () => created(await call("POST token", { name: name.value.trim() }, {
+    [purpose.value === "read" ? "read" : "write"]: names.value.split(",").map((item) => item.trim()).filter(Boolean),
+    lifetime_ms: Number(days.value) * dayMs,
+    ...(!secret.disabled && { webhook: purpose.value, signing_secrets: [secret.value] }),
+  }));
+  dialog({ title: "Create a token", action: "Create", submit }, field("Name", name), field("Purpose", purpose), field("Topics or tables", names),
+    field("The webhook's signing secret", secret), field("Expires in days", days));
+}
+
+/** @param {string} name @param {() => Promise<unknown>} revoked */
+function revokeToken(name, revoked) {
+  const submit = async () => {
+    await call("DELETE token", { name, confirm: name });
+    toast(`Revoked ${name}`);
+    await revoked();
+  };
+  dialog({ title: `Revoke ${name}`, action: "Revoke", confirm: name, submit }, notice("warning", "Whatever uses the token stops working at once."));
+}
+
+/** @param {import("../lib/view.js").View} view */
+export async function tokens(view) {
+  const latest = h("div", "stack");
+  /** @param {API.Token} [created] its secret is shown until the next change */
+  const refresh = async (created) => {
+    fill(latest, created?.secret ? [notice("good", `Copy the token ${created.name} now. It cannot be shown again.`), snippet(created.secret)] : []);
+    list.show((await view.load("GET tokens")).tokens);
+  };
+  /** @type {List<API.Token>} */
+  const list = new List("Tokens", "A token lets an application send events or read tables. There are none yet.", [
+    { title: "Name", value: (t) => t.name },
+    { title: "State", value: (t) => t.invalid ?? "", cell: (t) => (t.invalid ? badge("error", t.invalid) : badge("good", "valid")) },
+    { title: "Writes", value: (t) => t.write?.join(", ") ?? "" },
+    { title: "Reads", value: (t) => t.read?.join(", ") ?? "" },
+    { title: "Webhook", value: (t) => t.webhook ?? "" },
+    { title: "Creator", value: (t) => t.creator },
+    { title: "Expires", value: (t) => t.expires_ms ?? 0, cell: (t) => (t.expires_ms ? time(t.expires_ms) : "never") },
+    {
+      title: "",
+      className: "number",
+      cell: ({ name }) => Object.assign(button("Revoke", () => revokeToken(name, refresh), "plain accent"), { ariaLabel: `Revoke ${name}` }),
+    },
+  ]);
+  await refresh();
+  return [heading("Tokens", view.filter("Filter tokens", list.filter), button("Create token", () => createToken(refresh), "primary")), latest, list.element];
+}
