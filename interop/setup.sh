@@ -188,6 +188,8 @@ peer_postgres() {
 
 peer_superset() { install_python venv-superset requirements-superset.txt; }
 
+peer_schemathesis() { install_python venv-schemathesis requirements-schemathesis.txt; }
+
 peer_duckdb() {
 	install_python venv-duckdb-oldest requirements-duckdb-oldest.txt
 	install_python venv-tpcds requirements-tpcds.txt
@@ -285,6 +287,7 @@ install_python venv-older requirements-older.txt
 install_python venv-lake requirements-lake.txt
 install_node kafkajs package.json
 install_node kafkajs-older older/package.json
+install_node http http/package.json
 install_node browser browser/package.json
 install_older
 install_seaweedfs

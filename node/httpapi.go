@@ -1,13 +1,19 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 
 	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/httpapi"
+	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
 	"github.com/tidemark-io/tidemark/internal/httpapi/tokens"
 	"github.com/tidemark-io/tidemark/internal/table/flightserver"
+	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
+	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -28,8 +34,38 @@ func (n *Node) openTokens(actions map[string]flightserver.Action) {
 	s := &tokens.Service{Security: n.security, Propagate: n.propagate, Log: n.log}
 	n.tokens = s
 	maps.Copy(actions, map[string]flightserver.Action{
-		protocol.ActionCreateToken: flightserver.NewAction("Create an API token: {name, write, read, lifetime_ms, webhook, signing_secrets}", s.Create),
+		protocol.ActionCreateToken: flightserver.NewAction("Create an API token: {name, write, read, lifetime_ms, webhook, ...}", s.Create),
 		protocol.ActionListTokens:  flightserver.NewAction("List the API tokens: {}", s.List),
 		protocol.ActionRevokeToken: flightserver.NewAction("Delete an API token: {name}", s.Revoke),
 	})
+}
+
+// openDataAPI serves the routes by which applications send events and read tables.
+func (n *Node) openDataAPI(context.Context) error {
+	c := n.config
+	if n.dataAPI == nil {
+		return nil
+	}
+	remoteSQL := n.sql
+	if !c.SQL.Remote {
+		remoteSQL = sqlserver.New(n.tableService, c.Version, nil)
+	}
+	topics := backend{n: n}.Topics
+	life, end := context.WithCancel(context.Background())
+	server := httpapi.New(httpapi.Options{
+		Life: life, Meta: n.meta, Topics: topics, CreateTopic: n.broker.CreateTopic, Ingestions: n.ingestions, Tables: n.tableService,
+		Producer:      produce.New(produce.Options{Life: life, NodeID: c.NodeID, Topics: topics, Broker: n.broker, Peer: n.peers.At}),
+		CreatesTopics: !c.DisableAutoCreateTopics, CreatesTables: !c.Tables.DisableAutoCreate, LocalSQL: n.sql, RemoteSQL: remoteSQL,
+		Quotas: n.security.Quotas(), Memory: n.memory.NewBudget(memplan.HTTPBodies), Finished: observe.HTTP(n.env.Reg),
+	})
+	n.dataAPI.Serve(server)
+	n.undo("the HTTP routes for events and reads", func(ctx context.Context) error {
+		n.dataAPI.Serve(nil)
+		grace, cancel := context.WithTimeout(ctx, graceTime)
+		defer cancel()
+		_ = server.Drain(grace) // the requests that remain are answered with 503
+		end()
+		return nil
+	})
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/httpapi"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -34,6 +35,7 @@ func (n *Node) openAdmin(ctx context.Context) error {
 		return err
 	}
 	n.httpAddr = l.Addr()
+	n.dataAPI = &admin.DataAPI{Paths: httpapi.Paths(), Origins: n.config.HTTPOrigins, WriteError: httpapi.WriteError}
 	gate := n.gate(security.HTTP, n.config.HTTP, l.Addr())
 	n.httpGate = gate
 	n.admin = admin.New(admin.Options{
@@ -41,7 +43,7 @@ func (n *Node) openAdmin(ctx context.Context) error {
 		Status:        n.status,
 		Metrics:       promhttp.HandlerFor(n.env.Reg, promhttp.HandlerOpts{}), LogLevel: n.config.LogLevel, Log: n.log,
 		GroupMetrics: n.groupMetricsSwitch(), Console: n.newConsole(), MaxPendingConnections: n.config.MaxPendingConnections,
-		APIs: &admin.APIs{Services: apis, Local: n.admitsLocalCallers(), Hosts: n.config.Console.Hosts},
+		APIs: &admin.APIs{Services: apis, Local: n.admitsLocalCallers(), Hosts: n.config.Console.Hosts, Data: n.dataAPI},
 	})
 	n.serve("the HTTP listener", func() error { return n.admin.Serve(gate.ListenHTTP(l)) }, n.admin.Shutdown)
 	n.show(func(s *shown) {

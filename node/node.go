@@ -61,6 +61,7 @@ type Node struct {
 	security    *security.Service
 	admin       *admin.Server
 	httpGate    *security.Gate // nil without an HTTP listener
+	dataAPI     *admin.DataAPI // likewise
 	icebergAPI  *admin.API
 	console     *console.Console // nil if nobody may use it
 	clusterID   string
@@ -224,6 +225,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"starting the console", n.startConsole},
 		{"starting mirrors", n.startMirrors},
 		{"joining the cluster", n.joinCluster},
+		{"opening the HTTP routes for events and reads", n.openDataAPI},
 	} {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)

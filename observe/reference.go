@@ -75,6 +75,7 @@ func Reference() []Metric {
 	Lakes(l, nil)
 	LakeLoads(l)
 	Flight(l)
+	HTTP(l)
 	SQLRequests(l)
 	SQLWorkers(l, nil)
 	Postgres(l, nil)

@@ -21,7 +21,7 @@ func (s *Service) Identify(session *auth.Session) Identity {
 		return Identity{}
 	}
 	return Identity{
-		Principal: session.Principal, Host: session.Host, Restricted: session.Authorizer != nil,
+		Principal: session.Principal, Host: session.Host, Restricted: session.Authorizer != nil && session.Authorizer != s.exempting,
 		Stored: s.Policy().Credentials().HasUser(session.UserName()),
 	}
 }

@@ -232,3 +232,6 @@ func (l *Lookup) findIn(ctx context.Context, peer Peer, bucket protocol.Bucket, 
 	}
 	return rows.RecordBatch, l.service.redirect(bucket, err)
 }
+
+// PrimaryKey returns the names of the key's columns, which must not be changed.
+func (l *Lookup) PrimaryKey() []string { return l.table.Options.PrimaryKey }

@@ -274,6 +274,7 @@ func TestConsole_EveryCallObeysACLs(t *testing.T) {
 
 	admin.has("POST ingestion?name=secret", `{"topic":"secret","table":"rows"}`, "state", `"running"`)
 	admin.has("POST ingestion/pause?name=secret", `{}`, "state", `"paused"`)
+	admin.token("secret", `{"write":["secret"]}`)
 
 	for _, route := range console.Routes() {
 		anonymous.expect(401, route, "")
@@ -285,10 +286,14 @@ func TestConsole_EveryCallObeysACLs(t *testing.T) {
 		case "GET ingestion", "POST ingestion/pause", "POST ingestion/resume", "POST ingestion/replay", "PATCH ingestion", "DELETE ingestion",
 			"POST ingestion/rebuild", "POST ingestion/rebuild/check":
 			guest.expect(404, route+"?name=secret&confirm=secret", `{}`)
+		case "POST token":
+			guest.expect(403, route+"?name=other", `{"write":["secret"]}`)
+		case "DELETE token":
+			guest.expect(404, route+"?name=secret&confirm=secret", "")
 		case "POST sql", "POST sql/download":
 			admin.expect(200, route+"?format=csv", statement("select * from secret"))
 			guest.expect(403, route+"?format=csv", statement("select * from secret"))
-		case "GET ingestions", "GET topics", "GET tables", "GET tables/counts", "GET groups", "GET transactions":
+		case "GET ingestions", "GET topics", "GET tables", "GET tables/counts", "GET groups", "GET transactions", "GET tokens":
 			require.Contains(t, admin.expect(200, route, ""), "secret")
 			require.NotContains(t, guest.expect(200, route, ""), "secret")
 		default:

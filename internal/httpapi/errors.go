@@ -1,0 +1,91 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+)
+
+type httpError struct {
+	status     int
+	text       string
+	retryAfter time.Duration
+}
+
+func (e *httpError) Error() string { return e.text }
+
+func refusal(status int, format string, args ...any) error {
+	return &httpError{status: status, text: fmt.Sprintf(format, args...)}
+}
+
+func invalid(format string, args ...any) error {
+	return refusal(http.StatusBadRequest, format, args...)
+}
+
+// statusOf never returns 500, after which senders of OTLP drop their batch.
+func statusOf(err error) int {
+	if own, ok := errors.AsType[*httpError](err); ok {
+		return own.status
+	}
+	kafka, isKafka := errors.AsType[*kerr.Error](err)
+	switch kind := tableservice.KindOf(err); {
+	case errors.Is(err, produce.ErrTooManyIDs):
+		return http.StatusTooManyRequests
+	case kafka == kerr.MessageTooLarge, kafka == kerr.RecordListTooLarge:
+		return http.StatusRequestEntityTooLarge
+	case isKafka && !kafka.Retriable && kafka != kerr.UnknownServerError:
+		return http.StatusBadRequest
+	case kind == tableservice.Unauthenticated, errors.Is(err, auth.ErrSessionEnded):
+		return http.StatusUnauthorized
+	case kind == tableservice.Denied, errors.Is(err, sqlserver.ErrReadOnly):
+		return http.StatusForbidden
+	case kind == tableservice.NotFound:
+		return http.StatusNotFound
+	case kind == tableservice.Invalid, kind == tableservice.OutOfRange:
+		return http.StatusBadRequest
+	}
+	return http.StatusServiceUnavailable
+}
+
+// fail answers with an error. If the answer has begun, it ends with a line that is not JSON, and the connection is cut.
+func (r *request) fail(err error) {
+	r.extendWriteDeadline()
+	message := tableservice.Message(err)
+	if r.status != 0 {
+		_, _ = fmt.Fprintf(r.w, "\nerror: %q\n", message) // the caller may be gone
+		_ = http.NewResponseController(r.w).Flush()
+		panic(http.ErrAbortHandler)
+	}
+	if own, ok := errors.AsType[*httpError](err); ok && own.retryAfter > 0 {
+		r.w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(own.retryAfter.Seconds()))))
+	}
+	WriteError(r.w, r.http, statusOf(err), message)
+}
+
+// WriteError writes a refusal in the form that the clients of the request's route expect.
+func WriteError(w http.ResponseWriter, r *http.Request, status int, message string) {
+	isPassing := status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable
+	if isPassing && w.Header().Get("Retry-After") == "" {
+		w.Header().Set("Retry-After", "1")
+	}
+	message = strings.ToValidUTF8(message, "\uFFFD")
+	switch {
+	case strings.HasPrefix(r.URL.Path, otlpPath):
+		writeOTLPError(w, r, status, message)
+	case strings.HasPrefix(r.URL.Path, proxyPath):
+		write(w, status, proxyType, encode(map[string]any{"error_code": proxyCode(status), "message": message}))
+	default:
+		write(w, status, jsonType, encode(map[string]string{"error": message}))
+	}
+}

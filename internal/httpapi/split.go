@@ -1,0 +1,109 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"unicode/utf8"
+
+	"github.com/tidwall/gjson"
+)
+
+const jsonSpace = " \t\r\n"
+
+// isValidJSON uses the faster check only where its recursion cannot go deep.
+func isValidJSON(text []byte) bool {
+	if len(text) <= 4<<10 {
+		return gjson.ValidBytes(text)
+	}
+	return json.Valid(text)
+}
+
+// isEvent reports whether a text without space around it is a JSON object.
+func isEvent(text []byte) bool {
+	return len(text) > 0 && text[0] == '{' && isValidJSON(text) && utf8.Valid(text)
+}
+
+// isArrayOfEvents reports whether a line is an array, of whose objects an ingestion makes rows too.
+func isArrayOfEvents(text []byte) bool {
+	return bytes.HasPrefix(text, []byte("[")) && bytes.HasPrefix(bytes.TrimLeft(text[1:], jsonSpace), []byte("{")) && isValidJSON(text)
+}
+
+// splitEvents visits the events of a body: the elements of an array, objects that span lines, or else its lines. What is not valid is
+// visited too, so every byte but space and an array's punctuation is in some event.
+func splitEvents(body []byte, visit func(event []byte) error) error {
+	body = bytes.Trim(bytes.TrimPrefix(body, []byte("\uFEFF")), jsonSpace)
+	firstLine, _, _ := bytes.Cut(body, []byte("\n"))
+	firstLine = bytes.TrimRight(firstLine, jsonSpace)
+	switch {
+	case len(body) == 0:
+		return nil
+	case body[0] == '[' && isValidJSON(body):
+		return eachValue(body[1:len(body)-1], visit)
+	case len(firstLine) == len(body) || isValidJSON(firstLine):
+	case areObjects(body):
+		return eachValue(body, visit)
+	case string(firstLine) == "{" || string(firstLine) == "[": // a line of a damaged document must not pass for an event
+		return visit(body)
+	}
+	for line := range bytes.Lines(body) {
+		line = bytes.Trim(line, jsonSpace)
+		if len(line) == 0 {
+			continue
+		}
+		if err := visit(line); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func areObjects(text []byte) bool {
+	for len(text) > 0 {
+		end := valueEnd(text)
+		if !isEvent(text[:end]) {
+			return false
+		}
+		text = bytes.TrimLeft(text[end:], jsonSpace)
+	}
+	return true
+}
+
+// eachValue takes valid values with commas or space between them.
+func eachValue(text []byte, visit func([]byte) error) error {
+	for {
+		text = bytes.TrimLeft(text, jsonSpace+",")
+		if len(text) == 0 {
+			return nil
+		}
+		end := valueEnd(text)
+		if err := visit(bytes.TrimRight(text[:end], jsonSpace)); err != nil {
+			return err
+		}
+		text = text[end:]
+	}
+}
+
+// valueEnd returns where the value at the start of a text ends, if that value is valid.
+func valueEnd(text []byte) int {
+	depth := 0
+	inString := false
+	for at := 0; at < len(text); at++ {
+		switch c := text[at]; {
+		case inString && c == '\\':
+			at++
+		case c == '"':
+			inString = !inString
+		case inString:
+		case c == '{' || c == '[':
+			depth++
+		case c == '}' || c == ']':
+			depth--
+			if depth <= 0 {
+				return at + 1
+			}
+		case c == ',' && depth == 0:
+			return at
+		}
+	}
+	return len(text)
+}

@@ -1,0 +1,73 @@
+package httpapi
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"unsafe"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/quota"
+)
+
+const maxKeyBytes = 256
+
+// recordMemory is what a record takes in a slice that grows.
+const recordMemory = 2 * int(unsafe.Sizeof(produce.Record{}))
+
+// readEvents returns the body of a request that writes a topic, if the caller may do that without a signature.
+func (r *request) readEvents(topic string) ([]byte, error) {
+	if scope := r.session.TokenScope(); scope != nil && scope.Sender != "" {
+		return nil, refusal(http.StatusForbidden, "the token of a webhook is only for /v0/webhooks")
+	}
+	if len(r.http.Header.Get("Idempotency-Key")) > maxKeyBytes {
+		return nil, invalid("an Idempotency-Key has at most %d bytes", maxKeyBytes)
+	}
+	return r.readFor(topic)
+}
+
+func (r *request) readFor(topic string) ([]byte, error) {
+	if err := r.session.Authorize(auth.Write, auth.Topic(topic)); err != nil {
+		return nil, err
+	}
+	if err := r.checkQuota(quota.Produce); err != nil {
+		return nil, err
+	}
+	return r.readBody(maxBodyBytes)
+}
+
+// addRecord accounts for a record, and for its copy in a batch.
+func (r *request) addRecord(records []produce.Record, record produce.Record) ([]produce.Record, error) {
+	if err := r.memory.add(r.ctx, recordMemory+record.Size()); err != nil {
+		return nil, err
+	}
+	return append(records, record), nil
+}
+
+// identify returns the produce.Request.ID of a request with an idempotency key, or nil. It covers the body, so that a key which is
+// used again by mistake loses nothing.
+func (r *request) identify(body []byte) []byte {
+	key := r.http.Header.Get("Idempotency-Key")
+	if key == "" {
+		return nil
+	}
+	hash := sha256.New()
+	_, _ = fmt.Fprintf(hash, "%q %q %q ", r.session.UserName(), r.http.URL.Path, key) // a hash takes everything
+	hash.Write(body)
+	return hash.Sum(nil)
+}
+
+// store appends records to one partition, which may be produce.AnyPartition.
+func (r *request) store(topic *broker.Topic, partition int32, records []produce.Record, id []byte) ([]produce.Span, error) {
+	if err := r.session.Check(); err != nil { // the body may have taken long
+		return nil, err
+	}
+	size := 0
+	for i := range records {
+		size += records[i].Size()
+	}
+	r.chargeQuota(quota.Produce, size)
+	return r.o.Producer.Append(r.ctx, produce.Request{Topic: topic, Partition: partition, Records: records, ID: id})
+}

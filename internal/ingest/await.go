@@ -1,0 +1,81 @@
+package ingest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// Span is the offsets from First up to End, which is excluded, of a partition.
+type Span struct {
+	Partition  int32
+	First, End int64
+}
+
+var awaitPolicy = backoff.Policy{Min: 2 * time.Millisecond, Max: 50 * time.Millisecond}
+
+// awaited returns the ingestion of a topic that has the topic's name, or else all of them.
+func (s *Service) awaited(topic meta.TopicID) []*definition {
+	all := slices.DeleteFunc(slices.Clone(s.index().byTopic[topic]), func(d *definition) bool { return d.Refills != "" })
+	if at := slices.IndexFunc(all, func(d *definition) bool { return d.Name == d.Topic }); at >= 0 {
+		return all[at : at+1]
+	}
+	return all
+}
+
+// CheckRunning returns an error of the kind Unavailable if [Service.Await] would wait for a paused ingestion. It needs no rights.
+func (s *Service) CheckRunning(topic meta.TopicID) error {
+	if slices.ContainsFunc(s.awaited(topic), func(d *definition) bool { return d.Paused }) {
+		return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is paused")
+	}
+	return nil
+}
+
+// Await waits until the ingestion that is named after a topic, or else each of its ingestions, has stored some committed records. It
+// returns how many of those are in an errors table. It needs no rights. Where another node runs one, it waits for the saved progress.
+func (s *Service) Await(ctx context.Context, topic meta.TopicID, spans []Span) (rejected int, _ error) {
+	for try := 0; ; try++ {
+		definitions := s.awaited(topic)
+		if !slices.ContainsFunc(definitions, func(d *definition) bool { return !s.hasStored(d, spans) }) {
+			return s.countRejected(ctx, definitions, spans)
+		}
+		if err := s.CheckRunning(topic); err != nil {
+			return 0, err
+		}
+		if err := backoff.Sleep(ctx, awaitPolicy.Delay(try)); err != nil {
+			return 0, fmt.Errorf("the ingestion of the topic is behind or failing: %w", err)
+		}
+	}
+}
+
+func (s *Service) hasStored(d *definition, spans []Span) bool {
+	p, err := s.progressOf(d)
+	return err == nil && !slices.ContainsFunc(spans, func(span Span) bool { return p.position(span.Partition).Next < span.End })
+}
+
+func (s *Service) countRejected(ctx context.Context, definitions []*definition, spans []Span) (int, error) {
+	rejected := map[replay.Position]bool{}
+	for _, d := range definitions {
+		if p, err := s.progressOf(d); err == nil && p.Errors == 0 {
+			continue
+		}
+		for _, span := range spans {
+			offsets, err := s.errorsTableOf(d).OffsetsFrom(ctx, d.runID(), replay.Position{Partition: span.Partition, Offset: span.First})
+			if err != nil {
+				return 0, err
+			}
+			for offset := range offsets {
+				if offset < span.End {
+					rejected[replay.Position{Partition: span.Partition, Offset: offset}] = true
+				}
+			}
+		}
+	}
+	return len(rejected), nil
+}
