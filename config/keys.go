@@ -216,7 +216,7 @@ func logKeys() []key {
 		durationKey("lake.snapshot_retention", func(s *Server) *time.Duration { return &s.LakeSnapshotRetention },
 			time.Hour, time.Millisecond, "How long engines can read an Iceberg snapshot after a newer one was committed."),
 		sizeKey("ingest.retention_hold_bytes", func(s *Server) *int64 { return &s.IngestHoldBytes },
-			1<<30, 0, math.MaxInt64, "How much of each partition retention by age keeps for an ingestion that has not stored it."),
+			1<<30, 0, math.MaxInt64, "How much of each partition retention by age and compaction keep for an ingestion that has not stored it."),
 		durationKey("producer.id.expiration.ms", func(s *Server) *time.Duration { return &s.ProducerIDExpiration },
 			24*time.Hour, time.Millisecond, "How long an idempotent producer is remembered after its last batch."),
 		durationKey("producer.id.expiration.check.interval.ms",

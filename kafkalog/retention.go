@@ -2,6 +2,7 @@ package kafkalog
 
 import (
 	"errors"
+	"slices"
 	"time"
 )
 
@@ -17,7 +18,7 @@ func (l *Log) Tick(now time.Time, highWatermark int64) error {
 	return l.TickHolding(now, highWatermark, Hold{})
 }
 
-// Hold keeps retention by age from records that a reader still needs: those from the offset From on, as far as they are among the
+// Hold keeps retention by age and compaction from records that a reader still needs: those from the offset From on, as far as they are among the
 // log's newest Bytes. It does not limit retention by size. The zero value keeps nothing.
 type Hold struct {
 	From, Bytes int64
@@ -26,6 +27,20 @@ type Hold struct {
 // Keeps reports whether the hold covers a segment that ends before an offset, and that some bytes of the log follow.
 func (h Hold) Keeps(end, newerBytes int64) bool {
 	return end > h.From && max(newerBytes, 0) < h.Bytes
+}
+
+// HeldFrom returns the base offset of the first local segment that a hold keeps, or the log end.
+func (l *Log) HeldFrom(hold Hold) int64 {
+	from := l.LogEnd()
+	var newerBytes int64
+	for _, s := range slices.Backward(l.view.Load().segments) {
+		if !hold.Keeps(from, newerBytes) && from > s.base { // an empty active segment says nothing
+			break
+		}
+		from = s.base
+		newerBytes += s.size.Load()
+	}
+	return from
 }
 
 // TickHolding is [Log.Tick] with a hold.

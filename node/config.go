@@ -174,8 +174,8 @@ type Config struct {
 	TierInterval time.Duration // [remote.log.manager.task.interval.ms] 5 s
 	TierCopyRate int64         // [remote.log.manager.copy.max.bytes.per.second] no limit
 
-	// IngestHoldBytes [ingest.retention_hold_bytes, 1 GiB] is how much of each partition retention by age keeps for an ingestion that
-	// has not stored it. A negative number keeps nothing.
+	// IngestHoldBytes [ingest.retention_hold_bytes, 1 GiB] is how much of each partition retention by age and compaction keep for an
+	// ingestion that has not stored it. A negative number keeps nothing.
 	IngestHoldBytes int64
 
 	// MemoryLimit is how many bytes of memory the process should stay within; unsynced records and the caches of streams are

@@ -28,11 +28,11 @@ func (l *Log) Cleanable() (kafkalog.Cleanable, error) {
 	if !l.compactable() {
 		return kafkalog.Cleanable{}, nil
 	}
-	c, err := l.files().Cleanable(l.now(), l.Offsets().LastStable)
+	c, err := l.files().Cleanable(l.now(), l.compactionLimit())
 	return c, l.compactionError(err)
 }
 
-// Compact runs one compaction pass below the last stable offset, on a leader or a follower. It sets the options' Now and
+// Compact runs one compaction pass below the last stable offset and [Log.Hold], on a leader or a follower. It sets the options' Now and
 // LastStable. Appends and reads continue; on disk, retention waits for the pass. Closing the log makes the pass stale. Errors match
 // [ErrStorage] and their cause, such as the context's error.
 func (l *Log) Compact(ctx context.Context, o kafkalog.CompactionOptions) (kafkalog.CompactionResult, error) {
@@ -50,7 +50,7 @@ func (l *Log) Compact(ctx context.Context, o kafkalog.CompactionOptions) (kafkal
 	defer l.scheduleUpkeep() // the replaced files wait for deletion
 
 	l.retain(l.now()) // or one pass after another would keep retention out
-	o.Now, o.LastStable = l.now(), l.Offsets().LastStable
+	o.Now, o.LastStable = l.now(), l.compactionLimit()
 	job, err := l.files().PrepareCompaction(o)
 	if job == nil {
 		return kafkalog.CompactionResult{}, l.compactionError(err)
@@ -70,6 +70,10 @@ func (l *Log) Compact(ctx context.Context, o kafkalog.CompactionOptions) (kafkal
 		l.syncer.kick() // its round reports the failure
 	}
 	return done, l.compactionError(err)
+}
+
+func (l *Log) compactionLimit() int64 {
+	return min(l.Offsets().LastStable, l.files().HeldFrom(l.Hold()))
 }
 
 // compactable is false while the tier has older records: a tombstone must not go before the values that it deletes.

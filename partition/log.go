@@ -69,7 +69,7 @@ type Options struct {
 	// Move returns the newest state of the topic's move to object storage. It must be quick and must not call the log. May be nil.
 	Move func() MoveState
 
-	// Holds is asked before retention by age deletes records. May be nil.
+	// Holds is asked before retention by age or compaction deletes records. May be nil.
 	Holds Holds
 
 	Events Events
@@ -82,7 +82,7 @@ type Options struct {
 	LostEnd int64
 }
 
-// Holds returns what retention by age has to keep of a partition. It must be quick and must not call the log.
+// Holds returns what retention by age and compaction have to keep of a partition. It must be quick and must not call the log.
 type Holds func(topicID [16]byte, index int32) kafkalog.Hold
 
 // Log is one topic partition: it appends, reads, and knows how far readers may read. All methods are safe for

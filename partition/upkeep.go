@@ -167,7 +167,7 @@ func (l *Log) settleIdle(now time.Time) {
 	l.armSettle(now)
 }
 
-// Hold returns what retention by age has to keep for now, as [Options].Holds says.
+// Hold returns what retention by age and compaction have to keep for now, as [Options].Holds says.
 func (l *Log) Hold() kafkalog.Hold {
 	if l.holds == nil {
 		return kafkalog.Hold{}

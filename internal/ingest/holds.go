@@ -12,7 +12,7 @@ import (
 
 const defaultHoldBytes = 1 << 30
 
-// Holds tells retention which records some ingestion has yet to store. It goes by the saved progress in the metadata, so every replica
+// Holds tells retention and compaction which records some ingestion has yet to store. It goes by the saved progress in the metadata, so every replica
 // has the same answer, also before the node runs any ingestion. It is safe for concurrent use.
 type Holds struct {
 	log     *meta.Log

@@ -108,6 +108,9 @@ func (s *Service) checkRebuildable(ctx context.Context, d *definition, allowLoss
 		return invalid("ingestion %q has no table yet, so 'tidemark ingest alter' is enough", d.Name)
 	case err != nil || t.ID != d.TableID:
 		return tableservice.Errorf(tableservice.Precondition, "table %q is not the one that the ingestion has filled; %s", d.Table, d.restartHint())
+	case !allowLoss && s.mergesCompacted(d, t.Options):
+		return tableservice.Errorf(tableservice.Precondition,
+			"the topic is compacted, so it may lack records that the table has merged; %s", rebuild.AllowLossHint)
 	case d.pendingRestart() != nil:
 		return tableservice.Errorf(tableservice.Aborted, "ingestion %q is applying a truncation; try again", d.Name)
 	}

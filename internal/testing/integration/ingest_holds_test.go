@@ -142,3 +142,42 @@ func TestIngest_AnIngestionOfAChangelogMissesNothingThroughARebuild(t *testing.T
 	require.EqualValues(t, 3, i.Records)
 	r.awaitLogStart(held, 3)
 }
+
+func TestIngest_CompactionWaitsForUnreadRecords(t *testing.T) {
+	t.Parallel()
+	for _, storage := range []string{"disk", "object"} {
+		t.Run(storage, func(t *testing.T) {
+			r := newIngestRig(t, 1, func(c *node.Config) { c.Cleaner.Backoff = poll })
+			source := expiringTopics("cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0", "tidemark.storage="+storage)
+			add := func(topic string) {
+				record := &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte(`{"k":1,"n":1}`)}
+				require.NoError(t, r.kafka.ProduceSync(r.ctx, record).FirstErr())
+			}
+			// awaitCompaction adds records, each in a segment of its own, until a pass has removed one.
+			awaitCompaction := func(topics ...string) (added int) {
+				require.Eventually(t, func() bool {
+					for _, topic := range topics {
+						add(topic)
+					}
+					added++
+					return len(r.read("kafka."+topics[0], "offset")) < added
+				}, patience, poll)
+				return added
+			}
+			options := protocol.Options{PrimaryKey: []string{"k"}, Aggregates: map[string]string{"n": "sum"}}
+			spec := protocol.IngestionSpec{Name: "i", Topic: source.create(r, "held"), Table: "rows", Format: "json", Options: options}
+			created, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec})
+			require.NoError(t, err)
+			require.Contains(t, created.Warning, "compacted")
+			r.must(r.tables.PauseIngestion(r.ctx, "i"))
+			total := awaitCompaction(source.create(r, "first"), "held") + awaitCompaction(source.create(r, "second"), "held")
+
+			r.resume(protocol.ResumeIngestion{})
+			r.caughtUp()
+			require.Equal(t, []string{fmt.Sprintf(`{"n":%d}`, total)}, r.read("rows", "n"))
+			require.Eventually(t, func() bool { return len(r.read("kafka.held", "offset")) < total }, patience, poll)
+			_, err = r.startRebuild(protocol.RebuildIngestion{}, `{}`)
+			require.ErrorContains(t, err, "the topic is compacted")
+		})
+	}
+}

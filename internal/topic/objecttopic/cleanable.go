@@ -100,10 +100,20 @@ func (b *backend) horizonPassed(last tablet.Compaction, now int64) bool {
 	return last.LastHorizon > 0 && last.LastHorizon <= now && last.CleanBelow > b.tablet.LogStart()
 }
 
-// dirtyRangeLocked returns the offsets that no pass has covered, below the last stable offset and min.compaction.lag.ms.
+// dirtyRangeLocked returns the offsets that no pass has covered, below the last stable offset, the hold and min.compaction.lag.ms.
 func (b *backend) dirtyRangeLocked(ctx context.Context, c topicconfig.Config, now int64) (from, to int64, err error) {
 	from = max(b.tablet.Compaction().CleanBelow, b.tablet.LogStart())
 	to = max(from, b.tablet.LastStable())
+	hold := b.log.Hold()
+	if held := b.tablet.HeldFrom(hold.From, hold.Bytes); held <= from {
+		to = from
+	} else if held < to {
+		to, err = b.tablet.FirstCommittedWith(ctx, held) // a pass ends between batches
+		if err != nil {
+			return 0, 0, err
+		}
+		to = max(from, to)
+	}
 	lag := c.MinCompactionLagMs
 	if lag == 0 || to == from {
 		return from, to, nil
