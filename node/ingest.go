@@ -20,7 +20,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 	c := n.config
 	rebuilds := rebuild.New(rebuild.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Now: c.Now, Log: n.log,
-		MemoryBytes: n.memory.Bytes(memplan.Rebuilds), Pool: n.memory.Pool(),
+		MemoryBytes: n.memory.Bytes(memplan.Rebuilds), Pool: n.memory.Pool(), Store: n.streams.RetryingBucket,
 	})
 	s := ingest.New(ingest.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Identities: n.security, Schemas: n.schemas.Restricted(registryapi.Sees),
@@ -32,6 +32,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 	rebuilds.Connect(s)
 	rebuilds.ConnectCaptures(n.captures)
 	n.tableService.CheckRenamesWith(n.captures.CheckRename)
+	n.tableService.EraseRebuildsWith(rebuilds.Erase)
 	n.runJobs("ingestions", s.Reconcile, s.Close)
 	n.openRebuilds(rebuilds, actions)
 	observe.Ingestions(n.env.Reg, s.States)
@@ -63,7 +64,7 @@ func (n *Node) openRebuilds(s *rebuild.Service, actions map[string]flightserver.
 	})
 }
 
-// holds keeps retention from the records that ingestions have not stored.
+// holds keeps retention and compaction from the records that ingestions have not stored.
 func (n *Node) holds() *ingest.Holds { return ingest.NewHolds(n.meta, n.config.IngestHoldBytes) }
 
 func (n *Node) prepareIngestion(ctx context.Context) error {

@@ -132,6 +132,8 @@ type Predecessor struct {
 	Renamed map[string]string `json:"renamed,omitempty"`
 	// Source is the [Batch.Source] of the rows that were copied from it. It is 0 if its successor was filled from a topic.
 	Source uint64 `json:"source,omitempty"`
+	// RetractionSource is the [Batch.Source] of the deletes that its successor's changelog has for rows that were left out.
+	RetractionSource uint64 `json:"retraction_source,omitempty"`
 }
 
 // RenameTable is the body of rename_table, and of swap_tables, where To is the other table.

@@ -31,6 +31,7 @@ type merger struct {
 	omitted      []byte // a bitmap of omittedBytes for each row, or nil
 	omittedBytes int
 	columns      []mergeColumn
+	placeholders [][]byte // of keyOnly, once it was called
 	scratch      []byte
 }
 

@@ -16,7 +16,6 @@ type versionedDeletes struct {
 	merger        *merger
 	versionAt     int   // among the columns
 	nowMs, expiry int64 // tombstones from before expiry do not count
-	placeholders  [][]byte
 }
 
 // merge is merger.merge for values that may be tombstones. A delete wins a tie in either order, because it often carries the
@@ -58,19 +57,14 @@ func (d *versionedDeletes) merge(old []byte, row int) ([]byte, error) {
 	case version == nil && (deleted || old == nil), version != nil && order < 0:
 		return old, nil
 	case deleted || old == nil:
-		cells = d.keyOnly(row)
+		cells = d.merger.keyOnly(row)
 	}
 	// The changelog restores the tombstone, so its row has the version of the delete.
 	if version != nil {
 		cells[d.versionAt] = version
 	}
-	logged := startValue(d.merger.scratch[:0], d.merger.stored.newest.ID)
-	for _, cell := range cells {
-		logged = rowcodec.AppendCell(logged, cell)
-	}
-	d.merger.scratch = logged
 	tombstone := newTombstone(d.nowMs, d.merger.stored.newest.ID, len(cells), d.versionAt, cells[d.versionAt])
-	return tombstone, d.merger.emit(arrowbatch.Delete, d.merger.stored.copy(logged))
+	return tombstone, d.merger.emitDelete(cells)
 }
 
 func splitCells(value []byte, columns int) [][]byte {
@@ -82,15 +76,15 @@ func splitCells(value []byte, columns int) [][]byte {
 }
 
 // keyOnly returns the cells that the changelog gets for the delete of a key without a row.
-func (d *versionedDeletes) keyOnly(row int) [][]byte {
-	if d.placeholders == nil {
-		for _, c := range d.merger.columns {
-			d.placeholders = append(d.placeholders, placeholder(c.Field))
+func (m *merger) keyOnly(row int) [][]byte {
+	if m.placeholders == nil {
+		for _, c := range m.columns {
+			m.placeholders = append(m.placeholders, placeholder(c.Field))
 		}
 	}
-	cells := slices.Clone(d.placeholders)
-	for i, c := range d.merger.columns {
-		if slices.Contains(d.merger.key, c.Name) {
+	cells := slices.Clone(m.placeholders)
+	for i, c := range m.columns {
+		if slices.Contains(m.key, c.Name) {
 			cells[i] = c.value(row)
 		}
 	}

@@ -143,6 +143,12 @@ func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
 	if err != nil {
 		return nil, err
 	}
+	if isRetraction(b.Source()) {
+		u := newUpdate(nil)
+		u.end = b.Header().End()
+		u.replacing = b.Header().BaseOffset
+		return u, nil
+	}
 	return t.updateOfRows(rows, b.Changes(), b.Header()), nil
 }
 

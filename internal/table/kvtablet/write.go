@@ -159,8 +159,10 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 	if err != nil {
 		return nil, err
 	}
-	merge := m.merge
-	if t.o.Table.VersionedDeletes {
+	merge, retracts := m.merge, isRetraction(w.Source)
+	if retracts {
+		merge = m.retract
+	} else if t.o.Table.VersionedDeletes {
 		now := t.o.Now().UnixMilli()
 		versionAt := m.stored.newest.Schema.FieldIndices(t.o.Table.VersionColumn)[0]
 		merge = (&versionedDeletes{merger: m, versionAt: versionAt, nowMs: now, expiry: now - t.o.Table.DeleteRetentionMs}).merge
@@ -192,7 +194,7 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 	}
 	kept := entries[:0]
 	for at, e := range entries {
-		if changed[at] {
+		if changed[at] && !retracts {
 			kept = append(kept, e)
 		}
 	}

@@ -86,6 +86,9 @@ func (a *attempt) claim(ctx context.Context) (err error) {
 }
 
 func (a *attempt) run(ctx context.Context) (err error) {
+	if err := a.service.loadCondition(ctx, a.record); err != nil {
+		return err
+	}
 	isCurrent, err := a.follow(ctx)
 	if err != nil || !isCurrent {
 		return err

@@ -179,7 +179,7 @@ func (b *bucketCopy) convertAndWrite(ctx context.Context, toRows *transform, all
 				return 0, err
 			}
 		}
-		if err := b.copier.write(ctx, b.bucket, stored); err != nil {
+		if err := a.write(ctx, b.bucket, stored); err != nil {
 			return 0, err
 		}
 	}

@@ -78,7 +78,7 @@ func (b *bucketCopy) writeDeletes(ctx context.Context, rows arrow.RecordBatch, p
 	for _, keys := range parts {
 		deletes := numbered(arrowcast.Pad(keys, a.staged.Newest().Schema), b.number(keys.NumRows()), sequence(int(keys.NumRows())))
 		deletes.deletes = true
-		if err := b.copier.write(ctx, b.bucket, deletes); err != nil {
+		if err := a.write(ctx, b.bucket, deletes); err != nil {
 			return err
 		}
 	}

@@ -107,6 +107,11 @@ func (s *Service) checkRows(ctx context.Context, r *record, old *tablecatalog.Ta
 		}
 		matching += rows.NumRows()
 		result.LeftOut += all.NumRows() - rows.NumRows()
+		if p.where != nil && p.keepsRecordKeys { // the deletes of the rows that are left out need partitions too
+			if err := partitions.add(all); err != nil {
+				return refused(err)
+			}
+		}
 		parts, err := toRows.apply(rows, nameAt(positions, name))
 		if found, stops := errors.AsType[*StopError](err); stops {
 			if stop != nil {

@@ -49,7 +49,7 @@ func TestAConditionLeavesRowsOutBeforeTheyAreConverted(t *testing.T) {
 			shape.Where = "ssn != 'secret' and age != 'old'"
 			state := r.leavesOut(shape, 3)
 			require.Equal(t, "[2,41]", r.rows())
-			require.Contains(t, strings.Join(state.Notes, " "), `rows without a value in "ssn" or "age"`)
+			require.Contains(t, strings.Join(state.Notes, " "), `add: or "ssn" is null or "age" is null`)
 			stored, _ := r.node.Meta.View().Get(recordKey(1))
 			require.NotContains(t, string(stored.Value), "secret")
 		})

@@ -64,7 +64,8 @@ func (s *Service) tryStart(ctx context.Context, body protocol.RebuildTable, refi
 		return nil, err
 	}
 	if old.Lifecycle.Phase.IsRebuilding() {
-		if running, err := loadRecord(s.o.Meta.View(), old.ID); err == nil && running.hasRequestOf(r) { // the answer may have been lost
+		if running, err := loadRecord(s.o.Meta.View(), old.ID); err == nil && s.loadCondition(ctx, running) == nil && running.hasRequestOf(r) {
+			// The answer may have been lost.
 			return s.describe(ctx, old.Name, running)
 		}
 		return nil, tableservice.Errorf(tableservice.Exists,
@@ -88,6 +89,11 @@ func (s *Service) tryStart(ctx context.Context, body protocol.RebuildTable, refi
 	change.Command.Put = append(change.Command.Put, meta.PutKv{Key: r.statusKey(), Value: encode(status{})})
 	change.SetPhase(old, tablecatalog.Copying)
 	s.audit(ctx, "rebuild table", old.Name)
+	if r.HasWhere {
+		if err := s.putObject(ctx, r, whereObject, r.Shape.Where); err != nil {
+			return nil, err
+		}
+	}
 	if err := s.commit(ctx, change); err != nil {
 		return nil, err
 	}
@@ -106,7 +112,7 @@ func (s *Service) prepare(ctx context.Context, body protocol.RebuildTable, refil
 	r := &record{
 		Version: formatVersion, Table: old.ID, Name: old.Name, Shape: body.Reshape, Refill: refill, State: protocol.RebuildRunning,
 		KeepOldMs: min(cmp.Or(body.KeepOldMs, defaultKeepOld.Milliseconds()), maxKeepOld.Milliseconds()),
-		StartedMs: s.o.Now().UnixMilli(), Source: rand.Uint64(), Followed: old.Newest().ID,
+		StartedMs: s.o.Now().UnixMilli(), Source: rand.Uint64(), Followed: old.Newest().ID, HasWhere: body.Where != "",
 	}
 	switch {
 	case old.Lifecycle.Owner != "":
@@ -182,7 +188,16 @@ func (s *Service) Describe(ctx context.Context, body protocol.OnRebuild) (*proto
 	if err != nil {
 		return nil, err
 	}
-	return s.describe(ctx, t.Name, r)
+	result, err := s.describe(ctx, t.Name, r)
+	if err == nil && r.HasFindings && s.mayRead(ctx, t.Name) {
+		err = s.getObject(ctx, r, findingsObject, &result.Findings)
+	}
+	return result, err
+}
+
+func (s *Service) mayRead(ctx context.Context, table string) bool {
+	isUnreadable := func(name string) bool { return !auth.Allowed(ctx, auth.Read, auth.Topic(name)) }
+	return !slices.ContainsFunc(s.o.Catalog.RightsNames(table), isUnreadable)
 }
 
 func (s *Service) describe(ctx context.Context, table string, r *record) (*protocol.Rebuild, error) {
@@ -205,8 +220,7 @@ func (s *Service) describe(ctx context.Context, table string, r *record) (*proto
 		result.Total = now.Total
 		result.Reason = now.Waiting
 	}
-	isUnreadable := func(name string) bool { return !auth.Allowed(ctx, auth.Read, auth.Topic(name)) }
-	if result.Reason != "" && slices.ContainsFunc(s.o.Catalog.RightsNames(table), isUnreadable) {
+	if result.Reason != "" && !s.mayRead(ctx, table) {
 		result.Reason = "(shown to those who may read the table)"
 		result.Findings = nil
 	}
@@ -224,7 +238,7 @@ func (s *Service) Cancel(ctx context.Context, body protocol.OnRebuild) (*protoco
 		if err != nil {
 			return nil, err
 		}
-		if r.State != protocol.RebuildRunning {
+		if !r.isRunning() {
 			return nil, tableservice.Errorf(tableservice.Precondition, "the rebuild of table %q is %s already", t.Name, r.State)
 		}
 		s.audit(ctx, "cancel rebuild", t.Name)
@@ -248,5 +262,5 @@ func (s *Service) audit(ctx context.Context, action, name string) {
 // HasShape reports whether the latest rebuild of the table with an id was asked for a shape.
 func (s *Service) HasShape(id meta.TableID, shape protocol.Reshape) bool {
 	r, err := loadRecord(s.o.Meta.View(), id)
-	return err == nil && bytes.Equal(encode(r.Shape), encode(shape))
+	return err == nil && !r.HasWhere && bytes.Equal(encode(r.Shape), encode(shape))
 }

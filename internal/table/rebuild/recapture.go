@@ -8,7 +8,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Captures are the jobs that keep tables equal to those of a database. One that needs another shape for a table starts a rebuild,
@@ -34,7 +33,7 @@ func (s *Service) Abandon(ctx context.Context, table meta.TableID, reason string
 		return nil
 	case err != nil:
 		return err
-	case !r.Refill.isByCapture() || r.State != protocol.RebuildRunning:
+	case !r.Refill.isByCapture() || !r.isRunning():
 		return nil
 	}
 	return s.stop(ctx, r, &StopError{Reason: reason})
@@ -43,7 +42,7 @@ func (s *Service) Abandon(ctx context.Context, table meta.TableID, reason string
 // Staged returns the table that a capture is to fill in place of one with an id, or nil.
 func (s *Service) Staged(table meta.TableID) *tablecatalog.Table {
 	r, err := loadRecord(s.o.Meta.View(), table)
-	if err != nil || !r.Refill.isByCapture() || r.State != protocol.RebuildRunning {
+	if err != nil || !r.Refill.isByCapture() || !r.isRunning() {
 		return nil
 	}
 	return s.stagedOf(r)

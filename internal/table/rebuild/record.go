@@ -26,22 +26,26 @@ const (
 
 // record defines a rebuild. It stays for as long as the old table does. Any change restarts the worker.
 type record struct {
-	Version   int              `json:"v"`
-	Table     meta.TableID     `json:"table"`
-	Name      string           `json:"name"`
-	Shape     protocol.Reshape `json:"shape"`
-	Refill    *Refill          `json:"refill,omitempty"`
-	KeepOldMs int64            `json:"keep_old_ms"`
-	StartedMs int64            `json:"started_ms"`
-	Notes     []string         `json:"notes,omitempty"`
-	Source    uint64           `json:"source"`
+	Version int              `json:"v"`
+	Table   meta.TableID     `json:"table"`
+	Name    string           `json:"name"`
+	Shape   protocol.Reshape `json:"shape"`
+	// HasWhere means that the shape has a condition, which is stored apart; see [Service.loadCondition].
+	HasWhere  bool     `json:"has_where,omitempty"`
+	Refill    *Refill  `json:"refill,omitempty"`
+	KeepOldMs int64    `json:"keep_old_ms"`
+	StartedMs int64    `json:"started_ms"`
+	Notes     []string `json:"notes,omitempty"`
+	Source    uint64   `json:"source"`
 	// Followed is the version of the old table's schema that the staged table has the columns for.
 	Followed int16 `json:"followed"`
 	Restarts int   `json:"restarts,omitempty"`
 
-	State    string   `json:"state"`
-	Reason   string   `json:"reason,omitempty"`
-	Findings []string `json:"findings,omitempty"`
+	State  string `json:"state"`
+	Reason string `json:"reason,omitempty"`
+	// Findings are stored apart if HasFindings is set.
+	Findings    []string `json:"findings,omitempty"`
+	HasFindings bool     `json:"has_findings,omitempty"`
 	// These are set by the swap.
 	Rows      int64 `json:"rows,omitempty"`
 	LeftOut   int64 `json:"left_out,omitempty"`
@@ -53,6 +57,7 @@ type record struct {
 
 func recordKey(id meta.TableID) string { return fmt.Sprint(recordPrefix, id) }
 
+func (r *record) isRunning() bool    { return r.State == protocol.RebuildRunning }
 func (r *record) statusKey() string  { return tablecatalog.SourceKey(r.Source) }
 func (r *record) stagedName() string { return tablecatalog.StagedName(r.Name, r.Table) }
 func (r *record) oldName() string    { return tablecatalog.RetiredName(r.Name, r.Table) }
@@ -73,12 +78,10 @@ func (r *record) expect() *tablecatalog.Change {
 func (r *record) edited(edit func(*record)) *tablecatalog.Change {
 	next := *r
 	edit(&next)
-	if next.State != protocol.RebuildRunning { // it may name the person whose rows were to be erased
-		next.Shape.Where = ""
-	}
+	next.Shape.Where = ""
 	change := r.expect()
 	change.Command.Put = []meta.PutKv{{Key: recordKey(r.Table), Value: encode(next)}}
-	if next.State != protocol.RebuildRunning {
+	if !next.isRunning() {
 		change.Command.Delete = []meta.DeleteKv{{Key: r.statusKey()}}
 	}
 	return change

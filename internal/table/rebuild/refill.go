@@ -208,7 +208,7 @@ func (r *refiller) checkWriters(ctx context.Context, ends map[bucket]int64, own 
 func (r *refiller) checkTable(ctx context.Context, t *tablecatalog.Table, starts, ends map[bucket]int64, own []uint64) error {
 	own = slices.Clone(own)
 	for _, p := range r.attempt.old.Lifecycle.Predecessors {
-		own = append(own, p.Source)
+		own = append(own, p.Source, p.RetractionSource)
 	}
 	calls, scanning := errgroup.WithContext(ctx)
 	calls.SetLimit(concurrentBuckets)

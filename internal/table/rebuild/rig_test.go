@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -111,7 +112,7 @@ func (r *rig) startService() {
 	// So little memory makes a chunk of each batch, and takes several passes to find merges.
 	s := New(Options{
 		NodeID: hosttest.NodeID, Meta: r.node.Meta, Catalog: r.node.Catalog, Tables: r.tables, MemoryBytes: 256, Now: r.node.Now,
-		Log: slog.New(slog.DiscardHandler),
+		Log: slog.New(slog.DiscardHandler), Store: func(context.Context) (objstore.Store, error) { return r.node.Objects(), nil },
 	})
 	s.Connect(r.hooks)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -26,6 +26,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -38,6 +39,8 @@ type Options struct {
 	Meta    *meta.Log
 	Catalog *tablecatalog.Catalog
 	Tables  *tableservice.Service
+	// Store opens the object store.
+	Store func(context.Context) (objstore.Store, error)
 	// MemoryBytes bounds the rows that the rebuilds of this node hold. They draw on Pool, which may be nil.
 	MemoryBytes int64
 	Pool        *budget.Pool
@@ -142,7 +145,8 @@ func (s *Service) start(view *meta.State, id meta.TableID, job *supervisor.Job) 
 	return &worker{service: s, o: &s.o, record: r, job: job, log: job.Label("rebuild", r.Name)}, nil
 }
 
-// describeJob names a rebuild as its table is named now. One that is done remains a job until it has dropped the old table.
+// describeJob names a rebuild as its table is named now. One that is done remains a job until it has dropped the old table,
+// but only a table's latest rebuild is listed.
 func (s *Service) describeJob(ctx context.Context, view *meta.State, id meta.TableID) (jobs.Description, error) {
 	r, err := loadRecord(view, id)
 	if isNotFound(err) {
@@ -166,12 +170,22 @@ func (s *Service) describeJob(ctx context.Context, view *meta.State, id meta.Tab
 	switch {
 	case r.State == protocol.RebuildDone:
 		job.Status.State = jobapi.Done
+		job.Unlisted = job.Unlisted || !s.isLatest(name, r)
 	case r.State == protocol.RebuildStopped:
 		job.Status.State = jobapi.Stopped
 	case now.Total > now.Done: // the total is an estimate, so reaching it does not show that nothing is left
 		job.Status.Records = new(now.Total - now.Done)
 	}
 	return job, nil
+}
+
+func (s *Service) isLatest(table string, r *record) bool {
+	t, err := s.o.Catalog.Table(table)
+	if err != nil {
+		return false
+	}
+	latest, err := s.find(t, 0)
+	return err == nil && latest.Table == r.Table
 }
 
 // Close stops the workers and waits for them, or until ctx ends.

@@ -26,7 +26,9 @@ type plan struct {
 	oldKey []string
 	// retypesKey is set if a column of the new key gets a type in which two of its values may be one, as 1.5 and 1.50 are.
 	retypesKey bool
-	where      *rowFilter
+	// keepsRecordKeys is set if consumers of the changelog know each row by the same key as before.
+	keepsRecordKeys bool
+	where           *rowFilter
 	// keepRule is that of the reshape if rows can have the same new key, and otherwise empty.
 	keepRule string
 }
@@ -66,6 +68,7 @@ func newPlan(shape protocol.Reshape, old *arrow.Schema, options protocol.Options
 		}
 	}
 	p.schema = arrow.NewSchema(fields, nil)
+	p.keepsRecordKeys = p.hasRecordKeysOf(old, options.PrimaryKey)
 	if p.mayMerge() {
 		p.keepRule = shape.Keep
 	}
@@ -264,14 +267,16 @@ func (p *plan) notes(old protocol.Options) (notes []string) {
 	if p.where != nil {
 		notes = append(notes, "The rows that are left out stay in the old table until that expires, or 'tidemark table purge' erases it.")
 	}
-	if len(old.PrimaryKey) > 0 && (p.where != nil || p.keepRule != "") {
-		notes = append(notes, "Consumers of the changelog get no deletes for the rows that are left out.")
+	if len(old.PrimaryKey) > 0 && !p.keepsRecordKeys {
+		notes = append(notes, "The records of the changelog get other keys, and no deletes for the former ones. "+
+			"A consumer that keeps a copy of the table must empty it, and begin again at the earliest offset.")
 	}
 	if len(p.options.SortBy) < len(old.SortBy) || len(p.options.BloomFilter) < len(old.BloomFilter) {
 		notes = append(notes, "A column that is dropped also leaves the lake's sort order and Bloom filters.")
 	}
 	if old.Lake {
-		notes = append(notes, "Engines see a new Iceberg table under the same name, without the earlier snapshots.")
+		notes = append(notes, "Engines see a new Iceberg table under the same name, without the earlier snapshots. "+
+			"For an earlier time, DuckDB shows no rows instead of an error, unless it uses Tidemark's catalog.")
 	}
 	return notes
 }

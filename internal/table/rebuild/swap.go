@@ -52,6 +52,15 @@ func (a *attempt) swap(ctx context.Context) error {
 			return err
 		}
 	}
+	if a.retracts() {
+		ends, err := a.ends(ctx)
+		if err != nil {
+			return err
+		}
+		if err := a.retract(ctx, ends); err != nil {
+			return err
+		}
+	}
 	limit := min(firstPause<<min(a.worker.pauses, 8), longestPause)
 	paused, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -87,6 +96,11 @@ func (a *attempt) swapInPause(ctx context.Context, began time.Time) error {
 	var swap tablecatalog.Change
 	if err := a.filler.finish(ctx, sealed, &swap); err != nil {
 		return err
+	}
+	if a.retracts() {
+		if err := a.retract(ctx, sealed.ends); err != nil {
+			return err
+		}
 	}
 	if err := a.syncLake(ctx); err != nil { // its one snapshot so far becomes the first that engines see
 		return err
@@ -189,6 +203,9 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, swap 
 	replaced := protocol.Predecessor{ID: uint64(old.ID), SwappedMs: nowMs, Renamed: a.record.Shape.Rename}
 	if a.record.Refill == nil {
 		replaced.Source = a.record.Source
+	}
+	if a.retracts() {
+		replaced.RetractionSource = a.record.Source
 	}
 	predecessors := append(slices.Clone(old.Lifecycle.Predecessors), replaced)
 	swap.Set(old, a.record.oldName(), tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: old.Name})

@@ -18,7 +18,7 @@ import (
 // rowFilter selects the old rows that the new table gets. A nil one selects all.
 type rowFilter struct {
 	predicate *filter.Predicate
-	// nullColumns names the columns whose nulls leave a row out, although its values do not contradict the condition.
+	// nullColumns has the quoted names of the columns whose nulls leave a row out, although its values do not contradict the condition.
 	nullColumns []string
 }
 
@@ -44,7 +44,7 @@ func newRowFilter(where string, old *arrow.Schema) (*rowFilter, error) {
 	for _, name := range predicate.Columns() {
 		field := old.Field(old.FieldIndices(name)[0])
 		if field.Nullable {
-			f.nullColumns = append(f.nullColumns, fmt.Sprintf("%q", name))
+			f.nullColumns = append(f.nullColumns, `"`+strings.ReplaceAll(name, `"`, `""`)+`"`)
 		}
 		fields = append(fields, field)
 		nulls = append(nulls, arrowcast.Nulls(field.Type, 1))
@@ -67,8 +67,8 @@ func (f *rowFilter) notes() []string {
 	if f == nil || len(f.nullColumns) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("As in SQL, a comparison with null leaves a row out. To keep rows without a value in %s, add 'or COLUMN is null'.",
-		strings.Join(f.nullColumns, " or "))}
+	return []string{fmt.Sprintf("As in SQL, a comparison with null leaves a row out. To keep rows without a value, add: or %s is null",
+		strings.Join(f.nullColumns, " is null or "))}
 }
 
 // changesMeaning reports whether a column of the condition has another type in a later schema, so that it may select other rows.

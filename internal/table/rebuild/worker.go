@@ -22,11 +22,12 @@ const maxRestarts = 3
 type worker struct {
 	service *Service
 	o       *Options // the service's
-	record  *record  // never changed
+	record  *record  // never changed, except that its condition is loaded
 	job     *supervisor.Job
 	log     *slog.Logger
 	// pauses counts those that did not end in the swap.
-	pauses int
+	pauses      int
+	retractions retractions
 }
 
 // Run returns nil once it has nothing left to do, or has stored the record's next version.
@@ -35,10 +36,13 @@ func (w *worker) Run(ctx context.Context) error {
 	if err != nil && !isNotFound(err) {
 		return err
 	}
-	if old != nil && w.record.State == protocol.RebuildRunning {
+	if old != nil && w.record.isRunning() {
 		return w.rebuild(ctx, old)
 	}
 	if err := w.removePositions(ctx); err != nil {
+		return err
+	}
+	if err := w.service.deleteCondition(ctx, w.record); err != nil {
 		return err
 	}
 	if old != nil {
@@ -48,6 +52,9 @@ func (w *worker) Run(ctx context.Context) error {
 	}
 	switch {
 	case old == nil:
+		if err := w.service.Erase(ctx, w.record.Table); err != nil {
+			return err
+		}
 		change := w.record.expect()
 		change.Command.Delete = []meta.DeleteKv{{Key: recordKey(w.record.Table)}, {Key: w.record.statusKey()}}
 		return w.service.commit(ctx, change)
@@ -170,10 +177,19 @@ func (s *Service) stop(ctx context.Context, r *record, cause *StopError) error {
 	if err != nil {
 		return err
 	}
+	storesApart := len(cause.Findings) > 0 && s.o.Meta.View().Level() >= meta.LevelRelease060
+	if storesApart {
+		if err := s.putObject(ctx, r, findingsObject, cause.Findings); err != nil {
+			return err
+		}
+	}
 	change := r.edited(func(r *record) {
 		r.State = protocol.RebuildStopped
 		r.Reason = shorten(cause.Reason)
-		r.Findings = cause.Findings
+		r.HasFindings = storesApart
+		if !storesApart {
+			r.Findings = cause.Findings
+		}
 	})
 	change.SetPhase(old, tablecatalog.Ordinary)
 	if staged := s.stagedOf(r); staged != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
@@ -27,6 +28,8 @@ type numberedRows struct {
 	rows    arrow.RecordBatch
 	numbers []int64
 	deletes bool
+	// retracts makes the deletes a [kvtablet.Retraction], which ignores the numbers.
+	retracts bool
 }
 
 // numbered gives rows the numbers that lie at some distances from first.
@@ -50,11 +53,10 @@ func (n numberedRows) take(positions []int32) (numberedRows, error) {
 
 // write returns once rows of an old bucket are durable in the staged table. Without a bucket key, the old bucket picks the new one,
 // since a row must always go to the same.
-func (c *copier) write(ctx context.Context, from bucket, all numberedRows) error {
+func (a *attempt) write(ctx context.Context, from bucket, all numberedRows) error {
 	if len(all.numbers) == 0 {
 		return nil
 	}
-	a := c.attempt
 	options := a.staged.Options
 	hashed := len(options.BucketKey) > 0
 	if !hashed {
@@ -74,21 +76,20 @@ func (c *copier) write(ctx context.Context, from bucket, all numberedRows) error
 			g.Positions = sequence(int(g.Rows.NumRows()))
 		}
 		writes.Go(func() error {
-			return supervisor.Guard(a.log, func() error { return c.writeGroup(ctx, from, all, g) })
+			return supervisor.Guard(a.log, func() error { return a.writeGroup(ctx, from, all, g) })
 		})
 	}
 	return writes.Wait()
 }
 
 // writeGroup stores the rows that their bucket does not have yet. It halves those whose changes are too large for one batch.
-func (c *copier) writeGroup(ctx context.Context, from bucket, all numberedRows, g routing.Group) error {
-	a := c.attempt
+func (a *attempt) writeGroup(ctx context.Context, from bucket, all numberedRows, g routing.Group) error {
 	for len(g.Positions) > 0 {
-		overlap, err := c.send(ctx, from, all, g)
+		overlap, err := a.send(ctx, from, all, g)
 		n := len(g.Positions)
 		switch {
 		case tableservice.KindOf(err) == tableservice.Invalid && n > 1:
-			if err := c.writeGroup(ctx, from, all, slice(g, 0, n/2)); err != nil {
+			if err := a.writeGroup(ctx, from, all, slice(g, 0, n/2)); err != nil {
 				return err
 			}
 			g = slice(g, n/2, n)
@@ -109,8 +110,7 @@ func slice(g routing.Group, from, to int) routing.Group {
 }
 
 // send cuts rows into the batches that any writer would store. Its result is that of AppendSourced.
-func (c *copier) send(ctx context.Context, from bucket, all numberedRows, g routing.Group) (*arrowbatch.Source, error) {
-	a := c.attempt
+func (a *attempt) send(ctx context.Context, from bucket, all numberedRows, g routing.Group) (*arrowbatch.Source, error) {
 	messages, err := routing.New(a.staged.Options).Split(g.Rows, g.Rows.Schema())
 	if err != nil {
 		return nil, err
@@ -122,6 +122,9 @@ func (c *copier) send(ctx context.Context, from bucket, all numberedRows, g rout
 		next += int(m.Rows)
 		numbers := arrowbatch.SourceRange{
 			Partition: int32(from.stream), First: all.numbers[part.Positions[0]], Last: all.numbers[part.Positions[m.Rows-1]],
+		}
+		if all.retracts {
+			numbers = kvtablet.Retraction()
 		}
 		batch := tableservice.SourcedBatch{
 			Rows: part.Rows, Source: arrowbatch.Source{ID: a.record.Source, Ranges: []arrowbatch.SourceRange{numbers}}, Verbatim: a.staged.Keyed(),

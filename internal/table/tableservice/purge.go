@@ -64,6 +64,11 @@ func (s *Service) PurgeTable(ctx context.Context, body protocol.Named) (protocol
 	return p.result, err
 }
 
+// EraseRebuildsWith makes each purge call erase for its table. Call it before the service takes calls.
+func (s *Service) EraseRebuildsWith(erase func(context.Context, meta.TableID) error) {
+	s.eraseRebuilds = erase
+}
+
 // purge is one call of PurgeTable.
 type purge struct {
 	service *Service
@@ -116,6 +121,12 @@ func (p *purge) run(ctx context.Context) error {
 	err := s.unlessStoreFails(ctx, p.table.ID, func(ctx context.Context) error { return p.eraseUncommitted(ctx, began) })
 	if err != nil {
 		return err
+	}
+	if s.eraseRebuilds != nil {
+		p.waitFor("the deletion of what rebuilds have kept", 0)
+		if err := s.eraseRebuilds(ctx, p.table.ID); err != nil {
+			return err
+		}
 	}
 	p.waitFor("the metadata to erase its history", 0)
 	return p.eraseInMetadata(ctx)

@@ -73,6 +73,8 @@ type Service struct {
 	writes                      activeWrites
 	statistics                  *logstats.Cache // may be nil
 	checkRename                 RenameCheck     // likewise
+
+	eraseRebuilds func(context.Context, meta.TableID) error // may be nil
 }
 
 // New returns the table service of a node.

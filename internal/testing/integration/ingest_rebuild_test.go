@@ -343,3 +343,19 @@ func TestIngest_AnIngestionStaysWithARenamedTable(t *testing.T) {
 	_, err := r.tables.DescribeTable(r.ctx, "rows")
 	require.Equal(t, codes.NotFound, status.Code(err))
 }
+
+func TestIngest_ARebuildThatSelectsFewerRecordsDeletesTheOthersInTheChangelog(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{Schema: columns(t, "k int64, n int64"), Options: protocol.Options{PrimaryKey: []string{"k"}}})
+	r.produce(0, `{"k":1,"n":1}`, `{"k":2,"n":2}`)
+	r.caughtUp()
+	r.rebuild(protocol.RebuildIngestion{}, `{"where":"n > 1"}`, protocol.RebuildDone)
+	copied := protocol.IngestionSpec{Name: "copy", Topic: "default.rows", Table: "events", Format: "json", Schema: columns(t, "op string")}
+	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: copied}))
+	require.Eventually(t, func() bool {
+		i, err := r.tables.DescribeIngestion(r.ctx, "copy")
+		return err == nil && i.Records == 4 // two are the old table's
+	}, patience, poll)
+	require.Equal(t, []string{`{"op":"c"}`, `{"op":"d"}`}, r.read("events", "op")[2:])
+	r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildDone) // which takes that delete for no other writer's
+}

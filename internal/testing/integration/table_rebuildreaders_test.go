@@ -217,3 +217,25 @@ func TestTable_ARebuiltLakeBeginsWithExactlyTheRowsAtTheSwap(t *testing.T) {
 		require.NoError(t, store.Close())
 	}
 }
+
+func TestTable_AChangelogsConsumerLosesTheRowsThatARebuildLeavesOut(t *testing.T) {
+	t.Parallel()
+	const schema = "k int64, v int64"
+	f := startTables(t)
+	f.create(schema, protocol.Options{PrimaryKey: []string{"k"}, Buckets: 2, Lake: true})
+	f.write(schema, "[1,1] [2,2] [3,3] [4,4]")
+	consumer := f.copyChangelog(kgo.ConsumeTopics(changelogOfT))
+	consumer.reach(f.all())
+	f.rebuild(protocol.Reshape{Where: "v > 2"})
+	consumer.reach("[3,3] [4,4]")
+	lake, err := f.SyncTable(f.ctx, "t")
+	require.NoError(t, err)
+	require.EqualValues(t, 2, lake.Rows)
+
+	f.machine.CutPower(nodetest.Cut{}) // the buckets replay the deletes, which removed no row
+	f = startTablesOn(t, f.machine)
+	count, err := f.Count(f.ctx, "t", "")
+	require.NoError(t, err)
+	require.EqualValues(t, 2, count)
+	require.Equal(t, "[3,3] [4,4]", f.all())
+}
