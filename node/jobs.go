@@ -3,7 +3,9 @@ package node
 import (
 	"context"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
@@ -15,7 +17,14 @@ func (n *Node) runJobs(name string, follow reconcile.Func, closeWorkers func(con
 
 // listJobs gives the list of jobs its kinds, which are all open by now.
 func (n *Node) listJobs(context.Context) error {
-	n.jobs.Open(n.ingestions.Jobs(), n.captures.Jobs(), n.rebuilds.Jobs(), n.mirrors.host.Jobs(), n.moves.Jobs(), n.lakes.Jobs())
+	rightsNames := func(name string) []string {
+		if tablecatalog.IsTopic(name) {
+			return nil
+		}
+		return n.tables.RightsNames(name)
+	}
+	tables := jobs.Tables{Offline: n.tablets.Offline, RightsNames: rightsNames}
+	n.jobs.Open(tables, n.ingestions.Jobs(), n.captures.Jobs(), n.rebuilds.Jobs(), n.mirrors.host.Jobs(), n.moves.Jobs(), n.lakes.Jobs())
 	observe.Jobs(n.env.Reg, n.jobs.Count)
 	return nil
 }

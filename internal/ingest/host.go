@@ -53,6 +53,7 @@ func (s *Service) describeJob(ctx context.Context, view *meta.State, name string
 		return jobs.Description{}, err
 	}
 	job := jobs.Description{Name: name, MayDescribe: s.isVisible(ctx, d), MayRead: d.Topics != "" || auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic))}
+	job.Topic = d.Topic
 	switch {
 	case d.Paused && d.isReplaying(): // a replay goes on during a pause
 	case d.Paused && d.Obstacle != nil:

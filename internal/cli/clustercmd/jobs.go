@@ -77,8 +77,16 @@ func listJobs(ctx context.Context, server kmsg.Requestor, problemsOnly bool) (*j
 // jobProblems returns what keeps the jobs from being called healthy, in the words of a verdict.
 func jobProblems(list *jobapi.List) (problems []string) {
 	counts := map[jobapi.State]int{}
+	offline := 0
 	for _, job := range list.Jobs {
-		counts[job.State]++
+		if job.Kind == jobapi.OfflineTable {
+			offline++
+		} else {
+			counts[job.State]++
+		}
+	}
+	if offline > 0 {
+		problems = append(problems, render.Plural(offline, "table")+" offline")
 	}
 	add := func(n int, state string) {
 		if n > 0 {

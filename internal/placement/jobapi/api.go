@@ -29,7 +29,7 @@ const (
 )
 
 // States returns all states. Where the sources of a job's status differ, the later state applies.
-func States() []State { return []State{Running, Starting, Done, Unknown, Failing, Paused, Stopped} }
+func States() []State { return []State{Running, Starting, Unknown, Done, Failing, Paused, Stopped} }
 
 // IsProblem reports whether a job in the state keeps a cluster from being called healthy.
 func (s State) IsProblem() bool { return s == Failing || s == Unknown }
@@ -50,12 +50,17 @@ type Status struct {
 	Lag
 }
 
+// OfflineTable is the kind of the records that stand for tables with a bucket that cannot be opened. They are always [Failing].
+const OfflineTable = "table"
+
 // Job is the record of one job.
 type Job struct {
 	Kind string `json:"kind"`
 	Name string `json:"name"`
 	// Node runs the job, or is -1 if none can. For a job that runs on all nodes, it is the one that coordinates them.
 	Node int32 `json:"node"`
+	// Topic is the one that an ingestion reads.
+	Topic string `json:"topic,omitempty"`
 	Status
 }
 
@@ -84,6 +89,8 @@ type Response struct {
 	List  *List  `json:"list,omitempty"`
 	// Workers answers a local request, by the kind and key of each job.
 	Workers map[string]Status `json:"workers,omitempty"`
+	// Offline does too. It says by the id of each table why the node cannot open one of its buckets.
+	Offline map[uint64]string `json:"offline,omitempty"`
 }
 
 // ErrUnsupported says that a server ignored the request.

@@ -55,9 +55,13 @@ func (a Assignment) runsOn(node int32) bool { return !a.Idle && (a.OnAllNodes ||
 // Description is what the metadata says about a job, and what the caller may know of it.
 type Description struct {
 	Name string
+	// Topic is that of [jobapi.Job].
+	Topic string
+	// Table, unless it is 0, makes the job fail while that table is offline.
+	Table meta.TableID
 	// Status may have an empty State, which leaves that to the workers. A Lag here replaces theirs.
 	Status jobapi.Status
-	// Unlisted marks a record that only remains to be cleaned up. It is listed only if that fails.
+	// Unlisted marks a job that users need not know of, such as one that only cleans up. It is listed only if it fails.
 	Unlisted bool
 	// MayDescribe lets the caller see the job, and MayRead its reason too, which may quote records.
 	MayDescribe, MayRead bool

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
+	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -40,10 +41,16 @@ type Metadata interface {
 
 // Lister lists the jobs of a cluster. It is safe for concurrent use.
 type Lister struct {
-	node    int32
-	meta    Metadata
-	peer    func(node int32) kmsg.Requestor
-	sources atomic.Pointer[[]Source]
+	node   int32
+	meta   Metadata
+	peer   func(node int32) kmsg.Requestor
+	opened atomic.Pointer[opened]
+}
+
+// opened is what [Lister.Open] has given.
+type opened struct {
+	tables  Tables
+	sources []Source
 }
 
 // NewLister returns a lister that refuses requests until [Lister.Open] is called. peer reaches another node with a node's rights.
@@ -52,7 +59,9 @@ func NewLister(node int32, metadata Metadata, peer func(node int32) kmsg.Request
 }
 
 // Open gives the lister all kinds of job at once, so that no list lacks one.
-func (l *Lister) Open(sources ...Source) { l.sources.Store(&sources) }
+func (l *Lister) Open(tables Tables, sources ...Source) {
+	l.opened.Store(&opened{tables: tables, sources: sources})
+}
 
 // Handle answers a client or another node. The caller's session comes from the context.
 func (l *Lister) Handle(ctx context.Context, req jobapi.Request) (*jobapi.Response, error) {
@@ -70,11 +79,14 @@ func (l *Lister) Handle(ctx context.Context, req jobapi.Request) (*jobapi.Respon
 		return nil, err
 	}
 	defined, err := l.defined(view)
-	return &jobapi.Response{Workers: l.observe(ctx, defined, req.ProblemsOnly)}, err
+	if err != nil {
+		return nil, err
+	}
+	return &jobapi.Response{Workers: l.observe(ctx, defined, req.ProblemsOnly), Offline: l.localOutages()}, nil
 }
 
-// List returns the jobs that the caller may describe. It asks each node that runs some once. The jobs of a node that does not
-// answer are in the state [jobapi.Unknown].
+// List returns the jobs and offline tables that the caller may describe. It asks each node that runs jobs or leads buckets once. The
+// jobs of a node that does not answer are in the state [jobapi.Unknown].
 func (l *Lister) List(ctx context.Context, problemsOnly bool) (*jobapi.List, error) {
 	list := &jobapi.List{Jobs: []jobapi.Job{}, Stale: l.catchUp(ctx) != nil}
 	view := l.meta.View()
@@ -83,13 +95,17 @@ func (l *Lister) List(ctx context.Context, problemsOnly bool) (*jobapi.List, err
 		return nil, err
 	}
 	answers := l.ask(ctx, view, defined, problemsOnly)
-	for _, job := range defined {
+	outages := outagesOf(answers)
+	for _, job := range append(defined, l.offlineTables(view, outages)...) {
 		d := job.describe(ctx)
 		var reported []jobapi.Status
 		for _, node := range l.nodesOf(view, job.assignment) {
 			reported = append(reported, answers[node].statusOf(job.id))
 		}
 		status := combine(d.Status, reported)
+		if _, isOffline := outages[d.Table]; isOffline {
+			status = Failing("its table is offline")
+		}
 		isProblem := status.State.IsProblem()
 		switch {
 		case !isProblem && (problemsOnly || d.Unlisted):
@@ -97,7 +113,7 @@ func (l *Lister) List(ctx context.Context, problemsOnly bool) (*jobapi.List, err
 			if status.Reason != "" && status.State != jobapi.Unknown && !d.MayRead {
 				status.Reason = hiddenReason
 			}
-			list.Jobs = append(list.Jobs, jobapi.Job{Kind: job.kind, Name: d.Name, Node: job.assignment.Owner, Status: status})
+			list.Jobs = append(list.Jobs, jobapi.Job{Kind: job.kind, Name: d.Name, Node: job.assignment.Owner, Topic: d.Topic, Status: status})
 		case isProblem && auth.Allowed(ctx, auth.Describe, auth.Cluster()):
 			list.HiddenProblems++
 		}
@@ -114,7 +130,7 @@ func (l *Lister) Count(report func(kind, state string, jobs int)) {
 		return
 	}
 	counts := map[string]map[jobapi.State]int{}
-	for _, source := range *l.sources.Load() {
+	for _, source := range l.opened.Load().sources {
 		counts[source.kindName()] = map[jobapi.State]int{}
 	}
 	for _, job := range defined {
@@ -151,11 +167,11 @@ func (l *Lister) catchUp(ctx context.Context) error {
 }
 
 func (l *Lister) defined(view *meta.State) (all []definedJob, err error) {
-	sources := l.sources.Load()
-	if sources == nil {
+	opened := l.opened.Load()
+	if opened == nil {
 		return nil, errStarting
 	}
-	for _, source := range *sources {
+	for _, source := range opened.sources {
 		some, err := source.jobs(view)
 		if err != nil {
 			return nil, err
@@ -195,6 +211,7 @@ func (l *Lister) absence(view *meta.State, node int32) *jobapi.Status {
 // answer is what a node has reported about its workers.
 type answer struct {
 	workers map[string]jobapi.Status
+	offline map[uint64]string
 	// failure, if not nil, is the status of all its jobs.
 	failure *jobapi.Status
 }
@@ -209,14 +226,22 @@ func (a *answer) statusOf(id string) jobapi.Status {
 	return jobapi.Status{State: jobapi.Starting} // the job has just moved, or only problems were asked for
 }
 
-// ask returns the answers of all nodes that should have workers.
+// ask returns the answers of this node, and of all that should have workers or lead buckets.
 func (l *Lister) ask(ctx context.Context, view *meta.State, defined []definedJob, problemsOnly bool) map[int32]*answer {
-	answers := map[int32]*answer{}
+	answers := map[int32]*answer{l.node: {offline: l.localOutages()}}
+	include := func(node int32) {
+		if answers[node] == nil {
+			answers[node] = &answer{failure: l.absence(view, node)}
+		}
+	}
 	for _, job := range defined {
 		for _, node := range l.nodesOf(view, job.assignment) {
-			if answers[node] == nil {
-				answers[node] = &answer{failure: l.absence(view, node)}
-			}
+			include(node)
+		}
+	}
+	if view.Clustered() {
+		for _, b := range placement.AllBuckets(view) {
+			include(b.Node)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
@@ -235,6 +260,7 @@ func (l *Lister) ask(ctx context.Context, view *meta.State, defined []definedJob
 					return
 				}
 				a.workers = resp.Workers
+				a.offline = resp.Offline
 			})
 		}
 	}

@@ -51,7 +51,11 @@ func startCluster(t *testing.T, assigned map[string]Assignment) *testCluster {
 				if name == "corrupt" {
 					return Description{}, errors.New("invalid JSON")
 				}
-				return OfTopics(ctx, name, name), nil
+				d := OfTopics(ctx, name, name)
+				if name == "finished" {
+					d.Status.State = jobapi.Done
+				}
+				return d, nil
 			},
 			Measure: func(context.Context, idleWorker) jobapi.Lag { return jobapi.Lag{Records: new(int64(id))} },
 		})
@@ -59,7 +63,7 @@ func startCluster(t *testing.T, assigned map[string]Assignment) *testCluster {
 		t.Cleanup(func() { require.NoError(t, runner.Close(context.Background())) })
 		c.runners[id] = runner
 		c.listers[id] = NewLister(id, c, func(node int32) kmsg.Requestor { return testPeer{cluster: c, node: node} })
-		c.listers[id].Open(runner)
+		c.listers[id].Open(Tables{}, runner)
 	}
 	synctest.Wait()
 	return c
@@ -132,6 +136,14 @@ func TestAJobIsRunningOnlyIfAllItsNodesSaySo(t *testing.T) {
 		c.old = map[int32]bool{3: true}
 		const upgrade = `unknown null "node 3 cannot be asked: listing jobs needs Tidemark 0.6.0 or later"`
 		require.Equal(t, []string{"all " + upgrade, `b unknown null "node 2 is not running"`, "c " + upgrade}, c.list(t, true))
+	})
+}
+
+func TestAFinishedJobStaysDoneWhileItsNodeIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, map[string]Assignment{"finished": {Owner: 2}})
+		c.setState(t, 2, meta.BrokerFenced)
+		require.Equal(t, []string{`finished done null ""`}, c.list(t, false))
 	})
 }
 

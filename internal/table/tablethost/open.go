@@ -50,6 +50,9 @@ func (h *Host) open(ctx context.Context, s *slot) (*Bucket, error) {
 		keyed := h.kvOptions(id, placed.Stream, table, versions, b.Log)
 		keyed.Fallback = h.fallback(id)
 		b.KV, err = h.openKV(ctx, keyed)
+		if errors.Is(err, tablet.ErrDataLoss) {
+			err = fmt.Errorf("%w; see 'tidemark table repair %s'", err, table.Name)
+		}
 		if err != nil {
 			return errors.Join(err, b.Log.Close(h.life))
 		}

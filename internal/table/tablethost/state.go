@@ -3,6 +3,7 @@ package tablethost
 import (
 	"fmt"
 
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
@@ -32,6 +33,19 @@ func (h *Host) State() observe.TableState {
 		state.Bytes += b.Bytes
 	}
 	return state
+}
+
+// Offline returns for each table why one of the buckets that this node leads has failed to open.
+func (h *Host) Offline() map[meta.TableID]string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	reasons := map[meta.TableID]string{}
+	for id, s := range h.slots {
+		if s.open == nil && s.err != nil {
+			reasons[id.Table] = max(reasons[id.Table], fmt.Sprintf("bucket %d is offline: %v", id.Bucket, s.err)) // the same at each call
+		}
+	}
+	return reasons
 }
 
 // Warnings returns what readiness should report.

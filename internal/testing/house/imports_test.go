@@ -45,7 +45,7 @@ var allowedImports = map[string][]string{
 	"internal/placement":           {"internal/placement/isr", "meta"},
 
 	"internal/placement/jobapi": {"internal/kafka/tagcall"},
-	"internal/placement/jobs":   {"internal/placement/jobapi", "internal/placement/supervisor", "internal/security/auth", "meta"},
+	"internal/placement/jobs":   {"internal/placement", "internal/placement/jobapi", "internal/placement/supervisor", "internal/security/auth", "meta"},
 
 	"internal/security/userlist":    {"internal/security/auth"},
 	"internal/security/pending":     nil,

@@ -18,6 +18,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/dir"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -92,7 +94,9 @@ func TestJobs_ALakeCountsItsMissingRowsAndFollowsARebuild(t *testing.T) {
 	rebuild.PrimaryKey = []string{"k"}
 	_, err = f.RebuildTable(f.ctx, rebuild)
 	require.NoError(t, err)
-	expect("lake default.t running 0\n(lake .*\n)?rebuild default.t done -")
+	expect("lake default.t running 0\nrebuild default.t done -")
+	f.rebuild(protocol.Reshape{})
+	expect("lake default.t running 0\nrebuild default.t done -")
 	metrics := caller{t: t, node: f.machine.Node()}.expect(http.StatusOK, "GET /metrics", "")
 	require.Contains(t, metrics, `tidemark_lake_files{table="default.t"}`)
 	require.NotContains(t, metrics, "__new_")
@@ -122,6 +126,44 @@ func TestJobs_AnyNodeListsAllAndThoseOfADeadNodeMove(t *testing.T) {
 	c.kill(2)
 	list = awaitJobs(c.ctx, t, client.Broker(1), jobapi.Request{}, allRunning)
 	require.False(t, slices.ContainsFunc(list.Jobs, isOnSecondNode), "the jobs of a dead node run only once they have moved")
+}
+
+func TestJobs_EveryNodeNamesAnOfflineTableAndItsRepair(t *testing.T) {
+	c := newCluster(t, 3)
+	nodetest.ShareStore(c.machines)
+	var nodes []*tableFixture
+	for _, m := range c.machines {
+		nodes = append(nodes, startTablesOn(t, m))
+	}
+	c.awaitHealthy()
+	f := nodes[0]
+	f.create("k int64", protocol.Options{PrimaryKey: []string{"k"}, Buckets: 1, Lake: true})
+	f.write("k int64", "[1] [2]")
+	_, err := f.PurgeTable(f.ctx, "t") // so that the changelog cannot restore the rows
+	require.NoError(t, err)
+	table, err := f.DescribeTable(f.ctx, "t")
+	require.NoError(t, err)
+	store, err := dir.Open(f.machine.Wrap(f.machine.FS), f.machine.Config.Store)
+	require.NoError(t, err)
+	snapshot, err := objstore.ListAll(f.ctx, store.List, "kv/")
+	require.NoError(t, err)
+	for _, object := range snapshot {
+		require.NoError(t, store.Delete(f.ctx, object.Key))
+	}
+	require.NoError(t, store.Close())
+	leader := table.Buckets[0].Leader.ID
+	c.kill(leader)
+
+	client := c.client()
+	const hint = "see 'tidemark table repair default.t'"
+	require.EventuallyWithT(t, func(t *assert.CollectT) { // a closed bucket shows its damage only when it is used
+		_, err := nodes[leader%3].Lookup(c.ctx, "t", f.rows("k int64", "[1]"))
+		require.ErrorContains(t, err, hint)
+	}, patience, poll)
+	for _, id := range []int32{leader%3 + 1, (leader+1)%3 + 1} {
+		awaitJobs(c.ctx, t, client.Broker(int(id)), jobapi.Request{},
+			"lake default.t failing - its table is offline\ntable default.t failing - bucket 0 is offline: .*"+hint)
+	}
 }
 
 func TestJobs_ACallerSeesWhatItMayDescribeAndReasonsIfItMayRead(t *testing.T) {

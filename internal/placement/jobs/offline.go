@@ -1,0 +1,66 @@
+package jobs
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// Tables tells a [Lister] of the tables that are offline. Both functions must be safe for concurrent use, and do no I/O.
+type Tables struct {
+	// Offline returns for each table why this node cannot open one of its buckets.
+	Offline func() map[meta.TableID]string
+	// RightsNames returns the names whose ACLs apply to the table with a name, or none if it is no user's table.
+	RightsNames func(name string) []string
+}
+
+// outage is what one node says of an offline table.
+type outage struct {
+	node   int32
+	reason string
+}
+
+func (l *Lister) localOutages() map[uint64]string {
+	reasons := map[uint64]string{}
+	if offline := l.opened.Load().tables.Offline; offline != nil {
+		for id, reason := range offline() {
+			reasons[uint64(id)] = reason
+		}
+	}
+	return reasons
+}
+
+// outagesOf takes for each table the node with the lowest id.
+func outagesOf(answers map[int32]*answer) map[meta.TableID]outage {
+	outages := map[meta.TableID]outage{}
+	for node, a := range answers {
+		for id, reason := range a.offline {
+			if other, isKnown := outages[meta.TableID(id)]; !isKnown || node < other.node {
+				outages[meta.TableID(id)] = outage{node: node, reason: reason}
+			}
+		}
+	}
+	return outages
+}
+
+// offlineTables returns a job without a worker for each.
+func (l *Lister) offlineTables(view *meta.State, outages map[meta.TableID]outage) (all []definedJob) {
+	for id, o := range outages {
+		t, exists := view.TableByID(id)
+		if !exists {
+			continue
+		}
+		names := l.opened.Load().tables.RightsNames(t.Name)
+		if len(names) == 0 {
+			continue
+		}
+		describe := func(ctx context.Context) Description {
+			d := OfTopics(ctx, t.Name, names[0], names[1:]...)
+			d.Status = Failing("%s", o.reason)
+			return d
+		}
+		all = append(all, definedJob{kind: jobapi.OfflineTable, assignment: Assignment{Owner: o.node, Idle: true}, describe: describe})
+	}
+	return all
+}
