@@ -63,7 +63,8 @@ func newPlan(shape protocol.Reshape, old *arrow.Schema, options protocol.Options
 			p.retypesKey = p.retypesKey || (isKey && mayEqual)
 		}
 		fields[i].Nullable = fields[i].Nullable && !isKey
-		if isKey && arrowcast.IsInferred(fields[i], false) { // an ingestion could not widen it in place
+		joinsKey := isKey && !slices.Contains(p.oldKey, fields[i].Name)
+		if joinsKey && arrowcast.IsInferred(fields[i], false) { // an ingestion could not widen it in place
 			fields[i] = arrowcast.WithInferred(fields[i], false)
 		}
 	}
