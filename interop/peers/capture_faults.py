@@ -251,14 +251,12 @@ class Standbys(Scene):
         former = self.pg
         former.sql("select pg_create_physical_replication_slot('standby', true)")
         source = f"primary_conninfo=host=127.0.0.1 port={former.port} user=postgres dbname=postgres"
-        standby = former.standby(self.stack, "hot_standby_feedback=on", "primary_slot_name=standby", source)
+        standby = former.standby(self.stack, "hot_standby_feedback=on", "primary_slot_name=standby", "sync_replication_slots=on", source)
         self.db.captures.create(self.name, url_of(self.name, standby, former), "*")
-        connection = self.stack.enter_context(standby.connect())
 
         def is_synced() -> bool:
             time.sleep(0.2)
-            self.step("update t set v = v || '.' where id = 1; select pg_log_standby_snapshot()")
-            connection.execute("select pg_sync_replication_slots()")
+            self.step("select pg_log_standby_snapshot()")  # a point to which the slot can move
             return bool(standby.sql("select 1 from pg_replication_slots where not temporary"))
 
         until("the standby has the slot", is_synced)

@@ -34,7 +34,7 @@ parts = "users images documents search embeds admin contrib.forms contrib.redire
 settings.configure(
     DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "HOST": "127.0.0.1", "PORT": sys.argv[1], "NAME": sys.argv[2], "USER": "postgres"}},
     INSTALLED_APPS=[*(f"wagtail.{part}" for part in parts), "wagtail", "taggit", *(f"django.contrib.{part}" for part in "auth contenttypes sessions postgres".split())],
-    SECRET_KEY="sample", STATIC_URL="/", USE_TZ=True,
+    SECRET_KEY="sample", STATIC_URL="/static/", USE_TZ=True,
 )
 django.setup()
 call_command("migrate", skip_checks=True)
