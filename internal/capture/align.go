@@ -50,6 +50,7 @@ func (s *session) align(ctx context.Context, t *table, next *shape) error {
 		t.Repair.Passes = append(t.Repair.Passes[:1], slices.DeleteFunc(t.Repair.Passes[1:], isGone)...)
 	}
 	isSame := t.target != nil && t.TableID == stored.ID && t.SchemaID == stored.Newest().ID
+	isSame = isSame && t.Shape.Source.OID == next.Source.OID // a layout has the numbers of the source's columns
 	if !isSame {
 		t.target = &target{
 			layout: newLayout(next, stored.Newest().Schema, s.def.SoftDeletes),

@@ -32,7 +32,7 @@ func streaming(columns ...string) (*session, *table) {
 		def: &definition{CaptureSpec: protocol.CaptureSpec{Name: "shop"}}, log: slog.New(slog.DiscardHandler),
 		byRelation: map[uint32][]*table{1: {t}}, readTimer: time.NewTimer(time.Hour),
 	}
-	s.relations = map[uint32]*relation{1: {message: message}}
+	s.relations = map[uint32]*relation{1: {message: message, xid: 5}}
 	s.rounds.next = map[*table]*tableWrite{}
 	return s, t
 }
@@ -97,6 +97,13 @@ func TestAChangeFromBeforeAColumnWasAddedOrDroppedNeedsNoRepair(t *testing.T) {
 			require.Equal(t, state, table.describe().State, columns)
 		}
 	}
+}
+
+func TestAColumnThatMayHaveTheNameOfADroppedOneStartsARepair(t *testing.T) {
+	s, table := streaming("id", "note", "former", "body")
+	table.Shape.Source.Columns[2].Xmin = s.relations[1].xid
+	require.NoError(t, s.handleRow(t.Context(), &pgsource.RowChange{Relation: 1, New: tuple("1", "a", "b", "c")}))
+	require.Equal(t, protocol.TableRepairing, table.describe().State)
 }
 
 func TestEqualRowsAreCountedInFewLookups(t *testing.T) {

@@ -16,7 +16,8 @@ type relation struct {
 	message *pglogrepl.RelationMessage
 	// mappings has one for each table that shows its rows.
 	mappings map[*table]*mapping
-	// mayBeNewer is set if the catalog may not show the transaction of the description yet.
+	// xid is the transaction of the description. mayBeNewer is set if the catalog may not show that yet.
+	xid        uint32
 	mayBeNewer bool
 }
 
@@ -35,7 +36,7 @@ type mapping struct {
 
 // handleRelation takes a description, which PostgreSQL sends before a relation's first change and after it may have changed.
 func (s *session) handleRelation(ctx context.Context, m *pglogrepl.RelationMessage, announced uint32) error {
-	r := &relation{message: m}
+	r := &relation{message: m, xid: s.current.Xid}
 	s.relations[m.RelationID] = r
 	s.announced = m.RelationID
 	tables := s.byRelation[m.RelationID]
@@ -112,6 +113,9 @@ func newMapping(r *relation, s *shape, l *layout) *mapping {
 	}
 	mayHaveOthers := s.Source.HasInheritors() && !isRoot
 	m.isExact = fits && !lacksSome && (!hasOthers || mayHaveOthers)
+	// A column that was altered since may have taken the name of one that was dropped.
+	isAltered := func(c pgsource.Column) bool { return !c.IsAdded() && int32(c.Xmin-r.xid) >= 0 }
+	fits = fits && (!hasOthers || !slices.ContainsFunc(s.columns(), isAltered))
 	m.agrees = m.isExact || (fits && !r.mayBeNewer)
 	return m
 }

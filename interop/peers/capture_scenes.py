@@ -456,6 +456,13 @@ class Multisets(Scene):
         self.assertEqual(self.db.captures.verify(self.name, repair=True)[table].differing, 4)
         self.step(self.DELETE_ONE)
 
+    def test_a_table_that_takes_the_name_may_number_its_columns_otherwise(self) -> None:
+        self.capture("create table t (gone int, n int); alter table t drop gone, replica identity full; insert into t values (1), (1)")
+        self.step("alter table t rename to former; create table t as table former; alter table t replica identity full; drop table former")
+        with self.paused():
+            self.sql(self.DELETE_ONE)
+        self.check()
+
     def test_a_deferrable_key_and_soft_deletes(self) -> None:
         self.capture("create table t (id int primary key deferrable); alter table t replica identity full; insert into t values (1), (2)", soft_deletes=True)
         self.step("update t set id = id + 1")
