@@ -55,6 +55,7 @@ func (n *Node) openPartitions(ctx context.Context) error {
 		RetentionCheck: c.RetentionCheck, ProducerCheck: c.ProducerCheck, ProducerExpiry: c.ProducerExpiry,
 		RecoveryPointCheckpoint: c.RecoveryPointCheckpoint, LogStartCheckpoint: c.LogStartCheckpoint,
 		HighWatermarkCheckpoint: c.HighWatermarkCheckpoint, JournalFrom: c.journalFrom, Mirror: n.watchMirror, Holds: n.holds().OfPartition,
+		Outdated: n.cluster != nil && n.cluster.Outdated(),
 	})
 	n.undo("partitions", n.partitions.Close)
 	n.undo("work in the background", n.env.Stop)

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
+	"github.com/tidemark-io/tidemark/internal/placement/regression"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
@@ -50,8 +51,8 @@ func unplaced(view *meta.State) map[meta.TopicID]*meta.Topic {
 	return topics
 }
 
-// Prepare updates the metadata before the node opens its partitions: the previous process no longer leads, a replaced data
-// directory is no longer in sync, topics from before the cluster belong to this node, and metadata that is older than the data
+// Prepare updates the metadata before the node opens its partitions: the previous process no longer leads, a replaced or outdated
+// data directory is no longer in sync, topics from before the cluster belong to this node, and metadata that is older than the data
 // directory decides nothing about its logs. The caller has checked [RecordsElsewhere].
 // The error is a [*meta.LevelError] while a node of an older version runs.
 func Prepare(ctx context.Context, o Options) (*Member, error) {
@@ -65,15 +66,24 @@ func Prepare(ctx context.Context, o Options) (*Member, error) {
 	if err := o.Member.Upgrade(ctx); err != nil && !errors.As(err, new(*meta.LevelError)) {
 		return nil, err
 	}
-	if err := replacePrevious(ctx, o); err != nil {
+	onDisk, err := o.Data.LoadPosition()
+	if err != nil {
 		return nil, err
 	}
-	m := &Member{o: o}
+	m := &Member{o: o, outdated: regression.Outdated(o.Meta.View(), self, onDisk.Count)}
+	m.position.Position = onDisk
+	if err := m.replacePrevious(ctx); err != nil {
+		return nil, err
+	}
 	return m, m.checkRegression(ctx)
 }
 
+// Outdated reports whether the node started from an old copy of its data directory. None of its replicas is in sync then.
+func (m *Member) Outdated() bool { return m.outdated }
+
 // replacePrevious ends what the node's previous process was in the cluster, or places what it held outside one.
-func replacePrevious(ctx context.Context, o Options) error {
+func (m *Member) replacePrevious(ctx context.Context) error {
+	o := m.o
 	self := o.Env.NodeID
 	previous, known := o.Meta.View().Broker(self)
 	if known {
@@ -85,12 +95,16 @@ func replacePrevious(ctx context.Context, o Options) error {
 	if replaced && hasReplicas(o.Meta.View(), self) {
 		o.Env.Log.Warn("the node has a new data directory: its replicas of disk topics are copied from the other nodes")
 	}
+	if m.outdated && hasReplicas(o.Meta.View(), self) {
+		o.Env.Log.Error("the data directory is an old copy: its replicas of disk topics are set aside and copied from the other nodes; " +
+			"partitions without another in-sync replica are offline until 'tidemark cluster elect --unclean'")
+	}
 	return reconcile.Settle(ctx, o.Meta, func(view *meta.State) []meta.Command {
 		var changes placement.Changes
 		for t := range view.Topics() {
 			for i, a := range t.Assignments() {
 				// Without a registration, only the directories show whether this is the node that the assignment means.
-				lost := replaced || (!known && len(o.Data.Found.Partitions) == 0)
+				lost := replaced || m.outdated || (!known && len(o.Data.Found.Partitions) == 0)
 				if next, changed := placement.WithLoss(a, self, placement.CertainLoss); lost && changed {
 					changes.Add(t.ID, i, next)
 				}

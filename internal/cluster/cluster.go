@@ -88,6 +88,7 @@ type Member struct {
 	reconciled *reconcile.Loop
 	epoch      uint64
 	position   position
+	outdated   bool        // see [Member.Outdated]
 	caughtUp   atomic.Bool // its replicas were all in sync at some time
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// positionInterval is how old restored metadata can be without this node noticing, if no placement changed since.
+	// positionInterval is how old restored metadata or a restored disk can be without this node noticing, if no placement changed since.
 	positionInterval = time.Minute
 	// adoptAttempts allows for other nodes that adopt the same topics at the same time.
 	adoptAttempts = 5
@@ -29,11 +29,8 @@ type position struct {
 
 // checkRegression makes metadata that is older than the data directory safe to start with. The position advances last, so
 // that a start which is interrupted begins again.
-func (m *Member) checkRegression(ctx context.Context) (err error) {
+func (m *Member) checkRegression(ctx context.Context) error {
 	o := m.o
-	if m.position.Position, err = o.Data.LoadPosition(); err != nil {
-		return err
-	}
 	detected := regression.Detected(o.Meta.View(), o.Env.NodeID, m.position.Count)
 	if _, err := o.Meta.Do(ctx, regression.SkipProducerIDs(o.Meta.View(), o.Env.Now(), detected)); err != nil {
 		return err
@@ -120,15 +117,20 @@ func (m *Member) advancePosition(ctx context.Context) error {
 		return err
 	}
 	m.position.Count, m.position.at, m.position.placement = next, time.Now(), placementVersion(view)
-	m.storePosition()
-	return nil
+	if !m.storePosition() {
+		return nil
+	}
+	_, err := m.o.Meta.Do(ctx, regression.Confirm(self, next))
+	return err
 }
 
 // storePosition only warns of a failure: a node with a full disk must still start.
-func (m *Member) storePosition() {
-	if err := m.o.Data.StorePosition(m.position.Position); err != nil {
+func (m *Member) storePosition() (stored bool) {
+	err := m.o.Data.StorePosition(m.position.Position)
+	if err != nil {
 		m.o.Env.Log.Warn("the node's position in the metadata cannot be written to the data directory", "error", err)
 	}
+	return err == nil
 }
 
 // placementVersion changes when a broker, a topic or an assignment does.

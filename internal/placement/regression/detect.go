@@ -2,7 +2,8 @@
 // makes that harmless. Like package placement it has only pure functions of the metadata.
 //
 // Each node counts up a position, first in the metadata and then in its data directory. Only the node itself writes it, so a
-// higher one on disk proves that the metadata went back, however far other nodes have advanced it since.
+// higher one on disk proves that the metadata went back, however far other nodes have advanced it since. Once the disk has the
+// position the node confirms that in the metadata, so a lower one on disk proves that the disk went back.
 package regression
 
 import (
@@ -33,6 +34,21 @@ func Position(view *meta.State, node int32) uint64 {
 // SetPosition returns the command that stores a node's position.
 func SetPosition(node int32, position uint64) meta.Command {
 	return meta.PutKv{Key: positionKey(node), Value: strconv.AppendUint(nil, position, 10)}
+}
+
+func confirmedKey(node int32) string { return positionKey(node) + "/confirmed" }
+
+// Confirm returns the command which records that a node's data directory has a position durably.
+func Confirm(node int32, position uint64) meta.Command {
+	return meta.PutKv{Key: confirmedKey(node), Value: strconv.AppendUint(nil, position, 10)}
+}
+
+// Outdated reports whether a node's data directory, which has the given position, is an old copy of itself. One without a position
+// proves nothing.
+func Outdated(view *meta.State, node int32, onDisk uint64) bool {
+	stored, _ := view.Get(confirmedKey(node))
+	confirmed, _ := strconv.ParseUint(string(stored.Value), 10, 64) // an unreadable one is none
+	return onDisk > 0 && onDisk < confirmed
 }
 
 // Detected reports whether the metadata may be older than a node's data directory, which has the given position.

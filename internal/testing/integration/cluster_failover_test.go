@@ -159,6 +159,7 @@ func TestCluster_LastReplicaRestoredFromAnOldCopyDoesNotLead(t *testing.T) {
 	c.start(1, 2).create("t", nil, []int32{1, 2})
 	c.produce("t", "a")
 	old := c.node(1).FS.CrashClean()
+	require.NoError(t, old.Remove(positionFile)) // so that only the logs show its age
 	c.produce("t", "b")
 	c.node(2).Stop()
 	c.node(1).Stop()

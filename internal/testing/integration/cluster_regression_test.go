@@ -16,6 +16,8 @@ import (
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
+const positionFile = nodetest.DataDir + "/tidemark.metadata-position"
+
 // snapshotMetadata copies the metadata log as etcd's own snapshot would. restore puts the copy in its place.
 func (c *testCluster) snapshotMetadata() (restore func()) {
 	from, copied := c.node(1).Meta.Join(), metatest.NewMemory("nodetest")
@@ -86,6 +88,7 @@ func unawareLeader(t *testing.T) *testCluster {
 	c.create("t", nil, []int32{1, 2})
 	c.produce("t", "a")
 	old := c.node(2).FS.CrashClean()
+	require.NoError(t, old.Remove(positionFile)) // it may advance before the snapshot
 	restore := c.snapshotMetadata()
 	c.stop(1) // advances its position without a wait
 	c.start(1).awaitHealthy()

@@ -100,6 +100,9 @@ func (s *Set) openReplicas(ctx context.Context, view *meta.State) error {
 	if err := s.openLogs(ctx, present); err != nil {
 		return err
 	}
+	if s.config.Outdated {
+		s.markOutdated(present)
+	}
 	err := reconcile.Settle(ctx, s.meta, func(view *meta.State) []meta.Command {
 		var changes placement.Changes
 		for _, p := range all {
@@ -119,6 +122,16 @@ func (s *Set) openReplicas(ctx context.Context, view *meta.State) error {
 	})
 	s.unverified.Store(err != nil)
 	return err
+}
+
+// markOutdated has the logs of an old copy of the data directory set aside once another node leads. Until then they stay in place,
+// because an unclean election may need them.
+func (s *Set) markOutdated(plans []logPlan) {
+	for _, p := range plans {
+		if l, err := s.partitions.find(p.id, p.index); err == nil && l.Offsets().LogEnd > 0 {
+			s.outdated.Store(l, true)
+		}
+	}
 }
 
 // lossOf compares a log that was just opened with what the last process recorded of it.
@@ -150,9 +163,13 @@ func (s *Set) applyReplicas(h *hosted, t *meta.Topic, want *broker.Topic) {
 		}
 		candidate := slices.Contains(placement.Candidates(t.Assignment(int32(i))), s.env.NodeID)
 		assigned := slices.Contains(p.Replicas, s.env.NodeID)
+		outdated := false
+		if p.Leader >= 0 {
+			_, outdated = s.outdated.LoadAndDelete(h.logs[i])
+		}
 		// A copy is given up only while another node leads without it.
-		if !h.absent(i) && p.Leader >= 0 && !candidate && (!assigned || isDamage(h.errs[i])) {
-			s.removeReplica(h, i, want.Config)
+		if !h.absent(i) && p.Leader >= 0 && !candidate && (!assigned || outdated || isDamage(h.errs[i])) {
+			s.removeReplica(h, i, want.Config, outdated)
 		}
 		if assigned && h.absent(i) {
 			missing = append(missing, logPlan{
@@ -209,16 +226,16 @@ func (s *Set) createReplicas(h *hosted, plans []logPlan) {
 	s.reopenLater(failed)
 }
 
-// removeReplica deletes a replica that has moved to another node. One that could not be opened, or may hold what
+// removeReplica deletes a replica that has moved to another node. One that could not be opened, is outdated, or may hold what
 // the leader has never seen, is kept aside instead.
-func (s *Set) removeReplica(h *hosted, i int, config topicconfig.Config) {
+func (s *Set) removeReplica(h *hosted, i int, config topicconfig.Config, outdated bool) {
 	name := logdir.DirName{Partition: logdir.Partition{Topic: h.name, Index: int32(i)}}
 	var to logdir.DirName
 	var err error
-	if l := h.logs[i]; l != nil && s.data.Regressed() {
+	if l := h.logs[i]; l != nil && (outdated || s.data.Regressed()) {
 		if to, err = s.data.SetLogAside(l); err == nil {
 			s.env.Metrics.StrayDirectories.Inc()
-			s.env.Log.Warn("a replica that moved before its log was compared was set aside", "from", name, "to", to)
+			s.env.Log.Warn("a replica that is outdated, or moved before its log was compared, was set aside", "from", name, "to", to)
 		}
 	} else if l != nil {
 		if to, err = s.data.RetireLog(l); err == nil {

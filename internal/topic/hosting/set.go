@@ -22,6 +22,9 @@ import (
 
 // Options configure a [Set]. The tuning fields are those of node.Config.
 type Options struct {
+	// Outdated says that the data directory is an old copy, and that the metadata counts none of its replicas as in sync.
+	Outdated bool
+
 	Env      *service.Env
 	Data     *datadir.Dir
 	Meta     *meta.Log
@@ -70,6 +73,7 @@ type Set struct {
 	topics          *observe.Topics
 	opened          bool        // every log was opened, or is known not to open
 	unverified      atomic.Bool // replicas are open whose losses the metadata does not know yet
+	outdated        sync.Map    // the logs that markOutdated has found, until their partitions have leaders
 	replicasChanged chan struct{}
 	reconciled      atomic.Pointer[meta.State] // nil before the first call of Reconcile
 
