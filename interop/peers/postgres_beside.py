@@ -3,11 +3,13 @@
 import subprocess
 import sys
 import unittest
+from contextlib import ExitStack
 from typing import Any
 
 import psycopg
 import pyarrow as pa
-from capture_rig import Scene, hold_port, programs
+from capture_rig import Scene, Tidemark, hold_port, programs
+from psycopg import errors
 
 VALUES = {
     "bool": ["t", "f"],
@@ -73,6 +75,25 @@ class Beside(Scene):
         self.assertEqual(self.sql('select (select "City" from orders where id = n) from generate_series(1, 2) n'), [("it's",), ("a",)])
         listed = subprocess.check_output([programs() / "psql", "-XAt", self.url, "-c", r"\dn", "-c", r"\d shop.lines"], text=True)
         self.assertEqual(listed.split(), ["default|ana", "kafka|ana", "shop|ana", "order|bigint|||"])
+
+
+class Rights(unittest.TestCase):
+    def test_the_catalog_has_only_what_the_user_may_describe(self) -> None:
+        stack = self.enterContext(ExitStack())
+        address = f"127.0.0.1:{hold_port(stack)}"
+        server = Tidemark(stack, "--postgres-listen", f"SASL_PLAINTEXT://{address}", "--sql-python", sys.executable)
+        for table in "shop.open", "shop.described", "shop.hidden", "vault.hidden":
+            server.db.write(table, pa.table({table.split(".")[1]: [1]}))
+        server.run("user", "create", "ana", stdin="a-long-password")
+        server.run("acl", "allow", "ana", "read", "--topic", "shop.open")
+        server.run("acl", "allow", "ana", "describe", "--topic", "shop.described")
+        db = stack.enter_context(psycopg.connect(f"postgres://ana:a-long-password@{address}/tidemark", autocommit=True))
+        listed = "select relname, attname, has_table_privilege(c.oid, 'select') from pg_class c join pg_attribute on attrelid = c.oid order by 1"
+        self.assertEqual(db.execute(listed).fetchall(), [("described", "described", False), ("open", "open", True)])
+        self.assertEqual(db.execute("select count(*) from information_schema.schemata where schema_name = 'vault'").fetchall(), [(0,)])
+        self.assertEqual(db.execute("select to_regclass('shop.hidden'), max(open) from shop.open").fetchall(), [(None, 1)])
+        self.assertRaises(errors.InsufficientPrivilege, db.execute, "select max(described) from shop.described")
+        self.assertRaises(errors.UndefinedTable, db.execute, "select max(hidden) from shop.hidden")
 
 
 def cells(db: psycopg.Connection[Any], query: str, form: psycopg.pq.Format) -> list[Any]:

@@ -91,6 +91,8 @@ class Psycopg(unittest.TestCase):
         self.assertEqual(self.one("select max(n) from numbers"), (999,))
         self.assertEqual(self.one("select set_config('timezone', %s, false)", "UTC"), ("UTC",))
         self.assertEqual(self.one("select current_setting('TimeZone')"), ("UTC",))
+        self.db.execute("select set_config('search_path', '', false)")
+        self.assertEqual(self.one("select current_schema(), user"), (None, "ana"))
 
     def test_cursors_on_small_results_hold_no_worker(self) -> None:
         with self.db.transaction():
@@ -116,6 +118,17 @@ class Psycopg(unittest.TestCase):
             thread.join()
         self.db.execute("set statement_timeout = '200ms'")
         self.assertRaisesRegex(errors.QueryCanceled, "statement timeout", self.one, ENDLESS)
+
+    def test_statements_write_only_outside_a_transaction_block(self) -> None:
+        self.db.execute("set search_path = shop")
+        self.db.execute("""create table "default".copied as select id, city as user from orders""")
+        insert = "insert into copied (id, user) values (%s, %s)"
+        self.assertEqual(self.db.execute(insert, ["4", "x"]).statusmessage, "INSERT 0 1")
+        self.assertRaises(errors.InvalidTextRepresentation, self.db.execute, insert, ["4.5", "x"])
+        with self.assertRaises(errors.ActiveSqlTransaction), self.db.transaction():
+            self.db.execute(insert, [5, "y"])
+        self.assertRaises(errors.Error, self.db.execute, "with c as (select 6, 'z') insert into copied from c")
+        self.assertEqual(self.one("select count(*), max(id) from copied"), (4, 4))
 
     def test_copy_gives_rows_in_text_and_binary(self) -> None:
         types = ["int8", "text", "numeric", "timestamptz", "text[]", "json", "uuid", "bool", "bytea"]

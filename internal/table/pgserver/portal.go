@@ -89,10 +89,17 @@ func (c *session) open(p *portal) (err error) {
 	default:
 		p.rows, err = c.startQuery(p.statement, p.values)
 	}
-	if err == nil && !fits(p.formats, p.rows.schema.NumFields()) {
-		return errorf("08P01", "bind message has %d result formats, but the query has %d columns", len(p.formats), p.rows.schema.NumFields())
+	if err != nil {
+		return err
 	}
-	return err
+	columns := p.rows.schema.NumFields()
+	switch {
+	case fits(p.formats, columns):
+		return nil
+	case fits(p.formats, len(p.statement.announced)):
+		return errResultChanged
+	}
+	return errorf("08P01", "bind message has %d result formats, but the query has %d columns", len(p.formats), columns)
 }
 
 // describePortal begins the query, whose result tells its columns. Only the extended protocol says that there are none.

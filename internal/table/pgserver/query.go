@@ -157,8 +157,11 @@ func (c *session) write(p *portal) (tag string, _ error) {
 	return sqlserver.CommandTag(sqlserver.CommandOf(r.schema), r.batches[0].Column(0).(*array.Int64).Value(0)), nil
 }
 
-// ownResult returns that of SHOW for a setting, and of the SELECT 1 with which pools test a connection. It is nil for other queries.
+// ownResult returns that of SHOW for a setting, and of the queries with which pools test and reset a connection. It is nil for others.
 func (c *session) ownResult(t tokens) (arrow.RecordBatch, error) {
+	if len(t) == 4 && t.begins("select", "pg_advisory_unlock_all", "(", ")") { // there are no such locks
+		return textBatch([]string{t[1].value()}, []string{""}), nil
+	}
 	if len(t) == 2 && t.begins("select") && t[1].kind == numberToken {
 		n, err := strconv.ParseInt(t[1].text, 10, 32)
 		if err != nil {

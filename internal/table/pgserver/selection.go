@@ -148,7 +148,7 @@ func (c *session) qualify(ctx context.Context, t tokens, at int, isNew bool) (to
 
 func isDefaultPath(path []string) bool { return len(path) == 1 && path[0] == protocol.DefaultDatabase }
 
-// existingSchemas returns the search path without the schemas that the caller cannot see.
+// existingSchemas returns the search path without the schemas that the caller cannot see. It is not nil.
 func (c *session) existingSchemas(ctx context.Context) ([]string, error) {
 	path := c.settings.searchPath
 	if isDefaultPath(path) {
@@ -158,5 +158,5 @@ func (c *session) existingSchemas(ctx context.Context) ([]string, error) {
 	isMissing := func(schema string) bool {
 		return schema != protocol.DefaultDatabase && !slices.Contains(databases.Names, schema)
 	}
-	return slices.DeleteFunc(slices.Clone(path), isMissing), err
+	return slices.DeleteFunc(append([]string{}, path...), isMissing), err
 }

@@ -86,7 +86,7 @@ func TestPostgres_SelectionsNeedNoWorkerInAnyModeOfPgx(t *testing.T) {
 	}
 	_, err := f.db.Exec(f.ctx, "select max(id) from t")
 	require.ErrorContains(t, err, "start it with --sql")
-	f.expect("select id from absent", "42P01", "select id from t where id = 1", "[[1]]")
+	f.expect("select id from absent", "42P01", "select id from t where id = 1", "[[1]]", "select pg_advisory_unlock_all()", "[[]]")
 }
 
 func TestPostgres_APreparedLookupFollowsItsTable(t *testing.T) {

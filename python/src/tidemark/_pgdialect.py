@@ -82,12 +82,9 @@ class Translation:
         elif is_call and _CATALOG_FUNCTION.fullmatch(name):
             raise InvalidError(f"Catalog Error: Function with name {name} does not exist in this server's catalog")
         elif self._word(at) in _WITHOUT_PARENTHESES and self._word(at + 1) != "." and not is_table:
-            # DuckDB lets a column be called user.
-            if (
-                name != "user"
-                or not {"from"} & set(self._words)
-                or {"pg_catalog", "information_schema"} & set(self._words)
-            ):
+            reads_no_table = self._word(0) == "select" and "from" not in self._words
+            names_catalog = "pg_catalog" in self._words or "information_schema" in self._words
+            if name != "user" or reads_no_table or names_catalog:  # DuckDB lets a column be called user
                 self._replace(start, at, self._objects.function(name) + "()")
         elif schema:
             self._replace(start, at, f"{SCHEMA}.{name}" if self._word(at + 1) == "." else self._texts[at])
@@ -132,7 +129,8 @@ class Translation:
         if kind == "regproc":
             return value.replace("'pg_catalog.", "'")
         if constant is None:
-            if self._word(first - 1) == "=" or self._word(last + 1) in ("=", "!", "<"):
+            is_number = self._word(last + 1) in ("::", "as") and self._word(last + 2) == "oid"
+            if is_number or self._word(first - 1) == "=" or self._word(last + 1) in ("=", "!", "<"):
                 return f"{self._objects.function('table_oid')}({value})" if kind == "regclass" else value
             return f"{self._objects.function(kind)}({value})"
         text = constant[1].replace("''", "'")
@@ -152,7 +150,7 @@ class Translation:
             self._pattern(at + 1, word)
         elif self._word(at - 1) == "as" and word in ("collate", "check", "default", "table", "column"):
             self._texts[at] = f'"{word}"'
-        elif word == "collate":  # the catalog's names are compared as bytes
+        elif word == "collate" and self._identifier(at + 1) in ("pg_catalog", "default", "c"):  # DuckDB's default
             self._replace(at, at + 3 if self._word(at + 2) == "." else at + 1, "")
         elif word in ("indkey", "indoption") and after == "[":  # these arrays begin at 0
             self._texts[at + 1] = "[1 + "

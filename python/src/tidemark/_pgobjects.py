@@ -42,7 +42,6 @@ FUNCTIONS: dict[str, list[str]] = {
     "current_schemas": ["(x) AS if(x, ['pg_catalog'] || {path}, {path})"],
     "pg_backend_pid": ["() AS {id}"],
     "pg_is_in_recovery": ["() AS false"],
-    "pg_advisory_unlock_all": ["() AS " + _NO_TEXT],
     "pg_my_temp_schema": ["() AS 0::UINTEGER"],
     "pg_is_other_temp_schema": ["(x) AS false"],
     "pg_encoding_to_char": ["(x) AS if(x = 6, 'UTF8', '')"],
@@ -71,13 +70,15 @@ FUNCTIONS: dict[str, list[str]] = {
     "to_regclass": ["(x) AS {relation_oids[{name_key}(x)]}"],
     "to_regtype": ["(x) AS {type_oids[lower(x)]}"],
     "to_regnamespace": ["(x) AS {schema_oids[{name_key}(x)]}"],
-    "regclass": [
-        "(x VARCHAR) AS coalesce({to_regclass}(x), error('relation ' || x || ' does not exist'))",
-        "(x) AS coalesce({relation_names[x]}, if(x = 0, '-', x::VARCHAR))",
-    ],
+    "regclass": ["(x) AS coalesce({relation_names[{table_oid}(x)]}, if(x::VARCHAR = '0', '-', x::VARCHAR))"],
     "regtype": ["(x) AS coalesce({type_names}[x::BIGINT], if(x = 0, '-', x::VARCHAR))"],
     "regnamespace": ["(x) AS coalesce({schema_names[x]}, if(x = 0, '-', x::VARCHAR))"],
-    "table_oid": ["(x VARCHAR) AS {regclass}(x::VARCHAR)", "(x) AS x"],
+    "table_oid": [
+        (
+            "(x) AS coalesce(try_cast(x::VARCHAR AS UINTEGER), {to_regclass}(x::VARCHAR), "
+            "error('relation ' || x || ' does not exist'))"
+        )
+    ],
     **{
         f"has_{kind}_privilege": [
             "(x, y) AS list_has_any({privileges[{table_oid}(x)]}, {words}(y))",
