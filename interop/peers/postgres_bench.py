@@ -35,8 +35,11 @@ def flights(count: int) -> pa.Table:
 def processor_seconds(pid: int) -> float:
     """Of a process and its children, running or ended."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    children = [int(each) for task in Path(f"/proc/{pid}/task").iterdir() for each in (task / "children").read_text().split()]
-    return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK") + sum(map(processor_seconds, children))
+    try:
+        children = [int(each) for task in Path(f"/proc/{pid}/task").iterdir() for each in (task / "children").read_text().split()]
+        return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK") + sum(map(processor_seconds, children))
+    except (FileNotFoundError, ProcessLookupError):  # a child has ended, and now counts in the fields
+        return processor_seconds(pid)
 
 
 def resident_bytes(pid: int) -> int:
@@ -97,7 +100,7 @@ def main(count: int, seconds: int) -> None:
         postgres.sql(f"create table flights (id int8 primary key, {', '.join(map(' '.join, COLUMNS.items()))})")
         text = io.BytesIO()
         csv.write_csv(rows, text)
-        subprocess.run(postgres.client("psql", "-Xqc", "copy flights from stdin csv header"), input=text.getvalue(), check=True)
+        subprocess.run(postgres.client("psql", "-Xqc", "copy flights from stdin csv header", "postgres"), input=text.getvalue(), check=True)
         postgres.sql("create table carriers as select carrier from flights limit 100")
         postgres.sql("vacuum analyze")
         script = scratch(stack) / "lookup.sql"
