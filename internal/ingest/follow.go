@@ -132,12 +132,21 @@ func (s *Service) CheckSettled(table meta.TableID, stored []arrowbatch.Source) e
 		if err != nil {
 			return err
 		}
-		if !p.covers(d.Source, stored) {
+		if !p.covers(d.Source, stored) && !s.repeatsAfterSwap(d, p) {
 			return tableservice.Errorf(tableservice.Aborted,
 				"the swap waits until ingestion %q has stored all of the records that it has begun with; if it is paused, resume it", name)
 		}
 	}
 	return nil
+}
+
+// repeatsAfterSwap reports whether an ingestion is held up until the swap, and may then apply records a second time. After a crash,
+// merged partitions can put a record that needs the rebuild before some that are stored, so that the progress never passes those.
+// Changes that are applied again in their order give the same rows.
+func (s *Service) repeatsAfterSwap(d *definition, p progress) bool {
+	t, err := s.o.Catalog.ByID(d.TableID)
+	isHeldUp := p.Failed == d.stored && (p.Rebuilding || p.Blocked != nil)
+	return err == nil && isHeldUp && d.Format == protocol.FormatDebezium && len(t.Options.Aggregates) == 0
 }
 
 // covers reports whether the progress is past every record that buckets have of a source.

@@ -85,6 +85,9 @@ func (f *follower) storeGroup(ctx context.Context, g group) (again []group, err 
 		half := len(g.records) / 2
 		return []group{{records: g.records[:half]}, {records: g.records[half:]}}, nil
 	}
+	if errors.Is(err, errRebuilding) && f.wasRejected(&g.records[0]) { // the buckets may be past it, and the swap would wait for it
+		p, err = failing(errRejectedBefore), nil
+	}
 	if err == nil && p.truncation != nil {
 		p, err = f.planTruncation(ctx, &g.records[0], *p.truncation)
 	}

@@ -423,6 +423,27 @@ func TestIngest_AKeyBecomesWiderAfterAPowerCutThatLostTheProgress(t *testing.T) 
 	require.Len(t, r.read("rows"), 4)
 }
 
+func TestIngest_AKeyBecomesWiderThroughARecordThatSortsBeforeStoredOnes(t *testing.T) {
+	r := newIngestRig(t, 2)
+	r.create(debezium)
+	c := r.connector()
+	c.fields = `{"field":"v","type":"string"}`
+	c.keyType = "int32"
+	for _, value := range []string{`"v":"a"`, `"v":"b"`, `"v":"c"`} { // progress is saved less often than that
+		c.event("u", `"id":1`, value)
+		c.stored()
+	}
+	c.partition = 1
+	c.keyType = "int64"
+	c.event("c", `"id":2147483648`, `"v":"late"`).Timestamp = time.UnixMilli(c.startMs)
+	c.send()
+	r.CutPower(nodetest.Cut{})
+	r.start()
+	r.caughtUp()
+	require.Equal(t, "id int64 not null, v string", r.columnTypes())
+	require.ElementsMatch(t, []string{`{"v":"c"}`, `{"v":"late"}`}, r.read("rows", "v"))
+}
+
 func TestIngest_AChangedKeyWaitsForTheCommandThatDescribeNames(t *testing.T) {
 	r := newIngestRig(t, 1)
 	c := r.connector()
