@@ -118,10 +118,11 @@ func TestOnlyWhoMaySetPasswordsGetsTheirHashes(t *testing.T) {
 	properties := filepath.Join(t.TempDir(), "client.properties")
 	require.NoError(t, os.WriteFile(properties,
 		[]byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=copier\nsasl.password=p\n"), 0o600))
-	target.run("mirror", "create", "m", "--from", from, "--topics", "orders", "--source-config", properties, "--users")
-	require.Contains(t, target.try("mirror", "verify", "m").Out, "not authorized to Alter")
+	create := []string{"mirror", "create", "m", "--from", from, "--topics", "orders", "--source-config", properties, "--users"}
+	target.fails("not authorized to Alter", create...)
 
 	allowOnCluster(kadm.OpAlter)
+	target.run(create...)
 	copier := connectAs(t, from, "copier", "p")
 	first, err := mirrorapi.Call(within(t), copier, &mirrorapi.Request{Action: mirrorapi.ExportUsers})
 	require.NoError(t, err)
@@ -140,10 +141,9 @@ func TestWithoutExportUsersNotEvenASuperUserGetsPasswordHashes(t *testing.T) {
 	require.ErrorContains(t, err, "--export-users")
 
 	target := newMirrorSide(t, nil)
-	target.run("mirror", "create", "m", "--from", source.Addr(), "--topics", ".*", "--users")
-	verified := target.try("mirror", "verify", "m")
-	require.NotEqual(t, ExitOK, verified.Code)
-	require.Contains(t, verified.Out, "--export-users")
+	target.fails("--export-users", "mirror", "create", "m", "--from", source.Addr(), "--topics", ".*", "--users")
+	target.run("mirror", "create", "m", "--from", source.Addr(), "--topics", ".*")
+	target.fails("--export-users", "mirror", "alter", "m", "--users")
 }
 
 func TestVerifyListsThePasswordsAndQuotasThatKafkaCannotGive(t *testing.T) {
@@ -160,7 +160,8 @@ func TestVerifyListsThePasswordsAndQuotasThatKafkaCannotGive(t *testing.T) {
 	require.NoError(t, err)
 
 	target := newMirrorSide(t, nil)
-	target.run("mirror", "create", "m", "--from", source.ListenAddrs()[0], "--topics", "orders", "--users", "--quotas")
+	created := target.run("mirror", "create", "m", "--from", source.ListenAddrs()[0], "--topics", "orders", "--users", "--quotas")
+	require.Contains(t, created.Err, "no user is copied")
 	target.eventually(func(c *assert.CollectT) { require.Contains(c, target.run("quota", "list").Out, "app") })
 	verified := target.try("mirror", "verify", "m")
 	require.NotEqual(t, ExitOK, verified.Code)

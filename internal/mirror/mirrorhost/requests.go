@@ -64,7 +64,7 @@ func (h *Host) Handle(ctx context.Context, req *mirrorapi.Request) (resp *mirror
 	case mirrorapi.Resume:
 		err = h.resume(ctx, m, req)
 	case mirrorapi.Alter:
-		err = h.alter(ctx, m, req)
+		resp.Warnings, err = h.alter(ctx, m, req)
 	case mirrorapi.Verify:
 		resp.Differences, resp.Warnings, err = h.verify(ctx, m, req.Topics)
 	case mirrorapi.Promote:
@@ -75,7 +75,7 @@ func (h *Host) Handle(ctx context.Context, req *mirrorapi.Request) (resp *mirror
 		err = fmt.Errorf("unknown action %q", req.Action)
 	}
 	if err == nil && req.Action == mirrorapi.Alter && slices.Contains(req.Fields, mirrorapi.FieldUsers) {
-		resp.Warnings = h.warnOfPlaintext(m)
+		resp.Warnings = append(resp.Warnings, h.warnOfPlaintext(m)...)
 	}
 	if err == nil && !req.ReadsOnly() && req.Action != mirrorapi.NodeSeal {
 		h.options.Propagate(ctx)
@@ -128,6 +128,10 @@ func (h *Host) create(ctx context.Context, req *mirrorapi.Request) (*mirrorapi.R
 	if err := h.checkRegistry(ctx, m); err != nil {
 		return nil, err
 	}
+	userWarnings, err := h.checkUsers(ctx, m)
+	if err != nil {
+		return nil, err
+	}
 	if _, err := mirrorstate.ReserveProducerIDs(ctx, h.options.Meta); err != nil {
 		return nil, err
 	}
@@ -144,7 +148,7 @@ func (h *Host) create(ctx context.Context, req *mirrorapi.Request) (*mirrorapi.R
 	if expected == nil && resp.Warnings == nil {
 		resp.Warnings = []string{fmt.Sprintf("no topic that the source shows matches the regular expression %q yet", m.Spec.Topics)}
 	}
-	resp.Warnings = append(resp.Warnings, h.warnOfPlaintext(m)...)
+	resp.Warnings = slices.Concat(resp.Warnings, userWarnings, h.warnOfPlaintext(m))
 	if err := m.Save(ctx, h.options.Meta); err != nil {
 		return nil, err
 	}
@@ -274,11 +278,16 @@ func (h *Host) namedTopics(m *mirrorstate.Mirror, names []string) ([]*mirrorstat
 }
 
 // alter stores a changed mirror. A paused one stays paused.
-func (h *Host) alter(ctx context.Context, m *mirrorstate.Mirror, req *mirrorapi.Request) error {
-	if err := h.changeSpec(ctx, m, req.Spec, req.Fields, req.Secrets); err != nil {
-		return err
+func (h *Host) alter(ctx context.Context, m *mirrorstate.Mirror, req *mirrorapi.Request) (warnings []string, err error) {
+	copiedUsers := m.Spec.Users
+	err = h.changeSpec(ctx, m, req.Spec, req.Fields, req.Secrets)
+	if err == nil && !copiedUsers {
+		warnings, err = h.checkUsers(ctx, m)
 	}
-	return m.Save(ctx, h.options.Meta)
+	if err != nil {
+		return nil, err
+	}
+	return warnings, m.Save(ctx, h.options.Meta)
 }
 
 // changeSpec gives m the named fields of spec, and the secrets unless they are nil. It contacts the source only if the way there

@@ -129,6 +129,30 @@ func (h *Host) administers(name string) bool {
 	})
 }
 
+// checkUsers fails if a mirror is to copy users, and its Tidemark source refuses to give them out. Any other source gets a warning,
+// since a verification can still list its users.
+func (h *Host) checkUsers(ctx context.Context, m *mirrorstate.Mirror) (warnings []string, err error) {
+	if !m.Spec.Users {
+		return nil, nil
+	}
+	conn, err := h.connect(m)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.close()
+	ctx, cancel := context.WithTimeout(ctx, 2*clientTimeout)
+	defer cancel()
+	p := &pass{host: h, conn: conn, users: &userCache{}}
+	_, err = p.exportedUsers(ctx)
+	switch {
+	case errors.Is(err, mirrorapi.ErrNoMirrors):
+		return []string{"the source gives out no passwords, so no user is copied; 'tidemark mirror verify' lists those that you must create"}, nil
+	case err != nil:
+		return nil, fmt.Errorf("--users needs release 0.5.0 in the source, and Alter on its cluster: %w", err)
+	}
+	return nil, nil
+}
+
 // exportedUsers fails with [mirrorapi.ErrNoMirrors] if the source is no Tidemark cluster.
 func (p *pass) exportedUsers(ctx context.Context) (map[string]user, error) {
 	resp, err := p.askSource(ctx, &mirrorapi.Request{Action: mirrorapi.ExportUsers, KnownDigest: p.users.digest})
