@@ -16,15 +16,19 @@ import (
 )
 
 // MODEL_SEEDS=FROM:TO sets the seeds, without TO. MODEL_TABLES runs only some tables of each, such as "t03 t07".
+// Except at night, it runs only a few tables of the seed, and so reaches few pairs.
 func TestReadersGetOnlyAnswersOfTheModelWhileTablesChange(t *testing.T) {
-	nightly.Only(t)
+	tables := os.Getenv("MODEL_TABLES")
+	if tables == "" && !nightly.Running() {
+		tables = "t00 t02 t11" // of seed 0: JSON into a log, Debezium and a capture
+	}
 	var from, to int
 	_, err := fmt.Sscanf(cmp.Or(os.Getenv("MODEL_SEEDS"), "0:1"), "%d:%d", &from, &to)
 	require.NoError(t, err)
 	require.Less(t, from, to)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			args := append([]string{fmt.Sprint(seed), tableOptions()}, strings.Fields(os.Getenv("MODEL_TABLES"))...)
+			args := append([]string{fmt.Sprint(seed), tableOptions()}, strings.Fields(tables)...)
 			c := install.LakePython(filepath.Join("tablemodel", "main.py"), args...)
 			path := install.Peer("") + string(os.PathListSeparator) + filepath.Join(install.Root(), "python", "src")
 			c.Env = append(os.Environ(), "TIDEMARK="+binary, "PYTHONPATH="+path, "PYTHONDONTWRITEBYTECODE=1")

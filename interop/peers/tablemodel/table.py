@@ -261,6 +261,7 @@ class Table:
             has_caught_up = changelog.catch_up()
             before, now = after_operation if changelog.found_gap else at_start, timeline.states[-1]
             changed = [id for id in before.keys() | now.keys() if before.get(id) != now.get(id)]
+            changed += [id for id in range(UNTOUCHED) if id not in now]  # which only a rebuild leaves out
             missed[:] = [id for id in changed if (changelog.copy.get(id) or {}).get("seq") != now.get(id, {}).get("seq")]
             return has_caught_up and not missed
 
