@@ -38,6 +38,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 	observe.Ingestions(n.env.Reg, s.States)
 	maps.Copy(actions, map[string]flightserver.Action{
 		protocol.ActionCreateIngestion:       flightserver.NewAction("Start to fill a table from a topic: {name, topic, table, format, from, ...}", s.Create),
+		protocol.ActionCheckIngestion:        flightserver.NewAction("Make the checks of create_ingestion: {name, topic, table, format, from, ...}", s.Check),
 		protocol.ActionListIngestions:        flightserver.NewAction("List the ingestions: {}", s.List),
 		protocol.ActionDescribeIngestion:     flightserver.NewAction("Get an ingestion's state, lag and errors: {name}", s.Describe),
 		protocol.ActionPauseIngestion:        flightserver.NewAction("Pause an ingestion: {name}", s.Pause),

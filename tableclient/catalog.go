@@ -70,6 +70,12 @@ func (c *Client) DropTable(ctx context.Context, name string) error {
 	return err
 }
 
+// CheckRemoval fails as an action that removes rows of a table would, and changes nothing. It needs a server of release 0.6.0.
+func (c *Client) CheckRemoval(ctx context.Context, body protocol.CheckRemoval) (result protocol.Removal, err error) {
+	_, err = c.action(ctx, protocol.ActionCheckRemoval, body, &result)
+	return result, err
+}
+
 // DropPartition removes the partition with a [protocol.Placement.PartitionKey], and its rows.
 func (c *Client) DropPartition(ctx context.Context, name, key string) error {
 	_, err := c.action(ctx, protocol.ActionDropPartition, protocol.NamedPartition{Named: protocol.Named{Name: name}, Key: key}, nil)

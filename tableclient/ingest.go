@@ -11,6 +11,12 @@ func (c *Client) CreateIngestion(ctx context.Context, body protocol.CreateIngest
 	return c.ingestion(ctx, protocol.ActionCreateIngestion, body)
 }
 
+// CheckIngestion fails as [Client.CreateIngestion] would, and changes nothing. It needs a server of release 0.6.0.
+func (c *Client) CheckIngestion(ctx context.Context, body protocol.CreateIngestion) (result protocol.IngestionCheck, err error) {
+	_, err = c.action(ctx, protocol.ActionCheckIngestion, body, &result)
+	return result, err
+}
+
 // ListIngestions returns the ingestions that the caller may describe, ordered by name.
 func (c *Client) ListIngestions(ctx context.Context) ([]protocol.Ingestion, error) {
 	var result protocol.Ingestions

@@ -77,6 +77,11 @@ func Deletion(name string) Action {
 	return Action{Name: name, Done: "deleted", Text: "deleted " + name}
 }
 
+// FailingIngestion is the action with which a preview names an ingestion that would lose its topic or table.
+func FailingIngestion(name string) Action {
+	return Action{Name: name, Done: "would have failed", Text: "ingestion " + name + " would fail"}
+}
+
 // Warnf prints a warning on standard error.
 func Warnf(c *cobra.Command, format string, args ...any) {
 	_, _ = fmt.Fprintln(c.ErrOrStderr(), "warning:", render.Text(fmt.Sprintf(format, args...)))

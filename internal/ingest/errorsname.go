@@ -65,27 +65,33 @@ func (s *Service) freeErrorsName(base string) string {
 // freeTableName renames the errors table that has the name of a new member's table, if other members of its pattern write to it. For
 // any other definition that is left to a person, since readers know the errors table by its name.
 func (s *Service) freeTableName(ctx context.Context, d *definition) error {
+	t := s.tableOf(d)
+	free, err := s.planFreeName(ctx, d)
+	if err != nil || free == "" || t == nil {
+		return err
+	}
+	s.audit(ctx, "rename errors table to "+free, d)
+	return s.o.Catalog.Rename(ctx, map[*tablecatalog.Table]string{t: free})
+}
+
+// planFreeName returns the name that [Service.freeTableName] gives the errors table, or "".
+func (s *Service) planFreeName(ctx context.Context, d *definition) (string, error) {
 	x := s.index()
 	base := withoutErrorsNumber(d.Table)
 	owners := x.byErrors[base]
 	t := s.tableOf(d)
 	if t == nil || len(owners) == 0 || len(x.byTable[d.Table]) > 0 || checkErrorsTable(t) != nil {
-		return nil
+		return "", nil
 	}
 	free := s.freeErrorsName(base)
 	if free == "" || s.o.Meta.View().Level() < meta.LevelRebuild {
-		return invalid("table %q is the errors table of another ingestion", d.Table)
+		return "", invalid("table %q is the errors table of another ingestion", d.Table)
 	}
 	isForeign := func(owner *definition) bool {
 		return d.Parent == nil || owner.Parent == nil || *owner.Parent != *d.Parent
 	}
 	if slices.ContainsFunc(owners, isForeign) {
-		return invalid("table %q is the errors table of another ingestion, which follows it after 'tidemark table rename %[1]s %s'", d.Table, free)
+		return "", invalid("table %q is the errors table of another ingestion, which follows it after 'tidemark table rename %[1]s %s'", d.Table, free)
 	}
-	err := cmp.Or(auth.AuthorizeCreate(ctx, d.Table), auth.AuthorizeCreate(ctx, free), auth.Authorize(ctx, auth.Write, auth.Topic(free)))
-	if err != nil {
-		return err
-	}
-	s.audit(ctx, "rename errors table to "+free, d)
-	return s.o.Catalog.Rename(ctx, map[*tablecatalog.Table]string{t: free})
+	return free, cmp.Or(auth.AuthorizeCreate(ctx, d.Table), auth.AuthorizeCreate(ctx, free), auth.Authorize(ctx, auth.Write, auth.Topic(free)))
 }

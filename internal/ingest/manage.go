@@ -23,14 +23,10 @@ import (
 
 // Create defines an ingestion, which runs with the caller's rights from then on.
 func (s *Service) Create(ctx context.Context, body protocol.CreateIngestion) (*protocol.Ingestion, error) {
-	d := &definition{
-		Version: formatVersion, IngestionSpec: body.IngestionSpec, Creator: s.o.Identities.Identify(auth.FromContext(ctx)), CreatedMs: s.o.Now().UnixMilli(),
-	}
-	d.normalize()
-	if err := d.check(); err != nil {
+	d, err := s.newDefinition(ctx, body)
+	if err != nil {
 		return nil, err
 	}
-	s.catchUp(ctx)
 	create := s.create
 	if d.Topics != "" {
 		create = s.createPattern
@@ -41,26 +37,53 @@ func (s *Service) Create(ctx context.Context, body protocol.CreateIngestion) (*p
 	return s.describe(ctx, d)
 }
 
+func (s *Service) newDefinition(ctx context.Context, body protocol.CreateIngestion) (*definition, error) {
+	d := &definition{
+		Version: formatVersion, IngestionSpec: body.IngestionSpec, Creator: s.o.Identities.Identify(auth.FromContext(ctx)), CreatedMs: s.o.Now().UnixMilli(),
+	}
+	d.normalize()
+	if err := d.check(); err != nil {
+		return nil, err
+	}
+	s.catchUp(ctx)
+	return d, nil
+}
+
 // create stores the new definition of one topic, if the caller has the rights that it will need.
 func (s *Service) create(ctx context.Context, d *definition, from protocol.Place) error {
-	if err := d.authorize(ctx); err != nil {
-		return err
-	}
-	if err := s.checkAbsent(d); err != nil {
+	if err := s.checkNew(ctx, d); err != nil {
 		return err
 	}
 	if err := s.freeTableName(ctx, d); err != nil {
 		return err
 	}
-	if err := s.checkTables(ctx, d); err != nil {
+	if err := s.checkSettings(ctx, d); err != nil {
 		return err
 	}
-	if err := cmp.Or(s.checkEpoch(d), s.checkSubject(ctx, d), s.checkChoices(d), s.checkOptions(d), s.checkCollisions(ctx, d, s.otherTopics(d))); err != nil {
+	topic, start, err := s.findStart(ctx, d, from)
+	if err != nil {
 		return err
+	}
+	if d.Parent == nil { // a member stays, so that its pattern shows why it fails
+		if _, err := s.preview(ctx, *d, topic, start); err != nil {
+			return err
+		}
 	}
 	d.YieldsKeys = true
 	s.audit(ctx, "create ingestion", d)
-	return s.startAt(ctx, d, from)
+	return s.startAt(ctx, d, topic, start)
+}
+
+func (s *Service) checkNew(ctx context.Context, d *definition) error {
+	return cmp.Or(d.authorize(ctx), s.checkAbsent(d))
+}
+
+// checkSettings compares a new definition with the tables, schemas and other ingestions that there are.
+func (s *Service) checkSettings(ctx context.Context, d *definition) error {
+	if err := s.checkTables(ctx, d); err != nil {
+		return err
+	}
+	return cmp.Or(s.checkEpoch(d), s.checkSubject(ctx, d), s.checkChoices(d), s.checkOptions(d), s.checkCollisions(ctx, d, s.otherTopics(d)))
 }
 
 func (s *Service) checkAbsent(d *definition) error {
@@ -70,19 +93,21 @@ func (s *Service) checkAbsent(d *definition) error {
 	return nil
 }
 
-// startAt stores a definition with a new source, which starts at a place of the topic that now has the name.
-func (s *Service) startAt(ctx context.Context, d *definition, from protocol.Place) error {
+// findStart returns the topic that now has the name, and the positions of a place in it.
+func (s *Service) findStart(ctx context.Context, d *definition, from protocol.Place) (*meta.Topic, []position, error) {
 	topic, ok := s.o.Meta.View().Topic(d.Topic)
 	if !ok {
-		return fmt.Errorf("topic %.300q %w", d.Topic, tablecatalog.ErrNotFound)
+		return nil, nil, fmt.Errorf("topic %.300q %w", d.Topic, tablecatalog.ErrNotFound)
 	}
 	if err := s.checkFeedback(d); err != nil {
-		return err
+		return nil, nil, err
 	}
 	start, err := s.resolve(ctx, d, topic, from)
-	if err != nil {
-		return err
-	}
+	return topic, start, err
+}
+
+// startAt stores a definition with a new source.
+func (s *Service) startAt(ctx context.Context, d *definition, topic *meta.Topic, start []position) error {
 	previous := *d
 	*d = definition{
 		Version: formatVersion, IngestionSpec: d.IngestionSpec, Creator: d.Creator, CreatedMs: d.CreatedMs, Parent: d.Parent, stored: d.stored,
@@ -92,7 +117,7 @@ func (s *Service) startAt(ctx context.Context, d *definition, from protocol.Plac
 		d.bindTo(t)
 	}
 	obsolete := s.succeed(d, &previous, start)
-	err = s.storeWithSource(ctx, d, start)
+	err := s.storeWithSource(ctx, d, start)
 	if err != nil || len(obsolete) == 0 {
 		return err
 	}
@@ -228,7 +253,11 @@ func (s *Service) Resume(ctx context.Context, body protocol.ResumeIngestion) (*p
 			if err := d.checkNotRefilled(s.o.Meta.View()); err != nil {
 				return err
 			}
-			return s.startAt(ctx, d, *body.From)
+			topic, start, err := s.findStart(ctx, d, *body.From)
+			if err != nil {
+				return err
+			}
+			return s.startAt(ctx, d, topic, start)
 		case body.Skip:
 			if err := s.skip(d); err != nil {
 				return err

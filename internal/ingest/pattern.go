@@ -142,26 +142,32 @@ func (s *Service) isCreator(ctx context.Context, d *definition) bool {
 	return s.o.Identities.Identify(auth.FromContext(ctx)).Principal == d.Creator.Principal
 }
 
-// createPattern stores a pattern and the members that can be created now. Its worker reports the others, and keeps trying.
-func (s *Service) createPattern(ctx context.Context, d *definition, from protocol.Place) error {
+// checkNewPattern returns the members that a new pattern would have now.
+func (s *Service) checkNewPattern(ctx context.Context, d *definition, from protocol.Place) ([]*definition, error) {
 	if from.Offset != nil || from.Offsets != nil {
-		return invalid("an offset belongs to one topic, and does not go with a pattern")
+		return nil, invalid("an offset belongs to one topic, and does not go with a pattern")
 	}
 	members, err := s.matches(ctx, d)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	// Only somebody who can fill some table may add to the metadata. An ACL for a prefix such as "shop." covers "shop.$1".
 	if !slices.ContainsFunc(members, func(m *definition) bool { return m.authorize(ctx) == nil }) {
 		err = auth.Authorize(ctx, auth.Write, auth.Topic(d.Table))
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := cmp.Or(checkPlace(from), s.checkAbsent(d), s.checkOptions(d), s.checkSubject(ctx, d), s.checkGroup(ctx, from.Group, members)); err != nil {
-		return err
+		return nil, err
 	}
-	if err := s.checkMemberCollisions(ctx, members); err != nil {
+	return members, s.checkMemberCollisions(ctx, members)
+}
+
+// createPattern stores a pattern and the members that can be created now. Its worker reports the others, and keeps trying.
+func (s *Service) createPattern(ctx context.Context, d *definition, from protocol.Place) error {
+	members, err := s.checkNewPattern(ctx, d, from)
+	if err != nil {
 		return err
 	}
 	d.Pattern = &patternState{From: from}

@@ -27,58 +27,14 @@ func (r *run) bind(ctx context.Context, records []convert.Record) (plan, error) 
 	if err == nil {
 		return plan{change: func(d *definition) { d.bindTo(t) }}, r.def.checkKeyed(t)
 	}
-	if r.def.Format == "" && len(r.def.KeyColumns) == 0 {
-		flattened := r.o.Meta.View().Level() >= meta.LevelRelease040 // older nodes reject such events
-		isDebezium, err := r.converter.IsDebezium(ctx, records, flattened)
-		if err != nil {
-			return plan{}, err
-		}
-		if isDebezium {
-			return plan{change: func(d *definition) { d.Format = protocol.FormatDebezium }}, nil
-		}
+	first, p, err := r.planTable(ctx, records)
+	if first == nil {
+		return p, err
 	}
-	// A named key that only repeats the events' own is dropped, so that a later change of that is reported at once.
-	redundant, err := r.converter.NamesRecordKey(ctx, records)
-	if err != nil {
+	if err := r.checkOptions(first.definition.Options, first.definition.Schema.Schema); err != nil {
 		return plan{}, err
 	}
-	if redundant {
-		return plan{change: func(d *definition) { d.Options.PrimaryKey = nil }}, nil
-	}
-	changes, err := r.converter.Decode(ctx, records, r.converter.Declared())
-	if err != nil {
-		return plan{}, err
-	}
-	// A truncation counts without a table too, because older changes may still come.
-	if p, found := r.findTruncation(records, changes); found {
-		return p, nil
-	}
-	schema, options, err := r.converter.NewTable(ctx, records, changes)
-	if err != nil {
-		return plan{}, err
-	}
-	if schema == nil {
-		return r.withoutTable(changes, errNoColumns), nil
-	}
-	// The columns of a later key must not get into the table, where they would hide that the key was renamed.
-	keyChange, err := r.converter.FirstKeyChange(ctx, records, changes, options.PrimaryKey)
-	if err != nil {
-		return plan{}, err
-	}
-	if keyChange != nil && len(records) > 1 {
-		return isolating(keyChange.Index), nil
-	}
-	mixes, err := r.converter.MixesOrdered(ctx, records, schema)
-	if err != nil {
-		return plan{}, err
-	}
-	if mixes {
-		return inHalves(records), nil
-	}
-	if err := r.checkOptions(options, schema); err != nil {
-		return plan{}, err
-	}
-	_, err = r.o.Tables.CreateTable(ctx, protocol.CreateTable{Named: protocol.Named{Name: r.def.Table}, Schema: protocol.Schema{Schema: schema}, Options: options})
+	_, err = r.o.Tables.CreateTable(ctx, first.definition)
 	switch {
 	case err == nil, errors.Is(err, tablecatalog.ErrExists):
 		return r.bind(ctx, records)
@@ -87,7 +43,67 @@ func (r *run) bind(ctx context.Context, records []convert.Record) (plan, error) 
 	case len(records) > 1:
 		return inHalves(records), nil
 	}
-	return r.withoutTable(changes, fmt.Errorf("no table can have its columns: %w", err)), nil
+	return r.withoutTable(first.changes, fmt.Errorf("no table can have its columns: %w", err)), nil
+}
+
+// firstTable is the table that some records call for, and what they say.
+type firstTable struct {
+	definition protocol.CreateTable
+	changes    *convert.Changes
+}
+
+// planTable changes nothing. If the records call for no table yet, it returns what to do instead.
+func (r *run) planTable(ctx context.Context, records []convert.Record) (*firstTable, plan, error) {
+	if r.def.Format == "" && len(r.def.KeyColumns) == 0 {
+		flattened := r.o.Meta.View().Level() >= meta.LevelRelease040 // older nodes reject such events
+		isDebezium, err := r.converter.IsDebezium(ctx, records, flattened)
+		if err != nil {
+			return nil, plan{}, err
+		}
+		if isDebezium {
+			return nil, plan{change: func(d *definition) { d.Format = protocol.FormatDebezium }}, nil
+		}
+	}
+	// A named key that only repeats the events' own is dropped, so that a later change of that is reported at once.
+	redundant, err := r.converter.NamesRecordKey(ctx, records)
+	if err != nil {
+		return nil, plan{}, err
+	}
+	if redundant {
+		return nil, plan{change: func(d *definition) { d.Options.PrimaryKey = nil }}, nil
+	}
+	changes, err := r.converter.Decode(ctx, records, r.converter.Declared())
+	if err != nil {
+		return nil, plan{}, err
+	}
+	// A truncation counts without a table too, because older changes may still come.
+	if p, found := r.findTruncation(records, changes); found {
+		return nil, p, nil
+	}
+	schema, options, err := r.converter.NewTable(ctx, records, changes)
+	if err != nil {
+		return nil, plan{}, err
+	}
+	if schema == nil {
+		return nil, r.withoutTable(changes, errNoColumns), nil
+	}
+	// The columns of a later key must not get into the table, where they would hide that the key was renamed.
+	keyChange, err := r.converter.FirstKeyChange(ctx, records, changes, options.PrimaryKey)
+	if err != nil {
+		return nil, plan{}, err
+	}
+	if keyChange != nil && len(records) > 1 {
+		return nil, isolating(keyChange.Index), nil
+	}
+	mixes, err := r.converter.MixesOrdered(ctx, records, schema)
+	if err != nil {
+		return nil, plan{}, err
+	}
+	if mixes {
+		return nil, inHalves(records), nil
+	}
+	definition := protocol.CreateTable{Named: protocol.Named{Name: r.def.Table}, Schema: protocol.Schema{Schema: schema}, Options: options}
+	return &firstTable{definition: definition, changes: changes}, plan{}, nil
 }
 
 // checkOptions fails if the definition is to blame that no table can be made of the first records. Once they have passed together,

@@ -5,6 +5,7 @@ import "encoding/json"
 // The actions on ingestions, which copy topics into tables.
 const (
 	ActionCreateIngestion   = "create_ingestion"
+	ActionCheckIngestion    = "check_ingestion"
 	ActionListIngestions    = "list_ingestions"
 	ActionDescribeIngestion = "describe_ingestion"
 	ActionPauseIngestion    = "pause_ingestion"
@@ -84,10 +85,20 @@ type IngestionColumn struct {
 	Path string `json:"path"`
 }
 
-// CreateIngestion is the body of create_ingestion.
+// CreateIngestion is the body of create_ingestion and check_ingestion.
 type CreateIngestion struct {
 	IngestionSpec
 	From Place `json:"from,omitzero"`
+}
+
+// IngestionCheck is the result of check_ingestion.
+type IngestionCheck struct {
+	// NewTable is the table that the first records would create. It is nil if the table exists, or they do not tell.
+	NewTable *CreateTable `json:"new_table,omitempty"`
+	// Topics are those that a pattern matches now.
+	Topics []string `json:"topics,omitempty"`
+	// Warning says why the ingestion would not store rows for now, or why they may be wrong.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Place is a position in each partition of a topic. At most one field is set; the zero value is the start.

@@ -40,8 +40,21 @@ func previewDrops(ctx context.Context, c fclient.Call, partitions []string, ifEx
 			fail(err)
 			continue
 		}
-		if !c.Flags().Changed("partition") {
+		action := protocol.ActionDropTable
+		if c.Flags().Changed("partition") {
+			action = protocol.ActionDropPartition
+		}
+		owned, err := checkRemoval(ctx, c, table, action)
+		if err != nil {
+			fail(err)
+			continue
+		}
+		if action == protocol.ActionDropTable {
 			add(name, contentsOf(ctx, c, table))
+			for _, other := range owned {
+				add(fclient.ShortName(other), []string{"a rebuild of " + name + " keeps it"})
+			}
+			actions = append(actions, failingIngestions(ctx, c, table)...)
 		}
 		for _, key := range partitions {
 			part := *table
@@ -54,6 +67,31 @@ func previewDrops(ctx context.Context, c fclient.Call, partitions []string, ifEx
 		}
 	}
 	return actions, failed
+}
+
+// checkRemoval fails as an action would, and returns the other tables that it would drop. An older server checks nothing.
+func checkRemoval(ctx context.Context, c fclient.Call, table *protocol.Table, action string) ([]string, error) {
+	removal, err := c.Client.CheckRemoval(ctx, protocol.CheckRemoval{Named: protocol.Named{Name: table.Name}, Action: action})
+	if status.Code(err) == codes.InvalidArgument && strings.Contains(err.Error(), "unknown action") {
+		cli.Warnf(c.Command, "this server cannot check your rights, or name the old tables of rebuilds")
+		return nil, nil
+	}
+	return removal.Tables, err
+}
+
+// failingIngestions names those that fill a table or read its changelog, as far as the caller may see them.
+func failingIngestions(ctx context.Context, c fclient.Call, table *protocol.Table) (actions []cli.Action) {
+	ingestions, err := c.Client.ListIngestions(ctx)
+	if err != nil {
+		cli.Warnf(c.Command, "the ingestions cannot be checked: %v", err)
+	}
+	for _, i := range ingestions {
+		readsChangelog := i.Topic == table.Name && len(table.Options.PrimaryKey) > 0
+		if readsChangelog || protocol.FullName(i.Table) == table.Name {
+			actions = append(actions, cli.FailingIngestion(i.Name))
+		}
+	}
+	return actions
 }
 
 func contentsOf(ctx context.Context, c fclient.Call, table *protocol.Table) []string {

@@ -3,13 +3,16 @@ package tablecmd
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -37,7 +40,11 @@ schema. With a primary key, records are upserts and tombstones delete. The inges
 	from := addPlaceFlags(c, "start", "begin")
 	wait := addIngestWaitFlag(c)
 	ifNotExists := flags.Bool("if-not-exists", false, "succeed if an ingestion has the name")
+	dryRun := flags.Bool("dry-run", false, "make the checks, show the table that the first records would create, and change nothing")
 	c.PreRunE = func(c *cobra.Command, args []string) (err error) {
+		if err := cli.Exclusive(c, "dry-run", "wait", "if-not-exists"); err != nil {
+			return err
+		}
 		body.Name = args[0]
 		switch {
 		case body.Topics == "":
@@ -55,8 +62,14 @@ schema. With a primary key, records are upserts and tombstones delete. The inges
 		return err
 	}
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
+		if *dryRun {
+			return previewIngestion(ctx, c, body)
+		}
 		done := fclient.Action("created", body.Name)
-		_, err := c.Client.CreateIngestion(ctx, body)
+		created, err := c.Client.CreateIngestion(ctx, body)
+		if err == nil && created.Warning != "" {
+			cli.Warnf(c.Command, "%s", created.Warning)
+		}
 		if status.Code(err) == codes.AlreadyExists && *ifNotExists {
 			done = fclient.Action("kept", body.Name)
 			err = nil
@@ -73,4 +86,25 @@ schema. With a primary key, records are upserts and tombstones delete. The inges
 		}
 		return err
 	})
+}
+
+func previewIngestion(ctx context.Context, c fclient.Call, body protocol.CreateIngestion) error {
+	check, err := c.Client.CheckIngestion(ctx, body)
+	if err != nil {
+		return err
+	}
+	if c.AsJSON {
+		return render.WriteJSON(c.OutOrStdout(), check)
+	}
+	if check.Warning != "" {
+		cli.Warnf(c.Command, "%s", check.Warning)
+	}
+	text := "would create " + body.Name
+	if len(check.Topics) > 0 {
+		text += ", for now with the topics " + strings.Join(check.Topics, ", ")
+	}
+	if t := check.NewTable; t != nil {
+		text += ", and the table " + fclient.ShortName(t.Name) + ": " + arrowtext.FormatFields(t.Schema.Fields())
+	}
+	return cli.ReportActions(c.Command, []cli.Action{{Text: text}}, false)
 }

@@ -43,7 +43,11 @@ only if no copy is left. Otherwise it names each copy, and the exit code is 1.`,
 			return err
 		}
 		if !*execute {
-			return cmp.Or(printPurgePlan(c, table), cli.DryRunNote(c.Command, false, "erased"))
+			old, err := checkRemoval(ctx, c, table, protocol.ActionPurgeTable)
+			if err != nil {
+				return err
+			}
+			return cmp.Or(printPurgePlan(c, table, old), cli.DryRunNote(c.Command, false, "erased"))
 		}
 		purge, err := runPurge(ctx, c, timeout)
 		if err != nil {
@@ -110,10 +114,10 @@ func ingestionNotes(ctx context.Context, c fclient.Call, table *protocol.Table) 
 	return notes
 }
 
-func printPurgePlan(c fclient.Call, table *protocol.Table) error {
+func printPurgePlan(c fclient.Call, table *protocol.Table, old []string) error {
 	deletes := []string{"every copy of the deleted rows and dropped columns"}
-	if len(table.Predecessors) > 0 {
-		deletes = append(deletes, "the old table that a rebuild has kept")
+	for _, name := range old {
+		deletes = append(deletes, "the old table "+render.Text(fclient.ShortName(name))+", which a rebuild has kept")
 	}
 	if len(table.Options.PartitionBy) > 0 {
 		deletes = append(deletes, "the partitions whose rows have all been deleted")

@@ -25,7 +25,7 @@ func newTopicDelete(client *kclient.Flags) *cobra.Command {
 	output := cli.AddOutputFlag(c)
 	confirmation := cli.AddConfirmation(c)
 	c.RunE = client.Administers(output, func(c *cobra.Command, admin *kadm.Client, names []string, asJSON bool) error {
-		confirmed, err := confirmation.Ask(c, asJSON, func() ([]cli.Action, error) { return previewDeletions(c.Context(), admin, names) })
+		confirmed, err := confirmation.Ask(c, asJSON, func() ([]cli.Action, error) { return previewDeletions(c, client, names) })
 		if !confirmed {
 			return err
 		}

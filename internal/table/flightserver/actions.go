@@ -57,6 +57,7 @@ var actions = map[string]action{
 	protocol.ActionAlterTable:      newAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, add_columns, lake, lake_freshness_ms, log_retention_ms, lake_history_ms, lake_stale_reads, lake_portable_types, sort_by, bloom_filter}", (*tableservice.Service).AlterForClient),
 	protocol.ActionAddColumns:      newAction("Add the columns that a write needs, if the table allows it: {name, schema}", (*tableservice.Service).AddColumns),
 	protocol.ActionDropTable:       newAction("Drop a table: {name}", withoutResult((*tableservice.Service).DropTable)),
+	protocol.ActionCheckRemoval:    newAction("Make the checks of drop_table, drop_partition or purge_table: {name, action}", (*tableservice.Service).CheckRemoval),
 	protocol.ActionCreatePartition: newAction("Create a partition unless it exists: {name, key}", (*tableservice.Service).CreatePartition),
 	protocol.ActionPrepareDrop:     newAction("Send deletes to the tails of a primary-key bucket, as drop_partition does: {bucket}", withoutResult((*tableservice.Service).PrepareDrop)),
 	protocol.ActionDropPartition:   newAction("Drop a partition: {name, key}", withoutResult((*tableservice.Service).DropPartition)),

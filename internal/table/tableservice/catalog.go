@@ -1,6 +1,7 @@
 package tableservice
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -99,6 +100,26 @@ func (s *Service) DropTable(ctx context.Context, body protocol.Named) error {
 	}
 	s.audit(ctx, "drop table", t.Name, "")
 	return s.o.Catalog.Drop(ctx, t)
+}
+
+// CheckRemoval fails as an action that removes rows would, and names the other tables that it would drop.
+func (s *Service) CheckRemoval(ctx context.Context, body protocol.CheckRemoval) (result protocol.Removal, err error) {
+	action := cmp.Or(body.Action, protocol.ActionDropTable)
+	if !slices.Contains([]string{protocol.ActionDropTable, protocol.ActionDropPartition, protocol.ActionPurgeTable}, action) {
+		return result, invalid("%.100q is no action that can be checked", action)
+	}
+	t, err := s.table(ctx, action, body.Name)
+	if err == nil && action != protocol.ActionDropTable {
+		err = checkNotRebuilding(t)
+	}
+	if err != nil || action == protocol.ActionDropPartition {
+		return result, err
+	}
+	for _, owned := range s.o.Catalog.Owned(t) {
+		result.Tables = append(result.Tables, owned.Name)
+	}
+	slices.Sort(result.Tables)
+	return result, nil
 }
 
 // CreatePartition creates a partition unless it exists, and returns its first bucket.
