@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
@@ -98,6 +99,10 @@ type Host struct {
 	sorts   *laketable.SortSpace
 	// starts paces the first rounds of new owners.
 	starts *rate.Limiter
+	// writes bounds the calls of WriteBucket that hold a bucket.
+	writes *semaphore.Weighted
+	// rounds counts the rounds under way.
+	rounds atomic.Int64
 
 	// listBytes is the sum over lakes. It changes under mu, and the pool reads it without.
 	listBytes atomic.Int64
@@ -121,6 +126,7 @@ type Host struct {
 func New(o Options) *Host {
 	o.Policy.Now = o.Now
 	tasks := max(int64(runtime.GOMAXPROCS(0))/2, 1)
+	workBytes := max(min(o.Memory, tasks*taskBytes), 1)
 	supervised := supervisor.Options{
 		Clock:   supervisor.Clock{Now: o.Now},
 		Log:     o.Log,
@@ -129,7 +135,8 @@ func New(o Options) *Host {
 	h := &Host{
 		o:        o,
 		cleaners: supervisor.New[struct{}, *cleaner](supervised),
-		work:     o.Pool.NewBudget(max(min(o.Memory, tasks*taskBytes), 1)),
+		work:     o.Pool.NewBudget(workBytes),
+		writes:   semaphore.NewWeighted(max(workBytes/minTaskBytes, concurrentCalls)),
 		reads:    o.Pool.NewBudget(max(o.ReadBytes, 1)),
 		metrics:  laketable.NewMetricsCache(o.ManifestBytes),
 		sorts:    &laketable.SortSpace{Dir: o.SortDir},

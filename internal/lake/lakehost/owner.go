@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -129,10 +130,17 @@ func (o *owner) Run(ctx context.Context) error {
 	o.endSleep()
 	if delay := o.startDelay; delay > 0 && ctx.Err() == nil {
 		o.startDelay = 0
-		o.postponeStart(delay)
+		o.postpone(delay)
 		return nil
 	}
-	for ctx.Err() == nil && o.takeTurn(ctx) == nil {
+	for ctx.Err() == nil {
+		if !o.mayRunRound() {
+			o.postpone(roundRetry + rand.N(roundRetry))
+			return nil
+		}
+		if o.takeTurn(ctx) != nil {
+			break
+		}
 		began, now := time.Now(), o.host.o.Now()
 		p := o.plan()
 		r := &round{host: o.host, owner: o}
@@ -162,6 +170,8 @@ func (o *owner) Run(ctx context.Context) error {
 
 // runRound commits, and then deletes unused files. It returns the error of committing.
 func (o *owner) runRound(ctx context.Context, r *round, p roundPlan) error {
+	o.host.rounds.Add(1)
+	defer o.host.rounds.Add(-1)
 	err := o.job.Try(ctx, supervisor.Whole, func(ctx context.Context) error {
 		for {
 			// If a column was widened during the round, the next try begins by rewriting its files.

@@ -13,6 +13,12 @@ import (
 // startsPerSecond paces the first rounds of idle lakes after a start or a failover, each of which reads the store.
 const startsPerSecond = 200
 
+// maxRounds bounds the memory of rounds when thousands are due. The others try again after roundRetry, or up to twice as long.
+const (
+	maxRounds  = 128
+	roundRetry = time.Second
+)
+
 // forever is the time to sleep if nothing will expire.
 const forever time.Duration = math.MaxInt64
 
@@ -92,8 +98,23 @@ func (o *owner) fallAsleep(d time.Duration) bool {
 	return true
 }
 
-// postponeStart suspends the job before its first round.
-func (o *owner) postponeStart(d time.Duration) {
+// mayRunRound reports whether there is memory for one more round, or somebody waits for it.
+func (o *owner) mayRunRound() bool {
+	if o.host.rounds.Load() < maxRounds {
+		return true
+	}
+	select {
+	case <-o.wake: // it would end the postponement at once
+	default:
+	}
+	isLoading := o.loads.waiting()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return isLoading || len(o.waiters) > 0
+}
+
+// postpone suspends the job before a round. Run must then return.
+func (o *owner) postpone(d time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.sleep = sleep{lastRound: time.Now(), interval: time.Second}

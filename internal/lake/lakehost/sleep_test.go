@@ -1,7 +1,10 @@
 package lakehost
 
 import (
+	"fmt"
+	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -65,4 +68,25 @@ func TestASleepingLakeWakesToExpireItsHistoryAndForOldDeletes(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLakesThatWaitForMemoryRunFewRoundsAndTheOthersFollow(t *testing.T) {
+	run(t, idleKeyedOptions(freshness), func(r *rig) {
+		const tables = maxRounds + 20
+		all := r.host.work.Share(math.MaxInt64)
+		require.NoError(r, r.host.work.Acquire(r.ctx, all))
+		for n := range tables {
+			name := fmt.Sprint("t", n)
+			options := protocol.Options{Lake: true, LakeFreshnessMs: freshness.Milliseconds()}
+			_, err := r.node.Catalog.Create(r.ctx, name, dayAndN, options)
+			require.NoError(r, err)
+			synctest.Wait()
+		}
+		require.EqualValues(r, maxRounds, r.host.rounds.Load())
+		r.host.work.Release(all)
+		r.pass(5 * roundRetry)
+		for _, table := range r.host.States() {
+			require.EqualValues(r, 1, table.Commits, table.Table)
+		}
+	})
 }

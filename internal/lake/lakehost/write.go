@@ -59,6 +59,12 @@ func (h *Host) WriteBucket(ctx context.Context, id meta.BucketID, request json.R
 	if state.Version == 0 || state.Dropped || state.Prefix != t.Prefix || state.MetadataKey != t.MetadataKey {
 		return nil, tableservice.Errorf(tableservice.Aborted, "%v", lakestate.ErrConflict)
 	}
+	if t.FetchBytes == 0 { // it waits for memory with its bucket open, which hundreds must not do at once
+		if err := h.writes.Acquire(ctx, 1); err != nil {
+			return nil, err
+		}
+		defer h.writes.Release(1)
+	}
 	w := &bucketWriter{host: h, id: id, task: t, end: t.End}
 	if w.bucket, err = h.tablets.Reader(ctx, id); err != nil {
 		return nil, err
