@@ -65,6 +65,16 @@ func (r *rig) log() *partition.Log {
 	return l
 }
 
+// followTwoPartitions discards the connections that the follower made while it knew of only one.
+func (r *rig) followTwoPartitions() {
+	r.Place(orders, 2, []int32{2, 1}, []int32{2, 1}, nil)
+	<-time.After(4 * batchDelay)
+	synctest.Wait()
+	for len(r.dialed) > 1 {
+		<-r.dialed
+	}
+}
+
 // next returns the follower's next request.
 func (r *rig) next() *kmsg.FetchRequest {
 	if r.conn == nil {
@@ -121,7 +131,7 @@ func offsets(req *kmsg.FetchRequest) map[int32]int64 {
 
 func TestASessionNamesOnlyThePartitionsThatMoved(t *testing.T) {
 	run(t, func(r *rig) {
-		r.Place(orders, 2, []int32{2, 1}, []int32{2, 1}, nil)
+		r.followTwoPartitions()
 		req := r.next()
 		require.Equal(r, map[int32]int64{0: 0, 1: 0}, offsets(req))
 		require.EqualValues(r, r.epochOf(1), req.ReplicaState.Epoch)
@@ -165,7 +175,7 @@ func TestAFollowerTakesTheLeadersEndAndStart(t *testing.T) {
 
 func TestAFailingPartitionLeavesTheSessionUntilItsRetry(t *testing.T) {
 	run(t, func(r *rig) {
-		r.Place(orders, 2, []int32{2, 1}, []int32{2, 1}, nil)
+		r.followTwoPartitions()
 		r.next()
 		r.reply(func(p *answer) { p.ErrorCode = kerr.KafkaStorageError.Code })
 		req := r.next()
