@@ -105,7 +105,9 @@ func TestIngest_NoRowIsStoredBeforeTheStoreHasItsDefinition(t *testing.T) {
 	catalogFails.Store(true)
 	_, err := r.tables.ResumeIngestion(r.ctx, protocol.ResumeIngestion{Named: protocol.Named{Name: "i"}, From: &protocol.Place{}})
 	require.Error(t, err)
-	r.await(func(i *protocol.Ingestion) bool { return i.State == protocol.IngestionFailing || len(r.read("rows")) > 1 })
+	r.await(func(i *protocol.Ingestion) bool {
+		return i.State == protocol.IngestionFailing || len(r.read("rows")) > 1
+	})
 	require.Len(t, r.read("rows"), 1)
 
 	catalogFails.Store(false)
