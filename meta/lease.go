@@ -50,7 +50,9 @@ func (l *lease) hold(ctx context.Context) error {
 }
 
 // value is what the key says of its holder.
-func (l *lease) value() []byte { return fmt.Append(nil, l.node) }
+func (l *lease) value() []byte { return leaseValue(l.node) }
+
+func leaseValue(node int32) []byte { return fmt.Append(nil, node) }
 
 // held reports whether the key is held, as far as this process can tell without asking anybody.
 func (l *lease) held() bool {

@@ -350,10 +350,16 @@ func (m *Member) keep(life context.Context) error {
 	_ = m.coordinate(life)           // if it fails, it is done at the next tick
 	tick := time.NewTicker(m.o.Tick) // it continues through changes of the log: a busy one has many of them in a tick
 	defer tick.Stop()
+	brokers := m.log.View().BrokersIndex()
 	for life.Err() == nil {
 		changed := m.log.Changes()
 		if err := m.fenced(); err != nil {
 			return err
+		}
+		if index := m.log.View().BrokersIndex(); index != brokers { // the lease's holder may be gone, or have a WAL to take over
+			brokers = index
+			m.whileKeyIsHeld(life, m.tend)
+			continue
 		}
 		select {
 		case <-changed:

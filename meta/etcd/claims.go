@@ -176,6 +176,28 @@ func (b *Backend) revoke(id clientv3.LeaseID) {
 	_, _ = b.client.Revoke(under, id) // it expires by itself
 }
 
+// Revoke implements [meta.Revoker].
+func (b *Backend) Revoke(ctx context.Context, key string, value []byte) error {
+	if err := b.usable(ctx); err != nil {
+		return err
+	}
+	under, cancel := b.limit(ctx)
+	defer cancel()
+	got, err := b.client.Get(under, b.keys.claim(key))
+	if err != nil {
+		return b.readFailed(ctx, err)
+	}
+	if len(got.Kvs) == 0 || string(got.Kvs[0].Value) != string(value) {
+		return nil
+	}
+	// Each claim has its own lease, so this cannot end a later one.
+	_, err = b.client.Revoke(under, clientv3.LeaseID(got.Kvs[0].Lease))
+	if errors.Is(err, rpctypes.ErrLeaseNotFound) {
+		return nil
+	}
+	return b.writeFailed(ctx, err)
+}
+
 // Claims returns the keys that anybody holds.
 func (b *Backend) Claims(ctx context.Context, prefix string) (map[string][]byte, error) {
 	if err := b.usable(ctx); err != nil {

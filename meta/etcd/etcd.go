@@ -9,6 +9,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	grpcbackoff "google.golang.org/grpc/backoff"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/meta"
@@ -30,7 +32,16 @@ type Backend struct {
 	end  context.CancelFunc
 }
 
-var _ meta.Backend = (*Backend)(nil)
+var (
+	_ meta.Backend = (*Backend)(nil)
+	_ meta.Revoker = (*Backend)(nil)
+)
+
+// reconnectSoon replaces gRPC's pauses of up to two minutes, for which a member that has restarted would stay unused.
+var reconnectSoon = grpc.WithConnectParams(grpc.ConnectParams{
+	Backoff:           grpcbackoff.Config{BaseDelay: retryAfter, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
+	MinConnectTimeout: 20 * time.Second, // gRPC's default
+})
 
 // Open opens the log, or makes it, and waits for etcd as long as ctx allows. What is made is durable when Open returns.
 //
@@ -74,7 +85,7 @@ func dialOnce(ctx context.Context, c Config) (*Backend, error) {
 	var err error
 	b.client, err = clientv3.New(clientv3.Config{
 		Endpoints: c.Endpoints, Username: c.Username, Password: c.Password, TLS: c.TLS, DialTimeout: c.Timeout,
-		DialKeepAliveTime: c.TTL / 2, DialKeepAliveTimeout: c.TTL / 2, DialOptions: c.DialOptions,
+		DialKeepAliveTime: c.TTL / 2, DialKeepAliveTimeout: c.TTL / 2, DialOptions: append([]grpc.DialOption{reconnectSoon}, c.DialOptions...),
 		Logger: zap.NewNop(), Context: b.life,
 	})
 	if !stop() {

@@ -1,10 +1,12 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -15,7 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 )
 
-// members keeps requests away from members of etcd that are frozen or have no leader. gRPC cannot do that in time: it raises
+// members keeps requests away from members of etcd that are frozen, stalled or have no leader. gRPC cannot do that in time: it raises
 // every keepalive interval to 10 s, and a liveness key lasts 3 s.
 type members struct {
 	probes sync.WaitGroup
@@ -23,10 +25,38 @@ type members struct {
 	mu     sync.Mutex
 	silent map[string]bool // by endpoint
 	term   uint64          // the highest of Raft that was seen
+	// progress has the members that answered their last probe, by endpoint.
+	progress map[string]progress
 	// route ends when requests in flight may never be answered, because their member fell silent or passed them to a leader that
 	// was replaced. A new one then takes its place.
 	route    context.Context
 	endRoute context.CancelFunc
+}
+
+// progress is how far a member has applied etcd's log.
+type progress struct {
+	revision int64
+	behind   time.Time // since when it has stayed there while another member is ahead; zero if it has not
+}
+
+// stalled records a member's revision, which is 0 if it gave none. It reports whether the member has applied nothing for longer than
+// limit although another is ahead. A member whose disk hangs still answers probes, but no other request.
+func (m *members) stalled(endpoint string, revision int64, now time.Time, limit time.Duration) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	last := m.progress[endpoint]
+	delete(m.progress, endpoint)
+	if revision == 0 {
+		return false
+	}
+	next := progress{revision: revision}
+	for _, other := range m.progress {
+		if other.revision > revision && revision == last.revision {
+			next.behind = cmp.Or(last.behind, now)
+		}
+	}
+	m.progress[endpoint] = next
+	return !next.behind.IsZero() && now.Sub(next.behind) > limit
 }
 
 // route returns the context for requests and streams that begin now. It also ends with the backend.
@@ -45,6 +75,7 @@ func (b *Backend) probeMembers() {
 		return
 	}
 	b.members.silent = map[string]bool{}
+	b.members.progress = map[string]progress{}
 	for _, endpoint := range b.config.Endpoints {
 		b.members.probes.Go(func() { b.probeMember(endpoint) })
 	}
@@ -63,7 +94,8 @@ func (b *Backend) probeMember(endpoint string) {
 		ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(b.life), b.config.TTL/4)
 		response, err := pb.NewKVClient(conn).Range(ctx, request)
 		cancel()
-		b.noteProbe(endpoint, isSilence(err), response.GetHeader().GetRaftTerm())
+		stalled := b.members.stalled(endpoint, response.GetHeader().GetRevision(), time.Now(), b.config.TTL/4)
+		b.noteProbe(endpoint, isSilence(err) || stalled, response.GetHeader().GetRaftTerm())
 		pause := b.config.TTL / 12
 		if isRefusedLogin(rpctypes.Error(err)) {
 			pause = loginPause
