@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 )
@@ -27,12 +28,17 @@ const (
 	maxEtcdVoters = 5
 )
 
+// DefaultEtcdElectionTimeout is the default of etcd-election-timeout.
+const DefaultEtcdElectionTimeout = time.Second
+
 func etcdKeys() []key {
 	return []key{
 		newKey(etcdVotersKey, List, "The nodes that run the embedded etcd, each as ID=HOST:PORT, the same on every node of a cluster; "+
 			"replaces meta-url. A voter also listens on the next port.", setEtcdVoters, showEtcdVoters, ""),
 		textKey("etcd-dir", Dir, func(s *Server) *string { return &s.EtcdDir }, "",
 			"Where a voter keeps the data of the embedded etcd; by default tidemark-etcd in data-dir."),
+		durationKey("etcd-election-timeout", func(s *Server) *time.Duration { return &s.EtcdElectionTimeout }, DefaultEtcdElectionTimeout,
+			100*time.Millisecond, "How long the voters wait for a silent leader of the embedded etcd before they elect another; the same on every voter."),
 	}
 }
 

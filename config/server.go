@@ -22,6 +22,8 @@ type Server struct {
 	EtcdVoters []EtcdVoter // etcd-voters, by id; if there are any, MetaURL names them
 	EtcdDir    string      // etcd-dir; "": a directory under DataDir
 
+	EtcdElectionTimeout time.Duration // etcd-election-timeout
+
 	Rack                        string        // broker.rack
 	BrokerSessionTimeout        time.Duration // broker.session.timeout.ms
 	ReplicaLagMax               time.Duration // replica.lag.time.max.ms

@@ -26,6 +26,12 @@ func Etcd(registry prometheus.Registerer, state func() *EtcdState) {
 		alarms:    f.describe(Gauge, "alarms", "Alarms of etcd, such as a full database. Metadata cannot change during one."),
 		bytes:     f.describe(Gauge, "database_bytes", "Bytes of the largest database among the voters that answered."),
 		term:      f.describe(Gauge, "term", "Raft's term, which rises with each election. Absent while no voter answers."),
+		syncs: map[string]*prometheus.Desc{
+			"etcd_disk_wal_fsync_duration_seconds": f.describe(Histogram, "wal_sync_seconds",
+				"Time that this voter took to sync etcd's log. Elections follow when it nears etcd-election-timeout."),
+			"etcd_disk_backend_commit_duration_seconds": f.describe(Histogram, "commit_seconds",
+				"Time that this voter took to commit and sync etcd's database."),
+		},
 	})
 }
 
@@ -33,6 +39,8 @@ type etcdCollector struct {
 	state func() *EtcdState
 
 	voters, answering, mayFail, joining, alarms, bytes, term *prometheus.Desc
+	// syncs are etcd's own histograms, by the names that they have in Prometheus's default registry.
+	syncs map[string]*prometheus.Desc
 }
 
 // Describe implements prometheus.Collector.
@@ -40,10 +48,14 @@ func (c *etcdCollector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{c.voters, c.answering, c.mayFail, c.joining, c.alarms, c.bytes, c.term} {
 		to <- d
 	}
+	for _, d := range c.syncs {
+		to <- d
+	}
 }
 
 // Collect implements prometheus.Collector.
 func (c *etcdCollector) Collect(to chan<- prometheus.Metric) {
+	c.collectSyncs(to)
 	s := c.state()
 	if s == nil {
 		return
@@ -59,5 +71,21 @@ func (c *etcdCollector) Collect(to chan<- prometheus.Metric) {
 	gauge(c.bytes, float64(s.DatabaseBytes))
 	if s.Term > 0 {
 		gauge(c.term, float64(s.Term))
+	}
+}
+
+func (c *etcdCollector) collectSyncs(to chan<- prometheus.Metric) {
+	families, _ := prometheus.DefaultGatherer.Gather() // it returns what it could gather
+	for _, family := range families {
+		desc := c.syncs[family.GetName()]
+		if desc == nil {
+			continue
+		}
+		h := family.GetMetric()[0].GetHistogram()
+		buckets := map[float64]uint64{}
+		for _, b := range h.GetBucket() {
+			buckets[b.GetUpperBound()] = b.GetCumulativeCount()
+		}
+		to <- prometheus.MustNewConstHistogram(desc, h.GetSampleCount(), h.GetSampleSum(), buckets)
 	}
 }

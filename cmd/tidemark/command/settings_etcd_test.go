@@ -3,6 +3,7 @@ package command
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -24,6 +25,7 @@ func TestSettingsOfEtcdThatWouldDoNothingAreRefused(t *testing.T) {
 		"etcd-dir needs etcd-voters": func(s *config.Server) { s.EtcdVoters = nil },
 		"needs meta-cacert":          func(s *config.Server) { s.MetaCACert = "" },
 		"for an outside etcd":        func(s *config.Server) { s.MetaUser = "root:secret" },
+		"at most broker.session":     func(s *config.Server) { s.EtcdElectionTimeout = 5 * time.Second },
 		"a directory of its own":     func(s *config.Server) { s.EtcdDir = "data/" },
 	} {
 		s := voter

@@ -56,8 +56,8 @@ func TestLimitsComeFromTheConfigurationOrTheMachine(t *testing.T) {
 func TestEveryKeyChangesWhatTheServerDoes(t *testing.T) {
 	// TestServeSaysWhereToConnectAndStopsWhenInterrupted covers these.
 	elsewhere := []string{"LogLevel", "LogFormat", "Store"}
-	elsewhere = append(elsewhere, "ListenHost")            // applied to the listeners when they are loaded
-	elsewhere = append(elsewhere, "EtcdVoters", "EtcdDir") // the member of etcd is not part of the node
+	elsewhere = append(elsewhere, "ListenHost")                                   // applied to the listeners when they are loaded
+	elsewhere = append(elsewhere, "EtcdVoters", "EtcdDir", "EtcdElectionTimeout") // the member of etcd is not part of the node
 	choices := map[string]string{"SQL.Enabled": "false"}
 	settle := func(s config.Server) any {
 		l := serverconf.DecideLimits(s, 0, 0, 0)

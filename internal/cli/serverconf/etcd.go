@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/cluster/quorum"
@@ -35,12 +36,19 @@ func Quorum(s config.Server) (*quorum.Client, error) {
 	return client, nil
 }
 
+// maxElectionTimeout is etcd's own limit.
+const maxElectionTimeout = 50 * time.Second
+
 // CheckEtcd refuses settings of the embedded etcd that are incomplete or would have no effect.
 func CheckEtcd(s config.Server) error {
 	embedded := len(s.EtcdVoters) > 0
 	switch {
 	case !embedded && s.EtcdDir != "":
 		return errors.New("etcd-dir needs etcd-voters")
+	case !embedded && s.EtcdElectionTimeout != 0 && s.EtcdElectionTimeout != config.DefaultEtcdElectionTimeout:
+		return errors.New("etcd-election-timeout needs etcd-voters")
+	case embedded && s.EtcdElectionTimeout > min(s.BrokerSessionTimeout, maxElectionTimeout):
+		return errors.New("etcd-election-timeout is at most broker.session.timeout.ms, and at most 50s")
 	case embedded && (s.MetaCACert == "" || s.MetaCert == "" || s.MetaKey == ""):
 		return errors.New("etcd-voters needs meta-cacert, meta-cert and meta-key; 'tidemark cluster init' writes them")
 	case embedded && s.MetaUser != "":
