@@ -21,7 +21,7 @@ type Voters interface {
 	Await(ctx context.Context, waiting func(reason string)) error
 	// Status asks the members, within a few seconds.
 	Status(ctx context.Context) clusterstatus.Quorum
-	// Remove removes a node's member, and reports whether it had one.
+	// Remove revokes a node's certificates and removes its member, and reports whether it had one.
 	Remove(ctx context.Context, node int32) (bool, error)
 }
 
@@ -77,7 +77,7 @@ func (m *Member) removeVoter(ctx context.Context, node int32) (bool, error) {
 	}
 	removed, err := m.o.Voters.Remove(ctx, node)
 	if err != nil {
-		return false, fmt.Errorf("node %d may still be a voter of etcd; remove it again: %w", node, err)
+		return false, fmt.Errorf("node %d may still be a voter of etcd, or have access to it; remove it again: %w", node, err)
 	}
 	return removed, nil
 }

@@ -42,7 +42,7 @@ func Host(ctx context.Context, s config.Server, log *slog.Logger, work func(cont
 func memberOptions(s config.Server, log *slog.Logger) (etcdmember.Options, error) {
 	client, err := serverconf.Quorum(s)
 	return etcdmember.Options{
-		Node: s.NodeID, Quorum: client, Dir: serverconf.EtcdDir(s), ListenHost: s.ListenHost,
+		Node: s.NodeID, Quorum: client, Dir: serverconf.EtcdDir(s), ListenHost: s.ListenHost, ElectionTimeout: s.EtcdElectionTimeout,
 		CACert: s.MetaCACert, Cert: s.MetaCert, Key: s.MetaKey, Log: log,
 	}, err
 }

@@ -24,6 +24,8 @@ type Survivor struct {
 	AppliedIndex uint64
 	// Others are the names of the other members, or their addresses if they never started.
 	Others []string
+
+	voters []string // the names of the others that vote
 }
 
 // ForceQuorum makes the stopped member of this node the only voter, if execute is set. Changes that it did not know to be committed
@@ -41,7 +43,7 @@ func ForceQuorum(ctx context.Context, o Options, execute bool) (Survivor, error)
 		return Survivor{}, fmt.Errorf("%s holds no data of etcd; use a voter that has kept its disk", o.Dir)
 	}
 	for _, p := range m.probeOthers(ctx) {
-		if p.runs() {
+		if p.hasData() {
 			return Survivor{}, fmt.Errorf("node %d runs and has data of etcd; stop it first", p.voter.Node)
 		}
 	}
@@ -86,6 +88,9 @@ func readSurvivor(dir string, own uint64) (s Survivor, err error) {
 			var m membership.Member
 			if err := json.Unmarshal(value, &m); err != nil {
 				return err
+			}
+			if uint64(m.ID) != own && !m.IsLearner {
+				s.voters = append(s.voters, m.Name)
 			}
 			switch {
 			case uint64(m.ID) == own:

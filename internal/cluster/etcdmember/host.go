@@ -16,7 +16,7 @@ type Etcd struct {
 	member *member
 	// mustStart is set on a voter until its member runs.
 	mustStart bool
-	// started begins the supervision of the member.
+	// started begins the work in the background. Only its first call does anything.
 	started func()
 }
 
@@ -28,16 +28,24 @@ func Host(ctx context.Context, o Options, work func(context.Context, *Etcd) erro
 	ctx, cancel := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	var failure error
-	supervise := func() {
+	supervise := sync.OnceFunc(func() {
+		background.Go(func() { m.registerCertificates(ctx) })
+		if !isVoter {
+			return
+		}
 		background.Go(func() { m.maintain(ctx) })
+		background.Go(func() { m.followRecords(ctx) })
 		background.Go(func() {
 			failure = m.awaitFailure(ctx)
 			cancel()
 		})
-	}
+	})
 	err := work(ctx, &Etcd{Client: o.Quorum, member: m, mustStart: isVoter, started: supervise})
 	cancel()
 	background.Wait()
+	if m.clients != nil && failure == nil {
+		_ = m.saveProgress(context.WithoutCancel(ctx)) // the earlier copy stays, as after a crash
+	}
 	return errors.Join(failure, err)
 }
 
@@ -46,9 +54,10 @@ func Host(ctx context.Context, o Options, work func(context.Context, *Etcd) erro
 func (e *Etcd) Await(ctx context.Context, waiting func(reason string)) error {
 	e.member.waiting = waiting
 	if !e.mustStart {
-		return e.member.awaitQuorum(ctx)
-	}
-	if err := e.member.start(ctx); err != nil {
+		if err := e.member.awaitQuorum(ctx); err != nil {
+			return err
+		}
+	} else if err := e.member.start(ctx); err != nil {
 		return fmt.Errorf("embedded etcd: %v", err) // not wrapped: callers would blame the data directory or a listener of the node
 	}
 	e.mustStart = false

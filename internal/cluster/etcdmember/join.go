@@ -40,14 +40,14 @@ const turnTimeout = 30 * time.Second
 // awaitAdmission waits until a cluster has added this node as a learner, or returns nil if this node is to create the cluster.
 // Meanwhile it tells the other voters that this one has no data.
 func (m *member) awaitAdmission(ctx context.Context) (*quorum.Admission, error) {
-	stop, err := m.answerEmpty()
+	stop, err := m.answerProbes(probeAnswer{Node: m.o.Node, Voters: m.o.Quorum.Voters})
 	if err != nil {
 		return nil, err
 	}
 	defer stop()
 	var queued time.Time
 	for try := 0; ; try++ {
-		if m.probe(ctx, m.self).runs() {
+		if m.probe(ctx, m.self).hasData() {
 			return nil, fmt.Errorf("another process already runs the member of node %d at %s", m.o.Node, m.self.Address)
 		}
 		peers := m.probeOthers(ctx)
@@ -91,7 +91,7 @@ func (m *member) isNext(running *quorum.Membership, peers []peer) bool {
 // every one must answer. They must also agree on the voters, or two could each take themselves for the first.
 func decide(self quorum.Voter, voters []quorum.Voter, others []peer) (create bool, reason string) {
 	switch {
-	case slices.ContainsFunc(others, peer.runs):
+	case slices.ContainsFunc(others, peer.hasData):
 		return false, "this node has no data, and the cluster has no quorum to admit it; if a majority of the voters is lost for " +
 			"good, see 'tidemark etcd force-quorum --help'"
 	case slices.ContainsFunc(others, func(p peer) bool { return p.err != nil }):

@@ -3,6 +3,7 @@ package etcdmember
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"slices"
 	"time"
 
@@ -23,6 +24,7 @@ const (
 func (m *member) maintain(ctx context.Context) {
 	everyMinute := time.Tick(time.Minute)
 	everyHour := time.Tick(time.Hour)
+	everyHash := time.Tick(hashInterval)
 	m.checkSettings()
 	for {
 		select {
@@ -30,12 +32,37 @@ func (m *member) maintain(ctx context.Context) {
 			return
 		case <-m.etcd.Server.LeaderChangedNotify():
 			m.o.Log.Info("etcd has a new leader", "term", m.etcd.Server.Term())
+		case <-everyHash:
+			if err := m.checkHash(ctx); err != nil {
+				m.corrupt <- err
+				return
+			}
 		case <-everyHour:
 			m.checkSettings()
 		case <-everyMinute:
 			if err := m.reclaimSpace(ctx, minFreeBytes); err != nil && ctx.Err() == nil {
 				m.o.Log.Error("cannot reclaim space in etcd's database", "error", err)
 			}
+		}
+	}
+}
+
+// followRecords keeps the member's progress in etcd, and its files of progress and revocations, current until ctx ends.
+func (m *member) followRecords(ctx context.Context) {
+	everyRevocation := time.Tick(revocationInterval)
+	everyProgress := time.Tick(progressInterval)
+	err := m.recordProgress(ctx)
+	for {
+		if err != nil {
+			m.o.Log.Debug("the records of etcd's voters are not up to date", "error", err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-everyRevocation:
+			err = errors.Join(m.applyRevocations(ctx), m.saveProgress(ctx))
+		case <-everyProgress:
+			err = m.recordProgress(ctx)
 		}
 	}
 }

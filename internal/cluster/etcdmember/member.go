@@ -1,12 +1,14 @@
 // Package etcdmember runs a member of etcd inside a node. It is the only package that links etcd's server.
 //
-// A member with data restarts from it. A member without data never votes under an old identity, because it has forgotten what it
+// A member with data restarts from it, and sets it aside if it is an old copy or corrupt.
+// A member without data never votes under an old identity, because it has forgotten what it
 // promised: it has the running cluster remove that identity, joins as a learner, and is promoted once it has caught up. A new
 // cluster is created only by the first voter, and only while every other voter answers that it has no data either.
 package etcdmember
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -33,8 +35,10 @@ type Options struct {
 	Dir string
 	// ListenHost is the host to listen on; empty means that of the voter's address.
 	ListenHost string
-	// CACert, Cert and Key are PEM files. Whoever has a certificate from CACert has full access. Cert and Key are read again for
-	// each connection.
+	// ElectionTimeout is Raft's; 0 is one second.
+	ElectionTimeout time.Duration
+	// CACert, Cert and Key are PEM files. Whoever has a certificate from CACert has full access, unless it was revoked. Cert and Key
+	// are read again for each connection.
 	CACert, Cert, Key string
 	Log               *slog.Logger
 }
@@ -51,6 +55,10 @@ type member struct {
 	clients *grpc.Server
 	served  chan error // receives the result of clients.Serve
 
+	corrupt chan error // receives if the running member's data is found to be corrupt
+
+	recordedChanges int64 // see recordProgress
+
 	stopping atomic.Bool // lowers etcd's warnings, which are then about its own closed connections
 
 	waiting     func(reason string) // is told what a start waits for
@@ -59,7 +67,7 @@ type member struct {
 }
 
 func newMember(o Options) (m *member, isVoter bool) {
-	m = &member{o: o, waiting: func(string) {}}
+	m = &member{o: o, waiting: func(string) {}, corrupt: make(chan error, 1)}
 	i := slices.IndexFunc(o.Quorum.Voters, func(v quorum.Voter) bool { return v.Node == o.Node })
 	if i < 0 {
 		return m, false
@@ -103,6 +111,11 @@ func (m *member) open() (err error) {
 	if m.dir, err = openDirectory(m.o.Dir, m.o.Node, m.o.Log); err != nil {
 		return err
 	}
+	if _, err := m.dir.loadRevoked(); err != nil { // without the list no connection is accepted
+		if err := m.dir.saveRevoked(nil); err != nil {
+			return err
+		}
+	}
 	if m.clientAddress, err = m.listenAddress(m.self.Address); err != nil {
 		return err
 	}
@@ -122,6 +135,8 @@ func (m *member) listenAddress(advertised string) (string, error) {
 	return listener.Addr().String(), listener.Close()
 }
 
+const needsMajority = "a majority of the voters is needed"
+
 func (m *member) startOnce(ctx context.Context) error {
 	begin := m.restart
 	if m.dir.identity == nil {
@@ -130,10 +145,16 @@ func (m *member) startOnce(ctx context.Context) error {
 	if err := begin(ctx); err != nil {
 		return err
 	}
-	if err := m.await(ctx, "a majority of the voters is needed", m.isReady); err != nil {
+	if err := m.await(ctx, needsMajority, m.isReady); err != nil {
 		return err
 	}
 	if err := m.checkOneCluster(ctx); err != nil {
+		return err
+	}
+	if err := m.checkHash(ctx); err != nil {
+		return m.startOver(err)
+	}
+	if err := m.applyRevocations(ctx); err != nil {
 		return err
 	}
 	if err := m.dir.saveIdentity(m.identity()); err != nil {
@@ -147,16 +168,26 @@ func (m *member) startOnce(ctx context.Context) error {
 
 func (m *member) tlsInfo() transport.TLSInfo {
 	return transport.TLSInfo{
-		CertFile: m.o.Cert, KeyFile: m.o.Key, TrustedCAFile: m.o.CACert, ClientCertAuth: true,
+		CertFile: m.o.Cert, KeyFile: m.o.Key, TrustedCAFile: m.o.CACert, ClientCertAuth: true, CRLFile: m.dir.revocationPath(),
 		// The authority signs only this cluster's nodes, and behind NAT a source address matches no certificate.
 		SkipClientSANVerify: true,
 	}
 }
 
+func (m *member) serverTLS() (*tls.Config, error) {
+	info := m.tlsInfo()
+	config, err := info.ServerConfig()
+	if err != nil {
+		return nil, err
+	}
+	info.ConfigureCRLVerification(config)
+	return config, nil
+}
+
 // serveClients opens the client port. embed would open it while the member is a learner or waits for a quorum, and so refuse or
 // hold requests that another voter could answer. It would also serve etcd's HTTP routes, which nothing uses.
 func (m *member) serveClients() error {
-	config, err := m.tlsInfo().ServerConfig()
+	config, err := m.serverTLS()
 	if err != nil {
 		return err
 	}
@@ -188,6 +219,8 @@ func (m *member) awaitFailure(ctx context.Context) error {
 		return errors.New("embedded etcd: this node's member has stopped; if the cluster removed it, it rejoins at the next start")
 	case err := <-m.etcd.Err():
 		return fmt.Errorf("embedded etcd: %w", err)
+	case err := <-m.corrupt:
+		return fmt.Errorf("embedded etcd: this node's member has stopped: %w; its next start sets the data aside and copies theirs", err)
 	case err := <-m.served:
 		return fmt.Errorf("embedded etcd: %w", err)
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // A probe is GET /members on a voter's peer port. etcd answers it, even without a quorum, and names its cluster in a header. A voter
-// without data answers with emptyStatus and an emptyAnswer.
+// that does not run Raft answers with emptyStatus and a probeAnswer.
 const (
 	probePath     = "/members"
 	clusterHeader = "X-Etcd-Cluster-ID"
@@ -30,22 +30,32 @@ type emptyAnswer struct {
 	Voters []quorum.Voter
 }
 
-// peer is the result of a probe. Exactly one of cluster, empty and err is set.
+// probeAnswer has Node and Voters if the voter has no data, and otherwise only Restart.
+type probeAnswer struct {
+	Node    int32
+	Voters  []quorum.Voter
+	Restart *restartAnswer `json:",omitempty"`
+}
+
+// peer is the result of a probe. Exactly one of cluster, empty, restart and err is set.
 type peer struct {
 	voter   quorum.Voter
 	cluster uint64   // the id of the etcd cluster whose member it runs
 	members []uint64 // of that cluster, as far as the voter knows
 	empty   *emptyAnswer
+	restart *restartAnswer
 	err     error
 }
 
 func (p peer) runs() bool { return p.cluster != 0 }
 
+func (p peer) hasData() bool { return p.runs() || p.restart != nil }
+
 func describe(peers []peer) string {
 	var states []string
 	for _, p := range peers {
 		state := "has no data"
-		if p.runs() {
+		if p.hasData() {
 			state = "has data"
 		} else if p.err != nil {
 			state = "does not answer: " + p.err.Error()
@@ -71,6 +81,10 @@ func (m *member) probeOthers(ctx context.Context) []peer {
 	return peers
 }
 
+func (m *member) peerTransport() *http.Transport {
+	return &http.Transport{TLSClientConfig: m.o.Quorum.TLS, TLSHandshakeTimeout: probeTimeout, DisableKeepAlives: true}
+}
+
 func (m *member) probe(ctx context.Context, v quorum.Voter) peer {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -78,8 +92,7 @@ func (m *member) probe(ctx context.Context, v quorum.Voter) peer {
 	if err != nil {
 		return peer{voter: v, err: err}
 	}
-	transport := &http.Transport{TLSClientConfig: m.o.Quorum.TLS, TLSHandshakeTimeout: probeTimeout, DisableKeepAlives: true}
-	response, err := transport.RoundTrip(request)
+	response, err := m.peerTransport().RoundTrip(request)
 	if err != nil {
 		return peer{voter: v, err: err}
 	}
@@ -96,17 +109,20 @@ func (m *member) probe(ctx context.Context, v quorum.Voter) peer {
 		}
 		return p
 	}
-	var answer emptyAnswer
+	var answer probeAnswer
 	err = body.Decode(&answer)
+	if err == nil && answer.Restart != nil {
+		return peer{voter: v, restart: answer.Restart}
+	}
 	if response.StatusCode != emptyStatus || err != nil || len(answer.Voters) == 0 {
 		return peer{voter: v, err: fmt.Errorf("%s is no voter: it answers %s", v.PeerAddress(), response.Status)}
 	}
-	return peer{voter: v, empty: &answer}
+	return peer{voter: v, empty: &emptyAnswer{Node: answer.Node, Voters: answer.Voters}}
 }
 
-// answerEmpty serves the peer port until stop is called.
-func (m *member) answerEmpty() (stop func(), err error) {
-	config, err := m.tlsInfo().ServerConfig()
+// answerProbes serves the peer port until stop is called.
+func (m *member) answerProbes(answer probeAnswer) (stop func(), err error) {
+	config, err := m.serverTLS()
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +139,7 @@ func (m *member) answerEmpty() (stop func(), err error) {
 			if r.URL.Path != probePath { // etcd's members still call the old one
 				return
 			}
-			_ = json.NewEncoder(w).Encode(emptyAnswer{Node: m.o.Node, Voters: m.o.Quorum.Voters}) // the caller asks again
+			_ = json.NewEncoder(w).Encode(answer) // the caller asks again
 		}),
 	}
 	var serving sync.WaitGroup

@@ -1,7 +1,9 @@
 package etcdmember
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -19,6 +21,8 @@ func (m *member) etcdConfig() *embed.Config {
 	c.Name = m.self.Name()
 	c.Dir = m.o.Dir
 	c.ZapLoggerBuilder = embed.NewZapLoggerBuilder(newLogger(m.o.Log, m.o.Dir, &m.stopping))
+	c.ElectionMs = uint(m.electionTimeout().Milliseconds())
+	c.TickMs = c.ElectionMs / 10
 	c.PeerTLSInfo = m.tlsInfo()
 	c.AdvertisePeerUrls = []url.URL{{Scheme: "https", Host: m.self.PeerAddress()}}
 	c.AdvertiseClientUrls = []url.URL{{Scheme: "https", Host: m.self.Address}}
@@ -39,10 +43,17 @@ func (m *member) etcdConfig() *embed.Config {
 
 const maxLearners = 8
 
+func (m *member) electionTimeout() time.Duration { return cmp.Or(m.o.ElectionTimeout, time.Second) }
+
 func (m *member) isOnlyVoter() bool { return len(m.o.Quorum.Voters) == 1 }
 
-// restart starts the member from its data, unless the cluster has removed it.
+// restart starts the member from its data, unless that is an old copy or the cluster has removed the member.
 func (m *member) restart(ctx context.Context) (err error) {
+	if err := m.checkNotOutdated(ctx); errors.Is(err, errOutdated) {
+		return m.startOver(err)
+	} else if err != nil {
+		return err
+	}
 	if err := m.checkNotRemoved(ctx, *m.dir.identity); err != nil {
 		return err
 	}
@@ -79,11 +90,16 @@ func (m *member) checkNotRemoved(ctx context.Context, id identity) error {
 	if slices.ContainsFunc(current.Members, func(other *pb.Member) bool { return other.ID == id.Member }) {
 		return nil
 	}
+	return m.startOver(errors.New("the cluster has removed it"))
+}
+
+// startOver stops the member and sets its data aside, so that the next attempt joins without any.
+func (m *member) startOver(reason error) error {
 	m.stopEtcd()
 	if err := m.dir.setAside(); err != nil {
 		return err
 	}
-	return fmt.Errorf("the cluster has removed it; %w as a new member", errRetry)
+	return fmt.Errorf("%w; %w as a new member", reason, errRetry)
 }
 
 // checkOneCluster fails if another voter runs a member of a different etcd cluster. Nodes would send each request to either.

@@ -90,29 +90,36 @@ func (c *Client) Membership(ctx context.Context) (*Membership, error) {
 	return c.membership(ctx, true, readTimeout)
 }
 
-// membership asks all voters at once, and returns the first answer.
 func (c *Client) membership(ctx context.Context, linearizable bool, timeout time.Duration) (*Membership, error) {
+	return firstAnswer(ctx, c, timeout, func(ctx context.Context, v Voter, conn *grpc.ClientConn) (*Membership, error) {
+		list, err := pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{Linearizable: linearizable})
+		if err != nil {
+			return nil, err
+		}
+		return &Membership{ClusterID: list.Header.ClusterId, Members: list.Members, client: c, source: v.Address}, nil
+	})
+}
+
+// firstAnswer asks all voters at once, and returns the first answer.
+func firstAnswer[T any](ctx context.Context, c *Client, timeout time.Duration, ask func(context.Context, Voter, *grpc.ClientConn) (*T, error)) (*T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make([]*Membership, len(c.Voters))
+	answers := make([]*T, len(c.Voters))
 	errs := make([]error, len(c.Voters))
 	var all sync.WaitGroup
 	for i, v := range c.Voters {
 		all.Go(func() {
-			errs[i] = c.call(ctx, v.Address, timeout, func(ctx context.Context, conn *grpc.ClientConn) error {
-				list, err := pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{Linearizable: linearizable})
-				if err != nil {
-					return err
+			errs[i] = c.call(ctx, v.Address, timeout, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+				if answers[i], err = ask(ctx, v, conn); err == nil {
+					cancel()
 				}
-				answers[i] = &Membership{ClusterID: list.Header.ClusterId, Members: list.Members, client: c, source: v.Address}
-				cancel()
-				return nil
+				return err
 			})
 		})
 	}
 	all.Wait()
-	for _, answer := range answers {
-		if answer != nil {
+	for i, answer := range answers {
+		if errs[i] == nil {
 			return answer, nil
 		}
 	}

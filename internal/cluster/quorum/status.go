@@ -71,10 +71,13 @@ func (c *Client) describe(ctx context.Context, m *pb.Member, confirmed bool) clu
 	return voter
 }
 
-// Remove removes a node's member, and reports whether it had one. The caller checks that a quorum remains.
+// Remove revokes a node's certificates and removes its member, and reports whether it had one. The caller checks that a quorum remains.
 func (c *Client) Remove(ctx context.Context, node int32) (bool, error) {
 	membership, err := c.Membership(ctx)
 	if err != nil {
+		return false, err
+	}
+	if err := membership.revoke(ctx, node); err != nil {
 		return false, err
 	}
 	for _, m := range membership.Members {
