@@ -71,10 +71,13 @@ func (n *Node) joinCluster(ctx context.Context) error {
 	for _, l := range n.kafka {
 		kafka = append(kafka, peerAddress(l.Advertised, l.Addr))
 	}
+	n.streams.Warm(ctx)
 	if err := n.cluster.Join(ctx, kafka, peerAddress(n.flightAdvertised, n.flightAddr)); err != nil {
 		return err
 	}
 	n.status.watchReplicas(n.cluster.Behind)
+	n.status.warn(n.cluster.Warnings)
+	n.status.watchHealth(n.streams.Health)
 	n.undo("the handover of leadership", n.cluster.Leave)
 	return nil
 }

@@ -175,6 +175,7 @@ func (n *Node) register(ctx context.Context) error {
 	var tick time.Duration
 	if n.clustered {
 		tick = controller.Tick
+		cluster.RevokePredecessor(ctx, n.meta, n.config.NodeID, n.data.Identity.DirectoryID, n.log)
 	}
 	m, err := meta.Join(ctx, n.meta, meta.MemberOptions{
 		Node: n.config.NodeID, Slots: 1, Build: n.config.Version, Announce: n.clustered, Tick: tick,

@@ -22,6 +22,7 @@ type status struct {
 	total  int
 	ready  bool
 	health error
+	check  func() error    // of a fault that may pass; nil outside a cluster
 	lease  error           // why the lease in etcd cannot be retaken
 	failed func() []string // partitions; nil before there are any
 	opens  map[string]int  // when the opening of each partition began
@@ -32,11 +33,22 @@ type status struct {
 	overview func() admin.Overview
 }
 
-// Health returns the error that makes a restart necessary, or nil.
+// Health returns the error that makes a restart necessary, or for which the node has left work to others, or nil.
 func (s *status) Health() error {
 	s.mu.Lock()
+	failure, check := s.health, s.check
+	s.mu.Unlock()
+	if failure != nil || check == nil {
+		return failure
+	}
+	return check()
+}
+
+// watchHealth sets the source of faults that may pass.
+func (s *status) watchHealth(check func() error) {
+	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.health
+	s.check = check
 }
 
 // Readiness reports what the node is doing.

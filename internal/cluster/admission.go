@@ -70,7 +70,7 @@ func Prepare(ctx context.Context, o Options) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Member{o: o, outdated: regression.Outdated(o.Meta.View(), self, onDisk.Count)}
+	m := &Member{o: o, outdated: regression.Outdated(o.Meta.View(), self, onDisk.Count), disk: newDiskMonitor(o.Data.Probe)}
 	m.position.Position = onDisk
 	if err := m.replacePrevious(ctx); err != nil {
 		return nil, err

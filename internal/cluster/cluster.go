@@ -88,7 +88,8 @@ type Member struct {
 	reconciled *reconcile.Loop
 	epoch      uint64
 	position   position
-	outdated   bool        // see [Member.Outdated]
+	outdated   bool // see [Member.Outdated]
+	disk       *diskMonitor
 	caughtUp   atomic.Bool // its replicas were all in sync at some time
 }
 
@@ -127,7 +128,7 @@ func (m *Member) Join(ctx context.Context, kafka []string, flight string) error 
 	o.Env.Go(func() {
 		controller.Run(controller.Options{
 			Env: o.Env, Meta: o.Meta, Member: o.Member, Catalog: o.Catalog,
-			SessionTimeout: cmp.Or(o.SessionTimeout, DefaultSessionTimeout), BalanceInterval: cmp.Or(o.LeaderBalance, DefaultLeaderBalance),
+			SessionTimeout: m.sessionTimeout(), BalanceInterval: cmp.Or(o.LeaderBalance, DefaultLeaderBalance),
 		})
 	})
 	o.Env.Go(func() {
@@ -137,8 +138,16 @@ func (m *Member) Join(ctx context.Context, kafka []string, flight string) error 
 		})
 	})
 	o.Env.Go(m.watchIsolation)
+	o.Env.Go(m.watchDisk)
+	if o.Meta.CanRevoke() {
+		o.Env.Go(m.watchPeers)
+	}
 	o.Env.Go(m.reportRegularly)
 	return m.reconciled.Sync(ctx)
+}
+
+func (m *Member) sessionTimeout() time.Duration {
+	return cmp.Or(m.o.SessionTimeout, DefaultSessionTimeout)
 }
 
 // Leave hands over what other nodes can take. If that fails they take it when the liveness key is gone, so it is no error.
@@ -257,6 +266,9 @@ func (m *Member) Extend(ctx context.Context, tag uint32, value []byte) []byte {
 		return encoded
 	case tag == clusterstatus.QuorumTag && m.o.Voters != nil:
 		encoded, _ := json.Marshal(m.o.Voters.Status(ctx)) // plain data
+		return encoded
+	case tag == diskTag:
+		encoded, _ := json.Marshal(m.disk.state()) // plain data
 		return encoded
 	case tag == syncTag && len(value) == 8:
 		ctx, cancel := context.WithTimeout(ctx, syncTimeout)

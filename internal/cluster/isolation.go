@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -26,7 +25,7 @@ func (e isolatedError) Unwrap() error { return e.fenced }
 
 // disconnected reports whether the node's liveness key may have expired.
 func (m *Member) disconnected() bool {
-	return time.Since(m.o.Member.Proved()) > cmp.Or(m.o.SessionTimeout, DefaultSessionTimeout)
+	return time.Since(m.o.Member.Proved()) > m.sessionTimeout()
 }
 
 // watchIsolation ends the node's work if it has lost the metadata log while the others have not. Safety does not depend on

@@ -3,10 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
 	"github.com/tidemark-io/tidemark/internal/placement"
@@ -63,6 +60,7 @@ func (m *Member) Status() clusterstatus.Status {
 		s.Nodes = append(s.Nodes, clusterstatus.Node{
 			ID: b.ID, State: b.State.String(), Drained: slices.Contains(drained, b.ID), Rack: b.Rack, Kafka: b.Kafka[0], Flight: b.Flight,
 			Leaders: leaders[b.ID], Replicas: replicas[b.ID], Buckets: buckets[b.ID], StoreUnreachable: withoutStore[b.ID],
+			DiskStalled: b.ID == m.o.Env.NodeID && m.disk.stalled.Load(),
 		})
 	}
 	return s
@@ -71,37 +69,19 @@ func (m *Member) Status() clusterstatus.Status {
 // answerTimeout is how long a node may take to answer before it is reported as silent.
 const answerTimeout = 3 * time.Second
 
-// checkedStatus is [Member.Status] with the active nodes marked that do not answer.
+// checkedStatus is [Member.Status] with the active nodes marked that do not answer, or whose disks do not.
 func (m *Member) checkedStatus(ctx context.Context) clusterstatus.Status {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-	var silent sync.Map
-	var all sync.WaitGroup
-	for _, node := range m.peers(m.o.Meta.View()) {
-		all.Go(func() {
-			if !m.answers(ctx, node) {
-				silent.Store(node, true)
-			}
-		})
-	}
-	all.Wait()
+	asked := m.peers(m.o.Meta.View())
+	disks := m.askDisks(ctx, answerTimeout)
 	s := m.Status()
 	for i, n := range s.Nodes {
-		_, isSilent := silent.Load(n.ID)
-		s.Nodes[i].Silent = isSilent && n.Active()
+		if slices.Contains(asked, n.ID) && n.Active() {
+			disk, answered := disks[n.ID]
+			s.Nodes[i].Silent = !answered
+			s.Nodes[i].DiskStalled = disk.Stalled
+		}
 	}
 	return s
-}
-
-// answers uses a new connection, because a pooled one may have been closed for being idle.
-func (m *Member) answers(ctx context.Context, node int32) bool {
-	conn, err := m.o.Peers.Connect(ctx, node)
-	if err != nil {
-		return false
-	}
-	defer conn.Close()
-	_, err = conn.Request(ctx, kmsg.NewPtrApiVersionsRequest())
-	return err == nil
 }
 
 func (m *Member) metrics() observe.ClusterState {

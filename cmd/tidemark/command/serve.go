@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/sdnotify"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/etcdcmd"
@@ -86,10 +87,10 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 	})
 }
 
-// runNode runs a node until ctx is done or it fails, and opens it again after it was fenced.
+// runNode runs a node until ctx is done or it fails, and opens it again after it was fenced or its disk had stalled.
 func runNode(ctx context.Context, server config.Server, settings node.Config, manager *sdnotify.Notifier, out io.Writer) error {
 	logger := settings.Log
-	for open := node.Open; ; open = reopen {
+	for open := openFirst; ; open = reopen {
 		n, err := open(ctx, settings)
 		if err != nil {
 			if ctx.Err() != nil {
@@ -105,7 +106,8 @@ func runNode(ctx context.Context, server config.Server, settings node.Config, ma
 		case <-n.Done():
 		}
 		_, fenced := errors.AsType[*meta.FencedError](n.Err())
-		rejoin := fenced && ctx.Err() == nil
+		stalled := errors.Is(n.Err(), cluster.ErrDiskStalled)
+		rejoin := (fenced || stalled) && ctx.Err() == nil
 		if !rejoin {
 			manager.Stopping()
 		}
@@ -113,6 +115,9 @@ func runNode(ctx context.Context, server config.Server, settings node.Config, ma
 		failure := n.Err()
 		err = n.Close(closing)
 		cancel()
+		if stalled && errors.Is(err, context.DeadlineExceeded) { // the writes that hang could reach files which were opened again
+			return errors.Join(failure, err)
+		}
 		if errors.Is(err, context.DeadlineExceeded) && lacksQuorum(ctx, settings) {
 			logger.Warn("etcd has no quorum, so the stop is not recorded; the next start recovers what was acknowledged", "error", err)
 			err = nil
@@ -164,6 +169,18 @@ func announce(out io.Writer, server config.Server, n *node.Node) {
 		access(security.HTTP, server.HTTPListen)
 	}
 	fmt.Fprintln(out, "ready")
+}
+
+// openFirst starts a node, and waits as long as etcd is away.
+func openFirst(ctx context.Context, settings node.Config) (*node.Node, error) {
+	for {
+		n, err := node.Open(ctx, settings)
+		away := errors.Is(err, meta.ErrUnavailable) || errors.Is(err, meta.ErrOutcomeUnknown)
+		if !away || settings.MetaStore.URL == "" || backoff.Sleep(ctx, time.Second) != nil {
+			return n, err
+		}
+		settings.Log.Error("waiting for etcd; if it runs, check meta-url and its certificates", "error", err)
+	}
 }
 
 // reopen retries the start of a node that was fenced, because what cut it off may last. It gives up if another process has

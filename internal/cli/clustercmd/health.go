@@ -64,6 +64,7 @@ func verdict(s *clusterstatus.Status, jobProblems ...string) string {
 		}
 	}
 	add(s.SilentNodes(), "node", "not answering")
+	add(s.StalledDisks(), "disk", "not answering")
 	add(s.WithoutStore(), "node", "cannot reach the object store")
 	add(s.Offline, "partition", "offline")
 	add(s.OfflineBuckets, "bucket", "offline")
@@ -83,6 +84,9 @@ func (i clusterInfo) printHealth(out io.Writer) error {
 		}
 		if n.Silent {
 			n.State += ", not answering"
+		}
+		if n.DiskStalled {
+			n.State += ", disk not answering"
 		}
 		if n.StoreUnreachable {
 			n.State += ", no object store"

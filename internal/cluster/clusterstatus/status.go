@@ -43,6 +43,8 @@ type Node struct {
 	StoreUnreachable bool `json:"store_unreachable"`
 	// Silent is set by [Check] on an active node that does not answer the node which reports.
 	Silent bool `json:"silent"`
+	// DiskStalled is set on a node whose disk does not answer: on the one that reports, and by [Check] on the others.
+	DiskStalled bool `json:"disk_stalled"`
 }
 
 // Active reports whether the node may lead.
@@ -68,10 +70,20 @@ func (s *Status) SilentNodes() (nodes int) {
 	return nodes
 }
 
-// Healthy reports whether everything is known to have a leader and all its replicas in sync, every node reaches the store, and
-// none is silent.
+// StalledDisks counts the nodes whose disks do not answer.
+func (s *Status) StalledDisks() (nodes int) {
+	for _, n := range s.Nodes {
+		if n.DiskStalled {
+			nodes++
+		}
+	}
+	return nodes
+}
+
+// Healthy reports whether everything is known to have a leader and all its replicas in sync, every node reaches the store and its
+// disk, and none is silent.
 func (s *Status) Healthy() bool {
-	return !s.Stale && s.Offline+s.UnderReplicated+s.OfflineBuckets+s.WithoutStore()+s.SilentNodes() == 0
+	return !s.Stale && s.Offline+s.UnderReplicated+s.OfflineBuckets+s.WithoutStore()+s.SilentNodes()+s.StalledDisks() == 0
 }
 
 // Fetch asks a server. The status is nil if the server is not part of a Tidemark cluster, or the client may not describe it.

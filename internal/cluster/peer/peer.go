@@ -241,5 +241,13 @@ func (c *Conn) exchange(req kmsg.Request) (kmsg.Response, error) {
 	return resp, resp.ReadFrom(body)
 }
 
+// AwaitClose returns when the node closes the connection, or ctx ends. No request may follow.
+func (c *Conn) AwaitClose(ctx context.Context) {
+	defer context.AfterFunc(ctx, c.Close)()
+	if c.nc.SetDeadline(time.Time{}) == nil {
+		_, _ = c.nc.Read(make([]byte, 1)) // a node sends nothing unasked
+	}
+}
+
 // Close closes the connection. It may be called more than once.
 func (c *Conn) Close() { _ = c.nc.Close() }

@@ -38,7 +38,6 @@ type accessMonitor struct {
 	withdrawAfter time.Duration
 	failing       time.Time // since when every probe has failed; zero if the last one succeeded
 	alone         time.Time // since when another node is known to succeed meanwhile
-	resigned      bool
 }
 
 // monitorAccess probes the store until life ends, once it is a cluster's and in use.
@@ -179,10 +178,18 @@ func (m *accessMonitor) leaveLease(leave bool, cause error) {
 		if tell := s.tell().LeaseLeft; held && tell != nil {
 			tell(observe.LeaseLeftEvent{Err: cause, Failing: time.Since(m.failing), Pause: leasePause})
 		}
-	} else if m.resigned {
+	} else if s.failsAlone.Load() {
 		s.log.Candidate()
 	}
-	m.resigned = leave
+	s.failsAlone.Store(leave)
+}
+
+// Health returns an error while the node has withdrawn and other nodes reach the store. An outage of all is no fault of this one.
+func (s *Host) Health() error {
+	if s.failsAlone.Load() {
+		return errWithdrawn
+	}
+	return nil
 }
 
 func (m *accessMonitor) report() placement.StoreReport {

@@ -90,6 +90,7 @@ func TestAnOutageOfEveryNodeIsReportedAndMovesNothing(t *testing.T) {
 					for _, n := range nodes {
 						require.True(t, n.report().Failing())
 						require.False(t, n.report().Withdrawn)
+						require.NoError(t, n.Health())
 						require.Contains(t, n.Warnings()[0], "cannot reach the object store")
 					}
 					require.True(t, nodes[0].log.Leads())
@@ -120,6 +121,7 @@ func TestANodeThatAloneCannotReachTheStoreIsTakenOverWithoutBeingFenced(t *testi
 					n.way.SetInjector(faultstore.Always(fault))
 					pass(45 * time.Second)
 					require.True(t, n.report().Withdrawn)
+					require.Error(t, n.Health())
 					require.Error(t, old.Err(), "its waiting appends must fail")
 					_, err := n.Engine(t.Context())
 					require.ErrorIs(t, err, errWithdrawn)
@@ -134,6 +136,7 @@ func TestANodeThatAloneCannotReachTheStoreIsTakenOverWithoutBeingFenced(t *testi
 					n.way.SetInjector(nil)
 					pass(10 * time.Second)
 					require.False(t, n.report().Failing() || n.report().Withdrawn)
+					require.NoError(t, n.Health())
 					e, err := n.Engine(t.Context())
 					require.NoError(t, err)
 					write(t, e)

@@ -48,7 +48,9 @@ type Host struct {
 	storeProblem atomicText
 	// accessProblem is why the probes of a cluster's node fail, or empty.
 	accessProblem atomicText
-	withdrawal    withdrawal
+	// failsAlone is set while the node leaves the lease to others, because only it cannot reach the store.
+	failsAlone atomic.Bool
+	withdrawal withdrawal
 
 	owned          atomic.Pointer[objstore.Store] // is store, once it is known to be the cluster's
 	shared         atomic.Pointer[sharing]        // nil unless other clusters use the store too
@@ -121,6 +123,22 @@ func (s *Host) Engine(ctx context.Context) (*stream.Engine, error) {
 	}
 	s.watch()
 	return s.engine, nil
+}
+
+// warmTime bounds by how much a slow store delays the start of a node, which also serves disk topics.
+const warmTime = 5 * time.Second
+
+// Warm starts the engine if the cluster has streams. A node does that before it is given buckets, whose writers would otherwise wait
+// for the start. After a failure, the first bucket starts the engine.
+func (s *Host) Warm(ctx context.Context) {
+	if s.log.View().StreamCount() == 0 || s.storeProblem.get() != "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, warmTime)
+	defer cancel()
+	if _, err := s.Engine(ctx); err != nil {
+		s.logger.Debug("the stream engine is not started ahead of its buckets", "error", err)
+	}
 }
 
 // take waits for the token. The caller calls done to return it.

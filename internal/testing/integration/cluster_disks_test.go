@@ -1,11 +1,20 @@
 package integration
 
 import (
+	"context"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/internal/cluster"
+	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/vfs"
+	"github.com/tidemark-io/tidemark/vfs/faultfs"
 )
 
 func TestCluster_AnOldCopyOfADiskDoesNotWinAgainstAnEligibleReplica(t *testing.T) {
@@ -37,7 +46,6 @@ func TestCluster_AnOldCopyOfTheOnlyReplicaLeadsOnlyOnRequest(t *testing.T) {
 	old := c.node(1).FS.CrashClean()
 	c.produce("t", "lost")
 	c.stop(1)
-	c.start(1).stop(1) // a start waits until its position is confirmed
 	c.node(1).FS = old
 	c.start(1).awaitPartition("t", -1)
 	c.electUnclean("t")
@@ -48,4 +56,61 @@ func TestCluster_AnOldCopyOfTheOnlyReplicaLeadsOnlyOnRequest(t *testing.T) {
 // electUnclean waits until a replica has reported its log.
 func (c *testCluster) electUnclean(topic string) {
 	require.Eventually(c, func() bool { return c.elect(kadm.ElectLiveReplica, topic) == nil }, clusterTimeout, 20*time.Millisecond)
+}
+
+// stallable lets the test hold all syncs of a node, from its next start on.
+func (c *testCluster) stallable(id int32) (stall, release func()) {
+	var stalled atomic.Bool
+	released := make(chan struct{})
+	c.node(id).Wrap = func(base vfs.FS) vfs.FS {
+		return faultfs.New(base, func(op faultfs.Op) faultfs.Fault {
+			if op.Kind != faultfs.OpSync || !stalled.Load() {
+				return faultfs.Fault{}
+			}
+			return faultfs.Fault{Hook: func() { <-released }}
+		})
+	}
+	release = sync.OnceFunc(func() { close(released) })
+	c.Cleanup(release)
+	return func() { stalled.Store(true) }, release
+}
+
+func TestCluster_ANodeWhoseDiskHangsLeavesItsPartitionsToTheOthers(t *testing.T) {
+	c := newCluster(t, 2)
+	stall, release := c.stallable(1)
+	c.start(1, 2).create("t", nil, []int32{1, 2})
+	c.produce("t", "a")
+	stall()
+	sick := c.node(1).Node()
+	select {
+	case <-sick.Done():
+	case <-c.ctx.Done():
+	}
+	require.ErrorIs(t, sick.Err(), cluster.ErrDiskStalled)
+	c.awaitPartition("t", 2, 2)
+	c.produce("t", "b")
+
+	release()
+	_ = c.node(1).TryStop(context.Background()) // it was fenced
+	c.start(1).awaitHealthy()
+	c.kill(2)
+	c.expect("t", []string{"a", "b"})
+}
+
+func TestCluster_DisksThatAllHangAreReportedAndNothingMoves(t *testing.T) {
+	c := newCluster(t, 2)
+	stallFirst, releaseFirst := c.stallable(1)
+	stallSecond, releaseSecond := c.stallable(2)
+	c.start(1, 2).create("t", nil, []int32{1, 2})
+	c.produce("t", "a")
+	stallFirst()
+	stallSecond()
+	c.await(func(b *kgo.Broker) (any, bool) {
+		s, _ := clusterstatus.Check(c.ctx, b)
+		return s, s != nil && s.StalledDisks() == 2 && !s.Healthy()
+	})
+	releaseFirst()
+	releaseSecond()
+	c.produce("t", "b")
+	c.awaitPartition("t", 1, 1, 2)
 }

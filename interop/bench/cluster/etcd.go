@@ -89,7 +89,6 @@ func (s *subject) etcdLeader(ctx context.Context) (leader clusterstatus.Voter, e
 
 // roles waits until every node leads partitions and buckets, and then names what else each does.
 func (s *subject) roles(ctx context.Context) (map[string]*cluster.Node, error) {
-	time.Sleep(4 * time.Second) // a new controller declares nobody dead for a session timeout
 	idle := func(n clusterstatus.Node) bool { return n.Leaders == 0 || n.Buckets == 0 }
 	status, err := s.Nodes[0].Await(ctx, func(s *clusterstatus.Status) bool { return s.Healthy() && !slices.ContainsFunc(s.Nodes, idle) })
 	if err != nil {
@@ -115,13 +114,29 @@ func (s *subject) roles(ctx context.Context) (map[string]*cluster.Node, error) {
 // pauses are those of writes to the two topics, one for each kill.
 type pauses struct{ disk, object []time.Duration }
 
-// killOne kills the node whose role has been measured least, and starts it again.
+// killOne kills the node whose role has been measured least, and starts it again. It then restarts that node in order.
 func (s *subject) killOne(ctx context.Context, measured map[string]pauses) error {
 	roles, err := s.roles(ctx)
 	if err != nil {
 		return err
 	}
 	role := slices.MinFunc(slices.Sorted(maps.Keys(roles)), func(a, b string) int { return len(measured[a].disk) - len(measured[b].disk) })
+	n := roles[role]
+	if err := s.measurePause(ctx, measured, role, n.Kill); err != nil {
+		return err
+	}
+	if err := s.Start(ctx, n); err != nil {
+		return err
+	}
+	return s.measurePause(ctx, measured, s.name+" | SIGTERM and a start", func() error {
+		if err := n.Stop(ctx); err != nil {
+			return err
+		}
+		return s.Start(ctx, n)
+	})
+}
+
+func (s *subject) measurePause(ctx context.Context, measured map[string]pauses, row string, fault func() error) error {
 	disk, err := s.client("disk")
 	if err != nil {
 		return err
@@ -134,14 +149,11 @@ func (s *subject) killOne(ctx context.Context, measured map[string]pauses) error
 	defer object.Close()
 	var diskPause time.Duration
 	objectPause, err := pause(ctx, object, func() (err error) {
-		diskPause, err = pause(ctx, disk, roles[role].Kill)
+		diskPause, err = pause(ctx, disk, fault)
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	measured[role] = pauses{append(measured[role].disk, diskPause), append(measured[role].object, objectPause)}
-	return s.Start(ctx, roles[role])
+	measured[row] = pauses{append(measured[row].disk, diskPause), append(measured[row].object, objectPause)}
+	return err
 }
 
 // compareFailover kills nodes of two clusters in turn, so that both see the same load on the machine.

@@ -95,7 +95,7 @@ func tidemark(ctx context.Context, in server.Install, dir string) (result, error
 	if err != nil {
 		return result{}, err
 	}
-	c, err := cluster.New(ctx, cluster.Options{Install: in, Binary: program, Dir: dir})
+	c, err := cluster.New(ctx, cluster.Options{Install: in, Binary: program, Dir: dir, Embedded: true})
 	if err != nil {
 		c.Close() // what did start
 		return result{}, err

@@ -1,0 +1,186 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// A process has exited if the kernel refuses connections to its listener. Its leases are then revoked, without a wait for their
+// expiry. A process that is paused, overloaded or cut off refuses nothing, so it keeps the session timeout. A wrong guess, as
+// after a new firewall rule, costs one failover: epochs fence the node as they do after an expiry.
+
+var reconnectPolicy = backoff.Policy{Min: 5 * time.Millisecond, Max: time.Second}
+
+// leaderReplacer is the part of [Voters] that can start an election of the embedded etcd.
+type leaderReplacer interface {
+	// ReplaceLeader returns once a node that has exited does not lead etcd, or if this node can do nothing about it.
+	ReplaceLeader(ctx context.Context, node int32)
+}
+
+// watchPeers watches the process of every other active node, until the node's life ends. A stopping one closes its listeners on purpose.
+func (m *Member) watchPeers() {
+	type process struct {
+		node  int32
+		epoch uint64
+	}
+	life := m.o.Env.Life
+	watched := map[process]context.CancelFunc{}
+	for life.Err() == nil {
+		changed := m.o.Meta.Changes()
+		view := m.o.Meta.View()
+		for p, cancel := range watched {
+			if !isActive(view, p.node, p.epoch) {
+				cancel()
+				delete(watched, p)
+			}
+		}
+		for b := range view.Brokers() {
+			p := process{b.ID, b.Epoch}
+			if b.ID == m.o.Env.NodeID || b.State != meta.BrokerActive || watched[p] != nil {
+				continue
+			}
+			ctx, cancel := context.WithCancel(life)
+			watched[p] = cancel
+			m.o.Env.Go(func() { m.watchPeer(ctx, b) })
+		}
+		select {
+		case <-changed:
+		case <-life.Done():
+		}
+	}
+}
+
+func isActive(view *meta.State, node int32, epoch uint64) bool {
+	b, known := view.Broker(node)
+	return known && b.Epoch == epoch && b.State == meta.BrokerActive
+}
+
+func (m *Member) watchPeer(ctx context.Context, b meta.Broker) {
+	hold := func(ctx context.Context) (meta.Live, error) { return m.holdConnection(ctx, b.ID) }
+	for {
+		process, err := awaitExit(ctx, hold)
+		if err != nil {
+			return
+		}
+		if err := m.failOver(ctx, b, process); err != nil && ctx.Err() == nil {
+			m.o.Env.Log.Warn("a node refuses connections, and its lease cannot be revoked; waiting for it to expire", "node", b.ID, "error", err)
+		}
+	}
+}
+
+// awaitExit returns a process once a connection to it has broken and a new one is refused. hold connects, and returns the process
+// when the connection breaks. A refusal alone may mean that the node could never be reached from here. The only error is that of ctx.
+func awaitExit(ctx context.Context, hold func(context.Context) (meta.Live, error)) (meta.Live, error) {
+	var reached *meta.Live
+	for try := 0; ; try++ {
+		process, err := hold(ctx)
+		if err == nil {
+			reached = &process
+			try = 0
+		}
+		if reached != nil && errors.Is(err, syscall.ECONNREFUSED) {
+			return *reached, nil
+		}
+		if err := backoff.Sleep(ctx, reconnectPolicy.Delay(try)); err != nil {
+			return meta.Live{}, err
+		}
+	}
+}
+
+// holdConnection keeps an idle connection to a node until it breaks, and returns the process at its other end.
+func (m *Member) holdConnection(ctx context.Context, node int32) (meta.Live, error) {
+	conn, err := m.o.Peers.Connect(ctx, node)
+	if err != nil {
+		return meta.Live{}, err
+	}
+	defer conn.Close()
+	// A process that is exiting may still accept a connection, and etcd may have lost its leader with it.
+	if _, err := conn.Request(ctx, kmsg.NewPtrApiVersionsRequest()); err != nil {
+		return meta.Live{}, err
+	}
+	live, err := m.o.Meta.Live(ctx)
+	if err != nil {
+		return meta.Live{}, err
+	}
+	process, held := live[node]
+	if !held {
+		return meta.Live{}, fmt.Errorf("node %d has no liveness key", node)
+	}
+	// The second answer shows that the key was not already that of the node's next process.
+	if _, err := conn.Request(ctx, kmsg.NewPtrApiVersionsRequest()); err != nil {
+		return meta.Live{}, err
+	}
+	conn.AwaitClose(ctx)
+	return process, nil
+}
+
+// failOver fences a process that has exited. The controller is not asked: it may have been that process, and after an election
+// of etcd it gives every node time to renew its key.
+func (m *Member) failOver(ctx context.Context, b meta.Broker, process meta.Live) error {
+	ctx, cancel := context.WithTimeout(ctx, m.sessionTimeout())
+	defer cancel()
+	if voters, embedded := m.o.Voters.(leaderReplacer); embedded {
+		voters.ReplaceLeader(ctx, b.ID)
+	}
+	for try := 0; ; try++ {
+		err := m.revoke(ctx, b, process)
+		if err == nil || backoff.Sleep(ctx, reconnectPolicy.Delay(try)) != nil {
+			return err
+		}
+	}
+}
+
+func (m *Member) revoke(ctx context.Context, b meta.Broker, process meta.Live) error {
+	if err := m.o.Meta.CatchUp(ctx); err != nil { // it may have announced a stop
+		return err
+	}
+	if !isActive(m.o.Meta.View(), b.ID, b.Epoch) {
+		return nil
+	}
+	gone, err := m.o.Meta.Revoke(ctx, process)
+	if !gone {
+		return err
+	}
+	m.o.Env.Log.Warn("a node refuses connections; its lease is revoked", "node", b.ID)
+	_, err = m.o.Meta.Propose(ctx, meta.SetBrokerState{Node: b.ID, Epoch: b.Epoch, State: meta.BrokerFenced}) // a rejection means that it has moved on
+	return err
+}
+
+// predecessorTimeout bounds the check of a node's last address.
+const predecessorTimeout = time.Second
+
+// RevokePredecessor revokes the leases of the process that used this data directory before, if it has exited. The caller has not
+// opened its own listeners yet. After a failure the leases expire as usual.
+func RevokePredecessor(ctx context.Context, log *meta.Log, node int32, directory [16]byte, logger *slog.Logger) {
+	b, known := log.View().Broker(node)
+	// The lock on the directory is no proof, since the other process may have a copy of it. One that is starting has no listener.
+	if !log.CanRevoke() || !known || b.Directory != directory || b.State == meta.BrokerStopped {
+		return
+	}
+	live, _ := log.Live(ctx) // after an error no key is known
+	process, held := live[node]
+	if !held {
+		return
+	}
+	dialer := net.Dialer{Timeout: predecessorTimeout}
+	conn, err := dialer.DialContext(ctx, "tcp", b.Kafka[0])
+	if err == nil {
+		_ = conn.Close() // nothing was sent
+	}
+	if !errors.Is(err, syscall.ECONNREFUSED) {
+		return
+	}
+	if _, err := log.Revoke(ctx, process); err != nil {
+		logger.Warn("the lease of this node's last process cannot be revoked; waiting for it to expire", "error", err)
+	}
+}

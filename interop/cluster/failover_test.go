@@ -1,0 +1,155 @@
+package cluster
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/meta/etcd"
+)
+
+// No lease expires during this test, so only revocations explain its failovers.
+func TestAKilledNodeIsReplacedWithoutWaitingForItsLease(t *testing.T) {
+	f := prepare(t, Options{Embedded: true, Args: []string{
+		"--broker.session.timeout.ms=1h", "--store", "file://" + t.TempDir(), "--store.shared",
+	}}).startAll()
+	f.cli("", "topic", "create", "disk", "--partitions=3")
+	f.cli("", "topic", "create", "object", "--partitions=3", "--config", "tidemark.storage=object")
+	client := f.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))
+	var written []string
+	write := func(value string) {
+		for _, topic := range []string{"disk", "object"} {
+			for i := range int32(3) {
+				f.must(client.ProduceSync(f.ctx, &kgo.Record{Topic: topic, Partition: i, Value: []byte(value)}).FirstErr())
+			}
+		}
+		written = append(written, value, value, value)
+	}
+	write("first")
+
+	leader := f.etcdLeader()
+	f.must(leader.Kill())
+	write("second")
+	f.must(f.Start(f.ctx, leader))
+
+	for _, n := range f.Nodes { // none may see another exit
+		f.must(syscall.Kill(n.PID(), syscall.SIGSTOP))
+	}
+	for _, n := range f.Nodes {
+		f.must(n.Kill())
+	}
+	f.must(f.Start(f.ctx, f.Nodes...))
+	write("third")
+	for _, topic := range []string{"disk", "object"} {
+		require.ElementsMatch(t, written, strings.Fields(f.cli("", "consume", topic, "--until-end")))
+	}
+	require.Regexp(t, `(?m)^tidemark_etcd_wal_sync_seconds_count [1-9]`, f.metrics(leader))
+}
+
+// delaySyncs delays each sync of a node until the returned function is called.
+func (f *fixture) delaySyncs(n *Node, delay time.Duration) (release func()) {
+	strace := exec.Command("strace", "-f", "-qq", "-o", os.DevNull, "-p", fmt.Sprint(n.PID()), "-e", "trace=fsync,fdatasync",
+		"-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", delay.Microseconds()))
+	strace.Stderr = f.t.Output()
+	f.must(strace.Start())
+	release = sync.OnceFunc(func() {
+		_ = strace.Process.Kill() // it ends by itself with the node
+		_ = strace.Wait()
+	})
+	f.t.Cleanup(release)
+	return release
+}
+
+func TestSlowHungAndRestoredDisksLoseNothingAcknowledged(t *testing.T) {
+	nightly.Only(t)
+	if _, err := exec.LookPath("strace"); err != nil {
+		t.Skip("strace stands in for the disk, and is not installed")
+	}
+	w := startWorkloadWith(t, Options{Embedded: true, Args: quickTimeouts})
+
+	n := w.leader("disk")
+	release := w.delaySyncs(n, 200*time.Millisecond)
+	for range 5 {
+		w.progress()
+	}
+	release()
+	w.recovered("slow disk")
+
+	for _, leadsEtcd := range []bool{true, false} {
+		n := w.etcdLeader()
+		if !leadsEtcd {
+			n = w.others(n)[0]
+		}
+		release = w.delaySyncs(n, time.Hour)
+		w.awaitFailover(n)
+		w.progress()
+		release()
+		w.eventually("the node has rejoined, or exited", func() bool {
+			status, _ := clusterstatus.Fetch(w.ctx, w.client(kgo.SeedBrokers(n.Addr()), kgo.RequestRetries(0))) // it is asked again
+			return n.Alive() != nil || (status != nil && status.Healthy())
+		})
+		if n.Alive() != nil { // as a service manager would
+			_ = n.Kill()
+			w.must(n.Launch())
+		}
+		w.recovered("hung disk")
+	}
+
+	n = w.leader("disk")
+	old := filepath.Join(t.TempDir(), "copy")
+	w.must(n.Stop(w.ctx))
+	w.must(os.CopyFS(old, os.DirFS(n.DataDir())))
+	w.must(n.Launch())
+	w.recovered("restart")
+	w.must(n.Kill())
+	w.must(os.RemoveAll(n.DataDir()))
+	w.must(os.Rename(old, n.DataDir()))
+	w.must(n.Launch())
+	w.recovered("old copy of a disk")
+	require.Contains(t, n.Output(), "the data directory is an old copy")
+	require.Contains(t, n.Output(), "its data is an old copy")
+	w.verify()
+}
+
+func TestAWrongSuspicionOfDeathLosesNothingAcknowledged(t *testing.T) {
+	nightly.Only(t)
+	w := startWorkload(t)
+	config, err := etcd.ParseURL(w.MetaURL, etcd.Credentials{})
+	w.must(err)
+	backend, err := etcd.Open(w.ctx, config)
+	w.must(err)
+	defer func() { _ = backend.Close() }()
+	log, err := meta.Open(w.ctx, backend, meta.Options{})
+	w.must(err)
+	defer func() { _ = log.Close() }()
+	for _, n := range slices.Concat(w.Nodes, w.Nodes) {
+		live, err := log.Live(w.ctx)
+		w.must(err)
+		if process, held := live[n.ID]; held {
+			gone, err := log.Revoke(w.ctx, meta.Live{Node: n.ID, Incarnation: "of an earlier process"})
+			w.must(err)
+			require.False(t, gone)
+			_, err = log.Revoke(w.ctx, process)
+			w.must(err)
+		}
+		b, _ := log.View().Broker(n.ID)
+		_, err = log.Propose(w.ctx, meta.SetBrokerState{Node: n.ID, Epoch: b.Epoch, State: meta.BrokerFenced})
+		w.must(err)
+		w.progress()
+		w.recovered(fmt.Sprint("revocation of node ", n.ID))
+	}
+	w.verify()
+}
