@@ -68,6 +68,9 @@ func TestAnObjectTopicOwnsOnlyTheSettingsThatClientsGaveIt(t *testing.T) {
 	require.NoError(t, u.create("t", 1, "retention.ms=1000"))
 	expect(map[string]string{"retention.ms": "1000"}, "compact")
 	replace(map[string]string{"tidemark.storage": "object", "cleanup.policy": "delete"}, "delete")
+	require.NoError(t, u.alter("t", "min.insync.replicas=3"))
+	_, all := u.configsOf("t")
+	require.Equal(t, "1", all["min.insync.replicas"], "tools compare it with the in-sync replicas")
 	replace(map[string]string{"segment.ms": "1000"}, "compact")
 	require.ErrorIs(t, u.alter("t", "tidemark.state.replicas=2"), kerr.InvalidConfig)
 

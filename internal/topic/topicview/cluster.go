@@ -39,9 +39,8 @@ func listObjectReplicas(s *meta.State, state objectstate.State, drained []int32,
 	if state.Replicas == 0 && t.Config.Overridden(minInSyncName) {
 		factor = int(t.Config.MinInsyncReplicas)
 	}
-	if !t.Config.Overridden(minInSyncName) { // the default is meant for topics with more replicas, and would only raise alarms here
-		t.Config.MinInsyncReplicas = min(t.Config.MinInsyncReplicas, int32(fewestReplicas(s, state, factor)))
-	}
+	// The setting blocks no write here, so a higher value would only raise alarms.
+	t.Config.MinInsyncReplicas = min(t.Config.MinInsyncReplicas, int32(fewestReplicas(s, state, factor)))
 	if !s.Clustered() {
 		return
 	}
