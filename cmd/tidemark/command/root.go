@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/logcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
 	"github.com/tidemark-io/tidemark/internal/cli/objectcmd"
+	"github.com/tidemark-io/tidemark/internal/cli/ownership"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/cli/tablecmd"
@@ -50,7 +51,11 @@ func Main(ctx context.Context, args []string, s Streams) int {
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return flagError(c, args, err) })
 	err := checkRepeatedFlags(root, args)
 	if err == nil {
-		err = root.ExecuteContext(ctx)
+		tracked, giveBack := ownership.Track(ctx)
+		err = root.ExecuteContext(tracked)
+		if failed := giveBack(); failed != nil {
+			err = errors.Join(err, failed)
+		}
 	}
 	switch {
 	case err == nil:

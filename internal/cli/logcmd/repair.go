@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/inspect"
+	"github.com/tidemark-io/tidemark/internal/cli/ownership"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -79,6 +81,7 @@ command failed.`,
 			return err
 		}
 		for i := 0; i < len(paths) && err == nil; i++ {
+			noteOwner(c.Context(), paths[i])
 			err = run.path(c.Context(), paths[i])
 			run.bar.End()
 		}
@@ -97,6 +100,15 @@ command failed.`,
 		return run.verdict()
 	}
 	return c
+}
+
+// noteOwner names what a repair writes to: the path, and the data directory above it if it is a partition's.
+func noteOwner(ctx context.Context, path string) {
+	ownership.Note(ctx, path)
+	parent := filepath.Join(path, "..")
+	if _, err := os.Stat(filepath.Join(parent, "meta.properties")); err == nil {
+		ownership.Note(ctx, parent)
+	}
 }
 
 // Exit codes of log repair.

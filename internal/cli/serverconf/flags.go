@@ -3,6 +3,7 @@ package serverconf
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"path"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/ownership"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -147,7 +149,18 @@ func (f *Flags) Load(c *cobra.Command) (*config.Loaded, error) {
 			cli.Warnf(c, "%s", warning)
 		}
 	}
+	if c.Name() != "serve" && c.Name() != "config" {
+		noteDirectories(c, loaded.Server)
+	}
 	return loaded, nil
+}
+
+// noteDirectories names the directories that an offline command may write to.
+func noteDirectories(c *cobra.Command, s config.Server) {
+	ownership.Note(c.Context(), s.DataDir, EtcdDir(s))
+	if store, err := url.Parse(s.Store); err == nil && store.Scheme == "file" {
+		ownership.Note(c.Context(), store.Path)
+	}
 }
 
 // checkTogether checks keys that depend on each other, and the settings of topics.
