@@ -58,7 +58,7 @@ func New() *cobra.Command {
 	}
 	client := kclient.AddFlags(c)
 	c.AddCommand(newClusterAlter(client), newDrain(client), newRebalance(client), newElect(client), newRemove(client), newWait(client))
-	c.AddCommand(newInit(), newAdd(), newRenew())
+	c.AddCommand(newInit(), newAdd(), newRenew(), newReplaceAuthority())
 	kclient.AddShowSettingsFlag(c, &settings)
 	output := cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {

@@ -107,7 +107,7 @@ Running nodes use the new files once you have copied them. The command contacts 
 		if result.ListenersKept {
 			cli.Warnf(c, "only etcd's certificates were renewed; the listeners have your own, which --certs replaces")
 		}
-		return printFiles(c, result, "Copy the .pem files of each node to its machine. No restart is needed.")
+		return printFiles(c, result, copyOnly)
 	})
 	return c
 }

@@ -31,6 +31,8 @@ type issuer struct {
 	listeners *authority // nil if the user has their own
 	// trusted is what clients verify the listeners against; nil means the system's authorities.
 	trusted []*x509.Certificate
+	// etcdOthers are trusted beside etcd while that is being replaced.
+	etcdOthers []*x509.Certificate
 }
 
 // newIssuer creates the authorities.
@@ -60,6 +62,9 @@ func loadIssuer(c Certificates, dir string) (*issuer, error) {
 	if i.etcd, err = loadAuthority(filepath.Join(dir, etcdAuthorityFile)); err != nil {
 		return nil, err
 	}
+	if i.etcdOthers, err = rotating(filepath.Join(dir, etcdAuthorityFile)); err != nil {
+		return nil, err
+	}
 	if err := i.trust(filepath.Join(dir, caFile)); err != nil {
 		return nil, err
 	}
@@ -71,7 +76,7 @@ func loadIssuer(c Certificates, dir string) (*issuer, error) {
 		if i.listeners, err = loadAuthority(file); err != nil {
 			return nil, err
 		}
-		err = i.trust(file)
+		err = errors.Join(i.trust(file), i.trust(nextFile(file)))
 	case c.Own != "":
 		err = i.trust(filepath.Join(c.Own, caFile))
 	}
@@ -108,7 +113,7 @@ func (i *issuer) issue(n node, out *changes) error {
 		return err
 	}
 	out.add(filepath.Join(n.name, etcdCertFile), file)
-	out.add(filepath.Join(n.name, etcdCAFile), encodeCertificates(i.etcd.cert))
+	out.add(filepath.Join(n.name, etcdCAFile), append(encodeCertificates(i.etcd.cert), encodeCertificates(i.etcdOthers...)...))
 	switch {
 	case i.listeners != nil:
 		hosts := slices.Concat(n.hosts, []string{"localhost", "127.0.0.1"}) // for probes on the machine itself

@@ -5,6 +5,7 @@ package clusterfiles
 import (
 	"cmp"
 	"crypto/rand"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -124,6 +125,9 @@ func Init(o Options) (Result, error) {
 		}
 		s.set("bootstrap-user", adminUser+":"+password)
 		s.set("mirror-secret", secret)
+		if len(nodes) >= 3 { // with fewer, writes would stop whenever a node does
+			s.setTopicDefault("min.insync.replicas", "2")
+		}
 		if err := errors.Join(issued.issue(n, &out), s.addTo(&out, n)); err != nil {
 			return Result{}, err
 		}
@@ -221,7 +225,10 @@ func updateVoters(out *changes, dir string, nodes []node, voters []config.EtcdVo
 }
 
 // Renew replaces the keys and certificates of all nodes, for the addresses in their settings. The authorities stay.
-func Renew(dir string, c Certificates) (Result, error) {
+func Renew(dir string, c Certificates) (Result, error) { return renew(dir, c, nil) }
+
+// renew is [Renew] that also ends the trust in an authority, unless that is nil.
+func renew(dir string, c Certificates, retired *x509.Certificate) (Result, error) {
 	nodes, first, err := readNodes(dir)
 	if err != nil {
 		return Result{}, err
@@ -229,6 +236,9 @@ func Renew(dir string, c Certificates) (Result, error) {
 	issued, err := loadIssuer(c, dir)
 	if err != nil {
 		return Result{}, err
+	}
+	if retired != nil {
+		issued.distrust(retired)
 	}
 	var out changes
 	for _, n := range nodes {

@@ -63,6 +63,14 @@ func (s settings) set(key, value string) {
 	root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, scalar)
 }
 
+// setTopicDefault is for settings that have no topic-default yet.
+func (s settings) setTopicDefault(name, value string) {
+	defaults := newSettings()
+	defaults.set(name, value)
+	root := s.document.Content[0]
+	root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: config.TopicDefault}, defaults.document.Content[0])
+}
+
 func (s settings) remove(key string) {
 	if i := s.find(key); i >= 0 {
 		root := s.document.Content[0]
