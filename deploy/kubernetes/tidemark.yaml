@@ -2,6 +2,26 @@
 # Generated from the Helm chart by scripts/manifests.sh, for the namespace tidemark. Set the image and the store, and first create
 # the Secrets tidemark-store, tidemark-admin, tidemark-tls and tidemark-etcd, as the manual's page on Kubernetes shows.
 ---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: tidemark
+  labels:
+    app: tidemark
+    app.kubernetes.io/name: tidemark
+    app.kubernetes.io/instance: tidemark
+spec:
+  podSelector:
+    matchLabels: {app: tidemark}
+  policyTypes: [Ingress]
+  ingress:
+    - from: # only nodes reach etcd
+        - podSelector:
+            matchLabels: {app: tidemark}
+    - ports: # all but etcd's
+        - {port: 1, endPort: 2378}
+        - {port: 2381, endPort: 65535}
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -111,13 +131,14 @@ spec:
       serviceAccountName: tidemark
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
-      securityContext: # with that of the container, what the restricted Pod Security Standard requires
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
+      securityContext:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:

@@ -203,6 +203,8 @@ func TestTheAPIServerAcceptsEveryVariant(t *testing.T) {
 		"tls.source=cert-manager,tls.issuerRef.name=ours,tls.issuerRef.kind=ClusterIssuer":                 {"issuer.cert-manager.io/prod-etcd-ca"},
 		"tls.secretName=mine,replicas=7,etcd.voters=5,volume.storageClass=fast," + monitoring:              {"secret/prod-etcd", "prometheusrule.monitoring.coreos.com/prod"},
 		"tls.enabled=false,etcd.url=etcds://etcd:2379/prod,etcd.secretName=client," + monitoring:           {"podmonitor.monitoring.coreos.com/prod", "configmap/prod-dashboard"},
+		"extraVolumes[0].name=a,extraVolumes[0].configMap.name=a,extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/a," +
+			"podSecurityContext.runAsUser=null,networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8": {"networkpolicy.networking.k8s.io/prod"},
 		"onePerMachine=false,nodeSelector.a=b,tolerations[0].operator=Exists,priorityClassName=high,imagePullSecrets[0].name=c," +
 			"podLabels.d=e,podAnnotations.f=g,serviceAccount.annotations.h=i,envSecret=j": {"statefulset.apps/prod"},
 	} {

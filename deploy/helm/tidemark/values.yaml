@@ -91,6 +91,26 @@ priorityClassName: ""
 podAnnotations: {}
 podLabels: {}
 
+# With that of the container, what the restricted Pod Security Standard requires. Where the platform assigns ids, as OpenShift does,
+# set the three to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+
+# Further files for the server, such as the private authority of a store, as in a pod's volumes and a container's volumeMounts.
+extraVolumes: []
+extraVolumeMounts: []
+
+networkPolicy:
+  # A NetworkPolicy that opens etcd's ports only to the nodes.
+  enabled: true
+  # Who reaches the other ports, as in the `from` of an ingress rule. Empty means everyone.
+  clients: []
+
 # For a cloud's workload identity.
 serviceAccount:
   annotations: {}

@@ -24,13 +24,7 @@ spec:
       serviceAccountName: {{ $name }}
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
-      securityContext: # with that of the container, what the restricted Pod Security Standard requires
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+      securityContext: {{- toYaml $v.podSecurityContext | nindent 8 }}
       {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
       {{- with get $v $key }}
       {{ $key }}: {{ toJson . }}
@@ -125,7 +119,13 @@ spec:
             {{- if not $v.etcd.url }}
             - {name: etcd, mountPath: /etcd}
             {{- end }}
+            {{- range $v.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
+        {{- range $v.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
         {{- if $v.diskless }}
         - {name: data, emptyDir: {}} # caches, which a node can lose at any time
         {{- end }}
