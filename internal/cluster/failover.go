@@ -156,8 +156,11 @@ func (m *Member) revoke(ctx context.Context, b meta.Broker, process meta.Live) e
 	return err
 }
 
-// predecessorTimeout bounds the check of a node's last address.
-const predecessorTimeout = time.Second
+// The check of a node's last address has a timeout, and is repeated a few times if that passes or etcd fails.
+const (
+	predecessorTimeout  = time.Second
+	predecessorAttempts = 5
+)
 
 // RevokePredecessor revokes the leases of the process that used this data directory before, if it has exited. The caller has not
 // opened its own listeners yet. After a failure the leases expire as usual.
@@ -167,20 +170,28 @@ func RevokePredecessor(ctx context.Context, log *meta.Log, node int32, directory
 	if !log.CanRevoke() || !known || b.Directory != directory || b.State == meta.BrokerStopped {
 		return
 	}
-	live, _ := log.Live(ctx) // after an error no key is known
-	process, held := live[node]
+	var err error
+	for range predecessorAttempts {
+		if err = revokeIfRefused(ctx, log, b); err == nil {
+			return
+		}
+	}
+	logger.Info("the lease of this node's last process cannot be revoked; waiting for it to expire", "error", err)
+}
+
+func revokeIfRefused(ctx context.Context, log *meta.Log, b meta.Broker) error {
+	live, err := log.Live(ctx)
+	process, held := live[b.ID]
 	if !held {
-		return
+		return err
 	}
 	dialer := net.Dialer{Timeout: predecessorTimeout}
 	conn, err := dialer.DialContext(ctx, "tcp", b.Kafka[0])
 	if err == nil {
-		_ = conn.Close() // nothing was sent
+		return conn.Close()
 	}
-	if !errors.Is(err, syscall.ECONNREFUSED) {
-		return
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		_, err = log.Revoke(ctx, process)
 	}
-	if _, err := log.Revoke(ctx, process); err != nil {
-		logger.Warn("the lease of this node's last process cannot be revoked; waiting for it to expire", "error", err)
-	}
+	return err
 }

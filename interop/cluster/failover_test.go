@@ -153,3 +153,17 @@ func TestAWrongSuspicionOfDeathLosesNothingAcknowledged(t *testing.T) {
 	}
 	w.verify()
 }
+
+func TestAStartingNodeWaitsForAnOutsideEtcd(t *testing.T) {
+	nightly.Only(t)
+	f := prepare(t, Options{Proxied: true})
+	n := f.Nodes[0]
+	n.Etcd.Cut("")
+	f.must(n.Launch())
+	f.eventually("the node says what it waits for", func() bool {
+		f.must(n.Alive())
+		return strings.Contains(n.Output(), "waiting for etcd")
+	})
+	f.heal()
+	f.must(f.Start(f.ctx, f.Nodes[1:]...))
+}

@@ -351,3 +351,33 @@ func TestOneNodeGrowsToThreeAndMovesToAnOutsideEtcdAndBack(t *testing.T) {
 	s.requireRecords("disk", "a\nb\nc\n")
 	s.requireRecords("objects", "a\nc\n")
 }
+
+func TestTheAuthorityOfEtcdIsReplacedWhileTheClusterServes(t *testing.T) {
+	nightly.Only(t)
+	s := newSite(t, 3)
+	s.init(3)
+	s.serve(1, 2, 3)
+	s.cli("", "topic", "create", "orders", "--partitions=1")
+	backup := func(config string) error {
+		_, err := s.try("", "backup", filepath.Join(t.TempDir(), "tidemark.meta"), "--config", config)
+		return err
+	}
+	var leaked string
+	for _, step := range []string{"trust", "issue", "retire"} {
+		s.cli("", "cluster", "replace-authority", s.files(), step)
+		if step == "trust" { // these files trust both authorities, and have a certificate from the old one
+			leaked = filepath.Join(t.TempDir(), "tidemark.yaml")
+			require.NoError(t, os.CopyFS(filepath.Dir(leaked), os.DirFS(filepath.Dir(s.config(1)))))
+		}
+		require.NoError(t, backup(leaked), step)
+		for id := 1; id <= 3 && step != "issue"; id++ {
+			s.stop(id)
+			s.cli(step+"\n", "produce", "orders")
+			s.serve(id)
+			s.cli("", "cluster", "wait")
+		}
+	}
+	require.Error(t, backup(leaked))
+	require.NoError(t, backup(s.config(1)))
+	s.requireRecords("orders", strings.Repeat("trust\n", 3)+strings.Repeat("retire\n", 3))
+}

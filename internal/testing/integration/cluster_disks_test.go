@@ -46,6 +46,7 @@ func TestCluster_AnOldCopyOfTheOnlyReplicaLeadsOnlyOnRequest(t *testing.T) {
 	old := c.node(1).FS.CrashClean()
 	c.produce("t", "lost")
 	c.stop(1)
+	c.start(1).stop(1) // a start waits until its position is confirmed
 	c.node(1).FS = old
 	c.start(1).awaitPartition("t", -1)
 	c.electUnclean("t")
