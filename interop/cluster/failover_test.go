@@ -21,42 +21,62 @@ import (
 	"github.com/tidemark-io/tidemark/meta/etcd"
 )
 
-// No lease expires during this test, so only revocations explain its failovers.
-func TestAKilledNodeIsReplacedWithoutWaitingForItsLease(t *testing.T) {
-	f := prepare(t, Options{Embedded: true, Args: []string{
-		"--broker.session.timeout.ms=1h", "--store", "file://" + t.TempDir(), "--store.shared",
-	}}).startAll()
+// stepWriter writes to every partition of a disk topic and an object topic, one record at a time. Unlike a [workload] it leaves the
+// processor to the nodes.
+type stepWriter struct {
+	*fixture
+	producer *kgo.Client
+	written  []string
+}
+
+var stepTopics = []string{"disk", "object"}
+
+func startStepWriter(t *testing.T, args ...string) *stepWriter {
+	f := prepare(t, Options{Embedded: true, Args: append(args, "--store", "file://"+t.TempDir(), "--store.shared")}).startAll()
 	f.cli("", "topic", "create", "disk", "--partitions=3")
 	f.cli("", "topic", "create", "object", "--partitions=3", "--config", "tidemark.storage=object")
-	client := f.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))
-	var written []string
-	write := func(value string) {
-		for _, topic := range []string{"disk", "object"} {
-			for i := range int32(3) {
-				f.must(client.ProduceSync(f.ctx, &kgo.Record{Topic: topic, Partition: i, Value: []byte(value)}).FirstErr())
-			}
+	s := &stepWriter{fixture: f, producer: f.client(
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1), kgo.ProduceRequestTimeout(10*time.Second),
+	)}
+	s.write("start")
+	return s
+}
+
+func (s *stepWriter) write(value string) {
+	for i := range int32(3) {
+		for _, topic := range stepTopics {
+			s.must(s.producer.ProduceSync(s.ctx, &kgo.Record{Topic: topic, Partition: i, Value: []byte(value)}).FirstErr())
 		}
-		written = append(written, value, value, value)
+		s.written = append(s.written, value)
 	}
-	write("first")
+	s.t.Logf("%s: %s", time.Now().Format("15:04:05.0"), value)
+}
 
-	leader := f.etcdLeader()
-	f.must(leader.Kill())
-	write("second")
-	f.must(f.Start(f.ctx, leader))
+func (s *stepWriter) verify() {
+	s.must(s.AwaitHealthy(s.ctx))
+	for _, topic := range stepTopics {
+		require.ElementsMatch(s.t, s.written, strings.Fields(s.cli("", "consume", topic, "--until-end")))
+	}
+}
 
-	for _, n := range f.Nodes { // none may see another exit
-		f.must(syscall.Kill(n.PID(), syscall.SIGSTOP))
+// No lease expires during this test, so only revocations explain its failovers.
+func TestAKilledNodeIsReplacedWithoutWaitingForItsLease(t *testing.T) {
+	w := startStepWriter(t, "--broker.session.timeout.ms=1h")
+	leader := w.etcdLeader()
+	w.must(leader.Kill())
+	w.write("one-killed")
+	w.must(w.Start(w.ctx, leader))
+
+	for _, n := range w.Nodes { // none may see another exit
+		w.must(syscall.Kill(n.PID(), syscall.SIGSTOP))
 	}
-	for _, n := range f.Nodes {
-		f.must(n.Kill())
+	for _, n := range w.Nodes {
+		w.must(n.Kill())
 	}
-	f.must(f.Start(f.ctx, f.Nodes...))
-	write("third")
-	for _, topic := range []string{"disk", "object"} {
-		require.ElementsMatch(t, written, strings.Fields(f.cli("", "consume", topic, "--until-end")))
-	}
-	require.Regexp(t, `(?m)^tidemark_etcd_wal_sync_seconds_count [1-9]`, f.metrics(leader))
+	w.must(w.Start(w.ctx, w.Nodes...))
+	w.write("all-killed")
+	w.verify()
+	require.Regexp(t, `(?m)^tidemark_etcd_wal_sync_seconds_count [1-9]`, w.metrics(leader))
 }
 
 // delaySyncs delays each sync of a node until the returned function is called.
@@ -78,15 +98,15 @@ func TestSlowHungAndRestoredDisksLoseNothingAcknowledged(t *testing.T) {
 	if _, err := exec.LookPath("strace"); err != nil {
 		t.Skip("strace stands in for the disk, and is not installed")
 	}
-	w := startWorkloadWith(t, Options{Embedded: true, Args: quickTimeouts})
+	w := startStepWriter(t)
 
 	n := w.leader("disk")
 	release := w.delaySyncs(n, 200*time.Millisecond)
 	for range 5 {
-		w.progress()
+		w.write("slow")
 	}
 	release()
-	w.recovered("slow disk")
+	require.NotContains(t, n.Output(), "the disk does not answer")
 
 	for _, leadsEtcd := range []bool{true, false} {
 		n := w.etcdLeader()
@@ -94,31 +114,32 @@ func TestSlowHungAndRestoredDisksLoseNothingAcknowledged(t *testing.T) {
 			n = w.others(n)[0]
 		}
 		release = w.delaySyncs(n, time.Hour)
+		w.write("hung")
+		w.eventually("the node gives up its work", func() bool { return strings.Contains(n.Output(), "the disk does not answer") })
 		w.awaitFailover(n)
-		w.progress()
 		release()
+		own := w.client(kgo.SeedBrokers(n.Addr()), kgo.RequestRetries(0)).SeedBrokers()[0]
 		w.eventually("the node has rejoined, or exited", func() bool {
-			status, _ := clusterstatus.Fetch(w.ctx, w.client(kgo.SeedBrokers(n.Addr()), kgo.RequestRetries(0))) // it is asked again
+			status, _ := clusterstatus.Fetch(w.ctx, own) // it is asked again
 			return n.Alive() != nil || (status != nil && status.Healthy())
 		})
 		if n.Alive() != nil { // as a service manager would
-			_ = n.Kill()
 			w.must(n.Launch())
 		}
-		w.recovered("hung disk")
+		w.must(w.AwaitHealthy(w.ctx))
 	}
 
 	n = w.leader("disk")
 	old := filepath.Join(t.TempDir(), "copy")
 	w.must(n.Stop(w.ctx))
 	w.must(os.CopyFS(old, os.DirFS(n.DataDir())))
-	w.must(n.Launch())
-	w.recovered("restart")
+	w.must(w.Start(w.ctx, n))
+	w.write("after-the-copy")
 	w.must(n.Kill())
 	w.must(os.RemoveAll(n.DataDir()))
 	w.must(os.Rename(old, n.DataDir()))
-	w.must(n.Launch())
-	w.recovered("old copy of a disk")
+	w.must(w.Start(w.ctx, n))
+	w.write("restored")
 	require.Contains(t, n.Output(), "the data directory is an old copy")
 	require.Contains(t, n.Output(), "its data is an old copy")
 	w.verify()
