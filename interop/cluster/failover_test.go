@@ -95,9 +95,6 @@ func (f *fixture) delaySyncs(n *Node, delay time.Duration) (release func()) {
 
 func TestSlowHungAndRestoredDisksLoseNothingAcknowledged(t *testing.T) {
 	nightly.Only(t)
-	if _, err := exec.LookPath("strace"); err != nil {
-		t.Skip("strace stands in for the disk, and is not installed")
-	}
 	w := startStepWriter(t)
 
 	n := w.leader("disk")

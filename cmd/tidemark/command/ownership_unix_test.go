@@ -3,6 +3,7 @@
 package command
 
 import (
+	"cmp"
 	"io"
 	"io/fs"
 	"os"
@@ -16,11 +17,8 @@ import (
 )
 
 func TestAnOfflineCommandOfRootLeavesItsFilesToTheOwnerOfTheDirectory(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can change owners")
-	}
 	t.Parallel()
-	const service = 65534
+	service := cmp.Or(os.Geteuid(), 65534) // only root can change owners; any other user keeps the files
 	run := func(args ...string) {
 		require.Zero(t, Main(t.Context(), args, Streams{Out: io.Discard, Err: t.Output()}))
 	}
@@ -34,7 +32,7 @@ func TestAnOfflineCommandOfRootLeavesItsFilesToTheOwnerOfTheDirectory(t *testing
 	require.NoError(t, err)
 	require.NoError(t, n.Close(t.Context()))
 	run("backup", backup, "--data-dir", source)
-	require.NoError(t, os.Chown(restored, service, service))
+	require.NoError(t, os.Chown(restored, service, -1))
 	require.NoError(t, os.Symlink(backup, filepath.Join(restored, "link")))
 
 	run("restore", backup, "--data-dir", restored, "--execute")
@@ -43,5 +41,5 @@ func TestAnOfflineCommandOfRootLeavesItsFilesToTheOwnerOfTheDirectory(t *testing
 		require.Equal(t, service, userOf(name), name)
 		return err
 	}))
-	require.Zero(t, userOf(backup), "a link is not followed")
+	require.Equal(t, os.Geteuid(), userOf(backup), "a link is not followed")
 }
