@@ -1,6 +1,7 @@
 package console
 
 import (
+	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -19,6 +20,24 @@ func (r *request) createIngestion() (any, error) {
 	}
 	body.Name = r.name
 	return r.node.Ingestions.Create(r.ctx, body)
+}
+
+func (r *request) checkIngestion() (any, error) {
+	var body protocol.CreateIngestion
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	body.Name = r.name
+	check, err := r.node.Ingestions.Check(r.ctx, body)
+	if err != nil {
+		return nil, err
+	}
+	answer := object{"topics": check.Topics, "warning": check.Warning}
+	if check.NewTable != nil {
+		answer["columns"] = uuidtypes.Columns(check.NewTable.Schema.Schema)
+		answer["options"] = check.NewTable.Options
+	}
+	return answer, nil
 }
 
 func (r *request) pauseIngestion() (any, error) {

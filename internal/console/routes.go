@@ -58,6 +58,7 @@ var routes = []route{
 	{"GET", "ingestions", filtered, 0, (*request).listIngestions},
 	{"GET", "ingestion", filtered, 0, (*request).getIngestion},
 	{"POST", "ingestion", filtered, 0, (*request).createIngestion},
+	{"POST", "ingestion/check", filtered, readsData, (*request).checkIngestion},
 	{"POST", "ingestion/pause", filtered, 0, (*request).pauseIngestion},
 	{"POST", "ingestion/resume", filtered, 0, (*request).resumeIngestion},
 	{"POST", "ingestion/replay", filtered, 0, (*request).replayIngestion},

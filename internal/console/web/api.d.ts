@@ -124,6 +124,8 @@ declare namespace API {
     "GET ingestions": { ingestions: Ingestion[] };
     "GET ingestion": Ingestion;
     "POST ingestion": Ingestion;
+    /** `columns` are those of the table that the first records would create, if they tell. */
+    "POST ingestion/check": { columns?: Column[]; options?: TableOptions; topics?: string[] | null; warning: string };
     "POST ingestion/pause": Ingestion;
     "POST ingestion/resume": Ingestion;
     "POST ingestion/replay": Ingestion;

@@ -281,7 +281,7 @@ func TestConsole_EveryCallObeysACLs(t *testing.T) {
 		switch route {
 		case "GET session":
 			guest.has(route, "", "[user,describe_cluster]", `["guest",false]`)
-		case "POST ingestion":
+		case "POST ingestion", "POST ingestion/check":
 			guest.expect(403, route+"?name=other", `{"topic":"secret","table":"rows"}`)
 		case "GET ingestion", "POST ingestion/pause", "POST ingestion/resume", "POST ingestion/replay", "PATCH ingestion", "DELETE ingestion",
 			"POST ingestion/rebuild", "POST ingestion/rebuild/check":

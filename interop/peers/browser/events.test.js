@@ -49,6 +49,9 @@ async function walkConsole() {
   await click("Create ingestion");
   await type("Name", "again");
   await type("Fields to exclude", "screen");
+  await click("Preview the table");
+  await role("table", "New table").waitFor();
+  assert.deepEqual(await role("table", "New table").locator("td:first-child").allTextContents(), ["by", "origin"]);
   await click("Create");
   await role("heading", "again").waitFor();
 

@@ -60,6 +60,18 @@ function end(i, kind) {
   return h("code", {}, kind === "topic" ? i.topics : i.table);
 }
 
+/** @param {API.Answers["POST ingestion/check"]} checked */
+function tablePreview({ columns, options, topics, warning }) {
+  /** @type {List<API.Column>} */
+  const list = new List("New table", "", [
+    { title: "Column", cell: (c) => c.name },
+    { title: "Type", cell: (c) => c.type },
+    { title: "", cell: (c) => options?.primary_key?.includes(c.name) && badge("accent", "key") },
+  ]);
+  const otherwise = topics ? `These topics match: ${topics.join(", ")}.` : "The settings are valid. The table exists, or the topic's records do not tell its columns yet.";
+  return [warning !== "" && notice("warning", warning), columns ? list.show(columns) : notice("soft", otherwise)];
+}
+
 /** @param {string} [ofTopic] */
 function createIngestion(ofTopic = "") {
   const [name, topic] = [0, 1].map(() => h("input", { required: true, spellcheck: false, value: ofTopic }));
@@ -82,6 +94,11 @@ function createIngestion(ofTopic = "") {
     ...chosen.read(),
     options: { primary_key: names(key), lake: lake.checked },
   });
+  const preview = h("div", { className: "stack", role: "status" });
+  const showPreview = async () => {
+    const checked = call("POST ingestion/check", { name: name.value.trim() }, definition());
+    fill(preview, await checked.then(tablePreview, (error) => notice("error", message(error))));
+  };
   const submit = async () => {
     const created = await call("POST ingestion", { name: name.value.trim() }, definition());
     go(href("ingestion", { name: created.name }));
@@ -91,7 +108,8 @@ function createIngestion(ofTopic = "") {
     check("A regular expression: each match fills its own table, such as shop.$1", isPattern),
     h("div", "row", field("Format", format, "grow"), field("Start at", from, "grow")),
     field("Primary key", key), field("A record that does not fit", onError), ...chosen.fields,
-    h("div", "row", parts.map(({ part, box }) => check(`_${part}`, box))), check("Also keep it as an Iceberg table", lake));
+    h("div", "row", parts.map(({ part, box }) => check(`_${part}`, box))), check("Also keep it as an Iceberg table", lake),
+    h("div", "row", button("Preview the table", showPreview)), preview);
 }
 
 /** @param {string} name */
