@@ -418,7 +418,8 @@ class Multisets(Scene):
     def test_deleting_one_of_equal_rows_leaves_the_others(self) -> None:
         self.capture(self.LOG, buckets=3)
         self.step(self.DELETE_ONE, "insert into t select * from t where n < 3; update t set n = n + 1 where n < 9; delete from t where n is null")
-        self.step("alter table t add a int", "update t set a = 1 where n = 5", "alter table t rename note to remark", self.DELETE_ONE)
+        self.step("alter table t add a int", "update t set a = 1 where n = 5")
+        self.step("alter table t rename note to remark", self.DELETE_ONE)  # an older change that was still on its way would cost a repair
         self.step("truncate t; insert into t values (1), (1)", self.DELETE_ONE)
         self.assertEqual((self.rows("t").num_rows, self.repairs("t")), (1, 1))
 
