@@ -49,6 +49,9 @@ func (s *Service) AlterTable(ctx context.Context, body protocol.AlterTable) (*pr
 			return nil, err
 		}
 	}
+	if len(body.Drop)+len(body.Rename) > 0 && s.beforeRemoval != nil {
+		s.beforeRemoval(ctx, t)
+	}
 	altered, err := s.o.Catalog.Alter(ctx, t, body.Alteration, s.checkValues)
 	if err != nil {
 		return nil, err
@@ -57,6 +60,11 @@ func (s *Service) AlterTable(ctx context.Context, body protocol.AlterTable) (*pr
 		s.announce(ctx, altered)
 	}
 	return s.describe(body.Name)
+}
+
+// BeforeColumnRemoval has f called before each alteration that drops or renames a column. Call it before the service takes calls.
+func (s *Service) BeforeColumnRemoval(f func(context.Context, *tablecatalog.Table)) {
+	s.beforeRemoval = f
 }
 
 // AlterForClient is [Service.AlterTable], but refuses a staged table, since the swap would put the change in place unchecked.

@@ -74,7 +74,8 @@ type Service struct {
 	statistics                  *logstats.Cache // may be nil
 	checkRename                 RenameCheck     // likewise
 
-	eraseRebuilds func(context.Context, meta.TableID) error // may be nil
+	eraseRebuilds func(context.Context, meta.TableID) error  // may be nil
+	beforeRemoval func(context.Context, *tablecatalog.Table) // likewise
 }
 
 // New returns the table service of a node.

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -84,4 +85,19 @@ func TestIngest_RefusedKeysFailOnlyTheirRecordsAndSplitNoRound(t *testing.T) {
 		batches++
 	}
 	require.Equal(t, 2, batches)
+}
+
+func TestIngest_ADroppedColumnStaysAwayAfterACrash(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.produce(0, `{"n":1,"note":"a","obsolete":1}`)
+	r.create(protocol.IngestionSpec{})
+	r.caughtUp()
+	r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"obsolete"}, Rename: map[string]string{"note": "memo"}}))
+
+	r.CutPower(nodetest.Cut{Keep: 1})
+	r.start()
+	r.caughtUp()
+	require.Equal(t, []string{`{"memo":"a","n":1}`}, r.read("rows"))
+	require.NotContains(t, r.columnTypes(), "obsolete")
+	require.NotContains(t, r.columnTypes(), "note")
 }
