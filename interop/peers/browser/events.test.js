@@ -52,6 +52,8 @@ async function walkConsole() {
   await click("Preview the table");
   await role("table", "New table").waitFor();
   assert.deepEqual(await role("table", "New table").locator("td:first-child").allTextContents(), ["by", "origin"]);
+  await type("Table", "other");
+  await role("table", "New table").waitFor({ state: "detached" });
   await click("Create");
   await role("heading", "again").waitFor();
 

@@ -110,6 +110,7 @@ function createIngestion(ofTopic = "") {
     field("Primary key", key), field("A record that does not fit", onError), ...chosen.fields,
     h("div", "row", parts.map(({ part, box }) => check(`_${part}`, box))), check("Also keep it as an Iceberg table", lake),
     h("div", "row", button("Preview the table", showPreview)), preview);
+  preview.closest("form")?.addEventListener("input", () => preview.replaceChildren());
 }
 
 /** @param {string} name */
