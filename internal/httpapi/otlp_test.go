@@ -123,6 +123,64 @@ func TestOTLP_JSONAndSplitRequestsGiveTheRowsOfTheWhole(t *testing.T) {
 	}
 }
 
+// eachScalar visits the fields below a message that are set and are no messages, each under a path without positions.
+func eachScalar(m protoreflect.Message, path string, visit func(path string, m protoreflect.Message, f protoreflect.FieldDescriptor)) {
+	fields := m.Descriptor().Fields()
+	for i := range fields.Len() {
+		f := fields.Get(i)
+		below := path + "." + string(f.Name())
+		switch {
+		case !m.Has(f):
+		case f.Message() == nil:
+			visit(below, m, f)
+		case f.IsList():
+			list := m.Get(f).List()
+			eachScalar(list.Get(list.Len()-1).Message(), below, visit) // of attributes with one key, the last counts
+		default:
+			eachScalar(m.Get(f).Message(), below, visit)
+		}
+	}
+}
+
+func TestOTLP_EveryFieldThatIsSentChangesTheRows(t *testing.T) {
+	rowsOfMessage := func(m proto.Message) []string {
+		request, err := proto.Marshal(m)
+		require.NoError(t, err)
+		return rowsOf(t, request)
+	}
+	checked := map[string]bool{}
+	for seed := range uint64(30) {
+		for _, sent := range []proto.Message{&logspb.LogsData{}, &tracepb.TracesData{}, &metricspb.MetricsData{}} {
+			fillRandomly(sent.ProtoReflect(), rand.New(rand.NewPCG(seed, 0)), 8)
+			var whole []string
+			eachScalar(sent.ProtoReflect(), "", func(path string, m protoreflect.Message, f protoreflect.FieldDescriptor) {
+				// Only profiles have a table of strings, and the protocol tells receivers of other signals to ignore indexes into it.
+				// Nested values are left out for speed.
+				if checked[path] || strings.HasSuffix(path, "_strindex") || strings.Contains(path, ".values.") {
+					return
+				}
+				checked[path] = true
+				if whole == nil {
+					whole = rowsOfMessage(sent)
+				}
+				value := m.Get(f)
+				if f.IsList() {
+					value.List().Append(value.List().Get(0))
+				} else {
+					m.Clear(f)
+				}
+				require.False(t, slices.Equal(whole, rowsOfMessage(sent)), "%s is in no column", path)
+				if f.IsList() {
+					value.List().Truncate(value.List().Len() - 1)
+				} else {
+					m.Set(f, value)
+				}
+			})
+		}
+	}
+	require.Contains(t, checked, ".resource_metrics.scope_metrics.metrics.exponential_histogram.data_points.exemplars.trace_id")
+}
+
 func TestOTLP_ASmallRequestCannotMakeHugeRows(t *testing.T) {
 	large := &commonpb.AnyValue{Value: &commonpb.AnyValue_StringValue{StringValue: strings.Repeat("x", 1<<20)}}
 	request, err := proto.Marshal(&logspb.LogsData{ResourceLogs: []*logspb.ResourceLogs{{

@@ -22,20 +22,26 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 )
 
-// The columns have the names that the Collector's exporter for ClickHouse gives them. Each table begins with its time.
+// The columns have the names that the Collector's exporter for ClickHouse gives them, where it has them. Every field of the protocol
+// has one. Each table begins with its time.
 const (
 	logColumns = `Timestamp timestamp(ns, UTC), SeverityText string, SeverityNumber int32, Body string, LogAttributes map<string, string>,
-		TraceId string, SpanId string, TraceFlags int64, EventName string`
+		TraceId string, SpanId string, TraceFlags int64, EventName string, ObservedTimestamp timestamp(ns, UTC), DroppedAttributesCount int64`
 	spanColumns = `Timestamp timestamp(ns, UTC), TraceId string, SpanId string, ParentSpanId string, TraceState string, SpanName string,
 		SpanKind string, Duration int64, StatusCode string, StatusMessage string, SpanAttributes map<string, string>,
-		Events list<struct<Timestamp timestamp(ns, UTC), Name string, Attributes map<string, string>>>,
-		Links list<struct<TraceId string, SpanId string, TraceState string, Attributes map<string, string>>>`
+		Events list<struct<Timestamp timestamp(ns, UTC), Name string, Attributes map<string, string>, DroppedAttributesCount int64>>,
+		Links list<struct<TraceId string, SpanId string, TraceState string, Attributes map<string, string>, Flags int64, DroppedAttributesCount int64>>,
+		Flags int64, DroppedAttributesCount int64, DroppedEventsCount int64, DroppedLinksCount int64`
 	pointColumns = `TimeUnix timestamp(ns, UTC), StartTimeUnix timestamp(ns, UTC), MetricName string, MetricType string, MetricUnit string,
 		MetricDescription string, Attributes map<string, string>, Flags int64, AggregationTemporality string, IsMonotonic bool,
 		Value float64, IntValue int64, Count uint64, Sum float64, Min float64, Max float64, BucketCounts list<uint64>, ExplicitBounds list<float64>,
 		Scale int32, ZeroCount uint64, ZeroThreshold float64, PositiveOffset int32, PositiveBucketCounts list<uint64>, NegativeOffset int32,
-		NegativeBucketCounts list<uint64>, ValueAtQuantiles list<struct<Quantile float64, Value float64>>`
-	originColumns = `ServiceName string, ResourceAttributes map<string, string>, ScopeName string, ScopeVersion string, ScopeAttributes map<string, string>`
+		NegativeBucketCounts list<uint64>, ValueAtQuantiles list<struct<Quantile float64, Value float64>>,
+		Exemplars list<struct<TimeUnix timestamp(ns, UTC), Value float64, IntValue int64, TraceId string, SpanId string, FilteredAttributes map<string, string>>>,
+		MetricMetadata map<string, string>`
+	originColumns = `ServiceName string, ResourceAttributes map<string, string>, ScopeName string, ScopeVersion string, ScopeAttributes map<string, string>,
+		ResourceSchemaUrl string, ScopeSchemaUrl string, ResourceDroppedAttrCount int64, ScopeDroppedAttrCount int64,
+		ResourceEntities list<struct<Type string, IdKeys list<string>, DescriptionKeys list<string>, SchemaUrl string>>`
 )
 
 var schemas = sync.OnceValue(func() (all [signalCount]*arrow.Schema) {
@@ -140,13 +146,20 @@ func (r *Rows) Finish() (parts []Part) {
 	return parts
 }
 
-func (t *table) setOrigin(resource *resourcepb.Resource, scope *commonpb.InstrumentationScope) {
+func (t *table) setOrigin(resource *resourcepb.Resource, resourceSchema string, scope *commonpb.InstrumentationScope, scopeSchema string) {
 	attributes := attributesOf(resource.GetAttributes())
 	service := ""
 	if at := slices.IndexFunc(attributes, func(a attribute) bool { return a.key == "service.name" }); at >= 0 {
 		service = attributes[at].value
 	}
-	t.origin = []any{service, attributes, scope.GetName(), scope.GetVersion(), attributesOf(scope.GetAttributes())}
+	var entities [][]any
+	for _, e := range resource.GetEntityRefs() {
+		entities = append(entities, []any{e.Type, e.IdKeys, e.DescriptionKeys, e.SchemaUrl})
+	}
+	t.origin = []any{
+		service, attributes, scope.GetName(), scope.GetVersion(), attributesOf(scope.GetAttributes()), resourceSchema, scopeSchema,
+		int64(resource.GetDroppedAttributesCount()), int64(scope.GetDroppedAttributesCount()), entities,
+	}
 }
 
 // addRow takes the values of the signal's own columns.
@@ -180,11 +193,12 @@ func (t *table) addLogs(data *logspb.LogsData) {
 	for _, resource := range data.ResourceLogs {
 		for _, scope := range resource.ScopeLogs {
 			if len(scope.LogRecords) > 0 {
-				t.setOrigin(resource.Resource, scope.Scope)
+				t.setOrigin(resource.Resource, resource.SchemaUrl, scope.Scope, scope.SchemaUrl)
 			}
 			for _, l := range scope.LogRecords {
 				t.addRow(timeOf(cmp.Or(l.TimeUnixNano, l.ObservedTimeUnixNano, t.arrival)), l.SeverityText, int32(l.SeverityNumber), textOf(l.Body),
-					attributesOf(l.Attributes), hex.EncodeToString(l.TraceId), hex.EncodeToString(l.SpanId), int64(l.Flags), l.EventName)
+					attributesOf(l.Attributes), hex.EncodeToString(l.TraceId), hex.EncodeToString(l.SpanId), int64(l.Flags), l.EventName,
+					timeOf(l.ObservedTimeUnixNano), int64(l.DroppedAttributesCount))
 			}
 		}
 	}
@@ -194,7 +208,7 @@ func (t *table) addSpans(data *tracepb.TracesData) {
 	for _, resource := range data.ResourceSpans {
 		for _, scope := range resource.ScopeSpans {
 			if len(scope.Spans) > 0 {
-				t.setOrigin(resource.Resource, scope.Scope)
+				t.setOrigin(resource.Resource, resource.SchemaUrl, scope.Scope, scope.SchemaUrl)
 			}
 			for _, s := range scope.Spans {
 				t.addSpan(s)
@@ -206,18 +220,21 @@ func (t *table) addSpans(data *tracepb.TracesData) {
 func (t *table) addSpan(s *tracepb.Span) {
 	var events, links [][]any
 	for _, e := range s.Events {
-		events = append(events, []any{timeOf(e.TimeUnixNano), e.Name, attributesOf(e.Attributes)})
+		events = append(events, []any{timeOf(e.TimeUnixNano), e.Name, attributesOf(e.Attributes), int64(e.DroppedAttributesCount)})
 	}
 	for _, l := range s.Links {
-		links = append(links, []any{hex.EncodeToString(l.TraceId), hex.EncodeToString(l.SpanId), l.TraceState, attributesOf(l.Attributes)})
+		links = append(links, []any{
+			hex.EncodeToString(l.TraceId), hex.EncodeToString(l.SpanId), l.TraceState, attributesOf(l.Attributes), int64(l.Flags), int64(l.DroppedAttributesCount),
+		})
 	}
 	var duration any
 	if s.StartTimeUnixNano != 0 && s.EndTimeUnixNano != 0 {
 		duration = int64(s.EndTimeUnixNano) - int64(s.StartTimeUnixNano)
 	}
-	t.addRow(timeOf(cmp.Or(s.StartTimeUnixNano, t.arrival)), hex.EncodeToString(s.TraceId), hex.EncodeToString(s.SpanId),
+	t.addRow(timeOf(cmp.Or(s.StartTimeUnixNano, s.EndTimeUnixNano, t.arrival)), hex.EncodeToString(s.TraceId), hex.EncodeToString(s.SpanId),
 		hex.EncodeToString(s.ParentSpanId), s.TraceState, s.Name, nameOf(s.Kind, "Unspecified", "Internal", "Server", "Client", "Producer", "Consumer"),
-		duration, nameOf(s.Status.GetCode(), "Unset", "Ok", "Error"), s.Status.GetMessage(), attributesOf(s.Attributes), events, links)
+		duration, nameOf(s.Status.GetCode(), "Unset", "Ok", "Error"), s.Status.GetMessage(), attributesOf(s.Attributes), events, links,
+		int64(s.Flags), int64(s.DroppedAttributesCount), int64(s.DroppedEventsCount), int64(s.DroppedLinksCount))
 }
 
 // appendValue takes nil, or the Go type of the builder's values. A list of structs is a slice of their fields' values.
@@ -239,6 +256,8 @@ func appendValue(b array.Builder, value any) {
 		b.(*array.Float64Builder).Append(v)
 	case arrow.Timestamp:
 		b.(*array.TimestampBuilder).Append(v)
+	case []string:
+		beginList(b).(*array.StringBuilder).AppendValues(v, nil)
 	case []uint64:
 		beginList(b).(*array.Uint64Builder).AppendValues(v, nil)
 	case []float64:

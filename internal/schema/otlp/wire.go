@@ -59,6 +59,8 @@ const (
 	maxRowBytes = 32 << 20
 	// rowOverhead is about what a row takes without its texts.
 	rowOverhead = 256
+	// messageOverhead is what an empty entity of a resource takes in each row.
+	messageOverhead = 16
 )
 
 var errTooDeep = fmt.Errorf("messages are nested more than %d deep", maxDepth)
@@ -72,9 +74,9 @@ type shape struct {
 
 type field struct {
 	protoreflect.FieldDescriptor
-	kind         protoreflect.Kind
-	message      *shape
-	isTime, isID bool
+	kind                     protoreflect.Kind
+	message                  *shape
+	isTime, isID, isMetadata bool
 }
 
 var requestShapes = sync.OnceValue(func() (all [signalCount]*shape) {
@@ -98,7 +100,10 @@ func shapeOf(m protoreflect.MessageDescriptor, known map[protoreflect.FullName]*
 	for i := range m.Fields().Len() {
 		d := m.Fields().Get(i)
 		name := string(d.Name())
-		f := &field{FieldDescriptor: d, kind: d.Kind(), isTime: strings.HasSuffix(name, "time_unix_nano"), isID: strings.HasSuffix(name, "_id")}
+		f := &field{
+			FieldDescriptor: d, kind: d.Kind(),
+			isTime: strings.HasSuffix(name, "time_unix_nano"), isID: strings.HasSuffix(name, "_id"), isMetadata: name == "metadata",
+		}
 		if d.Message() != nil {
 			f.message = shapeOf(d.Message(), known)
 		}
@@ -146,7 +151,7 @@ func eachField(message []byte, visit func(wireField) error) error {
 // cost is what decoding some messages takes.
 type cost struct {
 	messages, rows int
-	// labelBytes counts the texts of the outermost message, which a metric repeats in each row.
+	// labelBytes counts the texts and metadata of the outermost message, which a metric repeats in each row.
 	labelBytes int
 	hasBadTime bool
 }
@@ -169,6 +174,9 @@ func (c *cost) measure(message []byte, s *shape, depth int) error {
 			c.hasBadTime = c.hasBadTime || nanos > math.MaxInt64
 		case w.kind != protowire.BytesType:
 		case f.message != nil:
+			if f.isMetadata {
+				c.labelBytes += len(w.whole)
+			}
 			return c.measure(w.value, f.message, depth+1)
 		case f.kind == protoreflect.StringKind && !utf8.Valid(w.value):
 			return fmt.Errorf("%s is not UTF-8", f.Name())
@@ -194,7 +202,7 @@ type item struct {
 
 // rowBytes estimates the size of its rows, each of which repeats the resource and the scope.
 func (it *item) rowBytes() int64 {
-	repeated := len(it.resource.fields) + len(it.scope.fields) + it.cost.labelBytes + rowOverhead
+	repeated := len(it.resource.fields) + len(it.scope.fields) + it.resource.messages*messageOverhead + it.cost.labelBytes + rowOverhead
 	return int64(len(it.encoded)) + int64(it.cost.rows)*int64(repeated)
 }
 

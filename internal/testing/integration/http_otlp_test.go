@@ -45,7 +45,7 @@ func TestHTTP_EachLogRecordAndDataPointIsARow(t *testing.T) {
 
 	c.expect(200, "POST /v1/metrics", `{"resourceMetrics": [{`+resource+`, "scopeMetrics": [{"metrics": [
 		{"name": "a", "gauge": {"dataPoints": [{"asDouble": "NaN"}]}},
-		{"name": "b", "sum": {"isMonotonic": true, "aggregationTemporality": 2, "dataPoints": [{"asInt": "9007199254740993"}]}},
+		{"name": "b", "sum": {"isMonotonic": true, "aggregationTemporality": 2, "dataPoints": [{"asInt": "9007199254740993", "exemplars": [{"asInt": 3, "spanId": "00ff"}]}]}},
 		{"name": "c", "histogram": {"dataPoints": [{"count": "3", "bucketCounts": ["1", 2], "explicitBounds": [0.5]}]}},
 		{"name": "d", "exponentialHistogram": {"dataPoints": [{"scale": -2, "negative": {"offset": -1, "bucketCounts": [4]}}]}},
 		{"name": "e", "summary": {"dataPoints": [{"quantileValues": [{"quantile": 0.5, "value": 7}]}]}}]}]}]}`)
@@ -53,6 +53,8 @@ func TestHTTP_EachLogRecordAndDataPointIsARow(t *testing.T) {
 	c.has(sqlRoute("select * from otel_metrics"), "",
 		"data.[0.Value,1.IntValue,1.AggregationTemporality,2.BucketCounts,2.Sum,3.Scale,3.NegativeOffset,3.NegativeBucketCounts,4.ValueAtQuantiles.0.Quantile]",
 		`["NaN",9007199254740993,"Cumulative",[1,2],null,-2,-1,[4],0.5]`)
+
+	c.has(sqlRoute("select * from otel_metrics"), "", "data.1.Exemplars.0.[Value,IntValue,SpanId]", `[3.0,3,"00ff"]`)
 
 	c.expect(200, "POST ingestion?name=gauges", `{"topic": "otel_metrics", "table": "gauges", "format": "otlp", "where": "MetricType = 'Gauge'", "exclude": ["Sum"]}`)
 	c.awaitRows("gauges", 1)
