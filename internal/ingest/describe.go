@@ -43,6 +43,9 @@ func (s *Service) findKnown(ctx context.Context, name string) (*definition, erro
 }
 
 func (s *Service) isVisible(ctx context.Context, d *definition) bool {
+	if auth.FromContext(ctx).TokenScope() != nil { // it has no right on a topic, even one that is named as its table is
+		return false
+	}
 	if d.Topics != "" {
 		return s.isCreator(ctx, d) || auth.Allowed(ctx, auth.Alter, auth.Cluster())
 	}

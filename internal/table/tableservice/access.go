@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -97,8 +98,17 @@ func resourceName(table string) string {
 
 func onTable(operation auth.Operation) func(context.Context, string) error {
 	return func(ctx context.Context, name string) error {
+		if isTopicForToken(ctx, name) {
+			return Errorf(Denied, "a token reads only tables, and %.200q is a topic", name)
+		}
 		return auth.Authorize(ctx, operation, auth.Topic(resourceName(name)))
 	}
+}
+
+// isTopicForToken reports whether an API token asks for a topic. A topic can have the name that a table has in ACLs, and the
+// records that were left out of that table.
+func isTopicForToken(ctx context.Context, name string) bool {
+	return auth.FromContext(ctx).TokenScope() != nil && tablecatalog.IsTopic(protocol.FullName(name))
 }
 
 // filtered admits everyone to a listing, which shows only what [describable] keeps.
@@ -115,7 +125,7 @@ func (s *Service) mayDescribe(ctx context.Context, name string) bool {
 // May reports whether the caller has a right on a table. It logs no denial.
 func (s *Service) May(ctx context.Context, operation auth.Operation, name string) bool {
 	isDenied := func(name string) bool { return !auth.Allowed(ctx, operation, auth.Topic(resourceName(name))) }
-	return !slices.ContainsFunc(s.o.Catalog.RightsNames(name), isDenied)
+	return !isTopicForToken(ctx, name) && !slices.ContainsFunc(s.o.Catalog.RightsNames(name), isDenied)
 }
 
 // authorizeWriter names the usual remedy, since Kafka's refusal names only a right that hardly anyone needs.

@@ -86,6 +86,11 @@ func TestHTTP_EveryRouteRefusesCallersWithoutTheRight(t *testing.T) {
 	anonymous.expect(200, "POST /v0/events?name=secret&wait=true", `{"n": 2}`, "Authorization", securitytest.Basic("anyone", writer))
 	anonymous.has("POST /v0/sql?token="+reader, body, "data.#.n", "[1,2]")
 	anonymous.expect(403, "POST /v0/sql?token="+reader, "select * from kafka.secret")
+	admin.expect(200, "POST /v0/events?name=shop.clicks&wait=true", `{"n": 1}`) // the topic and the table have one name in ACLs
+	dotted := "POST /v0/sql?token=" + admin.token("dotted", `{"read": ["shop.clicks"]}`)
+	anonymous.has(dotted, "select * from shop.clicks", "rows", "1")
+	anonymous.expect(403, dotted, `select * from kafka."shop.clicks"`)
+	anonymous.expect(403, dotted, `select * from kafka."shop.clicks@typed"`)
 	anonymous.expect(401, "POST /v0/sql?token="+reader[:len(reader)-1], body)
 
 	log.Lock()
