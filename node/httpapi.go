@@ -7,6 +7,7 @@ import (
 	"maps"
 
 	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/httpapi"
 	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
@@ -52,11 +53,12 @@ func (n *Node) openDataAPI(context.Context) error {
 	}
 	topics := backend{n: n}.Topics
 	life, end := context.WithCancel(context.Background())
+	buffers := bufpool.New(n.memory.Bytes(memplan.IdleBuffers) / 4) // bodies are smaller than Flight's batches
 	server := httpapi.New(httpapi.Options{
 		Life: life, Meta: n.meta, Topics: topics, CreateTopic: n.broker.CreateTopic, Ingestions: n.ingestions, Tables: n.tableService,
-		Producer:      produce.New(produce.Options{Life: life, NodeID: c.NodeID, Topics: topics, Broker: n.broker, Peer: n.peers.At}),
+		Producer:      produce.New(produce.Options{Life: life, NodeID: c.NodeID, Topics: topics, Broker: n.broker, Buffers: buffers, Peer: n.peers.At}),
 		CreatesTopics: !c.DisableAutoCreateTopics, CreatesTables: !c.Tables.DisableAutoCreate, LocalSQL: n.sql, RemoteSQL: remoteSQL,
-		Quotas: n.security.Quotas(), Memory: n.memory.NewBudget(memplan.HTTPBodies), Finished: observe.HTTP(n.env.Reg),
+		Quotas: n.security.Quotas(), Memory: n.memory.NewBudget(memplan.HTTPBodies), Buffers: buffers, Finished: observe.HTTP(n.env.Reg),
 	})
 	n.dataAPI.Serve(server)
 	n.undo("the HTTP routes for events and reads", func(ctx context.Context) error {

@@ -93,7 +93,7 @@ func tooLarge(limit int) error {
 
 var gzipReaders = sync.Pool{New: func() any { return new(gzip.Reader) }}
 
-// readBody returns the body without its content encoding.
+// readBody returns the body without its content encoding. It is valid until the request ends.
 func (r *request) readBody(limit int) ([]byte, error) {
 	if r.http.ContentLength > int64(limit) {
 		return nil, tooLarge(limit)
@@ -154,22 +154,25 @@ func (r *request) readAll(from io.Reader, length int64, limit int) ([]byte, erro
 	if length >= 0 {
 		most = int(length) + 1
 	}
-	var body []byte
+	filled := 0
 	for {
-		if len(body) == cap(body) {
-			size := min(max(4*cap(body), firstBufferBytes), most)
-			if err := r.memory.add(r.ctx, size-cap(body)); err != nil {
+		if filled == len(r.body) {
+			size := min(max(4*filled, firstBufferBytes), most)
+			if err := r.memory.add(r.ctx, size-filled); err != nil {
 				return nil, err
 			}
-			body = append(make([]byte, 0, size), body...)
+			larger := r.o.Buffers.Get(size)
+			copy(larger, r.body)
+			r.o.Buffers.Put(r.body)
+			r.body = larger
 		}
-		n, err := from.Read(body[len(body):cap(body)])
-		body = body[:len(body)+n]
+		n, err := from.Read(r.body[filled:])
+		filled += n
 		switch {
-		case len(body) >= most:
+		case filled >= most:
 			return nil, tooLarge(limit)
 		case err == io.EOF:
-			return body, nil
+			return r.body[:filled:filled], nil
 		case err != nil:
 			return nil, err
 		}

@@ -22,7 +22,7 @@ const waitTimeout = time.Minute
 
 // postEvents answers as Tinybird's Events API does. It ignores Content-Type, which senders set to anything.
 func (r *request) postEvents() error {
-	name := r.http.URL.Query().Get("name")
+	name := r.query.Get("name")
 	if name == "" {
 		return invalid("the parameter name is missing; it names the topic")
 	}
@@ -31,19 +31,23 @@ func (r *request) postEvents() error {
 		return err
 	}
 	headers := cloudEventHeaders(r.http.Header)
-	var records []produce.Record
 	malformed := 0
-	err = splitEvents(body, func(event []byte) (err error) {
+	add := func(event []byte) error {
 		if !isEvent(event) && !isArrayOfEvents(event) {
 			malformed++
 		}
-		records, err = r.addRecord(records, produce.Record{Value: event, Headers: headers})
-		return err
+		return r.addRecord(produce.Record{Value: event, Headers: headers})
+	}
+	err = splitEvents(body, func(event []byte) error {
+		if isArrayOfEvents(event) { // so that the answer counts each of its rows
+			return eachValue(event[1:len(event)-1], add)
+		}
+		return add(event)
 	})
 	if err != nil {
 		return err
 	}
-	return r.deliver(delivery{ingestion: ingestionOf(name, "json"), records: records, id: r.identify(body), malformed: malformed})
+	return r.deliver(delivery{ingestion: ingestionOf(name, "json"), records: *r.records, id: r.identify(body), malformed: malformed})
 }
 
 // cloudEventHeaders returns the attributes of a CloudEvent in binary mode, under the names that they have in Kafka.
@@ -93,7 +97,7 @@ func (r *request) deliver(d delivery) error {
 }
 
 func (r *request) flag(name string) (bool, error) {
-	text := r.http.URL.Query().Get(name)
+	text := r.query.Get(name)
 	if text == "" {
 		return false, nil
 	}
@@ -110,7 +114,7 @@ func (r *request) storeEvents(d delivery, wait bool) (quarantined int, _ error) 
 		return 0, err
 	}
 	if wait {
-		if err := r.o.Ingestions.CheckRunning(topic.ID); err != nil {
+		if err := r.checkIngested(topic); err != nil {
 			return 0, fmt.Errorf("nothing was stored: %w", err)
 		}
 	}
@@ -119,6 +123,21 @@ func (r *request) storeEvents(d delivery, wait bool) (quarantined int, _ error) 
 		return d.malformed, err
 	}
 	return r.awaitRows(topic, spans, d.malformed)
+}
+
+// checkIngested returns an error unless new records of a topic will become rows.
+func (r *request) checkIngested(topic *broker.Topic) error {
+	if !r.o.Ingestions.HasIngestion(topic.ID) {
+		ctx, cancel := context.WithTimeout(r.ctx, createTimeout)
+		defer cancel()
+		if err := r.o.Meta.CatchUp(ctx); err != nil { // another node may have just created one
+			return err
+		}
+	}
+	if !r.o.Ingestions.HasIngestion(topic.ID) {
+		return refusal(http.StatusConflict, "topic %q has no table to wait for; run 'tidemark ingest create %[1]s', or leave out wait", topic.Name)
+	}
+	return r.o.Ingestions.CheckRunning(topic.ID)
 }
 
 // awaitRows fails with a status that senders do not retry, since the events are stored.

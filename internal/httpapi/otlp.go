@@ -34,7 +34,7 @@ func exportOf(signal otlp.Signal) func(*request) error {
 
 // postExport stores a request in Protobuf, as the Collector's exporter for Kafka does.
 func (r *request) postExport(signal otlp.Signal) error {
-	name := cmp.Or(r.http.URL.Query().Get("name"), "otel_"+signal.String())
+	name := cmp.Or(r.query.Get("name"), "otel_"+signal.String())
 	body, err := r.readEvents(name)
 	if err != nil {
 		return err
@@ -47,16 +47,12 @@ func (r *request) postExport(signal otlp.Signal) error {
 	if topic, _ := r.server.findTopic(name); topic != nil {
 		limit = min(limit, produce.MaxSize(topic)-new(produce.Record).Size())
 	}
-	var records []produce.Record
-	rejected, err := otlp.Split(export, signal, limit, func(part []byte) (err error) {
-		records, err = r.addRecord(records, produce.Record{Value: part})
-		return err
-	})
+	rejected, err := otlp.Split(export, signal, limit, func(part []byte) error { return r.addRecord(produce.Record{Value: part}) })
 	if _, isOwn := errors.AsType[*httpError](err); err != nil && !isOwn {
 		return invalid("the body is not a request of OTLP: %v", err)
 	}
-	if err == nil && len(records) > 0 {
-		err = r.storeExport(name, records, r.identify(body))
+	if err == nil && len(*r.records) > 0 {
+		err = r.storeExport(name, *r.records, r.identify(body))
 	}
 	if err != nil {
 		return err

@@ -1,10 +1,9 @@
 package httpapi
 
 import (
-	"bytes"
-	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -19,7 +18,8 @@ import (
 const (
 	linesType = "application/x-ndjson"
 	// chunkBytes is how much of a result is held back. A statement that fails before that gets the status of its error.
-	chunkBytes = 256 << 10
+	chunkBytes    = 256 << 10
+	smallRowBytes = 256
 )
 
 // output writes a result as one object with meta, data and rows, or as a line for each row. It implements sqlserver.Output.
@@ -27,7 +27,7 @@ type output struct {
 	r                      *request
 	isLines, numbersAsText bool
 
-	schema *arrow.Schema
+	layout *layout
 	rows   int64
 	held   []byte
 }
@@ -37,7 +37,7 @@ func (r *request) newOutput() (*output, error) {
 	if scope := r.session.TokenScope(); scope != nil && scope.Operation != auth.Read {
 		return nil, refusal(http.StatusForbidden, "token %s only writes topics", scope.Token)
 	}
-	query := r.http.URL.Query()
+	query := r.query
 	format, numbers := query.Get("format"), query.Get("numbers")
 	if format != "" && format != "json" && format != "jsonl" {
 		return nil, invalid("format is json or jsonl, not %.100q", format)
@@ -54,15 +54,22 @@ func (o *output) Begin(schema *arrow.Schema) error {
 			return invalid("the result has two columns named %.200q, which a JSON object cannot hold; rename one with AS", f.Name)
 		}
 	}
-	o.schema = uuidtypes.Schema(schema)
-	if !o.isLines {
-		o.held = fmt.Appendf(o.held, `{"meta":%s,"data":[`, bytes.TrimSpace(encode(uuidtypes.Columns(schema))))
-	}
+	o.begin(layoutOf(schema))
 	return nil
 }
 
+func (o *output) begin(l *layout) {
+	o.layout = l
+	o.held = make([]byte, 0, len(l.opening)+smallRowBytes)
+	if !o.isLines {
+		o.held = append(o.held, l.opening...)
+	}
+}
+
 func (o *output) Send(rows arrow.RecordBatch) (err error) {
-	rows = arrowtext.WithIntervalText(uuidtypes.Rows(o.schema, rows))
+	if o.layout.isConverted {
+		rows = arrowtext.WithIntervalText(uuidtypes.Rows(o.layout.schema, rows))
+	}
 	if o.numbersAsText {
 		if rows, err = withNumbersAsText(rows); err != nil {
 			return err
@@ -135,7 +142,8 @@ func (o *output) flush() error {
 
 func (o *output) finish() error {
 	if !o.isLines {
-		o.held = fmt.Appendf(o.held, `],"rows":%d}`+"\n", o.rows)
+		o.held = strconv.AppendInt(append(o.held, `],"rows":`...), o.rows, 10)
+		o.held = append(o.held, "}\n"...)
 	}
 	return o.flush()
 }

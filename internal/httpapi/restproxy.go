@@ -131,7 +131,8 @@ func (r *request) decodeRecord(sent *proxyRecords, text []byte, isBinary bool) e
 		return err
 	}
 	sent.partitions = append(sent.partitions, *cmp.Or(fields.Partition, new(int32(produce.AnyPartition))))
-	sent.records, err = r.addRecord(sent.records, produce.Record{Key: key, Value: value})
+	err = r.addRecord(produce.Record{Key: key, Value: value})
+	sent.records = *r.records
 	return err
 }
 

@@ -3,18 +3,21 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
-	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // maxLookupBytes bounds the rows of a prefix, which are found at once.
 const maxLookupBytes = 16 << 20
+
+// lookupParameters are all that a lookup takes. Another would look like a condition, and be none.
+var lookupParameters = []string{"key", "format", "numbers", "token"}
 
 // getRows looks up a primary key, or its first columns. The parameter key is given once for each.
 func (r *request) getRows() error {
@@ -24,9 +27,9 @@ func (r *request) getRows() error {
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, tableservice.CallTimeout)
 	defer cancel()
-	found, err := r.lookUp(ctx)
+	found, err := r.lookUp(ctx, out)
 	if errors.Is(err, tableservice.ErrSchemaChanged) {
-		found, err = r.lookUp(ctx)
+		found, err = r.lookUp(ctx, out)
 	}
 	if err != nil {
 		return err
@@ -34,30 +37,36 @@ func (r *request) getRows() error {
 	if found.Release != nil {
 		defer found.Release()
 	}
-	if err := out.Begin(found.Rows.Schema()); err != nil {
-		return err
-	}
 	if err := out.Send(found.Rows); err != nil {
 		return err
 	}
 	return out.finish()
 }
 
-func (r *request) lookUp(ctx context.Context) (tableservice.Found, error) {
+// lookUp begins the output anew.
+func (r *request) lookUp(ctx context.Context, out *output) (tableservice.Found, error) {
 	database, table := protocol.SplitName(r.http.PathValue("table"))
 	lookup, err := r.o.Tables.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{database, table}})
 	if err != nil {
 		return tableservice.Found{}, err
 	}
-	texts, columns := r.http.URL.Query()["key"], lookup.PrimaryKey()
+	for name := range r.query {
+		if !slices.Contains(lookupParameters, name) {
+			return tableservice.Found{}, invalid("a lookup has no parameter %.100q; give key once for each column of the primary key, or use /v0/sql", name)
+		}
+	}
+	texts, columns := r.query["key"], lookup.PrimaryKey()
 	if len(texts) == 0 || len(texts) > len(columns) {
 		return tableservice.Found{}, invalid("give the parameter key once for each column of the primary key %q, or for its first ones", columns)
 	}
-	key, err := arrowtext.Row(uuidtypes.Schema(lookup.Schema()), columns[:len(texts)], texts)
+	out.begin(r.server.layouts.get(lookup.Schema()))
+	key, err := arrowtext.Row(out.layout.schema, columns[:len(texts)], texts)
 	if err != nil {
 		return tableservice.Found{}, invalid("the key is not valid: %v", err)
 	}
-	key = withoutExtensions(key)
+	if out.layout.isConverted {
+		key = withoutExtensions(key)
+	}
 	if err := lookup.MatchKeys(key.Schema()); err != nil {
 		return tableservice.Found{}, err
 	}

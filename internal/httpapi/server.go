@@ -8,12 +8,15 @@ import (
 	_ "embed"
 	"encoding/json"
 	"net/http"
+	"net/url"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
 	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/internal/schema/otlp"
@@ -50,6 +53,7 @@ type Options struct {
 	Quotas              *quota.Limiter
 	// Memory bounds the bytes of bodies and of the records that are made of them.
 	Memory   *budget.Budget
+	Buffers  *bufpool.Pool
 	Finished func(route string, status int, took time.Duration)
 }
 
@@ -60,6 +64,7 @@ type Server struct {
 	requests *semaphore.Weighted
 	// creating lets one request at a time create a topic, and statements bounds those that run.
 	creating, statements *semaphore.Weighted
+	layouts              layoutCache
 }
 
 // route is one call. Its handler authorizes the caller before it reads the body, and writes the answer unless it fails.
@@ -117,8 +122,12 @@ type request struct {
 	ctx     context.Context
 	w       http.ResponseWriter
 	http    *http.Request
+	query   url.Values
 	session *auth.Session
 	memory  reservation
+	// body is from Options.Buffers, and records from recordLists. Both are returned when the request ends.
+	body    []byte
+	records *[]produce.Record
 	// status is that of the answer, once it has begun.
 	status int
 }
@@ -134,14 +143,32 @@ func (s *Server) serve(route route, w http.ResponseWriter, req *http.Request) {
 	defer cancel()
 	defer context.AfterFunc(s.o.Life, cancel)()
 	r := &request{server: s, o: &s.o, ctx: ctx, w: w, http: req, session: auth.FromContext(ctx), memory: reservation{budget: s.o.Memory}}
-	defer r.memory.release()
-	err := route.handle(r)
+	defer r.release()
+	err := r.parseQuery()
+	if err == nil {
+		err = route.handle(r)
+	}
 	if err == nil {
 		s.o.Finished(route.name, r.status, time.Since(began))
 		return
 	}
 	s.o.Finished(route.name, statusOf(err), time.Since(began))
 	r.fail(err)
+}
+
+// parseQuery drops no parameter, unlike URL.Query: a lookup would take the remaining columns of its key for a prefix.
+func (r *request) parseQuery() (err error) {
+	r.query, err = url.ParseQuery(strings.ReplaceAll(r.http.URL.RawQuery, ";", "%3B"))
+	if err != nil {
+		return invalid("the URL's parameters cannot be read: %v; write a percent sign as %%25", err)
+	}
+	return nil
+}
+
+func (r *request) release() {
+	r.o.Buffers.Put(r.body)
+	r.releaseRecords()
+	r.memory.release()
 }
 
 func (r *request) extendWriteDeadline() {

@@ -8,11 +8,15 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-const jsonSpace = " \t\r\n"
+const (
+	jsonSpace = " \t\r\n"
+	// maxJSONDepth is that of encoding/json.
+	maxJSONDepth = 10_000
+)
 
 // isValidJSON uses the faster check only where its recursion cannot go deep.
 func isValidJSON(text []byte) bool {
-	if len(text) <= 4<<10 {
+	if len(text) <= maxJSONDepth || bytes.Count(text, []byte("{"))+bytes.Count(text, []byte("[")) <= maxJSONDepth {
 		return gjson.ValidBytes(text)
 	}
 	return json.Valid(text)
@@ -46,7 +50,7 @@ func splitEvents(body []byte, visit func(event []byte) error) error {
 		return visit(body)
 	}
 	for line := range bytes.Lines(body) {
-		line = bytes.Trim(line, jsonSpace)
+		line = trimSpace(line)
 		if len(line) == 0 {
 			continue
 		}
@@ -56,6 +60,19 @@ func splitEvents(body []byte, visit func(event []byte) error) error {
 	}
 	return nil
 }
+
+// trimSpace is bytes.Trim with jsonSpace, which would build its set anew for each line.
+func trimSpace(text []byte) []byte {
+	for len(text) > 0 && isSpace(text[0]) {
+		text = text[1:]
+	}
+	for len(text) > 0 && isSpace(text[len(text)-1]) {
+		text = text[:len(text)-1]
+	}
+	return text
+}
+
+func isSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\r' || c == '\t' }
 
 func areObjects(text []byte) bool {
 	for len(text) > 0 {

@@ -40,13 +40,13 @@ func (r *request) getSQL() error {
 	if err != nil {
 		return err
 	}
-	return r.run(r.statementOf(r.http.URL.Query().Get("q")), out)
+	return r.run(r.statementOf(r.query.Get("q")), out)
 }
 
 // statementOf takes the parameters from the URL.
 func (r *request) statementOf(query string) statement {
 	s := statement{Query: query}
-	for _, text := range r.http.URL.Query()["param"] {
+	for _, text := range r.query["param"] {
 		s.Parameters = append(s.Parameters, text)
 	}
 	return s
@@ -72,7 +72,7 @@ func (r *request) postSQL() error {
 	if err := decoder.Decode(&s); err != nil {
 		return invalid("the body is not an object with q and params: %v", err)
 	}
-	if decoder.More() || r.http.URL.Query().Has("param") {
+	if decoder.More() || r.query.Has("param") {
 		return invalid("a body in JSON is one object, which has all parameters")
 	}
 	return r.run(s, out)

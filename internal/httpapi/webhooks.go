@@ -60,9 +60,8 @@ func (r *request) postWebhook() error {
 	if event.Type != "" {
 		record.Headers = []batch.RecordHeader{{Key: gitHubHeader, Value: []byte(event.Type)}}
 	}
-	records, err := r.addRecord(nil, record)
-	if err != nil {
+	if err := r.addRecord(record); err != nil {
 		return err
 	}
-	return r.deliver(delivery{ingestion: webhookIngestion(topic, scope.Sender), records: records})
+	return r.deliver(delivery{ingestion: webhookIngestion(topic, scope.Sender), records: *r.records})
 }

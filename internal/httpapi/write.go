@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
+	"sync"
 	"unsafe"
 
 	"github.com/tidemark-io/tidemark/broker"
@@ -12,7 +13,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/security/quota"
 )
 
-const maxKeyBytes = 256
+const (
+	maxKeyBytes      = 256
+	maxPooledRecords = 16 << 10
+)
+
+var recordLists = sync.Pool{New: func() any { return new([]produce.Record) }}
 
 // recordMemory is what a record takes in a slice that grows.
 const recordMemory = 2 * int(unsafe.Sizeof(produce.Record{}))
@@ -35,15 +41,26 @@ func (r *request) readFor(topic string) ([]byte, error) {
 	if err := r.checkQuota(quota.Produce); err != nil {
 		return nil, err
 	}
+	r.records = recordLists.Get().(*[]produce.Record)
 	return r.readBody(maxBodyBytes)
 }
 
-// addRecord accounts for a record, and for its copy in a batch.
-func (r *request) addRecord(records []produce.Record, record produce.Record) ([]produce.Record, error) {
+// addRecord appends to r.records. It accounts for the record, and for its copy in a batch.
+func (r *request) addRecord(record produce.Record) error {
 	if err := r.memory.add(r.ctx, recordMemory+record.Size()); err != nil {
-		return nil, err
+		return err
 	}
-	return append(records, record), nil
+	*r.records = append(*r.records, record)
+	return nil
+}
+
+func (r *request) releaseRecords() {
+	if r.records == nil || cap(*r.records) > maxPooledRecords {
+		return
+	}
+	clear(*r.records)
+	*r.records = (*r.records)[:0]
+	recordLists.Put(r.records)
 }
 
 // identify returns the produce.Request.ID of a request with an idempotency key, or nil. It covers the body, so that a key which is

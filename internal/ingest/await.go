@@ -29,6 +29,9 @@ func (s *Service) awaited(topic meta.TopicID) []*definition {
 	return all
 }
 
+// HasIngestion reports whether [Service.Await] has an ingestion to wait for. It needs no rights.
+func (s *Service) HasIngestion(topic meta.TopicID) bool { return len(s.awaited(topic)) > 0 }
+
 // CheckRunning returns an error of the kind Unavailable if [Service.Await] would wait for a paused ingestion. It needs no rights.
 func (s *Service) CheckRunning(topic meta.TopicID) error {
 	if slices.ContainsFunc(s.awaited(topic), func(d *definition) bool { return d.Paused }) {

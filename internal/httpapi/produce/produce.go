@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/internal/kafka/producer"
 )
 
@@ -87,10 +88,11 @@ type Span struct {
 // Options configure [New].
 type Options struct {
 	// Life ends the batches that several requests share.
-	Life   context.Context
-	NodeID int32
-	Topics func() broker.Topics
-	Broker *broker.Server
+	Life    context.Context
+	NodeID  int32
+	Topics  func() broker.Topics
+	Broker  *broker.Server
+	Buffers *bufpool.Pool
 	// Peer sends requests to another node, with the rights of this one.
 	Peer func(node int32) kmsg.Requestor
 }
@@ -188,8 +190,8 @@ type pendingBatch struct {
 	id        []byte
 }
 
-// encode makes 62 bits of an id the batch's producer id and epoch.
-func (b *pendingBatch) encode() (batch.Batch, error) {
+// encode makes 62 bits of an id the batch's producer id and epoch. The result is in buffer, which has room for it.
+func (b *pendingBatch) encode(buffer []byte) (batch.Batch, error) {
 	options := batch.BuilderOptions{LeaderEpoch: -1}
 	if b.id != nil {
 		options.HasProducer = true
@@ -202,7 +204,7 @@ func (b *pendingBatch) encode() (batch.Batch, error) {
 	for _, r := range b.records {
 		builder.Add(now, r.Key, r.Value, r.Headers...)
 	}
-	encoded, err := builder.AppendTo(nil)
+	encoded, err := builder.AppendTo(buffer[:0])
 	if b.size <= batchBytes {
 		builders.Put(builder)
 	}
@@ -215,13 +217,15 @@ var builders = sync.Pool{New: func() any { return batch.NewBuilder(batch.Builder
 func (p *Producer) send(ctx context.Context, b pendingBatch) (int64, error) {
 	deadline := time.Now().Add(batchTimeout)
 	for try := 0; ; try++ {
-		encoded, err := b.encode()
+		buffer := p.o.Buffers.Get(batchOverhead + b.size)
+		encoded, err := b.encode(buffer)
 		if err != nil {
 			return 0, err
 		}
 		answer := p.sendOnce(ctx, b, encoded, deadline)
 		refusal := kerr.TypedErrorForCode(answer.ErrorCode)
 		if refusal == nil {
+			p.o.Buffers.Put(buffer) // after a failure, the connection to a leader may still refer to it
 			return answer.BaseOffset, nil
 		}
 		isCollision := b.id != nil && (refusal == kerr.InvalidProducerEpoch || refusal == kerr.OutOfOrderSequenceNumber)

@@ -74,24 +74,26 @@ func TestHTTP_AFirstEventCreatesATableThatTakesEveryFormOfJSON(t *testing.T) {
 		{body: "[\n {\"n\": 2},\n {\"n\": 3}, 7\n]", successful: 2, other: 1},
 		{body: gzipped("{\"n\": 4}\r\n\n{\"n\": \n{\"n\": 5}"), encoding: "gzip", successful: 2, other: 1},
 		{body: zstdCompressed(t, "{\n \"n\": 6\n}\n{\n \"n\": 9007199254740993\n}\n"), encoding: "zstd", successful: 2},
+		{body: `[{"n": -1}, {"n": -2}]` + "\n" + `[{"n": -3}]`, successful: 3},
 		{body: " \n"},
 	} {
 		answer := c.expect(200, route, sent.body, "Content-Encoding", sent.encoding, "Content-Type", "text/plain")
 		require.JSONEq(t, fmt.Sprintf(`{"successful_rows": %d, "quarantined_rows": %d}`, sent.successful, sent.other), answer)
 	}
-	c.has(sqlRoute("select n from orders"), "", "data.#.n", "[1,2,3,4,5,6,9007199254740993]")
+	c.has(sqlRoute("select n from orders"), "", "data.#.n", "[1,2,3,4,5,6,9007199254740993,-1,-2,-3]")
 	c.has(sqlRoute("select value from orders_errors"), "", "data.#.value", `["7","{\"n\":"]`)
 	c.has("GET table?name=orders", "", "options.lake", "true")
 
 	c.expect(202, "POST /v0/events?name=orders", `{"n": 8}`, "Ce-Type", "order%20placed")
-	require.Equal(t, []kgo.RecordHeader{{Key: "ce_type", Value: []byte("order placed")}}, c.consume("orders", 10)[9].Headers)
+	require.Equal(t, []kgo.RecordHeader{{Key: "ce_type", Value: []byte("order placed")}}, c.consume("orders", 13)[12].Headers)
 }
 
 func TestHTTP_WaitingTellsWhatTheIngestionDid(t *testing.T) {
 	t.Parallel()
 	c := openConsole(t, nil)
 	c.expect(200, "POST topic?name=t", `{}`)
-	c.expect(200, "POST /v0/events?name=t&wait=true", `{"n": 1}`)
+	require.Contains(t, c.expect(409, "POST /v0/events?name=t&wait=true", `{"n": 0}`), "ingest create t")
+	c.expect(202, "POST /v0/events?name=t", `{"n": 1}`)
 	c.has("GET ingestions", "", "ingestions", "[]")
 
 	c.expect(200, "POST ingestion?name=strict", `{"topic": "t", "table": "rows", "strict": true}`)

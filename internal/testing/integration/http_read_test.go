@@ -44,7 +44,7 @@ func TestHTTP_ReadsKeepTypesAndDigits(t *testing.T) {
 	c.has("GET /v0/tables/default.t/rows?key=a+b", "", "rows", "2")
 	c.has("GET /v0/tables/t/rows?key=", "", "data.#.id", "[3]")
 	c.has("GET /v0/tables/t/rows?key=absent", "", "data", "[]")
-	for _, query := range []string{"", "key=a&key=b", "key=a&key=1&key=2", "key=a&format=xml"} {
+	for _, query := range []string{"", "key=a&key=b", "key=a&key=1&key=2", "key=a&format=xml", "key=a&id=2", "key=a+b&key=2%", "key=a+b&key=2;"} {
 		c.expect(400, "GET /v0/tables/t/rows?"+query, "")
 	}
 	c.expect(404, "GET /v0/tables/absent/rows?key=1", "")
@@ -52,9 +52,21 @@ func TestHTTP_ReadsKeepTypesAndDigits(t *testing.T) {
 	c.has("POST /v0/sql", `{"q": "select id from t where id = ? and price = ? and ok = ?", "params": [9007199254740993, 12345678901234567890.10, true]}`,
 		"data.#.id", "[9007199254740993]")
 	c.has("POST /v0/sql", `{"q": "select id from t where shop = ?", "params": ["' or true --"]}`, "data.#.id", "[4]")
+	c.has("GET /v0/sql?q=select+id+from+t+where+id=2;", "", "data.#.id", "[2]")
 	c.has(sqlRoute("select shop from t where id = ?")+"&param=2", "", "data.#.shop", `["a b"]`)
 	for _, body := range []string{"", `{"q": "select id from t where id = ?"}`, `{"q": "select id from t where id = ?", "params": [[1]]}`, "select id, id from t"} {
 		c.expect(400, "POST /v0/sql", body)
+	}
+}
+
+func TestHTTP_ALookupFollowsAChangeOfColumns(t *testing.T) {
+	t.Parallel()
+	c := openConsole(t, nil)
+	c.expect(200, "POST topic?name=t", `{}`)
+	c.expect(200, "POST ingestion?name=t", `{"topic": "t", "table": "t", "options": {"primary_key": ["id"]}}`)
+	for _, row := range []string{`{"id":1}`, `{"id":1,"added":true}`} {
+		c.expect(200, "POST /v0/events?name=t&wait=true", row)
+		c.has("GET /v0/tables/t/rows?key=1", "", "[data.0,meta.#.name]", "["+row+","+gjson.Get(row, "@keys").Raw+"]")
 	}
 }
 
