@@ -135,7 +135,7 @@ func (r *request) checkIngested(topic *broker.Topic) error {
 		}
 	}
 	if !r.o.Ingestions.HasIngestion(topic.ID) {
-		return refusal(http.StatusConflict, "topic %q has no table to wait for; run 'tidemark ingest create %[1]s', or leave out wait", topic.Name)
+		return refusal(http.StatusConflict, "no ingestion reads topic %q; run 'tidemark ingest create %[1]s', resume one that fails, or leave out wait", topic.Name)
 	}
 	return r.o.Ingestions.CheckRunning(topic.ID)
 }

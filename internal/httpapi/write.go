@@ -70,8 +70,12 @@ func (r *request) identify(body []byte) []byte {
 	if key == "" {
 		return nil
 	}
+	token := ""
+	if scope := r.session.TokenScope(); scope != nil {
+		token = scope.Token
+	}
 	hash := sha256.New()
-	_, _ = fmt.Fprintf(hash, "%q %q %q ", r.session.UserName(), r.http.URL.Path, key) // a hash takes everything
+	_, _ = fmt.Fprintf(hash, "%q %q %q %q ", r.session.UserName(), token, r.http.URL.Path, key) // a hash takes everything
 	hash.Write(body)
 	return hash.Sum(nil)
 }

@@ -2,7 +2,7 @@ package ingest
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 	"time"
 
@@ -18,6 +18,9 @@ type Span struct {
 	First, End int64
 }
 
+// seeDescribe stands for the reason of a failure, which may quote records that the caller must not read.
+const seeDescribe = "'tidemark ingest describe' has the details"
+
 var awaitPolicy = backoff.Policy{Min: 2 * time.Millisecond, Max: 50 * time.Millisecond}
 
 // awaited returns the ingestion of a topic that has the topic's name, or else all of them.
@@ -32,10 +35,16 @@ func (s *Service) awaited(topic meta.TopicID) []*definition {
 // HasIngestion reports whether [Service.Await] has an ingestion to wait for. It needs no rights.
 func (s *Service) HasIngestion(topic meta.TopicID) bool { return len(s.awaited(topic)) > 0 }
 
-// CheckRunning returns an error of the kind Unavailable if [Service.Await] would wait for a paused ingestion. It needs no rights.
+// CheckRunning returns an error of the kind Unavailable if [Service.Await] would wait for an ingestion that only a user can
+// start again. It needs no rights.
 func (s *Service) CheckRunning(topic meta.TopicID) error {
-	if slices.ContainsFunc(s.awaited(topic), func(d *definition) bool { return d.Paused }) {
-		return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is paused")
+	for _, d := range s.awaited(topic) {
+		if d.Paused {
+			return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is paused")
+		}
+		if len(d.Lost) > 0 { // its positions are those of the lost records
+			return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is failing, since the topic has lost records; %s", seeDescribe)
+		}
 	}
 	return nil
 }
@@ -45,21 +54,29 @@ func (s *Service) CheckRunning(topic meta.TopicID) error {
 func (s *Service) Await(ctx context.Context, topic meta.TopicID, spans []Span) (rejected int, _ error) {
 	for try := 0; ; try++ {
 		definitions := s.awaited(topic)
+		if len(definitions) == 0 {
+			return 0, errors.New("the ingestion of the topic was deleted")
+		}
 		if !slices.ContainsFunc(definitions, func(d *definition) bool { return !s.hasStored(d, spans) }) {
 			return s.countRejected(ctx, definitions, spans)
 		}
 		if err := s.CheckRunning(topic); err != nil {
 			return 0, err
 		}
-		if err := backoff.Sleep(ctx, awaitPolicy.Delay(try)); err != nil {
-			return 0, fmt.Errorf("the ingestion of the topic is behind or failing: %w", err)
+		if backoff.Sleep(ctx, awaitPolicy.Delay(try)) != nil {
+			return 0, errors.New("the ingestion of the topic is behind or failing; " + seeDescribe)
 		}
 	}
 }
 
+// hasStored does not trust the positions of a failing ingestion: a restored topic may have other records at those offsets.
 func (s *Service) hasStored(d *definition, spans []Span) bool {
 	p, err := s.progressOf(d)
-	return err == nil && !slices.ContainsFunc(spans, func(span Span) bool { return p.position(span.Partition).Next < span.End })
+	isFailing := p.Failure != "" && p.Failed == d.stored && !p.Rebuilding
+	if err != nil || isFailing || len(d.Lost) > 0 {
+		return false
+	}
+	return !slices.ContainsFunc(spans, func(span Span) bool { return p.position(span.Partition).Next < span.End })
 }
 
 func (s *Service) countRejected(ctx context.Context, definitions []*definition, spans []Span) (int, error) {

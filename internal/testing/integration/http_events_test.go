@@ -103,6 +103,21 @@ func TestHTTP_WaitingTellsWhatTheIngestionDid(t *testing.T) {
 	c.expect(200, "POST ingestion/pause?name=strict", `{}`)
 	require.Contains(t, c.expect(503, "POST /v0/events?name=t&wait=true", `{"n": 4}`), "paused")
 	require.EqualValues(t, 4, c.endOf("t"), "a retry of the refused request doubles nothing")
+
+	c.expect(200, "DELETE topic?name=t&confirm=t", "")
+	c.expect(200, "POST topic?name=t", `{}`)
+	c.expect(409, "POST /v0/events?name=t&wait=true", `{"n": 5}`)
+}
+
+func TestHTTP_EachTokenHasItsOwnIdempotencyKeys(t *testing.T) {
+	t.Parallel()
+	c := openConsole(t, nil)
+	c.expect(200, "POST topic?name=t", `{}`)
+	first, second := c.token("first", `{"write": ["t"]}`), c.token("second", `{"write": ["t"]}`)
+	for _, token := range []string{first, second, first} {
+		c.expect(202, "POST /v0/events?name=t&token="+token, `{"n": 1}`, "Idempotency-Key", "1")
+	}
+	require.EqualValues(t, 2, c.endOf("t"))
 }
 
 func TestHTTP_NoTopicIsCreatedWithoutItsIngestion(t *testing.T) {
