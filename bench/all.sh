@@ -48,6 +48,7 @@ run_lake() {
 }
 run_ingest() { "$INTEROP_CACHE/venv/bin/python" interop/peers/ingest_bench.py "$INTEROP_BINARY" 1000000 10; }
 run_console() { (cd interop && package_bench ./page Console 1x); }
+run_http() { (cd interop && package_bench ./page HTTP 3s); }
 run_cluster() { program ./bench/cluster -warmup 100s; }
 run_failover() { program ./bench/cluster -etcd failover; }
 run_elections() { program ./bench/cluster -etcd elections -duration 30s -batch 1000000; }
@@ -65,6 +66,7 @@ fi
 interop/setup.sh peers fluss
 interop/setup.sh peers mirrormaker
 interop/setup.sh peers capture
+interop/setup.sh peers httpbench
 make build
 mkdir -p "$output"
 for name in "$@"; do

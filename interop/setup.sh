@@ -190,6 +190,11 @@ peer_superset() { install_python venv-superset requirements-superset.txt; }
 
 peer_schemathesis() { install_python venv-schemathesis requirements-schemathesis.txt; }
 
+peer_httpbench() {
+	install_debian wrk
+	install_debian clickhouse-server
+}
+
 peer_duckdb() {
 	install_python venv-duckdb-oldest requirements-duckdb-oldest.txt
 	install_python venv-tpcds requirements-tpcds.txt
