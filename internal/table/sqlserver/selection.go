@@ -2,7 +2,6 @@ package sqlserver
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -146,7 +145,7 @@ func (s *Server) explainNoWorker(ctx context.Context, query string, err error) e
 	}
 	_, beyond, _ := s.analyze(ctx, handle{Query: query}) // only for a better reason
 	if beyond == nil || beyond.reason == nil {
-		beyond = &needsWorker{reason: errors.New(sqlquery.Supported)}
+		beyond = &needsWorker{reason: invalid(sqlquery.Supported)}
 	}
 	return beyond.refusal(err)
 }
