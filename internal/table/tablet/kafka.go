@@ -111,7 +111,11 @@ func (t *Tablet) SubmitKafka(ctx context.Context, b batch.Batch, o KafkaOptions)
 		first, duplicate, err := k.check(body, o)
 		if duplicate {
 			t.o.Counters.Duplicates.Add(1)
-			return t.barrier(Appended{First: first.FirstOffset(), Last: first.LastOffset, Timestamp: first.Timestamp, Duplicate: true}), nil
+			// A durable original stays in the log, whoever leads it now. With a barrier, a producer whose timeout is shorter than
+			// a write to the store would retry for ever.
+			original := t.pending(first.LastOffset + 1)
+			original.Batches = []Appended{{First: first.FirstOffset(), Last: first.LastOffset, Timestamp: first.Timestamp, Duplicate: true}}
+			return original, nil
 		}
 		if err != nil {
 			return nil, err
