@@ -36,10 +36,14 @@ func startWorkloadWith(t *testing.T, o Options) *workload {
 	w := &workload{fixture: prepare(t, o).startAll()}
 	w.cli("", "topic", "create", "disk", "txn", "--partitions=3")
 	w.cli("", "topic", "create", "object", "--partitions=3", "--config", "tidemark.storage=object")
+	options := w.options()
+	if o.Binary != "" { // up to 0.5.0, a retry to an object topic times out for as long as the store is slower than the timeout
+		options = append(options, kgo.ProduceRequestTimeout(time.Minute))
+	}
 	for _, topic := range []string{"disk", "object"} {
 		book := ledger.New(topic)
 		load, err := ledger.StartLoad(book, ledger.LoadOptions{
-			Client: w.options(), Readers: 1, Group: topic, Buffered: 8, Writers: []ledger.Writer{{Idempotent: true, MaxBytes: 200}},
+			Client: options, Readers: 1, Group: topic, Buffered: 8, Writers: []ledger.Writer{{Idempotent: true, MaxBytes: 200}},
 		})
 		w.must(err)
 		t.Cleanup(load.Close)
