@@ -27,6 +27,9 @@ class ExactSQLTest(ServerTest):
             "zoned = timestamp '2026-01-01 11:00+02'": "in UTC",
             "wall between '2026-01-01' and '2026-01-01 08:59:59.9999'": "TIMESTAMP before",
             "day not in ('2025-01-01', '2026-01-01 10:00')": "time of day",
+            "wall = '2026-01-01 10:00:00.5 Europe/Oslo'": "in UTC, as '2026-01-01 09:00:00.5'",
+            "day = '2026/1/1 10:00'": "time of day",
+            "n = '0_1.5'": "without quotes",
             "n = '1.5'": "without quotes",
             "(n) = ($$1.5$$)": "without quotes",
             "n is not distinct from e'1.5'": "without quotes",
@@ -50,6 +53,7 @@ class ExactSQLTest(ServerTest):
             "wall = timestamptz '2026-01-01 11:00+02'",
             "wall = '2026-01-01 11:00+02'::timestamptz",
             "day between '2026-01-01 00:00:00' and '2026-01-01 23:59:59'",
+            "day < '5881580-07-10' and wall < 'infinity'",
             "0.75 * n = '1.5'",
             "n in (select 2 from (select 1.5 n) where n = '1.5')",
         ):

@@ -144,13 +144,40 @@ class SQLWriteTest(ServerTest):
         self.assertEqual(self.rows("delete from @ where who not in (?, 'c') and n > 1 - 1", ["a"]), [(1,)])
         self.db.sql("set TimeZone = 'Asia/Tokyo'")
         self.assertEqual(self.rows("delete from @ where @.seen = '2026-01-01 12:00'"), [(1,)])
-        for condition in "n % 2 = 0", "random() < 0.5", "who = 'A' collate nocase", "n in (select 1)":
+        for condition in "year(seen) = 2026", "random() < 0.5", "length(who) = n", "@::varchar like '%a%'":
             with self.subTest(condition), self.assertRaisesRegex(tidemark.InvalidError, "compare whole columns"):
                 self.rows(f"delete from @ where {condition}")
         self.assertEqual(self.rows("select n from @"), [(0,), (1,)])
         with self.assertRaisesRegex(tidemark.InvalidError, "read-only"):
             self.rows(f"delete from {self.tables()[1]} where true")
         self.assertEqual(self.rows("delete from @ where true"), [(2,)])
+
+    def test_a_delete_on_a_log_takes_any_condition_on_one_column(self) -> None:
+        rows = pa.table({"n": range(16), "who": ["Ana", "o'b", None, "cy"] * 4, "paid": [True, None] * 8})
+        self.db.write(self.name, rows)
+        self.db.write(f"{self.name}_erased", {"n": [3], "name": ["cy"]})
+        reference = duckdb.connect()
+        reference.register("rows", rows)
+        reference.execute(f"create table {self.name} as from rows")
+        reference.execute(f"create table {self.name}_erased as select 3 as n, 'cy' as name")
+        for condition, parameters in {
+            "lower(who) = ? and n < ?": ["ana", 5],
+            "who in (select name from @_erased where n = 3) and n % 8 = 3": None,
+            "n = any(?) and paid is not true": [[1, 2]],
+            "n > 8 and who is distinct from 'ANA' collate nocase": None,
+            "length(who) > 9": None,
+        }.items():
+            statement = f"delete from @ where {condition}"
+            want = reference.execute(statement.replace("@", self.name), parameters).fetchall()
+            self.assertEqual(self.rows(statement, parameters), want, condition)
+        self.assertCountEqual(self.rows("from @"), reference.table(self.name).fetchall())
+
+    def test_an_insert_misreads_no_constant_of_postgresql(self) -> None:
+        self.db.create_table(self.name, {"raw": pa.binary(), "tags": pa.list_(pa.int32())})
+        with self.assertRaisesRegex(duckdb.Error, "only the first byte"):
+            self.rows(r"insert into @ (raw) values ('\x00ff')")
+        self.rows(r"insert into @ values ('\x00\xff', '{}')")
+        self.assertEqual(self.rows("from @"), [(b"\x00\xff", [])])
 
     def test_what_cannot_be_done_as_written_changes_nothing(self) -> None:
         self.db.write(self.name, {"k": [1]}, primary_key="k")

@@ -60,6 +60,7 @@ class Engine:
 
         store carries out a statement that writes, and returns the number of its rows.
         """
+        self.reads_postgres = False  # the statements come from a client of PostgreSQL
         self._store = store
         self._can_warn = can_warn
         self._lakes = lakes
@@ -134,7 +135,7 @@ class Engine:
         report_cut = self._cut_reporter()
         cursor, schemas = self._prepare(statement, tables, frames, report_cut)
         parameters = exact_parameters(cursor, parameters, report_cut)
-        check_constants(statement, schemas, parameters)
+        check_constants(statement, schemas, parameters, self.reads_postgres)
         try:
             result = cursor.sql(text, params=parameters)
         except sys.modules["duckdb"].CatalogException as error:

@@ -14,6 +14,7 @@ from ._sqltypes import is_duckdb_1
 _INTEGERS = {f"{sign}{size}" for sign in ("", "u") for size in ("tinyint", "smallint", "integer", "bigint", "hugeint")}
 _NUMBERS = {*_INTEGERS, "decimal", "float", "double"}
 _BELOW_MICROSECONDS = r":\d\d\.\d{6}\d*[1-9]"
+_HEX_BYTEA = r"\\x([0-9a-fA-F]{2}){2,}"
 
 
 def for_column(value: str, given: Any, column: pa.Field) -> str:
@@ -24,6 +25,12 @@ def for_column(value: str, given: Any, column: pa.Field) -> str:
         reason = quote_text(f"DuckDB would cut a value for the column {column.name} to microseconds")
         is_cut = f"regexp_matches({value}::VARCHAR, '{_BELOW_MICROSECONDS}')"
         return f"CASE WHEN {is_cut} THEN error({reason}) ELSE {cast} END"
+    if read == "BLOB" and given.id == "varchar":
+        reason = f"DuckDB would read only the first byte of a value for the column {column.name} as hex; "
+        reason += "write unhex('00ff'), or for a PostgreSQL client, ::bytea after the quotes"
+        return f"CASE WHEN regexp_full_match({value}, '{_HEX_BYTEA}') THEN error({quote_text(reason)}) ELSE {cast} END"
+    if given.id == "varchar" and (pa.types.is_list(column.type) or pa.types.is_large_list(column.type)):
+        return f"CASE {value} WHEN '{{}}' THEN '[]' ELSE {value} END"  # as PostgreSQL's clients write an empty list
     return cast
 
 

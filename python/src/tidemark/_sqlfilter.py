@@ -1,6 +1,7 @@
 """Makes a filter of the server from the condition of a DELETE on a log table, since a rebuild evaluates it.
 
-DuckDB computes each operand that is no column, and the filter gets the result as a parameter.
+DuckDB computes each operand that is no column, and the filter gets the result as a parameter. For a condition that
+a filter cannot express, DuckDB lists the values of its column that match.
 """
 
 import sys
@@ -26,9 +27,12 @@ Run = Callable[[str, Any], "duckdb.DuckDBPyRelation"]
 _PATTERNS = {"~~": "LIKE", "!~~": "NOT LIKE", "~~*": "ILIKE", "!~~*": "NOT ILIKE"}
 _NULL_TESTS = {"OPERATOR_IS_NULL": "IS NULL", "OPERATOR_IS_NOT_NULL": "IS NOT NULL"}
 _LISTS = {"COMPARE_IN": "IN", "COMPARE_NOT_IN": "NOT IN"}
+_MAX_LISTED = 5000
 _REFUSAL = (
-    "DELETE on a log table can only compare whole columns with values, without a collation, by =, <, IN, BETWEEN, LIKE "
-    "and IS NULL. For another condition, make a table of the other rows with CREATE TABLE AS, and swap the two"
+    "DELETE on a log table can compare whole columns with values by =, <, IN, BETWEEN, LIKE and IS NULL, so write a "
+    "period as t >= '2026-01-01' AND t < '2026-02-01'. Any other part of an AND must depend only on one column of "
+    f"text, integers, dates, UUIDs or booleans, and match at most {_MAX_LISTED} of its values. For other conditions, "
+    "make a table of the rows to keep with CREATE TABLE AS, and swap the two"
 )
 
 
@@ -39,19 +43,20 @@ def filter_of(query: str, table: Description, run: Run, parameters: Any) -> tupl
         raise InvalidError(_REFUSAL)
     select = document["statements"][0]["node"]
     translator = _Translator(table, select["from_table"]["alias"])
-    text = translator.condition(select["where_clause"])
-    _check_same_for_all_rows(select["where_clause"], run)
+    where = select["where_clause"]
+    _check_same_for_all_rows(where, run)
+    terms = []
+    for term in where["children"] if where["type"] == "CONJUNCTION_AND" else [where]:
+        known = len(translator.values)
+        text = translator.condition(term)
+        if not _are_constants([node for node, _ in translator.values[known:]], run, parameters):
+            del translator.values[known:]
+            text = translator.listed(term, run, parameters)
+        terms.append(f"({text})")
+    text = " AND ".join(terms)
     if not translator.values:
         return text, (pa.schema({"none": pa.null()}), iter(()))
-    constants = parse("SELECT 1", is_verbose=True)
-    constants["statements"][0]["node"]["select_list"] = [node for node, _ in translator.values]
-    used = {node["identifier"].lower() for node in walk(constants) if node.get("class") == "PARAMETER"}
-    try:
-        relation = run(
-            unparse(constants), {name: each for name, each in by_name(parameters).items() if name in used} or None
-        )
-    except sys.modules["duckdb"].BinderException:  # an operand needs a column
-        raise InvalidError(_REFUSAL) from None
+    relation = _run_with("SELECT 1", run, parameters, select_list=[node for node, _ in translator.values])
     pairs = enumerate(zip(relation.types, translator.values, strict=True), 1)
     values = (f"{_beside(f'#{at}', kind, column)} AS value{at}" for at, (kind, (_, column)) in pairs)
     schema, batches = rows_of(relation.project(", ".join(values)))
@@ -61,6 +66,25 @@ def filter_of(query: str, table: Description, run: Run, parameters: Any) -> tupl
     return text, (schema, iter(row))
 
 
+def _run_with(query: str, run: Run, parameters: Any, **clauses: Any) -> "duckdb.DuckDBPyRelation":
+    """Runs a query in which trees replace some clauses, with the parameters that those have."""
+    document = parse(query, is_verbose=True)
+    document["statements"][0]["node"] |= clauses
+    used = {node["identifier"].lower() for node in walk(document) if node.get("class") == "PARAMETER"}
+    return run(unparse(document), {name: each for name, each in by_name(parameters).items() if name in used} or None)
+
+
+def _are_constants(operands: list[Node], run: Run, parameters: Any) -> bool:
+    if any(node.get("class") == "COLLATE" for node in walk(operands)):
+        return False
+    try:
+        if operands:
+            _run_with("SELECT 1", run, parameters, select_list=operands)
+    except sys.modules["duckdb"].BinderException:  # an operand needs a column
+        return False
+    return True
+
+
 def _check_same_for_all_rows(condition: Node, run: Run) -> None:
     """Refuses what a filter and the values of its parameters cannot express, such as random()."""
     nodes = list(walk(condition))
@@ -68,7 +92,7 @@ def _check_same_for_all_rows(condition: Node, run: Run) -> None:
     if called := {quote_text(node["function_name"].lower()) for node in nodes if node.get("class") == "FUNCTION"}:
         volatile = f"FROM duckdb_functions() WHERE stability = 'VOLATILE' AND function_name IN ({', '.join(called)})"
         differs += f" OR EXISTS ({volatile})"
-    if any(node.get("class") == "COLLATE" for node in nodes) or run(f"SELECT {differs}", None).fetchall()[0][0]:
+    if run(f"SELECT {differs}", None).fetchall()[0][0]:
         raise InvalidError(_REFUSAL)
 
 
@@ -93,6 +117,7 @@ def _has_zone(column: pa.DataType | None) -> bool:
 class _Translator:
     def __init__(self, table: Description, alias: str) -> None:
         self._table = table
+        self._alias = alias or table.path[1]
         database, name = map(str.lower, table.path)
         self._qualifiers = [[alias.lower()]] if alias else [[database, name], [name]]
         self.values: list[tuple[Node, pa.DataType | None]] = []  # each with the type of the column beside it
@@ -119,6 +144,31 @@ class _Translator:
             return f" {_PATTERNS[node['function_name']]} ".join(self._operands(arguments(node)))
         return self._operands([node])[0]
 
+    def listed(self, condition: Node, run: Run, parameters: Any) -> str:
+        """Returns a test for the values of a column for which a condition on that column alone is true."""
+        nodes = list(walk(condition))
+        names = [[part.lower() for part in node["column_names"]] for node in nodes if node.get("class") == "COLUMN_REF"]
+        takes_row = any(name in self._qualifiers and self._column_at(name) is None for name in names)
+        if takes_row or any(node.get("columns") or node.get("class") == "POSITIONAL_REFERENCE" for node in nodes):
+            raise InvalidError(_REFUSAL)
+        source = ".".join(map(quote_name, self._table.path))
+        for column, kind in dict.fromkeys(filter(None, map(self._column_at, names))):
+            is_quoted = kind in (pa.string(), pa.large_string(), pa.uuid(), pa.date32())
+            if not (is_quoted or pa.types.is_integer(kind) or kind == pa.bool_()):
+                continue
+            alone = f"(SELECT {column} FROM {source}) AS {quote_name(self._alias)}"
+            query = f"SELECT DISTINCT #1::VARCHAR FROM {alone} LIMIT {_MAX_LISTED + 1}"
+            try:
+                values = [value for (value,) in _run_with(query, run, parameters, where_clause=condition).fetchall()]
+            except sys.modules["duckdb"].BinderException:  # it needs another column
+                continue
+            if len(values) > _MAX_LISTED:
+                break
+            items = [quote_text(value) if is_quoted else value for value in values if value is not None]
+            test = f"{column} IN ({', '.join(items)})" if items else "FALSE"
+            return f"{test} OR {column} IS NULL" if None in values else test
+        raise InvalidError(_REFUSAL)
+
     def _operands(self, nodes: list[Node]) -> list[str]:
         columns = [self._column(node) for node in nodes]
         beside = next((column[1] for column in columns if column), None)
@@ -137,7 +187,9 @@ class _Translator:
         """Returns the name of a column or a field of a struct as a filter spells it, and its type."""
         if node["class"] != "COLUMN_REF":
             return None
-        path = [part.lower() for part in node["column_names"]]
+        return self._column_at([part.lower() for part in node["column_names"]])
+
+    def _column_at(self, path: list[str]) -> tuple[str, pa.DataType] | None:
         unqualified = (path[len(each) :] for each in self._qualifiers if path[: len(each)] == each and path != each)
         kind = pa.struct(self._table.schema)
         names = []

@@ -5,7 +5,7 @@ import sys
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, lru_cache
 from typing import TYPE_CHECKING, Any
 
 from ._sqltypes import duckdb_version
@@ -80,12 +80,19 @@ def _parser() -> "duckdb.DuckDBPyConnection":
     connection: duckdb.DuckDBPyConnection = sys.modules["duckdb"].connect(
         config={"threads": 1, "enable_external_access": False}
     )
+    connection.execute("SET TimeZone = 'UTC'")
     return connection
 
 
-def _call(query: str, argument: str) -> str:
+def evaluate(query: str, argument: str) -> list[Any]:
+    """Returns the rows of one of the package's own queries, with UTC as the time zone."""
     with _parser_lock:
-        return str(_parser().execute(query, [argument]).fetchall()[0][0])
+        return list(_parser().execute(query, [argument]).fetchall())
+
+
+@lru_cache(maxsize=2)  # several steps parse the same statement
+def _call(query: str, argument: str) -> str:
+    return str(evaluate(query, argument)[0][0])
 
 
 def parse(text: str, is_verbose: bool = False) -> Node:

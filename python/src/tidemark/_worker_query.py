@@ -40,6 +40,9 @@ class Query:
         verb = statements[-1].keyword(0)
         if self.write is None and verb in ("insert", "delete"):
             raise NotFoundError("the table to write to does not exist. SHOW TABLES lists the tables")
+        outer = [statements[-1].keyword(at) for at in statements[-1].outside_parentheses()]
+        if verb == "with" and ("insert" in outer or "delete" in outer) and "statements" not in statements[-1]._document:
+            raise InvalidError("a statement that writes must begin with INSERT or DELETE; move WITH into its query")
         if self.write is None and verb in _CHANGES:
             raise InvalidError(_NO_QUERY)
         self._engine = engine
