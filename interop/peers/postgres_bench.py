@@ -47,10 +47,11 @@ def resident_bytes(pid: int) -> int:
 
 
 def median_ms(db: psycopg.Connection[tuple[object, ...]], query: str, rounds: int) -> float:
+    """Each round has another text, so that nothing can be kept for it."""
     times = []
-    for _ in range(rounds + 1):
+    for number in range(rounds + 1):
         began = time.perf_counter()
-        db.execute(query.encode(), prepare=False).fetchall()
+        db.execute(f"{query} limit {1000 + number}".encode(), prepare=False).fetchall()
         times.append(1000 * (time.perf_counter() - began))
     return statistics.median(times[1:])
 

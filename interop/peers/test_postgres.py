@@ -130,6 +130,18 @@ class Psycopg(unittest.TestCase):
         self.assertRaises(errors.Error, self.db.execute, "with c as (select 6, 'z') insert into copied from c")
         self.assertEqual(self.one("select count(*), max(id) from copied"), (4, 4))
 
+    def test_a_session_does_not_get_the_settings_of_another(self) -> None:
+        query = "select hour(min(placed)) from shop.orders"
+        in_utc = self.one(query)
+        with psycopg.connect("", autocommit=True, options="-c TimeZone=Asia/Tokyo -c search_path=shop") as other:
+            self.assertNotEqual(other.execute("select hour(min(placed)) from orders").fetchone(), in_utc)
+        self.assertEqual(self.one(query), in_utc)
+        self.assertRaises(errors.UndefinedTable, self.db.execute, "select max(id) from orders")
+
+    def test_bytes_without_a_cast_are_not_misread(self) -> None:
+        with self.assertRaisesRegex(errors.Error, "::bytea"):
+            self.db.execute(r"select id from shop.orders where photo = '\x00ff'")
+
     def test_copy_gives_rows_in_text_and_binary(self) -> None:
         types = ["int8", "text", "numeric", "timestamptz", "text[]", "json", "uuid", "bool", "bytea"]
         for form in "text", "binary":

@@ -186,6 +186,19 @@ class WorkerTest(unittest.TestCase):
             with self.subTest(text), self.assertRaisesRegex(adbc.ProgrammingError, "must be a query"):
                 self.rows(text)
 
+    def test_a_query_leaves_nothing_that_the_next_can_find(self) -> None:
+        self.db.write("cached", {"n": [1, 2]}, lake=True)
+        self.assertEqual(command("table", "sync", "cached").returncode, 0)
+        for probe in "duckdb_external_file_cache()", "duckdb_logs", "duckdb_schemas() where schema_name = 'default'":
+            self.assertEqual(self.rows("select sum(n) from cached"), [(3,)])
+            self.assertEqual(self.rows(f"select count(*) + 0 from {probe}"), [(0,)], probe)
+        self.assertEqual(self.rows("select sum(n) from cached"), [(3,)])
+        self.db.write("cached", {"n": [4]})
+        self.assertEqual(self.rows("select sum(n) from cached"), [(7,)])
+        self.db.drop_table("cached")
+        self.db.write("cached", {"word": ["a"]})
+        self.assertEqual(self.rows("select max(word) from cached"), [("a",)])
+
     def test_tables_have_the_names_of_the_catalog_calls(self) -> None:
         self.db.write("tidemark.own", {"id": [3]})
         for name in ("default.rides", '"tidemark"."default"."rides"', "tidemark.own", "tidemark.tidemark.own"):

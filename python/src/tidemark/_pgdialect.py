@@ -1,6 +1,7 @@
 """Respells what a statement has of PostgreSQL's catalog for DuckDB. It replaces tokens, and leaves parsing to DuckDB."""
 
 import re
+from typing import NoReturn, cast
 
 from ._errors import InvalidError, NotFoundError
 from ._pgobjects import CHAR, FUNCTIONS, SCHEMA, TABLE_FUNCTIONS, TYPES, Objects
@@ -23,6 +24,23 @@ _BEFORE_PARENTHESES = _CLAUSES | {"by", "and", "or", "not", "when", "then", "els
 _REGISTERED = ("regclass", "regtype", "regnamespace", "regproc")
 _RENAMED = {"json_build_object": "json_object", "json_agg": "json_group_array"}
 _FORMAT = re.compile("(%[sIL%])")
+
+
+class _NeedsObjectsError(Exception):
+    """A statement names something of the catalog."""
+
+
+class _NoObjects:
+    def __getattr__(self, name: str) -> NoReturn:
+        raise _NeedsObjectsError
+
+
+def is_unchanged(text: str) -> bool:
+    """Reports whether DuckDB takes a statement as it is, without any table or function of the catalog."""
+    try:
+        return Translation(text, cast(Objects, _NoObjects())).text.strip() == text.strip()
+    except _NeedsObjectsError:
+        return False
 
 
 class Translation:

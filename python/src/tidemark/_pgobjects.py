@@ -176,7 +176,7 @@ def _in_duckdb(kind: str) -> str:
 
 
 class Objects:
-    """Each method creates an object if it must, and returns its name. DuckDB's database lasts for one statement."""
+    """Each method creates an object if it must, and returns its name. DuckDB's database then lasts for one statement."""
 
     def __init__(self, catalog: Catalog, cursor: duckdb.DuckDBPyConnection) -> None:
         self.catalog = catalog

@@ -14,6 +14,7 @@ from ._pgobjects import Objects
 from ._pushdown import quote_name, quote_text
 from ._sql import Engine
 from ._statement import Statement
+from ._syntax import parse
 from ._worker_query import Query, _type_name
 
 _HINT = "tidemark:postgres"  # package pgtypes reads it
@@ -25,6 +26,7 @@ class PostgresQuery(Query):
     """Has the session's settings and PostgreSQL's catalog, and names and types its columns as PostgreSQL does."""
 
     def __init__(self, engine: Engine, text: str, session: dict[str, Any]) -> None:
+        engine.reads_postgres = True
         self._cursor = engine._cursor()
         engine._settings += _settings(session, self._cursor)
         for setting in engine._settings:
@@ -86,7 +88,7 @@ class PostgresQuery(Query):
         return None
 
     def _as_in_postgres(self, schema: pa.Schema) -> pa.Schema:
-        names = _column_names(self._engine._cursor(), self._text, self._columns)
+        names = _column_names(self._text, self._columns)
         fields = map(self._with_hint, schema, self._types)
         return pa.schema(field.with_name(name) for field, name in zip(fields, names, strict=True))
 
@@ -162,12 +164,12 @@ def _with_nulls(text: str, types: dict[str, str]) -> str:
     return statement.replaced(texts).text
 
 
-def _column_names(cursor: duckdb.DuckDBPyConnection, text: str, names: list[str]) -> list[str]:
+def _column_names(text: str, names: list[str]) -> list[str]:
     """DuckDB names a column without an alias by its whole expression, and PostgreSQL by its function or column."""
     if all(name.isidentifier() and name != "NULL" for name in names):
         return names
-    tree = json.loads(cursor.sql(f"SELECT json_serialize_sql({quote_text(text)})").fetchall()[0][0])
-    items = [] if tree["error"] else _select_list(tree["statements"][0]["node"])
+    tree = parse(text)
+    items = _select_list(tree["statements"][0]["node"]) if "statements" in tree else []
     stars = [
         at for at, item in enumerate(items) if '"class": "STAR"' in json.dumps(item) and item["class"] != "SUBQUERY"
     ]
@@ -175,7 +177,7 @@ def _column_names(cursor: duckdb.DuckDBPyConnection, text: str, names: list[str]
         return names
     names = list(names)
     for at, item in enumerate(items):
-        if item["alias"] or item["class"] == "COLUMN_REF":
+        if item.get("alias") or item["class"] == "COLUMN_REF":
             continue
         if not stars or at < stars[0]:
             names[at] = _column_name(item)
@@ -192,7 +194,7 @@ def _select_list(node: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 def _column_name(item: dict[str, Any]) -> str:
-    name: str = item["alias"]
+    name: str = item.get("alias", "")
     if name:
         return name
     match item["class"]:

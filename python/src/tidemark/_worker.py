@@ -20,11 +20,14 @@ from . import _errors
 from ._connection import Connection, encode
 from ._database import Database
 from ._lake import Lakes
+from ._pgdialect import is_unchanged
 from ._pgquery import PostgresQuery
 from ._sql import Engine
+from ._worker_engines import Engines, WorkerEngine, is_plain
 from ._worker_query import Query
 
 _RETRY_SECONDS = 20.0
+_SHARING_SECONDS = 10.0  # without a statement, after which the memory of the shared database is freed
 _INTERPRETER_BYTES = 128 << 20
 _OLDEST = ((duckdb, (1, 5)), (pa, (21, 0)))
 
@@ -62,25 +65,48 @@ class Worker:
         self._lakes = Lakes(connection)
         self._memory = memory
         self._replies = replies
+        self._listed: list[str] | None = None  # the tables of the running statement's caller
 
     def serve(self, sandbox: dict[str, bool]) -> None:
         requests: queue.SimpleQueue[bytes] = queue.SimpleQueue()
         threading.Thread(target=_read_requests, args=[requests], daemon=True).start()
-        engine = self._new_engine()
+        engines = Engines(self._new_engine)
         self._send(b"R", json.dumps(sandbox).encode())
         while True:
-            request = json.loads(requests.get())
             try:
-                self._answer(engine, request)
+                line = requests.get(timeout=_SHARING_SECONDS)
+            except queue.Empty:
+                engines.discard()
+                line = requests.get()
+            request = json.loads(line)
+            self._listed = None
+            has_failed = False
+            try:
+                self._answer(engines.take(self._plain_tables(request)), request)
                 self._send(b"D", b"")
             except Exception as error:  # noqa: BLE001
+                has_failed = True
                 self._send(b"E", json.dumps(_described(error)).encode())
-            assert engine._root is not None
-            engine._root.close()  # nothing of a statement is left for the next, whose rights may be fewer
-            engine = self._new_engine()
+            engines.finish(has_failed)
 
-    def _new_engine(self) -> Engine:
-        engine = Engine(self._database._sql_tables, self._database._open, self._lakes, can_warn=False)
+    def _list_tables(self, database: str | None) -> list[str]:
+        if database is not None:
+            return self._database._sql_tables(database)
+        if self._listed is None:
+            self._listed = self._database._sql_tables(None)
+        return self._listed
+
+    def _plain_tables(self, request: dict[str, Any]) -> list[str] | None:
+        """Returns the caller's tables if a request leaves its database as it is, apart from their views."""
+        text = request["query"]
+        infers_types = request.get("describe") and ("?" in text or "$" in text)  # for which tables replace the views
+        if infers_types or (request.get("postgres") and not is_unchanged(text)):
+            return None
+        tables = self._list_tables(None)
+        return tables if is_plain(text, tables) else None
+
+    def _new_engine(self) -> WorkerEngine:
+        engine = WorkerEngine(self._list_tables, self._database._open, self._lakes, can_warn=False)
         cursor = engine._cursor()
         for name, value in {
             "memory_limit": f"'{(self._memory - _INTERPRETER_BYTES) * 3 // 4} bytes'",
