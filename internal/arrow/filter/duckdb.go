@@ -1,28 +1,36 @@
 package filter
 
 import (
-	"math"
 	"math/big"
-	"regexp"
 	"slices"
+	"strconv"
 	"strings"
-	"sync"
 	"time"
 	"unicode"
 
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
+// The most digits of a number that DuckDB compares exactly with a column of each kind.
 const (
-	// duckDBDigits is the most that a decimal of DuckDB has. A longer number is a double there.
-	duckDBDigits = 38
-	// doubleDigits is the most decimal digits that every double keeps.
-	doubleDigits = 15
+	decimalDigits  = 38
+	fractionDigits = 18 // beside the 20 of an integer
+	float64Digits  = 15
+	float32Digits  = 7
 )
 
-// MayDifferInDuckDB reports whether DuckDB may select other rows than a filter that compiles with the schema. It is false only for
-// conditions that are known to select the same rows, or that DuckDB refuses. A parameter without a value counts as the same.
-func (e *Expr) MayDifferInDuckDB(schema *arrow.Schema) bool { return !e.root.isSameInDuckDB(schema) }
+var microsecond = timeUnits[arrow.Microsecond]
+
+// MayDifferInDuckDB reports whether DuckDB may select other rows than a filter that compiles with the schema. It is false only if
+// each test has one of these forms:
+//
+//   - a boolean by itself, or IS NULL;
+//   - a comparison of two columns of one type, or of two whole numbers, as in 1 = 0;
+//   - a comparison, IN, BETWEEN or LIKE of a column with constants of one kind, which [column.isSafeWith] lists;
+//   - ILIKE with a pattern in ASCII and no ESCAPE.
+//
+// Null, and a parameter without a value, may stand for any constant.
+func (e *Expr) MayDifferInDuckDB(schema *arrow.Schema) bool { return !e.root.isSafe(schema) }
 
 // Qualifies reports whether a column of the filter has several parts, of which the first is a name in any case.
 func (e *Expr) Qualifies(name string) bool {
@@ -34,15 +42,12 @@ func (e *Expr) Qualifies(name string) bool {
 	return found
 }
 
-func (n node) isSameInDuckDB(schema *arrow.Schema) bool {
-	if slices.ContainsFunc(n.terms, func(term node) bool { return !term.isSameInDuckDB(schema) }) {
-		return false
-	}
-	if n.op == opILike && !foldsAlike(n.operands[1:]) {
-		return false
-	}
+func (n node) isSafe(schema *arrow.Schema) bool {
 	if len(n.operands) == 0 || n.op == opIsNull || n.op == opBare {
-		return true
+		return every(n.terms, func(term node) bool { return term.isSafe(schema) })
+	}
+	if n.op == opILike && (len(n.operands) > 2 || !every([]rune(n.operands[1].text), isASCII)) {
+		return false
 	}
 	var columns []column
 	var constants []operand
@@ -59,154 +64,52 @@ func (n node) isSameInDuckDB(schema *arrow.Schema) bool {
 			constants = append(constants, o)
 		}
 	}
-	// DuckDB gives all operands of IN and BETWEEN one type.
-	if slices.ContainsFunc(constants, func(o operand) bool { return !o.hasTypeOf(constants[0]) }) {
-		return false
+	switch len(columns) {
+	case 0:
+		return every(constants, func(o operand) bool { return o.kind == numberOperand && isWhole(o.text) })
+	case 1: // DuckDB gives all operands of IN and BETWEEN one type
+		return every(constants, func(o operand) bool { return o.hasTypeOf(constants[0]) && columns[0].isSafeWith(o) })
 	}
-	if len(columns) == 0 {
-		return !slices.ContainsFunc(constants, func(o operand) bool { return o.kind != boolOperand && !o.isPlainNumber(18) })
-	}
-	if slices.ContainsFunc(columns[1:], func(c column) bool { return !columns[0].comparesExactlyWith(c) }) {
-		return false
-	}
-	return !slices.ContainsFunc(constants, func(o operand) bool { return !columns[0].readsExactly(o) })
+	return len(constants) == 0 && every(columns, columns[0].hasTypeOf)
 }
 
-// foldsAlike takes the pattern of ILIKE and its escape character, if any. Beyond ASCII, DuckDB pairs other letters.
-func foldsAlike(pattern []operand) bool {
-	isASCII := !strings.ContainsFunc(pattern[0].text, func(r rune) bool { return r > unicode.MaxASCII })
-	return isASCII && (len(pattern) == 1 || !strings.ContainsFunc(pattern[1].text, unicode.IsLetter))
-}
-
-func (o operand) hasTypeOf(other operand) bool {
-	return o.kind == other.kind && o.zoned == other.zoned && o.isDouble() == other.isDouble()
-}
-
-// isDouble reports whether DuckDB takes a number for a floating-point one.
-func (o operand) isDouble() bool {
-	if o.parameter != nil {
-		return arrow.IsFloating(o.parameter.ID())
-	}
-	return o.kind == numberOperand && !o.isPlainNumber(duckDBDigits)
-}
-
-// isPlainNumber reports whether the operand is a number without an exponent, and with at most so many digits.
-func (o operand) isPlainNumber(digits int) bool {
-	return o.kind == numberOperand && !strings.ContainsAny(o.text, "eE") &&
-		len(strings.TrimLeft(o.text, "+-"))-strings.Count(o.text, ".") <= digits
-}
-
-func (c column) comparesExactlyWith(other column) bool {
-	if c.extension != other.extension {
-		return false
-	}
-	if arrow.IsInteger(c.dataType.ID()) && arrow.IsInteger(other.dataType.ID()) {
-		return true
-	}
-	return arrow.TypeEqual(c.dataType, other.dataType) && c.dataType.ID() != arrow.DATE64
-}
-
-// readsExactly reports whether DuckDB compares the column with the value that a constant has here.
-func (c column) readsExactly(o operand) bool {
-	if c.dataType.ID() == arrow.NULL {
-		return true
-	}
-	if c.class == texts {
-		return c.readsTextExactly(o)
-	}
+// isSafeWith lists the constants that have the same value in DuckDB, beside a column of each type.
+func (c column) isSafeWith(o operand) bool {
 	value, ok := constantOf(o, c.class, time.Unix(0, 0))
-	if !ok || c.extension != "" {
-		return false
-	}
-	switch c.class {
-	case numbers:
-		return c.readsNumberExactly(o, value)
-	case instants:
-		return c.readsInstantExactly(o, value)
-	case timesOfDay:
-		return hasAtMostNanoseconds(o.text) && (isMultiple(value, microsecond) || c.keepsNanosecondsOf(o))
-	case durations:
-		return isMultiple(value, microsecond) && (o.parameter != nil || isWholeInterval(o.text))
-	}
-	return c.class == booleans
-}
-
-func (c column) readsTextExactly(o operand) bool {
-	_, isUUID := parseUUID(o.text)
+	id := c.dataType.ID()
 	switch {
+	case !ok:
+		return false
 	case c.extension == "arrow.uuid":
-		return (isUUID && o.kind == stringOperand) || (len(o.text) == 16 && o.kind == bytesOperand)
-	case c.dataType.ID() == arrow.STRING || c.dataType.ID() == arrow.LARGE_STRING:
+		_, isUUID := parseUUID(o.text)
+		return (o.kind == stringOperand && isUUID) || (o.kind == bytesOperand && len(o.text) == 16)
+	case id == arrow.STRING || id == arrow.LARGE_STRING:
 		return o.kind == stringOperand
-	}
-	// In text that it takes for bytes, DuckDB reads escapes such as \xFF, and no UUID.
-	isDecoded := strings.Contains(o.text, `\`) || (isUUID && c.dataType.ID() == arrow.FIXED_SIZE_BINARY)
-	return o.kind == bytesOperand || !isDecoded
-}
-
-func (c column) readsNumberExactly(o operand, value constant) bool {
-	isText := o.kind == stringOperand && !o.isDouble()
-	switch c.dataType.ID() {
-	case arrow.FLOAT16: // which DuckDB gets as float32
+	case c.class == texts:
+		return o.kind == bytesOperand
+	case c.extension != "" || value.number == nil:
 		return false
-	case arrow.FLOAT32, arrow.FLOAT64:
-		return c.readsFloatExactly(o, value, isText)
-	}
-	if value.number == nil {
-		return false
-	}
-	if o.isDouble() {
-		return c.isExactAsDouble(o, value)
-	}
-	if isText { // which DuckDB rounds to the column's type
-		return isMultiple(value, c.unit)
-	}
-	whole := 20
-	if decimal, ok := c.dataType.(arrow.DecimalType); ok {
-		whole = int(decimal.GetPrecision() - decimal.GetScale())
-	}
-	_, fraction, _ := strings.Cut(o.text, ".")
-	return whole+len(fraction) <= duckDBDigits || isMultiple(value, c.unit)
-}
-
-// isExactAsDouble reports whether the column's whole or decimal numbers keep their order to a constant when DuckDB makes doubles of both.
-// Numbers of up to 15 digits stay distinct.
-func (c column) isExactAsDouble(o operand, value constant) bool {
-	mantissa, _, _ := strings.Cut(strings.ToLower(o.text), "e")
-	if !(operand{kind: numberOperand, text: mantissa}).isPlainNumber(doubleDigits) || (o.parameter != nil && o.parameter.ID() != arrow.FLOAT64) {
-		return false
-	}
-	if decimal, ok := c.dataType.(arrow.DecimalType); ok && (decimal.GetPrecision() > doubleDigits || decimal.GetScale() > doubleDigits) {
-		return false
-	}
-	wide, _ := value.number.Float64()
-	return math.Abs(wide) < 1<<53 && (wide != 0 || value.number.Sign() == 0)
-}
-
-func (c column) readsFloatExactly(o operand, value constant, isText bool) bool {
-	if value.number == nil {
+	case id == arrow.BOOL:
 		return true
-	}
-	wide, _ := value.number.Float64()
-	narrow, _ := value.number.Float32()
-	isSingle := c.dataType.ID() == arrow.FLOAT32
-	switch {
-	case math.IsInf(wide, 0) || (isSingle && math.IsInf(float64(narrow), 0)):
-		return false
-	case isText:
+	case arrow.IsInteger(id) && o.kind == numberOperand && o.isPlainNumber(fractionDigits):
 		return true
-	case o.isDouble():
-		return !isSingle || float64(narrow) == wide
-	case isSingle: // DuckDB divides the digits by a power of ten, which rounds once only if both are exact
-		return o.isPlainNumber(7)
+	case arrow.IsInteger(id) || arrow.IsDecimal(id):
+		return o.isPlainNumber(decimalDigits) && isMultiple(value, c.unit)
+	case id == arrow.FLOAT64:
+		return o.isPlainNumber(float64Digits) || arrow.TypeEqual(o.parameter, c.dataType)
+	case id == arrow.FLOAT32:
+		return o.isPlainNumber(float32Digits) || arrow.TypeEqual(o.parameter, c.dataType)
+	case id == arrow.TIMESTAMP || id == arrow.DATE32:
+		return c.isSafeWithInstant(o, value)
+	case c.class == timesOfDay:
+		return c.keepsDecimalsOf(o)
 	}
-	return o.isPlainNumber(doubleDigits)
+	return id == arrow.DURATION && isMultiple(value, microsecond) && (o.parameter != nil || isOneAmount(o.text))
 }
 
-var microsecond = timeUnits[arrow.Microsecond]
-
-func (c column) readsInstantExactly(o operand, value constant) bool {
-	if c.dataType.ID() == arrow.DATE64 || slices.ContainsFunc(o.shifts, func(s shift) bool { return !isWholeInterval(s.interval) }) {
+// isSafeWithInstant takes now(), a parameter, and a time of which DuckDB drops nothing.
+func (c column) isSafeWithInstant(o operand, value constant) bool {
+	if !every(o.shifts, func(s shift) bool { return isOneAmount(s.interval) }) {
 		return false
 	}
 	if o.kind == nowOperand || o.parameter != nil {
@@ -217,33 +120,54 @@ func (c column) readsInstantExactly(o operand, value constant) bool {
 	timestamp, _ := c.dataType.(*arrow.TimestampType)
 	keepsOffset := o.zoned || (o.kind == stringOperand && timestamp != nil && timestamp.TimeZone != "")
 	switch {
-	case offset != 0 && !keepsOffset, !hasAtMostNanoseconds(o.text):
+	case offset != 0 && !keepsOffset, !c.keepsDecimalsOf(o):
 		return false
 	case o.kind == dateOperand:
 		return isMultiple(constant{number: seconds(written)}, day)
-	case o.kind == stringOperand && !keepsOffset:
-		return isMultiple(value, c.unit)
 	}
-	return isMultiple(value, microsecond) || c.keepsNanosecondsOf(o)
+	return o.kind != stringOperand || isMultiple(value, c.unit)
 }
 
-// keepsNanosecondsOf reports whether DuckDB gives a constant a type in nanoseconds, as the column has.
-func (c column) keepsNanosecondsOf(o operand) bool {
-	return c.unit == timeUnits[arrow.Nanosecond] && (o.kind == stringOperand || o.parameter != nil)
+// keepsDecimalsOf takes a time. DuckDB has microseconds, unless a constant takes the type of a column in nanoseconds.
+func (c column) keepsDecimalsOf(o operand) bool {
+	_, fraction, _ := strings.Cut(strings.ReplaceAll(o.text, ",", "."), ".")
+	decimals := len(fraction) - len(strings.TrimLeft(fraction, "0123456789"))
+	takesType := o.kind == stringOperand || o.parameter != nil
+	return decimals <= 6 || (decimals <= 9 && takesType && c.unit == timeUnits[arrow.Nanosecond])
+}
+
+func (c column) hasTypeOf(other column) bool {
+	return c.extension == other.extension && arrow.TypeEqual(c.dataType, other.dataType) && c.dataType.ID() != arrow.DATE64
+}
+
+func (o operand) hasTypeOf(other operand) bool {
+	return o.kind == other.kind && o.zoned == other.zoned && o.isFloat() == other.isFloat()
+}
+
+func (o operand) isFloat() bool { return o.parameter != nil && arrow.IsFloating(o.parameter.ID()) }
+
+// isPlainNumber reports whether a number is no float, and has no exponent and at most so many digits.
+func (o operand) isPlainNumber(digits int) bool {
+	return !o.isFloat() && !strings.ContainsAny(o.text, "eE") && len(strings.TrimLeft(o.text, "+-"))-strings.Count(o.text, ".") <= digits
+}
+
+// isOneAmount reports whether an interval is a whole number of one unit.
+func isOneAmount(interval string) bool {
+	words := strings.Fields(interval)
+	return len(words) == 2 && isWhole(words[0])
+}
+
+func isWhole(number string) bool {
+	_, err := strconv.ParseInt(number, 10, 64)
+	return err == nil
 }
 
 func isMultiple(value constant, unit *big.Rat) bool {
 	return new(big.Rat).Quo(value.number, unit).IsInt()
 }
 
-var (
-	longFraction  = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`[.,]\d{10}`) })
-	wholeInterval = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)^\s*-?\d+\s+[a-z]+(\s+\d+\s+[a-z]+)*\s*$`) })
-)
+func isASCII(r rune) bool { return r <= unicode.MaxASCII }
 
-func hasAtMostNanoseconds(text string) bool { return !longFraction().MatchString(text) }
-
-// isWholeInterval reports whether all amounts are whole numbers of one sign.
-func isWholeInterval(text string) bool {
-	return wholeInterval().MatchString(text) && (!strings.Contains(text, "-") || len(strings.Fields(text)) == 2)
+func every[T any](items []T, holds func(T) bool) bool {
+	return !slices.ContainsFunc(items, func(item T) bool { return !holds(item) })
 }
