@@ -163,7 +163,7 @@ func (c *session) execute(p *portal, maxRows int64) error {
 	return nil
 }
 
-// columnFormats fails if the columns no longer have the types by which the client will decode them. Any value can be text.
+// columnFormats fails if the columns no longer have the names and types by which the client will decode them. Any value can be text.
 func (c *session) columnFormats(p *portal) ([]pgtypes.Format, error) {
 	announced := p.statement.announced
 	formats := make([]pgtypes.Format, p.rows.schema.NumFields())
@@ -173,10 +173,13 @@ func (c *session) columnFormats(p *portal) ([]pgtypes.Format, error) {
 	for i := range formats {
 		formats[i] = pgtypes.Format{Binary: isBinary(p.formats, i), Zone: c.settings.zone}
 		field := p.rows.schema.Field(i)
-		if announced == nil || field.Type.ID() == arrow.NULL || pgtypes.Of(field).OID == announced[i] {
+		if announced != nil && field.Name != announced[i].name && p.statement.tablesMayName(field.Name) {
+			return nil, errResultChanged
+		}
+		if announced == nil || field.Type.ID() == arrow.NULL || pgtypes.Of(field).OID == announced[i].oid {
 			continue
 		}
-		if announced[i] != pgtype.TextOID {
+		if announced[i].oid != pgtype.TextOID {
 			return nil, errResultChanged
 		}
 		formats[i].Binary = false

@@ -183,6 +183,9 @@ func (c *session) query(text string) error {
 	if len(statements) == 0 {
 		statements = []tokens{nil}
 	}
+	if slices.ContainsFunc(statements[:len(statements)-1], tokens.writes) {
+		return errorf("25001", "a statement that writes must be the last of its query, since it cannot be rolled back; send each by itself")
+	}
 	c.closeStatement("")
 	for _, t := range statements {
 		st, err := newStatement(t, nil)
@@ -265,7 +268,8 @@ func (c *session) newCall() *call {
 func (c *session) work(on *call, step func() error) error {
 	c.cancelRunning.Store(&on.cancel)
 	defer c.cancelRunning.Store(nil)
-	defer c.wire.watch(c.end)()
+	c.wire.watch(c.end)
+	defer c.wire.unwatch()
 	if c.settings.timeout > 0 {
 		defer time.AfterFunc(c.settings.timeout, func() { on.cancel(errTimeout) }).Stop()
 	}

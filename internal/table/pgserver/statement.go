@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -23,10 +24,15 @@ type statement struct {
 	verb   string // the first word
 	// parameters has the OID of each. It is 0 until it is known.
 	parameters []uint32
-	// announced has the OIDs of the columns that the client was last told of, or is nil.
-	announced []uint32
+	// announced has the columns that the client was last told of, or is nil.
+	announced []announcedColumn
 	lookup    *selection // kept if it is one by key
 	bytes     int
+}
+
+type announcedColumn struct {
+	name string
+	oid  uint32
 }
 
 func newStatement(t tokens, declared []uint32) (*statement, error) {
@@ -58,9 +64,23 @@ func (t token) number() int {
 	return n - 1
 }
 
-// writes reports whether the statement may change a table.
-func (st *statement) writes() bool {
-	return st.verb == "insert" || st.verb == "delete" || st.verb == "create"
+// writes reports whether a statement may change a table.
+func (t tokens) writes() bool { return t.begins("insert") || t.begins("delete") || t.begins("create") }
+
+func (st *statement) writes() bool { return st.tokens.writes() }
+
+// tablesMayName reports whether a column of the result may have its name from a table, and not from the statement, as with a *.
+// A name that is an expression may change with the values of the parameters.
+func (st *statement) tablesMayName(column string) bool {
+	for i, t := range st.tokens {
+		before := st.tokens.at(i - 1)
+		isStar := t.is("*") && slices.ContainsFunc([]string{"select", "distinct", "all", ",", ".", ")"}, before.is)
+		isBareFrom := t.is("from") && (i == 0 || before.is("("))
+		if isStar || isBareFrom || t.is("columns") || t.is("table") || t.is("pivot") {
+			return !strings.Contains(column, "(")
+		}
+	}
+	return false
 }
 
 func (st *statement) hasUntypedParameters() bool { return slices.Contains(st.parameters, 0) }
@@ -171,7 +191,7 @@ func (c *session) describeIn(ctx context.Context, st *statement) (schema *arrow.
 // announce sends the description of a result.
 func (c *session) announce(st *statement, schema *arrow.Schema, formats []int16) {
 	fields := make([]pgproto3.FieldDescription, schema.NumFields())
-	st.announced = make([]uint32, len(fields))
+	st.announced = make([]announcedColumn, len(fields))
 	for i := range fields {
 		field := schema.Field(i)
 		t := pgtypes.Of(field)
@@ -179,7 +199,7 @@ func (c *session) announce(st *statement, schema *arrow.Schema, formats []int16)
 		if isBinary(formats, i) {
 			fields[i].Format = pgproto3.BinaryFormat
 		}
-		st.announced[i] = t.OID
+		st.announced[i] = announcedColumn{name: field.Name, oid: t.OID}
 	}
 	c.wire.send(&pgproto3.RowDescription{Fields: fields})
 }

@@ -36,8 +36,11 @@ type wire struct {
 	writeTimeout time.Duration
 	err          error // of the first write that failed
 
-	mu            sync.Mutex // orders changes of the deadlines
+	mu            sync.Mutex // guards the fields below, and orders changes of the deadlines
 	isInterrupted bool
+	isWatched     bool
+	hasTimer      bool
+	peeking       chan struct{} // is closed when peek returns; nil unless that reads for the running statement
 }
 
 // use makes conn the connection. It drops what was read ahead, which must not count as encrypted.
@@ -91,26 +94,48 @@ func (w *wire) finish() {
 	_ = w.flush() // the connection ends anyway
 }
 
-// watch calls disconnected if the client goes before stop is called. Nothing else may read meanwhile.
-func (w *wire) watch(disconnected context.CancelCauseFunc) (stop func()) {
-	var watching sync.WaitGroup
-	watching.Add(1)
-	timer := time.AfterFunc(watchDelay, func() {
-		defer watching.Done()
-		var err error
-		for err == nil {
-			_, err = w.reader.Peek(w.reader.Buffered() + 1)
-		}
-		if !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, bufio.ErrBufferFull) {
-			disconnected(errDisconnected)
-		}
-	})
-	return func() {
-		if timer.Stop() {
-			return
-		}
+// watch calls disconnected if the client goes before unwatch is called. Nothing else may read meanwhile. Statements that follow each
+// other quickly share one timer, since starting a timer can wake another thread.
+func (w *wire) watch(disconnected context.CancelCauseFunc) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.isWatched = true
+	if !w.hasTimer {
+		w.hasTimer = true
+		time.AfterFunc(watchDelay, func() { w.peek(disconnected) })
+	}
+}
+
+// peek reads ahead until the client goes or unwatch is called, if a statement is running.
+func (w *wire) peek(disconnected context.CancelCauseFunc) {
+	w.mu.Lock()
+	w.hasTimer = false
+	if !w.isWatched {
+		w.mu.Unlock()
+		return
+	}
+	peeking := make(chan struct{})
+	defer close(peeking)
+	w.peeking = peeking
+	w.mu.Unlock()
+	var err error
+	for err == nil {
+		_, err = w.reader.Peek(w.reader.Buffered() + 1)
+	}
+	if !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, bufio.ErrBufferFull) {
+		disconnected(errDisconnected)
+	}
+}
+
+func (w *wire) unwatch() {
+	w.mu.Lock()
+	peeking := w.peeking
+	w.peeking = nil
+	w.isWatched = false
+	w.mu.Unlock()
+	if peeking != nil {
 		w.setDeadline(w.socket.SetReadDeadline, time.Now())
-		watching.Wait()
+		<-peeking
 		w.setDeadline(w.socket.SetReadDeadline, time.Time{})
 	}
 }

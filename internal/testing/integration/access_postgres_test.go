@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -104,6 +106,27 @@ func TestAccess_PostgresTakesPasswordsTokensAndCertificatesOnlyOverTLS(t *testin
 	require.Equal(t, "42501", queryText(s.ctx, db, "select n from secret"))
 	require.NoError(t, s.tables.RevokeToken(s.ctx, "app"))
 	require.Equal(t, "28000", queryText(s.ctx, db, "select n from keyed where n = $1", 1))
+}
+
+func TestAccess_PostgresStopsAnsweringGuessesThatComeAtOnce(t *testing.T) {
+	t.Parallel()
+	s := newPostgresAccess(t)
+	// After ten failures, ten guesses a second are answered, and one that has waited five seconds is not.
+	var isLimited atomic.Bool
+	var guessing sync.WaitGroup
+	for range 70 {
+		guessing.Go(func() {
+			for !isLimited.Load() && s.ctx.Err() == nil {
+				_, err := s.tryLogin("alice", "guess", s.ca.Client())
+				if sqlState(err) == "57P03" && strings.Contains(err.Error(), "too many logins") {
+					isLimited.Store(true)
+				}
+			}
+		})
+	}
+	guessing.Wait()
+	require.True(t, isLimited.Load())
+	s.login("alice", securitytest.Password)
 }
 
 func TestAccess_PostgresChecksRightsForEachLookupAndFetch(t *testing.T) {

@@ -108,10 +108,21 @@ func TestPostgres_APreparedLookupFollowsItsTable(t *testing.T) {
 	require.Equal(t, "0A000", find(), "pgx would decode the new columns by the old description")
 	require.Equal(t, "[[1 Di 5]]", find())
 
-	_, err := f.CreateTable(f.ctx, "shop.t", arrowtest.Schema(people+", age int32"), protocol.Options{PrimaryKey: []string{"id"}})
+	replace(people+", floor int32", `[1,"Di",5]`)
+	require.Equal(t, "0A000", find(), "pgx would give the new column the old name")
+	require.Equal(t, "[[1 Di 5]]", find())
+
+	_, err := f.CreateTable(f.ctx, "shop.t", arrowtest.Schema(people+", floor int32"), protocol.Options{PrimaryKey: []string{"id"}})
 	require.NoError(t, err)
 	f.expect("set search_path = absent, shop", "[]")
 	require.Equal(t, "[]", find())
+}
+
+func TestPostgres_AWriteThatIsNotTheLastOfItsQueryIsRefused(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	_, err := f.db.Exec(f.ctx, "insert into t values (4, 'd'); select 1")
+	require.Equal(t, "25001", sqlState(err))
 }
 
 func TestPostgres_LookupsReachTheBucketsOfOtherNodes(t *testing.T) {
