@@ -200,7 +200,7 @@ func TestTheAPIServerAcceptsEveryVariant(t *testing.T) {
 	const monitoring = "monitoring.podMonitor=true,monitoring.rules=true,monitoring.dashboard=true,monitoring.labels.release=kps"
 	for values, want := range map[string][]string{
 		"tls.source=cert-manager,external.domain=a.example,external.loadBalancerSourceRanges={10.0.0.0/8}": {"certificate.cert-manager.io/prod-tls-ca", "service/prod-2"},
-		"tls.source=cert-manager,tls.issuerRef.name=ours,tls.issuerRef.kind=ClusterIssuer":                 {"issuer.cert-manager.io/prod-etcd-ca"},
+		"tls.source=cert-manager,tls.issuerRef.name=ours,tls.issuerRef.kind=ClusterIssuer,postgres=true":   {"issuer.cert-manager.io/prod-etcd-ca"},
 		"tls.secretName=mine,replicas=7,etcd.voters=5,volume.storageClass=fast," + monitoring:              {"secret/prod-etcd", "prometheusrule.monitoring.coreos.com/prod"},
 		"tls.enabled=false,etcd.url=etcds://etcd:2379/prod,etcd.secretName=client," + monitoring:           {"podmonitor.monitoring.coreos.com/prod", "configmap/prod-dashboard"},
 		"extraVolumes[0].name=a,extraVolumes[0].configMap.name=a,extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/a," +

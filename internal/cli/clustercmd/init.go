@@ -121,6 +121,7 @@ func addNodeFlags(c *cobra.Command, o *clusterfiles.Options, dataDir string) {
 	c.Flags().StringSliceVar(&o.Nodes, "nodes", nil,
 		"the names or addresses at which clients and nodes reach the nodes; with a port, a node takes five from there on")
 	cli.NameValue(c.Flags(), "nodes", "HOST[:PORT],...")
+	c.Flags().BoolVar(&o.Postgres, "postgres", false, "give a node that is named with a port a sixth, for PostgreSQL clients")
 	c.Flags().IntVar(&o.Voters, "voters", 0, "how many nodes run etcd: 1, 3 or 5; by default 3, if there are that many")
 	cli.NameValue(c.Flags(), "voters", "N")
 	o.DataDir = dataDir

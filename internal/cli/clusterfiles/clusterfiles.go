@@ -45,6 +45,8 @@ type Options struct {
 	Dir string
 	// Nodes are HOST, or HOST:PORT for a node that takes five ports from there on.
 	Nodes []string
+	// Postgres gives a node that is named with a port a sixth, for PostgreSQL clients.
+	Postgres bool
 	// Voters is 1, 3 or 5; 0 is three if there are that many nodes, and never fewer than before.
 	Voters int
 	// DataDir is the nodes' data directory. Nodes that share a machine get one inside it. If it is empty, added nodes follow the first.
@@ -98,7 +100,7 @@ func Init(o Options) (Result, error) {
 	if err := checkNew(o); err != nil {
 		return Result{}, err
 	}
-	nodes, err := appendNodes(nil, o.Nodes)
+	nodes, err := appendNodes(nil, o.Nodes, o.Postgres)
 	if err != nil {
 		return Result{}, err
 	}
@@ -138,7 +140,7 @@ func Init(o Options) (Result, error) {
 
 // HasNodes reports whether a directory has the settings of all the nodes, which are named as in [Options.Nodes].
 func HasNodes(dir string, names []string) bool {
-	wanted, err := appendNodes(nil, names)
+	wanted, err := appendNodes(nil, names, false)
 	missing := func(n node) bool { return !exists(filepath.Join(dir, n.name, settingsFile)) }
 	return err == nil && !slices.ContainsFunc(wanted, missing)
 }
@@ -167,7 +169,7 @@ func Add(o Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	nodes, err := appendNodes(old, o.Nodes)
+	nodes, err := appendNodes(old, o.Nodes, o.Postgres)
 	if err != nil {
 		return Result{}, err
 	}

@@ -164,6 +164,24 @@ func TestNodesOfOneMachineHaveTheirOwnDataDirectories(t *testing.T) {
 	require.Equal(t, "127.0.0.1", s.ListenHost)
 }
 
+func TestEachNodeCanHaveItsOwnPortForPostgreSQLClients(t *testing.T) {
+	o := options(t, "a", "a:7000")
+	o.Postgres = true
+	_, err := Init(o)
+	require.NoError(t, err)
+	require.Equal(t, "SASL_SSL://0.0.0.0:9432", settingsOf(t, o, "a").PostgresListen)
+	require.Equal(t, "SASL_SSL://0.0.0.0:7005", settingsOf(t, o, "a-7000").PostgresListen)
+
+	o.Postgres = false
+	o.Nodes = []string{"a:7005"}
+	_, err = Add(o)
+	require.ErrorContains(t, err, "would use the same port")
+	o.Nodes = []string{"a:7006"}
+	_, err = Add(o)
+	require.NoError(t, err)
+	require.NotContains(t, settingsOf(t, o, "a-7006").PostgresListen, "0.0.0.0", "the first node has that port")
+}
+
 func TestRenewalKeepsTheAuthoritiesAndFollowsTheSettings(t *testing.T) {
 	o := initialize(t, "a", "b", "c")
 	ca := filepath.Join(t.TempDir(), caFile)

@@ -22,10 +22,12 @@ type node struct {
 	// kafka and etcd are the HOST:PORT at which it is reached. etcd is unused unless it votes.
 	kafka, etcd string
 	hosts       []string // all that it advertises to clients
+	// hasSixthPort is set if a node without the default ports has one for PostgreSQL clients.
+	hasSixthPort bool
 }
 
 // ports are those of a node. etcd also takes the next one.
-// postgres is 0 unless the node has the default ports.
+// postgres is 0 if the node has none.
 type ports struct{ kafka, flight, http, etcd, postgres int }
 
 const (
@@ -44,7 +46,11 @@ func portsFrom(kafka int) ports {
 func (n node) ports() ports {
 	_, port, _ := net.SplitHostPort(n.kafka) // it was checked
 	kafka, _ := strconv.Atoi(port)
-	return portsFrom(kafka)
+	p := portsFrom(kafka)
+	if n.hasSixthPort && p.postgres == 0 {
+		p.postgres = kafka + portsPerNode
+	}
+	return p
 }
 
 // unusualFlightAddresses returns the Flight listeners of all nodes with commas, or nothing if all have the default port.
@@ -60,7 +66,13 @@ func unusualFlightAddresses(nodes []node) string {
 	return strings.Join(addresses, ",")
 }
 
-func (p ports) all() []int { return []int{p.kafka, p.flight, p.http, p.etcd, p.etcd + 1} }
+func (p ports) all() []int {
+	all := []int{p.kafka, p.flight, p.http, p.etcd, p.etcd + 1}
+	if p.postgres != 0 {
+		all = append(all, p.postgres)
+	}
+	return all
+}
 
 func hostOf(address string) string {
 	host, _, _ := net.SplitHostPort(address) // it was checked
@@ -97,7 +109,7 @@ func parseNode(id int32, text string) (node, error) {
 }
 
 // appendNodes adds nodes with the next ids.
-func appendNodes(nodes []node, texts []string) ([]node, error) {
+func appendNodes(nodes []node, texts []string, hasSixthPort bool) ([]node, error) {
 	for _, text := range texts {
 		id := int32(1)
 		if len(nodes) > 0 {
@@ -106,6 +118,10 @@ func appendNodes(nodes []node, texts []string) ([]node, error) {
 		n, err := parseNode(id, text)
 		if err != nil {
 			return nil, err
+		}
+		n.hasSixthPort = hasSixthPort
+		if n.ports().postgres >= 1<<16 {
+			return nil, fmt.Errorf("%s leaves no port for PostgreSQL clients", n.kafka)
 		}
 		if slices.Contains([]string{authorityDir, caFile, profileFile}, n.name) {
 			return nil, fmt.Errorf("%s is also the name of one of the cluster's files; use the node's full name", n.name)
@@ -127,7 +143,7 @@ func checkPair(a, b node) error {
 	case a.name == b.name:
 		return fmt.Errorf("the cluster would have %s twice", a.name)
 	case hostA == hostB && samePort:
-		return fmt.Errorf("%s and %s would use the same port: each takes %d in a row", a.kafka, b.kafka, portsPerNode)
+		return fmt.Errorf("%s and %s would use the same port: each takes %d in a row", a.kafka, b.kafka, len(b.ports().all()))
 	case isLoopback(hostA) != isLoopback(hostB):
 		return fmt.Errorf("%s and %s cannot reach each other: only one is a loopback address", hostA, hostB)
 	}
@@ -180,6 +196,7 @@ func readNode(file string) (node, config.Server, error) {
 	}
 	n := node{id: s.NodeID, name: filepath.Base(filepath.Dir(file)), kafka: auth.Address(s.KafkaAdvertise[0])}
 	n.etcd = join(hostOf(n.kafka), n.ports().etcd)
+	n.hasSixthPort = strings.HasSuffix(s.PostgresListen, fmt.Sprint(":", n.ports().kafka+portsPerNode))
 	for _, voter := range s.EtcdVoters {
 		if voter.NodeID == n.id {
 			n.etcd = voter.Address

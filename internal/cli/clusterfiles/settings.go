@@ -99,6 +99,8 @@ func (s settings) setNode(n node, all []node, dataDir string) {
 	s.set("http-listen", "SASL_SSL://"+join(listen, p.http))
 	if p.postgres != 0 {
 		s.set("postgres-listen", "SASL_SSL://"+join(listen, p.postgres))
+	} else {
+		s.remove("postgres-listen") // of the node whose settings were copied
 	}
 	s.set("tls-cert", config.FileDir+listenerCertFile)
 	s.set("tls-key", config.FileDir+listenerCertFile)
