@@ -40,6 +40,7 @@ run_sorted() { (cd interop && package_bench ./lake SortedLake 1x); }
 run_oldpartitions() { (cd interop && package_bench ./lake OldPartitions 1x -timeout 1h); }
 run_disk() { package_bench ./partition BesideTheDisk 8x; }
 run_capture() { TIDEMARK=$INTEROP_BINARY PYTHONPATH=python/src "$INTEROP_CACHE/venv-lake/bin/python" -B interop/peers/capture_bench.py; }
+run_sql() { peer_bench PostgresListener; }
 run_rebuild() { (cd interop && package_bench ./flights Rebuild 1x -timeout 1h); }
 run_lake() {
 	package_bench ./internal/lake/laketable . 1x

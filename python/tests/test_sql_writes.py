@@ -172,6 +172,11 @@ class SQLWriteTest(ServerTest):
             self.assertEqual(self.rows(statement, parameters), want, condition)
         self.assertCountEqual(self.rows("from @"), reference.table(self.name).fetchall())
 
+    def test_a_delete_takes_no_column_for_a_function(self) -> None:
+        self.db.write(self.name, {"name": ["a"], "user": ["a"]})
+        with self.assertRaisesRegex(tidemark.InvalidError, "only on one column"):
+            self.rows("delete from @ where lower(name) <> lower(user)")
+
     def test_an_insert_misreads_no_constant_of_postgresql(self) -> None:
         self.db.create_table(self.name, {"raw": pa.binary(), "tags": pa.list_(pa.int32())})
         with self.assertRaisesRegex(duckdb.Error, "only the first byte"):

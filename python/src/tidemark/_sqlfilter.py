@@ -27,6 +27,8 @@ Run = Callable[[str, Any], "duckdb.DuckDBPyRelation"]
 _PATTERNS = {"~~": "LIKE", "!~~": "NOT LIKE", "~~*": "ILIKE", "!~~*": "NOT ILIKE"}
 _NULL_TESTS = {"OPERATOR_IS_NULL": "IS NULL", "OPERATOR_IS_NOT_NULL": "IS NOT NULL"}
 _LISTS = {"COMPARE_IN": "IN", "COMPARE_NOT_IN": "NOT IN"}
+_BARE_FUNCTIONS = {"user", "session_user", "localtime", "localtimestamp"}
+_BARE_FUNCTIONS |= {f"current_{each}" for each in ("user", "role", "catalog", "schema", "date", "time", "timestamp")}
 _MAX_LISTED = 5000
 _REFUSAL = (
     "DELETE on a log table can compare whole columns with values by =, <, IN, BETWEEN, LIKE and IS NULL, so write a "
@@ -152,7 +154,12 @@ class _Translator:
         if takes_row or any(node.get("columns") or node.get("class") == "POSITIONAL_REFERENCE" for node in nodes):
             raise InvalidError(_REFUSAL)
         source = ".".join(map(quote_name, self._table.path))
-        for column, kind in dict.fromkeys(filter(None, map(self._column_at, names))):
+        columns = dict(filter(None, map(self._column_at, names)))
+        # DuckDB would give such a name another meaning if its column is left out, instead of failing.
+        ambiguous = {quote_name(name) for name in (*_BARE_FUNCTIONS, self._alias.lower())}
+        for column, kind in columns.items():
+            if '"."' in column or any(other.lower() in ambiguous for other in columns if other != column):
+                continue
             is_quoted = kind in (pa.string(), pa.large_string(), pa.uuid(), pa.date32())
             if not (is_quoted or pa.types.is_integer(kind) or kind == pa.bool_()):
                 continue
