@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
 	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/observe"
 )
@@ -48,7 +49,7 @@ func (m *Member) Status() clusterstatus.Status {
 		buckets[b.Node]++
 		s.Buckets++
 		served := (stream.Opened && int32(stream.Node) == b.Node) || (!stream.Opened && view.OpensOnDemand(id.Table))
-		if !known || !owner.Alive() || !served || withoutStore[b.Node] {
+		if !known || !owner.Alive() || !served || withoutStore[b.Node] || tablethost.Damaged(view, id) {
 			unserved[b.Node]++
 		}
 	}

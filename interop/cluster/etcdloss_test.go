@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -100,6 +101,17 @@ func TestNoNodeCallsTheClusterHealthyWhileATableIsOffline(t *testing.T) {
 		_, err := n.Await(f.ctx, func(s *clusterstatus.Status) bool { return s.OfflineBuckets > 0 && !s.Healthy() })
 		f.must(err)
 	}
+	for _, n := range f.Nodes { // no node remembers the failure, and nobody reads the table
+		f.must(n.Stop(f.ctx))
+	}
+	for _, n := range f.Nodes {
+		f.must(n.Start(f.ctx))
+	}
+	status, err := f.Nodes[0].Await(f.ctx, func(s *clusterstatus.Status) bool {
+		return !slices.ContainsFunc(s.Nodes, func(n clusterstatus.Node) bool { return !n.Active() })
+	})
+	f.must(err)
+	require.Positive(t, status.OfflineBuckets)
 	moveRows(away, store)
 	f.must(f.AwaitHealthy(f.ctx))
 }

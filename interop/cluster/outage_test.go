@@ -83,6 +83,9 @@ func TestOutagesOfTheStoreAndFrozenMembersOfEtcdAreReportedAndLoseNothing(t *tes
 	w.must(w.tables.WaitAcks(w.ctx, 250))
 	require.Contains(t, w.cli("", "cluster"), "1 node cannot reach the object store")
 	require.Contains(t, w.get("http://"+cut.HTTPAddr()+"/readyz"), "cannot reach the object store")
+	w.eventually("the node fails its health check", func() bool {
+		return strings.Contains(w.get("http://"+cut.HTTPAddr()+"/healthz"), `"healthy":false`)
+	})
 	w.heal()
 	w.recovered("one node cut off from the store")
 

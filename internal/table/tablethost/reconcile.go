@@ -79,14 +79,15 @@ func (h *Host) followBucket(earlier, view *meta.State, id meta.BucketID) {
 }
 
 // adopt takes charge of a bucket after a start or a move. If its table has no partitions and was in use until then, it is opened
-// before its callers return. The caller holds h.mu.
+// before its callers return. So is a damaged one, whose attempts to open notice a repair. The caller holds h.mu.
 func (h *Host) adopt(view *meta.State, id meta.BucketID) {
 	stream := streamOf(view, id)
 	if stream.epoch < 0 { // it has never been open
 		return
 	}
 	h.unswept[id.Table] = true
-	if id.Partition == meta.NoPartition && (stream.opened || h.hasLargeLocalCopy(id, stream.id)) {
+	wasInUse := id.Partition == meta.NoPartition && (stream.opened || h.hasLargeLocalCopy(id, stream.id))
+	if wasInUse || Damaged(view, id) {
 		h.use(view, id)
 	}
 }

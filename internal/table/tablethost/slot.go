@@ -80,6 +80,7 @@ func (h *Host) publish(s *slot, state slotState) {
 func (h *Host) run(ctx context.Context, s *slot) {
 	for failures := 0; ctx.Err() == nil; failures++ {
 		b, err := h.open(ctx, s)
+		h.recordDamage(ctx, s.id, err)
 		if err == nil {
 			opened := time.Now()
 			b.host, b.slot = h, s
@@ -117,7 +118,11 @@ func (h *Host) close(id meta.BucketID, b *Bucket) {
 	if b.KV != nil {
 		if exists && healthy && !idle {
 			ctx, cancel := context.WithTimeout(h.life, finalSnapshotTimeout)
-			err = limited(ctx, h.snapshots, b.KV.Snapshot)
+			semaphore := h.snapshots
+			if b.KV.IsCheapToReplay() { // it mostly waits for the store, and so do the bucket's writers
+				semaphore = h.opens
+			}
+			err = limited(ctx, semaphore, b.KV.Snapshot)
 			if ctx.Err() != nil {
 				err = nil // expected with many buckets
 			}
