@@ -18,7 +18,7 @@ import (
 
 var numbers = arrowtest.Schema("n int64")
 
-// fakeServer has one table of one bucket, and fails the batches that a test chooses. The tests of this client against a real
+// fakeServer has one table, and fails the batches that a test chooses. The tests of this client against a real
 // server are in internal/testing/integration.
 type fakeServer struct {
 	flight.BaseFlightServer
@@ -28,12 +28,15 @@ type fakeServer struct {
 	leader   protocol.Node // the answer to find_leader
 	answers  []error       // for the next batches; later ones are acknowledged
 	received []string
+	buckets  int32
+	// onBatch, if set, gives the answers instead.
+	onBatch func(bucket int32) error
 }
 
 func startFakeServer(t *testing.T, answers ...error) *fakeServer {
 	server := flight.NewServerWithMiddleware(nil)
 	require.NoError(t, server.Init("127.0.0.1:0"))
-	fake := &fakeServer{address: server.Addr().String(), answers: answers}
+	fake := &fakeServer{address: server.Addr().String(), answers: answers, buckets: 1}
 	server.RegisterFlightService(fake)
 	var serving sync.WaitGroup
 	serving.Go(func() { assert.NoError(t, server.Serve()) })
@@ -45,13 +48,17 @@ func startFakeServer(t *testing.T, answers ...error) *fakeServer {
 func (s *fakeServer) DoAction(action *flight.Action, stream flight.FlightService_DoActionServer) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	table := protocol.Table{
+		Name: "default.t", ID: 1, Options: protocol.Options{Buckets: s.buckets, BucketKey: []string{"n"}},
+		Schemas: []protocol.Schema{{Schema: numbers}},
+	}
+	for n := range s.buckets {
+		table.Buckets = append(table.Buckets, protocol.Placement{Bucket: protocol.Bucket{Table: 1, Bucket: n}})
+	}
 	results := map[string]any{
-		protocol.ActionInitWriter: protocol.Writer{ID: 7},
-		protocol.ActionFindLeader: s.leader,
-		protocol.ActionDescribeTable: protocol.Table{
-			Name: "default.t", ID: 1, Options: protocol.Options{Buckets: 1},
-			Schemas: []protocol.Schema{{Schema: numbers}}, Buckets: []protocol.Placement{{Bucket: protocol.Bucket{Table: 1}}},
-		},
+		protocol.ActionInitWriter:    protocol.Writer{ID: 7},
+		protocol.ActionFindLeader:    s.leader,
+		protocol.ActionDescribeTable: table,
 	}
 	return stream.Send(&flight.Result{Body: flightrpc.JSON(results[action.Type])})
 }
@@ -72,7 +79,7 @@ func (s *fakeServer) DoPut(stream flight.FlightService_DoPutServer) error {
 			return err
 		}
 		text := fmt.Sprintf("epoch %d, sequence %d: %s", *put.WriterID>>48, *batch.Sequence, arrowtest.Text(reader.RecordBatch()))
-		if err := s.answer(text); err != nil {
+		if err := s.answer(put.Bucket.Bucket, text); err != nil {
 			return err
 		}
 		if err := stream.Send(&flight.PutResult{AppMetadata: flightrpc.JSON(protocol.Appended{})}); err != nil {
@@ -82,8 +89,12 @@ func (s *fakeServer) DoPut(stream flight.FlightService_DoPutServer) error {
 	return reader.Err()
 }
 
-func (s *fakeServer) answer(batch string) error {
+func (s *fakeServer) answer(bucket int32, batch string) error {
 	s.mu.Lock()
+	if onBatch := s.onBatch; onBatch != nil {
+		s.mu.Unlock()
+		return onBatch(bucket)
+	}
 	defer s.mu.Unlock()
 	s.received = append(s.received, batch)
 	if len(s.answers) == 0 {
@@ -92,6 +103,13 @@ func (s *fakeServer) answer(batch string) error {
 	err := s.answers[0]
 	s.answers = s.answers[1:]
 	return err
+}
+
+func (s *fakeServer) setBuckets(count int32, onBatch func(bucket int32) error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.buckets = count
+	s.onBatch = onBatch
 }
 
 func (s *fakeServer) setLeader(leader *fakeServer) {

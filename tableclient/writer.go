@@ -88,6 +88,8 @@ type bucketWriter struct {
 	uncertain int
 	// refused means that inFlight is for the table that has replaced the bucket's own.
 	refused bool
+	// failure is an error that came while another bucket was awaited. The next attempt returns it.
+	failure error
 }
 
 type sentBatch struct {
@@ -381,47 +383,85 @@ func (w *Writer) awaitBucket(b *bucketWriter, n int) error {
 	if flightrpc.Retriable(w.err) { // another bucket has used it up
 		timeout = 0
 	}
-	return retry(w.ctx, timeout, func() error {
-		for {
-			if err := w.connect(b); err != nil {
-				return err
-			}
-			b.transmit()
-			if len(b.inFlight) <= n {
-				return nil
-			}
-			ack, err := b.stream.Ack()
-			if err != nil {
-				b.stream.Close()
-				b.stream = nil
-				w.streams--
-				if flightrpc.TooLarge(err) && b.inFlight[0].rows > 1 {
-					if err := w.halve(b); err != nil {
-						return err
-					}
-					continue
-				}
-				b.abandoned = true
-				if status.Code(err) != codes.NotFound {
-					b.uncertain = max(b.uncertain, b.sent)
-				}
-				w.client.forget(b.bucket)
-				return err
-			}
-			if ack.Bucket != nil {
-				b.bucket = *ack.Bucket
-			}
-			sent := b.inFlight[0]
-			b.inFlight[0], b.inFlight = sentBatch{}, b.inFlight[1:]
-			b.sent, b.sequence = b.sent-1, (b.sequence+1)&math.MaxInt32
-			b.uncertain = max(b.uncertain-1, 0)
-			w.bytes -= sent.frame.Size()
-			w.rows.Add(sent.rows)
-			if w.options.OnAck != nil {
-				w.options.OnAck(protocol.RoutedRows{Bucket: b.bucket, Rows: sent.rows, FirstOffset: ack.FirstOffset, LastOffset: ack.LastOffset})
-			}
-		}
+	attempts := 0
+	err := retry(w.ctx, timeout, func() error {
+		attempts++
+		return w.attempt(b, n)
 	})
+	if err == nil && attempts > 1 {
+		w.resendOthers(b)
+	}
+	return err
+}
+
+// resendOthers follows the recovery of one bucket. The others of a node that has failed would otherwise notice that one after another,
+// and each wait for a write of its own to the store.
+func (w *Writer) resendOthers(recovered *bucketWriter) {
+	isWaiting := func(b *bucketWriter) bool {
+		return b != recovered && len(b.inFlight) > 0 && !b.refused && b.failure == nil
+	}
+	try := func(b *bucketWriter, n int) {
+		if err := w.attempt(b, n); !flightrpc.Retriable(err) {
+			b.failure = err
+		}
+	}
+	for _, b := range w.buckets {
+		if isWaiting(b) && b.stream != nil {
+			try(b, 0)
+		}
+	}
+	for _, b := range w.buckets {
+		if isWaiting(b) {
+			try(b, len(b.inFlight))
+		}
+	}
+}
+
+// attempt sends what the bucket's stream lacks, and reads acknowledgements until at most n batches are in flight.
+func (w *Writer) attempt(b *bucketWriter, n int) error {
+	if err := b.failure; err != nil {
+		b.failure = nil
+		return err
+	}
+	for {
+		if err := w.connect(b); err != nil {
+			return err
+		}
+		b.transmit()
+		if len(b.inFlight) <= n {
+			return nil
+		}
+		ack, err := b.stream.Ack()
+		if err != nil {
+			b.stream.Close()
+			b.stream = nil
+			w.streams--
+			if flightrpc.TooLarge(err) && b.inFlight[0].rows > 1 {
+				if err := w.halve(b); err != nil {
+					return err
+				}
+				continue
+			}
+			b.abandoned = true
+			if status.Code(err) != codes.NotFound {
+				b.uncertain = max(b.uncertain, b.sent)
+			}
+			w.client.forget(b.bucket)
+			return err
+		}
+		if ack.Bucket != nil {
+			b.bucket = *ack.Bucket
+		}
+		sent := b.inFlight[0]
+		b.inFlight[0], b.inFlight = sentBatch{}, b.inFlight[1:]
+		b.sent, b.sequence = b.sent-1, (b.sequence+1)&math.MaxInt32
+		b.uncertain = max(b.uncertain-1, 0)
+		w.bytes -= sent.frame.Size()
+		w.rows.Add(sent.rows)
+		if w.options.OnAck != nil {
+			w.options.OnAck(protocol.RoutedRows{Bucket: b.bucket, Rows: sent.rows, FirstOffset: ack.FirstOffset, LastOffset: ack.LastOffset})
+		}
+	}
 }
 
 func (w *Writer) connect(b *bucketWriter) error {

@@ -2,6 +2,7 @@ package tableclient_test
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,6 +45,50 @@ func TestUnacknowledgedBatchesGoToTheNewLeaderWithTheirSequenceNumbers(t *testin
 		require.Equal(t, []string{"epoch 0, sequence 1: [2]", "epoch 0, sequence 2: [3]"}, second.batches())
 		require.EqualValues(t, 3, writer.Acknowledged())
 	}
+}
+
+func TestOnceABucketHasRecoveredTheOthersAreResentTogether(t *testing.T) {
+	var failed [3]atomic.Bool
+	var resent atomic.Int32
+	allResent := make(chan struct{})
+	server := startFakeServer(t)
+	server.setBuckets(3, func(bucket int32) error {
+		if !failed[bucket].Swap(true) {
+			return errUnavailable
+		}
+		switch resent.Add(1) {
+		case 2:
+			select {
+			case <-allResent:
+			case <-time.After(time.Minute):
+				return status.Error(codes.Internal, "the third bucket waits for the second")
+			}
+		case 3:
+			close(allResent)
+		}
+		return nil
+	})
+	writer := write(t, server, tableclient.WriterOptions{}, "[1] [2] [3] [4] [5] [6] [7] [8] [9] [10] [11] [12]")
+	require.NoError(t, writer.Close())
+	require.EqualValues(t, 3, resent.Load())
+	require.EqualValues(t, 12, writer.Acknowledged())
+}
+
+func TestARefusalOfOneBucketDuringTheRecoveryOfAnotherEndsTheWriter(t *testing.T) {
+	var batches [2]atomic.Int32
+	server := startFakeServer(t)
+	server.setBuckets(2, func(bucket int32) error {
+		switch count := batches[bucket].Add(1); {
+		case count > 1:
+			return nil
+		case bucket == 0:
+			return errUnavailable
+		}
+		return status.Error(codes.PermissionDenied, "no right to write")
+	})
+	writer := write(t, server, tableclient.WriterOptions{}, "[1] [2] [3] [4] [5] [6] [7] [8] [9] [10] [11] [12]")
+	require.Equal(t, codes.PermissionDenied, status.Code(writer.Close()))
+	require.EqualValues(t, 1, batches[1].Load())
 }
 
 func TestABatchThatIsTooLargeIsHalvedAndLaterOnesAreRenumbered(t *testing.T) {
