@@ -53,7 +53,7 @@ func countElectionsUnder(ctx context.Context, in server.Install, dir string, loa
 		return err
 	}
 	defer func() { _ = os.RemoveAll(memory) }()
-	s, err := newSubject(ctx, in, dir, true)
+	s, err := newSubject(ctx, in, dir, "", true)
 	defer func() { _ = os.RemoveAll(filepath.Join(dir, s.name)) }()
 	defer s.close()
 	if err != nil {

@@ -1,11 +1,10 @@
 // Command cluster measures three Tidemark nodes beside three Apache Kafka nodes on this machine: the rate of acks=all
-// writes to three replicas, and how long writes pause when a leader is stopped or killed. With -etcd it measures the
-// embedded etcd instead.
+// writes to three replicas. With -etcd it measures how long writes pause when nodes are stopped or killed, or the elections of
+// the embedded etcd under a busy disk.
 package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"log"
@@ -29,17 +28,19 @@ var (
 	warmup     = flag.Duration("warmup", 20*time.Second, "load on Kafka before it is measured; its JIT needs about 100s")
 	batchBytes = flag.Int("batch", 16<<10, "largest batch in bytes; the default is the Java producer's")
 	withKafka  = flag.Bool("kafka", true, "measure Apache Kafka too")
-	etcdPart   = flag.String("etcd", "", "measure the embedded etcd instead: failover, or elections under a busy disk")
-	rounds     = flag.Int("rounds", 6, "rounds of -etcd failover, each with three kills")
+	etcdPart   = flag.String("etcd", "", "measure instead: failover, or elections under a busy disk")
+	rounds     = flag.Int("rounds", 3, "rounds of -etcd failover, each with five kills and restarts")
+	delay      = flag.Duration("delay", 40*time.Millisecond, "what the store of -etcd failover adds to each request")
+	trace      = flag.Bool("trace", false, "log the faults, long writes and the store's requests of -etcd failover")
 )
 
 type result struct {
 	unsynced, synced float64 // records a second
-	stop, kill       time.Duration
 }
 
 func main() {
 	flag.Parse()
+	log.SetFlags(log.Lmicroseconds)
 	if err := run(); err != nil {
 		log.Fatal(err)
 	}
@@ -74,9 +75,9 @@ func compareWithKafka(ctx context.Context, in server.Install, dir string) error 
 		return err
 	}
 	row := func(name string, r result) {
-		fmt.Printf("| %s | %.0f | %.0f | %d ms | %d ms |\n", name, r.unsynced, r.synced, r.stop.Milliseconds(), r.kill.Milliseconds())
+		fmt.Printf("| %s | %.0f | %.0f |\n", name, r.unsynced, r.synced)
 	}
-	fmt.Println("| three replicas | records/s, page cache | records/s, synced | pause after SIGTERM | pause after kill -9 |\n|---|---|---|---|---|")
+	fmt.Println("| three replicas | records/s, page cache | records/s, synced |\n|---|---|---|")
 	row("Tidemark", ours)
 	if !*withKafka {
 		return nil
@@ -86,7 +87,7 @@ func compareWithKafka(ctx context.Context, in server.Install, dir string) error 
 		return err
 	}
 	row("Kafka", theirs)
-	fmt.Printf("| ratio | %.2f | %.2f | | |\n", ours.unsynced/theirs.unsynced, ours.synced/theirs.synced)
+	fmt.Printf("| ratio | %.2f | %.2f |\n", ours.unsynced/theirs.unsynced, ours.synced/theirs.synced)
 	return nil
 }
 
@@ -132,7 +133,7 @@ func (s system) client(topic string, o ...kgo.Opt) (*kgo.Client, error) {
 }
 
 func (s system) measure(ctx context.Context, warmup time.Duration, unsynced, synced map[string]*string) (r result, err error) {
-	client, err := s.client("pause")
+	client, err := s.client("")
 	if err != nil {
 		return r, err
 	}
@@ -157,19 +158,6 @@ func (s system) measure(ctx context.Context, warmup time.Duration, unsynced, syn
 		load(fmt.Sprint("warmup", i), []map[string]*string{unsynced, synced}[i%2], 4*time.Second)
 	}
 	r.unsynced, r.synced = load("unsynced", unsynced, *duration), load("synced", synced, *duration)
-	if err != nil {
-		return r, err
-	}
-	if _, err := admin.CreateTopic(ctx, partitions, 3, nil, "pause"); err != nil {
-		return r, err
-	}
-	if r.stop, err = pause(ctx, client, func() error { return s[0].Stop(ctx) }); err != nil {
-		return r, err
-	}
-	if err := s[0].Start(ctx); err != nil { // Kafka's quorum needs two nodes
-		return r, err
-	}
-	r.kill, err = pause(ctx, client, s[1].Kill)
 	return r, err
 }
 
@@ -202,27 +190,4 @@ func (s system) rate(ctx context.Context, topic string, d time.Duration) (float6
 	before, began := acked.Load(), time.Now()
 	time.Sleep(d)
 	return float64(acked.Load()-before) / time.Since(began).Seconds(), context.Cause(ctx)
-}
-
-// pause returns the longest time that one write to every partition takes, from the start of a fault until after its end.
-func pause(ctx context.Context, client *kgo.Client, fault func() error) (longest time.Duration, err error) {
-	write := func() error {
-		records := make([]*kgo.Record, partitions)
-		for i := range records {
-			records[i] = &kgo.Record{Partition: int32(i), Value: []byte("v")}
-		}
-		return client.ProduceSync(ctx, records...).FirstErr()
-	}
-	if err := write(); err != nil {
-		return 0, err
-	}
-	done := make(chan error, 1)
-	go func() { done <- fault() }()
-	for over := false; !over && err == nil; {
-		began := time.Now()
-		over = len(done) > 0
-		err = write()
-		longest = max(longest, time.Since(began))
-	}
-	return longest, errors.Join(err, <-done)
 }

@@ -16,7 +16,6 @@ import (
 )
 
 // failover kills the leader of a partition under load, and waits for the acknowledgement of a record that was sent later.
-// The time includes broker.session.timeout.ms, which is 3 s.
 func (b *bench) failover(ctx context.Context) (string, error) {
 	s := startStore()
 	defer s.Close()
@@ -24,7 +23,7 @@ func (b *bench) failover(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	c, err := cluster.New(ctx, cluster.Options{Install: b.install, Binary: b.binary, Dir: dir, Args: []string{"--store", s.url()}})
+	c, err := cluster.New(ctx, cluster.Options{Install: b.install, Binary: b.binary, Dir: dir, Args: []string{"--store", s.StoreURL()}})
 	if err != nil {
 		c.Close() // what it had started
 		return "", err

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark-io/tidemark/interop/bench/distantstore"
 )
 
 // warmup is how long a reader receives records before they count.
@@ -15,10 +17,10 @@ const warmup = 1500 * time.Millisecond
 // window collects the records that a reader receives in a measurement. It begins and ends with the arrival of a record, not
 // with a timer, so that it covers whole WAL objects.
 type window struct {
-	store        *store
+	store        *distantstore.Store
 	first, began time.Time
 	took         time.Duration
-	requests     requests
+	requests     distantstore.Requests
 	latencies    []time.Duration
 }
 
@@ -31,11 +33,11 @@ func (w *window) add(sent time.Time) (more bool) {
 		return true
 	}
 	if w.began.IsZero() {
-		w.began, w.requests = now, w.store.since(requests{})
+		w.began, w.requests = now, w.store.Since(distantstore.Requests{})
 	}
 	w.took = now.Sub(w.began)
 	if w.took >= *duration {
-		w.requests = w.store.since(w.requests)
+		w.requests = w.store.Since(w.requests)
 		return false
 	}
 	w.latencies = append(w.latencies, now.Sub(sent))
@@ -47,7 +49,7 @@ func (w *window) cells() string {
 	n := len(w.latencies)
 	bytes, seconds := int64(n)*recordBytes, w.took.Seconds()
 	return fmt.Sprintf("%d | %d | %.1f | %.1f | %.4f", w.latencies[n/2].Milliseconds(), w.latencies[n*99/100].Milliseconds(),
-		float64(bytes)/1e6/seconds, float64(w.requests.puts)/seconds, w.requests.dollarsPerGiB(bytes))
+		float64(bytes)/1e6/seconds, float64(w.requests.Puts)/seconds, w.requests.DollarsPerGiB(bytes))
 }
 
 // measureWriter measures from a writer's call to the arrival at a reader, on a new server with further flags.

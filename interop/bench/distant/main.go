@@ -16,14 +16,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/interop/bench/distantstore"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
 const (
 	recordBytes     = 1024
-	pacedRate       = 5000    // records a second
-	bufferedRecords = 100_000 // of a producer that is to fill twelve partitions
-	name            = "bench" // of the bucket, the topic and the table
+	pacedRate       = 5000                // records a second
+	bufferedRecords = 100_000             // of a producer that is to fill twelve partitions
+	name            = distantstore.Bucket // also of the topic and the table
 )
 
 var (
@@ -71,7 +72,7 @@ func run() error {
 	if b.binary, err = server.BuildTidemark(b.install, b.dir); err != nil {
 		return err
 	}
-	if err := admitNodes(b.dir); err != nil {
+	if err := distantstore.AdmitNodes(b.dir); err != nil {
 		return err
 	}
 	fmt.Printf("| store with %v a request, records of 1 KiB, one partition | p50, ms | p99, ms | MB/s | PUTs a second | $ a GiB |\n", *delay)
@@ -118,13 +119,15 @@ func (b *bench) rows() (rows []row) {
 		row{"from kill -9 of their coordinator until a group and its transactions resume, once", b.coordinatorFailover})
 }
 
+func startStore() *distantstore.Store { return distantstore.Start(*delay, *trace) }
+
 // startNode starts a server on an empty bucket. The caller kills it.
-func (b *bench) startNode(ctx context.Context, s *store, args ...string) (*server.Server, error) {
+func (b *bench) startNode(ctx context.Context, s *distantstore.Store, args ...string) (*server.Server, error) {
 	dir, err := os.MkdirTemp(b.dir, "node")
 	if err != nil {
 		return nil, err
 	}
-	node, err := server.NewTidemark(server.TidemarkOptions{Dir: dir, Binary: b.binary, Args: append([]string{"--store", s.url()}, args...)})
+	node, err := server.NewTidemark(server.TidemarkOptions{Dir: dir, Binary: b.binary, Args: append([]string{"--store", s.StoreURL()}, args...)})
 	if err != nil {
 		return nil, err
 	}

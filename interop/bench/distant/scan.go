@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/interop/bench/distantstore"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/tableclient"
 )
@@ -33,17 +34,17 @@ func (b *bench) coldScan(ctx context.Context, fill func(context.Context, *server
 		return "", err
 	}
 	var began time.Time
-	var before requests
+	var before distantstore.Requests
 	seen := 0
 	err = read(ctx, node, func(time.Time) bool {
 		if seen == 0 {
-			began, before = time.Now(), s.since(requests{})
+			began, before = time.Now(), s.Since(distantstore.Requests{})
 		}
 		seen++
 		return seen < count
 	})
 	bytes := int64(count) * recordBytes
-	return fmt.Sprintf("| | %.1f | | %.4f", float64(bytes)/1e6/time.Since(began).Seconds(), s.since(before).dollarsPerGiB(bytes)), err
+	return fmt.Sprintf("| | %.1f | | %.4f", float64(bytes)/1e6/time.Since(began).Seconds(), s.Since(before).DollarsPerGiB(bytes)), err
 }
 
 func fillTopic(ctx context.Context, node *server.Server, count int) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/interop/bench/distantstore"
 	"github.com/tidemark-io/tidemark/interop/cluster"
 )
 
@@ -72,7 +73,7 @@ func (b *bench) transactions(ctx context.Context) (string, error) {
 	}
 	defer c.Close()
 	var cycles []time.Duration
-	began, before := time.Now(), s.since(requests{})
+	began, before := time.Now(), s.Since(distantstore.Requests{})
 	for len(cycles) < 20 {
 		start := time.Now()
 		if err := c.cycle(ctx); err != nil {
@@ -81,12 +82,12 @@ func (b *bench) transactions(ctx context.Context) (string, error) {
 		cycles = append(cycles, time.Since(start))
 	}
 	slices.Sort(cycles)
-	puts := float64(s.since(before).puts) / time.Since(began).Seconds()
+	puts := float64(s.Since(before).Puts) / time.Since(began).Seconds()
 	return fmt.Sprintf("%d | %d | | %.1f |", cycles[len(cycles)/2].Milliseconds(), slices.Max(cycles).Milliseconds(), puts), nil
 }
 
 // coordinatorFailover kills the node that coordinates a group and its transactions, and waits for two more cycles, so that one of
-// them has committed. The internal topics have their default 50 partitions, and the time includes broker.session.timeout.ms.
+// them has committed. The internal topics have their default 50 partitions.
 func (b *bench) coordinatorFailover(ctx context.Context) (string, error) {
 	s := startStore()
 	defer s.Close()
@@ -95,7 +96,7 @@ func (b *bench) coordinatorFailover(ctx context.Context) (string, error) {
 		return "", err
 	}
 	nodes, err := cluster.New(ctx, cluster.Options{
-		Install: b.install, Binary: b.binary, Dir: dir, Args: append([]string{"--store", s.url()}, withoutDisks...),
+		Install: b.install, Binary: b.binary, Dir: dir, Args: append([]string{"--store", s.StoreURL()}, withoutDisks...),
 	})
 	if err != nil {
 		nodes.Close()

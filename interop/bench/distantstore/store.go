@@ -1,4 +1,5 @@
-package main
+// Package distantstore is an S3 bucket in memory that delays every request, for benchmarks.
+package distantstore
 
 import (
 	"bytes"
@@ -25,10 +26,14 @@ import (
 // List prices of S3 Standard in us-east-1, in dollars for one request. DELETE is free.
 const putPrice, getPrice = 0.005 / 1000, 0.0004 / 1000
 
-// store is one S3 bucket in memory that delays every request. A real store on this machine would take the CPU from the
-// server, and add a latency of its own.
-type store struct {
+// Bucket is the name of the only bucket.
+const Bucket = "bench"
+
+// Store is safe for concurrent use. A real store on this machine would take the CPU from the server, and add a latency of its own.
+type Store struct {
 	*httptest.Server
+	delay      time.Duration
+	trace      bool
 	puts, gets atomic.Int64 // by price: POST and LIST count as PUT, HEAD as GET
 
 	mu      sync.Mutex
@@ -42,49 +47,54 @@ type object struct {
 	modified time.Time
 }
 
-// startStore serves HTTPS, as S3 does. Over plain HTTP the AWS SDK hashes every body, which doubles a server's CPU time.
-func startStore() *store {
-	s := &store{objects: map[string]object{}, uploads: map[string]map[int][]byte{}}
+// Start serves HTTPS, as S3 does: over plain HTTP the AWS SDK hashes every body, which doubles a server's CPU time. With trace it
+// logs each request. The caller closes the store.
+func Start(delay time.Duration, trace bool) *Store {
+	s := &Store{delay: delay, trace: trace, objects: map[string]object{}, uploads: map[string]map[int][]byte{}}
 	s.Server = httptest.NewUnstartedServer(s)
 	s.Config.ErrorLog = log.New(io.Discard, "", 0) // of handshakes with killed nodes
 	s.StartTLS()
 	return s
 }
 
-// admitNodes gives the processes that start later static keys, and the certificate that all stores share.
-func admitNodes(dir string) error {
-	s := startStore()
+// AdmitNodes gives the processes that start later static keys, and the certificate that all stores share.
+func AdmitNodes(dir string) error {
+	s := Start(0, false)
 	defer s.Close()
 	bundle := filepath.Join(dir, "store.pem")
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})
 	return errors.Join(os.WriteFile(bundle, certificate, 0o600), os.Setenv("AWS_CA_BUNDLE", bundle),
-		os.Setenv("AWS_ACCESS_KEY_ID", name), os.Setenv("AWS_SECRET_ACCESS_KEY", name),
+		os.Setenv("AWS_ACCESS_KEY_ID", Bucket), os.Setenv("AWS_SECRET_ACCESS_KEY", Bucket),
 		os.Setenv("AWS_REGION", "us-east-1"), os.Setenv("AWS_EC2_METADATA_DISABLED", "true"))
 }
 
-func (s *store) url() string { return "s3://" + name + "?endpoint=" + url.QueryEscape(s.URL) }
+// StoreURL is the value of a node's --store.
+func (s *Store) StoreURL() string { return "s3://" + Bucket + "?endpoint=" + url.QueryEscape(s.URL) }
 
-// requests is how many requests a store has had.
-type requests struct{ puts, gets int64 }
+// Requests is how many requests a store has had.
+type Requests struct{ Puts, Gets int64 }
 
-func (s *store) since(before requests) requests {
-	return requests{s.puts.Load() - before.puts, s.gets.Load() - before.gets}
+// Since returns the requests after an earlier count.
+func (s *Store) Since(before Requests) Requests {
+	return Requests{s.puts.Load() - before.Puts, s.gets.Load() - before.Gets}
 }
 
-func (r requests) dollarsPerGiB(bytes int64) float64 {
-	return (float64(r.puts)*putPrice + float64(r.gets)*getPrice) / (float64(bytes) / (1 << 30))
+// DollarsPerGiB returns what the requests cost for each GiB of a load.
+func (r Requests) DollarsPerGiB(bytes int64) float64 {
+	return (float64(r.Puts)*putPrice + float64(r.Gets)*getPrice) / (float64(bytes) / (1 << 30))
 }
 
-func (s *store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// ServeHTTP answers a request of S3.
+func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body := make([]byte, max(r.ContentLength, 0))
 	if _, err := io.ReadFull(r.Body, body); err != nil {
 		return // the node was killed
 	}
-	if *trace {
+	if s.trace {
 		log.Println(r.Method, r.URL, r.Header.Get("Range"), len(body))
 	}
-	time.Sleep(*delay)
-	key := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/"+name), "/")
+	time.Sleep(s.delay)
+	key := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/"+Bucket), "/")
 	w.Header().Set("ETag", `"0"`)
 	if key != "" && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
 		s.gets.Add(1)
@@ -115,7 +125,7 @@ func refuse(w http.ResponseWriter, status int, code string) {
 	_, _ = fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", code)
 }
 
-func (s *store) get(w http.ResponseWriter, r *http.Request, key string) {
+func (s *Store) get(w http.ResponseWriter, r *http.Request, key string) {
 	s.mu.Lock()
 	o, found := s.objects[key]
 	s.mu.Unlock()
@@ -127,7 +137,7 @@ func (s *store) get(w http.ResponseWriter, r *http.Request, key string) {
 	http.ServeContent(w, r, "", o.modified, bytes.NewReader(o.data))
 }
 
-func (s *store) put(w http.ResponseWriter, r *http.Request, key string, data []byte) (stored bool) {
+func (s *Store) put(w http.ResponseWriter, r *http.Request, key string, data []byte) (stored bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, exists := s.objects[key]; exists && r.Header.Get("If-None-Match") == "*" {
@@ -138,7 +148,7 @@ func (s *store) put(w http.ResponseWriter, r *http.Request, key string, data []b
 	return true
 }
 
-func (s *store) delete(keys ...string) {
+func (s *Store) delete(keys ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, key := range keys {
@@ -146,7 +156,7 @@ func (s *store) delete(keys ...string) {
 	}
 }
 
-func (s *store) deleteMany(w http.ResponseWriter, body []byte) {
+func (s *Store) deleteMany(w http.ResponseWriter, body []byte) {
 	var request struct {
 		Keys []string `xml:"Object>Key"`
 	}
@@ -158,7 +168,7 @@ func (s *store) deleteMany(w http.ResponseWriter, body []byte) {
 	_, _ = io.WriteString(w, "<DeleteResult/>")
 }
 
-func (s *store) list(w http.ResponseWriter, query url.Values) {
+func (s *Store) list(w http.ResponseWriter, query url.Values) {
 	type entry struct {
 		Key          string
 		Size         int
@@ -190,7 +200,7 @@ func (s *store) list(w http.ResponseWriter, query url.Values) {
 	_ = xml.NewEncoder(w).Encode(page)
 }
 
-func (s *store) multipart(w http.ResponseWriter, r *http.Request, key string, body []byte) {
+func (s *Store) multipart(w http.ResponseWriter, r *http.Request, key string, body []byte) {
 	query := r.URL.Query()
 	s.mu.Lock()
 	parts := s.uploads[query.Get("uploadId")]
