@@ -190,6 +190,17 @@ peer_superset() { install_python venv-superset requirements-superset.txt; }
 
 peer_schemathesis() { install_python venv-schemathesis requirements-schemathesis.txt; }
 
+# Neither Debian nor conda-forge has the OpenTelemetry Collector, so it is built with only the components that the tests use.
+peer_collector() {
+	local bin=$cache/collector sources=("$here"/peers/collector/{go.mod,go.sum,main.go})
+	fresh "$bin.stamp" "${sources[@]}" && return
+	echo "interop setup: the OpenTelemetry Collector from source (some minutes)"
+	rm -rf "$bin" "$bin.stamp"
+	mkdir -p "$bin"
+	(cd "$here/peers/collector" && CGO_ENABLED=0 persistently go build -trimpath -ldflags '-s -w' -o "$bin/collector" .)
+	stamp "$bin.stamp" "${sources[@]}"
+}
+
 peer_httpbench() {
 	install_debian wrk
 	install_debian clickhouse-server
