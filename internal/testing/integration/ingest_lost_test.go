@@ -64,6 +64,7 @@ func TestIngest_ALostPositionStaysLostUntilAPersonGivesAnother(t *testing.T) {
 	i := r.await(func(i *protocol.Ingestion) bool { return i.Partitions[1].Offset == 1 })
 	require.Contains(t, i.Reason, "partition 0 ended at offset 0, but was read up to 2, so it has lost records")
 	require.Equal(t, []string{`{"n":1}`, `{"n":2}`, `{"n":5}`}, r.read("rows"))
+	require.Contains(t, caller{t: t, node: r.Node()}.expect(503, "POST /v0/events?name=t&wait=true", `{"n":6}`), "lost records")
 
 	r.resume(protocol.ResumeIngestion{From: &protocol.Place{Offsets: &protocol.PartitionOffsets{0: 2}}})
 	r.caughtUp()
