@@ -101,3 +101,12 @@ with connect(NODES[2], logins[2]) as connection, connection.cursor() as cursor:
         cursor.fetchall()
     cursor.execute("select max(n) from open_keyed")
     assert cursor.fetchall() == [(99,)]
+
+# Nor does a worker answer from the files that it has cached.
+with connect(NODES[0], logins[0]) as connection, connection.cursor() as cursor:
+    cursor.execute("select max(n) from open_lake")
+    assert cursor.fetchall() == [(98,)]
+    subprocess.run([BINARY, "acl", "deny", "alice", "read", "--table", "open_lake"], check=True)
+    with check.assertRaisesRegex(adbc.Error, "not authorized"):
+        cursor.execute("select max(n) from open_lake")
+        cursor.fetchall()
