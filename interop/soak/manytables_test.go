@@ -17,7 +17,6 @@ func TestMemoryLevelsOffWhileMoreTablesAreWrittenInTurnThanCanBeOpen(t *testing.
 	t.Parallel()
 	s := start(t, []string{
 		"--memory-limit=256MiB", "--log-level=warn", "--lake.snapshot_retention=1s", "--gc.grace=2s", "--writer.ttl=2s",
-		"--cache.wal_size=4MiB", "--cache.block_size=1MiB", "--cache.index_size=1MiB",
 	})
 	s.run([]workload{tablesInTurn}, []gauge{
 		{"heap bytes", 32 << 20, metric("go_memstats_heap_alloc_bytes")},

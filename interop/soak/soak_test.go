@@ -22,8 +22,6 @@ import (
 )
 
 const (
-	// A run is counted in rounds, not in time: a slow machine takes longer and writes as much.
-	roundInterval   = 100 * time.Millisecond
 	roundsPerSample = 10
 	// maxExtension is how many times its planned length a run may take before a gauge counts as growing.
 	maxExtension = 3
@@ -93,6 +91,10 @@ func TestEverythingLevelsOffAndExpiredRowsLeaveTheStore(t *testing.T) {
 func (s *soak) run(workloads []workload, gauges []gauge) {
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("SOAK"), "40s"))
 	require.NoError(s, err, "SOAK")
+	roundInterval, err := time.ParseDuration(cmp.Or(os.Getenv("SOAK_INTERVAL"), "100ms"))
+	require.NoError(s, err, "SOAK_INTERVAL")
+	require.Positive(s, roundInterval, "SOAK_INTERVAL")
+	// A run is counted in rounds, not in time: a slow machine takes longer and writes as much.
 	planned := int(length / roundInterval / roundsPerSample)
 	require.GreaterOrEqual(s, planned, 40, "SOAK: the first quarter must outlast retention, compaction and the grace period")
 
