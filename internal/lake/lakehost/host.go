@@ -38,6 +38,9 @@ import (
 // taskBytes is about the memory of writing a large bucket, or of one compaction.
 const taskBytes = 96 << 20
 
+// commitBytes is about the least memory of a commit or a sweep, mostly for the compressor and the Avro schemas of a manifest.
+const commitBytes = 2 << 20
+
 const (
 	minBackoff = 100 * time.Millisecond
 	maxBackoff = time.Minute
@@ -101,6 +104,8 @@ type Host struct {
 	starts *rate.Limiter
 	// writes bounds the calls of WriteBucket that hold a bucket.
 	writes *semaphore.Weighted
+	// commits bounds the commits and sweeps under way. They wait only for the store, unlike the rest of a round.
+	commits *semaphore.Weighted
 	// rounds counts the rounds under way.
 	rounds atomic.Int64
 
@@ -137,6 +142,7 @@ func New(o Options) *Host {
 		cleaners: supervisor.New[struct{}, *cleaner](supervised),
 		work:     o.Pool.NewBudget(workBytes),
 		writes:   semaphore.NewWeighted(max(workBytes/minTaskBytes, concurrentCalls)),
+		commits:  semaphore.NewWeighted(max(o.Memory/commitBytes, concurrentCalls)),
 		reads:    o.Pool.NewBudget(max(o.ReadBytes, 1)),
 		metrics:  laketable.NewMetricsCache(o.ManifestBytes),
 		sorts:    &laketable.SortSpace{Dir: o.SortDir},
@@ -294,6 +300,15 @@ func (h *Host) admitted(ctx context.Context, bytes int64, task func() error) err
 	}
 	defer h.work.Release(bytes)
 	return task()
+}
+
+// committing runs a commit or a sweep once there is memory for it.
+func (h *Host) committing(ctx context.Context, step func() error) error {
+	if err := h.commits.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer h.commits.Release(1)
+	return step()
 }
 
 // Close ends all rounds and waits for them, or returns the cause of ctx if that ends first. A round that is interrupted is

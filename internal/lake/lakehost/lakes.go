@@ -30,6 +30,12 @@ type cachedLake struct {
 // inUseFor is how long a lake stays open after a use, whatever its size. A round loads it once for each bucket.
 const inUseFor = 10 * time.Second
 
+// While more than manyOpenLakes are open, an idle one is closed if it is below smallLakeBytes, and so takes few requests to load again.
+const (
+	manyOpenLakes  = 128
+	smallLakeBytes = 256 << 10
+)
+
 func bucketOf(id meta.BucketID) laketable.Bucket {
 	return laketable.Bucket{Partition: int64(max(id.Partition, 0)), Number: id.Bucket}
 }
@@ -142,12 +148,26 @@ func (h *Host) evict(now time.Time) {
 		if now.Sub(c.used) < inUseFor {
 			return
 		}
-		h.open.Remove(c.opened)
-		c.opened = nil
-		c.ends = c.table.Ends()
-		c.table = nil
-		h.resize(c, c.ends.MemoryBytes())
+		h.closeLake(c)
 	}
+}
+
+// closeIfManyAreOpen closes a lake whose owner has fallen asleep, so that thousands of idle ones do not fill the cache.
+func (h *Host) closeIfManyAreOpen(id meta.TableID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if c := h.lakes[id]; c != nil && c.opened != nil && h.open.Len() > manyOpenLakes && c.bytes < smallLakeBytes {
+		h.closeLake(c)
+	}
+}
+
+// closeLake keeps only the offsets of an open lake. The caller holds h.mu.
+func (h *Host) closeLake(c *cachedLake) {
+	h.open.Remove(c.opened)
+	c.opened = nil
+	c.ends = c.table.Ends()
+	c.table = nil
+	h.resize(c, c.ends.MemoryBytes())
 }
 
 // current returns a table's lake as of this node's metadata, or nil if it has none.

@@ -164,8 +164,10 @@ func (r *round) sweep(ctx context.Context) error {
 	r.owner.sweeper.KeepCutOff = lakestate.KeepsCutOff(r.host.o.Meta.View(), r.table.ID)
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	_, err := r.owner.sweeper.Sweep(ctx, r.lake, r.host.o.Policy)
-	return err
+	return r.host.committing(ctx, func() error {
+		_, err := r.owner.sweeper.Sweep(ctx, r.lake, r.host.o.Policy)
+		return err
+	})
 }
 
 // dropUnlessNeeded retires a lake that is switched off, unless it has the only copy of some rows. A leader raises an extent

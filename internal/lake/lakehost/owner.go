@@ -161,7 +161,11 @@ func (o *owner) Run(ctx context.Context) error {
 			pause = min(pause, retry)
 		}
 		p.answer(cmp.Or(err, r.incomplete))
-		if (isQuiet && o.fallAsleep(max(quietFor, pause))) || !o.job.Wait(ctx, pause, o.wake) {
+		if isQuiet && o.fallAsleep(max(quietFor, pause)) {
+			o.host.closeIfManyAreOpen(o.id)
+			break
+		}
+		if !o.job.Wait(ctx, pause, o.wake) {
 			break
 		}
 	}

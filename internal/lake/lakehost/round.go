@@ -146,7 +146,11 @@ func (r *round) commit(ctx context.Context, changes []laketable.Change, complete
 	}
 	definition := r.host.definition(r.table)
 	definition.Incomplete = definition.Incomplete || r.state.Backfilling
-	next, err := r.lake.Commit(ctx, definition, changes, r.host.o.Policy)
+	var next *laketable.Table
+	err := r.host.committing(ctx, func() (err error) {
+		next, err = r.lake.Commit(ctx, definition, changes, r.host.o.Policy)
+		return err
+	})
 	endsBackfill := r.state.Backfilling && !complete.IsZero()
 	if err != nil || (next == r.lake && !endsBackfill) {
 		return err

@@ -88,5 +88,24 @@ func TestLakesThatWaitForMemoryRunFewRoundsAndTheOthersFollow(t *testing.T) {
 		for _, table := range r.host.States() {
 			require.EqualValues(r, 1, table.Commits, table.Table)
 		}
+		r.pass(3 * freshness) // an owner falls asleep in the round after its commit
+		r.host.mu.Lock()
+		defer r.host.mu.Unlock()
+		require.Equal(r, manyOpenLakes, r.host.open.Len(), "the others were closed when they fell asleep")
+	})
+}
+
+func TestACommitWaitsWhileOthersHaveAllTheirMemory(t *testing.T) {
+	run(t, idleKeyedOptions(freshness), func(r *rig) {
+		r.write("[1,1]")
+		r.pass(settle)
+		all := r.host.o.Memory / commitBytes
+		require.NoError(r, r.host.commits.Acquire(r.ctx, all))
+		r.write("[2,2]")
+		r.pass(freshness)
+		require.Equal(r, "[1,1]", r.inLake())
+		r.host.commits.Release(all)
+		r.pass(freshness)
+		require.Equal(r, "[1,1] [2,2]", r.inLake())
 	})
 }

@@ -13,8 +13,9 @@ import (
 
 // Estimates of memory, in bytes.
 const (
-	entryBytes   = 450 // a file of an open table, without its metrics
-	bucketBytes  = 150 // with its offset
+	entryBytes   = 450  // a file of an open table, without its metrics
+	tableBytes   = 5000 // what even the smallest table has in maps and manifests
+	bucketBytes  = 150  // with its offset
 	offsetBytes  = 50
 	metricsBytes = 130 // one column of a file, without its bounds
 )
@@ -148,7 +149,7 @@ func (e Ends) MemoryBytes() int64 { return offsetBytes * int64(len(e.Offsets)) }
 
 // MemoryBytes estimates what the table holds beside the metrics of its files.
 func (t *Table) MemoryBytes() int64 {
-	bytes := 3*int64(len(t.json)) + bucketBytes*int64(len(t.metadata.offsets))
+	bytes := tableBytes + 3*int64(len(t.json)) + bucketBytes*int64(len(t.metadata.offsets))
 	for _, m := range t.manifests {
 		bytes += entryBytes * int64(len(m.entries))
 	}
