@@ -22,6 +22,11 @@ const (
 	maxSegments   = 64
 	minEntryBytes = 1 << 20
 	maxEntries    = 1024
+
+	// A large snapshot takes long to encode, so it gets a segment for each bytesPerSegment of its size instead. Each save lists
+	// them all, which bounds their number.
+	bytesPerSegment  = 4 << 10
+	maxLargeSegments = 192
 )
 
 // Options configure a [Keeper].
@@ -232,9 +237,14 @@ func (k *Keeper) save(ctx context.Context, store objstore.Store, asSnapshot bool
 	return nil
 }
 
+// segmentLimit returns how many segments may follow a snapshot of a stored size.
+func segmentLimit(snapshotBytes int64) int {
+	return int(min(max(snapshotBytes/bytesPerSegment, maxSegments), maxLargeSegments))
+}
+
 // entriesAfter returns the entries that continue a chain up to an index, or nil if a snapshot is to be saved instead.
 func (k *Keeper) entriesAfter(ctx context.Context, chain listing, to uint64) [][]byte {
-	if len(chain) == 0 || len(chain) > maxSegments || to-chain.newest().to > maxEntries {
+	if len(chain) == 0 || len(chain) > segmentLimit(chain[0].info.Size) || to-chain.newest().to > maxEntries {
 		return nil
 	}
 	budget := max(chain[0].info.Size, minEntryBytes)

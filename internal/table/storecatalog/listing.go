@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/objstore"
@@ -33,19 +34,37 @@ func (s segment) name() string {
 	return fmt.Sprintf("%s%020d-%020d-%020d-%020d", logDir, s.Generation, s.Sequence, s.from, s.to)
 }
 
+// parseSegment is the inverse of [segment.name] without logDir. Every save parses all names, for which fmt is too slow.
+func parseSegment(name string) (s segment, isSegment bool) {
+	const digits = 20
+	texts := strings.Split(name, "-")
+	numbers := [...]*uint64{&s.Generation, &s.Sequence, &s.from, &s.to}
+	if len(texts) != len(numbers) {
+		return s, false
+	}
+	for i, text := range texts {
+		number, err := strconv.ParseUint(text, 10, 64)
+		if err != nil || len(text) != digits {
+			return s, false
+		}
+		*numbers[i] = number
+	}
+	return s, s.from <= s.to
+}
+
 // listing is the segments of one cluster, oldest save first.
 type listing []segment
 
 func list(ctx context.Context, store objstore.Store, cluster string) (listing, error) {
-	objects, err := objstore.ListAll(ctx, store.List, clusterPrefix(cluster)+logDir)
+	prefix := clusterPrefix(cluster) + logDir
+	objects, err := objstore.ListAll(ctx, store.List, prefix)
 	if err != nil {
 		return nil, err
 	}
 	var all listing
 	for _, info := range objects {
-		s, name := segment{info: info}, strings.TrimPrefix(info.Key, clusterPrefix(cluster))
-		_, err := fmt.Sscanf(name, logDir+"%d-%d-%d-%d", &s.Generation, &s.Sequence, &s.from, &s.to)
-		if err == nil && s.name() == name && s.from <= s.to {
+		if s, isSegment := parseSegment(strings.TrimPrefix(info.Key, prefix)); isSegment {
+			s.info = info
 			all = append(all, s)
 		}
 	}
