@@ -77,6 +77,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Captur
 			t.Reason = "(shown to those who may read the table)"
 		}
 		if t.Verification != nil {
+			t.Verification = new(*t.Verification) // other callers share it
 			t.Verification.Examples = nil
 		}
 	}
@@ -166,10 +167,10 @@ func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, 
 		c.LSN = saved.Checked.LSN.String()
 		c.CommittedMs = saved.Checked.TimeMicros / 1000
 	}
-	tables, err := loadTables(view, d.Name)
+	tables, err := s.descriptions.of(view, d.Name)
 	for _, t := range tables {
-		described := t.describe()
-		if described.State == protocol.TableStopped && t.Shape == nil && slices.Contains(d.Skipped, t.Origin) {
+		described := t.description
+		if described.State == protocol.TableStopped && !t.hasShape && slices.Contains(d.Skipped, described.Source) {
 			described.State = protocol.TableSkipped
 		}
 		c.Captured = append(c.Captured, described)

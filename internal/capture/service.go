@@ -50,8 +50,9 @@ type Options struct {
 // Service manages the captures of a cluster and runs those of one node. It is safe for concurrent use. The caller's session
 // comes from the context, and tableservice.KindOf classifies errors.
 type Service struct {
-	o       Options
-	workers *jobs.Runner[string, *worker]
+	o            Options
+	workers      *jobs.Runner[string, *worker]
+	descriptions descriptionCache
 }
 
 // transientTime is how long a failure that may pass, such as a restart of either side, lasts before it is reported.
@@ -65,7 +66,7 @@ func New(o Options) *Service {
 		Backoff:      backoff.Policy{Min: 50 * time.Millisecond, Max: 3 * time.Second},
 		Transient:    isTransient,
 		TransientFor: transientTime,
-	}, jobs.Kind[string, *worker]{Name: "capture", Assign: s.assign, Start: s.start, Describe: s.describeJob})
+	}, jobs.Kind[string, *worker]{Name: "capture", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob})
 	return s
 }
 
@@ -95,6 +96,16 @@ func (s *Service) assign(view *meta.State) (map[string]jobs.Assignment, error) {
 	for key, stored := range view.List(definitionPrefix) {
 		name := strings.TrimPrefix(key, definitionPrefix)
 		assigned[name] = jobs.Assignment{Version: stored.Version, Owner: s.owner(view, name)}
+	}
+	return assigned, nil
+}
+
+func (s *Service) assignChanged(earlier, view *meta.State) (map[string]jobs.Assignment, error) {
+	assigned := map[string]jobs.Assignment{}
+	for key := range view.ChangedKeys(earlier, definitionPrefix) {
+		stored, exists := view.Get(key)
+		name := strings.TrimPrefix(key, definitionPrefix)
+		assigned[name] = jobs.Assignment{Version: stored.Version, Owner: s.owner(view, name), Idle: !exists}
 	}
 	return assigned, nil
 }

@@ -2,6 +2,7 @@ package pgsource
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
 )
@@ -159,7 +160,7 @@ func (c *Conn) Catalog(ctx context.Context, publication string, choose func(*Lis
 		if err != nil {
 			return err
 		}
-		catalog, err = c.catalogOf(ctx, publication, choose(all))
+		catalog, err = c.catalogOf(ctx, publication, choose(all), true)
 		if err == nil {
 			catalog.Listing = all
 		}
@@ -221,7 +222,7 @@ SELECT json_build_object(
 'publication', (SELECT json_build_object('oid', p.oid::int8, 'complete', p.complete, 'via_root', p.pubviaroot,
 	'stamp', concat(p.oid, ' ', p.xmin),
 	'members', (SELECT json_agg(json_build_object('oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname))
-		FROM entries e JOIN pg_class c ON c.oid = e.prrelid JOIN pg_namespace n ON n.oid = c.relnamespace)) FROM publication p),
+		FROM entries e JOIN pg_class c ON c.oid = e.prrelid JOIN pg_namespace n ON n.oid = c.relnamespace WHERE $3::bool)) FROM publication p),
 'tables', (SELECT json_agg(json_build_object('oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname, 'file', c.relfilenode::int8,
 	'partitioned', c.relkind = 'p', 'partitions', p.partitions, 'unlogged', p.unlogged, 'lacks_identity', p.lacks_identity,
 	'generated_identity', p.generated_identity, 'published', p.published, 'membership', p.membership, 'filtered', p.filtered, 'rows', p.rows,
@@ -265,13 +266,13 @@ SELECT json_build_object(
 		WHEN t.oid = 'money'::regtype THEN json_build_array(current_setting('lc_monetary')) END))
 	FROM used u JOIN pg_type t ON t.oid = u.oid JOIN pg_namespace n ON n.oid = t.typnamespace))`
 
-func (c *Conn) catalogOf(ctx context.Context, publication string, oids []uint32) (*Catalog, error) {
+func (c *Conn) catalogOf(ctx context.Context, publication string, oids []uint32, withMembers bool) (*Catalog, error) {
 	var result struct {
 		Publication Publication
 		Tables      []*Table
 		Types       []*pgType
 	}
-	if err := c.decode(ctx, &result, catalogSQL, publication, oidsText(oids)); err != nil {
+	if err := c.decode(ctx, &result, catalogSQL, publication, oidsText(oids), strconv.FormatBool(withMembers)); err != nil {
 		return nil, err
 	}
 	known := types{}

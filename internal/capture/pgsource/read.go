@@ -68,7 +68,7 @@ func (c *Conn) begin(ctx context.Context, q Query) (Snapshot, error) {
 	if err != nil {
 		return snapshot, err
 	}
-	catalog, err := c.catalogOf(ctx, q.Publication, []uint32{q.Table.OID})
+	catalog, err := c.catalogOf(ctx, q.Publication, []uint32{q.Table.OID}, false) // the publication may have thousands of members
 	if err != nil {
 		return snapshot, err
 	}
