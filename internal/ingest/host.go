@@ -3,6 +3,7 @@ package ingest
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
@@ -29,13 +30,48 @@ func (s *Service) Reconcile(ctx context.Context, view *meta.State) error {
 
 func (s *Service) assign(view *meta.State) (map[string]jobs.Assignment, error) {
 	assigned := map[string]jobs.Assignment{}
-	for name, version := range versions(view) {
-		if w, found := s.workers.Get(name); found && version == w.def.stored && (w.def.hasLostName(view) || w.def.isAbandoned(view)) {
-			version = ^version // a new worker deals with that
-		}
-		assigned[name] = jobs.Assignment{Version: version, Owner: s.owner(view, name)}
+	for name := range versions(view) {
+		assigned[name] = s.assignment(view, name)
 	}
 	return assigned, nil
+}
+
+// assignChanged returns the ingestions whose definitions have changed, and those whose tables were created, renamed or dropped.
+func (s *Service) assignChanged(earlier, view *meta.State) (map[string]jobs.Assignment, error) {
+	assigned := map[string]jobs.Assignment{}
+	for key := range view.ChangedKeys(earlier, definitionPrefix) {
+		name := strings.TrimPrefix(key, definitionPrefix)
+		assigned[name] = s.assignment(view, name)
+	}
+	for id := range view.ChangedTables(earlier) {
+		before, after := tableName(earlier, id), tableName(view, id)
+		if before == after {
+			continue
+		}
+		x := s.index() // if it is newer than view, the next call has the definitions that differ
+		for _, d := range slices.Concat(x.byTableID[id], x.byTable[before], x.byTable[after]) {
+			assigned[d.Name] = s.assignment(view, d.Name)
+		}
+	}
+	return assigned, nil
+}
+
+// tableName returns "" for a table that does not exist.
+func tableName(view *meta.State, id meta.TableID) string {
+	if t, exists := view.TableByID(id); exists {
+		return t.Name
+	}
+	return ""
+}
+
+// assignment is Idle for an ingestion that does not exist.
+func (s *Service) assignment(view *meta.State, name string) jobs.Assignment {
+	stored, exists := view.Get(definitionPrefix + name)
+	version := stored.Version
+	if w, found := s.workers.Get(name); found && version == w.def.stored && (w.def.hasLostName(view) || w.def.isAbandoned(view)) {
+		version = ^version // a new worker deals with that
+	}
+	return jobs.Assignment{Version: version, Owner: s.owner(view, name), Idle: !exists}
 }
 
 func (s *Service) start(view *meta.State, name string, job *supervisor.Job) (*worker, error) {

@@ -9,10 +9,11 @@ import (
 
 // definitionIndex finds the definitions of single topics by what they read and write. Neither it nor they may be changed.
 type definitionIndex struct {
-	view    *meta.State
-	byName  map[string]*definition
-	byTable map[string][]*definition
-	byTopic map[meta.TopicID][]*definition
+	view      *meta.State
+	byName    map[string]*definition
+	byTable   map[string][]*definition
+	byTableID map[meta.TableID][]*definition
+	byTopic   map[meta.TopicID][]*definition
 	// byErrors is by [definition.errorsBase].
 	byErrors map[string][]*definition
 }
@@ -34,8 +35,13 @@ func (c *indexCache) of(log *meta.Log) definitionIndex {
 	if previous.view == view {
 		return previous
 	}
+	if previous.view != nil && sameDefinitions(previous.view, view) {
+		c.latest.view = view
+		return c.latest
+	}
 	x := definitionIndex{view: view, byName: map[string]*definition{}, byTable: map[string][]*definition{}, byErrors: map[string][]*definition{}}
 	x.byTopic = map[meta.TopicID][]*definition{}
+	x.byTableID = map[meta.TableID][]*definition{}
 	for key, kv := range view.List(definitionPrefix) {
 		name := strings.TrimPrefix(key, definitionPrefix)
 		d := previous.byName[name]
@@ -49,10 +55,18 @@ func (c *indexCache) of(log *meta.Log) definitionIndex {
 		x.byName[name] = d
 		if d.Topics == "" {
 			x.byTable[d.Table] = append(x.byTable[d.Table], d)
+			x.byTableID[d.TableID] = append(x.byTableID[d.TableID], d)
 			x.byTopic[d.TopicID] = append(x.byTopic[d.TopicID], d)
 			x.byErrors[d.errorsBase()] = append(x.byErrors[d.errorsBase()], d)
 		}
 	}
 	c.latest = x
 	return x
+}
+
+func sameDefinitions(earlier, view *meta.State) bool {
+	for range view.ChangedKeys(earlier, definitionPrefix) {
+		return false
+	}
+	return true
 }

@@ -87,7 +87,8 @@ func New(o Options) *Service {
 		Transient:    isTransient,
 		TransientFor: transientTime,
 	}, jobs.Kind[string, *worker]{
-		Name: "ingestion", Assign: s.assign, Start: s.start, Describe: s.describeJob, Observe: (*worker).status, Measure: s.measureLag,
+		Name: "ingestion", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start,
+		Describe: s.describeJob, Observe: (*worker).status, Measure: s.measureLag,
 	})
 	return s
 }

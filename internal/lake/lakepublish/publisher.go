@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/lake/lakecatalog"
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -49,13 +52,10 @@ type worker struct {
 	o         Options
 	job       *supervisor.Job
 	client    *client
-	published map[string]publication // by the name of a table
-}
-
-// publication is the last version of a table that reached the external catalog.
-type publication struct {
-	location string
-	at       time.Time
+	published map[string]string // by the name of a table, the location of its last version that reached the external catalog
+	pending   map[string]bool   // the names that may differ there
+	seen      *meta.State       // of the last pass; nil if this node was not publishing
+	listedAt  time.Time
 }
 
 // Start starts publishing. Errors of the external catalog are logged, and recorded in the status of their table.
@@ -80,7 +80,7 @@ func newWorker(o Options, job *supervisor.Job) (*worker, error) {
 		return nil, err
 	}
 	job.Label("catalog", c.base)
-	return &worker{o: o, job: job, client: c, published: map[string]publication{}}, nil
+	return &worker{o: o, job: job, client: c, published: map[string]string{}, pending: map[string]bool{}}, nil
 }
 
 // Run implements [supervisor.Worker].
@@ -90,44 +90,68 @@ func (w *worker) Run(ctx context.Context) error {
 		if w.o.Active() {
 			w.pass(ctx)
 		} else {
-			clear(w.published)
+			w.seen = nil
 		}
 	}
 	return nil
 }
 
+// pass publishes or removes the tables that have changed since the last pass, or have failed in it.
 func (w *worker) pass(ctx context.Context) {
-	current := map[string]bool{}
-	for _, t := range w.o.Tables.List("") {
-		current[t.Name] = true
-		if w.isDue(t) {
-			w.follow(ctx, t)
+	w.noteChanges()
+	for _, name := range slices.Sorted(maps.Keys(w.pending)) {
+		if ctx.Err() == nil && w.job.Backoff(name) == 0 && w.follow(ctx, name) {
+			delete(w.pending, name)
 		}
 	}
-	for key := range w.o.Meta.View().List(namePrefix) {
-		name := strings.TrimPrefix(key, namePrefix)
-		if current[name] || w.job.Backoff(name) > 0 {
-			continue
+}
+
+// noteChanges adds to the pending names. At first and after recheckInterval, those are all.
+func (w *worker) noteChanges() {
+	earlier, view := w.seen, w.o.Meta.View()
+	w.seen = view
+	if earlier == nil || w.o.Now().Sub(w.listedAt) >= recheckInterval {
+		w.listedAt = w.o.Now()
+		clear(w.published)
+		for _, t := range w.o.Tables.List("") {
+			w.pending[t.Name] = true
 		}
+		for key := range view.List(namePrefix) {
+			w.pending[strings.TrimPrefix(key, namePrefix)] = true
+		}
+		return
+	}
+	changed := tablecatalog.Changed(earlier, view)
+	maps.Copy(changed, lakestate.Changed(earlier, view))
+	for id := range changed {
+		for _, state := range []*meta.State{earlier, view} {
+			if t, exists := state.TableByID(id); exists {
+				w.pending[t.Name] = true
+			}
+		}
+	}
+	for key := range view.ChangedKeys(earlier, namePrefix) { // the node that published before may have been late
+		w.pending[strings.TrimPrefix(key, namePrefix)] = true
+	}
+}
+
+// follow makes the external catalog match a name, and reports whether that is done. It records the result for the table's owner.
+func (w *worker) follow(ctx context.Context, name string) bool {
+	t, err := w.o.Tables.Find(name)
+	if err != nil {
 		delete(w.published, name)
-		_ = w.job.Try(ctx, name, func(ctx context.Context) error { return w.remove(ctx, name) }) // Try has reported it
+		return w.job.Try(ctx, name, func(ctx context.Context) error { return w.remove(ctx, name) }) == nil
 	}
-}
-
-func (w *worker) isDue(t lakecatalog.Table) bool {
-	last := w.published[t.Name]
-	isCurrent := last.location == t.Location && w.o.Now().Sub(last.at) < recheckInterval
-	return !isCurrent && w.job.Backoff(t.Name) == 0
-}
-
-// follow publishes a table and records the result, which the table's owner reports.
-func (w *worker) follow(ctx context.Context, t lakecatalog.Table) {
-	delete(w.published, t.Name)
-	failure := w.job.Try(ctx, t.Name, func(ctx context.Context) error { return w.publish(ctx, t) })
-	err := w.setStatus(ctx, t, failure)
-	if failure == nil && err == nil {
-		w.published[t.Name] = publication{location: t.Location, at: w.o.Now()}
+	if w.published[name] == t.Location {
+		return true
 	}
+	delete(w.published, name)
+	failure := w.job.Try(ctx, name, func(ctx context.Context) error { return w.publish(ctx, t) })
+	if err := w.setStatus(ctx, t, failure); err != nil || failure != nil {
+		return false
+	}
+	w.published[name] = t.Location
+	return true
 }
 
 func (w *worker) setStatus(ctx context.Context, t lakecatalog.Table, cause error) error {
@@ -165,6 +189,9 @@ func (w *worker) publish(ctx context.Context, t lakecatalog.Table) error {
 }
 
 func (w *worker) remove(ctx context.Context, name string) error {
+	if _, known := w.o.Meta.View().Get(namePrefix + name); !known {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, 4*callTimeout)
 	defer cancel()
 	err := w.external(name).drop(ctx)

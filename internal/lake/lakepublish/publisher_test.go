@@ -16,11 +16,14 @@ import (
 	"github.com/apache/iceberg-go"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/lake/lakecatalog"
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // mockCatalog holds the table db.t, and keeps the rules of Iceberg that publishing must respect.
@@ -119,16 +122,25 @@ func (m *mockCatalog) apply(u update) (status int) {
 type fixture struct {
 	lakecatalog.Source
 	*worker
+	t       *testing.T
 	catalog *mockCatalog
 	ours    *metadata
 	now     time.Time
+	// reads counts the calls of List and Find.
+	reads int
 }
 
 func newFixture(t *testing.T) *fixture {
 	log, err := meta.Open(t.Context(), metatest.NewMemory("test").Join(), meta.Options{Node: 1})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = log.Close() })
-	f := &fixture{catalog: &mockCatalog{}}
+	member, err := meta.Join(t.Context(), log, meta.MemberOptions{Node: 1, Announce: true, Tick: time.Minute})
+	require.NoError(t, err)
+	t.Cleanup(member.Close)
+	require.NoError(t, member.RaiseLevel(t.Context(), meta.NewestLevel))
+	_, err = tablecatalog.New(log, func(context.Context) error { return nil }).Create(t.Context(), "db.t", arrowtest.Schema("n int64"), protocol.Options{})
+	require.NoError(t, err)
+	f := &fixture{t: t, catalog: &mockCatalog{}}
 	server := httptest.NewServer(f.catalog)
 	t.Cleanup(server.Close)
 	options := Options{
@@ -150,16 +162,40 @@ func (f *fixture) set(uuid string, ids ...int64) {
 	for _, id := range ids {
 		f.ours.Snapshots = append(f.ours.Snapshots, snapshot{ID: id, Sequence: id % 10})
 	}
+	state, err := lakestate.Get(f.o.Meta.View(), f.id())
+	require.NoError(f.t, err)
+	_, err = lakestate.Swap(f.t.Context(), f.o.Meta, f.id(), state)
+	require.NoError(f.t, err)
+}
+
+// id returns 0 once the table is dropped.
+func (f *fixture) id() meta.TableID {
+	if t, exists := f.o.Meta.View().Table("db.t"); exists {
+		return t.ID
+	}
+	return 0
+}
+
+func (f *fixture) drop() {
+	_, err := f.o.Meta.Do(f.t.Context(), meta.DropTable{Table: f.id()})
+	require.NoError(f.t, err)
+	f.ours = nil
 }
 
 func (f *fixture) List(string) []lakecatalog.Table {
+	f.reads++
 	if f.ours == nil {
 		return nil
 	}
-	return []lakecatalog.Table{{ID: 1, Name: "db.t", Location: fmt.Sprint(f.ours.UUID, *f.ours.CurrentSnapshot)}}
+	return []lakecatalog.Table{{ID: f.id(), Name: "db.t", Location: fmt.Sprint(f.ours.UUID, *f.ours.CurrentSnapshot)}}
 }
 
-func (f *fixture) Find(string) (lakecatalog.Table, error) { return f.List("")[0], nil }
+func (f *fixture) Find(string) (lakecatalog.Table, error) {
+	if all := f.List(""); len(all) > 0 {
+		return all[0], nil
+	}
+	return lakecatalog.Table{}, lakecatalog.ErrNoTable
+}
 
 func (f *fixture) Metadata(context.Context, lakecatalog.Table) ([]byte, error) {
 	return json.Marshal(f.ours)
@@ -169,7 +205,7 @@ func (f *fixture) Metadata(context.Context, lakecatalog.Table) ([]byte, error) {
 func (f *fixture) step() string {
 	f.now = f.now.Add(2 * maxBackoff)
 	f.pass(context.Background())
-	result := lakestate.Error(f.o.Meta.View(), 1, lakestate.SourceCatalog)
+	result := lakestate.Error(f.o.Meta.View(), f.id(), lakestate.SourceCatalog)
 	if f.catalog.table != nil {
 		for _, s := range f.catalog.table.Snapshots {
 			result += fmt.Sprint(" ", s.ID)
@@ -201,6 +237,22 @@ func TestTheCopyFollowsCommitsThroughOutagesAndLostAnswers(t *testing.T) {
 	require.Equal(t, " 3 4", f.step(), "expired snapshots are removed")
 }
 
+func TestAnIdleTableIsLookedAtOnlyForTheRecheck(t *testing.T) {
+	f := newFixture(t)
+	f.set("a", 1)
+	f.step()
+	f.step() // sees the key that the first has stored
+	reads := f.reads
+	_, err := f.o.Meta.Do(t.Context(), meta.PutKv{Key: "unrelated"})
+	require.NoError(t, err)
+	f.catalog.table = nil
+	require.Empty(t, f.step())
+	require.Equal(t, reads, f.reads)
+
+	f.now = f.now.Add(recheckInterval)
+	require.Equal(t, " 1", f.step())
+}
+
 func TestASchemaBecomesCurrentTogetherWithItsSnapshot(t *testing.T) {
 	f := newFixture(t)
 	f.set("a", 1)
@@ -228,9 +280,11 @@ func TestATableDroppedDuringAnOutageIsRemovedAfterARestart(t *testing.T) {
 	f := newFixture(t)
 	f.set("a", 1)
 	f.step()
-	f.ours, f.catalog.down = nil, true
+	f.drop()
+	f.catalog.down = true
 	require.Equal(t, " 1", f.step())
-	clear(f.published)
+	f.seen = nil
+	clear(f.pending)
 	f.catalog.down = false
 	f.step()
 	require.Nil(t, f.catalog.table)
@@ -244,7 +298,7 @@ func TestSomebodyElsesTableIsLeftAlone(t *testing.T) {
 	f.catalog.table = theirs
 	f.set("a", 1)
 	require.Contains(t, f.step(), "this cluster did not create")
-	f.ours = nil
+	f.drop()
 	f.step()
 	require.Equal(t, &metadata{UUID: "theirs"}, f.catalog.table)
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -52,6 +53,8 @@ type Host struct {
 	options Options
 	metrics observe.MirrorCounters
 	workers *jobs.Runner[string, *worker]
+	// tidied is the state of the last pass as the manager, if that has succeeded.
+	tidied atomic.Pointer[meta.State]
 }
 
 // New returns a host that runs nothing before [Host.Reconcile].
@@ -59,7 +62,9 @@ func New(o Options) *Host {
 	h := &Host{options: o}
 	h.workers = jobs.NewRunner(o.Env.NodeID, supervisor.Options{
 		Log: o.Env.Log, Backoff: backoff.Policy{Min: time.Second, Max: time.Minute},
-	}, jobs.Kind[string, *worker]{Name: "mirror", Assign: h.assign, Start: h.start, Describe: h.describeJob, Observe: h.observe})
+	}, jobs.Kind[string, *worker]{
+		Name: "mirror", Assign: h.assign, AssignChanged: h.assignChanged, Start: h.start, Describe: h.describeJob, Observe: h.observe,
+	})
 	h.metrics = observe.Mirrors(o.Env.Reg, h.states)
 	return h
 }
@@ -67,11 +72,18 @@ func New(o Options) *Host {
 // Reconcile starts and stops mirrors as the metadata says, and waits until those that it stopped copy nothing more. It is a
 // reconcile.Func.
 func (h *Host) Reconcile(ctx context.Context, view *meta.State) error {
+	earlier := h.tidied.Swap(nil)
 	err := errors.Join(h.workers.Reconcile(ctx, view), h.workers.WaitStopped(ctx))
 	if err != nil || h.manager(view) != h.options.Env.NodeID {
 		return err
 	}
-	return h.forgetDeleted(ctx, view)
+	if mirrorstate.MayHaveNewOrphans(earlier, view) {
+		if err := h.forgetDeleted(ctx, view); err != nil {
+			return err
+		}
+	}
+	h.tidied.Store(view)
+	return nil
 }
 
 // Jobs returns the mirrors as jobs.
@@ -81,10 +93,30 @@ func (h *Host) assign(view *meta.State) (map[string]jobs.Assignment, error) {
 	mirrors, err := mirrorstate.Mirrors(view)
 	assigned := map[string]jobs.Assignment{}
 	for _, m := range mirrors {
-		isIdle := m.Paused || (m.Promoted && !m.WatchesSource)
-		assigned[m.Name] = jobs.Assignment{Version: m.Version, Owner: h.manager(view), OnAllNodes: true, Idle: isIdle}
+		assigned[m.Name] = h.assignment(view, m)
 	}
 	return assigned, err
+}
+
+func (h *Host) assignChanged(earlier, view *meta.State) (map[string]jobs.Assignment, error) {
+	assigned := map[string]jobs.Assignment{}
+	for _, name := range mirrorstate.ChangedMirrors(earlier, view) {
+		m, err := mirrorstate.GetMirror(view, name)
+		if err != nil {
+			return nil, err
+		}
+		assigned[name] = h.assignment(view, m)
+	}
+	return assigned, nil
+}
+
+// assignment is Idle for nil.
+func (h *Host) assignment(view *meta.State, m *mirrorstate.Mirror) jobs.Assignment {
+	if m == nil {
+		return jobs.Assignment{Idle: true}
+	}
+	isIdle := m.Paused || (m.Promoted && !m.WatchesSource)
+	return jobs.Assignment{Version: m.Version, Owner: h.manager(view), OnAllNodes: true, Idle: isIdle}
 }
 
 func (h *Host) start(view *meta.State, name string, job *supervisor.Job) (*worker, error) {

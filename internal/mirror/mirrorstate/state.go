@@ -157,6 +157,30 @@ func GetMirror(view *meta.State, name string) (*Mirror, error) {
 // Mirrors returns all mirrors in the order of their names.
 func Mirrors(view *meta.State) ([]*Mirror, error) { return list[Mirror](view, mirrorPrefix) }
 
+// ChangedMirrors returns the names of the mirrors that were created, changed or deleted since an earlier state.
+func ChangedMirrors(earlier, view *meta.State) (names []string) {
+	for key := range view.ChangedKeys(earlier, mirrorPrefix) {
+		names = append(names, strings.TrimPrefix(key, mirrorPrefix))
+	}
+	return names
+}
+
+// MayHaveNewOrphans reports whether a topic's record may have lost its topic or its mirror since an earlier state, which may be nil.
+func MayHaveNewOrphans(earlier, view *meta.State) bool {
+	if earlier == nil {
+		return true
+	}
+	for range view.ChangedKeys(earlier, topicPrefix) {
+		return true
+	}
+	for id := range view.ChangedTopics(earlier) {
+		if _, exists := view.TopicByID(id); !exists {
+			return true
+		}
+	}
+	return len(ChangedMirrors(earlier, view)) > 0
+}
+
 // Save stores the mirror durably, unless that fails with [ErrChanged].
 func (m *Mirror) Save(ctx context.Context, log *meta.Log) error {
 	return put(ctx, log, mirrorPrefix, m)

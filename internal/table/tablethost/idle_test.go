@@ -112,3 +112,13 @@ func TestTheCopyOfAClosedLogIsCurrentUntilItsBucketOpens(t *testing.T) {
 		require.False(t, isCurrent())
 	})
 }
+
+func TestAPartitionThatIsOpenBeforeTheReconcilerSeesItDoesNotRestartTheSweep(t *testing.T) {
+	run(t, meta.NewestLevel, protocol.Options{PartitionBy: byDay}, func(t *testing.T, r *rig) {
+		id := r.partition(1)
+		r.write(id)
+		require.False(t, r.Host.AdoptionRestartsSweep(id))
+		r.Pass(time.Minute)
+		require.True(t, r.Host.AdoptionRestartsSweep(id))
+	})
+}

@@ -85,6 +85,9 @@ func (h *Host) adopt(view *meta.State, id meta.BucketID) {
 	if stream.epoch < 0 { // it has never been open
 		return
 	}
+	if h.slots[id] != nil { // a caller was faster, and an open bucket maintains itself
+		return
+	}
 	h.unswept[id.Table] = true
 	wasInUse := id.Partition == meta.NoPartition && (stream.opened || h.hasLargeLocalCopy(id, stream.id))
 	if wasInUse || Damaged(view, id) {
