@@ -153,6 +153,7 @@ func (s *Service) preflight(ctx context.Context, d *definition, address pgsource
 	d.OwnsPublication = mayOwn && catalog.Publication.OID == 0
 	usable := s.planTables(plan, d, catalog, chosen, address.User)
 	planPublication(plan, d, catalog.Publication, usable, server.MayCreate)
+	planLaterPublishing(plan, d.Publication, catalog.Tables, usable)
 	if !server.HasGuard && needsGuard(d.Publication, catalog.Publication, usable) {
 		plan.Warnings = append(plan.Warnings, "if a table's primary key is dropped, PostgreSQL refuses its updates until it is unpublished; "+
 			"to prevent that, a superuser runs the output of: tidemark capture guard-sql")
@@ -201,7 +202,8 @@ func (s *Service) planTables(plan *protocol.CapturePlan, d *definition, catalog 
 			described.Reason = problemText(*problem)
 			d.Skipped = append(d.Skipped, source.String())
 			plan.Warnings = append(plan.Warnings, "skipped until that is changed: "+described.Reason)
-			if problem.SQL != "" && !slices.Contains(plan.SkippedSQL, problem.SQL) {
+			isPrinted := func(sql string) bool { return strings.Contains(sql, problem.SQL) } // as for the table that it inherits from
+			if problem.SQL != "" && !slices.ContainsFunc(plan.SkippedSQL, isPrinted) {
 				plan.SkippedSQL = append(plan.SkippedSQL, problem.SQL)
 			}
 		}
@@ -222,6 +224,34 @@ func (s *Service) planTables(plan *protocol.CapturePlan, d *definition, catalog 
 		}
 	}
 	return usable
+}
+
+// planLaterPublishing completes the SQL for the skipped tables, unless the capture can publish them itself. It follows [planPublication].
+func planLaterPublishing(plan *protocol.CapturePlan, publication string, all, usable []*pgsource.Table) {
+	createsPublication := len(plan.SQL) > 0
+	isNamed := map[uint32]bool{}
+	for _, t := range usable {
+		for _, m := range t.Published() {
+			isNamed[m.OID] = true
+		}
+	}
+	for _, t := range all {
+		problem := keyProblem(t)
+		if problem == nil || problem.SQL == "" || !slices.ContainsFunc(plan.SkippedSQL, func(sql string) bool { return strings.Contains(sql, problem.SQL) }) {
+			continue
+		}
+		members := t.Members
+		if len(members) == 0 {
+			members = t.Published()
+		}
+		for _, m := range members {
+			isOurs := createsPublication && m.IsOwned
+			if !isNamed[m.OID] && !m.IsPublished && !isOurs {
+				plan.SkippedSQL = append(plan.SkippedSQL, pgsource.PublishSQL(publication, m.Relation))
+			}
+			isNamed[m.OID] = true
+		}
+	}
 }
 
 func planPublication(plan *protocol.CapturePlan, d *definition, publication pgsource.Publication, tables []*pgsource.Table, mayCreate bool) {

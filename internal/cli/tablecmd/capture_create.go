@@ -77,9 +77,6 @@ func create(ctx context.Context, c fclient.Call, body protocol.CreateCapture, dr
 	for _, warning := range plan.Warnings {
 		cli.Warnf(c.Command, "%s", warning)
 	}
-	if len(plan.SkippedSQL) > 0 {
-		printSQL(c.ErrOrStderr(), "For the skipped tables, their owner can run this, also later:", plan.SkippedSQL)
-	}
 	if dryRun {
 		if err := printPlan(c, plan); err != nil {
 			return err
@@ -87,6 +84,11 @@ func create(ctx context.Context, c fclient.Call, body protocol.CreateCapture, dr
 	}
 	if len(plan.Problems) > 0 {
 		printProblems(c.ErrOrStderr(), plan.Problems)
+	}
+	if len(plan.SkippedSQL) > 0 { // last, since it may add to a publication that the problems' SQL creates
+		printSQL(c.ErrOrStderr(), "For the skipped tables, their owner can run this, also later:", plan.SkippedSQL)
+	}
+	if len(plan.Problems) > 0 {
 		return fmt.Errorf("nothing was changed, because of %s", render.Plural(len(plan.Problems), "problem"))
 	}
 	if dryRun {
