@@ -24,6 +24,10 @@ func (s *session) open(ctx context.Context) error {
 	if err := s.takeLease(ctx); err != nil {
 		return err
 	}
+	// The fenced session may be that of a node that hangs, whose connection PostgreSQL may never give up.
+	if err := s.slotConn().FreeSlot(ctx, s.def.Slot); err != nil {
+		return err
+	}
 	s.noteTimeline()
 	if s.standby != nil { // a slot that was made for the primary would keep its WAL, and its copy would have the name on the standby
 		if err := s.control.DropSlot(ctx, s.def.Slot); err != nil {

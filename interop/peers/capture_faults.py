@@ -8,6 +8,7 @@ import unittest
 from collections import Counter
 from contextlib import suppress
 
+import psycopg
 import tidemark
 from capture_rig import (
     LARGE,
@@ -129,6 +130,17 @@ class Slots(Scene):
         self.sql(CHANGE)
         self.db.captures.wait(self.name)
         self.check()
+
+    def test_a_connection_that_hangs_on_to_the_slot_is_ended(self) -> None:
+        self.capture(PLAIN)
+        with self.paused():
+            hanging = psycopg.connect(self.pg.url(self.name), replication="database", autocommit=True)
+            self.stack.callback(hanging.close)
+            hanging.execute("set wal_sender_timeout = 0")
+            hanging.pgconn.send_query(f"START_REPLICATION SLOT {self.slot()} LOGICAL 0/0 (proto_version '1', publication_names 'tidemark_{self.name}')".encode())
+            until("the slot is in use", lambda: self.sql("select 1 from pg_replication_slots where active and database = current_database()"))
+        self.step(CHANGE)
+        self.assertEqual(self.repairs("t"), 1)
 
     def test_a_recreated_slot_hides_no_gap(self) -> None:
         self.capture(PLAIN)

@@ -91,12 +91,14 @@ func DropSlotSQL(name string) string {
 	return fmt.Sprintf("SELECT pg_drop_replication_slot('%s');", name)
 }
 
+// isNotSynced is a condition on the row s of pg_replication_slots.
+const isNotSynced = "(NOT pg_is_in_recovery() OR to_jsonb(s)->>'synced' IS DISTINCT FROM 'true')"
+
 // DropSlot drops a slot if it exists, and ends the connection that uses it. It leaves one with [Slot.IsSynced].
 func (c *Conn) DropSlot(ctx context.Context, name string) error {
 	const objectInUse = "55006"
 	for try := 0; ; try++ {
-		_, err := c.text(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots s WHERE slot_name = $1 "+
-			"AND (NOT pg_is_in_recovery() OR to_jsonb(s)->>'synced' IS DISTINCT FROM 'true')", name)
+		_, err := c.text(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots s WHERE slot_name = $1 AND "+isNotSynced, name)
 		if !hasCode(err, objectInUse) || try == 50 {
 			return err
 		}
@@ -107,6 +109,18 @@ func (c *Conn) DropSlot(ctx context.Context, name string) error {
 			return err
 		}
 	}
+}
+
+// FreeSlot ends the connection that uses a slot, unless that has [Slot.IsSynced].
+func (c *Conn) FreeSlot(ctx context.Context, name string) error {
+	pid, err := c.text(ctx, "SELECT active_pid FROM pg_replication_slots s WHERE slot_name = $1 AND "+isNotSynced, name)
+	if err != nil || pid == "" {
+		return err
+	}
+	if _, err := c.text(ctx, "SELECT pg_terminate_backend($1::int, 10000)", pid); err != nil {
+		return fmt.Errorf("another connection uses the slot %s, and could not be ended: %w; an administrator must run: SELECT pg_terminate_backend(%s)", name, err, pid)
+	}
+	return nil
 }
 
 // Emit commits a transaction whose only content is a logical message. The stream delivers it after all earlier commits.
