@@ -91,7 +91,10 @@ func (s *session) alignTable(ctx context.Context, t *table, next *shape) (*table
 	}
 	reshape := reshapeFor(stored, alteration, next)
 	rebuilds := s.o.Rebuilds
-	if rebuilds.Staged(stored.ID) == nil || !rebuilds.HasShape(stored.ID, reshape) {
+	staged := rebuilds.Staged(stored.ID)
+	added, goesOn := t.addedToStaged(staged, next, s.def.SoftDeletes)
+	isAsPlanned := staged != nil && rebuilds.HasShape(stored.ID, reshape) && t.TableID != staged.ID
+	if !goesOn && !isAsPlanned {
 		if err := s.abandonRebuild(ctx, stored); err != nil {
 			return nil, err
 		}
@@ -112,7 +115,10 @@ func (s *session) alignTable(ctx context.Context, t *table, next *shape) (*table
 		}
 	}
 	t.Former = &binding{Shape: have.Shape, TableID: stored.ID, SchemaID: stored.Newest().ID, IsAltered: !isKnown}
-	return s.stagedTable(ctx, t)
+	if !isKnown {
+		t.refill = nil
+	}
+	return s.stagedTable(ctx, t, added)
 }
 
 // createTable starts the first copy. That needs no sweep, since the table has no other rows than those of the stream.

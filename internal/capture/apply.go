@@ -187,14 +187,14 @@ func (t *target) compare(ctx context.Context, c *chunk, at point) (found differe
 
 func (t *target) comparePart(ctx context.Context, c *chunk, at point, found *differences) error {
 	const lastPosition = 1<<positionBits - 1
-	keys := make([]string, 0, len(c.entries))
+	var keys []string
 	for _, e := range c.entries {
-		if !e.isUnknown {
+		if !e.isUnknown && !e.isNew {
 			keys = append(keys, e.key)
 		}
 	}
 	isStored := make([]bool, len(c.entries))
-	var changes []change
+	changes := make([]change, 0, len(c.entries)-len(keys))
 	mend := func(e *entry, describe func() string) {
 		if c.verification != nil && len(found.examples) < maxExamples {
 			found.examples = append(found.examples, fmt.Sprintf("%s: %s", t.describeKey(t.keyTexts(e.key)), describe()))

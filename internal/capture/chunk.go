@@ -45,6 +45,8 @@ type entry struct {
 	row []byte
 	// isUnknown marks a row that lacks values. Its key is read again.
 	isUnknown bool
+	// isNew means that the table lacks the key.
+	isNew bool
 }
 
 func (c *chunk) find(key string) (position int, found bool) {
@@ -100,6 +102,7 @@ func (r *chunkRequest) read(ctx context.Context, conn *pgsource.Conn) (*chunk, e
 	l := r.layout
 	c := &chunk{layout: l}
 	q := r.query
+	c.entries = make([]entry, 0, q.Limit)
 	var fields []int // of each column of the result
 	for i, column := range l.columns {
 		if i != l.deletedAt && (!r.onlyAbsent || slices.Contains(l.key, i)) {

@@ -83,7 +83,7 @@ func hasKeptToast(before, after uint32) bool { return before != 0 && before == a
 // takeDrift starts the work that a drift calls for. horizon is from before the former shape was last seen in the catalog.
 func (t *table) takeDrift(d drift, horizon pgsource.Horizon) {
 	switch {
-	case d.onlyAddsColumns && t.takesValuesInPlace() && len(t.Repair.Passes) > 0 && t.Repair.Passes[0].isPhysical() && t.Repair.Passes[0].Partition == 0:
+	case d.onlyAddsColumns && t.isCopying() && !t.Shape.Source.IsMultiset() && t.Repair.isReadingAll():
 		t.Repair.rereadCompared()
 		t.repairSome(d.reason, d.passes...)
 	case d.isTotal:

@@ -208,10 +208,15 @@ func (s *session) takeRow(ctx context.Context, t *table, r *mapping, row *pgsour
 		c := &changes[i]
 		c.position = s.point().position + int64(i)
 		c.sum = s.sum
-		if c.movedFrom != "" && t.Repair != nil {
+		t.Repair.noteStreamed(r.layout, c)
+		switch {
+		case t.Repair == nil:
+		case t.Repair.isRefilling() && (c.isDelete || c.omitted != nil):
+			t.noteUnfilled(t.target.keyOf(c.row))
+		case c.movedFrom != "":
 			t.Repair.noteMove(c.movedFrom, t.target.keyOf(c.row))
 			t.isDirty = true
-		} else if c.omitted != nil && !c.isDelete && t.Repair != nil {
+		case c.omitted != nil && !c.isDelete:
 			key := t.target.keyOf(c.row)
 			t.Repair.noteUpdate(key, t.reading != nil)
 			t.Suspended.noteUpdate(key, false)
@@ -336,6 +341,9 @@ func (s *session) handleTruncate(ctx context.Context, oids []uint32) error {
 			t.reading.isVoid = true
 		}
 		t.Repair.stopCensus()
+		if t.Repair.isRefilling() {
+			t.repairAll("its source was truncated")
+		}
 		// The catalog may be newer than the stream, so the partitions must be the very same.
 		source := t.Shape.Source
 		isWhole := slices.Contains(oids, source.OID) || (n == len(source.Partitions) && t.Repair == nil)

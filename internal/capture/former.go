@@ -31,12 +31,15 @@ type conversion struct {
 	readAsUTC []string
 	// hasKeptDeleted is set once a soft delete has kept a converted row.
 	hasKeptDeleted bool
+	// isRefill means that the rows are stored to stay.
+	isRefill bool
 }
 
 type input struct {
-	// at is the position of the former column, or -1.
-	at     int
-	isSame bool
+	// at is the position of the former column. If it is -1, every row has constant, which is nil for null.
+	at       int
+	constant []byte
+	isSame   bool
 	// from is valid if hasText is set.
 	from    pgvalue.Type
 	hasText bool
@@ -92,7 +95,7 @@ func (c *conversion) convert(former []byte) converted {
 	values := splitCells(former, c.former.Newest().Schema.NumFields())
 	result := converted{hasKey: true}
 	for field, in := range c.inputs {
-		var value []byte
+		value := in.constant
 		if in.at >= 0 {
 			value = values[in.at]
 		}
@@ -154,33 +157,70 @@ func (c *conversion) refuse(former []byte, column string) error {
 	for _, name := range c.former.Options.PrimaryKey {
 		key = append(key, fmt.Sprintf("%s=%.100q", name, rows.Column(rows.Schema().FieldIndices(name)[0]).ValueStr(0)))
 	}
-	return refusal{fmt.Errorf("the deleted row %s has no value that the column %s now takes; store the column as text with --text, "+
+	refused := refusal{error: fmt.Errorf("the deleted row %s has no value that the column %s now takes; store the column as text with --text, "+
 		"or remove the deleted rows with 'tidemark delete'", strings.Join(key, ", "), column)}
+	in := c.inputs[c.to.schema.FieldIndices(column)[0]]
+	if in.from.Kind != pgvalue.Decimal {
+		return refused
+	}
+	if value := splitCells(former, int(rows.NumCols()))[in.at]; value != nil {
+		refused.number = &misfit{column: column, text: []byte(in.from.KeyText(value))}
+	}
+	return refused
 }
 
-// nextFormerRows returns the next rows of the table that a rebuild replaces, and none at the end or without a rebuild.
-func (s *session) nextFormerRows(ctx context.Context, t *table) ([]string, error) {
+// nextFormerRows returns up to n further rows of the table that a rebuild replaces, and none at the end or without a rebuild.
+func (s *session) nextFormerRows(ctx context.Context, t *table, n int) ([]string, error) {
 	work := t.Repair
 	if t.Former == nil || work.Kind != copying {
 		return nil, nil
 	}
-	if work.formerRows == nil {
+	if work.conversion == nil || work.conversion.to != t.target.layout {
 		former, err := s.o.Catalog.ByID(t.Former.TableID)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("reading the rows of table %q: %w", t.Name, err)
 		}
-		var renames map[string]string
-		mayBeRewritten := true
-		if before := t.Former.Shape; before != nil && !t.Former.IsAltered && before.Source.OID == t.Shape.Source.OID {
-			renames = columnRenames(before, t.Shape)
-			mayBeRewritten = isRewritten(before.Source, t.Shape.Source)
+		if work.conversion != nil { // the scan goes on with its schema
+			former = work.conversion.former
 		}
-		work.conversion = newConversion(former, renames, t.target.layout, mayBeRewritten)
+		work.conversion = t.conversionOf(former)
+	}
+	if work.formerRows == nil {
+		former := work.conversion.former
+		if work.isRefilling() {
+			work.Rows = 0
+		}
 		work.formerRows = s.startSweep(ctx, former.Buckets, func(ctx context.Context, bucket int32, visit func([]string) error) error {
 			return scanRows(ctx, s.o.Tables, former, bucket, visit)
 		})
 	}
-	return work.formerRows.peekBatch(sweepKeys)
+	rows, err := work.formerRows.peekBatch(n)
+	if err != nil {
+		return nil, fmt.Errorf("reading the rows of table %q: %w", t.Name, err)
+	}
+	return rows, nil
+}
+
+func (t *table) conversionOf(former *tablecatalog.Table) *conversion {
+	var renames map[string]string
+	mayBeRewritten := true
+	if before := t.Former.Shape; before != nil && !t.Former.IsAltered && before.Source.OID == t.Shape.Source.OID {
+		renames = columnRenames(before, t.Shape)
+		mayBeRewritten = isRewritten(before.Source, t.Shape.Source)
+	}
+	c := newConversion(former, renames, t.target.layout, mayBeRewritten)
+	if !t.Repair.isRefilling() {
+		return c
+	}
+	c.isRefill = true
+	for field, column := range c.to.columns {
+		if text := t.Repair.defaults()[column.Number]; text != nil {
+			cell, _ := column.Type.AppendCell(nil, text) // it was checked
+			c.inputs[field].constant, _ = rowcodec.NextCell(cell)
+			c.inputs[field].isSame = true
+		}
+	}
+	return c
 }
 
 func scanRows(ctx context.Context, tables *tableservice.Service, t *tablecatalog.Table, bucket int32, visit func(rows []string) error) error {
@@ -202,8 +242,9 @@ func scanCells(ctx context.Context, tables *tableservice.Service, ticket protoco
 	})
 }
 
-// keepDeleted stores and deletes those rows of the former table that the complete staged table lacks. A soft delete must keep all values.
-func (t *target) keepDeleted(ctx context.Context, c *conversion, formerRows []string, at point) error {
+// storeFormer takes those rows of the former table that the staged one lacks. A refill stores the live ones. Otherwise the staged table
+// is complete, so they are stored and deleted. A soft delete must keep all values.
+func (t *target) storeFormer(ctx context.Context, c *conversion, formerRows []string, at point) error {
 	rows := make([]converted, len(formerRows))
 	var keys []string
 	for i, former := range formerRows {
@@ -227,6 +268,9 @@ func (t *target) keepDeleted(ctx context.Context, c *conversion, formerRows []st
 		switch {
 		case r.hasKey && isStored[key]:
 		case !r.hasKey && !r.isDeleted: // the source may have it under a key that only it knows
+		case c.isRefill && r.isDeleted: // a live row may have the same new key
+		case c.isRefill:
+			add(change{row: r.row})
 		case r.misfit != "" && t.deletedAt >= 0:
 			return c.refuse([]byte(formerRows[i]), r.misfit)
 		case r.isDeleted:

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
 )
 
 // A new label of an enum changes no row. But the catalog does not show whether it had another name at first, under which the stream may
@@ -13,23 +14,32 @@ import (
 type sentLabels map[int16]map[string]uint32
 
 func (t *table) noteLabels(r *mapping, values []pgsource.Value, xid uint32) {
-	for _, field := range r.enums {
-		text := values[r.positions[field]].Text
-		if text == nil {
-			continue
+	for _, enum := range r.enums {
+		text := values[r.positions[enum.field]].Text
+		number := r.layout.columns[enum.field].Number
+		switch {
+		case text == nil:
+		case enum.isArray:
+			for label := range pgvalue.Elements(text) {
+				t.noteLabel(number, label, xid)
+			}
+		default:
+			t.noteLabel(number, text, xid)
 		}
-		number := r.layout.columns[field].Number
-		if oldest, isKnown := t.labels[number][string(text)]; isKnown && int32(xid-oldest) >= 0 {
-			continue
-		}
-		if t.labels == nil {
-			t.labels = sentLabels{}
-		}
-		if t.labels[number] == nil {
-			t.labels[number] = map[string]uint32{}
-		}
-		t.labels[number][string(text)] = xid
 	}
+}
+
+func (t *table) noteLabel(column int16, label []byte, xid uint32) {
+	if oldest, isKnown := t.labels[column][string(label)]; isKnown && int32(xid-oldest) >= 0 {
+		return
+	}
+	if t.labels == nil {
+		t.labels = sentLabels{}
+	}
+	if t.labels[column] == nil {
+		t.labels[column] = map[string]uint32{}
+	}
+	t.labels[column][string(label)] = xid
 }
 
 // checkLabels must directly follow a check of the catalog.

@@ -45,6 +45,10 @@ func (s *shape) isOpenNumber(c pgsource.Column) bool {
 	return c.IsNumeric && c.Type == pgvalue.Type{} && !slices.Contains(s.Source.Key, c.Number) && s.Matched[c.Number] == ""
 }
 
+func (s *shape) hasOpenNumber(name string) bool {
+	return slices.ContainsFunc(s.Source.Columns, func(c pgsource.Column) bool { return c.Name == name && s.isOpenNumber(c) })
+}
+
 // numberType returns the type for an open number. One that the table has as text stays so, since its readers rely on that.
 func (h history) numberType(source *pgsource.Table, c pgsource.Column) pgvalue.Type {
 	if !h.allowsDecimals {
@@ -66,12 +70,12 @@ func (h history) numberType(source *pgsource.Table, c pgsource.Column) pgvalue.T
 
 // takeMisfit gives an open number a type that holds the value, and stops the table for any other.
 func (s *session) takeMisfit(t *table, value *misfit) {
-	at := slices.IndexFunc(t.Shape.Source.Columns, func(c pgsource.Column) bool { return c.Name == value.column })
-	if at < 0 || !t.Shape.isOpenNumber(t.Shape.Source.Columns[at]) {
+	if !t.Shape.hasOpenNumber(value.column) {
 		command := alterCommand(s.def.Name, "text", s.def.Text, t.Origin+"."+value.column)
 		s.stopTable(t, fmt.Sprintf("%v; store the column as text with: %s", value, command))
 		return
 	}
+	at := slices.IndexFunc(t.Shape.Source.Columns, func(c pgsource.Column) bool { return c.Name == value.column })
 	number := t.Shape.Source.Columns[at].Number
 	if t.Digits == nil {
 		t.Digits = map[int16]pgvalue.Digits{}

@@ -19,6 +19,8 @@ const (
 func (s *session) planReading(ctx context.Context, r *reading) error {
 	t, work := r.table, r.repair
 	switch {
+	case work.isRefilling():
+		return s.planRefill(ctx, r)
 	case len(work.Passes) == 0 && len(work.Recheck) == 0:
 		return s.planFormerRows(ctx, r)
 	case work.isRecheckNext():
@@ -63,9 +65,13 @@ func (s *session) throttled(rows int) int {
 // planFormerRows needs only a marker, since the rows are those of the table that a rebuild replaces.
 func (s *session) planFormerRows(ctx context.Context, r *reading) error {
 	t, work := r.table, r.repair
-	rows, err := s.nextFormerRows(ctx, t)
+	if work.Refill != nil && !s.def.SoftDeletes { // the refill has stored them all
+		s.finishRepair(t)
+		return nil
+	}
+	rows, err := s.nextFormerRows(ctx, t, sweepKeys)
 	if err != nil {
-		return fmt.Errorf("reading the rows of table %q: %w", t.Name, err)
+		return err
 	}
 	if len(rows) == 0 {
 		s.finishRepair(t)

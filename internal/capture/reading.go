@@ -191,12 +191,19 @@ func (s *session) receiveChunk(ctx context.Context, result readResult) error {
 		r.chunk.apply(r.log[i].xid, &r.log[i].change)
 	}
 	r.log = nil
-	if s.def.CopyRate > 0 && !r.isRecheck { // rechecks must keep up with the writes that cause them
-		s.throttledUntil = time.Now().Add(time.Duration(r.chunk.rows) * time.Second / time.Duration(s.def.CopyRate))
+	if !r.isRecheck { // rechecks must keep up with the writes that cause them
+		s.throttle(r.chunk.rows)
 	}
 	marker := s.newMarker()
 	s.marked[marker] = r
 	return s.control.Emit(ctx, marker)
+}
+
+// throttle delays the next reading by the time that some rows may take.
+func (s *session) throttle(rows int) {
+	if s.def.CopyRate > 0 {
+		s.throttledUntil = time.Now().Add(time.Duration(rows) * time.Second / time.Duration(s.def.CopyRate))
+	}
 }
 
 func (s *session) endReading(r *reading) {
@@ -298,6 +305,7 @@ func (s *session) reachChunk(ctx context.Context, r *reading) error {
 	if work.Kind == verifying {
 		r.chunk.verification = t.Verification
 	}
+	work.markNew(r.chunk)
 	w := s.rounds.writeOf(t)
 	w.chunk = r.chunk
 	w.at = s.point()
@@ -321,7 +329,11 @@ func (s *session) finishRepair(t *table) {
 		t.Verification.Rows = t.Repair.Rows
 		t.Verification.Done = true
 	}
-	s.log.Info("a captured table was compared with its source", "table", t.Name, "work", t.Repair.Kind, "reason", t.Repair.Reason, "rows", t.Repair.Rows)
+	if t.Repair.isRefillOnly() {
+		s.log.Info("a captured table was refilled with its former rows", "table", t.Name, "rows", t.Repair.Rows)
+	} else {
+		s.log.Info("a captured table was compared with its source", "table", t.Name, "work", t.Repair.Kind, "reason", t.Repair.Reason, "rows", t.Repair.Rows)
+	}
 	t.setRepair(nil)
 	if !s.isBusy() { // otherwise the tables that finish share the next checkpoint
 		s.checkSoon()

@@ -47,7 +47,7 @@ func (s *session) startRebuild(ctx context.Context, name string, reshape protoco
 	body := protocol.RebuildTable{Named: protocol.Named{Name: name}, Reshape: reshape}
 	_, err := s.o.Rebuilds.StartRefill(ctx, body, &rebuild.Refill{Capture: s.def.Name})
 	if err == nil {
-		s.log.Info("a captured table is rebuilt from its source", "table", name)
+		s.log.Info("a captured table is rebuilt for its source's new shape", "table", name)
 		return nil
 	}
 	if now, lookupErr := s.o.Catalog.Table(name); lookupErr == nil && now.Lifecycle.Phase.IsRebuilding() {
@@ -56,13 +56,36 @@ func (s *session) startRebuild(ctx context.Context, name string, reshape protoco
 	return fmt.Errorf("its source has other columns or another key, and the rebuild for that cannot begin: %w", err)
 }
 
-// stagedTable returns the table that replaces t.Former. Columns that have left the key get to take null, as a rebuild keeps that constraint.
-func (s *session) stagedTable(ctx context.Context, t *table) (*tablecatalog.Table, error) {
+// addedToStaged reports whether the staged table, which may be nil, is the one being written, and needs at most new columns for a shape.
+// It takes none once it is complete, since it may be swapped in at any moment.
+func (t *table) addedToStaged(staged *tablecatalog.Table, next *shape, softDeletes bool) (added protocol.Schema, goesOn bool) {
+	if staged == nil || staged.ID != t.TableID || staged.Newest().ID != t.SchemaID || !hasKey(staged, next) {
+		return protocol.Schema{}, false
+	}
+	var renames map[string]string
+	if t.Shape.Source.OID == next.Source.OID {
+		renames = columnRenames(t.Shape, next)
+	}
+	a, err := alterationFor(staged.Newest().Schema, next.fields(softDeletes), t.Shape, renames)
+	if err != nil || len(a.Drop)+len(a.Rename) > 0 || a.Widen.Schema != nil || (a.Add.Schema != nil && !t.wasCopying) {
+		return protocol.Schema{}, false
+	}
+	return a.Add, true
+}
+
+// stagedTable returns the table that replaces t.Former, with some added columns.
+// Columns that have left the key get to take null, as a rebuild keeps that constraint.
+func (s *session) stagedTable(ctx context.Context, t *table, added protocol.Schema) (*tablecatalog.Table, error) {
 	staged := s.o.Rebuilds.Staged(t.Former.TableID)
 	if staged == nil {
 		return nil, errRebuilding
 	}
-	if staged.ID != t.TableID {
+	switch {
+	case staged.ID == t.TableID:
+	case t.refill != nil:
+		t.dropSuspended()
+		t.setRepair(&repair{Kind: copying, Refill: t.refill})
+	default:
 		t.startCopy()
 	}
 	fields := staged.Newest().Schema.Fields()
@@ -73,7 +96,7 @@ func (s *session) stagedTable(ctx context.Context, t *table) (*tablecatalog.Tabl
 			relaxed = append(relaxed, f)
 		}
 	}
-	return s.alterColumns(ctx, staged, protocol.Alteration{Widen: schemaOf(relaxed)})
+	return s.alterColumns(ctx, staged, protocol.Alteration{Add: added, Widen: schemaOf(relaxed)})
 }
 
 // watchRebuilds brings the next check forward if a rebuild has ended.

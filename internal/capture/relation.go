@@ -11,6 +11,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
 )
 
+// isKeyFlag marks the columns of the replica identity in a description.
+const isKeyFlag = 1
+
 // relation is the stream's description of a table or partition, which may be older than the catalog's.
 type relation struct {
 	message *pglogrepl.RelationMessage
@@ -28,10 +31,17 @@ type mapping struct {
 	// positions has that of each field in the stream's rows, or -1. Such a field has the text in fixed, which is nil for null.
 	positions []int
 	fixed     [][]byte
-	// enums has the fields that are sent as labels.
-	enums []int
+	enums     []enumField
 	// isExact says that the description is that of the catalog, and agrees that its rows can be stored. Others are left to a repair.
 	isExact, agrees bool
+	// mayHideChange marks an exact one that a change of the catalog could have caused all the same.
+	mayHideChange bool
+}
+
+// enumField is a field that is sent as a label, or as an array of them.
+type enumField struct {
+	field   int
+	isArray bool
 }
 
 // handleRelation takes a description, which PostgreSQL sends before a relation's first change and after it may have changed.
@@ -40,7 +50,9 @@ func (s *session) handleRelation(ctx context.Context, m *pglogrepl.RelationMessa
 	s.relations[m.RelationID] = r
 	s.announced = m.RelationID
 	tables := s.byRelation[m.RelationID]
-	differs := func(t *table) bool { return t.target != nil && !r.mappingFor(t).isExact }
+	differs := func(t *table) bool {
+		return t.target != nil && (!r.mappingFor(t).isExact || r.mappingFor(t).mayHideChange)
+	}
 	if len(tables) == 0 || slices.ContainsFunc(tables, differs) {
 		// A catalog that is older than the description would cost a needless repair. If the wait is in vain, it does.
 		isVisible, err := s.control.AwaitVisible(ctx, s.current.Xid)
@@ -55,6 +67,10 @@ func (s *session) handleRelation(ctx context.Context, m *pglogrepl.RelationMessa
 	}
 	for _, t := range s.byRelation[m.RelationID] {
 		t.noteRows(m.RelationID)
+		if r.mayBeNewer && t.target != nil && r.mappingFor(t).mayHideChange {
+			t.repairAll("changes came before the catalog showed their transaction")
+			s.readTimer.Reset(0)
+		}
 	}
 	// Through the root, a partition is described after its table. One that is gone already has left rows behind.
 	for _, root := range s.byRelation[announced] {
@@ -75,16 +91,16 @@ func (r *relation) mappingFor(t *table) *mapping {
 	if r.mappings == nil {
 		r.mappings = map[*table]*mapping{}
 	}
-	r.mappings[t] = newMapping(r, t.Shape, t.target.layout)
+	r.mappings[t] = newMapping(r, t.Shape, t.target.layout, t.Repair.defaults())
 	return r.mappings[t]
 }
 
 // newMapping accepts an older description if columns were only added since, or only dropped. Both at once may be a rename.
-func newMapping(r *relation, s *shape, l *layout) *mapping {
+func newMapping(r *relation, s *shape, l *layout, defaults map[int16][]byte) *mapping {
 	m := &mapping{shape: s, layout: l, positions: slices.Repeat([]int{-1}, len(l.columns)), fixed: make([][]byte, len(l.columns))}
 	isRoot := r.message.RelationID == s.Source.OID
 	fits := !s.Source.IsMultiset() || r.message.ReplicaIdentity == 'f'
-	hasOthers, lastNumber := false, int16(0)
+	hasOthers, hasWiderKey, lastNumber := false, false, int16(0)
 	for at, sent := range r.message.Columns {
 		known := slices.IndexFunc(s.Source.Columns, func(c pgsource.Column) bool { return c.Name == sent.Name && !c.IsAdded() })
 		if known < 0 {
@@ -92,6 +108,7 @@ func newMapping(r *relation, s *shape, l *layout) *mapping {
 			continue
 		}
 		c := s.Source.Columns[known]
+		hasWiderKey = hasWiderKey || (sent.Flags&isKeyFlag != 0 && !slices.Contains(s.Source.Key, c.Number))
 		// Only a partition can have the columns in another order. Elsewhere, names were exchanged.
 		fits = fits && (c.Number > lastNumber || !isRoot)
 		lastNumber = max(lastNumber, c.Number)
@@ -108,11 +125,17 @@ func newMapping(r *relation, s *shape, l *layout) *mapping {
 			m.fixed[field] = firstNumber
 		case c.Number > 0 && m.positions[field] < 0:
 			lacksSome = true
+			m.fixed[field] = defaults[c.Number]
 			fits = fits && !hasOthers && c.Number > lastNumber && !slices.Contains(l.key, field)
 		}
 	}
 	mayHaveOthers := s.Source.HasInheritors() && !isRoot
 	m.isExact = fits && !lacksSome && (!hasOthers || mayHaveOthers)
+	hasNewIdentity := hasWiderKey
+	if r.message.ReplicaIdentity == 'f' { // which flags every column
+		hasNewIdentity = !s.Source.HasFullIdentity && len(s.Source.Partitions) == 0
+	}
+	m.mayHideChange = m.isExact && (hasOthers || hasNewIdentity)
 	// A column that was altered since may have taken the name of one that was dropped.
 	isAltered := func(c pgsource.Column) bool { return !c.IsAdded() && int32(c.Xmin-r.xid) >= 0 }
 	fits = fits && (!hasOthers || !slices.ContainsFunc(s.columns(), isAltered))
@@ -122,11 +145,10 @@ func newMapping(r *relation, s *shape, l *layout) *mapping {
 
 // add reports whether the stream's values are those of a column.
 func (m *mapping) add(c pgsource.Column, sent *pglogrepl.RelationMessageColumn, at int) bool {
-	const isKeyFlag = 1
 	field := m.layout.schema.FieldIndices(c.Name)[0]
 	m.positions[field] = at
 	if c.Labels != nil {
-		m.enums = append(m.enums, field)
+		m.enums = append(m.enums, enumField{field: field, isArray: c.Type.Delimiter != 0})
 	}
 	if slices.Contains(m.layout.key, field) && sent.Flags&isKeyFlag == 0 {
 		return false

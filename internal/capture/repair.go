@@ -31,6 +31,8 @@ type repair struct {
 	// Recheck has the keys of rows that came with omitted values, and that the pass may not meet.
 	Recheck [][]byte `json:"recheck,omitempty"`
 	Rows    int64    `json:"rows"`
+	// Refill comes before the passes and rechecks. It is nil if the rows come from the source.
+	Refill *refill `json:"refill,omitempty"`
 
 	// These belong to the first pass in this session.
 	writers   []string // that it waits for; nil until they are asked for
@@ -47,7 +49,9 @@ type repair struct {
 	hasRechecked bool
 	// rechecking is the number of those keys that may be being read, and recheckRows that of the next such chunk.
 	rechecking, recheckRows int
-	// formerRows pages through the table that a rebuild replaces, after the last pass.
+	// streamed is nil, or has the only keys that the table can have beyond the pass's place.
+	streamed map[string]bool
+	// formerRows pages through the table that a rebuild replaces, in a refill and after the last pass.
 	formerRows *sweep
 	conversion *conversion
 }
@@ -91,10 +95,16 @@ func (r *repair) restartRelation() {
 	if len(r.Passes) == 0 || !r.Passes[0].isPhysical() {
 		return
 	}
+	r.streamed = nil
 	p := &r.Passes[0]
 	p.Place = pgsource.Place{Relation: p.Place.Relation}
 	p.IsByKey = r.hasRestarted
 	r.hasRestarted = true
+}
+
+// isReadingAll reports whether the running pass goes through the whole source in physical order.
+func (r *repair) isReadingAll() bool {
+	return !r.isRefilling() && len(r.Passes) > 0 && r.Passes[0].isPhysical() && r.Passes[0].Partition == 0
 }
 
 // rereadCompared lets the running pass go on to the last row that there is now, and then reads what it has passed again.
@@ -123,8 +133,31 @@ func (r *repair) finishPass() {
 	r.hasMarker = false
 	r.hasRestarted = false
 	r.chunkRows = 0
+	r.streamed = nil
 	r.stopCensus()
 	r.Passes = r.Passes[1:]
+}
+
+// noteStreamed may be called on nil.
+func (r *repair) noteStreamed(l *layout, c *change) {
+	const maxKeys = 1 << 14
+	switch {
+	case r == nil || r.streamed == nil:
+	case len(r.streamed) == maxKeys:
+		r.streamed = nil
+	default:
+		r.streamed[l.keyOf(c.row)] = true
+	}
+}
+
+// markNew spares the first pass of a copy the lookups of keys that the table cannot have.
+func (r *repair) markNew(c *chunk) {
+	if r.streamed == nil {
+		return
+	}
+	for i := range c.entries {
+		c.entries[i].isNew = !r.streamed[c.entries[i].key]
+	}
 }
 
 // noteMove takes a change of key that omits values. They come from the old row, which may be wrong or missing.
@@ -168,6 +201,9 @@ type table struct {
 	// reading is nil unless a chunk is on its way.
 	reading *reading
 	labels  sentLabels
+	// These are from before the last review: whether it was being copied, and the refill for its new shape, or nil.
+	wasCopying bool
+	refill     *refill
 	// isDirty is set if the state may differ from saved.
 	isDirty bool
 	saved   []byte
@@ -187,7 +223,7 @@ func (t *table) setRepair(r *repair) {
 func (t *table) startCopy() {
 	t.Rewrites = rewrites{}
 	t.dropSuspended()
-	t.setRepair(&repair{Kind: copying, Passes: []pass{{}}})
+	t.setRepair(&repair{Kind: copying, Passes: []pass{{}}, streamed: map[string]bool{}})
 }
 
 // isCopying reports whether the table that is written has yet to be complete for the first time.
@@ -223,6 +259,9 @@ func (t *table) repairSome(reason string, passes ...pass) {
 		t.setRepair(&repair{Kind: repairing, Reason: reason})
 	}
 	for _, p := range passes {
+		if t.Repair.isRefillOnly() {
+			t.Repair.Reason = reason
+		}
 		t.Repair.queue(p)
 	}
 	t.isDirty = true

@@ -100,3 +100,46 @@ func TestTheSmallestTableThatIsDueIsReadFirst(t *testing.T) {
 	require.Nil(t, next)
 	require.Equal(t, s.throttledUntil, later)
 }
+
+func TestARebuildTakesTheFormerRowsOnlyIfTheSourceHasKeptThem(t *testing.T) {
+	type changes = []func(*pgsource.Table)
+	addDefault := func(t *pgsource.Table) {
+		t.Columns = append(t.Columns, pgsource.Column{Number: 4, Name: "n", HasMissing: true})
+	}
+	newKey := func(t *pgsource.Table) {
+		t.Key = []int16{2}
+		t.KeyConstraint++
+	}
+	for name, c := range map[string]struct {
+		changes changes
+		keeps   bool
+	}{
+		"a default":         {changes{addDefault}, true},
+		"another key":       {changes{newKey}, true},
+		"a rewrite":         {changes{addDefault, func(t *pgsource.Table) { t.File++ }}, false},
+		"the same key anew": {changes{addDefault, func(t *pgsource.Table) { t.KeyConstraint++ }}, false},
+		"published again":   {changes{newKey, func(t *pgsource.Table) { t.Membership++ }}, false},
+		"another type":      {changes{addDefault, func(t *pgsource.Table) { t.Columns[1].TypeOID++ }}, false},
+		"a renamed label":   {changes{addDefault, func(t *pgsource.Table) { t.Texts = []uint32{6} }}, false},
+	} {
+		require.Equal(t, c.keeps, keepsRows(orders(), orders(c.changes...)), name)
+	}
+	full := func(t *pgsource.Table) { t.HasFullIdentity = true }
+	require.False(t, keepsRows(orders(full), orders(full, newKey)))
+}
+
+func TestTooManyChangedKeysMakeARefillReadTheSource(t *testing.T) {
+	table := following(orders())
+	table.Repair = &repair{Kind: copying, Refill: &refill{Defaults: map[int16][]byte{4: {}}}}
+	key := strings.Repeat("k", maxRecheckBytes/2)
+	table.noteUnfilled(key + "1")
+	table.noteUnfilled(key + "1")
+	table = restarted(t, table)
+	require.True(t, table.Repair.isRefilling())
+	require.Len(t, table.Repair.Recheck, 1)
+	require.NotNil(t, table.Repair.defaults()[4], "an empty text is not null")
+
+	table.noteUnfilled(key + "2")
+	require.False(t, table.Repair.isRefilling())
+	require.Equal(t, allPasses(), table.Repair.Passes)
+}

@@ -27,7 +27,7 @@ type tableWrite struct {
 	conversion *conversion
 
 	found   differences
-	refused error
+	refused *refusal
 }
 
 // rounds writes to the tables in the background, while the session gathers what comes next.
@@ -112,7 +112,11 @@ func (s *session) finishRound(err error) error {
 		return err
 	}
 	for _, w := range writes {
-		if w.refused != nil {
+		switch {
+		case w.refused == nil:
+		case w.refused.number != nil && w.table.Shape.hasOpenNumber(w.refused.number.column):
+			s.takeMisfit(w.table, w.refused.number)
+		default:
 			s.stopTable(w.table, fmt.Sprintf("%v, and run: tidemark capture resume %s", w.refused, s.def.Name))
 		}
 		if w.chunk == nil {
@@ -153,10 +157,10 @@ func (w *tableWrite) run(ctx context.Context) error {
 		w.found, err = w.target.compare(ctx, w.chunk, w.at)
 	}
 	if err == nil && w.formerRows != nil {
-		err = w.target.keepDeleted(ctx, w.conversion, w.formerRows, w.at)
+		err = w.target.storeFormer(ctx, w.conversion, w.formerRows, w.at)
 	}
-	if _, isRefused := errors.AsType[refusal](err); isRefused {
-		w.refused = err
+	if refused, isRefused := errors.AsType[refusal](err); isRefused {
+		w.refused = &refused
 		return nil
 	}
 	return err

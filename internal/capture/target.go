@@ -41,7 +41,11 @@ type target struct {
 }
 
 // refusal is an error of one table, which must not hold up the others.
-type refusal struct{ error }
+type refusal struct {
+	error
+	// number is nil, or a decimal of a deleted row that the column's new type does not hold.
+	number *misfit
+}
 
 // concurrently calls f for the numbers below n, and returns the first error.
 func concurrently(log *slog.Logger, n int, f func(i int) error) error {
@@ -140,7 +144,7 @@ func (t *target) storeIn(ctx context.Context, bucket int32, changes []change) er
 			return fmt.Errorf("bucket %d of table %q: %w", bucket, t.table.Name, err)
 		case len(changes) == 1:
 			key := t.describeKey(t.keyTexts(t.keyOf(changes[0].row)))
-			return refusal{fmt.Errorf("the table refuses the row %s: %s; change the row, or leave its large columns out with --exclude", key, tableservice.Message(err))}
+			return refusal{error: fmt.Errorf("the table refuses the row %s: %s; change the row, or leave its large columns out with --exclude", key, tableservice.Message(err))}
 		default:
 			if err := t.storeIn(ctx, bucket, changes[:len(changes)/2]); err != nil {
 				return err

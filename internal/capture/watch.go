@@ -74,6 +74,11 @@ func (s *session) followCatalog(ctx context.Context) error {
 			t = &table{tableState: &tableState{Name: name}}
 			s.tables[name] = t
 		}
+		t.wasCopying = t.isCopying()
+		t.refill, err = s.findRefill(ctx, t, next)
+		if err != nil {
+			return err
+		}
 		if s.review(t, next, catalog.Publication) {
 			wanted[t] = next
 		}

@@ -58,7 +58,15 @@ func run(t testing.TB, c *exec.Cmd) string {
 
 func TestTablesEqualTheirSourceAfterEachChangeOfRowsColumnsAndPartitions(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "capture_scenes.py"))
+	const parts = 3
+	for part := range parts {
+		t.Run(fmt.Sprint(part), func(t *testing.T) {
+			t.Parallel()
+			scenes := python("", "capture_scenes.py")
+			scenes.Env = append(scenes.Env, fmt.Sprintf("CAPTURE_PART=%d/%d", part, parts))
+			run(t, scenes)
+		})
+	}
 }
 
 func TestTablesEqualTheirSourceAfterKillsRestoresAndFailovers(t *testing.T) {

@@ -4,11 +4,15 @@ package capture
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"testing"
 )
 
 func TestEverySceneOnTheOldestAndTheNewestPostgreSQL(t *testing.T) {
+	if os.Getenv("CAPTURE_SAMPLES") == "" {
+		fmt.Println("SKIPPED: Pagila, AdventureWorks and Lemmy, which no package has; to capture them, set CAPTURE_SAMPLES as docs/developing/testing.md says")
+	}
 	for _, postgres := range []string{"postgresql-oldest", "postgresql-newest"} {
 		t.Run(postgres, func(t *testing.T) {
 			for _, script := range []string{"capture_scenes.py", "capture_faults.py", "capture_commands.py", "capture_samples.py"} {

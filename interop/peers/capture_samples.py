@@ -145,6 +145,7 @@ class Applications(Scene):
         following = [t for t in tables if t.state == "following"]
         self.assertEqual(len(following), logged, [t for t in tables if t.state != "following"])
         reasons = Counter(re.findall(rf'table={self.name}\.\S+ work=(?:copy|repair) reason="?([^"]*)"? rows', self.server.log()))
+        refills = len(re.findall(rf"was refilled .* table={self.name}\.", self.server.log()))
         for t in following:
             with suppress(psycopg.errors.GeneratedAlways):
                 quoted = '"' + t.source.replace(".", '"."', 1) + '"'
@@ -153,7 +154,7 @@ class Applications(Scene):
         self.check()
         self.assertEqual({v.differing for v in self.db.captures.verify(self.name, [t.source for t in following], timeout=TIMEOUT).values()}, {0})
         rows = sum(self.db.table(t.name).count_rows() for t in following)
-        print(f"{name}: {len(following)} tables of {len(tables)}, {rows} rows; copies and repairs by reason: {reasons.most_common()}", file=sys.stderr)
+        print(f"{name}: {len(following)} tables of {len(tables)}, {rows} rows; {refills} rebuilds without the source; copies and repairs by reason: {reasons.most_common()}", file=sys.stderr)
 
     def test_the_schema_of_synapse(self) -> None:
         self.run_application(SYNAPSE)

@@ -1,7 +1,9 @@
 """Changes of rows, columns, types and partitions, after each of which the tables must equal PostgreSQL's."""
 
 import itertools
+import os
 import random
+import re
 import shlex
 import time
 import unittest
@@ -57,7 +59,8 @@ class Rows(Scene):
         self.assertEqual(self.db.tables(self.name), [f"{self.name}.t"])
 
     def test_a_random_key_costs_one_reading_and_harmless_migrations_none(self) -> None:
-        self.sql("""create type status as enum ('new'); create table t (id uuid primary key, s status, name varchar(200), n numeric(5, 2)) with (autovacuum_enabled = off);
+        self.sql("""create type status as enum ('new');
+            create table t (id uuid primary key, s status, name varchar(200), n numeric(5, 2), past status[]) with (autovacuum_enabled = off);
             insert into t select gen_random_uuid(), 'new', repeat('x', 200), 1 from generate_series(1, 5000); analyze t""")
         [(pages,)] = self.sql("select relpages from pg_class where relname = 't'")
         until("the inserts are counted", lambda: self.pages_read("t"))
@@ -66,7 +69,7 @@ class Rows(Scene):
         self.wait()
         until("the copy is counted", lambda: self.pages_read("t") >= before + pages)
         self.assertLess(self.pages_read("t") - before, 2 * pages)
-        insert = "insert into t values (gen_random_uuid(), 'sent', 'y', 2)"
+        insert = "insert into t values (gen_random_uuid(), 'sent', 'y', 2, '{new,null,sent}')"
         self.step("alter type status add value 'sent'", insert)
         with self.paused():
             self.sql(f"{insert}; alter table t alter name type text, alter n type numeric(9, 2), add a int")
@@ -177,10 +180,13 @@ class Columns(Scene):
             self.sql("alter type mood add value 'wild'")
             self.sql("insert into k values ('wild')")
             self.sql("alter type mood rename value 'wild' to 'mild'; alter type mood add value 'wild'")
+            self.sql("alter type mood add value 'so, so'")
+            self.sql("insert into t values (3, null, array['glad', 'so, so']::mood[])")
+            self.sql("alter type mood rename value 'so, so' to 'fair'")
         self.check()
 
 
-class Rebuilds(Scene):
+class SlowRebuilds(Scene):
     TIMES = "create table t (id int primary key, at timestamp not null, v text); insert into t select i, '2026-01-01', 'v' || i from generate_series(1, 300) i"
 
     def begin_slowly(self, statement: str) -> None:
@@ -192,9 +198,63 @@ class Rebuilds(Scene):
             self.db.captures.wait(self.name, timeout=0)
         until("the rebuild copies", lambda: "being rebuilt" in self.state("t").reason and self.state("t").read_rows)
 
+    def await_saved(self) -> None:
+        """Returns once a capture that is copying has saved its progress past the present."""
+        [(lsn,)] = self.sql("select pg_current_wal_lsn()")
+        until("the slot advances", lambda: self.sql(f"select 1 from pg_replication_slots where confirmed_flush_lsn >= '{lsn}' and database = current_database()"))
+
     def finish(self) -> None:
         self.db.captures.alter(self.name, copy_rate=0)
         self.check()
+
+
+class Refills(SlowRebuilds):
+    """Rebuilds that take their rows from the former table."""
+
+    def test_defaults_time_zones_and_keys_need_no_reading_of_the_source(self) -> None:
+        self.capture(f"""{self.TIMES}; create type mood as enum ('sad'); create table p (like t including all) partition by range (id);
+            create table p1 partition of p for values from (0) to (100); create table p2 partition of p default; insert into p table t""", buckets=2)
+        defaults = ["text default ''", "char(3) default 'a'", "numeric default 1.50", "timestamptz default now()", "mood default 'sad'", "text[] default array['a b', null]", "int"]
+        with self.paused():
+            for table in "t", "p":
+                self.sql(f"insert into {table} values (1000, now(), 'before'); delete from {table} where id = 1")
+                self.sql(f"alter table {table} {', '.join(f'add c{i} {default}' for i, default in enumerate(defaults))}")
+                self.sql(f"alter table {table} alter c0 set default 'later'; update {table} set c1 = null where id = 2; insert into {table} values (1, now())")
+        self.check()
+        self.step("alter table t alter at type timestamptz; alter table p alter at type timestamptz; delete from t where v is null")
+        self.step("alter table t drop id, add primary key (v)")
+        self.assertEqual((self.repairs("t"), self.repairs("p")), (1, 1))
+
+    def test_rows_may_change_before_they_are_copied_and_across_a_kill(self) -> None:
+        self.use_own_tidemark()
+        self.capture(f"{self.TIMES}; update t set v = {LARGE} where id > 280", buckets=2)
+        self.begin_slowly("alter table t add n int default 7")
+        self.sql("delete from t where id in (1, 200); update t set n = 8 where id % 2 = 0; update t set id = -id where id > 290")
+        self.await_saved()
+        self.server.kill()
+        self.sql("delete from t where id in (201, 282)")
+        self.server.start()
+        self.finish()
+        self.assertEqual(self.repairs("t"), 1)
+        self.begin_slowly("alter table t add m int default 7")
+        self.sql("truncate t; insert into t values (1, now())")
+        self.finish()
+
+    def test_a_deleted_row_does_not_take_the_new_key_of_a_live_one(self) -> None:
+        self.capture(self.TIMES, soft_deletes=True)
+        self.step("delete from t where id in (1, 2, 300); update t set v = 'v1' where id = 299; update t set v = 'v300' where id = 3")
+        self.step("alter table t drop constraint t_pkey, add primary key (v)")
+        self.assertEqual(([row["id"] for row in self.rows("t").to_pylist() if row["_deleted_at"]], self.repairs("t")), ([2], 1))
+
+
+class Rebuilds(SlowRebuilds):
+    def test_new_columns_do_not_restart_a_rebuild(self) -> None:
+        self.capture(self.TIMES)
+        self.begin_slowly("alter table t alter id type bigint")
+        self.sql("alter table t add a int, add n int default 7; update t set a = 1 where id = 300")
+        self.await_saved()  # a session that ends before it has saved the new columns leaves the next one to begin again
+        self.finish()
+        self.assertEqual(sum("is rebuilt for" in line and f"{self.name}.t" in line for line in self.server.log().splitlines()), 1)
 
     def test_readers_have_the_former_values_until_the_new_ones_are_complete(self) -> None:
         self.capture(self.TIMES)
@@ -206,10 +266,11 @@ class Rebuilds(Scene):
 
     def test_the_changelog_has_the_deletes_from_the_time_of_the_copy(self) -> None:
         self.capture(self.TIMES, buckets=2)
-        self.begin_slowly("alter table t alter at type timestamptz")
-        self.sql("delete from t where id in (1, 299)")
-        self.finish()
-        self.assertEqual({row["id"] for row in self.changes("t").to_pylist() if row["_change"] == "-D"}, {1, 299})
+        for change, keys in ("at type timestamptz", (1, 299)), ("id type bigint", (2, 298)):
+            self.begin_slowly(f"alter table t alter {change}")
+            self.sql(f"delete from t where id in {keys}")
+            self.finish()
+            self.assertEqual({row["id"] for row in self.changes("t").to_pylist() if row["_change"] == "-D"}, set(keys))
 
     def test_a_new_key_keeps_the_options_and_a_purge_drops_the_old_table(self) -> None:
         self.capture(self.TIMES, lake=True, buckets=2)
@@ -322,6 +383,14 @@ class Tables(Scene):
         self.assertIn("t has no primary key", self.stopped())
         self.step("update t set v = 'still works'", "alter table t add primary key (id)")
 
+    def test_the_printed_sql_is_all_that_a_user_without_the_tables_needs(self) -> None:
+        self.sql(f"""{PLAIN}; create table log (n int); create table log1 () inherits (log); insert into log1 values (1);
+            create role {self.name} login replication; grant select on t, log, log1 to {self.name}""")
+        create = "capture", "create", self.name, "--from", self.pg.url(self.name, self.name), "--tables", "*"
+        self.sql("".join(re.findall(r"^    (.*;)$", self.server.run(*create, code=1), re.MULTILINE)))
+        self.assertNotIn("skipped", self.server.run(*create))
+        self.step("delete from log")
+
     def test_a_full_replica_identity_with_a_generated_column_keeps_updates_working(self) -> None:
         self.capture(PLAIN)
         self.sql("create table g (id int primary key, twice int generated always as (2 * id) stored); alter table g replica identity full; insert into g values (1)")
@@ -383,6 +452,11 @@ class Members(Scene):
         self.step("truncate t; insert into chunks.t1 values (1)")
         self.step("drop table chunks.t1; insert into t values (1)")
         self.assertNotIn("tableoid", self.rows("t").column_names)
+
+    def test_a_new_column_has_the_values_of_an_inheriting_table(self) -> None:
+        self.capture(self.INHERITED)
+        self.step("alter table t add a int; update chunks.t1 set a = 1, extra = id where id < 9")
+        self.step("alter table t add extra int")
 
     def test_an_inheriting_table_without_a_key_is_never_published(self) -> None:
         self.capture(self.INHERITED)
@@ -711,6 +785,11 @@ class Types(Scene):
         self.check()
         self.assertEqual(types()[0], pa.decimal128(12, 2))
 
+    def test_a_decimal_also_holds_the_values_of_deleted_rows(self) -> None:
+        self.capture("create table t (id int primary key, v numeric); insert into t values (1, 1.25), (2, 100)", soft_deletes=True)
+        self.step("delete from t where id = 1; update t set v = 1e30")
+        self.assertEqual(str(self.rows("t").sort_by("id")["v"][0]), "1.25")
+
     def test_a_value_that_does_not_fit_stops_its_table_until_the_named_command_is_run(self) -> None:
         misfits = {"n": "'NaN'", "at": "'294276-01-01'", "clock": "'24:00'", "grid": "'{{1,2},{3,4}}'", "shifted": "'[0:1]={7,8}'"}
         self.capture(PLAIN + "; create table odd (id int primary key, n numeric(5, 2), at timestamp, clock time, grid int[], shifted int[])")
@@ -721,6 +800,12 @@ class Types(Scene):
             self.assertEqual(self.db.get(f"{self.name}.t", 1), {"id": 1, "v": column})
             self.server.run(*shlex.split(reason.partition("with: tidemark ")[2]))
             self.check()
+
+
+def load_tests(_loader: unittest.TestLoader, classes: unittest.TestSuite, _pattern: str | None) -> unittest.TestSuite:
+    """$CAPTURE_PART, such as 0/3, selects every third class. The scenes mostly wait, so several parts can run at once."""
+    part, parts = map(int, os.environ.get("CAPTURE_PART", "0/1").split("/"))
+    return unittest.TestSuite(list(classes)[part::parts])
 
 
 if __name__ == "__main__":

@@ -1,7 +1,9 @@
 package pgsource
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"strconv"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
@@ -53,7 +55,7 @@ type Table struct {
 	HasUnlogged bool `json:"unlogged,omitempty"`
 	// Texts has a hash for each definition on which the text of its values depends, such as an enum's label.
 	Texts []uint32 `json:"texts,omitempty"`
-	// HasNestedEnum is set if an enum is part of a column's type, such as an array.
+	// HasNestedEnum is set if an enum is part of a column's type other than an array of it, such as a range.
 	HasNestedEnum bool `json:"nested_enum,omitempty"`
 
 	IsPublished bool `json:"published,omitempty"`
@@ -93,12 +95,12 @@ type Column struct {
 	// Xmin is the transaction that last changed its definition.
 	Xmin        uint32 `json:"xmin"`
 	IsGenerated bool   `json:"generated,omitempty"`
-	// HasMissing is set if rows that are older than the column have its default.
+	// HasMissing is set if rows that are older than the column have a value: its default, or that of an inheriting table's own column.
 	HasMissing bool `json:"missing,omitempty"`
 	// IsDenied is set if the user may not select it, and IsUnlisted if a column list of the publication lacks it.
 	IsDenied   bool `json:"denied,omitempty"`
 	IsUnlisted bool `json:"unlisted,omitempty"`
-	// Labels has, for an enum, the transaction that gave each label its name. It is not saved.
+	// Labels has, for an enum or an array of one, the transaction that gave each label its name. It is not saved.
 	Labels map[string]uint32 `json:"-"`
 
 	Type pgvalue.Type `json:"type,omitzero"`
@@ -250,7 +252,8 @@ SELECT json_build_object(
 		FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)) ORDER BY c.oid)
 	FROM parts p JOIN pg_class c ON c.oid = p.root JOIN pg_namespace n ON n.oid = c.relnamespace
 	JOIN keyed k ON k.root = c.oid AND k.oid = c.oid,
-	LATERAL (SELECT array_agg(DISTINCT attname) AS names FROM pg_attribute WHERE attrelid = ANY (p.oids) AND atthasmissing) missing,
+	LATERAL (SELECT array_agg(DISTINCT attname) AS names FROM pg_attribute WHERE attrelid = ANY (p.oids)
+		AND (atthasmissing OR (attrelid <> c.oid AND attislocal))) missing,
 	LATERAL (SELECT array_agg(DISTINCT attname) AS names FROM entries e JOIN pg_attribute ON attrelid = e.prrelid AND attnum > 0 AND attnum <> ALL (e.listed)
 		WHERE e.listed IS NOT NULL AND e.prrelid = ANY (p.oids)) unlisted),
 'types', (SELECT json_agg(json_build_object('oid', t.oid::int8, 'schema', n.nspname, 'name', t.typname,
@@ -265,6 +268,21 @@ SELECT json_build_object(
 			FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped)
 		WHEN t.oid = 'money'::regtype THEN json_build_array(current_setting('lc_monetary')) END))
 	FROM used u JOIN pg_type t ON t.oid = u.oid JOIN pg_namespace n ON n.oid = t.typnamespace))`
+
+// MissingValue returns the text that all rows older than a column have in it. It is nil if the catalog has no such value, or if the
+// column has changed since it was read.
+func (c *Conn) MissingValue(ctx context.Context, t *Table, column Column) (text []byte, err error) {
+	var oids []uint32
+	for _, file := range t.files() {
+		oids = append(oids, file.OID)
+	}
+	err = c.eachRow(ctx, `SELECT array_to_string(attmissingval, '') COLLATE "C" FROM pg_attribute
+		WHERE attrelid = ANY ($1::oid[]) AND attname = $2 AND atthasmissing AND (attrelid = $3::oid OR NOT attislocal)
+		AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = $3::oid AND attname = $2 AND xmin::text = $4)
+		GROUP BY 1 HAVING count(*) = cardinality($1::oid[])`,
+		[]string{oidsText(oids), column.Name, fmt.Sprint(t.OID), fmt.Sprint(column.Xmin)}, func(values [][]byte) { text = bytes.Clone(values[0]) })
+	return text, err
+}
 
 func (c *Conn) catalogOf(ctx context.Context, publication string, oids []uint32, withMembers bool) (*Catalog, error) {
 	var result struct {

@@ -37,13 +37,14 @@ func (all types) resolve(t *Table) error {
 		base, modifier := all.withoutDomains(c.TypeOID, c.Modifier)
 		c.Type = pgvalue.Of(base.OID, modifier)
 		c.Labels = base.Labels
-		t.HasNestedEnum = t.HasNestedEnum || all.containsEnum(base)
 		c.IsNumeric = base.OID == pgvalue.NumericOID
 		if base.Element != 0 {
 			element, modifier := all.withoutDomains(base.Element, modifier)
 			c.Type = pgvalue.Of(element.OID, modifier)
 			c.Type.Delimiter = (all[base.Element].Delimiter + ",")[0]
+			c.Labels = element.Labels
 		}
+		t.HasNestedEnum = t.HasNestedEnum || (c.Labels == nil && all.containsEnum(base))
 		if slices.Contains(t.Key, c.Number) {
 			c.Base = base.Relation
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"math/bits"
 	"strconv"
@@ -143,6 +144,32 @@ func (t Type) appendArray(row, text []byte) ([]byte, error) {
 		}
 	}
 	return rowcodec.AppendCell(row, cells), nil
+}
+
+// Elements yields the texts of those elements that are not null, in an array of any dimensions whose delimiter is a comma.
+func Elements(array []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		_, rest, _ := bytes.Cut(array, []byte("{"))
+		for rest = bytes.TrimLeft(rest, "{},"); len(rest) > 0; rest = bytes.TrimLeft(rest, "{},") {
+			var element []byte
+			if rest[0] == '"' {
+				element, rest, _ = Type{Delimiter: ','}.nextElement(rest) // nothing is left after an error
+			} else {
+				end := bytes.IndexAny(rest, ",}")
+				if end < 0 {
+					return
+				}
+				element = rest[:end]
+				rest = rest[end:]
+				if string(element) == "NULL" {
+					continue
+				}
+			}
+			if !yield(element) {
+				return
+			}
+		}
+	}
 }
 
 // nextElement returns the first element, nil for null, and what follows its delimiter.

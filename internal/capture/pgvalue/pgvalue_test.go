@@ -122,3 +122,11 @@ func FuzzAnAcceptedTextIsOneValidCell(f *testing.F) {
 		}
 	})
 }
+
+func TestTheElementsOfAnArrayOfAnyDimensionsAreFound(t *testing.T) {
+	var found []string
+	for element := range Elements([]byte(`[0:1][1:3]={{a,NULL,"NULL"},{"b,}\"","",c}}`)) {
+		found = append(found, string(element))
+	}
+	require.Equal(t, []string{"a", "NULL", `b,}"`, "", "c"}, found)
+}
