@@ -8,8 +8,10 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Span is the offsets from First up to End, which is excluded, of a partition.
@@ -57,7 +59,7 @@ func (s *Service) Await(ctx context.Context, topic meta.TopicID, spans []Span) (
 		if len(definitions) == 0 {
 			return 0, errors.New("the ingestion of the topic was deleted")
 		}
-		if !slices.ContainsFunc(definitions, func(d *definition) bool { return !s.hasStored(d, spans) }) {
+		if !slices.ContainsFunc(definitions, func(d *definition) bool { return !s.hasStored(ctx, d, spans) }) {
 			return s.countRejected(ctx, definitions, spans)
 		}
 		if err := s.CheckRunning(topic); err != nil {
@@ -69,14 +71,21 @@ func (s *Service) Await(ctx context.Context, topic meta.TopicID, spans []Span) (
 	}
 }
 
-// hasStored does not trust the positions of a failing ingestion: a restored topic may have other records at those offsets.
-func (s *Service) hasStored(d *definition, spans []Span) bool {
+// hasStored does not trust the positions of a failing ingestion, nor one beyond its partition's end: a restored topic may have other
+// records at those offsets, and the worker takes a moment to notice that.
+func (s *Service) hasStored(ctx context.Context, d *definition, spans []Span) bool {
 	p, err := s.progressOf(d)
 	isFailing := p.Failure != "" && p.Failed == d.stored && !p.Rebuilding
 	if err != nil || isFailing || len(d.Lost) > 0 {
 		return false
 	}
-	return !slices.ContainsFunc(spans, func(span Span) bool { return p.position(span.Partition).Next < span.End })
+	if slices.ContainsFunc(spans, func(span Span) bool { return p.position(span.Partition).Next < span.End }) {
+		return false
+	}
+	return !slices.ContainsFunc(spans, func(span Span) bool {
+		state, err := s.o.Tables.BucketState(auth.WithoutSession(ctx), protocol.Bucket{Topic: d.Topic, Bucket: span.Partition})
+		return err != nil || state.HighWatermark < p.position(span.Partition).Next
+	})
 }
 
 func (s *Service) countRejected(ctx context.Context, definitions []*definition, spans []Span) (int, error) {

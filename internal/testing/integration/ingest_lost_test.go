@@ -71,6 +71,17 @@ func TestIngest_ALostPositionStaysLostUntilAPersonGivesAnother(t *testing.T) {
 	require.Equal(t, []string{`{"n":1}`, `{"n":2}`, `{"n":5}`, `{"n":4}`}, r.read("rows"))
 }
 
+// The request races with the worker's first look at the topic, and must fail in either order.
+func TestIngest_AnEventAtTheOffsetOfALostRecordIsNotCalledStored(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.produce(0, `{"n":1}`, `{"n":2}`)
+	r.create(protocol.IngestionSpec{})
+	r.caughtUp()
+	r.loseRecords()
+	status, text := caller{t: t, node: r.Node()}.send("POST /v0/events?name=t&wait=true", `{"n":3}`)
+	require.GreaterOrEqual(t, status, 500, text)
+}
+
 func TestIngest_AMarkerInPlaceOfTheLastStoredRecordShowsALoss(t *testing.T) {
 	r := newIngestRig(t, 1)
 	r.produce(0, `{"n":1}`, `{"n":2}`)
