@@ -41,6 +41,7 @@ run_oldpartitions() { (cd interop && package_bench ./lake OldPartitions 1x -time
 run_disk() { package_bench ./partition BesideTheDisk 8x; }
 run_capture() { TIDEMARK=$INTEROP_BINARY PYTHONPATH=python/src "$INTEROP_CACHE/venv-lake/bin/python" -B interop/peers/capture_bench.py; }
 run_sql() { peer_bench PostgresListener; }
+run_scale() { TIDEMARK=$INTEROP_BINARY PYTHONPATH=python/src "$INTEROP_CACHE/venv-lake/bin/python" -B interop/peers/scale_bench.py; }
 run_rebuild() { (cd interop && package_bench ./flights Rebuild 1x -timeout 1h); }
 run_lake() {
 	package_bench ./internal/lake/laketable . 1x
