@@ -128,7 +128,7 @@ func TestTokensSurviveABackupAndARecoveryFromTheStore(t *testing.T) {
 	late := r.token(s, "late", "--write", "t")
 	r.output(exec.Command(r.binary, "token", "revoke", "revoked", "--flight", s.FlightAddr()))
 	check := func() {
-		require.NoError(t, s.Start(t.Context()))
+		r.startAgain(s)
 		require.Equal(t, []int{202, 202, 401}, []int{send(kept), send(late), send(revoked)})
 	}
 

@@ -95,12 +95,8 @@ func (s *Service) awaitUnpaused(ctx context.Context, id meta.TableID) error {
 	}
 }
 
-// DrainWrites returns once the writes that this node began before it learned of a table's pause have ended. Without a pause
-// it returns at once, since writes may then never end. It checks no rights.
+// DrainWrites returns once the writes that this node began before it learned of a table's pause have ended. It checks no rights.
 func (s *Service) DrainWrites(ctx context.Context, id meta.TableID) error {
-	if t, err := s.o.Catalog.ByID(id); err == nil && !t.Lifecycle.Phase.IsPaused() {
-		return nil
-	}
 	for s.writes.add(id, 0) > 0 {
 		if err := backoff.Sleep(ctx, drainPoll); err != nil {
 			return err
