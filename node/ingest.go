@@ -33,7 +33,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 	rebuilds.ConnectCaptures(n.captures)
 	n.tableService.CheckRenamesWith(n.captures.CheckRename)
 	n.tableService.EraseRebuildsWith(rebuilds.Erase)
-	n.tableService.BeforeColumnRemoval(s.SaveProgressAtOwners)
+	n.tableService.BeforeColumnRemoval(s.AwaitSavedProgress)
 	n.runJobs("ingestions", s.Reconcile, s.Close)
 	n.openRebuilds(rebuilds, actions)
 	observe.Ingestions(n.env.Reg, s.States)

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -107,4 +108,48 @@ func (s *Service) countRejected(ctx context.Context, definitions []*definition, 
 		}
 	}
 	return len(rejected), nil
+}
+
+// catchUpTimeout bounds how long the removal of a column waits for an ingestion that is behind or failing.
+const catchUpTimeout = 10 * time.Second
+
+// AwaitSavedProgress waits until the running ingestions into a table have saved a progress past the records that their topics have now.
+// A restart reads the records after that again, and would add a column for them that is about to be dropped. It gives up after
+// catchUpTimeout, which can at worst bring that column back, as any later record with the field does.
+func (s *Service) AwaitSavedProgress(ctx context.Context, t *tablecatalog.Table) {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	for name, d := range s.index().byName {
+		if d.TableID != t.ID {
+			continue
+		}
+		var ends []int64
+		for try := 0; ; try++ {
+			d = s.index().byName[name]
+			if d == nil || d.Paused || len(d.Lost) > 0 {
+				break
+			}
+			if len(ends) == 0 || slices.Min(ends) < 0 {
+				ends = s.ends(ctx, d)
+			}
+			s.SaveProgress(ctx, t.ID)
+			if s.hasSaved(d, ends) {
+				break
+			}
+			if backoff.Sleep(ctx, awaitPolicy.Delay(try)) != nil {
+				return
+			}
+		}
+	}
+}
+
+// hasSaved takes the ends of all partitions, which are negative if unknown.
+func (s *Service) hasSaved(d *definition, ends []int64) bool {
+	p, err := loadProgress(s.o.Meta.View(), d)
+	for partition, end := range ends {
+		if end < 0 || p.position(int32(partition)).Next < end {
+			return false
+		}
+	}
+	return err == nil
 }

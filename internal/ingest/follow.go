@@ -117,26 +117,6 @@ func (s *Service) SaveProgress(ctx context.Context, table meta.TableID) {
 	}
 }
 
-// SaveProgressAtOwners has the ingestions into a table save their progress, on whichever nodes they run. Otherwise a restart would
-// read stored records again, and add a column for them that is about to be dropped. A failure is only logged: it can at worst bring
-// that column back, without values.
-func (s *Service) SaveProgressAtOwners(ctx context.Context, t *tablecatalog.Table) {
-	ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), saveTimeout)
-	defer cancel()
-	s.SaveProgress(ctx, t.ID)
-	index := s.index()
-	for _, node := range s.o.Tables.OtherNodes() {
-		runsThere := func(d *definition) bool { return s.owner(index.view, d.Name) == node.ID }
-		if !slices.ContainsFunc(index.byTable[t.Name], runsThere) {
-			continue
-		}
-		err := s.o.Tables.CallNode(ctx, node, protocol.ActionDrainWrites, protocol.OnTableID{Table: uint64(t.ID)}, nil)
-		if err != nil {
-			s.o.Log.Warn("a node did not save the progress of its ingestions", "node", node.ID, "table", t.Name, "error", err)
-		}
-	}
-}
-
 // CheckSettled implements [rebuild.Ingestions].
 func (s *Service) CheckSettled(table meta.TableID, stored []arrowbatch.Source) error {
 	view := s.o.Meta.View()

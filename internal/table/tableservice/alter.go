@@ -22,6 +22,11 @@ const announceTimeout = 5 * time.Second
 // AlterTable changes a table's columns or options. Before a column gets a type that may not hold all its values, they are read.
 // So are the times and decimals of a table that gets a lake.
 func (s *Service) AlterTable(ctx context.Context, body protocol.AlterTable) (*protocol.Table, error) {
+	return s.alterTable(ctx, body, nil)
+}
+
+// alterTable calls beforeRemoval, unless that is nil, before it drops or renames a column.
+func (s *Service) alterTable(ctx context.Context, body protocol.AlterTable, beforeRemoval func(context.Context, *tablecatalog.Table)) (*protocol.Table, error) {
 	wantsLake := valueOr(body.Lake, false)
 	if body.Widen.Schema == nil && !wantsLake {
 		var cancel context.CancelFunc
@@ -49,8 +54,12 @@ func (s *Service) AlterTable(ctx context.Context, body protocol.AlterTable) (*pr
 			return nil, err
 		}
 	}
-	if len(body.Drop)+len(body.Rename) > 0 && s.beforeRemoval != nil {
-		s.beforeRemoval(ctx, t)
+	if len(body.Drop)+len(body.Rename) > 0 && beforeRemoval != nil {
+		beforeRemoval(ctx, t)
+		t, err = s.table(ctx, call, body.Name) // which may have gained columns meanwhile
+		if err != nil {
+			return nil, err
+		}
 	}
 	altered, err := s.o.Catalog.Alter(ctx, t, body.Alteration, s.checkValues)
 	if err != nil {
@@ -62,7 +71,7 @@ func (s *Service) AlterTable(ctx context.Context, body protocol.AlterTable) (*pr
 	return s.describe(body.Name)
 }
 
-// BeforeColumnRemoval has f called before each alteration that drops or renames a column. Call it before the service takes calls.
+// BeforeColumnRemoval has f called before each alteration by a client that drops or renames a column. Call it before the service takes calls.
 func (s *Service) BeforeColumnRemoval(f func(context.Context, *tablecatalog.Table)) {
 	s.beforeRemoval = f
 }
@@ -77,7 +86,7 @@ func (s *Service) AlterForClient(ctx context.Context, body protocol.AlterTable) 
 		}
 		return nil, Errorf(Precondition, "table %q is filled by a rebuild; alter %q", t.Name, t.Lifecycle.Owner)
 	}
-	return s.AlterTable(ctx, body)
+	return s.alterTable(ctx, body, s.beforeRemoval)
 }
 
 // AddColumns extends a table that has the option for it, so that it takes rows of the given schema.
