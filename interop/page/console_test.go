@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -44,18 +43,9 @@ func newConsoleRig(t testing.TB) consoleRig {
 func (r consoleRig) start(args ...string) *server.Server {
 	s, err := server.NewTidemark(server.TidemarkOptions{Dir: r.TempDir(), Binary: r.binary, Args: args})
 	require.NoError(r, err)
-	r.Cleanup(func() { require.NoError(r, s.Kill()) })
-	r.startAgain(s)
-	return s
-}
-
-// startAgain also waits for the HTTP routes, which open after the Kafka listener.
-func (r consoleRig) startAgain(s *server.Server) {
 	require.NoError(r, s.Start(r.Context()))
-	require.EventuallyWithT(r, func(t *assert.CollectT) {
-		_, answer := post(t, "http://"+s.HTTPAddr()+"/v0/sql", "")
-		require.NotContains(t, answer, "the server is starting")
-	}, time.Minute, 10*time.Millisecond)
+	r.Cleanup(func() { require.NoError(r, s.Kill()) })
+	return s
 }
 
 func (r consoleRig) client(s *server.Server, options ...kgo.Opt) *kgo.Client {

@@ -43,6 +43,15 @@ func post(t require.TestingT, url, body string) (status int, answer string) {
 	return response.StatusCode, strings.TrimSpace(string(text))
 }
 
+// awaitRoutes waits for the routes of events and reads, which open after the Kafka listener.
+func (r consoleRig) awaitRoutes(s *server.Server) {
+	r.Helper()
+	require.EventuallyWithT(r, func(t *assert.CollectT) {
+		_, answer := post(t, "http://"+s.HTTPAddr()+"/v0/sql", "")
+		require.NotContains(t, answer, "the server is starting")
+	}, time.Minute, 10*time.Millisecond)
+}
+
 // awaitRows waits until a statement gives these lines.
 func (r consoleRig) awaitRows(s *server.Server, statement string, want ...string) {
 	r.Helper()
@@ -56,6 +65,7 @@ func TestRealSendersFillTables(t *testing.T) {
 	t.Parallel()
 	r := newConsoleRig(t)
 	s := r.start("--sql-python", r.install.Path("venv", "bin", "python"), "--sql-workers", "1")
+	r.awaitRoutes(s)
 	url := "http://" + s.HTTPAddr()
 	senders := []string{"github", "stripe", "standard"}
 	tokens := map[string]string{
@@ -106,6 +116,7 @@ func TestOnlyPagesOfListedOriginsSendEvents(t *testing.T) {
 		origins = append(origins, site.URL)
 	}
 	s := r.start("--http-origins", origins[0], "--sql=false")
+	r.awaitRoutes(s)
 	browser, err := r.install.Browser("events.test.js", "http://"+s.HTTPAddr(), origins[0], origins[1])
 	require.NoError(t, err)
 	r.output(browser)
@@ -118,6 +129,7 @@ func TestTokensSurviveABackupAndARecoveryFromTheStore(t *testing.T) {
 	r := newConsoleRig(t)
 	store := "file://" + t.TempDir()
 	s := r.start("--store", store)
+	r.awaitRoutes(s)
 	send := func(token string) int {
 		status, _ := post(t, "http://"+s.HTTPAddr()+"/v0/events?name=t&token="+token, `{"n": 1}`)
 		return status
@@ -128,7 +140,8 @@ func TestTokensSurviveABackupAndARecoveryFromTheStore(t *testing.T) {
 	late := r.token(s, "late", "--write", "t")
 	r.output(exec.Command(r.binary, "token", "revoke", "revoked", "--flight", s.FlightAddr()))
 	check := func() {
-		r.startAgain(s)
+		require.NoError(t, s.Start(t.Context()))
+		r.awaitRoutes(s)
 		require.Equal(t, []int{202, 202, 401}, []int{send(kept), send(late), send(revoked)})
 	}
 
