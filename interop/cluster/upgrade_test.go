@@ -84,9 +84,11 @@ func testRollingUpgrade(t *testing.T, from server.Release, embedded bool) {
 				out, err := exec.Command(released, "ingest", "replay", name, at(w.Nodes[0])).Output()
 				require.NoError(c, err)
 				require.Contains(c, string(out), "0 moved into the table, 1 kept")
+				// A replay that began before the ingestion was past the record leaves it for the next, with another code.
+				row, err := exec.Command(program, "read", name+"_errors", "--format=jsonl", at(w.Nodes[2])).Output()
+				require.NoError(c, err)
+				require.Equal(c, hasCodes, strings.Contains(string(row), `"reason_code":"does_not_fit"`), "%s", row)
 			}, time.Minute, 200*time.Millisecond, name)
-			row := w.cli("", "read", name+"_errors", "--format=jsonl", at(w.Nodes[2]))
-			require.Equal(t, hasCodes, strings.Contains(row, `"reason_code":"does_not_fit"`), row)
 		}
 	}
 	replay(hasLevel6)
