@@ -91,22 +91,34 @@ func (c *cleaner) try(ctx context.Context, part string, step func(context.Contex
 	})
 }
 
-// retire moves the lake of a dropped table to those whose files are to be deleted.
+// retire moves the lake of a dropped table to those whose files are to be deleted. A purge and the cleaner may both be at it, and
+// each returns nil only once the move is complete.
 func (h *Host) retire(ctx context.Context, id meta.TableID) error {
+	for {
+		err := h.tryRetire(ctx, id)
+		if !errors.Is(err, lakestate.ErrConflict) {
+			return err
+		}
+		if err := h.catchUp(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (h *Host) tryRetire(ctx context.Context, id meta.TableID) error {
 	log := h.o.Meta
 	s, err := lakestate.Get(log.View(), id)
 	if err != nil || s.Version == 0 {
 		return err
 	}
-	s.Dropped = true
-	s, err = lakestate.Swap(ctx, log, id, s)
-	if err == nil {
-		err = lakestate.Retire(ctx, log, id, s, h.o.Now().UnixMilli())
+	if !s.Dropped {
+		s.Dropped = true
+		s, err = lakestate.Swap(ctx, log, id, s)
+		if err != nil {
+			return err
+		}
 	}
-	if errors.Is(err, lakestate.ErrConflict) { // whose cause wakes the cleaner again
-		return nil
-	}
-	return err
+	return lakestate.Retire(ctx, log, id, s, h.o.Now().UnixMilli())
 }
 
 // delete empties a retired lake at once, and for the last time after lateUploads.

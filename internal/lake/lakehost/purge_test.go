@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
@@ -324,5 +326,21 @@ func TestCheckNamesTheFilesOfARefusedWriteAndAPurgeOrADropDeletesThem(t *testing
 		require.NoError(r, r.node.Catalog.Drop(r.ctx, r.table()))
 		require.NoError(r, r.host.DeleteDropped(r.ctx))
 		require.Equal(r, []string{own}, r.files(""))
+	})
+}
+
+func TestEveryCallThatDeletesADroppedLakeWaitsForItsFilesToGo(t *testing.T) {
+	run(t, logOptions(), func(r *rig) {
+		r.write("[1,1]")
+		r.sync()
+		require.NoError(r, r.node.Catalog.Drop(r.ctx, r.table()))
+		var calls sync.WaitGroup
+		for range 8 {
+			calls.Go(func() {
+				assert.NoError(r, r.host.DeleteDropped(r.ctx))
+				assert.Empty(r, r.files(""))
+			})
+		}
+		calls.Wait()
 	})
 }
