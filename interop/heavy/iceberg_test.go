@@ -9,6 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/extensions"
+	"github.com/apache/arrow-go/v18/arrow/ipc"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/interop/docsteps"
@@ -35,6 +40,9 @@ done
 tidemark delete shop.users 1000
 tidemark table sync shop.users
 
+tidemark write uuids "$UUIDS" --create --lake --primary-key id
+tidemark table sync uuids
+
 tidemark table create appended --schema 'id int64' --lake --lake-history 7d
 for id in $(seq 120); do
 	echo "{\"id\": $id}" | tidemark write appended
@@ -42,11 +50,29 @@ for id in $(seq 120); do
 done
 `
 
+// uuidFile writes an Arrow file with a column of UUIDs, a type that text files cannot have, and returns its path.
+func uuidFile(t *testing.T) string {
+	schema := arrow.NewSchema([]arrow.Field{{Name: "id", Type: extensions.NewUUIDType()}, {Name: "n", Type: arrow.PrimitiveTypes.Int32}}, nil)
+	rows, _, err := array.RecordFromJSON(memory.DefaultAllocator, schema, strings.NewReader(`[
+		{"id": "10000000-0000-4000-8000-000000000000", "n": 1},
+		{"id": "70000000-0000-4000-8000-000000000000", "n": 2},
+		{"id": "f0000000-0000-4000-8000-000000000000", "n": 3}]`))
+	require.NoError(t, err)
+	var file bytes.Buffer
+	w, err := ipc.NewFileWriter(&file, ipc.WithSchema(schema))
+	require.NoError(t, err)
+	require.NoError(t, w.Write(rows))
+	require.NoError(t, w.Close())
+	path := filepath.Join(t.TempDir(), "uuids.arrow")
+	require.NoError(t, os.WriteFile(path, file.Bytes(), 0o600))
+	return path
+}
+
 func TestSparkReadsTheLakeThroughTheCatalog(t *testing.T) {
 	web, err := server.FreeAddr()
 	require.NoError(t, err)
 	s := startTidemark(t, "--http-listen", "SASL_PLAINTEXT://"+web, "--bootstrap-user", "ann:ann-secret")
-	_, err = docsteps.Run(t.Context(), lakeTables, binary, "TIDEMARK_SERVER="+s.Addr(), "TIDEMARK_FLIGHT="+s.FlightAddr())
+	_, err = docsteps.Run(t.Context(), lakeTables, binary, "TIDEMARK_SERVER="+s.Addr(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "UUIDS="+uuidFile(t))
 	require.NoError(t, err)
 
 	cases := [][2]string{
@@ -55,6 +81,10 @@ func TestSparkReadsTheLakeThroughTheCatalog(t *testing.T) {
 		{"SELECT id, user.tags[0] AS tag FROM lake.default.events WHERE region = 'us' ORDER BY id", `[["2",null],["5000000000","a"]]`},
 		{"SELECT opens, breaks FROM lake.default.hours", `[["32400000000","[43200500000]"]]`},
 		{"SELECT count(*) AS n, count(DISTINCT id) AS ids, sum(round) AS rounds FROM lake.shop.users", `[["999","999","4650"]]`},
+		// Java compares UUIDs as signed numbers, by which these keys lie outside their file's bounds.
+		{"SELECT n FROM lake.default.uuids WHERE id = '70000000-0000-4000-8000-000000000000'", `[["2"]]`},
+		{"SELECT n FROM lake.default.uuids WHERE id = 'f0000000-0000-4000-8000-000000000000'", `[["3"]]`},
+		{"SELECT id FROM lake.default.uuids WHERE n = 1", `[["10000000-0000-4000-8000-000000000000"]]`},
 		{"APPENDED lake.default.appended", `[["119","119"]]`},
 	}
 	var queries, want string
