@@ -77,7 +77,7 @@ type Options struct {
 
 	// RefreshPolicy puts the users and ACLs of the current metadata in force.
 	RefreshPolicy func()
-	// OfflineBuckets returns how many buckets the node leads and has failed to open. It is called from [Member.Join] on.
+	// OfflineBuckets returns how many buckets the node leads and cannot serve. It is called from [Member.Join] on.
 	OfflineBuckets func() int
 }
 

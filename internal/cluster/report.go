@@ -54,7 +54,7 @@ func offlineBucketsKey(node int32) string {
 	return "cluster/offline-buckets/" + strconv.Itoa(int(node))
 }
 
-// reportedOffline returns how many of its buckets a node has failed to open, which no other node can see for itself.
+// reportedOffline returns how many of its buckets a node has failed or is slow to open, which no other node can see for itself.
 func reportedOffline(view *meta.State, node int32) int {
 	stored, _ := view.Get(offlineBucketsKey(node))
 	count, _ := strconv.Atoi(string(stored.Value)) // absent is 0

@@ -1,6 +1,7 @@
 package tablethost_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -36,5 +38,35 @@ func TestDamageThatAReadHasFoundIsReportedAfterARestartUntilItIsRepaired(t *test
 		r.Pass(time.Minute)
 		require.False(t, tablethost.Damaged(r.Meta.View(), id))
 		require.EqualValues(t, 1, r.read(id))
+	})
+}
+
+func TestABucketThatIsNeededAndSlowToOpenCountsAsUnserved(t *testing.T) {
+	run(t, meta.NewestLevel, protocol.Options{PrimaryKey: dayAndNKey}, func(t *testing.T, r *rig) {
+		id := r.first()
+		r.write(id)
+		r.Restart()
+		answer := make(chan struct{})
+		r.Objects().SetInjector(func(faultstore.Op) faultstore.Fault {
+			return faultstore.Fault{Hook: func(ctx context.Context) {
+				select {
+				case <-answer:
+				case <-ctx.Done():
+				}
+			}}
+		})
+		opened := make(chan error)
+		go func() {
+			_, err := r.Host.Tablet(t.Context(), id)
+			opened <- err
+		}()
+		r.Pass(time.Second)
+		require.Zero(t, r.Host.Unserved())
+		r.Pass(6 * time.Second)
+		require.Equal(t, 1, r.Host.Unserved())
+
+		close(answer)
+		require.NoError(t, <-opened)
+		require.Zero(t, r.Host.Unserved())
 	})
 }

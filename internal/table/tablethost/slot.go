@@ -27,6 +27,7 @@ type slot struct {
 
 	// Guarded by Host.mu.
 	slotState
+	opening time.Time // when the running attempt to open began, or zero
 	holders int
 	used    time.Time // when a caller last asked for the bucket or released it
 	evicted time.Time // when the bucket was told to free its memory, unless it is used after that
@@ -74,11 +75,15 @@ func (h *Host) publish(s *slot, state slotState) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s.slotState = state
+	s.opening = time.Time{}
 	h.wakeAwaiting(s.id)
 }
 
 func (h *Host) run(ctx context.Context, s *slot) {
 	for failures := 0; ctx.Err() == nil; failures++ {
+		h.mu.Lock()
+		s.opening = time.Now()
+		h.mu.Unlock()
 		b, err := h.open(ctx, s)
 		h.recordDamage(ctx, s.id, err)
 		if err == nil {

@@ -2,6 +2,7 @@ package tablethost
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
@@ -33,6 +34,23 @@ func (h *Host) State() observe.TableState {
 		state.Bytes += b.Bytes
 	}
 	return state
+}
+
+// slowOpen is how long a bucket may take to open before it counts as unserved.
+const slowOpen = 5 * time.Second
+
+// Unserved returns how many of the buckets that this node leads have failed to open, or are slow to open although a caller
+// needs them, for example while the node recovers its write-ahead log.
+func (h *Host) Unserved() (buckets int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, s := range h.slots {
+		slow := !s.opening.IsZero() && time.Since(s.opening) > slowOpen
+		if s.err != nil || (slow && !s.used.IsZero()) {
+			buckets++
+		}
+	}
+	return buckets
 }
 
 // Offline returns for each table why one of the buckets that this node leads has failed to open.
