@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -51,7 +52,7 @@ func (t *Tablet) Purge(ctx context.Context) error {
 }
 
 // dropReplaced rewrites the files that hold replaced rows or tombstones.
-func (t *Tablet) dropReplaced(ctx context.Context) (err error) {
+func (t *Tablet) dropReplaced(ctx context.Context) error {
 	t.applying.Lock()
 	before := t.unpurged
 	t.unpurged = purged
@@ -59,36 +60,65 @@ func (t *Tablet) dropReplaced(ctx context.Context) (err error) {
 		t.unpurged = min(t.unpurged, offset)
 	}
 	t.applying.Unlock()
-	defer func() {
+	done, err := t.compactTombstones(ctx)
+	if !done {
+		t.applying.Lock()
+		t.unpurged = min(t.unpurged, before)
+		t.applying.Unlock()
+	}
+	return err
+}
+
+// compactTombstones compacts everything, and reports whether no key that was deleted before the call is left in a tombstone.
+// An open scan can prevent that.
+//
+// Pebble moves a file down without rewriting it if nothing overlaps it, and never rewrites the last level on request.
+// Writing one of the file's keys again makes the next compaction merge it. For a deleted key that writes a new tombstone, which
+// stays if a scan is older, or if Pebble has rewritten the file by itself meanwhile. So the files with those keys are checked again.
+func (t *Tablet) compactTombstones(ctx context.Context) (done bool, err error) {
+	var deletedAgain [][]byte
+	for first := true; ; first = false {
+		if err := t.compactAll(ctx); err != nil {
+			return false, err
+		}
+		levels, err := t.db.SSTables(pebble.WithProperties())
 		if err != nil {
-			t.applying.Lock()
-			t.unpurged = min(t.unpurged, before)
-			t.applying.Unlock()
+			return false, t.fail(err)
 		}
-	}()
-	if err := t.compactAll(ctx); err != nil {
-		return err
-	}
-	// Pebble moves a file down without rewriting it if nothing overlaps it, and never rewrites the last level on request.
-	// Writing one of the file's keys again makes the next compaction merge it.
-	levels, err := t.db.SSTables(pebble.WithProperties())
-	if err != nil {
-		return t.fail(err)
-	}
-	again := false
-	for _, table := range levels[len(levels)-1] {
-		if table.Properties.NumDeletions == 0 && table.Properties.SnapshotPinnedKeys == 0 {
-			continue
+		var keys [][]byte
+		for _, table := range levels[len(levels)-1] {
+			isWithin := func(key []byte) bool {
+				return bytes.Compare(table.Smallest.UserKey, key) <= 0 && bytes.Compare(key, table.Largest.UserKey) <= 0
+			}
+			hasTombstones := table.Properties.NumDeletions > 0
+			switch {
+			case first && (hasTombstones || table.Properties.SnapshotPinnedKeys > 0),
+				hasTombstones && slices.ContainsFunc(deletedAgain, isWithin):
+				keys = append(keys, table.Smallest.UserKey)
+			}
 		}
-		again = true
-		if err := t.rewriteKey(table.Smallest.UserKey); err != nil {
-			return t.fail(err)
+		if len(keys) == 0 {
+			return true, nil
+		}
+		if !first && t.hasScans() {
+			return false, nil
+		}
+		for _, key := range keys {
+			isDeleted, err := t.rewriteKey(key)
+			if err != nil {
+				return false, t.fail(err)
+			}
+			if isDeleted {
+				deletedAgain = append(deletedAgain, key)
+			}
 		}
 	}
-	if !again {
-		return nil
-	}
-	return t.compactAll(ctx)
+}
+
+func (t *Tablet) hasScans() bool {
+	t.applying.RLock()
+	defer t.applying.RUnlock()
+	return len(t.scans) > 0
 }
 
 // Shrink merges all files into the last level if rows were replaced and the other levels have a fifth of the bytes. It is for a
@@ -135,17 +165,17 @@ func (t *Tablet) compactAll(ctx context.Context) error {
 }
 
 // rewriteKey writes the current state of a key again.
-func (t *Tablet) rewriteKey(key []byte) error {
+func (t *Tablet) rewriteKey(key []byte) (isDeleted bool, err error) {
 	t.applying.Lock()
 	defer t.applying.Unlock()
 	value, closer, err := t.db.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
-		return t.db.Delete(key, pebble.NoSync)
+		return true, t.db.Delete(key, pebble.NoSync)
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
-	return errors.Join(t.db.Set(key, value, pebble.NoSync), closer.Close())
+	return false, errors.Join(t.db.Set(key, value, pebble.NoSync), closer.Close())
 }
 
 // checkpoint writes a checkpoint of the database to dir, by way of scratch. Pebble's manifest lists the first and last key

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -112,6 +113,23 @@ func TestPurgeWaitsForTheChangelogAndForScans(t *testing.T) {
 	require.NoError(t, r.Purge(t.Context()))
 	require.False(t, r.snapshotHolds(secret))
 	require.Equal(t, `[2,null,null]`, r.current())
+}
+
+func TestPurgeErasesADeletedKeyThatALaterScanKeptInATombstone(t *testing.T) {
+	r := newRig(t, "", protocol.Options{})
+	r.upsert("k", "["+secretKey+"]")
+	for k := range int64(30) { // greater keys, and too many for Pebble to drop the tombstone by itself
+		r.upsert("k", fmt.Sprintf(`["%d"]`, math.MaxInt64-k))
+	}
+	require.NoError(t, r.submit(r.deletion(secretKey)).Wait(t.Context()))
+	scan, err := r.Scan()
+	require.NoError(t, err)
+	r.trimAndPurge()
+	require.Less(t, r.manifest.Purged, r.options.Log.LogStart(), "the purge is not called complete")
+
+	require.Len(t, r.drain(scan), 30)
+	require.NoError(t, r.Purge(t.Context()))
+	require.False(t, r.snapshotHolds("ECRET!!"))
 }
 
 func TestAFencedLeaderAcknowledgesNoWriteThatChangesNothing(t *testing.T) {
