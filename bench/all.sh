@@ -52,6 +52,10 @@ run_ingest() { "$INTEROP_CACHE/venv/bin/python" interop/peers/ingest_bench.py "$
 run_console() { (cd interop && package_bench ./page Console 1x); }
 run_http() { (cd interop && package_bench ./page HTTP 3s); }
 run_cluster() { program ./bench/cluster -warmup 100s; }
+run_keyed() {
+	program ./bench/cluster -keyed floor,tidemark,release,kafka -warmup 100s
+	program ./bench/cluster -keyed tidemark-tls,release-tls,kafka-tls -partitions 300 -warmup 100s
+}
 run_failover() { program ./bench/cluster -etcd failover; }
 run_elections() { program ./bench/cluster -etcd elections -duration 30s -batch 1000000; }
 run_transactions() { program ./bench transactions -servers tidemark,kafka-flush -warm 30s; }

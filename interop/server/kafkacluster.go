@@ -2,15 +2,44 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
 )
 
 // StartKafkaCluster starts Apache Kafka nodes with the ids 1 to size, each a broker and a controller, with Kafka's default
 // timeouts. The caller kills the returned servers, even after an error.
 func StartKafkaCluster(ctx context.Context, in Install, dir string, size int) (nodes []*Server, err error) {
+	return startKafkaCluster(ctx, in, dir, size, func(int, *KafkaOptions) {})
+}
+
+// StartKafkaClusterWithTLS is [StartKafkaCluster] with a further listener on each node, which has TLS and which the replicas use too.
+// It returns the addresses of those, and what their clients need.
+func StartKafkaClusterWithTLS(ctx context.Context, in Install, dir string, size int) (nodes []*Server, addrs []string, _ *tls.Config, err error) {
+	authority := authtest.NewCA(dir)
+	pem := authority.Issue("server", authtest.Year).File
+	addrs = make([]string, size)
+	for i := range addrs {
+		if addrs[i], err = FreeAddr(); err != nil {
+			return nil, nil, nil, err
+		}
+	}
+	nodes, err = startKafkaCluster(ctx, in, dir, size, func(i int, o *KafkaOptions) {
+		o.Listeners = "SSL://" + addrs[i]
+		maps.Copy(o.Settings, map[string]string{
+			"listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL", "inter.broker.listener.name": "SSL",
+			"ssl.keystore.type": "PEM", "ssl.keystore.location": pem, "ssl.truststore.type": "PEM", "ssl.truststore.location": authority.File,
+		})
+	})
+	return nodes, addrs, authority.Client(), err
+}
+
+func startKafkaCluster(ctx context.Context, in Install, dir string, size int, adjust func(int, *KafkaOptions)) (nodes []*Server, err error) {
 	controllers, voters := make([]string, size), make([]string, size)
 	for i := range controllers {
 		if controllers[i], err = FreeAddr(); err != nil {
@@ -23,11 +52,13 @@ func StartKafkaCluster(ctx context.Context, in Install, dir string, size int) (n
 		if err != nil {
 			return nodes, err
 		}
-		n, err := NewKafka(in, KafkaOptions{Dir: own, Heap: "1g", voter: address, Settings: map[string]string{
+		o := KafkaOptions{Dir: own, Heap: "1g", voter: address, Settings: map[string]string{
 			"node.id": fmt.Sprint(i + 1), "controller.quorum.voters": strings.Join(voters, ","),
 			"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000", "log.segment.delete.delay.ms": "0",
 			"log.initial.task.delay.ms": "0",
-		}})
+		}}
+		adjust(i, &o)
+		n, err := NewKafka(in, o)
 		if err != nil {
 			return nodes, err
 		}

@@ -1,6 +1,7 @@
 // Command cluster measures three Tidemark nodes beside three Apache Kafka nodes on this machine: the rate of acks=all
-// writes to three replicas. With -etcd it measures how long writes pause when nodes are stopped or killed, or the elections of
-// the embedded etcd under a busy disk.
+// writes to three replicas. With -keyed it measures keyed records on many partitions, also beside the last release and a plain program.
+// With -etcd it measures how long writes pause when nodes are stopped or killed, or the elections of the embedded etcd
+// under a busy disk.
 package main
 
 import (
@@ -10,6 +11,7 @@ import (
 	"log"
 	"maps"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,7 +31,7 @@ var (
 	batchBytes = flag.Int("batch", 16<<10, "largest batch in bytes; the default is the Java producer's")
 	withKafka  = flag.Bool("kafka", true, "measure Apache Kafka too")
 	etcdPart   = flag.String("etcd", "", "measure instead: failover, or elections under a busy disk")
-	rounds     = flag.Int("rounds", 3, "rounds of -etcd failover, each with five kills and restarts")
+	rounds     = flag.Int("rounds", 3, "measurements of each row of -keyed, or rounds of -etcd failover, each with five kills and restarts")
 	delay      = flag.Duration("delay", 40*time.Millisecond, "what the store of -etcd failover adds to each request")
 	trace      = flag.Bool("trace", false, "log the faults, long writes and the store's requests of -etcd failover")
 )
@@ -47,7 +49,10 @@ func main() {
 }
 
 func run() error {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
+	if *floorAddrs != "" {
+		return serveFloor(strings.Split(*floorAddrs, ","), flag.Arg(0))
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 40*time.Minute)
 	defer cancel()
 	in, err := server.Installed()
 	if err != nil {
@@ -58,6 +63,9 @@ func run() error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+	if *keyed != "" {
+		return compareKeyed(ctx, in, dir)
+	}
 	switch *etcdPart {
 	case "":
 		return compareWithKafka(ctx, in, dir)
