@@ -45,7 +45,8 @@ type Writer struct {
 	generation uint64   // of that side; before the first round, one less than its
 	begun      bool     // a side was
 	sequence   uint32   // of the next round
-	round      []byte   // room for the header, then entries
+	round      []byte   // room for the header, then entries; reused for every round
+	written    [2]int64 // how far each side was ever written
 	used       [2]atomic.Bool
 	holds      [2]sideRounds
 	last       lastEntries
@@ -94,8 +95,8 @@ func (w *Writer) Begin(size int) (side int, err error) {
 			return 0, err
 		}
 	}
-	if w.round == nil {
-		w.round = make([]byte, roundHeaderSize)
+	if int64(cap(w.round)) < need { // pages that no round reaches take no memory
+		w.round = make([]byte, need)
 	}
 	w.round = w.round[:roundHeaderSize]
 	return w.side, nil
@@ -180,9 +181,6 @@ func (w *Writer) Add(e Entry, length int, appendRecords func(dst []byte) ([]byte
 // EntrySize returns how many bytes of a round an entry with the given number of bytes of records takes.
 func EntrySize(records int64) int64 { return entryHeaderSize + records }
 
-// keptRound is how large a round's memory may be to be kept for the next.
-const keptRound = 2 << 20
-
 // Commit writes the round and makes it durable. It blocks on the device. An error is final: it is unknown whether the
 // round is in the journal, earlier rounds are, and no more rounds can be added.
 func (w *Writer) Commit() error {
@@ -191,7 +189,7 @@ func (w *Writer) Commit() error {
 	}
 	w.last.add(w.round[roundHeaderSize:], w.generation)
 	round := sealRound(w.round, w.generation, w.sequence)
-	if _, err := w.file.WriteAt(round, sectorSize+int64(w.side)*w.sideSize+w.end); err != nil {
+	if _, err := w.file.WriteAt(w.withZerosAhead(round), sectorSize+int64(w.side)*w.sideSize+w.end); err != nil {
 		return w.fail(err)
 	}
 	if err := w.file.Sync(); err != nil {
@@ -201,10 +199,26 @@ func (w *Writer) Commit() error {
 	w.sequence++
 	w.holds[w.side] = sideRounds{generation: w.generation, rounds: w.sequence, end: w.end}
 	w.round = round[:roundHeaderSize]
-	if cap(round) > keptRound {
-		w.round = nil
-	}
 	return nil
+}
+
+// zerosAhead is how far a small round writes a side that is used for the first time.
+const zerosAhead = 256 << 10
+
+// withZerosAhead returns what to write for a round. A sync that makes a file longer must write its metadata too, so a small round
+// that does is followed by zeros, which the next ones overwrite.
+func (w *Writer) withZerosAhead(round []byte) []byte {
+	size, written := int64(len(round)), &w.written[w.side]
+	if w.end+size <= *written {
+		return round
+	}
+	if size <= zerosAhead/8 {
+		padded := min(zerosAhead, w.sideSize-w.end, int64(cap(round)))
+		round = round[:padded]
+		clear(round[size:])
+	}
+	*written = w.end + int64(len(round))
+	return round
 }
 
 // Full reports whether the other side is not free yet.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -226,7 +225,10 @@ func (c *Conn) exchange(req kmsg.Request) (kmsg.Response, error) {
 	}
 	for c.buf = c.buf[:0]; len(c.buf) < size; {
 		have, more := len(c.buf), min(size-len(c.buf), readChunk)
-		c.buf = slices.Grow(c.buf, more)[:have+more]
+		if have+more > cap(c.buf) { // at least doubled, so that responses that grow slowly leave little garbage
+			c.buf = append(make([]byte, 0, max(have+more, min(2*cap(c.buf), readChunk))), c.buf...)
+		}
+		c.buf = c.buf[:have+more]
 		if _, err := io.ReadFull(c.nc, c.buf[have:]); err != nil {
 			return nil, err
 		}
