@@ -200,6 +200,7 @@ type appender struct {
 	this, of int         // which appender this is, of how many
 	failed   error       // the first failure of a partition
 	panicked *carriedPanic
+	wakeups  partition.Wakeups
 }
 
 // runGuarded is run on a goroutine of its own, whose panics must become the connection's.
@@ -215,6 +216,7 @@ func (p *appender) runGuarded(a *produceAnswer) {
 // run appends the batches that are this appender's.
 func (p *appender) run(a *produceAnswer) {
 	defer p.ctx.release()
+	defer p.wakeups.Send()
 	n := 0
 	for i := range p.req.Topics {
 		rt := &p.req.Topics[i]
@@ -253,7 +255,7 @@ func (p *appender) appendOne(t *Topic, req *kmsg.ProduceRequestTopicPartition, e
 	}
 	if err == nil {
 		done, err = log.Append(&p.ctx, req.Records, partition.AppendOptions{
-			Acks: p.req.Acks, ProduceVersion: p.version, Verify: transactional, Guard: v.guard,
+			Acks: p.req.Acks, ProduceVersion: p.version, Verify: transactional, Guard: v.guard, Wakeups: &p.wakeups,
 		})
 	}
 	if err == nil {

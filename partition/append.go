@@ -34,6 +34,9 @@ type AppendOptions struct {
 	Coordinator bool
 	LeaderEpoch int32
 
+	// Wakeups, if set, delays the append's sync until the caller sends them.
+	Wakeups *Wakeups
+
 	epochBumped bool // of a marker
 }
 
@@ -138,6 +141,7 @@ func (l *Log) Append(ctx context.Context, records []byte, o AppendOptions) (*App
 		return nil, err
 	}
 	if !l.OnDisk() { // a disk log decides this under its append lock
+		o.Wakeups.Send() // the backend may wait
 		if err := l.mirror().refusal(); err != nil {
 			l.refused(records, err)
 			return nil, err
@@ -158,7 +162,7 @@ func (l *Log) Append(ctx context.Context, records []byte, o AppendOptions) (*App
 }
 
 func (l diskBackend) Append(ctx context.Context, b batch.Batch, o AppendOptions) (*Append, error) {
-	held, err := l.admit(ctx, int64(len(b)), l.settings.Load().mode)
+	held, err := o.Wakeups.admit(ctx, l.Log, int64(len(b)))
 	if err != nil {
 		return nil, err
 	}
@@ -172,6 +176,8 @@ func (l diskBackend) Append(ctx context.Context, b batch.Batch, o AppendOptions)
 	}
 	if a.round == nil {
 		l.moved()
+	} else {
+		o.Wakeups.add(l.Log, len(b))
 	}
 	return a, nil
 }
@@ -216,7 +222,7 @@ func (s *syncer) release(h shares) {
 }
 
 // write appends one batch and joins it to the sync that will cover it. The shares are held on until that sync, or given
-// back.
+// back. The caller announces the append.
 func (l *Log) write(b batch.Batch, held shares, o AppendOptions) (*Append, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
@@ -233,6 +239,9 @@ func (l *Log) write(b batch.Batch, held shares, o AppendOptions) (*Append, error
 		return nil, l.appendError(err)
 	}
 	l.noteAppend(b)
+	if !done.Duplicate {
+		l.replica.keepNewest(b)
+	}
 	a := &Append{
 		BaseOffset: done.BaseOffset,
 		LastOffset: done.LastOffset,

@@ -32,7 +32,7 @@
 //	Log.mu          life of the log; held for a few instructions
 //	syncer.mu       the open round and whether it is being synced; held over a call of the three below and nothing else
 //	Flusher.mu, the budgets, Maintainer.mu, upkeep.mu, watchers.mu
-//	                leaves: nothing is called while one is held
+//	                leaves: nothing is called while one is held, except a waker's callback
 //
 // No lock except Log.appending is held over I/O, and a sync runs without any lock.
 //

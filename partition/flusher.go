@@ -67,6 +67,7 @@ type Flusher struct {
 		turn    bool  // a worker puts logs into the journal; no other takes dirty ones meanwhile
 		workers int   // started
 		idle    int   // of those, waiting for work
+		woken   int   // of those, about to look for it
 		closed  bool
 	}
 	ended sync.WaitGroup
@@ -181,24 +182,41 @@ func (f *Flusher) syncAlone(s *syncer, taken *round) {
 	f.wakeLocked()
 }
 
-// wakeLocked makes sure that a worker handles what is in the queues.
+// wakeLocked wakes or starts as many workers as the queues have work for: one takes all the logs that go into the journal.
 func (f *Flusher) wakeLocked() {
-	ready := f.mu.alone.length
-	if !f.mu.turn {
-		ready += f.mu.dirty.length
-	}
+	wanted := f.mu.alone.length
 	switch {
-	case ready == 0: // who has the turn looks again
-	case f.mu.idle >= ready:
-		f.mu.work.Signal()
-	case f.mu.workers < f.options.Workers:
-		f.mu.workers++
-		f.ended.Go(f.work)
+	case f.mu.turn: // who has it looks again
+	case f.journal.worthwhile(f.mu.dirty.length + f.mu.busy):
+		wanted += min(f.mu.dirty.length, 1)
+	default:
+		wanted += f.mu.dirty.length
 	}
+	for ; f.mu.woken < wanted; f.mu.woken++ {
+		switch {
+		case f.mu.idle > f.mu.woken:
+			f.mu.work.Signal()
+		case f.mu.workers < f.options.Workers:
+			f.mu.workers++
+			f.mu.idle++
+			f.ended.Go(f.work)
+		default:
+			return
+		}
+	}
+}
+
+// awakeLocked counts a worker that was started or woken, perhaps by Close.
+func (f *Flusher) awakeLocked() {
+	f.mu.idle--
+	f.mu.woken = max(f.mu.woken-1, 0)
 }
 
 // work is the life of one worker: it makes dirty logs durable until the flusher is closed and the queues are empty.
 func (f *Flusher) work() {
+	f.mu.Lock()
+	f.awakeLocked()
+	f.mu.Unlock()
 	for {
 		s, turn, ok := f.dequeue()
 		switch {
@@ -235,6 +253,7 @@ func (f *Flusher) dequeue() (s *syncer, turn, ok bool) {
 		}
 		if s != nil {
 			f.mu.busy++
+			f.wakeLocked() // the journal may have filled since one worker was woken for all
 			return s, false, true
 		}
 		if f.mu.closed && f.mu.dirty.length == 0 {
@@ -243,6 +262,6 @@ func (f *Flusher) dequeue() (s *syncer, turn, ok bool) {
 		}
 		f.mu.idle++
 		f.mu.work.Wait()
-		f.mu.idle--
+		f.awakeLocked()
 	}
 }

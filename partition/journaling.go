@@ -243,14 +243,9 @@ func (f *Flusher) journalTurn() {
 	}
 }
 
-// wakeAllLocked wakes as many workers as there is work for.
+// wakeAllLocked is wakeLocked after a turn, for whose end all workers of a closed flusher wait.
 func (f *Flusher) wakeAllLocked() {
-	if f.mu.idle == 0 {
-		f.wakeLocked()
-	}
-	for range min(f.mu.idle, f.mu.dirty.length+f.mu.alone.length) {
-		f.mu.work.Signal()
-	}
+	f.wakeLocked()
 	if f.mu.closed {
 		f.mu.work.Broadcast()
 	}

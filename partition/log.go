@@ -304,6 +304,7 @@ func (l diskBackend) SetConfig(c topicconfig.Config) {
 	s := newSettings(c)
 	l.appending.Lock()
 	l.settings.Store(s)
+	l.replica.dropNewest()
 	l.store.SetConfig(s.logConfig(l.maintainer.producerExpiry()))
 	end := l.store.LogEnd()
 	behind := l.syncer.durable.Load() < end
@@ -507,6 +508,10 @@ func (l *Log) reportSync(r *round, err error) {
 		l.arm(&l.upkeep.flush, monotonic().Add(syncRetryDelay))
 	case r.journaled:
 		l.armSettle(monotonic())
+	}
+	if err == nil && l.replica != nil && !r.raised { // readers wait for another replica
+		l.changed()
+		return
 	}
 	l.moved()
 }

@@ -155,6 +155,7 @@ func (l *Log) writeMirrored(ctx context.Context, at MirrorPosition, state Mirror
 		if final(err) {
 			l.wakeFailed()
 		}
+		l.syncer.start()
 		l.moved()
 	}()
 	l.appending.Lock()

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/placement/isr"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
@@ -52,6 +53,7 @@ type Replica struct {
 	options     *ReplicaOptions
 	leads       atomic.Bool // changes under the log's appending lock
 	writeFailed atomic.Bool
+	newest      atomic.Pointer[batch.Batch] // see keepNewest
 
 	mu        sync.Mutex   // taken after the log's appending lock
 	local     int64        // offsets below it are durable here, by the topic's rule
@@ -105,6 +107,7 @@ func (r *Replica) SetRole(role Role) error {
 	leads := role.Leader == r.options.Node
 	if !leads || role.LeaderEpoch != l.epoch.Load() {
 		r.leads.Store(false)
+		r.dropNewest()
 		r.tracker, r.leaderHW = nil, 0
 		r.abortLocked(ErrNotLeader)
 		l.epoch.Store(role.LeaderEpoch)
@@ -130,16 +133,15 @@ func (r *Replica) SetRole(role Role) error {
 }
 
 // stored records that offsets below end are durable on this node, by the topic's rule.
-func (l *Log) stored(end int64) {
+func (l *Log) stored(end int64) (raised bool) {
 	r := l.replica
 	if r == nil {
-		raise(&l.hw, end)
-		return
+		return raise(&l.hw, end)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.local = max(r.local, end)
-	r.advanceLocked()
+	return r.advanceLocked()
 }
 
 // advanceLocked raises the high watermark as far as the replicas allow, and completes the appends below it.
@@ -193,13 +195,11 @@ func (r *Replica) admit(acks int16) error {
 	return nil
 }
 
-// replicate wakes the followers' fetches, so that they sync while the leader does, and makes an append with acks=all wait
-// for them. The caller holds the appending lock.
+// replicate makes an append with acks=all wait for the followers. The caller holds the appending lock.
 func (r *Replica) replicate(a *Append, acks int16) *Append {
 	if r == nil {
 		return a
 	}
-	r.log.watchers.wakeAll()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if acks == -1 && a.LastOffset >= r.log.hw.Load() {

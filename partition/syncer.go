@@ -26,7 +26,7 @@ type syncer struct {
 	budget  *budget.Budget // unsynced bytes of this log
 
 	sync    func() (int64, error)     // makes the log durable and returns the offset below which it now is
-	advance func(end int64)           // moves the watermark; runs before the round is released
+	advance func(end int64) bool      // moves the watermark and says whether it rose; runs before the round is released
 	failing func(err error)           // tells events that the log accepts no more appends; runs before the round is released
 	report  func(r *round, err error) // tells events and waiting fetches; runs after the round is released
 
@@ -66,13 +66,15 @@ type round struct {
 	began, ended time.Time // of the sync
 	end          int64     // durable after it
 	journaled    bool      // by the journal alone
+	raised       bool      // it moved the watermark
 
 	copied   *copied // the bytes of the appends, if they are few; for the worker once the round is closed
 	uncopied bool    // not all of them were copied
 }
 
 // join puts an append into the round that the next sync will release: b was written to the log, nil if nothing was. Appends join in
-// the order in which they were written. It returns the sticky failure, if there is one; the shares then stay with the caller.
+// the order in which they were written, and the caller then calls start. It returns the sticky failure, if there is one; the shares
+// then stay with the caller.
 func (s *syncer) join(b batch.Batch, bytes int64, h shares) (*round, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,8 +96,14 @@ func (s *syncer) join(b batch.Batch, bytes int64, h shares) (*round, error) {
 		r.dropCopy()
 	}
 	s.writeBackWaitingLocked(r)
-	s.activateLocked()
 	return r, nil
+}
+
+// start has the open round synced, if there is one.
+func (s *syncer) start() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.activateLocked()
 }
 
 // kick requests a sync, for which nobody has to wait, and returns its round. If the log has failed for good, its error is
@@ -104,6 +112,7 @@ func (s *syncer) kick() *round {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if r := s.mu.open; r != nil {
+		s.activateLocked()
 		return r
 	}
 	r := &round{done: make(chan struct{})}
@@ -126,10 +135,10 @@ func (r *round) wait(ctx context.Context) error {
 	}
 }
 
-// activateLocked queues the log unless it is queued already or with a worker, which will look again.
+// activateLocked queues a log with an open round, unless it is queued already or with a worker, which will look again.
 func (s *syncer) activateLocked() {
 	switch {
-	case s.mu.active:
+	case s.mu.active || s.mu.open == nil:
 	case s.flusher.enqueue(s):
 		s.mu.active = true
 	default:
@@ -160,7 +169,7 @@ func (s *syncer) complete(r *round, end int64, err error) {
 	if err == nil {
 		raise(&s.durable, end)
 		r.end = end
-		s.advance(end)
+		r.raised = s.advance(end)
 	}
 	if final(err) {
 		s.failing(err)
@@ -239,6 +248,7 @@ func (s *syncer) failure() error {
 // drain waits until the log is neither queued nor with a worker. The caller ensures that nobody joins any more.
 func (s *syncer) drain() {
 	s.mu.Lock()
+	s.activateLocked()
 	if !s.mu.active {
 		s.mu.Unlock()
 		return

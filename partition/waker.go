@@ -6,10 +6,18 @@ import "sync"
 // then waits on [Waker.C]. It needs no goroutine. A Waker may be reused after its logs have been unwatched.
 type Waker struct {
 	c chan struct{}
+
+	call    func() // instead of c; see NewCallback
+	appends bool   // a replica's appends wake it before they are committed
 }
 
 // NewWaker returns a waker that watches nothing yet.
-func NewWaker() *Waker { return &Waker{c: make(chan struct{}, 1)} }
+func NewWaker() *Waker { return &Waker{c: make(chan struct{}, 1), appends: true} }
+
+// NewCallback returns a waker for one of many logs whose reader must know which have changed. At the next change of the log that it
+// watches, it stops watching and calls f, which must be quick and must not call the log. On a closed log it does not fire.
+// follower says that it is for [Replica.Read], to which records are news before they are committed.
+func NewCallback(f func(), follower bool) *Waker { return &Waker{call: f, appends: follower} }
 
 // C yields a value after a watched log has changed, one for any number of changes since the last receive. It is never
 // closed.
@@ -47,11 +55,23 @@ func (s *watchers) remove(w *Waker) {
 	}
 }
 
-func (s *watchers) wakeAll() {
+func (s *watchers) wakeAll() { s.wake(true) }
+
+// wakeAppended wakes those to whom records that are not committed may be news.
+func (s *watchers) wakeAppended() { s.wake(false) }
+
+func (s *watchers) wake(all bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for w := range s.set {
-		w.wake()
+		switch {
+		case !all && !w.appends:
+		case w.call != nil:
+			delete(s.set, w)
+			w.call()
+		default:
+			w.wake()
+		}
 	}
 }
 
@@ -60,7 +80,7 @@ func (s *watchers) wakeAll() {
 // between is missed. Registering twice has no further effect. On a closed log the waker fires immediately.
 func (l *Log) Watch(w *Waker) {
 	l.watchers.add(w)
-	if l.ended() != nil {
+	if w.call == nil && l.ended() != nil {
 		w.wake()
 	}
 }

@@ -74,4 +74,4 @@ func (l *Log) coveredLocked(last int64, s *settings) bool {
 }
 
 // synced moves the watermark to what a sync made durable. The syncer calls it before it releases the appends of the round.
-func (l *Log) synced(end int64) { l.stored(end) }
+func (l *Log) synced(end int64) (raised bool) { return l.stored(end) }

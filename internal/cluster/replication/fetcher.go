@@ -108,6 +108,7 @@ func (f *fetcher) session(ctx context.Context, partitions assignment) error {
 	for id, t := range partitions {
 		cursors[id] = &cursor{term: t}
 	}
+	var wakeups partition.Wakeups
 	for epoch := int32(0); ; {
 		if epoch == 0 {
 			maps.Copy(moved, cursors)
@@ -132,11 +133,12 @@ func (f *fetcher) session(ctx context.Context, partitions assignment) error {
 				id := broker.PartitionID{Topic: t.TopicID, Index: p.Partition}
 				if c := cursors[id]; c != nil {
 					bytes += len(p.RecordBatches)
-					f.outcome(c, f.apply(c, p))
+					f.outcome(c, f.apply(c, p, &wakeups))
 					moved[id] = c
 				}
 			}
 		}
+		wakeups.Send()
 		f.manager.o.Metrics.FetchedBytes.Add(float64(bytes))
 		f.manager.throttle.Wait(ctx, bytes, f.source.rate, 0)
 		if resp.SessionID == 0 && len(resp.Topics) == 0 { // every partition is backing off
@@ -158,6 +160,7 @@ func (f *fetcher) request(ctx context.Context, epoch int32, moved map[broker.Par
 	wait, now := min(fetchWait, f.manager.o.MaxLag/4), time.Now()
 	topics := map[broker.TopicID][]kmsg.FetchRequestTopicPartition{}
 	for id, c := range moved {
+		before := c.at
 		if !c.retry.After(now) {
 			var err error
 			if c.at, err = c.log.Replica().Position(ctx); err != nil || c.at.LeaderEpoch != c.epoch {
@@ -171,11 +174,14 @@ func (f *fetcher) request(ctx context.Context, epoch int32, moved map[broker.Par
 			c.inSession, wait = false, min(wait, c.retry.Sub(now))
 			continue
 		}
+		delete(moved, id)
+		if epoch != 0 && c.inSession && c.at == before { // only its high watermark has moved
+			continue
+		}
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition, p.PartitionMaxBytes, p.CurrentLeaderEpoch = id.Index, partitionBytes, c.epoch
 		p.FetchOffset, p.LastFetchedEpoch, p.LogStartOffset = c.at.LogEnd, c.at.LastEpoch, c.at.LogStart
 		topics[id.Topic], c.inSession = append(topics[id.Topic], p), true
-		delete(moved, id)
 	}
 	for id, partitions := range topics {
 		req.Topics = append(req.Topics, kmsg.FetchRequestTopic{TopicID: id, Partitions: partitions})
@@ -185,7 +191,7 @@ func (f *fetcher) request(ctx context.Context, epoch int32, moved map[broker.Par
 }
 
 // apply applies the leader's answer for one partition.
-func (f *fetcher) apply(c *cursor, p *kmsg.FetchResponseTopicPartition) error {
+func (f *fetcher) apply(c *cursor, p *kmsg.FetchResponseTopicPartition, wakeups *partition.Wakeups) error {
 	replica := c.log.Replica()
 	switch {
 	case p.ErrorCode == kerr.OffsetOutOfRange.Code && p.LogStartOffset >= 0:
@@ -206,7 +212,7 @@ func (f *fetcher) apply(c *cursor, p *kmsg.FetchResponseTopicPartition) error {
 		}
 		return err
 	}
-	return replica.Append(c.at, p.RecordBatches, p.HighWatermark, p.LogStartOffset)
+	return replica.AppendWith(wakeups, c.at, p.RecordBatches, p.HighWatermark, p.LogStartOffset)
 }
 
 // outcome makes a partition back off after an error.

@@ -139,6 +139,8 @@ func TestASessionNamesOnlyThePartitionsThatMoved(t *testing.T) {
 		req = r.next()
 		require.Equal(r, map[int32]int64{0: 1}, offsets(req))
 		require.Equal(r, []int32{7, 1}, []int32{req.SessionID, req.SessionEpoch})
+		r.reply(func(p *answer) { p.HighWatermark = 1 })
+		require.Empty(r, offsets(r.next()), "a new high watermark moves no offset")
 
 		require.NoError(r, r.conn.Close())
 		r.conn = nil
