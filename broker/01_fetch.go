@@ -79,15 +79,19 @@ func (c *call) fetch(req *kmsg.FetchRequest) (answer, error) {
 	if c.version < 7 {
 		req.SessionID, req.SessionEpoch = 0, finalSessionEpoch
 	}
-	f.items, f.session, f.code = c.server.sessions.begin(req)
+	f.code = c.server.sessions.begin(req, f)
 	if f.code == codeNone && f.session != nil {
 		f.sessionID = f.session.id
 		f.incremental = req.SessionEpoch > initialSessionEpoch
 	}
-	f.resolve(c.server)
 	f.client, f.follower = c.session, req.ReplicaID >= 0 || req.ReplicaState.ID >= 0
-	f.authorize()
-	f.routeReplicas(c.server, req)
+	if c.server.options.Cluster != nil {
+		f.replica, f.rack = req.ReplicaState.ID >= 0, strings.Clone(req.Rack)
+	}
+	f.prepare(c.server, f.items)
+	if f.replica {
+		f.acknowledge(req.ReplicaState.ID, uint64(req.ReplicaState.Epoch))
+	}
 	c.conn.learnRack(req)
 	return f, nil
 }
@@ -95,12 +99,19 @@ func (c *call) fetch(req *kmsg.FetchRequest) (answer, error) {
 // byID reports whether topics are named by id.
 func (f *fetchAnswer) byID() bool { return f.version >= 13 }
 
+// prepare gives each item the log that the client may read, or an error.
+func (f *fetchAnswer) prepare(s *Server, items []fetchItem) {
+	f.resolve(s, items)
+	f.authorize(items)
+	f.routeReplicas(s, items)
+}
+
 // resolve finds the logs. Names that alias the request are replaced by copies.
-func (f *fetchAnswer) resolve(s *Server) {
+func (f *fetchAnswer) resolve(s *Server, items []fetchItem) {
 	topics := s.backend.Topics()
 	var last *Topic // items of a topic usually follow each other
-	for i := range f.items {
-		it := &f.items[i]
+	for i := range items {
+		it := &items[i]
 		if last == nil || f.byID() && last.ID != it.id || !f.byID() && last.Name != it.topic {
 			last, it.err = topicRef{id: it.id, name: it.topic, byID: f.byID()}.find(topics)
 		}
@@ -118,7 +129,7 @@ func (f *fetchAnswer) resolve(s *Server) {
 }
 
 // authorize fails the partitions that the client may not read. A follower needs ClusterAction instead of Read.
-func (f *fetchAnswer) authorize() {
+func (f *fetchAnswer) authorize(items []fetchItem) {
 	if f.client.Unrestricted() {
 		return
 	}
@@ -126,12 +137,12 @@ func (f *fetchAnswer) authorize() {
 	if f.follower {
 		denied = f.client.Authorize(auth.ClusterAction, auth.Cluster())
 	}
-	for i := range f.items {
-		it := &f.items[i]
+	for i := range items {
+		it := &items[i]
 		if f.byID() && it.topic == "" {
 			continue // an unknown id
 		}
-		if !f.follower && (i == 0 || it.topic != f.items[i-1].topic) {
+		if !f.follower && (i == 0 || it.topic != items[i-1].topic) {
 			denied = f.client.Authorize(auth.Read, auth.Topic(it.topic))
 		}
 		if denied != nil {
@@ -200,22 +211,25 @@ type fetchAnswer struct {
 	mayWait     bool
 
 	client         *auth.Session
-	follower       bool // the request has a replica id
-	replica        bool // it is from another node of the cluster, and reads up to the log end
-	overQuota      bool // no records are returned
+	follower       bool   // the request has a replica id
+	replica        bool   // it is from another node of the cluster, and reads up to the log end
+	rack           string // of a consumer in a cluster
+	overQuota      bool   // no records are returned
 	throttleMillis int32
 
 	code        int16 // of the whole response
 	sessionID   int32
-	session     *fetchSession // nil: none
-	incremental bool          // only what changed is answered
+	session     *fetchSession   // nil: none
+	serial      uint64          // among the session's answers
+	changed     <-chan struct{} // the session has changes to collect
+	incremental bool            // only what changed is answered
 	items       []fetchItem
 }
 
 const (
 	fetchItemSize      = int(unsafe.Sizeof(fetchItem{}))
 	fetchPartitionSize = int(unsafe.Sizeof(kmsg.FetchRequestTopicPartition{})) + fetchItemSize +
-		int(unsafe.Sizeof(sessionPartition{})) + 100 // for its entries in the session's index
+		int(unsafe.Sizeof(sessionPartition{})) + 200 // for its entries in the session's index and lists, and its waker
 )
 
 func (f *fetchAnswer) weight() int { return len(f.items) * fetchItemSize }
@@ -224,6 +238,11 @@ func (f *fetchAnswer) write(w *answerWriter) error {
 	defer f.release()
 	budget, ok := w.throttle.fetchBudget(f.maxBytes)
 	f.maxBytes, f.minBytes, f.overQuota = budget, min(f.minBytes, budget), !ok
+	if f.session != nil {
+		f.watch(f.items)
+		f.collect(w.server)
+		f.sortItems()
+	}
 	ready := f.readAll()
 	if !ready && f.mayWait && f.code == codeNone {
 		f.park(w)
@@ -231,7 +250,8 @@ func (f *fetchAnswer) write(w *answerWriter) error {
 		if err := f.client.CheckRevoked(); err != nil {
 			return &hangUp{ClosedUnauthenticated, err}
 		}
-		f.authorize() // ACLs may have changed during the wait
+		f.sortItems()
+		f.authorize(f.items) // ACLs may have changed during the wait
 		f.readAll()
 	}
 	if w.ctx.Err() != nil {

@@ -21,7 +21,7 @@ func (f *fetchAnswer) readEach(ctx context.Context) (ready bool) {
 		left -= it.found.size
 		ready = ready || it.found.isNews() || it.found.records.Partial()
 	}
-	return ready || total >= f.minBytes || len(f.items) == 0
+	return ready || total >= f.minBytes || (len(f.items) == 0 && f.session == nil)
 }
 
 // isNews reports whether the client must not wait for more.
@@ -110,21 +110,25 @@ func (f *fetchAnswer) release() {
 }
 
 // park waits until min bytes can be read, a partition has other news, max wait is over, or the connection stops reading
-// requests. It registers one waker on all logs and starts no goroutine.
+// requests. It starts no goroutine: a session is told of its logs' changes, and a fetch without one registers one waker on all logs.
 func (f *fetchAnswer) park(w *answerWriter) {
-	waker := w.takeWaker()
-	for i := range f.items {
-		if log := f.items[i].log; log != nil {
-			log.Watch(waker)
-		}
-	}
-	defer func() {
+	changed := f.changed
+	if f.session == nil {
+		waker := w.takeWaker()
+		changed = waker.C()
 		for i := range f.items {
 			if log := f.items[i].log; log != nil {
-				log.Unwatch(waker)
+				log.Watch(waker)
 			}
 		}
-	}()
+		defer func() {
+			for i := range f.items {
+				if log := f.items[i].log; log != nil {
+					log.Unwatch(waker)
+				}
+			}
+		}()
+	}
 	expired := w.startTimer(f.deadline)
 	defer w.stopTimer()
 	for stale := false; !f.enough(); {
@@ -132,7 +136,10 @@ func (f *fetchAnswer) park(w *answerWriter) {
 			stale, expired = true, w.startTimer(time.Now().Add(watermarkDelay))
 		}
 		select {
-		case <-waker.C():
+		case <-changed:
+			if f.session != nil && !f.collect(w.server) {
+				return
+			}
 		case <-expired:
 			return
 		case <-w.hurry:

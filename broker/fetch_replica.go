@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/tidemark-io/tidemark/internal/placement/isr"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -16,15 +14,17 @@ import (
 // double the round trips of a busy partition.
 const watermarkDelay = 10 * time.Millisecond
 
-// routeReplicas adapts an authorized fetch to replicated partitions.
-func (f *fetchAnswer) routeReplicas(s *Server, req *kmsg.FetchRequest) {
+// routeReplicas adapts authorized items to replicated partitions.
+func (f *fetchAnswer) routeReplicas(s *Server, items []fetchItem) {
 	switch {
-	case s.options.Cluster == nil:
-	case req.ReplicaState.ID >= 0:
-		f.replica = true
-		f.acknowledge(req.ReplicaState.ID, uint64(req.ReplicaState.Epoch))
-	case req.Rack != "":
-		f.preferRack(s, req.Rack)
+	case f.replica:
+		for i := range items {
+			if it := &items[i]; it.err == nil && it.log.Replica() == nil {
+				it.err = ErrNotLeader
+			}
+		}
+	case f.rack != "":
+		f.preferRack(s, items)
 	}
 }
 
@@ -32,9 +32,6 @@ func (f *fetchAnswer) routeReplicas(s *Server, req *kmsg.FetchRequest) {
 func (f *fetchAnswer) acknowledge(node int32, brokerEpoch uint64) {
 	for i := range f.items {
 		it := &f.items[i]
-		if it.err == nil && it.log.Replica() == nil {
-			it.err = ErrNotLeader
-		}
 		if it.err != nil {
 			continue
 		}
@@ -47,16 +44,16 @@ func (f *fetchAnswer) acknowledge(node int32, brokerEpoch uint64) {
 }
 
 // preferRack lets a consumer read from an in-sync follower in its rack: the leader names one, and the follower serves it.
-func (f *fetchAnswer) preferRack(s *Server, rack string) {
+func (f *fetchAnswer) preferRack(s *Server, items []fetchItem) {
 	var near []int32
 	for _, n := range s.backend.Nodes(f.via) {
-		if n.Rack == rack {
+		if n.Rack == f.rack {
 			near = append(near, n.ID)
 		}
 	}
 	topics, self := s.backend.Topics(), s.backend.NodeID()
-	for i := range f.items {
-		it := &f.items[i]
+	for i := range items {
+		it := &items[i]
 		id, p, err := findPartition(topics, it.topic, it.index)
 		if err != nil || slices.Contains(near, p.Leader) {
 			continue

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/partition"
 )
 
 // Epochs of a fetch session with a special meaning; a running session counts from 1.
@@ -48,7 +50,14 @@ type fetchSession struct {
 	mu    sync.Mutex
 	epoch int32 // expected in the next request
 	parts map[sessionKey]*sessionPartition
-	order []*sessionPartition
+	order []*sessionPartition // by turn, as of the last sweep
+	turns uint64              // given so far
+	ended bool
+
+	answers   uint64    // begun so far
+	answering bool      // the newest is not finished
+	swept     time.Time // when all partitions were last visited
+	changes   sessionChanges
 }
 
 // sessionKey names a partition of a session, by id or by name.
@@ -69,6 +78,13 @@ type sessionPartition struct {
 
 	highWatermark int64 // as last sent; -1 before the first answer and after an error
 	logStart      int64
+
+	turn      uint64 // lower ones are answered first
+	serial    uint64 // of the last answer that visited it
+	forgotten bool
+	watched   *partition.Log // may be nil
+	waker     *partition.Waker
+	listed    bool // guarded by the lock of the session's changes
 }
 
 // spareSessionPartitions is how many partitions a session may have beyond those that exist: of topics that were deleted,
@@ -103,40 +119,37 @@ func (c *sessionCache) heldLocked() int64 {
 	return n
 }
 
-// begin applies a request to its session, and returns the partitions to fetch, the session if there is one, and the error
-// of the whole response. Names may alias the request.
-func (c *sessionCache) begin(req *kmsg.FetchRequest) (items []fetchItem, s *fetchSession, code int16) {
-	switch {
-	case req.SessionEpoch == finalSessionEpoch:
+// begin applies a request to its session. It gives the answer the partitions to fetch and the session, if there is one, and returns
+// the error of the whole response. Names may alias the request.
+func (c *sessionCache) begin(req *kmsg.FetchRequest, f *fetchAnswer) (code int16) {
+	if req.SessionEpoch == finalSessionEpoch || req.SessionEpoch == initialSessionEpoch {
 		c.end(req.SessionID)
-		return fullItems(req), nil, codeNone
-	case req.SessionEpoch == initialSessionEpoch:
-		c.end(req.SessionID)
-		items = fullItems(req)
-		s = c.create(req.Version >= 13, len(items))
-		if s != nil {
-			s.fill(items)
+		f.items = fullItems(req)
+		if req.SessionEpoch == finalSessionEpoch {
+			return codeNone
 		}
-		return items, s, codeNone
+		if s := c.create(req.Version >= 13, len(f.items)); s != nil {
+			s.fill(f)
+		}
+		return codeNone
 	}
-	s = c.find(req.SessionID)
+	s := c.find(req.SessionID)
 	if s == nil {
-		return nil, nil, codeFetchSessionIDNotFound
+		return codeFetchSessionIDNotFound
 	}
 	before := s.size.Load()
-	items, code = s.advance(req)
-	if code != codeNone {
-		return nil, nil, code
+	if code = s.advance(req, f); code != codeNone {
+		return code
 	}
-	if s.size.Load() > before && !c.fits(s) {
-		c.end(s.id)
-		return nil, nil, codeFetchSessionIDNotFound // the client starts over
+	switch size := s.size.Load(); {
+	case size > before && !c.fits(s):
+		code = codeFetchSessionIDNotFound // the client starts over
+	case size > 0:
+		return codeNone
 	}
-	if len(items) == 0 {
-		c.end(s.id)
-		return nil, nil, codeNone
-	}
-	return items, s, codeNone
+	c.end(s.id)
+	f.items, f.session = nil, nil
+	return code
 }
 
 func (c *sessionCache) find(id int32) *fetchSession {
@@ -151,7 +164,14 @@ func (c *sessionCache) end(id int32) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.sessions, id)
+	if s := c.sessions[id]; s != nil {
+		c.removeLocked(s)
+	}
+}
+
+func (c *sessionCache) removeLocked(s *fetchSession) {
+	delete(c.sessions, s.id)
+	s.close()
 }
 
 // create makes a session for that many partitions, or returns nil when there is no room.
@@ -167,7 +187,7 @@ func (c *sessionCache) create(byID bool, size int) *fetchSession {
 		return nil
 	}
 	s := &fetchSession{
-		id: c.freeIDLocked(), byID: byID, created: now, epoch: 1,
+		id: c.freeIDLocked(), byID: byID, created: now, swept: now, epoch: 1,
 		parts: make(map[sessionKey]*sessionPartition, size),
 	}
 	s.used.Store(now.UnixNano())
@@ -178,9 +198,9 @@ func (c *sessionCache) create(byID bool, size int) *fetchSession {
 
 // expireLocked removes the sessions that are out of use.
 func (c *sessionCache) expireLocked(now time.Time) {
-	for id, s := range c.sessions {
+	for _, s := range c.sessions {
 		if now.UnixNano()-s.used.Load() > int64(sessionRest) {
-			delete(c.sessions, id)
+			c.removeLocked(s)
 		}
 	}
 }
@@ -196,7 +216,7 @@ func (c *sessionCache) evictLocked(now time.Time, size int) bool {
 	if smallest == nil || smallest.size.Load() >= int64(size) {
 		return false
 	}
-	delete(c.sessions, smallest.id)
+	c.removeLocked(smallest)
 	return true
 }
 
@@ -239,12 +259,15 @@ func fullItems(req *kmsg.FetchRequest) []fetchItem {
 	return items
 }
 
-// fill makes the items the partitions of a new session, and links each item to its partition.
-func (s *fetchSession) fill(items []fetchItem) {
+// fill makes the answer's items the partitions of a new session, and links each item to its partition.
+func (s *fetchSession) fill(f *fetchAnswer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := range items {
-		items[i].cached = s.putLocked(&items[i])
+	s.claimLocked(f)
+	for i := range f.items {
+		it := &f.items[i]
+		it.cached = s.putLocked(it)
+		it.cached.serial = f.serial
 	}
 	s.size.Store(int64(len(s.order)))
 }
@@ -255,7 +278,8 @@ func (s *fetchSession) putLocked(it *fetchItem) *sessionPartition {
 	p := s.parts[key]
 	if p == nil {
 		key.topic = strings.Clone(key.topic)
-		p = &sessionPartition{sessionKey: key, highWatermark: -1, logStart: -1}
+		s.turns++
+		p = &sessionPartition{sessionKey: key, highWatermark: -1, logStart: -1, turn: s.turns}
 		s.parts[key] = p
 		s.order = append(s.order, p)
 	}
@@ -264,34 +288,36 @@ func (s *fetchSession) putLocked(it *fetchItem) *sessionPartition {
 	return p
 }
 
-// advance takes the changes of an incremental request and returns all partitions of the session.
-func (s *fetchSession) advance(req *kmsg.FetchRequest) ([]fetchItem, int16) {
+// advance takes the changes of an incremental request, and gives the answer the partitions that may have news.
+func (s *fetchSession) advance(req *kmsg.FetchRequest, f *fetchAnswer) (code int16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case req.SessionEpoch != s.epoch:
-		return nil, codeInvalidFetchSessionEpoch
+		return codeInvalidFetchSessionEpoch
 	case s.byID != (req.Version >= 13):
-		return nil, codeFetchSessionTopicIDError
+		return codeFetchSessionTopicIDError
 	}
+	now := time.Now()
 	s.epoch = nextSessionEpoch(s.epoch)
-	s.used.Store(time.Now().UnixNano())
+	s.used.Store(now.UnixNano())
 
-	changed := fullItems(req)
-	for i := range changed {
-		s.putLocked(&changed[i])
+	named := fullItems(req)
+	for i := range named {
+		s.changes.add(s.putLocked(&named[i]))
 	}
 	s.forgetLocked(req.ForgottenTopics)
 	s.size.Store(int64(len(s.order)))
-	items := make([]fetchItem, len(s.order))
-	for i, p := range s.order {
-		items[i] = fetchItem{
-			topic: p.topic, id: p.id, index: p.index,
-			offset: p.offset, maxBytes: p.maxBytes, currentEpoch: p.currentEpoch, lastEpoch: p.lastEpoch,
-			followerStart: p.followerStart, cached: p, leader: -1, leaderEpoch: noEpoch,
-		}
+
+	maxWait := time.Duration(req.MaxWaitMillis) * time.Millisecond
+	sweep := s.answering || now.Sub(s.swept) >= min(maxWait, sweepInterval) // an unfinished answer has taken changes
+	s.claimLocked(f)
+	visited := s.changes.take()
+	if sweep {
+		visited, s.swept = s.order, now
 	}
-	return items, codeNone
+	f.items = s.visitLocked(visited)
+	return codeNone
 }
 
 // nextSessionEpoch counts up from 1; after the largest number comes 1 again.
@@ -316,7 +342,10 @@ func (s *fetchSession) forgetLocked(topics []kmsg.FetchRequestForgottenTopic) {
 	for _, p := range s.order {
 		if s.parts[p.sessionKey] == p {
 			kept = append(kept, p)
+			continue
 		}
+		p.forgotten = true
+		p.unwatch()
 	}
 	clear(s.order[len(kept):])
 	s.order = kept
@@ -328,21 +357,24 @@ func (s *fetchSession) finish(f *fetchAnswer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.used.Store(time.Now().UnixNano())
-	served := make(map[*sessionPartition]bool)
+	if s.answers == f.serial {
+		s.answering = false
+	}
 	kept := f.items[:0]
 	for i := range f.items {
-		it := f.items[i]
-		if it.cached.changed(&it.found) || !f.incremental {
-			kept = append(kept, it)
-		}
+		it := &f.items[i]
 		if it.found.size > 0 {
-			served[it.cached] = true
+			s.turns++
+			it.cached.turn = s.turns
+		}
+		if !f.idle(it) {
+			s.changes.add(it.cached)
+		}
+		if it.cached.changed(&it.found) || !f.incremental {
+			kept = append(kept, *it)
 		}
 	}
 	f.items = kept
-	if len(served) > 0 {
-		s.moveToEndLocked(served)
-	}
 }
 
 // changed reports whether the client must be sent this result, and records it as sent.
@@ -353,19 +385,4 @@ func (p *sessionPartition) changed(r *fetched) bool {
 		p.highWatermark = -1 // the next answer without an error is news
 	}
 	return news
-}
-
-func (s *fetchSession) moveToEndLocked(served map[*sessionPartition]bool) {
-	order := make([]*sessionPartition, 0, len(s.order))
-	for _, p := range s.order {
-		if !served[p] {
-			order = append(order, p)
-		}
-	}
-	for _, p := range s.order {
-		if served[p] {
-			order = append(order, p)
-		}
-	}
-	s.order = order
 }
