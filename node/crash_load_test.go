@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
@@ -36,10 +37,17 @@ type life struct {
 // begin starts a machine and the clients. The topic's records are flushed as told. Values of 30 to 100 kB fill a segment every few records.
 func begin(t *testing.T, m *nodetest.Machine, seed uint64, flush string) *life {
 	t.Helper()
+	return beginWith(t, m, seed, flush, 3)
+}
+
+// beginWith is begin with so many partitions. Records go to more than three by their keys.
+func beginWith(t *testing.T, m *nodetest.Machine, seed uint64, flush string, partitions int32) *life {
+	t.Helper()
 	m.Start()
-	createTopic(t, client(t, m), 3, map[string]string{"segment.bytes": "1048576", "tidemark.flush": flush}, "loaded")
+	createTopic(t, client(t, m), partitions, map[string]string{"segment.bytes": "1048576", "tidemark.flush": flush}, "loaded")
 	writers := ledger.DefaultWriters()
 	for i := range writers {
+		writers[i].Keyed = partitions > 3
 		if writers[i].MinBytes > 10_000 {
 			writers[i].MinBytes, writers[i].MaxBytes = 30_000, 100_000
 		}
@@ -215,6 +223,19 @@ func TestF01_F36_NothingAcknowledgedIsLostAndNoOffsetGoesBackInPowerCutsUnderLoa
 			l.end()
 		})
 	}
+}
+
+func TestNothingAcknowledgedIsLostInPowerCutsUnderLoadOn300KeyedPartitions(t *testing.T) {
+	nightly.Only(t)
+	m, seed := machine(t), fromEnv(t, "NODE_POWER_CUTS_SEED", 0)
+	g := newGuillotine(m)
+	l := beginWith(t, m, uint64(seed), "group", 300)
+	for i := range min(fromEnv(t, "NODE_POWER_CUTS", 5), cutsOfALife) {
+		l.works(1000) // most partitions then have records that only the journal has synced
+		l.cutSomewhere(g, uint64(seed+i))
+		l.verify(fmt.Sprint("after cut ", i))
+	}
+	l.end()
 }
 
 // snapshots does something to every producer snapshot of a machine that is off, and returns how many there were.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 )
 
 // workload writes to a replicated topic, an object topic, tables and in transactions, and keeps what was acknowledged.
+// INTEROP_KEYED_PARTITIONS, such as 300, spreads the replicated topic by key over so many partitions.
 type workload struct {
 	*fixture
 	ledgers []*ledger.Ledger
@@ -34,16 +36,22 @@ func startWorkloadWith(t *testing.T, o Options) *workload {
 	o.Store = true
 	o.Proxied = true
 	w := &workload{fixture: prepare(t, o).startAll()}
-	w.cli("", "topic", "create", "disk", "txn", "--partitions=3")
+	partitions := cmp.Or(os.Getenv("INTEROP_KEYED_PARTITIONS"), "3")
+	keyed := partitions != "3"
+	w.cli("", "topic", "create", "disk", "--partitions="+partitions)
+	w.cli("", "topic", "create", "txn", "--partitions=3")
 	w.cli("", "topic", "create", "object", "--partitions=3", "--config", "tidemark.storage=object")
 	options := w.options()
 	if o.Binary != "" { // up to 0.5.0, a retry to an object topic times out for as long as the store is slower than the timeout
 		options = append(options, kgo.ProduceRequestTimeout(time.Minute))
 	}
 	for _, topic := range []string{"disk", "object"} {
-		book := ledger.New(topic)
+		book, buffered := ledger.New(topic), 8
+		if keyed && topic == "disk" {
+			buffered = 100 // so that a request has many partitions
+		}
 		load, err := ledger.StartLoad(book, ledger.LoadOptions{
-			Client: options, Readers: 1, Group: topic, Buffered: 8, Writers: []ledger.Writer{{Idempotent: true, MaxBytes: 200}},
+			Client: options, Readers: 1, Group: topic, Buffered: buffered, Writers: []ledger.Writer{{Idempotent: true, Keyed: keyed, MaxBytes: 200}},
 		})
 		w.must(err)
 		t.Cleanup(load.Close)

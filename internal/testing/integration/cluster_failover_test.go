@@ -3,6 +3,7 @@ package integration
 import (
 	"cmp"
 	"path"
+	"slices"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -20,17 +22,24 @@ import (
 
 var allNodes = []int32{1, 2, 3}
 
-func TestCluster_AcknowledgedRecordsSurvivePowerCuts(t *testing.T) {
-	c := newCluster(t, 3).start(allNodes...)
-	c.create("t", map[string]string{"segment.bytes": "1048576"}, allNodes, []int32{2, 3, 1}, []int32{3, 1, 2})
+func TestCluster_AcknowledgedRecordsSurvivePowerCuts(t *testing.T) { testClusterPowerCuts(t, 3) }
+
+func TestCluster_AcknowledgedRecordsSurvivePowerCutsOn300KeyedPartitions(t *testing.T) {
+	nightly.Only(t)
+	testClusterPowerCuts(t, 300)
+}
+
+func testClusterPowerCuts(t *testing.T, partitions int) {
+	c, keyed := newCluster(t, 3).start(allNodes...), partitions > 3
+	c.create("t", map[string]string{"segment.bytes": "1048576"}, slices.Repeat([][]int32{allNodes, {2, 3, 1}, {3, 1, 2}}, partitions/3)...)
 	book := ledger.New("t")
 	load, err := ledger.StartLoad(book, ledger.LoadOptions{
-		Client: c.options(), Readers: 1, Group: "g", Keep: 2000, Buffered: 8,
-		Writers: []ledger.Writer{{Idempotent: true, MaxBytes: 100}, {MaxBytes: 100}},
+		Client: c.options(), Readers: 1, Group: "g", Keep: 2000, Buffered: max(8, partitions/3),
+		Writers: []ledger.Writer{{Idempotent: true, Keyed: keyed, MaxBytes: 100}, {Keyed: keyed, MaxBytes: 100}},
 	})
 	require.NoError(t, err)
 	defer load.Close()
-	progress := func() { require.NoError(t, book.WaitAcks(c.ctx, book.Acks()+200)) }
+	progress := func() { require.NoError(t, book.WaitAcks(c.ctx, book.Acks()+int64(max(200, 5*partitions)))) }
 	require.NoError(t, book.WaitCommit(c.ctx, "g"))
 	for _, victims := range [][]int32{{1}, {2}, allNodes, {1, 3}} {
 		progress()

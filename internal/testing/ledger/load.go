@@ -17,6 +17,8 @@ type Writer struct {
 	Idempotent bool
 	// LeaderAck asks for acks=1 instead of acks=all. Only for a writer that is not idempotent.
 	LeaderAck bool
+	// Keyed chooses each record's partition by the hash of its key, instead of taking turns.
+	Keyed bool
 	// Codec is the compression; the zero value is none.
 	Codec kgo.CompressionCodec
 	// MinBytes and MaxBytes bound the length of a value, both inclusive. Both 0 means 0 to 2048.
@@ -214,6 +216,9 @@ func (w Writer) options(buffered int) []kgo.Opt {
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
 		kgo.StopProducerOnDataLossDetected(),
+	}
+	if w.Keyed {
+		opts = append(opts, kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
 	}
 	if w.Idempotent {
 		return opts
