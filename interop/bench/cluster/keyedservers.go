@@ -19,6 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/tidemark-io/tidemark/interop/cluster"
@@ -155,7 +156,8 @@ func (b *brokers) awaitAll(ctx context.Context) error {
 	}
 	defer client.Close()
 	for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
-		if m, _ := kadm.NewClient(client).BrokerMetadata(ctx); len(m.Brokers) == len(b.nodes) { // it is asked again
+		m, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, client) // kadm would answer from a cache
+		if err == nil && len(m.Brokers) == len(b.nodes) {
 			return nil
 		}
 		for _, n := range b.nodes {
