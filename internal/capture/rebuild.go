@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -138,6 +139,10 @@ func (s *Service) Copied(capture, name string, staged meta.TableID) (rebuild.Ref
 	if err != nil {
 		return p, err
 	}
+	var reported status
+	if _, err := load(view, statusKey(capture), &reported); err != nil {
+		return p, err
+	}
 	var t tableState
 	version, err := load(view, tablesPrefix(capture)+name, &t)
 	switch {
@@ -149,8 +154,13 @@ func (s *Service) Copied(capture, name string, staged meta.TableID) (rebuild.Ref
 		p.Behind = 0
 	case t.Stopped != "":
 		p.Failure = fmt.Sprintf("%.500s", t.Stopped)
+		p.State = jobapi.Failing
 	case d.Paused:
 		p.Failure = fmt.Sprintf("capture %s is paused", capture)
+		p.State = jobapi.Paused
+	case reported.Failure != "" && reported.Generation == d.Generation:
+		p.Failure = fmt.Sprintf("capture %s is failing", capture)
+		p.State = jobapi.Failing
 	case t.TableID == staged:
 		p.Done = t.Repair.Rows
 		p.Behind = max(t.Shape.Source.Rows-p.Done, 1)

@@ -48,6 +48,19 @@ func (s *Service) Staged(table meta.TableID) *tablecatalog.Table {
 	return s.stagedOf(r)
 }
 
+// captureProgress is zero unless a capture is filling the staged table of a rebuild.
+func (s *Service) captureProgress(r *record) RefillProgress {
+	if !r.Refill.isByCapture() || !r.isRunning() {
+		return RefillProgress{}
+	}
+	staged := s.stagedOf(r)
+	if staged == nil {
+		return RefillProgress{}
+	}
+	p, _ := s.captures.Copied(r.Refill.Capture, r.Name, staged.ID) // the worker reports the error
+	return p
+}
+
 // WasCancelled reports whether a user has ended the latest rebuild of the table with an id.
 func (s *Service) WasCancelled(table meta.TableID) bool {
 	r, err := loadRecord(s.o.Meta.View(), table)

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -43,6 +44,8 @@ type RefillProgress struct {
 	Sources []uint64
 	// Failure says why the refill makes no progress.
 	Failure string
+	// State is set by a capture whose Failure does not pass by itself. It is that of the rebuild as a job.
+	State jobapi.State
 }
 
 // AllowLossHint ends the reasons that Refill.AllowLoss overrides.

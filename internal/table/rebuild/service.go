@@ -176,6 +176,10 @@ func (s *Service) describeJob(ctx context.Context, view *meta.State, id meta.Tab
 	case now.Total > now.Done: // the total is an estimate, so reaching it does not show that nothing is left
 		job.Status.Records = new(now.Total - now.Done)
 	}
+	if p := s.captureProgress(r); p.State != "" {
+		job.Status.State = p.State
+		job.Status.Reason = p.Failure
+	}
 	return job, nil
 }
 
