@@ -52,7 +52,6 @@ func TestOnlyChangesThatMayHideRowsStartARepair(t *testing.T) {
 		{changes{func(t *pgsource.Table) { t.KeyConstraint++ }}, "its primary key was created again"},
 		{changes{func(t *pgsource.Table) { t.Texts = []uint32{6} }}, "a type of its columns has changed"},
 		{changes{label}, ""},
-		{changes{label, func(t *pgsource.Table) { t.HasNestedEnum = true }}, "a type of its columns has a new label"},
 	} {
 		require.Equal(t, c.reason, driftBetween(orders(), orders(c.changes...)).reason)
 	}

@@ -32,11 +32,7 @@ func driftBetween(before, after *shape) drift {
 	if now.Membership == 0 && old.File != now.File && !hasKeptToast(old.Toast, now.Toast) {
 		d.rewritten = append(d.rewritten, now.OID)
 	}
-	switch {
-	case len(now.Texts) > len(old.Texts) && now.HasNestedEnum: // [sentLabels] does not look into other types
-		d.reason = "a type of its columns has a new label"
-		d.passes = allPasses()
-	case old.KeyConstraint != now.KeyConstraint: // rows may have shared a key meanwhile
+	if old.KeyConstraint != now.KeyConstraint { // rows may have shared a key meanwhile
 		d.reason = "its primary key was created again"
 		d.passes = allPasses()
 	}

@@ -38,10 +38,10 @@ type mapping struct {
 	mayHideChange bool
 }
 
-// enumField is a field that is sent as a label, or as an array of them.
+// enumField is a field whose values have labels.
 type enumField struct {
-	field   int
-	isArray bool
+	field int
+	enums *pgvalue.Enums
 }
 
 // handleRelation takes a description, which PostgreSQL sends before a relation's first change and after it may have changed.
@@ -147,8 +147,8 @@ func newMapping(r *relation, s *shape, l *layout, defaults map[int16][]byte) *ma
 func (m *mapping) add(c pgsource.Column, sent *pglogrepl.RelationMessageColumn, at int) bool {
 	field := m.layout.schema.FieldIndices(c.Name)[0]
 	m.positions[field] = at
-	if c.Labels != nil {
-		m.enums = append(m.enums, enumField{field: field, isArray: c.Type.Delimiter != 0})
+	if c.Enums != nil {
+		m.enums = append(m.enums, enumField{field: field, enums: c.Enums})
 	}
 	if slices.Contains(m.layout.key, field) && sent.Flags&isKeyFlag == 0 {
 		return false

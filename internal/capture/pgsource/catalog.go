@@ -22,6 +22,9 @@ func (r Relation) String() string { return r.Schema + "." + r.Name }
 // Quoted returns the name for use in SQL.
 func (r Relation) Quoted() string { return Quote(r.Schema, r.Name) }
 
+// IsChunk reports whether TimescaleDB keeps it for a hypertable, from which it inherits. It is altered only through that.
+func (r Relation) IsChunk() bool { return r.Schema == "_timescaledb_internal" }
+
 // Table is what the catalog says about a table. Captures store it, and compare it with a later one to learn what has changed.
 type Table struct {
 	Relation
@@ -55,8 +58,8 @@ type Table struct {
 	HasUnlogged bool `json:"unlogged,omitempty"`
 	// Texts has a hash for each definition on which the text of its values depends, such as an enum's label.
 	Texts []uint32 `json:"texts,omitempty"`
-	// HasNestedEnum is set if an enum is part of a column's type other than an array of it, such as a range.
-	HasNestedEnum bool `json:"nested_enum,omitempty"`
+	// Labels has, for each enum within its columns' types, the transaction that gave each label its name. It is not saved.
+	Labels map[uint32]map[string]uint32 `json:"-"`
 
 	IsPublished bool `json:"published,omitempty"`
 	// Membership identifies the entry that names the table in the publication. It is 0 if there is none, as with FOR ALL TABLES.
@@ -100,8 +103,8 @@ type Column struct {
 	// IsDenied is set if the user may not select it, and IsUnlisted if a column list of the publication lacks it.
 	IsDenied   bool `json:"denied,omitempty"`
 	IsUnlisted bool `json:"unlisted,omitempty"`
-	// Labels has, for an enum or an array of one, the transaction that gave each label its name. It is not saved.
-	Labels map[string]uint32 `json:"-"`
+	// Enums is nil unless its type has one. It is not saved.
+	Enums *pgvalue.Enums `json:"-"`
 
 	Type pgvalue.Type `json:"type,omitzero"`
 	// IsNumeric is set for the type numeric and its domains.
@@ -257,10 +260,10 @@ SELECT json_build_object(
 	LATERAL (SELECT array_agg(DISTINCT attname) AS names FROM entries e JOIN pg_attribute ON attrelid = e.prrelid AND attnum > 0 AND attnum <> ALL (e.listed)
 		WHERE e.listed IS NOT NULL AND e.prrelid = ANY (p.oids)) unlisted),
 'types', (SELECT json_agg(json_build_object('oid', t.oid::int8, 'schema', n.nspname, 'name', t.typname,
-	'base', t.typbasetype::int8, 'modifier', t.typtypmod, 'delimiter', t.typdelim,
+	'kind', t.typtype, 'base', t.typbasetype::int8, 'modifier', t.typtypmod, 'delimiter', t.typdelim,
 	'element', CASE WHEN t.typinput = 'array_in'::regproc THEN t.typelem::int8 END,
-	'parts', (SELECT json_agg(part::int8) FROM (SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped
-		UNION ALL SELECT rngsubtype FROM pg_range WHERE t.oid IN (rngtypid, rngmultitypid)) parts (part)),
+	'parts', (SELECT json_agg(part::int8 ORDER BY number) FROM (SELECT atttypid, attnum FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped
+		UNION ALL SELECT rngsubtype, 0 FROM pg_range WHERE t.oid IN (rngtypid, rngmultitypid)) parts (part, number)),
 	'labels', (SELECT json_object_agg(enumlabel, xmin::text::int8) FROM pg_enum WHERE enumtypid = t.oid),
 	'texts', CASE
 		WHEN t.typtype = 'e' THEN (SELECT json_agg(concat(oid, ' ', xmin) ORDER BY oid) FROM pg_enum WHERE enumtypid = t.oid)

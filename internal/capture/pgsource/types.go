@@ -11,6 +11,8 @@ import (
 // pgType is a row of pg_type.
 type pgType struct {
 	Relation
+	// Kind is typtype.
+	Kind string
 	// Base and Modifier are those of a domain, and Element is that of an array.
 	Base      uint32
 	Modifier  int32
@@ -29,6 +31,7 @@ type types map[uint32]*pgType
 // resolve fills in what depends on the types of a table's columns.
 func (all types) resolve(t *Table) error {
 	seen := map[uint32]bool{}
+	t.Labels = map[uint32]map[string]uint32{}
 	for i := range t.Columns {
 		c := &t.Columns[i]
 		if err := all.collectTexts(t, c.TypeOID, seen); err != nil {
@@ -36,15 +39,13 @@ func (all types) resolve(t *Table) error {
 		}
 		base, modifier := all.withoutDomains(c.TypeOID, c.Modifier)
 		c.Type = pgvalue.Of(base.OID, modifier)
-		c.Labels = base.Labels
+		c.Enums = all.enumsOf(base.OID)
 		c.IsNumeric = base.OID == pgvalue.NumericOID
 		if base.Element != 0 {
 			element, modifier := all.withoutDomains(base.Element, modifier)
 			c.Type = pgvalue.Of(element.OID, modifier)
 			c.Type.Delimiter = (all[base.Element].Delimiter + ",")[0]
-			c.Labels = element.Labels
 		}
-		t.HasNestedEnum = t.HasNestedEnum || (c.Labels == nil && all.containsEnum(base))
 		if slices.Contains(t.Key, c.Number) {
 			c.Base = base.Relation
 		}
@@ -62,12 +63,28 @@ func (all types) withoutDomains(oid uint32, modifier int32) (*pgType, int32) {
 	return t, modifier
 }
 
-// containsEnum looks at the types within a known one.
-func (all types) containsEnum(t *pgType) bool {
-	return slices.ContainsFunc(append([]uint32{t.Base, t.Element}, t.Parts...), func(oid uint32) bool {
-		return oid != 0 && (all[oid].Labels != nil || all.containsEnum(all[oid]))
-	})
+// enumsOf returns nil if a known type has no enum within it.
+func (all types) enumsOf(oid uint32) *pgvalue.Enums {
+	t, _ := all.withoutDomains(oid, 0)
+	if t.Kind == "e" {
+		return &pgvalue.Enums{Form: pgvalue.Enum, OID: t.OID}
+	}
+	found := &pgvalue.Enums{Form: forms[t.Kind]}
+	parts := t.Parts
+	if t.Element != 0 {
+		found.Form = pgvalue.Array
+		parts = []uint32{t.Element}
+	}
+	for _, part := range parts {
+		found.Parts = append(found.Parts, all.enumsOf(part))
+	}
+	if !slices.ContainsFunc(found.Parts, func(part *pgvalue.Enums) bool { return part != nil }) {
+		return nil
+	}
+	return found
 }
+
+var forms = map[string]pgvalue.Form{"c": pgvalue.Composite, "r": pgvalue.Range, "m": pgvalue.Multirange}
 
 // collectTexts also checks that a type and those within it are known.
 func (all types) collectTexts(table *Table, oid uint32, seen map[uint32]bool) error {
@@ -78,6 +95,9 @@ func (all types) collectTexts(table *Table, oid uint32, seen map[uint32]bool) er
 	t := all[oid]
 	if t == nil {
 		return fmt.Errorf("the catalog lacks the type %d of table %s", oid, table)
+	}
+	if t.Kind == "e" {
+		table.Labels[oid] = t.Labels
 	}
 	for _, text := range t.Texts {
 		table.Texts = append(table.Texts, crc32.ChecksumIEEE([]byte(text)))

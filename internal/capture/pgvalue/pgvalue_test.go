@@ -130,3 +130,30 @@ func TestTheElementsOfAnArrayOfAnyDimensionsAreFound(t *testing.T) {
 	}
 	require.Equal(t, []string{"a", "NULL", `b,}"`, "", "c"}, found)
 }
+
+func labelsIn(e *Enums, text string) (labels []string) {
+	e.VisitLabels([]byte(text), func(_ uint32, label []byte) { labels = append(labels, string(label)) })
+	return labels
+}
+
+func within(form Form, parts ...*Enums) *Enums { return &Enums{Form: form, Parts: parts} }
+
+func TestLabelsAreFoundWithinOtherTypes(t *testing.T) {
+	enum := &Enums{Form: Enum}
+	require.Equal(t, []string{`a,"\`, ""}, labelsIn(within(Composite, nil, enum, enum, enum), `("x,y","a,""\\",,"",newer)`))
+	require.Equal(t, []string{"{b}"}, labelsIn(within(Range, enum), `(,{b}]`))
+	require.Empty(t, labelsIn(within(Range, enum), `empty`))
+	require.Equal(t, []string{"a", "b)", "c"}, labelsIn(within(Multirange, enum), `{(,a),["b)",c]}`))
+	require.Equal(t, []string{"a b"}, labelsIn(within(Array, within(Composite, within(Range, enum))), `{NULL,"(\"[\"\"a b\"\",)\")"}`))
+}
+
+func FuzzALabelIsNoLongerThanItsText(f *testing.F) {
+	f.Add(`{"(\"{[a,b),(,\"\"c\"\"]}\",d)"}`)
+	enum := &Enums{Form: Enum}
+	nested := within(Array, within(Composite, within(Multirange, enum), within(Range, enum)))
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, label := range labelsIn(nested, text) {
+			require.Less(t, len(label), len(text))
+		}
+	})
+}
