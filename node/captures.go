@@ -2,8 +2,10 @@ package node
 
 import (
 	"maps"
+	"path/filepath"
 
 	"github.com/tidemark-io/tidemark/internal/capture"
+	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/table/flightserver"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/observe"
@@ -11,9 +13,13 @@ import (
 )
 
 func (n *Node) newCaptures(rebuilds *rebuild.Service) *capture.Service {
+	sortDir := ""
+	if datadir.OnHost(n.config.FS, n.config.DataDir) {
+		sortDir = filepath.Join(n.config.DataDir, datadir.SortDir)
+	}
 	return capture.New(capture.Options{
 		NodeID: n.config.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Rebuilds: rebuilds,
-		Keys: n.sealingKeys(), Prepare: n.prepareTables, Log: n.log,
+		Keys: n.sealingKeys(), SortDir: sortDir, Prepare: n.prepareTables, Log: n.log,
 	})
 }
 

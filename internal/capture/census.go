@@ -1,28 +1,25 @@
 package capture
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
 )
 
-// A pass over a multiset must count equal rows, which may be anywhere in the source's table. So the source sorts one snapshot by hash,
-// into a cursor that outlasts its transaction. At the marker of a chunk, a hash has the rows of that snapshot, and those that the stream
+// A pass over a multiset must count equal rows, which may be anywhere in the source's table. So it reads one snapshot as fast as it can,
+// and sorts that by hash on this node's disk. At the marker of a chunk, a hash has the rows of that snapshot, and those that the stream
 // has added or removed since. The table's keys are scanned in the same order, which finds its extra rows without a sweep.
 
-const (
-	firstFetchRows = 16
-	// maxChangedHashes bounds the memory of a census. Beyond it, the pass goes on with a newer snapshot.
-	maxChangedHashes = 1 << 21
-)
+// maxChangedHashes bounds the memory of a census. Beyond it, the pass goes on with a newer snapshot.
+const maxChangedHashes = 1 << 21
 
 // census is one such snapshot. The session's goroutine owns early and changed. One reading at a time uses the fields under mu.
 type census struct {
 	layout *layout
-	// ctx ends with the census, and closes its connection.
+	// ctx ends with the census, and closes its sort.
 	ctx    context.Context
 	cancel context.CancelFunc
 	// after is the hash up to which the table was compared when the census began.
@@ -35,48 +32,81 @@ type census struct {
 	// buckets pages through the keys of each. It is set at the first marker.
 	buckets []*sweep
 
-	mu        sync.Mutex
-	conn      *pgsource.Conn
-	fetched   []equalRows
-	fetchRows int
-	isFetched bool
+	mu     sync.Mutex
+	sorted rowSort
+	// fetched has the hashes that the sort has returned, and no chunk has taken.
+	fetched []equalRows
 }
 
 // difference counts the rows of one hash that the snapshot did not see.
 type difference struct{ inserted, deleted int64 }
 
 func (s *session) newCensus(ctx context.Context, l *layout, after string) *census {
-	c := &census{layout: l, after: after, changed: map[string]difference{}, fetchRows: firstFetchRows}
+	c := &census{layout: l, after: after, changed: map[string]difference{}}
+	c.sorted = rowSort{dir: s.o.SortDir, memoryBytes: sortMemoryBytes, reserveBytes: sortReserveBytes}
 	c.ctx, c.cancel = context.WithCancel(ctx)
 	s.background.Go(func() {
 		<-c.ctx.Done()
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.conn != nil {
-			c.conn.Close()
-		}
+		c.sorted.close()
 	})
 	return c
 }
 
-// open returns once the source has sorted the table.
-func (c *census) open(address pgsource.Address, q pgsource.Query) (err error) {
+// open reads and sorts the source's table.
+func (c *census) open(address pgsource.Address, q pgsource.Query) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.conn, err = pgsource.Connect(c.ctx, address)
+	conn, err := pgsource.Connect(c.ctx, address)
 	if err != nil {
 		return connectFailure{err}
 	}
-	var columns []pgsource.Column
+	defer conn.Close()
 	for _, field := range c.layout.hashed {
-		columns = append(columns, c.layout.columns[field])
+		q.Columns = append(q.Columns, c.layout.columns[field].Name)
 	}
-	snapshot, err := c.conn.DeclareSorted(c.ctx, q, columns, c.after)
-	if err == nil {
-		c.snapshot.Store(&snapshot)
-		err = c.conn.Sort(c.ctx)
+	snapshot, err := conn.BeginScan(c.ctx, q)
+	if err != nil {
+		return failureOn(conn, err)
 	}
-	return failureOn(c.conn, err)
+	c.snapshot.Store(&snapshot)
+	q.Limit = firstChunkRows
+	for scanned := (pgsource.Scanned{}); !scanned.IsLast; {
+		if scanned, q.Limit, err = c.scan(conn, q, scanned.Next); err != nil {
+			return failureOn(conn, err)
+		}
+	}
+	return c.sorted.finish()
+}
+
+// scan adds one chunk to the sort, and returns the limit of the next.
+func (c *census) scan(conn *pgsource.Conn, q pgsource.Query, after pgsource.Place) (_ pgsource.Scanned, limit int, err error) {
+	l := c.layout
+	var (
+		hash        pgsource.RowHash
+		row         []byte
+		rows, bytes int
+		rowErr      error
+	)
+	texts := make([][]byte, len(l.columns))
+	texts[l.key[1]] = firstNumber
+	scanned, err := conn.ContinueScan(c.ctx, q, after, func(values [][]byte) {
+		rows++
+		for i, field := range l.hashed {
+			texts[field] = values[i]
+			bytes += len(values[i])
+		}
+		l.setHash(texts, &hash)
+		if rowErr != nil || string(texts[l.key[0]]) <= c.after {
+			return
+		}
+		row, rowErr = l.appendRow(row[:0], texts)
+		if rowErr == nil {
+			rowErr = c.sorted.add(texts[l.key[0]], row)
+		}
+	})
+	return scanned, nextChunkRows(rows, bytes), cmp.Or(err, rowErr)
 }
 
 // note takes a change of the stream.
@@ -122,10 +152,8 @@ func (c *census) next(limit int) (*chunk, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	result := &chunk{layout: c.layout}
-	for len(c.fetched) < 2 && !c.isFetched {
-		if err := c.fetch(min(limit, c.fetchRows), result); err != nil {
-			return nil, failureOn(c.conn, err)
-		}
+	if err := c.fetch(limit); err != nil {
+		return nil, err
 	}
 	last, isBounded, err := c.bound()
 	if err != nil {
@@ -135,6 +163,7 @@ func (c *census) next(limit int) (*chunk, error) {
 	for len(c.fetched) > 0 && isWithin(c.fetched[0].hash) {
 		result.groups = append(result.groups, c.fetched[0])
 		result.rows += int(c.fetched[0].count)
+		result.bytes += len(c.fetched[0].row)
 		c.fetched = c.fetched[1:]
 	}
 	result.last = []string{last}
@@ -142,43 +171,29 @@ func (c *census) next(limit int) (*chunk, error) {
 	return result, c.addStored(result, isWithin)
 }
 
-func (c *census) fetch(n int, result *chunk) error {
-	l := c.layout
-	var (
-		memory      arena
-		row         []byte
-		rows, bytes int
-		misfitErr   error
-	)
-	texts := make([][]byte, len(l.columns))
-	texts[l.key[1]] = firstNumber
-	err := c.conn.FetchSorted(c.ctx, n, func(values [][]byte) {
-		rows++
-		if last := len(c.fetched) - 1; last >= 0 && c.fetched[last].hash == string(values[0]) {
-			c.fetched[last].count++
-			return
+func (c *census) fetch(limit int) error {
+	rows, bytes := 0, 0
+	for i := 0; rows < limit && bytes < maxChunkBytes/2; i++ {
+		if i == len(c.fetched) && c.sorted.isDone() {
+			return nil
 		}
-		if misfitErr != nil {
-			return
+		if i == len(c.fetched) {
+			g, err := c.sorted.next()
+			if err != nil {
+				return err
+			}
+			c.fetched = append(c.fetched, g)
 		}
-		texts[l.key[0]] = values[0]
-		for i, field := range l.hashed {
-			texts[field] = values[1+i]
-		}
-		row, misfitErr = l.appendRow(row[:0], texts)
-		c.fetched = append(c.fetched, equalRows{hash: string(values[0]), row: memory.copy(row), count: 1})
-		bytes += len(row)
-	})
-	c.isFetched = rows < n
-	c.fetchRows = nextChunkRows(rows, bytes)
-	result.bytes += bytes
-	return errors.Join(err, misfitErr)
+		rows += int(c.fetched[i].count)
+		bytes += len(c.fetched[i].row)
+	}
+	return nil
 }
 
-// bound returns the last hash of the next chunk, unless that takes all that are left. The last fetched one may have more rows.
+// bound returns the last hash of the next chunk, unless that takes all that are left.
 func (c *census) bound() (last string, isBounded bool, err error) {
-	if !c.isFetched {
-		last = c.fetched[len(c.fetched)-2].hash
+	if !c.sorted.isDone() {
+		last = c.fetched[len(c.fetched)-1].hash
 		isBounded = true
 	}
 	n := max(maxChunkRows/len(c.buckets), 1)

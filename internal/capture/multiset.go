@@ -76,12 +76,16 @@ func (s *session) hashTexts(r *mapping, row *pgsource.RowChange) error {
 	if omitted := s.collectTexts(r, row); omitted != nil {
 		return errNoKey
 	}
-	l := r.layout
-	for _, field := range l.hashed {
-		s.hash.Add(l.columns[field].Number, s.texts[field])
-	}
-	s.texts[l.key[0]] = s.hash.Finish()
+	r.layout.setHash(s.texts, &s.hash)
 	return nil
+}
+
+// setHash takes the text of each field.
+func (l *layout) setHash(texts [][]byte, hash *pgsource.RowHash) {
+	for _, field := range l.hashed {
+		hash.Add(l.columns[field].Number, texts[field])
+	}
+	texts[l.key[0]] = hash.Finish()
 }
 
 // numberRows gives changes of the stream their numbers, and drops the deletes of rows that a copy has yet to bring.

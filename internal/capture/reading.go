@@ -72,7 +72,7 @@ func (r *reading) isCurrent() bool {
 	return !r.isVoid && t.Repair == r.repair && t.target != nil && t.target.layout == r.layout && (r.census == nil || r.census == r.repair.census)
 }
 
-// countReaders returns the connections that are in use for reading. A census keeps one between its chunks.
+// countReaders returns the tables that are being read. A census counts also between its chunks, since it holds a sort.
 func (s *session) countReaders() int {
 	n := s.readings
 	for _, t := range s.tables {

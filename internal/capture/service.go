@@ -42,6 +42,8 @@ type Options struct {
 	Tables   *tableservice.Service
 	Rebuilds *rebuild.Service
 	Keys     sealing.Keys
+	// SortDir holds the temporary files for tables without a key. If it is empty, memory does.
+	SortDir string
 	// Prepare runs before a capture is created. It checks the object store.
 	Prepare func(context.Context) error
 	Log     *slog.Logger

@@ -167,6 +167,20 @@ class Columns(Scene):
         self.step("alter table t rename secret to hidden; update t set v = 'x'")
         self.assertEqual(self.rows("t").column_names, ["id", "v"])
 
+    def test_a_new_label_within_another_type_is_repaired_only_if_it_was_renamed(self) -> None:
+        self.capture("""create type mood as enum ('sad'); create type moods as range (subtype = mood); create domain feeling as mood;
+            create type day as (gone int, note text, m feeling, spans moods[]); alter type day drop attribute gone;
+            create table t (id serial primary key, r moods, rs moods_multirange, d day, ds day[])""")
+        values = {"r": "moods(null, {0})", "rs": "moods_multirange(moods({0}, {0}, '[]'))", "d": "row('a,b', {0}, null)", "ds": "array[row('', null, array[moods({0}, null), 'empty'])::day]"}
+        for label in "'glad'", r"""' "so\, (so]'""", "''":
+            self.step(f"alter type mood add value {label}", *(f"insert into t ({column}) values ({value.format(label)})" for column, value in values.items()))
+        self.assertEqual(self.repairs("t"), 1)
+        with self.paused():
+            self.sql("alter type mood add value 'clam'")
+            self.sql(f"insert into t (ds) values ({values['ds'].format(repr('clam'))})")
+            self.sql("alter type mood rename value 'clam' to 'calm'")
+        self.check()
+
     def test_a_renamed_label_of_an_enum_is_repaired(self) -> None:
         self.capture("""create type mood as enum ('sad', 'glad'); create table t (id int primary key, m mood, ms mood[]);
             insert into t values (1, 'sad', '{sad,glad}'); create table k (m mood primary key); insert into k values ('sad'), ('glad')""")
@@ -320,6 +334,7 @@ class Rebuilds(SlowRebuilds):
         self.assertIn("converted in UTC: at", self.state("t").reason)
         self.sql("alter table t alter w type int using id")
         self.assertIn('the deleted row id="1" has no value that the column w now takes', self.stopped())
+        self.assertRegex(self.server.run("jobs", "--problems", code=1), rf"rebuild +{self.name}\.t .*failing .*the deleted row")
         self.db.captures.alter(self.name, text="t.w")
         self.check()
         self.assertEqual(deleted(), [(1, "v1"), (2, "v2")])
@@ -520,6 +535,18 @@ class Multisets(Scene):
             until("rows are copied", lambda: any(t.read_rows for t in self.db.captures.describe(self.name).tables.values()))
             self.db.captures.alter(self.name, copy_rate=400)  # which takes another snapshot
             self.assertEqual(self.db.captures.verify(self.name, timeout=TIMEOUT)[f"{self.name}.t"].examples, [])
+        self.check()
+
+    def test_the_source_sorts_nothing(self) -> None:
+        self.sql("create table t as select i % 3000 n from generate_series(1, 9000) i; alter table t replica identity full")
+        self.pg.sql(f"alter database {self.name} set work_mem = '64kB'; alter database {self.name} set temp_file_limit = '64kB'")
+        self.create()
+        self.check()
+
+    def test_a_user_who_may_not_select_ctid_reads_all_rows(self) -> None:
+        self.sql(f"""{self.LOG}; create role {self.name} login replication; grant select (n, note) on t to {self.name};
+            create publication tidemark_{self.name} for table t""")
+        self.db.captures.create(self.name, self.pg.url(self.name, self.name), "t", wait=False)
         self.check()
 
     def test_verify_finds_missing_extra_and_spoilt_rows(self) -> None:

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 )
 
 // A table without a usable key can be followed if it has REPLICA IDENTITY FULL. It gets a key of two more columns: a hash of the row's
@@ -19,7 +18,8 @@ const (
 	NumberColumn     = -101
 	NumberColumnName = "_row_number"
 
-	hashBytes = 16
+	// HashLength is that of the text in HashColumn.
+	HashLength = 32
 )
 
 // IsMultiset reports whether the key is [HashColumn] and [NumberColumn].
@@ -48,7 +48,7 @@ func (t *Table) makeMultiset() {
 	t.IsKeyDeferrable = false
 }
 
-// RowHash computes what the source does in [Conn.DeclareSorted]. Nulls add nothing, so that a new column leaves the hashes as they are.
+// RowHash computes the value of [HashColumn]. Nulls add nothing, so that a new column leaves the hashes as they are.
 type RowHash struct{ input []byte }
 
 // Add takes the next value, in the order of the columns' numbers. text is nil for null.
@@ -68,43 +68,37 @@ func (h *RowHash) Add(number int16, text []byte) {
 func (h *RowHash) Finish() []byte {
 	sum := sha256.Sum256(h.input)
 	h.input = h.input[:0]
-	return hex.AppendEncode(nil, sum[:hashBytes])
+	return hex.AppendEncode(nil, sum[:HashLength/2])
 }
 
-// hashSQL uses format, which calls a type's output function as the stream does. A cast to text may not.
-func hashSQL(columns []Column) string {
-	parts := []string{"''"}
-	for _, c := range columns {
-		parts = append(parts, fmt.Sprintf(`CASE WHEN num_nulls(t.%[1]s) = 0 THEN '%[2]d:' || replace(format('%%s', t.%[1]s) COLLATE "C", ';', ';;') || ';' END`, Quote(c.Name), c.Number))
-	}
-	return fmt.Sprintf(`encode(substr(sha256(convert_to(array_to_string(ARRAY[%s], ''), 'UTF8')), 1, %d), 'hex') COLLATE "C"`, strings.Join(parts, ", "), hashBytes)
-}
-
-// DeclareSorted begins to read the rows of a multiset whose hash is greater than after. Equal rows may be anywhere in the table, so only
-// one snapshot can count them. Call [Conn.Sort] next. After an error, the connection must be closed.
-func (c *Conn) DeclareSorted(ctx context.Context, q Query, columns []Column, after string) (Snapshot, error) {
+// BeginScan takes the snapshot for [Conn.ContinueScan]. Equal rows may be anywhere in a table, and the stream does not say which of
+// them a change was for, so only one snapshot can count them. It holds VACUUM back until the connection is closed.
+func (c *Conn) BeginScan(ctx context.Context, q Query) (Snapshot, error) {
 	snapshot, err := c.begin(ctx, q)
-	if err != nil {
+	if err != nil || !q.Table.HidesSystemColumns {
 		return snapshot, err
 	}
-	list := []string{hashSQL(columns) + " AS " + HashColumnName}
-	for _, column := range columns {
-		list = append(list, "t."+Quote(column.Name))
+	return snapshot, c.exec(ctx, fmt.Sprintf("DECLARE scan NO SCROLL CURSOR FOR SELECT %s FROM %s t", q.columnList(), q.Table.Quoted()))
+}
+
+// ContinueScan is [Conn.Scan] as of that snapshot. It first gives up the table's lock, so that DDL waits for one call at most.
+// But a user who may not select ctid needs a cursor, which keeps the lock.
+func (c *Conn) ContinueScan(ctx context.Context, q Query, after Place, visit func(values [][]byte)) (Scanned, error) {
+	if q.Table.HidesSystemColumns {
+		rows := 0
+		err := c.eachRow(ctx, fmt.Sprintf("FETCH %d FROM scan", q.Limit), nil, func(values [][]byte) {
+			rows++
+			visit(values)
+		})
+		return Scanned{IsLast: rows < q.Limit}, err
 	}
-	// OFFSET 0 keeps the planner from computing the hash twice.
-	sql := fmt.Sprintf("DECLARE sorted NO SCROLL CURSOR WITH HOLD FOR SELECT * FROM (SELECT %s FROM %s t OFFSET 0) hashed WHERE %s > $1 ORDER BY 1",
-		strings.Join(list, ", "), q.Table.Quoted(), HashColumnName)
-	_, err = c.text(ctx, sql, after)
-	return snapshot, err
-}
-
-// Sort has the source read the table once, into temporary files, and ends the transaction. It takes as long as that does, so it
-// has no deadline.
-func (c *Conn) Sort(ctx context.Context) error {
-	return c.pg.Exec(ctx, "SET LOCAL statement_timeout = 0; COMMIT").Close()
-}
-
-// FetchSorted visits up to n further rows, each with its hash before the columns. visit must not keep the values.
-func (c *Conn) FetchSorted(ctx context.Context, n int, visit func(values [][]byte)) error {
-	return c.eachRow(ctx, fmt.Sprintf("FETCH %d FROM sorted", n), nil, visit)
+	if err := c.lockAfterSnapshot(ctx, "ROLLBACK TO unlocked; ", q.Table); err != nil {
+		return Scanned{}, err
+	}
+	s := &scan{conn: c, query: q, place: after, step: firstPages, visit: func(values [][]byte) bool {
+		visit(values)
+		return true
+	}}
+	err := s.run(ctx)
+	return Scanned{Next: s.place, IsLast: !s.isFull}, err
 }

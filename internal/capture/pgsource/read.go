@@ -84,27 +84,31 @@ func (c *Conn) end(ctx context.Context, err error) error {
 }
 
 // lock locks before it takes the snapshot, because one that is older than a rewrite would see an empty table. Grants on columns allow
-// no LOCK TABLE. A query then takes the lock, after its snapshot, so the files must be those that the snapshot shows.
-func (c *Conn) lock(ctx context.Context, t *Table) (Snapshot, error) {
-	const begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; "
+// no LOCK TABLE. Rolling back to the savepoint frees the lock and keeps the snapshot.
+func (c *Conn) lock(ctx context.Context, t *Table) (_ Snapshot, err error) {
+	const begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SAVEPOINT unlocked; "
 	if t.MaySelect {
-		if err := c.exec(ctx, begin+"LOCK TABLE "+t.Quoted()+" IN ACCESS SHARE MODE"); err != nil {
-			return Snapshot{}, err
-		}
-		return c.Snapshot(ctx)
+		err = c.exec(ctx, begin+"LOCK TABLE "+t.Quoted()+" IN ACCESS SHARE MODE")
+	} else {
+		err = c.lockAfterSnapshot(ctx, begin, t)
 	}
-	if err := c.exec(ctx, begin+"SELECT FROM "+t.Quoted()+" LIMIT 0"); err != nil {
+	if err != nil {
 		return Snapshot{}, err
+	}
+	return c.Snapshot(ctx)
+}
+
+// lockAfterSnapshot runs some statements, and then locks with a query. The files must still be those that the snapshot shows.
+func (c *Conn) lockAfterSnapshot(ctx context.Context, first string, t *Table) error {
+	if err := c.exec(ctx, first+"SELECT FROM "+t.Quoted()+" LIMIT 0"); err != nil {
+		return err
 	}
 	moved, err := c.text(ctx, "SELECT oid FROM pg_class WHERE oid = ANY ($1::oid[]) AND relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(oid) "+
 		"UNION ALL SELECT $2::oid WHERE $2::oid IS DISTINCT FROM to_regclass($3)", oidsText(t.OIDs()), fmt.Sprint(t.OID), t.Quoted())
-	switch {
-	case err != nil:
-		return Snapshot{}, err
-	case moved != "":
-		return Snapshot{}, ErrRewritten
+	if err == nil && moved != "" {
+		return ErrRewritten
 	}
-	return c.Snapshot(ctx)
+	return err
 }
 
 func (c *Conn) readByKey(ctx context.Context, q Query, asText bool, visit func(values [][]byte)) (err error) {
