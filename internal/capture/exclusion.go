@@ -43,7 +43,8 @@ func (s selection) chooseTables(all *pgsource.Listing, before excludedTables, is
 			names = append(names, ancestor.String(), former[ancestor.OID])
 		}
 		at := slices.IndexFunc(names, func(name string) bool { return name != "" && s.excludeTables.match(name) })
-		isWanted := !r.IsPartition && s.selects(r.Relation)
+		isPart := r.IsPartition || (r.IsChunk() && len(r.Parents) > 0 && !isCaptured(r.Relation))
+		isWanted := !isPart && s.selects(r.Relation)
 		switch {
 		case isWanted && (at < 0 || isCaptured(r.Relation) || s.tables.names(r.String())):
 			chosen = append(chosen, r.OID)

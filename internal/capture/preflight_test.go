@@ -27,6 +27,17 @@ func TestEachUnusableServerIsRefusedWithItsReason(t *testing.T) {
 	}
 }
 
+func TestTheChunksOfAHypertableAreNeitherChosenNorAltered(t *testing.T) {
+	hypertable := pgsource.Relation{OID: 1, Schema: "public", Name: "m"}
+	chunk := pgsource.Relation{OID: 2, Schema: "_timescaledb_internal", Name: "_hyper_1_1_chunk"}
+	all, err := newSelection(protocol.CaptureSpec{Tables: []string{"*.*"}})
+	require.NoError(t, err)
+	listing := pgsource.NewListing([]pgsource.Listed{{Relation: hypertable}, {Relation: chunk, Parents: []uint32{1}}})
+	require.Equal(t, []uint32{1}, all.chooseFirst(listing))
+	source := &pgsource.Table{Relation: hypertable, Members: []pgsource.Member{{Relation: hypertable}, {Relation: chunk}}}
+	require.Equal(t, `ALTER TABLE "public"."m" REPLICA IDENTITY FULL;`, keySQL(source))
+}
+
 func TestOnlyTablesWithAUsableKeyAreOrStayPublished(t *testing.T) {
 	own := func(t *pgsource.Table) { t.IsOwned = true }
 	_, publish := publicationChanges(&pgsource.Catalog{Tables: []*pgsource.Table{orders(own).Source}})

@@ -222,11 +222,13 @@ func keySQL(t *pgsource.Table) string {
 	switch {
 	case len(lacking) > 0 && !slices.ContainsFunc(lacking, func(m pgsource.Member) bool { return m.UniqueIndex == "" || len(m.Key) > 0 }):
 		for _, m := range lacking {
-			statements = append(statements, fmt.Sprintf("ALTER TABLE %s REPLICA IDENTITY USING INDEX %s;", m.Quoted(), pgsource.Quote(m.UniqueIndex)))
+			if !m.IsChunk() {
+				statements = append(statements, fmt.Sprintf("ALTER TABLE %s REPLICA IDENTITY USING INDEX %s;", m.Quoted(), pgsource.Quote(m.UniqueIndex)))
+			}
 		}
 	case !t.RefusesFullIdentity:
 		for _, m := range members {
-			if !m.HasFullIdentity {
+			if !m.HasFullIdentity && !m.IsChunk() {
 				statements = append(statements, fmt.Sprintf("ALTER TABLE %s REPLICA IDENTITY FULL;", m.Quoted()))
 			}
 		}
