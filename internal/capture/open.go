@@ -39,6 +39,8 @@ func (s *session) open(ctx context.Context) error {
 			return err
 		}
 	}
+	s.progress.System = s.system.Identity
+	s.progress.ServerVersion = s.version
 	if s.progress.Anchor == (anchor{}) {
 		if err := s.beginHistory(ctx, publication); err != nil {
 			return err
@@ -46,7 +48,8 @@ func (s *session) open(ctx context.Context) error {
 	}
 	s.last = s.progress.Anchor
 	s.sequence = s.last.Sequence
-	s.expectsAnchor = s.last != anchor{}
+	s.hasAnchor = s.progress.Released != 0
+	s.expectsAnchor = s.last != anchor{} && !s.hasAnchor
 	s.unseen = s.progress.Unseen
 	s.horizon = s.progress.Horizon
 	if s.servers.SyncsSlot && s.version >= pgsource.FailoverVersion {
@@ -94,13 +97,30 @@ func (s *session) connect(ctx context.Context) (err error) {
 	if s.stream, err = pgsource.ConnectReplication(ctx, s.servers.Stream); err != nil {
 		return s.slotConn().ExplainPooler(ctx, err)
 	}
-	s.system, err = s.stream.Identify(ctx)
-	identity := s.system.Identity
-	if err == nil && identity != s.def.Identity {
-		return needsPerson{fmt.Errorf("the source is another database than the tables came from (%s, not %s); to make them equal to it, run: "+
-			"tidemark capture resume %s --accept-new-source", identity, s.def.Identity, s.def.Name)}
+	if s.system, err = s.stream.Identify(ctx); err != nil || s.system.Identity == s.def.Identity {
+		return err
 	}
-	return err
+	isUpgraded, err := s.isUpgraded(ctx)
+	if err != nil || isUpgraded {
+		return err
+	}
+	return needsPerson{fmt.Errorf("the source is another database than the tables came from (%s, not %s); to make them equal to it, run: "+
+		"tidemark capture resume %s --accept-new-source", s.system.Identity, s.def.Identity, s.def.Name)}
+}
+
+// isUpgraded reports whether pg_upgrade has made the source from the defined one. Only that brings the slot, whose name is random,
+// to a later major version. It keeps the OIDs of tables, so exclusions stay valid.
+func (s *session) isUpgraded(ctx context.Context) (bool, error) {
+	const major = 10000
+	var saved progress
+	if _, err := load(s.o.Meta.View(), progressKey(s.def.Name), &saved); err != nil || saved.Identity != s.def.Identity || saved.System == "" {
+		return false, err
+	}
+	if saved.System == s.system.Identity {
+		return true, nil
+	}
+	slot, err := s.slotConn().Slot(ctx, s.def.Slot)
+	return slot.IsUsable && s.version/major > saved.ServerVersion/major, err
 }
 
 // slotConn returns the connection to the server with the slot.
@@ -174,6 +194,8 @@ func (s *session) checkHistory(ctx context.Context, publication uint32) error {
 		return err
 	case s.progress.Identity != s.def.Identity:
 		return s.forgetHistory(ctx, "the source is another database")
+	case s.progress.System != "" && s.progress.System != s.system.Identity:
+		return s.forgetHistory(ctx, "the source has another major version")
 	case !slot.Exists || slot.IsSynced:
 		return s.forgetHistory(ctx, "the slot is gone, as after a failover")
 	case !slot.IsUsable:
@@ -182,6 +204,8 @@ func (s *session) checkHistory(ctx context.Context, publication uint32) error {
 		return s.forgetHistory(ctx, "the publication was created again")
 	case end <= s.progress.Anchor.Commit.LSN:
 		return s.forgetHistory(ctx, errRestored)
+	case !s.progress.hasReleased(slot): // so the anchor must recur
+		s.progress.Released = 0
 	}
 	return nil
 }
@@ -192,6 +216,7 @@ func (s *session) forgetHistory(ctx context.Context, reason historyError) error 
 		t.repairAll(string(reason))
 	}
 	s.progress.Anchor = anchor{}
+	s.progress.Released = 0
 	s.progress.Checked = commit{}
 	s.progress.Unseen = nil
 	s.progress.Horizon = 0

@@ -68,6 +68,11 @@ type progress struct {
 	Publication uint32 `json:"publication"`
 	// Anchor is zero while a history has yet to begin.
 	Anchor anchor `json:"anchor,omitzero"`
+	// Released is the end of the WAL at the source's last clean shutdown, if everything before it was stored.
+	Released pgsource.LSN `json:"released,omitempty"`
+	// System and ServerVersion are those of the last session's server. System differs from Identity after pg_upgrade.
+	System        string `json:"system,omitempty"`
+	ServerVersion int    `json:"server_version,omitempty"`
 	// Checked is the last transaction that was stored before the catalog was checked.
 	Checked commit `json:"checked,omitzero"`
 	// Unseen has the transactions up to the anchor that queries did not see yet.

@@ -54,6 +54,10 @@ type session struct {
 	readAt     time.Time
 	// horizon is from before the last check of the catalog.
 	horizon pgsource.Horizon
+	// isMidStep stays set if a failure has interrupted a batch of the stream, or the following of a changed catalog.
+	isMidStep bool
+	// awaited is the last position for which the source has asked for a reply.
+	awaited pgsource.LSN
 
 	follower
 	rounds rounds
@@ -99,6 +103,11 @@ func (w *worker) runSession(ctx context.Context) error {
 			return err
 		}
 		return s.forgetHistory(ctx, changed)
+	}
+	if s.mayRelease(ctx) {
+		if err := s.releaseSlot(ctx); err != nil {
+			s.log.Warn("the source shuts down before the capture has stored all its WAL", "error", err)
+		}
 	}
 	return err
 }
@@ -164,11 +173,18 @@ func (s *session) handleBatch(ctx context.Context, batch [][]byte, isOpen bool) 
 	if !isOpen {
 		return s.stream.Err()
 	}
+	s.isMidStep = true
 	for _, message := range batch {
+		if position, isRequest := pgsource.AwaitedPosition(message); isRequest {
+			s.awaited = position
+			s.checkSoon() // which fails if the source shuts down
+			continue
+		}
 		if err := s.handle(ctx, message); err != nil {
 			return err
 		}
 	}
+	s.isMidStep = false
 	return nil
 }
 
@@ -222,7 +238,7 @@ func (s *session) checkpoint(ctx context.Context) error {
 	if err := s.save(ctx); err != nil {
 		return err
 	}
-	s.stream.Confirm(s.progress.Anchor.Commit.LSN)
+	s.stream.Confirm(s.progress.confirmed())
 
 	isBusy := s.isBusy()
 	if s.hasAnchor && (!isBusy || s.hasCompared || time.Since(s.worker.sessionStart) > checkInterval) {

@@ -56,6 +56,16 @@ func (s *session) followCatalog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	wasMidStep := s.isMidStep
+	s.isMidStep = true
+	if err := s.takeCatalog(ctx, catalog); err != nil {
+		return err
+	}
+	s.isMidStep = wasMidStep
+	return nil
+}
+
+func (s *session) takeCatalog(ctx context.Context, catalog *pgsource.Catalog) (err error) {
 	if err := s.drain(ctx); err != nil {
 		return err
 	}

@@ -189,7 +189,7 @@ func (w *worker) watchSource(ctx context.Context) error {
 		if now := w.servers.Load(); now != nil && w.isStreaming.Load() && now.Stream.Endpoint() != servers.Stream.Endpoint() {
 			return errors.New("the stream has moved to another host")
 		}
-		if err := w.leaveIfWaitedFor(ctx, slotConn, servers.UsesStandby()); err != nil {
+		if err := w.leaveIfWaitedFor(ctx, slotConn, servers); err != nil {
 			return err
 		}
 		snapshot, err := conn.Snapshot(ctx)
@@ -219,12 +219,16 @@ func (w *worker) watchSource(ctx context.Context) error {
 	}
 }
 
-// leaveIfWaitedFor ends the stream if commits or a shutdown would wait until it confirms their WAL, which it does only every few seconds.
-func (w *worker) leaveIfWaitedFor(ctx context.Context, conn *pgsource.Conn, isStandby bool) error {
+// leaveIfWaitedFor ends the stream if commits or a standby's shutdown would wait until it confirms their WAL, which it does only
+// every few seconds. A session sees to the shutdown of a primary itself, unless it is held up.
+func (w *worker) leaveIfWaitedFor(ctx context.Context, conn *pgsource.Conn, servers pgsource.Servers) error {
+	isStandby := servers.UsesStandby()
 	names, err := conn.Synchronous(ctx)
 	end := w.endSession.Load()
 	switch {
 	case end == nil:
+	case err != nil && conn.IsClosed() && !isStandby && pgsource.IsShuttingDown(ctx, servers.Stream):
+		time.AfterFunc(shutdownGrace, func() { (*end)(err) })
 	case err != nil && conn.IsClosed(): // a shutdown ends the other connections first
 		(*end)(err)
 	case !isStandby && pgsource.WouldBeSynchronous(names):

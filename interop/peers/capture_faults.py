@@ -1,5 +1,6 @@
 """Kills, restores and failovers of either side, and what a capture costs its source."""
 
+import os
 import shutil
 import signal
 import subprocess
@@ -325,19 +326,38 @@ class Slow(Scene):
             self.step(CHANGE)
         self.assertEqual(self.repairs("t"), 1)
 
-    def test_the_documented_steps_let_pg_upgrade_pass(self) -> None:
-        self.db.captures.pause(self.name)
-        until("the slot is free", lambda: not self.sql("select 1 from pg_replication_slots where active"))
-        self.sql(f"select pg_drop_replication_slot('{self.db.captures.describe(self.name).slot}')")
-        self.sql(CHANGE)
+    def test_a_slot_that_is_advanced_after_a_shutdown_hides_no_gap(self) -> None:
         self.pg.stop()
-        old = self.pg.data.rename(self.pg.directory / "old")
-        Postgres.initialize(self.pg.data)
-        upgrade = [programs() / "pg_upgrade", "-b", programs(), "-B", programs(), "-d", old, "-D", self.pg.data, "-U", "postgres", "--no-sync"]
-        subprocess.run(upgrade, check=True, user=OWNER, cwd=self.pg.directory, stdout=subprocess.DEVNULL)
+        self.db.captures.pause(self.name)
         self.pg.start()
-        self.db.captures.resume(self.name, accept_new_source=True)
+        self.sql(CHANGE)
+        self.sql("select pg_replication_slot_advance(slot_name, pg_current_wal_lsn()) from pg_replication_slots")
+        self.db.captures.resume(self.name)
+        self.check()
+
+    def test_pg_upgrade_takes_the_slot_along_and_the_capture_goes_on(self) -> None:
+        if self.pg.version() < 18:
+            self.skipTest("pg_upgrade keeps the slots of PostgreSQL 17 and later")
+        self.db.captures.delete(self.name)
+        self.pg = Postgres(self.stack, installation=programs(f"{os.environ['INTEROP_CACHE']}/postgresql"))
+        self.pg.sql(f"create database {self.name}")
+        self.capture(f"{PLAIN}; create table secrets (id int primary key)", exclude_tables="secrets", use_existing=True)
+        self.step("alter table secrets rename to hidden", CHANGE)
+        self.sql("update t set v = 'last'")
+        self.pg.stop()
+        old_data, old_programs = self.pg.data.rename(self.pg.directory / "old"), self.pg.programs
+        self.pg.programs = programs()
+        as_owner(programs() / "initdb", "-D", self.pg.data, "-U", "postgres", "-E", "UTF8", "--no-locale", "--no-sync", "-A", "trust", "--no-data-checksums")
+        upgrade = [programs() / "pg_upgrade", "-b", old_programs, "-d", old_data, "-D", self.pg.data, "-U", "postgres", "--no-sync"]
+        upgrade += ["-o", "-c wal_level=logical", "-O", "-c wal_level=logical"]
+        done = subprocess.run(list(map(str, upgrade)), check=False, user=OWNER, cwd=self.pg.directory, capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        self.pg.start()
         self.step(CHANGE)
+        self.pg.stop()
+        self.pg.start()
+        self.step(CHANGE)
+        self.assertEqual(list(self.wait().tables), [f"{self.name}.t"])
 
     def test_no_setting_of_the_database_breaks_a_session(self) -> None:
         self.sql("create table log as table t; alter table log replica identity full")

@@ -61,8 +61,7 @@ def scratch(stack: ExitStack) -> Path:
 
 
 @functools.cache
-def programs() -> Path:
-    prefix = os.environ.get("POSTGRESQL")
+def programs(prefix: str = os.environ.get("POSTGRESQL", "")) -> Path:
     if not prefix:
         return max(Path("/usr/lib/postgresql").glob("*/bin/postgres")).parent
     if not OWNER:
@@ -79,7 +78,8 @@ def as_owner(*command: Any) -> None:
 class Postgres:
     """A server whose superuser needs no password. The role "reader" does."""
 
-    def __init__(self, stack: ExitStack, *settings: str, make: Callable[[Path], None] | None = None) -> None:
+    def __init__(self, stack: ExitStack, *settings: str, make: Callable[[Path], None] | None = None, installation: Path | None = None) -> None:
+        self.programs = installation or programs()
         self.directory = scratch(stack)
         self.data = self.directory / "data"
         self.port = hold_port(stack)
@@ -89,15 +89,14 @@ class Postgres:
         stack.callback(self.stop, signal.SIGQUIT)
         self.start()
 
-    @staticmethod
-    def initialize(data: Path) -> None:
-        as_owner(programs() / "initdb", "-D", data, "-U", "postgres", "-E", "UTF8", "--no-locale", "--no-sync", "-A", "trust")
+    def initialize(self, data: Path) -> None:
+        as_owner(self.programs / "initdb", "-D", data, "-U", "postgres", "-E", "UTF8", "--no-locale", "--no-sync", "-A", "trust")
         rules = data / "pg_hba.conf"
         rules.write_text("host all reader 127.0.0.1/32 scram-sha-256\n" + rules.read_text())
 
     def start(self) -> None:
         settings = ["wal_level=logical", "fsync=off", "listen_addresses=127.0.0.1", "unix_socket_directories=", "shared_buffers=32MB", *self.settings]
-        command = [str(programs() / "postgres"), "-D", str(self.data), "-p", str(self.port), *(f"--{s}" for s in settings)]
+        command = [str(self.programs / "postgres"), "-D", str(self.data), "-p", str(self.port), *(f"--{s}" for s in settings)]
         with open(self.directory / "log", "ab") as log:
             self.process = subprocess.Popen(command, user=OWNER, cwd="/", stdout=log, stderr=log)
         until("PostgreSQL starts", self.answers)
@@ -132,7 +131,7 @@ class Postgres:
         return f"postgres://{user}@127.0.0.1:{self.port}/{database}"
 
     def client(self, program: str, *args: Any) -> list[str]:
-        return [str(programs() / program), "-h", "127.0.0.1", "-p", str(self.port), "-U", "postgres", *map(str, args)]
+        return [str(self.programs / program), "-h", "127.0.0.1", "-p", str(self.port), "-U", "postgres", *map(str, args)]
 
     def standby(self, stack: ExitStack, *settings: str) -> "Postgres":
         return Postgres(stack, *settings, make=lambda data: as_owner(*self.client("pg_basebackup", "-D", data, "-R", "-c", "fast", "--no-sync")))

@@ -224,6 +224,15 @@ func LacksRight(err error) bool { return hasCode(err, "42501") }
 // IsLoginRefused reports whether the user, the password or the database is wrong.
 func IsLoginRefused(err error) bool { return hasCode(err, "28") || hasCode(err, "3D000") }
 
+// IsShuttingDown tries to log in. A server that is starting gives the same answer.
+func IsShuttingDown(ctx context.Context, a Address) bool {
+	pg, err := connect(ctx, a, false)
+	if err == nil {
+		closeConn(pg)
+	}
+	return hasCode(err, "57P03")
+}
+
 // IsLocked reports whether a statement gave up waiting for a lock.
 func IsLocked(err error) bool { return hasCode(err, "55P03") }
 

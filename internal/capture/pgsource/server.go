@@ -74,6 +74,8 @@ type Slot struct {
 	IsActive      bool  `json:"is_active"`
 	// IsSynced marks a standby's copy of the primary's slot, which PostgreSQL advances and drops by itself.
 	IsSynced bool `json:"is_synced"`
+	// Confirmed is the position before which it sends no commit again.
+	Confirmed LSN `json:"confirmed"`
 }
 
 // Slot looks a slot up.
@@ -81,7 +83,7 @@ func (c *Conn) Slot(ctx context.Context, name string) (s Slot, err error) {
 	err = c.decode(ctx, &s, `SELECT json_build_object('exists', true,
 		'is_usable', wal_status <> 'lost' AND database = current_database() AND to_jsonb(s)->>'invalidation_reason' IS NULL,
 		'retained_bytes', greatest(pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, restart_lsn), 0)::int8,
-		'is_active', active, 'is_synced', pg_is_in_recovery() AND to_jsonb(s)->>'synced' = 'true')
+		'confirmed', confirmed_flush_lsn - '0/0', 'is_active', active, 'is_synced', pg_is_in_recovery() AND to_jsonb(s)->>'synced' = 'true')
 		FROM pg_replication_slots s WHERE slot_name = $1`, name)
 	return s, err
 }

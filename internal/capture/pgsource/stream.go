@@ -95,7 +95,7 @@ func (r *Replication) Start(ctx context.Context, slot, publication string, from 
 	return nil
 }
 
-// Batches delivers the messages of pgoutput, which the receiver may keep. It is closed after a failure.
+// Batches delivers the messages of pgoutput and those for [AwaitedPosition], which the receiver may keep. It is closed after a failure.
 func (r *Replication) Batches() <-chan [][]byte { return r.batches }
 
 // Err returns why Batches was closed.
@@ -149,7 +149,16 @@ func (r *Replication) receive(ctx context.Context) error {
 	}
 }
 
-// nextMessage returns nil for what is not a message of pgoutput, such as a keepalive.
+// AwaitedPosition reports whether a message is a keepalive that asks for a reply, as at a shutdown. Every commit before the position was sent.
+func AwaitedPosition(message []byte) (position LSN, isRequest bool) {
+	if len(message) == 0 || message[0] != pglogrepl.PrimaryKeepaliveMessageByteID { // no message of pgoutput begins so
+		return 0, false
+	}
+	keepalive, err := pglogrepl.ParsePrimaryKeepaliveMessage(message[1:])
+	return keepalive.ServerWALEnd, err == nil && keepalive.ReplyRequested
+}
+
+// nextMessage returns nil for what Batches does not deliver.
 func nextMessage(frontend *pgproto3.Frontend) ([]byte, error) {
 	received, err := frontend.Receive()
 	if err != nil {
@@ -160,6 +169,9 @@ func nextMessage(frontend *pgproto3.Frontend) ([]byte, error) {
 		if len(m.Data) > 0 && m.Data[0] == pglogrepl.XLogDataByteID {
 			data, err := pglogrepl.ParseXLogData(m.Data[1:])
 			return data.WALData, err
+		}
+		if _, isRequest := AwaitedPosition(m.Data); isRequest {
+			return m.Data, nil
 		}
 	case *pgproto3.ErrorResponse:
 		return nil, pgconn.ErrorResponseToPgError(m)
