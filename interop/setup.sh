@@ -231,10 +231,54 @@ peer_debezium() {
 	install_conda mongodb mongodb=8.3.7
 }
 
-# The oldest and the newest PostgreSQL that a capture supports.
+# fetch_paths DIRECTORY REPOSITORY COMMIT PATH...: checks out some paths of one commit on GitHub.
+fetch_paths() {
+	local git=(env GIT_TERMINAL_PROMPT=0 timeout 300 git -C "$1")
+	git init -q "$1" &&
+		"${git[@]}" remote add origin "https://github.com/$2" &&
+		"${git[@]}" sparse-checkout set --no-cone "${@:4}" &&
+		"${git[@]}" fetch -q --depth 1 --filter=blob:none origin "$3" &&
+		"${git[@]}" checkout -q "$3"
+}
+
+# install_capture_samples: no package has Pagila, AdventureWorks or Lemmy's migrations, so a machine without GitHub goes without them.
+install_capture_samples() {
+	local samples=$cache/capture-samples work=$cache/capture-samples.new
+	local checksum=15e0c999ea6200294f9f1e8cbf748fba419964fa854635176829a02fbb469333
+	[ -n "${CAPTURE_SAMPLES:-}" ] && return
+	fresh "$samples.stamp" <(echo $checksum) && return
+	echo "interop setup: sample databases"
+	rm -rf "$samples" "$samples.stamp" "$work"
+	if ! quietly fetch_paths "$work/pagila" devrimgunduz/pagila fef9675714cfba1756df4719b5e36075a7ddf90e /pagila-{schema,data}.sql ||
+		! quietly fetch_paths "$work/older" morenoh149/postgresDBSamples 2bdc9539762092912655e1b82b7433d3151389dc \
+			/pagila-0.10.1/pagila-{schema,data}.sql /adventureworks/install.sql ||
+		! quietly fetch_paths "$work/lemmy" LemmyNet/lemmy 439734dd638a2c06a2f907beab7dcf4646e88f86 /migrations/; then
+		echo "interop setup: SKIPPED: Pagila, AdventureWorks and Lemmy could not be downloaded, and CAPTURE_SAMPLES is not set"
+		rm -rf "$work"
+		return
+	fi
+	mkdir "$work/all"
+	cat "$work"/pagila/pagila-{schema,data}.sql >"$work/all/pagila.sql"
+	sed '/^CREATE PROCEDURAL LANGUAGE/d' "$work"/older/pagila-0.10.1/pagila-{schema,data}.sql >"$work/all/pagila-inherits.sql"
+	sed '/^\\copy/d' "$work/older/adventureworks/install.sql" >"$work/all/adventureworks.sql"
+	mv "$work/lemmy/migrations" "$work/all/lemmy"
+	mkdir "$work/all/lemmy/0" # for the table that Lemmy's migration tool creates first
+	echo 'create table __diesel_schema_migrations (version varchar(50) primary key, run_on timestamp not null default now());' >"$work/all/lemmy/0/up.sql"
+	if [ "$(cd "$work/all" && LC_ALL=C && cat ./*.sql lemmy/*/up.sql | sha256sum)" != "$checksum  -" ]; then
+		echo "interop setup: the sample databases in $work/all have another checksum" >&2
+		return 1
+	fi
+	mv "$work/all" "$samples"
+	rm -rf "$work"
+	stamp "$samples.stamp" <(echo $checksum)
+}
+
+# The oldest and the newest PostgreSQL that a capture supports, and the first whose slots pg_upgrade keeps.
 peer_capture() {
 	install_conda postgresql-oldest postgresql=15
 	install_conda postgresql-newest postgresql=18 pgvector postgis
+	install_conda postgresql postgresql=17.10
+	install_capture_samples
 	install_python venv-applications requirements-applications.txt
 	install_pom debezium
 }

@@ -10,8 +10,8 @@ import (
 )
 
 func TestEverySceneOnTheOldestAndTheNewestPostgreSQL(t *testing.T) {
-	if os.Getenv("CAPTURE_SAMPLES") == "" {
-		fmt.Println("SKIPPED: Pagila, AdventureWorks and Lemmy, which no package has; to capture them, set CAPTURE_SAMPLES as docs/developing/testing.md says")
+	if _, err := os.Stat(cmp.Or(os.Getenv("CAPTURE_SAMPLES"), install.Path("capture-samples"))); err != nil {
+		fmt.Println("SKIPPED: Pagila, AdventureWorks and Lemmy, which setup.sh could not download:", err)
 	}
 	for _, postgres := range []string{"postgresql-oldest", "postgresql-newest"} {
 		t.Run(postgres, func(t *testing.T) {

@@ -1,7 +1,7 @@
 """Databases and migrations that others wrote.
 
-Synapse and Wagtail are in $INTEROP_CACHE/venv-applications. $CAPTURE_SAMPLES may name a directory of further ones: each file NAME.sql is a
-database for psql, and each folder NAME has migrations as NAME/*/up.sql.
+Synapse and Wagtail are in $INTEROP_CACHE/venv-applications. The others are in $CAPTURE_SAMPLES, or else in $INTEROP_CACHE/capture-samples:
+each file NAME.sql is a database for psql, and each folder NAME has migrations as NAME/*/up.sql.
 """
 
 import os
@@ -52,10 +52,10 @@ FILL = """set session_replication_role = replica; do $$ declare t record; i int;
 
 
 def samples(pattern: str) -> list[Path]:
-    directory = os.environ.get("CAPTURE_SAMPLES")
-    if not directory:
-        raise unittest.SkipTest("CAPTURE_SAMPLES is not set")
-    return sorted(Path(directory).glob(pattern))
+    directory = Path(os.environ.get("CAPTURE_SAMPLES") or f"{os.environ['INTEROP_CACHE']}/capture-samples")
+    if not directory.exists():
+        raise unittest.SkipTest(f"{directory} does not exist")
+    return sorted(directory.glob(pattern))
 
 
 class Samples(Scene):
@@ -174,6 +174,7 @@ class Applications(Scene):
             with self.subTest(file.name):
                 self.setUp()
                 self.psql("-f", file, cwd=file.parent)
+                self.sql(FILL)
                 self.create_with_printed_sql()
                 self.assert_whole(file.stem)
                 self.tearDown()
