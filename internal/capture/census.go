@@ -282,6 +282,7 @@ func (s *session) planCensus(ctx context.Context, r *reading) {
 	s.closeIdleReaders(1)
 	// A standby's snapshot does not tell which transactions it shows.
 	address, query := s.servers.Primary, s.queryOf(t)
+	query.KeepsLock = work.wasInterrupted
 	r.read = func(context.Context, *pgsource.Conn) (*chunk, error) {
 		return &chunk{layout: r.layout}, c.open(address, query)
 	}

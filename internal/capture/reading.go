@@ -228,6 +228,9 @@ func (s *session) readingFailed(ctx context.Context, r *reading, err error) erro
 		s.takeMisfit(t, value)
 		return nil
 	}
+	if r.census != nil && r.census.snapshot.Load() != nil { // it had begun to read
+		work.wasInterrupted = true
+	}
 	work.retryAfter = time.Now().Add(retryInterval)
 	t.isDirty = true
 	switch {

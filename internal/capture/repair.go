@@ -42,9 +42,11 @@ type repair struct {
 	sweep        *sweep
 	census       *census
 	hasRestarted bool
-	chunkRows    int
-	failures     int
-	retryAfter   time.Time
+	// wasInterrupted is set once DDL has ended a census. The next keeps the table's lock, so that frequent DDL cannot keep it from ending.
+	wasInterrupted bool
+	chunkRows      int
+	failures       int
+	retryAfter     time.Time
 	// hasRechecked is set if the last chunk had keys of Recheck.
 	hasRechecked bool
 	// rechecking is the number of those keys that may be being read, and recheckRows that of the next such chunk.
@@ -132,6 +134,7 @@ func (r *repair) finishPass() {
 	r.hasWaited = false
 	r.hasMarker = false
 	r.hasRestarted = false
+	r.wasInterrupted = false
 	r.chunkRows = 0
 	r.streamed = nil
 	r.stopCensus()

@@ -75,16 +75,17 @@ func (h *RowHash) Finish() []byte {
 // them a change was for, so only one snapshot can count them. It holds VACUUM back until the connection is closed.
 func (c *Conn) BeginScan(ctx context.Context, q Query) (Snapshot, error) {
 	snapshot, err := c.begin(ctx, q)
-	if err != nil || !q.Table.HidesSystemColumns {
+	if err != nil || !q.needsCursor() {
 		return snapshot, err
 	}
 	return snapshot, c.exec(ctx, fmt.Sprintf("DECLARE scan NO SCROLL CURSOR FOR SELECT %s FROM %s t", q.columnList(), q.Table.Quoted()))
 }
 
-// ContinueScan is [Conn.Scan] as of that snapshot. It first gives up the table's lock, so that DDL waits for one call at most.
-// But a user who may not select ctid needs a cursor, which keeps the lock.
+func (q Query) needsCursor() bool { return q.KeepsLock || q.Table.HidesSystemColumns }
+
+// ContinueScan is [Conn.Scan] as of that snapshot. Without a cursor, it first gives up the table's lock, so that DDL waits for one call at most.
 func (c *Conn) ContinueScan(ctx context.Context, q Query, after Place, visit func(values [][]byte)) (Scanned, error) {
-	if q.Table.HidesSystemColumns {
+	if q.needsCursor() {
 		rows := 0
 		err := c.eachRow(ctx, fmt.Sprintf("FETCH %d FROM scan", q.Limit), nil, func(values [][]byte) {
 			rows++

@@ -26,6 +26,8 @@ type Query struct {
 	// MustSee has committed transactions that the snapshot must show. The stream delivers a commit before queries see it, and
 	// long before if it waits for a synchronous standby.
 	MustSee []uint32
+	// KeepsLock makes DDL wait for all calls of [Conn.ContinueScan].
+	KeepsLock bool
 
 	Publication string
 	// Check gets the table as the snapshot shows it, or nil if it is gone. Its error ends the read.
