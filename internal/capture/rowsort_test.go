@@ -41,12 +41,11 @@ func TestEqualRowsAreCountedAcrossTheRunsOfASort(t *testing.T) {
 
 func TestASortLeavesRoomOnTheDiskAndNoFile(t *testing.T) {
 	t.Parallel()
-	if _, canTell := vfs.OS().(vfs.SpaceReporter); !canTell {
-		t.Skip("the free space is not known on this system")
-	}
+	_, knowsFreeSpace := vfs.OS().(vfs.SpaceReporter)
 	s := rowSort{dir: t.TempDir(), reserveBytes: math.MaxInt64}
 	defer s.close()
-	require.ErrorContains(t, s.add(fmt.Appendf(nil, "%032x", 1), []byte("row")), "would stay free")
+	err := s.add(fmt.Appendf(nil, "%032x", 1), []byte("row"))
+	require.Equal(t, knowsFreeSpace, err != nil, "%v", err)
 	files, err := os.ReadDir(s.dir)
 	require.NoError(t, err)
 	require.Empty(t, files)
