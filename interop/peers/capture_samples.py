@@ -180,6 +180,8 @@ class Applications(Scene):
                 self.tearDown()
 
     def test_further_migrations(self) -> None:
+        if self.pg.version() < 16:
+            self.skipTest("Lemmy's migrations need PostgreSQL 16")
         for folder in {file.parent.parent for file in samples("*/*/up.sql")}:
             with self.subTest(folder.name):
                 self.setUp()
