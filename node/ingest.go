@@ -34,6 +34,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 	n.tableService.CheckRenamesWith(n.captures.CheckRename)
 	n.tableService.EraseRebuildsWith(rebuilds.Erase)
 	n.tableService.BeforeColumnRemoval(s.AwaitSavedProgress)
+	n.tableService.GetCaptureOffsetsWith(n.captures.Offsets)
 	n.runJobs("ingestions", s.Reconcile, s.Close)
 	n.openRebuilds(rebuilds, actions)
 	observe.Ingestions(n.env.Reg, s.States)

@@ -64,7 +64,7 @@ func (s *Service) remove(ctx context.Context, name string) (*definition, error) 
 	}
 	source, lease := saved.sourceKeys()
 	command := meta.ChangeTables{ExpectKeys: []meta.ExpectedKey{{Key: d.key(), Version: d.stored}, {Key: progressKey(name), Version: version}}}
-	for _, key := range []string{d.key(), progressKey(name), excludedKey(name), requestsKey(name), statusKey(name), source, lease} {
+	for _, key := range []string{d.key(), progressKey(name), excludedKey(name), requestsKey(name), statusKey(name), offsetsKey(name), source, lease} {
 		command.Delete = append(command.Delete, meta.DeleteKv{Key: key})
 	}
 	command.Delete = append(command.Delete, tableKeys(view, name)...)

@@ -125,6 +125,7 @@ func (s *session) handleBegin(c commit) error {
 		return errRestored
 	}
 	s.current = c
+	s.boundary.isInTransaction = true
 	s.sum = c.checksum()
 	s.marker = ""
 	s.unseen = append(s.unseen, c.Xid)
@@ -142,6 +143,9 @@ func (s *session) handleCommit(ctx context.Context) error {
 		s.last = anchor{Commit: s.current}
 	case s.sequence > s.last.Sequence:
 		s.last = anchor{Commit: s.current, Sequence: s.sequence}
+	}
+	if err := s.endTransaction(ctx); err != nil {
+		return err
 	}
 	switch {
 	case s.marker == "":

@@ -85,13 +85,18 @@ func (s *session) startRound(ctx context.Context) error {
 	r.bytes = 0
 	r.changes = 0
 	r.chunkBytes = 0
-	if len(r.running) == 0 {
+	measure := s.planMeasuring(r.running)
+	if len(r.running) == 0 && measure == nil {
 		return nil
 	}
 	r.done = make(chan error, 1)
 	writes, done := r.running, r.done
 	s.background.Go(func() {
-		done <- concurrently(s.log, len(writes), func(i int) error { return writes[i].run(ctx) })
+		err := concurrently(s.log, len(writes), func(i int) error { return writes[i].run(ctx) })
+		if err == nil && measure != nil {
+			err = measure(ctx)
+		}
+		done <- err
 	})
 	return nil
 }

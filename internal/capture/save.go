@@ -48,6 +48,7 @@ func (s *session) save(ctx context.Context) error {
 		command.Put = append(command.Put, meta.PutKv{Key: tablesPrefix(s.def.Name) + t.Name, Value: state})
 		size += len(state)
 	}
+	s.saveOffsets(&command)
 	if now := encode(s.progress); !bytes.Equal(now, s.savedProgress) {
 		s.savedProgress = now
 		command.Put = append(command.Put, meta.PutKv{Key: progressKey(s.def.Name), Value: now})

@@ -55,6 +55,7 @@ type Service struct {
 	o            Options
 	workers      *jobs.Runner[string, *worker]
 	descriptions descriptionCache
+	latest       latestOffsets
 }
 
 // transientTime is how long a failure that may pass, such as a restart of either side, lasts before it is reported.

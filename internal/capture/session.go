@@ -60,7 +60,8 @@ type session struct {
 	awaited pgsource.LSN
 
 	follower
-	rounds rounds
+	boundary boundary
+	rounds   rounds
 	// readings counts those that have begun. Each sends one result, and is in marked from then until its marker.
 	readings int
 	results  chan readResult
@@ -158,7 +159,7 @@ func (s *session) follow(ctx context.Context) error {
 			err = ctx.Err()
 		}
 		if err == nil && s.rounds.done == nil {
-			err = s.startRound(ctx)
+			err = s.startRoundAtCommit(ctx)
 		}
 		if err != nil {
 			return err
@@ -287,6 +288,7 @@ func (s *session) askForSync(ctx context.Context) error {
 func (s *session) reachSync(ctx context.Context) error {
 	s.syncMarker = ""
 	s.digest = ""
+	s.boundary.isCurrent = false // someone else may have written to a table
 	if err := s.checkCatalog(ctx); err != nil {
 		return err
 	}

@@ -79,6 +79,11 @@ func TestThePostgreSQLListenerSendsWhatARealPostgreSQLSends(t *testing.T) {
 	run(t, python("", "postgres_beside.py"))
 }
 
+func TestSQLSeesWholeTransactionsOfTheSource(t *testing.T) {
+	t.Parallel()
+	run(t, python("", "capture_transactions.py"))
+}
+
 func TestTheCommandsCheckVerifyAndCleanUp(t *testing.T) {
 	t.Parallel()
 	run(t, python("", "capture_commands.py"))

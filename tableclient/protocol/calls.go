@@ -126,6 +126,9 @@ type Selection struct {
 	Changes bool `json:"changes,omitempty"`
 	// Filter keeps the rows for which a condition is true; see docs/tables/filters.md. Limit counts those rows.
 	Filter string `json:"filter,omitempty"`
+	// At reads a table as it was when its buckets ended at these offsets. A bucket without one counts as empty. In a ticket it goes
+	// with Snapshot, and has only the ticket's bucket.
+	At []BucketOffset `json:"at,omitempty"`
 }
 
 // HasRange reports whether a start or an end is set.

@@ -2,7 +2,7 @@ package protocol
 
 // The calls with which a client reads the Parquet files of a table's lake itself.
 const (
-	ActionPlanFiles = "plan_files" // takes an [OnLake], and returns a [FilePlan]
+	ActionPlanFiles = "plan_files" // takes a [PlanFiles], and returns a [FilePlan]
 	ActionHoldFiles = "hold_files"
 	OpReadFile      = "read_file"
 )

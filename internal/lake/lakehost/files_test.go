@@ -18,7 +18,7 @@ import (
 
 func (r *rig) planFiles() protocol.FilePlan {
 	r.Helper()
-	plan, err := r.PlanFiles(r.ctx, protocol.OnLake{Named: tableT})
+	plan, err := r.PlanFiles(r.ctx, protocol.PlanFiles{OnLake: protocol.OnLake{Named: tableT}})
 	require.NoError(r, err)
 	return plan
 }

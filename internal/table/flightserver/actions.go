@@ -47,7 +47,7 @@ var actions = map[string]action{
 	protocol.ActionDescribeBucket:  newAction("Get a bucket's offsets and size: {bucket}", (*tableservice.Service).DescribeBucket),
 	protocol.ActionFindLeader:      newAction("Get a bucket's leader: {bucket}", (*tableservice.Service).FindLeader),
 	protocol.ActionTrim:            newAction("Delete a bucket's log below an offset: {bucket, offset}", (*tableservice.Service).Trim),
-	protocol.ActionCountRows:       newAction("Count the rows of a table or topic: {name, filter}", (*tableservice.Service).CountRows),
+	protocol.ActionCountRows:       newAction("Count the rows of a table or topic: {name, filter, at}", (*tableservice.Service).CountRows),
 	protocol.ActionCreateDatabase:  newAction("Create a database: {name}", withoutResult((*tableservice.Service).CreateDatabase)),
 	protocol.ActionListDatabases:   newAction("List the databases: {}", withoutBody((*tableservice.Service).ListDatabases)),
 	protocol.ActionDropDatabase:    newAction("Drop an empty database: {name}", withoutResult((*tableservice.Service).DropDatabase)),
@@ -69,8 +69,10 @@ var actions = map[string]action{
 	protocol.ActionRefreshLake:  newAction("Commit new rows for an engine that loads a table on another node: {name}", (*tableservice.Service).RefreshLake),
 	protocol.ActionWriteLake:    newAction("Write a bucket's Parquet files for another node: {bucket, task}", (*tableservice.Service).WriteLake),
 
-	protocol.ActionPlanFiles: newAction("Get a table as the Parquet files of its lake and tickets for the newer rows: {name}", (*tableservice.Service).PlanFiles),
+	protocol.ActionPlanFiles: newAction("Get a table as the Parquet files of its lake and tickets for the newer rows: {name, at}", (*tableservice.Service).PlanFiles),
 	protocol.ActionHoldFiles: newAction("Keep the files of a plan for longer: {name, version}", withoutResult((*tableservice.Service).HoldFiles)),
+
+	protocol.ActionCaptureOffsets: newAction("Get the offsets at which captured tables have whole transactions: {names}", (*tableservice.Service).CaptureOffsets),
 
 	protocol.ActionRenameTable: newAction("Give a table another name: {name, to}", (*tableservice.Service).RenameTable),
 	protocol.ActionSwapTables:  newAction("Exchange the names of two tables: {name, to}", withoutResult((*tableservice.Service).SwapTables)),

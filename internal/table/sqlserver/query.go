@@ -60,9 +60,20 @@ func (s *Server) run(ctx context.Context, h handle, out Output) error {
 	return s.sendRows(ctx, st, selection, out)
 }
 
+// atWholeTransactions makes the selection of a captured table end at a commit of its source.
+func (s *Server) atWholeTransactions(ctx context.Context, table string, selection protocol.Selection) (protocol.Selection, error) {
+	captured, err := s.tables.CaptureOffsets(ctx, protocol.OnTables{Names: []string{table}})
+	selection.At = captured.Tables[protocol.FullName(table)]
+	return selection, err
+}
+
 func (s *Server) sendRow(ctx context.Context, st *statement, selection protocol.Selection, out Output) error {
 	count := int64(1)
 	if st.Table != "" {
+		selection, err := s.atWholeTransactions(ctx, st.Table, selection)
+		if err != nil {
+			return err
+		}
 		counted, err := s.tables.Count(ctx, st.Table, selection)
 		if err != nil {
 			return err
@@ -79,6 +90,10 @@ func (s *Server) sendRows(ctx context.Context, st *statement, selection protocol
 	selection.Columns, selection.Limit = st.projection.Columns, st.Limit
 	if len(selection.Columns) == 0 { // constants, as in Spark's SELECT 1
 		selection.Columns = []string{st.table.Field(0).Name}
+	}
+	selection, err := s.atWholeTransactions(ctx, st.Table, selection)
+	if err != nil {
+		return err
 	}
 	plan, err := s.tables.Plan(ctx, st.Table, selection)
 	if err != nil {

@@ -16,7 +16,11 @@ import (
 func (sc *scanner) sendCurrentRows(ctx context.Context) error {
 	source := sc.log.(*bucketSource)
 	onlyCounts := sc.ticket.Count && sc.columns.filter == nil
-	if rows, known := source.idleRows(); known && !sc.ticket.Deleted && (rows == 0 || onlyCounts) {
+	rows, known := source.idleRows()
+	if len(sc.ticket.At) > 0 && sc.ticket.At[0].Offset != source.state.HighWatermark {
+		known = false
+	}
+	if known && !sc.ticket.Deleted && (rows == 0 || onlyCounts) {
 		sc.sender.count(rows)
 		sc.next = source.state.HighWatermark
 		sc.sender.highWatermark = source.state.HighWatermark
@@ -32,7 +36,7 @@ func (sc *scanner) sendCurrentRows(ctx context.Context) error {
 }
 
 func (sc *scanner) sendRowsOf(ctx context.Context, open *tablethost.Bucket) error {
-	scan, err := open.KV.Scan()
+	scan, err := sc.scanFrom(ctx, open)
 	if err != nil {
 		return err
 	}
@@ -42,13 +46,20 @@ func (sc *scanner) sendRowsOf(ctx context.Context, open *tablethost.Bucket) erro
 	}
 	sc.next = scan.Offset
 	sc.sender.highWatermark = open.Log.HighWatermark()
+	if at := sc.ticket.At; len(at) > 0 && at[0].Offset < scan.Offset {
+		sc.next = at[0].Offset
+		defer sc.endUndo()
+		if err := sc.undoChanges(ctx, sc.next, scan.Offset); err != nil {
+			return err
+		}
+	}
 	if sc.columns.filter != nil {
 		ranges := sc.columns.filter.KeyRanges(sc.table.Newest().Schema, sc.table.Options.PrimaryKey)
 		if len(ranges) != 1 || len(ranges[0].From)+len(ranges[0].To) > 0 {
 			sc.sender.counted.KeyRanges += int64(len(ranges))
 		}
 		scan.Restrict(ranges)
-	} else if sc.ticket.Count && sc.sender.rowsLeft > 0 {
+	} else if sc.ticket.Count && sc.sender.rowsLeft > 0 && sc.undo == nil {
 		rows, err := scan.Count(ctx)
 		sc.sender.count(rows)
 		return err
@@ -94,6 +105,9 @@ func (sc *scanner) nextCurrentRows(ctx context.Context, part *kvtablet.Scan, lim
 		return currentRows{}, Errorf(Aborted, "a selected column was dropped; read the table again")
 	}
 	step := currentRows{read: encoded.Len()}
+	if err := sc.undo.dropChanged(encoded); err != nil {
+		return currentRows{}, err
+	}
 	if sc.columns.filter != nil {
 		tested, err := encoded.Decode(sc.columns.tested)
 		if err != nil {

@@ -46,7 +46,7 @@ func (s *Service) Endpoints(p *Plan) []Endpoint {
 			size += len(ticket) + len(placement.PartitionKey) + endpointOverhead
 		}
 	}
-	grouped := size > maxEndpointBytes && p.Table.ID != 0 && s.upgraded()
+	grouped := size > maxEndpointBytes && p.Table.ID != 0 && s.upgraded() && (p.at == nil || !p.snapshot)
 	if grouped {
 		endpoints = groupEndpoints(endpoints)
 	} else {
@@ -189,7 +189,7 @@ func nextRange(grouped *protocol.Scan) (protocol.Scan, error) {
 
 // scanRanges reads the buckets of a grouped ticket one after the other.
 func (s *Service) scanRanges(ctx context.Context, grouped protocol.Scan, out Output) error {
-	if grouped.Op != protocol.OpScan || grouped.SchemaID == nil || grouped.HasRange() || grouped.Count || grouped.Explain {
+	if grouped.Op != protocol.OpScan || grouped.SchemaID == nil || grouped.HasRange() || len(grouped.At) > 0 || grouped.Count || grouped.Explain {
 		return invalid("ranges is only for the tickets of GetFlightInfo")
 	}
 	joined := &joinedOutput{out: out}

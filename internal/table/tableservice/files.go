@@ -49,18 +49,18 @@ type Snapshot interface {
 	RequestRound()
 }
 
-// PlanFiles returns all rows that were acknowledged before the call as files of the table's lake and ranges of its logs, and holds
+// PlanFiles returns all rows that were acknowledged before the call, or those at its offsets, as files of the table's lake and ranges of its logs, and holds
 // those files for [FileHold].
-func (s *Service) PlanFiles(ctx context.Context, body protocol.OnLake) (protocol.FilePlan, error) {
-	forwarded := protocol.OnLake{Named: body.Named, Forwarded: true}
+func (s *Service) PlanFiles(ctx context.Context, body protocol.PlanFiles) (protocol.FilePlan, error) {
+	forwarded := protocol.PlanFiles{OnLake: protocol.OnLake{Named: body.Named, Forwarded: true}, At: body.At}
 	if err := s.authorize(ctx, protocol.ActionPlanFiles, body.Name); err != nil {
 		return protocol.FilePlan{}, err
 	}
 	if s.o.Meta.View().Level() < meta.LevelRelease040 {
 		return withoutFiles("not every node can serve files yet"), nil
 	}
-	return onOwner(ctx, s, protocol.ActionPlanFiles, body, forwarded, func(id meta.TableID) (protocol.FilePlan, error) {
-		return s.planFiles(ctx, id)
+	return onOwner(ctx, s, protocol.ActionPlanFiles, body.OnLake, forwarded, func(id meta.TableID) (protocol.FilePlan, error) {
+		return s.planFiles(ctx, id, body.At)
 	})
 }
 
@@ -69,7 +69,7 @@ func withoutFiles(format string, args ...any) protocol.FilePlan {
 }
 
 // planFiles looks at the lake before the table, so that the schema and the ends of the logs are no older than the files.
-func (s *Service) planFiles(ctx context.Context, id meta.TableID) (protocol.FilePlan, error) {
+func (s *Service) planFiles(ctx context.Context, id meta.TableID, at []protocol.BucketOffset) (protocol.FilePlan, error) {
 	snapshot, err := s.o.Lake.Snapshot(ctx, id)
 	if err != nil {
 		return protocol.FilePlan{}, err
@@ -85,12 +85,15 @@ func (s *Service) planFiles(ctx context.Context, id meta.TableID) (protocol.File
 	if err != nil {
 		return withoutFiles("%v", err), nil
 	}
-	logs, err := s.plan(t.Name, protocol.Selection{Changes: t.Keyed()})
+	logs, err := s.plan(t.Name, protocol.Selection{Changes: t.Keyed(), At: at})
 	if err != nil {
 		return protocol.FilePlan{}, err
 	}
 	if logs.Table.ID != uint64(id) || len(logs.Table.Schemas) != len(t.Versions) {
 		return withoutFiles("the table has just changed"), nil
+	}
+	if len(at) > 0 && len(at) != len(logs.Table.Buckets) { // buckets share files
+		return withoutFiles("the offsets leave out a bucket"), nil
 	}
 	if err := s.Pin(ctx, logs); err != nil {
 		return protocol.FilePlan{}, err
@@ -101,8 +104,8 @@ func (s *Service) planFiles(ctx context.Context, id meta.TableID) (protocol.File
 	var tail []protocol.Scan
 	for _, whole := range logs.Tickets {
 		files, rest, complete := splitAtLake(snapshot, whole)
-		if !complete {
-			return withoutFiles("bucket %s was trimmed since the last round, or its lake has lost rows", whole.Bucket), nil
+		if offset, has := logs.at[bucketID(whole.Bucket)]; !complete || (has && *whole.To > offset) {
+			return withoutFiles("bucket %s was trimmed since the last round, or its lake has lost rows or is past the offsets", whole.Bucket), nil
 		}
 		plan.Files = append(plan.Files, files...)
 		if rows := *rest.To - *rest.Offset; rows > 0 {

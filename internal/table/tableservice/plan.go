@@ -28,7 +28,8 @@ type Plan struct {
 	Rows int64
 
 	snapshot bool
-	buckets  []protocol.Placement // of the tickets
+	at       map[meta.BucketID]int64 // nil unless the read is at offsets
+	buckets  []protocol.Placement    // of the tickets
 	counters protocol.ScanCounters
 }
 
@@ -48,7 +49,7 @@ func (s *Service) Plan(ctx context.Context, name string, selection protocol.Sele
 		return nil, err
 	}
 	s.catchUp(ctx)
-	return s.plan(name, selection)
+	return s.plan(s.nameAt(name, selection.At), selection)
 }
 
 // PlanAll calls f with a read of each table that [Service.ListTables] returns.
@@ -86,18 +87,29 @@ func (s *Service) plan(name string, selection protocol.Selection) (*Plan, error)
 		Op: protocol.OpScan, Selection: selection, SchemaID: new(int16(len(table.Schemas) - 1)),
 		Snapshot: keyed && !selection.Changes, MaxBytes: -1, Forward: true, Merge: s.upgraded(),
 	}
+	ticket.At = nil
 	_, schema, err := checkScan(ticket, arrowcast.Positional(table.Schema()), keyed)
 	if err != nil {
 		return nil, err
 	}
 	p := &Plan{Table: table, Schema: schema, Rows: -1, snapshot: ticket.Snapshot}
 	p.buckets, p.counters = routing.NewPruner(table, predicate).Prune(table.Buckets)
+	if len(selection.At) > 0 {
+		if p.at, err = s.offsetsByBucket(table, selection); err != nil {
+			return nil, err
+		}
+		p.keepBucketsAt()
+	}
 	if len(p.buckets) == 0 && len(table.Buckets) > 0 { // many clients cannot make a result of no endpoints
+		p.at = nil
 		p.buckets = table.Buckets[:1]
 		ticket.Selection = protocol.Selection{Columns: selection.Columns, Changes: selection.Changes, Limit: new(int64(0))}
 	}
 	for _, placement := range p.buckets {
 		ticket.Bucket = placement.Bucket
+		if p.at != nil {
+			endAt(&ticket, p.at[bucketID(ticket.Bucket)])
+		}
 		p.Tickets = append(p.Tickets, ticket)
 	}
 	return p, nil
@@ -127,6 +139,9 @@ func (s *Service) Pin(ctx context.Context, p *Plan) error {
 		})
 	}
 	if err := group.Wait(); err != nil {
+		return err
+	}
+	if err := p.checkReached(); err != nil {
 		return err
 	}
 	if p.Table.ID == 0 || (len(p.Tickets) > 0 && p.Tickets[0].Filter != "") { // the offsets of a topic have gaps

@@ -101,6 +101,10 @@ func checkScan(t protocol.Scan, version arrowcast.Version, keyed bool) (arrowcas
 		err = invalid("the current rows of a primary-key table have no offsets, times or max_bytes: read its changes")
 	case t.Deleted && (!t.Snapshot || t.Op != protocol.OpScan || t.Count || t.Changes):
 		err = invalid("deleted is for a scan with snapshot, and without count or changes")
+	case len(t.At) > 0 && (len(t.At) > 1 || bucketID(t.At[0].Bucket) != bucketID(t.Bucket) || t.At[0].Offset < 0):
+		err = invalid("in a ticket, at has one offset, of the ticket's bucket")
+	case len(t.At) > 0 && (!t.Snapshot || t.Op != protocol.OpScan || t.Deleted):
+		err = invalid("in a ticket, at is for a scan with snapshot; a log ends at to")
 	case t.Changes:
 		return selected, withChangeColumn(selected.Schema), nil
 	}

@@ -26,6 +26,8 @@ type scanner struct {
 	merging  merging
 	// follower is set for a tail of the changelog of a partition.
 	follower *follower
+	// undo is set for current rows at an offset, if the bucket has later changes.
+	undo *undo
 }
 
 func (sc *scanner) run(ctx context.Context, out Output) error {
@@ -66,6 +68,10 @@ func (sc *scanner) prepare(ctx context.Context, out Output) (err error) {
 	}
 	sc.sender = newSender(out, sc.ticket, sc.columns)
 	t := sc.ticket
+	if len(t.At) > 0 {
+		t.Pinned = true
+		t.To = &t.At[0].Offset
+	}
 	if t.Pinned && t.To != nil { // a new leader may not have reached it yet
 		end, err := sc.log.WaitPast(ctx, *t.To-1, leaderWait)
 		if err != nil {

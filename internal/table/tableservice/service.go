@@ -50,7 +50,8 @@ type Options struct {
 	CheckSpace func() error
 	// Pool is what lookups draw on. It may be nil.
 	Pool *budget.Pool
-	// LookupBytes bounds the results of the large lookups in tables. Those in single buckets get as much again.
+	// LookupBytes bounds the results of the large lookups in tables. Those in single buckets get as much again, and so do the
+	// changed keys of reads at offsets.
 	LookupBytes int64
 	Now         func() time.Time
 	// Statistics let filters skip ranges of logs. Without MemoryBytes there are none.
@@ -71,8 +72,10 @@ type Service struct {
 	followers                   followers
 	purges                      runningPurges
 	writes                      activeWrites
-	statistics                  *logstats.Cache // may be nil
-	checkRename                 RenameCheck     // likewise
+	statistics                  *logstats.Cache    // may be nil
+	checkRename                 RenameCheck        // likewise
+	captureOffsets              CaptureOffsetsFunc // likewise
+	undoBytes                   atomic.Int64       // of the keys that reads at offsets hold
 
 	eraseRebuilds func(context.Context, meta.TableID) error  // may be nil
 	beforeRemoval func(context.Context, *tablecatalog.Table) // likewise

@@ -3,7 +3,7 @@
 import logging
 from contextlib import closing
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -71,26 +71,28 @@ class Lakes:
             self._holds.add(anchor, plan.table.name, plan.version, plan.hold_seconds)
 
     def plan(
-        self, cursor: "duckdb.DuckDBPyConnection", table: Description, restricted: dict[str, str]
+        self, cursor: "duckdb.DuckDBPyConnection", table: Description, restricted: dict[str, str], at: Any = None
     ) -> LakePlan | None:
-        """Returns the state of a table now, or None if it is to be read over Flight.
+        """Returns the state of a table now or at some offsets, or None if it is to be read over Flight.
 
         restricted has the statement's restrictions. They only choose the faster way.
         """
         if not table.options.get("lake"):
             return None
         try:
-            return self._plan(cursor, table, restricted)
+            return self._plan(cursor, table, restricted, at)
         except Error as error:  # also of a server without the action; if it matters, the read over Flight raises it
             _log.info("%s is read over Flight: %s", table.name, error)
             return None
 
-    def _plan(self, cursor: "duckdb.DuckDBPyConnection", table: Description, restricted: dict[str, str]) -> LakePlan:
+    def _plan(
+        self, cursor: "duckdb.DuckDBPyConnection", table: Description, restricted: dict[str, str], at: Any
+    ) -> LakePlan:
         if not self._is_registered:
             raise _NoPlanError("fsspec is not installed")
         if table.primary_key and all(restricted.get(name.lower()) in ("=", "in") for name in table.primary_key):
             raise _NoPlanError("the server looks up keys faster")
-        plan = self._connection.action_once("plan_files", timeout=_PLAN_SECONDS, name=table.name)
+        plan = self._connection.action_once("plan_files", timeout=_PLAN_SECONDS, name=table.name, at=at)
         if "files" not in plan:
             raise _NoPlanError(plan.get("reason", "its lake has no rows yet"))
         if (plan["table"], plan["schema_id"]) != (table.id, table.schema_id):

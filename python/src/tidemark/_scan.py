@@ -88,9 +88,10 @@ class Scan:
     def count_rows(self) -> int:
         """Counts on the server, unless the filter needs the client."""
         source = self._source
-        if not source.selection and self._limit is None and (self._pushdown is None or self._pushdown.complete):
+        if source.selection.keys() <= {"at"} and self._limit is None and (self._pushdown is None or self._pushdown.complete):
             try:
-                return int(source.connection.action("count_rows", name=source.name, filter=self.where)["rows"])
+                counted = source.connection.action("count_rows", name=source.name, filter=self.where, **source.selection)
+                return int(counted["rows"])
             except InvalidError:
                 pass  # a read either gets by without the server's filter, or raises the same
         return sum(batch.num_rows for batch in Scan(source, [], self._filter, self._limit).to_batches())

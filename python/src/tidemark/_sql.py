@@ -6,6 +6,7 @@ import threading
 import warnings
 from collections import Counter
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     import duckdb
 
 _CUT_ACCEPTED = """set variable "cut_nanoseconds" = 'true'::boolean"""  # as _settings_of writes it
+_NEWEST_ROWS = """set variable "whole_transactions" = 'false'::boolean"""
 _TRANSACTION_WORDS = {"begin": True, "start": True, "commit": False, "end": False, "rollback": False, "abort": False}
 _MISSING_TABLE = re.compile(r"Table with name (.*?) does not exist")
 
@@ -172,6 +174,7 @@ class Engine:
             frames = {name: frame for name, frame in self._frames.items() if _mentions(text, name)} | dict(frames)
             uses = sum((each.uses() for each in statements), Counter[str]())
             repeats_all = any(uses[name] > 1 for name in self._definitions)
+            reads_newest = _NEWEST_ROWS in map(str.lower, self._settings)
         computes_names = any(each.computes_names() for each in statements)
         repeats_all = repeats_all or computes_names or any(each.repeats_a_subquery() for each in statements)
         names = list(tables)
@@ -186,11 +189,15 @@ class Engine:
         is_counted = len(statements) == 1 and statement.is_bare_count()  # by the server, without reading a file
         sources = []
         plans = []
-        for name in _without_namesakes(listed, statements):
-            table, source = self._open_table(name)
+        opened = {name: self._open_table(name) for name in _without_namesakes(listed, statements)}
+        offsets = {} if reads_newest else _capture_offsets([source for _, source in opened.values()])
+        for name, (table, source) in opened.items():
             is_repeated = repeats_all or uses[table.path[1].lower()] > 1
             restricted = {} if is_repeated else statement.restrictions()
-            plan = self._lakes.plan(cursor, table, restricted) if name in mentioned and not is_counted else None
+            if at := offsets.get(table.name):
+                source = replace(source, selection={"at": at})
+                is_repeated = False  # every scan gets the same rows
+            plan = self._lakes.plan(cursor, table, restricted, at) if name in mentioned and not is_counted else None
             registered = _registered(source.name)
             if is_counted and name in mentioned and table.options.get("lake"):
                 select = select_counted(cursor, registered, source, report_cut)
@@ -259,6 +266,17 @@ class Engine:
             self._root = sys.modules["duckdb"].connect(config=config)
             self._lakes.register(self._root)
         return self._root.cursor()
+
+
+def _capture_offsets(sources: list[Source]) -> dict[str, Any]:
+    """Returns the offsets at which the captured ones among some tables have the same, whole transactions."""
+    names = [source.name for source in sources if source.keyed]
+    try:
+        return dict(sources[0].connection.action("capture_offsets", names=names)["tables"]) if names else {}
+    except InvalidError as error:
+        if "unknown action" in str(error):  # a server before release 0.6.0
+            return {}
+        raise
 
 
 def _portable(frame: Any) -> Any:

@@ -1,0 +1,214 @@
+package capture
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// No write spans buckets, so the tables often end within a transaction. But rounds end at a commit unless a transaction is too large,
+// and the offsets of the buckets after such a round are a state of the source. SQL reads at those. The owner has the newest in memory,
+// and saves them with its progress for the times when it cannot be asked.
+
+// ownerTimeout is how long a query waits for the owner of a capture, before it takes the saved offsets.
+const ownerTimeout = 2 * time.Second
+
+func offsetsKey(name string) string { return "capture-offsets/" + name }
+
+// commitOffsets has the end of each table's buckets after one commit of the source. It is not changed once it is shared.
+type commitOffsets map[meta.TableID][]int64
+
+// latestOffsets has those that the sessions of this node have reached, by the slot of their capture.
+type latestOffsets struct {
+	mu     sync.Mutex
+	bySlot map[string]commitOffsets
+}
+
+func (l *latestOffsets) get(slot string) commitOffsets {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.bySlot[slot]
+}
+
+func (l *latestOffsets) set(slot string, offsets commitOffsets) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.bySlot == nil {
+		l.bySlot = map[string]commitOffsets{}
+	}
+	l.bySlot[slot] = offsets
+}
+
+// boundary is what a session knows of its rounds' relation to the transactions.
+type boundary struct {
+	isInTransaction bool
+	// isRoundDue makes the next commit start a round.
+	isRoundDue bool
+	// isCurrent is set once the session has measured every table. From then on, only the written ones can have other offsets.
+	isCurrent bool
+	written   map[meta.TableID]bool
+}
+
+// startRoundAtCommit starts a round now, or at the end of the open transaction.
+func (s *session) startRoundAtCommit(ctx context.Context) error {
+	if s.boundary.isInTransaction {
+		s.boundary.isRoundDue = true
+		return nil
+	}
+	return s.startRound(ctx)
+}
+
+// endTransaction also starts a round that is nearly full, or a session that is behind would never end one at a commit.
+func (s *session) endTransaction(ctx context.Context) error {
+	s.boundary.isInTransaction = false
+	if s.boundary.isRoundDue || s.rounds.bytes >= roundBytes/8*7 || s.rounds.changes >= roundChanges/8*7 {
+		return s.startRound(ctx)
+	}
+	return nil
+}
+
+// planMeasuring takes the writes of a round that is about to start. If the round ends at a commit and any offset may have changed,
+// it returns what must run after them, and before the next round.
+func (s *session) planMeasuring(writes []*tableWrite) func(context.Context) error {
+	b := &s.boundary
+	if b.written == nil {
+		b.written = map[meta.TableID]bool{}
+	}
+	for _, w := range writes {
+		b.written[w.target.table.ID] = true
+	}
+	b.isRoundDue = b.isInTransaction
+	// While buckets are ahead, they have later transactions from an earlier session.
+	if b.isInTransaction || !s.hasAnchor || len(s.ahead) > 0 || (b.isCurrent && len(b.written) == 0) {
+		return nil
+	}
+	latest := &s.worker.service.latest
+	before := latest.get(s.def.Slot)
+	offsets := commitOffsets{}
+	var measured []meta.BucketID
+	for _, t := range s.tables {
+		if t.target == nil { // it does not change, and a fault of its buckets must not hold up the others
+			continue
+		}
+		stored := t.target.table
+		if known := before[stored.ID]; b.isCurrent && !b.written[stored.ID] && known != nil {
+			offsets[stored.ID] = known
+			continue
+		}
+		offsets[stored.ID] = make([]int64, stored.Buckets)
+		for bucket := range stored.Buckets {
+			measured = append(measured, meta.BucketID{Table: stored.ID, Partition: meta.NoPartition, Bucket: bucket})
+		}
+	}
+	b.isCurrent = true
+	clear(b.written)
+	return func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+		defer cancel()
+		err := concurrently(s.log, len(measured), func(i int) error {
+			id := measured[i]
+			state, err := s.o.Tables.BucketState(ctx, tableservice.WireBucket(id)) // this node's metadata may be behind
+			offsets[id.Table][id.Bucket] = state.HighWatermark
+			return err
+		})
+		if err == nil {
+			latest.set(s.def.Slot, offsets)
+		}
+		return err
+	}
+}
+
+// saveOffsets adds the latest offsets to a command, if they have changed. A node of an older release would leave them outdated.
+func (s *session) saveOffsets(command *meta.ChangeTables) {
+	view := s.o.Meta.View()
+	offsets := s.worker.service.latest.get(s.def.Slot)
+	if offsets == nil || view.Level() < meta.LevelRelease060 {
+		return
+	}
+	saved, _ := view.Get(offsetsKey(s.def.Name))
+	if now := encode(offsets); !bytes.Equal(now, saved.Value) {
+		command.Put = append(command.Put, meta.PutKv{Key: offsetsKey(s.def.Name), Value: now})
+	}
+}
+
+// Offsets implements [tableservice.CaptureOffsetsFunc].
+func (s *Service) Offsets(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (protocol.CaptureOffsets, error) {
+	result := protocol.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{}}
+	byCapture := map[string][]*tablecatalog.Table{}
+	for _, t := range tables {
+		name, err := s.FillerOf(t)
+		if err != nil {
+			return result, err
+		}
+		if name != "" {
+			byCapture[name] = append(byCapture[name], t)
+		}
+	}
+	for name, tables := range byCapture {
+		if !isForwarded && s.askOwner(ctx, name, tables, result) {
+			continue
+		}
+		if err := s.addOffsets(name, tables, result); err != nil {
+			return result, err
+		}
+	}
+	return result, nil
+}
+
+// askOwner adds to result what another node knows, and reports whether that has answered.
+func (s *Service) askOwner(ctx context.Context, name string, tables []*tablecatalog.Table, result protocol.CaptureOffsets) bool {
+	owner := s.owner(s.o.Meta.View(), name)
+	nodes := s.o.Tables.OtherNodes()
+	at := slices.IndexFunc(nodes, func(node protocol.Node) bool { return node.ID == owner })
+	if at < 0 {
+		return false
+	}
+	request := protocol.OnTables{Forwarded: true}
+	for _, t := range tables {
+		request.Names = append(request.Names, t.Name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
+	defer cancel()
+	var answer protocol.CaptureOffsets
+	if s.o.Tables.CallNode(ctx, nodes[at], protocol.ActionCaptureOffsets, request, &answer) != nil {
+		return false
+	}
+	maps.Copy(result.Tables, answer.Tables)
+	return true
+}
+
+// addOffsets adds the later of the saved offsets and this node's own. Offsets only rise, so that one has the higher for each bucket.
+func (s *Service) addOffsets(name string, tables []*tablecatalog.Table, result protocol.CaptureOffsets) error {
+	view := s.o.Meta.View()
+	d, err := loadDefinition(view, name)
+	if err != nil {
+		return err
+	}
+	var saved commitOffsets
+	if _, err := load(view, offsetsKey(name), &saved); err != nil {
+		return err
+	}
+	own := s.latest.get(d.Slot)
+	for _, t := range tables {
+		at := make([]protocol.BucketOffset, t.Buckets)
+		for _, offsets := range [][]int64{saved[t.ID], own[t.ID]} {
+			if len(offsets) != len(at) { // the table is new
+				continue
+			}
+			for bucket, offset := range offsets {
+				at[bucket].Bucket = protocol.Bucket{Table: uint64(t.ID), Bucket: int32(bucket)}
+				at[bucket].Offset = max(at[bucket].Offset, offset)
+			}
+			result.Tables[t.Name] = at
+		}
+	}
+	return nil
+}

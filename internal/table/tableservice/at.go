@@ -1,0 +1,100 @@
+package tableservice
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// CaptureOffsetsFunc returns [protocol.CaptureOffsets] for some tables, and checks no rights. isForwarded forbids it to ask another node.
+type CaptureOffsetsFunc func(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (protocol.CaptureOffsets, error)
+
+// GetCaptureOffsetsWith gives the service the captures. Call it before the service takes calls.
+func (s *Service) GetCaptureOffsetsWith(get CaptureOffsetsFunc) { s.captureOffsets = get }
+
+// CaptureOffsets returns the offsets at which captured tables have whole transactions. It leaves out the names of other tables.
+func (s *Service) CaptureOffsets(ctx context.Context, body protocol.OnTables) (protocol.CaptureOffsets, error) {
+	var tables []*tablecatalog.Table
+	for _, name := range body.Names {
+		if err := s.authorize(ctx, protocol.ActionDescribeTable, name); err != nil {
+			return protocol.CaptureOffsets{}, err
+		}
+		if t, err := s.o.Catalog.Table(name); err == nil && t.Keyed() { // a read reports the error
+			tables = append(tables, t)
+		}
+	}
+	if len(tables) == 0 || s.captureOffsets == nil || !s.readsAtOffsets() {
+		return protocol.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{}}, nil
+	}
+	return s.captureOffsets(ctx, tables, body.Forwarded)
+}
+
+func (s *Service) readsAtOffsets() bool { return s.o.Meta.View().Level() >= meta.LevelRelease060 }
+
+// nameAt returns the name that a table has now, if a rebuild has replaced it since some of its offsets were taken.
+func (s *Service) nameAt(name string, at []protocol.BucketOffset) string {
+	if len(at) == 0 {
+		return name
+	}
+	old, err := s.o.Catalog.ByID(meta.TableID(at[0].Bucket.Table))
+	if err == nil && old.Lifecycle.Phase == tablecatalog.Retired && old.Lifecycle.Owner == protocol.FullName(name) {
+		return old.Name
+	}
+	return name
+}
+
+// offsetsByBucket checks the offsets of a read. A bucket without one had no rows then.
+func (s *Service) offsetsByBucket(table *protocol.Table, selection protocol.Selection) (map[meta.BucketID]int64, error) {
+	switch {
+	case !s.readsAtOffsets():
+		return nil, fmt.Errorf("%w: reading at offsets needs every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
+	case table.ID == 0:
+		return nil, invalid("at does not apply to a topic")
+	case selection.To != nil || selection.ToTimestamp != nil:
+		return nil, invalid("a read ends at the offsets of at, or at to or to_timestamp")
+	}
+	offsets := make(map[meta.BucketID]int64, len(selection.At))
+	for _, at := range selection.At {
+		id := bucketID(at.Bucket)
+		if _, exists := s.o.Meta.View().Bucket(id); !exists || at.Bucket.Table != table.ID {
+			return nil, Errorf(Aborted, "table %q has no bucket %s: it was replaced, or has lost a partition, since the offsets were taken", table.Name, at.Bucket)
+		}
+		if _, isRepeated := offsets[id]; isRepeated || at.Offset < 0 {
+			return nil, invalid("at has one offset for a bucket, which is not negative")
+		}
+		offsets[id] = at.Offset
+	}
+	return offsets, nil
+}
+
+// endAt makes the ticket of a bucket read its state at an offset.
+func endAt(t *protocol.Scan, offset int64) {
+	t.At = nil
+	if t.Snapshot {
+		t.At = []protocol.BucketOffset{{Bucket: t.Bucket, Offset: offset}}
+	} else {
+		t.To = &offset
+	}
+}
+
+// keepBucketsAt leaves out the buckets that have no offset.
+func (p *Plan) keepBucketsAt() {
+	p.buckets = slices.DeleteFunc(slices.Clone(p.buckets), func(placement protocol.Placement) bool {
+		_, has := p.at[bucketID(placement.Bucket)]
+		return !has
+	})
+}
+
+// checkReached fails if a pinned log ends before its offset.
+func (p *Plan) checkReached() error {
+	for _, t := range p.Tickets {
+		if offset := p.at[bucketID(t.Bucket)]; *t.To < offset {
+			return Errorf(OutOfRange, "bucket %s ends at offset %d, before %d", t.Bucket, *t.To, offset)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package tableservice
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// ends returns the offsets at which the buckets of the table end now.
+func (r *rig) ends() (at []protocol.BucketOffset) {
+	table, err := r.DescribeTable(r.ctx, tableT)
+	require.NoError(r.t, err)
+	for _, placement := range table.Buckets {
+		state, err := r.BucketState(r.ctx, placement.Bucket)
+		require.NoError(r.t, err)
+		at = append(at, protocol.BucketOffset{Bucket: placement.Bucket, Offset: state.HighWatermark})
+	}
+	return at
+}
+
+func (r *rig) countAt(selection protocol.Selection) (int64, error) {
+	counted, err := r.Count(r.ctx, "t", selection)
+	return counted.Rows, err
+}
+
+func TestAPrimaryKeyTableAtOffsetsHasTheRowsThatItHadThen(t *testing.T) {
+	run(t, protocol.Options{PrimaryKey: []string{"day"}, Buckets: 2}, func(t *testing.T, r *rig) {
+		random := rand.New(rand.NewPCG(1, 2))
+		upserts := r.tableWriter()
+		deletes := r.writer(protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}, Delete: true})
+		rows := map[int]int{}
+		states := []map[int]int{{}}
+		offsets := [][]protocol.BucketOffset{r.ends()}
+		for range 25 {
+			key := random.IntN(8)
+			if random.IntN(3) == 0 {
+				delete(rows, key)
+				r.write(deletes, fmt.Sprintf("[%d,0]", key))
+			} else {
+				rows[key] = random.IntN(10)
+				r.write(upserts, fmt.Sprintf("[%d,%d]", key, rows[key]))
+			}
+			states = append(states, maps.Clone(rows))
+			offsets = append(offsets, r.ends())
+		}
+		for step, at := range offsets {
+			var all, large []string
+			for key, n := range states[step] {
+				all = append(all, fmt.Sprintf("[%d,%d]", key, n))
+				if n > 4 && key > 1 {
+					large = append(large, fmt.Sprintf("[%d]", n))
+				}
+			}
+			require.ElementsMatch(t, all, strings.Fields(r.read(protocol.Selection{At: at})), step)
+			filtered := protocol.Selection{At: at, Columns: []string{"n"}, Filter: "n > 4 and day > 1"}
+			require.ElementsMatch(t, large, strings.Fields(r.read(filtered)), step)
+			limited := strings.Fields(r.read(protocol.Selection{At: at, Limit: new(int64(2))}))
+			require.Len(t, limited, min(2, len(all)), step)
+			require.Subset(t, all, limited, step)
+			for want, selection := range map[*[]string]protocol.Selection{&all: {At: at}, &large: filtered} {
+				count, err := r.countAt(selection)
+				require.NoError(t, err)
+				require.EqualValues(t, len(*want), count, step)
+			}
+		}
+		require.Zero(t, r.undoBytes.Load())
+	})
+}
+
+func TestAReadAtOffsetsLeavesOutLaterRowsAndPartitions(t *testing.T) {
+	for _, options := range []protocol.Options{logByDay, keyedByDay} {
+		run(t, options, func(t *testing.T, r *rig) {
+			w := r.tableWriter()
+			r.write(w, "[1,1]")
+			at := r.ends()
+			r.write(w, "[1,2] [2,1]")
+			r.node.Pass(10 * time.Minute) // the buckets close
+			require.Equal(t, "[1,1]", r.read(protocol.Selection{At: at}))
+			count, err := r.countAt(protocol.Selection{At: at})
+			require.NoError(t, err)
+			require.EqualValues(t, 1, count)
+
+			_, err = r.countAt(protocol.Selection{At: []protocol.BucketOffset{{Bucket: at[0].Bucket, Offset: 99}}})
+			require.Equal(t, OutOfRange, KindOf(err))
+			r.drop("day=1")
+			_, err = r.countAt(protocol.Selection{At: at})
+			require.ErrorContains(t, err, "has lost a partition")
+		})
+	}
+}
+
+func TestEarlierRowsThatCannotBeKnownAreAnError(t *testing.T) {
+	run(t, protocol.Options{PrimaryKey: []string{"day"}}, func(t *testing.T, r *rig) {
+		w := r.tableWriter()
+		r.write(w, "[1,1]")
+		at := r.ends()
+		r.write(w, "[1,2]")
+		within := slices.Clone(at)
+		within[0].Offset++
+		_, err := r.countAt(protocol.Selection{At: within})
+		require.ErrorContains(t, err, "between the two changes of an update")
+
+		limit := r.o.LookupBytes
+		r.o.LookupBytes = 1
+		_, err = r.countAt(protocol.Selection{At: at})
+		require.Equal(t, Exhausted, KindOf(err))
+		r.o.LookupBytes = limit
+
+		_, err = r.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: at[0].Bucket}, Offset: r.ends()[0].Offset})
+		require.NoError(t, err)
+		_, err = r.countAt(protocol.Selection{At: at})
+		require.ErrorContains(t, err, "no longer reaches back")
+		require.Equal(t, "[1,2]", r.read(protocol.Selection{At: r.ends()}))
+	})
+}
