@@ -56,6 +56,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 // openRebuilds runs this node's rebuilds of tables in the background, and adds the Flight actions that manage them.
 func (n *Node) openRebuilds(s *rebuild.Service, actions map[string]flightserver.Action) {
 	n.rebuilds = s
+	n.views = n.newViews()
 	n.runJobs("rebuilds", s.Reconcile, s.Close)
 	const shape = "{name, drop, rename, types, add, buckets, bucket_key, partition_by, primary_key, keep_old_ms}"
 	maps.Copy(actions, map[string]flightserver.Action{

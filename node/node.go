@@ -42,6 +42,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/topic/topicadmin"
 	"github.com/tidemark-io/tidemark/internal/topic/topicmove"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
+	"github.com/tidemark-io/tidemark/internal/view"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -101,6 +102,7 @@ type Node struct {
 	sql              *sqlserver.Server
 	ingestions       *ingest.Service
 	captures         *capture.Service
+	views            *view.Service
 	tokens           *tokens.Service
 	rebuilds         *rebuild.Service
 	flightAddr       net.Addr

@@ -117,7 +117,7 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 	n.openCaptures(actions)
 	n.openTokens(actions)
 	finished := observe.Flight(n.env.Reg)
-	n.openSQL(finished)
+	n.openSQL(finished, actions)
 	if l == nil {
 		return nil
 	}

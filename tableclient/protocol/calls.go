@@ -176,6 +176,8 @@ type Scan struct {
 	Count bool `json:"count,omitempty"`
 	// MarkSource sets [Batch.Source]. It does not go with Merge.
 	MarkSource bool `json:"mark_source,omitempty"`
+	// SkipRetractions leaves out the deletes that a rebuild has logged for keys without a row, so that every change is one of the rows.
+	SkipRetractions bool `json:"skip_retractions,omitempty"`
 }
 
 // Batch is the application metadata of a batch that was read. A read resumes at LastOffset + 1. With a filter, the batch has

@@ -140,6 +140,7 @@ func commandGroups() []commandGroup {
 		{"Tables of a running server:", []*cobra.Command{
 			tablecmd.New(), tablecmd.NewWrite(), tablecmd.NewRead(), tablecmd.NewSQL(), tablecmd.NewGet(), tablecmd.NewDelete(), tablecmd.NewIngest(),
 			tablecmd.NewCapture(),
+			tablecmd.NewView(),
 		}},
 		{"Security of a running server:", []*cobra.Command{clustercmd.NewUser(), tablecmd.NewToken(), clustercmd.NewACL(), clustercmd.NewQuota()}},
 		{"Files, objects and metadata, offline:", []*cobra.Command{

@@ -46,6 +46,11 @@ func (w *workerService) DoGet(ticket *flight.Ticket, stream flight.FlightService
 	return w.service.DoGet(ticket, stream)
 }
 
+// DoExchange has the lookups of views' rounds. None of its calls writes.
+func (w *workerService) DoExchange(stream flight.FlightService_DoExchangeServer) error {
+	return w.service.DoExchange(stream)
+}
+
 func (w *workerService) DoAction(request *flight.Action, stream flight.FlightService_DoActionServer) error {
 	if !slices.Contains(workerActions, request.Type) {
 		return errNotForWorkers

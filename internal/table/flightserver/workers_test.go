@@ -23,5 +23,4 @@ func TestWorkersCanNeitherWriteNorSendSQL(t *testing.T) {
 	_, err = w.GetFlightInfo(t.Context(), &flight.FlightDescriptor{Cmd: command})
 	require.Equal(t, errNotForWorkers, err)
 	require.Equal(t, codes.Unimplemented, status.Code(w.DoPut(nil)))
-	require.Equal(t, codes.Unimplemented, status.Code(w.DoExchange(nil)))
 }

@@ -143,7 +143,7 @@ func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
 	if err != nil {
 		return nil, err
 	}
-	if isRetraction(b.Source()) {
+	if IsRetraction(b.Source()) {
 		u := newUpdate(nil)
 		u.end = b.Header().End()
 		u.replacing = b.Header().BaseOffset

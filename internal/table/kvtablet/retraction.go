@@ -12,7 +12,8 @@ import (
 // The range moves no position. It needs meta.LevelRelease060, since earlier releases would replay such deletes.
 func Retraction() arrowbatch.SourceRange { return arrowbatch.SourceRange{Partition: -2, Last: -1} }
 
-func isRetraction(source *arrowbatch.Source) bool {
+// IsRetraction reports whether a batch with a source, which may be nil, is a [Retraction].
+func IsRetraction(source *arrowbatch.Source) bool {
 	return source != nil && slices.Contains(source.Ranges, Retraction())
 }
 

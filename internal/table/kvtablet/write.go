@@ -159,7 +159,7 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 	if err != nil {
 		return nil, err
 	}
-	merge, retracts := m.merge, isRetraction(w.Source)
+	merge, retracts := m.merge, IsRetraction(w.Source)
 	if retracts {
 		merge = m.retract
 	} else if t.o.Table.VersionedDeletes {

@@ -94,8 +94,8 @@ func (a *attempt) run(ctx context.Context) (err error) {
 		return err
 	}
 	switch {
-	case a.record.Refill.isByCapture():
-		a.filler = &captureFiller{attempt: a}
+	case a.record.Refill.isByJob():
+		a.filler = &jobFiller{attempt: a}
 	case a.record.Refill != nil:
 		a.filler = newRefiller(a)
 	default:

@@ -38,7 +38,7 @@ func (s *Service) checkPlan(ctx context.Context, r *record, old *tablecatalog.Ta
 	if old.Keyed() && !s.o.Catalog.KeepsChangelogTopics() {
 		notes = append(notes, "Until every node runs release 0.6.0, a rebuild creates the changelog topic anew. Restart its consumers from the beginning.")
 	}
-	for _, jobs := range []PlanChecker{s.captures, s.ingestions} {
+	for _, jobs := range []PlanChecker{s.captures, s.views, s.ingestions} {
 		if jobs == nil {
 			continue
 		}

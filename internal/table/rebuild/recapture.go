@@ -19,13 +19,26 @@ type Captures interface {
 	Copied(capture, table string, staged meta.TableID) (RefillProgress, error)
 }
 
+// Views are the jobs that keep tables equal to queries. A staged table becomes a view of its own, which goes on after the swap.
+type Views interface {
+	PlanChecker
+	// Refill makes a staged table a view, unless it is one, and reports how far that is. Behind is 0 once it has caught up.
+	Refill(ctx context.Context, refill Refill, staged *tablecatalog.Table) (RefillProgress, error)
+}
+
+// ConnectViews is [Service.ConnectCaptures] for the views.
+func (s *Service) ConnectViews(views Views) { s.views = views }
+
 // ConnectCaptures gives the service the captures, which depend on it in turn. It must be called before any rebuild starts or runs.
 func (s *Service) ConnectCaptures(captures Captures) { s.captures = captures }
 
 // isByCapture may be called on nil.
 func (r *Refill) isByCapture() bool { return r != nil && r.Capture != "" }
 
-// Abandon stops the running rebuild that a capture has started for a table. If there is none, it does nothing.
+// isByJob reports whether a capture or a view writes to the staged table as it does to any other. It may be called on nil.
+func (r *Refill) isByJob() bool { return r.isByCapture() || (r != nil && r.View) }
+
+// Abandon stops the running rebuild that a capture or a view has started for a table. If there is none, it does nothing.
 func (s *Service) Abandon(ctx context.Context, table meta.TableID, reason string) error {
 	r, err := loadRecord(s.o.Meta.View(), table)
 	switch {
@@ -33,16 +46,16 @@ func (s *Service) Abandon(ctx context.Context, table meta.TableID, reason string
 		return nil
 	case err != nil:
 		return err
-	case !r.Refill.isByCapture() || !r.isRunning():
+	case !r.Refill.isByJob() || !r.isRunning():
 		return nil
 	}
 	return s.stop(ctx, r, &StopError{Reason: reason})
 }
 
-// Staged returns the table that a capture is to fill in place of one with an id, or nil.
+// Staged returns the table that a capture or a view is to fill in place of one with an id, or nil.
 func (s *Service) Staged(table meta.TableID) *tablecatalog.Table {
 	r, err := loadRecord(s.o.Meta.View(), table)
-	if err != nil || !r.Refill.isByCapture() || !r.isRunning() {
+	if err != nil || !r.Refill.isByJob() || !r.isRunning() {
 		return nil
 	}
 	return s.stagedOf(r)
@@ -67,22 +80,22 @@ func (s *Service) WasCancelled(table meta.TableID) bool {
 	return err == nil && r.Reason == Cancelled
 }
 
-// captureFiller waits for a capture to fill the staged table.
-type captureFiller struct {
+// jobFiller waits for a capture or a view to fill the staged table.
+type jobFiller struct {
 	attempt *attempt
 	done    atomic.Int64
 }
 
-func (f *captureFiller) progress() int64 { return f.done.Load() }
+func (f *jobFiller) progress() int64 { return f.done.Load() }
 
-func (f *captureFiller) catchUp(ctx context.Context) error {
+func (f *jobFiller) catchUp(ctx context.Context) error {
 	a := f.attempt
 	for {
 		changed := a.o.Meta.Changes()
 		if a.service.stagedOf(a.record) == nil {
 			return fmt.Errorf("table %q %w", a.staged.Name, tablecatalog.ErrNotFound)
 		}
-		p, err := a.service.captures.Copied(a.record.Refill.Capture, a.record.Name, a.staged.ID)
+		p, err := f.measure(ctx)
 		if err != nil {
 			return err
 		}
@@ -98,8 +111,16 @@ func (f *captureFiller) catchUp(ctx context.Context) error {
 	}
 }
 
+func (f *jobFiller) measure(ctx context.Context) (RefillProgress, error) {
+	a := f.attempt
+	if a.record.Refill.View {
+		return a.service.views.Refill(ctx, *a.record.Refill, a.staged)
+	}
+	return a.service.captures.Copied(a.record.Refill.Capture, a.record.Name, a.staged.ID)
+}
+
 // finish only counts the rows, for the record of the rebuild.
-func (f *captureFiller) finish(ctx context.Context, _ *sealedTable, _ *tablecatalog.Change) error {
+func (f *jobFiller) finish(ctx context.Context, _ *sealedTable, _ *tablecatalog.Change) error {
 	rows, err := f.attempt.stagedRows(ctx)
 	f.done.Store(rows)
 	return err

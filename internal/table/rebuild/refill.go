@@ -20,13 +20,15 @@ import (
 
 const refillPoll = 50 * time.Millisecond
 
-// Refill makes a rebuild take its rows from an ingestion's topic or a capture's source, rather than from the old table. It is stored
+// Refill makes a rebuild take its rows from an ingestion's topic, a capture's source or a view's query, rather than from the old table. It is stored
 // with the rebuild.
 type Refill struct {
 	// Capture is the name of one. It needs meta.LevelRelease060, and the other fields are then unused.
-	Capture   string `json:"capture,omitempty"`
+	Capture string `json:"capture,omitempty"`
+	// View says that the table is a view. That needs the same level.
+	View      bool   `json:"view,omitempty"`
 	Ingestion string `json:"ingestion"`
-	// Settings belong to [Ingestions].
+	// Settings belong to [Ingestions] or [Views].
 	Settings json.RawMessage `json:"settings"`
 	// AllowLoss swaps although the new table may lack rows or writes that the old one has.
 	AllowLoss bool `json:"allow_loss,omitempty"`
@@ -156,7 +158,7 @@ func (s *Service) copiedFrom(t *tablecatalog.Table) (tables []*tablecatalog.Tabl
 
 // refillNotes says what the checks of a refill cannot see.
 func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string {
-	if refill == nil || refill.isByCapture() {
+	if refill == nil || refill.isByJob() {
 		return nil
 	}
 	var notes []string

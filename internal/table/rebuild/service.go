@@ -68,6 +68,7 @@ type Service struct {
 	o          Options
 	ingestions Ingestions
 	captures   Captures
+	views      Views
 	memory     *budget.Budget
 	workers    *jobs.Runner[meta.TableID, *worker]
 }

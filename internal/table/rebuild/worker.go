@@ -104,7 +104,7 @@ func (w *worker) rebuild(ctx context.Context, old *tablecatalog.Table) error {
 			return err
 		}
 	}
-	if !w.record.Refill.isByCapture() { // which holds no rows here, and may wait for long
+	if !w.record.Refill.isByJob() { // which holds no rows here, and may wait for long
 		release, err := w.service.takeSlot(ctx)
 		if err != nil {
 			return err

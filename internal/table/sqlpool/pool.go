@@ -62,6 +62,8 @@ type Statement struct {
 	Parameters []byte `json:"parameters,omitempty"`
 	// Postgres has the settings and the catalog of a PostgreSQL session, as _pgquery.py reads them, or is nil.
 	Postgres json.RawMessage `json:"postgres,omitempty"`
+	// View replaces all that with a task for a view, as _view.py reads it. The worker answers as it does for a write.
+	View json.RawMessage `json:"view,omitempty"`
 }
 
 // Description is what is known of a statement without running it.
@@ -129,6 +131,9 @@ func (p *Pool) Close() {
 	p.mu.Unlock()
 	p.running.Wait()
 }
+
+// Workers returns how many statements can run at once.
+func (p *Pool) Workers() int { return p.o.Workers }
 
 // Stats returns the current counts.
 func (p *Pool) Stats() Stats {

@@ -46,6 +46,8 @@ func CommandTag(command string, rows int64) string {
 		return fmt.Sprint("INSERT 0 ", rows)
 	case sqlwrite.Delete:
 		return fmt.Sprint("DELETE ", rows)
+	case sqlwrite.RefreshView, sqlwrite.DropView:
+		return command
 	}
 	return fmt.Sprint("SELECT ", rows)
 }

@@ -23,6 +23,9 @@ const (
 	Insert      = "INSERT"
 	Delete      = "DELETE"
 	CreateTable = "CREATE TABLE AS"
+	CreateView  = "CREATE MATERIALIZED VIEW"
+	RefreshView = "REFRESH MATERIALIZED VIEW"
+	DropView    = "DROP MATERIALIZED VIEW"
 )
 
 // Request says what a statement does with the rows that follow it.
@@ -31,8 +34,12 @@ type Request struct {
 	Table   string `json:"table"`
 	// TableID is that of the table for which the rows of an INSERT or DELETE were computed.
 	TableID uint64 `json:"table_id,omitempty"`
-	// IfNotExists makes CREATE TABLE AS do nothing if the table exists.
+	// IfNotExists makes a CREATE do nothing if the table exists.
 	IfNotExists bool `json:"if_not_exists,omitempty"`
+	// IfExists makes DROP MATERIALIZED VIEW do nothing if there is no such table.
+	IfExists bool `json:"if_exists,omitempty"`
+	// Query is that of CREATE MATERIALIZED VIEW.
+	Query string `json:"query,omitempty"`
 	// Where is the filter of a DELETE on a log table, whose one row has the values of the parameters. On a primary-key table
 	// the rows are the keys.
 	Where string `json:"where,omitempty"`
@@ -46,6 +53,7 @@ type Options struct {
 	Rebuilds *rebuild.Service
 	// CaptureOf returns the name of the capture that fills a table, or "".
 	CaptureOf func(*tablecatalog.Table) (string, error)
+	Views     Views
 	Log       *slog.Logger
 }
 
@@ -74,6 +82,9 @@ func (s *Service) Open(ctx context.Context, r Request, schema *arrow.Schema) (St
 	r.Table = protocol.FullName(r.Table)
 	if tablecatalog.IsTopic(r.Table) {
 		return nil, invalid("SQL cannot write to the topic %q; produce to it", r.Table)
+	}
+	if r.Command == CreateView || r.Command == RefreshView || r.Command == DropView {
+		return &viewCommand{service: s, ctx: ctx, request: r}, nil
 	}
 	if err := s.authorize(ctx, r.Table, auth.Write); err != nil {
 		return nil, err
@@ -123,6 +134,9 @@ func (s *Service) target(ctx context.Context, r Request) (*tablecatalog.Table, e
 	}
 	if t.Lifecycle.Owner != "" {
 		return nil, invalid("table %q is read-only; write to %q", t.Name, t.Lifecycle.Owner)
+	}
+	if s.o.Catalog.IsView(t.ID) {
+		return nil, invalid("table %q is a view, so its query decides its rows; change those of its sources", t.Name)
 	}
 	capture, err := s.o.CaptureOf(t)
 	if err == nil && capture != "" {

@@ -47,6 +47,9 @@ func (s *Service) alterTable(ctx context.Context, body protocol.AlterTable, befo
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkNoView(t); err != nil && call != alterOptions && t.Lifecycle.Phase != tablecatalog.Staged {
+		return nil, err
+	}
 	s.audit(ctx, "alter table", t.Name, describeAlteration(body.Alteration))
 	gainsLake := wantsLake && !t.Options.Lake
 	if gainsLake {

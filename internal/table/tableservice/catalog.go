@@ -98,6 +98,9 @@ func (s *Service) DropTable(ctx context.Context, body protocol.Named) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkUnused(ctx, t); err != nil {
+		return err
+	}
 	s.audit(ctx, "drop table", t.Name, "")
 	return s.o.Catalog.Drop(ctx, t)
 }
@@ -111,6 +114,9 @@ func (s *Service) CheckRemoval(ctx context.Context, body protocol.CheckRemoval) 
 	t, err := s.table(ctx, action, body.Name)
 	if err == nil && action != protocol.ActionDropTable {
 		err = checkNotRebuilding(t)
+	}
+	if err == nil && action == protocol.ActionDropTable {
+		err = s.checkUnused(ctx, t)
 	}
 	if err != nil || action == protocol.ActionDropPartition {
 		return result, err

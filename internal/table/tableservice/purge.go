@@ -81,6 +81,14 @@ type purge struct {
 
 func (p *purge) run(ctx context.Context) error {
 	s := p.service
+	if s.views != nil { // first, while they can still read the changelog
+		p.waitFor("the table's views to catch up and be purged", 0)
+		left, err := s.views.Purge(ctx, p.table)
+		if err != nil {
+			return err
+		}
+		p.add("", protocol.Purge{Left: left})
+	}
 	began := s.o.Meta.View()
 	if began.Clustered() && began.Level() < meta.LevelRebuild {
 		p.leave("nodes of release 0.4.0 keep dropped columns and local files; purge again when all nodes are upgraded")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -96,6 +97,11 @@ func (sc *scanner) endAtLimit(ctx context.Context, read ReadResult) (ReadResult,
 // sendBatch sends the rows of a stored batch below an offset, or keeps them to be merged unless the batch is alone.
 func (sc *scanner) sendBatch(ctx context.Context, b arrowbatch.Batch, to int64, alone bool) error {
 	h := b.Header()
+	if sc.ticket.SkipRetractions && kvtablet.IsRetraction(b.Source()) {
+		err := sc.sendMerged(ctx)
+		sc.next = min(to, h.End())
+		return err
+	}
 	if sc.ticket.Merge && !alone && h.BaseOffset >= sc.next && h.End() <= to {
 		kept, err := sc.merge(ctx, b, h)
 		if kept || err != nil {

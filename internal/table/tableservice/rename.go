@@ -54,6 +54,9 @@ func (s *Service) tableToRename(ctx context.Context, name, to string, id uint64)
 	if err == nil && id != 0 && id != uint64(t.ID) {
 		return nil, Errorf(Aborted, "the name %q has gone to another table, perhaps by an earlier try of this call", t.Name)
 	}
+	if err == nil {
+		err = s.checkUnused(ctx, t)
+	}
 	if err == nil && s.checkRename != nil {
 		err = s.checkRename(ctx, t)
 	}

@@ -2,6 +2,7 @@ package tableservice
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,6 +40,9 @@ func (s *Service) RepairTable(ctx context.Context, body protocol.RepairTable) (p
 	var result protocol.Repair
 	if t.Keyed() && !body.Forwarded { // first, since the lake is repaired from the current rows
 		result, err = s.repairSnapshots(auth.WithoutSession(ctx), t, body)
+		if body.Execute && result.SnapshotsFromLake > 0 && s.views != nil {
+			err = errors.Join(err, s.views.Repaired(ctx, t))
+		}
 		if err != nil || s.o.Lake == nil || !s.o.Lake.Has(t) {
 			return result, err
 		}

@@ -75,6 +75,7 @@ type Service struct {
 	statistics                  *logstats.Cache    // may be nil
 	checkRename                 RenameCheck        // likewise
 	captureOffsets              CaptureOffsetsFunc // likewise
+	views                       Views              // likewise
 	undoBytes                   atomic.Int64       // of the keys that reads at offsets hold
 
 	eraseRebuilds func(context.Context, meta.TableID) error  // may be nil

@@ -25,6 +25,8 @@ type SourcedBatch struct {
 	UnchangedSince *int64
 	// Verbatim is that of protocol.PutBatch.
 	Verbatim bool
+	// OfView marks the rows of a view's own round. Its table takes no others.
+	OfView bool
 }
 
 func (b SourcedBatch) info() protocol.PutBatch {
@@ -38,6 +40,10 @@ var errAfterOverlap = Errorf(Aborted, "an earlier batch of this write overlapped
 // error, the first few batches may be stored. A batch that is too large is of kind [Invalid].
 func (s *Service) AppendSourced(ctx context.Context, t *tablecatalog.Table, to routing.Target, batches []SourcedBatch) (*arrowbatch.Source, error) {
 	if err := s.authorize(ctx, protocol.OpAppend, t.Name); err != nil {
+		return nil, err
+	}
+	isForeign := len(batches) > 0 && !batches[0].OfView && t.Lifecycle.Phase != tablecatalog.Staged
+	if err := s.checkNoView(t); err != nil && isForeign {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), CallTimeout)

@@ -74,7 +74,7 @@ func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
 		}
 	}
 	changes := protocol.Scan{
-		Op: protocol.OpScan, Bucket: sc.ticket.Bucket, SchemaID: &version.ID, Pinned: true, Merge: true, MaxBytes: -1,
+		Op: protocol.OpScan, Bucket: sc.ticket.Bucket, SchemaID: &version.ID, Pinned: true, Merge: true, MaxBytes: -1, SkipRetractions: true,
 		Selection: protocol.Selection{Offset: &from, To: &to, Columns: columns, Changes: true},
 	}
 	err = sc.service.Scan(ctx, changes, &reader{left: math.MaxInt64, f: func(rows arrow.RecordBatch, _ protocol.Batch) error {

@@ -117,6 +117,9 @@ func (w *Writer) Write(ctx context.Context, batch Input) error {
 		if err := w.checkNotStaged(ctx); err != nil {
 			return err
 		}
+		if err := w.service.checkNoView(w.table); err != nil {
+			return err
+		}
 	}
 	if w.only == nil {
 		if err := w.begin(ctx, batch); err != nil {

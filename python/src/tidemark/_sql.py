@@ -23,7 +23,7 @@ from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms
 from ._sqlparameters import exact_parameters
 from ._sqlresult import Rows
 from ._sqlscan import register_handle, select_counted, select_plan, select_rows
-from ._sqltarget import CREATE, resolve, target_of
+from ._sqltarget import CREATE, CREATE_VIEW, VIEW_COMMANDS, resolve, target_of
 from ._sqltypes import is_duckdb_1
 from ._sqlwrite import Write
 from ._statement import Statement, split
@@ -98,10 +98,14 @@ class Engine:
                 cursor.execute(setting)
             definitions = dict(self._definitions)
         tables = self._list_tables(None)
-        cursor.extract_statements(in_duckdb_terms(statement, tables).text)  # which raises errors of syntax
+        is_view = target.command in VIEW_COMMANDS
+        if not is_view:
+            cursor.extract_statements(in_duckdb_terms(statement, tables).text)  # which raises errors of syntax
         search_path = cursor.sql("SELECT current_schemas(false)").fetchall()[0][0]
         name, exists = resolve(target, list(map(_full, tables)), search_path)
-        if target.command != CREATE and not exists:
+        if target.command == CREATE_VIEW and any(_is_unqualified(target.rest, each) for each in search_path):
+            raise InvalidError("a view does not keep the search path; write its tables as database.table")
+        if target.command != CREATE and not is_view and not exists:
             return None
         if self._has_begun:
             raise InvalidError("a statement that writes cannot be rolled back, so it is refused after BEGIN")
@@ -113,7 +117,7 @@ class Engine:
             named = _with_definitions(Statement(query), definitions)
             return name in handles or any(each.computes_names() or _mentions(each.text, name.partition(".")[2]) for each in named)
 
-        return Write(target, name, None if target.command == CREATE else self._open_table(name)[0], reads_table)
+        return Write(target, name, None if target.command == CREATE or is_view else self._open_table(name)[0], reads_table)
 
     def attach(self, statement: Statement) -> None:
         """Makes the views of the tables that a statement names."""
@@ -266,6 +270,11 @@ class Engine:
             self._root = sys.modules["duckdb"].connect(config=config)
             self._lakes.register(self._root)
         return self._root.cursor()
+
+
+def _is_unqualified(query: str, database: str) -> bool:
+    """Reports whether a query may mean a table of a database other than the default one, without naming that."""
+    return database not in ("main", "default") and any(not schema for schema, _ in Statement(query).names())
 
 
 def _capture_offsets(sources: list[Source]) -> dict[str, Any]:

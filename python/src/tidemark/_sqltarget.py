@@ -6,6 +6,8 @@ from ._errors import InvalidError
 from ._statement import Statement
 
 INSERT, DELETE, CREATE = "INSERT", "DELETE", "CREATE TABLE AS"
+CREATE_VIEW, REFRESH_VIEW, DROP_VIEW = (f"{verb} MATERIALIZED VIEW" for verb in ("CREATE", "REFRESH", "DROP"))
+VIEW_COMMANDS = (CREATE_VIEW, REFRESH_VIEW, DROP_VIEW)
 
 _CREATE_FORM = (
     "only CREATE TABLE [IF NOT EXISTS] name AS query makes a table of the server. "
@@ -22,6 +24,7 @@ class Target:
     by_name: bool = False
     replaces: bool = False
     if_not_exists: bool = False
+    if_exists: bool = False
     rest: str = ""  # the query, or the condition of a DELETE
     refusal: str = ""  # why only a temporary table can take the statement
 
@@ -65,6 +68,8 @@ class _Reader:
 
 def target_of(statement: Statement) -> Target | None:
     """Returns None for a statement that cannot write to a table of the server. It does not check the syntax."""
+    if " ".join(map(statement.keyword, range(3))).upper() in VIEW_COMMANDS:
+        return _view(_Reader(statement))
     if statement.keyword(0) not in ("insert", "delete", "create"):
         return None
     reader = _Reader(statement.with_numbered_parameters())
@@ -118,17 +123,34 @@ def _create(reader: _Reader) -> Target:
     return target
 
 
+def _view(reader: _Reader) -> Target:
+    target = Target(f"{reader.statement.keyword(0).upper()} MATERIALIZED VIEW")
+    reader.at = 3
+    target.if_not_exists = target.command == CREATE_VIEW and reader.take("if", "not", "exists")
+    target.if_exists = target.command == DROP_VIEW and reader.take("if", "exists")
+    target.path = reader.names(".")
+    has_query = reader.take("as")
+    target.rest = reader.statement.rest(reader.at)
+    is_complete = has_query if target.command == CREATE_VIEW else not has_query and not target.rest
+    if not is_complete or len(target.path) not in (1, 2, 3):
+        raise InvalidError(
+            "write CREATE MATERIALIZED VIEW [IF NOT EXISTS] name AS query, REFRESH MATERIALIZED VIEW name or "
+            "DROP MATERIALIZED VIEW [IF EXISTS] name. For options, use `tidemark view`"
+        )
+    return target
+
+
 def resolve(target: Target, tables: list[str], search_path: list[str]) -> tuple[str, bool]:
     """Returns the full name that a query would read under the target's name, and whether that table exists."""
     path = target.path
     if len(path) == 3 and path[0].lower() in ("tidemark", "memory"):
         path = path[1:]
-    if len(path) not in (1, 2) and target.command == CREATE:
+    if len(path) not in (1, 2) and target.command in (CREATE, *VIEW_COMMANDS):
         raise InvalidError("a table is named table, database.table or tidemark.database.table")
     if len(path) not in (1, 2):
         return "", False
     databases = path[:-1] or [*search_path, "default"]
-    if target.command == CREATE:
+    if target.command in (CREATE, CREATE_VIEW):
         databases = databases[:1]
     if databases[0].lower() == "kafka":
         raise InvalidError("SQL cannot write to a topic; produce to it")

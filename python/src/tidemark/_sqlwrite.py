@@ -14,7 +14,7 @@ from ._pushdown import quote_name
 from ._sqlcasts import for_column
 from ._sqlfilter import Run, filter_of
 from ._sqlresult import Rows, rows_of
-from ._sqltarget import CREATE, INSERT, Target
+from ._sqltarget import CREATE, INSERT, VIEW_COMMANDS, Target
 
 if TYPE_CHECKING:
     import duckdb
@@ -42,6 +42,10 @@ class Write:
     def compute(self, run: Run, parameters: Any) -> tuple[Document, Rows]:
         """Returns the request to the server, and its rows. run gives the result of a query with parameters."""
         request: Document = {"command": self.command, "table": self._name}
+        if self.command in VIEW_COMMANDS:
+            target = self._target
+            request |= {"query": target.rest, "if_not_exists": target.if_not_exists, "if_exists": target.if_exists}
+            return request, (pa.schema([("none", pa.bool_())]), iter(()))
         if self.command == CREATE or self._table is None:
             request["if_not_exists"] = self._target.if_not_exists
             return request, self._created(run(self._query(), parameters))

@@ -126,6 +126,13 @@ class Worker:
         return engine
 
     def _answer(self, engine: Engine, request: dict[str, Any]) -> None:
+        if "view" in request:
+            from ._view import answer  # most workers never need it
+
+            document, rows = answer(engine._cursor(), self._database, request["view"])
+            self._send(b"W", encode(document))
+            self._send_rows(*rows)
+            return
         session = request.get("postgres")
         query = PostgresQuery(engine, request["query"], session) if session else Query(engine, request["query"])
         values = None

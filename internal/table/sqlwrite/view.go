@@ -1,0 +1,65 @@
+package sqlwrite
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Views manages the views, and checks the caller's rights itself.
+type Views interface {
+	Create(context.Context, protocol.ViewSpec) (*protocol.View, error)
+	Await(context.Context, protocol.Named) (*protocol.View, error)
+	Delete(context.Context, protocol.Named) (struct{}, error)
+}
+
+// viewCommand has no rows. It acts at its end, when its worker is free to plan the view and to run its rounds.
+type viewCommand struct {
+	service *Service
+	ctx     context.Context
+	request Request
+}
+
+func (*viewCommand) Add(arrow.RecordBatch) error { return nil }
+
+func (c *viewCommand) Finish(cause error) (int64, error) {
+	if cause != nil {
+		return 0, cause
+	}
+	views := c.service.o.Views
+	named := protocol.Named{Name: c.request.Table}
+	switch c.request.Command {
+	case RefreshView:
+		_, err := views.Await(c.ctx, named)
+		return 0, err
+	case DropView:
+		_, err := views.Delete(c.ctx, named)
+		if c.request.IfExists && tableservice.KindOf(err) == tableservice.NotFound {
+			return 0, nil
+		}
+		return 0, err
+	}
+	return c.create(named)
+}
+
+// create returns once the view is filled, so that the next statement finds its rows.
+func (c *viewCommand) create(named protocol.Named) (int64, error) {
+	o := c.service.o
+	_, err := o.Views.Create(c.ctx, protocol.ViewSpec{Name: named.Name, Query: c.request.Query})
+	if c.request.IfNotExists && tableservice.KindOf(err) == tableservice.Exists {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	if _, err := o.Views.Await(c.ctx, named); err != nil {
+		return 0, failure(err, fmt.Sprintf("The view was created; see 'tidemark view describe %s'", named.Name), true)
+	}
+	counted, err := o.Tables.Count(auth.WithoutSession(c.ctx), named.Name, protocol.Selection{})
+	return counted.Rows, err
+}

@@ -1,0 +1,130 @@
+package view
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// dependent is a view that reads a table.
+type dependent struct {
+	// name is the one that users know, also of a view that is being built beside another.
+	name       string
+	def        *definition
+	checkpoint checkpoint
+}
+
+func (s *Service) dependents(t *tablecatalog.Table) (found []dependent, err error) {
+	state := s.o.Meta.View()
+	for _, id := range slices.Sorted(maps.Keys(definedIDs(state))) {
+		if hasEnded(state, id) {
+			continue
+		}
+		d, err := loadDefinition(state, id)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(d.Planned.Sources, t.Name) {
+			continue
+		}
+		c, err := loadCheckpoint(state, id)
+		if err != nil {
+			return nil, err
+		}
+		stored, _ := state.TableByID(id)
+		found = append(found, dependent{name: s.o.Catalog.RightsNames(stored.Name)[0], def: d, checkpoint: c})
+	}
+	return found, nil
+}
+
+// mention names a view only to those who may describe it.
+func (s *Service) mention(ctx context.Context, name string) string {
+	if !s.o.Tables.May(ctx, auth.Describe, name) {
+		return "a view that you may not describe"
+	}
+	return fmt.Sprintf("view %q", name)
+}
+
+// CheckUnused implements [tableservice.Views].
+func (s *Service) CheckUnused(ctx context.Context, t *tablecatalog.Table) error {
+	views, err := s.dependents(t)
+	if err != nil || len(views) == 0 {
+		return err
+	}
+	return tableservice.Errorf(tableservice.Precondition, "%s reads table %q; delete that view first, or give it another query", s.mention(ctx, views[0].name), t.Name)
+}
+
+// Purge implements [tableservice.Views].
+func (s *Service) Purge(ctx context.Context, t *tablecatalog.Table) (left []string, err error) {
+	views, err := s.dependents(t)
+	if err != nil {
+		return nil, err
+	}
+	purged := map[string]bool{}
+	for _, v := range views {
+		if purged[v.name] {
+			continue
+		}
+		purged[v.name] = true
+		if err := s.await(ctx, v.name, 0); err != nil { // whose text may quote rows
+			if ctx.Err() != nil {
+				return nil, err
+			}
+			left = append(left, fmt.Sprintf("view %q is paused or stopped, and may have deleted rows; mend or delete it, and purge again", v.name))
+			continue
+		}
+		result, err := s.o.Tables.PurgeTable(ctx, protocol.Named{Name: v.name})
+		if err != nil {
+			return nil, fmt.Errorf("view %q: %w", v.name, err)
+		}
+		for _, sentence := range result.Left {
+			left = append(left, fmt.Sprintf("view %q: %s", v.name, sentence))
+		}
+		if c, err := loadCheckpoint(s.o.Meta.View(), v.def.table); err != nil || c.Outlives {
+			left = append(left, fmt.Sprintf("view %q keeps what it made of trimmed rows; run 'tidemark view rebuild %[1]s --allow-loss', and purge again", v.name))
+		}
+	}
+	return left, nil
+}
+
+// Repaired implements [tableservice.Views].
+func (s *Service) Repaired(ctx context.Context, t *tablecatalog.Table) error {
+	views, err := s.dependents(t)
+	if err != nil {
+		return err
+	}
+	if own, err := loadDefinition(s.o.Meta.View(), t.ID); err == nil {
+		views = append(views, dependent{name: t.Name, def: own})
+	}
+	for _, v := range views {
+		v.def.Repairs++
+		if err := s.commit(ctx, v.def.store()); err != nil {
+			return fmt.Errorf("%s was not told of the repair, and needs 'tidemark view rebuild': %w", s.mention(ctx, v.name), err)
+		}
+	}
+	return nil
+}
+
+// CheckPlan implements [rebuild.PlanChecker].
+func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []string, err error) {
+	isOwn := plan.Refill != nil && plan.Refill.View
+	if s.o.Catalog.IsView(plan.Table.ID) && !isOwn {
+		return nil, invalid("table %q is a view, so its query decides its rows and columns; use 'tidemark view alter'", plan.Table.Name)
+	}
+	views, err := s.dependents(plan.Table)
+	for _, v := range views {
+		effect := "is then computed again from all rows"
+		if v.checkpoint.Outlives {
+			effect = "then stops, since computing it again would lose what it made of rows that have expired"
+		}
+		notes = append(notes, fmt.Sprintf("The table is read by %s, which %s.", s.mention(ctx, v.name), effect))
+	}
+	return notes, err
+}

@@ -1,0 +1,320 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	maxQueryBytes = 32 << 10
+	maxInterval   = 365 * 24 * time.Hour
+	// maxDepth bounds a chain of views. It also ends a cycle that two concurrent alterations have made.
+	maxDepth = 32
+)
+
+func (s *Service) authorize(ctx context.Context, name string, operations ...auth.Operation) error {
+	for _, operation := range operations {
+		for _, rightsName := range s.o.Catalog.RightsNames(name) {
+			if err := auth.Authorize(ctx, operation, auth.Topic(rightsName)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Service) mayReadSources(ctx context.Context, d *definition) bool {
+	return !slices.ContainsFunc(d.Planned.Sources, func(name string) bool { return !s.o.Tables.May(ctx, auth.Read, name) })
+}
+
+// find authorizes operations on a view before it looks the name up.
+func (s *Service) find(ctx context.Context, name string, operations ...auth.Operation) (*tablecatalog.Table, *definition, error) {
+	name = protocol.FullName(name)
+	if err := s.authorize(ctx, name, operations...); err != nil {
+		return nil, nil, err
+	}
+	if err := s.catchUp(ctx); err != nil {
+		return nil, nil, err
+	}
+	return s.lookUp(name)
+}
+
+func (s *Service) lookUp(name string) (*tablecatalog.Table, *definition, error) {
+	t, err := s.o.Catalog.Table(name)
+	switch {
+	case errors.Is(err, tablecatalog.ErrNotFound):
+		return nil, nil, fmt.Errorf("view %q %w", name, tablecatalog.ErrNotFound)
+	case err != nil:
+		return nil, nil, err
+	case t.Lifecycle.Owner != "":
+		return nil, nil, invalid("table %q belongs to a rebuild of %q", name, t.Lifecycle.Owner)
+	}
+	d, err := loadDefinition(s.o.Meta.View(), t.ID)
+	if errors.Is(err, tablecatalog.ErrNotFound) {
+		if now, _ := s.o.Meta.View().Table(name); now == nil || now.ID != t.ID { // it has just been replaced
+			return s.lookUp(name)
+		}
+		return nil, nil, invalid("table %q is no view", name)
+	}
+	return t, d, err
+}
+
+// plan completes a definition, with the rights of the session in ctx, and returns the view's columns.
+func (s *Service) plan(ctx context.Context, name string, d *definition) (*arrow.Schema, error) {
+	switch {
+	case strings.TrimSpace(d.Query) == "":
+		return nil, invalid("a view needs a query")
+	case len(d.Query) > maxQueryBytes:
+		return nil, invalid("the query has %d bytes, the limit is %d", len(d.Query), maxQueryBytes)
+	}
+	if err := checkInterval(d.IntervalMs); err != nil {
+		return nil, err
+	}
+	d.Version = formatVersion
+	var out output
+	if err := s.run(ctx, task{Op: opPlan, Query: d.Query, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys}, &d.Planned, &out); err != nil {
+		return nil, err
+	}
+	for _, source := range d.Planned.Sources {
+		if err := s.authorize(ctx, source, auth.Read); err != nil {
+			return nil, err
+		}
+		t, err := s.o.Catalog.Table(source)
+		if err != nil {
+			return nil, err
+		}
+		if t.Lifecycle.Owner != "" {
+			return nil, invalid("table %q belongs to a rebuild; read %q", source, t.Lifecycle.Owner)
+		}
+	}
+	return out.schema, s.checkChain(name, d, 1)
+}
+
+func checkInterval(ms int64) error {
+	if ms < 0 || ms > maxInterval.Milliseconds() {
+		return invalid("the interval of a view is positive, and at most a year")
+	}
+	return nil
+}
+
+// checkChain refuses a definition that reads the view with a name, directly or not.
+func (s *Service) checkChain(name string, d *definition, depth int) error {
+	if depth > maxDepth {
+		return invalid("a chain of views has at most %d", maxDepth)
+	}
+	for _, source := range d.Planned.Sources {
+		if source == name {
+			return invalid("view %q cannot read itself, also not through other views", name)
+		}
+		if _, upstream, err := s.lookUp(source); err == nil {
+			if err := s.checkChain(name, upstream, depth+1); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// bucketsFor returns the number of buckets of a view's table, where 0 is the default.
+func bucketsFor(d *definition, wanted int32) (int32, error) {
+	switch {
+	case len(d.Planned.Key) > 0:
+		return wanted, nil
+	case wanted > 1:
+		return 0, invalid("a view with the plan append is a log with one bucket")
+	}
+	return 1, nil
+}
+
+// prepare checks a new view, and returns its definition and its table.
+func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec) (*definition, protocol.CreateTable, error) {
+	name := protocol.FullName(spec.Name)
+	table := protocol.CreateTable{Named: protocol.Named{Name: name}}
+	if err := auth.AuthorizeCreate(ctx, name); err != nil {
+		return nil, table, err
+	}
+	if err := s.authorize(ctx, name, auth.Write, auth.Read); err != nil { // rounds read what they have written
+		return nil, table, err
+	}
+	if err := tablecatalog.CheckName(name); err != nil {
+		return nil, table, err
+	}
+	if err := s.catchUp(ctx); err != nil {
+		return nil, table, err
+	}
+	if _, exists := s.o.Meta.View().Table(name); exists {
+		return nil, table, fmt.Errorf("table %q %w", name, tablecatalog.ErrExists)
+	}
+	d := &definition{Query: spec.Query, PrimaryKey: spec.PrimaryKey, IntervalMs: spec.IntervalMs, Creator: s.o.Identities.Identify(auth.FromContext(ctx))}
+	schema, err := s.plan(ctx, name, d)
+	if err != nil {
+		return nil, table, err
+	}
+	table.Schema.Schema = schema
+	table.Options = protocol.Options{PrimaryKey: d.Planned.Key, BucketKey: d.Planned.BucketKey, Lake: spec.Lake}
+	if table.Options.Buckets, err = bucketsFor(d, spec.Buckets); err != nil {
+		return nil, table, err
+	}
+	_, table.Options, err = s.o.Catalog.CheckCreate(name, schema, table.Options)
+	return d, table, err
+}
+
+// Check makes the checks of [Service.Create], and returns the plan.
+func (s *Service) Check(ctx context.Context, spec protocol.ViewSpec) (*protocol.View, error) {
+	d, table, err := s.prepare(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	return d.describe(table.Name, table.Options), nil
+}
+
+// Create creates a view. It needs the rights to create, write and read its table, and to read its sources. Rounds have the rights that
+// the caller has at their time.
+func (s *Service) Create(ctx context.Context, spec protocol.ViewSpec) (*protocol.View, error) {
+	d, table, err := s.prepare(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	// A table must not be left without its definition because the caller has gone.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tableservice.CallTimeout)
+	defer cancel()
+	if err := s.o.Prepare(ctx); err != nil {
+		return nil, err
+	}
+	if s.o.Meta.View().Level() < meta.LevelRelease060 {
+		return nil, fmt.Errorf("%w: views need every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
+	}
+	s.audit(ctx, "create view", table.Name)
+	t, err := s.o.Catalog.Create(ctx, table.Name, table.Schema.Schema, table.Options)
+	if err != nil {
+		return nil, err
+	}
+	d.table = t.ID
+	if err := s.commit(ctx, d.store()); err != nil {
+		return nil, errors.Join(err, s.o.Catalog.Drop(ctx, t))
+	}
+	created := d.describe(t.Name, t.Options)
+	created.State = protocol.ViewFilling
+	created.Node = s.owner(s.o.Meta.View(), t.ID)
+	return created, nil
+}
+
+// edit changes the definition of a view in place.
+func (s *Service) edit(ctx context.Context, action, name string, change func(*definition)) (*protocol.View, error) {
+	t, d, err := s.find(ctx, name, auth.Alter)
+	if err != nil {
+		return nil, err
+	}
+	if t.Lifecycle.Phase.IsRebuilding() {
+		return nil, tableservice.Errorf(tableservice.Precondition,
+			"view %q is being built anew; wait for that, or end it with 'tidemark table rebuild %[1]s --cancel'", t.Name)
+	}
+	s.audit(ctx, action, t.Name)
+	change(d)
+	edited := d.store()
+	edited.Expect(t)
+	if err := s.commit(ctx, edited); err != nil {
+		return nil, err
+	}
+	return s.describe(ctx, t, d, nil)
+}
+
+// Pause stops a view's rounds. One that has begun to write may still finish.
+func (s *Service) Pause(ctx context.Context, body protocol.Named) (*protocol.View, error) {
+	return s.edit(ctx, "pause view", body.Name, func(d *definition) { d.Paused = true })
+}
+
+// Resume continues a paused view, and makes a stopped one try again.
+func (s *Service) Resume(ctx context.Context, body protocol.ResumeView) (*protocol.View, error) {
+	return s.edit(ctx, "resume view", body.Name, func(d *definition) {
+		d.Paused = false
+		if body.SkipLost {
+			d.Skips++
+		}
+	})
+}
+
+// Alter changes a view. Unless only the interval changes, the caller needs the rights of a creator, and becomes that. A view that is
+// already being built beside it is dropped.
+func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol.View, error) {
+	if body.Query == "" && body.PrimaryKey == nil && body.Buckets == 0 && !body.Rebuild {
+		return s.alterInterval(ctx, body)
+	}
+	t, old, err := s.find(ctx, body.Name, auth.Alter, auth.Write, auth.Read)
+	if err != nil {
+		return nil, err
+	}
+	c, err := loadCheckpoint(s.o.Meta.View(), t.ID)
+	if err != nil {
+		return nil, err
+	}
+	if c.Outlives && !body.AllowLoss {
+		return nil, tableservice.Errorf(tableservice.Precondition,
+			"view %q has rows, or totals of rows, that its source no longer has, and a new one would lack them; accept that with --allow-loss", t.Name)
+	}
+	d := &definition{
+		Query: cmp.Or(body.Query, old.Query), PrimaryKey: old.PrimaryKey, IntervalMs: cmp.Or(body.IntervalMs, old.IntervalMs),
+		Creator: s.o.Identities.Identify(auth.FromContext(ctx)), NullKeys: old.NullKeys && body.Query == "" && body.PrimaryKey == nil,
+	}
+	if body.PrimaryKey != nil {
+		d.PrimaryKey = body.PrimaryKey
+	}
+	schema, err := s.plan(ctx, t.Name, d)
+	if err != nil {
+		return nil, err
+	}
+	buckets, err := bucketsFor(d, body.Buckets)
+	if err != nil {
+		return nil, err
+	}
+	if !body.DryRun {
+		s.audit(ctx, "alter view", t.Name)
+		if err := s.replace(ctx, t, d, schema, buckets); err != nil {
+			return nil, err
+		}
+	}
+	result, err := s.describe(ctx, t, old, nil)
+	if err != nil {
+		return nil, err
+	}
+	result.Next = d.describe(t.Name, protocol.Options{Buckets: cmp.Or(buckets, t.Buckets), Lake: t.Options.Lake})
+	return result, nil
+}
+
+func (s *Service) alterInterval(ctx context.Context, body protocol.AlterView) (*protocol.View, error) {
+	if body.IntervalMs == 0 {
+		return nil, invalid("there is nothing to change")
+	}
+	if err := checkInterval(body.IntervalMs); err != nil {
+		return nil, err
+	}
+	if !body.DryRun {
+		return s.edit(ctx, "alter view", body.Name, func(d *definition) { d.IntervalMs = body.IntervalMs })
+	}
+	t, d, err := s.find(ctx, body.Name, auth.Alter)
+	if err != nil {
+		return nil, err
+	}
+	return s.describe(ctx, t, d, nil)
+}
+
+// Delete drops the table of a view, whose worker then removes the rest.
+func (s *Service) Delete(ctx context.Context, body protocol.Named) (struct{}, error) {
+	if _, _, err := s.find(ctx, body.Name, auth.Delete); err != nil {
+		return struct{}{}, err
+	}
+	return struct{}{}, s.o.Tables.DropTable(ctx, body)
+}

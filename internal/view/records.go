@@ -1,0 +1,146 @@
+package view
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/security"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// The keys of the metadata, from meta.LevelRelease060 on. TABLE is the id of the view's table, and the values are JSON. None has
+// values of rows, which a purge could not reach.
+//
+//	tables/views/TABLE   the definition, saved in the object store before a change is acknowledged
+//	views/TABLE          the checkpoint
+//	sources/SOURCE       empty; while it exists, the table takes the rows of rounds
+const formatVersion = 1
+
+const defaultInterval = 200 * time.Millisecond
+
+// definition is what a user has asked for, and its plan. Any change restarts the worker.
+type definition struct {
+	Version    int               `json:"v"`
+	Query      string            `json:"query"`
+	PrimaryKey []string          `json:"primary_key,omitempty"`
+	IntervalMs int64             `json:"interval_ms,omitempty"`
+	Creator    security.Identity `json:"creator"`
+	Planned    planned           `json:"planned"`
+	// NullKeys makes the plan take a key that allows null in the columns which tell rows apart.
+	NullKeys bool `json:"null_keys,omitempty"`
+	Paused   bool `json:"paused,omitempty"`
+	// Repairs counts those of the sources, and Skips the permissions to go on without lost rows. A checkpoint repeats the counts
+	// that it has acted on.
+	Repairs int `json:"repairs,omitempty"`
+	Skips   int `json:"skips,omitempty"`
+
+	table  meta.TableID
+	stored uint64 // the version of the key
+}
+
+// planned is a SQL worker's plan of a query.
+type planned struct {
+	protocol.ViewPlan
+	BucketKey []string `json:"bucket_key,omitempty"`
+	// Columns has those that the query reads of each source.
+	Columns map[string][]string `json:"columns"`
+	// Program belongs to the SQL workers.
+	Program json.RawMessage `json:"program"`
+}
+
+func (d *definition) interval() time.Duration {
+	return cmp.Or(time.Duration(d.IntervalMs)*time.Millisecond, defaultInterval)
+}
+
+// accumulates reports whether rounds read only the new rows of a source, so that the view can outlive the older ones.
+func (d *definition) accumulates(source *tablecatalog.Table) bool {
+	return !source.Keyed() && (d.Planned.Kind == protocol.PlanAdd || d.Planned.Kind == protocol.PlanAppend)
+}
+
+// store returns a change that saves the definition, unless the stored one has changed since it was read.
+func (d *definition) store() *tablecatalog.Change {
+	change := d.expect()
+	change.Command.Put = []meta.PutKv{{Key: tablecatalog.ViewKey(d.table), Value: encode(d)}}
+	return change
+}
+
+func (d *definition) expect() *tablecatalog.Change {
+	var change tablecatalog.Change
+	change.Command.ExpectKeys = []meta.ExpectedKey{{Key: tablecatalog.ViewKey(d.table), Version: d.stored}}
+	return &change
+}
+
+func loadDefinition(state *meta.State, id meta.TableID) (*definition, error) {
+	d := &definition{table: id}
+	var err error
+	d.stored, err = load(state, tablecatalog.ViewKey(id), d)
+	switch {
+	case err != nil:
+		return nil, err
+	case d.stored == 0:
+		return nil, fmt.Errorf("the view of table %d %w", id, tablecatalog.ErrNotFound)
+	case d.Version != formatVersion:
+		return nil, fmt.Errorf("metadata key %s has version %d, this build reads %d", tablecatalog.ViewKey(id), d.Version, formatVersion)
+	}
+	return d, nil
+}
+
+func definedIDs(state *meta.State) map[meta.TableID]bool {
+	return tablecatalog.WithChangedKey(meta.Empty(), state, tablecatalog.ViewPrefix)
+}
+
+// hasEnded reports whether a view's table was dropped or replaced.
+func hasEnded(state *meta.State, id meta.TableID) bool {
+	t, exists := state.TableByID(id)
+	if !exists {
+		return true
+	}
+	lifecycle, err := tablecatalog.LifecycleOf(state, t)
+	return err == nil && lifecycle.Phase == tablecatalog.Retired
+}
+
+// checkpoint says that the view, at its own offsets, equals its query at those of the sources. Before the first round it is empty.
+type checkpoint struct {
+	View    position            `json:"view"`
+	Sources map[string]position `json:"sources,omitempty"`
+	Rounds  int64               `json:"rounds,omitempty"`
+	RoundMs int64               `json:"round_ms,omitempty"`
+	// IsFilled is set once a round has reached the ends of the sources.
+	IsFilled bool `json:"filled,omitempty"`
+	// Outlives is set once the view has rows, or totals of rows, that its source may no longer have.
+	Outlives bool `json:"outlives,omitempty"`
+	Repairs  int  `json:"repairs,omitempty"`
+	Skips    int  `json:"skips,omitempty"`
+	// Source is the id under which rounds write.
+	Source uint64 `json:"source,omitempty"`
+
+	stored uint64 // the version of the key
+}
+
+func checkpointKey(id meta.TableID) string { return fmt.Sprint("views/", id) }
+
+func loadCheckpoint(state *meta.State, id meta.TableID) (c checkpoint, err error) {
+	c.stored, err = load(state, checkpointKey(id), &c)
+	return c, err
+}
+
+func encode(document any) []byte {
+	text, _ := json.Marshal(document) // plain structs
+	return text
+}
+
+// load returns the version of a key. If that is 0, the key is absent and the document unchanged.
+func load(state *meta.State, key string, document any) (version uint64, err error) {
+	kv, exists := state.Get(key)
+	if !exists {
+		return 0, nil
+	}
+	if err := json.Unmarshal(kv.Value, document); err != nil {
+		return 0, fmt.Errorf("metadata key %s: %w", key, err)
+	}
+	return kv.Version, nil
+}

@@ -1,0 +1,75 @@
+package view
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// keepOld is the least that a rebuild allows. The query can give the old rows again.
+const keepOld = 5 * time.Minute
+
+// replace starts the rebuild that gives a view a planned definition, in place of any that is running. If buckets is 0, their number stays.
+func (s *Service) replace(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error {
+	shape := reshape(t, schema, d.Planned)
+	shape.Buckets = buckets
+	body := protocol.RebuildTable{Named: protocol.Named{Name: t.Name}, Reshape: shape, KeepOldMs: keepOld.Milliseconds()}
+	refill := &rebuild.Refill{View: true, Settings: encode(d), Filters: true}
+	if t.Lifecycle.Phase.IsRebuilding() {
+		if _, err := s.o.Rebuilds.CheckRefill(ctx, body, refill); err != nil {
+			return err
+		}
+		if err := s.o.Rebuilds.Abandon(ctx, t.ID, "the view has got another definition"); err != nil {
+			return err
+		}
+	}
+	_, err := s.o.Rebuilds.StartRefill(ctx, body, refill)
+	return err
+}
+
+// reshape keeps the first columns as far as they stay the same. If the key is among them, the changelog's consumers can go on.
+func reshape(t *tablecatalog.Table, schema *arrow.Schema, p planned) protocol.Reshape {
+	before, after := t.Newest().Schema.Fields(), arrowcast.PlainSchema(schema).Fields()
+	kept := 0
+	for kept < min(len(before), len(after)) {
+		old, next := before[kept], after[kept]
+		if old.Name != next.Name || !arrow.TypeEqual(old.Type, next.Type) || old.Nullable == slices.Contains(p.Key, next.Name) {
+			break
+		}
+		kept++
+	}
+	shape := protocol.Reshape{PrimaryKey: append([]string{}, p.Key...), BucketKey: append([]string{}, p.BucketKey...)}
+	for _, f := range before[kept:] {
+		shape.Drop = append(shape.Drop, f.Name)
+	}
+	if kept < len(after) {
+		shape.Add.Schema = arrow.NewSchema(after[kept:], nil)
+	}
+	return shape
+}
+
+// Refill implements [rebuild.Views].
+func (s *Service) Refill(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table) (rebuild.RefillProgress, error) {
+	p := rebuild.RefillProgress{Behind: 1}
+	if !s.o.Catalog.IsView(staged.ID) {
+		d := &definition{table: staged.ID}
+		if err := json.Unmarshal(refill.Settings, d); err != nil {
+			return p, err
+		}
+		return p, s.commit(ctx, d.store())
+	}
+	c, err := loadCheckpoint(s.o.Meta.View(), staged.ID)
+	if c.IsFilled {
+		p.Behind = 0
+	}
+	p.Done = c.View.since(position{})
+	return p, err
+}

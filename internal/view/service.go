@@ -1,0 +1,200 @@
+// Package view keeps tables equal to the results of queries.
+//
+// One node runs a view, in rounds. A SQL worker computes each round, and this package chooses its offsets, writes its rows and
+// records a checkpoint: the offsets of the sources, and those at which the view equals its query over them.
+//
+// No write spans buckets, so a round can be cut off halfway. The next one therefore starts from the checkpoint. It reads what the
+// view has got since then, and writes only what differs from the result for its own offsets. Nothing else is saved, so the same
+// step follows a crash, a change of owner, and a recovery from older metadata.
+//
+// A view belongs to the id of its table. A new definition is thus a second view, in the staged table of a rebuild.
+package view
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/auditlog"
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/security"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
+	"github.com/tidemark-io/tidemark/internal/table/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// Identities lets a view keep the rights of its creator.
+type Identities interface {
+	Identify(*auth.Session) security.Identity
+	SessionOf(security.Identity) *auth.Session
+}
+
+// Options configure [New].
+type Options struct {
+	NodeID     int32
+	Meta       *meta.Log
+	Catalog    *tablecatalog.Catalog
+	Tables     *tableservice.Service
+	Rebuilds   *rebuild.Service
+	Identities Identities
+	// Prepare runs before a view is created. It checks the object store.
+	Prepare func(context.Context) error
+	Now     func() time.Time
+	Log     *slog.Logger
+}
+
+// Service manages the views of a cluster and runs those of one node. It is safe for concurrent use. The caller's session comes
+// from the context, and tableservice.KindOf classifies errors.
+type Service struct {
+	o       Options
+	workers *jobs.Runner[meta.TableID, *worker]
+	sql     *sqlpool.Pool // nil if SQL workers are off
+	// computing has an element for each round that uses a SQL worker.
+	computing chan struct{}
+	// attempts counts the attempts at a round that this node has begun, of all views.
+	attempts atomic.Int64
+}
+
+// transientTime is how long a failure that may pass, such as a change of leader, lasts before a view counts as stopped.
+const transientTime = 30 * time.Second
+
+// New returns a service that runs nothing until [Service.UseWorkers] and [Service.Reconcile] are called.
+func New(o Options) *Service {
+	s := &Service{o: o}
+	s.workers = jobs.NewRunner(o.NodeID, supervisor.Options{
+		Log:          o.Log,
+		Backoff:      backoff.Policy{Min: 100 * time.Millisecond, Max: 10 * time.Second},
+		Transient:    isTransient,
+		TransientFor: transientTime,
+	}, jobs.Kind[meta.TableID, *worker]{
+		Name: "view", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob, Measure: s.measureJob,
+	})
+	return s
+}
+
+// UseWorkers gives the service the SQL workers, or nil if they are off. Rounds take half of them, so that queries find the others free.
+func (s *Service) UseWorkers(pool *sqlpool.Pool) {
+	s.sql = pool
+	limit := 1
+	if pool != nil {
+		limit = max(pool.Workers()/2, 1)
+	}
+	s.computing = make(chan struct{}, limit)
+}
+
+func isTransient(err error) bool {
+	kind := tableservice.KindOf(err)
+	return kind != tableservice.Invalid && kind != tableservice.Denied && kind != tableservice.Unauthenticated
+}
+
+// Jobs returns the views as jobs.
+func (s *Service) Jobs() jobs.Source { return s.workers }
+
+// Reconcile starts and stops workers, so that this node runs its views as the metadata defines them.
+func (s *Service) Reconcile(ctx context.Context, state *meta.State) error {
+	return s.workers.Reconcile(ctx, state)
+}
+
+// Close stops the workers and waits for them, or until ctx ends.
+func (s *Service) Close(ctx context.Context) error { return s.workers.Close(ctx) }
+
+func (s *Service) owner(state *meta.State, id meta.TableID) int32 {
+	return supervisor.Owner(state, s.o.NodeID, supervisor.IngestionRank(fmt.Sprint("view/", id)))
+}
+
+func (s *Service) assign(state *meta.State) (map[meta.TableID]jobs.Assignment, error) {
+	return s.assignEach(state, definedIDs(state)), nil
+}
+
+func (s *Service) assignChanged(earlier, state *meta.State) (map[meta.TableID]jobs.Assignment, error) {
+	changed := tablecatalog.WithChangedKey(earlier, state, tablecatalog.ViewPrefix)
+	maps.Copy(changed, tablecatalog.Changed(earlier, state))
+	return s.assignEach(state, changed), nil
+}
+
+func (s *Service) assignEach(state *meta.State, ids map[meta.TableID]bool) map[meta.TableID]jobs.Assignment {
+	assigned := map[meta.TableID]jobs.Assignment{}
+	for id := range ids {
+		stored, isView := state.Get(tablecatalog.ViewKey(id))
+		if !isView {
+			assigned[id] = jobs.Assignment{Idle: true}
+			continue
+		}
+		a := jobs.Assignment{Owner: s.owner(state, id)}
+		if !hasEnded(state, id) { // otherwise a new worker removes its keys
+			d, err := loadDefinition(state, id) // the start of the worker reports an error
+			a.Version = stored.Version
+			a.Idle = err == nil && d.Paused
+		}
+		assigned[id] = a
+	}
+	return assigned
+}
+
+func (s *Service) start(state *meta.State, id meta.TableID, job *supervisor.Job) (*worker, error) {
+	d, err := loadDefinition(state, id)
+	if err != nil {
+		return nil, err
+	}
+	return &worker{service: s, o: &s.o, def: d, job: job, wake: make(chan struct{}, 1), sliceRows: sliceRows}, nil
+}
+
+func (s *Service) describeJob(ctx context.Context, state *meta.State, id meta.TableID) (jobs.Description, error) {
+	d, err := loadDefinition(state, id)
+	if err != nil {
+		return jobs.Description{}, err
+	}
+	t, exists := state.TableByID(id)
+	if !exists || hasEnded(state, id) {
+		return jobs.Description{Unlisted: true}, nil
+	}
+	name := s.o.Catalog.RightsNames(t.Name)[0]
+	job := jobs.OfTopics(ctx, t.Name, name)
+	job.Table = id
+	job.MayRead = s.mayReadSources(ctx, d)
+	if d.Paused {
+		job.Status.State = jobapi.Paused
+	}
+	return job, nil
+}
+
+func (s *Service) measureJob(ctx context.Context, w *worker) jobapi.Lag {
+	lag, err := s.lag(ctx, w.def, 0)
+	if err != nil {
+		return jobapi.Lag{}
+	}
+	return jobapi.Lag{Records: &lag}
+}
+
+// catchUp makes this node's metadata as new as any that another node has acted on.
+func (s *Service) catchUp(ctx context.Context) error {
+	if !s.o.Meta.View().Clustered() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+	defer cancel()
+	return s.o.Meta.CatchUp(ctx)
+}
+
+func (s *Service) commit(ctx context.Context, change *tablecatalog.Change) error {
+	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+	defer cancel()
+	return s.o.Catalog.Commit(ctx, change)
+}
+
+func (s *Service) audit(ctx context.Context, action, name string) {
+	auditlog.Write(s.o.Log, "admin action", "action", action, "name", name, "user", auth.FromContext(ctx).UserName())
+}
+
+func invalid(format string, args ...any) error {
+	return tableservice.Errorf(tableservice.Invalid, format, args...)
+}

@@ -1,0 +1,104 @@
+package view
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/table/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// task is a request to a SQL worker, as _view.py reads it. The worker answers with a document, and then with rows.
+type task struct {
+	Op string `json:"op"`
+
+	// For opPlan, whose document is a [planned], and whose schema is the view's.
+	Query      string   `json:"query,omitempty"`
+	PrimaryKey []string `json:"primary_key,omitempty"`
+	NullKeys   bool     `json:"null_keys,omitempty"`
+
+	// For opRound and opVerify. The document of the former is an [outcome], and its rows have a last column that marks deletes.
+	Program json.RawMessage  `json:"program,omitempty"`
+	IsFull  bool             `json:"is_full,omitempty"`
+	View    *input           `json:"view,omitempty"`
+	Sources map[string]input `json:"sources,omitempty"`
+}
+
+const opPlan, opRound, opVerify = "plan", "round", "verify"
+
+// input is a table that a task reads.
+type input struct {
+	Table string                  `json:"table"`
+	At    []protocol.BucketOffset `json:"at"`
+	// Changes has a ticket for each bucket that has some.
+	Changes []protocol.Scan `json:"changes"`
+}
+
+// outcome says why a round has no rows.
+type outcome struct {
+	// NullKey names a column of the key that is null in a row of the result.
+	NullKey string `json:"null_key"`
+	// IsAhead says that a log has got rows since the checkpoint which the round does not give.
+	IsAhead bool `json:"is_ahead"`
+}
+
+// inputOf returns a table at a position, and unless from is nil its changes since then.
+func inputOf(t *tablecatalog.Table, from *position, to position, columns []string) input {
+	in := input{Table: t.Name, At: to.at(), Changes: []protocol.Scan{}}
+	if from == nil {
+		return in
+	}
+	for _, b := range to.sorted() {
+		first, end := from.Buckets[b].End, to.Buckets[b].End
+		if first < end {
+			in.Changes = append(in.Changes, protocol.Scan{
+				Op: protocol.OpScan, Bucket: tableservice.WireBucket(to.id(b)), SchemaID: new(t.Newest().ID),
+				Selection: protocol.Selection{Offset: &first, To: &end, Columns: columns, Changes: t.Keyed()},
+				MaxBytes:  -1, Forward: true, Merge: true, Pinned: true, SkipRetractions: true,
+			})
+		}
+	}
+	return in
+}
+
+// output receives the rows of a task.
+type output struct {
+	schema *arrow.Schema
+	// send is nil if the task has no rows.
+	send func(arrow.RecordBatch) error
+}
+
+func (o *output) Begin(schema *arrow.Schema) error {
+	o.schema = schema
+	return nil
+}
+
+func (o *output) Send(rows arrow.RecordBatch) error {
+	if o.send == nil {
+		return errors.New("the SQL worker sent unexpected rows")
+	}
+	return o.send(rows)
+}
+
+// run has a SQL worker do a task with the rights of the session in ctx, and decodes its document.
+func (s *Service) run(ctx context.Context, t task, document any, out *output) error {
+	if s.sql == nil {
+		return invalid("views need SQL, which is off on node %d; start it with --sql", s.o.NodeID)
+	}
+	err := s.sql.RunOrWrite(ctx, sqlpool.Statement{View: encode(t)}, out, func(text []byte) error {
+		if err := json.Unmarshal(text, document); err != nil {
+			return fmt.Errorf("the SQL worker sent an invalid answer: %w", err)
+		}
+		return nil
+	})
+	if _, cannotStart := errors.AsType[*sqlpool.StartError](err); cannotStart {
+		return invalid("views need SQL on node %d. %v", s.o.NodeID, err)
+	}
+	return err
+}

@@ -1,0 +1,42 @@
+package node
+
+import (
+	"maps"
+
+	"github.com/tidemark-io/tidemark/internal/table/flightserver"
+	"github.com/tidemark-io/tidemark/internal/table/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/view"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// openViews runs this node's views in the background, and adds the Flight actions that manage them. workers is nil if they are off.
+func (n *Node) openViews(workers *sqlpool.Pool, actions map[string]flightserver.Action) {
+	n.views.UseWorkers(workers)
+	s := n.views
+	n.runJobs("views", s.Reconcile, s.Close)
+	const spec = "{name, query, primary_key, buckets, lake, interval_ms}"
+	maps.Copy(actions, map[string]flightserver.Action{
+		protocol.ActionCreateView:   flightserver.NewAction("Start to keep a table equal to a query: "+spec, s.Create),
+		protocol.ActionCheckView:    flightserver.NewAction("Get the plan that create_view would choose: "+spec, s.Check),
+		protocol.ActionListViews:    flightserver.NewAction("List the views: {}", s.List),
+		protocol.ActionDescribeView: flightserver.NewAction("Get a view's plan, state and lag: {name}", s.Describe),
+		protocol.ActionAwaitView:    flightserver.NewAction("Wait until a view has everything written so far: {name}", s.Await),
+		protocol.ActionPauseView:    flightserver.NewAction("Pause a view: {name}", s.Pause),
+		protocol.ActionResumeView:   flightserver.NewAction("Resume a view: {name, skip_lost}", s.Resume),
+		protocol.ActionAlterView:    flightserver.NewAction("Change or rebuild a view: {name, query, primary_key, rebuild, ...}", s.Alter),
+		protocol.ActionVerifyView:   flightserver.NewAction("Compare a view with its query: {name}", s.Verify),
+		protocol.ActionDeleteView:   flightserver.NewAction("Delete a view and its rows: {name}", s.Delete),
+		protocol.ActionViewFailures: flightserver.NewAction("Tell another node why this node's views fail: {wake}", s.Failures),
+	})
+}
+
+// newViews must run before the rebuilds do, which ask the views about their plans.
+func (n *Node) newViews() *view.Service {
+	s := view.New(view.Options{
+		NodeID: n.config.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Rebuilds: n.rebuilds,
+		Identities: n.security, Prepare: n.prepareTables, Now: n.config.Now, Log: n.log,
+	})
+	n.rebuilds.ConnectViews(s)
+	n.tableService.ConnectViews(s)
+	return s
+}
