@@ -65,7 +65,7 @@ func (n *Node) startConsole(context.Context) error {
 	b := &console.Backend{
 		Node: n.config.NodeID, View: n.meta.View, DialPeer: n.peers.Dial, FlightProtocol: auth.ProtocolOf(n.config.Tables.Flight.Listen),
 		Kafka: console.NewListener(n.kafka[0].Addr), Tables: n.tableService, SQL: n.sql, Ingestions: n.ingestions, TieredBytes: n.tieredBytes,
-		Catalog: n.tables, Rebuilds: n.rebuilds, Captures: n.captures, Jobs: n.jobs, Tokens: n.tokens,
+		Catalog: n.tables, Rebuilds: n.rebuilds, Captures: n.captures, Views: n.views, Jobs: n.jobs, Tokens: n.tokens,
 	}
 	b.SmallBatches = n.smallBatches.Clients
 	b.Schemas = n.schemas.Restricted(registryapi.Sees)

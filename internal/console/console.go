@@ -30,6 +30,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/topic/smallbatch"
+	"github.com/tidemark-io/tidemark/internal/view"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -45,6 +46,7 @@ type Backend struct {
 	Schemas    schema.Source
 	Ingestions *ingest.Service
 	Captures   *capture.Service
+	Views      *view.Service
 	Catalog    *tablecatalog.Catalog
 	Rebuilds   *rebuild.Service
 	Jobs       *jobs.Lister

@@ -77,6 +77,16 @@ var routes = []route{
 	{"PATCH", "capture", onCluster(auth.Alter), 0, (*request).alterCapture},
 	{"DELETE", "capture", onCluster(auth.Alter), 0, (*request).deleteCapture},
 
+	{"GET", "views", filtered, 0, (*request).listViews},
+	{"GET", "view", on(tableResource, auth.Describe), 0, (*request).getView},
+	{"POST", "view", on(tableResource, auth.Write), 0, (*request).createView},
+	{"POST", "view/check", on(tableResource, auth.Write), 0, (*request).checkView},
+	{"POST", "view/pause", on(tableResource, auth.Alter), 0, (*request).pauseView},
+	{"POST", "view/resume", on(tableResource, auth.Alter), 0, (*request).resumeView},
+	{"POST", "view/verify", on(tableResource, auth.Read), readsData | unbounded, (*request).verifyView},
+	{"PATCH", "view", on(tableResource, auth.Alter), 0, (*request).alterView},
+	{"DELETE", "view", on(tableResource, auth.Delete), 0, (*request).deleteView},
+
 	{"GET", "groups", filtered, usesKafka, (*request).listGroups},
 	{"GET", "group", on(auth.Group, auth.Describe), usesKafka, (*request).getGroup},
 	{"DELETE", "group", on(auth.Group, auth.Delete), usesKafka, (*request).deleteGroup},

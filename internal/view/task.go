@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// task is a request to a SQL worker, as _view.py reads it. The worker answers with a document, and then with rows.
+// task is a request to a SQL worker, as _viewtask.py reads it. The worker answers with a document, and then with rows.
 type task struct {
 	Op string `json:"op"`
 

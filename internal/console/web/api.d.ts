@@ -75,6 +75,9 @@ declare namespace API {
   /** The schema registry's documents. */
   interface Reference { name: string; subject: string; version: number }
   interface Schema { subject: string; version: number; id: number; guid: string; schemaType: "AVRO" | "PROTOBUF" | "JSON"; schema: string; references?: Reference[] }
+  interface ViewPlan { kind: string; reason: string; scans: boolean; sources: string[]; key?: string[]; notes?: string[] }
+  interface View { name: string; query: string; plan: ViewPlan; state: string; reason?: string; node: number; lag?: number; round_ms?: number; next?: View }
+  interface ViewVerification { rows: number; missing: number; extra: number; examples?: string[]; unchecked?: string }
   interface CaptureProblem { text: string; sql?: string }
   interface CapturedTable {
     name: string; source: string; state: string; reason?: string; read_rows: number; estimated_rows: number; left_out?: string[];
@@ -154,6 +157,15 @@ declare namespace API {
     "POST capture/verify": Capture;
     "PATCH capture": Capture;
     "DELETE capture": { left?: CaptureProblem[] };
+    "GET views": { views: View[] };
+    "GET view": View;
+    "POST view": View;
+    "POST view/check": View;
+    "POST view/pause": View;
+    "POST view/resume": View;
+    "POST view/verify": ViewVerification;
+    "PATCH view": View;
+    "DELETE view": {};
     "GET mirrors": { mirrors: Mirror[] };
   }
 }

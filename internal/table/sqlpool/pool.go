@@ -62,7 +62,7 @@ type Statement struct {
 	Parameters []byte `json:"parameters,omitempty"`
 	// Postgres has the settings and the catalog of a PostgreSQL session, as _pgquery.py reads them, or is nil.
 	Postgres json.RawMessage `json:"postgres,omitempty"`
-	// View replaces all that with a task for a view, as _view.py reads it. The worker answers as it does for a write.
+	// View replaces all that with a task for a view, as _viewtask.py reads it. The worker answers as it does for a write.
 	View json.RawMessage `json:"view,omitempty"`
 }
 

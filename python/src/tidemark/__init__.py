@@ -17,11 +17,13 @@ from ._errors import (
     ReplacedError,
     ResourceExhaustedError,
     UnavailableError,
+    ViewStoppedError,
 )
 from ._follow import Follower
 from ._rebuild import Rebuild, RebuildCheck
 from ._scan import Scan
 from ._table import Table
+from ._views import View, ViewPlan, Views, ViewVerification
 
 __version__ = "0.6.0"
 
@@ -51,5 +53,10 @@ __all__ = [
     "Table",
     "UnavailableError",
     "Verification",
+    "View",
+    "ViewPlan",
+    "ViewStoppedError",
+    "ViewVerification",
+    "Views",
     "connect",
 ]

@@ -30,6 +30,7 @@ from ._scan import Source, names_of
 from ._sql import Engine
 from ._sqlwrite import store
 from ._table import Table
+from ._views import Views
 from ._write import Writer, WriterPool
 
 if TYPE_CHECKING:
@@ -305,6 +306,11 @@ class Database:
     def captures(self) -> Captures:
         """Creates and manages captures, which keep tables equal to those of a PostgreSQL database."""
         return Captures(self._connection)
+
+    @property
+    def views(self) -> Views:
+        """Creates and manages views, which are tables that the server keeps equal to the results of queries."""
+        return Views(self._connection)
 
     def rename_table(self, name: str, to: str) -> Table:
         """Gives a table another name. Its ingestions stay with it, and ACLs with the name."""

@@ -44,6 +44,10 @@ class CaptureStoppedError(Error):
     """A capture or one of its tables needs a person. The message says what to do."""
 
 
+class ViewStoppedError(Error):
+    """A view cannot catch up, because it is paused or cannot finish a round."""
+
+
 class ResourceExhaustedError(Error):
     """The server has no free memory or disk space for the call."""
 

@@ -6,8 +6,9 @@ from functools import cache
 from ._errors import InvalidError
 from ._syntax import Node, _parser, _parser_lock, arguments, tokenize, walk
 
-# DuckDB's catalog calls these consistent.
-_UNSTABLE = {"current_localtime", "current_localtimestamp", "current_setting", "getvariable", "getenv", "version"}
+# DuckDB's catalog does not tell these from the functions that depend only on the time zone, which is always UTC here.
+_UNSTABLE = {"now", "today", "in_search_path", "getvariable", "getenv", "version"}
+_UNSTABLE_PREFIXES = ("current_", "get_current_", "transaction_", "txid_")
 _CLOCK_COLUMNS = {"current_date", "current_time", "current_timestamp", "localtime", "localtimestamp"}
 _APPROXIMATE = {"approx_quantile", "approx_top_k", "reservoir_quantile"}
 _ORDERED = {"first", "last", "any_value", "arbitrary", "list", "array_agg", "string_agg", "group_concat", "listagg"}
@@ -44,7 +45,8 @@ def functions() -> Functions:
         more = {name for name, called in calls.items() if called & names} - names - but
         return with_macros(names | more, but) if more else names
 
-    unstable = {name for name, _, stability, _ in catalog if stability not in (None, "CONSISTENT")} - {"error"}
+    unstable = {name for name, _, stability, _ in catalog if stability == "VOLATILE" or name.startswith(_UNSTABLE_PREFIXES)}
+    unstable.remove("error")
     return Functions(
         unstable=with_macros(unstable | _UNSTABLE | _CLOCK_COLUMNS, set()),
         aggregates=with_macros({name for name, kind, _, _ in catalog if kind == "aggregate"}, own_rows),

@@ -127,7 +127,7 @@ class Worker:
 
     def _answer(self, engine: Engine, request: dict[str, Any]) -> None:
         if "view" in request:
-            from ._view import answer  # most workers never need it
+            from ._viewtask import answer  # most workers never need it
 
             document, rows = answer(engine._cursor(), self._database, request["view"])
             self._send(b"W", encode(document))

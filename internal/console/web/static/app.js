@@ -5,6 +5,7 @@ import { href, View } from "./lib/view.js";
 import { heading, notice, select, toasts } from "./lib/widgets.js";
 import { access } from "./views/access.js";
 import { capture, captures } from "./views/captures.js";
+import { viewPage, views } from "./views/views.js";
 import { group, groups } from "./views/groups.js";
 import { ingestion, ingestions } from "./views/ingestions.js";
 import { mirrors } from "./views/mirrors.js";
@@ -31,6 +32,7 @@ const sections = [
   { label: "Schemas", pages: { schemas, subject: subjectPage } },
   { label: "Ingestions", pages: { ingestions, ingestion } },
   { label: "Captures", pages: { captures, capture }, needsCluster: true },
+  { label: "Views", pages: { views, view: viewPage } },
   { label: "Groups", pages: { groups, group } },
   { label: "Transactions", pages: { transactions } },
   { label: "Mirrors", pages: { mirrors }, needsCluster: true },

@@ -1,0 +1,120 @@
+import { call } from "../lib/api.js";
+import { fill, h } from "../lib/dom.js";
+import { flow } from "../lib/flow.js";
+import { count, message, offset, time, visible } from "../lib/format.js";
+import { List, numeric } from "../lib/list.js";
+import { go, href, link } from "../lib/view.js";
+import { badge, button, dialog, facts, field, heading, notice, snippet, toast } from "../lib/widgets.js";
+
+/** @import { Box } from "../lib/flow.js" */
+
+/** @param {string} state */
+const toneOf = (state) => (state === "stopped" ? "error" : state === "running" ? "good" : "warning");
+
+/** @param {API.ViewPlan} plan */
+const explain = (plan) => [
+  h("p", {}, visible(`The plan is ${plan.kind}, because ${plan.reason}. Rounds ${plan.scans ? "scan" : "do not scan"} the source.`)),
+  ...(plan.notes ?? []).map((note) => notice("soft", note)),
+];
+
+/** The views, the tables that they read, and the topics that fill those. @param {API.View[]} all @param {API.Ingestion[]} ingestions */
+function boxesOf(all, ingestions) {
+  /** @type {Map<string, Box>} */
+  const boxes = new Map();
+  for (const { name, plan, state } of all) {
+    boxes.set(name, { id: name, label: name, detail: `view, ${state}`, href: href("view", { name }), tone: toneOf(state), sources: plan.sources });
+  }
+  for (const name of all.flatMap((v) => v.plan.sources)) {
+    if (boxes.has(name)) continue;
+    const topics = ingestions.filter((i) => i.table === name || `default.${i.table}` === name).map((i) => i.topic);
+    boxes.set(name, { id: name, label: name, detail: "table", href: href("table", { name }), sources: topics.map((topic) => `topic ${topic}`) });
+    for (const topic of topics) {
+      boxes.set(`topic ${topic}`, { id: `topic ${topic}`, label: topic, detail: "topic", href: href("topic", { name: topic }), sources: [] });
+    }
+  }
+  return [...boxes.values()];
+}
+
+/** @param {string} value */
+const queryInput = (value) => h("textarea", { required: true, spellcheck: false, rows: 6, value });
+
+function createView() {
+  const name = h("input", { required: true, spellcheck: false }), query = queryInput(""), plan = h("div", "stack");
+  const showPlan = () => call("POST view/check", { name: name.value.trim() }, { query: query.value })
+    .then((v) => fill(plan, explain(v.plan)), (error) => fill(plan, notice("error", message(error))));
+  const submit = async () => go(href("view", { name: (await call("POST view", { name: name.value.trim() }, { query: query.value })).name }));
+  dialog({ title: "Create a view", action: "Create", submit }, field("Name", name), field("Query", query), button("Show the plan", showPlan), plan);
+}
+
+/** @param {API.View} v */
+function alterView({ name, query: before }) {
+  const query = queryInput(before);
+  const submit = async () => {
+    await call("PATCH view", { name }, { query: query.value });
+    go();
+  };
+  dialog({ title: `Change ${name}`, action: "Rebuild", submit }, field("Query", query),
+    h("p", {}, "The new view is built beside this one, and then takes its name."));
+}
+
+/** @param {string} name */
+function deleteView(name) {
+  const submit = async () => {
+    await call("DELETE view", { name, confirm: name });
+    toast(`Deleted ${name}`);
+    go(href("views"));
+  };
+  dialog({ title: `Delete ${name}`, action: "Delete", confirm: name, submit }, notice("error", "Its rows are deleted. Its sources stay."));
+}
+
+/** @param {API.ViewVerification} v */
+function verdict(v) {
+  if (v.missing + v.extra === 0) return [notice("good", `All ${count(v.rows)} rows equal the query.`)];
+  const found = `${count(v.missing)} rows are missing, and ${count(v.extra)} are extra.`;
+  const summary = v.unchecked ? notice("warning", `${found} They cannot be checked: ${v.unchecked}.`) : notice("error", found);
+  return [summary, ...(v.examples ?? []).map((example) => h("p", {}, visible(example)))];
+}
+
+/** @param {import("../lib/view.js").View} view */
+export async function views(view) {
+  /** @type {List<API.View>} */
+  const list = new List("Views", "A view is a table that the server keeps equal to the result of a query. There are none yet.", [
+    { title: "Name", value: (v) => v.name, cell: (v) => link("view", v.name) },
+    { title: "State", value: (v) => v.state, cell: (v) => badge(toneOf(v.state), v.state) },
+    { title: "Plan", value: (v) => v.plan.kind },
+    numeric("Lag", (v) => v.lag ?? -1),
+    { title: "Sources", value: (v) => v.plan.sources.join(", ") },
+  ]);
+  const picture = h("div", "flow-frame"), { ingestions } = await view.load("GET ingestions");
+  await view.watch("GET views", ({ views }) => {
+    const example = `tidemark view create sales "select city, sum(total) as total from orders group by city"`;
+    fill(picture, views.length === 0 ? snippet(example) : flow("What feeds what", boxesOf(views, ingestions)));
+    list.show(views);
+  });
+  return [heading("Views", view.filter("Filter views", list.filter), button("Create view", createView, "primary")), list.element, picture];
+}
+
+/** @param {import("../lib/view.js").View} view */
+export async function viewPage(view) {
+  const { name } = view, summary = h("div", "stack"), actions = h("div", "row"), verified = h("div", { className: "stack", role: "status" });
+  /** @param {string} label @param {"POST view/pause" | "POST view/resume"} route */
+  const action = (label, route) => button(label, () => call(route, { name }, {}).then(() => go(), (error) => toast(message(error))));
+  const verify = () => {
+    fill(verified, notice("soft", "Comparing the view with its query…"));
+    return call("POST view/verify", { name }, {}).then((v) => fill(verified, verdict(v)), (error) => fill(verified, notice("error", message(error))));
+  };
+  await view.watch("GET view", (v) => {
+    fill(actions, v.state === "paused" ? action("Resume", "POST view/resume") : action("Pause", "POST view/pause"), button("Verify", verify),
+      button("Change query", () => alterView(v)), button("Delete view", () => deleteView(name), "danger"));
+    fill(summary,
+      facts({
+        State: badge(toneOf(v.state), v.state), Lag: v.lag === undefined ? "unknown" : count(v.lag), Rows: link("table", v.name),
+        Sources: h("span", "row", v.plan.sources.map((source) => link("table", source))), Key: visible((v.plan.key ?? ["none"]).join(", ")),
+        "Last round": v.round_ms ? time(v.round_ms) : "–", Node: offset(v.node),
+      }),
+      v.reason && notice(toneOf(v.state), v.reason),
+      v.next && notice(v.next.reason ? "error" : "warning", `A new view is being built beside this one. ${v.next.reason ?? ""}`),
+      snippet(v.query), explain(v.plan));
+  });
+  return [heading(name, actions), summary, verified];
+}

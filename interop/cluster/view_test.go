@@ -1,0 +1,42 @@
+package cluster
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+)
+
+func TestGeneratedViewsEqualTheirQueriesThroughKills(t *testing.T) {
+	nightly.Only(t)
+	args := []string{"--store", "file://" + t.TempDir(), "--store.shared", "--sql-python", install.Path("venv", "bin", "python")}
+	f := prepare(t, Options{Args: append(args, quickTimeouts...)}).startAll()
+	seed := fmt.Sprint(rand.Uint32())
+	var stderr bytes.Buffer
+	script := install.Python("view_model.py", seed, "12", f.Nodes[0].FlightAddr(), f.Nodes[1].FlightAddr(), f.Nodes[2].FlightAddr())
+	script.Env = append(script.Environ(), "PYTHONPATH="+filepath.Join(install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1")
+	script.Stderr = &stderr
+	answers, err := script.StdinPipe()
+	f.must(err)
+	requests, err := script.StdoutPipe()
+	f.must(err)
+	f.must(script.Start())
+	defer func() { _ = script.Process.Kill() }()
+	for lines := bufio.NewScanner(requests); lines.Scan(); {
+		var victim int
+		_, err := fmt.Sscanf(lines.Text(), "kill %d", &victim)
+		f.must(err)
+		f.must(f.Nodes[victim].Kill())
+		_, _ = fmt.Fprintln(answers, "killed") // Wait has the reason of a failure
+		f.awaitFailover(f.Nodes[victim])
+		f.must(f.Start(t.Context(), f.Nodes[victim]))
+		f.must(f.AwaitHealthy(t.Context()))
+	}
+	require.NoError(t, script.Wait(), "seed %s\n%s", seed, &stderr)
+}

@@ -1,0 +1,318 @@
+"""Plans views and runs their rounds with DuckDB alone, on generated changes, against the query over all rows."""
+
+import datetime as dt
+import json
+import os
+import random
+import unittest
+from collections import Counter
+from decimal import Decimal
+from typing import Any
+
+import duckdb
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from tidemark import InvalidError
+from tidemark._viewplan import Planner, Program
+from tidemark._viewround import Round
+from tidemark._viewshape import Table
+from tidemark._viewsql import Session
+
+Row = dict[str, Any]
+
+FACTS = pa.schema(
+    [
+        ("id", pa.int64()),
+        ("city", pa.string()),
+        ("shop", pa.int32()),
+        ("ts", pa.timestamp("us", "UTC")),
+        ("n", pa.int64()),
+        ("price", pa.decimal128(12, 2)),
+        ("f", pa.float64()),
+        ("tags", pa.list_(pa.string())),
+    ]
+)
+SHOPS = pa.schema([("shop", pa.int64()), ("region", pa.string())])
+TABLES = {"s.orders": Table(FACTS, ["id"]), "default.log": Table(FACTS, []), "s.shops": Table(SHOPS, ["shop"])}
+START = dt.datetime(2026, 1, 31, 23, 58, tzinfo=dt.UTC)
+
+# Each query, with its plan for the primary-key table and for the log.
+QUERIES = {
+    "select city, count(*) n, sum(n) total from {} group by city": ("add", "add"),
+    "select date_trunc('minute', ts) m, city, avg(n) a, sum(price) / count(*) p from {} where n > 1 group by all": (
+        "add",
+        "add",
+    ),
+    "select count(*) c, sum(n) filter (city = 'a') s, count(city) k from {}": ("add", "add"),
+    "select f, count(*) c from {} t group by t.f": ("add", "add"),
+    "select upper(city) c, min(n) lo, max(price) hi, sum(f) f from {} group by 1": ("recompute", "add"),
+    "select tag, count(*) c from {}, unnest(tags) u(tag) group by tag": ("add", "add"),
+    "select city, count(distinct n) d, median(price) m from {} group by city having count(*) > 1": ("recompute",) * 2,
+    "select time_bucket(interval 1 minute, ts) m, count(distinct city) d from {} group by m": ("recompute",) * 2,
+    "select ts::date d, shop, list(n order by n) l from {} group by all": ("recompute",) * 2,
+    "select id, n * 2 twice from {} where city <> 'a'": ("recompute", "append"),
+    "select * exclude (f) from {} where n is not null": ("recompute", "append"),
+    "select id, unnest(tags) tag from {}": ("recompute", "append"),
+    "select distinct city, shop from {}": ("recompute",) * 2,
+    "select id, city, n from {} qualify row_number() over (partition by city order by n desc, id) <= 2": ("recompute",) * 2,
+    "select * from (select city, id, row_number() over (partition by city order by id) r from {}) where r < 3": (
+        "recompute",
+    )
+    * 2,
+    "select shop, id from {} qualify row_number() over (partition by shop order by id desc) = 1": ("recompute",) * 2,
+    "select id, region from {} o left join s.shops s on s.shop = o.shop": ("recompute",) * 2,
+    "select city, region, sum(n) total from {} join s.shops using (shop) group by all": ("recompute",) * 2,
+    "select city, max(c) c from (select city, shop, count(*) c from {} group by all) group by city": ("recompute",) * 2,
+    "select region, count(*) c from {} join s.shops using (shop) group by region": ("full",) * 2,
+    "select city, sum(n) s from {} group by city order by s desc, city limit 2": ("full",) * 2,
+    "select id from {0} where n > (select avg(n) from {0})": ("full",) * 2,
+    "select city, shop, count(*) c from {} group by rollup (city, shop)": ("full",) * 2,
+    "select city, sum(n) over () s from {}": ("full",) * 2,
+    "select max(n) hi from {}": ("full", "add"),
+    "with c as (select city from {}) select city from c union all select region from s.shops": ("full",) * 2,
+}
+
+
+class Model:
+    """A table with its changelog."""
+
+    def __init__(self, schema: pa.Schema, key: list[str]) -> None:
+        self.schema = schema
+        self.key = key
+        self.rows: dict[Any, Row] = {}
+        self.log: list[tuple[Row, str]] = []
+
+    def write(self, row: Row, deletes: bool = False) -> None:
+        key = tuple(row[name] for name in self.key) or len(self.log)
+        assert not self.key or None not in key  # type: ignore[operator]
+        old = self.rows.pop(key, None)
+        if old is not None:
+            self.log.append((old, "-D" if deletes else "-U"))
+        if not deletes:
+            self.rows[key] = row
+            self.log.append((row, "+I" if old is None else "+U"))
+
+    def table(self) -> pa.Table:
+        return pa.Table.from_pylist(list(self.rows.values()), self.schema)
+
+
+class ModelInput:
+    def __init__(self, session: Session, model: Model, columns: list[str], since: int) -> None:
+        self._session = session
+        self._model = model
+        self._since = since
+        self.schema = pa.schema(map(model.schema.field, columns))
+        self.key = model.key
+
+    def rows(self, filter: pc.Expression | None = None) -> str:
+        rows = self._model.table().select(self.schema.names)
+        return f"FROM {self._session.load(rows if filter is None else rows.filter(filter))}"
+
+    def changes(self) -> pa.Table:
+        changes = self._model.log[self._since :]
+        rows = pa.Table.from_pylist([row for row, _ in changes], self.schema)
+        return rows.append_column("_change", pa.array([kind for _, kind in changes], pa.string())) if self.key else rows
+
+    def lookup(self, keys: pa.Table) -> pa.Table:
+        found = [self._model.rows.get(tuple(key.values())) for key in keys.to_pylist()]
+        return pa.Table.from_pylist([row for row in found if row], self.schema)
+
+
+class Rig:
+    """Does the server's part for one view."""
+
+    def __init__(self, query: str, primary_key: list[str] | None = None, null_keys: bool = False) -> None:
+        self.query = query
+        self.sources = {name: Model(table.schema, table.key) for name, table in TABLES.items()}
+        self._primary_key = primary_key or []
+        self._database = duckdb.connect(config={"threads": 1})
+        self._database.execute("SET GLOBAL TimeZone = 'UTC'")
+        self._plan(null_keys)
+
+    def _plan(self, null_keys: bool) -> None:
+        planner = Planner(Session(self._database.cursor()), self.query, list(TABLES), TABLES.__getitem__)
+        self.plan, schema = planner.plan(self._primary_key, null_keys)
+        self.program = Program.of(json.loads(json.dumps(self.plan["program"])))
+        self.view = Model(schema, self.plan["key"])
+        self._checkpoint: dict[str, int] = {}
+
+    def _round(self) -> Round:
+        session = Session(self._database.cursor())
+        since = self._checkpoint
+        sources = {
+            name: ModelInput(session, self.sources[name], columns, since.get(name, 0))
+            for name, columns in self.program.columns.items()
+        }
+        view = ModelInput(session, self.view, self.view.schema.names, since.get("", 0))
+        return Round(session, self.program, view, sources)
+
+    def run(self, cut: random.Random | None = None) -> int:
+        """Returns how many rows it has written. With cut, only some are, and the checkpoint stays."""
+        is_first = not self._checkpoint and not (self.program.kind == "add" and self.program.main == "default.log")
+        outcome, (_, batches) = self._round().run(is_first or self.program.kind == "full")
+        if "null_key" in outcome:
+            self._plan(null_keys=True)
+            return self.run(cut)
+        assert not outcome
+        rows = [row for batch in batches for row in batch.to_pylist() if not cut or cut.random() < 0.5]
+        for row in rows:
+            self.view.write(row, row.pop("tidemark:deleted"))
+        if not cut:
+            self._checkpoint = {name: len(model.log) for name, model in [*self.sources.items(), ("", self.view)]}
+        return len(rows)
+
+    def verify(self) -> dict[str, Any]:
+        return self._round().verify()
+
+    def shown(self) -> Counter[str]:
+        return comparable(self.view.table().select(self.program.names))
+
+    def expected(self) -> Counter[str]:
+        cursor = self._database.cursor()
+        query = self.query
+        for name, model in self.sources.items():
+            short = name.partition(".")[2]
+            cursor.register("given", model.table())
+            cursor.execute(f"CREATE TEMP TABLE {short} AS FROM given").fetchall()
+            query = query.replace(name, short)
+        return comparable(cursor.sql(query).to_arrow_table())
+
+
+def comparable(rows: pa.Table) -> Counter[str]:
+    def plain(value: Any) -> Any:
+        return round(value, 6) + 0.0 if isinstance(value, float) else value
+
+    return Counter(str([plain(value) for value in row.values()]) for row in rows.to_pylist())
+
+
+def fact(**values: Any) -> Row:
+    return dict.fromkeys(FACTS.names) | values
+
+
+def change(rig: Rig, r: random.Random, nulls: float) -> None:
+    def maybe(value: Any) -> Any:
+        return None if r.random() < nulls else value
+
+    for _ in range(r.choice([1, 2, 8])):
+        row = fact(
+            id=r.randrange(14),
+            city=maybe(r.choice(["", "a", "A", "b"])),
+            shop=maybe(r.randrange(4)),
+            ts=maybe(START + dt.timedelta(seconds=r.choice([0, 59.999999, 60, 119, 120, 200]))),
+            n=maybe(r.randrange(5)),
+            price=maybe(Decimal(r.randrange(999)) / 100),
+            f=maybe(r.choice([0.0, -0.0, 0.5, 3.25])),
+            tags=maybe(r.choices(["x", "y", maybe("z")], k=r.randrange(3))),
+        )
+        rig.sources["s.orders"].write(row, deletes=r.random() < 0.3)
+        rig.sources["default.log"].write(row)
+    if r.random() < 0.5:
+        rig.sources["s.shops"].write({"shop": r.randrange(4), "region": maybe(r.choice("NS"))}, r.random() < 0.2)
+
+
+class ViewPlanTest(unittest.TestCase):
+    def test_every_finished_round_equals_the_query_although_others_are_cut_off(self) -> None:
+        seed = int(os.environ.get("VIEW_SEED", 1))
+        rounds = int(os.environ.get("VIEW_ROUNDS", 4))
+        for number, (text, kinds) in enumerate(QUERIES.items()):
+            for table, kind in zip(["s.orders", "log"], kinds, strict=True):
+                with self.subTest(query=text.format(table), seed=seed):
+                    r = random.Random(f"{seed} {number} {table}")
+                    rig = Rig(text.format(table))
+                    self.assertEqual(rig.plan["kind"], kind, rig.plan["reason"])
+                    for at in range(rounds):
+                        change(rig, r, nulls=0.2 if at else 0)
+                        if r.random() < 0.4:
+                            rig.run(cut=r)
+                            change(rig, r, nulls=0.2)
+                        rig.run()
+                        self.assertEqual(rig.shown(), rig.expected())
+                    verified = rig.verify()
+                    self.assertEqual((verified["missing"], verified["extra"]), (0, 0), verified)
+
+    def test_the_key_follows_from_the_query(self) -> None:
+        for query, key, scans in [
+            ("select count(*) n, city from s.orders group by city", ["city"], False),
+            ("select n, id from s.orders", ["id"], False),
+            ("select city, max(n) n from s.orders group by city", ["city"], True),
+            ("select date_trunc('hour', ts) h, median(n) n from log group by h", ["h"], False),
+            ("select * from log qualify row_number() over (partition by id order by ts) = 1", ["id"], True),
+            ("select f, count(*) n from log group by f", ["_f", "_nulls"], False),
+            ("select count(*) _key from log", ["_key2"], False),
+            ("select city from log", [], False),
+            ("select city from s.orders", ["_key", "_copy"], True),
+        ]:
+            with self.subTest(query):
+                plan = Rig(query).plan
+                self.assertEqual((plan["key"], plan["scans"]), (key, scans))
+
+    def test_a_query_that_depends_on_more_than_its_rows_is_refused(self) -> None:
+        for query, reason in {
+            "select id from log where ts > now()": "now",
+            "select id from log where ts > ago(interval 1 day)": "ago",
+            "select id, current_date d from log": "current_date",
+            "select id, current_localtimestamp() t from log": "current_localtimestamp",
+            "select id, age(ts) a from log": "age",
+            "select id, random() r from log": "random",
+            "select id from log using sample 3": "sample",
+            "select id from log limit 3": "ORDER BY",
+            "select city, first(n) n from log group by city": "ORDER BY",
+            "select row_number() over () r from log": "ORDER BY",
+            "select approx_quantile(n, 0.5) q from log": "order of the rows",
+            "select * from log, duckdb_tables()": "duckdb_tables",
+            "select id from log where n = $1": "parameters",
+            "select id, n id from log": "different names",
+            "select * from kafka.events": "topics",
+            "select 1 one": "at least one table",
+            "from log; from log": "one query",
+            "delete from log": "one SELECT",
+        }.items():
+            with self.subTest(query), self.assertRaisesRegex(InvalidError, reason):
+                Rig(query)
+
+    def test_correcting_a_failing_row_cures_the_view(self) -> None:
+        for query in ["select sum(city::int) s from s.orders", "select city::int c, max(n) n from s.orders group by c"]:
+            with self.subTest(query):
+                rig = Rig(query)
+                rig.run()
+                rig.sources["s.orders"].write(fact(id=1, city="seven", n=1))
+                with self.assertRaisesRegex(duckdb.Error, "seven"):
+                    rig.run()
+                rig.sources["s.orders"].write(fact(id=1, city="7", n=1))
+                rig.run()
+                self.assertEqual(rig.shown(), rig.expected())
+
+    def test_deleting_a_huge_float_leaves_the_small_one(self) -> None:
+        rig = Rig("select city, sum(f) f from s.orders group by city")
+        for row, deletes in [(fact(id=1, f=1.0), False), (fact(id=2, f=1e16), False), (fact(id=2), True)]:
+            rig.sources["s.orders"].write(row | {"city": "a"}, deletes)
+            rig.run()
+        self.assertEqual(list(rig.view.rows.values()), [{"city": "a", "f": 1.0}])
+
+    def test_two_rows_with_a_chosen_key_fail_the_round(self) -> None:
+        rig = Rig("select city, n from s.orders", primary_key=["city"])
+        rig.sources["s.orders"].write(fact(id=1, city="a", n=1))
+        rig.run()
+        rig.sources["s.orders"].write(fact(id=2, city="a", n=2))
+        with self.assertRaisesRegex(InvalidError, "two rows of its query have the key city = a"):
+            rig.run()
+
+    def test_a_round_writes_only_what_differs(self) -> None:
+        rig = Rig("select city, max(n) n from s.orders group by city")
+        rig.sources["s.orders"].write(fact(id=1, city="a", n=5))
+        self.assertEqual(rig.run(), 1)
+        rig.sources["s.orders"].write(fact(id=2, city="a", n=3))
+        self.assertEqual(rig.run(), 0)
+
+    def test_verify_finds_spoilt_rows_and_allows_for_the_order_of_a_sum(self) -> None:
+        rig = Rig("select city, sum(f) f from log group by city")
+        for city in "abc":
+            rig.sources["default.log"].write(fact(city=city, f=0.3))
+        rig.run()
+        rig.view.write({"city": "a", "f": 0.1 + 0.2})
+        rig.view.write({"city": "b", "f": 0.31})
+        rig.view.write({"city": "c"}, deletes=True)
+        verified = rig.verify()
+        self.assertEqual((verified["rows"], verified["missing"], verified["extra"]), (2, 2, 1))
+        self.assertIn("extra: {'city': b, 'f': 0.31}", verified["examples"])

@@ -1,0 +1,198 @@
+"""Views on a real server: what happens to them when their sources, their definitions and the server change."""
+
+import datetime as dt
+import json
+import subprocess
+from typing import Any
+
+import pyarrow as pa
+from support import ServerTest, restart, shell
+
+import tidemark
+
+ORDERS = pa.schema({"id": pa.int64(), "city": pa.string(), "total": pa.int64(), "at": pa.timestamp("us", "UTC")})
+EIGHT = dt.datetime(2026, 1, 31, 8, tzinfo=dt.UTC)
+TOTALS = "select city, sum(total) as total from @.orders group by city"
+
+
+class ViewTest(ServerTest):
+    def named(self, text: str) -> str:
+        return text.replace("@", self.name)
+
+    def orders(self, **options: Any) -> None:
+        self.db.create_table(self.named("@.orders"), ORDERS, **options)
+
+    def write(self, *rows: tuple[Any, ...]) -> None:
+        values = [{"at": EIGHT} | dict(zip(ORDERS.names, row, strict=False)) for row in rows]
+        self.db.write(self.named("@.orders"), pa.Table.from_pylist(values, ORDERS))
+
+    def create(self, name: str, query: str, **settings: Any) -> tidemark.View:
+        return self.db.views.create(self.named(name), self.named(query), **settings)
+
+    def rows(self, name: str, *columns: str) -> list[tuple[Any, ...]]:
+        """Returns those of a view that has caught up, and that verify finds right or cannot check."""
+        name = self.named(name)
+        self.assertEqual(self.db.views.wait(name).lag, 0)
+        verified = self.db.views.verify(name)
+        self.assertTrue(verified.unchecked or not verified.examples, verified)
+        rows = self.db.table(name).to_arrow().select(list(columns or ["city", "total"]))
+        return sorted((tuple(row.values()) for row in rows.to_pylist()), key=str)
+
+    def run_command(self, words: str) -> str:
+        return shell("tidemark " + self.named(words))
+
+    def test_totals_follow_updates_and_deletes_and_only_rounds_write_them(self) -> None:
+        self.orders(primary_key="id", buckets=3)
+        self.write((1, "Bergen", 5), (2, "Bergen", 7), (3, "Oslo", 1))
+        query = "select city, date_trunc('minute', o.at) as minute, count(*) as n, sum(total) as total from @.orders o group by all"
+        self.assertRegex(self.run_command(f'view create @.sales "{query}" --dry-run'), r"plan +add, because")
+        self.assertEqual(self.db.tables(self.name), [self.named("@.orders")])
+        self.run_command(f'view create @.sales "{query}" --buckets 2 --wait')
+        self.write((2, "Oslo", 7))
+        self.db.delete(self.named("@.orders"), 3)
+        self.assertEqual(self.rows("@.sales"), [("Bergen", 5), ("Oslo", 7)])
+        self.assertRegex(self.run_command("get @.sales Oslo 2026-01-31T08:00:00Z"), r"Oslo.* 7")
+        self.assertIn("equals its query: 2 rows", self.run_command("view verify @.sales"))
+        self.assertRegex(self.run_command("jobs"), self.named(r"view +@.sales .*running"))
+        sales = self.named("@.sales")
+        for refused in (
+            lambda: self.db.write(sales, self.db.table(sales).to_arrow()),
+            lambda: self.db.sql(f"delete from {sales} where true"),
+            lambda: self.db.alter_table(sales, drop="n"),
+            lambda: self.db.rebuild_table(sales, buckets=4),
+        ):
+            with self.assertRaisesRegex(tidemark.Error, "is a view"):
+                refused()
+        with self.assertRaisesRegex(tidemark.Error, "reads table"):
+            self.db.drop_table(self.named("@.orders"))
+        self.db.views.delete(sales)
+        self.db.drop_table(self.named("@.orders"))
+
+    def test_a_null_group_gives_the_view_a_key_that_takes_it(self) -> None:
+        self.orders(primary_key="id")
+        self.write((1, "", 5), (2, "Oslo", None))
+        self.assertEqual(self.create("@.v", TOTALS).plan.key, ["city"])
+        self.write((3, None, 2))
+        self.assertEqual(self.rows("@.v"), [("", 5), ("Oslo", None), (None, 2)])
+        self.assertIn("Oslo", self.run_command("get @.v Oslo"))
+
+    def test_a_failing_row_stops_a_chain_of_views_until_it_is_corrected(self) -> None:
+        self.orders(primary_key="id")
+        self.write((1, "1", 5))
+        self.create("@.clean", "select id, city::int as city, total from @.orders")
+        self.create("@.v", TOTALS.replace("orders", "clean"))
+        self.write((2, "two", 1), (3, "1", 1))
+        with self.assertRaisesRegex(tidemark.ViewStoppedError, "clean.* is stopped.*two"):
+            self.db.views.wait(self.named("@.v"))
+        self.assertEqual(self.db.views.describe(self.named("@.clean")).state, "stopped")
+        self.assertEqual(self.db.views.describe(self.named("@.v")).lag, 2)
+        self.assertEqual(self.db.table(self.named("@.clean")).count_rows(), 1)
+        self.write((2, "2", 1))
+        self.assertEqual(self.rows("@.v"), [(1, 6), (2, 1)])
+        with self.assertRaisesRegex(tidemark.InvalidError, "cannot read itself"):
+            self.db.views.alter(self.named("@.clean"), self.named("from @.v"))
+
+    def test_a_new_definition_replaces_the_old_one_only_once_it_is_filled(self) -> None:
+        self.orders(primary_key="id")
+        self.write((1, "Bergen", 5), (2, "Oslo", 7))
+        self.create("@.v", TOTALS)
+        self.create("@.top", "select city, total from @.v order by total desc, city limit 1")
+        with self.assertRaisesRegex(tidemark.ViewStoppedError, "Could not convert"):
+            self.db.views.alter(self.named("@.v"), self.named("select city::int as city, total, id from @.orders"))
+        self.assertEqual(self.db.table(self.named("@.v")).count_rows(), 2)
+        self.db.views.alter(self.named("@.v"), self.named(TOTALS + " having sum(total) < 7"))
+        self.write((3, "Molde", 1))
+        self.assertEqual(self.rows("@.v"), [("Bergen", 5), ("Molde", 1)])
+        self.assertEqual(self.rows("@.top"), [("Bergen", 5)])
+
+    def test_a_view_follows_new_columns_and_rebuilds_of_its_source(self) -> None:
+        self.orders()
+        self.write((1, "Bergen", 5), (2, "Oslo", 7))
+        self.assertEqual(self.create("@.copy", "select * exclude (id) from @.orders").plan.kind, "append")
+        self.create("@.v", TOTALS)
+        self.db.alter_table(self.named("@.orders"), add={"note": pa.string()})
+        self.write((3, "Oslo", 1))
+        self.assertEqual(self.rows("@.copy"), [("Bergen", 5), ("Oslo", 1), ("Oslo", 7)])
+        self.db.sql(self.named("delete from @.orders where id = 2"))
+        self.assertEqual(self.rows("@.copy"), [("Bergen", 5), ("Oslo", 1)])
+        self.assertEqual(self.rows("@.v"), [("Bergen", 5), ("Oslo", 1)])
+        self.db.alter_table(self.named("@.orders"), drop="total")
+        with self.assertRaisesRegex(tidemark.ViewStoppedError, 'no longer has the column "total".*view alter'):
+            self.db.views.wait(self.named("@.v"))
+
+    def trim(self, offset: int) -> None:
+        bucket = self.db._connection.describe(self.named("@.orders")).placements[0]["bucket"]
+        self.db._connection.action("trim", bucket=bucket, offset=offset)
+
+    def test_totals_outlive_their_rows_but_no_unread_row_is_skipped(self) -> None:
+        self.orders(buckets=1)
+        self.write((1, "Bergen", 5), (2, "Oslo", 7))
+        v = self.named("@.v")
+        self.create("@.v", TOTALS)
+        self.create("@.middle", "select city, median(total) as total from @.orders group by city")
+        self.trim(1)
+        self.write((3, "Bergen", 1))
+        self.assertEqual(self.rows("@.v"), [("Bergen", 6), ("Oslo", 7)])
+        self.assertIn("no longer has", self.db.views.verify(v).unchecked)
+        self.assertEqual(self.rows("@.middle"), [("Bergen", 1), ("Oslo", 7)])
+        self.db.views.pause(v)
+        self.write((4, "Oslo", 100), (5, "Oslo", 2))
+        with self.assertRaisesRegex(tidemark.ViewStoppedError, "paused"):
+            self.db.views.wait(v)
+        self.trim(4)
+        self.db.views.resume(v)
+        with self.assertRaisesRegex(tidemark.ViewStoppedError, "--skip-lost"):
+            self.db.views.wait(v)
+        self.db.views.resume(v, skip_lost=True)
+        self.assertEqual(self.rows("@.v"), [("Bergen", 6), ("Oslo", 9)])
+        with self.assertRaisesRegex(tidemark.Error, "--allow-loss"):
+            self.db.views.rebuild(v)
+        self.db.views.rebuild(v, allow_loss=True)
+        self.assertEqual(self.rows("@.v"), [("Oslo", 2)])
+
+    def test_a_purge_of_the_source_reaches_the_changelogs_of_its_views(self) -> None:
+        self.orders(primary_key="id")
+        self.write((1, "Secret", 5), (2, "Oslo", 7))
+        self.create("@.v", TOTALS)
+        self.create("@.w", "from @.v")
+        self.db.delete(self.named("@.orders"), 1)
+        self.run_command("table purge @.orders --yes")
+        for name in ("@.v", "@.w"):
+            self.assertNotIn("Secret", self.run_command(f"read {name} --changes"))
+        self.write((3, "Oslo", 1))
+        self.assertEqual(self.rows("@.w"), [("Oslo", 8)])
+
+    def test_a_source_with_versioned_deletes_gets_full_rounds(self) -> None:
+        self.orders(primary_key="id", version_column="total", versioned_deletes=True)
+        self.write((1, "Bergen", 5), (2, "Oslo", 7))
+        self.assertEqual(self.create("@.v", TOTALS).plan.kind, "full")
+        self.db.delete(self.named("@.orders"), [{"id": 1, "total": 6}, {"id": 9, "total": 1}])
+        self.assertEqual(self.rows("@.v"), [("Oslo", 7)])
+
+    def test_sql_creates_refreshes_and_drops_a_view(self) -> None:
+        self.orders()
+        self.write((1, "Bergen", 5))
+        self.assertEqual(self.db.sql(self.named(f"create materialized view @.v as {TOTALS}")).fetchall(), [(1,)])
+        self.run_command(f"sql 'create materialized view if not exists @.v as {TOTALS}'")
+        self.db.views.alter(self.named("@.v"), interval=dt.timedelta(hours=1))
+        self.write((2, "Bergen", 1))
+        self.run_command("sql 'refresh materialized view @.v'")
+        self.assertEqual(self.db.sql(self.named("select total from @.v")).fetchall(), [(6,)])
+        for _ in range(2):
+            self.db.sql(self.named("drop materialized view if exists @.v"))
+        with self.assertRaisesRegex(tidemark.InvalidError, "is no view"):
+            self.db.sql(self.named("drop materialized view @.orders"))
+        with self.assertRaises(subprocess.CalledProcessError):
+            self.run_command("view describe @.v 2>/dev/null")
+
+    def test_each_row_counts_once_although_the_server_is_killed(self) -> None:
+        self.orders(buckets=2)
+        self.create("@.v", TOTALS, buckets=3)
+        self.create("@.copy", "select id from @.orders")
+        self.write(*((n, f"c{n % 50}", 1) for n in range(1000)))
+        restart()
+        self.write((1000, "c0", 1))
+        self.assertEqual(sum(total for _, total in self.rows("@.v")), 1001)
+        self.assertEqual(sorted(self.rows("@.copy", "id")), [(n,) for n in range(1001)])
+        described = json.loads(self.run_command("view describe @.v --output json"))
+        self.assertEqual(sum(each["offset"] for each in described["at"][self.named("@.orders")]), 1001)
