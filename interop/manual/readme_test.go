@@ -53,6 +53,7 @@ func TestTheREADMERunsFromTopToBottom(t *testing.T) {
 	require.Equal(t, []string{"make demo", "make test", "bin/tidemark serve &"}, skipped, "the reader has a server already")
 	for what, pattern := range map[string]string{
 		"the installation":                 `(?m)^installed duckdb==`,
+		"the view through psql":            `/pricing +\| +1 +\| +40`,
 		"the query of the ingested record": `(?m)^Bergen +12\.5$`,
 		"the query from Python":            `│ Bergen +│ +12\.5 │`,
 		"the read through Iceberg":         `\[\{'id': 1, 'city': 'Bergen', 'total': 12\.5\}\]`,

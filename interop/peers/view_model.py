@@ -16,7 +16,9 @@ import duckdb
 import pyarrow as pa
 import tidemark
 
-FACTS = pa.schema({"id": pa.int64(), "g": pa.string(), "shop": pa.int64(), "ts": pa.timestamp("us"), "n": pa.int64(), "tags": pa.list_(pa.int64())})
+FACTS = pa.schema(
+    {"id": pa.int64(), "g": pa.string(), "shop": pa.int64(), "ts": pa.timestamp("us"), "n": pa.int64(), "tags": pa.list_(pa.int64())}
+)
 SHOPS = pa.schema({"shop": pa.int64(), "region": pa.string()})
 START = dt.datetime(2026, 1, 31, 23, 57)
 

@@ -55,7 +55,8 @@ QUERIES = {
     "select * exclude (f) from {} where n is not null": ("recompute", "append"),
     "select id, unnest(tags) tag from {}": ("recompute", "append"),
     "select distinct city, shop from {}": ("recompute",) * 2,
-    "select id, city, n from {} qualify row_number() over (partition by city order by n desc, id) <= 2": ("recompute",) * 2,
+    "select id, city, n from {} qualify row_number() over (partition by city order by n desc, id) <= 2": ("recompute",)
+    * 2,
     "select * from (select city, id, row_number() over (partition by city order by id) r from {}) where r < 3": (
         "recompute",
     )
@@ -213,8 +214,8 @@ def change(rig: Rig, r: random.Random, nulls: float) -> None:
 
 class ViewPlanTest(unittest.TestCase):
     def test_every_finished_round_equals_the_query_although_others_are_cut_off(self) -> None:
-        seed = int(os.environ.get("VIEW_SEED", 1))
-        rounds = int(os.environ.get("VIEW_ROUNDS", 4))
+        seed = int(os.environ.get("VIEW_SEED", "1"))
+        rounds = int(os.environ.get("VIEW_ROUNDS", "4"))
         for number, (text, kinds) in enumerate(QUERIES.items()):
             for table, kind in zip(["s.orders", "log"], kinds, strict=True):
                 with self.subTest(query=text.format(table), seed=seed):

@@ -44,7 +44,7 @@ class ViewTest(ServerTest):
     def test_totals_follow_updates_and_deletes_and_only_rounds_write_them(self) -> None:
         self.orders(primary_key="id", buckets=3)
         self.write((1, "Bergen", 5), (2, "Bergen", 7), (3, "Oslo", 1))
-        query = "select city, date_trunc('minute', o.at) as minute, count(*) as n, sum(total) as total from @.orders o group by all"
+        query = "select city, date_trunc('minute', at) as minute, count(*) as n, sum(total) as total from @.orders group by all"
         self.assertRegex(self.run_command(f'view create @.sales "{query}" --dry-run'), r"plan +add, because")
         self.assertEqual(self.db.tables(self.name), [self.named("@.orders")])
         self.run_command(f'view create @.sales "{query}" --buckets 2 --wait')

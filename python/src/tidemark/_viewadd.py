@@ -5,8 +5,18 @@ from dataclasses import dataclass
 from ._pushdown import quote_name
 from ._syntax import Node, arguments, walk
 from ._viewcheck import function_of
-from ._viewshape import Select, Shape, UnsupportedError, is_aggregate, is_unnest, query_of, reference_to, rewritten
-from ._viewshape import sql_of, sql_of_query
+from ._viewshape import (
+    Select,
+    Shape,
+    UnsupportedError,
+    is_aggregate,
+    is_unnest,
+    query_of,
+    reference_to,
+    rewritten,
+    sql_of,
+    sql_of_query,
+)
 from ._viewsql import PARTS, Session, unused_name
 
 # These cannot take a row back, so they suit only a log.
@@ -44,7 +54,9 @@ def plan_totals(session: Session, shape: Shape, names: list[str]) -> Totals:
     found = [select.position(group) for group in select.groups]
     if None in found:
         raise UnsupportedError("it groups by something that it does not select")
-    planner = _Planner(select, [at for at in dict.fromkeys(found) if at is not None], bool(shape.tables[shape.main].key))
+    planner = _Planner(
+        select, [at for at in dict.fromkeys(found) if at is not None], bool(shape.tables[shape.main].key)
+    )
     return planner.plan(session, names)
 
 
@@ -89,12 +101,16 @@ class _Planner:
         groups = list(map(quote_name, self._groups.values()))
         totals = list(self._totals.values())
         added = self._added()
-        types = dict(zip([*self._groups.values(), *(total.name for total in totals)], session.types(added), strict=True))
+        types = dict(
+            zip([*self._groups.values(), *(total.name for total in totals)], session.types(added), strict=True)
+        )
         for total in totals:
             if total.function == "sum" and self._can_shrink and types[total.name] in ("DOUBLE", "FLOAT"):
                 raise UnsupportedError("subtracting from a sum of floats would leave errors of rounding")
         hidden = self._place(items, names)
-        stored = {f"tidemark:g{at}": names[at] for at in self._positions} | {total.name: total.column for total in totals}
+        stored = {f"tidemark:g{at}": names[at] for at in self._positions} | {
+            total.name: total.column for total in totals
+        }
         merged = [f"CAST({_merged(total)} AS {types[total.name]}) AS {quote_name(total.name)}" for total in totals]
         merge = f"SELECT {', '.join([*groups, *merged])} FROM {PARTS}"
         if groups:
@@ -115,14 +131,20 @@ class _Planner:
         select = self._select
         columns = [f'{sql_of(select.items[at])} AS "tidemark:g{at}"' for at in self._positions]
         columns += [f"{text} AS {quote_name(total.name)}" for text, total in self._totals.items()]
-        rows = {**query_of("SELECT 1"), "from_table": select.node["from_table"], "where_clause": select.node["where_clause"]}
+        rows = {
+            **query_of("SELECT 1"),
+            "from_table": select.node["from_table"],
+            "where_clause": select.node["where_clause"],
+        }
         query = f"SELECT {', '.join(columns)} {sql_of_query(rows).removeprefix('SELECT 1 ')}"
         ordinals = ", ".join(str(at + 1) for at in range(len(self._positions)))
         return f"{query} GROUP BY {ordinals}" if ordinals else query
 
     def _place(self, items: list[Node], names: list[str]) -> list[_Total]:
         """Gives each total a column, and returns those that need one of their own."""
-        shown = {item["column_names"][0]: name for item, name in zip(items, names, strict=True) if "column_names" in item}
+        shown = {
+            item["column_names"][0]: name for item, name in zip(items, names, strict=True) if "column_names" in item
+        }
         taken = list(names)
         hidden = []
         for text, total in self._totals.items():

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 from functools import cache
+from itertools import pairwise
 
 from ._errors import InvalidError
 from ._syntax import Node, _parser, _parser_lock, arguments, tokenize, walk
@@ -15,7 +16,9 @@ _ORDERED = {"first", "last", "any_value", "arbitrary", "list", "array_agg", "str
 _POSITIONAL = {"row_number", "ntile", "lag", "lead", "first_value", "last_value", "nth_value"}
 _TIED = {"mode", "min_by", "max_by", "argmin", "argmax", "arg_min", "arg_max", "arg_min_null", "arg_max_null"}
 _TABLE_FUNCTIONS = ("unnest", "range", "generate_series", "json_each", "json_tree")
-_TIES_NOTE = "Where rows tie in an order, any of them may be chosen, and verify may choose another. End each order with a key."
+_TIES_NOTE = (
+    "Where rows tie in an order, any of them may be chosen, and verify may choose another. End each order with a key."
+)
 
 
 @dataclass(frozen=True)
@@ -37,7 +40,7 @@ def functions() -> Functions:
     for name, kind, _, definition in catalog:
         if kind == "macro":
             words = [token.text.lower() for token in tokenize(definition)]
-            called = {word for word, after in zip(words, words[1:], strict=False) if after == "("}
+            called = {word for word, after in pairwise(words) if after == "("}
             calls.setdefault(name, set()).update(called | _CLOCK_COLUMNS.intersection(words))
     own_rows = {name for name, kind, _, text in catalog if kind == "macro" and "SELECT " in text}
 
@@ -45,7 +48,9 @@ def functions() -> Functions:
         more = {name for name, called in calls.items() if called & names} - names - but
         return with_macros(names | more, but) if more else names
 
-    unstable = {name for name, _, stability, _ in catalog if stability == "VOLATILE" or name.startswith(_UNSTABLE_PREFIXES)}
+    unstable = {
+        name for name, _, stability, _ in catalog if stability == "VOLATILE" or name.startswith(_UNSTABLE_PREFIXES)
+    }
     unstable.remove("error")
     return Functions(
         unstable=with_macros(unstable | _UNSTABLE | _CLOCK_COLUMNS, set()),
@@ -71,7 +76,9 @@ def check_deterministic(query: Node, columns: set[str]) -> list[str]:
         if node.get("type") == "SHOW_REF":
             raise InvalidError("a view reads rows, not DESCRIBE, SHOW or SUMMARIZE")
         if node.get("type") == "TABLE_FUNCTION" and function_of(node["function"]) not in _TABLE_FUNCTIONS:
-            raise InvalidError(f"a view reads tables and {', '.join(_TABLE_FUNCTIONS)}, not {function_of(node['function'])}")
+            raise InvalidError(
+                f"a view reads tables and {', '.join(_TABLE_FUNCTIONS)}, not {function_of(node['function'])}"
+            )
         if node.get("ref_type") == "POSITIONAL":
             raise InvalidError("the rows of a table have no order, so a view cannot use POSITIONAL JOIN")
         if node.get("class") == "COLUMN_REF" and (name := ".".join(node["column_names"]).lower()) not in columns:
@@ -96,7 +103,9 @@ def _check_call(node: Node) -> bool:
     name = node["function_name"].lower()
     _check_stable(name, name in functions().unstable or (name == "age" and len(arguments(node)) == 1))
     if name in _APPROXIMATE:
-        raise InvalidError(f"the result of {name} depends on the order of the rows; use an exact function, such as quantile_cont")
+        raise InvalidError(
+            f"the result of {name} depends on the order of the rows; use an exact function, such as quantile_cont"
+        )
     counts_rows = "ROWS" in f"{node.get('start')} {node.get('end')}"
     if name in functions().ordered or name in _POSITIONAL or counts_rows:
         if not (node.get("orders") or node.get("arg_orders") or (node.get("order_bys") or {}).get("orders")):

@@ -77,15 +77,19 @@ class Planner:
         statements = split(text)
         if len(statements) != 1:
             raise InvalidError("a view has one query")
-        statement = in_duckdb_terms(statements[0], names)
+        statement = in_duckdb_terms(_with_quoted_at(statements[0]), names)
         self._query = _tree_of(statement)
         nodes = list(walk(self._query))
-        self._own_names = {entry["key"].lower() for node in nodes if "cte_map" in node for entry in node["cte_map"]["map"]}
+        self._own_names = {
+            entry["key"].lower() for node in nodes if "cte_map" in node for entry in node["cte_map"]["map"]
+        }
         found = [self._name_of(node) for node in nodes if node.get("type") == "BASE_TABLE"]
         self._tables = {name: describe(name) for name in found if name}
         if not self._tables:
             raise InvalidError("a view reads at least one table")
-        if len({name.lower().removeprefix("default.").removeprefix("main.") for name in self._tables}) < len(self._tables):
+        if len({name.lower().removeprefix("default.").removeprefix("main.") for name in self._tables}) < len(
+            self._tables
+        ):
             raise InvalidError(f"DuckDB cannot tell the tables {', '.join(self._tables)} apart")
         schemas = [table.schema for table in self._tables.values()]
         self._notes = check_deterministic(self._query, {name.lower() for schema in schemas for name in schema.names})
@@ -101,7 +105,9 @@ class Planner:
     def _name_of(self, node: Node) -> str | None:
         database, table = node["schema_name"], node["table_name"]
         if database.lower() == "kafka":
-            raise InvalidError("a view reads tables, not topics; fill a table from the topic with `tidemark ingest create`")
+            raise InvalidError(
+                "a view reads tables, not topics; fill a table from the topic with `tidemark ingest create`"
+            )
         wanted = [f"{database or 'default'}.{table}", *([f"default.{table}"] if database.lower() == "main" else [])]
         similar = [name for name in self._names if name.lower() in map(str.lower, wanted)]
         if not database and table.lower() in self._own_names:
@@ -122,7 +128,8 @@ class Planner:
         shape = Shape(self._tables, self._name_of)
         result = shape.query(self._query)
         is_known = len(result.columns) == len(program.names) and all(
-            column.name.lower() in ("", name.lower()) for column, name in zip(result.columns, program.names, strict=True)
+            column.name.lower() in ("", name.lower())
+            for column, name in zip(result.columns, program.names, strict=True)
         )
         if not is_known:
             result = Relation([])
@@ -150,7 +157,9 @@ class Planner:
         for column in self._program.names:
             if column.lower() == name.lower():
                 return column
-        raise InvalidError(f"the query has no column {name} for the primary key; it has {', '.join(self._program.names)}")
+        raise InvalidError(
+            f"the query has no column {name} for the primary key; it has {', '.join(self._program.names)}"
+        )
 
     def _choose(self, shape: Shape, result: Relation, own_key: list[str]) -> str:
         """Sets the kind of plan and what that needs, and returns the reason."""
@@ -176,7 +185,9 @@ class Planner:
         program.scope = scope
         program.kind = RECOMPUTE
         if shape.lookups:
-            self._notes.append(f"A round in which {' or '.join(shape.lookups)} has changed searches all of {shape.main}.")
+            self._notes.append(
+                f"A round in which {' or '.join(shape.lookups)} has changed searches all of {shape.main}."
+            )
         return f"{no_totals}a change affects only the rows with the same {' and '.join(each.column for each in scope)}"
 
     def _totals(self, shape: Shape, result: Relation) -> Totals:
@@ -207,7 +218,9 @@ class Planner:
         texts = list(map(sql_of, origins))
         table = self._tables[name]
         given = self._session.types(f"SELECT {', '.join(texts)} FROM {_qualified(self._program.main)}")
-        for kind, other in zip(given, self._session.types(f"SELECT {listed(table.key)} FROM {_qualified(name)}"), strict=True):
+        for kind, other in zip(
+            given, self._session.types(f"SELECT {listed(table.key)} FROM {_qualified(name)}"), strict=True
+        ):
             if kind != other and not {kind, other} <= _INTEGERS:
                 raise UnsupportedError(f"its join compares {kind} with the {other} in the key of {name}")
         return texts
@@ -249,12 +262,21 @@ class Planner:
                 self._notes.append(f"When rows of {name} expire, the view is computed again without them.")
 
 
+def _with_quoted_at(statement: Statement) -> Statement:
+    """The usual name of an event's time is a reserved word of DuckDB."""
+    keyword = statement.keyword
+    found = [at for at in range(len(statement.tokens)) if keyword(at) == "at" and keyword(at + 1) not in ("time", "(")]
+    return statement.replaced({at: quote_name(statement.tokens[at].text) for at in found})
+
+
 def _tree_of(statement: Statement) -> Node:
     document = parse(statement.text, is_verbose=True)
     if document.get("error_type") == "parser":
         raise InvalidError(f"Parser Error: {document['error_message']}")
     if len(document.get("statements", ())) != 1:
-        raise InvalidError("a view has one SELECT whose columns do not depend on the rows; a PIVOT needs its values after IN")
+        raise InvalidError(
+            "a view has one SELECT whose columns do not depend on the rows; a PIVOT needs its values after IN"
+        )
     node: Node = document["statements"][0]["node"]
     return node
 

@@ -63,7 +63,9 @@ class _Changes:
     def _outermost(self, function: str, kinds: str) -> str:
         is_outermost = f'"{_NUMBER}" = {function}("{_NUMBER}") OVER (PARTITION BY {listed(self._source.key)})'
         columns = listed(self._source.schema.names)
-        return self._session.keep(f'SELECT {columns} FROM {self._table} QUALIFY {is_outermost} AND "{_CHANGE}" IN {kinds}')
+        return self._session.keep(
+            f'SELECT {columns} FROM {self._table} QUALIFY {is_outermost} AND "{_CHANGE}" IN {kinds}'
+        )
 
     @cached_property
     def before(self) -> str:
@@ -171,7 +173,9 @@ class Round:
         main = self._sources[program.main]
         changes = _Changes(session, main)
         columns = [each.column for each in program.scope]
-        origins = [f"TRY({each.origin})" for each in program.scope]  # the query may filter out a row before it would fail
+        origins = [
+            f"TRY({each.origin})" for each in program.scope
+        ]  # the query may filter out a row before it would fail
         select = ", ".join(f"{origin} AS {quote_name(name)}" for origin, name in zip(origins, columns, strict=True))
         others = [f"SELECT {select} FROM {rows}" for rows in self._with_changed_lookups()]
         written = _Changes(session, self._view)
@@ -190,7 +194,9 @@ class Round:
             joined = self._sources[name]
             named = (f"TRY({value}) AS {quote_name(column)}" for value, column in zip(values, joined.key, strict=True))
             keys = session.keep(f"SELECT DISTINCT {', '.join(named)} FROM {rows}")
-            session.bind(name, joined.rows(_all_of([self._among(joined, column, keys, column) for column in joined.key])))
+            session.bind(
+                name, joined.rows(_all_of([self._among(joined, column, keys, column) for column in joined.key]))
+            )
         if set(columns) == set(program.unique):
             current = self._look_up(f"SELECT {listed(program.key)} FROM ({program.with_key(f'FROM {scopes}')})")
         else:
@@ -209,7 +215,9 @@ class Round:
                 keys = self._session.keep(f"SELECT DISTINCT {listed(joined.key)} FROM {changes.both()}")
                 whole = {quote_name(column): column for column in main.schema.names}
                 pairs = zip(values, joined.key, strict=True)
-                rows = main.rows(_all_of([self._among(main, whole.get(value, ""), keys, column) for value, column in pairs]))
+                rows = main.rows(
+                    _all_of([self._among(main, whole.get(value, ""), keys, column) for value, column in pairs])
+                )
                 found.append(f"({_matching(rows, [f'TRY({value})' for value in values], keys, joined.key)})")
         return found
 
@@ -219,7 +227,9 @@ class Round:
         tests = (pa.types.is_integer, pa.types.is_string, pa.types.is_large_string, pa.types.is_date32)
         if not any(test(kind) for test in tests) and not (pa.types.is_timestamp(kind) and kind.unit != "ns"):
             return None
-        found = self._session.arrow(f"SELECT DISTINCT {quote_name(values)} FROM {table} LIMIT {_FILTER_VALUES}").column(0)
+        found = self._session.arrow(f"SELECT DISTINCT {quote_name(values)} FROM {table} LIMIT {_FILTER_VALUES}").column(
+            0
+        )
         if len(found) < _FILTER_VALUES:
             with suppress(pa.ArrowException):  # a value is out of the column's range
                 matches = pc.field(column).isin(found.drop_null().cast(kind))
@@ -243,11 +253,15 @@ class Round:
         key = listed(program.key)
         has_null = " OR ".join(f"{quote_name(name)} IS NULL" for name in program.key)
         shown = ", ".join(f"min({quote_name(name)})::VARCHAR" for name in program.unique or program.key)
-        for values in session.fetch(f"SELECT {shown} FROM {wanted} GROUP BY {key} HAVING count(*) > 1 OR {has_null} LIMIT 1"):
+        for values in session.fetch(
+            f"SELECT {shown} FROM {wanted} GROUP BY {key} HAVING count(*) > 1 OR {has_null} LIMIT 1"
+        ):
             if None in values and not program.derived:
                 return {"null_key": program.key[values.index(None)]}, NO_ROWS
             described = ", ".join(f"{name} = {value}" for name, value in zip(program.unique, values, strict=False))
-            raise InvalidError(f"two rows of its query have the key {described}; remove one, or use `tidemark view alter --primary-key`")
+            raise InvalidError(
+                f"two rows of its query have the key {described}; remove one, or use `tidemark view alter --primary-key`"
+            )
         upserts = f'SELECT *, false AS "{_DELETED}" FROM (FROM {wanted} EXCEPT FROM {current})'
         return {}, session.stream(f"{upserts} UNION ALL SELECT *, true FROM {current} ANTI JOIN {wanted} USING ({key})")
 
@@ -259,7 +273,9 @@ class Round:
         names = list(map(quote_name, program.names))
         stored = f"SELECT {', '.join(names)} FROM ({self._view.rows()})"
         types = dict(zip(names, session.types(stored), strict=True))
-        wanted = f"SELECT {', '.join(f'CAST({name} AS {types[name]}) AS {name}' for name in names)} FROM ({program.query}\n)"
+        wanted = (
+            f"SELECT {', '.join(f'CAST({name} AS {types[name]}) AS {name}' for name in names)} FROM ({program.query}\n)"
+        )
         digest = f"SELECT count(*), sum(hash(CAST(row({', '.join(names)}) AS VARCHAR))) FROM"
         [(rows, checksum)] = session.fetch(f"{digest} ({stored})")
         result: Document = {"rows": rows, "missing": 0, "extra": 0, "examples": []}
@@ -270,11 +286,15 @@ class Round:
             "missing": self._numbered(f"FROM {wanted} EXCEPT ALL FROM {stored}", types),
             "extra": self._numbered(f"FROM {stored} EXCEPT ALL FROM {wanted}", types),
         }
-        are_close = " AND ".join([f'a."{_NUMBER}" = b."{_NUMBER}"', *(_close(name, kind) for name, kind in types.items())])
+        are_close = " AND ".join(
+            [f'a."{_NUMBER}" = b."{_NUMBER}"', *(_close(name, kind) for name, kind in types.items())]
+        )
         text = f"left(CAST(struct_pack({', '.join(names)}) AS VARCHAR), 500)"
         for (kind, own), other in zip(sides.items(), reversed(sides.values()), strict=True):
             differing = f"FROM {own} AS a ANTI JOIN {other} AS b ON {are_close}"
-            for example, count in session.fetch(f"SELECT {text}, count(*) OVER () {differing} ORDER BY 1 LIMIT {_EXAMPLES}"):
+            for example, count in session.fetch(
+                f"SELECT {text}, count(*) OVER () {differing} ORDER BY 1 LIMIT {_EXAMPLES}"
+            ):
                 result[kind] = count
                 result["examples"].append(f"{kind}: {example}")
         return result

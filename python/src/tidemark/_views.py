@@ -162,7 +162,9 @@ def _view_of(view: Document) -> View:
     return View(
         name=view["name"].removeprefix("default."),
         query=view["query"],
-        plan=ViewPlan(plan["kind"], plan["reason"], plan["scans"], plan["sources"], plan.get("key", []), plan.get("notes", [])),
+        plan=ViewPlan(
+            plan["kind"], plan["reason"], plan["scans"], plan["sources"], plan.get("key", []), plan.get("notes", [])
+        ),
         state=view.get("state", ""),
         reason=view.get("reason", ""),
         lag=view.get("lag"),

@@ -326,7 +326,9 @@ class Shape:
             return self._block("it joins a subquery, or a table twice")
         joined = self._table(right, name)
         both = Relation([*left.columns, *joined.columns], None, left.has_unknown_columns)
-        pairs = [(joined.column_of(reference_to(each)), left.origin(reference_to(each))) for each in node["using_columns"]]
+        pairs = [
+            (joined.column_of(reference_to(each)), left.origin(reference_to(each))) for each in node["using_columns"]
+        ]
         for condition in _conjuncts(node["condition"]):
             if operator_of(condition) == "=":
                 pairs.append((both.column_of(condition["left"]), both.origin(condition["right"])))

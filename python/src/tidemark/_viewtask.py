@@ -45,7 +45,9 @@ def _describe(database: Database, name: str) -> Table:
     schema = readable(source).schema
     if len(schema) < len(source.schema):
         raise InvalidError(f"table {name} has a decimal with more digits than DuckDB has")
-    return Table(schema, table.primary_key, not options.get("versioned_deletes"), has_retention and not table.primary_key)
+    return Table(
+        schema, table.primary_key, not options.get("versioned_deletes"), has_retention and not table.primary_key
+    )
 
 
 def _refuse_cut(reason: str) -> None:
@@ -72,7 +74,9 @@ class _Input:
         if not self._given["at"]:  # it has no partition yet
             return f"FROM {session.load(self.schema.empty_table())}"
         source = replace(self._source, local=filter)
-        query = select_rows(session.cursor, session.new_name(), source, _refuse_cut, is_repeated=self._is_newest, may_join=False)
+        query = select_rows(
+            session.cursor, session.new_name(), source, _refuse_cut, is_repeated=self._is_newest, may_join=False
+        )
         return f"SELECT {listed(self.schema.names)} FROM ({query})"
 
     def changes(self) -> pa.Table:
@@ -87,7 +91,10 @@ class _Input:
     def _conformed(self, batches: list[pa.RecordBatch], schema: pa.Schema) -> pa.Table:
         converted = []
         for batch in batches:
-            columns = [each.cast(kind) if each.type != kind else each for each, kind in zip(batch.columns, schema.types, strict=True)]
+            columns = [
+                each.cast(kind) if each.type != kind else each
+                for each, kind in zip(batch.columns, schema.types, strict=True)
+            ]
             for name, values in zip(schema.names, columns, strict=True):
                 if reason := cut_nanoseconds(values):
                     _refuse_cut(f"the column {name} of {self._table.name} has nanoseconds, but {reason}")
