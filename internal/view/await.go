@@ -129,12 +129,7 @@ func (w *waiter) setTargets(ctx context.Context, d *definition) (err error) {
 func (w *waiter) checkRunning(ctx context.Context, d *definition) error {
 	s := w.service
 	owner := s.owner(s.o.Meta.View(), d.table)
-	var request FailuresRequest
-	isFirst := !w.isAsked || owner != w.owner
-	if isFirst {
-		request.Wake = d.table
-	}
-	failures, err := s.ask(ctx, owner, request)
+	failures, err := s.ask(ctx, owner, FailuresRequest{Wake: d.table})
 	if err != nil {
 		if w.unansweredSince.IsZero() {
 			w.unansweredSince = time.Now()
@@ -145,13 +140,13 @@ func (w *waiter) checkRunning(ctx context.Context, d *definition) error {
 		return tableservice.Errorf(tableservice.Unavailable, "the state of %s is unknown: %v", s.mention(ctx, w.name), err)
 	}
 	w.unansweredSince = time.Time{}
-	if isFirst || failures.Attempts < w.attempts { // the latter after a restart
+	if !w.isAsked || owner != w.owner || failures.Attempts < w.attempts { // the last after a restart
 		w.owner = owner
 		w.attempts = failures.Attempts
 		w.isAsked = true
 	}
 	failure := failures.ByTable[d.table]
-	if failure.Attempt <= w.attempts {
+	if failure.Attempt <= w.attempts || failure.Definition < d.stored {
 		return nil
 	}
 	if !s.mayReadSources(ctx, d) {

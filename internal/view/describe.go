@@ -39,6 +39,8 @@ type Failures struct {
 type Failure struct {
 	Reason  string `json:"reason"`
 	Attempt int64  `json:"attempt"`
+	// Definition is the version that the attempt had.
+	Definition uint64 `json:"definition"`
 }
 
 // Failures answers another node.
@@ -50,7 +52,7 @@ func (s *Service) Failures(ctx context.Context, body FailuresRequest) (Failures,
 	for _, w := range s.workers.Workers() {
 		attempt := w.lastAttempt.Load() // first, so that the failure is not older
 		if err := w.job.Failure(supervisor.Whole); err != nil {
-			result.ByTable[w.def.table] = Failure{Reason: fmt.Sprintf("%.2000s", tableservice.Message(err)), Attempt: attempt}
+			result.ByTable[w.def.table] = Failure{Reason: fmt.Sprintf("%.2000s", tableservice.Message(err)), Attempt: attempt, Definition: w.def.stored}
 		}
 		if w.def.table == body.Wake {
 			select {
@@ -128,7 +130,7 @@ func (s *Service) describe(ctx context.Context, t *tablecatalog.Table, d *defini
 	switch {
 	case d.Paused:
 		v.State = protocol.ViewPaused
-	case fails:
+	case fails && failure.Definition >= d.stored:
 		v.State = protocol.ViewStopped
 		v.Reason = failure.Reason
 	case a.err != nil || lagErr != nil:

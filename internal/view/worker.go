@@ -73,7 +73,7 @@ func (w *worker) Run(ctx context.Context) error {
 		began := time.Now()
 		number := w.service.attempts.Add(1)
 		var p pace
-		err := w.job.Try(ctx, supervisor.Whole, func(ctx context.Context) error { return w.attempt(ctx, &p) })
+		err := w.job.Try(ctx, supervisor.Whole, func(ctx context.Context) error { return w.attempt(ctx, &p, true) })
 		w.lastAttempt.Store(number)
 		if p.hasWorked {
 			workedAt = time.Now()
@@ -122,7 +122,7 @@ func (w *worker) removeKeys(ctx context.Context) error {
 }
 
 // attempt runs a round if one is due.
-func (w *worker) attempt(ctx context.Context, p *pace) error {
+func (w *worker) attempt(ctx context.Context, p *pace, mayClaim bool) error {
 	s, isReady, err := w.look(ctx)
 	if err != nil {
 		return err
@@ -147,11 +147,16 @@ func (w *worker) attempt(ctx context.Context, p *pace) error {
 	if !next.isDue {
 		return nil
 	}
-	if next.hasChanges && (w.claimed == 0 || w.claimed != s.last.Source) {
-		p.hasMore = true // the view may have got an earlier owner's rows meanwhile
-		return w.claim(ctx, s.view.table, s.last)
+	switch {
+	case !next.hasChanges, w.claimed != 0 && w.claimed == s.last.Source:
+		return w.round(ctx, s, next, p)
+	case !mayClaim:
+		return errOtherOwner
 	}
-	return w.round(ctx, s, next, p)
+	if err := w.claim(ctx, s.view.table, s.last); err != nil {
+		return err
+	}
+	return w.attempt(ctx, p, false) // the view may have got an earlier owner's rows meanwhile
 }
 
 func (w *worker) look(ctx context.Context) (s situation, isReady bool, err error) {

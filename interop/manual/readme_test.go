@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/interop/docsteps"
+	"github.com/tidemark-io/tidemark/interop/server"
 )
 
 // readmeCode matches a Python block, or one indented command.
@@ -24,8 +25,11 @@ psql postgres://reader@127.0.0.1:5433/crm -c 'create table customers (id int pri
 
 func TestTheREADMERunsFromTopToBottom(t *testing.T) {
 	t.Parallel()
-	r := newReader(t, "venv-lake", "--sql-python", "python3") // the default, as the reader has it
-	r.env = append(r.env, "PIP_COMPILE=false")                // which takes most of the installation's time
+	listener, postgres, err := server.PostgresListener()
+	require.NoError(t, err)
+	r := newReader(t, "venv-lake", append(listener, "--sql-python", "python3")...) // the default, as the reader has it
+	r.env = append(r.env, "PIP_COMPILE=false")                                     // which takes most of the installation's time
+	r.toServer = append(r.toServer, "-p 9432", "-p "+strings.TrimPrefix(postgres[1], "PGPORT="))
 	r.providePostgres()
 	r.do(docsteps.Step{Kind: docsteps.Setup, Code: sourceDatabase})
 	require.NoError(t, os.Mkdir(filepath.Join(r.dir, "bin"), 0o755))

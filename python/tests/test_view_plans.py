@@ -216,8 +216,9 @@ class ViewPlanTest(unittest.TestCase):
     def test_every_finished_round_equals_the_query_although_others_are_cut_off(self) -> None:
         seed = int(os.environ.get("VIEW_SEED", "1"))
         rounds = int(os.environ.get("VIEW_ROUNDS", "4"))
-        for number, (text, kinds) in enumerate(QUERIES.items()):
-            for table, kind in zip(["s.orders", "log"], kinds, strict=True):
+        cases = [(text, *each) for text, kinds in QUERIES.items() for each in zip(["s.orders", "log"], kinds, strict=True)]
+        for number, (text, table, kind) in enumerate(cases):
+            if os.environ.get("NIGHTLY") or number % 9 == 0:
                 with self.subTest(query=text.format(table), seed=seed):
                     r = random.Random(f"{seed} {number} {table}")
                     rig = Rig(text.format(table))

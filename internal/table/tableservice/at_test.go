@@ -11,6 +11,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -119,5 +125,27 @@ func TestEarlierRowsThatCannotBeKnownAreAnError(t *testing.T) {
 		_, err = r.countAt(protocol.Selection{At: at})
 		require.ErrorContains(t, err, "no longer reaches back")
 		require.Equal(t, "[1,2]", r.read(protocol.Selection{At: r.ends()}))
+	})
+}
+
+func TestARetractionInventsNoRowAtEarlierOffsets(t *testing.T) {
+	run(t, protocol.Options{PrimaryKey: []string{"day"}, Buckets: 1}, func(t *testing.T, r *rig) {
+		const source = 7
+		_, err := r.node.Meta.Do(r.ctx, meta.PutKv{Key: tablecatalog.SourceKey(source), Value: []byte("{}")})
+		require.NoError(t, err)
+		table, err := r.node.Catalog.Table("t")
+		require.NoError(t, err)
+		upserts := r.tableWriter()
+		r.write(upserts, "[1,1]")
+		at := r.ends()
+		_, err = r.AppendSourced(r.ctx, table, routing.Target{}, []SourcedBatch{{
+			Rows: arrowtest.Rows(t, table.Newest().Schema, "[2,0]"), Changes: []byte{arrowbatch.Delete},
+			Source: arrowbatch.Source{ID: source, Ranges: []arrowbatch.SourceRange{kvtablet.Retraction()}},
+		}})
+		require.NoError(t, err)
+		require.Greater(t, r.ends()[0].Offset, at[0].Offset)
+		require.Equal(t, "[1,1]", r.read(protocol.Selection{At: at}))
+		r.write(upserts, "[2,5]", "[1,3]")
+		require.Equal(t, "[1,1]", r.read(protocol.Selection{At: at}))
 	})
 }

@@ -179,6 +179,7 @@ def swap(t: Table) -> None:
 
 
 def move(t: Table, action: str, to: str) -> None:
+    t.delete_views()
     if t.expects_refusal:
         require_refusal(t, action, name=t.name, to=to)
         return

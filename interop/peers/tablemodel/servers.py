@@ -3,6 +3,7 @@
 import importlib.metadata
 import json
 import shutil
+import sys
 import threading
 from contextlib import ExitStack
 from typing import Any
@@ -18,7 +19,7 @@ class Servers:
     def __init__(self, stack: ExitStack) -> None:
         self.postgres = Postgres(stack, "max_replication_slots=50", "max_wal_senders=50", "max_connections=200", "autovacuum=off")
         # Only object topics outlive the data directory.
-        self.tidemark = Tidemark(stack, "--topic-default=tidemark.storage=object")
+        self.tidemark = Tidemark(stack, "--topic-default=tidemark.storage=object", "--sql-python", sys.executable)
         self.db = stack.enter_context(tidemark.connect(self.tidemark.flight, retry_seconds=TIMEOUT))
         self.kafka = {"bootstrap.servers": self.tidemark.kafka, "log_level": 0, "reconnect.backoff.max.ms": 200}
         self.producer = Producer(self.kafka | {"enable.idempotence": True})

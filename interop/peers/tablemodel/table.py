@@ -1,6 +1,7 @@
 """One table under test: it draws rows, sends requests, and compares what readers get with the model."""
 
 import datetime
+import os
 import random
 import threading
 import time
@@ -25,6 +26,8 @@ COLUMNS = {
     "id": "int32", "region": "text", "seen": "timestamp", "seq": "int32", "amount": "float", "opens": "time", "size": "int32",
     "price": "text", "note": "text", "city": "text", "secret": "text", "obsolete": "text",
 }  # fmt: skip
+# The plan of the first is add, and that of the second append or recompute. Only the night's run has time for them.
+VIEWS = {"totals": "select region, count(*) as n, sum(seq) as seq from {} group by region", "rows": "select id, seq from {}"}
 UNTOUCHED = 3  # the rows with lower ids are written only once
 
 
@@ -55,6 +58,7 @@ class Table:
         self.earlier: list[Timeline] = []  # and in earlier rounds
 
         self.changelog = readers.Changelog(servers, self.name)
+        self.views: set[str] = set()  # that exist
         self.snapshots: dict[int, list[Timeline]] = {}  # what each may have
         self.answers: list[tuple[str, list[Row], Filter]] = []  # of this round, to be checked when the model knows its outcome
         self.requested = threading.Event()  # set when the operation of this round is about to be sent
@@ -235,7 +239,33 @@ class Table:
             self.verify_lake(last)
         if "log" not in self.features:
             self.verify_changelog(at_start, after_operation)
+        if os.environ.get("NIGHTLY"):
+            self.verify_views()
         self.counts["settled states"] += 1
+
+    def verify_views(self) -> None:
+        """The table has just been compared with the model. Its views are created once, and live through the operations."""
+        db = self.servers.db
+        for kind, text in VIEWS.items():
+            name, query = f"{self.database}.{kind}", text.format(self.name)
+            if name not in self.views:
+                db.views.create(name, query)
+                self.views.add(name)
+            try:
+                db.views.wait(name)
+            except tidemark.ViewStoppedError as error:
+                assert "tidemark view rebuild" in str(error), error
+                db.views.rebuild(name)
+                self.counts["rebuilt views"] += 1
+            expected = db.sql(query).to_arrow_table()
+            got = db.table(name).to_arrow().select(expected.column_names)
+            assert Counter(map(str, got.to_pylist())) == Counter(map(str, expected.to_pylist())), f"the view {name} differs from its query"
+            self.counts["views"] += 1
+
+    def delete_views(self) -> None:
+        """They would keep the table from being renamed."""
+        while self.views:
+            self.request("drop_table", name=self.views.pop())
 
     def verify_lake(self, last: list[Timeline]) -> None:
         self.servers.action("sync_table", name=self.name)

@@ -144,6 +144,8 @@ def is_unnest(node: Node) -> bool:
 
 
 def _is_plain(node: Node) -> bool:
+    if function_of(node) == "error":  # which TRY refuses
+        return False
     return node.get("class", "CONSTANT") in _PLAIN_CLASSES and not is_aggregate(node) and not is_unnest(node)
 
 

@@ -66,6 +66,7 @@ class Worker:
         self._memory = memory
         self._replies = replies
         self._listed: list[str] | None = None  # the tables of the running statement's caller
+        self._view_engine: WorkerEngine | None = None
 
     def serve(self, sandbox: dict[str, bool]) -> None:
         requests: queue.SimpleQueue[bytes] = queue.SimpleQueue()
@@ -79,6 +80,9 @@ class Worker:
                 engines.discard()
                 line = requests.get()
             request = json.loads(line)
+            if "view" in request:
+                self._answer_view(request["view"])
+                continue
             self._listed = None
             has_failed = False
             try:
@@ -126,13 +130,6 @@ class Worker:
         return engine
 
     def _answer(self, engine: Engine, request: dict[str, Any]) -> None:
-        if "view" in request:
-            from ._viewtask import answer  # most workers never need it
-
-            document, rows = answer(engine._cursor(), self._database, request["view"])
-            self._send(b"W", encode(document))
-            self._send_rows(*rows)
-            return
         session = request.get("postgres")
         query = PostgresQuery(engine, request["query"], session) if session else Query(engine, request["query"])
         values = None
@@ -150,6 +147,25 @@ class Worker:
             self._send_rows(*query.run(values))
         if request.get("describe") and values is None:
             self._send(b"P", query.parameters().serialize())
+
+    def _answer_view(self, task: dict[str, Any]) -> None:
+        """The tasks of views share a database, since their rows are in temporary tables that go with the cursor."""
+        engine, self._view_engine = self._view_engine or self._new_engine(), None
+        try:
+            from ._viewtask import answer  # most workers never need it
+
+            document, rows = answer(engine._cursor(), self._database, task)
+            self._send(b"W", encode(document))
+            self._send_rows(*rows)
+            engine.end_statement()
+            self._send(b"D", b"")
+            self._view_engine = engine
+        except Exception as error:  # noqa: BLE001
+            failure = _described(error)
+            if task["op"] != "plan":  # the quoted line would be of a statement that the user has not written
+                failure["message"] = failure["message"].partition("\n\nLINE ")[0]
+            self._send(b"E", json.dumps(failure).encode())
+            engine.close()
 
     def _send_rows(self, schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> None:
         self._send(b"S", schema.serialize())
