@@ -156,7 +156,7 @@ class ViewTest(ServerTest):
         self.create("@.v", TOTALS)
         self.create("@.w", "from @.v")
         self.db.delete(self.named("@.orders"), 1)
-        self.run_command("table purge @.orders --yes")
+        self.run_command("table purge @.orders")
         for name in ("@.v", "@.w"):
             self.assertNotIn("Secret", self.run_command(f"read {name} --changes"))
         self.write((3, "Oslo", 1))

@@ -232,7 +232,7 @@ class Round:
         )
         if len(found) < _FILTER_VALUES:
             with suppress(pa.ArrowException):  # a value is out of the column's range
-                matches = pc.field(column).isin(found.drop_null().cast(kind))
+                matches = pc.field(column).isin(found.drop_null().combine_chunks().cast(kind))
                 return matches | pc.field(column).is_null() if found.null_count else matches
         return None
 

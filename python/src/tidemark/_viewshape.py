@@ -149,6 +149,11 @@ def _is_plain(node: Node) -> bool:
     return node.get("class", "CONSTANT") in _PLAIN_CLASSES and not is_aggregate(node) and not is_unnest(node)
 
 
+def _walk_own(tree: Node) -> Iterator[Node]:
+    """Leaves out what is inside of subqueries."""
+    return walk(rewritten(tree, lambda node: {"class": "SUBQUERY"} if node.get("class") == "SUBQUERY" else None))
+
+
 def _conjuncts(condition: Node | None) -> Iterator[Node]:
     if condition and condition["type"] == "CONJUNCTION_AND":
         for child in condition["children"]:
@@ -203,7 +208,7 @@ class Shape:
         if node["cte_map"]["map"]:
             self._block("it has a WITH clause")
         source = self._from(node["from_table"])
-        own = list(walk({key: value for key, value in node.items() if key not in ("from_table", "cte_map")}))
+        own = list(_walk_own({key: value for key, value in node.items() if key not in ("from_table", "cte_map")}))
         self._check_expressions(own)
         modifiers = {each["type"]: each for each in node["modifiers"]}
         is_distinct_on = bool(modifiers.get("DISTINCT_MODIFIER", {}).get("distinct_on_targets"))
@@ -256,9 +261,9 @@ class Shape:
     def _groups(self, select: Select, own: list[Node]) -> list[Node] | None:
         node = select.node
         if node["aggregate_handling"] == "FORCE_AGGREGATES":
-            kinds = [(item, [each.get("class") for each in walk(item)]) for item in select.items]
+            kinds = [(item, [each.get("class") for each in _walk_own(item)]) for item in select.items]
             plain = [item for item, classes in kinds if "COLUMN_REF" in classes and "WINDOW" not in classes]
-            return [item for item in plain if not any(map(is_aggregate, walk(item)))]
+            return [item for item in plain if not any(map(is_aggregate, _walk_own(item)))]
         if not node["group_sets"] and not node["having"] and not any(map(is_aggregate, own)):
             return None
         groups = []
