@@ -78,9 +78,10 @@ func (w *waiter) check(ctx context.Context) (isDone bool, _ error) {
 		return false, err
 	}
 	if t.Lifecycle.Phase.IsRebuilding() {
-		if _, d = s.successor(t); d == nil {
-			return false, nil
-		}
+		_, d = s.successor(t)
+	}
+	if d == nil {
+		return false, nil
 	}
 	if d.table != w.table || w.isOutdated(d) {
 		if err := w.setTargets(ctx, d); err != nil {

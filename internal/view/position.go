@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
@@ -82,14 +83,33 @@ func hashColumns(t *tablecatalog.Table, names []string) uint64 {
 	version := t.Newest()
 	for _, name := range names {
 		for _, i := range version.Schema.FieldIndices(name) {
-			kind := version.Schema.Field(i).Type
+			id, kind := version.Fields[i], version.Schema.Field(i).Type
+			shape := kind.String()
 			if _, isNested := kind.(arrow.NestedType); isNested { // the fields that it gains are null in older rows
-				kind = arrow.Null
+				shape = fmt.Sprint(droppedFields(t, id))
 			}
-			_, _ = fmt.Fprintf(hash, "%q %d %s;", name, version.Fields[i], kind)
+			_, _ = fmt.Fprintf(hash, "%q %d %s;", name, id, shape)
 		}
 	}
 	return hash.Sum64()
+}
+
+// droppedFields counts the fields that a nested column has lost, at any depth.
+func droppedFields(t *tablecatalog.Table, column int32) int {
+	ids := map[int32]bool{}
+	addFields(ids, t.Newest(), column)
+	remaining := len(ids)
+	for _, version := range t.Versions {
+		addFields(ids, version, column)
+	}
+	return len(ids) - remaining
+}
+
+func addFields(ids map[int32]bool, version arrowcast.Version, parent int32) {
+	for _, id := range version.Nested[parent] {
+		ids[id] = true
+		addFields(ids, version, id)
+	}
 }
 
 // observed is a table and its position.

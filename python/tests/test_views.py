@@ -120,6 +120,16 @@ class ViewTest(ServerTest):
         with self.assertRaisesRegex(tidemark.ViewStoppedError, 'no longer has the column "total".*view alter'):
             self.db.views.wait(self.named("@.v"))
 
+    def test_a_nested_field_that_is_dropped_and_added_again_has_lost_its_values(self) -> None:
+        name = self.named("@.orders")
+        self.db.write(name, pa.table({"id": [1], "item": [{"size": 2, "price": 5}]}), primary_key="id")
+        self.create("@.v", "select id, item.price as price from @.orders")
+        self.db.views.pause(self.named("@.v"))
+        self.db.alter_table(name, drop="item.price")
+        self.db.alter_table(name, widen={"item": pa.struct({"size": pa.int64(), "price": pa.int64()})})
+        self.db.views.resume(self.named("@.v"))
+        self.assertEqual(self.rows("@.v", "price"), [(None,)])
+
     def trim(self, offset: int) -> None:
         bucket = self.db._connection.describe(self.named("@.orders")).placements[0]["bucket"]
         self.db._connection.action("trim", bucket=bucket, offset=offset)
