@@ -50,11 +50,12 @@ func (n *Node) takesRemoteSQL() bool {
 // openSQL starts the SQL server, the views, and the Flight server through which its workers read.
 func (n *Node) openSQL(finished func(call, code string, took time.Duration), actions map[string]flightserver.Action) {
 	workers := n.openSQLWorkers(finished)
-	n.openViews(workers, actions)
 	writes := sqlwrite.New(sqlwrite.Options{
 		NodeID: n.config.NodeID, Catalog: n.tables, Tables: n.tableService, Rebuilds: n.rebuilds, CaptureOf: n.captures.FillerOf, Log: n.log,
 		Views: n.views,
 	})
+	n.views.ConnectSQL(workers, writes.UnfinishedName)
+	n.openViews(actions)
 	n.undo("the reconciler of unfinished tables", n.reconciler.Add("unfinished tables", writes.DropAbandoned).Stop)
 	n.sql = sqlserver.New(n.tableService, n.config.Version, workers)
 	n.sql.EnableWrites(writes, n.security.Quotas())

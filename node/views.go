@@ -4,14 +4,12 @@ import (
 	"maps"
 
 	"github.com/tidemark-io/tidemark/internal/table/flightserver"
-	"github.com/tidemark-io/tidemark/internal/table/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/view"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// openViews runs this node's views in the background, and adds the Flight actions that manage them. workers is nil if they are off.
-func (n *Node) openViews(workers *sqlpool.Pool, actions map[string]flightserver.Action) {
-	n.views.UseWorkers(workers)
+// openViews runs this node's views in the background, and adds the Flight actions that manage them.
+func (n *Node) openViews(actions map[string]flightserver.Action) {
 	s := n.views
 	n.runJobs("views", s.Reconcile, s.Close)
 	const spec = "{name, query, primary_key, buckets, lake, interval_ms}"

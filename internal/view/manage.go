@@ -188,7 +188,7 @@ func (s *Service) Create(ctx context.Context, spec protocol.ViewSpec) (*protocol
 	if err != nil {
 		return nil, err
 	}
-	// A table must not be left without its definition because the caller has gone.
+	// An unfinished table must not be left because the caller has gone.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tableservice.CallTimeout)
 	defer cancel()
 	if err := s.o.Prepare(ctx); err != nil {
@@ -198,15 +198,24 @@ func (s *Service) Create(ctx context.Context, spec protocol.ViewSpec) (*protocol
 		return nil, fmt.Errorf("%w: views need every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
 	}
 	s.audit(ctx, "create view", table.Name)
-	t, err := s.o.Catalog.Create(ctx, table.Name, table.Schema.Schema, table.Options)
+	// The key of the definition has the table's id, so the table comes first. It gets its name together with the definition.
+	t, err := s.o.Catalog.CreateUnfinished(ctx, s.unfinishedName(table.Name), table.Name, table.Schema.Schema, table.Options)
 	if err != nil {
 		return nil, err
 	}
 	d.table = t.ID
-	if err := s.commit(ctx, d.store()); err != nil {
-		return nil, errors.Join(err, s.o.Catalog.Drop(ctx, t))
+	finished := d.store()
+	finished.Set(t, table.Name, tablecatalog.Lifecycle{})
+	if err := s.commit(ctx, finished); err != nil {
+		var drop tablecatalog.Change
+		drop.Expect(t) // which fails if the view was created after all
+		drop.Drop(t)
+		if dropErr := s.commit(context.WithoutCancel(ctx), &drop); dropErr != nil {
+			return nil, fmt.Errorf("view %q may have been created; see 'tidemark view list': %w", table.Name, err)
+		}
+		return nil, err
 	}
-	created := d.describe(t.Name, t.Options)
+	created := d.describe(table.Name, t.Options)
 	created.State = protocol.ViewFilling
 	created.Node = s.owner(s.o.Meta.View(), t.ID)
 	return created, nil

@@ -58,6 +58,8 @@ type Service struct {
 	o       Options
 	workers *jobs.Runner[meta.TableID, *worker]
 	sql     *sqlpool.Pool // nil if SQL workers are off
+	// unfinishedName names a table that a restart of this node drops.
+	unfinishedName func(name string) string
 	// computing has an element for each round that uses a SQL worker.
 	computing chan struct{}
 	// attempts counts the attempts at a round that this node has begun, of all views.
@@ -67,7 +69,7 @@ type Service struct {
 // transientTime is how long a failure that may pass, such as a change of leader, lasts before a view counts as stopped.
 const transientTime = 30 * time.Second
 
-// New returns a service that runs nothing until [Service.UseWorkers] and [Service.Reconcile] are called.
+// New returns a service that runs nothing until [Service.ConnectSQL] and [Service.Reconcile] are called.
 func New(o Options) *Service {
 	s := &Service{o: o}
 	s.workers = jobs.NewRunner(o.NodeID, supervisor.Options{
@@ -81,9 +83,11 @@ func New(o Options) *Service {
 	return s
 }
 
-// UseWorkers gives the service the SQL workers, or nil if they are off. Rounds take half of them, so that queries find the others free.
-func (s *Service) UseWorkers(pool *sqlpool.Pool) {
+// ConnectSQL gives the service the SQL workers, or nil if they are off. Rounds take half of them, so that queries find the others free.
+// unfinishedName returns a temporary name for a new table, under which a restart of this node drops it.
+func (s *Service) ConnectSQL(pool *sqlpool.Pool, unfinishedName func(name string) string) {
 	s.sql = pool
+	s.unfinishedName = unfinishedName
 	limit := 1
 	if pool != nil {
 		limit = max(pool.Workers()/2, 1)

@@ -47,7 +47,7 @@ func (s *Service) openCreation(ctx context.Context, r Request, schema *arrow.Sch
 	creating, cancel := detached(ctx)
 	defer cancel()
 	var err error
-	if c.unfinished, err = s.o.Catalog.CreateUnfinished(creating, s.unfinishedName(r.Table), r.Table, schema); err != nil {
+	if c.unfinished, err = s.o.Catalog.CreateUnfinished(creating, s.UnfinishedName(r.Table), r.Table, schema, protocol.Options{}); err != nil {
 		return nil, err
 	}
 	if c.rows, err = s.newRowWrite(ctx, c.unfinished, schema, false); err != nil {
@@ -66,7 +66,8 @@ func detached(ctx context.Context) (context.Context, context.CancelFunc) {
 func (s *Service) nodeMark() string    { return fmt.Sprintf("__new_n%d_", s.o.NodeID) }
 func (s *Service) processMark() string { return fmt.Sprintf("%s%08x", s.nodeMark(), s.process) }
 
-func (s *Service) unfinishedName(name string) string {
+// UnfinishedName returns a name for a table that is to get another one. If this process ends before that, the next one drops the table.
+func (s *Service) UnfinishedName(name string) string {
 	const maxStemBytes = 80
 	database, table := protocol.SplitName(name)
 	return fmt.Sprintf("%s.%s%s%08x", database, table[:min(len(table), maxStemBytes)], s.processMark(), rand.Uint32())
@@ -144,7 +145,7 @@ func (s *Service) DropAbandoned(ctx context.Context, view *meta.State) error {
 		if err := s.dropUnfinished(ctx, t); err != nil {
 			return err
 		}
-		s.o.Log.Info("dropped the table of an interrupted CREATE TABLE AS", "table", t.Name)
+		s.o.Log.Info("dropped the table of an interrupted CREATE TABLE AS or view creation", "table", t.Name)
 	}
 	s.isTidy.Store(true)
 	return nil

@@ -199,9 +199,9 @@ func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema,
 	return c.create(ctx, command)
 }
 
-// CreateUnfinished creates a table without options that has the rights of the name owner, until a [Change] gives it that name.
-func (c *Catalog) CreateUnfinished(ctx context.Context, name, owner string, schema *arrow.Schema) (*Table, error) {
-	command, proposed, err := c.planCreate(name, schema, protocol.Options{})
+// CreateUnfinished creates a table that has the rights of the name owner, until a [Change] gives it that name.
+func (c *Catalog) CreateUnfinished(ctx context.Context, name, owner string, schema *arrow.Schema, options protocol.Options) (*Table, error) {
+	command, proposed, err := c.planCreate(name, schema, options)
 	if err != nil {
 		return nil, err
 	}
