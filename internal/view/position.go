@@ -86,7 +86,7 @@ func hashColumns(t *tablecatalog.Table, names []string) uint64 {
 			id, kind := version.Fields[i], version.Schema.Field(i).Type
 			shape := kind.String()
 			if _, isNested := kind.(arrow.NestedType); isNested { // the fields that it gains are null in older rows
-				shape = fmt.Sprint(droppedFields(t, id))
+				shape = fmt.Sprint(lastFieldChange(t, id))
 			}
 			_, _ = fmt.Fprintf(hash, "%q %d %s;", name, id, shape)
 		}
@@ -94,21 +94,41 @@ func hashColumns(t *tablecatalog.Table, names []string) uint64 {
 	return hash.Sum64()
 }
 
-// droppedFields counts the fields that a nested column has lost, at any depth.
-func droppedFields(t *tablecatalog.Table, column int32) int {
-	ids := map[int32]bool{}
-	addFields(ids, t.Newest(), column)
-	remaining := len(ids)
+// lastFieldChange returns the last schema version in which a field of a nested column was dropped, renamed or widened, or 0.
+func lastFieldChange(t *tablecatalog.Table, column int32) int16 {
+	var changed int16
+	var before map[string]bool
 	for _, version := range t.Versions {
-		addFields(ids, version, column)
+		fields := map[string]bool{}
+		if i := slices.Index(version.Fields, column); i >= 0 {
+			addFields(fields, version, column, version.Schema.Field(i).Type)
+		}
+		for field := range before {
+			if !fields[field] {
+				changed = version.ID
+			}
+		}
+		before = fields
 	}
-	return len(ids) - remaining
+	return changed
 }
 
-func addFields(ids map[int32]bool, version arrowcast.Version, parent int32) {
-	for _, id := range version.Nested[parent] {
-		ids[id] = true
-		addFields(ids, version, id)
+// addFields adds the id, the name and the type of each field within a parent, at any depth.
+func addFields(fields map[string]bool, version arrowcast.Version, parent int32, kind arrow.DataType) {
+	for i, child := range arrowcast.Children(kind) {
+		id := int32(-1) // then its name stands for it
+		if ids := version.Nested[parent]; i < len(ids) {
+			id = ids[i]
+		}
+		if kind.ID() != arrow.STRUCT {
+			child.Name = ""
+		}
+		shape := child.Type.String()
+		if _, isNested := child.Type.(arrow.NestedType); isNested {
+			shape = ""
+		}
+		fields[fmt.Sprintf("%d %q %s", id, child.Name, shape)] = true
+		addFields(fields, version, id, child.Type)
 	}
 }
 

@@ -46,6 +46,8 @@ type outcome struct {
 	NullKey string `json:"null_key"`
 	// IsAhead says that a log has got rows since the checkpoint which the round does not give.
 	IsAhead bool `json:"is_ahead"`
+	// Outdated names a source whose key or types are not those that the plan was made for.
+	Outdated string `json:"outdated"`
 }
 
 // inputOf returns a table at a position, and unless from is nil its changes since then.

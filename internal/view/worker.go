@@ -184,6 +184,9 @@ func (w *worker) asCreator(ctx context.Context) context.Context {
 func (w *worker) round(ctx context.Context, s situation, next step, p *pace) error {
 	t := s.view.table
 	name := w.o.Catalog.RightsNames(t.Name)[0]
+	if err := s.checkColumns(name); err != nil {
+		return err
+	}
 	switch {
 	case next.lost != "":
 		return invalid("its source %q has lost rows that the view had not read; to go on without them, run: tidemark view resume %s --skip-lost", next.lost, name)
@@ -206,6 +209,8 @@ func (w *worker) round(ctx context.Context, s situation, next step, p *pace) err
 			return err
 		case err != nil:
 			return err
+		case result.Outdated != "":
+			return w.rebuild(ctx, s, fmt.Sprintf("its source %q has got another key or other types", result.Outdated), w.def.NullKeys)
 		case result.NullKey != "":
 			return w.rebuild(ctx, s, fmt.Sprintf("a row has null in the column %q of its key", result.NullKey), true)
 		case result.IsAhead && next.isPartial: // the metadata is older than several rounds
@@ -227,21 +232,27 @@ func (w *worker) round(ctx context.Context, s situation, next step, p *pace) err
 	return w.finish(finishing, next, out)
 }
 
+// checkColumns fails if a source lacks a column that the plan of the view with a name reads.
+func (s situation) checkColumns(view string) error {
+	for name, source := range s.sources {
+		for _, column := range s.def.Planned.Columns[name] {
+			if !source.table.Newest().Schema.HasField(column) {
+				return invalid("its source %q no longer has the column %q; give the view another query with 'tidemark view alter %s', "+
+					"or plan it again with 'tidemark view rebuild %[3]s'", name, column, view)
+			}
+		}
+	}
+	return nil
+}
+
 func (w *worker) compute(ctx context.Context, s situation, next step, out *writer) (result outcome, err error) {
 	request := task{Op: opRound, Program: w.def.Planned.Program, IsFull: next.isFull(w.def), Sources: map[string]input{}}
 	for name, source := range s.sources {
-		columns := w.def.Planned.Columns[name]
-		for _, column := range columns {
-			if !source.table.Newest().Schema.HasField(column) {
-				return result, invalid("its source %q no longer has the column %q; give the view another query with 'tidemark view alter', "+
-					"or plan it again with 'tidemark view rebuild'", name, column)
-			}
-		}
 		from := new(next.from[name])
 		if request.IsFull {
 			from = nil
 		}
-		request.Sources[name] = inputOf(source.table, from, next.next.Sources[name], columns)
+		request.Sources[name] = inputOf(source.table, from, next.next.Sources[name], w.def.Planned.Columns[name])
 	}
 	from := &s.last.View
 	if request.IsFull {
@@ -307,8 +318,14 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	}
 	d := &definition{Query: w.def.Query, PrimaryKey: w.def.PrimaryKey, IntervalMs: w.def.IntervalMs, Creator: w.def.Creator, NullKeys: nullKeys}
 	schema, err := w.service.plan(w.asCreator(ctx), name, d)
+	if tableservice.KindOf(err) == tableservice.Invalid {
+		return invalid("it must be planned again, because %s, and needs another query from 'tidemark view alter %s': %s", reason, name, tableservice.Message(err))
+	}
 	if err != nil {
 		return err
+	}
+	if len(d.Planned.Key) == 0 {
+		buckets = 1
 	}
 	w.o.Log.Info("a view is built anew", "view", name, "because", reason)
 	// Ending the rebuild of a staged view stops this worker.

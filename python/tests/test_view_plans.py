@@ -105,6 +105,7 @@ class ModelInput:
         self._since = since
         self.schema = pa.schema(map(model.schema.field, columns))
         self.key = model.key
+        self.has_history = True
 
     def rows(self, filter: pc.Expression | None = None) -> str:
         rows = self._model.table().select(self.schema.names)

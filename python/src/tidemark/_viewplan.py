@@ -46,6 +46,7 @@ class Program:
     names: list[str]
     types: list[str]
     columns: dict[str, list[str]]  # that the query reads of each source
+    layouts: dict[str, dict[str, str]]  # of those columns; see layout_of
     main: str = ""
     unique: list[str] = field(default_factory=list)  # the columns of the result that the key is made of
     key: list[str] = field(default_factory=list)
@@ -65,6 +66,20 @@ class Program:
         """Adds the derived columns to those of a query."""
         derived = [f"{text} AS {quote_name(name)}" for name, text in self.derived.items()]
         return f"SELECT *, {', '.join(derived)} FROM ({query}\n)" if derived else query
+
+
+def layout_of(schema: pa.Schema, key: list[str], has_history: bool) -> dict[str, str]:
+    """Returns what a plan assumes of a source: its key, and the type of each column and nested field."""
+    layout = {"key": listed(key), "history": str(has_history)}
+
+    def add(path: str, kind: pa.DataType) -> None:
+        layout[path] = str(kind).partition("<")[0] if kind.num_fields else str(kind)
+        for child in map(kind.field, range(kind.num_fields)):
+            add(f"{path}.{quote_name(child.name) if pa.types.is_struct(kind) else ''}", child.type)
+
+    for column in schema:
+        add(quote_name(column.name), column.type)
+    return layout
 
 
 class Planner:
@@ -100,7 +115,11 @@ class Planner:
         result = session.cursor.sql(statement.text).columns
         if len(set(map(str.lower, result))) < len(result):
             raise InvalidError(f"the columns ({', '.join(result)}) need different names; give them others with AS")
-        self._program = Program(FULL, statement.text, list(result), session.types(statement.text), columns)
+        layouts = {
+            name: layout_of(pa.schema(map(table.schema.field, columns[name])), table.key, table.has_history)
+            for name, table in self._tables.items()
+        }
+        self._program = Program(FULL, statement.text, list(result), session.types(statement.text), columns, layouts)
 
     def _name_of(self, node: Node) -> str | None:
         database, table = node["schema_name"], node["table_name"]

@@ -15,7 +15,7 @@ from ._errors import InvalidError
 from ._pushdown import quote_name
 from ._sqlnames import INTERNAL
 from ._sqlresult import Rows
-from ._viewplan import ADD, APPEND, Program
+from ._viewplan import ADD, APPEND, Program, layout_of
 from ._viewsql import PARTS, Session, listed
 
 _CHANGE, _NUMBER, _DELETED = (f"{INTERNAL}{name}" for name in ("change", "number", "deleted"))
@@ -32,6 +32,7 @@ class Input(Protocol):
 
     schema: pa.Schema
     key: list[str]
+    has_history: bool  # it can be read at earlier offsets
 
     def rows(self, filter: pc.Expression | None = None) -> str:
         """Returns a query for the rows. It may have some that do not match."""
@@ -90,6 +91,8 @@ class Round:
 
     def run(self, is_full: bool) -> tuple[Document, Rows]:
         """Returns the server's outcome, and the rows to write. All errors of the query are raised before the first row."""
+        if outdated := self._changed_source():
+            return {"outdated": outdated}, NO_ROWS
         if self._program.kind == APPEND:
             return self._append()
         if is_full:
@@ -99,6 +102,22 @@ class Round:
         else:
             wanted, current = self._recompute()
         return self._differences(self._store(self._program.with_key(wanted)), current)
+
+    def _changed_source(self) -> str:
+        """Returns the name of a source that the plan no longer fits, or nothing."""
+        program, session = self._program, self._session
+        with_new_fields = ""
+        for name, source in self._sources.items():
+            layout = layout_of(source.schema, source.key, source.has_history)
+            if not program.layouts[name].items() <= layout.items():
+                return name
+            if layout != program.layouts[name]:
+                with_new_fields = name
+        if not with_new_fields:
+            return ""
+        for name, source in self._sources.items():
+            session.bind(name, f"FROM {session.load(source.schema.empty_table())}")
+        return "" if session.types(program.query) == program.types else with_new_fields
 
     def _check_types(self) -> None:
         program = self._program

@@ -68,6 +68,7 @@ class _Input:
         schema = readable(source).schema
         self.schema = schema if columns is None else select(schema, columns)
         self.key = self._table.primary_key
+        self.has_history = not self._is_newest
 
     def rows(self, filter: pc.Expression | None = None) -> str:
         session = self._session
