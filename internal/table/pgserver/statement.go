@@ -65,7 +65,9 @@ func (t token) number() int {
 }
 
 // writes reports whether a statement may change a table.
-func (t tokens) writes() bool { return t.begins("insert") || t.begins("delete") || t.begins("create") }
+func (t tokens) writes() bool {
+	return t.begins("insert") || t.begins("delete") || t.begins("create") || t.begins("refresh", "materialized") || t.begins("drop", "materialized")
+}
 
 func (st *statement) writes() bool { return st.tokens.writes() }
 

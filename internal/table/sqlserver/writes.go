@@ -32,7 +32,7 @@ func WithWrites(ctx context.Context) context.Context {
 	return context.WithValue(ctx, writesKey{}, true)
 }
 
-// CommandOf returns INSERT, DELETE or CREATE TABLE AS for the schema of a write's result, and "" for that of a query. A write's
+// CommandOf returns a command such as INSERT for the schema of a write's result, and "" for that of a query. A write's
 // result is one row with the number of rows as an int64, and is sent once they are durable.
 func CommandOf(result *arrow.Schema) string {
 	command, _ := result.Metadata().GetValue(commandKey)
