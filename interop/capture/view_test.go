@@ -7,6 +7,7 @@ import (
 )
 
 func TestViewsSeeWholeTransactionsOfPgbench(t *testing.T) {
+	nightly.Only(t)
 	t.Parallel()
 	run(t, python("", "view_scenes.py", "Pgbench"))
 }
@@ -14,5 +15,5 @@ func TestViewsSeeWholeTransactionsOfPgbench(t *testing.T) {
 func TestViewsSurviveARecoveryFromTheStoreAndAnswerNexmark(t *testing.T) {
 	nightly.Only(t)
 	t.Parallel()
-	run(t, python("", "view_scenes.py", "Recovery", "Nexmark"))
+	run(t, python("", "view_scenes.py", "Recovery", "Repair", "Nexmark"))
 }

@@ -36,10 +36,11 @@ class Pgbench(Scene):
         def has_seen_many() -> bool:
             (sums,) = self.db.sql(query).fetchall()
             self.assertEqual(len(set(sums)), 1, sums)
+            self.db.views.wait("sums")
             seen.update(self.db.table("sums").to_arrow()["accounts"].to_pylist())
             return len(seen) >= 8
 
-        command = self.pg.client("pgbench", "-n", "-c", "2", "-t", "30", "-f", script, self.name)
+        command = self.pg.client("pgbench", "-n", "-c", "2", "-R", "100", "-T", "1", "-f", script, self.name)
         with repeating(lambda: subprocess.run(command, check=True, capture_output=True)):
             until("the view has had many rounds", has_seen_many)
             self.assertEqual(self.db.views.verify("by_branch").examples, [])
@@ -83,6 +84,25 @@ class Recovery(OwnServer):
                 self.db.views.wait(name)
                 self.assertEqual(sum(self.db.table(name).to_arrow()["n"].to_pylist()), written, name)
                 self.assertEqual(self.db.views.verify(name).examples, [])
+
+
+class Repair(OwnServer):
+    def test_a_view_goes_on_once_its_source_is_restored_from_the_lake(self) -> None:
+        self.db.write("orders", pa.table({"id": range(100), "g": [n % 2 for n in range(100)]}), primary_key="id", buckets=1, lake=True)
+        self.db.views.create("totals", "select g, count(*) as n from orders group by g")
+        self.db.delete("orders", [0])
+        self.server.run("table", "purge", "orders", "--execute")  # which saves a snapshot, and trims the changelog
+        self.server.kill()
+        snapshot = min((self.server.directory / "store").glob("kv/*/*"), key=lambda each: int(each.name))  # of the first stream
+        files = [each for each in snapshot.rglob("*") if each.is_file()]
+        max(files, key=lambda each: each.stat().st_size).unlink()
+        shutil.rmtree(self.server.data / "tidemark-kv")
+        self.server.start()
+        self.assertIn("lake", self.server.run("table", "repair", "orders", "--execute"))
+        self.db.write("orders", pa.table({"id": [1], "g": [0]}))
+        self.db.views.wait("totals")
+        self.assertEqual(self.db.sql("select g, n from totals order by g").fetchall(), [(0, 50), (1, 49)])
+        self.assertEqual(self.db.views.verify("totals").examples, [])
 
 
 WON = "from bid b join auction a on a.id = b.auction where b.ts between a.ts and a.expires"

@@ -2,7 +2,10 @@
 
 import datetime as dt
 import json
+import os
 import subprocess
+import unittest
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pyarrow as pa
@@ -13,6 +16,9 @@ import tidemark
 ORDERS = pa.schema({"id": pa.int64(), "city": pa.string(), "total": pa.int64(), "at": pa.timestamp("us", "UTC")})
 EIGHT = dt.datetime(2026, 1, 31, 8, tzinfo=dt.UTC)
 TOTALS = "select city, sum(total) as total from @.orders group by city"
+MINUTES = "select date_trunc('minute', at) as minute, {}(total) as total from @.orders group by all"
+
+at_night = unittest.skipUnless(os.environ.get("NIGHTLY"), "runs in make nightly, or with NIGHTLY=1")
 
 
 class ViewTest(ServerTest):
@@ -68,6 +74,7 @@ class ViewTest(ServerTest):
         self.db.views.delete(sales)
         self.db.drop_table(self.named("@.orders"))
 
+    @at_night
     def test_a_null_group_gives_the_view_a_key_that_takes_it(self) -> None:
         self.orders(primary_key="id")
         self.write((1, "", 5), (2, "Oslo", None))
@@ -105,6 +112,7 @@ class ViewTest(ServerTest):
         self.assertEqual(self.rows("@.v"), [("Bergen", 5), ("Molde", 1)])
         self.assertEqual(self.rows("@.top"), [("Bergen", 5)])
 
+    @at_night
     def test_a_view_follows_new_columns_and_rebuilds_of_its_source(self) -> None:
         self.orders()
         self.write((1, "Bergen", 5), (2, "Oslo", 7))
@@ -120,6 +128,7 @@ class ViewTest(ServerTest):
         with self.assertRaisesRegex(tidemark.ViewStoppedError, 'no longer has the column "total".*view alter'):
             self.db.views.wait(self.named("@.v"))
 
+    @at_night
     def test_a_nested_field_that_is_dropped_and_added_again_has_lost_its_values(self) -> None:
         name = self.named("@.orders")
         self.db.write(name, pa.table({"id": [1], "item": [{"size": 2, "price": 5}]}), primary_key="id")
@@ -130,10 +139,126 @@ class ViewTest(ServerTest):
         self.db.views.resume(self.named("@.v"))
         self.assertEqual(self.rows("@.v", "price"), [(None,)])
 
+    @at_night
+    def test_nested_fields_that_exchange_their_names_exchange_their_values(self) -> None:
+        name = self.named("@.orders")
+        self.db.write(name, pa.table({"id": [1], "item": [{"a": 2, "b": 5}]}), primary_key="id")
+        self.create("@.v", "select id, item.a as a from @.orders")
+        for expected in (5, 2):
+            self.db.views.pause(self.named("@.v"))
+            for old, new in ("ac", "ba", "cb"):
+                self.db.alter_table(name, rename={f"item.{old}": new})
+            self.db.views.resume(self.named("@.v"))
+            self.assertEqual(self.rows("@.v", "a"), [(expected,)])
+
+    @at_night
+    def test_a_view_of_a_whole_struct_gains_its_new_field(self) -> None:
+        name = self.named("@.orders")
+        self.db.write(name, pa.table({"item": [{"a": 2}]}))
+        self.create("@.v", "select item from @.orders")
+        self.db.alter_table(name, widen={"item": pa.struct({"a": pa.int64(), "b": pa.int64()})})
+        self.db.write(name, pa.table({"item": [{"a": 3, "b": 4}]}))
+        self.assertEqual(self.rows("@.v", "item"), [({"a": 2, "b": None},), ({"a": 3, "b": 4},)])
+
+    def test_an_average_keeps_the_fractions_of_a_column_that_was_widened(self) -> None:
+        name = self.named("@.orders")
+        self.db.write(name, pa.table({"total": pa.array([1, 2], pa.int32())}))
+        self.create("@.v", "select avg(total) as total from @.orders")
+        self.db.alter_table(name, widen={"total": pa.float64()})
+        self.db.write(name, pa.table({"total": [0.75]}))
+        self.assertEqual(self.rows("@.v", "total"), [(1.25,)])
+
+    @at_night
+    def test_views_get_other_plans_when_their_source_is_rebuilt_with_another_key(self) -> None:
+        name = self.named("@.orders")
+        self.orders(buckets=2)
+        self.write((1, "Bergen", 5), (2, "Bergen", 7), (3, "Oslo", 1))
+        self.assertEqual(self.create("@.v", TOTALS.replace("sum", "max")).plan.kind, "add")
+        self.assertEqual(self.create("@.copy", "select id, city, total from @.orders").plan.kind, "append")
+        self.db.rebuild_table(name, primary_key="id")
+        self.assertEqual(self.rows("@.v"), [("Bergen", 7), ("Oslo", 1)])
+        self.db.delete(name, [2, 3])
+        self.assertEqual(self.rows("@.v"), [("Bergen", 5)])
+        self.assertEqual(self.rows("@.copy"), [("Bergen", 5)])
+        self.db.rebuild_table(name, primary_key=["id", "city"])
+        self.write((1, "Oslo", 6))
+        for view in ("@.v", "@.copy"):
+            self.assertEqual(self.rows(view), [("Bergen", 5), ("Oslo", 6)])
+
+    @at_night
+    def test_a_view_can_become_a_log_and_get_a_key_again(self) -> None:
+        self.orders()
+        self.write((1, "Bergen", 5), (2, "Bergen", 7))
+        self.create("@.v", TOTALS, buckets=2)
+        self.create("@.top", "select max(total) as total from @.v")
+        self.db.views.alter(self.named("@.v"), self.named("select city, total from @.orders"))
+        self.assertEqual(self.rows("@.v"), [("Bergen", 5), ("Bergen", 7)])
+        self.assertEqual(self.rows("@.top", "total"), [(7,)])
+        self.db.views.alter(self.named("@.v"), self.named(TOTALS.replace("sum", "min")))
+        self.assertEqual(self.rows("@.top", "total"), [(5,)])
+
+    @at_night
+    def test_rows_on_the_edges_of_time_buckets_count_once_also_after_a_trim(self) -> None:
+        self.orders(buckets=1)
+        nine, tick = EIGHT + dt.timedelta(minutes=1), dt.timedelta(microseconds=1)
+        self.write((1, "", 1, EIGHT), (2, "", 2, nine - tick), (3, "", 4, nine))
+        self.assertEqual(self.create("@.sums", MINUTES.format("sum")).plan.kind, "add")
+        self.assertFalse(self.create("@.middles", MINUTES.format("median")).plan.scans)
+        self.write((4, "", 8, nine + tick))
+        self.assertEqual(self.rows("@.middles", "total"), [(1.5,), (6.0,)])
+        self.write((5, "", 16, nine - tick))
+        self.assertEqual(self.rows("@.middles", "total"), [(2.0,), (6.0,)])
+        self.assertEqual(self.rows("@.sums", "total"), [(12,), (19,)])
+        self.trim(1)
+        self.write((6, "", 32, EIGHT))
+        self.assertEqual(self.rows("@.sums", "total"), [(12,), (51,)])
+        self.assertEqual(self.rows("@.middles", "total"), [(16.0,), (6.0,)])
+
+    @at_night
+    def test_a_view_that_is_created_under_load_misses_no_row(self) -> None:
+        self.orders(buckets=3)
+        written = 0
+        with ThreadPoolExecutor(1) as creator:
+            queries = {"@.v": TOTALS, "@.copy": "select id from @.orders"}
+            created = [creator.submit(self.create, name, query) for name, query in queries.items()]
+            while not written or not created[-1].done():
+                self.write(*((n, "Oslo", 1) for n in range(written, written + 10)))
+                written += 10
+        self.assertEqual(self.rows("@.v"), [("Oslo", written)])
+        self.assertCountEqual(self.rows("@.copy", "id"), [(n,) for n in range(written)])
+
+    @at_night
+    def test_extremes_that_come_and_go_leave_exact_sums(self) -> None:
+        name = self.named("@.orders")
+        self.db.write(name, pa.table({"id": [1], "g": [0], "n": [1], "f": [1.0]}), primary_key="id")
+        self.create("@.integers", "select g, sum(n) as total from @.orders group by g")
+        self.create("@.floats", "select g, sum(f) as total from @.orders group by g")
+        self.db.write(name, pa.table({"id": [2, 3], "g": [0, 0], "n": [2**63 - 1] * 2, "f": [1e300, float("inf")]}))
+        self.assertEqual(self.rows("@.integers", "total"), [(2**64 - 1,)])
+        self.assertEqual(self.rows("@.floats", "total"), [(float("inf"),)])
+        self.db.delete(name, [2, 3])
+        for view in ("@.integers", "@.floats"):
+            self.assertEqual(self.rows(view, "total"), [(1,)])
+
+    @at_night
+    def test_a_row_that_moves_to_another_group_leaves_no_empty_one(self) -> None:
+        self.orders(primary_key="id", buckets=2)
+        self.write((1, "Bergen", 5))
+        self.create("@.sums", TOTALS, lake=True)
+        self.create("@.middles", TOTALS.replace("sum", "median"))
+        self.write((1, "Oslo", 5))
+        self.write((1, "Molde", 5))
+        for view in ("@.sums", "@.middles"):
+            self.assertEqual(self.rows(view), [("Molde", 5)])
+        self.run_command("table sync @.sums")
+        self.assertEqual(self.db.sql(self.named("select max(city), count(*) from @.sums")).fetchall(), [("Molde", 1)])
+        self.assertIn(self.named("@.sums"), self.run_command("topic list"))
+
     def trim(self, offset: int) -> None:
         bucket = self.db._connection.describe(self.named("@.orders")).placements[0]["bucket"]
         self.db._connection.action("trim", bucket=bucket, offset=offset)
 
+    @at_night
     def test_totals_outlive_their_rows_but_no_unread_row_is_skipped(self) -> None:
         self.orders(buckets=1)
         self.write((1, "Bergen", 5), (2, "Oslo", 7))
@@ -160,18 +285,20 @@ class ViewTest(ServerTest):
         self.db.views.rebuild(v, allow_loss=True)
         self.assertEqual(self.rows("@.v"), [("Oslo", 2)])
 
+    @at_night
     def test_a_purge_of_the_source_reaches_the_changelogs_of_its_views(self) -> None:
         self.orders(primary_key="id")
         self.write((1, "Secret", 5), (2, "Oslo", 7))
         self.create("@.v", TOTALS)
         self.create("@.w", "from @.v")
         self.db.delete(self.named("@.orders"), 1)
-        self.run_command("table purge @.orders")
+        self.run_command("table purge @.orders --execute")
         for name in ("@.v", "@.w"):
             self.assertNotIn("Secret", self.run_command(f"read {name} --changes"))
         self.write((3, "Oslo", 1))
         self.assertEqual(self.rows("@.w"), [("Oslo", 8)])
 
+    @at_night
     def test_a_source_with_versioned_deletes_gets_full_rounds(self) -> None:
         self.orders(primary_key="id", version_column="total", versioned_deletes=True)
         self.write((1, "Bergen", 5), (2, "Oslo", 7))
@@ -179,6 +306,7 @@ class ViewTest(ServerTest):
         self.db.delete(self.named("@.orders"), [{"id": 1, "total": 6}, {"id": 9, "total": 1}])
         self.assertEqual(self.rows("@.v"), [("Oslo", 7)])
 
+    @at_night
     def test_sql_creates_refreshes_and_drops_a_view(self) -> None:
         self.orders()
         self.write((1, "Bergen", 5))
@@ -195,6 +323,22 @@ class ViewTest(ServerTest):
         with self.assertRaises(subprocess.CalledProcessError):
             self.run_command("view describe @.v 2>/dev/null")
 
+    def test_psql_creates_reads_and_drops_a_view(self) -> None:
+        self.orders()
+        self.write((1, "Bergen", 5))
+        commands = [
+            f"create materialized view @.v as {TOTALS}",
+            "insert into @.orders (id, city, total) values (2, 'Bergen', 1)",
+            "set search_path = @",
+            "refresh materialized view v",
+            "select city, total from v",
+            "drop materialized view v",
+        ]
+        printed = shell(self.named("psql -XAt -v ON_ERROR_STOP=1" + "".join(f' -c "{each}"' for each in commands)))
+        expected = ["SELECT 1", "INSERT 0 1", "SET", "REFRESH MATERIALIZED VIEW", "Bergen|6", "DROP MATERIALIZED VIEW"]
+        self.assertEqual(printed.splitlines(), expected)
+
+    @at_night
     def test_each_row_counts_once_although_the_server_is_killed(self) -> None:
         self.orders(buckets=2)
         self.create("@.v", TOTALS, buckets=3)

@@ -499,6 +499,35 @@ async function administration() {
   assert.deepEqual([await cells("Users", 1), await cells("ACLs", 5)], [["admin", "guest"], ["orders"]]);
 }
 
+async function views() {
+  await follow("Views");
+  await see("tidemark view create");
+  await click("Create view");
+  await type("Name", "sizes");
+  await type("Query", "select n, random() as r from numbers");
+  await click("Show the plan");
+  await see("a view cannot use random");
+  await type("Query", `select n // 50 as part, count(*) as "${markup}" from numbers group by all`);
+  await click("Show the plan");
+  await see("The plan is add");
+  await look("create-view");
+  await submit("Create");
+  await see(/^running$/);
+  await click("Verify");
+  await see("All 3 rows equal the query.");
+  await look("view");
+  await submit("Pause");
+  await submit("Resume");
+  await follow("Views");
+  assert.deepEqual(await role("group", "What feeds what").locator("title").allTextContents(), ["default.sizes", "default.numbers"]);
+  await look("views");
+  await loading(() => role("group", "What feeds what").getByRole("link").first().click());
+  await click("Delete view");
+  await type("Type default.sizes to confirm", "default.sizes");
+  await submit("Delete");
+  await see("There are none yet.");
+}
+
 async function withoutRights() {
   await signIn("guest");
   await visit("");
@@ -554,7 +583,7 @@ const scenarios = {
 
   async flows() {
     await signIn("admin");
-    for (const flow of [firstSteps, valuesWithoutAColumn, rebuilds, records, groups, tables, sql, problems, appearance, schemas, administration, withoutRights]) await flow();
+    for (const flow of [firstSteps, valuesWithoutAColumn, rebuilds, records, groups, tables, sql, views, problems, appearance, schemas, administration, withoutRights]) await flow();
   },
 
   /** Prints the median time from a change of the URL to the first frame with the complete view. */
