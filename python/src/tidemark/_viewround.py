@@ -176,15 +176,15 @@ class Round:
         written = _Changes(session, self._view)
         if written.exist:
             keys += f" UNION ALL SELECT {key} FROM {written.both()}"
-        current = self._look_up(keys)
+        current = self._look_up(keys, may_repeat=bool(main.key) or written.exist)
         base = current
         if written.exist:
             base = f"(FROM {current} ANTI JOIN {written.after} USING ({key}) UNION ALL FROM {written.before})"
         session.cursor.execute(f"CREATE TEMP VIEW {PARTS} AS {parts} UNION ALL SELECT {totals.stored} FROM {base}")
         return totals.merge, current
 
-    def _look_up(self, keys: str) -> str:
-        found = self._session.arrow(f"SELECT DISTINCT * FROM ({keys})").drop_null()
+    def _look_up(self, keys: str, may_repeat: bool = True) -> str:
+        found = self._session.arrow(f"SELECT DISTINCT * FROM ({keys})" if may_repeat else keys).drop_null()
         return self._session.load(self._view.lookup(found))
 
     def _recompute(self) -> tuple[str, str]:
@@ -272,8 +272,9 @@ class Round:
         key = listed(program.key)
         has_null = " OR ".join(f"{quote_name(name)} IS NULL" for name in program.key)
         shown = ", ".join(f"min({quote_name(name)})::VARCHAR" for name in program.unique or program.key)
+        suspects = f"{wanted} WHERE {has_null}" if program.kind == ADD else wanted  # it has merged equal keys
         for values in session.fetch(
-            f"SELECT {shown} FROM {wanted} GROUP BY {key} HAVING count(*) > 1 OR {has_null} LIMIT 1"
+            f"SELECT {shown} FROM {suspects} GROUP BY {key} HAVING count(*) > 1 OR {has_null} LIMIT 1"
         ):
             if None in values and not program.derived:
                 return {"null_key": program.key[values.index(None)]}, NO_ROWS
@@ -281,7 +282,9 @@ class Round:
             raise InvalidError(
                 f"two rows of its query have the key {described}; remove one, or use `tidemark view alter --primary-key`"
             )
-        upserts = f'SELECT *, false AS "{_DELETED}" FROM (FROM {wanted} EXCEPT FROM {current})'
+        names = map(quote_name, self._view.schema.names)
+        are_equal = " AND ".join(f"{wanted}.{name} IS NOT DISTINCT FROM {current}.{name}" for name in names)
+        upserts = f'SELECT *, false AS "{_DELETED}" FROM {wanted} ANTI JOIN {current} ON {are_equal}'
         return {}, session.stream(f"{upserts} UNION ALL SELECT *, true FROM {current} ANTI JOIN {wanted} USING ({key})")
 
     def verify(self) -> Document:

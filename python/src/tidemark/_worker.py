@@ -109,13 +109,14 @@ class Worker:
         tables = self._list_tables(None)
         return tables if is_plain(text, tables) else None
 
-    def _new_engine(self) -> WorkerEngine:
+    def _new_engine(self, **settings: str) -> WorkerEngine:
         engine = WorkerEngine(self._list_tables, self._database._open, self._lakes, can_warn=False)
         cursor = engine._cursor()
         for name, value in {
             "memory_limit": f"'{(self._memory - _INTERPRETER_BYTES) * 3 // 4} bytes'",
             "temp_directory": "''",
             "TimeZone": "'UTC'",
+            **settings,
             "autoinstall_known_extensions": "false",
             "autoload_known_extensions": "false",
             "allow_persistent_secrets": "false",
@@ -149,8 +150,11 @@ class Worker:
             self._send(b"P", query.parameters().serialize())
 
     def _answer_view(self, task: dict[str, Any]) -> None:
-        """The tasks of views share a database, since their rows are in temporary tables that go with the cursor."""
-        engine, self._view_engine = self._view_engine or self._new_engine(), None
+        """The tasks of views share a database, since their rows are in temporary tables that go with the cursor.
+
+        It has one thread, because more only add CPU time to small rounds, and would let a large one slow queries.
+        """
+        engine, self._view_engine = self._view_engine or self._new_engine(threads="1"), None
         try:
             from ._viewtask import answer  # most workers never need it
 
