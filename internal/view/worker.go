@@ -57,6 +57,8 @@ type pace struct {
 	hasWorked, hasMore bool
 	// sleeps says that only a change of the metadata can bring work.
 	sleeps bool
+	// open is set if the view is complete, but these sources can get rows without such a change.
+	open []position
 }
 
 // Run returns once ctx has ended, or the view has and its keys are removed.
@@ -87,8 +89,10 @@ func (w *worker) Run(ctx context.Context) error {
 		case p.hasMore:
 		case p.hasWorked:
 			w.job.Wait(ctx, w.def.interval()-time.Since(began), w.wake)
+		case len(p.open) > 0:
+			w.awaitRows(ctx, workedAt, p.open, changed)
 		default:
-			w.idle(ctx, min(max(time.Since(workedAt)/10, minPoll), maxPoll), p.sleeps, changed)
+			w.idle(ctx, pollInterval(workedAt), p.sleeps, changed)
 		}
 	}
 	return nil
@@ -137,6 +141,7 @@ func (w *worker) attempt(ctx context.Context, p *pace, mayClaim bool) error {
 	}
 	if !s.step().isDue {
 		w.completeAt = w.o.Now()
+		p.open = openPositions(s.sources)
 		return nil
 	}
 	p.sleeps = false
