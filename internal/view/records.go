@@ -20,7 +20,8 @@ import (
 //	sources/SOURCE       empty; while it exists, the table takes the rows of rounds
 const formatVersion = 1
 
-const defaultInterval = 200 * time.Millisecond
+// defaultInterval keeps a view less than a second behind. Much of the CPU time of a round does not depend on its rows.
+const defaultInterval = 500 * time.Millisecond
 
 // definition is what a user has asked for, and its plan. Any change restarts the worker.
 type definition struct {

@@ -45,7 +45,7 @@ func addViewFlags(c *cobra.Command) *viewFlags {
 	c.Flags().StringSliceVar(&f.primaryKey, "primary-key", nil, "columns that tell the rows apart; by default the groups, or the source's key")
 	cli.NameValue(c.Flags(), "primary-key", "COLUMN,...")
 	c.Flags().Int32Var(&f.buckets, "buckets", 0, "number of buckets of the view's table")
-	cli.DurationVar(c.Flags(), &f.interval, "interval", 0, "least time from one round to the next; 200ms for a new view")
+	cli.DurationVar(c.Flags(), &f.interval, "interval", 0, "least time from one round to the next; 500ms for a new view")
 	return f
 }
 
