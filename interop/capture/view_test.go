@@ -12,8 +12,14 @@ func TestViewsSeeWholeTransactionsOfPgbench(t *testing.T) {
 	run(t, python("", "view_scenes.py", "Pgbench"))
 }
 
-func TestViewsSurviveARecoveryFromTheStoreAndAnswerNexmark(t *testing.T) {
+func TestViewsSurviveARecoveryFromTheStoreAndARepair(t *testing.T) {
 	nightly.Only(t)
 	t.Parallel()
-	run(t, python("", "view_scenes.py", "Recovery", "Repair", "Nexmark"))
+	run(t, python("", "view_scenes.py", "Recovery", "Repair"))
+}
+
+func TestViewsAnswerNexmark(t *testing.T) {
+	nightly.Only(t)
+	t.Parallel()
+	run(t, python("", "view_nexmark.py"))
 }

@@ -201,7 +201,9 @@ func TestAccess_EveryFlightCallRefusesAnonymousAndRightlessClients(t *testing.T)
 	var open []string
 	for action, err := actions.Recv(); err == nil; action, err = actions.Recv() {
 		var got []codes.Code
-		for _, body := range []string{`{}`, `{"name":"secret"}`, `{"database":"kafka"}`, `{"bucket":` + table + `}`, `{"bucket":` + topic + `}`, ingestion} {
+		for _, body := range []string{
+			`{}`, `{"name":"secret"}`, `{"database":"kafka"}`, `{"bucket":` + table + `}`, `{"bucket":` + topic + `}`, ingestion, `{"name":"secret","rebuild":true}`,
+		} {
 			answers, err := call(alice, conn, "DoAction", &flight.Action{Type: action.Type, Body: []byte(body)})
 			require.NotContains(t, answers, "secret")
 			got = append(got, status.Code(err))
@@ -212,13 +214,16 @@ func TestAccess_EveryFlightCallRefusesAnonymousAndRightlessClients(t *testing.T)
 	}
 	// An ingestion whose topic or table the caller may not describe is not found, which the console's tests check.
 	require.ElementsMatch(t, []string{
-		protocol.ActionListDatabases, protocol.ActionListTables, protocol.ActionListIngestions,
+		protocol.ActionListDatabases, protocol.ActionListTables, protocol.ActionListIngestions, protocol.ActionListViews,
+		protocol.ActionCaptureOffsets, // for no table; see below
 		protocol.ActionRebuildIngestion, protocol.ActionCheckIngestionRebuild,
 		protocol.ActionDescribeIngestion, protocol.ActionPauseIngestion, protocol.ActionResumeIngestion, protocol.ActionDeleteIngestion,
 		protocol.ActionAlterIngestion, protocol.ActionReplayIngestion,
 		protocol.ActionCreateToken, protocol.ActionListTokens, protocol.ActionRevokeToken, // the tests of tokens check these
 		"CreatePreparedStatement", "ClosePreparedStatement", "CloseSession", // their bodies are not JSON, and closing frees nothing
 	}, open)
+	_, err = call(alice, conn, "DoAction", &flight.Action{Type: protocol.ActionCaptureOffsets, Body: []byte(`{"names":["secret"]}`)})
+	require.Equal(t, codes.PermissionDenied, status.Code(err), err)
 	sql := flightsql.Client{Client: flight.NewClientFromConn(conn, nil)}
 	_, err = sql.Prepare(alice, "select * from secret")
 	require.Equal(t, codes.PermissionDenied, status.Code(err), err)
