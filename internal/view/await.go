@@ -150,7 +150,7 @@ func (w *waiter) checkRunning(ctx context.Context, d *definition) error {
 	if failure.Attempt <= w.attempts || failure.Definition < d.stored {
 		return nil
 	}
-	if !s.mayReadSources(ctx, d) {
+	if !failure.IsDenial && !s.mayReadSources(ctx, d) {
 		failure.Reason = hiddenReason
 	}
 	return tableservice.Errorf(tableservice.Precondition, "%s is stopped: %s", s.mention(ctx, w.name), failure.Reason)

@@ -21,7 +21,11 @@ type dependent struct {
 	checkpoint checkpoint
 }
 
-func (s *Service) dependents(t *tablecatalog.Table) (found []dependent, err error) {
+func (s *Service) dependents(t *tablecatalog.Table) ([]dependent, error) {
+	return s.viewsWith(func(d *definition) bool { return slices.Contains(d.Planned.Sources, t.Name) })
+}
+
+func (s *Service) viewsWith(matches func(*definition) bool) (found []dependent, err error) {
 	state := s.o.Meta.View()
 	for _, id := range slices.Sorted(maps.Keys(definedIDs(state))) {
 		if hasEnded(state, id) {
@@ -31,7 +35,7 @@ func (s *Service) dependents(t *tablecatalog.Table) (found []dependent, err erro
 		if err != nil {
 			return nil, err
 		}
-		if !slices.Contains(d.Planned.Sources, t.Name) {
+		if !matches(d) {
 			continue
 		}
 		c, err := loadCheckpoint(state, id)
@@ -61,15 +65,21 @@ func (s *Service) CheckUnused(ctx context.Context, t *tablecatalog.Table) error 
 	return tableservice.Errorf(tableservice.Precondition, "%s reads table %q; delete that view first, or give it another query", s.mention(ctx, views[0].name), t.Name)
 }
 
+// purgingKey is that of a context's value with the names of the tables whose purges wait for the present one. Through former
+// sources, views can form a cycle.
+type purgingKey struct{}
+
 // Purge implements [tableservice.Views].
 func (s *Service) Purge(ctx context.Context, t *tablecatalog.Table) (left []string, err error) {
-	views, err := s.dependents(t)
+	views, err := s.viewsWith(func(d *definition) bool { return slices.Contains(d.allSources(), t.Name) })
 	if err != nil {
 		return nil, err
 	}
+	purging, _ := ctx.Value(purgingKey{}).([]string)
+	ctx = context.WithValue(ctx, purgingKey{}, append(slices.Clone(purging), t.Name))
 	purged := map[string]bool{}
 	for _, v := range views {
-		if purged[v.name] {
+		if purged[v.name] || slices.Contains(purging, v.name) {
 			continue
 		}
 		purged[v.name] = true

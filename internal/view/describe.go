@@ -41,6 +41,8 @@ type Failure struct {
 	Attempt int64  `json:"attempt"`
 	// Definition is the version that the attempt had.
 	Definition uint64 `json:"definition"`
+	// IsDenial says that the creator lacks a right. Such a reason quotes no row.
+	IsDenial bool `json:"is_denial,omitempty"`
 }
 
 // Failures answers another node.
@@ -52,7 +54,10 @@ func (s *Service) Failures(ctx context.Context, body FailuresRequest) (Failures,
 	for _, w := range s.workers.Workers() {
 		attempt := w.lastAttempt.Load() // first, so that the failure is not older
 		if err := w.job.Failure(supervisor.Whole); err != nil {
-			result.ByTable[w.def.table] = Failure{Reason: fmt.Sprintf("%.2000s", tableservice.Message(err)), Attempt: attempt, Definition: w.def.stored}
+			result.ByTable[w.def.table] = Failure{
+				Reason: fmt.Sprintf("%.2000s", tableservice.Message(err)), Attempt: attempt, Definition: w.def.stored,
+				IsDenial: tableservice.KindOf(err) == tableservice.Denied,
+			}
 		}
 		if w.def.table == body.Wake {
 			select {
@@ -141,7 +146,8 @@ func (s *Service) describe(ctx context.Context, t *tablecatalog.Table, d *defini
 	default:
 		v.State = protocol.ViewRunning
 	}
-	if v.Reason != "" && !s.mayReadSources(ctx, d) {
+	isDenial := v.State == protocol.ViewStopped && failure.IsDenial
+	if v.Reason != "" && !isDenial && !s.mayReadSources(ctx, d) {
 		v.Reason = hiddenReason
 	}
 	if c.Outlives {

@@ -277,6 +277,7 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol
 	d := &definition{
 		Query: cmp.Or(body.Query, old.Query), PrimaryKey: old.PrimaryKey, IntervalMs: cmp.Or(body.IntervalMs, old.IntervalMs),
 		Creator: s.o.Identities.Identify(auth.FromContext(ctx)), NullKeys: old.NullKeys && body.Query == "" && body.PrimaryKey == nil,
+		FormerSources: old.allSources(),
 	}
 	if body.PrimaryKey != nil {
 		d.PrimaryKey = body.PrimaryKey

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/security"
@@ -31,6 +32,8 @@ type definition struct {
 	IntervalMs int64             `json:"interval_ms,omitempty"`
 	Creator    security.Identity `json:"creator"`
 	Planned    planned           `json:"planned"`
+	// FormerSources are those of earlier definitions. Their rows may still be in the replaced table, and in the views that read this one.
+	FormerSources []string `json:"former_sources,omitempty"`
 	// NullKeys makes the plan take a key that allows null in the columns which tell rows apart.
 	NullKeys bool `json:"null_keys,omitempty"`
 	Paused   bool `json:"paused,omitempty"`
@@ -60,6 +63,11 @@ func (d *definition) interval() time.Duration {
 // accumulates reports whether rounds read only the new rows of a source, so that the view can outlive the older ones.
 func (d *definition) accumulates(source *tablecatalog.Table) bool {
 	return !source.Keyed() && (d.Planned.Kind == protocol.PlanAdd || d.Planned.Kind == protocol.PlanAppend)
+}
+
+// allSources returns the names of the present and the former sources.
+func (d *definition) allSources() []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(d.Planned.Sources, d.FormerSources))))
 }
 
 // store returns a change that saves the definition, unless the stored one has changed since it was read.

@@ -321,7 +321,10 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 			return err
 		}
 	}
-	d := &definition{Query: w.def.Query, PrimaryKey: w.def.PrimaryKey, IntervalMs: w.def.IntervalMs, Creator: w.def.Creator, NullKeys: nullKeys}
+	d := &definition{
+		Query: w.def.Query, PrimaryKey: w.def.PrimaryKey, IntervalMs: w.def.IntervalMs, Creator: w.def.Creator, NullKeys: nullKeys,
+		FormerSources: w.def.FormerSources,
+	}
 	schema, err := w.service.plan(w.asCreator(ctx), name, d)
 	if tableservice.KindOf(err) == tableservice.Invalid {
 		return invalid("it must be planned again, because %s, and needs another query from 'tidemark view alter %s': %s", reason, name, tableservice.Message(err))

@@ -48,7 +48,7 @@ assert "secret" not in bob.views.describe("codes").reason
 acl("deny alice read --table orders")
 admin.write("orders", pa.table({"id": [2], "code": ["8"]}))
 with check.assertRaisesRegex(tidemark.ViewStoppedError, "alice is not authorized"):
-    admin.views.wait("codes")
+    alice.views.wait("codes")
 assert bob.table("codes").count_rows() == 1
 admin.views.rebuild("codes")
 assert bob.table("codes").count_rows() == 2

@@ -291,9 +291,14 @@ class ViewTest(ServerTest):
         self.write((1, "Secret", 5), (2, "Oslo", 7))
         self.create("@.v", TOTALS)
         self.create("@.w", "from @.v")
+        self.db.write(self.named("@.other"), pa.table({"city": ["Molde"], "total": [1]}), primary_key="city")
+        self.create("@.moved", TOTALS)
+        self.create("@.after", "select city, total from @.moved")
+        self.db.views.alter(self.named("@.moved"), self.named(TOTALS.replace("orders", "other")))
         self.db.delete(self.named("@.orders"), 1)
         self.run_command("table purge @.orders --execute")
-        for name in ("@.v", "@.w"):
+        self.assertEqual([name for name in self.db.tables(self.name) if "__old" in name], [])
+        for name in ("@.v", "@.w", "@.after"):
             self.assertNotIn("Secret", self.run_command(f"read {name} --changes"))
         self.write((3, "Oslo", 1))
         self.assertEqual(self.rows("@.w"), [("Oslo", 8)])
