@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -131,10 +132,27 @@ func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []str
 	views, err := s.dependents(plan.Table)
 	for _, v := range views {
 		effect := "is then computed again from all rows"
-		if v.checkpoint.Outlives {
+		if s.outlives(v.def, v.checkpoint) {
+			if err := s.saveOutlives(ctx, v); err != nil {
+				return nil, err
+			}
 			effect = "then stops, since computing it again would lose what it made of rows that have expired"
 		}
 		notes = append(notes, fmt.Sprintf("The table is read by %s, which %s.", s.mention(ctx, v.name), effect))
 	}
 	return notes, err
+}
+
+// saveOutlives is for a view that may have no round before its source is replaced, and could then no longer tell.
+func (s *Service) saveOutlives(ctx context.Context, v dependent) error {
+	c := v.checkpoint
+	if c.Outlives {
+		return nil
+	}
+	c.Outlives = true
+	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+	defer cancel()
+	// If the checkpoint has changed, the view is running and notes the loss itself.
+	_, err := s.o.Meta.Do(ctx, meta.CasKv{Key: checkpointKey(v.def.table), Expected: c.stored, Value: encode(c)})
+	return err
 }

@@ -150,7 +150,7 @@ func (s *Service) describe(ctx context.Context, t *tablecatalog.Table, d *defini
 	if v.Reason != "" && !isDenial && !s.mayReadSources(ctx, d) {
 		v.Reason = hiddenReason
 	}
-	if c.Outlives {
+	if s.outlives(d, c) {
 		v.Plan.Notes = append(slices.Clone(v.Plan.Notes), "The view has rows, or totals of rows, that its source no longer has.")
 	}
 	if staged, next := s.successor(t); next != nil {

@@ -270,7 +270,7 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol
 	if err != nil {
 		return nil, err
 	}
-	if c.Outlives && !body.AllowLoss {
+	if s.outlives(old, c) && !body.AllowLoss {
 		return nil, tableservice.Errorf(tableservice.Precondition,
 			"view %q has rows, or totals of rows, that its source no longer has, and a new one would lack them; accept that with --allow-loss", t.Name)
 	}

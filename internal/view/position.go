@@ -201,6 +201,29 @@ func (s *Service) observeSources(ctx context.Context, d *definition) (sources ma
 	return sources, isReady, nil
 }
 
+// outlives is [checkpoint.Outlives], and also counts the rows that a source has lost since the checkpoint.
+func (s *Service) outlives(d *definition, c checkpoint) bool {
+	if c.Outlives {
+		return true
+	}
+	state := s.o.Meta.View()
+	for _, was := range c.Sources {
+		t, err := s.o.Catalog.ByID(was.Table)
+		if err != nil || !d.accumulates(t) {
+			continue
+		}
+		for b, before := range was.Buckets {
+			_, exists := state.Bucket(was.id(b))
+			hasExpired := !exists && t.Options.RetentionMs > 0
+			extent, _ := tablethost.ExtentOf(state, was.id(b)) // a round reports an error
+			if before.End > before.Start && (hasExpired || extent.Start > before.Start) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // endAtCommits moves the ends of captured tables back to where they have the same, whole transactions. The offsets of a capture
 // can be older than those of the checkpoint while its owner is down, and those then stay.
 func (s *Service) endAtCommits(ctx context.Context, sources map[string]observed, c checkpoint) error {

@@ -178,6 +178,7 @@ func (w *worker) look(ctx context.Context) (s situation, isReady bool, err error
 		return s, false, err
 	}
 	s.sources, isReady, err = w.service.observeSources(ctx, w.def)
+	s.last.Outlives = w.service.outlives(w.def, s.last)
 	return s, isReady, err
 }
 

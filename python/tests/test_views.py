@@ -286,6 +286,23 @@ class ViewTest(ServerTest):
         self.assertEqual(self.rows("@.v"), [("Oslo", 2)])
 
     @at_night
+    def test_a_paused_view_keeps_the_totals_of_rows_that_are_trimmed_meanwhile(self) -> None:
+        self.orders(buckets=1)
+        self.write((1, "Bergen", 5), (2, "Oslo", 7))
+        v = self.create("@.v", TOTALS).name
+        self.db.views.pause(v)
+        self.trim(1)
+        with self.assertRaisesRegex(tidemark.Error, "--allow-loss"):
+            self.db.views.rebuild(v)
+        self.db.rebuild_table(self.named("@.orders"), buckets=2)
+        with self.assertRaises(subprocess.CalledProcessError):  # which drops the old table, but leaves the paused view
+            self.run_command("table purge @.orders --execute 2>/dev/null")
+        self.db.views.resume(v)
+        with self.assertRaisesRegex(tidemark.ViewStoppedError, "view rebuild .* --allow-loss"):
+            self.db.views.wait(v)
+        self.assertEqual(self.db.table(v).count_rows(), 2)
+
+    @at_night
     def test_a_purge_of_the_source_reaches_the_changelogs_of_its_views(self) -> None:
         self.orders(primary_key="id")
         self.write((1, "Secret", 5), (2, "Oslo", 7))
