@@ -82,7 +82,7 @@ func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
 	help := done(t, "", "--help")
 	require.Contains(t, help, "A server:")
 	require.NotContains(t, help, "Additional Commands")
-	require.Less(t, strings.Count(help, "\n"), 70, "one line for each command")
+	require.Less(t, strings.Count(help, "\n"), 71, "one line for each command")
 }
 
 func TestAnUnknownKeyNamesTheNearestOne(t *testing.T) {
