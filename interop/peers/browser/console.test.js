@@ -500,7 +500,7 @@ async function administration() {
 }
 
 async function views() {
-  await follow("Views");
+  await visit("views");
   await see("tidemark view create");
   await click("Create view");
   await type("Name", "sizes");
