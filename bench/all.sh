@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the benchmarks of docs/benchmarks.md, or the named ones, and writes the output of each to DIR/NAME.txt. Those of disk
-# topics also replace their tables and charts in docs/. Takes almost two hours on an otherwise idle machine.
+# topics also replace their tables and charts in docs/. Takes about two hours on an otherwise idle machine.
 #
 #   bench/all.sh DIR [NAME...]
 set -euo pipefail
@@ -16,6 +16,7 @@ export INTEROP_CACHE=${INTEROP_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-i
 package_bench() { go test -run '^$' -bench "$2" -benchtime "$3" "${@:4}" "$1"; }
 integration_bench() { package_bench ./internal/testing/integration "$@"; }
 peer_bench() { (cd interop && package_bench ./heavy "$1" 1x -tags disable_grpc_modules,pebblegozstd,peers); }
+view_bench() { TIDEMARK=$INTEROP_BINARY PYTHONPATH=python/src "$INTEROP_CACHE/venv/bin/python" -B interop/peers/view_bench.py "$@"; }
 program() { (cd interop && go run "$@"); }
 
 run_fluss() { peer_bench Fluss; }
@@ -49,6 +50,9 @@ run_lake() {
 	(cd interop && package_bench ./lake Load 15x)
 }
 run_ingest() { "$INTEROP_CACHE/venv/bin/python" interop/peers/ingest_bench.py "$INTEROP_BINARY" 1000000 10; }
+run_views() { view_bench view flink; }
+run_refresh() { view_bench history postgres; }
+run_idleviews() { view_bench idle; }
 run_console() { (cd interop && package_bench ./page Console 1x); }
 run_http() { (cd interop && package_bench ./page HTTP 3s); }
 run_cluster() { program ./bench/cluster -warmup 100s; }
@@ -69,10 +73,11 @@ if [ $# = 0 ]; then
 	mapfile -t names < <(compgen -A function run_ | sed 's/^run_//')
 	set -- "${names[@]}"
 fi
-interop/setup.sh peers fluss
-interop/setup.sh peers mirrormaker
-interop/setup.sh peers capture
-interop/setup.sh peers httpbench
+declare -A peers=([fluss]=fluss [mirror]=mirrormaker [capture]=capture [http]=httpbench [views]=flink)
+interop/setup.sh
+for name in "$@"; do
+	if [ -n "${peers[$name]:-}" ]; then interop/setup.sh peers "${peers[$name]}"; fi
+done
 make build
 mkdir -p "$output"
 for name in "$@"; do
