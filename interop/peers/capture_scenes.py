@@ -677,8 +677,9 @@ class Rewrites(Scene):
         connection = self.connect()
 
         def vacuum() -> None:
+            began = time.monotonic()
             connection.execute("vacuum full t, p")
-            time.sleep(0.2)
+            time.sleep(max(0.2, 4 * (time.monotonic() - began)))  # a chunk must fit in between, also on a slow machine
 
         with repeating(vacuum):
             self.create(publication="theirs", copy_rate=400)
