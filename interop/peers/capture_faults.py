@@ -302,6 +302,8 @@ class Standbys(Scene):
 class Slow(Scene):
     """These wait for the capture's timers, so only `make peers` runs them."""
 
+    pg: Postgres
+
     def setUp(self) -> None:
         super().setUp()
         self.use_own_postgres()
