@@ -3,12 +3,16 @@ package importer
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/testing/nightly"
 	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -63,6 +67,40 @@ func TestAPowerCutAtEachWriteToTheMetadataLog(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Kafka leaves what it writes to the page cache, and a move copies nothing.
+func TestAPowerCutAfterAMoveLosesNothingThatKafkaHadNotSynced(t *testing.T) {
+	m := newMachine(t)
+	segments, err := fs.Glob(os.DirFS(fixture), "kafka/*/*.log")
+	require.NoError(t, err)
+	require.NotEmpty(t, segments)
+	for _, name := range segments {
+		data, err := vfs.ReadFile(m.fs, name)
+		require.NoError(t, err)
+		require.NoError(t, m.fs.Remove(name))
+		f, err := m.fs.Open(name, vfs.CreateNew)
+		require.NoError(t, err)
+		_, err = f.WriteAt(data, 0)
+		require.NoError(t, errors.Join(err, f.Close()))
+	}
+	require.NoError(t, m.run(func(o *Options) { o.How = Move }))
+	sizes := func() map[string]int64 {
+		found := map[string]int64{}
+		for _, name := range segments {
+			info, err := m.fs.Stat("data" + strings.TrimPrefix(name, "kafka"))
+			if err == nil { // not every partition is imported
+				found[name] = info.Size()
+			}
+		}
+		return found
+	}
+	want := sizes()
+	require.NotEmpty(t, want)
+	m.fs.Kill()
+	m.crash(memfs.CrashOptions{})
+	require.Equal(t, want, sizes())
+	require.Equal(t, kafkaServed(t), m.served())
 }
 
 // callsOf is how many calls of the file system an import makes.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -168,6 +169,21 @@ func TestRecordsAndLookupsMatchAModelThroughCrashes(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAnArrowBatchIsFoundByItsAppendTimeBeforeOlderRecords(t *testing.T) {
+	f := newFixture(t)
+	f.reached = meta.LevelRecovery
+	f.now = func() time.Time { return f.storage.Options.Now().Add(-time.Second) } // the tablet commits later than the batch is stamped
+	f.set("message.timestamp.type", "LogAppendTime")
+	first, err := f.append(batch.BuilderOptions{}, batch.Record{Timestamp: 1})
+	require.NoError(t, err)
+	f.set("message.timestamp.type", "CreateTime")
+	f.appendDated(-time.Hour, -time.Hour)
+
+	found, err := f.log.ListOffset(first.AppendTime, partition.ReadUncommitted)
+	require.NoError(t, err)
+	require.EqualValues(t, 0, found.Offset)
 }
 
 func TestProducerStateAndEpochsSurviveACrash(t *testing.T) {

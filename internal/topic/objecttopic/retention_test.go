@@ -2,6 +2,7 @@ package objecttopic
 
 import (
 	"context"
+	"strconv"
 	"testing"
 	"time"
 
@@ -67,4 +68,18 @@ func TestAMirroredBackfillIsKeptForTheRetentionAfterItsCopy(t *testing.T) {
 	<-copied.Done()
 	require.EqualValues(t, 0, f.startAfter(9*time.Minute))
 	require.EqualValues(t, 1, f.startAfter(2*time.Minute))
+}
+
+func TestRetentionBySizeKeepsBatchesOfOneCommitTimeTogether(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for range 2 {
+		f.storage.Clock.Add(1)
+		for range 4 {
+			_, err := f.append(batch.BuilderOptions{}, batch.Record{Timestamp: 1})
+			require.NoError(t, err)
+		}
+	}
+	f.set("retention.bytes", strconv.FormatInt(f.Size()/4, 10))
+	require.EqualValues(t, 4, f.startAfter(0))
 }
