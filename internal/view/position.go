@@ -20,11 +20,17 @@ import (
 
 // position is the state of a table at one time. Its map is not changed once it is shared.
 type position struct {
-	Table meta.TableID `json:"table,omitempty"`
-	// Columns is a hash of the ids and types of those that the query reads. An alteration changes their values without a change
-	// in the log.
-	Columns uint64          `json:"columns,omitempty"`
+	Table   meta.TableID    `json:"table,omitempty"`
+	Columns columnHashes    `json:"columns,omitzero"`
 	Buckets map[bucket]span `json:"buckets,omitempty"`
+}
+
+// columnHashes stand for the columns that a query reads. An alteration changes those without a change in the log.
+type columnHashes struct {
+	// Values changes when rows that exist get other values.
+	Values uint64 `json:"values"`
+	// Types also changes when a struct gains a field. The next round finds out whether the query's result depends on that.
+	Types uint64 `json:"types"`
 }
 
 type bucket struct {
@@ -78,20 +84,21 @@ func (p position) since(earlier position) (rows int64) {
 	return rows
 }
 
-func hashColumns(t *tablecatalog.Table, names []string) uint64 {
-	hash := fnv.New64a()
+func hashColumns(t *tablecatalog.Table, names []string) columnHashes {
+	values, types := fnv.New64a(), fnv.New64a()
 	version := t.Newest()
 	for _, name := range names {
 		for _, i := range version.Schema.FieldIndices(name) {
 			id, kind := version.Fields[i], version.Schema.Field(i).Type
 			shape := kind.String()
+			_, _ = fmt.Fprint(types, shape)
 			if _, isNested := kind.(arrow.NestedType); isNested { // the fields that it gains are null in older rows
 				shape = fmt.Sprint(lastFieldChange(t, id))
 			}
-			_, _ = fmt.Fprintf(hash, "%q %d %s;", name, id, shape)
+			_, _ = fmt.Fprintf(values, "%q %d %s;", name, id, shape)
 		}
 	}
-	return hash.Sum64()
+	return columnHashes{Values: values.Sum64(), Types: types.Sum64()}
 }
 
 // lastFieldChange returns the last schema version in which a field of a nested column was dropped, renamed or widened, or 0.

@@ -88,9 +88,11 @@ func (s situation) addSource(p *step, name string, now observed) {
 	case was.Table != now.Table:
 		p.restart = fmt.Sprintf("its source %q was rebuilt", name)
 		return
-	case was.Columns != now.Columns:
+	case was.Columns.Values != now.Columns.Values:
 		p.restart = fmt.Sprintf("a column of its source %q was changed", name)
 		return
+	case was.Columns.Types != now.Columns.Types:
+		p.hasChanges = true
 	}
 	for b, before := range was.Buckets {
 		after, exists := now.Buckets[b]

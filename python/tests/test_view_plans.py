@@ -250,6 +250,30 @@ class ViewPlanTest(unittest.TestCase):
                 plan = Rig(query).plan
                 self.assertEqual((plan["key"], plan["scans"]), (key, scans))
 
+    def test_the_plan_knows_the_structs_whose_new_fields_change_its_result(self) -> None:
+        part = pa.struct({"a": pa.int64()})
+        outer = pa.struct({"a": pa.int64(), "part": part})
+        table = Table(pa.schema({"s": outer, "l": pa.list_(part), "m": pa.map_(pa.string(), part)}), [])
+        both = ['"s"."part"', '"s"']
+        for select, expected in {
+            "s.a, s.part.a b, l[1].a c, m['k'].a d, len(l) e, s is null f from t": [],
+            "sum(u.a) x, count(s) y, max(s.part).a z from t, unnest(l) x(u)": [],
+            "list_transform(list_filter(l, lambda x: x.a > 1), lambda x: x.a) x from t": [],
+            "s::varchar x from t": both,
+            "to_json(s.part) x from t": both[:1],
+            "s.a from t where hash(s.part) > 1": both[:1],
+            "list_transform(l, lambda x: concat(x)) x from t": ['"l".'],
+            "string_agg(u order by u.a) x from t, unnest(l) x(u)": ['"l".'],
+            "m::json x from t": ['"m".."value"'],
+            "concat(*columns(*)) x from (select unnest(s.part) from t)": both[:1],
+            "typeof(s) x from t": both,
+            "to_json(t) x from t": [*both, '"l".', '"m".."value"'],
+        }.items():
+            with self.subTest(select):
+                planner = Planner(Session(duckdb.connect()), f"select {select}", ["default.t"], lambda _: table)
+                whole = planner.plan([], False)[0]["program"]["whole"]
+                self.assertCountEqual(whole.get("default.t", []), expected)
+
     def test_a_query_that_depends_on_more_than_its_rows_is_refused(self) -> None:
         for query, reason in {
             "select id from log where ts > now()": "now",

@@ -160,6 +160,16 @@ class ViewTest(ServerTest):
         self.db.write(name, pa.table({"item": [{"a": 3, "b": 4}]}))
         self.assertEqual(self.rows("@.v", "item"), [({"a": 2, "b": None},), ({"a": 3, "b": 4},)])
 
+    def test_a_new_field_reaches_the_texts_of_a_struct_and_leaves_other_views_as_they_are(self) -> None:
+        name = self.named("@.orders")
+        self.db.write(name, pa.table({"items": [[{"a": 2}]]}))
+        self.create("@.texts", "select items::json::varchar as text from @.orders")
+        self.create("@.v", "select sum(item.a) as total from @.orders, unnest(items) u(item)")
+        self.db.alter_table(name, widen={"items": pa.list_(pa.struct({"a": pa.int64(), "b": pa.int64()}))})
+        self.assertEqual(self.rows("@.texts", "text"), [('[{"a":2,"b":null}]',)])
+        self.assertEqual(self.rows("@.v", "total"), [(2,)])
+        self.assertEqual([each for each in self.db.tables(self.name) if ".v__old" in each], [])
+
     def test_an_average_keeps_the_fractions_of_a_column_that_was_widened(self) -> None:
         name = self.named("@.orders")
         self.db.write(name, pa.table({"total": pa.array([1, 2], pa.int32())}))

@@ -16,6 +16,7 @@ from ._statement import Statement, split
 from ._syntax import Node, arguments, parse, text_of, walk
 from ._viewadd import Totals, plan_totals
 from ._viewcheck import check_deterministic, function_of
+from ._viewfields import path_of, whole_structs
 from ._viewshape import Column, Relation, Shape, Table, UnsupportedError, meaning, sql_of
 from ._viewsql import PARTS, Session, listed, unused_name
 
@@ -47,6 +48,7 @@ class Program:
     types: list[str]
     columns: dict[str, list[str]]  # that the query reads of each source
     layouts: dict[str, dict[str, str]]  # of those columns; see layout_of
+    whole: dict[str, list[str]] = field(default_factory=dict)  # see whole_structs
     main: str = ""
     unique: list[str] = field(default_factory=list)  # the columns of the result that the key is made of
     key: list[str] = field(default_factory=list)
@@ -75,7 +77,7 @@ def layout_of(schema: pa.Schema, key: list[str], has_history: bool) -> dict[str,
     def add(path: str, kind: pa.DataType) -> None:
         layout[path] = str(kind).partition("<")[0] if kind.num_fields else str(kind)
         for child in map(kind.field, range(kind.num_fields)):
-            add(f"{path}.{quote_name(child.name) if pa.types.is_struct(kind) else ''}", child.type)
+            add(path_of(path, kind, child), child.type)
 
     for column in schema:
         add(quote_name(column.name), column.type)
@@ -110,16 +112,16 @@ class Planner:
         self._notes = check_deterministic(self._query, {name.lower() for schema in schemas for name in schema.names})
         check_constants(statement, schemas, None)
         columns = {name: _read_columns(table, nodes) for name, table in self._tables.items()}
-        for name, table in self._tables.items():
-            session.bind(name, f"FROM {session.load(table.schema.empty_table().select(columns[name]))}")
+        read = {name: pa.schema(map(table.schema.field, columns[name])) for name, table in self._tables.items()}
+        whole = whole_structs(session, statement.text, self._query, read)
+        for name, schema in read.items():
+            session.bind(name, f"FROM {session.load(schema.empty_table())}")
         result = session.cursor.sql(statement.text).columns
         if len(set(map(str.lower, result))) < len(result):
             raise InvalidError(f"the columns ({', '.join(result)}) need different names; give them others with AS")
-        layouts = {
-            name: layout_of(pa.schema(map(table.schema.field, columns[name])), table.key, table.has_history)
-            for name, table in self._tables.items()
-        }
-        self._program = Program(FULL, statement.text, list(result), session.types(statement.text), columns, layouts)
+        layouts = {name: layout_of(read[name], table.key, table.has_history) for name, table in self._tables.items()}
+        types = session.types(statement.text)
+        self._program = Program(FULL, statement.text, list(result), types, columns, layouts, whole)
 
     def _name_of(self, node: Node) -> str | None:
         database, table = node["schema_name"], node["table_name"]

@@ -111,7 +111,10 @@ class Round:
             layout = layout_of(source.schema, source.key, source.has_history)
             if not program.layouts[name].items() <= layout.items():
                 return name
-            if layout != program.layouts[name]:
+            gained = layout.keys() - program.layouts[name].keys()
+            if any(path.startswith(f"{whole}.") for path in gained for whole in program.whole.get(name, ())):
+                return name
+            if gained:
                 with_new_fields = name
         if not with_new_fields:
             return ""
