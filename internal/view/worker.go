@@ -340,7 +340,7 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	// Ending the rebuild of a staged view stops this worker.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tableservice.CallTimeout)
 	defer cancel()
-	err = w.service.replace(ctx, t, d, schema, buckets)
+	err = w.service.replace(auth.WithoutSession(w.asCreator(ctx)), t, d, schema, buckets)
 	if errors.Is(err, meta.ConfigConflict) {
 		return errOtherOwner
 	}

@@ -142,4 +142,5 @@ func TestViewsHaveTheRightsOfTheirCreators(t *testing.T) {
 	certificate := func(user string) string { return s.CA.Issue(user, authtest.Year).File }
 	w := workspace{s.Server, t, t.TempDir(), nil}
 	w.run(install.Python("view_rights.py", s.Flight, s.CA.File, certificate("admin"), certificate("alice"), certificate("bob")))
+	require.Regexp(t, `action="purge table" name=default.codes .*user=admin`, s.Output())
 }

@@ -52,3 +52,6 @@ with check.assertRaisesRegex(tidemark.ViewStoppedError, "alice is not authorized
 assert bob.table("codes").count_rows() == 1
 admin.views.rebuild("codes")
 assert bob.table("codes").count_rows() == 2
+
+# The audit log names the user whose purge has reached the view.
+admin._connection.action("purge_table", name="orders")

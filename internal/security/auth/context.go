@@ -5,7 +5,10 @@ import (
 	"sync"
 )
 
-type contextKey struct{}
+type (
+	contextKey   struct{}
+	initiatorKey struct{}
+)
 
 // request is the session of a call and what the call was authorized to do.
 type request struct {
@@ -30,7 +33,17 @@ func NewContext(ctx context.Context, s *Session) context.Context {
 
 // WithoutSession returns a context for work that was authorized and goes on with the rights of the node.
 func WithoutSession(ctx context.Context) context.Context {
+	ctx = context.WithValue(ctx, initiatorKey{}, Initiator(ctx))
 	return context.WithValue(ctx, contextKey{}, nil)
+}
+
+// Initiator returns the session to name in the audit log: that of the call, or the one that [WithoutSession] has removed.
+func Initiator(ctx context.Context) *Session {
+	if s := FromContext(ctx); s != nil {
+		return s
+	}
+	s, _ := ctx.Value(initiatorKey{}).(*Session)
+	return s
 }
 
 // OnBehalfOf returns ctx with the session of another call. What it is granted counts for [Recheck] of that call too.

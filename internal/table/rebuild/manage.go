@@ -256,7 +256,7 @@ func (s *Service) Cancel(ctx context.Context, body protocol.OnRebuild) (*protoco
 const Cancelled = "it was cancelled"
 
 func (s *Service) audit(ctx context.Context, action, name string) {
-	auditlog.Write(s.o.Log, "admin action", "action", action, "name", name, "user", auth.FromContext(ctx).UserName())
+	auditlog.Write(s.o.Log, "admin action", "action", action, "name", name, "user", auth.Initiator(ctx).UserName())
 }
 
 // HasShape reports whether the latest rebuild of the table with an id was asked for a shape.

@@ -14,7 +14,7 @@ import (
 // audit logs an authorized action that can lose data, before it is carried out: a client that hangs up, or a timeout, hides the
 // outcome but does not stop the action. What another node forwards was logged where it began.
 func (s *Service) audit(ctx context.Context, action, name, detail string) {
-	session := auth.FromContext(ctx)
+	session := auth.Initiator(ctx)
 	if s.o.Log == nil || session.IsNode() {
 		return
 	}
