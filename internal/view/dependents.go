@@ -66,6 +66,15 @@ func (s *Service) CheckUnused(ctx context.Context, t *tablecatalog.Table) error 
 	return tableservice.Errorf(tableservice.Precondition, "%s reads table %q; delete that view first, or give it another query", s.mention(ctx, views[0].name), t.Name)
 }
 
+// Query implements [tableservice.Views].
+func (s *Service) Query(id meta.TableID) string {
+	d, err := loadDefinition(s.o.Meta.View(), id)
+	if err != nil { // 'view describe' reports an unreadable definition
+		return ""
+	}
+	return d.Query
+}
+
 // purgingKey is that of a context's value with the names of the tables whose purges wait for the present one. Through former
 // sources, views can form a cycle.
 type purgingKey struct{}

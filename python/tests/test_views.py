@@ -364,11 +364,13 @@ class ViewTest(ServerTest):
             "set search_path = @",
             "refresh materialized view v",
             "select city, total from v",
+            r"\dm",
+            "select pg_get_viewdef('v'::regclass) = definition from pg_matviews where schemaname = '@'",
             "drop materialized view v",
         ]
         printed = shell(self.named("psql -XAt -v ON_ERROR_STOP=1" + "".join(f' -c "{each}"' for each in commands)))
-        expected = ["SELECT 1", "INSERT 0 1", "SET", "REFRESH MATERIALIZED VIEW", "Bergen|6", "DROP MATERIALIZED VIEW"]
-        self.assertEqual(printed.splitlines(), expected)
+        expected = r"SELECT 1\nINSERT 0 1\nSET\nREFRESH MATERIALIZED VIEW\nBergen\|6\n@\|v\|materialized view\|\w+\nt\n"
+        self.assertRegex(printed, self.named(f"^{expected}DROP MATERIALIZED VIEW$"))
 
     @at_night
     def test_each_row_counts_once_although_the_server_is_killed(self) -> None:

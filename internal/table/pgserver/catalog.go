@@ -37,6 +37,8 @@ type catalogTable struct {
 	Name    string          `json:"name"`
 	Columns []catalogColumn `json:"columns"`
 	Key     []string        `json:"key,omitempty"`
+	// Query is set for a view.
+	Query string `json:"query,omitempty"`
 	// Privileges are those of the caller, by PostgreSQL's names.
 	Privileges []string `json:"privileges"`
 }
@@ -119,7 +121,7 @@ func wasDropped(err error) bool {
 var privileges = map[string]auth.Operation{"select": auth.Read, "insert": auth.Write, "delete": auth.Delete}
 
 func (s *Server) catalogTable(ctx context.Context, t *protocol.Table) catalogTable {
-	table := catalogTable{Key: t.Options.PrimaryKey, Privileges: []string{}}
+	table := catalogTable{Key: t.Options.PrimaryKey, Query: s.o.Tables.ViewQuery(t), Privileges: []string{}}
 	for name, operation := range privileges {
 		if s.o.Tables.May(ctx, operation, t.Name) {
 			table.Privileges = append(table.Privileges, name)

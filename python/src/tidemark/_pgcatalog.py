@@ -48,6 +48,13 @@ class Relation:
         return self.oid != self.table_oid
 
     @property
+    def kind(self) -> str:
+        """Returns PostgreSQL's letter for an index, a materialized view or a table."""
+        if self.is_index:
+            return "i"
+        return "m" if "query" in self.table else "r"
+
+    @property
     def key_numbers(self) -> list[int]:
         names = [column["name"] for column in self.table["columns"]]
         return [names.index(name) + 1 for name in self.table["key"]]
@@ -160,7 +167,7 @@ class Catalog:
                 "relnamespace": self.schemas[each.schema],
                 "relam": _BTREE if each.is_index else _HEAP,
                 "relhasindex": "key" in each.table and not each.is_index,
-                "relkind": "i" if each.is_index else "r",
+                "relkind": each.kind,
                 "relnatts": len(each.columns),
             }
 
@@ -235,8 +242,15 @@ class Catalog:
 
     def _pg_tables(self) -> Iterator[Row]:
         for each in self.tables:
-            has_key = "key" in each.table
-            yield {"schemaname": each.schema, "tablename": each.name, "tableowner": self.user, "hasindexes": has_key}
+            if each.kind == "r":
+                names = {"schemaname": each.schema, "tablename": each.name, "tableowner": self.user}
+                yield names | {"hasindexes": "key" in each.table}
+
+    def _pg_matviews(self) -> Iterator[Row]:
+        for each in self.tables:
+            if each.kind == "m":
+                names = {"schemaname": each.schema, "matviewname": each.name, "matviewowner": self.user}
+                yield names | {"hasindexes": "key" in each.table, "definition": each.table["query"]}
 
     def _pg_indexes(self) -> Iterator[Row]:
         for each in self.indexes:

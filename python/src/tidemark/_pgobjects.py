@@ -60,9 +60,10 @@ FUNCTIONS: dict[str, list[str]] = {
         "(x, y, z) AS {indexes[x]}[y + 1]",
     ],
     "pg_get_constraintdef": ["(x) AS {constraints[x]}", "(x, y) AS {constraints[x]}"],
-    # Tables have no comments, defaults, triggers or partitions of PostgreSQL's kind, and there are no views or functions.
+    "pg_get_viewdef": ["(x) AS {queries[{table_oid}(x)]}", "(x, y) AS {queries[{table_oid}(x)]}"],
+    # Tables have no comments, defaults, triggers or partitions of PostgreSQL's kind, and there are no functions.
     **dict.fromkeys(["obj_description", "col_description", "shobj_description", "pg_get_expr"], _OF_NOTHING),
-    **dict.fromkeys(["pg_get_serial_sequence", "pg_get_viewdef", "pg_get_triggerdef", "pg_get_ruledef"], _OF_NOTHING),
+    **dict.fromkeys(["pg_get_serial_sequence", "pg_get_triggerdef", "pg_get_ruledef"], _OF_NOTHING),
     **dict.fromkeys(["pg_get_partkeydef", "pg_get_statisticsobjdef_columns", "pg_get_function_result"], _OF_NOTHING),
     **dict.fromkeys(["pg_get_function_arguments", "pg_get_function_identity_arguments"], _OF_NOTHING),
     # The server does not tell the workers any size.
@@ -150,6 +151,7 @@ _LOOKUPS: dict[str, tuple[str, str, Callable[[Catalog], dict[Any, Any]]]] = {
         "text",
         lambda c: {c.constraint_oid(i): f"PRIMARY KEY ({c.key_columns(i)})" for i in c.indexes},
     ),
+    "queries": ("oid", "text", lambda c: {r.oid: r.table["query"] for r in c.tables if r.kind == "m"}),
     "privileges": ("oid", "text[]", lambda c: {r.oid: r.table["privileges"] for r in c.relations}),
 }
 _MACRO = re.compile(r"\{(\w+)\}")

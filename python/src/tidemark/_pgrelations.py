@@ -44,6 +44,7 @@ RELATIONS = {
     "pg_tablespace": "oid: oid=1663 name: spcname='pg_default' oid: spcowner=10 text[]: spcacl spcoptions",
     "pg_settings": "text: name setting unit category short_desc context vartype source",
     "pg_tables": _VIEW.format("table") + " tablespace bool: hasindexes hasrules hastriggers rowsecurity",
+    "pg_matviews": _VIEW.format("matview") + " tablespace bool: hasindexes ispopulated=true text: definition",
     "pg_indexes": "name: schemaname tablename indexname tablespace text: indexdef",
     "pg_stat_user_tables": "oid: relid name: schemaname relname int8: n_live_tup n_dead_tup",
     "information_schema.schemata": "name: catalog_name='tidemark' schema_name schema_owner",
@@ -65,7 +66,6 @@ RELATIONS = {
     "information_schema.referential_constraints": f"""{_CONSTRAINT} unique_constraint_catalog unique_constraint_schema
         unique_constraint_name text: match_option update_rule delete_rule""",
     "pg_views": _VIEW.format("view") + " text: definition",
-    "pg_matviews": _VIEW.format("matview") + " tablespace bool: hasindexes ispopulated text: definition",
     "pg_attrdef": "oid: oid adrelid int2: adnum text: adbin",
     "pg_auth_members": "oid: roleid member grantor bool: admin_option",
     "pg_collation": "oid: oid name: collname oid: collnamespace collowner char: collprovider int4: collencoding",
