@@ -230,7 +230,7 @@ func TestNothingAcknowledgedIsLostInPowerCutsUnderLoadOn300KeyedPartitions(t *te
 	m, seed := machine(t), fromEnv(t, "NODE_POWER_CUTS_SEED", 0)
 	g := newGuillotine(m)
 	l := beginWith(t, m, uint64(seed), "group", 300)
-	for i := range min(fromEnv(t, "NODE_POWER_CUTS", 5), cutsOfALife) {
+	for i := range min(fromEnv(t, "NODE_POWER_CUTS", 5), 10) { // each verification reads all earlier records again
 		l.works(1000) // most partitions then have records that only the journal has synced
 		l.cutSomewhere(g, uint64(seed+i))
 		l.verify(fmt.Sprint("after cut ", i))
