@@ -186,6 +186,9 @@ func (s *Service) observeSources(ctx context.Context, d *definition) (sources ma
 		if err != nil {
 			return nil, false, err
 		}
+		if s.o.Tables.IsSourceDropped(name) {
+			return nil, false, invalid("its source %q was dropped or renamed in PostgreSQL; give the view another query with 'tidemark view alter', or delete it", name)
+		}
 		upstream, err := loadCheckpoint(s.o.Meta.View(), t.ID) // first, so that the buckets have reached it
 		if err != nil {
 			return nil, false, err

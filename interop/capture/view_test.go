@@ -12,6 +12,12 @@ func TestViewsSeeWholeTransactionsOfPgbench(t *testing.T) {
 	run(t, python("", "view_scenes.py", "Pgbench"))
 }
 
+func TestAViewStopsWhilePostgreSQLLacksItsTable(t *testing.T) {
+	nightly.Only(t)
+	t.Parallel()
+	run(t, python("", "view_scenes.py", "Renamed"))
+}
+
 func TestViewsSurviveARecoveryFromTheStoreAndARepair(t *testing.T) {
 	nightly.Only(t)
 	t.Parallel()

@@ -8,6 +8,7 @@ from contextlib import ExitStack
 from decimal import Decimal
 
 import pyarrow as pa
+import tidemark
 from capture_rig import Scene, Tidemark, repeating, until
 
 
@@ -49,6 +50,20 @@ class Pgbench(Scene):
             self.assertEqual(self.db.table(name).to_arrow()[column].to_pylist(), [total])
         for row in self.db.table("sums", changes=True).to_arrow().to_pylist():  # which has the result of every round
             self.assertEqual(len({row[t] for t in tables}), 1, row)
+
+
+class Renamed(Scene):
+    def test_a_view_stops_while_postgresql_lacks_its_table(self) -> None:
+        self.use_own_tidemark("--sql-python", sys.executable)
+        self.capture("create table q (id int primary key); insert into q values (1)")
+        self.db.views.create("n", f"select count(*) as n from {self.name}.q")
+        self.sql("alter table q rename to r; insert into r values (2)")
+        self.wait()
+        with self.assertRaisesRegex(tidemark.Error, "dropped or renamed in PostgreSQL"):
+            self.db.views.wait("n")
+        until("the view is stopped", lambda: self.db.views.describe("n").state == "stopped")
+        self.db.views.alter("n", f"select count(*) as n from {self.name}.r")
+        self.assertEqual(self.db.table("n").to_arrow()["n"].to_pylist(), [2])
 
 
 class OwnServer(unittest.TestCase):
