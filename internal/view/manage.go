@@ -256,8 +256,8 @@ func (s *Service) Resume(ctx context.Context, body protocol.ResumeView) (*protoc
 	})
 }
 
-// Alter changes a view. Unless only the interval changes, the caller needs the rights of a creator, and becomes that. A view that is
-// already being built beside it is dropped.
+// Alter changes a view. Unless only the interval changes, the caller needs the rights of a creator. One who gives a query becomes the
+// creator. A view that is already being built beside it is dropped.
 func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol.View, error) {
 	if body.Query == "" && body.PrimaryKey == nil && body.Buckets == 0 && !body.Rebuild {
 		return s.alterInterval(ctx, body)
@@ -276,8 +276,10 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol
 	}
 	d := &definition{
 		Query: cmp.Or(body.Query, old.Query), PrimaryKey: old.PrimaryKey, IntervalMs: cmp.Or(body.IntervalMs, old.IntervalMs),
-		Creator: s.o.Identities.Identify(auth.FromContext(ctx)), NullKeys: old.NullKeys && body.Query == "" && body.PrimaryKey == nil,
-		FormerSources: old.allSources(),
+		Creator: old.Creator, NullKeys: old.NullKeys && body.Query == "" && body.PrimaryKey == nil, FormerSources: old.allSources(),
+	}
+	if body.Query != "" {
+		d.Creator = s.o.Identities.Identify(auth.FromContext(ctx))
 	}
 	if body.PrimaryKey != nil {
 		d.PrimaryKey = body.PrimaryKey

@@ -216,7 +216,7 @@ func (w *worker) round(ctx context.Context, s situation, next step, p *pace) err
 		case err != nil:
 			return err
 		case result.Outdated != "":
-			return w.rebuild(ctx, s, fmt.Sprintf("its source %q has got another key or other types", result.Outdated), w.def.NullKeys)
+			return w.rebuild(ctx, s, fmt.Sprintf("its source %q has got another key, other types or new fields", result.Outdated), w.def.NullKeys)
 		case result.NullKey != "":
 			return w.rebuild(ctx, s, fmt.Sprintf("a row has null in the column %q of its key", result.NullKey), true)
 		case result.IsAhead && next.isPartial: // the metadata is older than several rounds

@@ -50,7 +50,10 @@ admin.write("orders", pa.table({"id": [2], "code": ["8"]}))
 with check.assertRaisesRegex(tidemark.ViewStoppedError, "alice is not authorized"):
     alice.views.wait("codes")
 assert bob.table("codes").count_rows() == 1
-admin.views.rebuild("codes")
+with check.assertRaisesRegex(tidemark.ViewStoppedError, "alice is not authorized"):
+    admin.views.rebuild("codes")
+assert bob.table("codes").count_rows() == 1
+admin.views.alter("codes", QUERY)
 assert bob.table("codes").count_rows() == 2
 
 # The audit log names the user whose purge has reached the view.

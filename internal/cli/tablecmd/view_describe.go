@@ -59,6 +59,9 @@ func newViewDescribe(server *fclient.Flags) *cobra.Command {
 		addViewPlan(out, v.Plan)
 		out.Row("interval", units.FormatDuration(time.Duration(v.IntervalMs)*time.Millisecond))
 		out.Row("node", v.Node)
+		if v.Creator != "" {
+			out.Row("creator", v.Creator)
+		}
 		addViewState(out, "", v)
 		if v.Rounds > 0 {
 			out.Row("last round", time.UnixMilli(v.RoundMs).UTC().Format(time.RFC3339))
