@@ -365,7 +365,8 @@ class ViewTest(ServerTest):
             "refresh materialized view v",
             "select city, total from v",
             r"\dm",
-            "select pg_get_viewdef('v'::regclass) = definition from pg_matviews where schemaname = '@'",
+            "select pg_get_viewdef('v'::pg_catalog.regclass::pg_catalog.oid) = definition from pg_matviews "
+            "where schemaname = '@'",
             "drop materialized view v",
         ]
         printed = shell(self.named("psql -XAt -v ON_ERROR_STOP=1" + "".join(f' -c "{each}"' for each in commands)))

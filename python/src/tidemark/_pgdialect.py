@@ -146,14 +146,15 @@ class Translation:
         constant = re.fullmatch(r"[(\s]*'((?:[^']|'')*)'[)\s]*", value)
         if kind == "regproc":
             return value.replace("'pg_catalog.", "'")
+        next_type = self._word(last + 4 if self._word(last + 2) == "pg_catalog" else last + 2)
         if constant is None:
-            is_number = self._word(last + 1) in ("::", "as") and self._word(last + 2) == "oid"
+            is_number = self._word(last + 1) in ("::", "as") and next_type == "oid"
             if is_number or self._word(first - 1) == "=" or self._word(last + 1) in ("=", "!", "<"):
                 return f"{self._objects.function('table_oid')}({value})" if kind == "regclass" else value
             return f"{self._objects.function(kind)}({value})"
         text = constant[1].replace("''", "'")
         oid = int(text) if text.isdecimal() else self._objects.find(kind, text)
-        is_shown = self._word(last + 1) == "::" and self._word(last + 2) != "oid"
+        is_shown = self._word(last + 1) == "::" and next_type != "oid"
         return f"{self._objects.function(kind)}({oid}::UINTEGER)" if is_shown else f"({oid}::UINTEGER)"
 
     def _syntax(self, at: int) -> None:
