@@ -62,7 +62,11 @@ type sentBatch struct {
 func TestAMovedTopicShowsWhatItDidOnDiskAndWhatAnObjectTopicDoes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		seeds, _ := strconv.Atoi(os.Getenv("TIDEMARK_MOVE_SEEDS"))
-		for seed := range max(seeds, nightly.Count(6, 12)) {
+		for seed := range max(seeds, 12) {
+			quick := []int{1, 2, 4, 7, 8, 11} // together they have every setting
+			if seeds == 0 && !nightly.Running() && !slices.Contains(quick, seed) {
+				continue
+			}
 			t.Log("seed", seed)
 			c := node.Config{RetentionCheck: modelCheck, ProducerCheck: 24 * time.Hour} // the disk would forget the backfill's producer
 			c.Cleaner.Backoff = modelCheck
