@@ -191,6 +191,9 @@ type Conn struct {
 	idleSince   time.Time
 }
 
+// UseBuffer has requests and responses that fit use the caller's memory, which must stay valid until the last response is unused.
+func (c *Conn) UseBuffer(memory []byte) { c.buf = memory[:0] }
+
 // Request sends req and waits for the response, whose byte slices are valid until the next request. An error closes the
 // connection.
 func (c *Conn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {

@@ -22,6 +22,8 @@ const (
 	// A follower syncs once per response, so large responses keep a slow disk busy.
 	fetchBytes, partitionBytes = 16 << 20, 8 << 20
 	minBackoff, maxBackoff     = 5 * time.Millisecond, time.Second
+	// responseBytes has room for the records of a response and for the headers of its partitions.
+	responseBytes = fetchBytes + 1<<20
 )
 
 // term is a log and the leader epoch in which it is followed.
@@ -104,6 +106,11 @@ func (f *fetcher) session(ctx context.Context, partitions assignment) error {
 		return err
 	}
 	defer conn.Close()
+	// Outside the heap the buffer takes only the pages that a response has reached, and growing it leaves no garbage.
+	if buffer := f.manager.buffers.Take(responseBytes); buffer != nil {
+		defer f.manager.buffers.Give(buffer)
+		conn.UseBuffer(buffer.Bytes())
+	}
 	cursors, moved := map[broker.PartitionID]*cursor{}, map[broker.PartitionID]*cursor{}
 	for id, t := range partitions {
 		cursors[id] = &cursor{term: t}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/lazymem"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/cluster/peer"
 	"github.com/tidemark-io/tidemark/internal/placement"
@@ -52,12 +53,13 @@ type source struct {
 type manager struct {
 	o        Options
 	fetchers map[source]*fetcher
+	buffers  *lazymem.Pool // of the fetchers' responses
 	throttle backoff.Pacer // of all throttled fetchers; a change of the rate cancels their waits
 }
 
 // Run replicates until the node's life ends.
 func Run(o Options) {
-	m := &manager{o: o, fetchers: map[source]*fetcher{}}
+	m := &manager{o: o, fetchers: map[source]*fetcher{}, buffers: lazymem.New(0)}
 	life := o.Env.Life
 	for tick := time.Tick(reviewInterval); life.Err() == nil; _ = backoff.Sleep(life, batchDelay) {
 		changed := o.Meta.Changes()
