@@ -128,6 +128,9 @@ step s3 "streams over a real S3 server and etcd: lives of an engine; processes k
 step restarts "writers of kafka-go over restarts, 30 s apart" "$RESTARTS" restarts
 step versions "random schema versions" "$VERSION_SEEDS seeds" versions
 step replicas "franz-go's suite with three replicas" "all" replicas
+step keyed "kills, pauses, network cuts and an upgrade of three nodes, with 300 keyed partitions" "once" \
+	env INTEROP_KEYED_PARTITIONS=300 go -C interop test -tags disable_grpc_modules -count=1 -parallel 1 -timeout 1h \
+	-run '^Test(Kills|PausesAndNetworkCuts)LoseNothingAcknowledged$|RollingUpgrade' ./cluster/
 step objects "franz-go's suite, Kafka Streams and Connect on object topics" "all" objects
 step wipes "three nodes without disks, whose data directories are emptied at random" "${WIPE_RUNS:=10} x 15" \
 	env INTEROP_WIPES=15 go -C interop test -tags disable_grpc_modules -count="$WIPE_RUNS" -timeout 2h -run WithoutDisksLosesNothing ./cluster/

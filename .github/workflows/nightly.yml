@@ -23,7 +23,7 @@ jobs:
           - {target: nightly, steps: fuzz}
           - {target: nightly, steps: sweeps models wal streams mirrors}
           - {target: nightly, steps: cuts starts ext4 kills}
-          - {target: nightly, steps: s3 restarts versions replicas objects wipes outage}
+          - {target: nightly, steps: s3 restarts versions replicas keyed objects wipes outage}
           - {target: nightly, steps: lakes tables memory json sql}
           - {target: nightly, steps: compat interop}
     steps:
