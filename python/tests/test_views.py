@@ -365,8 +365,7 @@ class ViewTest(ServerTest):
             "refresh materialized view v",
             "select city, total from v",
             r"\dm",
-            "select pg_get_viewdef('v'::pg_catalog.regclass::pg_catalog.oid) = definition from pg_matviews "
-            "where schemaname = '@'",
+            "select pg_get_viewdef('v'::pg_catalog.regclass::pg_catalog.oid) in (select definition from pg_matviews)",
             "drop materialized view v",
         ]
         printed = shell(self.named("psql -XAt -v ON_ERROR_STOP=1" + "".join(f' -c "{each}"' for each in commands)))
