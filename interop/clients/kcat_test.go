@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,10 +34,6 @@ type kcatPeer struct{}
 func (kcatPeer) write(t *testing.T, jobs []job) {
 	t.Helper()
 	for _, j := range jobs {
-		var lines bytes.Buffer
-		for _, r := range j.Records {
-			fmt.Fprintf(&lines, "%s\t%s\n", r.Key, r.Value)
-		}
 		args := []string{"-P", "-t", j.Topic, "-p", "0", "-K", `\t`, "-Z",
 			"-X", "compression.codec=" + j.Codec,
 			"-X", fmt.Sprintf("enable.idempotence=%t", j.Idempotent),
@@ -43,7 +42,28 @@ func (kcatPeer) write(t *testing.T, jobs []job) {
 		for _, h := range j.Records[0].Headers {
 			args = append(args, "-H", h.Key+"="+string(h.Value))
 		}
+		if len(j.Records[0].Value) > kcatLineBytes {
+			writeKcatFiles(t, j.Records, args)
+			continue
+		}
+		var lines bytes.Buffer
+		for _, r := range j.Records {
+			fmt.Fprintf(&lines, "%s\t%s\n", r.Key, r.Value)
+		}
 		kcat(t, &lines, args...)
+	}
+}
+
+// kcatLineBytes bounds a value that is sent as a line. The time that kcat takes to read one grows with the square of its length.
+const kcatLineBytes = 1 << 20
+
+// writeKcatFiles sends the value of each record as a file.
+func writeKcatFiles(t *testing.T, records []corpus.Record, args []string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "value")
+	for _, r := range records {
+		require.NoError(t, os.WriteFile(file, r.Value, 0o600))
+		kcat(t, nil, slices.Concat(args, []string{"-k", string(r.Key), file})...)
 	}
 }
 
