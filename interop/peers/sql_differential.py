@@ -293,6 +293,20 @@ def compare_writes(generator: Generator, db: tidemark.Database, paths: dict[str,
     return failures
 
 
+def check_parameters(db: tidemark.Database, reference: duckdb.DuckDBPyConnection) -> None:
+    """Checks each way of writing a parameter, and a result that is larger than DuckDB's buffer."""
+    for text, parameters in (
+        ("select ?, ? + 1, '?' as \"$1\", date '2026-01-01' < ? from range(3) limit ?", ["a", 2, "2026-02-01", 2]),
+        ("select $2 || $1 || $2, $3 is null, 127::tinyint + $4", ["a", "b", None, 1]),
+        ("select $City as a, $n::tinyint as a, $city", {"city": "Oslo", "n": 1}),
+    ):
+        got, want = db.sql(text, parameters), reference.sql(text, params=parameters)
+        assert (got.columns, got.types, got.fetchall()) == (want.columns, want.types, want.fetchall()), text
+    rows = 2_000_000
+    db.write("many_rows", reference.sql(f"select range as n from range({rows})").to_arrow_table())
+    assert db.sql("select n from many_rows where n + 1 > ?", [0]).to_arrow_table().num_rows == rows
+
+
 def main(seed: str, count: int, every: int, console: str, others: list[str]) -> None:
     r = random.Random(seed)
     db, reference = tidemark.connect(progress=False), duckdb.connect()
@@ -304,6 +318,7 @@ def main(seed: str, count: int, every: int, console: str, others: list[str]) -> 
         "command": through_command,
         "console": lambda query: through_console(console, query),
     }
+    check_parameters(db, reference)
     generator = Generator(r, reference, write_tables(r, db, reference))
     seen: Counter[str] = Counter()
     failures = []

@@ -20,7 +20,7 @@ from ._optional import is_instance
 from ._pushdown import quote_name, quote_text
 from ._scan import Source
 from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms, lists_tables, with_own_listings
-from ._sqlparameters import exact_parameters
+from ._sqlparameters import exact_parameters, run_with_parameters
 from ._sqlresult import Rows
 from ._sqlscan import register_handle, select_counted, select_plan, select_rows
 from ._sqltarget import CREATE, CREATE_VIEW, VIEW_COMMANDS, resolve, target_of
@@ -143,7 +143,7 @@ class Engine:
         parameters = exact_parameters(cursor, parameters, report_cut)
         check_constants(statement, schemas, parameters, self.reads_postgres)
         try:
-            result = cursor.sql(text, params=parameters)
+            result = run_with_parameters(cursor, text, parameters)
         except sys.modules["duckdb"].CatalogException as error:
             raise _with_suggestion(error, tables) from None
         self._remember(statement, cursor, frames)

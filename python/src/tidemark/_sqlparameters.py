@@ -9,7 +9,10 @@ import pyarrow as pa
 
 from ._columns import _has_nanoseconds, from_values, without_float16
 from ._errors import InvalidError
-from ._sqltypes import MAX_DIGITS, cut_nanoseconds, readable_field
+from ._pushdown import quote_name, quote_text
+from ._sqlnames import INTERNAL
+from ._sqltypes import MAX_DIGITS, cut_nanoseconds, is_duckdb_1, readable_field
+from ._statement import Statement
 
 if TYPE_CHECKING:
     import duckdb
@@ -29,6 +32,48 @@ def by_name(parameters: Any) -> dict[str, Any]:
     if isinstance(parameters, Mapping):
         return {str(name).lower(): value for name, value in parameters.items()}
     return {str(number): value for number, value in enumerate(parameters or (), 1)}
+
+
+def run_with_parameters(cursor: "duckdb.DuckDBPyConnection", text: str, parameters: Any) -> "duckdb.DuckDBPyRelation":
+    """DuckDB 1 holds Python's global lock while it fetches the result of a query with parameters, and so waits forever
+    for a scan that needs the lock. It gets the values as variables of the cursor instead.
+    """
+    if not parameters or not is_duckdb_1():
+        return cursor.sql(text, params=parameters)
+    try:  # which also checks that the parameters are those of the query
+        names = [row[0] for row in cursor.execute(f"DESCRIBE FROM ({text}\n)", parameters).fetchall()]
+    except sys.modules["duckdb"].ParserException:  # it is no query
+        return cursor.sql(text, params=parameters)
+    expressions = {}
+    for number, (name, value) in enumerate(by_name(parameters).items()):
+        variable = f"{INTERNAL}parameter{number}"
+        cursor.execute(f"SET VARIABLE {quote_name(variable)} = ?", [value])
+        expressions[name] = f"getvariable({quote_text(variable)})"
+        if isinstance(value, int):  # as a bare constant, it would take a narrower type from the value beside it
+            expressions[name] = f"coalesce({expressions[name]}, NULL)"
+    result = cursor.sql(_substituted(Statement(text), expressions))
+    if result.columns == names:
+        return result
+    return result.project(", ".join(f"#{at} AS {quote_name(name)}" for at, name in enumerate(names, 1)))
+
+
+def _substituted(statement: Statement, expressions: Mapping[str, str]) -> str:
+    """Puts expressions, which are named as by by_name, in the place of ?, ?1, $1 and $name."""
+    replacements = {}
+    highest = 0
+    for at, token in enumerate(statement.tokens):
+        if statement.keyword(at) not in ("?", "$"):
+            continue
+        name = str(highest + 1)
+        for after in statement.tokens[at + 1 : at + 2]:
+            if token.text == "$" or (after.start == token.end and after.text.isdecimal()):
+                name = after.text.lower()
+                replacements[at + 1] = ""
+        if name.isdecimal():
+            name = str(int(name))
+            highest = max(highest, int(name))
+        replacements[at] = f" ({expressions[name]}) "
+    return statement.replaced(replacements).text
 
 
 def _exact(cursor: "duckdb.DuckDBPyConnection", value: Any, report_cut: Callable[[str], None]) -> Any:
