@@ -297,7 +297,8 @@ def check_parameters(db: tidemark.Database, reference: duckdb.DuckDBPyConnection
     """Checks each way of writing a parameter, and a result that is larger than DuckDB's buffer."""
     for text, parameters in (
         ("select ?, ? + 1, '?' as \"$1\", date '2026-01-01' < ? from range(3) limit ?", ["a", 2, "2026-02-01", 2]),
-        ("select $2 || $1 || $2, $3 is null, 127::tinyint + $4", ["a", "b", None, 1]),
+        ("select $2 || $1 || $2, current_date < $3, 127::tinyint + $4", ["a", "b", None, 1]),
+        ("select current_date = any(?), [current_date] = ?", [[], [None]]),
         ("select $City as a, $n::tinyint as a, $city", {"city": "Oslo", "n": 1}),
     ):
         got, want = db.sql(text, parameters), reference.sql(text, params=parameters)

@@ -46,6 +46,9 @@ def run_with_parameters(cursor: "duckdb.DuckDBPyConnection", text: str, paramete
         return cursor.sql(text, params=parameters)
     expressions = {}
     for number, (name, value) in enumerate(by_name(parameters).items()):
+        if constant := _without_type(value):  # a variable would give it that of an integer
+            expressions[name] = constant
+            continue
         variable = f"{INTERNAL}parameter{number}"
         cursor.execute(f"SET VARIABLE {quote_name(variable)} = ?", [value])
         expressions[name] = f"getvariable({quote_text(variable)})"
@@ -55,6 +58,21 @@ def run_with_parameters(cursor: "duckdb.DuckDBPyConnection", text: str, paramete
     if result.columns == names:
         return result
     return result.project(", ".join(f"#{at} AS {quote_name(name)}" for at, name in enumerate(names, 1)))
+
+
+def _without_type(value: Any) -> str | None:
+    """Returns the SQL of a value that has only nulls and lists, and otherwise None."""
+    if value is None:
+        return "NULL"
+    if not isinstance(value, list | tuple):
+        return None
+    items = []
+    for each in value:
+        item = _without_type(each)
+        if item is None:
+            return None
+        items.append(item)
+    return f"[{', '.join(items)}]"
 
 
 def _substituted(statement: Statement, expressions: Mapping[str, str]) -> str:
