@@ -63,9 +63,8 @@ func (s selection) chooseTables(all *pgsource.Listing, before excludedTables, is
 }
 
 // chooseFirst is [selection.chooseTables] for a capture that has yet to begin.
-func (s selection) chooseFirst(all *pgsource.Listing) []uint32 {
-	chosen, _ := s.chooseTables(all, excludedTables{}, func(pgsource.Relation) bool { return false })
-	return chosen
+func (s selection) chooseFirst(all *pgsource.Listing) (chosen []uint32, excluded excludedTables) {
+	return s.chooseTables(all, excludedTables{}, func(pgsource.Relation) bool { return false })
 }
 
 // lineage has the other names under which patterns apply to a source's table.
@@ -82,20 +81,29 @@ type knownShapes struct {
 	byRelation map[uint32][]*shape
 }
 
-func knownShapesOf(tables map[string]*table) knownShapes {
+func knownShapesOf(tables map[string]*table, planned plannedShapes) knownShapes {
 	k := knownShapes{byRelation: map[uint32][]*shape{}}
 	for _, name := range slices.Sorted(maps.Keys(tables)) {
-		known := tables[name].latest()
-		if known == nil || len(known.Matched)+len(known.Aliases) == 0 {
-			continue
-		}
-		k.all = append(k.all, known)
-		for _, oid := range known.Source.OIDs() {
-			k.byRelation[oid] = append(k.byRelation[oid], known)
-		}
+		k.add(tables[name].latest())
+	}
+	for _, known := range planned.matching() {
+		k.add(known)
 	}
 	return k
 }
+
+// add ignores a shape that is nil or has no matches.
+func (k *knownShapes) add(known *shape) {
+	if known == nil || !known.hasMatches() {
+		return
+	}
+	k.all = append(k.all, known)
+	for _, oid := range known.Source.OIDs() {
+		k.byRelation[oid] = append(k.byRelation[oid], known)
+	}
+}
+
+func (s *shape) hasMatches() bool { return len(s.Matched)+len(s.Aliases) > 0 }
 
 // latest returns the shape with the newest matches of patterns, or nil.
 func (t *tableState) latest() *shape { return cmp.Or(t.Seen, t.Shape) }
@@ -103,7 +111,7 @@ func (t *tableState) latest() *shape { return cmp.Or(t.Seen, t.Shape) }
 // noteSeen remembers the matches of a shape that the table may not get for a long time.
 func (t *tableState) noteSeen(next *shape) {
 	t.Seen = nil
-	if t.Shape == nil && len(next.Matched)+len(next.Aliases) == 0 {
+	if t.Shape == nil && !next.hasMatches() {
 		return
 	}
 	if t.Shape == nil || t.Shape.Source.OID != next.Source.OID || !maps.Equal(t.Shape.Matched, next.Matched) || !slices.Equal(t.Shape.Aliases, next.Aliases) {
@@ -147,12 +155,13 @@ func (k knownShapes) lineageOf(source *pgsource.Table, all *pgsource.Listing, t 
 func (l *lineage) inherit(source *pgsource.Table, known *shape) {
 	for _, old := range known.Source.Columns {
 		name := known.Matched[old.Number]
-		if name == "" {
-			continue
-		}
 		for _, c := range source.Columns {
-			if c.Name == old.Name || (known.Source.OID == source.OID && c.Number == old.Number) {
+			isSame := known.Source.OID == source.OID && c.Number == old.Number
+			switch {
+			case name != "" && (isSame || c.Name == old.Name):
 				l.columns[c.Number] = append(l.columns[c.Number], name)
+			case isSame && c.Name != old.Name: // a pattern for the former name may be newer than the shape
+				l.columns[c.Number] = append(l.columns[c.Number], known.Source.String()+"."+old.Name)
 			}
 		}
 	}

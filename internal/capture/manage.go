@@ -193,10 +193,20 @@ func (s *Service) Create(ctx context.Context, body protocol.CreateCapture) (*pro
 	if err := s.o.Catalog.CheckRebuilds(); err != nil { // the level at which buckets know leases
 		return nil, err
 	}
+	planned, isWhole := d.planned.toSave()
+	if !isWhole {
+		s.o.Log.Warn("patterns match in too many tables to remember them all, so rename no excluded column until the copy has begun", "capture", d.Name)
+	}
 	err = s.commit(ctx, meta.ChangeTables{
 		ExpectKeys: []meta.ExpectedKey{{Key: d.key()}},
-		Delete:     append(tableKeys(s.o.Meta.View(), d.Name), meta.DeleteKv{Key: excludedKey(d.Name)}), // saved while a capture of the name was being deleted
-		Put:        []meta.PutKv{{Key: d.key(), Value: encode(d)}, {Key: statusKey(d.Name), Value: encode(status{})}, {Key: requestsKey(d.Name), Value: encode(requests{})}},
+		Delete:     tableKeys(s.o.Meta.View(), d.Name), // saved while a capture of the name was being deleted
+		Put: []meta.PutKv{
+			{Key: d.key(), Value: encode(d)},
+			{Key: statusKey(d.Name), Value: encode(status{})},
+			{Key: requestsKey(d.Name), Value: encode(requests{})},
+			{Key: excludedKey(d.Name), Value: encode(d.excluded)},
+			{Key: progressKey(d.Name), Value: encode(progress{Planned: planned})},
+		},
 	})
 	if errors.Is(err, meta.ConfigConflict) {
 		return nil, fmt.Errorf("capture %q %w", d.Name, tablecatalog.ErrExists)
@@ -339,7 +349,10 @@ func checkAltered(ctx context.Context, d *definition, before protocol.CaptureSpe
 		return nil, unreachable(err)
 	}
 	defer conn.Close()
-	catalog, err := conn.Catalog(ctx, d.Publication, chosen.chooseFirst)
+	catalog, err := conn.Catalog(ctx, d.Publication, func(all *pgsource.Listing) []uint32 {
+		oids, _ := chosen.chooseFirst(all)
+		return oids
+	})
 	if err != nil {
 		return nil, unreachable(err)
 	}

@@ -101,7 +101,8 @@ func unreachable(err error) error {
 	return tableservice.Errorf(tableservice.Precondition, "the server cannot use the source: %v", err)
 }
 
-// preflight checks a new definition against its source, and changes nothing there. It fills in the identity and the publication.
+// preflight checks a new definition against its source, and changes nothing there. It fills in the identity, the publication,
+// and what the patterns match.
 func (s *Service) preflight(ctx context.Context, d *definition, address pgsource.Address, chosen selection) (*protocol.CapturePlan, error) {
 	servers, err := pgsource.Locate(ctx, address, d.Slot)
 	if err != nil {
@@ -146,10 +147,14 @@ func (s *Service) preflight(ctx context.Context, d *definition, address pgsource
 	if mayOwn {
 		d.Publication = sqlName(d.Name)
 	}
-	catalog, err := conn.Catalog(ctx, d.Publication, chosen.chooseFirst)
+	catalog, err := conn.Catalog(ctx, d.Publication, func(all *pgsource.Listing) (oids []uint32) {
+		oids, d.excluded = chosen.chooseFirst(all)
+		return oids
+	})
 	if err != nil {
 		return nil, unreachable(err)
 	}
+	d.excluded.Identity = d.Identity
 	d.OwnsPublication = mayOwn && catalog.Publication.OID == 0
 	usable := s.planTables(plan, d, catalog, chosen, address.User)
 	planPublication(plan, d, catalog.Publication, usable, server.MayCreate)
@@ -183,11 +188,13 @@ func sqlName(capture string) string {
 // planTables returns the tables that may be published.
 func (s *Service) planTables(plan *protocol.CapturePlan, d *definition, catalog *pgsource.Catalog, chosen selection, user string) (usable []*pgsource.Table) {
 	named := nameTables(d.Database, catalog.Tables)
+	d.planned = plannedShapes{}
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		source := named[name]
 		planned := newShape(source, catalog.Publication, chosen, history{
 			lineage: knownShapes{}.lineageOf(source, catalog.Listing, nil), allowsDecimals: s.o.Meta.View().Level() >= meta.LevelRelease060,
 		})
+		d.planned.add(planned)
 		described := protocol.CapturedTable{Name: name, Source: source.String(), EstimatedRows: source.Rows, LeftOut: planned.leftOut()}
 		problem := keyProblem(source)
 		switch {

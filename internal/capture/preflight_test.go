@@ -33,7 +33,8 @@ func TestTheChunksOfAHypertableAreNeitherChosenNorAltered(t *testing.T) {
 	all, err := newSelection(protocol.CaptureSpec{Tables: []string{"*.*"}})
 	require.NoError(t, err)
 	listing := pgsource.NewListing([]pgsource.Listed{{Relation: hypertable}, {Relation: chunk, Parents: []uint32{1}}})
-	require.Equal(t, []uint32{1}, all.chooseFirst(listing))
+	first, _ := all.chooseFirst(listing)
+	require.Equal(t, []uint32{1}, first)
 	source := &pgsource.Table{Relation: hypertable, Members: []pgsource.Member{{Relation: hypertable}, {Relation: chunk}}}
 	require.Equal(t, `ALTER TABLE "public"."m" REPLICA IDENTITY FULL;`, keySQL(source))
 }
@@ -125,4 +126,8 @@ func TestAnExcludedColumnCannotLeakThroughATypoOrARename(t *testing.T) {
 	before := history{lineage: knownShapes{}.lineageOf(renamed, all, state)}
 	require.Equal(t, []string{"remark"}, newShape(renamed, pgsource.Publication{}, chosen, before).leftOut())
 	require.Empty(t, newShape(renamed, pgsource.Publication{}, selection{}, before).leftOut())
+
+	// The pattern was given while the capture was paused, and the column was renamed before it went on.
+	before.lineage = knownShapes{}.lineageOf(renamed, all, &tableState{Shape: orders()})
+	require.Equal(t, []string{"remark"}, newShape(renamed, pgsource.Publication{}, chosen, before).leftOut())
 }

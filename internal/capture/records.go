@@ -41,6 +41,9 @@ type definition struct {
 	Generation int64 `json:"generation"`
 
 	stored uint64 // the version of its key
+	// excluded and planned come from the checks of a new definition, and are saved under other keys.
+	excluded excludedTables
+	planned  plannedShapes
 }
 
 func (d *definition) key() string { return definitionPrefix + d.Name }
@@ -86,6 +89,8 @@ type progress struct {
 	FailedOverIn int64  `json:"failed_over_in,omitempty"`
 	// Synced is the last request that was met.
 	Synced int64 `json:"synced,omitempty"`
+	// Planned is nil once the tables have states.
+	Planned plannedShapes `json:"planned,omitempty"`
 }
 
 // sourceKeys returns the keys that let buckets take the capture's batches.

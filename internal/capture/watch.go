@@ -76,9 +76,7 @@ func (s *session) takeCatalog(ctx context.Context, catalog *pgsource.Catalog) (e
 	}
 	s.noteRemoved(named, catalog.Listing)
 	wanted := map[*table]*shape{}
-	known := knownShapesOf(s.tables)
-	for name, source := range named {
-		next := newShape(source, catalog.Publication, s.selection, s.historyOf(name, source, catalog.Listing, known))
+	for name, next := range s.shapesOf(named, catalog) {
 		t := s.tables[name]
 		if t == nil {
 			t = &table{tableState: &tableState{Name: name}}
@@ -93,6 +91,7 @@ func (s *session) takeCatalog(ctx context.Context, catalog *pgsource.Catalog) (e
 			wanted[t] = next
 		}
 	}
+	s.progress.Planned = nil // the tables' states have taken it over
 	// The repairs are saved before the tables change. A change that a crash leaves unsaved shows in a table's schema id.
 	if err := s.save(ctx); err != nil {
 		return err
@@ -141,6 +140,29 @@ func (t *tableState) isCurrent(view *meta.State) bool {
 	return exists && targetExists && stored.ID == live.TableID && stored.NewestSchema() == live.SchemaID
 }
 
+// shapesOf applies the patterns to the source's tables.
+func (s *session) shapesOf(named map[string]*pgsource.Table, catalog *pgsource.Catalog) map[string]*shape {
+	known := knownShapesOf(s.tables, s.progress.Planned)
+	shapeOf := func(name string) *shape {
+		return newShape(named[name], catalog.Publication, s.selection, s.historyOf(name, named[name], catalog.Listing, known))
+	}
+	names := slices.Sorted(maps.Keys(named))
+	shapes := map[string]*shape{}
+	for _, name := range names {
+		shapes[name] = shapeOf(name)
+	}
+	// A new table may be a copy of one in which a pattern has matched only now.
+	for _, name := range names {
+		known.add(shapes[name])
+	}
+	for _, name := range names {
+		if s.tables[name] == nil {
+			shapes[name] = shapeOf(name)
+		}
+	}
+	return shapes
+}
+
 func (s *session) historyOf(name string, source *pgsource.Table, all *pgsource.Listing, known knownShapes) history {
 	h := history{allowsDecimals: s.o.Meta.View().Level() >= meta.LevelRelease060}
 	var state *tableState
@@ -148,6 +170,8 @@ func (s *session) historyOf(name string, source *pgsource.Table, all *pgsource.L
 		state = t.tableState
 		h.stored = t.Shape
 		h.digits = t.Digits
+	} else if planned, hasExisted := s.progress.Planned[source.OID]; hasExisted {
+		state = &tableState{Seen: planned}
 	}
 	h.lineage = known.lineageOf(source, all, state)
 	return h

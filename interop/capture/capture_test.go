@@ -128,11 +128,11 @@ func runRandom(t *testing.T, postgres, seed, rounds string) {
 		_, _ = fmt.Fprintln(answers, "done") // Wait has the reason of a failure
 	}
 	if err := script.Wait(); err != nil {
+		t.Errorf("seed %s: %v\n%s", seed, err, &stderr) // first, since long output is often cut
 		for _, n := range c.Nodes {
 			out := n.Output()
 			t.Logf("node %d:\n%s", n.ID, out[max(0, len(out)-5000):])
 		}
-		t.Fatalf("seed %s: %v\n%s", seed, err, &stderr)
 	}
 }
 

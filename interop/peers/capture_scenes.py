@@ -609,6 +609,24 @@ class Exclusions(Scene):
         self.db.captures.alter(self.name, tables=["*", "s1"])
         self.assertEqual(list(self.wait().tables), [f"{self.name}.s1", f"{self.name}.t"])
 
+    def test_exclusions_hold_for_what_changes_before_the_copy_begins(self) -> None:
+        self.sql("""create table users (id int primary key, ssn text); create table secrets (id int primary key, v text);
+            insert into users values (1, 'SECRET'); insert into secrets values (1, 'SECRET'); create table users_help (like users including all)""")
+        connection = self.connect()
+        with connection.transaction():  # the capture gets no slot until this ends
+            connection.execute("create table users_copy as table users; alter table users_copy add primary key (id)")
+            connection.execute("alter table secrets rename to archive")
+            self.create(exclude="users.ssn", exclude_tables="secrets")
+            connection.execute("alter table users rename ssn to tax")
+        self.assert_no_secret()
+        self.assertEqual(self.rows("users_help").column_names, ["id", "ssn"])
+
+    def test_a_column_stays_out_of_a_copy_that_appears_with_its_table(self) -> None:
+        self.capture(PLAIN, exclude="cards.num*")
+        self.step("""create table cards (id int primary key, number text); insert into cards values (1, 'SECRET');
+            create table backup (like cards including all); insert into backup table cards""")
+        self.assert_no_secret()
+
     def test_a_new_column_stays_out_if_the_columns_are_named(self) -> None:
         self.capture(PLAIN + "; create table other (like t including all)", columns=["t.id", "t.v"])
         self.step("alter table t add a text default 'SECRET'; alter table other add a text")
