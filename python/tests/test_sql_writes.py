@@ -172,6 +172,27 @@ class SQLWriteTest(ServerTest):
             self.assertEqual(self.rows(statement, parameters), want, condition)
         self.assertCountEqual(self.rows("from @"), reference.table(self.name).fetchall())
 
+    def test_a_delete_on_a_log_compares_durations_as_duckdb_does(self) -> None:
+        took = [dt.timedelta(microseconds=each) for each in (-1000, 0, 1, 2, 3)]
+        took += [dt.timedelta(days=each) for each in (1, 30, 31, 360, 361)]
+        rows = pa.table({"took": [*took, None]})
+        self.db.write(self.name, rows)
+        reference = duckdb.connect()
+        reference.register("rows", rows)
+        reference.execute(f"create table {self.name} as from rows")
+        for condition, parameters in {
+            "took = '00:00:00.000001'": None,
+            "interval '-1 millisecond' >= took": None,
+            "took in (?, ?)": [dt.timedelta(microseconds=2), None],
+            "took between interval 1 day and interval 1 month": None,
+            "took > '1 year'": None,
+        }.items():
+            statement = f"delete from @ where {condition}"
+            want = reference.execute(statement.replace("@", self.name), parameters).fetchall()
+            self.assertNotEqual(want, [(0,)], condition)
+            self.assertEqual(self.rows(statement, parameters), want, condition)
+        self.assertCountEqual(self.rows("from @"), reference.table(self.name).fetchall())
+
     def test_a_delete_takes_no_column_for_a_function(self) -> None:
         self.db.write(self.name, {"name": ["a"], "user": ["a"]})
         with self.assertRaisesRegex(tidemark.InvalidError, "only on one column"):

@@ -99,7 +99,9 @@ def _check_same_for_all_rows(condition: Node, run: Run) -> None:
 
 
 def _beside(value: str, given: Any, column: pa.DataType | None) -> str:
-    """Applies the statement's time zone to a value that is compared with a column, since a filter has only UTC."""
+    """Converts a value that is compared with a column, since a filter has only UTC, and no intervals with months."""
+    if _is_duration(column):
+        return f"epoch_us({value}::INTERVAL) || ' microseconds'"
     if column is None or not (pa.types.is_timestamp(column) or pa.types.is_date(column)):
         return value
     if _has_zone(column):
@@ -114,6 +116,10 @@ def _beside(value: str, given: Any, column: pa.DataType | None) -> str:
 
 def _has_zone(column: pa.DataType | None) -> bool:
     return column is not None and pa.types.is_timestamp(column) and column.tz is not None
+
+
+def _is_duration(column: pa.DataType | None) -> bool:
+    return column is not None and pa.types.is_duration(column)
 
 
 class _Translator:
@@ -183,7 +189,7 @@ class _Translator:
 
     def _value(self, node: Node, beside: pa.DataType | None) -> str:
         text = text_of(node)
-        if text is not None and not _has_zone(beside):
+        if text is not None and not _has_zone(beside) and not _is_duration(beside):
             return quote_text(text)
         if digits := integer_of(node):
             return digits
