@@ -45,6 +45,12 @@ class Query:
     plain: str = ""
     may_be_refused: bool = False
     parameters: list[pa.Scalar] = field(default_factory=list)
+    comparisons: list[str] = field(default_factory=list)  # each as a query of all rows, for plain DuckDB
+
+    def check_comparisons(self, reference: duckdb.DuckDBPyConnection) -> None:
+        """Raises if a comparison fails for some row. Whether the statement reaches that row depends on its plan."""
+        for query in self.comparisons:
+            reference.execute(query).fetchall()
 
 
 class Generator:
@@ -122,6 +128,12 @@ class Generator:
         if depth < 2 and r.random() < 0.25:
             left, right = self.condition(table, alias, depth + 1), self.condition(table, alias, depth + 1)
             return f"{r.choice(['', '', 'not '])}({left}{self.gap()}{r.choice(['and', 'or'])} {right})"
+        marked = self.comparison(table, alias)
+        self.query.comparisons.append(f"select count({self.spell(marked)[1]}) from {table} a")
+        return marked
+
+    def comparison(self, table: str, alias: str) -> str:
+        r = self.r
         column = r.choice(self.tables[table])
         kind = POOLS[column].type
         inner = "." + quoted(r.choice(kind.names), '"') if pa.types.is_struct(kind) else ""
@@ -185,10 +197,13 @@ class Generator:
         self.spellings = []
         return self.finish("".join(word + self.gap() for word in self.words()))
 
-    def finish(self, marked: str) -> Query:
+    def spell(self, marked: str) -> list[str]:
+        """Returns the text for the server, and that for plain DuckDB."""
         parts = marked.split("\0")
-        texts = ["".join(self.spellings[int(p)][side] if at % 2 else p for at, p in enumerate(parts)) for side in (0, 1)]
-        self.query.text, self.query.plain = texts
+        return ["".join(self.spellings[int(p)][side] if at % 2 else p for at, p in enumerate(parts)) for side in (0, 1)]
+
+    def finish(self, marked: str) -> Query:
+        self.query.text, self.query.plain = self.spell(marked)
         return self.query
 
 
@@ -264,7 +279,7 @@ def compare_writes(generator: Generator, db: tidemark.Database, paths: dict[str,
         generator.query = Query()
         where = generator.finish(generator.condition(source))
         try:
-            reference.execute(f"select count(*) from {source} where {where.plain}").fetchall()
+            where.check_comparisons(reference)
         except duckdb.Error:
             continue
         reference.execute(f"create table {name} as from {source} limit 0")
@@ -326,6 +341,7 @@ def main(seed: str, count: int, every: int, console: str, others: list[str]) -> 
     for number in range(count):
         query = generator.next()
         try:
+            query.check_comparisons(reference)
             relation = reference.sql(query.plain)
             types = relation.types
             want = Counter(relation.project(", ".join(f"#{at + 1}::varchar" for at in range(len(types)))).fetchall())
