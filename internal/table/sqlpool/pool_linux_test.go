@@ -230,6 +230,17 @@ func TestABrokenWorkerFailsOnlyItsStatement(t *testing.T) {
 	}
 }
 
+func TestAPythonThatIsKilledWhileItStartsIsNotCalledUnfit(t *testing.T) {
+	dying := filepath.Join(t.TempDir(), "python")
+	require.NoError(t, os.WriteFile(dying, []byte("#!/bin/sh\nkill -9 $$\n"), 0o755))
+	_, err := newFixture(t, Options{Python: dying}).try("alice", "pid")
+	require.ErrorIs(t, err, errKilledAtStart)
+
+	t.Setenv("FAKE_PROBE", `{"minor": 12, "executable": "`+dying+`"}`)
+	_, err = newFixture(t, Options{}).try("alice", "pid")
+	require.ErrorIs(t, err, errKilledAtStart)
+}
+
 func TestAnUnfitPythonIsNamedWithThePipLineUntilItIsRepaired(t *testing.T) {
 	_, err := newFixture(t, Options{Python: "/absent/python"}).try("alice", "pid")
 	require.ErrorContains(t, err, "/absent/python is not installed. Run `/absent/python -m pip install --upgrade duckdb pyarrow fsspec`")

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/table/sqlenv"
@@ -77,6 +78,19 @@ func (p *Pool) startError(python, reason string) error {
 	return &StartError{Python: python, Reason: reason, isChosen: p.o.Python != defaultPython}
 }
 
+// errKilledAtStart is no [StartError], since the interpreter may be fine: the kernel kills processes when memory runs out.
+var errKilledAtStart = errors.New("the SQL worker was killed while it started")
+
+// wasKilled takes the result of waiting for a process.
+func wasKilled(err error) bool {
+	exit, hasExited := errors.AsType[*exec.ExitError](err)
+	if !hasExited {
+		return false
+	}
+	status, isKnown := exit.Sys().(syscall.WaitStatus)
+	return isKnown && status.Signal() == syscall.SIGKILL
+}
+
 // probe asks an interpreter where it and its packages are. Only this process, which sees no statement, has the server's
 // environment: version managers and a user's own packages need it. Nothing is cached, so installing needs no restart.
 func (p *Pool) probe(ctx context.Context, name, script string) (found interpreter, _ error) {
@@ -87,6 +101,9 @@ func (p *Pool) probe(ctx context.Context, name, script string) (found interprete
 	out, err := command.Output()
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		return found, p.startError(name, "is not installed")
+	}
+	if wasKilled(err) {
+		return found, errKilledAtStart
 	}
 	if err != nil {
 		return found, p.startError(name, "failed: "+cmp.Or(stderr.String(), err.Error()))
@@ -138,6 +155,9 @@ func (p *Pool) start(ctx context.Context, user string) (*worker, error) {
 	confined, err := w.greet(settings{Sources: modules, Packages: found.Packages, Socket: address, Memory: p.o.Memory})
 	if err != nil {
 		w.kill()
+		if wasKilled(w.exit) && w.stderr.String() == "" {
+			return nil, fmt.Errorf("%w: %w", errKilledAtStart, err)
+		}
 		return nil, p.startError(name, "failed: "+cmp.Or(w.stderr.String(), err.Error()))
 	}
 	if err := lowerPriority(w.pid); err != nil {
