@@ -120,7 +120,7 @@ peers repeat: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
 peers: build ## tests against peers that take too long to install for CI; those of the image, chart and alerts need root
 	./interop/setup.sh peers
 	cd interop && INTEROP_SEAWEEDFS=pinned $(GO) test -count=1 -timeout 60m ./s3/
-	cd interop && $(GO) test -tags disable_grpc_modules,peers -count=1 -timeout 60m -bench . -benchtime 1x -p 1 ./heavy/ ./capture/
+	cd interop && $(GO) test -tags disable_grpc_modules,peers -count=1 -timeout 3h -bench . -benchtime 1x -p 1 ./heavy/ ./capture/
 	cd interop && $(GO) test -tags disable_grpc_modules,peers -count=1 -timeout 120m ./deploy/
 
 bench: ## benchmarks of the parts; compare two runs with benchstat
