@@ -84,7 +84,7 @@ compat-servers: build setup
 	cd interop && $(GO) test -count=1 -timeout 90m -parallel 8 -skip ExportedGoAPI ./compat/
 
 compat-upgrade: build setup
-	cd interop && $(GO) test -count=1 -timeout 90m -run RollingUpgrade ./cluster/
+	cd interop && $(GO) test -count=1 -timeout 90m -parallel 1 -run RollingUpgrade ./cluster/
 
 compat-record: build setup ## writes interop/compat/testdata/VERSION anew for the last release, or for those in COMPAT_RELEASES
 	cd interop && COMPAT_RECORD=1 $(GO) test -count=1 -timeout 90m -parallel 8 -skip ExportedGoAPI ./compat/

@@ -27,7 +27,8 @@ func TestARollingUpgradeFromTheLastReleaseLosesNothing(t *testing.T) {
 		return
 	}
 	for _, from := range releases[slices.IndexFunc(releases, func(r server.Release) bool { return r.Version == "0.4.0" }):] {
-		t.Run("outside etcd, "+from.Version, func(t *testing.T) { testRollingUpgrade(t, from, false) })
+		name := "outside etcd from " + from.Version // no comma: SeaweedFS would split the path of its directory there
+		t.Run(name, func(t *testing.T) { testRollingUpgrade(t, from, false) })
 	}
 }
 
