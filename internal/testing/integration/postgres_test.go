@@ -219,6 +219,7 @@ func TestPostgres_OversizedMessagesAreRefusedBeforeTheyAreRead(t *testing.T) {
 	stranger, err := net.Dial("tcp", f.postgresAddress())
 	require.NoError(t, err)
 	defer func() { _ = stranger.Close() }()
+	require.NoError(t, f.db.PgConn().SyncConn(f.ctx)) // after a slow write, pgx may still be reading in the background
 	gigabyte := binary.BigEndian.AppendUint32(nil, 1<<30)
 	for conn, header := range map[net.Conn][]byte{stranger: gigabyte, f.db.PgConn().Conn(): append([]byte{'Q'}, gigabyte...)} {
 		_, err = conn.Write(header)
