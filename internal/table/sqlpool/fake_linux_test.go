@@ -11,6 +11,7 @@ import (
 	"os"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -61,6 +62,12 @@ func replyText(text string) {
 	reply(replyBatch, message.Bytes())
 }
 
+// hold makes memory resident until the process ends. It avoids Go's heap, whose size the race detector multiplies.
+func hold(size int64) {
+	_, err := syscall.Mmap(-1, 0, int(size), syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE|syscall.MAP_POPULATE)
+	must(err)
+}
+
 // fakeWorker takes the text of each statement as the name of a behaviour.
 func fakeWorker() {
 	requests := json.NewDecoder(bufio.NewReader(os.Stdin))
@@ -71,7 +78,6 @@ func fakeWorker() {
 	_, err = conn.Read(make([]byte, 1)) // as a real worker waits for an answer
 	must(err)
 	reply(replyReady, []byte("{}"))
-	var held []byte
 	for r := (request{}); requests.Decode(&r) == nil; r = (request{}) {
 		switch r.Query {
 		case "pid":
@@ -87,13 +93,13 @@ func fakeWorker() {
 			replyText(fmt.Sprint(os.Getpid()))
 			continue
 		case "grow":
-			held = bytes.Repeat([]byte{1}, 2*int(s.Memory))
+			hold(2 * s.Memory)
 			continue
 		case "hold half": // of its memory, and stay idle
-			held = bytes.Repeat([]byte{1}, int(s.Memory/2))
+			hold(s.Memory / 2)
 			replyText(fmt.Sprint(os.Getpid()))
 		case "hang with most":
-			held = bytes.Repeat([]byte{1}, int(s.Memory/4*3))
+			hold(s.Memory / 4 * 3)
 			replyText(fmt.Sprint(os.Getpid()))
 			continue
 		case "crash":
@@ -113,6 +119,5 @@ func fakeWorker() {
 		}
 		reply(replyDone, nil)
 	}
-	runtime.KeepAlive(held)
 	runtime.KeepAlive(conn)
 }
