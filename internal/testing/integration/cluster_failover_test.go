@@ -2,6 +2,7 @@ package integration
 
 import (
 	"cmp"
+	"context"
 	"path"
 	"slices"
 	"testing"
@@ -31,6 +32,11 @@ func TestCluster_AcknowledgedRecordsSurvivePowerCutsOn300KeyedPartitions(t *test
 
 func testClusterPowerCuts(t *testing.T, partitions int) {
 	c, keyed := newCluster(t, 3).start(allNodes...), partitions > 3
+	if keyed { // opening so many logs again takes minutes under the race detector
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer cancel()
+		c.ctx = ctx
+	}
 	c.create("t", map[string]string{"segment.bytes": "1048576"}, slices.Repeat([][]int32{allNodes, {2, 3, 1}, {3, 1, 2}}, partitions/3)...)
 	book := ledger.New("t")
 	load, err := ledger.StartLoad(book, ledger.LoadOptions{
