@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/capture"
 	"github.com/tidemark-io/tidemark/internal/datadir"
-	"github.com/tidemark-io/tidemark/internal/table/flightserver"
+	"github.com/tidemark-io/tidemark/internal/flightserver"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"

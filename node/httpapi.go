@@ -9,11 +9,11 @@ import (
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/flightserver"
 	"github.com/tidemark-io/tidemark/internal/httpapi"
 	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
 	"github.com/tidemark-io/tidemark/internal/httpapi/tokens"
-	"github.com/tidemark-io/tidemark/internal/table/flightserver"
-	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )

@@ -6,9 +6,9 @@ import (
 	"maps"
 
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/flightserver"
 	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/internal/schema/registryapi"
-	"github.com/tidemark-io/tidemark/internal/table/flightserver"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"

@@ -7,7 +7,7 @@ import (
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/internal/table/pgserver"
+	"github.com/tidemark-io/tidemark/internal/sql/pgserver"
 	"github.com/tidemark-io/tidemark/observe"
 )
 

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/flightserver"
 	"github.com/tidemark-io/tidemark/internal/security/grpcauth"
-	"github.com/tidemark-io/tidemark/internal/table/flightserver"
-	"github.com/tidemark-io/tidemark/internal/table/sqlpool"
-	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
-	"github.com/tidemark-io/tidemark/internal/table/sqlwrite"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 	"github.com/tidemark-io/tidemark/observe"
 )
 

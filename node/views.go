@@ -3,7 +3,7 @@ package node
 import (
 	"maps"
 
-	"github.com/tidemark-io/tidemark/internal/table/flightserver"
+	"github.com/tidemark-io/tidemark/internal/flightserver"
 	"github.com/tidemark-io/tidemark/internal/view"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
-	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 

@@ -22,7 +22,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/schema/otlp"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/quota"
-	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 )

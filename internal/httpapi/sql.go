@@ -17,7 +17,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
-	"github.com/tidemark-io/tidemark/internal/table/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 )
 
 const (

@@ -8,13 +8,13 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/table/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// task is a request to a SQL worker, as _viewtask.py reads it. The worker answers with a document, and then with rows.
+// task is a request to a SQL worker, as _server/views/task.py reads it. The worker answers with a document, and then with rows.
 type task struct {
 	Op string `json:"op"`
 

@@ -263,7 +263,7 @@ class WorkerTest(unittest.TestCase):
         home = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (home / "secret").write_text("1", encoding="utf-8")
         mock = self.enterContext(socket.create_server(("127.0.0.1", 0)))
-        script = f"""{read(PACKAGE / "src/tidemark/_worker_start.py")}
+        script = f"""{read(PACKAGE / "src/tidemark/_server/worker/start.py")}
 import socket, unittest
 refused = unittest.TestCase().assertRaises
 if restrict_files(["/proc/self/cgroup"]):

@@ -14,10 +14,10 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from tidemark import InvalidError
-from tidemark._viewplan import Planner, Program
-from tidemark._viewround import Round
-from tidemark._viewshape import Table
-from tidemark._viewsql import Session
+from tidemark._server.views.plan import Planner, Program
+from tidemark._server.views.round import Round
+from tidemark._server.views.shape import Table
+from tidemark._server.views.sql import Session
 
 Row = dict[str, Any]
 

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/table/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
 	"github.com/tidemark-io/tidemark/node"
 )
 

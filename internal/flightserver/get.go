@@ -1,0 +1,67 @@
+package flightserver
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/flight"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func (s *service) DoGet(ticket *flight.Ticket, stream flight.FlightService_DoGetServer) error {
+	if sqlserver.IsCommand(ticket.Ticket) {
+		return s.getSQL(ticket, stream)
+	}
+	var tagged struct{ Op string }
+	_ = json.Unmarshal(ticket.Ticket, &tagged) // the scan reports a bad document
+	if tagged.Op == protocol.OpReadFile {
+		return s.readFile(stream, ticket.Ticket)
+	}
+	return s.scan(stream, ticket.Ticket)
+}
+
+func (s *service) readFile(stream grpc.ServerStream, text []byte) error {
+	ticket, err := parse[protocol.ReadFile](text)
+	if err != nil {
+		return err
+	}
+	return s.o.Tables.ReadFile(stream.Context(), ticket, fileOutput{output{stream}})
+}
+
+func (s *service) scan(stream grpc.ServerStream, text []byte) error {
+	ticket, err := parse[protocol.Scan](text)
+	if err != nil {
+		return err
+	}
+	ctx := stream.Context()
+	if !slices.Contains(metadata.ValueFromIncomingContext(ctx, protocol.AcceptCompressionHeader), "zstd") {
+		ctx = tableservice.WithoutZstd(ctx)
+	}
+	return s.o.Tables.Scan(ctx, ticket, output{stream})
+}
+
+// output sends a scan to a client.
+type output struct{ stream grpc.ServerStream }
+
+func (o output) Begin(schema *arrow.Schema) error {
+	return o.stream.SendMsg(flightrpc.SchemaFrame(arrowcast.WithExtensions(schema)))
+}
+
+func (o output) Send(b tableservice.Batch) error {
+	return o.stream.SendMsg(flightrpc.BatchFrame(b.Message, flightrpc.JSON(b.Info)))
+}
+
+// fileOutput sends bytes of a file, which have no place in a log.
+type fileOutput struct{ output }
+
+func (o fileOutput) Send(b tableservice.Batch) error {
+	return o.stream.SendMsg(flightrpc.BatchFrame(b.Message, nil))
+}

@@ -1,0 +1,89 @@
+package flightserver
+
+import (
+	"context"
+
+	"github.com/apache/arrow-go/v18/arrow/flight"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func (s *service) plan(ctx context.Context, descriptor *flight.FlightDescriptor) (_ *tableservice.Plan, err error) {
+	read := protocol.Read{Op: protocol.OpRead, Path: descriptor.Path}
+	if descriptor.Type == flight.DescriptorCMD {
+		if read, err = parse[protocol.Read](descriptor.Cmd); err != nil {
+			return nil, err
+		}
+	}
+	if read.Op != protocol.OpRead {
+		return nil, invalid("unknown op %q: this call takes %q", read.Op, protocol.OpRead)
+	}
+	name, err := tableservice.NameOf(read.Path)
+	if err != nil {
+		return nil, err
+	}
+	p, err := s.o.Tables.Plan(ctx, name, read.Selection)
+	if err == nil && read.StoredBatches {
+		p.KeepStoredBatches()
+	}
+	return p, err
+}
+
+func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.SchemaResult, error) {
+	if sqlserver.IsCommand(descriptor.Cmd) {
+		return s.sql.Calls().GetSchema(ctx, descriptor)
+	}
+	p, err := s.plan(ctx, descriptor)
+	if err != nil {
+		return nil, err
+	}
+	return &flight.SchemaResult{Schema: arrowbatch.EncodeSchema(arrowcast.WithExtensions(p.Schema))}, nil
+}
+
+func (s *service) GetFlightInfo(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.FlightInfo, error) {
+	if sqlserver.IsCommand(descriptor.Cmd) {
+		return s.sql.Calls().GetFlightInfo(ctx, descriptor)
+	}
+	p, err := s.plan(ctx, descriptor)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.o.Tables.Pin(ctx, p); err != nil {
+		return nil, err
+	}
+	return s.flightInfo(descriptor, p), nil
+}
+
+func (s *service) flightInfo(descriptor *flight.FlightDescriptor, p *tableservice.Plan) *flight.FlightInfo {
+	info := &flight.FlightInfo{
+		Schema: arrowbatch.EncodeSchema(arrowcast.WithExtensions(p.Schema)), FlightDescriptor: descriptor, TotalRecords: p.Rows, TotalBytes: -1,
+	}
+	scheme := "grpc://"
+	if s.o.TLS {
+		scheme = "grpc+tls://"
+	}
+	for _, e := range s.o.Tables.Endpoints(p) {
+		endpoint := &flight.FlightEndpoint{Ticket: &flight.Ticket{Ticket: flightrpc.JSON(e.Ticket)}}
+		if e.Placement != nil {
+			endpoint.AppMetadata = flightrpc.JSON(e.Placement)
+		}
+		for _, address := range e.Addresses {
+			endpoint.Location = append(endpoint.Location, &flight.Location{Uri: scheme + address})
+		}
+		info.Endpoint = append(info.Endpoint, endpoint)
+	}
+	return info
+}
+
+// ListFlights lists all tables, or those of the database that the criteria name.
+func (s *service) ListFlights(criteria *flight.Criteria, stream flight.FlightService_ListFlightsServer) error {
+	return s.o.Tables.PlanAll(stream.Context(), string(criteria.Expression), func(p *tableservice.Plan) error {
+		database, table := protocol.SplitName(p.Table.Name)
+		return stream.Send(s.flightInfo(&flight.FlightDescriptor{Type: flight.DescriptorPATH, Path: []string{database, table}}, p))
+	})
+}

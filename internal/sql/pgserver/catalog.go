@@ -1,0 +1,137 @@
+package pgserver
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// sessionState is what a worker is told with each statement.
+type sessionState struct {
+	User     string            `json:"user"`
+	ID       uint32            `json:"id"`
+	Settings map[string]string `json:"settings"`
+	// Schemas are those of the search path that exist.
+	Schemas []string `json:"schemas"`
+	// Catalog is set if the statement may read it.
+	Catalog *catalog `json:"catalog,omitempty"`
+}
+
+// catalog has what the caller may describe. A worker makes pg_catalog and information_schema of it.
+type catalog struct {
+	Types   []pgtypes.Base `json:"types"`
+	Schemas []string       `json:"schemas"`
+	Tables  []catalogTable `json:"tables"`
+}
+
+type catalogTable struct {
+	Schema  string          `json:"schema"`
+	Name    string          `json:"name"`
+	Columns []catalogColumn `json:"columns"`
+	Key     []string        `json:"key,omitempty"`
+	// Query is set for a view.
+	Query string `json:"query,omitempty"`
+	// Privileges are those of the caller, by PostgreSQL's names.
+	Privileges []string `json:"privileges"`
+}
+
+type catalogColumn struct {
+	Name     string `json:"name"`
+	Type     uint32 `json:"type"`
+	Modifier int32  `json:"modifier"`
+	NotNull  bool   `json:"not_null"`
+}
+
+var catalogWords = []string{
+	"information_schema", "format_type", "obj_description", "col_description", "shobj_description",
+	"regclass", "regtype", "regnamespace", "regproc", "to_regclass", "to_regtype", "to_regnamespace",
+}
+
+// readsCatalog reports whether a statement may name a table, type or function of the catalog.
+func readsCatalog(t tokens) bool {
+	for i, each := range t {
+		if !each.isName() {
+			continue
+		}
+		name := each.value()
+		isCall := t.at(i + 1).is("(")
+		isColumn := !isCall && !t.at(i+1).is(".") && (t.at(i-1).is("select") || t.at(i+1).is("from"))
+		if (strings.HasPrefix(name, "pg_") && !isColumn) || (isCall && strings.HasSuffix(name, "_privilege")) || slices.Contains(catalogWords, name) {
+			return true
+		}
+	}
+	return false
+}
+
+// request returns a statement for a worker.
+func (c *session) request(ctx context.Context, t tokens, r *rendering) (request sqlpool.Statement, err error) {
+	if request.Query, err = r.render(t); err != nil {
+		return request, err
+	}
+	state := sessionState{User: c.user, ID: c.key.ProcessID, Settings: c.settings.values}
+	if state.Schemas, err = c.existingSchemas(ctx); err != nil {
+		return request, err
+	}
+	if readsCatalog(t) {
+		if state.Catalog, err = c.server.catalog(ctx); err != nil {
+			return request, err
+		}
+	}
+	request.Postgres, err = json.Marshal(state)
+	return request, err
+}
+
+func (s *Server) catalog(ctx context.Context) (*catalog, error) {
+	databases, err := s.o.Tables.ListDatabases(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := &catalog{Types: pgtypes.Bases, Schemas: databases.Names, Tables: []catalogTable{}}
+	for _, database := range databases.Names {
+		listed, err := s.o.Tables.ListTables(ctx, protocol.ListTables{Database: database})
+		if err != nil && !wasDropped(err) {
+			return nil, err
+		}
+		for _, name := range listed.Names {
+			t, err := s.o.Tables.DescribeTable(ctx, protocol.Named{Name: name})
+			if wasDropped(err) || slices.Contains(listed.SourceDropped, name) {
+				continue
+			}
+			if err != nil {
+				return nil, err
+			}
+			all.Tables = append(all.Tables, s.catalogTable(ctx, t))
+		}
+	}
+	return all, nil
+}
+
+func wasDropped(err error) bool {
+	return err != nil && tableservice.KindOf(err) == tableservice.NotFound
+}
+
+var privileges = map[string]auth.Operation{"select": auth.Read, "insert": auth.Write, "delete": auth.Delete}
+
+func (s *Server) catalogTable(ctx context.Context, t *protocol.Table) catalogTable {
+	table := catalogTable{Key: t.Options.PrimaryKey, Query: s.o.Tables.ViewQuery(t), Privileges: []string{}}
+	for name, operation := range privileges {
+		if s.o.Tables.May(ctx, operation, t.Name) {
+			table.Privileges = append(table.Privileges, name)
+		}
+	}
+	table.Schema, table.Name = protocol.SplitName(t.Name)
+	for _, field := range arrowcast.WithExtensions(t.Schema()).Fields() {
+		kind := pgtypes.Of(field)
+		notNull := !field.Nullable || slices.Contains(table.Key, field.Name)
+		table.Columns = append(table.Columns, catalogColumn{Name: field.Name, Type: kind.OID, Modifier: kind.Modifier, NotNull: notNull})
+	}
+	return table
+}

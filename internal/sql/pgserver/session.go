@@ -1,0 +1,277 @@
+package pgserver
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+)
+
+// session is one connection. Other goroutines use only key and cancelRunning.
+type session struct {
+	server *Server
+	wire   wire
+	life   context.Context
+	end    context.CancelCauseFunc
+
+	identity *auth.Session
+	user     string
+	key      pgproto3.BackendKeyData
+	// cancelRunning ends the work for the current message, if there is any.
+	cancelRunning atomic.Pointer[context.CancelCauseFunc]
+
+	settings *settings
+	initial  *settings // as RESET leaves them
+	reported *settings // what the client was told of them
+	block    *block    // nil outside a transaction block
+
+	statements     map[string]*statement
+	statementBytes int
+	portals        map[string]*portal
+}
+
+func newSession(s *Server, nc net.Conn) *session {
+	c := &session{server: s, statements: map[string]*statement{}, portals: map[string]*portal{}}
+	c.life, c.end = context.WithCancelCause(s.life)
+	c.wire.socket = nc
+	c.wire.writeTimeout = s.o.WriteTimeout
+	c.wire.use(nc)
+	context.AfterFunc(c.life, c.wire.interrupt)
+	return c
+}
+
+func (c *session) close() {
+	c.end(errDisconnected)
+	c.closePortals(func(*portal) bool { return true })
+	c.server.o.Sessions.remove(c)
+}
+
+// serve answers messages until the connection must end. The client is told of a [*sqlError].
+func (c *session) serve() error {
+	skipsToSync := false
+	for {
+		message, err := c.wire.messages.Receive()
+		if err != nil {
+			return receiveError(err)
+		}
+		endsExchange := false
+		switch message := message.(type) {
+		case *pgproto3.Terminate:
+			return nil
+		case *pgproto3.Sync:
+			endsExchange = true
+		case *pgproto3.Flush:
+			err = c.wire.flush()
+		default:
+			if skipsToSync {
+				continue
+			}
+			switch message.(type) {
+			case *pgproto3.Query, *pgproto3.FunctionCall:
+				endsExchange = true
+			}
+			if err = c.identity.Check(); err == nil {
+				err = c.handle(message)
+			}
+		}
+		if errors.Is(err, auth.ErrSessionEnded) {
+			return toSQLError(err)
+		}
+		if c.life.Err() != nil || c.wire.err != nil {
+			return errDisconnected
+		}
+		if err != nil {
+			c.sendError("ERROR", toSQLError(err))
+			skipsToSync = true
+			if c.block != nil {
+				c.block.hasFailed = true
+			}
+		}
+		if endsExchange {
+			skipsToSync = false
+			err = c.ready()
+		} else if err != nil || len(c.wire.out) >= flushBytes {
+			err = c.wire.flush()
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// ready ends an exchange, and with it the portals outside a transaction block.
+func (c *session) ready() error {
+	status := byte('T')
+	if c.block == nil {
+		status = 'I'
+		c.closePortals(func(p *portal) bool { return !p.isHeld })
+	} else if c.block.hasFailed {
+		status = 'E'
+	}
+	c.reportSettings()
+	c.wire.send(&pgproto3.ReadyForQuery{TxStatus: status})
+	err := c.wire.flush()
+	if cap(c.wire.out) > idleBytes {
+		c.wire.out = nil
+	}
+	return err
+}
+
+func (c *session) reportSettings() {
+	if c.reported == c.settings {
+		return
+	}
+	for name, known := range knownSettings {
+		value := c.settings.values[name]
+		if known.reportedAs != "" && (c.reported == nil || c.reported.values[name] != value) {
+			c.wire.send(&pgproto3.ParameterStatus{Name: known.reportedAs, Value: protocolText(value)})
+		}
+	}
+	c.reported = c.settings
+}
+
+func (c *session) handle(message pgproto3.FrontendMessage) error {
+	switch m := message.(type) {
+	case *pgproto3.Query:
+		return c.query(m.String)
+	case *pgproto3.Parse:
+		return c.parse(m)
+	case *pgproto3.Bind:
+		return c.bind(m)
+	case *pgproto3.Describe:
+		if m.ObjectType == 'S' {
+			return c.describeStatement(m.Name)
+		}
+		p, err := c.portal(m.Name)
+		if err != nil {
+			return err
+		}
+		return c.describePortal(p, true)
+	case *pgproto3.Execute:
+		p, err := c.portal(m.Portal)
+		if err != nil {
+			return err
+		}
+		return c.execute(p, int64(int32(m.MaxRows)))
+	case *pgproto3.Close:
+		if m.ObjectType == 'S' {
+			c.closeStatement(m.Name)
+		} else {
+			c.closePortal(m.Name)
+		}
+		c.wire.send(&pgproto3.CloseComplete{})
+		return nil
+	case *pgproto3.CopyData, *pgproto3.CopyDone, *pgproto3.CopyFail: // of a COPY FROM that was refused
+		return nil
+	}
+	return errorf("0A000", "the message %T is not supported", message)
+}
+
+// query runs the statements of a simple query, up to the first that fails.
+func (c *session) query(text string) error {
+	statements, err := split(text)
+	if err != nil {
+		return err
+	}
+	if len(statements) == 0 {
+		statements = []tokens{nil}
+	}
+	if slices.ContainsFunc(statements[:len(statements)-1], tokens.writes) {
+		return errorf("25001", "a statement that writes must be the last of its query, since it cannot be rolled back; send each by itself")
+	}
+	c.closeStatement("")
+	for _, t := range statements {
+		st, err := newStatement(t, nil)
+		if err != nil {
+			return err
+		}
+		if len(st.parameters) > 0 {
+			return errorf("42P02", "there is no parameter $%d", len(st.parameters))
+		}
+		p, err := c.openPortal("", st, nil, nil)
+		if err == nil {
+			err = c.describePortal(p, false)
+		}
+		if err == nil {
+			err = c.execute(p, 0)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	c.closePortal("")
+	return nil
+}
+
+func (c *session) bind(m *pgproto3.Bind) error {
+	st, err := c.statement(m.PreparedStatement)
+	if err != nil {
+		return err
+	}
+	if len(m.Parameters) != len(st.parameters) || !fits(m.ParameterFormatCodes, len(m.Parameters)) {
+		return errorf("08P01", "bind message supplies %d parameters and %d formats, but the statement has %d parameters",
+			len(m.Parameters), len(m.ParameterFormatCodes), len(st.parameters))
+	}
+	values := make([]pgtypes.Value, len(m.Parameters))
+	size := 0
+	for i, data := range m.Parameters {
+		binary := isBinary(m.ParameterFormatCodes, i)
+		if binary && st.parameters[i] == 0 && data != nil {
+			if _, err := c.describe(st); err != nil {
+				return err
+			}
+		}
+		if values[i], err = pgtypes.Decode(st.parameters[i], data, binary); err != nil {
+			return err
+		}
+		size += len(values[i].Text)
+		if size > maxBoundBytes {
+			return errTooLong
+		}
+	}
+	if _, err := c.openPortal(m.DestinationPortal, st, values, slices.Clone(m.ResultFormatCodes)); err != nil {
+		return err
+	}
+	c.wire.send(&pgproto3.BindComplete{})
+	return nil
+}
+
+// fits reports whether there is no format, one for all values or one for each, and whether they are text or binary.
+func fits(formats []int16, values int) bool {
+	isUnknown := func(format int16) bool { return format != pgproto3.TextFormat && format != pgproto3.BinaryFormat }
+	return (len(formats) <= 1 || len(formats) == values) && !slices.ContainsFunc(formats, isUnknown)
+}
+
+func isBinary(formats []int16, i int) bool {
+	return len(formats) > 0 && formats[min(i, len(formats)-1)] == pgproto3.BinaryFormat
+}
+
+// call is the context of a statement, which may outlast a message.
+type call struct {
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+}
+
+func (c *session) newCall() *call {
+	ctx, cancel := context.WithCancelCause(c.life)
+	return &call{ctx: auth.NewContext(ctx, c.identity), cancel: cancel}
+}
+
+// work runs a step of a call, which the client ends if it cancels, disconnects or has set a timeout. Steps do not nest.
+func (c *session) work(on *call, step func() error) error {
+	c.cancelRunning.Store(&on.cancel)
+	defer c.cancelRunning.Store(nil)
+	c.wire.watch(c.end)
+	defer c.wire.unwatch()
+	if c.settings.timeout > 0 {
+		defer time.AfterFunc(c.settings.timeout, func() { on.cancel(errTimeout) }).Stop()
+	}
+	return step()
+}

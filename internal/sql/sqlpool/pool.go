@@ -1,0 +1,315 @@
+// Package sqlpool runs SQL statements in child processes that have DuckDB and the embedded Python package.
+//
+// A worker serves one user, one statement at a time. It reads tables over one Unix socket, which it opens before its first
+// statement. The calls on that socket have the session of the running statement, so a worker holds no credentials.
+package sqlpool
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/base/ratelog"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+)
+
+// The defaults of [Options].
+const (
+	DefaultWorkers = 4
+	DefaultMemory  = 2 << 30
+	DefaultTimeout = 10 * time.Minute
+)
+
+const defaultPython = "python3"
+
+// MinMemory is the least with which a worker can run a statement, in bytes.
+const MinMemory = 256 << 20
+
+// idleTime is how long a worker waits for its user's next statement.
+const idleTime = 5 * time.Minute
+
+// Options configure [New]. Zero values take the defaults.
+type Options struct {
+	// Python is the interpreter's path, or its name in PATH. The default is python3, which stands for that of
+	// `tidemark sql install` if there is one.
+	Python string
+	// Workers bounds the processes. Further statements wait.
+	Workers int
+	// Memory bounds the resident bytes of each worker.
+	Memory int64
+	// TotalMemory bounds the resident bytes of this process and all workers together; 0 is no bound. Above it, idle workers are
+	// killed, and then the largest busy one.
+	TotalMemory int64
+	// Timeout bounds a statement, including its wait for a worker and the sending of its result.
+	Timeout time.Duration
+	// Finished is told how each request ended: ok, error, canceled, timeout or memory. It may be nil.
+	Finished func(outcome string, took time.Duration)
+	Log      *slog.Logger
+}
+
+// Statement is SQL text with the values of its parameters.
+type Statement struct {
+	Query string `json:"query"`
+	// Parameters is an Arrow IPC stream with one row, or nil.
+	Parameters []byte `json:"parameters,omitempty"`
+	// Postgres has the settings and the catalog of a PostgreSQL session, as _server/postgres/query.py reads them, or is nil.
+	Postgres json.RawMessage `json:"postgres,omitempty"`
+	// View replaces all that with a task for a view, as _server/views/task.py reads it. The worker answers as it does for a write.
+	View json.RawMessage `json:"view,omitempty"`
+}
+
+// Description is what is known of a statement without running it.
+type Description struct {
+	Result *arrow.Schema
+	// Write is set in place of Result for a statement that writes; see [Pool.RunOrWrite].
+	Write []byte
+	// Parameters is nil if the statement has their values.
+	Parameters *arrow.Schema
+}
+
+// Output receives a result. Its errors end the statement.
+type Output interface {
+	// Begin is called once, before the rows.
+	Begin(schema *arrow.Schema) error
+	Send(rows arrow.RecordBatch) error
+}
+
+// Stats counts workers and statements.
+type Stats struct {
+	Busy, Idle, Waiting int
+	// Started counts the workers that ever became ready.
+	Started int64
+}
+
+// Pool is safe for concurrent use. Its errors are classified by [tableservice.KindOf], except [*StartError].
+type Pool struct {
+	o        Options
+	life     context.Context
+	stop     context.CancelCauseFunc
+	slots    chan struct{} // has an element for each running request
+	listener *listener
+	// stalled yields the function that ends a statement whose caller has taken no rows for stallTime.
+	stalled   chan func(cause error)
+	stallTime time.Duration
+	running   sync.WaitGroup // the requests, and the goroutines of workers
+	warnOnce  sync.Once
+
+	mu      sync.Mutex
+	alive   []*worker // whose process runs
+	idle    []*worker // the most recently used last
+	waiting int
+	started int64
+}
+
+// New returns a pool without workers. Someone must serve [Pool.Listener].
+func New(o Options) *Pool {
+	o.Python = cmp.Or(o.Python, defaultPython)
+	o.Workers = cmp.Or(o.Workers, DefaultWorkers)
+	o.Memory = cmp.Or(o.Memory, DefaultMemory)
+	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
+	o.Log = ratelog.New(o.Log)
+	p := &Pool{o: o, slots: make(chan struct{}, o.Workers), listener: newListener(), stalled: make(chan func(error)), stallTime: stallTime}
+	p.life, p.stop = context.WithCancelCause(context.Background())
+	return p
+}
+
+// Listener yields the connection of each worker, whose remote address is an [auth.Delegate].
+func (p *Pool) Listener() net.Listener { return p.listener }
+
+// Close ends all statements, and waits until the workers have exited.
+func (p *Pool) Close() {
+	p.mu.Lock()
+	p.stop(tableservice.ErrShutdown)
+	p.mu.Unlock()
+	p.running.Wait()
+}
+
+// Workers returns how many statements can run at once.
+func (p *Pool) Workers() int { return p.o.Workers }
+
+// Stats returns the current counts.
+func (p *Pool) Stats() Stats {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return Stats{Busy: len(p.slots), Idle: len(p.idle), Waiting: p.waiting, Started: p.started}
+}
+
+// Run sends the result of a statement to out, with the rights of the session in ctx. The worker is killed if ctx ends first, or
+// out fails, or out blocks for some seconds while other statements wait. A statement that writes is an [ErrReadOnly].
+func (p *Pool) Run(ctx context.Context, s Statement, out Output) error {
+	return p.RunOrWrite(ctx, s, out, nil)
+}
+
+// RunOrWrite is [Pool.Run] that also takes a statement that writes. A worker stores nothing: beginWrite gets its JSON document of what
+// is to be done, and out then gets the rows to do that with.
+func (p *Pool) RunOrWrite(ctx context.Context, s Statement, out Output, beginWrite func(write []byte) error) error {
+	return p.use(ctx, func(w *worker, end func(error)) error { return w.run(s, yieldingOutput{p, out, end}, beginWrite) })
+}
+
+// Describe returns the schemas of a statement, with the rights of the session in ctx.
+func (p *Pool) Describe(ctx context.Context, s Statement) (d Description, err error) {
+	err = p.use(ctx, func(w *worker, _ func(error)) (err error) {
+		d, err = w.describe(s)
+		return err
+	})
+	return d, err
+}
+
+// use lends a worker of the caller to one request. Its function end fails the request from outside, and frees its slot.
+func (p *Pool) use(ctx context.Context, request func(w *worker, end func(cause error)) error) (err error) {
+	began := time.Now()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(p.life, func() { cancel(tableservice.ErrShutdown) })()
+	defer time.AfterFunc(p.o.Timeout, func() { cancel(timeoutError(p.o.Timeout)) }).Stop()
+	defer func() {
+		if err != nil {
+			// Close kills the worker, and may do so before it has canceled ctx.
+			err = cmp.Or(context.Cause(ctx), context.Cause(p.life), err)
+		}
+		if p.o.Finished != nil {
+			p.o.Finished(outcomeOf(err), time.Since(began))
+		}
+	}()
+	w, err := p.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	// The slot is freed here too, because a caller that reads nothing can block the request for ever.
+	release := sync.OnceFunc(func() { p.release(w) })
+	defer release()
+	w.reusable.Store(false)
+	w.caller.Store(&ctx)
+	p.running.Go(func() { p.watchMemory(ctx, w, cancel) })
+	defer context.AfterFunc(ctx, release)()
+	return request(w, func(cause error) {
+		cancel(cause)
+		release()
+	})
+}
+
+// acquire takes a slot, and returns an idle or new worker of the caller.
+func (p *Pool) acquire(ctx context.Context) (*worker, error) {
+	if err := p.takeSlot(ctx); err != nil {
+		return nil, err
+	}
+	var user string
+	if session := auth.FromContext(ctx); session != nil {
+		user = session.Actor()
+	}
+	own, surplus := p.takeIdle(user)
+	if own != nil {
+		return own, nil
+	}
+	if surplus != nil {
+		surplus.kill()
+	}
+	w, err := p.start(ctx, user)
+	if err != nil {
+		p.freeSlot()
+	}
+	return w, err
+}
+
+func (p *Pool) takeSlot(ctx context.Context) error {
+	p.mu.Lock()
+	p.waiting++
+	p.mu.Unlock()
+	err := p.waitForSlot(ctx)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.waiting--
+	if err != nil {
+		return err
+	}
+	if p.life.Err() != nil {
+		<-p.slots
+		return tableservice.ErrShutdown
+	}
+	p.running.Add(1)
+	return nil
+}
+
+// waitForSlot ends stalled statements, but only while no slot is free.
+func (p *Pool) waitForSlot(ctx context.Context) error {
+	for {
+		select {
+		case p.slots <- struct{}{}:
+			return nil
+		default:
+		}
+		select {
+		case p.slots <- struct{}{}:
+			return nil
+		case end := <-p.stalled:
+			end(stallError(p.stallTime))
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (p *Pool) freeSlot() {
+	<-p.slots
+	p.running.Done()
+}
+
+// takeIdle returns a worker of the user, or else one that must make room for a new one, or neither.
+func (p *Pool) takeIdle(user string) (own, surplus *worker) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, w := range slices.Backward(p.idle) {
+		if w.user == user && w.expiry.Stop() {
+			p.idle = slices.Delete(p.idle, i, i+1)
+			return w, nil
+		}
+	}
+	if len(p.idle) > 0 && len(p.idle)+len(p.slots) > p.o.Workers {
+		surplus = p.idle[0]
+		surplus.expiry.Stop()
+		p.idle = slices.Delete(p.idle, 0, 1)
+	}
+	return nil, surplus
+}
+
+// release frees the slot of a worker, which is kept only if it has finished its request and does not hold much memory.
+func (p *Pool) release(w *worker) {
+	defer p.freeSlot()
+	w.caller.Store(nil)
+	if !w.reusable.Load() || residentBytes(w.pid) > (p.o.Memory+MinMemory)/2 {
+		w.kill()
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if w.life.Err() == nil {
+		w.expiry = time.AfterFunc(idleTime, w.stop)
+		p.idle = append(p.idle, w)
+	}
+}
+
+// remember adds a worker whose process has started.
+func (p *Pool) remember(w *worker) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.alive = append(p.alive, w)
+}
+
+// forget removes a worker that has exited.
+func (p *Pool) forget(w *worker) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.alive = slices.DeleteFunc(p.alive, func(other *worker) bool { return other == w })
+	if i := slices.Index(p.idle, w); i >= 0 {
+		w.expiry.Stop()
+		p.idle = slices.Delete(p.idle, i, i+1)
+	}
+}

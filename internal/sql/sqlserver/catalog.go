@@ -1,0 +1,237 @@
+package sqlserver
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/flight"
+	"github.com/apache/arrow-go/v18/arrow/flight/flightsql"
+	"github.com/apache/arrow-go/v18/arrow/flight/flightsql/schema_ref"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const tableType = "TABLE"
+
+// askedTableType returns the name under which a request asks for tables, or "" if it asks only for other types. Tools do not
+// look the name up: Grafana asks for "BASE TABLE" and "table", Power BI for "BASE TABLE".
+func askedTableType(types []string) string {
+	if len(types) == 0 {
+		return tableType
+	}
+	for _, name := range types {
+		if strings.EqualFold(name, tableType) || strings.EqualFold(name, "BASE TABLE") {
+			return name
+		}
+	}
+	return ""
+}
+
+// Short names for the signatures of the library's interface.
+type (
+	descriptor = *flight.FlightDescriptor
+	chunks     = <-chan flight.StreamChunk
+)
+
+// newInfo announces a result of one endpoint. Without a location, clients fetch it from the address that they have.
+func newInfo(d descriptor, schema *arrow.Schema, ticket []byte) *flight.FlightInfo {
+	return &flight.FlightInfo{
+		Schema: arrowbatch.EncodeSchema(schema), FlightDescriptor: d, TotalRecords: -1, TotalBytes: -1,
+		Endpoint: []*flight.FlightEndpoint{{Ticket: &flight.Ticket{Ticket: ticket}}},
+	}
+}
+
+// listingInfo announces a catalog call, whose ticket is its command.
+func listingInfo(d descriptor, schema *arrow.Schema) (*flight.FlightInfo, error) {
+	return newInfo(d, schema, d.Cmd), nil
+}
+
+func isOurs(catalog *string) bool {
+	return catalog == nil || *catalog == "" || *catalog == sqlquery.Catalog
+}
+
+// GetFlightInfoCatalogs implements [flightsql.Server].
+func (*Server) GetFlightInfoCatalogs(_ context.Context, d descriptor) (*flight.FlightInfo, error) {
+	return listingInfo(d, schema_ref.Catalogs)
+}
+
+// DoGetCatalogs implements [flightsql.Server].
+func (*Server) DoGetCatalogs(context.Context) (*arrow.Schema, chunks, error) {
+	l := newListing(schema_ref.Catalogs)
+	l.add(sqlquery.Catalog)
+	return l.result()
+}
+
+// GetFlightInfoTableTypes implements [flightsql.Server].
+func (*Server) GetFlightInfoTableTypes(_ context.Context, d descriptor) (*flight.FlightInfo, error) {
+	return listingInfo(d, schema_ref.TableTypes)
+}
+
+// DoGetTableTypes implements [flightsql.Server].
+func (*Server) DoGetTableTypes(context.Context) (*arrow.Schema, chunks, error) {
+	l := newListing(schema_ref.TableTypes)
+	l.add(tableType)
+	return l.result()
+}
+
+// GetFlightInfoSchemas implements [flightsql.Server].
+func (*Server) GetFlightInfoSchemas(_ context.Context, _ flightsql.GetDBSchemas, d descriptor) (*flight.FlightInfo, error) {
+	return listingInfo(d, schema_ref.DBSchemas)
+}
+
+// DoGetDBSchemas lists the databases that the caller may see.
+func (s *Server) DoGetDBSchemas(ctx context.Context, request flightsql.GetDBSchemas) (*arrow.Schema, chunks, error) {
+	databases, err := s.databases(ctx, request)
+	if err != nil {
+		return nil, nil, err
+	}
+	l := newListing(schema_ref.DBSchemas)
+	for _, name := range databases {
+		l.add(sqlquery.Catalog, name)
+	}
+	return l.result()
+}
+
+func (s *Server) databases(ctx context.Context, request flightsql.GetDBSchemas) ([]string, error) {
+	matches, err := namePattern(request.GetDBSchemaFilterPattern())
+	if err != nil || !isOurs(request.GetCatalog()) {
+		return nil, err
+	}
+	all, err := s.tables.ListDatabases(ctx)
+	slices.Sort(all.Names)
+	return slices.DeleteFunc(all.Names, func(name string) bool { return !matches(name) }), err
+}
+
+func tablesSchema(request flightsql.GetTables) *arrow.Schema {
+	if request.GetIncludeSchema() {
+		return schema_ref.TablesWithIncludedSchema
+	}
+	return schema_ref.Tables
+}
+
+// GetFlightInfoTables implements [flightsql.Server].
+func (*Server) GetFlightInfoTables(_ context.Context, request flightsql.GetTables, d descriptor) (*flight.FlightInfo, error) {
+	return listingInfo(d, tablesSchema(request))
+}
+
+// DoGetTables lists the tables and topics that the caller may describe.
+func (s *Server) DoGetTables(ctx context.Context, request flightsql.GetTables) (*arrow.Schema, chunks, error) {
+	l := newListing(tablesSchema(request))
+	kind := askedTableType(request.GetTableTypes())
+	if kind == "" {
+		return l.result()
+	}
+	names, err := s.tableNames(ctx, request)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, name := range names {
+		database, table := protocol.SplitName(name)
+		if !request.GetIncludeSchema() {
+			l.add(sqlquery.Catalog, database, table, kind)
+			continue
+		}
+		schema, err := s.schemaOf(ctx, name)
+		if isNotFound(err) { // dropped meanwhile
+			continue
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		l.add(sqlquery.Catalog, database, table, kind, arrowbatch.EncodeSchema(withSQLTypes(announced(ctx, clientTypes(ctx, schema)))))
+	}
+	return l.result()
+}
+
+func (s *Server) tableNames(ctx context.Context, request flightsql.GetTables) (names []string, _ error) {
+	matches, err := namePattern(request.GetTableNameFilterPattern())
+	if err != nil {
+		return nil, err
+	}
+	databases, err := s.databases(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	for _, database := range databases {
+		listed, err := s.tables.ListTables(ctx, protocol.ListTables{Database: database})
+		if err != nil && !isNotFound(err) {
+			return nil, err
+		}
+		for _, name := range slices.Sorted(slices.Values(listed.Names)) {
+			if _, table := protocol.SplitName(name); matches(table) && !slices.Contains(listed.SourceDropped, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names, nil
+}
+
+func isNotFound(err error) bool {
+	return err != nil && tableservice.KindOf(err) == tableservice.NotFound
+}
+
+// GetFlightInfoPrimaryKeys implements [flightsql.Server].
+func (*Server) GetFlightInfoPrimaryKeys(_ context.Context, _ flightsql.TableRef, d descriptor) (*flight.FlightInfo, error) {
+	return listingInfo(d, schema_ref.PrimaryKeys)
+}
+
+// DoGetPrimaryKeys implements [flightsql.Server]. An unknown table has none.
+func (s *Server) DoGetPrimaryKeys(ctx context.Context, ref flightsql.TableRef) (*arrow.Schema, chunks, error) {
+	l := newListing(schema_ref.PrimaryKeys)
+	t, err := s.tables.DescribeTable(ctx, protocol.Named{Name: tableName(ref.DBSchema, ref.Table)})
+	if isNotFound(err) || !isOurs(ref.Catalog) {
+		return l.result()
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	database, table := protocol.SplitName(t.Name)
+	for i, column := range t.Options.PrimaryKey {
+		l.add(sqlquery.Catalog, database, table, column, int32(i+1), nil)
+	}
+	return l.result()
+}
+
+// tableName joins the parts of a name. Without a database, the table may have its own.
+func tableName(database *string, table string) string {
+	if database == nil {
+		return table
+	}
+	return cmp.Or(*database, protocol.DefaultDatabase) + "." + table
+}
+
+// GetFlightInfoImportedKeys implements [flightsql.Server]. There are no foreign keys.
+func (*Server) GetFlightInfoImportedKeys(_ context.Context, _ flightsql.TableRef, d descriptor) (*flight.FlightInfo, error) {
+	return listingInfo(d, schema_ref.ImportedKeys)
+}
+
+// DoGetImportedKeys implements [flightsql.Server].
+func (*Server) DoGetImportedKeys(context.Context, flightsql.TableRef) (*arrow.Schema, chunks, error) {
+	return newListing(schema_ref.ImportedKeys).result()
+}
+
+// GetFlightInfoExportedKeys implements [flightsql.Server].
+func (*Server) GetFlightInfoExportedKeys(_ context.Context, _ flightsql.TableRef, d descriptor) (*flight.FlightInfo, error) {
+	return listingInfo(d, schema_ref.ExportedKeys)
+}
+
+// DoGetExportedKeys implements [flightsql.Server].
+func (*Server) DoGetExportedKeys(context.Context, flightsql.TableRef) (*arrow.Schema, chunks, error) {
+	return newListing(schema_ref.ExportedKeys).result()
+}
+
+// GetFlightInfoCrossReference implements [flightsql.Server].
+func (*Server) GetFlightInfoCrossReference(_ context.Context, _ flightsql.CrossTableRef, d descriptor) (*flight.FlightInfo, error) {
+	return listingInfo(d, schema_ref.CrossReference)
+}
+
+// DoGetCrossReference implements [flightsql.Server].
+func (*Server) DoGetCrossReference(context.Context, flightsql.CrossTableRef) (*arrow.Schema, chunks, error) {
+	return newListing(schema_ref.CrossReference).result()
+}

@@ -1,0 +1,151 @@
+package sqlserver
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Selection is a statement on a table that the server answers without a worker, in the time zone UTC. It is for one goroutine.
+type Selection struct {
+	server    *Server
+	statement *statement
+	// These mark their extension types, such as UUID.
+	result, parameters *arrow.Schema
+
+	// lookup is set if the parameters are the table's primary key. authorized has the rights that opening it took.
+	lookup     *tableservice.Lookup
+	authorized context.Context
+}
+
+// Select returns nil, and no error, for a statement that needs a worker.
+func (s *Server) Select(ctx context.Context, query string) (*Selection, error) {
+	st, beyond, err := s.analyze(ctx, handle{Query: query})
+	if err != nil || beyond != nil || st.Table == "" {
+		return nil, err
+	}
+	parameters := slices.Clone(st.parameters)
+	for i, f := range parameters {
+		if columns, ok := st.table.FieldsByName(f.Name); ok && arrow.TypeEqual(columns[0].Type, f.Type) {
+			parameters[i].Metadata = columns[0].Metadata
+		}
+	}
+	selection := &Selection{
+		server: s, statement: st, authorized: ctx,
+		result: announced(ctx, st.projection.Schema), parameters: announced(ctx, arrow.NewSchema(parameters, nil)),
+	}
+	if !st.isByEquality() {
+		return selection, nil
+	}
+	t, err := s.tables.DescribeTable(ctx, protocol.Named{Name: st.Table})
+	if err != nil {
+		return nil, err
+	}
+	key := t.Options.PrimaryKey
+	if len(key) != len(st.parameters) || slices.ContainsFunc(key, func(name string) bool { return !selection.parameters.HasField(name) }) {
+		return selection, nil
+	}
+	database, table := protocol.SplitName(t.Name)
+	lookup, err := s.tables.OpenLookup(ctx, protocol.Lookup{Path: []string{database, table}})
+	if err != nil {
+		return nil, err
+	}
+	if lookup.Schema().Equal(st.table) && lookup.MatchKeys(selection.parameters) == nil {
+		selection.lookup = lookup
+	}
+	return selection, nil
+}
+
+// isByEquality reports whether a statement selects all rows in which some columns equal its parameters.
+func (st *statement) isByEquality() bool {
+	if len(st.parameters) == 0 || st.projection.Counts || (st.Limit != nil && *st.Limit == 0) {
+		return false
+	}
+	conditions := make([]string, len(st.parameters))
+	for i, f := range st.parameters {
+		conditions[i] = `"` + strings.ReplaceAll(f.Name, `"`, `""`) + `" = ?`
+	}
+	expected, err := filter.Parse(strings.Join(conditions, " AND "))
+	return err == nil && expected.String() == st.where.String()
+}
+
+// Result returns the columns of the result.
+func (s *Selection) Result() *arrow.Schema { return s.result }
+
+// Parameters returns a column for each ?.
+func (s *Selection) Parameters() *arrow.Schema { return s.parameters }
+
+// HasFilter reports whether the statement has a WHERE clause.
+func (s *Selection) HasFilter() bool { return s.statement.where != nil }
+
+// IsLookup reports whether the parameters are the primary key, so that [Selection.Find] can answer.
+func (s *Selection) IsLookup() bool { return s.lookup != nil }
+
+// Find returns the row of a key without nulls, if there is one. It checks the rights again. After an error, call [Server.Select]
+// again: the table may have changed.
+func (s *Selection) Find(ctx context.Context, key arrow.RecordBatch) (arrow.RecordBatch, error) {
+	if err := auth.Recheck(s.authorized); err != nil {
+		return nil, err
+	}
+	if s.server.tables.IsSourceDropped(s.statement.Table) {
+		return nil, tableservice.ErrSchemaChanged
+	}
+	found, err := s.lookup.Find(ctx, key, 0)
+	if err != nil {
+		return nil, err
+	}
+	if found.Release != nil {
+		defer found.Release()
+	}
+	return s.statement.projection.Apply(found.Rows), nil
+}
+
+// Bind returns the function that sends the result for a row of [Selection.Parameters], or nil if those values need a worker.
+func (s *Selection) Bind(values arrow.RecordBatch) func(context.Context, Output) error {
+	st := s.statement
+	var selection protocol.Selection
+	if st.where != nil {
+		bound, err := st.where.Bind(values, 0)
+		if err != nil || st.MayDifferInDuckDB(st.table, bound) {
+			return nil
+		}
+		selection.Filter = bound.String()
+	}
+	return func(ctx context.Context, out Output) error {
+		if st.projection.Counts {
+			return s.server.sendRow(ctx, st, selection, out)
+		}
+		return s.server.sendRows(ctx, st, selection, out)
+	}
+}
+
+// RunInWorker is [Server.Run] for a statement that only a worker may answer.
+func (s *Server) RunInWorker(ctx context.Context, st sqlpool.Statement, out Output) error {
+	return s.explainNoWorker(ctx, st.Query, s.runStatement(ctx, st, out, out))
+}
+
+// DescribeInWorker returns the schemas of a statement that only a worker may answer.
+func (s *Server) DescribeInWorker(ctx context.Context, st sqlpool.Statement) (sqlpool.Description, error) {
+	d, err := s.describeStatement(ctx, st)
+	return d, s.explainNoWorker(ctx, st.Query, err)
+}
+
+func (s *Server) explainNoWorker(ctx context.Context, query string, err error) error {
+	if !hasNoWorker(err) {
+		return err
+	}
+	_, beyond, _ := s.analyze(ctx, handle{Query: query}) // only for a better reason
+	if beyond == nil || beyond.reason == nil {
+		beyond = &needsWorker{reason: invalid(sqlquery.Supported)}
+	}
+	return beyond.refusal(err)
+}

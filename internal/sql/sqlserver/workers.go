@@ -1,0 +1,111 @@
+package sqlserver
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"regexp"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/ipc"
+
+	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
+)
+
+// duckDBView matches the names of DuckDB's own views, which only a worker has.
+var duckDBView = regexp.MustCompile(`(?i)^(system\.)?(information_schema\.|pg_catalog\.|duckdb_|pg_|sqlite_)`)
+
+var errWorkersOff = errors.New("SQL workers are off")
+
+// hasNoWorker reports whether a statement failed before it began, because workers are off or cannot start.
+func hasNoWorker(err error) bool {
+	_, cannotStart := errors.AsType[*sqlpool.StartError](err)
+	return cannotStart || errors.Is(err, errWorkersOff)
+}
+
+// needsWorker says why the server does not answer a statement by itself.
+type needsWorker struct {
+	reason error // nil if it could
+	// isFinal makes the reason the whole error if there is no worker.
+	isFinal bool
+}
+
+// refusal adds the reason to an error which says that there is no worker.
+func (n *needsWorker) refusal(err error) error {
+	switch {
+	case !hasNoWorker(err):
+		return err
+	case n.isFinal:
+		return n.reason
+	case errors.Is(err, errWorkersOff):
+		return invalid("%.400v. Other SQL is off on this server: start it with --sql, or use db.sql in the Python package", n.reason)
+	}
+	return invalid("%.400v. %v", n.reason, err)
+}
+
+func (s *Server) describeInWorker(ctx context.Context, h handle) (sqlpool.Description, error) {
+	d, err := s.describeStatement(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters})
+	if err == nil && d.Write == nil {
+		d.Result = clientTypes(ctx, d.Result)
+	}
+	return d, err
+}
+
+// describeStatement asks a worker, and gives a write the schema of its count.
+func (s *Server) describeStatement(ctx context.Context, statement sqlpool.Statement) (sqlpool.Description, error) {
+	if s.workers == nil {
+		return sqlpool.Description{}, errWorkersOff
+	}
+	d, err := s.workers.Describe(ctx, statement)
+	if err != nil || d.Write == nil {
+		return d, err
+	}
+	request, err := parseWrite(d.Write)
+	d.Result = resultOfWrite(request.Command)
+	return d, err
+}
+
+func (s *Server) runInWorker(ctx context.Context, h handle, out Output) error {
+	return s.runStatement(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters}, &clientOutput{ctx: ctx, out: out}, out)
+}
+
+// runStatement has a worker send the rows of a query to result, or the count of a write to count.
+func (s *Server) runStatement(ctx context.Context, statement sqlpool.Statement, result, count Output) error {
+	if s.workers == nil {
+		return errWorkersOff
+	}
+	if ctx.Value(writesKey{}) == nil {
+		return s.workers.Run(ctx, statement, result)
+	}
+	done, err := s.runOrWrite(ctx, statement, result)
+	if err != nil || done == nil {
+		return err
+	}
+	return done.send(count)
+}
+
+// clientOutput gives a worker's result the types of [clientTypes].
+type clientOutput struct {
+	ctx  context.Context
+	out  Output
+	send func(arrow.RecordBatch) error
+}
+
+func (o *clientOutput) Begin(schema *arrow.Schema) (err error) {
+	if o.send, err = toClientTypes(o.ctx, schema, o.out.Send); err != nil {
+		return err
+	}
+	return o.out.Begin(clientTypes(o.ctx, schema))
+}
+
+func (o *clientOutput) Send(rows arrow.RecordBatch) error { return o.send(rows) }
+
+// encodeParameters returns values as an IPC stream.
+func encodeParameters(values arrow.RecordBatch) ([]byte, error) {
+	var encoded bytes.Buffer
+	writer := ipc.NewWriter(&encoded, ipc.WithSchema(values.Schema()))
+	if err := errors.Join(writer.Write(values), writer.Close()); err != nil {
+		return nil, invalid("the parameters cannot be encoded: %v", err)
+	}
+	return encoded.Bytes(), nil
+}

@@ -1,0 +1,197 @@
+package sqlserver
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/security/quota"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
+)
+
+// commandKey marks the schema of a write's result.
+const commandKey = "tidemark.command"
+
+// ErrReadOnly refuses a statement that writes, before it has stored anything, if its context is not from [WithWrites].
+var ErrReadOnly = sqlpool.ErrReadOnly
+
+type writesKey struct{}
+
+// WithWrites allows the statements of a context to write, with the rights of its session. The caller must not repeat one that
+// fails, since it may have stored rows.
+func WithWrites(ctx context.Context) context.Context {
+	return context.WithValue(ctx, writesKey{}, true)
+}
+
+// CommandOf returns a command such as INSERT for the schema of a write's result, and "" for that of a query. A write's
+// result is one row with the number of rows as an int64, and is sent once they are durable.
+func CommandOf(result *arrow.Schema) string {
+	command, _ := result.Metadata().GetValue(commandKey)
+	return command
+}
+
+// CommandTag returns what PostgreSQL reports for a command of [CommandOf] and its number of rows.
+func CommandTag(command string, rows int64) string {
+	switch command {
+	case sqlwrite.Insert:
+		return fmt.Sprint("INSERT 0 ", rows)
+	case sqlwrite.Delete:
+		return fmt.Sprint("DELETE ", rows)
+	case sqlwrite.RefreshView, sqlwrite.DropView:
+		return command
+	}
+	return fmt.Sprint("SELECT ", rows)
+}
+
+// EnableWrites gives the server what stores the rows of statements, and the quotas that those of workers count against, which may
+// be nil. Call it before the server takes calls.
+func (s *Server) EnableWrites(writes *sqlwrite.Service, quotas *quota.Limiter) {
+	s.writes = writes
+	s.quotas = quotas
+}
+
+// OpenWrite begins a statement whose rows the client has computed.
+func (s *Server) OpenWrite(ctx context.Context, r sqlwrite.Request, schema *arrow.Schema) (sqlwrite.Statement, error) {
+	if s.writes == nil {
+		return nil, ErrReadOnly
+	}
+	return s.writes.Open(ctx, r, schema)
+}
+
+// Execute runs a statement that writes, with or without [WithWrites], and returns the number of its rows. It refuses a query.
+func (s *Server) Execute(ctx context.Context, statement sqlpool.Statement) (rows int64, _ error) {
+	if err := sqlquery.CheckText(statement.Query); err != nil {
+		return 0, classified(err)
+	}
+	var done *written
+	err := errWorkersOff
+	if s.workers != nil {
+		done, err = s.runOrWrite(ctx, statement, noQuery{})
+	}
+	if err != nil {
+		return 0, (&needsWorker{reason: invalid(sqlquery.Supported)}).refusal(err)
+	}
+	return done.Rows, nil
+}
+
+// ExecutePrepared is [Server.Execute] for a prepared statement and one row of values, or nil.
+func (s *Server) ExecutePrepared(ctx context.Context, prepared []byte, values arrow.RecordBatch) (rows int64, _ error) {
+	h, err := parseHandle(prepared)
+	if err != nil {
+		return 0, err
+	}
+	bound := Binder{handle: h}
+	if values != nil {
+		if err := bound.keep(values); err != nil {
+			return 0, err
+		}
+	}
+	return s.Execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: bound.handle.Parameters})
+}
+
+type noQuery struct{}
+
+var errNoWrite = invalid("the statement is a query, and was sent as an update")
+
+func (noQuery) Begin(*arrow.Schema) error    { return errNoWrite }
+func (noQuery) Send(arrow.RecordBatch) error { return errNoWrite }
+
+// runOrWrite sends the result of a query to out and returns nil, or stores the rows of a write.
+func (s *Server) runOrWrite(ctx context.Context, statement sqlpool.Statement, out Output) (*written, error) {
+	w := &workerOutput{server: s, ctx: ctx, query: out}
+	err := s.workers.RunOrWrite(ctx, statement, w, w.beginWrite)
+	if w.write == nil {
+		return nil, err
+	}
+	rows, err := w.write.Finish(err) // after the worker is free, since a rebuild may take long
+	return &written{Command: w.request.Command, Rows: rows}, err
+}
+
+// workerOutput passes a worker's rows to the output of a query, or to a write.
+type workerOutput struct {
+	server  *Server
+	ctx     context.Context
+	query   Output
+	request *sqlwrite.Request // nil for a query
+	write   sqlwrite.Statement
+}
+
+func (w *workerOutput) beginWrite(document []byte) error {
+	request, err := parseWrite(document)
+	w.request = &request
+	return err
+}
+
+func (w *workerOutput) Begin(schema *arrow.Schema) (err error) {
+	if w.request == nil {
+		return w.query.Begin(schema)
+	}
+	w.write, err = w.server.OpenWrite(w.ctx, *w.request, schema)
+	return err
+}
+
+func (w *workerOutput) Send(rows arrow.RecordBatch) error {
+	if w.request == nil {
+		return w.query.Send(rows)
+	}
+	if err := auth.Recheck(w.ctx); err != nil {
+		return err
+	}
+	if err := w.throttle(rows); err != nil {
+		return err
+	}
+	return w.write.Add(rows)
+}
+
+// throttle counts rows as if the caller had sent them.
+func (w *workerOutput) throttle(rows arrow.RecordBatch) error {
+	client := quota.Client{User: auth.FromContext(w.ctx).UserName()}
+	if ids := metadata.ValueFromIncomingContext(w.ctx, "client-id"); len(ids) > 0 {
+		client.ID = ids[len(ids)-1]
+	}
+	var size uint64
+	for _, column := range rows.Columns() {
+		size += column.Data().SizeInBytes()
+	}
+	if pause := w.server.quotas.Charge(quota.Produce, client, float64(size)); pause > 0 {
+		return backoff.Sleep(w.ctx, pause)
+	}
+	return nil
+}
+
+func parseWrite(document []byte) (request sqlwrite.Request, _ error) {
+	if err := json.Unmarshal(document, &request); err != nil {
+		return request, fmt.Errorf("the SQL worker sent an invalid write: %w", err)
+	}
+	return request, nil
+}
+
+// written is the outcome of a statement that has written.
+type written struct {
+	Command string `json:"command"`
+	Rows    int64  `json:"rows"`
+}
+
+func resultOfWrite(command string) *arrow.Schema {
+	marks := arrow.NewMetadata([]string{commandKey}, []string{command})
+	return arrow.NewSchema([]arrow.Field{{Name: "count", Type: arrow.PrimitiveTypes.Int64}}, &marks)
+}
+
+func (w *written) send(out Output) error {
+	schema := resultOfWrite(w.Command)
+	if err := out.Begin(schema); err != nil {
+		return err
+	}
+	count := array.NewInt64Builder(memory.DefaultAllocator)
+	count.Append(w.Rows)
+	return out.Send(array.NewRecordBatch(schema, []arrow.Array{count.NewArray()}, 1))
+}

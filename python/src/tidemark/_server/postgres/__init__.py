@@ -1,0 +1,1 @@
+"""The catalog and the statements of sessions on the PostgreSQL listener."""

@@ -1,0 +1,303 @@
+"""The rows of PostgreSQL's catalog, made of what the server has told about the caller's tables."""
+
+import re
+import zlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+import duckdb
+
+from ..._errors import NotFoundError
+from .relations import RELATIONS
+from ..._pushdown import quote_name
+
+Row = dict[str, Any]
+
+_SYSTEM_SCHEMAS = {"pg_catalog": 11, "information_schema": 13000}
+_SYSTEM_TABLES = {"pg_type": 1247, "pg_attribute": 1249, "pg_proc": 1255, "pg_class": 1259, "pg_namespace": 2615}
+_FIRST_OID = 16384
+_HEAP, _BTREE = 2, 403
+_BITS = {"int2": 16, "int4": 32, "int8": 64, "float4": 24, "float8": 53}
+_NAME_PART = re.compile(r'"((?:[^"]|"")*)"|([^".\s]+)')
+
+
+def name_parts(text: str) -> list[str]:
+    return [quoted.replace('""', '"') or word.lower() for quoted, word in _NAME_PART.findall(text)]
+
+
+def reserved_words(cursor: duckdb.DuckDBPyConnection) -> list[str]:
+    query = "SELECT keyword_name FROM duckdb_keywords() WHERE keyword_category IN ('reserved', 'type_function')"
+    return [word for (word,) in cursor.sql(query).fetchall()]
+
+
+@dataclass(frozen=True)
+class Relation:
+    """A table, or the index of its primary key."""
+
+    oid: int
+    schema: str
+    name: str
+    columns: list[Row]
+    table: Row
+    table_oid: int
+
+    @property
+    def is_index(self) -> bool:
+        return self.oid != self.table_oid
+
+    @property
+    def kind(self) -> str:
+        """Returns PostgreSQL's letter for an index, a materialized view or a table."""
+        if self.is_index:
+            return "i"
+        return "m" if "query" in self.table else "r"
+
+    @property
+    def key_numbers(self) -> list[int]:
+        names = [column["name"] for column in self.table["columns"]]
+        return [names.index(name) + 1 for name in self.table["key"]]
+
+
+class Catalog:
+    """An OID is a hash of a name, so it is the same for every statement, user and node, unless two collide."""
+
+    def __init__(self, session: Row, cursor: duckdb.DuckDBPyConnection) -> None:
+        self.session = session
+        self.user: str = session["user"]
+        self.path: list[str] = session["schemas"]
+        self.settings: dict[str, str] = session["settings"] | {"default_table_access_method": "heap"}
+        self._cursor = cursor
+        self._oids: dict[tuple[str, ...], int] = {}
+        self._taken: set[int] = set()
+
+    @property
+    def _told(self) -> Row:
+        if "catalog" not in self.session:
+            raise NotFoundError("qualify the catalog's tables and functions with pg_catalog")
+        told: Row = self.session["catalog"]
+        return told
+
+    def oid(self, *name: str) -> int:
+        if name not in self._oids:
+            oid = _FIRST_OID + zlib.crc32("\0".join(name).encode()) % (1 << 30)
+            while oid in self._taken:
+                oid += 1
+            self._taken.add(oid)
+            self._oids[name] = oid
+        return self._oids[name]
+
+    @cached_property
+    def _reserved(self) -> set[str]:
+        return set(reserved_words(self._cursor))
+
+    def quoted(self, name: str) -> str:
+        return name if re.fullmatch("[a-z_][a-z0-9_]*", name) and name not in self._reserved else quote_name(name)
+
+    @cached_property
+    def schemas(self) -> dict[str, int]:
+        return {name: self.oid(name) for name in sorted({"default", *self._told["schemas"]})} | _SYSTEM_SCHEMAS
+
+    @cached_property
+    def relations(self) -> list[Relation]:
+        assert self.schemas  # which get their OIDs first
+        found = []
+        for table in self._told["tables"]:
+            schema, name = table["schema"], table["name"]
+            oid = self.oid(schema, name)
+            found.append(Relation(oid, schema, name, table["columns"], table, oid))
+            if "key" in table:
+                by_name = {column["name"]: column for column in table["columns"]}
+                columns = [by_name[column] for column in table["key"]]
+                found.append(Relation(self.oid(schema, name, "index"), schema, f"{name}_pkey", columns, table, oid))
+        return found
+
+    @property
+    def tables(self) -> list[Relation]:
+        return [each for each in self.relations if not each.is_index]
+
+    @property
+    def indexes(self) -> list[Relation]:
+        return [each for each in self.relations if each.is_index]
+
+    @cached_property
+    def visible(self) -> dict[str, int]:
+        """Has the OIDs by the names that need no schema. DuckDB searches the default database last."""
+        order = [*self.path, "default"]
+        found = sorted((each for each in self.relations if each.schema in order), key=lambda r: -order.index(r.schema))
+        system = {name: _SYSTEM_TABLES.get(name) or self.oid("pg_catalog", name) for name in RELATIONS}
+        return {each.name: each.oid for each in found} | system
+
+    def relation_name(self, relation: Relation) -> str:
+        prefix = "" if self.visible.get(relation.name) == relation.oid else self.quoted(relation.schema) + "."
+        return prefix + self.quoted(relation.name)
+
+    @cached_property
+    def types(self) -> dict[int, Row]:
+        found = {}
+        for base in self._told["types"]:
+            found[base["oid"]] = base | {"element": 0}
+            array = {"name": "_" + base["name"], "sql": base["sql"] + "[]", "size": -1, "category": "A", "array": 0}
+            found[base["array"]] = array | {"element": base["oid"]}
+        return found
+
+    def key_columns(self, index: Relation) -> str:
+        return ", ".join(map(self.quoted, index.table["key"]))
+
+    def index_definition(self, index: Relation) -> str:
+        table = f"{self.quoted(index.schema)}.{self.quoted(index.table['name'])}"
+        return f"CREATE UNIQUE INDEX {self.quoted(index.name)} ON {table} USING btree ({self.key_columns(index)})"
+
+    def constraint_oid(self, index: Relation) -> int:
+        return self.oid(index.schema, index.table["name"], "constraint")
+
+    def rows(self, relation: str) -> list[Row]:
+        """Returns those of one of RELATIONS."""
+        return list(getattr(self, "_" + relation.replace(".", "_"), list)())
+
+    def _pg_namespace(self) -> Iterator[Row]:
+        return ({"oid": oid, "nspname": name} for name, oid in self.schemas.items())
+
+    def _pg_class(self) -> Iterator[Row]:
+        for each in self.relations:
+            yield {
+                "oid": each.oid,
+                "relname": each.name,
+                "relnamespace": self.schemas[each.schema],
+                "relam": _BTREE if each.is_index else _HEAP,
+                "relhasindex": "key" in each.table and not each.is_index,
+                "relkind": each.kind,
+                "relnatts": len(each.columns),
+            }
+
+    def _pg_attribute(self) -> Iterator[Row]:
+        for each in self.relations:
+            for number, column in enumerate(each.columns, 1):
+                kind = self.types[column["type"]]
+                yield {
+                    "attrelid": each.oid,
+                    "attname": column["name"],
+                    "atttypid": column["type"],
+                    "attlen": kind["size"],
+                    "attnum": number,
+                    "attndims": int(kind["element"] != 0),
+                    "atttypmod": column["modifier"],
+                    "attnotnull": column["not_null"],
+                }
+
+    def _pg_type(self) -> Iterator[Row]:
+        for oid, kind in self.types.items():
+            prefix = "array_" if kind["element"] else kind["name"]
+            yield {
+                "oid": oid,
+                "typname": kind["name"],
+                "typlen": kind["size"],
+                "typcategory": kind["category"],
+                "typelem": kind["element"],
+                "typarray": kind["array"],
+                **{f"typ{role}": prefix + end for role, end in (("input", "in"), ("output", "out"))},
+                **{f"typ{role}": prefix + end for role, end in (("receive", "recv"), ("send", "send"))},
+            }
+
+    def _pg_index(self) -> Iterator[Row]:
+        for index in self.indexes:
+            size = len(index.columns)
+            yield {
+                "indexrelid": index.oid,
+                "indrelid": index.table_oid,
+                "indkey": index.key_numbers,
+                **dict.fromkeys(["indnatts", "indnkeyatts"], size),
+                **dict.fromkeys(["indcollation", "indclass", "indoption"], [0] * size),
+            }
+
+    def _pg_constraint(self) -> Iterator[Row]:
+        for index in self.indexes:
+            yield {
+                "oid": self.constraint_oid(index),
+                "conname": index.name,
+                "connamespace": self.schemas[index.schema],
+                "conrelid": index.table_oid,
+                "conindid": index.oid,
+                "conkey": index.key_numbers,
+            }
+
+    def _pg_database(self) -> list[Row]:
+        return [{"oid": 1}]
+
+    def _pg_tablespace(self) -> list[Row]:
+        return [{"oid": 1663}]
+
+    def _pg_roles(self) -> list[Row]:
+        return [{"rolname": self.user}]
+
+    def _pg_user(self) -> list[Row]:
+        return [{"usename": self.user}]
+
+    def _pg_am(self) -> list[Row]:
+        return [{"oid": _HEAP, "amname": "heap", "amtype": "t"}, {"oid": _BTREE, "amname": "btree", "amtype": "i"}]
+
+    def _pg_settings(self) -> Iterator[Row]:
+        return ({"name": name, "setting": value} for name, value in self.settings.items())
+
+    def _pg_tables(self) -> Iterator[Row]:
+        for each in self.tables:
+            if each.kind == "r":
+                names = {"schemaname": each.schema, "tablename": each.name, "tableowner": self.user}
+                yield names | {"hasindexes": "key" in each.table}
+
+    def _pg_matviews(self) -> Iterator[Row]:
+        for each in self.tables:
+            if each.kind == "m":
+                names = {"schemaname": each.schema, "matviewname": each.name, "matviewowner": self.user}
+                yield names | {"hasindexes": "key" in each.table, "definition": each.table["query"]}
+
+    def _pg_indexes(self) -> Iterator[Row]:
+        for each in self.indexes:
+            names = {"schemaname": each.schema, "tablename": each.table["name"], "indexname": each.name}
+            yield names | {"indexdef": self.index_definition(each)}
+
+    def _pg_stat_user_tables(self) -> Iterator[Row]:
+        return ({"relid": each.oid, "schemaname": each.schema, "relname": each.name} for each in self.tables)
+
+    def _information_schema_schemata(self) -> Iterator[Row]:
+        return ({"schema_name": name, "schema_owner": self.user} for name in self.schemas)
+
+    def _information_schema_tables(self) -> Iterator[Row]:
+        return map(_table_names, self.tables)
+
+    def _information_schema_columns(self) -> Iterator[Row]:
+        for each in self.tables:
+            for number, column in enumerate(each.columns, 1):
+                kind = self.types[column["type"]]
+                has_scale = kind["name"] == "numeric" and column["modifier"] >= 0
+                precision, scale = divmod(column["modifier"] - 4, 1 << 16)
+                yield _table_names(each) | {
+                    "column_name": column["name"],
+                    "ordinal_position": number,
+                    "is_nullable": "NO" if column["not_null"] else "YES",
+                    "data_type": "ARRAY" if kind["element"] else kind["sql"],
+                    "numeric_precision": precision if has_scale else _BITS.get(kind["name"]),
+                    "numeric_precision_radix": {"numeric": 10, **dict.fromkeys(_BITS, 2)}.get(kind["name"]),
+                    "numeric_scale": scale if has_scale else {"int2": 0, "int4": 0, "int8": 0}.get(kind["name"]),
+                    "datetime_precision": 6 * (kind["name"] != "date") if kind["category"] in "DT" else None,
+                    "udt_name": kind["name"],
+                }
+
+    def _information_schema_table_constraints(self) -> Iterator[Row]:
+        return map(_constraint_names, self.indexes)
+
+    def _information_schema_key_column_usage(self) -> Iterator[Row]:
+        for index in self.indexes:
+            for number, name in enumerate(index.table["key"], 1):
+                yield _constraint_names(index) | {"column_name": name, "ordinal_position": number}
+
+    _information_schema_constraint_column_usage = _information_schema_key_column_usage
+
+
+def _table_names(relation: Relation) -> Row:
+    return {"table_schema": relation.schema, "table_name": relation.table["name"]}
+
+
+def _constraint_names(index: Relation) -> Row:
+    return _table_names(index) | {"constraint_schema": index.schema, "constraint_name": index.name}

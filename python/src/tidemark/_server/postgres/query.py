@@ -1,0 +1,215 @@
+"""A request to a SQL worker from a session of the PostgreSQL listener, whose package pgserver describes it."""
+
+import json
+from collections.abc import Iterator
+from itertools import islice, product
+from typing import Any
+
+import duckdb
+import pyarrow as pa
+
+from .catalog import Catalog
+from .dialect import Translation
+from .objects import Objects
+from ..._pushdown import quote_name, quote_text
+from ..._sql import Engine
+from ..._statement import Statement
+from ..._syntax import parse
+from ..worker.query import Query, _type_name
+
+_HINT = "tidemark:postgres"  # package pgtypes reads it
+_MAX_PLANS = 64
+_LIKELY_TYPES = ("VARCHAR", "DECIMAL", "INTERVAL", "TIMESTAMPTZ", "BIGINT")
+
+
+class PostgresQuery(Query):
+    """Has the session's settings and PostgreSQL's catalog, and names and types its columns as PostgreSQL does."""
+
+    def __init__(self, engine: Engine, text: str, session: dict[str, Any]) -> None:
+        engine.reads_postgres = True
+        self._cursor = engine._cursor()
+        engine._settings += _settings(session, self._cursor)
+        for setting in engine._settings:
+            self._cursor.execute(setting)
+        translation = Translation(text, Objects(Catalog(session, self._cursor), self._cursor))
+        self._reads_catalog = translation.reads_catalog
+        self._inferred: dict[str, str] | None = None
+        # These are of the last relation that was made.
+        self._types: list[Any] = []
+        self._columns: list[str] = []
+        super().__init__(engine, translation.text)
+
+    def run(self, values: pa.Table | None) -> tuple[pa.Schema, Iterator[pa.RecordBatch]]:
+        schema, batches = super().run(values)
+        return self._as_in_postgres(schema), batches
+
+    def schema(self, values: pa.Table | None) -> pa.Schema:
+        """The result has the types that it will have once the parameters have theirs."""
+        if self._names:
+            text = _with_nulls(self._text, self._parameter_types())
+            return self._as_in_postgres(self._relation(text, None).limit(0).to_arrow_reader().schema)
+        return self._as_in_postgres(super().schema(values))
+
+    def parameters(self) -> pa.Schema:
+        if not self._names:
+            return pa.schema([])
+        nulls = self._engine._cursor().sql(
+            "SELECT " + ", ".join(f"NULL::{kind}" for kind in self._parameter_types().values())
+        )
+        return pa.schema(map(self._with_hint, nulls.to_arrow_reader().schema, nulls.types))
+
+    def _parameter_types(self) -> dict[str, str]:
+        if self._inferred is None:
+            if not self._reads_catalog:
+                self._engine._prepare(Statement(self._text), self._engine._list_tables(None), {}, lambda _: None)
+            cursor = self._with_empty_tables()
+            for setting in self._engine._settings:
+                cursor.execute(setting)
+            self._inferred = _infer(cursor, self._text_for_duckdb(), self._names)
+        return self._inferred
+
+    def _relation(self, text: str, parameters: dict[str, Any] | None) -> duckdb.DuckDBPyRelation:
+        relation = self._catalog_relation(text) if self._reads_catalog and not parameters else None
+        if relation is None:
+            relation = super()._relation(text, parameters)
+        self._types = relation.types
+        self._columns = relation.columns
+        return relation
+
+    def _catalog_relation(self, text: str) -> duckdb.DuckDBPyRelation | None:
+        """Spares the engine opening the tables whose names are only constants. Returns None if it needs a table."""
+        if Statement(text).words[0] not in ("select", "with", "("):
+            return None
+        try:
+            return self._cursor.sql(text)
+        except duckdb.CatalogException as error:
+            if "Table with name" not in str(error):
+                raise
+        return None
+
+    def _as_in_postgres(self, schema: pa.Schema) -> pa.Schema:
+        names = _column_names(self._text, self._columns)
+        fields = map(self._with_hint, schema, self._types)
+        return pa.schema(field.with_name(name) for field, name in zip(fields, names, strict=True))
+
+    def _with_hint(self, field: pa.Field, kind: Any) -> pa.Field:
+        if pa.types.is_dictionary(field.type):
+            field = field.with_type(field.type.value_type)
+        name = str(kind).removesuffix("[]")
+        hint = {"UUID": "uuid", "JSON": "json"}.get(name)
+        if self._reads_catalog and name == "UINTEGER":
+            hint = "oid"
+        elif self._reads_catalog and name.startswith("ENUM('', ','"):
+            hint = "char"
+        return field.with_metadata({_HINT: hint}) if hint else field
+
+
+def _settings(session: dict[str, Any], cursor: duckdb.DuckDBPyConnection) -> list[str]:
+    settings = []
+    if (zone := session["settings"]["timezone"]) != "UTC":
+        settings.append(f"SET SESSION TimeZone = {quote_text(zone)}")
+    if session["schemas"] not in ([], ["default"]):
+        schemas = [quote_name(schema) for schema in session["schemas"]]
+        for schema in schemas:
+            cursor.execute(f"CREATE SCHEMA IF NOT EXISTS memory.{schema}")
+        settings.append(f"SET SESSION search_path = {quote_text(','.join(f'memory.{each}' for each in schemas))}")
+    return settings
+
+
+def _infer(cursor: duckdb.DuckDBPyConnection, text: str, names: list[str]) -> dict[str, str]:
+    """DuckDB plans a statement only if it can infer the types of all parameters. So after a failure each is tried alone.
+
+    Those that are left, as in $1 + 1, get the first types with which the statement is valid.
+    """
+    types = _planned_types(cursor, text) or {}
+    if not types and len(names) > 1:
+        for name in names[:_MAX_PLANS]:
+            others = {other: types.get(other, "") for other in names if other != name}
+            types |= _planned_types(cursor, _with_nulls(text, others)) or {}
+    left = [name for name in names if name not in types]
+    for guess in islice(product(_LIKELY_TYPES, repeat=len(left)), _MAX_PLANS if left else 0):
+        trial = types | dict(zip(left, guess, strict=True))
+        if _planned_types(cursor, _with_nulls(text, trial)) is not None:
+            types = trial
+            break
+    return {name: types.get(name, "VARCHAR") for name in names}
+
+
+def _planned_types(cursor: duckdb.DuckDBPyConnection, text: str) -> dict[str, str] | None:
+    """Returns None if DuckDB cannot plan the statement."""
+    types = {}
+
+    def note(node: dict[str, Any]) -> dict[str, Any]:
+        if node.get("expression_class") == "BOUND_PARAMETER":
+            types[node["identifier"]] = _list_type_name(node["return_type"])
+        return node
+
+    (plan,) = cursor.sql(f"SELECT json_serialize_plan({quote_text(text)})").fetchall()[0]
+    return None if json.loads(plan, object_hook=note)["error"] else types
+
+
+def _list_type_name(described: dict[str, Any]) -> str:
+    if described["id"] == "LIST":
+        return _type_name(described["type_info"]["child_type"]) + "[]"
+    return _type_name(described)
+
+
+def _with_nulls(text: str, types: dict[str, str]) -> str:
+    """Replaces some parameters, which are written $1, by nulls. A type may be empty."""
+    statement = Statement(text)
+    texts: dict[int, str] = {}
+    for at, token in enumerate(statement.tokens[:-1]):
+        if text[token.start : token.end] == "$" and (name := statement.words[at + 1]) in types:
+            texts |= {at: "", at + 1: f"NULL::{types[name]}" if types[name] else "NULL"}
+    return statement.replaced(texts).text
+
+
+def _column_names(text: str, names: list[str]) -> list[str]:
+    """DuckDB names a column without an alias by its whole expression, and PostgreSQL by its function or column."""
+    if all(name.isidentifier() and name != "NULL" for name in names):
+        return names
+    tree = parse(text)
+    items = _select_list(tree["statements"][0]["node"]) if "statements" in tree else []
+    stars = [
+        at for at, item in enumerate(items) if '"class": "STAR"' in json.dumps(item) and item["class"] != "SUBQUERY"
+    ]
+    if not stars and len(items) != len(names):
+        return names
+    names = list(names)
+    for at, item in enumerate(items):
+        if item.get("alias") or item["class"] == "COLUMN_REF":
+            continue
+        if not stars or at < stars[0]:
+            names[at] = _column_name(item)
+        elif at > stars[-1]:
+            names[at - len(items)] = _column_name(item)
+    return names
+
+
+def _select_list(node: dict[str, Any]) -> list[dict[str, Any]]:
+    if node["type"] == "SET_OPERATION_NODE":
+        return _select_list(node.get("left") or node["children"][0])
+    items: list[dict[str, Any]] = node.get("select_list", [])
+    return items
+
+
+def _column_name(item: dict[str, Any]) -> str:
+    name: str = item.get("alias", "")
+    if name:
+        return name
+    match item["class"]:
+        case "COLUMN_REF":
+            name = item["column_names"][-1]
+        case "CAST" | "COLLATE":
+            name = _column_name(item["child"])
+        case "FUNCTION" | "WINDOW" if not item.get("is_operator"):
+            name = {"count_star": "count", "list_value": "array"}.get(item["function_name"], item["function_name"])
+        case "CASE":
+            name = "case"
+        case "SUBQUERY" if item["subquery_type"] == "SCALAR":
+            name = "".join(map(_column_name, _select_list(item["subquery"]["node"])[:1]))
+        case "SUBQUERY" if item["subquery_type"] == "EXISTS":
+            name = "exists"
+        case "OPERATOR":
+            name = {"OPERATOR_COALESCE": "coalesce", "ARRAY_CONSTRUCTOR": "array"}.get(item["type"], "")
+    return name or "?column?"

@@ -1,0 +1,1 @@
+"""The plans and rounds of views."""

@@ -1,0 +1,161 @@
+"""Writes the SQL of the plan add, which keeps a total for each aggregate of a query and adjusts it by the changed rows."""
+
+from dataclasses import dataclass
+
+from ..._pushdown import quote_name
+from ..._syntax import Node, arguments, walk
+from .check import function_of
+from .shape import (
+    Select,
+    Shape,
+    UnsupportedError,
+    is_aggregate,
+    is_unnest,
+    query_of,
+    reference_to,
+    rewritten,
+    sql_of,
+    sql_of_query,
+)
+from .sql import PARTS, Session, unused_name
+
+# These cannot take a row back, so they suit only a log.
+_ONLY_GROWING = ("min", "max", "bool_and", "bool_or")
+_ALL_ROWS = "count(*)"
+
+
+@dataclass
+class Totals:
+    """The SQL of a round. Its parts are rows with a column for each group and each total, which `merge` combines."""
+
+    added: str  # the parts for the rows of the main table
+    removed: str  # a select list that turns such parts into those that take the rows back
+    stored: str  # a select list that gives the parts for rows of the view
+    groups: str  # a select list that gives the view's columns for the groups of parts
+    merge: str  # the view's rows, with the totals that are no column of the query
+
+
+@dataclass
+class _Total:
+    function: str
+    name: str  # in the parts
+    count: "_Total | None" = None  # of a sum that can become null again
+    column: str = ""  # of the view
+
+
+def plan_totals(session: Session, shape: Shape, names: list[str]) -> Totals:
+    """names are those of the result. Raises UnsupportedError unless the query consists of such totals."""
+    select = shape.selects[-1]
+    node = select.node
+    if select.groups is None or len(shape.selects) > 1 or shape.lookups:
+        raise UnsupportedError("")
+    if node["having"] or node["qualify"] or len(shape.divisions) > 1 or any(map(is_unnest, walk(select.items))):
+        raise UnsupportedError("it has HAVING, DISTINCT, a window or unnest")
+    found = [select.position(group) for group in select.groups]
+    if None in found:
+        raise UnsupportedError("it groups by something that it does not select")
+    planner = _Planner(
+        select, [at for at in dict.fromkeys(found) if at is not None], bool(shape.tables[shape.main].key)
+    )
+    return planner.plan(session, names)
+
+
+class _Planner:
+    def __init__(self, select: Select, positions: list[int], can_shrink: bool) -> None:
+        self._select = select
+        self._positions = positions  # of the groups among the items
+        self._groups = {select.source.identity(select.items[at]): f"tidemark:g{at}" for at in positions}
+        self._can_shrink = can_shrink
+        self._totals: dict[str, _Total] = {}  # by their SQL
+
+    def _total(self, function: str, call: str) -> _Total:
+        total = self._totals.setdefault(function + call, _Total(function, f"tidemark:t{len(self._totals)}"))
+        if function == "sum" and self._can_shrink:
+            total.count = self._total("count", call)
+        return total
+
+    def _from_totals(self, node: Node) -> Node | None:
+        """Replaces a group or an aggregate with its value in the merged parts."""
+        if "class" in node and (group := self._groups.get(self._select.source.identity(node))):
+            return reference_to(group)
+        if not is_aggregate(node):
+            return None
+        function = {"count_star": "count", "mean": "avg"}.get(function_of(node), function_of(node))
+        is_known = function in ("count", "sum", "avg") or (function in _ONLY_GROWING and not self._can_shrink)
+        if not is_known or node["distinct"] or node["export_state"] or len(arguments(node)) > 1:
+            distinct = "(DISTINCT)" if node["distinct"] else ""
+            raise UnsupportedError(f"{function}{distinct} cannot be adjusted by the changes alone")
+        call = f"({''.join(map(sql_of, arguments(node))) or '*'})"
+        if node["filter"]:
+            call += f" FILTER (WHERE {sql_of(node['filter'])})"
+        if function != "avg":
+            return reference_to(self._total(function, call).name)
+        total, count = (quote_name(self._total(each, call).name) for each in ("sum", "count"))
+        average: Node = query_of(f"SELECT {total}::DOUBLE / {count}")["select_list"][0]
+        return average
+
+    def plan(self, session: Session, names: list[str]) -> Totals:
+        items = [rewritten(item, self._from_totals) for item in self._select.items]
+        is_counted = self._can_shrink and bool(self._groups)
+        rows = self._total("count", "(*)") if is_counted or not self._totals else None
+        groups = list(map(quote_name, self._groups.values()))
+        totals = list(self._totals.values())
+        added = self._added()
+        types = dict(
+            zip([*self._groups.values(), *(total.name for total in totals)], session.types(added), strict=True)
+        )
+        for total in totals:
+            if total.function == "sum" and self._can_shrink and types[total.name] in ("DOUBLE", "FLOAT"):
+                raise UnsupportedError("subtracting from a sum of floats would leave errors of rounding")
+        hidden = self._place(items, names)
+        stored = {f"tidemark:g{at}": names[at] for at in self._positions} | {
+            total.name: total.column for total in totals
+        }
+        merged = [f"CAST({_merged(total)} AS {types[total.name]}) AS {quote_name(total.name)}" for total in totals]
+        merge = f"SELECT {', '.join([*groups, *merged])} FROM {PARTS}"
+        if groups:
+            merge += f" GROUP BY {', '.join(groups)}"
+        outputs = [f"{sql_of(item)} AS {quote_name(name)}" for item, name in zip(items, names, strict=True)]
+        outputs += [f"{quote_name(total.name)} AS {quote_name(total.column)}" for total in hidden]
+        if rows and is_counted:
+            merge = f"FROM ({merge}) WHERE {quote_name(rows.name)} <> 0"
+        return Totals(
+            added=added,
+            removed=", ".join([*groups, *(f"-{quote_name(total.name)}" for total in totals)]),
+            stored=", ".join(f"CAST({quote_name(column)} AS {types[name]})" for name, column in stored.items()),
+            groups=", ".join(f'"tidemark:g{at}" AS {quote_name(names[at])}' for at in self._positions),
+            merge=f"SELECT {', '.join(outputs)} FROM ({merge})",
+        )
+
+    def _added(self) -> str:
+        select = self._select
+        columns = [f'{sql_of(select.items[at])} AS "tidemark:g{at}"' for at in self._positions]
+        columns += [f"{text} AS {quote_name(total.name)}" for text, total in self._totals.items()]
+        rows = {
+            **query_of("SELECT 1"),
+            "from_table": select.node["from_table"],
+            "where_clause": select.node["where_clause"],
+        }
+        query = f"SELECT {', '.join(columns)} {sql_of_query(rows).removeprefix('SELECT 1 ')}"
+        ordinals = ", ".join(str(at + 1) for at in range(len(self._positions)))
+        return f"{query} GROUP BY {ordinals}" if ordinals else query
+
+    def _place(self, items: list[Node], names: list[str]) -> list[_Total]:
+        """Gives each total a column, and returns those that need one of their own."""
+        shown = {
+            item["column_names"][0]: name for item, name in zip(items, names, strict=True) if "column_names" in item
+        }
+        taken = list(names)
+        hidden = []
+        for text, total in self._totals.items():
+            total.column = shown.get(total.name, "")
+            if not total.column:
+                total.column = unused_name("_rows" if text == _ALL_ROWS else f"_{total.function}", taken)
+                taken.append(total.column)
+                hidden.append(total)
+        return hidden
+
+
+def _merged(total: _Total) -> str:
+    merged = f"{total.function if total.function in _ONLY_GROWING else 'sum'}({quote_name(total.name)})"
+    return f"CASE WHEN sum({quote_name(total.count.name)}) <> 0 THEN {merged} END" if total.count else merged

@@ -1,0 +1,121 @@
+"""Refuses the queries whose result depends on more than the rows of their tables, since no view could equal them."""
+
+from dataclasses import dataclass
+from functools import cache
+from itertools import pairwise
+
+from ..._errors import InvalidError
+from ..._syntax import Node, _parser, _parser_lock, arguments, tokenize, walk
+
+# DuckDB's catalog does not tell these from the functions that depend only on the time zone, which is always UTC here.
+_UNSTABLE = {"now", "today", "in_search_path", "getvariable", "getenv", "version"}
+_UNSTABLE_PREFIXES = ("current_", "get_current_", "transaction_", "txid_")
+_CLOCK_COLUMNS = {"current_date", "current_time", "current_timestamp", "localtime", "localtimestamp"}
+_APPROXIMATE = {"approx_quantile", "approx_top_k", "reservoir_quantile"}
+_ORDERED = {"first", "last", "any_value", "arbitrary", "list", "array_agg", "string_agg", "group_concat", "listagg"}
+_POSITIONAL = {"row_number", "ntile", "lag", "lead", "first_value", "last_value", "nth_value"}
+_TIED = {"mode", "min_by", "max_by", "argmin", "argmax", "arg_min", "arg_max", "arg_min_null", "arg_max_null"}
+_TABLE_FUNCTIONS = ("unnest", "range", "generate_series", "json_each", "json_tree")
+_TIES_NOTE = (
+    "Where rows tie in an order, any of them may be chosen, and verify may choose another. End each order with a key."
+)
+
+
+@dataclass(frozen=True)
+class Functions:
+    """The names of DuckDB's functions of some kinds, and of the macros that call them."""
+
+    unstable: set[str]
+    aggregates: set[str]
+    ordered: set[str]
+    unnesting: set[str]
+
+
+@cache
+def functions() -> Functions:
+    query = "SELECT DISTINCT lower(function_name), function_type, stability, macro_definition FROM duckdb_functions()"
+    with _parser_lock:
+        catalog = _parser().execute(query).fetchall()
+    calls: dict[str, set[str]] = {}
+    for name, kind, _, definition in catalog:
+        if kind == "macro":
+            words = [token.text.lower() for token in tokenize(definition)]
+            called = {word for word, after in pairwise(words) if after == "("}
+            calls.setdefault(name, set()).update(called | _CLOCK_COLUMNS.intersection(words))
+    own_rows = {name for name, kind, _, text in catalog if kind == "macro" and "SELECT " in text}
+
+    def with_macros(names: set[str], but: set[str]) -> set[str]:
+        more = {name for name, called in calls.items() if called & names} - names - but
+        return with_macros(names | more, but) if more else names
+
+    unstable = {
+        name for name, _, stability, _ in catalog if stability == "VOLATILE" or name.startswith(_UNSTABLE_PREFIXES)
+    }
+    unstable.remove("error")
+    return Functions(
+        unstable=with_macros(unstable | _UNSTABLE | _CLOCK_COLUMNS, set()),
+        aggregates=with_macros({name for name, kind, _, _ in catalog if kind == "aggregate"}, own_rows),
+        ordered=with_macros(_ORDERED, own_rows),
+        unnesting=with_macros({"unnest", "unlist"}, own_rows),
+    )
+
+
+def function_of(node: Node) -> str:
+    """Returns the name of the function that an expression calls, or nothing. A window is no such call."""
+    return str(node["function_name"]).lower() if node.get("class") == "FUNCTION" else ""
+
+
+def check_deterministic(query: Node, columns: set[str]) -> list[str]:
+    """Returns notes on what cannot be checked. columns has the names of the tables' columns, in lower case."""
+    has_ties = False
+    for node in walk(query):
+        if node.get("sample"):
+            raise InvalidError("a view cannot take a sample, which differs each time; filter by hash(key) % n instead")
+        if node.get("class") == "PARAMETER":
+            raise InvalidError("the query of a view has no parameters")
+        if node.get("type") == "SHOW_REF":
+            raise InvalidError("a view reads rows, not DESCRIBE, SHOW or SUMMARIZE")
+        if node.get("type") == "TABLE_FUNCTION" and function_of(node["function"]) not in _TABLE_FUNCTIONS:
+            raise InvalidError(
+                f"a view reads tables and {', '.join(_TABLE_FUNCTIONS)}, not {function_of(node['function'])}"
+            )
+        if node.get("ref_type") == "POSITIONAL":
+            raise InvalidError("the rows of a table have no order, so a view cannot use POSITIONAL JOIN")
+        if node.get("class") == "COLUMN_REF" and (name := ".".join(node["column_names"]).lower()) not in columns:
+            _check_stable(name, name in _CLOCK_COLUMNS)
+        if node.get("class") in ("FUNCTION", "WINDOW"):
+            has_ties |= _check_call(node)
+        if node.get("modifiers"):
+            has_ties |= _check_modifiers(node["modifiers"])
+    return [_TIES_NOTE] if has_ties else []
+
+
+def _check_stable(name: str, is_unstable: bool) -> None:
+    if is_unstable:
+        raise InvalidError(
+            f"a view cannot use {name}, whose value changes while the rows do not. "
+            "Use it in the query that reads the view; for recent rows, group the view by a time bucket"
+        )
+
+
+def _check_call(node: Node) -> bool:
+    """Reports whether ties in an order can change the result."""
+    name = node["function_name"].lower()
+    _check_stable(name, name in functions().unstable or (name == "age" and len(arguments(node)) == 1))
+    if name in _APPROXIMATE:
+        raise InvalidError(
+            f"the result of {name} depends on the order of the rows; use an exact function, such as quantile_cont"
+        )
+    counts_rows = "ROWS" in f"{node.get('start')} {node.get('end')}"
+    if name in functions().ordered or name in _POSITIONAL or counts_rows:
+        if not (node.get("orders") or node.get("arg_orders") or (node.get("order_bys") or {}).get("orders")):
+            raise InvalidError(f"the rows of a table have no order, so {name} needs an ORDER BY in a view")
+        return True
+    return name in _TIED
+
+
+def _check_modifiers(modifiers: list[Node]) -> bool:
+    chooses = any(each["type"].startswith("LIMIT") or each.get("distinct_on_targets") for each in modifiers)
+    if chooses and not any(each["type"] == "ORDER_MODIFIER" for each in modifiers):
+        raise InvalidError("the rows of a table have no order, so LIMIT and DISTINCT ON need an ORDER BY in a view")
+    return chooses

@@ -1,0 +1,375 @@
+"""Chooses how a view's rounds work, and its key."""
+
+import sys
+from collections.abc import Callable
+from dataclasses import asdict, dataclass, field
+from difflib import get_close_matches
+
+import pyarrow as pa
+
+from ..._connection import Document
+from ..._constants import check_constants
+from ..._errors import InvalidError, NotFoundError
+from ..._pushdown import quote_name
+from ..._sqlnames import in_duckdb_terms
+from ..._statement import Statement, split
+from ..._syntax import Node, arguments, parse, text_of, walk
+from .add import Totals, plan_totals
+from .check import check_deterministic, function_of
+from .fields import path_of, whole_structs
+from .shape import Column, Relation, Shape, Table, UnsupportedError, meaning, sql_of
+from .sql import PARTS, Session, listed, unused_name
+
+ADD, APPEND, RECOMPUTE, FULL = "add", "append", "recompute", "full"
+
+_INTEGERS = {sign + size for sign in ("", "U") for size in ("TINYINT", "SMALLINT", "INTEGER", "BIGINT", "HUGEINT")}
+_TEXTS = ("VARCHAR", "JSON", "UUID")
+_FLOATS = ("FLOAT", "DOUBLE")
+_UNITS = {"second", "minute", "hour", "day", "week", "month", "quarter", "year"}
+
+
+@dataclass
+class Scope:
+    """A column of the result whose values divide the main table and the view alike."""
+
+    column: str
+    origin: str  # SQL over the main table
+    equal: str = ""  # the main table's column, if the origin is just that
+    not_before: str = ""  # its column, if the origin is the start of that one's time bucket
+
+
+@dataclass
+class Program:
+    """What rounds need of a plan. The server stores it, so later releases must read it."""
+
+    kind: str
+    query: str
+    names: list[str]
+    types: list[str]
+    columns: dict[str, list[str]]  # that the query reads of each source
+    layouts: dict[str, dict[str, str]]  # of those columns; see layout_of
+    whole: dict[str, list[str]] = field(default_factory=dict)  # see whole_structs
+    main: str = ""
+    unique: list[str] = field(default_factory=list)  # the columns of the result that the key is made of
+    key: list[str] = field(default_factory=list)
+    derived: dict[str, str] = field(default_factory=dict)  # the SQL of the key's columns that are not in the result
+    scope: list[Scope] = field(default_factory=list)
+    lookups: dict[str, list[str]] = field(default_factory=dict)  # SQL over the main table for each joined table's key
+    totals: Totals | None = None
+
+    @staticmethod
+    def of(document: Document) -> "Program":
+        program = Program(**document)
+        program.scope = [Scope(**each) for each in document["scope"]]
+        program.totals = Totals(**document["totals"]) if document["totals"] else None
+        return program
+
+    def with_key(self, query: str) -> str:
+        """Adds the derived columns to those of a query."""
+        derived = [f"{text} AS {quote_name(name)}" for name, text in self.derived.items()]
+        return f"SELECT *, {', '.join(derived)} FROM ({query}\n)" if derived else query
+
+
+def layout_of(schema: pa.Schema, key: list[str], has_history: bool) -> dict[str, str]:
+    """Returns what a plan assumes of a source: its key, and the type of each column and nested field."""
+    layout = {"key": listed(key), "history": str(has_history)}
+
+    def add(path: str, kind: pa.DataType) -> None:
+        layout[path] = str(kind).partition("<")[0] if kind.num_fields else str(kind)
+        for child in map(kind.field, range(kind.num_fields)):
+            add(path_of(path, kind, child), child.type)
+
+    for column in schema:
+        add(quote_name(column.name), column.type)
+    return layout
+
+
+class Planner:
+    """Plans one query. Making it checks the query, and finds its sources."""
+
+    def __init__(self, session: Session, text: str, names: list[str], describe: Callable[[str], Table]) -> None:
+        """names are the full ones of all tables."""
+        self._session = session
+        self._names = names
+        statements = split(text)
+        if len(statements) != 1:
+            raise InvalidError("a view has one query")
+        statement = in_duckdb_terms(_with_quoted_at(statements[0]), names)
+        self._query = _tree_of(statement)
+        nodes = list(walk(self._query))
+        self._own_names = {
+            entry["key"].lower() for node in nodes if "cte_map" in node for entry in node["cte_map"]["map"]
+        }
+        found = [self._name_of(node) for node in nodes if node.get("type") == "BASE_TABLE"]
+        self._tables = {name: describe(name) for name in found if name}
+        if not self._tables:
+            raise InvalidError("a view reads at least one table")
+        if len({name.lower().removeprefix("default.").removeprefix("main.") for name in self._tables}) < len(
+            self._tables
+        ):
+            raise InvalidError(f"DuckDB cannot tell the tables {', '.join(self._tables)} apart")
+        schemas = [table.schema for table in self._tables.values()]
+        self._notes = check_deterministic(self._query, {name.lower() for schema in schemas for name in schema.names})
+        check_constants(statement, schemas, None)
+        columns = {name: _read_columns(table, nodes) for name, table in self._tables.items()}
+        read = {name: pa.schema(map(table.schema.field, columns[name])) for name, table in self._tables.items()}
+        whole = whole_structs(session, statement.text, self._query, read)
+        for name, schema in read.items():
+            session.bind(name, f"FROM {session.load(schema.empty_table())}")
+        result = session.cursor.sql(statement.text).columns
+        if len(set(map(str.lower, result))) < len(result):
+            raise InvalidError(f"the columns ({', '.join(result)}) need different names; give them others with AS")
+        layouts = {name: layout_of(read[name], table.key, table.has_history) for name, table in self._tables.items()}
+        types = session.types(statement.text)
+        self._program = Program(FULL, statement.text, list(result), types, columns, layouts, whole)
+
+    def _name_of(self, node: Node) -> str | None:
+        database, table = node["schema_name"], node["table_name"]
+        if database.lower() == "kafka":
+            raise InvalidError(
+                "a view reads tables, not topics; fill a table from the topic with `tidemark ingest create`"
+            )
+        wanted = [f"{database or 'default'}.{table}", *([f"default.{table}"] if database.lower() == "main" else [])]
+        similar = [name for name in self._names if name.lower() in map(str.lower, wanted)]
+        if not database and table.lower() in self._own_names:
+            if similar:
+                raise InvalidError(f"{table} is both a table and a query of a WITH clause; give that another name")
+            return None
+        exact = [name for name in wanted if name in similar] or similar
+        if not exact:
+            close = get_close_matches(wanted[0], self._names, n=1)
+            raise NotFoundError(f"table {wanted[0]} does not exist" + (f"; did you mean {close[0]}?" if close else ""))
+        if len(exact) > 1:
+            raise InvalidError(f"{wanted[0]} could be {' or '.join(exact)}")
+        return exact[0]
+
+    def plan(self, primary_key: list[str], null_keys: bool) -> tuple[Document, pa.Schema]:
+        """Returns the server's document of the plan, and the columns of the view."""
+        program = self._program
+        shape = Shape(self._tables, self._name_of)
+        result = shape.query(self._query)
+        is_known = len(result.columns) == len(program.names) and all(
+            column.name.lower() in ("", name.lower())
+            for column, name in zip(result.columns, program.names, strict=True)
+        )
+        if not is_known:
+            result = Relation([])
+        for column, name in zip(result.columns, program.names, strict=False):
+            column.name = name
+        unique = None if result.key is None else [column.name for column in result.key]
+        chosen = [self._column(name) for name in primary_key]
+        is_own_key = bool(chosen) and set(chosen) != set(unique or ())
+        program.main = shape.main
+        reason = self._choose(shape, result, chosen if is_own_key else [])
+        if program.kind == ADD and self._tables[shape.main].expires:  # a rebuild at the first null would lose totals
+            null_keys = True
+        rows = program.totals.merge if program.totals else program.query
+        columns = list(self._session.cursor.sql(rows).columns)
+        bucket_key = [] if program.kind == APPEND else self._set_key(chosen or unique, null_keys, columns)
+        schema, _ = self._session.stream(program.with_key(rows))
+        if own := schema.names[len(program.names) :]:
+            self._notes.append(f"The view has further columns for its key and its rounds: {', '.join(own)}.")
+        self._note_retention()
+        document = {"kind": program.kind, "reason": reason, "scans": self._scans(), "sources": list(self._tables)}
+        document |= {"key": program.key, "bucket_key": bucket_key, "notes": self._notes, "columns": program.columns}
+        return document | {"program": asdict(program)}, schema
+
+    def _column(self, name: str) -> str:
+        for column in self._program.names:
+            if column.lower() == name.lower():
+                return column
+        raise InvalidError(
+            f"the query has no column {name} for the primary key; it has {', '.join(self._program.names)}"
+        )
+
+    def _choose(self, shape: Shape, result: Relation, own_key: list[str]) -> str:
+        """Sets the kind of plan and what that needs, and returns the reason."""
+        program = self._program
+        if shape.obstacle:
+            return shape.obstacle
+        if not self._tables[shape.main].key and not shape.divisions and not shape.lookups and not own_key:
+            program.kind = APPEND
+            return "each row of the result comes from one row of a log"
+        no_totals = ""
+        if result.columns and not own_key:
+            try:
+                program.totals = self._totals(shape, result)
+                program.kind = ADD
+                return "its totals can be adjusted by the changed rows"
+            except UnsupportedError as error:
+                no_totals = f"{error}, and " if str(error) else ""
+        try:
+            scope = [self._scope(column) for column in _scope_columns(shape, result, own_key)]
+            program.lookups = {name: self._lookup(name, origins) for name, origins in shape.lookups.items()}
+        except UnsupportedError as error:
+            return f"{no_totals}{error}"
+        program.scope = scope
+        program.kind = RECOMPUTE
+        if shape.lookups:
+            self._notes.append(
+                f"A round in which {' or '.join(shape.lookups)} has changed searches all of {shape.main}."
+            )
+        return f"{no_totals}a change affects only the rows with the same {' and '.join(each.column for each in scope)}"
+
+    def _totals(self, shape: Shape, result: Relation) -> Totals:
+        program = self._program
+        try:
+            totals = plan_totals(self._session, shape, program.names)
+            self._session.cursor.execute(f"CREATE TEMP VIEW {PARTS} AS {totals.added}")
+            types = self._session.types(totals.merge)
+        except sys.modules["duckdb"].BinderException:
+            raise UnsupportedError("its expressions cannot be separated from its aggregates") from None
+        if types[: len(program.types)] != program.types:
+            raise UnsupportedError("its totals would have other types than its aggregates")
+        for column in result.key or ():
+            kind = program.types[program.names.index(column.name)]
+            if kind not in _FLOATS and _placeholder(kind) is None:
+                raise UnsupportedError(f"it groups by a value of type {kind}")
+        return totals
+
+    def _scope(self, column: Column) -> Scope:
+        assert column.origin is not None
+        scope = Scope(column.name, sql_of(column.origin), equal=_whole_column(column.origin))
+        bucketed = _whole_column(_bucketed(column.origin))
+        if bucketed and pa.types.is_timestamp(self._tables[self._program.main].schema.field(bucketed).type):
+            scope.not_before = bucketed
+        return scope
+
+    def _lookup(self, name: str, origins: list[Node]) -> list[str]:
+        texts = list(map(sql_of, origins))
+        table = self._tables[name]
+        given = self._session.types(f"SELECT {', '.join(texts)} FROM {_qualified(self._program.main)}")
+        for kind, other in zip(
+            given, self._session.types(f"SELECT {listed(table.key)} FROM {_qualified(name)}"), strict=True
+        ):
+            if kind != other and not {kind, other} <= _INTEGERS:
+                raise UnsupportedError(f"its join compares {kind} with the {other} in the key of {name}")
+        return texts
+
+    def _set_key(self, unique: list[str] | None, null_keys: bool, taken: list[str]) -> list[str]:
+        """Returns the bucket key. unique is None if no columns are known to tell the rows apart."""
+        program = self._program
+        types = dict(zip(program.names, program.types, strict=True))
+
+        def derive(wanted: str, text: str) -> None:
+            program.derived[unused_name(wanted, [*taken, *program.derived])] = text
+
+        program.unique = unique or []
+        if unique is None:
+            row = f"md5(CAST(row({listed(program.names)}) AS VARCHAR))"
+            derive("_key", row)
+            derive("_copy", f"row_number() OVER (PARTITION BY {row})")
+        elif not unique:
+            derive("_key", "0")
+        elif null_keys or any(_placeholder(types[name]) is None for name in unique):
+            for name in unique:
+                derive(f"_{name}", _without_null(quote_name(name), types[name]))
+            derive("_nulls", " || ".join(f"({quote_name(name)} IS NULL)::INTEGER::VARCHAR" for name in unique))
+        program.key = list(program.derived) or program.unique
+        return program.key[: len(program.unique) or 1]
+
+    def _scans(self) -> bool:
+        program = self._program
+        if program.kind != RECOMPUTE:
+            return program.kind == FULL
+        key = self._tables[program.main].key
+        return not any(each.equal == key[0] if key else each.not_before for each in program.scope)
+
+    def _note_retention(self) -> None:
+        for name, table in self._tables.items():
+            if table.expires and self._program.kind in (ADD, APPEND):
+                self._notes.append(f"The view keeps what it has made of the rows of {name} after they expire.")
+            elif table.expires:
+                self._notes.append(f"When rows of {name} expire, the view is computed again without them.")
+
+
+def _with_quoted_at(statement: Statement) -> Statement:
+    """The usual name of an event's time is a reserved word of DuckDB."""
+    keyword = statement.keyword
+    found = [at for at in range(len(statement.tokens)) if keyword(at) == "at" and keyword(at + 1) not in ("time", "(")]
+    return statement.replaced({at: quote_name(statement.tokens[at].text) for at in found})
+
+
+def _tree_of(statement: Statement) -> Node:
+    document = parse(statement.text, is_verbose=True)
+    if document.get("error_type") == "parser":
+        raise InvalidError(f"Parser Error: {document['error_message']}")
+    if len(document.get("statements", ())) != 1:
+        raise InvalidError(
+            "a view has one SELECT whose columns do not depend on the rows; a PIVOT needs its values after IN"
+        )
+    node: Node = document["statements"][0]["node"]
+    return node
+
+
+def _qualified(name: str) -> str:
+    return "memory." + ".".join(map(quote_name, name.split(".", 1)))
+
+
+def _read_columns(table: Table, nodes: list[Node]) -> list[str]:
+    """Returns the columns that a query may read of a table, and its key. A star stands for those that it has now."""
+    words = {name.lower() for node in nodes for name in [*node.get("column_names", ()), *node.get("using_columns", ())]}
+    tables = [node for node in nodes if node.get("type") == "BASE_TABLE"]
+    references = {node["column_names"][-1].lower() for node in nodes if node.get("class") == "COLUMN_REF"}
+    whole_rows = references & {(node["alias"] or node["table_name"]).lower() for node in tables}
+    if (
+        whole_rows - set(map(str.lower, table.schema.names))
+        or any(node["column_name_alias"] for node in tables)
+        or any(node.get("class") in ("STAR", "POSITIONAL_REFERENCE") for node in nodes)
+        or any(node.get("ref_type") == "NATURAL" or node.get("type") == "PIVOT" for node in nodes)
+    ):
+        return list(table.schema.names)
+    return [name for name in table.schema.names if name.lower() in words or name in table.key] or table.schema.names[:1]
+
+
+def _scope_columns(shape: Shape, result: Relation, own_key: list[str]) -> list[Column]:
+    """A key of the user's choice must contain the scope, or a round could not see that two rows have the same."""
+    origins = [(column, meaning(column.origin)) for column in result.columns if column.origin]
+    scope = [column for column, origin in origins if all(origin in division for division in shape.divisions)]
+    in_key = [column for column in scope if column.name in own_key] if own_key else []
+    if not own_key and result.key and all(column in scope for column in result.key):
+        in_key = result.key
+    if own_key and scope and not in_key:
+        raise UnsupportedError("no column of the primary key divides the rows")
+    if not scope:
+        raise UnsupportedError(f"it selects no value of {shape.main} that is in every GROUP BY and PARTITION BY")
+    return in_key or scope
+
+
+def _whole_column(origin: Node | None) -> str:
+    names = (origin or {}).get("column_names", ())
+    return str(names[0]) if len(names) == 1 else ""
+
+
+def _bucketed(origin: Node) -> Node | None:
+    """Returns the time of which an expression is the start of a bucket."""
+    if origin["class"] == "CAST":
+        kind = origin["type_expr"]["type_name"] if "type_expr" in origin else origin["cast_type"]["id"]
+        return dict(origin["child"]) if kind.lower() == "date" else None
+    given = arguments(origin) if function_of(origin) else []
+    if len(given) != 2:
+        return None
+    is_cut = function_of(origin) in ("date_trunc", "datetrunc") and (text_of(given[0]) or "").lower() in _UNITS
+    return given[1] if is_cut or function_of(origin) == "time_bucket" else None
+
+
+def _placeholder(kind: str) -> str | None:
+    """Returns the value that a key has in place of null, or None unless a key can have the type."""
+    if kind.endswith("]"):
+        return None
+    if kind in _INTEGERS or kind == "BOOLEAN" or kind.startswith("DECIMAL"):
+        return "0"
+    if kind in (*_TEXTS, "BLOB") or kind.startswith("ENUM"):
+        return "''"
+    if kind == "DATE" or kind.startswith("TIMESTAMP"):
+        return "'1970-01-01'"
+    return "'00:00:00'" if kind in ("TIME", "TIME_NS") else None
+
+
+def _without_null(value: str, kind: str) -> str:
+    placeholder = _placeholder(kind)
+    if kind in _FLOATS:  # both zeros are one group, and so are all NaNs
+        return f"CASE WHEN {value} = 0 THEN '0' WHEN isnan({value}) THEN 'nan' ELSE coalesce({value}::VARCHAR, '') END"
+    if placeholder is None or (placeholder == "''" and kind != "BLOB"):
+        return f"coalesce({value}::VARCHAR, '')"
+    return f"coalesce({value}, CAST({placeholder} AS {kind}))"

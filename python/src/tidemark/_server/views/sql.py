@@ -1,0 +1,74 @@
+"""What the planning and the rounds of a view do in DuckDB. Queries run unchanged, with other rows under the names of their tables."""
+
+from itertools import count
+from typing import TYPE_CHECKING, Any
+
+import pyarrow as pa
+
+from ..._pushdown import quote_name
+from ..._sql import _views
+from ..._sqlnames import INTERNAL
+from ..._sqlresult import Rows, rows_of
+
+if TYPE_CHECKING:
+    import duckdb
+
+PARTS = f'"{INTERNAL}parts"'
+
+
+def listed(names: list[str]) -> str:
+    return ", ".join(map(quote_name, names))
+
+
+def unused_name(wanted: str, taken: list[str]) -> str:
+    folded = {name.lower() for name in taken}
+    names = (wanted if number == 1 else f"{wanted}{number}" for number in count(1))
+    return next(name for name in names if name.lower() not in folded)
+
+
+class Session:
+    """Has a cursor to itself, whose temporary tables hold the steps of one task."""
+
+    def __init__(self, cursor: "duckdb.DuckDBPyConnection") -> None:
+        self.cursor = cursor
+        self._numbers = count()
+        self._schemas = {"memory.main"}
+
+    def new_name(self) -> str:
+        return f"{INTERNAL}{next(self._numbers)}"
+
+    def keep(self, query: str) -> str:
+        """Runs a query, and returns the table that has its result."""
+        table = quote_name(self.new_name())
+        self.cursor.execute(f"CREATE TEMP TABLE {table} AS {query}").fetchall()
+        return table
+
+    def load(self, rows: pa.Table) -> str:
+        """Returns a table with a copy of some rows. DuckDB 1 would push wrong filters into the rows themselves."""
+        name = self.new_name()
+        self.cursor.register(name, rows)
+        return self.keep(f"FROM {quote_name(name)}")
+
+    def bind(self, source: str, query: str) -> None:
+        """Makes the name of a source stand for the rows of a query."""
+        for view in _views(source):
+            schema = view.rpartition('."')[0]
+            if schema.replace('"', "") not in self._schemas:
+                self.cursor.execute(f"CREATE SCHEMA IF NOT EXISTS {schema}")
+                self._schemas.add(schema.replace('"', ""))
+            self.cursor.execute(f"CREATE OR REPLACE VIEW {view} AS {query}")
+
+    def types(self, query: str) -> list[str]:
+        """A table stores a column without a type as integers, so this does not tell the two apart."""
+        return [str(kind).replace('"NULL"', "INTEGER") for kind in self.cursor.sql(query).types]
+
+    def fetch(self, query: str) -> list[Any]:
+        rows: list[Any] = self.cursor.execute(query).fetchall()
+        return rows
+
+    def stream(self, query: str) -> Rows:
+        return rows_of(self.cursor.sql(query))
+
+    def arrow(self, query: str) -> pa.Table:
+        schema, batches = self.stream(query)
+        return pa.Table.from_batches(list(batches), schema)

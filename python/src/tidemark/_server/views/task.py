@@ -1,0 +1,103 @@
+"""Does the server's tasks for views in a SQL worker. Package view of the server describes them."""
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyarrow import flight
+
+from ..._connection import Document, encode
+from ..._database import Database
+from ..._errors import InvalidError
+from ..._scan import fetch, select
+from ..._sql import _full
+from ..._sqlresult import Rows
+from ..._sqlscan import select_rows
+from ..._sqltypes import cut_nanoseconds, readable
+from .plan import Planner, Program
+from .round import NO_ROWS, Round
+from .shape import Table
+from .sql import Session, listed
+
+if TYPE_CHECKING:
+    import duckdb
+
+
+def answer(cursor: "duckdb.DuckDBPyConnection", database: Database, task: Document) -> tuple[Document, Rows]:
+    session = Session(cursor)
+    if task["op"] == "plan":
+        names = list(map(_full, database._sql_tables(None)))
+        planner = Planner(session, task["query"], names, lambda name: _describe(database, name))
+        plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False))
+        return plan, (schema, iter(()))
+    program = Program.of(task["program"])
+    view = _Input(session, database, task["view"], None)
+    sources = {name: _Input(session, database, each, program.columns[name]) for name, each in task["sources"].items()}
+    computed = Round(session, program, view, sources)
+    return (computed.verify(), NO_ROWS) if task["op"] == "verify" else computed.run(task.get("is_full", False))
+
+
+def _describe(database: Database, name: str) -> Table:
+    table, source = database._open(name)
+    options = table.options
+    has_retention = options.get("retention_ms", 0) > 0 or options.get("retention_bytes", 0) > 0
+    schema = readable(source).schema
+    if len(schema) < len(source.schema):
+        raise InvalidError(f"table {name} has a decimal with more digits than DuckDB has")
+    return Table(
+        schema, table.primary_key, not options.get("versioned_deletes"), has_retention and not table.primary_key
+    )
+
+
+def _refuse_cut(reason: str) -> None:
+    raise InvalidError(f"{reason}; a view cannot read such values")
+
+
+class _Input:
+    """Reads a table of the server."""
+
+    def __init__(self, session: Session, database: Database, given: Document, columns: list[str] | None) -> None:
+        self._session = session
+        self._database = database
+        self._given = given
+        self._table, source = database._open(given["table"])
+        # Such a table has only its newest rows. If they are beyond the round's offsets, another round follows.
+        self._is_newest = bool(self._table.options.get("versioned_deletes"))
+        self._source = source if self._is_newest else replace(source, selection={"at": given["at"]})
+        schema = readable(source).schema
+        self.schema = schema if columns is None else select(schema, columns)
+        self.key = self._table.primary_key
+        self.has_history = not self._is_newest
+
+    def rows(self, filter: pc.Expression | None = None) -> str:
+        session = self._session
+        if not self._given["at"]:  # it has no partition yet
+            return f"FROM {session.load(self.schema.empty_table())}"
+        source = replace(self._source, local=filter)
+        query = select_rows(
+            session.cursor, session.new_name(), source, _refuse_cut, is_repeated=self._is_newest, may_join=False
+        )
+        return f"SELECT {listed(self.schema.names)} FROM ({query})"
+
+    def changes(self) -> pa.Table:
+        schema = self.schema.append(pa.field("_change", pa.string())) if self.key else self.schema
+        endpoints = [flight.FlightEndpoint(encode(ticket), []) for ticket in self._given["changes"]]
+        return self._conformed(list(fetch(self._source.connection, endpoints)), schema)
+
+    def lookup(self, keys: pa.Table) -> pa.Table:
+        found = self._database._lookup(self._table, keys).to_batches() if keys.num_rows else []
+        return self._conformed(found, self.schema)
+
+    def _conformed(self, batches: list[pa.RecordBatch], schema: pa.Schema) -> pa.Table:
+        converted = []
+        for batch in batches:
+            columns = [
+                each.cast(kind) if each.type != kind else each
+                for each, kind in zip(batch.columns, schema.types, strict=True)
+            ]
+            for name, values in zip(schema.names, columns, strict=True):
+                if reason := cut_nanoseconds(values):
+                    _refuse_cut(f"the column {name} of {self._table.name} has nanoseconds, but {reason}")
+            converted.append(pa.record_batch(columns, schema=schema))
+        return pa.Table.from_batches(converted, schema)

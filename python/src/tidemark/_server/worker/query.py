@@ -1,0 +1,188 @@
+"""The result, schema and parameters of one request to a SQL worker."""
+
+import json
+from typing import Any
+
+import duckdb
+import pyarrow as pa
+
+from ..._connection import Document
+from ..._errors import InvalidError, NotFoundError
+from ..._pushdown import quote_text
+from ..._sql import Engine, _views
+from ..._sqlnames import in_duckdb_terms
+from ..._sqlresult import Rows, check_types, rows_of, without_dictionaries
+from ..._sqltypes import readable
+from ..._statement import Statement, split
+from ..._syntax import arguments
+
+_CHANGES = {"insert", "update", "delete", "merge", "truncate", "create", "alter", "drop"}
+_CHANGES |= {"set", "reset", "use", "begin", "start", "commit", "rollback"}
+_NO_QUERY = (
+    "the last statement must be a query, INSERT, DELETE or CREATE TABLE AS; settings, views and temporary tables "
+    "last for one call. To update a row, insert it again; to drop or alter a table, use `tidemark table`. "
+    "A view that lasts is made by CREATE MATERIALIZED VIEW, and changed by `tidemark view alter`"
+)
+# What a parameter may be if only its type tells which function is called, the likeliest first.
+_LIKELY_TYPES = ("TIMESTAMP", "DOUBLE", "BIGINT", "VARCHAR", "INTERVAL")
+_MAX_GUESSES = 16
+
+
+class Query:
+    """Statements of which the last gives the result and gets the parameters. Making one runs the others."""
+
+    def __init__(self, engine: Engine, text: str) -> None:
+        statements = split(text)
+        if not statements:
+            raise InvalidError(_NO_QUERY)
+        for statement in statements[:-1]:
+            engine.query(statement.text, None, {})
+        self.write = engine.find_write(statements[-1], {})
+        verb = statements[-1].keyword(0)
+        if self.write is None and verb in ("insert", "delete"):
+            raise NotFoundError("the table to write to does not exist. SHOW TABLES lists the tables")
+        outer = [statements[-1].keyword(at) for at in statements[-1].outside_parentheses()]
+        if verb == "with" and ("insert" in outer or "delete" in outer) and "statements" not in statements[-1]._document:
+            raise InvalidError("a statement that writes must begin with INSERT or DELETE; move WITH into its query")
+        if self.write is None and verb in _CHANGES:
+            raise InvalidError(_NO_QUERY)
+        self._engine = engine
+        self._text = statements[-1].text
+        self._names: list[str] = []
+        if not {"?", "$"}.isdisjoint(statements[-1].words):
+            parsed = engine._cursor().extract_statements(self._text_for_duckdb())
+            self._names = sorted(parsed[-1].named_parameters, key=lambda name: name.zfill(10))
+
+    def run(self, values: pa.Table | None) -> Rows:
+        bound = self._bound(values)
+        schema, batches = rows_of(self._relation(self._text, bound))
+        return self._result_schema(schema, bound), batches
+
+    def run_write(self, values: pa.Table | None) -> tuple[Document, Rows]:
+        """Returns what the server is to do, and the rows to do it with."""
+        assert self.write is not None
+        return self.write.compute(self._relation, self._bound(values))
+
+    def schema(self, values: pa.Table | None) -> pa.Schema:
+        """Reads no rows. Parameters without values are taken as null."""
+        if not self._names:
+            relation = self._relation(self._text, self._bound(values))
+            return without_dictionaries(relation.limit(0).to_arrow_reader().schema, relation.columns)
+        bound = dict.fromkeys(self._names) if values is None else self._bound(values)
+        try:
+            empty = self._without_rows(self._text, bound)
+        except duckdb.BinderException as error:
+            if values is not None:
+                raise
+            self._text = self._with_typed_parameters(error)
+            empty = self._without_rows(self._text, bound)
+        return self._result_schema(empty.to_arrow_reader().schema, bound)
+
+    def _without_rows(self, text: str, bound: dict[str, Any] | None) -> duckdb.DuckDBPyRelation:
+        return self._relation(f"FROM ({text}\n) LIMIT 0", bound)  # with parameters, DuckDB runs it at once
+
+    def _with_typed_parameters(self, error: Exception) -> str:
+        """Casts the parameters whose null fits several functions, as in year(?) or ? - INTERVAL 1 DAY."""
+        statement = Statement(self._text).with_numbered_parameters()
+        by_function: dict[str, list[str]] = {}
+        for node in statement.nodes:
+            passed = (
+                [each["identifier"] for each in arguments(node) if each["class"] == "PARAMETER"]
+                if "function_name" in node
+                else []
+            )
+            if passed:
+                by_function.setdefault(node["function_name"], []).extend(passed)
+        # Two calls of a function fail with the same message, so they are first tried together.
+        singles = [[name] for names in by_function.values() if len(names) > 1 for name in names]
+        nulls = dict.fromkeys(self._names)
+        left = _ambiguity(error)
+        for names in [*by_function.values(), *singles][:_MAX_GUESSES]:
+            for kind in _LIKELY_TYPES:
+                trial = _with_casts(statement, names, kind)
+                try:
+                    self._without_rows(trial.text, nulls)
+                    return trial.text
+                except duckdb.Error as other:
+                    if _ambiguity(other) not in (None, left):  # another call is now at fault
+                        statement, left = trial, _ambiguity(other)
+                        break
+        raise error
+
+    def _result_schema(self, schema: pa.Schema, bound: dict[str, Any] | None) -> pa.Schema:
+        """Undoes the numbers that DuckDB may add to the repeated names of a result with parameters."""
+        names = schema.names
+        if bound and any(name[-1:].isdigit() for name in names):
+            names = [row[0] for row in self._relation(f"DESCRIBE {self._text}", bound).fetchall()]
+        return without_dictionaries(schema, names)
+
+    def parameters(self) -> pa.Schema:
+        """Gives the types that DuckDB infers, or else text. Only its plan tells them."""
+        if not self._names:
+            return pa.schema([])
+        types: dict[str, str] = {}
+
+        def note(node: dict[str, Any]) -> dict[str, Any]:
+            if node.get("expression_class") == "BOUND_PARAMETER":
+                types[node["identifier"]] = _type_name(node["return_type"])
+            return node
+
+        if self.write is not None:
+            self._engine.attach(Statement(self._text))
+        cursor = self._with_empty_tables()
+        (plan,) = cursor.sql(f"SELECT json_serialize_plan({quote_text(self._text_for_duckdb())})").fetchall()[0]
+        json.loads(plan, object_hook=note)
+        nulls = ", ".join(f"NULL::{types.get(name, 'VARCHAR')}" for name in self._names)
+        return without_dictionaries(cursor.sql(f"SELECT {nulls}").to_arrow_reader().schema, self._names)
+
+    def _text_for_duckdb(self) -> str:
+        return in_duckdb_terms(Statement(self._text), self._engine._list_tables(None)).text
+
+    def _with_empty_tables(self) -> duckdb.DuckDBPyConnection:
+        """Replaces the views of the server's tables for good, since DuckDB cannot show a plan that scans Arrow."""
+        cursor = self._engine._cursor()
+        for name in self._engine._attached:
+            cursor.register("tidemark:empty", readable(self._engine._open_table(name)[1]).schema.empty_table())
+            for view in _views(name):
+                cursor.execute(f'DROP VIEW IF EXISTS {view}; CREATE TABLE {view} AS FROM "tidemark:empty"')
+        return cursor
+
+    def _relation(self, text: str, parameters: dict[str, Any] | None) -> duckdb.DuckDBPyRelation:
+        relation = self._engine.query(text, parameters, {})
+        if relation is None:
+            raise InvalidError(_NO_QUERY)
+        check_types(relation)
+        return relation
+
+    def _bound(self, values: pa.Table | None) -> dict[str, Any] | None:
+        given = 0 if values is None else values.num_columns
+        if given != len(self._names):
+            raise InvalidError(f"the statement has {len(self._names)} parameters, but got {given} values")
+        if values is None:
+            return None
+        if not all(name.isdigit() for name in self._names) and sorted(values.column_names) != sorted(self._names):
+            raise InvalidError(f"the values must have the parameters' names: {', '.join(self._names)}")
+        columns = [values.column(at if name.isdigit() else name) for at, name in enumerate(self._names)]
+        return {name: column[0] for name, column in zip(self._names, columns, strict=True)}
+
+
+def _ambiguity(error: Exception) -> str | None:
+    """Returns the call for which DuckDB cannot choose a function, and None for any other error."""
+    first_line = str(error).partition("\n")[0]
+    return first_line if "Could not choose a best candidate" in first_line else None
+
+
+def _with_casts(statement: Statement, parameters: list[str], kind: str) -> Statement:
+    texts = {}
+    for at in range(len(statement.words) - 1):
+        if statement.keyword(at) == "$" and statement.words[at + 1] in map(str.lower, parameters):
+            texts[at + 1] = f"{statement.tokens[at + 1].text}::{kind} "
+    return statement.replaced(texts)
+
+
+def _type_name(described: dict[str, Any]) -> str:
+    name: str = described["id"]
+    if name == "DECIMAL":
+        return f"DECIMAL({described['type_info']['width']}, {described['type_info']['scale']})"
+    is_simple = described.get("type_info") is None and name not in ("UNKNOWN", "ANY", "NULL", "INVALID")
+    return name if is_simple else "VARCHAR"

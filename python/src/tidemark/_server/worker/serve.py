@@ -1,0 +1,207 @@
+"""Answers the server's SQL statements as `Database.sql` does. Package sqlpool of the server describes the messages."""
+
+import base64
+import json
+import os
+import queue
+import re
+import struct
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any, BinaryIO
+
+import duckdb
+import pyarrow as pa
+from pyarrow import flight
+
+from ... import _errors
+from ..._connection import Connection, encode
+from ..._database import Database
+from ..._lake import Lakes
+from ..postgres.dialect import is_unchanged
+from ..postgres.query import PostgresQuery
+from ..._sql import Engine
+from .engines import Engines, WorkerEngine, is_plain
+from .query import Query
+
+_RETRY_SECONDS = 20.0
+_SHARING_SECONDS = 10.0  # without a statement, after which the memory of the shared database is freed
+_INTERPRETER_BYTES = 128 << 20
+_OLDEST = ((duckdb, (1, 5)), (pa, (21, 0)))
+
+# Those that a statement may change. They affect only its own result.
+_OPEN_SETTINGS = ["TimeZone", "Calendar", "schema", "search_path", "integer_division", "ieee_floating_point_ops"]
+_OPEN_SETTINGS += ["default_collation", "default_order", "default_null_order", "preserve_insertion_order"]
+
+# DuckDB keeps only the text of an exception that is raised while it scans a table.
+_WRAPPED = re.compile(rf"\b({'|'.join(kind.__name__ for kind in _errors.Error.__subclasses__())}): (.+)")
+
+
+class _NodeConnection(Connection):
+    """The worker's only socket. Its node forwards what other nodes hold, and knows whose statement is running."""
+
+    may_write_files = False
+
+    def __init__(self, socket: str) -> None:
+        super().__init__("grpc+unix", [socket], {}, None, _RETRY_SECONDS)
+        never = 2**31 - 1
+        self._client = flight.FlightClient(self.uri, generic_options=[("grpc.client_idle_timeout_ms", never)])
+        with suppress(flight.FlightUnauthorizedError):  # the call only opens the socket
+            self._client.list_actions()
+
+    def client(self, address: str) -> flight.FlightClient:
+        return self._client
+
+
+class Worker:
+    def __init__(self, socket: str, memory: int, replies: BinaryIO) -> None:
+        for module, oldest in _OLDEST:
+            if tuple(map(int, module.__version__.split(".")[:2])) < oldest:
+                sys.exit(f"{module.__name__} {module.__version__} is too old")
+        connection = _NodeConnection(socket)
+        self._database = Database(connection, False)
+        self._lakes = Lakes(connection)
+        self._memory = memory
+        self._replies = replies
+        self._listed: list[str] | None = None  # the tables of the running statement's caller
+        self._view_engine: WorkerEngine | None = None
+
+    def serve(self, sandbox: dict[str, bool]) -> None:
+        requests: queue.SimpleQueue[bytes] = queue.SimpleQueue()
+        threading.Thread(target=_read_requests, args=[requests], daemon=True).start()
+        engines = Engines(self._new_engine)
+        self._send(b"R", json.dumps(sandbox).encode())
+        while True:
+            try:
+                line = requests.get(timeout=_SHARING_SECONDS)
+            except queue.Empty:
+                engines.discard()
+                line = requests.get()
+            request = json.loads(line)
+            if "view" in request:
+                self._answer_view(request["view"])
+                continue
+            self._listed = None
+            has_failed = False
+            try:
+                self._answer(engines.take(self._plain_tables(request)), request)
+                self._send(b"D", b"")
+            except Exception as error:  # noqa: BLE001
+                has_failed = True
+                self._send(b"E", json.dumps(_described(error)).encode())
+            engines.finish(has_failed)
+
+    def _list_tables(self, database: str | None) -> list[str]:
+        if database is not None:
+            return self._database._sql_tables(database)
+        if self._listed is None:
+            self._listed = self._database._sql_tables(None)
+        return self._listed
+
+    def _plain_tables(self, request: dict[str, Any]) -> list[str] | None:
+        """Returns the caller's tables if a request leaves its database as it is, apart from their views."""
+        text = request["query"]
+        infers_types = request.get("describe") and ("?" in text or "$" in text)  # for which tables replace the views
+        if infers_types or (request.get("postgres") and not is_unchanged(text)):
+            return None
+        tables = self._list_tables(None)
+        return tables if is_plain(text, tables) else None
+
+    def _new_engine(self, **settings: str) -> WorkerEngine:
+        engine = WorkerEngine(self._list_tables, self._database._open, self._lakes, can_warn=False)
+        cursor = engine._cursor()
+        for name, value in {
+            "memory_limit": f"'{(self._memory - _INTERPRETER_BYTES) * 3 // 4} bytes'",
+            "temp_directory": "''",
+            "TimeZone": "'UTC'",
+            **settings,
+            "autoinstall_known_extensions": "false",
+            "autoload_known_extensions": "false",
+            "allow_persistent_secrets": "false",
+            "allowed_directories": "['tidemark://']",
+            "allowed_configs": repr(_OPEN_SETTINGS),
+            "enable_external_access": "false",
+            "lock_configuration": "true",
+        }.items():
+            if name == "allowed_configs" and duckdb.__version__ == "1.5.0":  # there, all settings stay locked
+                continue
+            cursor.execute(f"SET GLOBAL {name} = {value}")
+        return engine
+
+    def _answer(self, engine: Engine, request: dict[str, Any]) -> None:
+        session = request.get("postgres")
+        query = PostgresQuery(engine, request["query"], session) if session else Query(engine, request["query"])
+        values = None
+        if request.get("parameters"):
+            values = pa.ipc.open_stream(base64.b64decode(request["parameters"])).read_all()
+        if query.write is not None and not request.get("may_write"):
+            self._send(b"W", encode({"command": query.write.command}))
+        elif request.get("describe"):
+            self._send(b"S", query.schema(values).serialize())
+        elif query.write is not None:
+            write, rows = query.run_write(values)
+            self._send(b"W", encode(write))
+            self._send_rows(*rows)
+        else:
+            self._send_rows(*query.run(values))
+        if request.get("describe") and values is None:
+            self._send(b"P", query.parameters().serialize())
+
+    def _answer_view(self, task: dict[str, Any]) -> None:
+        """The tasks of views share a database, since their rows are in temporary tables that go with the cursor.
+
+        It has one thread, because more only add CPU time to small rounds, and would let a large one slow queries.
+        """
+        engine, self._view_engine = self._view_engine or self._new_engine(threads="1"), None
+        try:
+            from ..views.task import answer  # most workers never need it
+
+            document, rows = answer(engine._cursor(), self._database, task)
+            self._send(b"W", encode(document))
+            self._send_rows(*rows)
+            engine.end_statement()
+            self._send(b"D", b"")
+            self._view_engine = engine
+        except Exception as error:  # noqa: BLE001
+            failure = _described(error)
+            if task["op"] != "plan":  # the quoted line would be of a statement that the user has not written
+                failure["message"] = failure["message"].partition("\n\nLINE ")[0]
+            self._send(b"E", json.dumps(failure).encode())
+            engine.close()
+
+    def _send_rows(self, schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> None:
+        self._send(b"S", schema.serialize())
+        for batch in batches:
+            self._send(b"B", batch.serialize())
+
+    def _send(self, kind: bytes, payload: Any) -> None:
+        self._replies.write(kind + struct.pack("<Q", len(payload)))
+        self._replies.write(payload)
+        self._replies.flush()
+
+
+def _read_requests(requests: "queue.SimpleQueue[bytes]") -> None:
+    """Ends the process when the server has gone, also during a statement."""
+    for line in sys.stdin.buffer:
+        requests.put(line)
+    os._exit(0)
+
+
+def _described(error: Exception) -> dict[str, str]:
+    """Returns the name of the package's exception that stands for an error, and its message."""
+    text = str(error)
+    if isinstance(error, _errors.Error):
+        return {"kind": type(error).__name__, "message": text}
+    if isinstance(error, MemoryError) or "Out of Memory Error" in text[:100]:
+        return {"kind": "MemoryError", "message": ""}
+    wrapped = _WRAPPED.findall(text)
+    if wrapped and "tidemark/_" in text:
+        kind, message = wrapped[-1]
+        return {"kind": kind, "message": message}
+    if text.startswith("INTERRUPT Error"):  # DuckDB 1.5 sometimes reports a failed thread so
+        return {"kind": "AbortedError", "message": "the statement failed, and DuckDB lost the reason; run it again"}
+    text = text.replace("db.tables() lists", "SHOW TABLES lists")
+    missing = isinstance(error, duckdb.CatalogException) and "Table with name" in text
+    return {"kind": "NotFoundError" if missing else "InvalidError", "message": text}
