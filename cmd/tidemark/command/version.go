@@ -12,7 +12,7 @@ import (
 )
 
 // version is the newest release in CHANGELOG.md, unless the linker (-X) sets another.
-var version = "0.6.0"
+var version = "0.7.0"
 
 // buildInfo is what `tidemark version` prints.
 type buildInfo struct {

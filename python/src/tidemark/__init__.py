@@ -25,7 +25,7 @@ from ._scan import Scan
 from ._table import Table
 from ._views import View, ViewPlan, Views, ViewVerification
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 __all__ = [
     "AbortedError",
