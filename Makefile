@@ -11,7 +11,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(GOFLAGS) $(shell ./scripts/goflags.sh)
 
 .PHONY: build demo cluster release cross test race race-build compat compat-api compat-servers compat-upgrade compat-record cuts ext4 starts lint docs
-.PHONY: setup interop interop-build repeat vulnerabilities peers bench bench-kafka bench-flusher nightly fuzz clean
+.PHONY: precheck setup interop interop-build repeat vulnerabilities peers bench bench-kafka bench-flusher nightly fuzz clean
 
 build: ## bin/tidemark, static
 	@test -e bin/tidemark || echo 'Building bin/tidemark. With empty caches that takes three to eight minutes on two cores, and the compiler prints nothing meanwhile.'
@@ -35,10 +35,13 @@ release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit 
 # Many tests wait, so more of them run at a time than there are cores. The packages that take longest start first, so that they do not
 # end alone.
 CORES := $(shell getconf _NPROCESSORS_ONLN)
-LONGEST := ./internal/testing/integration ./node ./stream ./cmd/tidemark/command
+TEST_PACKAGES := ./internal/testing/integration ./node ./stream ./cmd/tidemark/command ./...
 
 test: ## unit, property, fault and crash tests; NIGHTLY=1 runs long sweeps whole, and not a sample
-	$(GO) test -p $$(($(CORES) + 2)) -parallel $$(($(CORES) + 2)) -timeout 30m $(LONGEST) ./...
+	$(GO) test -p $$(($(CORES) + 2)) -parallel $$(($(CORES) + 2)) -timeout 30m $(TEST_PACKAGES)
+
+precheck: ## lint, types, apidiff, the house rules and docs; then the packages changed since the commit BASE, with the race detector
+	./scripts/precheck.sh
 
 repeat: build setup ## the tests that are new since the commit BASE, REPEATS times each
 	./scripts/repeat.sh

@@ -34,13 +34,14 @@ lint_go() {
 		micromamba create -y -p "$dir" -c conda-forge "golangci-lint=$golangci" >/dev/null 2>&1 ||
 			GOBIN=$dir/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$golangci"
 	fi
-	# Cached findings carry absolute paths, so those of another checkout would not match the exclusions.
-	GOLANGCI_LINT_CACHE=$tools/cache-$(cksum <<<"$PWD" | cut -d' ' -f1)
-	export GOLANGCI_LINT_CACHE
+	# Analysing the dependencies takes minutes, so checkouts share a cache. Its findings carry absolute paths, so each checkout is
+	# linted under the same one.
+	export GOLANGCI_LINT_CACHE=$tools/cache
+	ln -sfn "$PWD" "$tools/checkout"
 	local module failed=0
 	for module in . ./interop; do
 		golangci_config "$module" >"$tools/golangci.yml"
-		(cd "$module" && "$dir/bin/golangci-lint" run --config "$tools/golangci.yml" ./...) || failed=1
+		(cd "$tools/checkout/$module" && "$dir/bin/golangci-lint" run --config "$tools/golangci.yml" ./...) || failed=1
 	done
 	return $failed
 }

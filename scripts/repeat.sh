@@ -9,25 +9,7 @@ cd "$(dirname "$0")/.."
 
 repeats=${REPEATS:-5}
 declaration='^func Test[A-Za-z0-9_]*\(t \*testing\.T\)'
-
-# default_base prints the commit at which this branch left its upstream. In a clone of the change itself that is unknown, so the change is
-# taken to be the commits of its last four hours.
-default_base() {
-	local fork newest
-	fork=$(git merge-base HEAD '@{upstream}' 2>/dev/null) || fork=
-	if [[ -n $fork && $fork != "$(git rev-parse HEAD)" ]]; then
-		echo "$fork"
-		return
-	fi
-	newest=$(git log -1 --format=%ct)
-	git rev-list -1 --before="$((newest - 4 * 3600))" HEAD
-}
-
-base=${BASE:-$(default_base)}
-if ! git cat-file -e "$base^{commit}" 2>/dev/null; then
-	echo "repeat: cannot tell which tests are new, since the commit before the change is not in this clone; fetch it, and set BASE" >&2
-	exit 1
-fi
+base=$(scripts/base.sh)
 
 # new_tests prints a line for each package with new tests: its directory, and their names as alternatives of a pattern.
 new_tests() {
@@ -57,7 +39,7 @@ repeat() {
 }
 
 tests=$(new_tests)
-echo "repeat: $(grep -oE '[ |]Test' <<<"$tests" | wc -l) tests are new since $(git rev-parse --short "$base"); repeating $repeats times"
+echo "repeat: $(grep -oE '[ |]Test' <<<"$tests" | wc -l) tests are new since $base; repeating $repeats times"
 sed '/^interop\//d; /^$/d' <<<"$tests" | repeat .
 if [[ ${REPEAT_INTEROP:-yes} == yes ]]; then
 	sed -n 's/^interop\///p' <<<"$tests" | repeat interop

@@ -38,4 +38,4 @@ jobs:
       - name: Run .ci/run as root, which the tests on ext4 need
         run: sudo env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" "BASE=$BASE" .ci/run
         env:
-          BASE: ${{ github.event.pull_request.base.sha || github.event.before }} # make repeat runs the tests that are new since
+          BASE: ${{ github.event.pull_request.base.sha || github.event.before }} # make precheck tests what has changed since

@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# The checks that find most faults of a change soonest. Those of the source come first; if they pass, the changed packages are tested.
+# It installs no peer, so the tests in interop/ are left to .ci/run.
+#
+#   make precheck BASE=main
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+BASE=$(scripts/base.sh)
+export BASE
+. scripts/steps.sh
+
+# changed_packages prints the packages with tests in whose directory or testdata a file has changed, committed or not.
+changed_packages() {
+	local dirs
+	dirs=$({ git diff --name-only "$BASE" && git ls-files --others --exclude-standard; } |
+		sed -E 's#/testdata/.*#/#' | sed -En 's#(.*)/[^/]*$#./\1#p' | sort -u)
+	go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | sed "s#^$(go list -m)#.#" | grep -Fx "$dirs" || true
+}
+
+# The tests of these run whole nodes, which takes too long under the race detector; `make nightly` does that.
+whole_nodes='^\./(node|node/importer|cmd/tidemark/command|internal/testing/integration|internal/testing/ledger)$'
+
+step house go test ./internal/testing/house
+stop_if_failed
+
+step lint make lint &
+step apidiff make compat-api
+step docs make docs
+step references go test -run 'IsCurrent$|Changelog' ./cmd/tidemark/command ./observe
+step cross make cross
+wait
+stop_if_failed
+
+changed=$(changed_packages)
+with_race=$(grep -Ev "$whole_nodes" <<<"$changed" | xargs) || true
+without_race=$(grep -E "$whole_nodes" <<<"$changed" | xargs) || true
+[[ -z $with_race ]] || step "changed packages, with the race detector" make race RACE_PACKAGES="$with_race" &
+[[ -z $without_race ]] || step "changed tests of whole nodes" make test TEST_PACKAGES="$without_race"
+step "new tests, repeated" env REPEATS="${REPEATS:-3}" REPEAT_INTEROP=no scripts/repeat.sh
+wait
+stop_if_failed
