@@ -1,10 +1,11 @@
 package stream
 
 import (
-	"container/list"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/lru"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/cache"
 )
@@ -24,14 +25,14 @@ func (s *seqReader) key() readerKey { return readerKey{s.stream, s.next} }
 type readerPool struct {
 	mu struct {
 		sync.Mutex
-		at   map[readerKey][]*list.Element
-		idle list.List // of *seqReader, the one that came last first
+		at   map[readerKey][]*seqReader
+		idle lru.Cache[*seqReader, *seqReader] // each costs 1
 	}
 }
 
 func newReaderPool() *readerPool {
 	p := &readerPool{}
-	p.mu.at = map[readerKey][]*list.Element{}
+	p.mu.at = map[readerKey][]*seqReader{}
 	return p
 }
 
@@ -51,32 +52,28 @@ func (p *readerPool) put(s *seqReader) (surplus *seqReader) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s.idle = time.Now()
-	p.mu.at[s.key()] = append(p.mu.at[s.key()], p.mu.idle.PushFront(s))
-	if p.mu.idle.Len() > maxReaders {
-		return p.removeLocked(p.mu.idle.Back())
-	}
-	return nil
+	p.mu.at[s.key()] = append(p.mu.at[s.key()], s)
+	p.mu.idle.Put(s, s, 1)
+	p.mu.idle.Trim(maxReaders, 0, func(oldest *seqReader) { surplus = p.removeLocked(oldest) })
+	return surplus
 }
 
 // expire removes the readers that have not been used for a while, and reports whether any are left.
 func (p *readerPool) expire(now time.Time) (expired []*seqReader, left bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.mu.idle.Len() > 0 && now.Sub(p.mu.idle.Back().Value.(*seqReader).idle) >= cache.MaxUnusedAge {
-		expired = append(expired, p.removeLocked(p.mu.idle.Back()))
+	for s := range p.mu.idle.All() {
+		if now.Sub(s.idle) < cache.MaxUnusedAge {
+			break
+		}
+		expired = append(expired, p.removeLocked(s))
 	}
 	return expired, p.mu.idle.Len() > 0
 }
 
-func (p *readerPool) removeLocked(e *list.Element) *seqReader {
-	s := p.mu.idle.Remove(e).(*seqReader)
-	there := p.mu.at[s.key()]
-	for i := range there {
-		if there[i] == e {
-			there = append(there[:i], there[i+1:]...)
-			break
-		}
-	}
+func (p *readerPool) removeLocked(s *seqReader) *seqReader {
+	p.mu.idle.Remove(s)
+	there := slices.DeleteFunc(p.mu.at[s.key()], func(other *seqReader) bool { return other == s })
 	if len(there) == 0 {
 		delete(p.mu.at, s.key())
 		return s

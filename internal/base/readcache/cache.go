@@ -5,7 +5,6 @@
 package readcache
 
 import (
-	"container/list"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/tidemark-io/tidemark/internal/base/lru"
 )
 
 const (
@@ -55,10 +56,9 @@ type Cache struct {
 	stop             context.CancelFunc
 	loads            sync.WaitGroup
 
-	mu       sync.Mutex
-	entries  map[any]*entry
-	lru      list.List // of *entry, most recently used first
-	lruBytes int64
+	mu      sync.Mutex
+	entries map[any]*entry
+	used    lru.Cache[*entry, *entry] // those that were collected, with their bytes
 }
 
 type entry struct {
@@ -71,7 +71,6 @@ type entry struct {
 	budget   *semaphore.Weighted // nil once the entry was collected
 	reserved int64
 	hold     *time.Timer
-	element  *list.Element
 
 	references int    // one of the cache until eviction, and one for each borrower
 	recycle    func() // may be nil
@@ -231,9 +230,7 @@ func (c *Cache) collect(e *entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e.budget == nil {
-		if e.element != nil {
-			c.lru.MoveToFront(e.element)
-		}
+		c.used.Get(e)
 		return
 	}
 	e.hold.Stop()
@@ -243,16 +240,12 @@ func (c *Cache) collect(e *entry) {
 		delete(c.entries, e.key)
 		return
 	}
-	e.element = c.lru.PushFront(e)
-	c.lruBytes += e.size + entryOverhead
+	c.used.Put(e, e, e.size+entryOverhead)
 	// Two entries stay whatever their size: a read may need an index and the oversized block that it points to.
-	for c.lruBytes > c.capacity/4 && c.lru.Len() > 2 {
-		oldest := c.lru.Remove(c.lru.Back()).(*entry)
-		oldest.element = nil
-		c.lruBytes -= oldest.size + entryOverhead
-		delete(c.entries, oldest.key)
-		oldest.release()
-	}
+	c.used.Trim(c.capacity/4, 2, func(evicted *entry) {
+		delete(c.entries, evicted.key)
+		evicted.release()
+	})
 }
 
 // Close cancels the running loads and waits for them.

@@ -36,7 +36,7 @@ func TestLoadsOfAWideFetchDoNotEvictEachOther(t *testing.T) {
 			}
 			synctest.Wait()
 			require.LessOrEqual(t, int(loads.Load())-len(seen), 4, "uncollected values stay within a quarter")
-			require.LessOrEqual(t, c.lruBytes, int64(4<<20))
+			require.LessOrEqual(t, c.used.Cost(), int64(4<<20))
 		}
 		require.EqualValues(t, 100, loads.Load())
 		require.EqualValues(t, 100, wakes.Load())

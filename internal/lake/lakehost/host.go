@@ -9,7 +9,6 @@
 package lakehost
 
 import (
-	"container/list"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,6 +24,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/base/lru"
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
@@ -119,8 +119,8 @@ type Host struct {
 
 	mu    sync.Mutex
 	lakes map[meta.TableID]*cachedLake
-	open  list.List        // of the *cachedLake that have a table, the least recently used first
-	index *laketable.Index // nil before its first use
+	open  lru.Cache[*cachedLake, struct{}] // those that have a table
+	index *laketable.Index                 // nil before its first use
 
 	reconciled *meta.State           // nil before the first call of Reconcile
 	orphans    map[meta.TableID]bool // the dropped tables that still have a lake in reconciled

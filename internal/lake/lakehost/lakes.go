@@ -1,7 +1,6 @@
 package lakehost
 
 import (
-	"container/list"
 	"context"
 	"strings"
 	"time"
@@ -23,8 +22,6 @@ type cachedLake struct {
 	ends  laketable.Ends
 	bytes int64 // of both, in Host.listBytes
 	used  time.Time
-	// opened is its place in Host.open while table is set.
-	opened *list.Element
 }
 
 // inUseFor is how long a lake stays open after a use, whatever its size. A round loads it once for each bucket.
@@ -123,10 +120,7 @@ func (h *Host) remember(id meta.TableID, s lakestate.State, lake *laketable.Tabl
 		return
 	}
 	c.used = h.o.Now()
-	if c.opened == nil {
-		c.opened = h.open.PushBack(c)
-	}
-	h.open.MoveToBack(c.opened)
+	h.open.Put(c, struct{}{}, 0)
 	if c.table != lake {
 		c.table = lake
 		c.ends = laketable.Ends{}
@@ -143,9 +137,9 @@ func (h *Host) resize(c *cachedLake, bytes int64) {
 
 // evict closes lakes that are not in use until the others fit, the least recently used first. The caller holds h.mu.
 func (h *Host) evict(now time.Time) {
-	for h.o.FileListBytes > 0 && h.listBytes.Load() > h.o.FileListBytes && h.open.Len() > 0 {
-		c := h.open.Front().Value.(*cachedLake)
-		if now.Sub(c.used) < inUseFor {
+	for c := range h.open.All() {
+		fits := h.o.FileListBytes <= 0 || h.listBytes.Load() <= h.o.FileListBytes
+		if fits || now.Sub(c.used) < inUseFor {
 			return
 		}
 		h.closeLake(c)
@@ -156,15 +150,14 @@ func (h *Host) evict(now time.Time) {
 func (h *Host) closeIfManyAreOpen(id meta.TableID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if c := h.lakes[id]; c != nil && c.opened != nil && h.open.Len() > manyOpenLakes && c.bytes < smallLakeBytes {
+	if c := h.lakes[id]; c != nil && c.table != nil && h.open.Len() > manyOpenLakes && c.bytes < smallLakeBytes {
 		h.closeLake(c)
 	}
 }
 
 // closeLake keeps only the offsets of an open lake. The caller holds h.mu.
 func (h *Host) closeLake(c *cachedLake) {
-	h.open.Remove(c.opened)
-	c.opened = nil
+	h.open.Remove(c)
 	c.ends = c.table.Ends()
 	c.table = nil
 	h.resize(c, c.ends.MemoryBytes())
@@ -218,9 +211,7 @@ func (h *Host) forget(id meta.TableID) {
 	if h.index != nil {
 		h.index.Forget(c.storage)
 	}
-	if c.opened != nil {
-		h.open.Remove(c.opened)
-	}
+	h.open.Remove(c)
 	h.resize(c, 0)
 	delete(h.lakes, id)
 }

@@ -1,13 +1,13 @@
 package laketable
 
 import (
-	"container/list"
 	"context"
 	"fmt"
 	"sync"
 
 	"github.com/apache/iceberg-go"
 
+	"github.com/tidemark-io/tidemark/internal/base/lru"
 	"github.com/tidemark-io/tidemark/internal/lake/lakefile"
 )
 
@@ -28,65 +28,44 @@ type columnMetrics = map[int]lakefile.Metrics
 type MetricsCache struct {
 	capacity int64
 
-	mu     sync.Mutex
-	bytes  int64
-	byKey  map[string]*list.Element
-	recent list.List // of *cachedMetrics, the most recently used first
-}
-
-type cachedMetrics struct {
-	key   string
-	files []columnMetrics // in the order of the manifest's entries
-	bytes int64
+	mu        sync.Mutex
+	manifests lru.Cache[string, []columnMetrics] // each in the order of its entries
 }
 
 // NewMetricsCache returns a cache of so many bytes. It keeps one manifest even if that is larger.
 func NewMetricsCache(bytes int64) *MetricsCache {
-	return &MetricsCache{capacity: bytes, byKey: map[string]*list.Element{}}
+	return &MetricsCache{capacity: bytes}
 }
 
 // Bytes returns what is cached.
 func (c *MetricsCache) Bytes() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.bytes
-}
-
-func (c *MetricsCache) evictLocked() {
-	for c.bytes > c.capacity && c.recent.Len() > 1 {
-		oldest := c.recent.Remove(c.recent.Back()).(*cachedMetrics)
-		delete(c.byKey, oldest.key)
-		c.bytes -= oldest.bytes
-	}
+	return c.manifests.Cost()
 }
 
 func (c *MetricsCache) get(key string) ([]columnMetrics, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	element := c.byKey[key]
-	if element == nil {
-		return nil, false
-	}
-	c.recent.MoveToFront(element)
-	return element.Value.(*cachedMetrics).files, true
+	return c.manifests.Get(key)
 }
 
 func (c *MetricsCache) put(key string, entries []*entry) []columnMetrics {
-	added := &cachedMetrics{key: key, files: make([]columnMetrics, len(entries))}
+	files := make([]columnMetrics, len(entries))
+	var bytes int64
 	for i, e := range entries {
-		added.files[i] = e.columns
+		files[i] = e.columns
 		for _, m := range e.columns {
-			added.bytes += metricsBytes + int64(cap(m.Lower)+cap(m.Upper))
+			bytes += metricsBytes + int64(cap(m.Lower)+cap(m.Upper))
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.byKey[key] == nil {
-		c.byKey[key] = c.recent.PushFront(added)
-		c.bytes += added.bytes
-		c.evictLocked()
+	if c.manifests.Peek(key) == nil {
+		c.manifests.Put(key, files, bytes)
+		c.manifests.Trim(c.capacity, 1, nil)
 	}
-	return added.files
+	return files
 }
 
 // metricsRef finds the metrics of an entry that does not hold them.

@@ -4,13 +4,13 @@
 package logstats
 
 import (
-	"container/list"
 	"context"
 	"errors"
 	"log/slog"
 	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/base/lru"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
@@ -53,11 +53,9 @@ type Cache struct {
 	running  sync.WaitGroup
 	offered  offered
 
-	mu     sync.Mutex // guards the pages' contents too
-	pages  map[pageID]*page
-	recent list.List // of *page, the most recently used first
-	bytes  int64
-	queue  queue
+	mu    sync.Mutex               // guards the pages' contents too
+	pages lru.Cache[pageID, *page] // with their bytes
+	queue queue
 }
 
 type pageID struct {
@@ -76,7 +74,6 @@ type page struct {
 	// rows, so a saved page counts only if the log still has that batch.
 	lastBatch uint64
 	unsaved   bool
-	element   *list.Element
 }
 
 func (p *page) size() int64 {
@@ -91,7 +88,7 @@ func (p *page) lastOffset() int64 { return (p.id.number*pageZones+int64(len(p.zo
 
 // New starts a cache, which the caller must close before the logs.
 func New(logs Logs, o Options) *Cache {
-	c := &Cache{o: o, logs: logs, wake: make(chan struct{}, 1), closing: make(chan struct{}), erasures: make(chan erasure), pages: map[pageID]*page{}}
+	c := &Cache{o: o, logs: logs, wake: make(chan struct{}, 1), closing: make(chan struct{}), erasures: make(chan erasure)}
 	var ctx context.Context
 	ctx, c.abort = context.WithCancel(context.Background())
 	c.running.Go(func() { c.run(ctx) })
@@ -123,13 +120,11 @@ func (c *Cache) page(ctx context.Context, id pageID, bytesRead *int64) (*page, e
 func (c *Cache) cached(id pageID, loaded *page) *page {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p := c.pages[id]; p != nil {
-		c.recent.MoveToFront(p.element)
+	if p, found := c.pages.Get(id); found {
 		return p
 	}
 	if loaded != nil {
-		c.pages[id], loaded.element = loaded, c.recent.PushFront(loaded)
-		c.bytes += loaded.size()
+		c.pages.Put(id, loaded, loaded.size())
 		c.evictLocked()
 	}
 	return loaded
@@ -137,19 +132,16 @@ func (c *Cache) cached(id pageID, loaded *page) *page {
 
 // evictLocked drops saved pages until the memory suffices. The cache's goroutine saves pages when it does not.
 func (c *Cache) evictLocked() {
-	for e := c.recent.Back(); e != nil && e != c.recent.Front() && c.bytes > c.o.MemoryBytes; {
-		p := e.Value.(*page)
-		e = e.Prev()
+	newer := c.pages.Len()
+	for id, p := range c.pages.All() {
+		newer--
+		if newer == 0 || c.pages.Cost() <= c.o.MemoryBytes { // the newest is in use
+			return
+		}
 		if !p.unsaved {
-			c.removeLocked(p)
+			c.pages.Remove(id)
 		}
 	}
-}
-
-func (c *Cache) removeLocked(p *page) {
-	c.recent.Remove(p.element)
-	delete(c.pages, p.id)
-	c.bytes -= p.size()
 }
 
 // zone returns the encoded statistics of a zone, or nil.
@@ -174,16 +166,15 @@ func (c *Cache) put(ctx context.Context, bucket meta.BucketID, zone int64, encod
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pages[p.id] != p { // evicted just now
+	if c.pages.Peek(p.id) != p { // evicted just now
 		return nil
 	}
 	at := int(zone % pageZones)
 	for len(p.zones) <= at {
 		p.zones, p.lastBatch = append(p.zones, nil), identify(last)
-		c.bytes += zoneOverhead
 	}
-	c.bytes += int64(len(encoded) - len(p.zones[at]))
 	p.zones[at], p.unsaved = encoded, true
+	c.pages.Put(p.id, p, p.size())
 	c.evictLocked()
 	return nil
 }

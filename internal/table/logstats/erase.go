@@ -40,8 +40,8 @@ func (c *Cache) erase(table meta.TableID) error {
 			continue
 		}
 		c.mu.Lock()
-		if c.pages[p.id] == p {
-			c.removeLocked(p)
+		if c.pages.Peek(p.id) == p {
+			c.pages.Remove(p.id)
 		}
 		c.mu.Unlock()
 	}

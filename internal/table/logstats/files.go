@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -88,7 +87,11 @@ func (c *Cache) save(p *page) {
 func (c *Cache) pagesInMemory() []*page {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Collect(maps.Values(c.pages))
+	pages := make([]*page, 0, c.pages.Len())
+	for _, p := range c.pages.All() {
+		pages = append(pages, p)
+	}
+	return pages
 }
 
 func (c *Cache) saveAll() {
@@ -119,8 +122,8 @@ func (c *Cache) sweep() {
 	for _, p := range c.pagesInMemory() {
 		trimmed := c.trimmedZones(p.id)
 		c.mu.Lock()
-		if c.pages[p.id] == p && p.hasAny(trimmed) {
-			c.removeLocked(p)
+		if c.pages.Peek(p.id) == p && p.hasAny(trimmed) {
+			c.pages.Remove(p.id)
 		}
 		c.mu.Unlock()
 	}

@@ -247,7 +247,7 @@ func TestMemoryAndDiskAreBounded(t *testing.T) {
 		}
 		<-time.After(sweepInterval + time.Second)
 		c.Close()
-		require.LessOrEqual(t, c.bytes, c.o.MemoryBytes)
+		require.LessOrEqual(t, c.pages.Cost(), c.o.MemoryBytes)
 		files, err := filepath.Glob(filepath.Join(dir, "*"))
 		require.NoError(t, err)
 		require.Len(t, files, 3)

@@ -149,7 +149,7 @@ func (c *Cache) run(ctx context.Context) {
 func (c *Cache) step(ctx context.Context) bool {
 	c.mu.Lock()
 	j, ok := c.queue.pop()
-	full := c.bytes > c.o.MemoryBytes
+	full := c.pages.Cost() > c.o.MemoryBytes
 	c.mu.Unlock()
 	if full {
 		c.saveAll()

@@ -1,7 +1,6 @@
 package cache
 
 import (
-	"container/list"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/lru"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
@@ -49,13 +49,11 @@ type Unit struct {
 	Records []format.Record
 	Err     error
 
-	Load     *unitLoad // the GET that it came with
-	loading  bool
-	cost     int64
-	holders  int           // readers that use it, or are about to: it is not evicted
-	finished bool          // its only reader has read it to the end
-	place    *list.Element // in the eviction list, while nobody holds it
-	used     time.Time     // when it was put into that list
+	Load    *unitLoad // the GET that it came with
+	loading bool
+	cost    int64
+	holders int       // readers that use it, or are about to: it is not evicted
+	used    time.Time // when its last holder released it
 }
 
 // IsLoaded reports whether the records are there, without waiting.
@@ -96,14 +94,15 @@ type BlockCache struct {
 
 	mu struct {
 		sync.Mutex
-		units    map[unitKey]*Unit
-		cost     int64     // of all units, including those loading, and of those that share bytes with them
-		loads    int64     // how many were begun
-		finished list.List // of *unit, the one finished last first
-		used     list.List // of *unit, the one used last first
-		done     int64     // cost of the finished ones
+		units map[unitKey]*Unit
+		cost  int64 // of all units, including those loading, and of those that share bytes with them
+		loads int64 // how many were begun
+		// The units that nobody holds: those that their only reader has read to the end, and the others.
+		finished, used idleUnits
 	}
 }
+
+type idleUnits = lru.Cache[*Unit, struct{}]
 
 // NewBlockCache returns an empty cache of capacity bytes. Its loads end with ctx and are counted in running.
 func NewBlockCache(
@@ -276,13 +275,12 @@ func (c *BlockCache) Release(u *Unit, finished bool) {
 
 // listLocked adds a unit that nobody holds to the eviction list.
 func (c *BlockCache) listLocked(u *Unit, finished bool) {
-	u.used, u.finished = time.Now(), finished
+	u.used = time.Now()
 	if finished {
-		u.place = c.mu.finished.PushFront(u)
-		c.mu.done += u.cost
+		c.mu.finished.Put(u, struct{}{}, u.cost)
 		return
 	}
-	u.place = c.mu.used.PushFront(u)
+	c.mu.used.Put(u, struct{}{}, u.cost)
 }
 
 // abandonLocked cancels a load that nobody wants any more.
@@ -313,42 +311,33 @@ func (c *BlockCache) forgetLocked(u *Unit) {
 
 // unlistLocked removes a unit from the eviction list.
 func (c *BlockCache) unlistLocked(u *Unit) {
-	switch {
-	case u.place == nil:
-		return
-	case u.finished:
-		c.mu.finished.Remove(u.place)
-		c.mu.done -= u.cost
-	default:
-		c.mu.used.Remove(u.place)
-	}
-	u.place, u.finished = nil, false
+	c.mu.finished.Remove(u)
+	c.mu.used.Remove(u)
 }
 
 // evictLocked removes units that nobody holds while the cache is over its capacity.
 func (c *BlockCache) evictLocked() {
-	for _, line := range []*list.List{&c.mu.finished, &c.mu.used} {
-		for c.mu.cost > c.capacity && line.Len() > 0 {
-			c.evictLastLocked(line)
-		}
-	}
+	c.evictWhileLocked(func(*Unit) bool { return c.mu.cost > c.capacity })
 }
 
-func (c *BlockCache) evictLastLocked(line *list.List) {
-	u := line.Back().Value.(*Unit)
-	c.unlistLocked(u)
-	c.forgetLocked(u)
+// evictWhileLocked removes the oldest of the finished units, and then of the other idle ones, for as long as they are due.
+func (c *BlockCache) evictWhileLocked(due func(*Unit) bool) {
+	for _, idle := range []*idleUnits{&c.mu.finished, &c.mu.used} {
+		for u := range idle.All() {
+			if !due(u) {
+				break
+			}
+			idle.Remove(u)
+			c.forgetLocked(u)
+		}
+	}
 }
 
 // EvictUnused removes units that nobody has used for a while, and reports whether any are left.
 func (c *BlockCache) EvictUnused(now time.Time) (left bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, line := range []*list.List{&c.mu.finished, &c.mu.used} {
-		for line.Len() > 0 && now.Sub(line.Back().Value.(*Unit).used) >= MaxUnusedAge {
-			c.evictLastLocked(line)
-		}
-	}
+	c.evictWhileLocked(func(u *Unit) bool { return now.Sub(u.used) >= MaxUnusedAge })
 	return len(c.mu.units) > 0
 }
 
@@ -363,7 +352,7 @@ func (c *BlockCache) Loads() int64 {
 func (c *BlockCache) Free() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.capacity - c.mu.cost + c.mu.done
+	return c.capacity - c.mu.cost + c.mu.finished.Cost()
 }
 
 // Audit recomputes the cache's accounts and reports a difference. It is for model tests of the cache's users.
@@ -377,11 +366,15 @@ func (c *BlockCache) Audit() error {
 		if !shared[u.Load] {
 			cost, shared[u.Load] = cost+u.Load.owed, true
 		}
-		if u.place != nil {
+	}
+	for _, listed := range []*idleUnits{&c.mu.finished, &c.mu.used} {
+		for u := range listed.All() {
 			if u.holders != 0 {
 				return errors.New("a held unit is listed as idle")
 			}
-			idle++
+			if c.mu.units[u.key()] == u {
+				idle++
+			}
 		}
 	}
 	if listed := c.mu.finished.Len() + c.mu.used.Len(); cost != c.mu.cost || idle != listed || idle > 0 && cost > c.capacity {

@@ -1,10 +1,10 @@
 package cache
 
 import (
-	"container/list"
 	"context"
 	"sync"
 
+	"github.com/tidemark-io/tidemark/internal/base/lru"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
 	"github.com/tidemark-io/tidemark/stream/internal/pace"
@@ -33,9 +33,8 @@ type IndexCache struct {
 
 	mu struct {
 		sync.Mutex
-		slots map[catalog.ObjectID]*indexSlot
-		used  list.List // of *indexSlot that are loaded, the one used last first
-		cost  int64
+		loading map[catalog.ObjectID]*indexSlot
+		loaded  lru.Cache[catalog.ObjectID, *indexSlot]
 	}
 }
 
@@ -45,7 +44,6 @@ type indexSlot struct {
 	done    chan struct{} // closed when layout and err are set
 	layout  format.ObjectLayout
 	err     error
-	place   *list.Element // nil while it is loading
 	waiting int
 	cancel  context.CancelFunc
 }
@@ -56,7 +54,7 @@ func NewIndexCache(
 	load func(context.Context, catalog.ObjectRange) (format.ObjectLayout, error),
 ) *IndexCache {
 	c := &IndexCache{capacity: capacity, load: load, ctx: ctx, running: running}
-	c.mu.slots = map[catalog.ObjectID]*indexSlot{}
+	c.mu.loading = map[catalog.ObjectID]*indexSlot{}
 	return c
 }
 
@@ -82,11 +80,10 @@ func (c *IndexCache) Get(ctx context.Context, o catalog.ObjectRange) (format.Obj
 func (c *IndexCache) Peek(id catalog.ObjectID) (format.ObjectLayout, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := c.mu.slots[id]
-	if s == nil || s.place == nil {
+	s, found := c.mu.loaded.Get(id)
+	if !found {
 		return format.ObjectLayout{}, false
 	}
-	c.mu.used.MoveToFront(s.place)
 	return s.layout, true
 }
 
@@ -94,24 +91,23 @@ func (c *IndexCache) Peek(id catalog.ObjectID) (format.ObjectLayout, bool) {
 func (c *IndexCache) Prefetch(o catalog.ObjectRange) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s, _ := c.slotLocked(o); s.place == nil && s.waiting == 0 {
+	if s, _ := c.slotLocked(o); c.mu.loading[o.Object] == s && s.waiting == 0 {
 		s.waiting++ // the load itself, so that it continues without others
 	}
 }
 
 // slotLocked finds the slot of an object, or creates one and starts the load. It marks the slot as used.
 func (c *IndexCache) slotLocked(o catalog.ObjectRange) (s *indexSlot, started bool) {
-	s = c.mu.slots[o.Object]
-	if s != nil {
-		if s.place != nil {
-			c.mu.used.MoveToFront(s.place)
-		}
+	if s, found := c.mu.loaded.Get(o.Object); found {
+		return s, false
+	}
+	if s := c.mu.loading[o.Object]; s != nil {
 		return s, false
 	}
 	s = &indexSlot{object: o.Object, done: make(chan struct{})}
 	ctx, cancel := context.WithCancel(c.ctx)
 	s.cancel = cancel
-	c.mu.slots[o.Object] = s
+	c.mu.loading[o.Object] = s
 	c.running.Go(func() {
 		defer cancel()
 		layout, err := c.load(ctx, o)
@@ -126,19 +122,13 @@ func (c *IndexCache) finish(s *indexSlot, layout format.ObjectLayout, err error)
 	defer c.mu.Unlock()
 	s.layout, s.err = layout, err
 	close(s.done)
-	if c.mu.slots[s.object] != s {
+	if c.mu.loading[s.object] != s {
 		return // nobody waits for it
 	}
-	if err != nil {
-		delete(c.mu.slots, s.object)
-		return
-	}
-	s.place = c.mu.used.PushFront(s)
-	c.mu.cost += costOf(layout)
-	for c.mu.cost > c.capacity && c.mu.used.Len() > 1 {
-		oldest := c.mu.used.Remove(c.mu.used.Back()).(*indexSlot)
-		delete(c.mu.slots, oldest.object)
-		c.mu.cost -= costOf(oldest.layout)
+	delete(c.mu.loading, s.object)
+	if err == nil {
+		c.mu.loaded.Put(s.object, s, costOf(layout))
+		c.mu.loaded.Trim(c.capacity, 1, nil)
 	}
 }
 
@@ -148,8 +138,8 @@ func (c *IndexCache) leave(s *indexSlot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.waiting--
-	if s.waiting == 0 && s.place == nil && c.mu.slots[s.object] == s {
+	if s.waiting == 0 && c.mu.loading[s.object] == s {
 		s.cancel()
-		delete(c.mu.slots, s.object)
+		delete(c.mu.loading, s.object)
 	}
 }
