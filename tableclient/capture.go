@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
+	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
-
-var capturePolls = backoff.Policy{Min: 10 * time.Millisecond, Max: 250 * time.Millisecond}
 
 // CheckCapture makes the checks of [Client.CreateCapture], and changes nothing.
 func (c *Client) CheckCapture(ctx context.Context, body protocol.CreateCapture) (*protocol.CapturePlan, error) {
@@ -57,7 +55,7 @@ func (c *Client) DeleteCapture(ctx context.Context, name string) (*protocol.Dele
 // AwaitCapture returns once the tables have everything that the source committed before the call. It fails if the capture is
 // paused or failing, and, once the other tables are ready, if one is stopped. progress, unless nil, gets each state meanwhile.
 func (c *Client) AwaitCapture(ctx context.Context, name string, progress func(*protocol.Capture)) (*protocol.Capture, error) {
-	asked, err := actionResult[protocol.Capture](ctx, c, protocol.ActionSyncCapture, protocol.Named{Name: name})
+	asked, err := retriedResult[protocol.Capture](ctx, c, protocol.ActionSyncCapture, protocol.Named{Name: name})
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +65,7 @@ func (c *Client) AwaitCapture(ctx context.Context, name string, progress func(*p
 // VerifyCapture compares every row with the source while writes go on, and waits like [Client.AwaitCapture]. In the result, the
 // tables that were compared have a Verification. Rows that differ are not an error.
 func (c *Client) VerifyCapture(ctx context.Context, body protocol.VerifyCapture, progress func(*protocol.Capture)) (*protocol.Capture, error) {
-	asked, err := actionResult[protocol.Capture](ctx, c, protocol.ActionVerifyCapture, body)
+	asked, err := retriedResult[protocol.Capture](ctx, c, protocol.ActionVerifyCapture, body)
 	if err != nil {
 		return nil, err
 	}
@@ -84,45 +82,30 @@ func (c *Client) VerifyCapture(ctx context.Context, body protocol.VerifyCapture,
 
 // awaitRequest also returns the capture if the error is that of stopped tables.
 func (c *Client) awaitRequest(ctx context.Context, asked *protocol.Capture, progress func(*protocol.Capture)) (*protocol.Capture, error) {
-	for try := 0; ; try++ {
-		capture, err := c.DescribeCapture(ctx, asked.Name)
+	describe := func() (*protocol.Capture, error) { return c.DescribeCapture(ctx, asked.Name) }
+	isBusy := func(table protocol.CapturedTable) bool {
+		v := table.Verification
+		isVerifying := table.State == protocol.TableFollowing && v != nil && v.Request >= asked.Requested && !v.Done
+		return isVerifying || table.State == protocol.TableCopying || table.State == protocol.TableRepairing
+	}
+	capture, err := flightrpc.Await(ctx, nil, describe, func(capture *protocol.Capture) (bool, error) {
 		switch {
-		case err != nil:
-			return nil, err
 		case capture.State == protocol.CapturePaused:
-			return nil, fmt.Errorf("capture %s is paused", capture.Name)
+			return false, fmt.Errorf("capture %s is paused", capture.Name)
 		case capture.State == protocol.CaptureFailing:
-			return nil, fmt.Errorf("capture %s is failing: %s", capture.Name, capture.Reason)
-		}
-		if progress != nil {
+			return false, fmt.Errorf("capture %s is failing: %s", capture.Name, capture.Reason)
+		case progress != nil:
 			progress(capture)
 		}
-		isBusy := capture.Synced < asked.Requested
-		var stopped []error
-		for _, table := range capture.Captured {
-			v := table.Verification
-			switch table.State {
-			case protocol.TableStopped:
-				stopped = append(stopped, fmt.Errorf("table %s is stopped: %s", table.Name, table.Reason))
-			case protocol.TableCopying, protocol.TableRepairing:
-				isBusy = true
-			case protocol.TableFollowing:
-				isBusy = isBusy || (v != nil && v.Request >= asked.Requested && !v.Done)
-			}
-		}
-		if !isBusy {
-			return capture, errors.Join(stopped...)
-		}
-		if err := backoff.Sleep(ctx, capturePolls.Delay(try)); err != nil {
-			return nil, err
-		}
-	}
-}
-
-func actionResult[Result any](ctx context.Context, c *Client, action string, body any) (*Result, error) {
-	var result Result
-	if _, err := c.action(ctx, action, body, &result); err != nil {
+		return capture.Synced >= asked.Requested && !slices.ContainsFunc(capture.Captured, isBusy), nil
+	})
+	if err != nil {
 		return nil, err
 	}
-	return &result, nil
+	for _, table := range capture.Captured {
+		if table.State == protocol.TableStopped {
+			err = errors.Join(err, fmt.Errorf("table %s is stopped: %s", table.Name, table.Reason))
+		}
+	}
+	return capture, err
 }

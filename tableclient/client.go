@@ -16,12 +16,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// DefaultRetryTimeout is how long an operation on a bucket is retried while its leader is unavailable.
+// DefaultRetryTimeout is how long an operation on a bucket is retried while its leader is unavailable, and a wait for a capture,
+// view or rebuild while no node answers.
 const DefaultRetryTimeout = time.Minute
 
 // Client is a connection to a server or cluster. It is safe for concurrent use.
@@ -78,6 +78,23 @@ func (c *Client) action(ctx context.Context, name string, body, result any) (add
 	return c.anyNode(func(conn *flightrpc.Conn) error { return conn.Action(ctx, name, body, result) })
 }
 
+func actionResult[Result any](ctx context.Context, c *Client, action string, body any) (*Result, error) {
+	var result Result
+	if _, err := c.action(ctx, action, body, &result); err != nil {
+		return nil, err
+	}
+	return &result, nil
+}
+
+// retriedResult is actionResult for an action that waits for a job, and may be repeated after a restart or failover.
+func retriedResult[Result any](ctx context.Context, c *Client, action string, body any) (result *Result, err error) {
+	err = retry(ctx, DefaultRetryTimeout, func() (err error) {
+		result, err = actionResult[Result](ctx, c, action, body)
+		return err
+	})
+	return result, err
+}
+
 // learn records a leader as the node at the address reported it.
 func (c *Client) learn(bucket protocol.Bucket, leader protocol.Node, address string) string {
 	if leader.Address != "" {
@@ -121,23 +138,9 @@ func (c *Client) forget(bucket protocol.Bucket) {
 	delete(c.leaders, bucket.String())
 }
 
-// retry repeats attempt with backoff until it succeeds, fails for good, or has failed for the timeout.
+// retry is [flightrpc.Retry] with the server's message as its error.
 func retry(ctx context.Context, timeout time.Duration, attempt func() error) error {
-	var deadline time.Time
-	again := func(err error) bool {
-		if deadline.IsZero() {
-			deadline = time.Now().Add(timeout)
-		}
-		return flightrpc.Retriable(err) && !time.Now().After(deadline)
-	}
-	err := backoff.Policy{Min: 10 * time.Millisecond, Max: 250 * time.Millisecond}.Retry(ctx, again, attempt)
-	if err == nil {
-		return nil
-	}
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return plain(err)
+	return plain(flightrpc.Retry(ctx, timeout, attempt))
 }
 
 // statusError prints as the server's message alone.

@@ -8,7 +8,7 @@ import (
 
 // CreateIngestion makes the server copy a topic into a table, which it creates from the first records if needed.
 func (c *Client) CreateIngestion(ctx context.Context, body protocol.CreateIngestion) (*protocol.Ingestion, error) {
-	return c.ingestion(ctx, protocol.ActionCreateIngestion, body)
+	return actionResult[protocol.Ingestion](ctx, c, protocol.ActionCreateIngestion, body)
 }
 
 // CheckIngestion fails as [Client.CreateIngestion] would, and changes nothing. It needs a server of release 0.6.0.
@@ -26,40 +26,32 @@ func (c *Client) ListIngestions(ctx context.Context) ([]protocol.Ingestion, erro
 
 // DescribeIngestion returns the definition, state and progress of an ingestion.
 func (c *Client) DescribeIngestion(ctx context.Context, name string) (*protocol.Ingestion, error) {
-	return c.ingestion(ctx, protocol.ActionDescribeIngestion, protocol.Named{Name: name})
+	return actionResult[protocol.Ingestion](ctx, c, protocol.ActionDescribeIngestion, protocol.Named{Name: name})
 }
 
 // PauseIngestion stops an ingestion until it is resumed. Rows that are being written may still arrive.
 func (c *Client) PauseIngestion(ctx context.Context, name string) (*protocol.Ingestion, error) {
-	return c.ingestion(ctx, protocol.ActionPauseIngestion, protocol.Named{Name: name})
+	return actionResult[protocol.Ingestion](ctx, c, protocol.ActionPauseIngestion, protocol.Named{Name: name})
 }
 
 // ResumeIngestion continues an ingestion, or starts it again at another place.
 func (c *Client) ResumeIngestion(ctx context.Context, body protocol.ResumeIngestion) (*protocol.Ingestion, error) {
-	return c.ingestion(ctx, protocol.ActionResumeIngestion, body)
+	return actionResult[protocol.Ingestion](ctx, c, protocol.ActionResumeIngestion, body)
 }
 
 // AlterIngestion changes the settings of an ingestion for the records that it has yet to store.
 func (c *Client) AlterIngestion(ctx context.Context, body protocol.AlterIngestion) (*protocol.Ingestion, error) {
-	return c.ingestion(ctx, protocol.ActionAlterIngestion, body)
+	return actionResult[protocol.Ingestion](ctx, c, protocol.ActionAlterIngestion, body)
 }
 
 // ReplayIngestion begins to move the records that now fit from the errors table into the table. It does not wait: see
 // [protocol.Ingestion.Replay].
 func (c *Client) ReplayIngestion(ctx context.Context, name string) (*protocol.Ingestion, error) {
-	return c.ingestion(ctx, protocol.ActionReplayIngestion, protocol.Named{Name: name})
+	return actionResult[protocol.Ingestion](ctx, c, protocol.ActionReplayIngestion, protocol.Named{Name: name})
 }
 
 // DeleteIngestion removes an ingestion and its position. The topic and the tables stay.
 func (c *Client) DeleteIngestion(ctx context.Context, name string) error {
 	_, err := c.action(ctx, protocol.ActionDeleteIngestion, protocol.Named{Name: name}, nil)
 	return err
-}
-
-func (c *Client) ingestion(ctx context.Context, action string, body any) (*protocol.Ingestion, error) {
-	var result protocol.Ingestion
-	if _, err := c.action(ctx, action, body, &result); err != nil {
-		return nil, err
-	}
-	return &result, nil
 }

@@ -2,9 +2,8 @@ package tableclient
 
 import (
 	"context"
-	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -12,72 +11,48 @@ import (
 // table in when it has all rows. A [Writer] then goes on in the new table, and a reader that follows the old one ends with an error
 // for which [IsReplaced] is true.
 func (c *Client) RebuildTable(ctx context.Context, request protocol.RebuildTable) (*protocol.Rebuild, error) {
-	return c.rebuild(ctx, protocol.ActionRebuildTable, request)
+	return actionResult[protocol.Rebuild](ctx, c, protocol.ActionRebuildTable, request)
 }
 
 // CheckRebuild reads all rows of a table, and says whether [Client.RebuildTable] would stop and how much space it needs. It changes
 // nothing, and may take up to a day.
 func (c *Client) CheckRebuild(ctx context.Context, request protocol.RebuildTable) (*protocol.RebuildCheck, error) {
-	return c.checkRebuild(ctx, protocol.ActionCheckRebuild, request)
+	return actionResult[protocol.RebuildCheck](ctx, c, protocol.ActionCheckRebuild, request)
 }
 
 // RebuildIngestion is [Client.RebuildTable] for a table that is filled by decoding an ingestion's topic again.
 func (c *Client) RebuildIngestion(ctx context.Context, request protocol.RebuildIngestion) (*protocol.Rebuild, error) {
-	return c.rebuild(ctx, protocol.ActionRebuildIngestion, request)
+	return actionResult[protocol.Rebuild](ctx, c, protocol.ActionRebuildIngestion, request)
 }
 
 // CheckIngestionRebuild makes the checks with which [Client.RebuildIngestion] begins. It changes nothing, and decodes no record.
 func (c *Client) CheckIngestionRebuild(ctx context.Context, request protocol.RebuildIngestion) (*protocol.RebuildCheck, error) {
-	return c.checkRebuild(ctx, protocol.ActionCheckIngestionRebuild, request)
-}
-
-func (c *Client) checkRebuild(ctx context.Context, action string, request any) (*protocol.RebuildCheck, error) {
-	var check protocol.RebuildCheck
-	if _, err := c.action(ctx, action, request, &check); err != nil {
-		return nil, err
-	}
-	return &check, nil
+	return actionResult[protocol.RebuildCheck](ctx, c, protocol.ActionCheckIngestionRebuild, request)
 }
 
 // DescribeRebuild returns the state of a table's latest rebuild. The code is NotFound if there is none, or its old table is gone.
 func (c *Client) DescribeRebuild(ctx context.Context, name string) (*protocol.Rebuild, error) {
-	return c.rebuild(ctx, protocol.ActionDescribeRebuild, protocol.OnRebuild{Named: protocol.Named{Name: name}})
+	return actionResult[protocol.Rebuild](ctx, c, protocol.ActionDescribeRebuild, protocol.OnRebuild{Named: protocol.Named{Name: name}})
 }
 
 // CancelRebuild ends a running rebuild, and leaves the table as it was.
 func (c *Client) CancelRebuild(ctx context.Context, name string) (*protocol.Rebuild, error) {
-	return c.rebuild(ctx, protocol.ActionCancelRebuild, protocol.OnRebuild{Named: protocol.Named{Name: name}})
+	return actionResult[protocol.Rebuild](ctx, c, protocol.ActionCancelRebuild, protocol.OnRebuild{Named: protocol.Named{Name: name}})
 }
 
 // AwaitRebuild returns the state of a rebuild once it is done or has stopped, which is no error. It passes each state before that to
 // progress, unless that is nil. The rebuild goes on if ctx ends.
 func (c *Client) AwaitRebuild(ctx context.Context, r *protocol.Rebuild, progress func(*protocol.Rebuild)) (*protocol.Rebuild, error) {
-	polls := backoff.Policy{Min: 20 * time.Millisecond, Max: 500 * time.Millisecond}
 	body := protocol.OnRebuild{Named: protocol.Named{Name: r.Name}, TableID: r.TableID}
-	for try := 0; r.State == protocol.RebuildRunning; try++ {
-		if progress != nil {
+	describe := func() (*protocol.Rebuild, error) {
+		return actionResult[protocol.Rebuild](ctx, c, protocol.ActionDescribeRebuild, body)
+	}
+	return flightrpc.Await(ctx, r, describe, func(r *protocol.Rebuild) (bool, error) {
+		if r.State == protocol.RebuildRunning && progress != nil {
 			progress(r)
 		}
-		if err := backoff.Sleep(ctx, polls.Delay(try)); err != nil {
-			return nil, err
-		}
-		err := retry(ctx, DefaultRetryTimeout, func() (err error) {
-			r, err = c.rebuild(ctx, protocol.ActionDescribeRebuild, body)
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	return r, nil
-}
-
-func (c *Client) rebuild(ctx context.Context, action string, body any) (*protocol.Rebuild, error) {
-	var result protocol.Rebuild
-	if _, err := c.action(ctx, action, body, &result); err != nil {
-		return nil, err
-	}
-	return &result, nil
+		return r.State != protocol.RebuildRunning, nil
+	})
 }
 
 // RenameTable gives a table another name. Open readers and writers, and ingestions, stay with the table. ACLs stay with the name.

@@ -31,7 +31,7 @@ func (c *Client) DescribeView(ctx context.Context, name string) (*protocol.View,
 // AwaitView returns once a view has everything that was written to its sources before the call, and a new definition has been
 // swapped in. It fails if the view is paused or stopped before that.
 func (c *Client) AwaitView(ctx context.Context, name string) (*protocol.View, error) {
-	return actionResult[protocol.View](ctx, c, protocol.ActionAwaitView, protocol.Named{Name: name})
+	return retriedResult[protocol.View](ctx, c, protocol.ActionAwaitView, protocol.Named{Name: name})
 }
 
 // PauseView stops a view's rounds until it is resumed.

@@ -1,8 +1,6 @@
 package console
 
 import (
-	"net/http"
-
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -81,7 +79,7 @@ func (r *request) rebuildTable() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return rebuildAnswer(r.node.Rebuilds.Start(r.ctx, body))
+	return r.node.Rebuilds.Start(r.ctx, body)
 }
 
 func (r *request) rebuildIngestion() (any, error) {
@@ -92,7 +90,7 @@ func (r *request) rebuildIngestion() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return rebuildAnswer(r.node.Ingestions.Rebuild(r.ctx, body))
+	return r.node.Ingestions.Rebuild(r.ctx, body)
 }
 
 // cancelRebuild takes the id of the table that the page showed, so that it cannot end the rebuild of a successor.
@@ -101,7 +99,7 @@ func (r *request) cancelRebuild() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return rebuildAnswer(r.node.Rebuilds.Cancel(r.ctx, protocol.OnRebuild{Named: protocol.Named{Name: r.name}, TableID: uint64(id)}))
+	return r.node.Rebuilds.Cancel(r.ctx, protocol.OnRebuild{Named: r.named(), TableID: uint64(id)})
 }
 
 func (r *request) checkTableRebuild() (any, error) {
@@ -122,20 +120,10 @@ func (r *request) checkIngestionRebuild() (any, error) {
 
 func checkAnswer(check *protocol.RebuildCheck, err error) (any, error) {
 	if err != nil {
-		return nil, asConflict(err)
+		return nil, err
 	}
 	return object{
 		"columns": uuidtypes.Columns(check.Schema.Schema), "options": check.Options, "rows": check.Rows, "bytes": check.Bytes,
 		"reason": check.Reason, "findings": check.Findings, "notes": check.Notes, "left_out": check.LeftOut,
 	}, nil
-}
-
-func rebuildAnswer(state *protocol.Rebuild, err error) (any, error) { return state, asConflict(err) }
-
-// asConflict keeps a refusal that a retry would not change from looking like an outage.
-func asConflict(err error) error {
-	if err != nil && tableservice.KindOf(err) == tableservice.Precondition {
-		return refusal(http.StatusConflict, "%v", err)
-	}
-	return err
 }

@@ -202,7 +202,7 @@ func statusOf(err error) int {
 		return http.StatusForbidden
 	case errors.Is(err, kerr.UnknownTopicOrPartition), kind == tableservice.NotFound:
 		return http.StatusNotFound
-	case errors.Is(err, kerr.TopicAlreadyExists), kind == tableservice.Exists:
+	case errors.Is(err, kerr.TopicAlreadyExists), kind == tableservice.Exists, kind == tableservice.Precondition:
 		return http.StatusConflict
 	case errors.As(err, &kafka) && !kafka.Retriable, kind == tableservice.Invalid, kind == tableservice.OutOfRange:
 		return http.StatusBadRequest

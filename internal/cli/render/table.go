@@ -33,6 +33,13 @@ func (t *Table) Row(cells ...any) {
 	fmt.Fprintln(t.w)
 }
 
+// RowIf adds a row of a name and a value, if it is to be shown.
+func (t *Table) RowIf(name string, value any, shown bool) {
+	if shown {
+		t.Row(name, value)
+	}
+}
+
 // Flush aligns and writes the rows.
 func (t *Table) Flush() error {
 	return t.w.Flush()

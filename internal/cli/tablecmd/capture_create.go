@@ -7,8 +7,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
@@ -54,14 +52,11 @@ without a usable key is skipped, unless --tables names it without *.
 		return s.readFiles(c)
 	}
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		done := "created"
 		err := create(ctx, c, s.body, *dryRun)
-		if status.Code(err) == codes.AlreadyExists && *ifNotExists {
-			done = "kept"
-		} else if err != nil || *dryRun {
-			return err
+		if *dryRun && err == nil {
+			return nil
 		}
-		if err := c.Each(done, func(string) (bool, error) { return true, nil }); err != nil || !*wait {
+		if err := reportCreated(c, err, *ifNotExists); err != nil || !*wait {
 			return err
 		}
 		_, err = awaitCapture(ctx, c, s.body.Name)

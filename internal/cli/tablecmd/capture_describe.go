@@ -3,7 +3,6 @@ package tablecmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -13,24 +12,15 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func newCaptureList(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "List captures with their state and retained WAL", Args: cli.NoArguments, Example: "  tidemark capture list"}
-	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		all, err := c.Client.ListCaptures(ctx)
-		if err != nil {
-			return err
-		}
-		if c.AsJSON {
-			return render.WriteJSON(c.OutOrStdout(), all)
-		}
-		out := render.NewTable(c.OutOrStdout(), "CAPTURE", "SOURCE", "STATE", "TABLES", "AS OF", "RETAINED WAL")
-		for _, capture := range all {
-			out.Row(capture.Name, capture.From, capture.State, countStates(&capture), asOf(&capture), retained(&capture))
-		}
-		return out.Flush()
+	header := []string{"CAPTURE", "SOURCE", "STATE", "TABLES", "AS OF", "RETAINED WAL"}
+	return asList(server, c, (*tableclient.Client).ListCaptures, header, func(capture *protocol.Capture) []any {
+		return []any{capture.Name, capture.From, capture.State, countStates(capture), asOf(capture), retained(capture)}
 	})
 }
 
@@ -72,48 +62,28 @@ func newCaptureDescribe(server *fclient.Flags) *cobra.Command {
 		Use: "describe NAME", Short: "Show a capture's settings, and the state of each table", Args: cli.Exactly("NAME"),
 		Example: "  tidemark capture describe shop\n  tidemark capture describe shop --wait --output json",
 	}
-	wait := addCaptureWaitFlag(c)
-	return server.Connected(c, func(ctx context.Context, c fclient.Call) (err error) {
-		var capture *protocol.Capture
-		if *wait {
-			capture, err = awaitCapture(ctx, c, c.Args[0])
-		} else {
-			capture, err = c.Client.DescribeCapture(ctx, c.Args[0])
-		}
-		switch {
-		case capture == nil:
-			return err
-		case c.AsJSON:
-			return errors.Join(err, render.WriteJSON(c.OutOrStdout(), capture))
-		}
-		return errors.Join(err, printCapture(c, capture))
-	})
+	return asDescribe(server, c, addCaptureWaitFlag(c), (*tableclient.Client).DescribeCapture, awaitCapture, printCapture)
 }
 
 func printCapture(c fclient.Call, capture *protocol.Capture) error {
 	out := render.NewTable(c.OutOrStdout(), "capture", capture.Name)
-	optional := func(name string, value any, shown bool) {
-		if shown {
-			out.Row(name, value)
-		}
-	}
 	out.Row("from", capture.From)
 	out.Row("tables", strings.Join(capture.Tables, ","))
-	optional("exclude-tables", strings.Join(capture.ExcludeTables, ","), len(capture.ExcludeTables) > 0)
-	optional("exclude", strings.Join(capture.Exclude, ","), len(capture.Exclude) > 0)
-	optional("columns", strings.Join(capture.Columns, ","), len(capture.Columns) > 0)
-	optional("type", strings.Join(capture.Types, " "), len(capture.Types) > 0)
-	optional("text", strings.Join(capture.Text, ","), len(capture.Text) > 0)
-	optional("copy-rate", capture.CopyRate, capture.CopyRate > 0)
-	optional("lake", true, capture.Lake)
-	optional("buckets", capture.Buckets, capture.Buckets > 0)
-	optional("soft-deletes", true, capture.SoftDeletes)
-	optional("use-existing", true, capture.UseExisting)
+	out.RowIf("exclude-tables", strings.Join(capture.ExcludeTables, ","), len(capture.ExcludeTables) > 0)
+	out.RowIf("exclude", strings.Join(capture.Exclude, ","), len(capture.Exclude) > 0)
+	out.RowIf("columns", strings.Join(capture.Columns, ","), len(capture.Columns) > 0)
+	out.RowIf("type", strings.Join(capture.Types, " "), len(capture.Types) > 0)
+	out.RowIf("text", strings.Join(capture.Text, ","), len(capture.Text) > 0)
+	out.RowIf("copy-rate", capture.CopyRate, capture.CopyRate > 0)
+	out.RowIf("lake", true, capture.Lake)
+	out.RowIf("buckets", capture.Buckets, capture.Buckets > 0)
+	out.RowIf("soft-deletes", true, capture.SoftDeletes)
+	out.RowIf("use-existing", true, capture.UseExisting)
 	out.Row("publication", capture.Publication)
 	out.Row("slot", capture.Slot)
-	optional("node", capture.Node, capture.Node >= 0)
+	out.RowIf("node", capture.Node, capture.Node >= 0)
 	out.Row("state", capture.State)
-	optional("reason", capture.Reason, capture.Reason != "")
+	out.RowIf("reason", capture.Reason, capture.Reason != "")
 	out.Row("as of", asOf(capture))
 	out.Row("retained WAL", retained(capture))
 	for _, warning := range capture.Warnings {

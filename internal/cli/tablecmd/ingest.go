@@ -4,11 +4,10 @@ import (
 	"context"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
+	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -24,19 +23,10 @@ func NewIngest() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	server := fclient.AddFlags(c)
-	c.AddCommand(newIngestCreate(server), newIngestList(server), newIngestDescribe(server), newIngestPause(server), newIngestResume(server),
+	pause := newPause(server, (*tableclient.Client).PauseIngestion, "Stop ingestions until they are resumed", "  tidemark ingest pause orders")
+	c.AddCommand(newIngestCreate(server), newIngestList(server), newIngestDescribe(server), pause, newIngestResume(server),
 		newIngestAlter(server), newReplay(server), newIngestRebuild(server), newIngestDelete(server))
 	return c
-}
-
-func newIngestPause(server *fclient.Flags) *cobra.Command {
-	c := &cobra.Command{Use: "pause NAME...", Short: "Stop ingestions until they are resumed", Args: cli.AtLeastOne("NAME"), Example: "  tidemark ingest pause orders"}
-	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		return c.Each("paused", func(name string) (bool, error) {
-			_, err := c.Client.PauseIngestion(ctx, name)
-			return err == nil, err
-		})
-	})
 }
 
 func newIngestResume(server *fclient.Flags) *cobra.Command {
@@ -60,28 +50,15 @@ func newIngestResume(server *fclient.Flags) *cobra.Command {
 		body.From = &place
 		return err
 	}
-	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		return c.Each("resumed", func(name string) (bool, error) {
-			body.Name = name
-			_, err := c.Client.ResumeIngestion(ctx, body)
-			return err == nil, err
-		})
+	return asChange(server, c, "resumed", func(client *tableclient.Client, ctx context.Context, name string) (*protocol.Ingestion, error) {
+		body.Name = name
+		return client.ResumeIngestion(ctx, body)
 	})
 }
 
 func newIngestDelete(server *fclient.Flags) *cobra.Command {
-	c := &cobra.Command{
-		Use: "delete NAME...", Aliases: []string{"drop"}, Short: "Remove ingestions and their positions; topics and tables stay", Args: cli.AtLeastOne("NAME"),
-		Example: "  tidemark ingest delete orders",
-	}
-	ifExists := c.Flags().Bool("if-exists", false, "succeed if there is nothing to delete")
+	c, ifExists := newDelete("Remove ingestions and their positions; topics and tables stay", "  tidemark ingest delete orders")
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		return c.Each("deleted", func(name string) (bool, error) {
-			err := c.Client.DeleteIngestion(ctx, name)
-			if *ifExists && status.Code(err) == codes.NotFound {
-				return false, nil
-			}
-			return err == nil, err
-		})
+		return deleteEach(ctx, c, *ifExists, c.Client.DeleteIngestion)
 	})
 }

@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/cli"
@@ -65,19 +63,11 @@ schema. With a primary key, records are upserts and tombstones delete. The inges
 		if *dryRun {
 			return previewIngestion(ctx, c, body)
 		}
-		done := fclient.Action("created", body.Name)
 		created, err := c.Client.CreateIngestion(ctx, body)
 		if err == nil && created.Warning != "" {
 			cli.Warnf(c.Command, "%s", created.Warning)
 		}
-		if status.Code(err) == codes.AlreadyExists && *ifNotExists {
-			done = fclient.Action("kept", body.Name)
-			err = nil
-		}
-		if err != nil {
-			return err
-		}
-		if err := cli.ReportActions(c.Command, []cli.Action{done}, c.AsJSON); err != nil || !*wait {
+		if err := reportCreated(c, err, *ifNotExists); err != nil || !*wait {
 			return err
 		}
 		i, err := catchUp(ctx, c, body.Name)

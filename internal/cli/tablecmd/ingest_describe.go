@@ -6,32 +6,22 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func newIngestList(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "List ingestions with their state and lag", Args: cli.NoArguments, Example: "  tidemark ingest list"}
-	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		all, err := c.Client.ListIngestions(ctx)
-		if err != nil {
-			return err
-		}
-		if c.AsJSON {
-			return render.WriteJSON(c.OutOrStdout(), all)
-		}
-		out := render.NewTable(c.OutOrStdout(), "INGESTION", "TOPIC", "TABLE", "STATE", "LAG", "RECORDS", "ERRORS")
-		for _, i := range all {
-			out.Row(i.Name, cmp.Or(i.Topic, i.Topics), fclient.ShortName(i.Table), i.State, lagText(&i), i.Records, i.Errors)
-		}
-		return out.Flush()
+	header := []string{"INGESTION", "TOPIC", "TABLE", "STATE", "LAG", "RECORDS", "ERRORS"}
+	return asList(server, c, (*tableclient.Client).ListIngestions, header, func(i *protocol.Ingestion) []any {
+		return []any{i.Name, cmp.Or(i.Topic, i.Topics), fclient.ShortName(i.Table), i.State, lagText(i), i.Records, i.Errors}
 	})
 }
 
@@ -40,71 +30,52 @@ func newIngestDescribe(server *fclient.Flags) *cobra.Command {
 		Use: "describe NAME", Short: "Show an ingestion's settings, state, lag and errors", Args: cli.Exactly("NAME"),
 		Example: "  tidemark ingest describe orders\n  tidemark ingest describe orders --wait --output json",
 	}
-	wait := addIngestWaitFlag(c)
-	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		describe := c.Client.DescribeIngestion
-		if *wait {
-			describe = func(ctx context.Context, name string) (*protocol.Ingestion, error) { return catchUp(ctx, c, name) }
-		}
-		i, err := describe(ctx, c.Args[0])
-		switch {
-		case i == nil:
-			return err
-		case c.AsJSON:
-			return cmp.Or(render.WriteJSON(c.OutOrStdout(), i), err)
-		}
-		return cmp.Or(printIngestion(c, i), err)
-	})
+	return asDescribe(server, c, addIngestWaitFlag(c), (*tableclient.Client).DescribeIngestion, catchUp, printIngestion)
 }
 
 func printIngestion(c fclient.Call, i *protocol.Ingestion) error {
 	out := render.NewTable(c.OutOrStdout(), "ingestion", i.Name)
-	optional := func(name string, value any, shown bool) {
-		if shown {
-			out.Row(name, value)
-		}
-	}
-	optional("topic", i.Topic, i.Topics == "")
-	optional("topics", i.Topics, i.Topics != "")
-	optional("pending topics", strings.Join(i.Pending, ","), len(i.Pending) > 0)
+	out.RowIf("topic", i.Topic, i.Topics == "")
+	out.RowIf("topics", i.Topics, i.Topics != "")
+	out.RowIf("pending topics", strings.Join(i.Pending, ","), len(i.Pending) > 0)
 	out.Row("table", fclient.ShortName(i.Table))
 	out.Row("format", cmp.Or(i.Format, "auto"))
-	optional("subject", i.Subject, i.Subject != "")
-	optional("key-columns", strings.Join(i.KeyColumns, ","), len(i.KeyColumns) > 0)
-	optional("include", strings.Join(i.Include, ","), len(i.Include) > 0)
-	optional("exclude", strings.Join(i.Exclude, ","), len(i.Exclude) > 0)
+	out.RowIf("subject", i.Subject, i.Subject != "")
+	out.RowIf("key-columns", strings.Join(i.KeyColumns, ","), len(i.KeyColumns) > 0)
+	out.RowIf("include", strings.Join(i.Include, ","), len(i.Include) > 0)
+	out.RowIf("exclude", strings.Join(i.Exclude, ","), len(i.Exclude) > 0)
 	for _, column := range i.Columns {
 		out.Row("column", column.Name+"="+column.Path)
 	}
-	optional("where", i.Where, i.Where != "")
-	optional("soft-deletes", true, i.SoftDeletes)
-	optional("shared-keys", true, i.SharedKeys)
-	optional("ignore-extra", true, i.IgnoreExtra)
-	optional("strict", true, i.Strict)
-	optional("epoch", i.Epoch, i.Epoch != "")
+	out.RowIf("where", i.Where, i.Where != "")
+	out.RowIf("soft-deletes", true, i.SoftDeletes)
+	out.RowIf("shared-keys", true, i.SharedKeys)
+	out.RowIf("ignore-extra", true, i.IgnoreExtra)
+	out.RowIf("strict", true, i.Strict)
+	out.RowIf("epoch", i.Epoch, i.Epoch != "")
 	out.Row("on-error", i.OnError)
-	optional("creator", i.Creator, i.Creator != "")
-	optional("node", i.Node, i.Node >= 0)
+	out.RowIf("creator", i.Creator, i.Creator != "")
+	out.RowIf("node", i.Node, i.Node >= 0)
 	out.Row("state", i.State)
-	optional("reason", i.Reason, i.Reason != "")
-	optional("warning", i.Warning, i.Warning != "")
+	out.RowIf("reason", i.Reason, i.Reason != "")
+	out.RowIf("warning", i.Warning, i.Warning != "")
 	out.Row("lag", lagText(i))
 	out.Row("records", i.Records)
-	optional("filtered", fmt.Sprintf("%d left out by --where", i.Filtered), i.Where != "" || i.Filtered > 0)
-	optional("rest", fmt.Sprintf("%d with values in _rest%s", i.Rest, restPaths(i)), i.Rest > 0)
+	out.RowIf("filtered", fmt.Sprintf("%d left out by --where", i.Filtered), i.Where != "" || i.Filtered > 0)
+	out.RowIf("rest", fmt.Sprintf("%d with values in _rest%s", i.Rest, restPaths(i)), i.Rest > 0)
 	for _, m := range i.Misfits {
 		out.Row("misfits", fmt.Sprintf("%s did not fit the type of %q, which is null there", render.Plural(m.Values, "value"), m.Path))
 		out.Row("  as text", m.Command)
 	}
-	optional("cut", fmt.Sprintf("%d with a time cut to microseconds; a column declared in ns keeps all digits", i.Cut), i.Cut > 0)
-	optional("tombstones", fmt.Sprintf("%d skipped, as the table has no primary key", i.Tombstones), i.Tombstones > 0)
-	optional("skipped", fmt.Sprintf("%d that were obsolete or had no object", i.Skipped), i.Skipped > 0)
-	optional("unmatched", render.Plural(i.Unmatched, "delete")+" found no row", i.Unmatched > 0)
-	optional("errors", i.Errors, i.Errors == 0 || i.Topics != "")
-	optional("errors", fmt.Sprintf("%d so far, sent to %s", i.Errors, fclient.ShortName(i.ErrorsTable)), i.Errors > 0 && i.Topics == "")
-	optional("replay", replayText(i.Replay), i.Replay != nil)
-	optional("missed", fmt.Sprintf("%d, deleted from the topic before they were read", i.Missed), i.Missed > 0)
-	optional("last error", i.LastError, i.LastError != "")
+	out.RowIf("cut", fmt.Sprintf("%d with a time cut to microseconds; a column declared in ns keeps all digits", i.Cut), i.Cut > 0)
+	out.RowIf("tombstones", fmt.Sprintf("%d skipped, as the table has no primary key", i.Tombstones), i.Tombstones > 0)
+	out.RowIf("skipped", fmt.Sprintf("%d that were obsolete or had no object", i.Skipped), i.Skipped > 0)
+	out.RowIf("unmatched", render.Plural(i.Unmatched, "delete")+" found no row", i.Unmatched > 0)
+	out.RowIf("errors", i.Errors, i.Errors == 0 || i.Topics != "")
+	out.RowIf("errors", fmt.Sprintf("%d so far, sent to %s", i.Errors, fclient.ShortName(i.ErrorsTable)), i.Errors > 0 && i.Topics == "")
+	out.RowIf("replay", replayText(i.Replay), i.Replay != nil)
+	out.RowIf("missed", fmt.Sprintf("%d, deleted from the topic before they were read", i.Missed), i.Missed > 0)
+	out.RowIf("last error", i.LastError, i.LastError != "")
 	printMigrations(out, i.Migrations)
 	out.Row()
 	if i.Topics != "" {
@@ -146,8 +117,6 @@ func addIngestWaitFlag(c *cobra.Command) *bool {
 	return c.Flags().Bool("wait", false, "wait until the records that the topic has now are stored; fail if the ingestion pauses or is failing, or if every record was an error")
 }
 
-var polls = backoff.Policy{Min: 10 * time.Millisecond, Max: 200 * time.Millisecond}
-
 func errStopped(i *protocol.Ingestion) error {
 	return fmt.Errorf("ingestion %s is %s", i.Name, strings.TrimSuffix(i.State+": "+i.Reason, ": "))
 }
@@ -179,27 +148,26 @@ func catchUp(ctx context.Context, c fclient.Call, name string) (*protocol.Ingest
 		end, known := ends[p.Partition]
 		return !known || p.Offset < end
 	}
-	for try := 0; ; try++ {
-		i, err := c.Client.DescribeIngestion(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		if i.Topics != "" && len(i.Pending) == 0 {
-			return catchUpMembers(ctx, c, i)
-		}
+	describe := func() (*protocol.Ingestion, error) { return c.Client.DescribeIngestion(ctx, name) }
+	i, err := flightrpc.Await(ctx, nil, describe, func(i *protocol.Ingestion) (bool, error) {
 		for _, p := range i.Partitions {
 			if _, known := ends[p.Partition]; !known && p.End >= 0 {
 				ends[p.Partition] = p.End
 			}
 		}
-		if len(i.Partitions) > 0 && !slices.ContainsFunc(i.Partitions, behind) {
-			return i, checkStored(i)
+		switch {
+		case i.Topics != "" && len(i.Pending) == 0, len(i.Partitions) > 0 && !slices.ContainsFunc(i.Partitions, behind):
+			return true, nil
+		case i.State != protocol.IngestionRunning:
+			return false, errStopped(i)
 		}
-		if i.State != protocol.IngestionRunning {
-			return nil, errStopped(i)
-		}
-		if err := backoff.Sleep(ctx, polls.Delay(try)); err != nil {
-			return nil, err
-		}
+		return false, nil
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case i.Topics != "":
+		return catchUpMembers(ctx, c, i)
 	}
+	return i, checkStored(i)
 }

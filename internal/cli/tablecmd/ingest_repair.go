@@ -6,10 +6,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -32,12 +33,9 @@ func newIngestAlter(server *fclient.Flags) *cobra.Command {
 		}
 		return err
 	}
-	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		return c.Each("altered", func(name string) (bool, error) {
-			body.Name = name
-			_, err := c.Client.AlterIngestion(ctx, body)
-			return err == nil, err
-		})
+	return asChange(server, c, "altered", func(client *tableclient.Client, ctx context.Context, name string) (*protocol.Ingestion, error) {
+		body.Name = name
+		return client.AlterIngestion(ctx, body)
 	})
 }
 
@@ -68,15 +66,17 @@ func replay(ctx context.Context, c fclient.Call, name string) (*protocol.Ingesti
 		return nil, err
 	}
 	i, err := c.Client.ReplayIngestion(ctx, name)
-	for try := 0; err == nil && i.Replay != nil && i.Replay.Running; try++ {
-		if i.State == protocol.IngestionFailing {
-			return nil, fmt.Errorf("the replay has not finished: %w", errStopped(i))
-		}
-		if err := backoff.Sleep(ctx, polls.Delay(try)); err != nil {
-			return nil, err
-		}
-		i, err = c.Client.DescribeIngestion(ctx, name)
+	if err != nil {
+		return nil, err
 	}
+	describe := func() (*protocol.Ingestion, error) { return c.Client.DescribeIngestion(ctx, name) }
+	i, err = flightrpc.Await(ctx, i, describe, func(i *protocol.Ingestion) (bool, error) {
+		isRunning := i.Replay != nil && i.Replay.Running
+		if isRunning && i.State == protocol.IngestionFailing {
+			return false, fmt.Errorf("the replay has not finished: %w", errStopped(i))
+		}
+		return !isRunning, nil
+	})
 	switch {
 	case err != nil:
 		return nil, err

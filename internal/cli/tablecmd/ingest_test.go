@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -19,7 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// server answers the actions on ingestions with documents or errors in turn, and keeps their requests.
+// server answers the actions on jobs with documents or errors in turn, and keeps their requests.
 type server struct {
 	flight.BaseFlightServer
 
@@ -32,7 +33,7 @@ func (s *server) DoAction(action *flight.Action, stream flight.FlightService_DoA
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var answer any = "{}"
-	if strings.Contains(action.Type, "ingestion") {
+	if regexp.MustCompile("ingestion|capture|view").MatchString(action.Type) {
 		s.requests = append(s.requests, action.Type+" "+string(action.Body))
 		if len(s.answers) == 0 {
 			return status.Error(codes.InvalidArgument, "one request too many")
@@ -54,6 +55,10 @@ type outcome struct {
 }
 
 func run(t *testing.T, line string, answers ...any) outcome {
+	return runCommand(t, NewIngest(), line, answers...)
+}
+
+func runCommand(t *testing.T, c *cobra.Command, line string, answers ...any) outcome {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	s := &server{answers: answers}
@@ -63,7 +68,6 @@ func run(t *testing.T, line string, answers ...any) outcome {
 	defer rpc.Stop()
 
 	var output bytes.Buffer
-	c := NewIngest()
 	c.SilenceUsage = true
 	c.SilenceErrors = true
 	c.SetOut(&output)

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -94,24 +95,14 @@ func newTokenList(server *fclient.Flags) *cobra.Command {
 		Use: "list", Aliases: []string{"ls"}, Short: "List your tokens, or all if you may alter the cluster", Args: cli.NoArguments,
 		Example: "  tidemark token list",
 	}
-	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		tokens, err := c.Client.ListTokens(ctx)
-		if err != nil {
-			return err
+	header := []string{"TOKEN", "WRITES", "READS", "WEBHOOK", "CREATOR", "EXPIRES", "PROBLEM"}
+	return asList(server, c, (*tableclient.Client).ListTokens, header, func(t *protocol.Token) []any {
+		expires := "never"
+		if t.ExpiresMs != 0 {
+			expires = time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339)
 		}
-		if c.AsJSON {
-			return render.WriteJSON(c.OutOrStdout(), tokens)
-		}
-		out := render.NewTable(c.OutOrStdout(), "TOKEN", "WRITES", "READS", "WEBHOOK", "CREATOR", "EXPIRES", "PROBLEM")
-		for _, t := range tokens {
-			expires := "never"
-			if t.ExpiresMs != 0 {
-				expires = time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339)
-			}
-			out.Row(render.Text(t.Name), render.Dash(strings.Join(t.Write, ",")), render.Dash(strings.Join(t.Read, ",")), render.Dash(t.Webhook),
-				render.Text(t.Creator), expires, render.Dash(t.Invalid))
-		}
-		return out.Flush()
+		return []any{t.Name, render.Dash(strings.Join(t.Write, ",")), render.Dash(strings.Join(t.Read, ",")), render.Dash(t.Webhook),
+			t.Creator, expires, render.Dash(t.Invalid)}
 	})
 }
 

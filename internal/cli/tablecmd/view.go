@@ -7,12 +7,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -28,7 +27,8 @@ func NewView() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	server := fclient.AddFlags(c)
-	c.AddCommand(newViewCreate(server), newViewList(server), newViewDescribe(server), newViewVerify(server), newViewPause(server),
+	pause := newPause(server, (*tableclient.Client).PauseView, "Stop the rounds of views until they are resumed", "  tidemark view pause shop.sales")
+	c.AddCommand(newViewCreate(server), newViewList(server), newViewDescribe(server), newViewVerify(server), pause,
 		newViewResume(server), newViewAlter(server), newViewRebuild(server), newViewDelete(server))
 	return c
 }
@@ -151,19 +151,6 @@ func withViewAlteration(server *fclient.Flags, c *cobra.Command, fill func(fclie
 	})
 }
 
-func newViewPause(server *fclient.Flags) *cobra.Command {
-	c := &cobra.Command{
-		Use: "pause NAME...", Short: "Stop the rounds of views until they are resumed", Args: cli.AtLeastOne("NAME"),
-		Example: "  tidemark view pause shop.sales",
-	}
-	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		return c.Each("paused", func(name string) (bool, error) {
-			_, err := c.Client.PauseView(ctx, name)
-			return err == nil, err
-		})
-	})
-}
-
 func newViewResume(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
 		Use: "resume NAME...", Short: "Continue paused views, and try stopped ones again", Args: cli.AtLeastOne("NAME"),
@@ -171,34 +158,21 @@ func newViewResume(server *fclient.Flags) *cobra.Command {
 	}
 	var body protocol.ResumeView
 	c.Flags().BoolVar(&body.SkipLost, "skip-lost", false, "go on without the rows that expired before the view could read them")
-	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		return c.Each("resumed", func(name string) (bool, error) {
-			body.Name = name
-			_, err := c.Client.ResumeView(ctx, body)
-			return err == nil, err
-		})
+	return asChange(server, c, "resumed", func(client *tableclient.Client, ctx context.Context, name string) (*protocol.View, error) {
+		body.Name = name
+		return client.ResumeView(ctx, body)
 	})
 }
 
 func newViewDelete(server *fclient.Flags) *cobra.Command {
-	c := &cobra.Command{
-		Use: "delete NAME...", Aliases: []string{"drop"}, Short: "Delete views with their rows", Args: cli.AtLeastOne("NAME"),
-		Example: "  tidemark view delete shop.sales",
-	}
-	ifExists := c.Flags().Bool("if-exists", false, "succeed if there is nothing to delete")
+	c, ifExists := newDelete("Delete views with their rows", "  tidemark view delete shop.sales")
 	confirmation := cli.AddConfirmation(c)
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
 		confirmed, err := confirmation.Ask(c.Command, c.AsJSON, func() ([]cli.Action, error) { return previewDrops(ctx, c, nil, *ifExists) })
 		if !confirmed {
 			return err
 		}
-		return c.Each("deleted", func(name string) (bool, error) {
-			err := c.Client.DeleteView(ctx, name)
-			if *ifExists && status.Code(err) == codes.NotFound {
-				return false, nil
-			}
-			return err == nil, err
-		})
+		return deleteEach(ctx, c, *ifExists, c.Client.DeleteView)
 	})
 }
 

@@ -14,24 +14,15 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func newViewList(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "List views with their plan, state and lag", Args: cli.NoArguments, Example: "  tidemark view list"}
-	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		all, err := c.Client.ListViews(ctx)
-		if err != nil {
-			return err
-		}
-		if c.AsJSON {
-			return render.WriteJSON(c.OutOrStdout(), all)
-		}
-		out := render.NewTable(c.OutOrStdout(), "VIEW", "PLAN", "STATE", "LAG", "SOURCES")
-		for _, v := range all {
-			out.Row(fclient.ShortName(v.Name), v.Plan.Kind, v.State, viewLag(&v), viewSources(v.Plan))
-		}
-		return out.Flush()
+	header := []string{"VIEW", "PLAN", "STATE", "LAG", "SOURCES"}
+	return asList(server, c, (*tableclient.Client).ListViews, header, func(v *protocol.View) []any {
+		return []any{fclient.ShortName(v.Name), v.Plan.Kind, v.State, viewLag(v), viewSources(v.Plan)}
 	})
 }
 
@@ -40,38 +31,27 @@ func newViewDescribe(server *fclient.Flags) *cobra.Command {
 		Use: "describe NAME", Short: "Show a view's query, plan and state", Args: cli.Exactly("NAME"),
 		Example: "  tidemark view describe shop.sales --wait",
 	}
-	wait := addViewWaitFlag(c)
-	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		describe := c.Client.DescribeView
-		if *wait {
-			describe = c.Client.AwaitView
-		}
-		v, err := describe(ctx, c.Args[0])
-		if err != nil {
-			return err
-		}
-		if c.AsJSON {
-			return render.WriteJSON(c.OutOrStdout(), v)
-		}
-		out := render.NewTable(c.OutOrStdout(), "view", fclient.ShortName(v.Name))
-		addViewQuery(out, "query", v.Query)
-		out.Row("sources", viewSources(v.Plan))
-		addViewPlan(out, v.Plan)
-		out.Row("interval", units.FormatDuration(time.Duration(v.IntervalMs)*time.Millisecond))
-		out.Row("node", v.Node)
-		if v.Creator != "" {
-			out.Row("creator", v.Creator)
-		}
-		addViewState(out, "", v)
-		if v.Rounds > 0 {
-			out.Row("last round", time.UnixMilli(v.RoundMs).UTC().Format(time.RFC3339))
-		}
-		if v.Next != nil {
-			addViewQuery(out, "next query", v.Next.Query)
-			addViewState(out, "next ", v.Next)
-		}
-		return out.Flush()
-	})
+	await := func(ctx context.Context, c fclient.Call, name string) (*protocol.View, error) {
+		return c.Client.AwaitView(ctx, name)
+	}
+	return asDescribe(server, c, addViewWaitFlag(c), (*tableclient.Client).DescribeView, await, printView)
+}
+
+func printView(c fclient.Call, v *protocol.View) error {
+	out := render.NewTable(c.OutOrStdout(), "view", fclient.ShortName(v.Name))
+	addViewQuery(out, "query", v.Query)
+	out.Row("sources", viewSources(v.Plan))
+	addViewPlan(out, v.Plan)
+	out.Row("interval", units.FormatDuration(time.Duration(v.IntervalMs)*time.Millisecond))
+	out.Row("node", v.Node)
+	out.RowIf("creator", v.Creator, v.Creator != "")
+	addViewState(out, "", v)
+	out.RowIf("last round", time.UnixMilli(v.RoundMs).UTC().Format(time.RFC3339), v.Rounds > 0)
+	if v.Next != nil {
+		addViewQuery(out, "next query", v.Next.Query)
+		addViewState(out, "next ", v.Next)
+	}
+	return out.Flush()
 }
 
 func addViewQuery(out *render.Table, label, query string) {

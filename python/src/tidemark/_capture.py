@@ -15,7 +15,6 @@ _PATTERNS = {"tables", "exclude_tables", "exclude", "columns", "text", "types"}
 _ALTERABLE = _PATTERNS | {"source", "password", "ca", "copy_rate"}
 _SETTINGS = _ALTERABLE | {"database", "publication", "lake", "buckets", "soft_deletes", "use_existing"}
 _SOURCE_SECONDS = 300.0  # for calls in which the server talks to the source
-_MAX_POLL_SECONDS = 0.25
 
 
 @dataclass(frozen=True)
@@ -149,17 +148,13 @@ class Captures:
     def _await(self, asked: Document, timeout: float | None) -> Document:
         name = asked["name"]
         began = time.monotonic()
-        delay = 0.01
-        while True:
-            capture = self._connection.action("describe_capture", name=name)
+        for capture in self._connection.poll("describe_capture", name=name):
             if capture["state"] in ("paused", "failing"):
                 raise CaptureStoppedError(f"capture {name} is {capture['state']}. {capture.get('reason', '')}".strip())
             if capture["synced"] >= asked["requested"] and not any(_is_busy(t, asked) for t in capture["captured"]):
                 break
             if timeout is not None and time.monotonic() - began > timeout:
                 raise TimeoutError(f"capture {name} has not reached its source within {timeout} s")
-            time.sleep(delay)
-            delay = min(2 * delay, _MAX_POLL_SECONDS)
         stopped = [t for t in capture["captured"] if t["state"] == "stopped"]
         if stopped:
             raise CaptureStoppedError("\n".join(f"table {t['name']} is stopped: {t['reason']}" for t in stopped))

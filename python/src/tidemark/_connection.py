@@ -4,7 +4,7 @@ import base64
 import json
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
@@ -194,6 +194,14 @@ class Connection:
     def action(self, action: str, /, **body: Any) -> Document:
         """Runs an idempotent action."""
         return self.retrying(lambda: self.action_once(action, **body))
+
+    def poll(self, action: str, /, **body: Any) -> Iterator[Document]:
+        """Yields the result of an idempotent action for ever, at growing intervals."""
+        delay = 0.01
+        while True:
+            yield self.action(action, **body)
+            time.sleep(delay)
+            delay = min(2 * delay, 0.25)
 
     def exchange(self, descriptor: flight.FlightDescriptor, question: pa.RecordBatch) -> pa.Table:
         """Returns the answer to one batch of an idempotent DoExchange."""

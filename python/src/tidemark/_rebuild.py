@@ -1,6 +1,5 @@
 """Rebuilds of tables."""
 
-import time
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -15,7 +14,6 @@ from ._scan import names_of
 
 _CHANGES = {"buckets", "bucket_key", "partition_by", "primary_key", "drop", "rename", "types", "add", "where", "keep"}
 _CHECK_SECONDS = 86_400.0
-_MAX_POLL_SECONDS = 0.5
 
 
 @dataclass(frozen=True)
@@ -99,12 +97,10 @@ def check(connection: Connection, request: Document) -> RebuildCheck:
 def wait_for(connection: Connection, document: Document, shows_progress: bool) -> Rebuild:
     """Returns once a rebuild is done, and raises if it stops."""
     progress = Progress(f"rebuilding {document['name']}", None, shows_progress)
-    delay = 0.02
+    states = connection.poll("describe_rebuild", name=document["name"], table_id=document["table_id"])
     try:
         while document["state"] == "running":
-            time.sleep(delay)
-            delay = min(2 * delay, _MAX_POLL_SECONDS)
-            document = connection.action("describe_rebuild", name=document["name"], table_id=document["table_id"])
+            document = next(states)
             progress.add(document["done"] - progress.rows)
     finally:
         progress.finish()

@@ -37,6 +37,9 @@ export const partitionSelect = (partitions, any, chosen) =>
 /** An empty field is left out of a request. @param {{value: string}} input */
 export const optionalNumber = (input) => (input.value === "" ? undefined : Number(input.value));
 
+/** The items of a list with commas. @param {{value: string}} input */
+export const items = (input) => input.value.split(",").map((item) => item.trim()).filter(Boolean);
+
 /** @param {string} className @param {() => unknown} submit @param {...(Child | Child[])} children */
 export function form(className, submit, ...children) {
   const element = h("form", className, ...children);

@@ -2,6 +2,7 @@
 
 import { call } from "../lib/api.js";
 import { h } from "../lib/dom.js";
+import { confirmDelete } from "../lib/manage.js";
 import { go, href } from "../lib/view.js";
 import { check, dialog, field, notice, optionalNumber, partitionSelect, toast } from "../lib/widgets.js";
 
@@ -31,14 +32,7 @@ export function createTopic() {
 }
 
 /** @param {string} name */
-export function deleteTopic(name) {
-  const submit = async () => {
-    await call("DELETE topic", { name, confirm: name });
-    toast(`Deleted ${name}`);
-    go(href("topics"));
-  };
-  dialog({ title: `Delete ${name}`, action: "Delete", confirm: name, submit }, notice("error", "All its records are deleted. This cannot be undone."));
-}
+export const deleteTopic = (name) => confirmDelete("topic", name, "All its records are deleted. This cannot be undone.");
 
 /** @param {string} name @param {API.Setting} setting */
 export function editSetting(name, setting) {

@@ -2,8 +2,9 @@
 
 import { call } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
+import { trackChanges } from "../lib/manage.js";
 import { go, href } from "../lib/view.js";
-import { check, dialog, field, notice, snippet, toast } from "../lib/widgets.js";
+import { check, dialog, field, items, notice, snippet, toast } from "../lib/widgets.js";
 
 /** Problems, and the SQL that removes them. @param {API.CaptureProblem[]} problems */
 function remedies(problems) {
@@ -15,8 +16,6 @@ function remedies(problems) {
 function settings(c) {
   /** @param {string} placeholder @param {string[]} [values] */
   const input = (placeholder, values = []) => h("input", { spellcheck: false, placeholder, value: values.join(", ") });
-  /** @param {HTMLInputElement} list */
-  const patterns = (list) => list.value.split(",").map((pattern) => pattern.trim()).filter(Boolean);
   const from = h("input", { required: true, spellcheck: false, placeholder: "postgres://reader@db/shop", value: c.from ?? "" });
   const password = h("input", { type: "password", autocomplete: "new-password", placeholder: c.name ? "unchanged" : "none" });
   const ca = h("textarea", { rows: 2, spellcheck: false, placeholder: "PEM; turns on sslmode=verify-full", value: c.ca ?? "" });
@@ -26,10 +25,9 @@ function settings(c) {
   const text = input("none, or such as orders.total", c.text);
   const rate = h("input", { type: "number", min: "0", placeholder: "no limit", value: String(c.copy_rate ?? "") });
   const read = () => ({
-    from: from.value.trim(), password: password.value, ca: ca.value, tables: patterns(tables), exclude_tables: patterns(excludeTables),
-    exclude: patterns(exclude), text: patterns(text), copy_rate: Number(rate.value),
+    from: from.value.trim(), password: password.value, ca: ca.value, tables: items(tables), exclude_tables: items(excludeTables),
+    exclude: items(exclude), text: items(text), copy_rate: Number(rate.value),
   });
-  const before = new Map(Object.entries(read()));
   return {
     fields: [
       field("Source", from), field("Password", password), field("Certificate authorities", ca),
@@ -37,7 +35,7 @@ function settings(c) {
       h("div", "row", field("Columns to exclude", exclude, "grow"), field("Columns as text", text, "grow")), field("Rows to copy a second", rate),
     ],
     read,
-    changed: () => Object.fromEntries(Object.entries(read()).filter(([key, value]) => JSON.stringify(value) !== JSON.stringify(before.get(key)))),
+    changed: trackChanges(read),
   };
 }
 

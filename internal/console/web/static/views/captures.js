@@ -1,16 +1,10 @@
-import { call } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
-import { count, message, offset, size, time, visible } from "../lib/format.js";
+import { count, offset, size, time, visible } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
-import { go, link } from "../lib/view.js";
-import { badge, button, facts, heading, notice, snippet, toast } from "../lib/widgets.js";
+import { actionButton, callButton, offer, pauseButton, stateBadge } from "../lib/manage.js";
+import { link } from "../lib/view.js";
+import { button, facts, heading, notice, snippet } from "../lib/widgets.js";
 import { alterCapture, createCapture, deleteCapture, verifyCapture } from "./captureedit.js";
-
-/** @param {string} state */
-function stateBadge(state) {
-  if (state === "failing" || state === "stopped") return badge("error", state);
-  return badge(state === "running" || state === "following" ? "good" : "warning", state);
-}
 
 /** @param {number} bytes */
 const retained = (bytes) => (bytes < 0 ? "unknown" : size(bytes));
@@ -77,17 +71,11 @@ export async function capture(view) {
     { title: "Reason", value: (t) => t.reason ?? "" },
   ]);
   const { name } = view, summary = h("div", "stack"), actions = h("div", "row");
-  /** @param {string} label @param {"POST capture/pause" | "POST capture/resume"} route */
-  const action = (label, route) => button(label, () => call(route, { name }, {}).then(() => go(), (error) => toast(message(error))));
-  let shown = "";
   await view.watch("GET capture", (c) => {
-    const paused = c.state === "paused", hasStopped = c.captured.some((t) => t.state === "stopped"), offered = `${paused} ${hasStopped}`;
-    if (shown !== offered) { // the buttons keep their focus otherwise
-      fill(actions, paused ? action("Resume", "POST capture/resume") : action("Pause", "POST capture/pause"),
-        !paused && hasStopped && action("Retry stopped tables", "POST capture/resume"), !paused && button("Verify", () => verifyCapture(name)),
-        button("Settings", () => alterCapture(name).catch((error) => toast(message(error)))), button("Delete capture", () => deleteCapture(name), "danger"));
-    }
-    shown = offered;
+    const paused = c.state === "paused", hasStopped = c.captured.some((t) => t.state === "stopped");
+    offer(actions, pauseButton("capture", name, c.state), !paused && hasStopped && callButton("Retry stopped tables", "POST capture/resume", name),
+      !paused && button("Verify", () => verifyCapture(name)), actionButton("Settings", () => alterCapture(name)),
+      button("Delete capture", () => deleteCapture(name), "danger"));
     fill(summary, summaryOf(c));
     list.show(c.captured);
   });

@@ -1,10 +1,10 @@
-import { call } from "../lib/api.js";
 import { lagChart } from "../lib/chart.js";
 import { fill, h } from "../lib/dom.js";
 import { count, offset, plural } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
-import { go, href, link } from "../lib/view.js";
-import { badge, button, dialog, facts, heading, notice, toast } from "../lib/widgets.js";
+import { confirmDelete } from "../lib/manage.js";
+import { href, link } from "../lib/view.js";
+import { badge, button, facts, heading, notice } from "../lib/widgets.js";
 import { resetOffsets } from "./reset.js";
 
 /** @import { View } from "../lib/view.js" */
@@ -62,15 +62,7 @@ function bar(share) {
 }
 
 /** @param {string} name */
-function deleteGroup(name) {
-  const submit = async () => {
-    await call("DELETE group", { name, confirm: name });
-    toast(`Deleted ${name}`);
-    go(href("groups"));
-  };
-  dialog({ title: `Delete ${name}`, action: "Delete", confirm: name, submit },
-    notice("error", "Its offsets are deleted. Consumers that join it later start as a new group does."));
-}
+const deleteGroup = (name) => confirmDelete("group", name, "Its offsets are deleted. Consumers that join it later start as a new group does.");
 
 /** @param {View} view */
 export async function group(view) {

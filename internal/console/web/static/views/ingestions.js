@@ -2,17 +2,15 @@ import { call } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { count, message, offset } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
+import { actionButton, callButton, confirmDelete, offer, pauseButton, stateBadge, trackChanges } from "../lib/manage.js";
 import { go, href, link } from "../lib/view.js";
-import { badge, button, check, dialog, facts, field, heading, notice, select, toast } from "../lib/widgets.js";
+import { badge, button, check, dialog, facts, field, heading, items, notice, select } from "../lib/widgets.js";
 import { watchRebuild } from "./rebuild.js";
 
 /** @import { View } from "../lib/view.js" */
 
 /** @param {API.Ingestion} i */
-function state(i) {
-  if (i.reason) return badge("error", i.state);
-  return i.state === "paused" ? badge("warning", i.state) : badge("good", i.state);
-}
+const state = (i) => (i.reason ? badge("error", i.state) : stateBadge(i.state));
 
 function formatSelect() {
   return select([["", "Detect"], ["json", "JSON"], ["avro", "Avro"], ["protobuf", "Protobuf"], ["json-schema", "JSON Schema"], ["debezium", "Debezium"], ["otlp", "OpenTelemetry"], ["raw", "Raw bytes"]]);
@@ -20,11 +18,6 @@ function formatSelect() {
 
 function onErrorSelect() {
   return select([["table", "Goes to the errors table"], ["pause", "Pauses the ingestion"]]);
-}
-
-/** @param {HTMLInputElement} input */
-function names(input) {
-  return input.value.split(",").map((column) => column.trim()).filter(Boolean);
 }
 
 /** The inputs that choose what is stored. `read` and `changed` return members of a definition. @param {Partial<API.Ingestion>} i */
@@ -36,21 +29,20 @@ function choices(i) {
   const columns = input("none, or such as repo_id=repository.id", i.columns?.map((c) => `${c.name}=${c.path}`).join(", "));
   const softDeletes = h("input", { checked: Boolean(i.soft_deletes) }), sharedKeys = h("input", { checked: Boolean(i.shared_keys) });
   /** A comma within double quotes is part of a name. @param {HTMLInputElement} list */
-  const items = (list) => (list.value.match(/(?:"[^"]*"?|[^,"])+/g) ?? []).map((item) => item.trim()).filter(Boolean);
+  const paths = (list) => (list.value.match(/(?:"[^"]*"?|[^,"])+/g) ?? []).map((item) => item.trim()).filter(Boolean);
   /** @param {string} item */
   const column = (item) => {
     const [name = "", ...path] = item.split("=");
     return { name: name.trim(), path: path.join("=").trim() };
   };
   const read = () => ({
-    where: where.value.trim(), exclude: items(exclude), columns: items(columns).map(column), soft_deletes: softDeletes.checked, shared_keys: sharedKeys.checked,
+    where: where.value.trim(), exclude: paths(exclude), columns: paths(columns).map(column), soft_deletes: softDeletes.checked, shared_keys: sharedKeys.checked,
   });
-  const before = new Map(Object.entries(read()));
   return {
     fields: [field("Rows to store", where), field("Fields to exclude", exclude), field("Columns from nested fields", columns),
       check("Keep deleted rows, with the time in _deleted_at", softDeletes), check("Rows may replace those of other topics", sharedKeys)],
     read,
-    changed: () => Object.fromEntries(Object.entries(read()).filter(([key, value]) => JSON.stringify(value) !== JSON.stringify(before.get(key)))),
+    changed: trackChanges(read),
   };
 }
 
@@ -92,7 +84,7 @@ function createIngestion(ofTopic = "") {
     from: from.value ? { before_end: 0 } : {},
     include: parts.filter(({ box }) => box.checked).map(({ part }) => part),
     ...chosen.read(),
-    options: { primary_key: names(key), lake: lake.checked },
+    options: { primary_key: items(key), lake: lake.checked },
   });
   const preview = h("div", { className: "stack", role: "status" });
   const showPreview = async () => {
@@ -126,7 +118,7 @@ async function alterIngestion(name) {
     const set = {
       ...(format.value !== (i.format ?? "") && { format: format.value }),
       ...(onError.value !== i.on_error && { on_error: onError.value }),
-      ...(names(keyColumns).join() !== (i.key_columns ?? []).join() && { key_columns: names(keyColumns) }),
+      ...(items(keyColumns).join() !== (i.key_columns ?? []).join() && { key_columns: items(keyColumns) }),
       ...chosen.changed(),
     };
     await call("PATCH ingestion", { name }, { set });
@@ -134,16 +126,6 @@ async function alterIngestion(name) {
   };
   dialog({ title: `Settings of ${name}`, action: "Save", submit }, field("Format", format), field("A record that does not fit", onError),
     field("Columns from the record's key", keyColumns), ...chosen.fields);
-}
-
-/** @param {string} name */
-function deleteIngestion(name) {
-  const submit = async () => {
-    await call("DELETE ingestion", { name, confirm: name });
-    toast(`Deleted ${name}`);
-    go(href("ingestions"));
-  };
-  dialog({ title: `Delete ${name}`, action: "Delete", confirm: name, submit }, notice("error", "Its position in the topic is lost. The topic and the table stay."));
 }
 
 /** @returns {List<API.Ingestion>} */
@@ -176,8 +158,6 @@ export async function ingestions(view) {
 /** @param {View} view */
 export async function ingestion(view) {
   const { name } = view, summary = h("div", "stack"), actions = h("div", "row");
-  /** @param {string} label @param {"POST ingestion/pause" | "POST ingestion/resume" | "POST ingestion/replay"} route @param {{skip?: boolean}} [body] */
-  const action = (label, route, body = {}) => button(label, () => call(route, { name }, body).then(() => go(), (error) => toast(message(error))));
   /** @type {List<API.IngestionPartition>} */
   const list = new List("Partitions", "", [
     { title: "Partition", value: (p) => p.partition },
@@ -186,16 +166,10 @@ export async function ingestion(view) {
     numeric("Lag", (p) => (p.end < 0 ? -1 : Math.max(p.end - p.offset, 0))),
   ]);
   const details = h("div", "stack", list.element);
-  let shown = "";
   const first = await view.watch("GET ingestion", (i) => {
-    const paused = i.state === "paused", offered = `${paused} ${i.skippable} ${i.errors > 0}`;
-    if (shown !== offered) { // the buttons keep their focus otherwise
-      fill(actions, paused ? action("Resume", "POST ingestion/resume") : action("Pause", "POST ingestion/pause"),
-        Boolean(i.skippable) && action("Skip the record", "POST ingestion/resume", { skip: true }),
-        button("Settings", () => alterIngestion(name).catch((error) => toast(message(error)))),
-        i.errors > 0 && action("Replay errors", "POST ingestion/replay"), button("Delete ingestion", () => deleteIngestion(name), "danger"));
-    }
-    shown = offered;
+    offer(actions, pauseButton("ingestion", name, i.state), Boolean(i.skippable) && callButton("Skip the record", "POST ingestion/resume", name, { skip: true }),
+      actionButton("Settings", () => alterIngestion(name)), i.errors > 0 && callButton("Replay errors", "POST ingestion/replay", name),
+      button("Delete ingestion", () => confirmDelete("ingestion", name, "Its position in the topic is lost. The topic and the table stay."), "danger"));
     fill(summary, i.reason && notice("error", i.reason), i.warning && notice("warning", i.warning), i.last_error && notice("warning", `Last error: ${i.last_error}`), facts({
       State: state(i), Topic: end(i, "topic"), Table: end(i, "table"), Format: i.format || "detected", Node: offset(i.node),
       "Rows to store": i.where ?? false, "Excluded fields": i.exclude?.join(", ") ?? false, "Soft deletes": Boolean(i.soft_deletes) && "yes",

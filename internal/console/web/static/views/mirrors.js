@@ -1,11 +1,8 @@
 import { fill, h } from "../lib/dom.js";
 import { duration, visible } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
-import { badge, heading, notice, snippet } from "../lib/widgets.js";
-
-/** @param {string} state */
-const stateBadge = (state) =>
-  badge(state === "failing" ? "error" : state === "mirroring" || state === "promoted" ? "good" : "warning", state);
+import { stateBadge } from "../lib/manage.js";
+import { heading, notice, snippet } from "../lib/widgets.js";
 
 /** @param {API.MirroredTopic} t */
 const timeLeft = (t) => (t.lag > 0 && t.catch_up_rate > 0 ? (1000 * t.lag) / t.catch_up_rate : -1);

@@ -1,8 +1,9 @@
 import { APIError, call } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { count, message, plural, size, time, visible } from "../lib/format.js";
+import { actionButton, offer } from "../lib/manage.js";
 import { go, link } from "../lib/view.js";
-import { button, check, dialog, field, notice, optionalNumber, toast } from "../lib/widgets.js";
+import { button, check, dialog, field, items, notice, optionalNumber } from "../lib/widgets.js";
 
 /** @import { Child } from "../lib/dom.js" */
 /** @import { View } from "../lib/view.js" */
@@ -11,9 +12,6 @@ import { button, check, dialog, field, notice, optionalNumber, toast } from "../
  * An ingestion whose topic is to be decoded again, with the inputs for its new settings.
  * @typedef {{name: string, fields: Child[], changed: () => object}} Refill
  */
-
-/** @param {{value: string}} input */
-const items = (input) => input.value.split(",").map((item) => item.trim()).filter(Boolean);
 
 /** @param {string[] | null | undefined} texts @param {string} [className] */
 const lines = (texts, className = "") => (texts ?? []).map((text) => h("p", className, visible(text)));
@@ -123,10 +121,9 @@ function outcome(r) {
  */
 export async function watchRebuild(view, table, refill) {
   const actions = h("div", "row"), status = h("div", "stack");
-  /** @param {Promise<unknown>} action */
-  const report = (action) => action.catch((error) => toast(message(error)));
   const open = async () => rebuildDialog(view, table, await refill?.());
-  let shown = "", wasRunning = false;
+  let tableID = 0, wasRunning = false;
+  const cancel = () => call("DELETE table/rebuild", { name: table, table_id: tableID }).then(refresh);
   const refresh = async () => {
     const answer = await view.load("GET table/rebuild", { name: table }).catch((error) => {
       if (!(error instanceof APIError) || error.status !== 404) throw error;
@@ -135,12 +132,8 @@ export async function watchRebuild(view, table, refill) {
     const { rebuild: r, may, owner } = answer, isRunning = r?.state === "running";
     if (wasRunning && r?.state === "done") return go(); // the rest of the page shows the old table
     wasRunning = isRunning;
-    const offered = JSON.stringify([isRunning, may, r?.table_id]);
-    if (shown !== offered) { // the buttons keep their focus otherwise
-      const cancel = () => report(call("DELETE table/rebuild", { name: table, table_id: r?.table_id }).then(refresh));
-      fill(actions, isRunning ? may.cancel && button("Cancel rebuild", cancel) : may.start && button("Rebuild", () => report(open())));
-    }
-    shown = offered;
+    tableID = r?.table_id ?? 0;
+    offer(actions, isRunning ? may.cancel && actionButton("Cancel rebuild", cancel) : may.start && actionButton("Rebuild", open));
     fill(status,
       owner && h("p", "notice warning", "This table belongs to a rebuild of ", link("table", owner), ", and cannot be written to."),
       r && h("section", "card stack", isRunning ? progress(r) : outcome(r)));

@@ -2,7 +2,7 @@ import { call } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { time } from "../lib/format.js";
 import { List } from "../lib/list.js";
-import { badge, button, dialog, field, heading, notice, select, snippet, toast } from "../lib/widgets.js";
+import { badge, button, dialog, field, heading, items, notice, select, snippet, toast } from "../lib/widgets.js";
 
 const dayMs = 864e5;
 
@@ -18,7 +18,7 @@ function createToken(created) {
   const secret = h("input", { type: "password", required: true, disabled: true, autocomplete: "off" });
   purpose.onchange = () => (secret.disabled = ["write", "read"].includes(purpose.value));
   const submit = async () => created(await call("POST token", { name: name.value.trim() }, {
-    [purpose.value === "read" ? "read" : "write"]: names.value.split(",").map((item) => item.trim()).filter(Boolean),
+    [purpose.value === "read" ? "read" : "write"]: items(names),
     lifetime_ms: Number(days.value) * dayMs,
     ...(!secret.disabled && { webhook: purpose.value, signing_secrets: [secret.value] }),
   }));

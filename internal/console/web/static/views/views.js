@@ -3,13 +3,11 @@ import { fill, h } from "../lib/dom.js";
 import { flow } from "../lib/flow.js";
 import { count, message, offset, time, visible } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
+import { actionButton, confirmDelete, offer, pauseButton, stateBadge, toneOf } from "../lib/manage.js";
 import { go, href, link } from "../lib/view.js";
-import { badge, button, dialog, facts, field, heading, notice, snippet, toast } from "../lib/widgets.js";
+import { button, dialog, facts, field, heading, notice, snippet } from "../lib/widgets.js";
 
 /** @import { Box } from "../lib/flow.js" */
-
-/** @param {string} state */
-const toneOf = (state) => (state === "stopped" ? "error" : state === "running" ? "good" : "warning");
 
 /** @param {API.ViewPlan} plan */
 const explain = (plan) => [
@@ -46,25 +44,15 @@ function createView() {
   dialog({ title: "Create a view", action: "Create", submit }, field("Name", name), field("Query", query), button("Show the plan", showPlan), plan);
 }
 
-/** @param {API.View} v */
-function alterView({ name, query: before }) {
-  const query = queryInput(before);
+/** @param {string} name */
+async function alterView(name) {
+  const query = queryInput((await call("GET view", { name })).query);
   const submit = async () => {
     await call("PATCH view", { name }, { query: query.value });
     go();
   };
   dialog({ title: `Change ${name}`, action: "Rebuild", submit }, field("Query", query),
     h("p", {}, "The new view is built beside this one, and then takes its name."));
-}
-
-/** @param {string} name */
-function deleteView(name) {
-  const submit = async () => {
-    await call("DELETE view", { name, confirm: name });
-    toast(`Deleted ${name}`);
-    go(href("views"));
-  };
-  dialog({ title: `Delete ${name}`, action: "Delete", confirm: name, submit }, notice("error", "Its rows are deleted. Its sources stay."));
 }
 
 /** @param {API.ViewVerification} v */
@@ -80,7 +68,7 @@ export async function views(view) {
   /** @type {List<API.View>} */
   const list = new List("Views", "A view is a table that the server keeps equal to the result of a query. There are none yet.", [
     { title: "Name", value: (v) => v.name, cell: (v) => link("view", v.name) },
-    { title: "State", value: (v) => v.state, cell: (v) => badge(toneOf(v.state), v.state) },
+    { title: "State", value: (v) => v.state, cell: (v) => stateBadge(v.state) },
     { title: "Plan", value: (v) => v.plan.kind },
     numeric("Lag", (v) => v.lag ?? -1),
     { title: "Sources", value: (v) => v.plan.sources.join(", ") },
@@ -97,18 +85,16 @@ export async function views(view) {
 /** @param {import("../lib/view.js").View} view */
 export async function viewPage(view) {
   const { name } = view, summary = h("div", "stack"), actions = h("div", "row"), verified = h("div", { className: "stack", role: "status" });
-  /** @param {string} label @param {"POST view/pause" | "POST view/resume"} route */
-  const action = (label, route) => button(label, () => call(route, { name }, {}).then(() => go(), (error) => toast(message(error))));
   const verify = () => {
     fill(verified, notice("soft", "Comparing the view with its query…"));
     return call("POST view/verify", { name }, {}).then((v) => fill(verified, verdict(v)), (error) => fill(verified, notice("error", message(error))));
   };
   await view.watch("GET view", (v) => {
-    fill(actions, v.state === "paused" ? action("Resume", "POST view/resume") : action("Pause", "POST view/pause"), button("Verify", verify),
-      button("Change query", () => alterView(v)), button("Delete view", () => deleteView(name), "danger"));
+    offer(actions, pauseButton("view", name, v.state), button("Verify", verify), actionButton("Change query", () => alterView(name)),
+      button("Delete view", () => confirmDelete("view", name, "Its rows are deleted. Its sources stay."), "danger"));
     fill(summary,
       facts({
-        State: badge(toneOf(v.state), v.state), Lag: v.lag === undefined ? "unknown" : count(v.lag), Rows: link("table", v.name),
+        State: stateBadge(v.state), Lag: v.lag === undefined ? "unknown" : count(v.lag), Rows: link("table", v.name),
         Sources: h("span", "row", v.plan.sources.map((source) => link("table", source))), Key: visible((v.plan.key ?? ["none"]).join(", ")),
         "Last round": v.round_ms ? time(v.round_ms) : "–", Node: offset(v.node),
       }),
