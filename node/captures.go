@@ -2,31 +2,16 @@ package node
 
 import (
 	"maps"
-	"path/filepath"
 
-	"github.com/tidemark-io/tidemark/internal/capture"
-	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/flightserver"
-	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func (n *Node) newCaptures(rebuilds *rebuild.Service) *capture.Service {
-	sortDir := ""
-	if datadir.OnHost(n.config.FS, n.config.DataDir) {
-		sortDir = filepath.Join(n.config.DataDir, datadir.SortDir)
-	}
-	return capture.New(capture.Options{
-		NodeID: n.config.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Rebuilds: rebuilds,
-		Keys: n.sealingKeys(), SortDir: sortDir, Prepare: n.prepareTables, Log: n.log,
-	})
-}
-
 // openCaptures runs this node's captures in the background, and adds the Flight actions that manage them.
 func (n *Node) openCaptures(actions map[string]flightserver.Action) {
 	s := n.captures
-	n.runJobs("captures", s.Reconcile, s.Close)
+	n.runJobs("captures", s.Jobs().Reconcile, s.Jobs().Close)
 	observe.Captures(n.env.Reg, s.States)
 	maps.Copy(actions, map[string]flightserver.Action{
 		protocol.ActionCreateCapture:   flightserver.NewAction("Start to copy and follow PostgreSQL tables: {name, from, password, tables, ...}", s.Create),

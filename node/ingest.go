@@ -5,11 +5,8 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/flightserver"
 	"github.com/tidemark-io/tidemark/internal/ingest"
-	"github.com/tidemark-io/tidemark/internal/schema/registryapi"
-	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -17,26 +14,8 @@ import (
 
 // openIngestion runs this node's ingestions in the background, and adds the Flight actions that manage them.
 func (n *Node) openIngestion(actions map[string]flightserver.Action) {
-	c := n.config
-	rebuilds := rebuild.New(rebuild.Options{
-		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Now: c.Now, Log: n.log,
-		MemoryBytes: n.memory.Bytes(memplan.Rebuilds), Pool: n.memory.Pool(), Store: n.streams.RetryingBucket,
-	})
-	s := ingest.New(ingest.Options{
-		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Identities: n.security, Schemas: n.schemas.Restricted(registryapi.Sees),
-		Prepare: n.prepareIngestion, MemoryBytes: n.memory.Bytes(memplan.Ingestion), Now: c.Now, Log: n.log,
-		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, Rebuilds: rebuilds, SaveCatalog: n.streams.SaveCatalog,
-	})
-	n.ingestions = s
-	n.captures = n.newCaptures(rebuilds)
-	rebuilds.Connect(s)
-	rebuilds.ConnectCaptures(n.captures)
-	n.tableService.CheckRenamesWith(n.captures.CheckRename)
-	n.tableService.EraseRebuildsWith(rebuilds.Erase)
-	n.tableService.BeforeColumnRemoval(s.AwaitSavedProgress)
-	n.tableService.GetCaptureOffsetsWith(n.captures.Offsets)
-	n.runJobs("ingestions", s.Reconcile, s.Close)
-	n.openRebuilds(rebuilds, actions)
+	s := n.ingestions
+	n.runJobs("ingestions", s.Jobs().Reconcile, s.Jobs().Close)
 	observe.Ingestions(n.env.Reg, s.States)
 	maps.Copy(actions, map[string]flightserver.Action{
 		protocol.ActionCreateIngestion:       flightserver.NewAction("Start to fill a table from a topic: {name, topic, table, format, from, ...}", s.Create),
@@ -54,10 +33,9 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 }
 
 // openRebuilds runs this node's rebuilds of tables in the background, and adds the Flight actions that manage them.
-func (n *Node) openRebuilds(s *rebuild.Service, actions map[string]flightserver.Action) {
-	n.rebuilds = s
-	n.views = n.newViews()
-	n.runJobs("rebuilds", s.Reconcile, s.Close)
+func (n *Node) openRebuilds(actions map[string]flightserver.Action) {
+	s := n.rebuilds
+	n.runJobs("rebuilds", s.Jobs().Reconcile, s.Jobs().Close)
 	const shape = "{name, drop, rename, types, add, buckets, bucket_key, partition_by, primary_key, keep_old_ms}"
 	maps.Copy(actions, map[string]flightserver.Action{
 		protocol.ActionRebuildTable:    flightserver.NewAction("Start to build a table anew, and swap it in: "+shape, s.Start),

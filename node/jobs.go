@@ -2,12 +2,47 @@ package node
 
 import (
 	"context"
+	"path/filepath"
 
+	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/capture"
+	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
+	"github.com/tidemark-io/tidemark/internal/schema/registryapi"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
+	"github.com/tidemark-io/tidemark/internal/view"
 	"github.com/tidemark-io/tidemark/observe"
 )
+
+// newTableJobs makes the services of rebuilds, ingestions, captures and views. They call each other, so all exist before any runs.
+func (n *Node) newTableJobs() {
+	c := n.config
+	env := tablejob.Env{
+		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Identities: n.security, Prepare: n.prepareTables, Now: c.Now, Log: n.log,
+	}
+	sortDir := ""
+	if datadir.OnHost(c.FS, c.DataDir) {
+		sortDir = filepath.Join(c.DataDir, datadir.SortDir)
+	}
+	n.rebuilds = rebuild.New(rebuild.Options{Env: env, MemoryBytes: n.memory.Bytes(memplan.Rebuilds), Pool: n.memory.Pool(), Store: n.streams.RetryingBucket})
+	n.captures = capture.New(capture.Options{Env: env, Rebuilds: n.rebuilds, Keys: n.sealingKeys(), SortDir: sortDir})
+	n.views = view.New(view.Options{Env: env, Rebuilds: n.rebuilds})
+	env.Prepare = n.prepareIngestion
+	n.ingestions = ingest.New(ingest.Options{
+		Env: env, Rebuilds: n.rebuilds, Schemas: n.schemas.Restricted(registryapi.Sees), MemoryBytes: n.memory.Bytes(memplan.Ingestion),
+		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, SaveCatalog: n.streams.SaveCatalog,
+	})
+	n.rebuilds.Connect(map[rebuild.Kind]rebuild.Filler{rebuild.Capture: n.captures, rebuild.View: n.views, rebuild.Ingestion: n.ingestions})
+	n.tableService.CheckRenamesWith(n.captures.CheckRename)
+	n.tableService.EraseRebuildsWith(n.rebuilds.Erase)
+	n.tableService.BeforeColumnRemoval(n.ingestions.AwaitSavedProgress)
+	n.tableService.GetCaptureOffsetsWith(n.captures.Offsets)
+	n.tableService.ConnectViews(n.views)
+}
 
 // runJobs keeps the workers of a kind of job in step with the metadata, until the node closes.
 func (n *Node) runJobs(name string, follow reconcile.Func, closeWorkers func(context.Context) error) {

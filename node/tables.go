@@ -113,7 +113,9 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 	}
 	n.openTableService()
 	actions := map[string]flightserver.Action{}
+	n.newTableJobs()
 	n.openIngestion(actions)
+	n.openRebuilds(actions)
 	n.openCaptures(actions)
 	n.openTokens(actions)
 	finished := observe.Flight(n.env.Reg)

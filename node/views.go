@@ -4,14 +4,13 @@ import (
 	"maps"
 
 	"github.com/tidemark-io/tidemark/internal/flightserver"
-	"github.com/tidemark-io/tidemark/internal/view"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // openViews runs this node's views in the background, and adds the Flight actions that manage them.
 func (n *Node) openViews(actions map[string]flightserver.Action) {
 	s := n.views
-	n.runJobs("views", s.Reconcile, s.Close)
+	n.runJobs("views", s.Jobs().Reconcile, s.Jobs().Close)
 	const spec = "{name, query, primary_key, buckets, lake, interval_ms}"
 	maps.Copy(actions, map[string]flightserver.Action{
 		protocol.ActionCreateView:   flightserver.NewAction("Start to keep a table equal to a query: "+spec, s.Create),
@@ -26,15 +25,4 @@ func (n *Node) openViews(actions map[string]flightserver.Action) {
 		protocol.ActionDeleteView:   flightserver.NewAction("Delete a view and its rows: {name}", s.Delete),
 		protocol.ActionViewFailures: flightserver.NewAction("Tell another node why this node's views fail: {wake}", s.Failures),
 	})
-}
-
-// newViews must run before the rebuilds do, which ask the views about their plans.
-func (n *Node) newViews() *view.Service {
-	s := view.New(view.Options{
-		NodeID: n.config.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Rebuilds: n.rebuilds,
-		Identities: n.security, Prepare: n.prepareTables, Now: n.config.Now, Log: n.log,
-	})
-	n.rebuilds.ConnectViews(s)
-	n.tableService.ConnectViews(s)
-	return s
 }

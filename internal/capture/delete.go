@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -21,17 +22,10 @@ const (
 
 // Delete removes a capture, and then what it has made in the source. The tables stay.
 func (s *Service) Delete(ctx context.Context, body protocol.Named) (*protocol.DeletedCapture, error) {
-	if err := s.authorize(ctx, auth.Alter); err != nil {
-		return nil, err
-	}
-	d, err := s.remove(ctx, body.Name)
-	for errors.Is(err, meta.ConfigConflict) {
-		d, err = s.remove(ctx, body.Name)
-	}
+	d, err := s.update(ctx, body.Name, "delete capture", s.removal)
 	if err != nil {
 		return nil, err
 	}
-	s.audit(ctx, "delete capture", d)
 	// Nothing remembers the slot any more, so this goes on even if the caller has left.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
@@ -50,25 +44,20 @@ func (s *Service) Delete(ctx context.Context, body protocol.Named) (*protocol.De
 	return &protocol.DeletedCapture{Left: []protocol.CaptureProblem{left}}, nil
 }
 
-// remove deletes all keys of a capture at once, which also fences its session.
-func (s *Service) remove(ctx context.Context, name string) (*definition, error) {
-	view := s.o.Meta.View()
-	d, err := loadDefinition(view, name)
-	if err != nil {
-		return nil, err
-	}
+// removal deletes all keys of a capture at once, which also fences its session.
+func (s *Service) removal(d *definition) (*tablecatalog.Change, error) {
+	view, name := s.o.Meta.View(), d.Name
 	var saved progress
 	version, err := load(view, progressKey(name), &saved)
 	if err != nil {
 		return nil, err
 	}
 	source, lease := saved.sourceKeys()
-	command := meta.ChangeTables{ExpectKeys: []meta.ExpectedKey{{Key: d.key(), Version: d.stored}, {Key: progressKey(name), Version: version}}}
-	for _, key := range []string{d.key(), progressKey(name), excludedKey(name), requestsKey(name), statusKey(name), offsetsKey(name), source, lease} {
-		command.Delete = append(command.Delete, meta.DeleteKv{Key: key})
-	}
-	command.Delete = append(command.Delete, tableKeys(view, name)...)
-	return d, s.commit(ctx, command)
+	keys := jobrecord.Deletes(d.key(), progressKey(name), excludedKey(name), requestsKey(name), statusKey(name), offsetsKey(name), source, lease)
+	return &tablecatalog.Change{Command: meta.ChangeTables{
+		ExpectKeys: []meta.ExpectedKey{{Key: d.key(), Version: d.Version}, {Key: progressKey(name), Version: version}},
+		Delete:     append(keys, tableKeys(view, name)...),
+	}}, nil
 }
 
 func tableKeys(view *meta.State, name string) (keys []meta.DeleteKv) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -20,9 +21,10 @@ import (
 
 // List describes all captures.
 func (s *Service) List(ctx context.Context, _ struct{}) (*protocol.Captures, error) {
-	if err := s.authorize(ctx, auth.Describe); err != nil {
+	if err := auth.Authorize(ctx, auth.Describe, auth.Cluster()); err != nil {
 		return nil, err
 	}
+	s.o.TryCatchUp(ctx)
 	definitions, err := s.definitions()
 	if err != nil {
 		return nil, err
@@ -40,9 +42,10 @@ func (s *Service) List(ctx context.Context, _ struct{}) (*protocol.Captures, err
 
 // Describe returns the settings and the state of a capture.
 func (s *Service) Describe(ctx context.Context, body protocol.Named) (*protocol.Capture, error) {
-	if err := s.authorize(ctx, auth.Describe); err != nil {
+	if err := auth.Authorize(ctx, auth.Describe, auth.Cluster()); err != nil {
 		return nil, err
 	}
+	s.o.TryCatchUp(ctx)
 	d, err := loadDefinition(s.o.Meta.View(), body.Name)
 	if err != nil {
 		return nil, err
@@ -52,8 +55,8 @@ func (s *Service) Describe(ctx context.Context, body protocol.Named) (*protocol.
 
 func (s *Service) definitions() (definitions []*definition, err error) {
 	view := s.o.Meta.View()
-	for key := range view.List(definitionPrefix) {
-		d, err := loadDefinition(view, strings.TrimPrefix(key, definitionPrefix))
+	for _, capture := range jobrecord.Names(view, definitionPrefix) {
+		d, err := loadDefinition(view, capture)
 		if err != nil {
 			return nil, err
 		}
@@ -141,7 +144,7 @@ func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, 
 		reported = status{RetainedBytes: -1}
 	}
 	c := &protocol.Capture{
-		CaptureSpec: d.CaptureSpec, Slot: d.Slot, Node: s.owner(view, d.Name), State: protocol.CaptureStarting, Warnings: append(reported.Warnings, excluded.Warnings...),
+		CaptureSpec: d.CaptureSpec, Slot: d.Slot, Node: s.o.Owner(view, d.Name), State: protocol.CaptureStarting, Warnings: append(reported.Warnings, excluded.Warnings...),
 		RetainedBytes: reported.RetainedBytes, Requested: asked.Count, Synced: saved.Synced, Captured: []protocol.CapturedTable{},
 	}
 	switch {
@@ -184,8 +187,8 @@ func IsSourceDropped(view *meta.State, name string) bool {
 	if !exists {
 		return false
 	}
-	for key := range view.List(definitionPrefix) {
-		state, _ := view.Get(tablesPrefix(strings.TrimPrefix(key, definitionPrefix)) + name)
+	for _, capture := range jobrecord.Names(view, definitionPrefix) {
+		state, _ := view.Get(tablesPrefix(capture) + name)
 		if !bytes.Contains(state.Value, []byte(`"dropped":true`)) { // decoding each state would slow every listing
 			continue
 		}

@@ -9,13 +9,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/sealing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -31,16 +31,7 @@ func (s *Service) authorize(ctx context.Context, operation auth.Operation) error
 	if err := auth.Authorize(ctx, operation, auth.Cluster()); err != nil {
 		return err
 	}
-	if s.o.Meta.View().Clustered() {
-		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-		defer cancel()
-		_ = s.o.Meta.CatchUp(ctx) // if its store is slow, the call goes on with what this node knows
-	}
-	return nil
-}
-
-func (s *Service) audit(ctx context.Context, action string, d *definition) {
-	auditlog.Write(s.o.Log, "admin action", "action", action, "name", d.Name, "detail", d.From, "user", auth.FromContext(ctx).UserName())
+	return s.o.CatchUp(ctx)
 }
 
 // check trims the patterns, and returns the address of a definition, without its password, and its patterns.
@@ -123,7 +114,7 @@ func (s *Service) plan(ctx context.Context, action string, body protocol.CreateC
 	if err := s.authorize(ctx, auth.Alter); err != nil {
 		return nil, nil, err
 	}
-	d := &definition{Version: formatVersion, CaptureSpec: body.CaptureSpec, Generation: 1}
+	d := &definition{CaptureSpec: body.CaptureSpec, Generation: 1}
 	d.Database = cmp.Or(d.Database, d.Name)
 	d.Slot = fmt.Sprintf("%s_%08x", sqlName(d.Name), rand.Uint32())
 	password, warnings, err := takePasted(&d.From, body.Password != "")
@@ -137,7 +128,7 @@ func (s *Service) plan(ctx context.Context, action string, body protocol.CreateC
 	if err := cmp.Or(s.checkLevel(d, address), s.checkUnique(d)); err != nil {
 		return nil, nil, err
 	}
-	s.audit(ctx, action, d)
+	s.o.Audit(ctx, action, d.Name, d.From)
 	address.Password = cmp.Or(body.Password, password)
 	plan, err := s.preflight(ctx, d, address, chosen)
 	if err != nil {
@@ -197,17 +188,12 @@ func (s *Service) Create(ctx context.Context, body protocol.CreateCapture) (*pro
 	if !isWhole {
 		s.o.Log.Warn("patterns match in too many tables to remember them all, so rename no excluded column until the copy has begun", "capture", d.Name)
 	}
-	err = s.commit(ctx, meta.ChangeTables{
-		ExpectKeys: []meta.ExpectedKey{{Key: d.key()}},
-		Delete:     tableKeys(s.o.Meta.View(), d.Name), // saved while a capture of the name was being deleted
-		Put: []meta.PutKv{
-			{Key: d.key(), Value: encode(d)},
-			{Key: statusKey(d.Name), Value: encode(status{})},
-			{Key: requestsKey(d.Name), Value: encode(requests{})},
-			{Key: excludedKey(d.Name), Value: encode(d.excluded)},
-			{Key: progressKey(d.Name), Value: encode(progress{Planned: planned})},
-		},
-	})
+	change := tablejob.Replace(d.key(), 0, d)
+	change.Command.Delete = tableKeys(s.o.Meta.View(), d.Name) // saved while a capture of the name was being deleted
+	change.Command.Put = append(change.Command.Put,
+		jobrecord.Put(statusKey(d.Name), status{}), jobrecord.Put(requestsKey(d.Name), requests{}),
+		jobrecord.Put(excludedKey(d.Name), d.excluded), jobrecord.Put(progressKey(d.Name), progress{Planned: planned}))
+	err = s.o.Commit(ctx, change)
 	if errors.Is(err, meta.ConfigConflict) {
 		return nil, fmt.Errorf("capture %q %w", d.Name, tablecatalog.ErrExists)
 	}
@@ -232,21 +218,28 @@ func refuseProblems(problems []protocol.CaptureProblem) error {
 	return tableservice.Errorf(tableservice.Precondition, "%s", strings.Join(lines, "\n"))
 }
 
-// change stores the next generation of a definition, which starts a new worker.
-func (s *Service) change(ctx context.Context, name, action string, apply func(*definition) error) (*protocol.Capture, error) {
+// update authorizes a user's action on a capture, and commits the change that prepare returns for its definition.
+func (s *Service) update(ctx context.Context, name, action string, prepare func(*definition) (*tablecatalog.Change, error)) (d *definition, err error) {
 	if err := s.authorize(ctx, auth.Alter); err != nil {
 		return nil, err
 	}
-	d, err := loadDefinition(s.o.Meta.View(), name)
-	if err != nil {
-		return nil, err
-	}
-	if err := apply(d); err != nil {
-		return nil, err
-	}
-	s.audit(ctx, action, d)
-	d.Generation++
-	err = s.commit(ctx, meta.ChangeTables{ExpectKeys: []meta.ExpectedKey{{Key: d.key(), Version: d.stored}}, Put: []meta.PutKv{{Key: d.key(), Value: encode(d)}}})
+	err = s.o.Update(ctx, action, func() (edit tablejob.Edit, err error) {
+		if d, err = loadDefinition(s.o.Meta.View(), name); err != nil {
+			return edit, err
+		}
+		change, err := prepare(d)
+		return tablejob.Edit{Name: d.Name, Detail: d.From, Store: func() error { return s.o.Commit(ctx, change) }}, err
+	})
+	return d, err
+}
+
+// change stores the next generation of a definition, which starts a new worker. It may call apply several times.
+func (s *Service) change(ctx context.Context, name, action string, apply func(*definition) error) (*protocol.Capture, error) {
+	d, err := s.update(ctx, name, action, func(d *definition) (*tablecatalog.Change, error) {
+		err := apply(d)
+		d.Generation++
+		return tablejob.Replace(d.key(), d.Version, d), err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -294,15 +287,12 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*proto
 		if err != nil {
 			return err
 		}
-		if password != "" {
-			body.Password = &password
-		}
 		address, chosen, err := d.check()
 		if err := cmp.Or(err, s.checkLevel(d, address)); err != nil {
 			return err
 		}
-		if body.Password != nil {
-			address.Password = *body.Password
+		if body.Password != nil || password != "" {
+			address.Password = *cmp.Or(body.Password, &password)
 			err = s.seal(d, address)
 		} else {
 			address, err = s.addressOf(d)
@@ -410,12 +400,12 @@ func (s *Service) request(ctx context.Context, name string, verify *verifyReques
 			verify.Request = asked.Count
 			asked.Verifications = append(asked.Verifications, *verify)
 		}
-		result, err := s.o.Meta.Do(ctx, meta.CasKv{Key: requestsKey(name), Expected: version, Value: encode(asked)})
+		_, err = jobrecord.Swap(ctx, s.o.Meta, requestsKey(name), version, asked, meta.ConfigConflict)
+		if errors.Is(err, meta.ConfigConflict) {
+			continue
+		}
 		if err != nil {
 			return nil, err
-		}
-		if !result.Swapped {
-			continue
 		}
 		c, err := s.describe(ctx, d)
 		if err == nil {

@@ -165,7 +165,7 @@ func (s *Service) Offsets(ctx context.Context, tables []*tablecatalog.Table, isF
 
 // askOwner adds to result what another node knows, and reports whether that has answered.
 func (s *Service) askOwner(ctx context.Context, name string, tables []*tablecatalog.Table, result protocol.CaptureOffsets) bool {
-	owner := s.owner(s.o.Meta.View(), name)
+	owner := s.o.Owner(s.o.Meta.View(), name)
 	nodes := s.o.Tables.OtherNodes()
 	at := slices.IndexFunc(nodes, func(node protocol.Node) bool { return node.ID == owner })
 	if at < 0 {

@@ -158,7 +158,7 @@ func (s *session) takeLease(ctx context.Context) error {
 	_, lease := s.progress.sourceKeys()
 	s.savedProgress = encode(s.progress)
 	err = s.worker.service.commit(ctx, meta.ChangeTables{
-		ExpectKeys: []meta.ExpectedKey{{Key: s.def.key(), Version: s.def.stored}, {Key: key, Version: version}},
+		ExpectKeys: []meta.ExpectedKey{{Key: s.def.key(), Version: s.def.Version}, {Key: key, Version: version}},
 		Delete:     []meta.DeleteKv{{Key: oldLease}},
 		Put:        []meta.PutKv{{Key: lease, Value: []byte("{}")}, {Key: key, Value: s.savedProgress}},
 	})

@@ -46,7 +46,7 @@ func (s *session) startRebuild(ctx context.Context, name string, reshape protoco
 		return fmt.Errorf("%w: its source has other columns or another key, and the rebuild for that needs every node to run release 0.6.0", meta.LevelTooLow)
 	}
 	body := protocol.RebuildTable{Named: protocol.Named{Name: name}, Reshape: reshape}
-	_, err := s.o.Rebuilds.StartRefill(ctx, body, &rebuild.Refill{Capture: s.def.Name})
+	_, err := s.o.Rebuilds.StartRefill(ctx, body, &rebuild.Refill{By: rebuild.Capture, Job: s.def.Name})
 	if err == nil {
 		s.log.Info("a captured table is rebuilt for its source's new shape", "table", name)
 		return nil
@@ -128,8 +128,12 @@ func (s *session) noteEndedRebuilds() {
 	}
 }
 
-// Copied implements [rebuild.Captures].
-func (s *Service) Copied(capture, name string, staged meta.TableID) (rebuild.RefillProgress, error) {
+// BeginRefill implements [rebuild.Filler]. The session that has started the rebuild fills the staged table unasked.
+func (s *Service) BeginRefill(context.Context, rebuild.Refill, *tablecatalog.Table) error { return nil }
+
+// RefillProgress implements [rebuild.Filler].
+func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Table) (rebuild.RefillProgress, error) {
+	capture := refill.Job
 	view := s.o.Meta.View()
 	p := rebuild.RefillProgress{Behind: 1}
 	d, err := loadDefinition(view, capture)
@@ -144,13 +148,13 @@ func (s *Service) Copied(capture, name string, staged meta.TableID) (rebuild.Ref
 		return p, err
 	}
 	var t tableState
-	version, err := load(view, tablesPrefix(capture)+name, &t)
+	version, err := load(view, tablesPrefix(capture)+staged.Lifecycle.Owner, &t)
 	switch {
 	case err != nil:
 		return p, err
 	case version == 0 || t.IsRemoved:
 		return p, &rebuild.StopError{Reason: "its source is gone, or is no longer captured"}
-	case t.TableID == staged && !t.isCopying():
+	case t.TableID == staged.ID && !t.isCopying():
 		p.Behind = 0
 	case t.Stopped != "":
 		p.Failure = fmt.Sprintf("%.500s", t.Stopped)
@@ -161,7 +165,7 @@ func (s *Service) Copied(capture, name string, staged meta.TableID) (rebuild.Ref
 	case reported.Failure != "" && reported.Generation == d.Generation:
 		p.Failure = fmt.Sprintf("capture %s is failing", capture)
 		p.State = jobapi.Failing
-	case t.TableID == staged:
+	case t.TableID == staged.ID:
 		p.Done = t.Repair.Rows
 		p.Behind = max(t.Shape.Source.Rows-p.Done, 1)
 		p.Failure = t.Repair.Waiting
@@ -169,9 +173,9 @@ func (s *Service) Copied(capture, name string, staged meta.TableID) (rebuild.Ref
 	return p, nil
 }
 
-// CheckPlan implements [rebuild.PlanChecker]. The source decides a captured table's columns, key and rows.
+// CheckPlan implements [rebuild.Filler]. The source decides a captured table's columns, key and rows.
 func (s *Service) CheckPlan(_ context.Context, plan rebuild.Plan) (notes []string, err error) {
-	if plan.Refill != nil && plan.Refill.Capture != "" {
+	if plan.Refill != nil && plan.Refill.By == rebuild.Capture {
 		return nil, nil
 	}
 	definitions, err := s.definitions()

@@ -1,11 +1,12 @@
 package capture
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -13,10 +14,7 @@ import (
 
 // Keys below "captures/" reach the object store before a change is acknowledged, so a recovery never finds an anchor that is
 // older than the slot. Requests and statuses may be lost.
-const (
-	definitionPrefix = "captures/definitions/"
-	formatVersion    = 1
-)
+const definitionPrefix = "captures/definitions/"
 
 func progressKey(name string) string  { return "captures/progress/" + name }
 func tablesPrefix(name string) string { return "captures/tables/" + name + "/" }
@@ -26,7 +24,7 @@ func statusKey(name string) string    { return "capture-status/" + name }
 
 // definition is what users have decided about a capture.
 type definition struct {
-	Version int `json:"v"`
+	jobrecord.Record
 	protocol.CaptureSpec
 	// Sealed is the encrypted password, or nil.
 	Sealed []byte `json:"sealed,omitempty"`
@@ -40,7 +38,6 @@ type definition struct {
 	// Generation counts its changes, from 1.
 	Generation int64 `json:"generation"`
 
-	stored uint64 // the version of its key
 	// excluded and planned come from the checks of a new definition, and are saved under other keys.
 	excluded excludedTables
 	planned  plannedShapes
@@ -174,35 +171,17 @@ type status struct {
 	Requested int64 `json:"requested,omitempty"`
 }
 
-func encode(value any) []byte {
-	text, _ := json.Marshal(value) // plain data
-	return text
-}
+func encode(value any) []byte { return jobrecord.Encode(value) }
 
-// load decodes a key, and returns its version. That is 0 if there is no such key.
-func load(view *meta.State, key string, value any) (version uint64, err error) {
-	stored, exists := view.Get(key)
-	if !exists {
-		return 0, nil
-	}
-	if err := json.Unmarshal(stored.Value, value); err != nil {
-		return 0, fmt.Errorf("the metadata key %q: %w", key, err)
-	}
-	return stored.Version, nil
+func load(view *meta.State, key string, value any) (uint64, error) {
+	return jobrecord.Read(view, key, value)
 }
 
 func loadDefinition(view *meta.State, name string) (*definition, error) {
 	var d definition
-	version, err := load(view, definitionPrefix+name, &d)
-	switch {
-	case err != nil:
-		return nil, err
-	case version == 0:
-		return nil, fmt.Errorf("capture %.200q %w", name, tablecatalog.ErrNotFound)
-	case d.Version > formatVersion:
-		return nil, fmt.Errorf("capture %q has the format %d, this build reads %d", name, d.Version, formatVersion)
+	if found, err := jobrecord.Load(view, definitionPrefix+name, &d); !found {
+		return nil, cmp.Or(err, fmt.Errorf("capture %.200q %w", name, tablecatalog.ErrNotFound))
 	}
-	d.stored = version
 	return &d, nil
 }
 

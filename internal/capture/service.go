@@ -15,19 +15,17 @@
 package capture
 
 import (
-	"context"
 	"errors"
-	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/sealing"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
-	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
@@ -36,22 +34,17 @@ import (
 
 // Options configure [New].
 type Options struct {
-	NodeID   int32
-	Meta     *meta.Log
-	Catalog  *tablecatalog.Catalog
-	Tables   *tableservice.Service
+	tablejob.Env
 	Rebuilds *rebuild.Service
 	Keys     sealing.Keys
 	// SortDir holds the temporary files for tables without a key. If it is empty, memory does.
 	SortDir string
-	// Prepare runs before a capture is created. It checks the object store.
-	Prepare func(context.Context) error
-	Log     *slog.Logger
 }
 
 // Service manages the captures of a cluster and runs those of one node. It is safe for concurrent use. The caller's session
 // comes from the context, and tableservice.KindOf classifies errors.
 type Service struct {
+	rebuild.NoHandOver
 	o            Options
 	workers      *jobs.Runner[string, *worker]
 	descriptions descriptionCache
@@ -61,7 +54,7 @@ type Service struct {
 // transientTime is how long a failure that may pass, such as a restart of either side, lasts before it is reported.
 const transientTime = 10 * time.Second
 
-// New returns a service that runs nothing until [Service.Reconcile] is called.
+// New returns a service that runs nothing until [Service.Jobs] are reconciled.
 func New(o Options) *Service {
 	s := &Service{o: o}
 	s.workers = jobs.NewRunner(o.NodeID, supervisor.Options{
@@ -69,7 +62,7 @@ func New(o Options) *Service {
 		Backoff:      backoff.Policy{Min: 50 * time.Millisecond, Max: 3 * time.Second},
 		Transient:    isTransient,
 		TransientFor: transientTime,
-	}, jobs.Kind[string, *worker]{Name: "capture", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob})
+	}, jobs.Kind[string, *worker]{Name: "capture", AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob})
 	return s
 }
 
@@ -81,34 +74,14 @@ func isTransient(err error) bool {
 	return !isLasting && !pgsource.IsLoginRefused(err)
 }
 
-// owner returns the node that runs a capture, or [supervisor.NoOwner].
-func (s *Service) owner(view *meta.State, name string) int32 {
-	return supervisor.Owner(view, s.o.NodeID, supervisor.IngestionRank(name))
-}
-
 // Jobs returns the captures as jobs.
 func (s *Service) Jobs() jobs.Source { return s.workers }
 
-// Reconcile starts and stops workers, so that this node runs its captures as the metadata defines them.
-func (s *Service) Reconcile(ctx context.Context, view *meta.State) error {
-	return s.workers.Reconcile(ctx, view)
-}
-
-func (s *Service) assign(view *meta.State) (map[string]jobs.Assignment, error) {
-	assigned := map[string]jobs.Assignment{}
-	for key, stored := range view.List(definitionPrefix) {
-		name := strings.TrimPrefix(key, definitionPrefix)
-		assigned[name] = jobs.Assignment{Version: stored.Version, Owner: s.owner(view, name)}
-	}
-	return assigned, nil
-}
-
 func (s *Service) assignChanged(earlier, view *meta.State) (map[string]jobs.Assignment, error) {
 	assigned := map[string]jobs.Assignment{}
-	for key := range view.ChangedKeys(earlier, definitionPrefix) {
-		stored, exists := view.Get(key)
-		name := strings.TrimPrefix(key, definitionPrefix)
-		assigned[name] = jobs.Assignment{Version: stored.Version, Owner: s.owner(view, name), Idle: !exists}
+	for _, name := range jobrecord.ChangedNames(earlier, view, definitionPrefix) {
+		stored, exists := view.Get(definitionPrefix + name)
+		assigned[name] = jobs.Assignment{Version: stored.Version, Owner: s.o.Owner(view, name), Idle: !exists}
 	}
 	return assigned, nil
 }
@@ -120,9 +93,6 @@ func (s *Service) start(view *meta.State, name string, job *supervisor.Job) (*wo
 	}
 	return newWorker(s, d, job), nil
 }
-
-// Close stops the workers and waits for them, or until ctx ends.
-func (s *Service) Close(ctx context.Context) error { return s.workers.Close(ctx) }
 
 // States describes the captures that this node runs, without I/O.
 func (s *Service) States() (states []observe.CaptureState) {

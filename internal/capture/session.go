@@ -273,7 +273,7 @@ func (s *session) askForSync(ctx context.Context) error {
 		return nil
 	}
 	view := s.o.Meta.View()
-	if stored, _ := view.Get(s.def.key()); stored.Version != s.def.stored {
+	if stored, _ := view.Get(s.def.key()); stored.Version != s.def.Version {
 		return nil // the request is for the worker with the newer settings
 	}
 	s.asked = requests{}

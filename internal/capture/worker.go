@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
-	"github.com/tidemark-io/tidemark/meta"
 )
 
 const (
@@ -143,11 +143,8 @@ func (w *worker) reportStatus(ctx context.Context) error {
 		view := w.service.o.Meta.View()
 		stored, exists := view.Get(statusKey(w.def.Name))
 		// The key is made with the definition, so a late report does not bring it back.
-		if value := encode(now); exists && !bytes.Equal(value, stored.Value) {
-			call, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-			_, err := w.service.o.Meta.Do(call, meta.CasKv{Key: statusKey(w.def.Name), Expected: stored.Version, Value: value})
-			cancel()
-			if err != nil {
+		if exists && !bytes.Equal(encode(now), stored.Value) {
+			if _, err := jobrecord.Swap(ctx, w.service.o.Meta, statusKey(w.def.Name), stored.Version, now, nil); err != nil {
 				return err
 			}
 			w.job.Report("status", nil)

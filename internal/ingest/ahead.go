@@ -9,12 +9,14 @@ import (
 
 // CheckAhead returns what would keep the caller from creating an ingestion of a topic that does not exist yet.
 func (s *Service) CheckAhead(ctx context.Context, spec protocol.IngestionSpec) error {
-	d := &definition{Version: formatVersion, IngestionSpec: spec}
+	d := &definition{IngestionSpec: spec}
 	d.normalize()
 	if err := d.check(); err != nil {
 		return err
 	}
-	s.catchUp(ctx)
+	if err := s.o.CatchUp(ctx); err != nil {
+		return err
+	}
 	if err := cmp.Or(d.authorize(ctx), s.checkAbsent(d), s.checkTables(ctx, d), s.checkOptions(d)); err != nil {
 		return err
 	}

@@ -55,28 +55,31 @@ func (s *Service) CheckRunning(topic meta.TopicID) error {
 // Await waits until the ingestion that is named after a topic, or else each of its ingestions, has stored some committed records. It
 // returns how many of those are in an errors table. It needs no rights. Where another node runs one, it waits for the saved progress.
 func (s *Service) Await(ctx context.Context, topic meta.TopicID, spans []Span) (rejected int, _ error) {
-	for try := 0; ; try++ {
-		definitions := s.awaited(topic)
+	var definitions []*definition
+	err := s.o.Await(ctx, awaitPolicy, func() (bool, error) {
+		definitions = s.awaited(topic)
 		if len(definitions) == 0 {
-			return 0, errors.New("the ingestion of the topic was deleted")
+			return false, errors.New("the ingestion of the topic was deleted")
 		}
-		if !slices.ContainsFunc(definitions, func(d *definition) bool { return !s.hasStored(ctx, d, spans) }) {
-			return s.countRejected(ctx, definitions, spans)
+		if slices.ContainsFunc(definitions, func(d *definition) bool { return !s.hasStored(ctx, d, spans) }) {
+			return false, s.CheckRunning(topic)
 		}
-		if err := s.CheckRunning(topic); err != nil {
-			return 0, err
-		}
-		if backoff.Sleep(ctx, awaitPolicy.Delay(try)) != nil {
-			return 0, errors.New("the ingestion of the topic is behind or failing; " + seeDescribe)
-		}
+		return true, nil
+	})
+	switch {
+	case err == nil:
+		return s.countRejected(ctx, definitions, spans)
+	case errors.Is(err, context.Cause(ctx)):
+		return 0, errors.New("the ingestion of the topic is behind or failing; " + seeDescribe)
 	}
+	return 0, err
 }
 
 // hasStored does not trust the positions of a failing ingestion, nor one beyond its partition's end: a restored topic may have other
 // records at those offsets, and the worker takes a moment to notice that.
 func (s *Service) hasStored(ctx context.Context, d *definition, spans []Span) bool {
 	p, err := s.progressOf(d)
-	isFailing := p.Failure != "" && p.Failed == d.stored && !p.Rebuilding
+	isFailing := p.Failure != "" && p.Failed == d.Version && !p.Rebuilding
 	if err != nil || isFailing || len(d.Lost) > 0 {
 		return false
 	}

@@ -58,7 +58,7 @@ func (s *Service) skip(d *definition) error {
 	switch {
 	case err != nil:
 		return err
-	case p.Blocked == nil || p.Failed != d.stored:
+	case p.Blocked == nil || p.Failed != d.Version:
 		return invalid("skip needs an ingestion that a record has paused or holds up")
 	case p.Blocked.Record != nil:
 		skipped := *p.Blocked.Record

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -65,7 +66,7 @@ func (d *definition) check() error {
 // settingsOf returns the members of a definition's JSON form that users set.
 func settingsOf(spec protocol.IngestionSpec) map[string]json.RawMessage {
 	var settings map[string]json.RawMessage
-	_ = json.Unmarshal(encode(spec), &settings) // an object
+	_ = json.Unmarshal(jobrecord.Encode(spec), &settings) // an object
 	return settings
 }
 
@@ -231,8 +232,8 @@ func (d *definition) checkUnused(t *tablecatalog.Table) error {
 		}
 	}
 	var given, have map[string]json.RawMessage
-	_ = json.Unmarshal(encode(d.Options), &given)
-	_ = json.Unmarshal(encode(t.Options), &have)
+	_ = json.Unmarshal(jobrecord.Encode(d.Options), &given)
+	_ = json.Unmarshal(jobrecord.Encode(t.Options), &have)
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		if !bytes.Equal(given[name], have[name]) {
 			isFixed := slices.Contains(fixedOptions, name)

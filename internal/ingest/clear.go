@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
 	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -49,7 +50,7 @@ func (c clearer) replaceSource(ctx context.Context, pending *restart) (isCurrent
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()
 	_, err = c.run.o.Meta.Propose(ctx,
-		meta.DeleteKv{Key: tablecatalog.SourceKey(pending.Replaces)}, meta.CasKv{Key: c.run.def.progressKey(), Value: encode(pending.Progress)})
+		meta.DeleteKv{Key: tablecatalog.SourceKey(pending.Replaces)}, meta.CasKv{Key: c.run.def.progressKey(), Value: jobrecord.Encode(pending.Progress)})
 	if err != nil {
 		return false, err
 	}
@@ -61,7 +62,7 @@ func (c clearer) replaceSource(ctx context.Context, pending *restart) (isCurrent
 		_, err := c.run.o.Meta.Do(ctx, meta.DeleteKv{Key: c.run.def.progressKey()})
 		return false, err
 	}
-	return current.stored == c.run.def.stored, nil
+	return current.Version == c.run.def.Version, nil
 }
 
 // clearBuckets goes on after a bucket that fails, so that the next attempt has only that one left to clear.

@@ -1,13 +1,13 @@
 package ingest
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -17,11 +17,9 @@ import (
 // definitionPrefix is among the prefixes that are saved in the object store before a change is acknowledged.
 const definitionPrefix = "ingestions/"
 
-const formatVersion = 1
-
 // definition is the value of ingestions/NAME. Any change restarts the ingestion.
 type definition struct {
-	Version int `json:"v"`
+	jobrecord.Record
 	protocol.IngestionSpec
 	Creator   security.Identity `json:"creator"`
 	CreatedMs int64             `json:"created_ms"`
@@ -73,8 +71,6 @@ type definition struct {
 	// one's runs until their errors are deleted. Both need meta.LevelRebuild.
 	Refills      string   `json:"refills,omitempty"`
 	ReplacedRuns []uint64 `json:"replaced_runs,omitempty"`
-
-	stored uint64 // the version of the key
 }
 
 type obstacle struct {
@@ -110,7 +106,7 @@ func (d *definition) skips(partition int32, offset int64) bool {
 
 // progress is the value of the source's key. It is saved every few seconds, so the buckets can be ahead of it.
 type progress struct {
-	Version int `json:"v"`
+	jobrecord.Record
 	// Positions is indexed by partition. One that it lacks starts at offset 0.
 	Positions []position `json:"positions"`
 	// Starts has the offsets at which the source began, likewise. A truncation reads nothing before them again.
@@ -199,57 +195,22 @@ func (p *progress) clone() progress {
 	return c
 }
 
-func encode(document any) []byte {
-	text, _ := json.Marshal(document) // plain structs
-	return text
-}
-
-func decodeVersioned(key string, value []byte, document any) error {
-	var head struct {
-		Version int `json:"v"`
-	}
-	err := json.Unmarshal(value, &head)
-	if err == nil && head.Version != formatVersion {
-		err = fmt.Errorf("version %d, this build reads %d", head.Version, formatVersion)
-	}
-	if err == nil {
-		err = json.Unmarshal(value, document)
-	}
-	if err != nil {
-		return fmt.Errorf("metadata key %s: %w", key, err)
-	}
-	return nil
-}
-
 func loadDefinition(view *meta.State, name string) (*definition, error) {
-	kv, ok := view.Get(definitionPrefix + name)
-	if !ok {
-		return nil, fmt.Errorf("ingestion %.200q %w", name, tablecatalog.ErrNotFound)
+	var d definition
+	found, err := jobrecord.Load(view, definitionPrefix+name, &d)
+	if !found {
+		return nil, cmp.Or(err, fmt.Errorf("ingestion %.200q %w", name, tablecatalog.ErrNotFound))
 	}
-	d := &definition{stored: kv.Version}
-	err := decodeVersioned(definitionPrefix+name, kv.Value, d)
 	d.Strict = !d.Flexible
-	return d, err
+	return &d, nil
 }
 
-func loadProgress(view *meta.State, d *definition) (progress, error) {
-	kv, ok := view.Get(d.progressKey())
-	if pending := d.pendingRestart(); !ok && pending != nil {
+func loadProgress(view *meta.State, d *definition) (p progress, err error) {
+	if found, err := jobrecord.Load(view, d.progressKey(), &p); found || err != nil {
+		return p, err
+	}
+	if pending := d.pendingRestart(); pending != nil {
 		return pending.Progress.clone(), nil
 	}
-	if !ok {
-		return progress{}, fmt.Errorf("the progress of ingestion %q %w", d.Name, tablecatalog.ErrNotFound)
-	}
-	var p progress
-	err := decodeVersioned(d.progressKey(), kv.Value, &p)
-	return p, err
-}
-
-// versions returns the version of each definition by name.
-func versions(view *meta.State) map[string]uint64 {
-	all := map[string]uint64{}
-	for key, kv := range view.List(definitionPrefix) {
-		all[strings.TrimPrefix(key, definitionPrefix)] = kv.Version
-	}
-	return all
+	return p, fmt.Errorf("the progress of ingestion %q %w", d.Name, tablecatalog.ErrNotFound)
 }

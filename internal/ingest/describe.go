@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -25,12 +26,15 @@ const (
 	shownRestPaths  = 5
 )
 
-// find returns a definition whose topic and table the caller may describe. Any other is not found.
+// find is findKnown for a change.
 func (s *Service) find(ctx context.Context, name string) (*definition, error) {
-	s.catchUp(ctx)
+	if err := s.o.CatchUp(ctx); err != nil {
+		return nil, err
+	}
 	return s.findKnown(ctx, name)
 }
 
+// findKnown returns a definition whose topic and table the caller may describe. Any other is not found.
 func (s *Service) findKnown(ctx context.Context, name string) (*definition, error) {
 	d, err := loadDefinition(s.o.Meta.View(), name)
 	if err != nil {
@@ -54,7 +58,8 @@ func (s *Service) isVisible(ctx context.Context, d *definition) bool {
 
 // Describe returns the definition, state and progress of an ingestion.
 func (s *Service) Describe(ctx context.Context, body protocol.Named) (*protocol.Ingestion, error) {
-	d, err := s.find(ctx, body.Name)
+	s.o.TryCatchUp(ctx)
+	d, err := s.findKnown(ctx, body.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -63,8 +68,8 @@ func (s *Service) Describe(ctx context.Context, body protocol.Named) (*protocol.
 
 // List describes the ingestions that the caller may see, ordered by name.
 func (s *Service) List(ctx context.Context, _ struct{}) (protocol.Ingestions, error) {
-	s.catchUp(ctx)
-	all, err := s.describeAll(ctx, slices.Sorted(maps.Keys(versions(s.o.Meta.View()))))
+	s.o.TryCatchUp(ctx)
+	all, err := s.describeAll(ctx, jobrecord.Names(s.o.Meta.View(), definitionPrefix))
 	return protocol.Ingestions{Ingestions: all}, err
 }
 
@@ -101,7 +106,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 		return nil, err
 	}
 	result := &protocol.Ingestion{
-		IngestionSpec: d.IngestionSpec, Creator: d.Creator.Principal, CreatedMs: d.CreatedMs, Node: s.owner(s.o.Meta.View(), d.Name),
+		IngestionSpec: d.IngestionSpec, Creator: d.Creator.Principal, CreatedMs: d.CreatedMs, Node: s.o.Owner(s.o.Meta.View(), d.Name),
 		State: protocol.IngestionRunning, ErrorsTable: s.errorsTable(d), IngestionCounts: p.IngestionCounts, Partitions: []protocol.IngestionPartition{},
 	}
 	describeState(result, d, p)
@@ -132,7 +137,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 }
 
 func describeState(result *protocol.Ingestion, d *definition, p progress) {
-	isFailing := p.Failure != "" && p.Failed == d.stored
+	isFailing := p.Failure != "" && p.Failed == d.Version
 	isPaused := d.Paused && (!isFailing || !d.isReplaying()) // a replay goes on during a pause
 	switch {
 	case isPaused && d.Obstacle != nil:

@@ -70,7 +70,7 @@ func (s *Service) freeTableName(ctx context.Context, d *definition) error {
 	if err != nil || free == "" || t == nil {
 		return err
 	}
-	s.audit(ctx, "rename errors table to "+free, d)
+	s.o.Audit(ctx, "rename errors table to "+free, d.Name, d.auditDetail())
 	return s.o.Catalog.Rename(ctx, map[*tablecatalog.Table]string{t: free})
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -108,7 +109,7 @@ func (d *definition) adoptShape(t *tablecatalog.Table, renames routing.Renames) 
 	}
 }
 
-// SaveProgress implements [rebuild.Ingestions].
+// SaveProgress implements [rebuild.Filler].
 func (s *Service) SaveProgress(ctx context.Context, table meta.TableID) {
 	for _, w := range s.workers.Workers() {
 		if w.def.TableID == table {
@@ -117,10 +118,10 @@ func (s *Service) SaveProgress(ctx context.Context, table meta.TableID) {
 	}
 }
 
-// CheckSettled implements [rebuild.Ingestions].
+// CheckSettled implements [rebuild.Filler].
 func (s *Service) CheckSettled(table meta.TableID, stored []arrowbatch.Source) error {
 	view := s.o.Meta.View()
-	for name := range versions(view) {
+	for _, name := range jobrecord.Names(view, definitionPrefix) {
 		d, err := loadDefinition(view, name)
 		if err != nil || d.TableID != table {
 			continue
@@ -145,7 +146,7 @@ func (s *Service) CheckSettled(table meta.TableID, stored []arrowbatch.Source) e
 // Changes that are applied again in their order give the same rows.
 func (s *Service) repeatsAfterSwap(d *definition, p progress) bool {
 	t, err := s.o.Catalog.ByID(d.TableID)
-	isHeldUp := p.Failed == d.stored && (p.Rebuilding || p.Blocked != nil)
+	isHeldUp := p.Failed == d.Version && (p.Rebuilding || p.Blocked != nil)
 	return err == nil && isHeldUp && d.Format == protocol.FormatDebezium && len(t.Options.Aggregates) == 0
 }
 

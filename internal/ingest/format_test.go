@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -26,10 +27,10 @@ func TestKeysAndValuesMatchTheGoldenFile(t *testing.T) {
 	positions := []position{{Next: 5, Last: 4, Sum: 99}}
 	cut := &truncation{
 		Partition: 1, Offset: 2, Order: convert.Order{TimeMs: 3, File: 4, Position: 5}, Run: 6, Filter: "_topic = 'orders'", TimeMs: 7,
-		Pending: &restart{Replaces: 8, Progress: progress{Version: formatVersion, Positions: positions}},
+		Pending: &restart{Replaces: 8, Progress: progress{Positions: positions}},
 	}
 	d := definition{
-		Version: formatVersion, IngestionSpec: spec, Creator: security.Identity{Principal: "User:a", Restricted: true, Stored: true},
+		IngestionSpec: spec, Creator: security.Identity{Principal: "User:a", Restricted: true, Stored: true},
 		CreatedMs: 1000, Source: 1<<63 + 1, TopicID: meta.TopicID{1}, TableID: 7, Buckets: 2, Flexible: true, Truncation: cut,
 		YieldsKeys: true, Paused: true, Obstacle: &obstacle{Partition: 1, Offset: 2, Reason: "a reason", Skip: true},
 		Lost: map[int32]string{1: "a reason"}, AbsentSchemas: []string{"3"},
@@ -39,7 +40,7 @@ func TestKeysAndValuesMatchTheGoldenFile(t *testing.T) {
 		ErrorsBase: "shop.before_errors", Refills: "orders", ReplacedRuns: []uint64{5},
 	}
 	p := progress{
-		Version: formatVersion, Positions: positions, Starts: []int64{1},
+		Positions: positions, Starts: []int64{1},
 		IngestionCounts: protocol.IngestionCounts{
 			Records: 1, Errors: 2, Rest: 3, Cut: 4, Filtered: 5, Tombstones: 6, Skipped: 7, Unmatched: 8, Missed: 9, LastError: "an error",
 		},
@@ -52,10 +53,10 @@ func TestKeysAndValuesMatchTheGoldenFile(t *testing.T) {
 		Before: short, After: short, CreatedMs: 1000, Renamed: map[string]string{"a": "b"}, Start: positions, Truncation: &truncation{Run: 6},
 	}
 
-	got := fmt.Appendf(nil, "%s %s\n", d.key(), encode(d))
-	got = fmt.Appendf(got, "%s %s\n", d.progressKey(), encode(p))
+	got := fmt.Appendf(nil, "%s %s\n", d.key(), jobrecord.Encode(d))
+	got = fmt.Appendf(got, "%s %s\n", d.progressKey(), jobrecord.Encode(p))
 	got = fmt.Appendf(got, "retired %s\n", d.retiredKey())
-	got = fmt.Appendf(got, "refill %s %s\n", refillPrefix+d.Name, encode(refill))
+	got = fmt.Appendf(got, "refill %s %s\n", refillPrefix+d.Name, jobrecord.Encode(refill))
 	if *update {
 		require.NoError(t, os.WriteFile("testdata/v1.golden", got, 0o644))
 	}

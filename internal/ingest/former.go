@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -47,12 +48,9 @@ func (d *definition) retiredKey() string {
 }
 
 func loadRetired(view *meta.State, key string) (d *definition, found bool) {
-	kv, found := view.Get(key)
-	if !found {
-		return nil, false
-	}
 	d = &definition{}
-	return d, decodeVersioned(key, kv.Value, d) == nil
+	found, _ = jobrecord.Load(view, key, d) // an unreadable copy only keeps its errors from being replayed
+	return d, found
 }
 
 // mayHaveErrors reports whether a definition's topic and errors table exist.
@@ -78,7 +76,7 @@ func (s *Service) retire(ctx context.Context, d *definition) error {
 			commands = append(commands, meta.DeleteKv{Key: key})
 		}
 	}
-	commands = append(commands, meta.PutKv{Key: d.retiredKey(), Value: encode(d)})
+	commands = append(commands, jobrecord.Put(d.retiredKey(), d))
 	_, err := s.o.Meta.Propose(ctx, commands...)
 	return err
 }
@@ -87,7 +85,7 @@ func (s *Service) retire(ctx context.Context, d *definition) error {
 // It returns the metadata keys that are obsolete once the definition is stored.
 func (s *Service) succeed(d, previous *definition, start []position) (obsolete []string) {
 	view := s.o.Meta.View()
-	if previous.stored != 0 {
+	if previous.Version != 0 {
 		if view.Level() >= meta.LevelRelease040 {
 			d.inherit(previous, start)
 		}

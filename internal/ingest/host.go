@@ -3,9 +3,9 @@ package ingest
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -15,22 +15,12 @@ import (
 
 const noOwnerReason = "no active node has a Flight listener"
 
-// owner returns the node that runs an ingestion, or [supervisor.NoOwner].
-func (s *Service) owner(view *meta.State, name string) int32 {
-	return supervisor.Owner(view, s.o.NodeID, supervisor.IngestionRank(name))
-}
-
 // Jobs returns the ingestions as jobs.
 func (s *Service) Jobs() jobs.Source { return s.workers }
 
-// Reconcile starts and stops workers, so that this node runs its ingestions as the metadata defines them.
-func (s *Service) Reconcile(ctx context.Context, view *meta.State) error {
-	return s.workers.Reconcile(ctx, view)
-}
-
 func (s *Service) assign(view *meta.State) (map[string]jobs.Assignment, error) {
 	assigned := map[string]jobs.Assignment{}
-	for name := range versions(view) {
+	for _, name := range jobrecord.Names(view, definitionPrefix) {
 		assigned[name] = s.assignment(view, name)
 	}
 	return assigned, nil
@@ -39,8 +29,7 @@ func (s *Service) assign(view *meta.State) (map[string]jobs.Assignment, error) {
 // assignChanged returns the ingestions whose definitions have changed, and those whose tables were created, renamed or dropped.
 func (s *Service) assignChanged(earlier, view *meta.State) (map[string]jobs.Assignment, error) {
 	assigned := map[string]jobs.Assignment{}
-	for key := range view.ChangedKeys(earlier, definitionPrefix) {
-		name := strings.TrimPrefix(key, definitionPrefix)
+	for _, name := range jobrecord.ChangedNames(earlier, view, definitionPrefix) {
 		assigned[name] = s.assignment(view, name)
 	}
 	for id := range view.ChangedTables(earlier) {
@@ -68,10 +57,10 @@ func tableName(view *meta.State, id meta.TableID) string {
 func (s *Service) assignment(view *meta.State, name string) jobs.Assignment {
 	stored, exists := view.Get(definitionPrefix + name)
 	version := stored.Version
-	if w, found := s.workers.Get(name); found && version == w.def.stored && (w.def.hasLostName(view) || w.def.isAbandoned(view)) {
+	if w, found := s.workers.Get(name); found && version == w.def.Version && (w.def.hasLostName(view) || w.def.isAbandoned(view)) {
 		version = ^version // a new worker deals with that
 	}
-	return jobs.Assignment{Version: version, Owner: s.owner(view, name), Idle: !exists}
+	return jobs.Assignment{Version: version, Owner: s.o.Owner(view, name), Idle: !exists}
 }
 
 func (s *Service) start(view *meta.State, name string, job *supervisor.Job) (*worker, error) {
@@ -96,7 +85,7 @@ func (s *Service) describeJob(ctx context.Context, view *meta.State, name string
 		job.Status = jobs.Failing("paused by a record: %s", d.Obstacle.Reason)
 	case d.Paused:
 		job.Status.State = jobapi.Paused
-	case s.owner(view, name) == supervisor.NoOwner:
+	case s.o.Owner(view, name) == supervisor.NoOwner:
 		job.Status = jobs.Failing(noOwnerReason)
 	}
 	return job, nil
@@ -127,9 +116,6 @@ func (s *Service) measureLag(ctx context.Context, w *worker) jobapi.Lag {
 	return jobapi.Lag{Records: &lag}
 }
 
-// Close stops the workers and waits until they have saved their progress, or ctx ends.
-func (s *Service) Close(ctx context.Context) error { return s.workers.Close(ctx) }
-
 // States describes the ingestions that this node runs, without I/O.
 func (s *Service) States() (states []observe.IngestionState) {
 	for _, w := range s.workers.Workers() {
@@ -147,7 +133,7 @@ func (s *Service) States() (states []observe.IngestionState) {
 
 // progressOf returns the newest progress that this node knows.
 func (s *Service) progressOf(d *definition) (progress, error) {
-	if w, found := s.workers.Get(d.Name); found && w.def.stored == d.stored {
+	if w, found := s.workers.Get(d.Name); found && w.def.Version == d.Version {
 		if p, loaded := w.report(); loaded {
 			return p, nil
 		}

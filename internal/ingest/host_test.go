@@ -7,16 +7,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/schema/registry/registrytest"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func TestOnlyTheIngestionsThatAChangeTouchesAreAssignedAgain(t *testing.T) {
 	log := registrytest.Log(t, meta.NewestLevel)
-	s := New(Options{Meta: log})
+	s := New(Options{Env: tablejob.Env{Meta: log}})
 	earlier := log.View()
 	changed := func(commands ...meta.Command) map[string]jobs.Assignment {
 		for _, c := range commands {
@@ -29,8 +31,8 @@ func TestOnlyTheIngestionsThatAChangeTouchesAreAssignedAgain(t *testing.T) {
 		return assigned
 	}
 	define := func(name string, table meta.TableID) meta.Command {
-		d := &definition{Version: formatVersion, IngestionSpec: protocol.IngestionSpec{Name: name, Table: "db." + name}, TableID: table}
-		return meta.PutKv{Key: d.key(), Value: encode(d)}
+		d := &definition{IngestionSpec: protocol.IngestionSpec{Name: name, Table: "db." + name}, TableID: table}
+		return jobrecord.Put(d.key(), d)
 	}
 	require.Len(t, changed(define("a", 0), define("b", 0)), 2)
 	require.Empty(t, changed(meta.PutKv{Key: "unrelated"}))

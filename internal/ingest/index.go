@@ -4,6 +4,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -35,7 +36,7 @@ func (c *indexCache) of(log *meta.Log) definitionIndex {
 	if previous.view == view {
 		return previous
 	}
-	if previous.view != nil && sameDefinitions(previous.view, view) {
+	if previous.view != nil && len(jobrecord.ChangedNames(previous.view, view, definitionPrefix)) == 0 {
 		c.latest.view = view
 		return c.latest
 	}
@@ -45,7 +46,7 @@ func (c *indexCache) of(log *meta.Log) definitionIndex {
 	for key, kv := range view.List(definitionPrefix) {
 		name := strings.TrimPrefix(key, definitionPrefix)
 		d := previous.byName[name]
-		if d == nil || d.stored != kv.Version {
+		if d == nil || d.Version != kv.Version {
 			var err error
 			d, err = loadDefinition(view, name)
 			if err != nil { // it does not run, and reports that itself
@@ -62,11 +63,4 @@ func (c *indexCache) of(log *meta.Log) definitionIndex {
 	}
 	c.latest = x
 	return x
-}
-
-func sameDefinitions(earlier, view *meta.State) bool {
-	for range view.ChangedKeys(earlier, definitionPrefix) {
-		return false
-	}
-	return true
 }

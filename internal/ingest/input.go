@@ -42,7 +42,7 @@ func (in input) scan(ctx context.Context, partition int32, ticket protocol.Scan,
 		return err
 	}
 	begin := func() error {
-		in.worker.service.catchUp(ctx) // the leader found the topic by its name, which may be another's by now
+		in.worker.o.TryCatchUp(ctx) // the leader found the topic by its name, which may be another's by now
 		_, err := in.topic()
 		return err
 	}

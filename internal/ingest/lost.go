@@ -74,7 +74,7 @@ func errNotReached(partition int32, offset int64) error {
 // it; each retry of the reader comes here again.
 func (in input) lose(ctx context.Context, partition int32, finding string) error {
 	// What was found may be about a new topic with the name.
-	in.worker.service.catchUp(ctx)
+	in.worker.o.TryCatchUp(ctx)
 	if _, err := in.topic(); err != nil {
 		return err
 	}

@@ -11,12 +11,11 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/auditlog"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -39,14 +38,13 @@ func (s *Service) Create(ctx context.Context, body protocol.CreateIngestion) (*p
 
 func (s *Service) newDefinition(ctx context.Context, body protocol.CreateIngestion) (*definition, error) {
 	d := &definition{
-		Version: formatVersion, IngestionSpec: body.IngestionSpec, Creator: s.o.Identities.Identify(auth.FromContext(ctx)), CreatedMs: s.o.Now().UnixMilli(),
+		IngestionSpec: body.IngestionSpec, Creator: s.o.Identities.Identify(auth.FromContext(ctx)), CreatedMs: s.o.Now().UnixMilli(),
 	}
 	d.normalize()
 	if err := d.check(); err != nil {
 		return nil, err
 	}
-	s.catchUp(ctx)
-	return d, nil
+	return d, s.o.CatchUp(ctx)
 }
 
 // create stores the new definition of one topic, if the caller has the rights that it will need.
@@ -70,7 +68,7 @@ func (s *Service) create(ctx context.Context, d *definition, from protocol.Place
 		}
 	}
 	d.YieldsKeys = true
-	s.audit(ctx, "create ingestion", d)
+	s.o.Audit(ctx, "create ingestion", d.Name, d.auditDetail())
 	return s.startAt(ctx, d, topic, start)
 }
 
@@ -110,18 +108,17 @@ func (s *Service) findStart(ctx context.Context, d *definition, from protocol.Pl
 func (s *Service) startAt(ctx context.Context, d *definition, topic *meta.Topic, start []position) error {
 	previous := *d
 	*d = definition{
-		Version: formatVersion, IngestionSpec: d.IngestionSpec, Creator: d.Creator, CreatedMs: d.CreatedMs, Parent: d.Parent, stored: d.stored,
+		Record: d.Record, IngestionSpec: d.IngestionSpec, Creator: d.Creator, CreatedMs: d.CreatedMs, Parent: d.Parent,
 		TopicID: topic.ID, YieldsKeys: d.YieldsKeys, ErrorsBase: d.ErrorsBase,
 	}
 	if t, err := s.o.Catalog.Table(d.Table); err == nil {
 		d.bindTo(t)
 	}
 	obsolete := s.succeed(d, &previous, start)
-	err := s.storeWithSource(ctx, d, start)
-	if err != nil || len(obsolete) == 0 {
+	if err := s.storeWithSource(ctx, d, start); err != nil {
 		return err
 	}
-	return s.removeFromMetadata(ctx, obsolete)
+	return jobrecord.Remove(ctx, s.o.Meta, obsolete...)
 }
 
 // storeWithSource gives a definition a new source and stores both.
@@ -133,9 +130,9 @@ func (s *Service) storeWithSource(ctx context.Context, d *definition, start []po
 		return err
 	}
 	d.Source = rand.Uint64()
-	first := progress{Version: formatVersion, Positions: start}
+	first := progress{Positions: start}
 	first.markStarts()
-	return s.storeWithKey(ctx, d, d.progressKey(), encode(first))
+	return s.storeWithKey(ctx, d, d.progressKey(), jobrecord.Encode(first))
 }
 
 // storeWithKey stores a new key, and then the definition that refers to it.
@@ -145,39 +142,22 @@ func (s *Service) storeWithKey(ctx context.Context, d *definition, key string, v
 	}
 	err := s.store(ctx, d)
 	if errors.Is(err, errChanged) { // after any other error, the definition may be stored
-		return cmp.Or(s.removeFromMetadata(ctx, []string{key}), err)
+		return cmp.Or(jobrecord.Remove(ctx, s.o.Meta, key), err)
 	}
 	return err
 }
 
 // remove deletes a definition and its sources.
 func (s *Service) remove(ctx context.Context, d *definition) error {
-	return s.removeFromMetadata(ctx, append([]string{d.key()}, d.sourceKeys()...))
+	return jobrecord.Remove(ctx, s.o.Meta, append([]string{d.key()}, d.sourceKeys()...)...)
 }
 
-func (s *Service) removeFromMetadata(ctx context.Context, keys []string) error {
-	commands := make([]meta.Command, len(keys))
-	for i, key := range keys {
-		commands[i] = meta.DeleteKv{Key: key}
-	}
-	_, err := s.o.Meta.Propose(ctx, commands...)
-	return err
-}
-
-var errChanged = tableservice.Errorf(tableservice.Aborted, "the ingestion was changed at the same time; try again")
+var errChanged = tablejob.Conflict("the ingestion was changed at the same time; try again")
 
 // store replaces a definition, unless it has changed since it was loaded.
 func (s *Service) store(ctx context.Context, d *definition) error {
 	s.applyLevel(d)
-	result, err := s.o.Meta.Do(ctx, meta.CasKv{Key: d.key(), Expected: d.stored, Value: encode(d)})
-	if err != nil {
-		return err
-	}
-	if !result.Swapped {
-		return errChanged
-	}
-	d.stored = result.Version
-	return nil
+	return jobrecord.Save(ctx, s.o.Meta, d.key(), d, errChanged)
 }
 
 // applyLevel gives a definition the strict rules while some node of the cluster has no others.
@@ -186,39 +166,28 @@ func (s *Service) applyLevel(d *definition) {
 	d.Flexible = !d.Strict
 }
 
-// change applies an action of a user to the current definition, again if the worker has changed that meanwhile. It then applies it
-// to each member of a pattern, whatever becomes of the others.
-func (s *Service) change(ctx context.Context, name, action string, apply func(*definition) error) (*definition, error) {
-	for first := true; ; first = false {
-		d, err := s.find(ctx, name)
-		if err != nil {
-			return nil, err
+// change applies an action of a user to a definition, and then to each member of a pattern, whatever becomes of the others.
+func (s *Service) change(ctx context.Context, name, action string, apply func(*definition) error) (d *definition, err error) {
+	err = s.o.Update(ctx, action, func() (edit tablejob.Edit, err error) {
+		if d, err = s.find(ctx, name); err != nil {
+			return edit, err
 		}
 		if d.Topics == "" { // whoever sees a pattern may change it
 			err = cmp.Or(d.authorize(ctx), d.checkNoRefill())
 		}
-		if err != nil {
-			return nil, err
-		}
-		if first {
-			s.audit(ctx, action, d)
-		}
-		err = apply(d)
-		if errors.Is(err, errChanged) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		var failures []error
-		for _, member := range d.members(s.o.Meta.View()) {
-			_, err := s.change(ctx, member, action, apply)
-			if _, exists := s.o.Meta.View().Get(definitionPrefix + member); exists && err != nil {
-				failures = append(failures, fmt.Errorf("%s: %w", member, err))
-			}
-		}
-		return d, errors.Join(failures...)
+		return tablejob.Edit{Name: d.Name, Detail: d.auditDetail(), Store: func() error { return apply(d) }}, err
+	})
+	if err != nil {
+		return nil, err
 	}
+	var failures []error
+	for _, member := range d.members(s.o.Meta.View()) {
+		_, err := s.change(ctx, member, action, apply)
+		if _, exists := s.o.Meta.View().Get(definitionPrefix + member); exists && err != nil {
+			failures = append(failures, fmt.Errorf("%s: %w", member, err))
+		}
+	}
+	return d, errors.Join(failures...)
 }
 
 func (s *Service) changeAndDescribe(ctx context.Context, name, action string, apply func(*definition) error) (*protocol.Ingestion, error) {
@@ -297,7 +266,7 @@ func (d *definition) set(changes map[string]json.RawMessage) error {
 		settings[name] = changes[name]
 	}
 	var spec protocol.IngestionSpec
-	decoder := json.NewDecoder(bytes.NewReader(encode(settings)))
+	decoder := json.NewDecoder(bytes.NewReader(jobrecord.Encode(settings)))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&spec); err != nil {
 		return invalid("bad setting: %v", err)
@@ -346,16 +315,6 @@ func (s *Service) Delete(ctx context.Context, body protocol.Named) (struct{}, er
 	return struct{}{}, err
 }
 
-// catchUp applies what other nodes have added to the metadata. If its store is slow, the call goes on with what this node knows.
-func (s *Service) catchUp(ctx context.Context) {
-	if s.o.Meta.View().Clustered() {
-		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-		defer cancel()
-		_ = s.o.Meta.CatchUp(ctx)
-	}
-}
-
-func (s *Service) audit(ctx context.Context, action string, d *definition) {
-	auditlog.Write(s.o.Log, "admin action", "action", action, "name", d.Name, "detail", fmt.Sprintf("topic %s, table %s", cmp.Or(d.Topic, d.Topics), d.Table),
-		"user", auth.FromContext(ctx).UserName())
+func (d *definition) auditDetail() string {
+	return fmt.Sprintf("topic %s, table %s", cmp.Or(d.Topic, d.Topics), d.Table)
 }

@@ -63,7 +63,7 @@ func (f *follower) startMerger(ctx context.Context, partitions int32) {
 	f.reading.Go(func() {
 		w.job.Retry(ctx, mergingPart, func(ctx context.Context) error {
 			defer w.tracker.touch()
-			return m.read(w.asCreator(ctx))
+			return m.read(w.o.AsCreator(ctx, w.def.Creator))
 		})
 	})
 }

@@ -58,7 +58,7 @@ func (f *follower) startReader(ctx context.Context, partition int32, ready probe
 		}
 		w.job.Retry(ctx, readingPart(partition), func(ctx context.Context) error {
 			defer w.tracker.touch()
-			return started.read(w.asCreator(ctx))
+			return started.read(w.o.AsCreator(ctx, w.def.Creator))
 		})
 	})
 	return started

@@ -107,7 +107,7 @@ func (s *Service) matches(ctx context.Context, d *definition) ([]*definition, er
 			continue
 		}
 		member := &definition{
-			Version: formatVersion, IngestionSpec: d.IngestionSpec, Creator: d.Creator, TopicID: topic.ID, Parent: &parent{Name: d.Name, Source: d.Source},
+			IngestionSpec: d.IngestionSpec, Creator: d.Creator, TopicID: topic.ID, Parent: &parent{Name: d.Name, Source: d.Source},
 		}
 		member.Name = memberName(d.Name, topic.Name)
 		member.Topic = topic.Name
@@ -176,7 +176,7 @@ func (s *Service) createPattern(ctx context.Context, d *definition, from protoco
 			d.Pattern.Existing = append(d.Pattern.Existing, member.TopicID)
 		}
 	}
-	s.audit(ctx, "create ingestion", d)
+	s.o.Audit(ctx, "create ingestion", d.Name, d.auditDetail())
 	if err := s.storeWithSource(ctx, d, nil); err != nil {
 		return err
 	}
@@ -232,7 +232,7 @@ func (s *Service) addMembers(ctx context.Context, d *definition, job *supervisor
 
 // followTopics is one pass of a pattern's worker.
 func (w *worker) followTopics(ctx context.Context) error {
-	ctx = w.asCreator(ctx)
+	ctx = w.o.AsCreator(ctx, w.def.Creator)
 	defer w.tracker.touch()
 	if err := w.def.checkCreator(ctx); err != nil {
 		return err

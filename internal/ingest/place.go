@@ -86,7 +86,7 @@ func (s *Service) unnamedPositions(d *definition, topic *meta.Topic, offsets pro
 			return nil, invalid("topic %q has no partition %d", topic.Name, partition)
 		}
 	}
-	continues := d.stored != 0 && d.TopicID == topic.ID
+	continues := d.Version != 0 && d.TopicID == topic.ID
 	var current progress
 	if continues {
 		var err error

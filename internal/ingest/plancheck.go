@@ -22,7 +22,7 @@ const (
 	trialPartitions = 64
 )
 
-// CheckPlan implements [rebuild.PlanChecker]. A refill has its own checks, since it decodes the whole topic.
+// CheckPlan implements [rebuild.Filler]. A refill has its own checks, since it decodes the whole topic.
 func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []string, err error) {
 	if plan.Refill != nil {
 		return nil, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -76,7 +77,7 @@ func (s *Service) planRebuild(ctx context.Context, body protocol.RebuildIngestio
 		Before: d.IngestionSpec, After: next.IngestionSpec, CreatedMs: d.CreatedMs, Renamed: body.Rename, Start: plan.start, Truncation: d.Truncation,
 	}
 	plan.refill = &rebuild.Refill{
-		Ingestion: d.Name, Settings: encode(settings), AllowLoss: body.AllowLoss,
+		By: rebuild.Ingestion, Job: d.Name, Settings: jobrecord.Encode(settings), AllowLoss: body.AllowLoss,
 		Filters:       (next.Where != "" && next.Where != d.Where) || (d.SoftDeletes && !next.SoftDeletes) || body.Keep != "",
 		ChoosesFields: choosesOtherFields(d.IngestionSpec, next.IngestionSpec),
 	}
@@ -143,7 +144,7 @@ func (d *definition) setForRebuild(changes map[string]json.RawMessage, shape *pr
 	}
 	given := d.Options
 	layout := protocol.Options{Buckets: given.Buckets, BucketKey: given.BucketKey, PartitionBy: given.PartitionBy, PrimaryKey: given.PrimaryKey}
-	if string(encode(layout)) != string(encode(given)) {
+	if string(jobrecord.Encode(layout)) != string(jobrecord.Encode(given)) {
 		return invalid("of a table's options, a rebuild changes the buckets, the bucket key, the partitions and the primary key; 'table alter' changes others")
 	}
 	shape.Buckets = cmp.Or(given.Buckets, shape.Buckets)

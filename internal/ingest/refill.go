@@ -11,8 +11,10 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -50,35 +52,33 @@ func (s *Service) loadRefilling(refill rebuild.Refill) (r refilling, err error) 
 		return r, err
 	}
 	view := s.o.Meta.View()
-	r.current, err = loadDefinition(view, refill.Ingestion)
+	r.current, err = loadDefinition(view, refill.Job)
 	switch {
 	case errors.Is(err, tablecatalog.ErrNotFound):
 		return r, &rebuild.StopError{Reason: "its ingestion was deleted"}
 	case err != nil:
 		return r, err
-	case r.current.CreatedMs != r.settings.CreatedMs || !bytes.Equal(encode(r.current.IngestionSpec), encode(r.settings.Before)):
+	case r.current.CreatedMs != r.settings.CreatedMs || !bytes.Equal(jobrecord.Encode(r.current.IngestionSpec), jobrecord.Encode(r.settings.Before)):
 		return r, &rebuild.StopError{Reason: "its ingestion was altered, which the swap would undo"}
 	}
-	r.next, err = loadDefinition(view, refillPrefix+refill.Ingestion)
+	r.next, err = loadDefinition(view, refillPrefix+refill.Job)
 	if errors.Is(err, tablecatalog.ErrNotFound) {
 		return r, nil
 	}
 	return r, err
 }
 
-// Refill implements [rebuild.Ingestions].
-func (s *Service) Refill(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table) (rebuild.RefillProgress, error) {
+// RefillProgress implements [rebuild.Filler].
+func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Table) (rebuild.RefillProgress, error) {
 	r, err := s.loadRefilling(refill)
 	if err != nil {
 		return rebuild.RefillProgress{}, err
 	}
-	result := rebuild.RefillProgress{Behind: 1, Sources: r.current.ownSources()}
+	result := rebuild.RefillProgress{NeedsBegin: r.next == nil, Behind: 1, Sources: r.current.ownSources()}
 	switch {
 	case len(r.current.Lost) > 0 && !refill.AllowLoss:
 		return result, &rebuild.StopError{Reason: r.current.describeLoss()}
-	case r.next == nil:
-		return result, s.startRefill(ctx, r, staged.ID)
-	case r.next.TableID != staged.ID: // that of an earlier rebuild, which is removing itself
+	case r.next == nil || r.next.TableID != staged.ID: // the latter is that of an earlier rebuild, which is removing itself
 		return result, nil
 	}
 	wanted, err := s.progressOf(r.current)
@@ -106,15 +106,19 @@ func (s *Service) Refill(ctx context.Context, refill rebuild.Refill, staged *tab
 		result.Behind += max(wanted.position(partition).Next-next, 0)
 		result.Ahead += max(next-wanted.position(partition).Next, 0)
 	}
-	if got.Failed == r.next.stored {
+	if got.Failed == r.next.Version {
 		result.Failure = got.Failure
 	}
 	return result, nil
 }
 
-// startRefill stores the second definition only while the table is staged. Afterwards it would store each record twice.
-func (s *Service) startRefill(ctx context.Context, r refilling, stagedID meta.TableID) error {
-	staged, err := s.o.Catalog.ByID(stagedID)
+// BeginRefill implements [rebuild.Filler]. It stores the second definition only while the table is staged. Afterwards it would store
+// each record twice.
+func (s *Service) BeginRefill(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table) error {
+	r, err := s.loadRefilling(refill)
+	if err == nil {
+		staged, err = s.o.Catalog.ByID(staged.ID)
+	}
 	if err != nil {
 		return err
 	}
@@ -122,7 +126,7 @@ func (s *Service) startRefill(ctx context.Context, r refilling, stagedID meta.Ta
 		return errChanged
 	}
 	d := &definition{
-		Version: formatVersion, IngestionSpec: r.settings.After, Creator: r.current.Creator, CreatedMs: r.current.CreatedMs,
+		IngestionSpec: r.settings.After, Creator: r.current.Creator, CreatedMs: r.current.CreatedMs,
 		TopicID: r.current.TopicID, Source: rand.Uint64(), YieldsKeys: r.current.YieldsKeys, ErrorsBase: r.current.ErrorsBase,
 		AbsentSchemas: r.current.AbsentSchemas, Truncation: r.settings.Truncation, Refills: r.current.Name,
 	}
@@ -133,18 +137,15 @@ func (s *Service) startRefill(ctx context.Context, r refilling, stagedID meta.Ta
 	if d.Truncation != nil {
 		d.Truncation.Run = d.Source
 	}
-	first := progress{Version: formatVersion, Positions: r.settings.Start}
+	first := progress{Positions: r.settings.Start}
 	first.markStarts()
-	var change tablecatalog.Change
+	change := tablejob.Replace(d.key(), 0, d)
 	change.Expect(staged)
-	change.Command.ExpectKeys = append(change.Command.ExpectKeys, meta.ExpectedKey{Key: d.key()})
-	change.Command.Put = []meta.PutKv{{Key: d.key(), Value: encode(d)}, {Key: d.progressKey(), Value: encode(first)}}
-	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
-	return s.o.Catalog.Commit(ctx, &change)
+	change.Command.Put = append(change.Command.Put, jobrecord.Put(d.progressKey(), first))
+	return s.o.Commit(ctx, change)
 }
 
-// HandOver implements [rebuild.Ingestions].
+// HandOver implements [rebuild.Filler].
 func (s *Service) HandOver(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table, swap *tablecatalog.Change) error {
 	r, err := s.loadRefilling(refill)
 	switch {
@@ -168,12 +169,10 @@ func (s *Service) HandOver(ctx context.Context, refill rebuild.Refill, staged *t
 	successor.ReplacedRuns = append(r.current.errorRuns(), r.current.ReplacedRuns...)
 	c := &swap.Command
 	for _, d := range []*definition{r.current, r.next} {
-		c.ExpectKeys = append(c.ExpectKeys, meta.ExpectedKey{Key: d.key(), Version: d.stored})
+		c.ExpectKeys = append(c.ExpectKeys, meta.ExpectedKey{Key: d.key(), Version: d.Version})
 	}
-	for _, key := range append(r.current.sourceKeys(), r.next.key()) {
-		c.Delete = append(c.Delete, meta.DeleteKv{Key: key})
-	}
-	c.Put = append(c.Put, meta.PutKv{Key: successor.key(), Value: encode(successor)})
+	c.Delete = append(c.Delete, jobrecord.Deletes(append(r.current.sourceKeys(), r.next.key())...)...)
+	c.Put = append(c.Put, jobrecord.Put(successor.key(), successor))
 	return nil
 }
 
@@ -239,14 +238,9 @@ func (w *worker) removeRefill(ctx context.Context) error {
 	if err := w.errorsTable().DeleteRun(ctx, w.def.runID()); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
-	var change tablecatalog.Change
-	change.Command.ExpectKeys = []meta.ExpectedKey{{Key: w.def.key(), Version: w.def.stored}} // a later rebuild uses the same key
-	for _, key := range append(w.def.sourceKeys(), w.def.key()) {
-		change.Command.Delete = append(change.Command.Delete, meta.DeleteKv{Key: key})
-	}
-	return w.o.Catalog.Commit(ctx, &change)
+	change := tablejob.Expect(w.def.key(), w.def.Version) // a later rebuild uses the same key
+	change.Command.Delete = jobrecord.Deletes(append(w.def.sourceKeys(), w.def.key())...)
+	return w.o.Commit(ctx, change)
 }
 
 // removeReplacedErrors deletes the errors of the definition that a refill has replaced, whose records the refill has decided anew.
@@ -258,7 +252,5 @@ func (w *worker) removeReplacedErrors(ctx context.Context) error {
 	}
 	changed := *w.def
 	changed.ReplacedRuns = nil
-	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
 	return w.service.store(ctx, &changed)
 }

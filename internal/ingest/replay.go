@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -33,11 +34,11 @@ func (s *Service) Replay(ctx context.Context, body protocol.Named) (*protocol.In
 		previous := d.Replay
 		d.FormerSources = lastOf(d.ownSources(), maxFormerSources)
 		d.Replay = replay.Begin(previous, d.runID(), rand.Uint64(), s.o.Meta.View().Level())
-		err := s.storeWithKey(ctx, d, tablecatalog.SourceKey(d.Replay.Run), encode(progress{Version: formatVersion}))
+		err := s.storeWithKey(ctx, d, tablecatalog.SourceKey(d.Replay.Run), jobrecord.Encode(progress{}))
 		if err != nil || previous == nil {
 			return err
 		}
-		return s.removeFromMetadata(ctx, []string{tablecatalog.SourceKey(previous.Run)})
+		return jobrecord.Remove(ctx, s.o.Meta, tablecatalog.SourceKey(previous.Run))
 	})
 }
 

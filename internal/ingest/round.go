@@ -77,7 +77,7 @@ func (f *follower) storeRound(ctx context.Context, current *round) error {
 	defer end()
 	// The worker is replaced a moment after a change of the definition. Records that have arrived since belong to the next one.
 	stored, _ := f.o.Meta.View().Get(f.def.key())
-	if stored.Version != f.def.stored {
+	if stored.Version != f.def.Version {
 		f.run.redefined = true
 		return nil
 	}

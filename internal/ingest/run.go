@@ -12,7 +12,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 
 const (
@@ -93,8 +92,6 @@ func (r *run) redefine(ctx context.Context, change func(*definition)) error {
 	r.worker.job.Restarting(supervisor.Whole, errRedefined)
 	changed := *r.def
 	change(&changed)
-	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
 	err := r.worker.service.store(ctx, &changed)
 	if err != nil && !errors.Is(err, errChanged) {
 		return err

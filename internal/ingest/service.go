@@ -16,7 +16,6 @@ package ingest
 
 import (
 	"context"
-	"log/slog"
 	"net"
 	"time"
 
@@ -26,32 +25,16 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/schema"
-	"github.com/tidemark-io/tidemark/internal/security"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
-	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
-// Identities lets an ingestion keep the rights of its creator.
-type Identities interface {
-	Identify(*auth.Session) security.Identity
-	SessionOf(security.Identity) *auth.Session
-}
-
 // Options configure [New].
 type Options struct {
-	NodeID     int32
-	Meta       *meta.Log
-	Catalog    *tablecatalog.Catalog
-	Tables     *tableservice.Service
-	Schemas    schema.Source
-	Identities Identities
-	Rebuilds   *rebuild.Service
-	// Prepare runs before an ingestion is created. It checks the object store and raises the metadata to meta.LevelRecovery.
-	Prepare func(context.Context) error
+	tablejob.Env
+	Schemas  schema.Source
+	Rebuilds *rebuild.Service
 	// SaveCatalog returns once the object store's copy of the metadata has everything that this node has applied.
 	SaveCatalog func(context.Context) error
 	// TopicConfig returns the settings of a topic that has some of its own.
@@ -60,8 +43,6 @@ type Options struct {
 	DialKafka func(ctx context.Context, address string) (net.Conn, error)
 	// MemoryBytes bounds the records that all ingestions of the node have read and not stored yet. Their rows take about as much again.
 	MemoryBytes int64
-	Now         func() time.Time
-	Log         *slog.Logger
 }
 
 // Service manages the ingestions of a cluster and runs those of one node. It is safe for concurrent use. The caller's session
@@ -76,7 +57,7 @@ type Service struct {
 // transientTime is how long a failure that says nothing about the ingestion, such as a change of leader, lasts before it is reported.
 const transientTime = 10 * time.Second
 
-// New returns a service that runs nothing until [Service.Reconcile] is called.
+// New returns a service that runs nothing until [Service.Jobs] are reconciled.
 func New(o Options) *Service {
 	o.MemoryBytes = max(o.MemoryBytes, 4*readReservation)
 	s := &Service{o: o, memory: semaphore.NewWeighted(o.MemoryBytes)}
@@ -84,19 +65,11 @@ func New(o Options) *Service {
 		Clock:        supervisor.Clock{Now: o.Now},
 		Log:          o.Log,
 		Backoff:      backoff.Policy{Min: 50 * time.Millisecond, Max: 3 * time.Second},
-		Transient:    isTransient,
+		Transient:    tablejob.IsTransient,
 		TransientFor: transientTime,
 	}, jobs.Kind[string, *worker]{
 		Name: "ingestion", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start,
 		Describe: s.describeJob, Observe: (*worker).status, Measure: s.measureLag,
 	})
 	return s
-}
-
-func isTransient(err error) bool {
-	switch tableservice.KindOf(err) {
-	case tableservice.Unavailable, tableservice.NotLeader, tableservice.Aborted, tableservice.TimedOut, tableservice.Canceled:
-		return true
-	}
-	return false
 }

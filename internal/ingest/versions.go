@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -84,7 +85,7 @@ func (r *run) widen(ctx context.Context, table *tablecatalog.Table, widenings []
 		return table, nil
 	}
 	err := r.requestRebuild(ctx, table, protocol.Reshape{Types: protocol.Schema{Schema: arrow.NewSchema(keys, nil)}})
-	if isOptional && errors.Is(err, errNeedsRebuild) && !isTransient(err) {
+	if isOptional && errors.Is(err, errNeedsRebuild) && !tablejob.IsTransient(err) {
 		return table, nil
 	}
 	return nil, err

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -80,7 +80,7 @@ func (w *worker) Run(ctx context.Context) error {
 	case !w.def.Paused || w.def.isReplaying():
 		w.job.Retry(ctx, supervisor.Whole, func(ctx context.Context) error {
 			defer w.tracker.touch()
-			return w.attempt(w.asCreator(ctx))
+			return w.attempt(w.o.AsCreator(ctx, w.def.Creator))
 		})
 	}
 	tasks.Wait()
@@ -121,12 +121,6 @@ func (w *worker) saveDefinition(ctx context.Context) error {
 	return err
 }
 
-// asCreator gives a context the rights of the ingestion's creator. Each attempt needs a new session, since that of a deleted user
-// stays revoked.
-func (w *worker) asCreator(ctx context.Context) context.Context {
-	return auth.NewContext(ctx, w.o.Identities.SessionOf(w.def.Creator))
-}
-
 // report returns a copy of the progress, with the current failures.
 func (w *worker) report() (p progress, loaded bool) {
 	p, loaded = w.tracker.snapshot()
@@ -137,7 +131,7 @@ func (w *worker) report() (p progress, loaded bool) {
 	p.Failure = supervisor.Summarize(failures)
 	p.Blocked = firstBlocker(failures)
 	if p.Failure != "" {
-		p.Failed = w.def.stored
+		p.Failed = w.def.Version
 		p.Rebuilding = !slices.ContainsFunc(failures, func(f supervisor.Failure) bool { return !errors.Is(f.Err, errRebuilding) })
 	}
 	return p, loaded
@@ -165,7 +159,7 @@ func (w *worker) save(ctx context.Context) (isSettled bool) {
 	w.saving.Lock()
 	defer w.saving.Unlock()
 	p, loaded := w.report()
-	value := encode(p)
+	value := jobrecord.Encode(p)
 	view := w.o.Meta.View()
 	current, exists := view.Get(w.def.progressKey())
 	if !loaded || !exists {

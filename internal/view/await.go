@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -12,7 +13,7 @@ import (
 )
 
 // awaitPoll is how often a wait asks the view's owner whether it has stopped.
-const awaitPoll = 100 * time.Millisecond
+var awaitPoll = backoff.Policy{Min: 100 * time.Millisecond, Max: 100 * time.Millisecond}
 
 // Await returns once a view has everything that was written to its sources before the call, and a view that is being built beside it
 // has replaced it. It fails if the view is paused or stopped before that.
@@ -51,24 +52,11 @@ func (s *Service) await(ctx context.Context, name string, depth int) error {
 	if depth > maxDepth {
 		return invalid("view %q reads itself through other views", name)
 	}
-	if err := s.catchUp(ctx); err != nil {
+	if err := s.o.CatchUp(ctx); err != nil {
 		return err
 	}
 	w := &waiter{service: s, name: name, depth: depth}
-	poll := time.NewTicker(awaitPoll)
-	defer poll.Stop()
-	for {
-		changed := s.o.Meta.Changes()
-		if isDone, err := w.check(ctx); isDone || err != nil {
-			return err
-		}
-		select {
-		case <-changed:
-		case <-poll.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
+	return s.o.Await(ctx, awaitPoll, func() (bool, error) { return w.check(ctx) })
 }
 
 func (w *waiter) check(ctx context.Context) (isDone bool, _ error) {
@@ -147,7 +135,7 @@ func (w *waiter) checkRunning(ctx context.Context, d *definition) error {
 		w.isAsked = true
 	}
 	failure := failures.ByTable[d.table]
-	if failure.Attempt <= w.attempts || failure.Definition < d.stored {
+	if failure.Attempt <= w.attempts || failure.Definition < d.Version {
 		return nil
 	}
 	if !failure.IsDenial && !s.mayReadSources(ctx, d) {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -125,16 +126,16 @@ func (s *Service) Repaired(ctx context.Context, t *tablecatalog.Table) error {
 	}
 	for _, v := range views {
 		v.def.Repairs++
-		if err := s.commit(ctx, v.def.store()); err != nil {
+		if err := s.o.Commit(ctx, v.def.store()); err != nil {
 			return fmt.Errorf("%s was not told of the repair, and needs 'tidemark view rebuild': %w", s.mention(ctx, v.name), err)
 		}
 	}
 	return nil
 }
 
-// CheckPlan implements [rebuild.PlanChecker].
+// CheckPlan implements [rebuild.Filler].
 func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []string, err error) {
-	isOwn := plan.Refill != nil && plan.Refill.View
+	isOwn := plan.Refill != nil && plan.Refill.By == rebuild.View
 	if s.o.Catalog.IsView(plan.Table.ID) && !isOwn {
 		return nil, invalid("table %q is a view, so its query decides its rows and columns; use 'tidemark view alter'", plan.Table.Name)
 	}
@@ -159,9 +160,7 @@ func (s *Service) saveOutlives(ctx context.Context, v dependent) error {
 		return nil
 	}
 	c.Outlives = true
-	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
 	// If the checkpoint has changed, the view is running and notes the loss itself.
-	_, err := s.o.Meta.Do(ctx, meta.CasKv{Key: checkpointKey(v.def.table), Expected: c.stored, Value: encode(c)})
+	_, err := jobrecord.Swap(ctx, s.o.Meta, checkpointKey(v.def.table), c.stored, c, nil)
 	return err
 }

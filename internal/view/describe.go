@@ -55,7 +55,7 @@ func (s *Service) Failures(ctx context.Context, body FailuresRequest) (Failures,
 		attempt := w.lastAttempt.Load() // first, so that the failure is not older
 		if err := w.job.Failure(supervisor.Whole); err != nil {
 			result.ByTable[w.def.table] = Failure{
-				Reason: fmt.Sprintf("%.2000s", tableservice.Message(err)), Attempt: attempt, Definition: w.def.stored,
+				Reason: fmt.Sprintf("%.2000s", tableservice.Message(err)), Attempt: attempt, Definition: w.def.Version,
 				IsDenial: tableservice.KindOf(err) == tableservice.Denied,
 			}
 		}
@@ -135,7 +135,7 @@ func (s *Service) describe(ctx context.Context, t *tablecatalog.Table, d *defini
 	switch {
 	case d.Paused:
 		v.State = protocol.ViewPaused
-	case fails && failure.Definition >= d.stored:
+	case fails && failure.Definition >= d.Version:
 		v.State = protocol.ViewStopped
 		v.Reason = failure.Reason
 	case a.err != nil || lagErr != nil:
@@ -221,7 +221,7 @@ func (s *Service) Describe(ctx context.Context, body protocol.Named) (*protocol.
 // List returns the views that the caller may describe.
 func (s *Service) List(ctx context.Context, _ struct{}) (protocol.Views, error) {
 	result := protocol.Views{Views: []protocol.View{}}
-	if err := s.catchUp(ctx); err != nil {
+	if err := s.o.CatchUp(ctx); err != nil {
 		return result, err
 	}
 	state := s.o.Meta.View()

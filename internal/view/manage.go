@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -25,17 +26,6 @@ const (
 	maxDepth = 32
 )
 
-func (s *Service) authorize(ctx context.Context, name string, operations ...auth.Operation) error {
-	for _, operation := range operations {
-		for _, rightsName := range s.o.Catalog.RightsNames(name) {
-			if err := auth.Authorize(ctx, operation, auth.Topic(rightsName)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 func (s *Service) mayReadSources(ctx context.Context, d *definition) bool {
 	return !slices.ContainsFunc(d.Planned.Sources, func(name string) bool { return !s.o.Tables.May(ctx, auth.Read, name) })
 }
@@ -43,10 +33,10 @@ func (s *Service) mayReadSources(ctx context.Context, d *definition) bool {
 // find authorizes operations on a view before it looks the name up.
 func (s *Service) find(ctx context.Context, name string, operations ...auth.Operation) (*tablecatalog.Table, *definition, error) {
 	name = protocol.FullName(name)
-	if err := s.authorize(ctx, name, operations...); err != nil {
+	if err := s.o.Authorize(ctx, name, operations...); err != nil {
 		return nil, nil, err
 	}
-	if err := s.catchUp(ctx); err != nil {
+	if err := s.o.CatchUp(ctx); err != nil {
 		return nil, nil, err
 	}
 	return s.lookUp(name)
@@ -83,13 +73,12 @@ func (s *Service) plan(ctx context.Context, name string, d *definition) (*arrow.
 	if err := checkInterval(d.IntervalMs); err != nil {
 		return nil, err
 	}
-	d.Version = formatVersion
 	var out output
 	if err := s.run(ctx, task{Op: opPlan, Query: d.Query, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys}, &d.Planned, &out); err != nil {
 		return nil, err
 	}
 	for _, source := range d.Planned.Sources {
-		if err := s.authorize(ctx, source, auth.Read); err != nil {
+		if err := s.o.Authorize(ctx, source, auth.Read); err != nil {
 			return nil, err
 		}
 		t, err := s.o.Catalog.Table(source)
@@ -146,13 +135,13 @@ func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec) (*definit
 	if err := auth.AuthorizeCreate(ctx, name); err != nil {
 		return nil, table, err
 	}
-	if err := s.authorize(ctx, name, auth.Write, auth.Read); err != nil { // rounds read what they have written
+	if err := s.o.Authorize(ctx, name, auth.Write, auth.Read); err != nil { // rounds read what they have written
 		return nil, table, err
 	}
 	if err := tablecatalog.CheckName(name); err != nil {
 		return nil, table, err
 	}
-	if err := s.catchUp(ctx); err != nil {
+	if err := s.o.CatchUp(ctx); err != nil {
 		return nil, table, err
 	}
 	if _, exists := s.o.Meta.View().Table(name); exists {
@@ -197,7 +186,7 @@ func (s *Service) Create(ctx context.Context, spec protocol.ViewSpec) (*protocol
 	if s.o.Meta.View().Level() < meta.LevelRelease060 {
 		return nil, fmt.Errorf("%w: views need every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
 	}
-	s.audit(ctx, "create view", table.Name)
+	s.o.Audit(ctx, "create view", table.Name, "")
 	// The key of the definition has the table's id, so the table comes first. It gets its name together with the definition.
 	t, err := s.o.Catalog.CreateUnfinished(ctx, s.unfinishedName(table.Name), table.Name, table.Schema.Schema, table.Options)
 	if err != nil {
@@ -206,11 +195,11 @@ func (s *Service) Create(ctx context.Context, spec protocol.ViewSpec) (*protocol
 	d.table = t.ID
 	finished := d.store()
 	finished.Set(t, table.Name, tablecatalog.Lifecycle{})
-	if err := s.commit(ctx, finished); err != nil {
+	if err := s.o.Commit(ctx, finished); err != nil {
 		var drop tablecatalog.Change
 		drop.Expect(t) // which fails if the view was created after all
 		drop.Drop(t)
-		if dropErr := s.commit(context.WithoutCancel(ctx), &drop); dropErr != nil {
+		if dropErr := s.o.Commit(context.WithoutCancel(ctx), &drop); dropErr != nil {
 			return nil, fmt.Errorf("view %q may have been created; see 'tidemark view list': %w", table.Name, err)
 		}
 		return nil, err
@@ -223,19 +212,22 @@ func (s *Service) Create(ctx context.Context, spec protocol.ViewSpec) (*protocol
 
 // edit changes the definition of a view in place.
 func (s *Service) edit(ctx context.Context, action, name string, change func(*definition)) (*protocol.View, error) {
-	t, d, err := s.find(ctx, name, auth.Alter)
+	var t *tablecatalog.Table
+	var d *definition
+	err := s.o.Update(ctx, action, func() (edit tablejob.Edit, err error) {
+		if t, d, err = s.find(ctx, name, auth.Alter); err != nil {
+			return edit, err
+		}
+		if t.Lifecycle.Phase.IsRebuilding() {
+			return edit, tableservice.Errorf(tableservice.Precondition,
+				"view %q is being built anew; wait for that, or end it with 'tidemark table rebuild %[1]s --cancel'", t.Name)
+		}
+		change(d)
+		edited := d.store()
+		edited.Expect(t)
+		return tablejob.Edit{Name: t.Name, Store: func() error { return s.o.Commit(ctx, edited) }}, nil
+	})
 	if err != nil {
-		return nil, err
-	}
-	if t.Lifecycle.Phase.IsRebuilding() {
-		return nil, tableservice.Errorf(tableservice.Precondition,
-			"view %q is being built anew; wait for that, or end it with 'tidemark table rebuild %[1]s --cancel'", t.Name)
-	}
-	s.audit(ctx, action, t.Name)
-	change(d)
-	edited := d.store()
-	edited.Expect(t)
-	if err := s.commit(ctx, edited); err != nil {
 		return nil, err
 	}
 	return s.describe(ctx, t, d, nil)
@@ -293,7 +285,7 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol
 		return nil, err
 	}
 	if !body.DryRun {
-		s.audit(ctx, "alter view", t.Name)
+		s.o.Audit(ctx, "alter view", t.Name, "")
 		if err := s.replace(ctx, t, d, schema, buckets); err != nil {
 			return nil, err
 		}

@@ -7,8 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -19,14 +21,13 @@ import (
 //	tables/views/TABLE   the definition, saved in the object store before a change is acknowledged
 //	views/TABLE          the checkpoint
 //	sources/SOURCE       empty; while it exists, the table takes the rows of rounds
-const formatVersion = 1
 
 // defaultInterval keeps a view less than a second behind. Much of the CPU time of a round does not depend on its rows.
 const defaultInterval = 500 * time.Millisecond
 
 // definition is what a user has asked for, and its plan. Any change restarts the worker.
 type definition struct {
-	Version    int               `json:"v"`
+	jobrecord.Record
 	Query      string            `json:"query"`
 	PrimaryKey []string          `json:"primary_key,omitempty"`
 	IntervalMs int64             `json:"interval_ms,omitempty"`
@@ -42,8 +43,7 @@ type definition struct {
 	Repairs int `json:"repairs,omitempty"`
 	Skips   int `json:"skips,omitempty"`
 
-	table  meta.TableID
-	stored uint64 // the version of the key
+	table meta.TableID
 }
 
 // planned is a SQL worker's plan of a query.
@@ -72,28 +72,13 @@ func (d *definition) allSources() []string {
 
 // store returns a change that saves the definition, unless the stored one has changed since it was read.
 func (d *definition) store() *tablecatalog.Change {
-	change := d.expect()
-	change.Command.Put = []meta.PutKv{{Key: tablecatalog.ViewKey(d.table), Value: encode(d)}}
-	return change
-}
-
-func (d *definition) expect() *tablecatalog.Change {
-	var change tablecatalog.Change
-	change.Command.ExpectKeys = []meta.ExpectedKey{{Key: tablecatalog.ViewKey(d.table), Version: d.stored}}
-	return &change
+	return tablejob.Replace(tablecatalog.ViewKey(d.table), d.Version, d)
 }
 
 func loadDefinition(state *meta.State, id meta.TableID) (*definition, error) {
 	d := &definition{table: id}
-	var err error
-	d.stored, err = load(state, tablecatalog.ViewKey(id), d)
-	switch {
-	case err != nil:
-		return nil, err
-	case d.stored == 0:
-		return nil, fmt.Errorf("the view of table %d %w", id, tablecatalog.ErrNotFound)
-	case d.Version != formatVersion:
-		return nil, fmt.Errorf("metadata key %s has version %d, this build reads %d", tablecatalog.ViewKey(id), d.Version, formatVersion)
+	if found, err := jobrecord.Load(state, tablecatalog.ViewKey(id), d); !found {
+		return nil, cmp.Or(err, fmt.Errorf("the view of table %d %w", id, tablecatalog.ErrNotFound))
 	}
 	return d, nil
 }
@@ -133,23 +118,6 @@ type checkpoint struct {
 func checkpointKey(id meta.TableID) string { return fmt.Sprint("views/", id) }
 
 func loadCheckpoint(state *meta.State, id meta.TableID) (c checkpoint, err error) {
-	c.stored, err = load(state, checkpointKey(id), &c)
+	c.stored, err = jobrecord.Read(state, checkpointKey(id), &c)
 	return c, err
-}
-
-func encode(document any) []byte {
-	text, _ := json.Marshal(document) // plain structs
-	return text
-}
-
-// load returns the version of a key. If that is 0, the key is absent and the document unchanged.
-func load(state *meta.State, key string, document any) (version uint64, err error) {
-	kv, exists := state.Get(key)
-	if !exists {
-		return 0, nil
-	}
-	if err := json.Unmarshal(kv.Value, document); err != nil {
-		return 0, fmt.Errorf("metadata key %s: %w", key, err)
-	}
-	return kv.Version, nil
 }

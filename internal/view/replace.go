@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -22,7 +23,7 @@ func (s *Service) replace(ctx context.Context, t *tablecatalog.Table, d *definit
 	shape := reshape(t, schema, d.Planned)
 	shape.Buckets = buckets
 	body := protocol.RebuildTable{Named: protocol.Named{Name: t.Name}, Reshape: shape, KeepOldMs: keepOld.Milliseconds()}
-	refill := &rebuild.Refill{View: true, Settings: encode(d), Filters: true}
+	refill := &rebuild.Refill{By: rebuild.View, Settings: jobrecord.Encode(d), Filters: true}
 	if t.Lifecycle.Phase.IsRebuilding() {
 		if _, err := s.o.Rebuilds.CheckRefill(ctx, body, refill); err != nil {
 			return err
@@ -56,20 +57,21 @@ func reshape(t *tablecatalog.Table, schema *arrow.Schema, p planned) protocol.Re
 	return shape
 }
 
-// Refill implements [rebuild.Views].
-func (s *Service) Refill(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table) (rebuild.RefillProgress, error) {
-	p := rebuild.RefillProgress{Behind: 1}
-	if !s.o.Catalog.IsView(staged.ID) {
-		d := &definition{table: staged.ID}
-		if err := json.Unmarshal(refill.Settings, d); err != nil {
-			return p, err
-		}
-		return p, s.commit(ctx, d.store())
+// BeginRefill implements [rebuild.Filler]. The staged table becomes a view of its own, which goes on after the swap.
+func (s *Service) BeginRefill(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table) error {
+	d := &definition{table: staged.ID}
+	if err := json.Unmarshal(refill.Settings, d); err != nil {
+		return err
 	}
+	return s.o.Commit(ctx, d.store())
+}
+
+// RefillProgress implements [rebuild.Filler].
+func (s *Service) RefillProgress(_ rebuild.Refill, staged *tablecatalog.Table) (rebuild.RefillProgress, error) {
 	c, err := loadCheckpoint(s.o.Meta.View(), staged.ID)
-	if c.IsFilled {
-		p.Behind = 0
+	p := rebuild.RefillProgress{NeedsBegin: !s.o.Catalog.IsView(staged.ID), Done: c.View.since(position{})}
+	if !c.IsFilled {
+		p.Behind = 1
 	}
-	p.Done = c.View.since(position{})
 	return p, err
 }

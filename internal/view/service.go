@@ -13,48 +13,32 @@ package view
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
-	"github.com/tidemark-io/tidemark/internal/security"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-// Identities lets a view keep the rights of its creator.
-type Identities interface {
-	Identify(*auth.Session) security.Identity
-	SessionOf(security.Identity) *auth.Session
-}
-
 // Options configure [New].
 type Options struct {
-	NodeID     int32
-	Meta       *meta.Log
-	Catalog    *tablecatalog.Catalog
-	Tables     *tableservice.Service
-	Rebuilds   *rebuild.Service
-	Identities Identities
-	// Prepare runs before a view is created. It checks the object store.
-	Prepare func(context.Context) error
-	Now     func() time.Time
-	Log     *slog.Logger
+	tablejob.Env
+	Rebuilds *rebuild.Service
 }
 
 // Service manages the views of a cluster and runs those of one node. It is safe for concurrent use. The caller's session comes
 // from the context, and tableservice.KindOf classifies errors.
 type Service struct {
+	rebuild.NoHandOver
 	o       Options
 	workers *jobs.Runner[meta.TableID, *worker]
 	sql     *sqlpool.Pool // nil if SQL workers are off
@@ -69,13 +53,13 @@ type Service struct {
 // transientTime is how long a failure that may pass, such as a change of leader, lasts before a view counts as stopped.
 const transientTime = 30 * time.Second
 
-// New returns a service that runs nothing until [Service.ConnectSQL] and [Service.Reconcile] are called.
+// New returns a service that runs nothing until [Service.ConnectSQL] is called and [Service.Jobs] are reconciled.
 func New(o Options) *Service {
 	s := &Service{o: o}
 	s.workers = jobs.NewRunner(o.NodeID, supervisor.Options{
 		Log:          o.Log,
 		Backoff:      backoff.Policy{Min: 100 * time.Millisecond, Max: 10 * time.Second},
-		Transient:    isTransient,
+		Transient:    tablejob.MayPass,
 		TransientFor: transientTime,
 	}, jobs.Kind[meta.TableID, *worker]{
 		Name: "view", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob, Measure: s.measureJob,
@@ -95,24 +79,11 @@ func (s *Service) ConnectSQL(pool *sqlpool.Pool, unfinishedName func(name string
 	s.computing = make(chan struct{}, limit)
 }
 
-func isTransient(err error) bool {
-	kind := tableservice.KindOf(err)
-	return kind != tableservice.Invalid && kind != tableservice.Denied && kind != tableservice.Unauthenticated
-}
-
 // Jobs returns the views as jobs.
 func (s *Service) Jobs() jobs.Source { return s.workers }
 
-// Reconcile starts and stops workers, so that this node runs its views as the metadata defines them.
-func (s *Service) Reconcile(ctx context.Context, state *meta.State) error {
-	return s.workers.Reconcile(ctx, state)
-}
-
-// Close stops the workers and waits for them, or until ctx ends.
-func (s *Service) Close(ctx context.Context) error { return s.workers.Close(ctx) }
-
 func (s *Service) owner(state *meta.State, id meta.TableID) int32 {
-	return supervisor.Owner(state, s.o.NodeID, supervisor.IngestionRank(fmt.Sprint("view/", id)))
+	return s.o.Owner(state, fmt.Sprint("view/", id))
 }
 
 func (s *Service) assign(state *meta.State) (map[meta.TableID]jobs.Assignment, error) {
@@ -177,26 +148,6 @@ func (s *Service) measureJob(ctx context.Context, w *worker) jobapi.Lag {
 		return jobapi.Lag{}
 	}
 	return jobapi.Lag{Records: &lag}
-}
-
-// catchUp makes this node's metadata as new as any that another node has acted on.
-func (s *Service) catchUp(ctx context.Context) error {
-	if !s.o.Meta.View().Clustered() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
-	return s.o.Meta.CatchUp(ctx)
-}
-
-func (s *Service) commit(ctx context.Context, change *tablecatalog.Change) error {
-	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
-	return s.o.Catalog.Commit(ctx, change)
-}
-
-func (s *Service) audit(ctx context.Context, action, name string) {
-	auditlog.Write(s.o.Log, "admin action", "action", action, "name", name, "user", auth.FromContext(ctx).UserName())
 }
 
 func invalid(format string, args ...any) error {

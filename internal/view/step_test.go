@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -89,7 +90,7 @@ func TestSlicesOfALogCoverEachRowOnce(t *testing.T) {
 		require.Empty(t, p.restart+p.lost)
 		taken = append(taken, p.next.Sources["t"].since(p.from["t"]))
 		s.last = checkpoint{}
-		require.NoError(t, json.Unmarshal(encode(p.next), &s.last))
+		require.NoError(t, json.Unmarshal(jobrecord.Encode(p.next), &s.last))
 	}
 	require.Equal(t, []int64{10, 10, 10, 10, 2}, taken)
 	require.Equal(t, now, s.last.Sources["t"])

@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -93,7 +94,7 @@ func (s *Service) run(ctx context.Context, t task, document any, out *output) er
 	if s.sql == nil {
 		return invalid("views need SQL, which is off on node %d; start it with --sql", s.o.NodeID)
 	}
-	err := s.sql.RunOrWrite(ctx, sqlpool.Statement{View: encode(t)}, out, func(text []byte) error {
+	err := s.sql.RunOrWrite(ctx, sqlpool.Statement{View: jobrecord.Encode(t)}, out, func(text []byte) error {
 		if err := json.Unmarshal(text, document); err != nil {
 			return fmt.Errorf("the SQL worker sent an invalid answer: %w", err)
 		}

@@ -28,7 +28,7 @@ func (s *Service) Verify(ctx context.Context, body protocol.Named) (*protocol.Vi
 	request := task{Op: opVerify, Program: d.Planned.Program, View: new(inputOf(t, nil, c.View, nil)), Sources: map[string]input{}}
 	sources := map[string]*tablecatalog.Table{}
 	for name, p := range c.Sources {
-		if err := s.authorize(ctx, name, auth.Read); err != nil {
+		if err := s.o.Authorize(ctx, name, auth.Read); err != nil {
 			return nil, err
 		}
 		if sources[name], err = s.o.Catalog.ByID(p.Table); err != nil {

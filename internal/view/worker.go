@@ -2,14 +2,17 @@ package view
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -117,12 +120,9 @@ func (w *worker) removeKeys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var change tablecatalog.Change
-	change.Command.ExpectKeys = []meta.ExpectedKey{{Key: checkpointKey(w.def.table), Version: c.stored}}
-	change.Command.Delete = []meta.DeleteKv{
-		{Key: tablecatalog.ViewKey(w.def.table)}, {Key: checkpointKey(w.def.table)}, {Key: tablecatalog.SourceKey(c.Source)},
-	}
-	return w.service.commit(ctx, &change)
+	change := tablejob.Expect(checkpointKey(w.def.table), c.stored)
+	change.Command.Delete = jobrecord.Deletes(tablecatalog.ViewKey(w.def.table), checkpointKey(w.def.table), tablecatalog.SourceKey(c.Source))
+	return w.o.Commit(ctx, change)
 }
 
 // attempt runs a round if one is due.
@@ -180,11 +180,6 @@ func (w *worker) look(ctx context.Context) (s situation, isReady bool, err error
 	s.sources, isReady, err = w.service.observeSources(ctx, w.def)
 	s.last.Outlives = w.service.outlives(w.def, s.last)
 	return s, isReady, err
-}
-
-// asCreator gives a context the rights of the view's creator. Each use needs a new session, since that of a deleted user stays revoked.
-func (w *worker) asCreator(ctx context.Context) context.Context {
-	return auth.NewContext(ctx, w.o.Identities.SessionOf(w.def.Creator))
 }
 
 func (w *worker) round(ctx context.Context, s situation, next step, p *pace) error {
@@ -271,7 +266,7 @@ func (w *worker) compute(ctx context.Context, s situation, next step, out *write
 	case <-ctx.Done():
 		return result, ctx.Err()
 	}
-	err = w.service.run(w.asCreator(ctx), request, &result, out.output(ctx))
+	err = w.service.run(w.o.AsCreator(ctx, w.def.Creator), request, &result, out.output(ctx))
 	return result, err
 }
 
@@ -285,16 +280,11 @@ func (w *worker) finish(ctx context.Context, next step, out *writer) (err error)
 	}
 	c.Rounds++
 	c.RoundMs = w.o.Now().UnixMilli()
-	value := encode(c)
+	value := json.RawMessage(jobrecord.Encode(c))
 	if len(value) > meta.MaxValueBytes {
 		return invalid("its sources have too many buckets for their offsets to be recorded")
 	}
-	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
-	result, err := w.o.Meta.Do(ctx, meta.CasKv{Key: checkpointKey(w.def.table), Expected: c.stored, Value: value})
-	if err == nil && !result.Swapped {
-		err = errOtherOwner
-	}
+	_, err = jobrecord.Swap(ctx, w.o.Meta, checkpointKey(w.def.table), c.stored, value, errOtherOwner)
 	if err != nil {
 		w.claimed = 0 // which also settles whether this checkpoint counts
 	}
@@ -326,7 +316,7 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 		Query: w.def.Query, PrimaryKey: w.def.PrimaryKey, IntervalMs: w.def.IntervalMs, Creator: w.def.Creator, NullKeys: nullKeys,
 		FormerSources: w.def.FormerSources,
 	}
-	schema, err := w.service.plan(w.asCreator(ctx), name, d)
+	schema, err := w.service.plan(w.o.AsCreator(ctx, w.def.Creator), name, d)
 	if tableservice.KindOf(err) == tableservice.Invalid {
 		return invalid("it must be planned again, because %s, and needs another query from 'tidemark view alter %s': %s", reason, name, tableservice.Message(err))
 	}
@@ -340,7 +330,7 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	// Ending the rebuild of a staged view stops this worker.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tableservice.CallTimeout)
 	defer cancel()
-	err = w.service.replace(auth.WithoutSession(w.asCreator(ctx)), t, d, schema, buckets)
+	err = w.service.replace(auth.WithoutSession(w.o.AsCreator(ctx, w.def.Creator)), t, d, schema, buckets)
 	if errors.Is(err, meta.ConfigConflict) {
 		return errOtherOwner
 	}

@@ -13,9 +13,11 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -33,14 +35,14 @@ const (
 // batches can be read or are refused. A log keeps its source, because its batches name the offsets at which they must be stored.
 func (w *worker) claim(ctx context.Context, t *tablecatalog.Table, c checkpoint) error {
 	w.claimed = 0
-	change := w.def.expect()
+	change := tablejob.Expect(tablecatalog.ViewKey(w.def.table), w.def.Version)
 	change.Command.ExpectKeys = append(change.Command.ExpectKeys, meta.ExpectedKey{Key: checkpointKey(t.ID), Version: c.stored})
 	if t.Keyed() || c.Source == 0 {
 		change.Command.Delete = []meta.DeleteKv{{Key: tablecatalog.SourceKey(c.Source)}}
 		c.Source = rand.Uint64() | 1
 	}
-	change.Command.Put = []meta.PutKv{{Key: checkpointKey(t.ID), Value: encode(c)}, {Key: tablecatalog.SourceKey(c.Source), Value: []byte("{}")}}
-	if err := w.service.commit(ctx, change); err != nil {
+	change.Command.Put = []meta.PutKv{{Key: checkpointKey(t.ID), Value: jobrecord.Encode(c)}, {Key: tablecatalog.SourceKey(c.Source), Value: []byte("{}")}}
+	if err := w.o.Commit(ctx, change); err != nil {
 		return err
 	}
 	if t.Keyed() {
@@ -55,7 +57,7 @@ func (w *worker) claim(ctx context.Context, t *tablecatalog.Table, c checkpoint)
 			return err
 		}
 	}
-	if err := w.service.catchUp(ctx); err != nil { // so that this node knows which buckets are open
+	if err := w.o.CatchUp(ctx); err != nil { // so that this node knows which buckets are open
 		return err
 	}
 	w.claimed = c.Source
@@ -74,7 +76,7 @@ func emptyRow(t *tablecatalog.Table) arrow.RecordBatch {
 
 // append returns once the batches of each bucket are durable.
 func (w *worker) append(ctx context.Context, t *tablecatalog.Table, batches map[int32][]tableservice.SourcedBatch) error {
-	writes, ctx := errgroup.WithContext(w.asCreator(ctx))
+	writes, ctx := errgroup.WithContext(w.o.AsCreator(ctx, w.def.Creator))
 	writes.SetLimit(concurrentWrites)
 	for number, some := range batches {
 		writes.Go(func() error {

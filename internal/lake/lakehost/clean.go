@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -99,7 +100,7 @@ func (h *Host) retire(ctx context.Context, id meta.TableID) error {
 		if !errors.Is(err, lakestate.ErrConflict) {
 			return err
 		}
-		if err := h.catchUp(ctx); err != nil {
+		if err := jobrecord.CatchUp(ctx, h.o.Meta); err != nil {
 			return err
 		}
 	}

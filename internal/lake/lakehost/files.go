@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -118,7 +119,7 @@ func (s snapshot) KeyedFiles(id meta.BucketID) []protocol.DataFile {
 func (h *Host) ReadFile(ctx context.Context, id meta.TableID, name string, p []byte, offset int64) error {
 	state, err := lakestate.Get(h.o.Meta.View(), id)
 	if err == nil && !state.Published() { // the plan may be from a node that is ahead
-		if err := h.catchUp(ctx); err != nil {
+		if err := jobrecord.CatchUp(ctx, h.o.Meta); err != nil {
 			return err
 		}
 		state, err = lakestate.Get(h.o.Meta.View(), id)

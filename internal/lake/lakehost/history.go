@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -204,7 +205,7 @@ func (h *history) fetch(ctx context.Context, r tableservice.ReadRequest) (err er
 		}
 		failedIn = h.lake.Pointer()
 		h.closeReader()
-		if err := h.host.catchUp(ctx); err != nil { // a purge deletes files as soon as it has committed
+		if err := jobrecord.CatchUp(ctx, h.host.o.Meta); err != nil { // a purge deletes files as soon as it has committed
 			return err
 		}
 	}

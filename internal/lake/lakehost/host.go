@@ -282,16 +282,6 @@ func (h *Host) ownerOf(ctx context.Context, id meta.TableID) (*owner, error) {
 	return o, nil
 }
 
-// catchUp makes this node's metadata as new as any that another node has acted on.
-func (h *Host) catchUp(ctx context.Context) error {
-	if h.o.Standalone {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	return h.o.Meta.CatchUp(ctx)
-}
-
 // admitted runs a task that takes about so many bytes of memory, once there is room for it.
 func (h *Host) admitted(ctx context.Context, bytes int64, task func() error) error {
 	bytes = h.work.Share(bytes)

@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -16,7 +17,7 @@ import (
 
 // KeyedRows returns the rows that the lake has of a primary-key bucket, or nil if the table has no lake.
 func (h *Host) KeyedRows(ctx context.Context, id meta.BucketID) (*kvtablet.Copy, error) {
-	if err := h.catchUp(ctx); err != nil {
+	if err := jobrecord.CatchUp(ctx, h.o.Meta); err != nil {
 		return nil, err
 	}
 	lake, err := h.current(ctx, id.Table)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -81,7 +82,7 @@ func (h *Host) DeleteDropped(ctx context.Context) error {
 			}
 		}
 	}
-	if err := h.catchUp(ctx); err != nil { // that node may have retired one first
+	if err := jobrecord.CatchUp(ctx, h.o.Meta); err != nil { // that node may have retired one first
 		return err
 	}
 	for d, err := range lakestate.DroppedLakes(h.o.Meta.View()) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -83,7 +84,7 @@ func (r *round) holdsUpWrites() bool {
 
 // refresh learns the table's options and all schemas that its rows can have by now.
 func (r *round) refresh(ctx context.Context) (err error) {
-	if err := r.host.catchUp(ctx); err != nil {
+	if err := jobrecord.CatchUp(ctx, r.host.o.Meta); err != nil {
 		return err
 	}
 	r.table, err = r.host.o.Catalog.ByID(r.owner.id)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -165,7 +166,7 @@ func (p *sharedPartition) applyChangelogs(ctx context.Context) (behind []target,
 		replies[i], err = askLeader[fetched](ctx, r.host, r.state, t.id, request)
 		return err
 	})
-	if err := r.host.catchUp(ctx); err != nil {
+	if err := jobrecord.CatchUp(ctx, r.host.o.Meta); err != nil {
 		return nil, err
 	}
 	table, err := r.host.o.Catalog.ByID(r.table.ID) // which has the schemas of all those batches

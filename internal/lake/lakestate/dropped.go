@@ -2,11 +2,9 @@ package lakestate
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"iter"
-	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -20,7 +18,7 @@ type Dropped struct {
 }
 
 type storedDropped struct {
-	Format    int   `json:"v"`
+	jobrecord.Record
 	DroppedMs int64 `json:"dropped_ms"`
 }
 
@@ -32,7 +30,7 @@ func Retire(ctx context.Context, log *meta.Log, id meta.TableID, s State, nowMs 
 	if kv.Version != s.Version || !s.Dropped {
 		return ErrConflict
 	}
-	value, _ := json.Marshal(storedDropped{Format: formatVersion, DroppedMs: nowMs}) // which cannot fail
+	value := jobrecord.Encode(storedDropped{DroppedMs: nowMs})
 	commands := []meta.Command{meta.PutKvIfAbsent{Key: droppedPrefix + s.Prefix, Value: value}, meta.DeleteKv{Key: keepKey(id)}}
 	for key := range view.List(errorsOf(id)) {
 		commands = append(commands, meta.DeleteKv{Key: key})
@@ -47,13 +45,10 @@ func Retire(ctx context.Context, log *meta.Log, id meta.TableID, s State, nowMs 
 // DroppedLakes yields the lakes that were retired and not forgotten yet.
 func DroppedLakes(view *meta.State) iter.Seq2[Dropped, error] {
 	return func(yield func(Dropped, error) bool) {
-		for key, kv := range view.List(droppedPrefix) {
+		for _, prefix := range jobrecord.Names(view, droppedPrefix) {
 			var stored storedDropped
-			err := json.Unmarshal(kv.Value, &stored)
-			if err == nil && stored.Format > formatVersion {
-				err = fmt.Errorf("%s has version %d, this build reads %d", key, stored.Format, formatVersion)
-			}
-			if !yield(Dropped{Prefix: strings.TrimPrefix(key, droppedPrefix), DroppedMs: stored.DroppedMs}, err) {
+			_, err := jobrecord.Load(view, droppedPrefix+prefix, &stored)
+			if !yield(Dropped{Prefix: prefix, DroppedMs: stored.DroppedMs}, err) {
 				return
 			}
 		}

@@ -11,28 +11,24 @@ package lakestate
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"iter"
 	"strconv"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-const (
-	formatVersion = 1
-	tablePrefix   = "lake/tables/"
-)
+const tablePrefix = "lake/tables/"
 
 // ErrConflict means that another commit came first.
 var ErrConflict = errors.New("the lake was changed concurrently")
 
 // State is the committed state of a table's lake.
 type State struct {
-	// Format is that of the stored JSON. [Swap] sets it.
-	Format int `json:"v"`
+	// Record has the version 0 if the table has no lake.
+	jobrecord.Record
 	// Prefix begins the keys of all the lake's objects, and ends with a slash. No other lake ever has it.
 	Prefix string `json:"prefix"`
 	// MetadataKey and MetadataLocation are the object key and the URI of the current Iceberg metadata file. They are empty
@@ -49,27 +45,16 @@ type State struct {
 	Backfilling bool `json:"backfilling,omitempty"`
 	// Dropped means that the lake is about to be deleted, and takes no more commits.
 	Dropped bool `json:"dropped,omitempty"`
-
-	// Version is that of the key-value pair, 0 if the table has no lake.
-	Version uint64 `json:"-"`
 }
 
 func tableKey(id meta.TableID) string { return tablePrefix + strconv.FormatUint(uint64(id), 10) }
 
 // Get returns a table's state, which is the zero value if it has no lake.
 func Get(view *meta.State, id meta.TableID) (State, error) {
-	kv, exists := view.Get(tableKey(id))
-	if !exists {
-		return State{}, nil
-	}
 	var stored State
-	if err := json.Unmarshal(kv.Value, &stored); err != nil {
-		return State{}, fmt.Errorf("lake state of table %d: %w", id, err)
+	if _, err := jobrecord.Load(view, tableKey(id), &stored); err != nil {
+		return State{}, err
 	}
-	if stored.Format > formatVersion {
-		return State{}, fmt.Errorf("lake state of table %d has version %d, this build reads %d", id, stored.Format, formatVersion)
-	}
-	stored.Version = kv.Version
 	return stored, nil
 }
 
@@ -109,18 +94,8 @@ func Changed(earlier, view *meta.State) map[meta.TableID]bool {
 // Swap durably stores s if the table's state still has s.Version, and returns it with its new version. Otherwise the error is
 // [ErrConflict]. After any other error the outcome is unknown.
 func Swap(ctx context.Context, log *meta.Log, id meta.TableID, s State) (State, error) {
-	s.Format = formatVersion
-	value, err := json.Marshal(s)
-	if err != nil {
+	if err := jobrecord.Save(ctx, log, tableKey(id), &s, ErrConflict); err != nil {
 		return State{}, err
 	}
-	result, err := log.Do(ctx, meta.CasKv{Key: tableKey(id), Expected: s.Version, Value: value})
-	if err != nil {
-		return State{}, err
-	}
-	if !result.Swapped {
-		return State{}, ErrConflict
-	}
-	s.Version = result.Version
 	return s, nil
 }

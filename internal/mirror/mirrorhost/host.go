@@ -63,7 +63,7 @@ func New(o Options) *Host {
 	h.workers = jobs.NewRunner(o.Env.NodeID, supervisor.Options{
 		Log: o.Env.Log, Backoff: backoff.Policy{Min: time.Second, Max: time.Minute},
 	}, jobs.Kind[string, *worker]{
-		Name: "mirror", Assign: h.assign, AssignChanged: h.assignChanged, Start: h.start, Describe: h.describeJob, Observe: h.observe,
+		Name: "mirror", AssignChanged: h.assignChanged, Start: h.start, Describe: h.describeJob, Observe: h.observe,
 	})
 	h.metrics = observe.Mirrors(o.Env.Reg, h.states)
 	return h
@@ -88,15 +88,6 @@ func (h *Host) Reconcile(ctx context.Context, view *meta.State) error {
 
 // Jobs returns the mirrors as jobs.
 func (h *Host) Jobs() jobs.Source { return h.workers }
-
-func (h *Host) assign(view *meta.State) (map[string]jobs.Assignment, error) {
-	mirrors, err := mirrorstate.Mirrors(view)
-	assigned := map[string]jobs.Assignment{}
-	for _, m := range mirrors {
-		assigned[m.Name] = h.assignment(view, m)
-	}
-	return assigned, err
-}
 
 func (h *Host) assignChanged(earlier, view *meta.State) (map[string]jobs.Assignment, error) {
 	assigned := map[string]jobs.Assignment{}

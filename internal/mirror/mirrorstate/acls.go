@@ -3,10 +3,10 @@ package mirrorstate
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -38,8 +38,7 @@ func ACLs(view *meta.State, mirror string) (all []auth.ACL, err error) {
 // RememberACLs durably adds to [ACLs].
 func RememberACLs(ctx context.Context, log *meta.Log, mirror string, acls []auth.ACL) error {
 	return proposeEach(ctx, log, acls, func(a auth.ACL) meta.Command {
-		value, _ := json.Marshal(createdACL{Record{Format: formatVersion}, a}) // plain data
-		return meta.PutKv{Key: aclKey(mirror, a), Value: value}
+		return jobrecord.Put(aclKey(mirror, a), createdACL{ACL: a})
 	})
 }
 

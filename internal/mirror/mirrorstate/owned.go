@@ -3,9 +3,9 @@ package mirrorstate
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/quota"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -33,8 +33,7 @@ type ownedItem[K any] struct {
 }
 
 func (o Owned[K]) key(mirror string, item K) string {
-	identity, _ := json.Marshal(item) // plain data
-	return fmt.Sprintf("%s%s/%x", o.prefix, mirror, sha256.Sum256(identity))
+	return fmt.Sprintf("%s%s/%x", o.prefix, mirror, sha256.Sum256(jobrecord.Encode(item)))
 }
 
 // List returns the items of a mirror.
@@ -49,8 +48,7 @@ func (o Owned[K]) List(view *meta.State, mirror string) (all []K, err error) {
 // Remember durably adds to [Owned.List].
 func (o Owned[K]) Remember(ctx context.Context, log *meta.Log, mirror string, items []K) error {
 	return proposeEach(ctx, log, items, func(item K) meta.Command {
-		value, _ := json.Marshal(ownedItem[K]{Record: Record{Format: formatVersion}, Item: item}) // plain data
-		return meta.PutKv{Key: o.key(mirror, item), Value: value}
+		return jobrecord.Put(o.key(mirror, item), ownedItem[K]{Item: item})
 	})
 }
 

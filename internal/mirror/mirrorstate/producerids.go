@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -43,7 +44,7 @@ func ReserveProducerIDs(ctx context.Context, log *meta.Log) (*ProducerIDs, error
 		if ids.From == 1 { // Kafka begins with 0, and this cluster with 1
 			ids.From = 0
 		}
-		if err := put(ctx, log, producerIDsKey, ids); !errors.Is(err, ErrChanged) {
+		if err := jobrecord.Save(ctx, log, producerIDsKey, ids, ErrChanged); !errors.Is(err, ErrChanged) {
 			return ids, err
 		}
 	}

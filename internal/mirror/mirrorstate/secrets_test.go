@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/schema/registry/registrytest"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -29,6 +30,9 @@ func TestCredentialsOpenOnlyWithTheirKeyAndForTheirSource(t *testing.T) {
 }
 
 func TestARecordOfALaterReleaseIsRefused(t *testing.T) {
-	_, err := decode[Topic]("key", "orders", meta.KV{Value: []byte(`{"v":2,"state":"other"}`)})
+	log := registrytest.Log(t, meta.NewestLevel)
+	_, err := log.Do(t.Context(), meta.PutKv{Key: topicPrefix + "orders", Value: []byte(`{"v":2,"state":"other"}`)})
+	require.NoError(t, err)
+	_, err = GetTopic(log.View(), "orders")
 	require.ErrorContains(t, err, "version 2")
 }

@@ -3,14 +3,12 @@ package mirrorstate
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -18,8 +16,6 @@ import (
 const (
 	mirrorPrefix = "mirror/mirrors/"
 	topicPrefix  = "mirror/topics/"
-
-	formatVersion = 1
 )
 
 // ErrChanged says that a record was changed by somebody else since it was read.
@@ -27,13 +23,12 @@ var ErrChanged = errors.New("the mirror was changed in the meantime; try again")
 
 // Record is what all stored records have.
 type Record struct {
-	Format int `json:"v"`
-	// Name is the end of the key, and Version that of its value: 0 if it is not stored yet.
-	Name    string `json:"-"`
-	Version uint64 `json:"-"`
+	jobrecord.Record
+	// Name is the end of the key.
+	Name string `json:"-"`
 }
 
-func (r *Record) record() *Record { return r }
+func (r *Record) setName(name string) { r.Name = name }
 
 // Mirror is a stored mirror.
 type Mirror struct {
@@ -82,59 +77,28 @@ func (t *Topic) CopiedUpTo(index int32) int64 {
 
 type stored[T any] interface {
 	*T
-	record() *Record
-}
-
-func decode[T any, P stored[T]](key, name string, kv meta.KV) (*T, error) {
-	value := P(new(T))
-	err := json.Unmarshal(kv.Value, value)
-	r := value.record()
-	if r.Format > formatVersion {
-		err = fmt.Errorf("it has version %d, and this build reads version %d", r.Format, formatVersion)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("the metadata key %s: %w", key, err)
-	}
-	r.Name = name
-	r.Version = kv.Version
-	return value, nil
+	jobrecord.Document
+	setName(string)
 }
 
 func get[T any, P stored[T]](view *meta.State, prefix, name string) (*T, error) {
-	kv, ok := view.Get(prefix + name)
-	if !ok {
-		return nil, nil
+	value := P(new(T))
+	if found, err := jobrecord.Load(view, prefix+name, value); !found {
+		return nil, err
 	}
-	return decode[T, P](prefix+name, name, kv)
+	value.setName(name)
+	return value, nil
 }
 
 func list[T any, P stored[T]](view *meta.State, prefix string) (all []*T, err error) {
-	for key, kv := range view.List(prefix) {
-		value, err := decode[T, P](key, strings.TrimPrefix(key, prefix), kv)
+	for _, name := range jobrecord.Names(view, prefix) {
+		value, err := get[T, P](view, prefix, name)
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, value)
 	}
 	return all, nil
-}
-
-func put(ctx context.Context, log *meta.Log, prefix string, value interface{ record() *Record }) error {
-	r := value.record()
-	r.Format = formatVersion
-	encoded, err := json.Marshal(value)
-	if err != nil {
-		return err
-	}
-	result, err := log.Do(ctx, meta.CasKv{Key: prefix + r.Name, Expected: r.Version, Value: encoded})
-	if err != nil {
-		return err
-	}
-	if !result.Swapped {
-		return ErrChanged
-	}
-	r.Version = result.Version
-	return nil
 }
 
 func remove(ctx context.Context, log *meta.Log, prefix string, r *Record) error {
@@ -158,11 +122,8 @@ func GetMirror(view *meta.State, name string) (*Mirror, error) {
 func Mirrors(view *meta.State) ([]*Mirror, error) { return list[Mirror](view, mirrorPrefix) }
 
 // ChangedMirrors returns the names of the mirrors that were created, changed or deleted since an earlier state.
-func ChangedMirrors(earlier, view *meta.State) (names []string) {
-	for key := range view.ChangedKeys(earlier, mirrorPrefix) {
-		names = append(names, strings.TrimPrefix(key, mirrorPrefix))
-	}
-	return names
+func ChangedMirrors(earlier, view *meta.State) []string {
+	return jobrecord.ChangedNames(earlier, view, mirrorPrefix)
 }
 
 // MayHaveNewOrphans reports whether a topic's record may have lost its topic or its mirror since an earlier state, which may be nil.
@@ -183,7 +144,7 @@ func MayHaveNewOrphans(earlier, view *meta.State) bool {
 
 // Save stores the mirror durably, unless that fails with [ErrChanged].
 func (m *Mirror) Save(ctx context.Context, log *meta.Log) error {
-	return put(ctx, log, mirrorPrefix, m)
+	return jobrecord.Save(ctx, log, mirrorPrefix+m.Name, m, ErrChanged)
 }
 
 // Delete removes the mirror durably, unless that fails with [ErrChanged].
@@ -215,7 +176,9 @@ func (t *Topic) Partitions(view *meta.State) int32 {
 }
 
 // Save stores the record durably, unless that fails with [ErrChanged].
-func (t *Topic) Save(ctx context.Context, log *meta.Log) error { return put(ctx, log, topicPrefix, t) }
+func (t *Topic) Save(ctx context.Context, log *meta.Log) error {
+	return jobrecord.Save(ctx, log, topicPrefix+t.Name, t, ErrChanged)
+}
 
 // Delete removes the record durably, unless that fails with [ErrChanged].
 func (t *Topic) Delete(ctx context.Context, log *meta.Log) error {
@@ -261,7 +224,8 @@ func Watch(view func() *meta.State, topic string, id meta.TopicID, index int32) 
 	var last atomic.Pointer[decoded]
 	key := topicPrefix + topic
 	return func() partition.Mirror {
-		kv, ok := view().Get(key)
+		state := view()
+		kv, ok := state.Get(key)
 		if !ok {
 			return partition.Mirror{}
 		}
@@ -269,7 +233,7 @@ func Watch(view func() *meta.State, topic string, id meta.TopicID, index int32) 
 			return d.mirror
 		}
 		d := &decoded{version: kv.Version}
-		t, err := decode[Topic](key, topic, kv)
+		t, err := GetTopic(state, topic)
 		switch {
 		case err != nil: // nobody may append
 			d.mirror = partition.Mirror{Name: "(unreadable)", State: partition.Promoting}

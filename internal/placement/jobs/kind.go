@@ -22,7 +22,8 @@ import (
 type Kind[K comparable, W supervisor.Worker] struct {
 	// Name is a singular noun, as in "ingestion".
 	Name string
-	// Assign returns all jobs of the cluster. Without AssignChanged, it runs after every change of the metadata.
+	// Assign returns all jobs of the cluster. Without AssignChanged, it runs after every change of the metadata. If it is nil,
+	// they are those that have changed since the metadata was empty.
 	Assign func(*meta.State) (map[K]Assignment, error)
 	// AssignChanged, if not nil, returns the jobs whose assignments may differ from those of an earlier state with the same brokers.
 	// One that has ended is Idle.
@@ -108,6 +109,9 @@ type Runner[K comparable, W supervisor.Worker] struct {
 
 // NewRunner returns a runner that runs nothing until [Runner.Reconcile] is called. The caller must close it.
 func NewRunner[K comparable, W supervisor.Worker](node int32, o supervisor.Options, kind Kind[K, W]) *Runner[K, W] {
+	if kind.Assign == nil {
+		kind.Assign = func(view *meta.State) (map[K]Assignment, error) { return kind.AssignChanged(meta.Empty(), view) }
+	}
 	return &Runner[K, W]{Supervisor: supervisor.New[K, W](o), kind: kind, node: node}
 }
 
@@ -150,8 +154,10 @@ func (r *Runner[K, W]) wanted(assigned map[K]Assignment) map[K]uint64 {
 	return versions
 }
 
-// Source is a [Runner] of any kind, for a [Lister].
+// Source is a [Runner] of any kind.
 type Source interface {
+	Reconcile(context.Context, *meta.State) error
+	Close(context.Context) error
 	kindName() string
 	jobs(*meta.State) ([]definedJob, error)
 }

@@ -10,6 +10,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -87,8 +88,7 @@ func topicOf(key, prefix string) meta.TopicID {
 
 // Save returns the command that stores the move, unless the record has changed since it was read.
 func (m Move) Save() meta.Command {
-	value, _ := json.Marshal(m) // plain data
-	return meta.CasKv{Key: Key(m.Topic), Expected: m.Version, Value: value}
+	return meta.CasKv{Key: Key(m.Topic), Expected: m.Version, Value: jobrecord.Encode(m)}
 }
 
 // Report is what one node has copied of a topic.
@@ -117,8 +117,7 @@ func reportsOf(id meta.TopicID) string { return reportPrefix + hex.EncodeToStrin
 
 // Save returns the command that stores the report.
 func (r Report) Save(id meta.TopicID) meta.PutKv {
-	value, _ := json.Marshal(r) // plain data
-	return meta.PutKv{Key: fmt.Sprint(reportsOf(id), r.Node), Value: value}
+	return jobrecord.Put(fmt.Sprint(reportsOf(id), r.Node), r)
 }
 
 // Reports returns the reports on a topic. Those that cannot be read are left out, and their nodes replace them.

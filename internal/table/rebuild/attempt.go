@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -15,8 +16,8 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// filler puts the rows into the staged table.
-type filler interface {
+// loader puts the rows into the staged table.
+type loader interface {
 	// catchUp returns once the staged table is close behind the old one.
 	catchUp(ctx context.Context) error
 	// finish completes and checks the staged table, and adds what else the swap must change.
@@ -36,10 +37,10 @@ type attempt struct {
 	number      int64
 	old, staged *tablecatalog.Table
 	plan        *plan
-	filler      filler
+	loader      loader
 	total       atomic.Int64
 	waiting     atomic.Pointer[string]
-	// leftOut is set by the filler's finish.
+	// leftOut is set by the loader's finish.
 	leftOut int64
 
 	// Used by one goroutine at a time.
@@ -71,7 +72,7 @@ func describeFailure(err error) string {
 
 // claim gives the attempt a number above all earlier ones.
 func (a *attempt) claim(ctx context.Context) (err error) {
-	a.statusVersion, err = load(a.o.Meta.View(), a.record.statusKey(), &a.status)
+	a.statusVersion, err = jobrecord.Read(a.o.Meta.View(), a.record.statusKey(), &a.status)
 	if err != nil {
 		return err
 	}
@@ -81,7 +82,7 @@ func (a *attempt) claim(ctx context.Context) (err error) {
 	a.status.Attempt++
 	a.number = a.status.Attempt
 	a.total.Store(a.status.Total)
-	a.statusVersion, err = a.service.store(ctx, a.record.statusKey(), a.statusVersion, a.status)
+	a.statusVersion, err = jobrecord.Swap(ctx, a.o.Meta, a.record.statusKey(), a.statusVersion, a.status, errOtherOwner)
 	return err
 }
 
@@ -93,17 +94,14 @@ func (a *attempt) run(ctx context.Context) (err error) {
 	if err != nil || !isCurrent {
 		return err
 	}
-	switch {
-	case a.record.Refill.isByJob():
-		a.filler = &jobFiller{attempt: a}
-	case a.record.Refill != nil:
-		a.filler = newRefiller(a)
-	default:
+	if a.record.Refill != nil {
+		a.loader = newRefiller(a)
+	} else {
 		c, err := newCopier(a)
 		if err != nil {
 			return err
 		}
-		a.filler = c
+		a.loader = c
 	}
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
@@ -115,7 +113,7 @@ func (a *attempt) run(ctx context.Context) (err error) {
 		}
 	})
 
-	if err := a.filler.catchUp(ctx); err != nil {
+	if err := a.loader.catchUp(ctx); err != nil {
 		return err
 	}
 	if err := a.fillLake(ctx); err != nil {
@@ -143,7 +141,7 @@ func (a *attempt) fillLake(ctx context.Context) error {
 		}
 		a.wait("")
 		took := time.Since(began)
-		if err := a.filler.catchUp(ctx); err != nil || took < shortPass {
+		if err := a.loader.catchUp(ctx); err != nil || took < shortPass {
 			return err
 		}
 	}
@@ -164,8 +162,8 @@ func (a *attempt) wait(reason string) { a.waiting.Store(&reason) }
 // report stores the status if it has changed. The failure of an earlier attempt stays until this one makes progress.
 func (a *attempt) report(ctx context.Context) {
 	next := a.status
-	if a.filler != nil {
-		next.Done = a.filler.progress()
+	if a.loader != nil {
+		next.Done = a.loader.progress()
 		next.Total = max(a.total.Load(), next.Done)
 	}
 	if next.Done > a.status.Done {
@@ -180,7 +178,7 @@ func (a *attempt) report(ctx context.Context) {
 	if next == a.status {
 		return
 	}
-	version, err := a.service.store(ctx, a.record.statusKey(), a.statusVersion, next)
+	version, err := jobrecord.Swap(ctx, a.o.Meta, a.record.statusKey(), a.statusVersion, next, errOtherOwner)
 	if err != nil {
 		a.log.Debug("the status of the rebuild was not saved", "error", err)
 		return

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -74,7 +75,7 @@ func (b *bucketCopy) run(ctx context.Context, end int64, saves bool) (err error)
 }
 
 func (b *bucketCopy) save(ctx context.Context) (err error) {
-	b.version, err = b.copier.attempt.service.store(ctx, b.key, b.version, b.at)
+	b.version, err = jobrecord.Swap(ctx, b.copier.attempt.o.Meta, b.key, b.version, b.at, errOtherOwner)
 	b.savedAt = time.Now()
 	return err
 }

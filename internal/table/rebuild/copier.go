@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -47,7 +48,7 @@ func newCopier(a *attempt) (*copier, error) {
 	view := a.o.Meta.View()
 	for key := range view.List(fmt.Sprintf("%s%d/", positionsOf(a.old.ID), a.staged.ID)) { // also those of partitions that are gone
 		var at position
-		if _, err := load(view, key, &at); err != nil {
+		if _, err := jobrecord.Read(view, key, &at); err != nil {
 			return nil, err
 		}
 		c.rows.Add(at.Rows)
@@ -85,7 +86,7 @@ func (c *copier) catchUp(ctx context.Context) error {
 // checkSchema fails if the old table may have had rows of a newer schema before the call.
 func (c *copier) checkSchema(ctx context.Context) error {
 	a := c.attempt
-	if err := a.service.catchUp(ctx); err != nil {
+	if err := a.o.CatchUp(ctx); err != nil {
 		return err
 	}
 	now, err := a.o.Catalog.ByID(a.old.ID)
@@ -159,7 +160,7 @@ func (c *copier) bucketCopy(b bucket) (*bucketCopy, error) {
 	a := c.attempt
 	copying := &bucketCopy{copier: c, bucket: b, key: positionKey(a.old.ID, a.staged.ID, b.stream), numbered: a.number << attemptShift}
 	var err error
-	copying.version, err = load(a.o.Meta.View(), copying.key, &copying.at)
+	copying.version, err = jobrecord.Read(a.o.Meta.View(), copying.key, &copying.at)
 	c.buckets[b.id] = copying
 	return copying, err
 }
@@ -170,7 +171,7 @@ var errCount = fmt.Errorf("%w: the new table does not have the rows of the old o
 // finish copies the last rows, and checks that the staged table has as many as it should.
 func (c *copier) finish(ctx context.Context, sealed *sealedTable, _ *tablecatalog.Change) error {
 	a := c.attempt
-	if err := a.service.ingestions.CheckSettled(a.old.ID, sealed.sources); err != nil {
+	if err := a.service.checkSettled(a.old.ID, sealed.sources); err != nil {
 		return err
 	}
 	if err := c.pass(ctx, sealed.ends, false); err != nil {
@@ -240,7 +241,7 @@ func (a *attempt) stagedRows(ctx context.Context) (rows int64, err error) {
 	if a.staged.Keyed() {
 		return a.service.countRows(ctx, a.staged)
 	}
-	if err := a.service.catchUp(ctx); err != nil { // the end of a closed bucket is in the metadata
+	if err := a.o.CatchUp(ctx); err != nil { // the end of a closed bucket is in the metadata
 		return 0, err
 	}
 	ends, err := a.endsOf(ctx, a.staged.ID)

@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -28,7 +29,7 @@ func (a *attempt) follow(ctx context.Context) (isCurrent bool, err error) {
 		if err := a.followColumns(ctx, followed, a.old.Versions[followed.ID+1]); err != nil {
 			return false, err
 		}
-		return false, a.service.commit(ctx, a.record.edited(func(r *record) { r.Followed++ }))
+		return false, a.o.Commit(ctx, a.record.edited(func(r *record) { r.Followed++ }))
 	}
 	if a.plan, err = newPlan(a.record.Shape, followed.Schema, a.old.Options); err != nil {
 		return false, fmt.Errorf("%w: %w", errRestart, err)
@@ -123,7 +124,9 @@ func (a *attempt) followOptions(ctx context.Context) error {
 }
 
 // sameOptions compares the stored forms, in which an empty list is none.
-func sameOptions(a, b protocol.Options) bool { return bytes.Equal(encode(a), encode(b)) }
+func sameOptions(a, b protocol.Options) bool {
+	return bytes.Equal(jobrecord.Encode(a), jobrecord.Encode(b))
+}
 
 func (a *attempt) alterStaged(ctx context.Context, alteration protocol.Alteration) error {
 	_, err := a.o.Tables.AlterTable(ctx, protocol.AlterTable{Named: protocol.Named{Name: a.staged.Name}, Alteration: alteration})

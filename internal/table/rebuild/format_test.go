@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -18,12 +19,12 @@ var update = flag.Bool("update", false, "rewrite the golden file")
 
 func TestKeysAndValuesMatchTheGoldenFile(t *testing.T) {
 	r := record{
-		Version: formatVersion, Table: 7, Name: "shop.orders",
+		Table: 7, Name: "shop.orders",
 		Shape: protocol.Reshape{
 			Drop: []string{"note"}, Rename: map[string]string{"cust": "customer"}, Types: columns("id int64"), Add: columns("city string"),
 			Buckets: 4, BucketKey: []string{"id"}, PartitionBy: []string{}, PrimaryKey: []string{"region", "id"},
 		},
-		Refill:    &Refill{Ingestion: "orders", Settings: json.RawMessage(`{}`), AllowLoss: true, Filters: true, ChoosesFields: true},
+		Refill:    &Refill{By: Ingestion, Job: "orders", Settings: json.RawMessage(`{}`), AllowLoss: true, Filters: true, ChoosesFields: true},
 		KeepOldMs: 300_000, StartedMs: 1000, Notes: []string{"a note"}, Source: 1<<63 + 1, Followed: 2, Restarts: 1,
 		State: protocol.RebuildDone, Reason: "a reason", Findings: []string{"a row"}, Rows: 3, PausedMs: 20, ExpiresMs: 302_000,
 	}
@@ -34,9 +35,9 @@ func TestKeysAndValuesMatchTheGoldenFile(t *testing.T) {
 	var change tablecatalog.Change
 	change.Set(&tablecatalog.Table{Table: &meta.Table{ID: r.Table}, Options: protocol.Options{Buckets: 1}}, r.oldName(), lifecycle)
 
-	got := fmt.Appendf(nil, "%s %s\n", recordKey(r.Table), encode(r))
-	got = fmt.Appendf(got, "%s %s\n", r.statusKey(), encode(status{Attempt: 2, Done: 3, Total: 4, Waiting: "a reason"}))
-	got = fmt.Appendf(got, "%s %s\n", positionKey(r.Table, 8, 11), encode(position{Next: 5, Rows: 3, Copied: true}))
+	got := fmt.Appendf(nil, "%s %s\n", recordKey(r.Table), jobrecord.Encode(r))
+	got = fmt.Appendf(got, "%s %s\n", r.statusKey(), jobrecord.Encode(status{Attempt: 2, Done: 3, Total: 4, Waiting: "a reason"}))
+	got = fmt.Appendf(got, "%s %s\n", positionKey(r.Table, 8, 11), jobrecord.Encode(position{Next: 5, Rows: 3, Copied: true}))
 	got = fmt.Appendf(got, "%s %s\n", change.Command.Put[0].Key, change.Command.Put[0].Value)
 	got = fmt.Appendf(got, "names %s %s\n", r.stagedName(), r.oldName())
 	got = fmt.Appendf(got, "states %s %s %s\n", protocol.RebuildRunning, protocol.RebuildDone, protocol.RebuildStopped)
@@ -48,6 +49,19 @@ func TestKeysAndValuesMatchTheGoldenFile(t *testing.T) {
 	want, err := os.ReadFile("testdata/v1.golden")
 	require.NoError(t, err)
 	require.Equal(t, string(want), string(got))
+}
+
+func TestEachKindOfRefillKeepsItsStoredForm(t *testing.T) {
+	for text, refill := range map[string]Refill{
+		`{"capture":"shop","ingestion":"","settings":null}`:              {By: Capture, Job: "shop", Settings: json.RawMessage(`null`)},
+		`{"view":true,"ingestion":"","settings":{"v":1},"filters":true}`: {By: View, Settings: json.RawMessage(`{"v":1}`), Filters: true},
+		`{"ingestion":"orders","settings":{},"allow_loss":true}`:         {By: Ingestion, Job: "orders", Settings: json.RawMessage(`{}`), AllowLoss: true},
+	} {
+		require.Equal(t, text, string(jobrecord.Encode(refill)))
+		var read Refill
+		require.NoError(t, json.Unmarshal([]byte(text), &read))
+		require.Equal(t, refill, read)
+	}
 }
 
 func TestARecordOfANewerVersionIsRefusedByName(t *testing.T) {

@@ -83,7 +83,7 @@ func TestAConditionOrRuleThatCannotApplyIsRefusedAtOnce(t *testing.T) {
 			"selects records":       {Where: "id > 1"},
 			"not to keep the first": {PrimaryKey: []string{"id"}, Keep: protocol.KeepFirst},
 		} {
-			_, err := r.service.StartRefill(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: shape}, &Refill{})
+			_, err := r.service.StartRefill(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: shape}, &Refill{By: Ingestion})
 			require.ErrorContains(t, err, want)
 		}
 	})

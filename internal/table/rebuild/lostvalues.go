@@ -64,7 +64,7 @@ func (r *refiller) findLostValues(ctx context.Context, fields []fieldPath, want 
 	if err != nil {
 		return nil, err
 	}
-	after, err := a.service.ingestions.Refill(ctx, *a.record.Refill, a.staged)
+	after, err := r.measure(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -11,9 +11,10 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
-	"github.com/tidemark-io/tidemark/internal/base/auditlog"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -29,14 +30,10 @@ const (
 
 // table authorizes operations on a table before it looks the name up.
 func (s *Service) table(ctx context.Context, name string, operations ...auth.Operation) (*tablecatalog.Table, error) {
-	for _, operation := range operations {
-		for _, rightsName := range s.o.Catalog.RightsNames(protocol.FullName(name)) {
-			if err := auth.Authorize(ctx, operation, auth.Topic(rightsName)); err != nil {
-				return nil, err
-			}
-		}
+	if err := s.o.Authorize(ctx, protocol.FullName(name), operations...); err != nil {
+		return nil, err
 	}
-	if err := s.catchUp(ctx); err != nil {
+	if err := s.o.CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	return s.o.Catalog.Table(name)
@@ -72,7 +69,7 @@ func (s *Service) tryStart(ctx context.Context, body protocol.RebuildTable, refi
 			"table %q is being rebuilt; 'tidemark table rebuild %[1]s --status' shows how far that is, and --cancel ends it", old.Name)
 	}
 	if stopped, err := loadRecord(s.o.Meta.View(), old.ID); err == nil {
-		r.stored = stopped.stored
+		r.Version = stopped.Version
 	}
 	var staging tablecatalog.Change
 	p, err := s.stage(&staging, r, old)
@@ -86,15 +83,15 @@ func (s *Service) tryStart(ctx context.Context, body protocol.RebuildTable, refi
 	r.Notes = append(p.notes(old.Options), notes...)
 	change := r.edited(func(*record) {})
 	change.Command.Create = staging.Command.Create
-	change.Command.Put = append(change.Command.Put, meta.PutKv{Key: r.statusKey(), Value: encode(status{})})
+	change.Command.Put = append(change.Command.Put, jobrecord.Put(r.statusKey(), status{}))
 	change.SetPhase(old, tablecatalog.Copying)
-	s.audit(ctx, "rebuild table", old.Name)
+	s.o.Audit(ctx, "rebuild table", old.Name, "")
 	if r.HasWhere {
 		if err := s.putObject(ctx, r, whereObject, r.Shape.Where); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.commit(ctx, change); err != nil {
+	if err := s.o.Commit(ctx, change); err != nil {
 		return nil, err
 	}
 	return s.describe(ctx, old.Name, r)
@@ -110,7 +107,7 @@ func (s *Service) prepare(ctx context.Context, body protocol.RebuildTable, refil
 		return nil, nil, err
 	}
 	r := &record{
-		Version: formatVersion, Table: old.ID, Name: old.Name, Shape: body.Reshape, Refill: refill, State: protocol.RebuildRunning,
+		Table: old.ID, Name: old.Name, Shape: body.Reshape, Refill: refill, State: protocol.RebuildRunning,
 		KeepOldMs: min(cmp.Or(body.KeepOldMs, defaultKeepOld.Milliseconds()), maxKeepOld.Milliseconds()),
 		StartedMs: s.o.Now().UnixMilli(), Source: rand.Uint64(), Followed: old.Newest().ID, HasWhere: body.Where != "",
 	}
@@ -205,15 +202,15 @@ func (s *Service) describe(ctx context.Context, table string, r *record) (*proto
 		Name: r.Name, TableID: uint64(r.Table), State: r.State, StartedMs: r.StartedMs, Done: r.Rows, Total: r.Rows,
 		Reason: r.Reason, Findings: r.Findings, Notes: r.Notes, ExpiresMs: r.ExpiresMs, PausedMs: r.PausedMs, LeftOut: r.LeftOut,
 	}
-	if r.Refill != nil {
-		result.Ingestion = r.Refill.Ingestion
+	if r.Refill != nil && r.Refill.By == Ingestion {
+		result.Ingestion = r.Refill.Job
 	}
 	switch r.State {
 	case protocol.RebuildDone:
 		result.OldTable = r.oldName()
 	case protocol.RebuildRunning:
 		var now status
-		if _, err := load(s.o.Meta.View(), r.statusKey(), &now); err != nil {
+		if _, err := jobrecord.Read(s.o.Meta.View(), r.statusKey(), &now); err != nil {
 			return nil, err
 		}
 		result.Done = now.Done
@@ -229,38 +226,60 @@ func (s *Service) describe(ctx context.Context, table string, r *record) (*proto
 
 // Cancel ends a running rebuild, and leaves the table as it was.
 func (s *Service) Cancel(ctx context.Context, body protocol.OnRebuild) (*protocol.Rebuild, error) {
-	for {
+	var r *record
+	err := s.o.Update(ctx, "cancel rebuild", func() (edit tablejob.Edit, err error) {
 		t, err := s.table(ctx, body.Name, auth.Alter)
 		if err != nil {
-			return nil, err
+			return edit, err
 		}
-		r, err := s.find(t, body.TableID)
-		if err != nil {
-			return nil, err
+		if r, err = s.find(t, body.TableID); err != nil {
+			return edit, err
 		}
 		if !r.isRunning() {
-			return nil, tableservice.Errorf(tableservice.Precondition, "the rebuild of table %q is %s already", t.Name, r.State)
+			return edit, tableservice.Errorf(tableservice.Precondition, "the rebuild of table %q is %s already", t.Name, r.State)
 		}
-		s.audit(ctx, "cancel rebuild", t.Name)
-		err = s.stop(ctx, r, &StopError{Reason: Cancelled})
-		if err == nil {
-			return s.Describe(ctx, protocol.OnRebuild{Named: body.Named, TableID: uint64(r.Table)})
-		}
-		if !errors.Is(err, meta.ConfigConflict) { // otherwise the worker was first
-			return nil, err
-		}
+		return tablejob.Edit{Name: t.Name, Store: func() error { return s.stop(ctx, r, &StopError{Reason: Cancelled}) }}, nil
+	})
+	if err != nil {
+		return nil, err
 	}
+	return s.Describe(ctx, protocol.OnRebuild{Named: body.Named, TableID: uint64(r.Table)})
 }
 
 // Cancelled is the reason of a rebuild that a user has ended.
 const Cancelled = "it was cancelled"
 
-func (s *Service) audit(ctx context.Context, action, name string) {
-	auditlog.Write(s.o.Log, "admin action", "action", action, "name", name, "user", auth.Initiator(ctx).UserName())
-}
-
 // HasShape reports whether the latest rebuild of the table with an id was asked for a shape.
 func (s *Service) HasShape(id meta.TableID, shape protocol.Reshape) bool {
 	r, err := loadRecord(s.o.Meta.View(), id)
-	return err == nil && !r.HasWhere && bytes.Equal(encode(r.Shape), encode(shape))
+	return err == nil && !r.HasWhere && bytes.Equal(jobrecord.Encode(r.Shape), jobrecord.Encode(shape))
+}
+
+// Abandon stops the running rebuild that a capture or a view has started for a table. If there is none, it does nothing.
+func (s *Service) Abandon(ctx context.Context, table meta.TableID, reason string) error {
+	r, err := loadRecord(s.o.Meta.View(), table)
+	switch {
+	case isNotFound(err):
+		return nil
+	case err != nil:
+		return err
+	case !r.Refill.isOwnedByJob() || !r.isRunning():
+		return nil
+	}
+	return s.stop(ctx, r, &StopError{Reason: reason})
+}
+
+// Staged returns the table that a capture or a view is to fill in place of one with an id, or nil.
+func (s *Service) Staged(table meta.TableID) *tablecatalog.Table {
+	r, err := loadRecord(s.o.Meta.View(), table)
+	if err != nil || !r.Refill.isOwnedByJob() || !r.isRunning() {
+		return nil
+	}
+	return s.stagedOf(r)
+}
+
+// WasCancelled reports whether a user has ended the latest rebuild of the table with an id.
+func (s *Service) WasCancelled(table meta.TableID) bool {
+	r, err := loadRecord(s.o.Meta.View(), table)
+	return err == nil && r.Reason == Cancelled
 }

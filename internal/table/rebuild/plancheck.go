@@ -2,6 +2,8 @@ package rebuild
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -20,13 +22,6 @@ type Plan struct {
 	Options protocol.Options
 }
 
-// PlanChecker is a kind of job that fills tables.
-type PlanChecker interface {
-	// CheckPlan returns why a job that fills the table could not go on following its source after the rebuild. Otherwise it
-	// returns the consequences that a user may not expect. It changes nothing, and ctx has the user's session.
-	CheckPlan(ctx context.Context, plan Plan) (notes []string, err error)
-}
-
 // checkPlan asks the jobs that may fill the table, and returns all notes on the rebuild.
 func (s *Service) checkPlan(ctx context.Context, r *record, old *tablecatalog.Table, p *plan) ([]string, error) {
 	options, err := tablecatalog.ResolveOptions(p.options, p.schema)
@@ -38,11 +33,8 @@ func (s *Service) checkPlan(ctx context.Context, r *record, old *tablecatalog.Ta
 	if old.Keyed() && !s.o.Catalog.KeepsChangelogTopics() {
 		notes = append(notes, "Until every node runs release 0.6.0, a rebuild creates the changelog topic anew. Restart its consumers from the beginning.")
 	}
-	for _, jobs := range []PlanChecker{s.captures, s.views, s.ingestions} {
-		if jobs == nil {
-			continue
-		}
-		more, err := jobs.CheckPlan(ctx, planned)
+	for _, kind := range slices.Sorted(maps.Keys(s.fillers)) {
+		more, err := s.fillers[kind].CheckPlan(ctx, planned)
 		if err != nil {
 			return nil, err
 		}

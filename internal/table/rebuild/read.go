@@ -106,7 +106,7 @@ func (o *output) Send(b tableservice.Batch) error {
 
 // isGone reports whether an error says that retention has removed a bucket's partition.
 func (s *Service) isGone(ctx context.Context, b bucket, err error) bool {
-	if b.partition == "" || !isNotFound(err) || s.catchUp(ctx) != nil {
+	if b.partition == "" || !isNotFound(err) || s.o.CatchUp(ctx) != nil {
 		return false
 	}
 	_, exists := s.o.Meta.View().Bucket(b.id)

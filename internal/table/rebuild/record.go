@@ -2,11 +2,12 @@ package rebuild
 
 import (
 	"bytes"
-	"context"
-	"encoding/json"
+	"cmp"
 	"fmt"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/stream/catalog"
@@ -21,15 +22,14 @@ import (
 const (
 	recordPrefix   = "tables/rebuilds/"
 	positionPrefix = "rebuilds/"
-	formatVersion  = 1
 )
 
 // record defines a rebuild. It stays for as long as the old table does. Any change restarts the worker.
 type record struct {
-	Version int              `json:"v"`
-	Table   meta.TableID     `json:"table"`
-	Name    string           `json:"name"`
-	Shape   protocol.Reshape `json:"shape"`
+	jobrecord.Record
+	Table meta.TableID     `json:"table"`
+	Name  string           `json:"name"`
+	Shape protocol.Reshape `json:"shape"`
 	// HasWhere means that the shape has a condition, which is stored apart; see [Service.loadCondition].
 	HasWhere  bool     `json:"has_where,omitempty"`
 	Refill    *Refill  `json:"refill,omitempty"`
@@ -51,8 +51,6 @@ type record struct {
 	LeftOut   int64 `json:"left_out,omitempty"`
 	PausedMs  int64 `json:"paused_ms,omitempty"`
 	ExpiresMs int64 `json:"expires_ms,omitempty"`
-
-	stored uint64 // the version of the key
 }
 
 func recordKey(id meta.TableID) string { return fmt.Sprint(recordPrefix, id) }
@@ -64,23 +62,18 @@ func (r *record) oldName() string    { return tablecatalog.RetiredName(r.Name, r
 
 // hasRequestOf reports whether two rebuilds were asked for in the same words.
 func (r *record) hasRequestOf(other *record) bool {
-	return r.KeepOldMs == other.KeepOldMs && bytes.Equal(encode(r.Shape), encode(other.Shape)) && bytes.Equal(encode(r.Refill), encode(other.Refill))
+	return r.KeepOldMs == other.KeepOldMs && bytes.Equal(jobrecord.Encode(r.Shape), jobrecord.Encode(other.Shape)) && bytes.Equal(jobrecord.Encode(r.Refill), jobrecord.Encode(other.Refill))
 }
 
 // expect returns a change that applies only while the record is the stored one.
-func (r *record) expect() *tablecatalog.Change {
-	var change tablecatalog.Change
-	change.Command.ExpectKeys = []meta.ExpectedKey{{Key: recordKey(r.Table), Version: r.stored}}
-	return &change
-}
+func (r *record) expect() *tablecatalog.Change { return tablejob.Expect(recordKey(r.Table), r.Version) }
 
 // edited returns a change that replaces the record with an edited copy.
 func (r *record) edited(edit func(*record)) *tablecatalog.Change {
 	next := *r
 	edit(&next)
 	next.Shape.Where = ""
-	change := r.expect()
-	change.Command.Put = []meta.PutKv{{Key: recordKey(r.Table), Value: encode(next)}}
+	change := tablejob.Replace(recordKey(r.Table), r.Version, next)
 	if !next.isRunning() {
 		change.Command.Delete = []meta.DeleteKv{{Key: r.statusKey()}}
 	}
@@ -89,15 +82,8 @@ func (r *record) edited(edit func(*record)) *tablecatalog.Change {
 
 func loadRecord(view *meta.State, id meta.TableID) (*record, error) {
 	var r record
-	var err error
-	r.stored, err = load(view, recordKey(id), &r)
-	switch {
-	case err != nil:
-		return nil, err
-	case r.stored == 0:
-		return nil, fmt.Errorf("a rebuild of table %d %w", id, tablecatalog.ErrNotFound)
-	case r.Version != formatVersion:
-		return nil, fmt.Errorf("metadata key %s has version %d, this build reads %d", recordKey(id), r.Version, formatVersion)
+	if found, err := jobrecord.Load(view, recordKey(id), &r); !found {
+		return nil, cmp.Or(err, fmt.Errorf("a rebuild of table %d %w", id, tablecatalog.ErrNotFound))
 	}
 	return &r, nil
 }
@@ -132,35 +118,4 @@ func positionKey(old, staged meta.TableID, stream catalog.StreamID) string {
 	return fmt.Sprintf("%s%d/%d", positionsOf(old), staged, stream)
 }
 
-func encode(document any) []byte {
-	text, _ := json.Marshal(document) // plain structs
-	return text
-}
-
-// load returns the version of a key. If that is 0, the key is absent and the document unchanged.
-func load(view *meta.State, key string, document any) (version uint64, err error) {
-	kv, exists := view.Get(key)
-	if !exists {
-		return 0, nil
-	}
-	if err := json.Unmarshal(kv.Value, document); err != nil {
-		return 0, fmt.Errorf("metadata key %s: %w", key, err)
-	}
-	return kv.Version, nil
-}
-
 var errOtherOwner = tableservice.Errorf(tableservice.Aborted, "another node has worked on the rebuild")
-
-// store sets a key that is at a version, and returns its next one.
-func (s *Service) store(ctx context.Context, key string, version uint64, document any) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
-	result, err := s.o.Meta.Do(ctx, meta.CasKv{Key: key, Expected: version, Value: encode(document)})
-	if err == nil && !result.Swapped {
-		err = errOtherOwner
-	}
-	if err != nil {
-		return version, err
-	}
-	return result.Version, nil
-}

@@ -2,7 +2,6 @@ package rebuild
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -11,51 +10,26 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-const refillPoll = 50 * time.Millisecond
-
-// Refill makes a rebuild take its rows from an ingestion's topic, a capture's source or a view's query, rather than from the old table. It is stored
-// with the rebuild.
-type Refill struct {
-	// Capture is the name of one. It needs meta.LevelRelease060, and the other fields are then unused.
-	Capture string `json:"capture,omitempty"`
-	// View says that the table is a view. That needs the same level.
-	View      bool   `json:"view,omitempty"`
-	Ingestion string `json:"ingestion"`
-	// Settings belong to [Ingestions] or [Views].
-	Settings json.RawMessage `json:"settings"`
-	// AllowLoss swaps although the new table may lack rows or writes that the old one has.
-	AllowLoss bool `json:"allow_loss,omitempty"`
-	// Filters says that the new settings may leave out records which the old ones stored.
-	Filters bool `json:"filters,omitempty"`
-	// ChoosesFields says that the new settings may fill other fields than the old ones did.
-	ChoosesFields bool `json:"chooses_fields,omitempty"`
-}
-
-// RefillProgress compares a refill with the ingestion that it is to replace, by their saved offsets.
-type RefillProgress struct {
-	// Done counts the offsets that the refill has read, Behind those that only the ingestion has, and Ahead those that only the refill has.
-	Done, Behind, Ahead int64
-	// Sources are those under which the ingestion has written to the old table.
-	Sources []uint64
-	// Failure says why the refill makes no progress.
-	Failure string
-	// State is set by a capture whose Failure does not pass by itself. It is that of the rebuild as a job.
-	State jobapi.State
-}
+// A refill is measured after each change of the metadata, and at these intervals. Writes are paused until an ingestion's has caught up.
+const (
+	refillPoll = 50 * time.Millisecond
+	ownedPoll  = time.Second
+)
 
 // AllowLossHint ends the reasons that Refill.AllowLoss overrides.
 const AllowLossHint = "use 'tidemark table rebuild', which needs no topic, or accept the loss with --allow-loss"
 
-// refiller waits for a second ingestion to fill the staged table, and meanwhile makes sure that the old table has nothing else.
+// refiller waits for a job to fill the staged table. Unless the job owns it, it meanwhile makes sure that the old table has nothing else.
 type refiller struct {
 	attempt *attempt
+	filler  Filler
 	// checked has for each bucket the offset below which every batch is the ingestion's.
 	checked map[bucket]int64
 	// checkedEarlier is set once checkBeforeFilling has passed, and checkedValues once checkValues has.
@@ -63,39 +37,55 @@ type refiller struct {
 	done                          atomic.Int64
 }
 
-func newRefiller(a *attempt) *refiller { return &refiller{attempt: a, checked: map[bucket]int64{}} }
+func newRefiller(a *attempt) *refiller {
+	return &refiller{attempt: a, filler: a.service.fillers[a.record.Refill.By], checked: map[bucket]int64{}}
+}
 
 func (r *refiller) progress() int64 { return r.done.Load() }
 
-// await returns once the refill has read as many offsets as the ingestion had at the call or, if exact is set, all that it has.
-func (r *refiller) await(ctx context.Context, exact bool) (RefillProgress, error) {
+// measure begins the refill if nobody has.
+func (r *refiller) measure(ctx context.Context) (RefillProgress, error) {
 	a := r.attempt
-	for target := int64(-1); ; {
+	p, err := r.filler.RefillProgress(*a.record.Refill, a.staged)
+	if err == nil && p.NeedsBegin {
+		err = r.filler.BeginRefill(ctx, *a.record.Refill, a.staged)
+	}
+	return p, err
+}
+
+// await returns once the refill has as much as its source had at the call or, if exact is set, all that it has.
+func (r *refiller) await(ctx context.Context, exact bool) (p RefillProgress, err error) {
+	a := r.attempt
+	poll := refillPoll
+	if a.record.Refill.isOwnedByJob() {
+		poll = ownedPoll
+	}
+	target := int64(-1)
+	err = a.o.Await(ctx, backoff.Policy{Min: poll, Max: poll}, func() (isDone bool, err error) {
 		if a.service.stagedOf(a.record) == nil {
-			return RefillProgress{}, fmt.Errorf("table %q %w", a.staged.Name, tablecatalog.ErrNotFound)
+			return false, fmt.Errorf("table %q %w", a.staged.Name, tablecatalog.ErrNotFound)
 		}
-		p, err := a.service.ingestions.Refill(ctx, *a.record.Refill, a.staged)
-		if err != nil {
-			return p, err
+		if p, err = r.measure(ctx); err != nil {
+			return false, err
 		}
-		r.done.Store(p.Done)
+		r.done.Store(max(r.done.Load(), p.Done))
 		a.total.Store(p.Done + p.Behind)
 		a.wait(p.Failure)
 		if target < 0 {
 			target = p.Done + p.Behind
 		}
-		if p.Behind == 0 || (p.Done >= target && !exact) {
-			return p, nil
-		}
-		if !a.worker.job.Wait(ctx, refillPoll, nil) {
-			return p, ctx.Err()
-		}
-	}
+		return p.Behind == 0 || (p.Done >= target && !exact), nil
+	})
+	return p, err
 }
 
 func (r *refiller) catchUp(ctx context.Context) error {
 	a := r.attempt
-	p, err := a.service.ingestions.Refill(ctx, *a.record.Refill, a.staged)
+	if a.record.Refill.isOwnedByJob() {
+		_, err := r.await(ctx, true)
+		return err
+	}
+	p, err := r.measure(ctx)
 	if err != nil {
 		return err
 	}
@@ -125,7 +115,15 @@ func (r *refiller) catchUp(ctx context.Context) error {
 
 func (r *refiller) finish(ctx context.Context, sealed *sealedTable, swap *tablecatalog.Change) error {
 	a := r.attempt
-	if err := a.service.catchUp(ctx); err != nil {
+	if a.record.Refill.isOwnedByJob() {
+		rows, err := a.stagedRows(ctx) // for the record of the rebuild
+		if err != nil {
+			return err
+		}
+		r.done.Store(rows)
+		return r.filler.HandOver(ctx, *a.record.Refill, a.staged, swap)
+	}
+	if err := a.o.CatchUp(ctx); err != nil {
 		return err
 	}
 	p, err := r.await(ctx, true)
@@ -135,7 +133,7 @@ func (r *refiller) finish(ctx context.Context, sealed *sealedTable, swap *tablec
 	if err := r.checkWriters(ctx, sealed.ends, p.Sources); err != nil {
 		return err
 	}
-	if err := a.service.ingestions.HandOver(ctx, *a.record.Refill, a.staged, swap); err != nil {
+	if err := r.filler.HandOver(ctx, *a.record.Refill, a.staged, swap); err != nil {
 		return err
 	}
 	return r.checkCount(ctx)
@@ -158,7 +156,7 @@ func (s *Service) copiedFrom(t *tablecatalog.Table) (tables []*tablecatalog.Tabl
 
 // refillNotes says what the checks of a refill cannot see.
 func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string {
-	if refill == nil || refill.isByJob() {
+	if refill == nil || refill.isOwnedByJob() {
 		return nil
 	}
 	var notes []string
@@ -266,7 +264,7 @@ func (r *refiller) checkCount(ctx context.Context) error {
 	if err != nil || got >= want {
 		return err
 	}
-	p, err := a.service.ingestions.Refill(ctx, *a.record.Refill, a.staged)
+	p, err := r.measure(ctx)
 	switch {
 	case err != nil:
 		return err

@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/meta"
@@ -40,7 +41,7 @@ type rig struct {
 
 // hooks stands for the ingestions, and lets a test act at the steps of a swap.
 type hooks struct {
-	Ingestions
+	Filler
 	mu sync.Mutex
 	// unsettled is returned once the table is sealed, or before the pause too if early is set.
 	unsettled error
@@ -111,16 +112,18 @@ func runAt(t *testing.T, level meta.Level, columns string, options protocol.Opti
 func (r *rig) startService() {
 	// So little memory makes a chunk of each batch, and takes several passes to find merges.
 	s := New(Options{
-		NodeID: hosttest.NodeID, Meta: r.node.Meta, Catalog: r.node.Catalog, Tables: r.tables, MemoryBytes: 256, Now: r.node.Now,
-		Log: slog.New(slog.DiscardHandler), Store: func(context.Context) (objstore.Store, error) { return r.node.Objects(), nil },
+		Env: tablejob.Env{
+			NodeID: hosttest.NodeID, Meta: r.node.Meta, Catalog: r.node.Catalog, Tables: r.tables, Now: r.node.Now, Log: slog.New(slog.DiscardHandler),
+		},
+		MemoryBytes: 256, Store: func(context.Context) (objstore.Store, error) { return r.node.Objects(), nil },
 	})
-	s.Connect(r.hooks)
+	s.Connect(map[Kind]Filler{Ingestion: r.hooks})
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
 	following.Go(func() {
 		for ctx.Err() == nil {
 			changed := r.node.Meta.Changes()
-			_ = s.Reconcile(ctx, r.node.Meta.View()) // the next change repeats it
+			_ = s.Jobs().Reconcile(ctx, r.node.Meta.View()) // the next change repeats it
 			select {
 			case <-changed:
 			case <-ctx.Done():
@@ -131,7 +134,7 @@ func (r *rig) startService() {
 	r.stop = func() {
 		cancel()
 		following.Wait()
-		require.NoError(r.t, s.Close(context.Background()))
+		require.NoError(r.t, s.Jobs().Close(context.Background()))
 	}
 }
 

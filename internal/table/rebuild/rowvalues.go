@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -42,7 +43,7 @@ func (s *Service) withStore(ctx context.Context, use func(context.Context, objst
 
 func (s *Service) putObject(ctx context.Context, r *record, name string, document any) error {
 	return s.withStore(ctx, func(ctx context.Context, store objstore.Store) error {
-		return store.Put(ctx, s.objectKey(r, name), encode(document))
+		return store.Put(ctx, s.objectKey(r, name), jobrecord.Encode(document))
 	})
 }
 
@@ -87,7 +88,7 @@ func (s *Service) Erase(ctx context.Context, table meta.TableID) error {
 		if err != nil || len(objects) == 0 {
 			return err
 		}
-		if err := s.catchUp(ctx); err != nil { // after the listing, so that it knows the table of each object
+		if err := s.o.CatchUp(ctx); err != nil { // after the listing, so that it knows the table of each object
 			return err
 		}
 		view := s.o.Meta.View()

@@ -13,17 +13,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -35,67 +34,41 @@ const concurrentRebuilds = 2
 
 // Options configure [New].
 type Options struct {
-	NodeID  int32
-	Meta    *meta.Log
-	Catalog *tablecatalog.Catalog
-	Tables  *tableservice.Service
+	tablejob.Env
 	// Store opens the object store.
 	Store func(context.Context) (objstore.Store, error)
 	// MemoryBytes bounds the rows that the rebuilds of this node hold. They draw on Pool, which may be nil.
 	MemoryBytes int64
 	Pool        *budget.Pool
-	Now         func() time.Time
-	Log         *slog.Logger
-}
-
-// Ingestions are the jobs that write to tables with sources. A bucket's positions do not survive a swap, so their own progress must
-// be exact by then.
-type Ingestions interface {
-	PlanChecker
-	// SaveProgress stores the progress of this node's ingestions into a table whose writes are drained.
-	SaveProgress(ctx context.Context, table meta.TableID)
-	// CheckSettled says why an ingestion could not go on in the successor of a table whose buckets have these positions.
-	CheckSettled(table meta.TableID, stored []arrowbatch.Source) error
-	// Refill starts to decode an ingestion's topic again into a staged table, unless that has begun, and reports how far it is.
-	Refill(ctx context.Context, refill Refill, staged *tablecatalog.Table) (RefillProgress, error)
-	// HandOver adds to a swap what makes the refill replace its ingestion. Its error may be a [*StopError].
-	HandOver(ctx context.Context, refill Refill, staged *tablecatalog.Table, swap *tablecatalog.Change) error
 }
 
 // Service manages the rebuilds of a cluster and runs those of one node. It is safe for concurrent use. The caller's session comes
 // from the context, and tableservice.KindOf classifies errors.
 type Service struct {
-	o          Options
-	ingestions Ingestions
-	captures   Captures
-	views      Views
-	memory     *budget.Budget
-	workers    *jobs.Runner[meta.TableID, *worker]
+	o       Options
+	fillers map[Kind]Filler
+	memory  *budget.Budget
+	workers *jobs.Runner[meta.TableID, *worker]
 }
 
-// New returns a service that runs nothing until [Service.Connect] and [Service.Reconcile] are called.
+// New returns a service that runs nothing until [Service.Connect] is called and [Service.Jobs] are reconciled.
 func New(o Options) *Service {
 	s := &Service{o: o, memory: o.Pool.NewBudget(o.MemoryBytes)}
 	s.workers = jobs.NewRunner(o.NodeID, supervisor.Options{
 		Clock:        supervisor.Clock{Now: o.Now},
 		Log:          o.Log,
 		Backoff:      backoff.Policy{Min: 100 * time.Millisecond, Max: 10 * time.Second},
-		Transient:    func(error) bool { return true },
+		Transient:    tablejob.MayPass,
 		TransientFor: 30 * time.Second,
 	}, jobs.Kind[meta.TableID, *worker]{Name: "rebuild", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob})
 	return s
 }
 
-// Connect gives the service the ingestions, which depend on it in turn.
-func (s *Service) Connect(ingestions Ingestions) { s.ingestions = ingestions }
+// Connect gives the service the jobs that fill tables, which depend on it in turn. It must be called before any rebuild starts or runs.
+func (s *Service) Connect(fillers map[Kind]Filler) { s.fillers = fillers }
 
 // Jobs returns the rebuilds as jobs.
 func (s *Service) Jobs() jobs.Source { return s.workers }
-
-// Reconcile starts and stops workers, so that this node runs its rebuilds as the metadata defines them.
-func (s *Service) Reconcile(ctx context.Context, view *meta.State) error {
-	return s.workers.Reconcile(ctx, view)
-}
 
 func (s *Service) assign(view *meta.State) (map[meta.TableID]jobs.Assignment, error) {
 	assigned, err := s.assignChanged(meta.Empty(), view)
@@ -129,7 +102,7 @@ func (s *Service) assignment(view *meta.State, id meta.TableID) jobs.Assignment 
 	if !hasRecord && (!exists || successorOfSetAside(view, t) == nil) {
 		return jobs.Assignment{Idle: true}
 	}
-	a := jobs.Assignment{Owner: supervisor.Owner(view, s.o.NodeID, supervisor.IngestionRank(fmt.Sprint("rebuild/", id)))}
+	a := jobs.Assignment{Owner: s.o.Owner(view, fmt.Sprint("rebuild/", id))}
 	if exists { // otherwise a new worker removes the record
 		a.Version = stored.Version
 	}
@@ -177,9 +150,11 @@ func (s *Service) describeJob(ctx context.Context, view *meta.State, id meta.Tab
 	case now.Total > now.Done: // the total is an estimate, so reaching it does not show that nothing is left
 		job.Status.Records = new(now.Total - now.Done)
 	}
-	if p := s.captureProgress(r); p.State != "" {
-		job.Status.State = p.State
-		job.Status.Reason = p.Failure
+	if staged := s.stagedOf(r); staged != nil && r.isRunning() && r.Refill != nil {
+		if p, _ := s.fillers[r.Refill.By].RefillProgress(*r.Refill, staged); p.State != "" { // the worker reports the error
+			job.Status.State = p.State
+			job.Status.Reason = p.Failure
+		}
 	}
 	return job, nil
 }
@@ -193,9 +168,6 @@ func (s *Service) isLatest(table string, r *record) bool {
 	return err == nil && latest.Table == r.Table
 }
 
-// Close stops the workers and waits for them, or until ctx ends.
-func (s *Service) Close(ctx context.Context) error { return s.workers.Close(ctx) }
-
 // takeSlot waits for a share of the memory.
 func (s *Service) takeSlot(ctx context.Context) (release func(), err error) {
 	if err := s.memory.Acquire(ctx, s.slotBytes()); err != nil {
@@ -205,22 +177,6 @@ func (s *Service) takeSlot(ctx context.Context) (release func(), err error) {
 }
 
 func (s *Service) slotBytes() int64 { return s.o.MemoryBytes / concurrentRebuilds }
-
-// catchUp makes this node's metadata as new as any that another node has acted on.
-func (s *Service) catchUp(ctx context.Context) error {
-	if !s.o.Meta.View().Clustered() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
-	return s.o.Meta.CatchUp(ctx)
-}
-
-func (s *Service) commit(ctx context.Context, change *tablecatalog.Change) error {
-	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
-	return s.o.Catalog.Commit(ctx, change)
-}
 
 // StopError ends a rebuild before its swap, because a person must decide.
 type StopError struct {

@@ -44,7 +44,7 @@ func (w *worker) retireSetAside(ctx context.Context, old *tablecatalog.Table, su
 	nowMs := w.o.Now().UnixMilli()
 	change := w.record.edited(func(r *record) {
 		*r = record{
-			Version: formatVersion, Table: old.ID, Name: successor.Name, State: protocol.RebuildDone,
+			Table: old.ID, Name: successor.Name, State: protocol.RebuildDone,
 			StartedMs: nowMs, KeepOldMs: keepSetAside.Milliseconds(), ExpiresMs: nowMs + keepSetAside.Milliseconds(),
 		}
 	})
@@ -53,7 +53,7 @@ func (w *worker) retireSetAside(ctx context.Context, old *tablecatalog.Table, su
 	lifecycle := successor.Lifecycle
 	lifecycle.Predecessors = slices.Insert(slices.Clone(lifecycle.Predecessors), 0, protocol.Predecessor{ID: uint64(old.ID), SwappedMs: nowMs})
 	change.Set(successor, successor.Name, lifecycle)
-	if err := w.service.commit(ctx, change); err != nil {
+	if err := w.o.Commit(ctx, change); err != nil {
 		return err
 	}
 	w.log.Warn("a table that a capture has set aside is now read-only, and will be dropped", "table", old.Name, "after", keepSetAside)

@@ -48,7 +48,7 @@ func (a *attempt) swap(ctx context.Context) error {
 		return err
 	}
 	if a.record.Refill == nil { // what can be seen without a pause
-		if err := a.service.ingestions.CheckSettled(a.old.ID, nil); err != nil {
+		if err := a.service.checkSettled(a.old.ID, nil); err != nil {
 			return err
 		}
 	}
@@ -94,7 +94,7 @@ func (a *attempt) swapInPause(ctx context.Context, began time.Time) error {
 		return err
 	}
 	var swap tablecatalog.Change
-	if err := a.filler.finish(ctx, sealed, &swap); err != nil {
+	if err := a.loader.finish(ctx, sealed, &swap); err != nil {
 		return err
 	}
 	if a.retracts() {
@@ -121,7 +121,7 @@ func (a *attempt) setPhase(ctx context.Context, from, to tablecatalog.Phase) (*t
 	}
 	change := a.record.expect()
 	change.SetPhase(old, to)
-	if err := a.service.commit(ctx, change); err != nil {
+	if err := a.o.Commit(ctx, change); err != nil {
 		return nil, err
 	}
 	return a.followedTable(to)
@@ -161,11 +161,13 @@ func (s *Service) DrainWrites(ctx context.Context, body protocol.OnTableID) (str
 	if err := auth.Authorize(ctx, auth.ClusterAction, auth.Cluster()); err != nil {
 		return struct{}{}, err
 	}
-	err := s.o.Tables.DrainWrites(ctx, meta.TableID(body.Table))
-	if err == nil {
-		s.ingestions.SaveProgress(ctx, meta.TableID(body.Table))
+	if err := s.o.Tables.DrainWrites(ctx, meta.TableID(body.Table)); err != nil {
+		return struct{}{}, err
 	}
-	return struct{}{}, err
+	for _, filler := range s.fillers {
+		filler.SaveProgress(ctx, meta.TableID(body.Table))
+	}
+	return struct{}{}, nil
 }
 
 // seal asks the buckets that the old table had when it was sealed. Later ones never take a row.
@@ -213,7 +215,7 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, swap 
 
 	done := a.record.edited(func(r *record) {
 		r.State = protocol.RebuildDone
-		r.Rows = a.filler.progress()
+		r.Rows = a.loader.progress()
 		r.LeftOut = a.leftOut
 		r.PausedMs = time.Since(began).Milliseconds()
 		r.ExpiresMs = nowMs + r.KeepOldMs
@@ -221,5 +223,5 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, swap 
 	swap.Command.ExpectKeys = append(swap.Command.ExpectKeys, done.Command.ExpectKeys...)
 	swap.Command.Delete = append(swap.Command.Delete, done.Command.Delete...)
 	swap.Command.Put = append(swap.Command.Put, done.Command.Put...)
-	return a.service.commit(ctx, swap)
+	return a.o.Commit(ctx, swap)
 }

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -57,7 +59,7 @@ func (w *worker) Run(ctx context.Context) error {
 		}
 		change := w.record.expect()
 		change.Command.Delete = []meta.DeleteKv{{Key: recordKey(w.record.Table)}, {Key: w.record.statusKey()}}
-		return w.service.commit(ctx, change)
+		return w.o.Commit(ctx, change)
 	case w.record.State == protocol.RebuildDone:
 		return w.expire(ctx, old)
 	}
@@ -65,19 +67,8 @@ func (w *worker) Run(ctx context.Context) error {
 }
 
 func (w *worker) removePositions(ctx context.Context) error {
-	var commands []meta.Command
-	for key := range w.o.Meta.View().List(positionsOf(w.record.Table)) {
-		commands = append(commands, meta.DeleteKv{Key: key})
-	}
-	for some := range slices.Chunk(commands, meta.MaxCommands) {
-		call, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-		_, err := w.o.Meta.Propose(call, some...)
-		cancel()
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	positions := maps.Collect(w.o.Meta.View().List(positionsOf(w.record.Table)))
+	return jobrecord.Remove(ctx, w.o.Meta, slices.Sorted(maps.Keys(positions))...)
 }
 
 // expire drops the retired table when its time is up.
@@ -94,7 +85,7 @@ func (w *worker) expire(ctx context.Context, old *tablecatalog.Table) error {
 	w.log.Info("dropping the table that a rebuild has replaced", "table", old.Name)
 	change := w.record.expect()
 	change.Drop(old)
-	return w.service.commit(ctx, change)
+	return w.o.Commit(ctx, change)
 }
 
 // rebuild makes one attempt, and decides what follows its failure.
@@ -104,7 +95,7 @@ func (w *worker) rebuild(ctx context.Context, old *tablecatalog.Table) error {
 			return err
 		}
 	}
-	if !w.record.Refill.isByJob() { // which holds no rows here, and may wait for long
+	if !w.record.Refill.isOwnedByJob() { // which holds no rows here, and may wait for long
 		release, err := w.service.takeSlot(ctx)
 		if err != nil {
 			return err
@@ -127,7 +118,7 @@ func (w *worker) rebuild(ctx context.Context, old *tablecatalog.Table) error {
 
 // resumeWrites ends the pause of the old table, if it has one.
 func (w *worker) resumeWrites(ctx context.Context) error {
-	if err := w.service.catchUp(ctx); err != nil {
+	if err := w.o.CatchUp(ctx); err != nil {
 		return err
 	}
 	old, err := w.o.Catalog.ByID(w.record.Table)
@@ -136,7 +127,7 @@ func (w *worker) resumeWrites(ctx context.Context) error {
 	}
 	change := w.record.expect()
 	change.SetPhase(old, tablecatalog.Copying)
-	return w.service.commit(ctx, change)
+	return w.o.Commit(ctx, change)
 }
 
 // restart replaces the staged table with an empty one.
@@ -159,7 +150,7 @@ func (w *worker) restart(ctx context.Context, cause error) error {
 	if _, err := w.service.stage(change, w.record, old); err != nil {
 		return w.service.stop(ctx, w.record, &StopError{Reason: "the table was changed, and now " + tableservice.Message(err)})
 	}
-	return w.service.commit(ctx, change)
+	return w.o.Commit(ctx, change)
 }
 
 // stagedOf returns nil if the staged table was dropped.
@@ -195,5 +186,5 @@ func (s *Service) stop(ctx context.Context, r *record, cause *StopError) error {
 	if staged := s.stagedOf(r); staged != nil {
 		change.Drop(staged)
 	}
-	return s.commit(ctx, change)
+	return s.o.Commit(ctx, change)
 }

@@ -44,8 +44,9 @@ var allowedImports = map[string][]string{
 	"internal/placement/isr":       nil,
 	"internal/placement":           {"internal/placement/isr", "meta"},
 
-	"internal/placement/jobapi": {"internal/kafka/tagcall"},
-	"internal/placement/jobs":   {"internal/placement", "internal/placement/jobapi", "internal/placement/supervisor", "internal/security/auth", "meta"},
+	"internal/placement/jobapi":    {"internal/kafka/tagcall"},
+	"internal/placement/jobrecord": {"meta"},
+	"internal/placement/jobs":      {"internal/placement", "internal/placement/jobapi", "internal/placement/supervisor", "internal/security/auth", "meta"},
 
 	"internal/security/userlist":    {"internal/security/auth"},
 	"internal/security/pending":     nil,

@@ -1,0 +1,91 @@
+package rebuild
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/schema/registry/registrytest"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+func newEnv(t *testing.T) (*tablejob.Env, *bytes.Buffer) {
+	var lines bytes.Buffer
+	log := registrytest.Log(t, meta.NewestLevel)
+	catalog := tablecatalog.New(log, func(context.Context) error { return nil })
+	return &tablejob.Env{Meta: log, Catalog: catalog, Log: slog.New(slog.NewTextHandler(&lines, nil))}, &lines
+}
+
+func TestAnUpdateIsPreparedAgainAfterEachConflictAndAuditedOnce(t *testing.T) {
+	env, lines := newEnv(t)
+	ctx := t.Context()
+	tries := 0
+	err := env.Update(ctx, "pause view", func() (tablejob.Edit, error) {
+		tries++
+		var count int
+		version, err := jobrecord.Read(env.Meta.View(), "job", &count)
+		require.NoError(t, err)
+		if tries < 3 { // another user is first
+			_, err = env.Meta.Do(ctx, jobrecord.Put("job", count+10))
+		}
+		return tablejob.Edit{Name: "v", Store: func() error {
+			if tries == 1 {
+				_, err := jobrecord.Swap(ctx, env.Meta, "job", version, count+1, tablejob.Conflict("changed"))
+				return err
+			}
+			return env.Commit(ctx, tablejob.Replace("job", version, count+1))
+		}}, err
+	})
+	require.NoError(t, err)
+	stored, _ := env.Meta.View().Get("job")
+	require.Equal(t, "21", string(stored.Value))
+	require.Equal(t, 1, strings.Count(lines.String(), `msg="admin action" action="pause view" name=v user=`))
+}
+
+func TestAnUpdateEndsAtAnyOtherErrorAndIsAuditedOnlyIfPrepared(t *testing.T) {
+	env, lines := newEnv(t)
+	refused := tableservice.Errorf(tableservice.Aborted, "a truncation is under way")
+	edit := tablejob.Edit{Name: "i", Detail: "d", Store: func() error { return refused }}
+	require.ErrorIs(t, env.Update(t.Context(), "pause", func() (tablejob.Edit, error) { return edit, refused }), refused)
+	require.Empty(t, lines.String())
+	require.ErrorIs(t, env.Update(t.Context(), "pause", func() (tablejob.Edit, error) { return edit, nil }), refused)
+	require.Contains(t, lines.String(), "action=pause name=i detail=d user=")
+}
+
+func TestAWaitEndsAtAChangeOfTheMetadataOrWithItsContext(t *testing.T) {
+	env, _ := newEnv(t)
+	never := backoff.Policy{Min: time.Hour, Max: time.Hour}
+	require.NoError(t, env.Await(t.Context(), never, func() (bool, error) {
+		if _, exists := env.Meta.View().Get("job"); exists {
+			return true, nil
+		}
+		_, err := env.Meta.Do(t.Context(), jobrecord.Put("job", 1))
+		return false, err
+	}))
+
+	stopped := errors.New("stopped")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(stopped)
+	require.ErrorIs(t, env.Await(ctx, never, func() (bool, error) { return false, nil }), stopped)
+	require.NoError(t, env.Await(ctx, never, func() (bool, error) { return true, nil }))
+}
+
+func TestEveryTransientErrorMayPassAndLostDataDoesNot(t *testing.T) {
+	for kind := range tableservice.TimedOut + 1 {
+		err := tableservice.Errorf(kind, "an error")
+		require.True(t, tablejob.MayPass(err) || !tablejob.IsTransient(err), "kind %d", kind)
+	}
+	require.True(t, tablejob.IsTransient(tablejob.Conflict("changed")))
+	require.False(t, tablejob.MayPass(tableservice.Errorf(tableservice.DataLoss, "lost")))
+}
